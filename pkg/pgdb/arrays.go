@@ -3,7 +3,7 @@ package pgdb
 import (
 	"encoding/binary"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
@@ -42,35 +42,75 @@ func AppendArrayHead(dst []byte, element uint32, n int) []byte {
 	return dst
 }
 
-// acceptArrays makes a session take Array arguments.
-func acceptArrays(conn *pgx.Conn) {
-	m := conn.TypeMap()
-	for _, oid := range []uint32{
-		pgtype.ByteaArrayOID, pgtype.TextArrayOID, pgtype.Int4ArrayOID, pgtype.Int8ArrayOID, pgtype.UUIDArrayOID,
-	} {
-		t, ok := m.TypeForOID(oid)
-		if !ok {
-			continue
+// AppendElement appends a text, bytes or a UUID as an element of an array.
+func AppendElement[T string | []byte](dst []byte, v T) []byte {
+	return append(binary.BigEndian.AppendUint32(dst, uint32(len(v))), v...)
+}
+
+// AppendNull appends an element that is NULL.
+func AppendNull(dst []byte) []byte { return binary.BigEndian.AppendUint32(dst, ^uint32(0)) }
+
+// AppendInt4 appends an element of four bytes.
+func AppendInt4[T int | int32](dst []byte, v T) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, 4), uint32(int32(v)))
+}
+
+// AppendInt8 appends an element of eight bytes.
+func AppendInt8(dst []byte, v int64) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, 8), uint64(v))
+}
+
+// acceptArrays makes a session take Array arguments, and the slices that most calls
+// have without reflection.
+func acceptArrays(m *pgtype.Map) {
+	acceptArray(m, pgtype.TextArrayOID, AppendElement[string])
+	acceptArray(m, pgtype.Int4ArrayOID, AppendInt4[int32])
+	acceptArray(m, pgtype.Int8ArrayOID, AppendInt8)
+	acceptArray(m, pgtype.UUIDArrayOID, func(dst []byte, id uuid.UUID) []byte { return AppendElement(dst, id[:]) })
+	acceptArray(m, pgtype.ByteaArrayOID, func(dst, v []byte) []byte {
+		if v == nil {
+			return AppendNull(dst)
 		}
-		if codec, ok := t.Codec.(*pgtype.ArrayCodec); ok {
-			m.RegisterType(&pgtype.Type{Name: t.Name, OID: oid, Codec: arrayCodec{codec}})
-		}
+		return AppendElement(dst, v)
+	})
+}
+
+func acceptArray[T any](m *pgtype.Map, oid uint32, element func(dst []byte, v T) []byte) {
+	t, ok := m.TypeForOID(oid)
+	if !ok {
+		return
+	}
+	if codec, ok := t.Codec.(*pgtype.ArrayCodec); ok {
+		m.RegisterType(&pgtype.Type{Name: t.Name, OID: oid, Codec: &arrayCodec[T]{codec, element}})
 	}
 }
 
-type arrayCodec struct{ *pgtype.ArrayCodec }
+// arrayCodec is that of pgx, and its own plan for an Array and a []T.
+type arrayCodec[T any] struct {
+	*pgtype.ArrayCodec
+	element func(dst []byte, v T) []byte
+}
 
-// PlanEncode prefers the form that an argument has of its own.
-func (c arrayCodec) PlanEncode(m *pgtype.Map, oid uint32, format int16, value any) pgtype.EncodePlan {
-	if _, ok := value.(Array); ok && format == pgtype.BinaryFormatCode {
-		return arrayPlan{}
+// PlanEncode prefers the plan of the codec.
+func (c *arrayCodec[T]) PlanEncode(m *pgtype.Map, oid uint32, format int16, value any) pgtype.EncodePlan {
+	switch value.(type) {
+	case Array, []T:
+		if format == pgtype.BinaryFormatCode {
+			return c
+		}
 	}
 	return c.ArrayCodec.PlanEncode(m, oid, format, value)
 }
 
-type arrayPlan struct{}
-
-// Encode appends an Array.
-func (arrayPlan) Encode(value any, buf []byte) ([]byte, error) {
-	return value.(Array).AppendArray(buf), nil
+// Encode appends an Array or a []T. A nil one, which is NULL, never comes here.
+func (c *arrayCodec[T]) Encode(value any, buf []byte) ([]byte, error) {
+	list, ok := value.([]T)
+	if !ok {
+		return value.(Array).AppendArray(buf), nil
+	}
+	buf = AppendArrayHead(buf, c.ElementType.OID, len(list))
+	for _, v := range list {
+		buf = c.element(buf, v)
+	}
+	return buf, nil
 }

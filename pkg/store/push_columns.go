@@ -1,7 +1,6 @@
 package store
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/google/uuid"
@@ -49,23 +48,23 @@ type column struct {
 func (c column) AppendArray(dst []byte) []byte {
 	switch c.kind {
 	case queueColumn:
-		return c.append(dst, pgdb.OIDText, func(dst []byte, s *PushSegment) []byte { return appendElement(dst, s.Queue) })
+		return c.append(dst, pgdb.OIDText, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Queue) })
 	case partitionColumn:
-		return c.append(dst, pgdb.OIDText, func(dst []byte, s *PushSegment) []byte { return appendElement(dst, s.Partition) })
+		return c.append(dst, pgdb.OIDText, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Partition) })
 	case countColumn:
-		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return appendInt4(dst, s.Count) })
+		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt4(dst, s.Count) })
 	case hashColumn:
-		return c.append(dst, pgdb.OIDBytea, func(dst []byte, s *PushSegment) []byte { return appendElement(dst, s.Hashes) })
+		return c.append(dst, pgdb.OIDBytea, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Hashes) })
 	case verifiedColumn:
-		return c.append(dst, pgdb.OIDInt8, func(dst []byte, s *PushSegment) []byte { return appendInt8(dst, s.Verified) })
+		return c.append(dst, pgdb.OIDInt8, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt8(dst, s.Verified) })
 	case blobColumn:
-		return c.append(c.growForAll(dst), pgdb.OIDBytea, func(dst []byte, s *PushSegment) []byte { return appendElement(dst, s.Blob) })
+		return c.append(c.growForAll(dst), pgdb.OIDBytea, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Blob) })
 	case tenantColumn:
-		return c.append(dst, pgdb.OIDUUID, func(dst []byte, s *PushSegment) []byte { return appendElement(dst, s.Tenant[:]) })
+		return c.append(dst, pgdb.OIDUUID, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Tenant[:]) })
 	case pidColumn:
 		return c.append(dst, pgdb.OIDUUID, c.appendLane)
 	case windowColumn:
-		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return appendInt4(dst, s.Window) })
+		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt4(dst, s.Window) })
 	default:
 		return c.appendSuspects(dst)
 	}
@@ -92,9 +91,9 @@ func (c column) append(dst []byte, oid uint32, element func(dst []byte, s *PushS
 
 func (c column) appendLane(dst []byte, s *PushSegment) []byte {
 	if !c.known || s.PartitionID == uuid.Nil {
-		return appendNull(dst)
+		return pgdb.AppendNull(dst)
 	}
-	return appendElement(dst, s.PartitionID[:])
+	return pgdb.AppendElement(dst, s.PartitionID[:])
 }
 
 // appendSuspects writes the positions or the offsets of the suspect rows.
@@ -107,26 +106,11 @@ func (c column) appendSuspects(dst []byte) []byte {
 	for i := range c.segs {
 		for _, base := range c.segs[i].Suspects {
 			if c.kind == suspectSegColumn {
-				dst = appendInt4(dst, i+1)
+				dst = pgdb.AppendInt4(dst, i+1)
 			} else {
-				dst = appendInt8(dst, base)
+				dst = pgdb.AppendInt8(dst, base)
 			}
 		}
 	}
 	return dst
-}
-
-func appendElement[T string | []byte](dst []byte, v T) []byte {
-	return append(binary.BigEndian.AppendUint32(dst, uint32(len(v))), v...)
-}
-
-// appendNull writes the length -1.
-func appendNull(dst []byte) []byte { return binary.BigEndian.AppendUint32(dst, ^uint32(0)) }
-
-func appendInt4(dst []byte, v int) []byte {
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, 4), uint32(int32(v)))
-}
-
-func appendInt8(dst []byte, v int64) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, 8), uint64(v))
 }
