@@ -18,6 +18,9 @@ type AckRow struct {
 	Worker      string
 	End         int64 // inclusive end of the leased batch
 	Count       int
+	// Hashes stand in for End where the caller does not know it: those of the
+	// messages, in order, no two equal. The row is refused unless they are its batch.
+	Hashes [][16]byte
 }
 
 // ackVerdict is the JSON of the ack procedures.
@@ -87,7 +90,7 @@ func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackVer
 func (s *Store) AckByHash(ctx context.Context, pid uuid.UUID, group, worker string, hashes [][16]byte, statuses []AckStatus) (AckOutcome, error) {
 	var v ackVerdict
 	var err error
-	if allCompleted(statuses, len(hashes)) && distinct(hashes) {
+	if allCompleted(statuses, len(hashes)) && Distinct(hashes) {
 		v, err = s.ack(ctx, "ack", `SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, group, worker, joined(hashes))
 	} else {
 		v, err = s.ack(ctx, "ack", `SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, $5)`, pid, group, worker, split(hashes), texts(statuses))
@@ -112,8 +115,8 @@ func allCompleted(statuses []AckStatus, n int) bool {
 	return true
 }
 
-// distinct reports whether no two hashes are equal.
-func distinct(hashes [][16]byte) bool {
+// Distinct reports whether no two hashes are equal.
+func Distinct(hashes [][16]byte) bool {
 	seen := make(map[[16]byte]struct{}, len(hashes))
 	for i := range hashes {
 		seen[hashes[i]] = struct{}{}
@@ -185,7 +188,7 @@ func (s *Store) AckMulti(ctx context.Context, rows []AckRow) ([]AckOutcome, erro
 
 // AckWhole is AckMulti for batches of which nothing may be committed yet; a row
 // that finds otherwise is refused. Without wait a row that is locked is refused
-// with AckBusy. One row always waits (log_ack_at_v1): there is nothing it would
+// with AckBusy. One row with an end always waits (log_ack_at_v1): there is nothing it would
 // hold up.
 func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOutcome, error) {
 	call, args := ackWhole(rows, wait)
@@ -198,7 +201,7 @@ func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOu
 
 // ackWhole is the call of AckWhole.
 func ackWhole(rows []AckRow, wait bool) (call string, args []any) {
-	if len(rows) != 1 {
+	if len(rows) != 1 || rows[0].Hashes != nil {
 		return ackMulti(rows, true, wait)
 	}
 	r := &rows[0]
@@ -208,10 +211,19 @@ func ackWhole(rows []AckRow, wait bool) (call string, args []any) {
 func ackMulti(rows []AckRow, whole, wait bool) (call string, args []any) {
 	pids, groups := make([]string, len(rows)), make([]string, len(rows))
 	ends, workers, counts := make([]int64, len(rows)), make([]string, len(rows)), make([]int32, len(rows))
-	for i, r := range rows {
+	var hashes [][]byte
+	for i := range rows {
+		r := &rows[i]
 		pids[i], groups[i], ends[i], workers[i], counts[i] = r.PartitionID.String(), r.Group, r.End, r.Worker, int32(r.Count)
+		if r.Hashes == nil {
+			continue
+		}
+		if hashes == nil {
+			hashes = make([][]byte, len(rows))
+		}
+		hashes[i] = joined(r.Hashes)
 	}
-	return `SELECT queen.log_ack_multi_v1($1, $2, $3, $4, $5, $6, $7)`, []any{pids, groups, ends, workers, counts, whole, wait}
+	return `SELECT queen.log_ack_multi_v1($1, $2, $3, $4, $5, $6, $7, $8)`, []any{pids, groups, ends, workers, counts, whole, wait, hashes}
 }
 
 // ackOutcomes reads the answer to n rows. That to one row stands by itself.

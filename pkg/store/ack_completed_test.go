@@ -239,7 +239,7 @@ func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 		}
 		return ack(3030, ids...)(ctx, conn)
 	})
-	match := planWith(t, plans[1], "string_agg")
+	match := planWith(t, plans[1], "log_span_hashes_v1")
 	require.NotContains(t, match, "Seq Scan")
 	require.Regexp(t, `on log_txns t .*actual rows=10 loops=1`, match, "nothing above the batch and nothing below it")
 	require.EqualValues(t, 3030, b.state(pid, group).Committed)

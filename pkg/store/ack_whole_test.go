@@ -374,3 +374,45 @@ func TestATransactionAcksWhatItPushes(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 8, b.state(pid, "g").Committed)
 }
+
+func TestABatchIsNamedByItsHashes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	pid := b.lane()
+	const unlike = "not the leased batch"
+	cases := []struct {
+		name, worker string
+		hashes       [][16]byte
+		refusal      string
+	}{
+		{"a part", "w", hashes(1, 2, 3), unlike},
+		{"whole", "w", hashes(1, 2, 3, 4), ""},
+		{"more", "w", hashes(1, 2, 3, 4, 5), unlike},
+		{"as many others", "w", hashes(2, 3, 4, 5), unlike},
+		{"by its end, beside the others", "w", nil, ""},
+		{"in another order", "w", hashes(2, 1, 3, 4), unlike},
+		{"under another lease", "x", hashes(1, 2, 3, 4), "invalid or expired lease"},
+	}
+	for _, wait := range []bool{false, true} {
+		var rows []store.AckRow
+		var before []ackState
+		for _, c := range cases {
+			row := store.AckRow{PartitionID: pid, Group: fmt.Sprint(c.name, wait), Worker: c.worker, Count: 4, Hashes: c.hashes}
+			if c.hashes == nil {
+				row.End = 4
+			}
+			b.leased(pid, row.Group, "w", 0, 4)
+			rows, before = append(rows, row), append(before, b.state(pid, row.Group))
+		}
+		got, err := b.store.AckWhole(t.Context(), rows, wait)
+		require.NoError(t, err)
+		for i, c := range cases {
+			want, state := store.AckOutcome{Error: c.refusal}, before[i]
+			if c.refusal == "" {
+				want, state = store.AckOutcome{OK: true, Acked: 4, Released: true}, finished(4, 14)
+			}
+			require.Equal(t, want, got[i], c.name)
+			require.Equal(t, state, b.state(pid, rows[i].Group), c.name)
+		}
+	}
+}

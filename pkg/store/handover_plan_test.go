@@ -32,22 +32,22 @@ func TestAHandoverFindsItsRowsByTheirKeys(t *testing.T) {
 		b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, partition_name, subscription_mode, subscription_timestamp)
 			SELECT 'g' || g, id, p, 'all', now() FROM queen.queues, generate_series(1, 10) AS g, (VALUES (''), ('p1'), ('p2')) AS t (p)`)
 	}
-	check := func(plans []string, registration, moved string) {
+	check := func(plans []string, registration string) {
 		t.Helper()
 		plan := planWith(t, plans, "FOR UPDATE SKIP LOCKED")
 		for _, slow := range []string{"Seq Scan", "Hash Join", "Merge Join", "Bitmap", "JIT"} {
 			require.NotContains(t, plan, slow)
 		}
-		// Servers differ in how they name the array of a subquery.
+		require.Contains(t, plan, "Tid Scan on log_consumers c")
+		// Servers differ in how they name the parameters of a subquery.
 		for table, cond := range map[string]string{
-			"log_segments s":             `((partition_id = u.pid) AND (base_offset = u.base))`,
-			"log_partitions x":           `(id = u.pid)`,
-			"queues x_1":                 `(id = x.queue_id)`,
-			"log_consumers c_1":          `((partition_id = a.pid) AND (consumer_group = a.grp))`,
-			"log_consumers c_2":          moved,
-			"consumer_groups_metadata m": registration,
+			"log_segments s":               `((partition_id = p.id) AND (base_offset = PARAM))`,
+			"log_partitions p":             `(id = u.pid)`,
+			"queues y":                     `(id = p.queue_id)`,
+			"log_consumers h":              `((partition_id = q.id) AND (consumer_group = u.grp))`,
+			"consumer_groups_metadata m_1": registration,
 		} {
-			require.Regexp(t, ` on `+table+`  \(.*\n +Index Cond: `+strings.ReplaceAll(regexp.QuoteMeta(cond), "ARRAY", `.*`)+`\n`, plan)
+			require.Regexp(t, ` on `+table+`  \(.*\n +Index Cond: `+strings.ReplaceAll(regexp.QuoteMeta(cond), "PARAM", `\S+`)+`\n`, plan)
 		}
 	}
 
@@ -57,15 +57,14 @@ func TestAHandoverFindsItsRowsByTheirKeys(t *testing.T) {
 		return hand(ctx, conn)
 	})
 	// Of an empty table any index will do; what these read is bounded, by the
-	// registrations of the queue and the groups of the lanes.
+	// registrations of the queue.
 	for _, p := range plans {
-		check(p, `(queue_id = q.id)`, `(partition_id = ANY (ARRAY))`)
+		check(p, `(queue_id = y.id)`)
 	}
 	require.EqualValues(t, 3, b.count(`SELECT count(*) FROM queen.log_consumers WHERE worker_id = 'x'`))
 	for range 2 { // without statistics, and with those of full tables
 		check(plansOf(t, b.bench, hand)[0],
-			`((tenant_id = q.tenant_id) AND (consumer_group = u.grp) AND (queue_id = q.id) AND (partition_name = ''::text) AND (namespace = ''::text) AND (task = ''::text))`,
-			`((partition_id = h_1.pid) AND (partition_id = ANY (ARRAY)) AND (consumer_group = h_1.grp))`)
+			`((tenant_id = y.tenant_id) AND (consumer_group = PARAM) AND (queue_id = y.id) AND (partition_name = ''::text) AND (namespace = ''::text) AND (task = ''::text))`)
 		b.exec(`ANALYZE`)
 	}
 	require.EqualValues(t, 9, b.count(`SELECT count(*) FROM queen.log_consumers WHERE worker_id = 'x'`))

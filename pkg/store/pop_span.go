@@ -15,7 +15,7 @@ import (
 // (log_pop_span_v1).
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
 	const call = `SELECT r_kind, r_ord, r_pid, r_last_offset, r_attempt, r_base, r_start_idx, r_take, r_msg_count, r_created_at, r_until, r_blob
-		FROM queen.log_pop_span_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`
+		FROM queen.log_pop_span_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15)`
 	known, err := knownTimes(p.Known)
 	if err != nil {
 		return PopListResult{}, err
@@ -24,7 +24,7 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	args := []any{
 		pgx.QueryResultFormats{pgx.BinaryFormatCode},
 		queue, p.Group, partitions, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, skipWindow, p.Tenant,
-		p.MaxBytes, known,
+		p.MaxBytes, known, knownColumns(p.Known).partitions,
 	}
 	var answer spanAnswer
 	err = s.db.Do(ctx, "pop list", func(ctx context.Context, conn *pgx.Conn) error {

@@ -208,13 +208,16 @@ func TestListPopLeavesOutWhatTheCallerHolds(t *testing.T) {
 	b.expire(all.PartitionID)
 	p.Known = []store.KnownSegment{
 		{PartitionID: all.PartitionID, Base: 2, CreatedAt: all.Segments[1].CreatedAt},
-		{PartitionID: uuid.New(), CreatedAt: "2020-01-01T00:00:00.000000Z"},
+		{PartitionID: uuid.New(), CreatedAt: all.Segments[0].CreatedAt}, // of the same bundle
 	}
 	again := b.list("q", []string{"p"}, p).Claimed[0]
 	require.Equal(t, []byte("one"), again.Segments[0].Blob)
 	require.Nil(t, again.Segments[1].Blob)
 	require.Equal(t, 2, again.DeliveryAttempt)
 	require.Equal(t, all.Segments[1].CreatedAt, again.Segments[1].CreatedAt)
+	b.expire(all.PartitionID)
+	b.option("q", "delayed_processing", 1)
+	require.Equal(t, again.Segments, b.list("q", []string{"p"}, p).Claimed[0].Segments, "also by the statements of the set")
 	p.Known = []store.KnownSegment{{CreatedAt: "yesterday"}}
 	_, err := b.store.PopList(t.Context(), "q", []string{"p"}, false, p)
 	require.Error(t, err)

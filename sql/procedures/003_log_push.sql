@@ -6,7 +6,7 @@
 --
 -- Locks, in this order: queue rows KEY SHARE and provisioning inserts, each
 -- ordered by its unique key, and only when something is missing; then all
--- partition rows FOR NO KEY UPDATE, ascending by id, in one statement. A plain
+-- partition rows FOR NO KEY UPDATE, in one statement, ascending by id where it waits. A plain
 -- FOR UPDATE would block the key-share lock of a first-contact cursor.
 -- Segments and sidecar rows are leaves.
 --
@@ -21,19 +21,19 @@
 --
 -- A bundle works on all its lanes at once: one lock statement, one update, two
 -- inserts. Measured against one allocator call per segment (PostgreSQL 15, two
--- cores, fsync off, 10 frames per segment, one caller, least of several runs,
--- processor microseconds of the server per segment, commit included; "known": the
--- caller names the lane ids, so that names are checked and not resolved):
+-- cores, fsync off, segments of 10 frames and 1000 bytes, one caller, the forms in turn,
+-- mean processor microseconds of the server per segment, commit included; "known": the
+-- caller names the lane ids, so that names are not resolved), by BenchmarkPushBundle:
 --
---   lanes   bare writes   one call each   set-based   set-based, known
---       1            29              57         115                 94
---       8            28              51          54                 48
---      32            29              54          45                 41
---     128            28              51          41                 37
+--   lanes   one call each   the same, known   set-based   set-based, known
+--       1             306               284         338                283
+--       8             180               160         101                 87
+--      32             170               154          70                 62
+--     128             182               181          68                 58
 --
--- Bare writes are the update and the two inserts in a loop. Of the set-based form
--- at one lane about 70 us were the start of its large statements (142 before);
--- a single lane therefore takes plain ones.
+-- Starting the set-based statements costs more than the work for one lane does; a single
+-- lane therefore takes plain ones in either form. Rows that are locked are updated by
+-- their ctid, which stays while the lock is held.
 
 -- The form of every timestamp of the engine: UTC, microseconds, trailing Z.
 CREATE OR REPLACE FUNCTION queen.iso_us_v1(p_at TIMESTAMPTZ)
@@ -240,11 +240,13 @@ RETURNS JSONB
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
+SET jit = off
 AS $$
 DECLARE
     v_n        INT := cardinality(p_pids);
-    -- The lanes that are held, ascending by id: v_ords are their places.
-    v_ords     BIGINT[];
+    -- The lanes that are held: v_ords are their places.
+    v_ords     INT[];
+    v_rows     TID[];
     v_last     BIGINT[];
     v_floor    BIGINT[];
     v_written  TIMESTAMPTZ[];
@@ -254,16 +256,15 @@ DECLARE
     v_since    TIMESTAMPTZ[];
     v_found    INT;
     v_there    INT;
-    v_probe    BOOLEAN;
     v_probes   INT;
     v_now      TIMESTAMPTZ;
     v_lane     RECORD;
     v_secs     INT;
     v_start    BIGINT;
-    v_skip_ords BIGINT[] := '{}';
-    v_skipped  JSONB[] := '{}';
-    v_dup_ords BIGINT[] := '{}';
-    v_dups     JSONB[] := '{}';
+    v_skip_ords BIGINT[];
+    v_skipped  JSONB[];
+    v_dup_ords BIGINT[];
+    v_dups     JSONB[];
     v_out      JSONB;
 BEGIN
     IF p_wait_ms > 0 THEN
@@ -324,37 +325,33 @@ BEGIN
     END IF;
 
     -- What the lock returns is the newest version of each row. Lanes that are not
-    -- held, or not there, are missing.
+    -- held, or not there, are missing. Who waits for none needs no order.
     IF p_wait_ms = 0 THEN
-        SELECT count(*), array_agg(l.ord), array_agg(l.last_offset), array_agg(l.txns_start), array_agg(l.last_write_at),
-               array_agg(COALESCE(l.secs, l.dedup_window_seconds)), COALESCE(bool_or(l.probed), FALSE)
-        INTO v_found, v_ords, v_last, v_floor, v_written, v_window, v_probe
-        FROM (
-            SELECT u.ord, u.secs, p.last_offset, p.txns_start, p.last_write_at, q.dedup_window_seconds, u.verified IS DISTINCT FROM -2 AS probed
-            FROM unnest(p_pids, p_verified, p_windows, p_queues, p_partitions, p_tenants)
-                 WITH ORDINALITY AS u (pid, verified, secs, queue, partition, tenant, ord)
-            JOIN queen.log_partitions AS p ON p.id = u.pid
-            CROSS JOIN LATERAL (SELECT x.name, x.tenant_id, x.dedup_window_seconds FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
-            WHERE p.id = ANY (p_pids) -- so that no plan reads a whole queue
-              AND (p_partitions IS NULL OR (p.name = u.partition AND q.name = u.queue AND q.tenant_id = u.tenant))
-            ORDER BY p.id
-            FOR NO KEY UPDATE OF p SKIP LOCKED
-        ) AS l;
+        SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
+               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds))
+        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window
+        FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions)) AS u (ord, pid, queue, partition)
+        CROSS JOIN LATERAL (
+            SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
+            FROM queen.log_partitions AS x WHERE x.id = u.pid
+            FOR NO KEY UPDATE SKIP LOCKED) AS p
+        CROSS JOIN LATERAL (
+            SELECT x.dedup_window_seconds FROM queen.queues AS x
+            WHERE x.id = p.queue_id AND (p_partitions IS NULL OR (p.name = u.partition AND x.name = u.queue AND x.tenant_id = p_tenants[u.ord]))
+            OFFSET 0) AS q;
     ELSE
-        SELECT count(*), array_agg(l.ord), array_agg(l.last_offset), array_agg(l.txns_start), array_agg(l.last_write_at),
-               array_agg(COALESCE(l.secs, l.dedup_window_seconds)), COALESCE(bool_or(l.probed), FALSE)
-        INTO v_found, v_ords, v_last, v_floor, v_written, v_window, v_probe
-        FROM (
-            SELECT u.ord, u.secs, p.last_offset, p.txns_start, p.last_write_at, q.dedup_window_seconds, u.verified IS DISTINCT FROM -2 AS probed
-            FROM unnest(p_pids, p_verified, p_windows, p_queues, p_partitions, p_tenants)
-                 WITH ORDINALITY AS u (pid, verified, secs, queue, partition, tenant, ord)
-            JOIN queen.log_partitions AS p ON p.id = u.pid
-            CROSS JOIN LATERAL (SELECT x.name, x.tenant_id, x.dedup_window_seconds FROM queen.queues AS x WHERE x.id = p.queue_id OFFSET 0) AS q
-            WHERE p.id = ANY (p_pids) -- so that no plan reads a whole queue
-              AND (p_partitions IS NULL OR (p.name = u.partition AND q.name = u.queue AND q.tenant_id = u.tenant))
-            ORDER BY p.id
-            FOR NO KEY UPDATE OF p
-        ) AS l;
+        SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
+               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds))
+        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window
+        FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
+        CROSS JOIN LATERAL (
+            SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
+            FROM queen.log_partitions AS x WHERE x.id = u.pid
+            FOR NO KEY UPDATE) AS p
+        CROSS JOIN LATERAL (
+            SELECT x.dedup_window_seconds FROM queen.queues AS x
+            WHERE x.id = p.queue_id AND (p_partitions IS NULL OR (p.name = u.partition AND x.name = u.queue AND x.tenant_id = p_tenants[u.ord]))
+            OFFSET 0) AS q;
     END IF;
     v_now := clock_timestamp();
 
@@ -379,7 +376,7 @@ BEGIN
         END IF;
     END IF;
 
-    IF v_probe THEN
+    IF (-2 = ALL (p_verified)) IS NOT TRUE THEN
         -- Aligned with the bundle again: NULL where nothing is to be probed.
         SELECT count(f.from_off), array_agg(f.from_off ORDER BY u.ord), array_agg(l.floor_off ORDER BY u.ord),
                array_agg(greatest(v_now, l.written) - make_interval(secs => l.secs) ORDER BY u.ord)
@@ -408,41 +405,37 @@ BEGIN
 
     -- Blobs and hashes are picked by position: a function scan would copy them,
     -- and spill to disk above work_mem.
-    WITH lane AS MATERIALIZED (
-        SELECT u.ord, p_pids[u.ord::INT] AS pid, u.last + 1 AS base, u.last + p_msg_counts[u.ord::INT] AS tip, u.written,
-               greatest(v_now, u.written, s.created_at) AS stamp
-        FROM unnest(v_ords, v_last, v_floor, v_written) AS u (ord, last, floor_off, written)
-        LEFT JOIN LATERAL (
-            SELECT t.created_at
-            FROM queen.log_txns AS t
-            WHERE t.partition_id = p_pids[u.ord::INT] AND t.base_offset >= u.floor_off
-            ORDER BY t.base_offset DESC
-            LIMIT 1
-        ) AS s ON TRUE
-        WHERE u.ord <> ALL (v_skip_ords)
-    ), moved AS (
+    WITH lane AS (
         UPDATE queen.log_partitions AS p
-        SET last_offset = l.tip,
-            oldest_live_at = CASE WHEN p.log_start >= l.base THEN l.stamp ELSE p.oldest_live_at END,
-            oldest_txn_at = CASE WHEN p.txns_start >= l.base THEN l.stamp ELSE p.oldest_txn_at END,
-            last_write_at = CASE WHEN l.stamp > l.written + INTERVAL '1 second' THEN l.stamp ELSE p.last_write_at END
-        FROM lane AS l
-        WHERE p.id = l.pid
+        SET last_offset = p.last_offset + p_msg_counts[u.ord],
+            oldest_live_at = CASE WHEN p.log_start > p.last_offset THEN u.stamp ELSE p.oldest_live_at END,
+            oldest_txn_at = CASE WHEN p.txns_start > p.last_offset THEN u.stamp ELSE p.oldest_txn_at END,
+            last_write_at = CASE WHEN u.stamp > p.last_write_at + INTERVAL '1 second' THEN u.stamp ELSE p.last_write_at END
+        FROM (
+            SELECT h.ord, h.held, greatest(v_now, h.written, (
+                SELECT t.created_at FROM queen.log_txns AS t
+                WHERE t.partition_id = p_pids[h.ord] AND t.base_offset >= h.floor_off
+                ORDER BY t.base_offset DESC LIMIT 1)) AS stamp
+            FROM (SELECT unnest(v_ords), unnest(v_rows), unnest(v_floor), unnest(v_written)) AS h (ord, held, floor_off, written)
+            WHERE (h.ord = ANY (v_skip_ords)) IS NOT TRUE
+            OFFSET 0) AS u
+        WHERE p.ctid = u.held
+        RETURNING u.ord, p.id AS pid, p.last_offset - p_msg_counts[u.ord] + 1 AS base, p.last_offset AS tip, u.stamp
     ), stored AS (
         INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
-        SELECT l.pid, l.base, l.tip, l.stamp, p_blobs[l.ord::INT] FROM lane AS l
+        SELECT l.pid, l.base, l.tip, l.stamp, p_blobs[l.ord] FROM lane AS l
     ), hashed AS (
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
-        SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord::INT] FROM lane AS l
+        SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord] FROM lane AS l
     )
     SELECT jsonb_agg(v.verdict ORDER BY v.ord)
     INTO v_out
     FROM (
-        SELECT l.ord, jsonb_build_object('status', 'queued', 'partitionId', l.pid,
+        SELECT l.ord::BIGINT, jsonb_build_object('status', 'queued', 'partitionId', l.pid,
                    'baseOffset', l.base, 'createdAt', queen.iso_us_v1(l.stamp)) AS verdict
         FROM lane AS l
         UNION ALL
-        SELECT d.ord, d.verdict FROM unnest(v_skip_ords, v_skipped) AS d (ord, verdict)
+        SELECT unnest(v_skip_ords), unnest(v_skipped)
     ) AS v;
     RETURN v_out;
 END
@@ -538,7 +531,9 @@ DECLARE
     v_pids    UUID[];
     v_found   INT;
     v_lanes   INT;
-    v_bad     BOOLEAN;
+    v_seg     INT := 0;
+    v_hashes  BYTEA;
+    v_known   BOOLEAN := TRUE; -- every segment has the id of a lane of its own
     v_at      INT[];
     v_part    JSONB;
     v_out     JSONB[];
@@ -559,20 +554,16 @@ BEGIN
     IF v_tenants IS NULL THEN
         v_tenants := array_fill('00000000-0000-0000-0000-000000000001'::UUID, ARRAY[v_n]);
     END IF;
-    IF v_n = 1 THEN
-        v_lanes := CASE WHEN p_pids[1] IS NOT NULL THEN 1 ELSE 0 END;
-        v_bad := p_msg_counts[1] IS NULL OR p_msg_counts[1] < 1 OR octet_length(p_hashes[1]) IS DISTINCT FROM 16 * p_msg_counts[1]::BIGINT;
-    ELSE
-        SELECT count(DISTINCT u.pid), bool_or(u.n IS NULL OR u.n < 1 OR octet_length(p_hashes[u.ord::INT]) IS DISTINCT FROM 16 * u.n::BIGINT)
-        INTO v_lanes, v_bad
-        FROM unnest(p_pids, p_msg_counts) WITH ORDINALITY AS u (pid, n, ord);
-    END IF;
-    IF v_bad THEN
-        RAISE EXCEPTION 'QPUSH bad segment: a count below 1 or hashes of another length'
-            USING ERRCODE = 'invalid_parameter_value';
-    END IF;
+    FOREACH v_hashes IN ARRAY p_hashes LOOP
+        v_seg := v_seg + 1;
+        IF (p_msg_counts[v_seg] > 0 AND octet_length(v_hashes) = 16 * p_msg_counts[v_seg]::BIGINT) IS NOT TRUE THEN
+            RAISE EXCEPTION 'QPUSH bad segment: a count below 1 or hashes of another length'
+                USING ERRCODE = 'invalid_parameter_value';
+        END IF;
+        v_known := v_known AND p_pids[v_seg] IS NOT NULL AND array_position(p_pids, p_pids[v_seg]) = v_seg;
+    END LOOP;
 
-    IF v_lanes = v_n THEN
+    IF v_known THEN
         RETURN queen.log_push_lanes_v1(p_pids, p_msg_counts, p_hashes, p_verified, p_blobs, NULL, p_pids, p_windows,
             p_suspect_segs, p_suspect_bases, p_wait_ms, p_queues, p_partitions, v_tenants);
     END IF;

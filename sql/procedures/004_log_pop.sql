@@ -58,8 +58,12 @@ DECLARE
     v_flags INTEGER;
     v_at    INTEGER;
     v_bytes INTEGER;
-    v_size  BIGINT := 0;
+    v_size  BIGINT;
 BEGIN
+    -- What the packer writes for 256 bytes to 64 KiB, in as few steps as can be.
+    IF substring(v_head FROM 1 FOR 5) = '\x28b52ffd60'::bytea AND octet_length(v_head) > 6 THEN
+        RETURN 256::BIGINT + get_byte(v_head, 5) + 256 * get_byte(v_head, 6);
+    END IF;
     IF octet_length(v_head) < 6 OR substring(v_head FROM 1 FOR 4) <> '\x28b52ffd'::bytea THEN
         RETURN octet_length(p);
     END IF;
@@ -74,6 +78,7 @@ BEGIN
     IF v_bytes = 8 AND get_byte(v_head, v_at + 7) > 127 THEN
         RETURN 9223372036854775807; -- beyond BIGINT, and beyond anything storable
     END IF;
+    v_size := 0;
     FOR i IN REVERSE v_bytes - 1..0 LOOP
         v_size := v_size << 8 | get_byte(v_head, v_at + i);
     END LOOP;
@@ -1250,12 +1255,11 @@ $$;
 -- what queen.log_pop_lanes_v1 does for lanes that hold nothing back and whose
 -- cursors exist and are free; the others are left alone and get no row. lane_at and
 -- seg_at are positions among the claims, the slices of a claim ascend, and blobs
--- holds NULL for what the caller says it holds.
+-- holds NULL for what the caller says it holds, one segment of each lane.
 --
--- One statement, because executor start-up is most of what a small pop costs
--- (measured in a loop on one session with fsync off, each round with its commits;
--- pops of one message, 1, 8 and 32 lanes: 265, 556 and 1425 us in one call, 248,
--- 1284 and 6905 us with one call of plain statements for each lane).
+-- Starting its statements is most of what a small pop costs: so there is one that reads
+-- and one that writes, both plain, and the budgets are counted down in between. Offsets
+-- have no holes from the first segment that is read, so that a budget bounds the range.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_multi_v1(UUID, TEXT, TEXT, TEXT[], INTEGER[], INTEGER[], TEXT[], BIGINT[], BOOLEAN[], BOOLEAN,
                                                UUID[], BIGINT[], TIMESTAMPTZ[]);
@@ -1288,96 +1292,102 @@ CREATE FUNCTION queen.log_pop_multi_v1(
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_now TIMESTAMPTZ := clock_timestamp();
+    v_now    TIMESTAMPTZ := clock_timestamp();
+    v_seg    RECORD;
+    v_n      INTEGER := 0; -- lanes that gave something
+    v_take   INTEGER;
+    v_bytes  BIGINT;       -- that the claim at hand has left
+    v_moved  INTEGER;
+    l_rows   TID[];
+    l_firsts BIGINT[];
+    l_ends   BIGINT[];
+    l_took   INTEGER[];
 BEGIN
-    WITH lane AS MATERIALIZED (
-        SELECT u.at::int AS at, p.id, p.last_offset, c.committed + 1 AS wanted, c.attempt_offset, c.attempt_count,
-               GREATEST(u.budget, 1) AS budget, u.bytes, u.worker,
-               CASE WHEN u.lease > 0 THEN u.lease WHEN q.lease_time > 0 THEN q.lease_time ELSE 60 END AS lease
-        FROM queen.queues AS q
-        CROSS JOIN unnest(p_partitions, p_budgets, p_leases, p_workers, p_max_bytes, p_skip_window)
-            WITH ORDINALITY AS u (name, budget, lease, worker, bytes, skip, at)
-        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
-        JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-        WHERE q.tenant_id = p_tenant AND q.name = p_queue
-          AND COALESCE(q.delayed_processing, 0) <= 0 AND (u.skip OR COALESCE(q.window_buffer, 0) <= 0)
-          AND EXISTS (SELECT 1 FROM queen.consumer_groups_metadata AS m
-                      WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = q.id
-                        AND m.partition_name = '' AND m.namespace = '' AND m.task = '')
-          AND p.last_offset > c.committed
-          AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
-        FOR UPDATE OF c SKIP LOCKED
-    ), counted AS (
-        SELECT l.at, l.id, l.bytes, s.base_offset, s.created_at, s.blob, substring(s.blob FROM 1 FOR 9) AS head,
-               s.end_offset - s.base_offset + 1 AS count, GREATEST(l.wanted - s.base_offset, 0) AS start,
-               LEAST(s.n, l.budget - s.before) AS take
-        FROM lane AS l
+    FOR v_seg IN
+        SELECT u.at, q.lease_time, p.id, p.last_offset, c.ctid AS cursor_row, c.attempt_offset, c.attempt_count, s.*
+        FROM (SELECT x.id, x.lease_time, x.window_buffer FROM queen.queues AS x
+              WHERE x.tenant_id = p_tenant AND x.name = p_queue AND COALESCE(x.delayed_processing, 0) <= 0
+                AND EXISTS (SELECT FROM queen.consumer_groups_metadata AS m
+                            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id = x.id
+                              AND m.partition_name = '' AND m.namespace = '' AND m.task = '' OFFSET 0)
+              OFFSET 0) AS q
         CROSS JOIN LATERAL (
-            SELECT g.base_offset, g.end_offset, g.created_at, g.blob, g.n, sum(g.n) OVER (ORDER BY g.base_offset)::bigint - g.n AS before
-            FROM (
-                SELECT x.base_offset, x.end_offset, x.created_at, x.blob, x.end_offset - GREATEST(x.base_offset, l.wanted) + 1 AS n
-                FROM queen.log_segments AS x
-                WHERE x.partition_id = l.id AND x.base_offset >= COALESCE((
-                    SELECT h.base_offset FROM (
-                        SELECT y.base_offset, y.end_offset FROM queen.log_segments AS y
-                        WHERE y.partition_id = l.id AND y.base_offset <= l.wanted
-                        ORDER BY y.base_offset DESC LIMIT 1) AS h
-                    WHERE h.end_offset >= l.wanted), l.wanted)
-                ORDER BY x.base_offset
-                LIMIT l.budget
-            ) AS g
-        ) AS s
-        WHERE s.before < l.budget
-    ), weighed AS (
-        SELECT w.*, sum(w.size * w.take / w.count) OVER (PARTITION BY w.at ORDER BY w.base_offset)::bigint - w.size * w.take / w.count AS spent
-        FROM (
-            -- The headers that the packer writes are read here; log_blob_size knows all.
-            SELECT c.*, CASE
-                   WHEN octet_length(c.head) < 9 OR substring(c.head FROM 1 FOR 4) <> '\x28b52ffd'::bytea THEN queen.log_blob_size(c.blob)
-                   WHEN get_byte(c.head, 4) = 32 THEN get_byte(c.head, 5)
-                   WHEN get_byte(c.head, 4) = 96 THEN 256 + get_byte(c.head, 5) + 256 * get_byte(c.head, 6)
-                   ELSE LEAST(queen.log_blob_size(c.blob), 2147483647) END AS size
-            FROM counted AS c
-        ) AS w
-    ), slice AS MATERIALIZED (
-        SELECT w.at, w.id, w.base_offset, w.created_at, w.blob, w.count::int AS count, w.start::int AS start,
-               GREATEST(CASE WHEN w.size * w.take / w.count > w.bytes - w.spent
-                             THEN LEAST(w.take, (w.bytes - w.spent) * w.count / GREATEST(w.size, 1)) ELSE w.take END, 1)::int AS take
-        FROM weighed AS w
-        WHERE w.spent = 0 OR w.spent < w.bytes
-          AND (w.size * w.take / w.count <= w.bytes - w.spent OR (w.bytes - w.spent) * w.count >= w.size)
-    ), batch AS MATERIALIZED (
-        SELECT l.at, l.id, l.last_offset, l.worker, l.lease, b.first, b.until, b.took,
-               CASE WHEN NOT p_auto_ack AND l.attempt_offset = b.first THEN l.attempt_count + 1 ELSE 1 END AS try
-        FROM (SELECT s.at, min(s.base_offset + s.start) AS first, max(s.base_offset + s.start + s.take) - 1 AS until, sum(s.take) AS took
-              FROM slice AS s GROUP BY s.at) AS b
-        JOIN lane AS l ON l.at = b.at
-    ), claim AS (
+            SELECT i AS at FROM generate_subscripts(p_partitions, 1) AS i
+            WHERE p_skip_window[i] OR COALESCE(q.window_buffer, 0) <= 0 OFFSET 0) AS u
+        CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, p_partitions[u.at]) AS p
+        CROSS JOIN LATERAL (
+            SELECT x.ctid, x.attempt_offset, x.attempt_count, GREATEST(x.committed + 1, p.log_start) AS wanted
+            FROM queen.log_consumers AS x
+            WHERE x.partition_id = p.id AND x.consumer_group = p_group AND x.committed < p.last_offset
+              AND (x.worker_id IS NULL OR x.lease_expires_at IS NULL OR x.lease_expires_at < v_now)
+            FOR UPDATE SKIP LOCKED) AS c
+        CROSS JOIN LATERAL (
+            SELECT g.base_offset AS base, g.created_at, g.blob, LEAST(queen.log_blob_size(g.blob), 2147483647) AS size,
+                   (g.end_offset - g.base_offset + 1)::int AS count, GREATEST(c.wanted, g.base_offset) AS first,
+                   LEAST(g.end_offset + 1, c.wanted + GREATEST(p_budgets[u.at], 1)) AS beyond
+            FROM queen.log_segments AS g
+            WHERE g.partition_id = p.id AND g.end_offset >= c.wanted AND g.base_offset < c.wanted + GREATEST(p_budgets[u.at], 1)
+              AND g.base_offset >= COALESCE((
+                  SELECT h.base_offset FROM queen.log_segments AS h
+                  WHERE h.partition_id = p.id AND h.base_offset <= c.wanted
+                  ORDER BY h.base_offset DESC LIMIT 1), c.wanted)
+            ORDER BY g.base_offset) AS s
+    LOOP
+        IF lane_at[v_n] IS DISTINCT FROM v_seg.at THEN
+            v_n := v_n + 1;
+            v_bytes := p_max_bytes[v_seg.at];
+            lane_at[v_n] := v_seg.at;
+            lane_pid[v_n] := v_seg.id;
+            lane_last[v_n] := v_seg.last_offset;
+            lane_try[v_n] := CASE WHEN NOT p_auto_ack AND v_seg.attempt_offset = v_seg.first THEN v_seg.attempt_count + 1 ELSE 1 END;
+            l_rows[v_n] := v_seg.cursor_row;
+            l_firsts[v_n] := v_seg.first;
+        END IF;
+        v_take := (v_seg.beyond - v_seg.first)::int;
+        v_bytes := v_bytes - v_seg.size * v_take / v_seg.count;
+        IF v_bytes < 0 THEN
+            -- As many as the rest pays for; the first message of a claim in any case.
+            v_take := GREATEST(GREATEST(v_bytes + v_seg.size * v_take / v_seg.count, 0) * v_seg.count / GREATEST(v_seg.size, 1),
+                               (l_firsts[v_n] = v_seg.first)::int);
+            CONTINUE WHEN v_take = 0;
+        END IF;
+        l_ends[v_n] := v_seg.first + v_take - 1;
+        l_took[v_n] := COALESCE(l_took[v_n], 0) + v_take;
+        seg_at := seg_at || v_seg.at;
+        seg_base := seg_base || v_seg.base;
+        seg_start := seg_start || (v_seg.first - v_seg.base)::int;
+        seg_take := seg_take || v_take;
+        seg_count := seg_count || v_seg.count;
+        seg_time := seg_time || queen.iso_us_v1(v_seg.created_at);
+        blobs := blobs || CASE WHEN p_known_bases[array_position(p_known_pids, v_seg.id)] = v_seg.base
+                                    AND p_known_times[array_position(p_known_pids, v_seg.id)] = v_seg.created_at
+                               THEN NULL ELSE v_seg.blob END;
+    END LOOP;
+
+    IF v_n = 0 THEN
+        RETURN;
+    ELSIF p_auto_ack THEN
         UPDATE queen.log_consumers AS c
-        SET committed = CASE WHEN p_auto_ack THEN b.until ELSE c.committed END,
-            batch_end = CASE WHEN p_auto_ack THEN NULL ELSE b.until END,
-            worker_id = CASE WHEN p_auto_ack THEN NULL ELSE b.worker END,
-            lease_acquired_at = CASE WHEN p_auto_ack THEN NULL ELSE v_now END,
-            lease_expires_at = CASE WHEN p_auto_ack THEN NULL ELSE v_now + make_interval(secs => b.lease) END,
-            attempt_count = CASE WHEN p_auto_ack THEN c.attempt_count ELSE b.try END,
-            attempt_offset = CASE WHEN p_auto_ack THEN c.attempt_offset ELSE b.first END,
-            total_consumed = c.total_consumed + CASE WHEN p_auto_ack THEN b.took ELSE 0 END
-        FROM batch AS b
-        WHERE c.partition_id = b.id AND c.partition_id = ANY (ARRAY(SELECT x.id FROM batch AS x)) AND c.consumer_group = p_group
-    )
-    SELECT b.at, b.id, b.try, b.last, s.at, s.base, s.start, s.take, s.count, s.time, s.blobs
-    INTO lane_at, lane_pid, lane_try, lane_last, seg_at, seg_base, seg_start, seg_take, seg_count, seg_time, blobs
-    FROM (SELECT array_agg(b.at) AS at, array_agg(b.id) AS id, array_agg(b.try) AS try, array_agg(b.last_offset) AS last FROM batch AS b) AS b,
-         (SELECT array_agg(s.at) AS at, array_agg(s.base_offset) AS base, array_agg(s.start) AS start, array_agg(s.take) AS take,
-                 array_agg(s.count) AS count, array_agg(queen.iso_us_v1(s.created_at)) AS time,
-                 array_agg(CASE WHEN p_known_pids IS NULL OR NOT EXISTS (
-                                    SELECT 1 FROM unnest(p_known_pids, p_known_bases, p_known_times) AS k (pid, base, at)
-                                    WHERE k.pid = s.id AND k.base = s.base_offset AND k.at = s.created_at)
-                                THEN s.blob END) AS blobs
-          FROM slice AS s) AS s;
+        SET committed = l_ends[i], batch_end = NULL, worker_id = NULL, lease_acquired_at = NULL, lease_expires_at = NULL,
+            total_consumed = c.total_consumed + l_took[i]
+        FROM generate_series(1, v_n) AS i
+        WHERE c.ctid = l_rows[i];
+    ELSE
+        UPDATE queen.log_consumers AS c
+        SET batch_end = l_ends[i], worker_id = p_workers[lane_at[i]], attempt_count = lane_try[i], attempt_offset = l_firsts[i],
+            lease_acquired_at = v_now, lease_expires_at = v_now + INTERVAL '1 second' * CASE
+                WHEN p_leases[lane_at[i]] > 0 THEN p_leases[lane_at[i]] WHEN v_seg.lease_time > 0 THEN v_seg.lease_time ELSE 60 END
+        FROM generate_series(1, v_n) AS i
+        WHERE c.ctid = l_rows[i];
+    END IF;
+    GET DIAGNOSTICS v_moved = ROW_COUNT;
+    ASSERT v_moved = v_n, 'QPOP a locked cursor has moved';
 END
 $$;
 COMMIT;
@@ -1479,11 +1489,20 @@ END
 $$;
 COMMIT;
 
+-- Whether a caller says that it holds the segment of a lane and a time. The segments of a
+-- bundle share their time; without p_pids it counts in every lane.
+CREATE OR REPLACE FUNCTION queen.log_pop_known_v1(p_pid UUID, p_at TIMESTAMPTZ, p_pids UUID[], p_times TIMESTAMPTZ[])
+RETURNS BOOLEAN
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT p_at = ANY (p_times) AND (array_positions(p_times, p_at) && array_positions(p_pids, p_pid)) IS NOT FALSE
+$$;
+
 -- What queen.log_pop_list_v1 does, in rows in place of documents. p_partitions names
 -- no candidate twice. Kinds of rows:
 --   slice     a part of a segment to deliver, in serve order. r_ord is the place of
---             the lane among the candidates. In the place of a blob whose creation
---             time is one of p_known there is NULL: the caller holds such a segment,
+--             the lane among the candidates. In the place of a blob that
+--             log_pop_known_v1 names there is NULL: the caller holds such a segment,
 --             and looks whether it is this one
 --   took      the last offset of a lane, where its slices do not say it
 --   empty, leased (until a time), locked (leased, but by no lease that is known)
@@ -1493,6 +1512,8 @@ COMMIT;
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN,
                                                   TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_span_set_v1(UUID, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN,
+                                                  TIMESTAMPTZ[], UUID[]);
 CREATE FUNCTION queen.log_pop_span_set_v1(
     p_queue_id       UUID,
     p_group          TEXT,
@@ -1505,7 +1526,8 @@ CREATE FUNCTION queen.log_pop_span_set_v1(
     p_sub_mode       TEXT,
     p_sub_from       TEXT,
     p_skip_window    BOOLEAN,
-    p_known          TIMESTAMPTZ[]
+    p_known          TIMESTAMPTZ[],
+    p_known_pids     UUID[] DEFAULT NULL
 )
 RETURNS TABLE (r_kind TEXT, r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER, r_base BIGINT, r_start_idx INTEGER,
                r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_until TIMESTAMPTZ, r_blob BYTEA)
@@ -1545,7 +1567,7 @@ BEGIN
         r_take := v_row.r_take;
         r_msg_count := v_row.r_msg_count;
         r_created_at := v_row.r_created_at;
-        r_blob := CASE WHEN v_row.r_created_at = ANY (p_known) THEN NULL ELSE v_row.r_blob END;
+        r_blob := CASE WHEN queen.log_pop_known_v1(v_row.r_pid, v_row.r_created_at, p_known_pids, p_known) THEN NULL ELSE v_row.r_blob END;
         RETURN NEXT;
     END LOOP;
 
@@ -1590,6 +1612,8 @@ COMMIT;
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
                                               BIGINT, TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
+                                              BIGINT, TIMESTAMPTZ[], UUID[]);
 CREATE FUNCTION queen.log_pop_span_v1(
     p_queue          TEXT,
     p_group          TEXT,
@@ -1604,7 +1628,8 @@ CREATE FUNCTION queen.log_pop_span_v1(
     p_skip_window    BOOLEAN,
     p_tenant         UUID,
     p_max_bytes      BIGINT,
-    p_known          TIMESTAMPTZ[]
+    p_known          TIMESTAMPTZ[],
+    p_known_pids     UUID[] DEFAULT NULL
 )
 RETURNS TABLE (r_kind TEXT, r_ord INTEGER, r_pid UUID, r_last_offset BIGINT, r_attempt INTEGER, r_base BIGINT, r_start_idx INTEGER,
                r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_until TIMESTAMPTZ, r_blob BYTEA)
@@ -1630,13 +1655,15 @@ DECLARE
     v_lane  INTEGER := 0; -- the last candidate that was come to
     v_asked INTEGER := 0; -- up to which one those without a cursor were sought
     v_fresh UUID[];
+    v_row   TID;
+    v_moved INTEGER;
     v_from  BIGINT;
     v_tries INTEGER;
     v_size  BIGINT;
     v_cost  BIGINT;
     -- The lanes that gave something.
     v_n     INTEGER := 0;
-    l_ords INTEGER[] := '{}'; l_pids UUID[]; l_firsts BIGINT[]; l_ends BIGINT[]; l_took INTEGER[];
+    l_ords INTEGER[] := '{}'; l_rows TID[]; l_firsts BIGINT[]; l_ends BIGINT[]; l_took INTEGER[];
 BEGIN
     SELECT q.id, CASE WHEN p_lease_seconds > 0 THEN p_lease_seconds WHEN q.lease_time > 0 THEN q.lease_time ELSE 60 END,
            COALESCE(q.delayed_processing, 0) <= 0 AND (p_skip_window OR COALESCE(q.window_buffer, 0) <= 0), m.queue_id IS NOT NULL
@@ -1651,7 +1678,7 @@ BEGIN
         PERFORM set_config('queen.pop_max_bytes', v_bytes::text, TRUE);
         RETURN QUERY
         SELECT * FROM queen.log_pop_span_set_v1(v_queue, p_group, p_partitions, p_budget, p_lease_seconds, p_worker, p_auto_ack,
-                                                p_max_partitions, p_sub_mode, p_sub_from, p_skip_window, p_known);
+                                                p_max_partitions, p_sub_mode, p_sub_from, p_skip_window, p_known, p_known_pids);
         IF NOT v_known THEN
             r_kind := 'unseeded';
             RETURN NEXT;
@@ -1665,17 +1692,12 @@ BEGIN
         v_room := v_max - v_n;
         -- A fetch locks a lane when the one before it has been read to its end.
         OPEN c_next NO SCROLL FOR
-            SELECT l.ord::int, l.id, l.last_offset, l.attempt_offset, l.attempt_count, s.base_offset,
+            SELECT l.ord::int, l.id, l.last_offset, l.cursor_row, l.attempt_offset, l.attempt_count, s.base_offset,
                    GREATEST(l.wanted - s.base_offset, 0)::int, (s.end_offset - s.base_offset + 1)::int, s.created_at,
-                   CASE WHEN s.created_at = ANY (p_known) THEN NULL ELSE s.blob END,
-                   -- The headers that the packer writes are read here; log_blob_size knows all.
-                   CASE WHEN substring(s.head FROM 1 FOR 4) <> '\x28b52ffd'::bytea THEN octet_length(s.blob)
-                        WHEN octet_length(s.head) < 9 THEN queen.log_blob_size(s.blob)
-                        WHEN get_byte(s.head, 4) = 32 THEN get_byte(s.head, 5)
-                        WHEN get_byte(s.head, 4) = 96 THEN 256 + get_byte(s.head, 5) + 256 * get_byte(s.head, 6)
-                        ELSE LEAST(queen.log_blob_size(s.blob), 2147483647) END
+                   CASE WHEN queen.log_pop_known_v1(l.id, s.created_at, p_known_pids, p_known) THEN NULL ELSE s.blob END,
+                   LEAST(queen.log_blob_size(s.blob), 2147483647)
             FROM (
-                SELECT u.ord, p.id, p.last_offset, c.committed + 1 AS wanted, c.attempt_offset, c.attempt_count
+                SELECT u.ord, p.id, p.last_offset, c.ctid AS cursor_row, c.committed + 1 AS wanted, c.attempt_offset, c.attempt_count
                 FROM unnest(p_partitions) WITH ORDINALITY AS u (name, ord)
                 CROSS JOIN LATERAL queen.log_partition_named_v1(v_queue, u.name) AS p
                 JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
@@ -1686,7 +1708,7 @@ BEGIN
                 FOR UPDATE OF c SKIP LOCKED
             ) AS l
             LEFT JOIN LATERAL (
-                SELECT g.base_offset, g.end_offset, g.created_at, g.blob, substring(g.blob FROM 1 FOR 9) AS head
+                SELECT g.base_offset, g.end_offset, g.created_at, g.blob
                 FROM queen.log_segments AS g
                 WHERE g.partition_id = l.id AND g.end_offset >= l.wanted
                   AND g.base_offset >= COALESCE((
@@ -1696,7 +1718,7 @@ BEGIN
                 ORDER BY g.base_offset
             ) AS s ON TRUE;
         LOOP
-            FETCH c_next INTO r_ord, r_pid, r_last_offset, v_from, v_tries, r_base, r_start_idx, r_msg_count, r_created_at, r_blob, v_size;
+            FETCH c_next INTO r_ord, r_pid, r_last_offset, v_row, v_from, v_tries, r_base, r_start_idx, r_msg_count, r_created_at, r_blob, v_size;
             IF (r_ord IS NULL AND v_room > 0 OR r_ord > v_lane + 1) AND v_asked < COALESCE(r_ord - 1, v_count) THEN
                 -- Candidates were passed over. Those that are new to the group get their
                 -- cursors, and are come to in their turn.
@@ -1740,7 +1762,7 @@ BEGIN
                 v_room := v_room - 1;
                 v_n := v_n + 1;
                 l_ords[v_n] := r_ord;
-                l_pids[v_n] := r_pid;
+                l_rows[v_n] := v_row;
                 l_firsts[v_n] := r_base + r_start_idx;
                 r_attempt := CASE WHEN p_auto_ack OR v_from IS DISTINCT FROM r_base + r_start_idx THEN 1 ELSE v_tries + 1 END;
             END IF;
@@ -1761,17 +1783,19 @@ BEGIN
         UPDATE queen.log_consumers AS c
         SET committed = t.upto, batch_end = NULL, worker_id = NULL, lease_expires_at = NULL, lease_acquired_at = NULL,
             total_consumed = c.total_consumed + t.took
-        FROM unnest(l_pids, l_ends, l_took) AS t (pid, upto, took)
-        WHERE c.partition_id = t.pid AND c.partition_id = ANY (l_pids) AND c.consumer_group = p_group;
+        FROM unnest(l_rows, l_ends, l_took) AS t (cursor_row, upto, took)
+        WHERE c.ctid = t.cursor_row;
     ELSE
         UPDATE queen.log_consumers AS c
         SET worker_id = p_worker, lease_acquired_at = v_now, batch_end = t.upto,
             lease_expires_at = v_now + make_interval(secs => v_lease),
             attempt_count = CASE WHEN c.attempt_offset = t.start THEN c.attempt_count + 1 ELSE 1 END,
             attempt_offset = t.start
-        FROM unnest(l_pids, l_firsts, l_ends) AS t (pid, start, upto)
-        WHERE c.partition_id = t.pid AND c.partition_id = ANY (l_pids) AND c.consumer_group = p_group;
+        FROM unnest(l_rows, l_firsts, l_ends) AS t (cursor_row, start, upto)
+        WHERE c.ctid = t.cursor_row;
     END IF;
+    GET DIAGNOSTICS v_moved = ROW_COUNT;
+    ASSERT v_n = 0 OR v_moved = v_n, 'QPOP a locked cursor has moved';
 
     -- Of the candidates that gave nothing, those after the end of a budget get no
     -- verdict. None is pending and free: another transaction has it.

@@ -172,25 +172,46 @@ BEGIN
 END
 $$;
 
+-- The hashes of the offsets in (p_after, p_end], one after the other; fewer where a
+-- sidecar row is missing. One row of a single SELECT, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_span_hashes_v1(p_pid UUID, p_after BIGINT, p_end BIGINT)
+RETURNS TABLE (hashes BYTEA)
+LANGUAGE sql STABLE
+AS $$
+    SELECT string_agg(s.part, ''::BYTEA)
+    FROM (
+        SELECT substr(t.hashes, 1 + 16 * greatest(p_after + 1 - t.base_offset, 0)::INT,
+                   16 * (least(t.end_offset, p_end) - greatest(t.base_offset, p_after + 1) + 1)::INT) AS part
+        FROM queen.log_txns AS t
+        WHERE t.partition_id = p_pid AND t.base_offset <= p_end AND t.end_offset > p_after
+          AND t.base_offset >= (
+              SELECT f.base_offset FROM queen.log_txns AS f
+              WHERE f.partition_id = p_pid AND f.base_offset <= p_after + 1
+              ORDER BY f.base_offset DESC LIMIT 1)
+        ORDER BY t.base_offset
+    ) AS s
+$$;
+
 -- Full-batch advances of many cursors in one transaction, answered in input
 -- order. A second row for one cursor finds the lease gone and is rejected.
 -- Without p_wait a row that somebody has locked is left alone and answered
 -- "busy", so that one held cursor does not hold up the others.
 --
--- One statement locks all rows in order and updates those that are good.
--- Measured, microseconds of the server's CPU for a call, its transaction included,
--- and bytes of WAL for a row:
+-- A caller that has not delivered a batch does not know its end, and names its
+-- messages in p_hashes: 16 bytes each, no two equal, NULL for the other rows. Unless
+-- they are the leased batch, whole and in order, the row is refused.
 --
---     rows in the call                      1     8    32   128   WAL
---     log_ack_at_v1 for each               65   200   690  2250   115
---     the same, skipping locked rows       70   250   760  3500   171
---     this, skipping locked rows          130   215   620  2200   171
+-- Starting a statement is most of what a small call costs, so the one that does the
+-- work is as plain as can be, and reasons are sought only for what it has left. Arrays
+-- are unnested in a select list, which stores none of them. A version of a row that is
+-- newer than the statement has another ctid, and counts as busy.
 --
 -- One row is the business of log_ack_at_v1. The settings keep the plan a lookup by
 -- primary key for each row under any statistics, and keep it from being made anew
 -- with every call (400 us for one row).
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[]);
+DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[], BOOLEAN, BOOLEAN);
 CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
     p_pids    TEXT[],
     p_groups  TEXT[],
@@ -198,7 +219,8 @@ CREATE OR REPLACE FUNCTION queen.log_ack_multi_v1(
     p_workers TEXT[],
     p_counts  INT[],
     p_whole   BOOLEAN DEFAULT FALSE,
-    p_wait    BOOLEAN DEFAULT TRUE
+    p_wait    BOOLEAN DEFAULT TRUE,
+    p_hashes  BYTEA[] DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -212,11 +234,15 @@ AS $$
 DECLARE
     v_n       INT := COALESCE(cardinality(p_pids), 0);
     v_pids    UUID[] := p_pids::UUID[];
+    v_ends    BIGINT[] := p_ends;
+    v_unlike  INT[]; -- the rows whose hashes are not their batch
+    v_done    INT[];
     v_results JSONB;
 BEGIN
     IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_groups), 0), COALESCE(cardinality(p_ends), 0),
-        COALESCE(cardinality(p_workers), 0), COALESCE(cardinality(p_counts), 0)) THEN
+        COALESCE(cardinality(p_workers), 0), COALESCE(cardinality(p_counts), 0))
+       OR cardinality(p_hashes) <> v_n THEN
         RAISE EXCEPTION 'QACKM misaligned arrays: % partitions, % groups, % ends, % workers, % counts', v_n,
             cardinality(p_groups), cardinality(p_ends), cardinality(p_workers), cardinality(p_counts)
             USING ERRCODE = 'invalid_parameter_value';
@@ -231,49 +257,56 @@ BEGIN
         FOR UPDATE OF l;
     END IF;
 
-    WITH held AS MATERIALIZED (
-        SELECT u.ord, u.upto, u.worker, u.n, l.*
-        FROM unnest(v_pids, p_groups, p_ends, p_workers, p_counts) WITH ORDINALITY AS u (pid, grp, upto, worker, n, ord)
-        JOIN queen.log_consumers AS l ON l.partition_id = u.pid AND l.consumer_group = u.grp
-        ORDER BY l.partition_id, l.consumer_group COLLATE "C", u.ord
-        FOR UPDATE OF l SKIP LOCKED
-    ), judged AS MATERIALIZED (
-        SELECT h.*, queen.log_position_fault_v1(h.worker, h.upto, p_whole, h.worker_id, h.lease_expires_at, h.batch_end,
-                        h.attempt_offset, h.committed) AS fault
-        FROM held AS h
-    ), good AS MATERIALIZED (
-        SELECT DISTINCT ON (j.partition_id, j.consumer_group) j.*
-        FROM judged AS j
-        WHERE j.fault IS NULL
-        ORDER BY j.partition_id, j.consumer_group, j.ord
-    ), done AS (
+    IF p_hashes IS NOT NULL THEN
+        SELECT array_agg(COALESCE(b.batch_end, u.upto) ORDER BY u.ord),
+               array_agg(u.ord) FILTER (WHERE u.hashes IS NOT NULL AND b.batch_end IS NULL)
+        INTO v_ends, v_unlike
+        FROM (SELECT generate_series(1, v_n), unnest(v_pids), unnest(p_groups), unnest(p_ends), unnest(p_workers), unnest(p_hashes))
+             AS u (ord, pid, grp, upto, worker, hashes)
+        LEFT JOIN LATERAL (
+            SELECT c.batch_end FROM queen.log_consumers AS c
+            WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND c.worker_id = u.worker
+              AND 16 * (c.batch_end - c.committed) = octet_length(u.hashes)
+              AND u.hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(c.partition_id, c.committed, c.batch_end) AS s)
+            OFFSET 0) AS b ON TRUE;
+    END IF;
+
+    WITH done AS (
         UPDATE queen.log_consumers AS l
-        SET committed = CASE WHEN g.upto IS NULL THEN g.committed ELSE greatest(g.committed, least(g.upto, g.batch_end)) END,
+        SET committed = CASE WHEN u.upto IS NULL THEN l.committed ELSE greatest(l.committed, least(u.upto, l.batch_end)) END,
             worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
-            batch_retry_count = CASE WHEN g.upto >= g.batch_end THEN 0 ELSE g.batch_retry_count END,
-            attempt_offset = CASE WHEN g.upto >= g.batch_end THEN NULL ELSE g.attempt_offset END,
-            attempt_count = CASE WHEN g.upto >= g.batch_end THEN 0 ELSE g.attempt_count END,
-            total_consumed = g.total_consumed + CASE WHEN g.upto IS NULL THEN 0 ELSE greatest(COALESCE(g.n, 0), 0) END
-        FROM good AS g
-        WHERE l.partition_id = g.partition_id AND l.consumer_group = g.consumer_group
-        RETURNING g.ord, CASE WHEN g.upto IS NULL THEN 0 ELSE greatest(COALESCE(g.n, 0), 0) END AS acked
-    ), verdicts AS (
-        SELECT d.ord, TRUE AS ok, d.acked, NULL AS error FROM done AS d
-        UNION ALL
-        SELECT j.ord, FALSE, 0, COALESCE(j.fault,
-            CASE WHEN COALESCE(j.worker, '') = '' THEN 'no leased batch' ELSE 'invalid or expired lease' END)
-        FROM judged AS j
-        WHERE j.ord NOT IN (SELECT g.ord FROM good AS g)
-        UNION ALL
-        SELECT u.ord, FALSE, 0, CASE WHEN NOT p_wait AND EXISTS (
-                SELECT FROM queen.log_consumers AS l WHERE l.partition_id = u.pid AND l.consumer_group = u.grp)
-            THEN 'busy' ELSE 'consumer not found' END
-        FROM unnest(v_pids, p_groups) WITH ORDINALITY AS u (pid, grp, ord)
-        WHERE u.ord NOT IN (SELECT j.ord FROM judged AS j)
+            batch_retry_count = CASE WHEN u.upto >= l.batch_end THEN 0 ELSE l.batch_retry_count END,
+            attempt_offset = CASE WHEN u.upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
+            attempt_count = CASE WHEN u.upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
+            total_consumed = l.total_consumed + CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END
+        FROM (SELECT generate_series(1, v_n), unnest(v_pids), unnest(p_groups), unnest(v_ends), unnest(p_workers), unnest(p_counts))
+             AS u (ord, pid, grp, upto, worker, n)
+        CROSS JOIN LATERAL (
+            SELECT c.ctid FROM queen.log_consumers AS c
+            WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND (u.ord = ANY (v_unlike)) IS NOT TRUE
+              AND queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
+                      c.attempt_offset, c.committed) IS NULL
+            FOR UPDATE SKIP LOCKED) AS held
+        WHERE l.ctid = held.ctid
+        RETURNING u.ord, CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END AS acked
     )
-    SELECT jsonb_agg(jsonb_build_object('ok', v.ok, 'acked', v.acked, 'error', v.error) ORDER BY v.ord)
-    INTO v_results
-    FROM verdicts AS v;
+    SELECT array_agg(d.ord), jsonb_agg(jsonb_build_object('ok', TRUE, 'acked', d.acked, 'error', NULL))
+    INTO v_done, v_results
+    FROM (SELECT * FROM done ORDER BY ord) AS d;
+
+    IF cardinality(v_done) IS DISTINCT FROM v_n THEN
+        SELECT jsonb_agg(COALESCE(v_results -> (array_position(v_done, u.ord::INT) - 1),
+                   jsonb_build_object('ok', FALSE, 'acked', 0, 'error', COALESCE(
+                       CASE WHEN c.partition_id IS NULL THEN 'consumer not found' END,
+                       queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
+                           c.attempt_offset, c.committed),
+                       CASE WHEN u.ord = ANY (v_unlike) THEN 'not the leased batch' WHEN p_wait THEN 'no leased batch' ELSE 'busy' END)))
+                   ORDER BY u.ord)
+        INTO v_results
+        FROM unnest(v_pids, p_groups, v_ends, p_workers) WITH ORDINALITY AS u (pid, grp, upto, worker, ord)
+        LEFT JOIN LATERAL (
+            SELECT * FROM queen.log_consumers AS l WHERE l.partition_id = u.pid AND l.consumer_group = u.grp OFFSET 0) AS c ON TRUE;
+    END IF;
     RETURN jsonb_build_object('ok', TRUE, 'results', v_results);
 END
 $$;
@@ -319,42 +352,37 @@ AS $$
 DECLARE
     v_now TIMESTAMPTZ := clock_timestamp();
 BEGIN
-    WITH asked AS MATERIALIZED (
-        SELECT u.ord::int AS ord, u.pid, u.grp, u.upto, u.worker, u.n, u.next, u.until, p.last_offset,
-               CASE WHEN u.lease > 0 THEN u.lease WHEN q.lease_time > 0 THEN q.lease_time ELSE 60 END AS lease
-        FROM unnest(p_pids, p_groups, p_ends, p_workers, p_counts, p_next, p_until, p_leases, p_bases, p_times, p_skip)
-             WITH ORDINALITY AS u (pid, grp, upto, worker, n, next, until, lease, base, at, skip, ord)
-        CROSS JOIN LATERAL (SELECT x.queue_id, x.last_offset FROM queen.log_partitions AS x WHERE x.id = u.pid OFFSET 0) AS p
-        CROSS JOIN LATERAL (
-            SELECT x.id, x.tenant_id, x.lease_time FROM queen.queues AS x
-            WHERE x.id = p.queue_id AND COALESCE(x.delayed_processing, 0) <= 0 AND (u.skip OR COALESCE(x.window_buffer, 0) <= 0)
-            OFFSET 0) AS q
-        WHERE u.base <= u.upto + 1 AND u.until > u.upto
-          AND EXISTS (SELECT 1 FROM queen.consumer_groups_metadata AS m
-                      WHERE m.tenant_id = q.tenant_id AND m.consumer_group = u.grp AND m.queue_id = q.id
-                        AND m.partition_name = '' AND m.namespace = '' AND m.task = '' OFFSET 0)
-          AND EXISTS (SELECT 1 FROM queen.log_segments AS s
-                      WHERE s.partition_id = u.pid AND s.base_offset = u.base AND s.created_at = u.at AND s.end_offset >= u.until OFFSET 0)
-        ORDER BY u.pid, u.grp COLLATE "C"
-    ), held AS MATERIALIZED (
-        SELECT a.*
-        FROM asked AS a
-        CROSS JOIN LATERAL (
-            SELECT FROM queen.log_consumers AS c
-            WHERE c.partition_id = a.pid AND c.consumer_group = a.grp
-              AND c.worker_id = a.worker AND c.lease_expires_at >= v_now AND c.batch_end = a.upto AND c.committed < c.attempt_offset
-            FOR UPDATE SKIP LOCKED) AS c
-    ), moved AS (
+    WITH moved AS (
         UPDATE queen.log_consumers AS c
-        SET committed = h.upto, batch_end = h.until, worker_id = h.next,
-            lease_acquired_at = v_now, lease_expires_at = v_now + make_interval(secs => h.lease),
-            batch_retry_count = 0, attempt_offset = h.upto + 1, attempt_count = 1,
-            total_consumed = c.total_consumed + greatest(h.n, 0)
-        FROM held AS h
-        WHERE c.partition_id = h.pid AND c.consumer_group = h.grp
-          AND c.partition_id = ANY (ARRAY(SELECT x.pid FROM held AS x))
+        SET committed = u.upto, batch_end = u.until, worker_id = u.next, lease_acquired_at = v_now,
+            lease_expires_at = v_now + INTERVAL '1 second' * CASE WHEN u.lease > 0 THEN u.lease WHEN q.lease_time > 0 THEN q.lease_time ELSE 60 END,
+            batch_retry_count = 0, attempt_offset = u.upto + 1, attempt_count = 1,
+            total_consumed = c.total_consumed + greatest(u.n, 0)
+        FROM (SELECT generate_subscripts(p_pids, 1), unnest(p_pids), unnest(p_groups), unnest(p_ends), unnest(p_workers), unnest(p_counts),
+                     unnest(p_next), unnest(p_until), unnest(p_leases), unnest(p_bases), unnest(p_times), unnest(p_skip))
+             AS u (ord, pid, grp, upto, worker, n, next, until, lease, base, at, skip)
+        CROSS JOIN LATERAL (
+            SELECT p.id, p.last_offset, x.lease_time
+            FROM queen.log_partitions AS p
+            CROSS JOIN LATERAL (
+                SELECT y.lease_time FROM queen.queues AS y
+                WHERE y.id = p.queue_id AND COALESCE(y.delayed_processing, 0) <= 0 AND (u.skip OR COALESCE(y.window_buffer, 0) <= 0)
+                  AND EXISTS (SELECT FROM queen.consumer_groups_metadata AS m
+                              WHERE m.tenant_id = y.tenant_id AND m.consumer_group = u.grp AND m.queue_id = y.id
+                                AND m.partition_name = '' AND m.namespace = '' AND m.task = '' OFFSET 0)
+                OFFSET 0) AS x
+            WHERE p.id = u.pid
+              AND EXISTS (SELECT FROM queen.log_segments AS s
+                          WHERE s.partition_id = p.id AND s.base_offset = u.base AND s.created_at = u.at AND s.end_offset >= u.until OFFSET 0)
+            OFFSET 0) AS q
+        WHERE u.base <= u.upto + 1 AND u.until > u.upto AND c.ctid = (
+            SELECT h.ctid FROM queen.log_consumers AS h
+            WHERE h.partition_id = q.id AND h.consumer_group = u.grp
+              AND h.worker_id = u.worker AND h.lease_expires_at >= v_now AND h.batch_end = u.upto AND h.committed < h.attempt_offset
+            FOR UPDATE SKIP LOCKED)
+        RETURNING u.ord, q.last_offset
     )
-    SELECT array_agg(h.ord), array_agg(h.last_offset) INTO handed, lasts FROM held AS h;
+    SELECT array_agg(m.ord), array_agg(m.last_offset) INTO handed, lasts FROM moved AS m;
 END
 $$;
 
@@ -647,19 +675,7 @@ BEGIN
       AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
       -- A sidecar row that is missing makes the right side shorter than the span.
       AND l.batch_end - l.committed = v_n
-      AND p_hashes = (
-          SELECT string_agg(s.part, ''::BYTEA)
-          FROM (
-              SELECT substr(t.hashes, 1 + 16 * greatest(l.committed + 1 - t.base_offset, 0)::INT,
-                         16 * (least(t.end_offset, l.batch_end) - greatest(t.base_offset, l.committed + 1) + 1)::INT) AS part
-              FROM queen.log_txns AS t
-              WHERE t.partition_id = l.partition_id AND t.base_offset <= l.batch_end AND t.end_offset > l.committed
-                AND t.base_offset >= (
-                    SELECT max(f.base_offset)
-                    FROM queen.log_txns AS f
-                    WHERE f.partition_id = l.partition_id AND f.base_offset <= l.committed + 1)
-              ORDER BY t.base_offset
-          ) AS s)
+      AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)
     RETURNING l.committed INTO v_off;
     IF FOUND THEN
         RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);

@@ -1,0 +1,70 @@
+package store_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/pgtest"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// BenchmarkPushBundle is the table at the head of 003_log_push.sql: µs of processor time that
+// a session of the server, which has to run on this machine, takes for a segment of a bundle.
+// The forms take turns.
+func BenchmarkPushBundle(b *testing.B) {
+	for _, lanes := range []int{1, 8, 32, 128} {
+		b.Run(fmt.Sprintf("%d lanes", lanes), func(b *testing.B) { benchmarkPushBundle(b, lanes) })
+	}
+}
+
+func benchmarkPushBundle(b *testing.B, lanes int) {
+	db := pgtest.New(b)
+	var queues, names []string
+	var hashes, blobs [][]byte
+	var counts []int32
+	var marks []int64
+	var pids []uuid.UUID
+	for i := range lanes {
+		s := fresh("q", strconv.Itoa(i), 10)
+		v, err := store.New(db).PushMulti(b.Context(), []store.PushSegment{s})
+		require.NoError(b, err)
+		queues, names, pids = append(queues, s.Queue), append(names, s.Partition), append(pids, v[0].PartitionID)
+		hashes, blobs = append(hashes, s.Hashes), append(blobs, make([]byte, 1000))
+		counts, marks = append(counts, 10), append(marks, store.VerifiedMinted)
+	}
+	const each = `SELECT jsonb_agg(queen.log_push_one_v1(q, p, n, h, v, b, id))
+		FROM unnest($1::text[], $2::text[], $3::int[], $4::bytea[], $5::bigint[], $6::bytea[], $7::uuid[]) AS u (q, p, n, h, v, b, id)`
+	const set = `SELECT queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, NULL, $7)`
+	forms := []struct {
+		name, call string
+		pids       []uuid.UUID
+		spent      int64
+	}{{"each", each, nil, 0}, {"each-known", each, pids, 0}, {"set", set, nil, 0}, {"set-known", set, pids, 0}}
+	require.NoError(b, db.Do(b.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, `SET plan_cache_mode = force_generic_plan`)
+		require.NoError(b, err)
+		for b.Loop() {
+			for i, f := range forms {
+				before := processorTime(b, conn.PgConn().PID())
+				for range benchCalls {
+					_, err := conn.Exec(ctx, f.call, queues, names, counts, hashes, marks, blobs, f.pids)
+					require.NoError(b, err)
+				}
+				forms[i].spent += processorTime(b, conn.PgConn().PID()) - before
+			}
+		}
+		return nil
+	}))
+	for _, f := range forms {
+		b.ReportMetric(float64(f.spent)/float64(b.N*benchCalls*lanes)/1e3, "µs/"+f.name)
+	}
+}
+
+// benchCalls are made between two looks at the processor time, which is told late.
+const benchCalls = 10
