@@ -101,6 +101,21 @@ func groupOrDefault(group string) string {
 
 // ParseAck reads the body of POST /api/v1/ack.
 func ParseAck(body []byte) (AckRequest, error) {
+	if item, ok := usualAck(body); ok {
+		return ackRequest(item.Group, item), nil
+	}
+	return parseAck(body)
+}
+
+// ackRequest is items of one group.
+func ackRequest(group string, items ...AckItem) AckRequest {
+	for i := range items {
+		items[i].Group = groupOrDefault(group)
+	}
+	return AckRequest{Items: items}
+}
+
+func parseAck(body []byte) (AckRequest, error) {
 	p, err := newParser(body)
 	if err != nil {
 		return AckRequest{}, err
@@ -112,8 +127,7 @@ func ParseAck(body []byte) (AckRequest, error) {
 	if err := p.finish(); err != nil {
 		return AckRequest{}, err
 	}
-	item.Group = groupOrDefault(item.Group)
-	return AckRequest{Items: []AckItem{item}}, nil
+	return ackRequest(item.Group, item), nil
 }
 
 func (p *parser) ackObject(last *AckItem) (AckItem, error) {
@@ -132,6 +146,13 @@ func (p *parser) ackObject(last *AckItem) (AckItem, error) {
 // ParseAckBatch reads the body of POST /api/v1/ack/batch. The group stands at
 // the top only; an item's own is not read.
 func ParseAckBatch(body []byte) (AckRequest, error) {
+	if items, group, ok := usualAcks(body); ok {
+		return ackRequest(group, items...), nil
+	}
+	return parseAckBatch(body)
+}
+
+func parseAckBatch(body []byte) (AckRequest, error) {
 	p, err := newParser(body)
 	if err != nil {
 		return AckRequest{}, err
@@ -162,10 +183,7 @@ func ParseAckBatch(body []byte) (AckRequest, error) {
 	if seen&(1<<bitAckTransaction) == 0 {
 		return AckRequest{}, badBody("missing field `acknowledgments`: an array is needed, which may be empty")
 	}
-	for i := range req.Items {
-		req.Items[i].Group = groupOrDefault(group)
-	}
-	return req, nil
+	return ackRequest(group, req.Items...), nil
 }
 
 func (p *parser) ackItems() ([]AckItem, error) {

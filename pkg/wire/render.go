@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"encoding/binary"
+
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 )
@@ -19,7 +21,16 @@ func appendString(dst []byte, s string) []byte {
 }
 
 // standsAsItIs says that a string needs no escapes and no check: printable ASCII.
+// Eight bytes are tested at once (Warren, Hacker's Delight, 6-1): each term sets the high
+// bit of some byte if there is one of its kind.
 func standsAsItIs(s string) bool {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for ; len(s) >= 8; s = s[8:] {
+		w := binary.LittleEndian.Uint64([]byte(s[:8]))
+		if (w|(w+ones)|(w-' '*ones)|((w^'"'*ones)-ones)|((w^'\\'*ones)-ones))&highs != 0 {
+			return false
+		}
+	}
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
 			return false

@@ -1,0 +1,76 @@
+package wire
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// usualBodies are requests as clients write them.
+func usualBodies() []string {
+	return []string{
+		`{"items":[{"queue":"q","partition":"p","payload":{"a":[1,"é\n"]},"transactionId":"t"},{"payload":1,"queue":"q"}]}`,
+		`{"items": [{"queue": "` + strings.Repeat("q", MaxQueueNameChars) + `", "partition": null, "payload": null}]}` + "\n",
+		`{"transactionId":"t","partitionId":"p","leaseId":"l","status":"failed","error":"no","consumerGroup":"g"}`,
+		`{"acknowledgments":[{"transactionId":"t","status":"ok","error":null},{"consumerGroup":"h","leaseId":""}],"consumerGroup":"g"}`,
+	}
+}
+
+// requireAsParsed holds whatever the quick reader takes to what the parser makes of it, and
+// reports whether it took anything.
+func requireAsParsed(t *testing.T, body []byte) (taken bool) {
+	t.Helper()
+	same := func(want, got any, err error) {
+		taken = true
+		require.NoError(t, err, "%q", body)
+		require.Equal(t, want, got, "%q", body)
+	}
+	if items, ok := usualPush(body); ok {
+		want, err := parsePush(body)
+		same(want, items, err)
+	}
+	if item, ok := usualAck(body); ok {
+		want, err := parseAck(body)
+		same(want, ackRequest(item.Group, item), err)
+	}
+	if items, group, ok := usualAcks(body); ok {
+		want, err := parseAckBatch(body)
+		same(want, ackRequest(group, items...), err)
+	}
+	return taken
+}
+
+func TestUsualBodiesAndTheirNeighboursAreReadAsTheParserReadsThem(t *testing.T) {
+	t.Parallel()
+	intruders := append(strings.Split("\"\\,:{}[] \x00\x0b\x7f\xffx1é", ""),
+		"", "null", `"queue":"r",`, `"payload":2,`, `"status":"",`, `"status":null,`, `"acknowledgments":[{"error":""}],`)
+	for _, body := range usualBodies() {
+		require.True(t, requireAsParsed(t, []byte(body)), body)
+		for at := range len(body) {
+			requireAsParsed(t, []byte(body[:at]))
+			for _, text := range intruders {
+				requireAsParsed(t, []byte(body[:at]+text+body[at:]))
+				requireAsParsed(t, []byte(body[:at]+text+body[at+1:]))
+			}
+		}
+	}
+}
+
+func FuzzUsual(f *testing.F) {
+	for _, body := range usualBodies() {
+		f.Add([]byte(body))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) { requireAsParsed(t, body) })
+}
+
+func TestEveryByteIsJudgedInEveryPlace(t *testing.T) {
+	t.Parallel()
+	for c := range 256 {
+		for at := range 19 {
+			text := []byte(" !#[]~ !#[]~ !#[]~ ") // the neighbours of those that need escapes
+			text[at] = byte(c)
+			require.Equal(t, c >= ' ' && c <= '~' && c != '"' && c != '\\', standsAsItIs(string(text)), "%q", text)
+		}
+	}
+}
