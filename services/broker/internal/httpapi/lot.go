@@ -63,7 +63,7 @@ func (l *lot) park(c echo.Context, parked *pop.Parked, began time.Time) bool {
 	}
 	c.Response().Committed = true // by somebody else
 	s := &spot{lot: l, conn: conn, parked: parked, began: began, route: c.Path(), answered: make(chan struct{})}
-	if r, ok := conn.(*resumed); ok && len(r.first) == 0 {
+	if r, ok := conn.(*clientConn); ok && len(r.first) == 0 {
 		s.conn = r.Conn
 	}
 	if n := buffered.Reader.Buffered(); n > 0 {
@@ -162,25 +162,9 @@ func (s *single) Addr() net.Addr { return s.addr }
 
 // resume hands a connection back to the server.
 func (l *lot) resume(conn net.Conn, first []byte) {
-	ln := &single{conn: &resumed{Conn: conn, first: first}, addr: conn.LocalAddr()}
+	ln := &single{conn: &clientConn{Conn: conn, first: first}, addr: conn.LocalAddr()}
 	if err := l.http.Serve(ln); ln.conn != nil { // the server is stopping
 		_ = err
 		_ = conn.Close()
 	}
-}
-
-// resumed is a connection of whose next request the beginning has been read.
-type resumed struct {
-	net.Conn
-	first []byte
-}
-
-// Read returns the beginning first.
-func (r *resumed) Read(p []byte) (int, error) {
-	if len(r.first) == 0 {
-		return r.Conn.Read(p)
-	}
-	n := copy(p, r.first)
-	r.first = r.first[n:]
-	return n, nil
 }

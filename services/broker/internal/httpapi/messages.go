@@ -15,6 +15,7 @@ import (
 
 // push handles POST /api/v1/push.
 func (a *API) push(c echo.Context) error {
+	unwatch(c.Request().Context())
 	return a.withItems(c, intake, func(b *body) error {
 		items, err := wire.ParsePush(b.bytes())
 		if err != nil {
@@ -139,6 +140,7 @@ func (a *API) ack(c echo.Context) error { return a.settle(c, wire.ParseAck) }
 func (a *API) ackBatch(c echo.Context) error { return a.settle(c, wire.ParseAckBatch) }
 
 func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, error)) error {
+	unwatch(c.Request().Context())
 	return a.withItems(c, upkeep, func(b *body) error {
 		req, err := parse(b.bytes())
 		if err != nil {

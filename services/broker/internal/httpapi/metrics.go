@@ -14,7 +14,7 @@ import (
 // metrics counts requests. The labels are bounded: routes are templates.
 type metrics struct {
 	duration metric.Float64Histogram
-	labels   sync.Map // labelKey to metric.MeasurementOption
+	labels   sync.Map // labelKey to []metric.RecordOption
 	active   atomic.Int64
 	requests atomic.Int64 // since the start, for GET /metrics
 	messages atomic.Int64
@@ -73,21 +73,21 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 }
 
 func (m *metrics) record(ctx context.Context, route, method string, status int, took time.Duration) {
-	m.duration.Record(ctx, took.Seconds(), m.label(route, method, status/100))
+	m.duration.Record(ctx, took.Seconds(), m.label(route, method, status/100)...)
 }
 
 // label builds each set of attributes once: they would be the most expensive
 // part of counting a request.
-func (m *metrics) label(route, method string, class int) metric.MeasurementOption {
+func (m *metrics) label(route, method string, class int) []metric.RecordOption {
 	key := labelKey{route, method, class}
 	if known, ok := m.labels.Load(key); ok {
-		return known.(metric.MeasurementOption)
+		return known.([]metric.RecordOption)
 	}
 	made := metric.WithAttributeSet(attribute.NewSet(
 		attribute.String("http.route", route),
 		attribute.String("http.request.method", method),
 		attribute.String("status_class", fmt.Sprintf("%dxx", class)),
 	))
-	known, _ := m.labels.LoadOrStore(key, made)
-	return known.(metric.MeasurementOption)
+	known, _ := m.labels.LoadOrStore(key, []metric.RecordOption{made})
+	return known.([]metric.RecordOption)
 }

@@ -35,8 +35,8 @@ func respond(c echo.Context, status int, body []byte) error {
 func respondAs(c echo.Context, status int, contentType string, body []byte) error {
 	expectWrite(c, len(body))
 	header := c.Response().Header()
-	header.Set(echo.HeaderContentType, contentType)
-	header.Set(echo.HeaderContentLength, strconv.Itoa(len(body)))
+	values := []string{contentType, strconv.Itoa(len(body))}
+	header[echo.HeaderContentType], header[echo.HeaderContentLength] = values[:1:1], values[1:]
 	c.Response().WriteHeader(status)
 	_, err := c.Response().Write(body)
 	if c.Request().Context().Err() != nil {

@@ -38,6 +38,7 @@ func NewServer(addr string, handler http.Handler, log *slog.Logger) *Server {
 	s := &Server{addr: addr, log: log, http: &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: readHeaderTimeout,
+		ConnContext:       withConn,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
@@ -55,7 +56,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.ln = ln
+	s.ln = clientListener{ln}
 	s.log.InfoContext(ctx, "listening for clients", slog.String(logging.KeyAddr, ln.Addr().String()))
 	return nil
 }
