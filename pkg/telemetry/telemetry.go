@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/exemplar"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	semconv "go.opentelemetry.io/otel/semconv/v1.37.0"
@@ -113,6 +114,9 @@ func (t *Telemetry) startMetrics(ctx context.Context, res *resource.Resource) er
 	// Whoever records bounds his labels, and says what stands for the rest. The limit of
 	// the library would put series of its own among them, at random.
 	opts := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithReader(scraped), sdkmetric.WithCardinalityLimit(0)}
+	if !t.Tracing { // exemplars are of traces, and looking for one is a third of what counting costs
+		opts = append(opts, sdkmetric.WithExemplarFilter(exemplar.AlwaysOffFilter))
+	}
 	if exporting("METRICS") {
 		pushed, err := autoexport.NewMetricReader(ctx)
 		if err != nil {
