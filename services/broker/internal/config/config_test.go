@@ -42,7 +42,7 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 			SSLVerify: true, PoolSize: 40, StatementTimeout: 30000, ApplicationName: "queen-broker",
 		},
 		Engine: config.Engine{PushDeadline: 10 * time.Second, ZstdLevel: 3, PoolReserve: 8, CacheRefresh: time.Minute},
-		Fusion: config.Fusion{Shards: 8, BundleMax: 128},
+		Fusion: config.Fusion{Shards: 8, BundleMax: 128, MaxGather: 10 * time.Millisecond},
 		Dedup:  config.Dedup{Cache: true, CacheMB: 512},
 		Hotlist: config.Hotlist{
 			Enabled: true, Reseed: 30 * time.Second, IdleSweep: 5 * time.Minute, WindowBatch: 100,
@@ -120,7 +120,7 @@ func TestEngineSettingsOutOfRangeAreNamed(t *testing.T) {
 		"QUEEN_DEDUP_CACHE_MB", "0", "QUEEN_HOTLIST_SHARDS", "-1", "QUEEN_HOTLIST_RESEED_MS", "999", "QUEEN_ACK_REGISTRY_MB", "0",
 		"QUEEN_ADMISSION_MIN", "20", "QUEEN_ADMISSION_MAX", "10", "QUEEN_ADMISSION_SHARE_ACK", "1.5", "QUEEN_ADMISSION_MAX_WAITING", "0",
 		"QUEEN_MAX_PARKED_POPS", "0", "QUEEN_SEGMENT_CACHE_MB", "-1", "QUEEN_ACK_FUSION_SHARDS", "0",
-		"QUEEN_POP_FUSION_MAX_JOBS", "1025", "QUEEN_POP_FUSION_PACE_MS", "1001", "QUEEN_FETCH_SAFE_FLOOR_MS", "0",
+		"QUEEN_POP_FUSION_MAX_JOBS", "1025", "QUEEN_POP_FUSION_PACE_MS", "1001", "QUEEN_V2_FUSION_GATHER_MS", "1001", "QUEEN_FETCH_SAFE_FLOOR_MS", "0",
 		"QUEEN_CACHE_REFRESH_INTERVAL_MS", "999")
 	_, err := config.Load()
 	for _, want := range []string{
@@ -134,6 +134,7 @@ func TestEngineSettingsOutOfRangeAreNamed(t *testing.T) {
 		`QUEEN_ACK_REGISTRY_MB="0": a whole number between 1 and 1048576 is allowed`,
 		`QUEEN_ACK_FUSION_SHARDS="0": a whole number between 1 and 1024 is allowed`,
 		`QUEEN_POP_FUSION_MAX_JOBS="1025": a whole number between 1 and 1024 is allowed`,
+		`QUEEN_V2_FUSION_GATHER_MS="1001": a number of milliseconds between 0 and 1000 is allowed`,
 		`QUEEN_POP_FUSION_PACE_MS="1001": a number of milliseconds between 0 and 1000 is allowed`,
 		`QUEEN_ADMISSION_MIN="20": at most QUEEN_ADMISSION_MAX (10) is allowed`,
 		`QUEEN_ADMISSION_MAX_WAITING="0": a whole number between 1 and 1000000 is allowed`,

@@ -18,6 +18,9 @@ type Fusion struct {
 	// MaxInflight is the most transactions of one shard at once; 0 is as many as
 	// processors.
 	MaxInflight int `envconfig:"QUEEN_V2_FUSION_MAX_INFLIGHT" default:"0"`
+	// MaxGather is how long after one bundle of a busy shard the next one may wait for
+	// more requests; 0: none waits.
+	MaxGather time.Duration `envconfig:"QUEEN_V2_FUSION_GATHER_MS" default:"10"`
 }
 
 // Dedup is what the broker remembers of the dedup windows it has read.
@@ -49,7 +52,7 @@ type PopFusion struct {
 	// MaxClaims is the most pops of one transaction.
 	MaxClaims int `envconfig:"QUEEN_POP_FUSION_MAX_JOBS" default:"64"`
 	// MaxPace bounds the interval between the claims of a group whose batches do not
-	// get half full; 0 claims at once, always.
+	// get full; 0 claims at once, always.
 	MaxPace time.Duration `envconfig:"QUEEN_POP_FUSION_PACE_MS" default:"20"`
 }
 
@@ -103,6 +106,7 @@ func (f Fusion) Validate() error {
 		env.Between("QUEEN_V2_FUSION_SHARDS", f.Shards, 1, maxShards),
 		env.Between("QUEEN_V2_BUNDLE_MAX", f.BundleMax, 1, maxLanes),
 		env.Between("QUEEN_V2_FUSION_MAX_INFLIGHT", f.MaxInflight, 0, maxLanes),
+		env.MillisBetween("QUEEN_V2_FUSION_GATHER_MS", f.MaxGather, 0, time.Second),
 	)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -29,7 +30,6 @@ func (w *writer) apply(flights []*flight, verdicts []store.PushVerdict) (again, 
 	}
 	for i, fl := range flights {
 		v := &verdicts[i]
-		w.ids.Add(w.hash(fl.lane.Lane), v.PartitionID)
 		switch {
 		case v.Status == store.PushQueued:
 			w.stored(fl, v)
@@ -45,9 +45,21 @@ func (w *writer) apply(flights []*flight, verdicts []store.PushVerdict) (again, 
 			}
 			over = append(over, fl)
 		}
+		w.sighted(fl, v)
 	}
 	w.land(over...)
 	return again, held
+}
+
+// sighted remembers what a verdict says of its lane.
+func (w *writer) sighted(fl *flight, v *store.PushVerdict) {
+	key, seen := w.hash(fl.lane.Lane), sighting{id: v.PartitionID, at: time.Now()}
+	before, _ := w.seen.Peek(key)
+	if seen.next = before.next; v.Status == store.PushQueued {
+		seen.next = v.BaseOffset + int64(fl.segment.Count)
+		w.shared = w.shared || before.next != 0 && before.next != v.BaseOffset
+	}
+	w.seen.Add(key, seen)
 }
 
 // stored settles the messages of a committed segment and announces them.

@@ -10,8 +10,8 @@
 //	in flight  a flight of its parts is being written; later parts accumulate
 //
 // A part that arrives at an idle lane makes it ready. When the shard writes no
-// bundle, the arrival starts one at once: there is no timer and, unless other
-// brokers write to the same lanes, no linger. Beside others a bundle starts only
+// bundle, the arrival starts one at once, unless the shard is busy and gathers
+// (below). Beside others a bundle starts only
 // when enough waits for it (parallelBytes, parallelLanes). A bundle takes an
 // admission slot first and looks at the queue second, so that whatever gathered
 // while it waited for the slot goes along: all ready lanes up to BundleMax and
@@ -32,8 +32,7 @@
 //	busy        another transaction holds the lane: once more among its kind with
 //	            a short wait, then alone, outside the bundle (design rule 13). The
 //	            next bundles wait shortly from the start: another broker's bundles
-//	            would turn them away again. And they are fewer and larger, since
-//	            small ones gather for a few milliseconds after the one before
+//	            would turn them away again.
 //	aborted     the bundle is submitted again, until the deadline of its parts
 //	ambiguous   again, if the window can tell whether it was stored (rule 6)
 //	refused     halves of the bundle, then of the segment, are submitted one after
@@ -43,4 +42,21 @@
 // other one carries what the dedup cache can vouch for. The database decides. A
 // lane whose window the cache has to read first leaves the bundle when that takes
 // longer than readWait, and is written alone.
+//
+// # Gathering
+//
+// A bundle costs nearly the same for one request as for sixty. So a shard counts its crowd:
+// the requests of the last bundle, and those that came while it was written. The next bundle
+// leaves at the first of these:
+//
+//	as many have come again   so a producer that is alone never waits
+//	a lane was idle           nothing was written to it for a second: it never lingers
+//	enough waits              parallelBytes or parallelLanes
+//	a lull                    most have come, and the rest does not follow
+//	the limit                 MaxGather after the last bundle, less for a small crowd
+//
+// A gap in the offsets shows that other brokers write to the same lanes. Producers may then
+// be going round the brokers: the crowd is remembered for a few bundles, a minority waits
+// twice the limit from its arrival, and a majority half of it. So they find together, and
+// brokers take turns at the lanes instead of meeting at their locks.
 package fusion

@@ -229,14 +229,14 @@ func (fl *flight) expire(now time.Time, err error) (left bool) {
 }
 
 // settle ends the parts of a flight: followers share the fate of their leaders.
-func (fl *flight) settle() {
+func (fl *flight) settle(s *shard) {
 	for _, p := range fl.parts {
 		for i := range p.Messages {
 			p.Messages[i].follow()
 		}
 	}
 	for _, p := range fl.parts {
-		p.owner.finish()
+		p.owner.finish(s)
 	}
 }
 

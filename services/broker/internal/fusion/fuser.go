@@ -89,6 +89,9 @@ type Config struct {
 	BundleMax int
 	// Alone is the most lanes that are waited for outside bundles (default 8).
 	Alone int
+	// MaxGather is how long after one bundle of a busy shard the next one may wait for
+	// more requests (QUEEN_V2_FUSION_GATHER_MS). 0: none waits.
+	MaxGather time.Duration
 }
 
 // Deps are what a Fuser works with.
@@ -113,7 +116,7 @@ type Fuser struct {
 	seed    maphash.Seed
 	shards  []shard
 	alone   chan struct{} // a token per lane that is waited for alone
-	ids     *lru.Cache[laneHash, uuid.UUID]
+	seen    *lru.Cache[laneHash, sighting]
 	metrics *metrics
 	frames  framePool
 	// failures keeps an outage from filling the log; the metrics count them all.
@@ -139,7 +142,7 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 		f.shards[i].lanes = make(map[Lane]*lane)
 	}
 	var err error
-	if f.ids, err = lru.New[laneHash, uuid.UUID](rememberedLanes); err != nil {
+	if f.seen, err = lru.New[laneHash, sighting](rememberedLanes); err != nil {
 		return nil, fmt.Errorf("create lane id memory: %w", err)
 	}
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
@@ -192,9 +195,10 @@ type batch struct {
 	done chan struct{}
 }
 
-// finish settles one part.
-func (b *batch) finish() {
+// finish settles one part, which is of that shard.
+func (b *batch) finish(s *shard) {
 	if b.left.Add(-1) == 0 {
+		s.answering()
 		close(b.done)
 	}
 }
@@ -207,23 +211,29 @@ func (f *Fuser) Push(ctx context.Context, parts []Part) {
 	}
 	b := &batch{ctx: context.WithoutCancel(ctx), span: spans.Of(ctx), done: make(chan struct{})}
 	b.left.Store(int32(len(parts)))
-	var at uint
-	for i := range parts {
-		p := &parts[i]
+	for rest := parts; len(rest) > 0; {
+		rest = f.enqueue(b, rest)
+	}
+	f.await(b, parts)
+}
+
+// enqueue hands the first parts, as far as they are of one shard, to that shard. It
+// returns the others.
+func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
+	s, idle := f.shardOf(parts[0].Queue), false
+	for ; len(parts) > 0 && f.shardOf(parts[0].Queue) == s; parts = parts[1:] {
+		p := &parts[0]
 		p.owner = b
 		for m := range p.Messages {
 			p.bytes += p.Messages[m].Frame.Size()
 		}
-		if shard := f.shardOf(p.Queue); i == 0 || shard != at {
-			if i > 0 {
-				f.start(&f.shards[at])
-			}
-			at = shard
+		if s.add(p) && !idle {
+			idle = f.idle(p.Lane)
 		}
-		f.shards[at].add(p)
 	}
-	f.start(&f.shards[at])
-	f.await(b, parts)
+	s.came(idle)
+	f.start(s)
+	return parts
 }
 
 // await waits for the outcomes. A request of which nothing was settled for the
@@ -251,17 +261,17 @@ func (f *Fuser) await(b *batch, parts []Part) {
 func (f *Fuser) withdraw(b *batch, parts []Part) {
 	for i := range parts {
 		p := &parts[i]
-		if f.shards[f.shardOf(p.Queue)].withdraw(p) {
+		if s := f.shardOf(p.Queue); s.withdraw(p) {
 			p.fail(ErrOverloaded)
-			b.finish()
+			b.finish(s)
 		}
 	}
 }
 
 // shardOf keeps the lanes of a queue together, so that one request's lanes share
 // a transaction.
-func (f *Fuser) shardOf(queue string) uint {
-	return uint(maphash.String(f.seed, queue) % uint64(len(f.shards)))
+func (f *Fuser) shardOf(queue string) *shard {
+	return &f.shards[maphash.String(f.seed, queue)%uint64(len(f.shards))]
 }
 
 // start runs one more bundle of a shard, if there is work and room for it.
@@ -280,8 +290,7 @@ func (f *Fuser) startBeside(s *shard) {
 
 // drain writes bundles until the shard has no ready lane.
 func (f *Fuser) drain(s *shard) {
-	for {
-		time.Sleep(s.linger())
+	for s.gather(f.cfg.MaxGather) {
 		release, err := f.Admission.Acquire(context.Background(), admission.Push)
 		if err != nil {
 			// Requests that have waited as long take their parts back themselves.
@@ -295,7 +304,6 @@ func (f *Fuser) drain(s *shard) {
 			slow := time.AfterFunc(slowBundle, func() { f.startBeside(s) })
 			f.write(s, bundle)
 			slow.Stop()
-			s.ended()
 		}
 		release()
 		if len(bundle) == 0 {
@@ -308,7 +316,9 @@ func (f *Fuser) drain(s *shard) {
 func (f *Fuser) write(s *shard, bundle []*flight) {
 	ctx, span := startFlush(bundle)
 	defer span.End()
-	(&writer{Fuser: f, shard: s, ctx: ctx}).bundle(bundle)
+	w, began := &writer{Fuser: f, shard: s, ctx: ctx}, time.Now()
+	w.bundle(bundle)
+	s.ended(time.Since(began), w.shared)
 }
 
 // fail settles what is still pending.

@@ -45,7 +45,8 @@ type call struct {
 // was committed.
 type database struct {
 	t     testing.TB
-	calls chan *call // nil: answer at once
+	calls chan *call    // nil: answer at once
+	takes time.Duration // of each call
 
 	mu      sync.Mutex
 	lanes   map[string][]string // committed transaction ids by partition
@@ -64,6 +65,7 @@ func (d *database) PushBundle(_ context.Context, segments []store.PushSegment, w
 			return nil, err
 		}
 	}
+	time.Sleep(d.takes)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.seen = append(d.seen, call{segments: segments, wait: wait})

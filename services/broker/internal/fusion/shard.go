@@ -15,6 +15,7 @@ type lane struct {
 	waiting  []*Part
 	bytes    int // of them
 	inFlight bool
+	landed   chan struct{} // closed when its next flight is over; nil: nobody asks
 }
 
 // shard holds the lanes of some queues. Its lock is held for bookkeeping only.
@@ -27,34 +28,11 @@ type shard struct {
 	// meetings is how many more bundles wait for their lanes from the start, since
 	// one was turned away.
 	meetings int
-	over     time.Time // the last bundle
+	gathering
 }
 
 // contendedFor is how many bundles a meeting with another broker is remembered.
 const contendedFor = 32
-
-// contendedLinger is how long a shard that meets other brokers gathers after a
-// bundle. Each of their bundles holds the lanes, so a small one is as long in the
-// way as a large one, and the requests that were answered come back meanwhile.
-const contendedLinger = 5 * time.Millisecond
-
-// linger is how long the next bundle should still gather: not at all while nobody
-// else writes to these lanes, or when enough waits already.
-func (s *shard) linger() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.meetings == 0 || len(s.ready) == 0 || s.much() {
-		return 0
-	}
-	return time.Until(s.over.Add(contendedLinger))
-}
-
-// ended notes that a bundle is over.
-func (s *shard) ended() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.over = time.Now()
-}
 
 // met notes whether another transaction held a lane of a bundle.
 func (s *shard) met(held bool) {
@@ -77,8 +55,9 @@ func (s *shard) contended() bool {
 	return true
 }
 
-// add puts a part behind those that wait for its lane.
-func (s *shard) add(p *Part) {
+// add puts a part behind those that wait for its lane, and reports whether the lane
+// has become ready by it.
+func (s *shard) add(p *Part) (first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lanes[p.Lane]
@@ -89,12 +68,13 @@ func (s *shard) add(p *Part) {
 	l.waiting = append(l.waiting, p)
 	l.bytes += p.bytes
 	if l.inFlight {
-		return
+		return false
 	}
 	s.bytes += p.bytes
-	if len(l.waiting) == 1 {
+	if first = len(l.waiting) == 1; first {
 		s.ready = append(s.ready, l)
 	}
+	return first
 }
 
 // withdraw takes a part back that is not in flight.
@@ -127,7 +107,7 @@ func (s *shard) withdraw(p *Part) bool {
 // per request, 64 clients: 34 us of the server's time per message against 47 with
 // two bundles at once); above them packing and writing should overlap.
 const (
-	parallelBytes = 64 << 10
+	parallelBytes = 96 << 10
 	parallelLanes = 32
 )
 
@@ -139,6 +119,10 @@ func (s *shard) much() bool { return s.bytes >= parallelBytes || len(s.ready) >=
 func (s *shard) begin(most int, beside bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.enough != nil {
+		s.nudge()
+		return false
+	}
 	if len(s.ready) == 0 || s.bundles >= most || s.bundles > 0 && !s.much() && !beside {
 		return false
 	}
@@ -177,6 +161,8 @@ func (s *shard) take(most int) []*flight {
 	s.ready = slices.Delete(s.ready, 0, n)
 	if n == 0 {
 		s.bundles--
+	} else {
+		s.leave()
 	}
 	return bundle
 }
@@ -210,6 +196,10 @@ func (s *shard) land(flights []*flight) {
 	for _, fl := range flights {
 		l := fl.lane
 		l.inFlight = false
+		if l.landed != nil {
+			close(l.landed)
+			l.landed = nil
+		}
 		if len(l.waiting) == 0 {
 			delete(s.lanes, l.Lane)
 			continue
@@ -225,8 +215,41 @@ type laneHash uint64
 
 func (f *Fuser) hash(l Lane) laneHash { return laneHash(maphash.Comparable(f.seed, l)) }
 
+// sighting is the last answer of the database about a lane.
+type sighting struct {
+	id   uuid.UUID
+	at   time.Time
+	next int64 // the offset behind what this broker wrote last; 0: it wrote nothing
+}
+
 // known is the id of a lane as far as this broker has seen it, else uuid.Nil.
 func (f *Fuser) known(l Lane) uuid.UUID {
-	id, _ := f.ids.Get(f.hash(l))
-	return id
+	seen, _ := f.seen.Get(f.hash(l))
+	return seen.id
+}
+
+// idle says that this broker has not written to a lane lately.
+func (f *Fuser) idle(l Lane) bool {
+	seen, ok := f.seen.Peek(f.hash(l))
+	return !ok || time.Since(seen.at) >= idleAfter
+}
+
+// Following tells of messages that are about to be written right behind an offset: the
+// channel is closed once they are announced, or have failed. It is nil when there are
+// none. Nobody may wait for it without a limit, as parts can be withdrawn.
+func (f *Fuser) Following(name Lane, offset int64) <-chan struct{} {
+	s := f.shardOf(name.Queue)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.lanes[name]
+	if l == nil {
+		return nil
+	}
+	if seen, _ := f.seen.Peek(f.hash(name)); seen.next != offset+1 {
+		return nil
+	}
+	if l.landed == nil {
+		l.landed = make(chan struct{})
+	}
+	return l.landed
 }

@@ -32,6 +32,7 @@ type writer struct {
 	shard   *shard
 	ctx     context.Context
 	patient bool // nobody else waits for what this one waits for
+	shared  bool // somebody else has written to one of the lanes
 	splits  int
 }
 
@@ -294,6 +295,6 @@ func (w *writer) land(flights ...*flight) {
 	}
 	w.shard.land(over)
 	for _, fl := range over {
-		fl.settle()
+		fl.settle(w.shard)
 	}
 }

@@ -1,0 +1,163 @@
+package fusion_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
+)
+
+const (
+	commit    = time.Millisecond
+	maxGather = 10 * time.Millisecond
+)
+
+// gathering runs a test on a clock of its own, with a database that takes its time.
+func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, false, fusion.Config{MaxGather: most}, admission.Config{})
+		r.db.takes = commit
+		test(t, r)
+		r.pending.Wait()
+		require.Zero(t, fusion.Lanes(r.fuser))
+	})
+}
+
+// produce has producers push to lane "a" for some rounds, each going round the brokers and
+// thinking a little longer than the one before. It returns the sizes of the bundles.
+func (r *rig) produce(producers, rounds int, brokers ...*fusion.Fuser) (sizes []int) {
+	for p := range producers {
+		r.pending.Go(func() {
+			for n := range rounds {
+				time.Sleep(time.Duration(p+1) * 37 * time.Microsecond)
+				brokers[(p+n)%len(brokers)].Push(context.Background(), []fusion.Part{part("a", fmt.Sprint(p, "/", n))})
+			}
+		})
+	}
+	r.pending.Wait()
+	for _, c := range r.db.seen {
+		sizes = append(sizes, c.segments[0].Count)
+	}
+	return sizes
+}
+
+// crowded has a bundle answer so many requests for lane "a".
+func (r *rig) crowded(requests int) {
+	for range 1 + requests {
+		r.push(part("a", uuid.NewString()))
+		synctest.Wait()
+	}
+	r.pending.Wait()
+	synctest.Wait()
+}
+
+// lingers is how long requests that come at once wait for their bundle.
+func (r *rig) lingers(requests ...fusion.Part) time.Duration {
+	began := time.Now()
+	for _, p := range requests {
+		r.push(p)
+	}
+	r.pending.Wait()
+	synctest.Wait()
+	return time.Since(began) - commit
+}
+
+func several(requests int) (parts []fusion.Part) {
+	for i := range requests {
+		parts = append(parts, part("a", strconv.Itoa(i)))
+	}
+	return parts
+}
+
+func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for range 20 {
+			require.Zero(t, r.lingers(part("a", "1")))
+		}
+	})
+}
+
+func TestProducersThatWereAnsweredTogetherAreWrittenTogether(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for _, size := range r.produce(30, 20, r.fuser)[5:15] {
+			require.Equal(t, 30, size)
+		}
+	})
+}
+
+func TestProducersThatGoRoundTheBrokersFindTogether(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		brokers := []*fusion.Fuser{r.fuser}
+		for range 2 {
+			f, err := fusion.New(fusion.Config{MaxGather: maxGather}, r.fuser.Deps)
+			require.NoError(t, err)
+			brokers = append(brokers, f)
+		}
+		require.Contains(t, r.produce(60, 200, brokers...), 60, "they begin in three groups")
+	})
+}
+
+func TestWhatEndsAGathering(t *testing.T) {
+	t.Parallel()
+	much := part("a", "1")
+	much.Messages[0].Frame.Payload = make([]byte, 96<<10)
+	for name, c := range map[string]struct {
+		most, rest time.Duration
+		crowd      int
+		come       []fusion.Part
+		want       time.Duration
+	}{
+		"all have come":              {maxGather, 0, 30, several(30), 0},
+		"a lull behind the majority": {maxGather, 0, 30, several(16), commit},
+		"the limit":                  {maxGather, 0, 30, several(15), maxGather},
+		"that of a small crowd":      {maxGather, 0, 3, several(1), 3 * commit},
+		"what a rest has left of it": {maxGather, maxGather - 1, 30, several(1), 1},
+		"an idle lane":               {maxGather, 0, 30, []fusion.Part{part("b", "1")}, 0},
+		"enough bytes":               {maxGather, 0, 30, []fusion.Part{much}, 0},
+		"switched off":               {0, 0, 30, several(1), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			gathering(t, c.most, func(t *testing.T, r *rig) {
+				r.crowded(c.crowd)
+				time.Sleep(c.rest)
+				require.Equal(t, c.want, r.lingers(c.come...))
+			})
+		})
+	}
+}
+
+func TestALaneIsIdleAfterASecond(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {
+			r.lingers(part("b", "1"))
+			time.Sleep(rest - 3*commit) // two bundles, and a lull between them
+			r.crowded(30)
+			require.Equal(t, want, r.lingers(part("b", "2")))
+		}
+	})
+}
+
+func TestWhatFollowsAnOffsetIsKnownWhileItIsWritten(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		lane := part("a").Lane
+		r.lingers(part("a", "0", "1"))
+		require.Nil(t, r.fuser.Following(lane, 1), "nothing is under way")
+		r.push(part("a", "2"))
+		synctest.Wait()
+		require.Nil(t, r.fuser.Following(lane, 0), "what follows is there already")
+		written := r.fuser.Following(lane, 1)
+		require.NotNil(t, written)
+		<-written
+		require.Len(t, r.db.lanes["a"], 3)
+	})
+}
