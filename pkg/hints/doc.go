@@ -10,8 +10,9 @@
 //
 //	Send -> batch (a set: equal hints become one) -> flush -> one datagram per peer
 //
-// The first hint of an idle process is sent at once; those that follow gather
-// for FlushInterval. A flush goes straight to every member that can use it, not
+// The hints of one commit are sent together, half a millisecond after the first of them;
+// of a busy process a few flushes follow each other so, and then one for each
+// FlushInterval. A flush goes straight to every member that can use it, not
 // through the slow gossip queue, in datagrams that no network fragments. A hint
 // too long for one is sent with less in it: without the lane it means the queue.
 //

@@ -68,7 +68,7 @@ func (p *Pool) Want(r Role) {
 func (p *Pool) Flush(ctx context.Context) { p.flush(ctx) }
 
 // Rest keeps a pool from flushing by itself, after the first time.
-func (p *Pool) Rest() { p.timing.flush = time.Hour }
+func (p *Pool) Rest() { p.timing.flush, p.timing.burst = time.Hour, 1 }
 
 // Waiting is the number of hints that wait.
 func (p *Pool) Waiting() int { return p.batch.len() }

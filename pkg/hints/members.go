@@ -2,8 +2,6 @@ package hints
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"log/slog"
 	"slices"
@@ -118,24 +116,4 @@ func (p *Pool) observe(report func(Role, int64)) {
 		}
 		report(role, n)
 	}
-}
-
-// Rank is how many other brokers come before this one in the order of a lane, for
-// which a number stands. Members that know each other agree about it, and every
-// broker is first at about as many lanes.
-func (p *Pool) Rank(lane uint64) (n int) {
-	own := weight(p.name, lane)
-	for _, m := range p.members.snapshot() {
-		if m.role == Broker && weight(m.node.Name, lane) > own {
-			n++
-		}
-	}
-	return n
-}
-
-// weight is where a member stands in the order of a lane (rendezvous hashing).
-func weight(name string, lane uint64) uint64 {
-	key := binary.BigEndian.AppendUint64(make([]byte, 0, 64), lane)
-	sum := sha256.Sum256(append(key, name...))
-	return binary.BigEndian.Uint64(sum[:])
 }

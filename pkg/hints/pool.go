@@ -14,15 +14,21 @@ import (
 	"github.com/hashicorp/memberlist"
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 )
 
 const (
-	// FlushInterval is how long hints gather after a flush. To receive a datagram
+	// FlushInterval is the least mean time between flushes. To receive a datagram
 	// takes about 50 us of processor time, whatever is in it.
 	FlushInterval = 10 * time.Millisecond
+	// flushBurst is how many flushes may follow each other sooner: word of a claim that
+	// waits behind that of a push has the peers claim in vain.
+	flushBurst = 3
+	// flushDelay is how long the first hint of a commit waits for the others.
+	flushDelay = 500 * time.Microsecond
 	// flushBytes bounds what one flush sends to each peer; what remains goes with the
 	// next one, so that a burst does not overrun its receivers. It makes about 30
 	// datagrams, twice as many where hints are so long that they travel alone.
@@ -49,6 +55,7 @@ type Deps struct {
 // timing is what tests shorten.
 type timing struct {
 	flush, look, calm time.Duration
+	burst             int
 }
 
 // Pool is this process's membership. It is safe for concurrent use.
@@ -77,7 +84,7 @@ type Pool struct {
 // configuration names no peers.
 func New(cfg Config, deps Deps) (*Pool, error) {
 	p := &Pool{
-		cfg: cfg, deps: deps, timing: timing{FlushInterval, LookInterval, CalmInterval},
+		cfg: cfg, deps: deps, timing: timing{FlushInterval, LookInterval, CalmInterval, flushBurst},
 		id: deps.ID[:min(len(deps.ID), maxIDBytes)], batch: newBatch(batchLimit),
 		inbox: make(chan []byte, inboxLimit), lost: make(chan struct{}, 1),
 	}
@@ -159,18 +166,20 @@ func (p *Pool) Send(h Hint) {
 	}
 }
 
-// sender flushes: at once after a pause, then at most once per interval.
+// sender flushes: once per interval on average, and after a pause as soon as the hints of
+// one commit are together.
 func (p *Pool) sender(ctx context.Context) {
+	turns := rate.NewLimiter(rate.Every(p.timing.flush), p.timing.burst)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-p.batch.ready:
 		}
-		p.flush(ctx)
-		if !lifecycle.Sleep(ctx, p.timing.flush) {
+		if !lifecycle.Sleep(ctx, max(turns.Reserve().Delay(), flushDelay)) {
 			return
 		}
+		p.flush(ctx)
 	}
 }
 

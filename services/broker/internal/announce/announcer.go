@@ -25,11 +25,10 @@ type Announcer struct {
 type Timers interface{ Due(in time.Duration) }
 
 // Peers are the other processes. They are told what this one has done, never
-// what it was told; Rank is the place of this broker among them. No method blocks.
+// what it was told. No method blocks.
 type Peers interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
 	Taken(t hotlist.Taking)
-	Rank(lane uint64) int
 	Released(r Release)
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
 	QueueChanged(tenant uuid.UUID, queue string, deleted bool)
@@ -72,14 +71,6 @@ func (a *Announcer) Taken(t hotlist.Taking) {
 	if a.Peers != nil {
 		a.Peers.Taken(t)
 	}
-}
-
-// Rank is how many other brokers come before this one in the order of a lane.
-func (a *Announcer) Rank(lane uint64) int {
-	if a.Peers == nil {
-		return 0
-	}
-	return a.Peers.Rank(lane)
 }
 
 // Released announces that a lease has ended; full says that its whole batch was

@@ -73,7 +73,6 @@ func (p peers) TimerDue(at time.Time) { p.note("peers timer %s", at.UTC().Format
 func (p peers) FlagsChanged()         { p.note("peers flags") }
 func (t timers) Due(in time.Duration) { t.note("timers %s", in) }
 func (s switches) Kick()              { s.note("switches") }
-func (p peers) Rank(lane uint64) int  { return int(lane) }
 func (p peers) Released(r announce.Release) {
 	p.note("peers released %d %s/%s of %s %t", r.PartitionID[15], r.Queue, r.Partition, r.Group, r.Full)
 }
@@ -252,12 +251,10 @@ func TestClaimsAreToldToThePeersAlone(t *testing.T) {
 	a := &announce.Announcer{Local: announce.Local{HotList: hotList{c}, Waker: waker{c}}, Peers: peers{c}}
 	a.Taken(taking)
 	require.Equal(t, []string{"peers taken q/p of g"}, c.take())
-	require.Equal(t, 2, a.Rank(2))
 	a.Local.Taken(taking)
 	require.Equal(t, []string{"hot taken q/p of g"}, c.take())
 	a.Peers, a.HotList = nil, nil
 	a.Taken(taking)
 	a.Local.Taken(taking)
-	require.Zero(t, a.Rank(2))
 	require.Empty(t, c.take())
 }

@@ -193,6 +193,25 @@ func (c *Checkout) Partitions() []string {
 	return c.names
 }
 
+// IDs are those of the candidates, uuid.Nil where one is not known. There are none once
+// they are checked in.
+func (c *Checkout) IDs() []uuid.UUID {
+	if c == nil || c.taken == nil {
+		return nil
+	}
+	q := c.ring.queue
+	q.mu.RLock()
+	defer q.mu.RUnlock()
+	if c.ring.dropped.Load() {
+		return nil
+	}
+	ids := make([]uuid.UUID, len(*c.taken))
+	for i := range ids {
+		ids[i] = q.table.id((*c.taken)[i].lane)
+	}
+	return ids
+}
+
 // SkipWindow says that the ring has applied the windowBuffer of every candidate.
 func (c *Checkout) SkipWindow() bool { return c != nil && c.skip }
 
@@ -205,7 +224,6 @@ func (c *Checkout) Return(verdicts []Verdict) {
 	defer c.settle()
 	c.judge(verdicts)
 	c.learn(verdicts)
-	c.ring.rivalry(verdicts)
 	c.announce(verdicts)
 	served := false
 	for i := range verdicts {
@@ -368,7 +386,7 @@ func (s *sub) took(i int32, v *Verdict, vc verdictContext) {
 	case !x.is(emptied):
 		s.append(i, vc.now)
 	case x.is(fresh):
-		s.place(i, vc.now, 0, vc.o)
+		s.place(i, vc.now, vc.o)
 	default:
 		s.clear(i)
 	}
@@ -381,7 +399,7 @@ func (s *sub) nothing(i int32, t *taken, vc verdictContext) {
 	x := s.slots.at(i)
 	x.flags &^= emptied | held | promoted
 	if x.is(fresh) {
-		s.place(i, vc.now, 0, vc.o)
+		s.place(i, vc.now, vc.o)
 		return
 	}
 	if seen := s.times(i, vc.o); seen != nil {

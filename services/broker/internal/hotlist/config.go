@@ -43,9 +43,8 @@ const (
 	// is short, since the word that the lease has ended may have come before; a claim
 	// finds a longer lease, and learns its end.
 	Elsewhere = 20 * time.Millisecond
-	// Yield is how long a lane is left to each broker that comes before this one,
-	// while they are in each other's way: the time of a claim and of its hint.
-	Yield = 10 * time.Millisecond
+	// SharedFor is how long a claim of another broker shows that it serves the group too.
+	SharedFor = 80 * time.Millisecond
 	// LockPark is how long a lane is left alone whose row was merely locked;
 	// LockJitter is added at random.
 	LockPark   = 20 * time.Millisecond
@@ -125,9 +124,6 @@ type Waker interface {
 type Peers interface {
 	// Taken tells them what a claim took.
 	Taken(t Taking)
-	// Rank is how many of them come before this broker in the order of a lane, for
-	// which a number stands. Brokers that know each other agree about it.
-	Rank(lane uint64) int
 }
 
 // Deps are what a List works with.

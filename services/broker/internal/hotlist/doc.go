@@ -77,10 +77,8 @@
 // the end of the lease finds a lane idle in which nothing is left. Rows and moved
 // cursors count no messages and stay fresh.
 //
-// While more than about three claims in a hundred come too late, a mark or the end
-// of a lease makes a lane ready only after Yield for each broker that comes before
-// this one at the lane, by an order on which all agree. The first one does not
-// wait, and the claim of whoever was there is known to the others by then.
+// The ring notes that others claim for its group (Shared), and package popfusion then
+// lets consumers find together at one broker before it claims for them.
 //
 // # Windows
 //

@@ -1,10 +1,6 @@
 package hotlist
 
-import (
-	"hash/fnv"
-
-	"github.com/google/uuid"
-)
+import "github.com/google/uuid"
 
 // Taking is what a claim took from a lane of a group.
 type Taking struct {
@@ -51,10 +47,21 @@ func (l *List) Taken(t Taking) {
 	if r == nil || !ok {
 		return
 	}
+	r.rival.Store(l.now())
 	s, i := r.sub(lane)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.elsewhere(i, &t, l.now(), q.options())
+}
+
+// Shared says that another broker has claimed for the group within SharedFor.
+func (l *List) Shared(tenant uuid.UUID, queue, group string) bool {
+	q := l.queue(tenant, queue)
+	if q == nil {
+		return false
+	}
+	r := q.find(group)
+	return r != nil && r.rival.Load() != 0 && l.now()-r.rival.Load() < int64(SharedFor)
 }
 
 // elsewhere is Taken for one slot. Every message is announced once and taken once,
@@ -80,42 +87,4 @@ func (s *sub) elsewhere(i int32, t *Taking, now int64, o *settings) {
 	case !x.is(leased) && x.is(emptied) && !x.is(fresh):
 		s.clear(i)
 	}
-}
-
-const (
-	wasteAll   = 1024
-	wasteGain  = 16 // one in so many of the rest is added by a claim that was too late
-	wasteDecay = 64 // one in so many is taken off by one that was not
-	// wasteMuch is the share above which the lanes are divided. It is reached when
-	// about three claims in a hundred are too late: alone, a broker is hardly ever.
-	wasteMuch = 128
-)
-
-// rivalry notes how often others were quicker. That two claims at once are counted
-// as one is no matter.
-func (r *ring) rivalry(verdicts []Verdict) {
-	for i := range verdicts {
-		w := r.waste.Load()
-		if verdicts[i].Kind <= TookAutoAck {
-			r.waste.Store(w - w/wasteDecay)
-		} else {
-			r.waste.Store(w + (wasteAll-w)/wasteGain)
-		}
-	}
-}
-
-// patience is how long a lane is left to other brokers: not at all unless they are
-// in each other's way. Without it all of them would claim each lane as soon as it
-// is ready, and all but one in vain. The lock of the queue is held.
-func (r *ring) patience(lane int32) int64 {
-	peers := r.queue.list.deps.Peers
-	if peers == nil || r.waste.Load() < wasteMuch {
-		return 0
-	}
-	// Brokers have to agree about the number.
-	h := fnv.New64a()
-	for _, name := range [...]string{r.queue.queue, r.group, r.queue.table.name(lane)} {
-		_, _ = h.Write([]byte(name)) // never fails
-	}
-	return int64(peers.Rank(h.Sum64())) * int64(Yield)
 }

@@ -3,7 +3,6 @@ package hotlist
 import (
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -12,7 +11,6 @@ import (
 type fakePeers struct {
 	mu    sync.Mutex
 	taken []Taking
-	rank  func(lane uint64) int
 }
 
 func (p *fakePeers) Taken(t Taking) {
@@ -20,8 +18,6 @@ func (p *fakePeers) Taken(t Taking) {
 	defer p.mu.Unlock()
 	p.taken = append(p.taken, t)
 }
-
-func (p *fakePeers) Rank(lane uint64) int { return p.rank(lane) }
 
 // taking is a claim of another broker.
 func taking(n int, emptied, leased bool) Taking {
@@ -42,6 +38,13 @@ func TestTakenElsewhere(t *testing.T) {
 		{"acked, marked since", func(b *bench) { b.push(3); b.Taken(taking(3, true, true)); b.push(1); b.acked() }, want{state: ready}},
 		{"acked, something left", func(b *bench) { b.push(3); b.Taken(taking(3, false, true)); b.acked() }, want{state: ready}},
 		{"acked, heard too late", func(b *bench) { b.push(3); b.acked(); b.Taken(taking(3, true, true)) }, want{state: wheel, due: Elsewhere}},
+		{"the end of a long lease is not that of the next", func(b *bench) {
+			b.push(2)
+			b.Taken(taking(1, false, true))
+			b.pass(2 * WheelTick)
+			b.acked()
+			b.Taken(taking(1, true, true))
+		}, want{state: wheel, due: Elsewhere}},
 		{"heard twice", func(b *bench) {
 			b.push(3)
 			b.Taken(taking(3, true, true))
@@ -118,80 +121,17 @@ func TestClaimsAreToldToThePeers(t *testing.T) {
 	require.Equal(t, []Taking{taking(4, true, true), taking(2, false, false)}, peers.taken)
 }
 
-// Brokers that are in each other's way leave lanes to each other, in an order of
-// their own for each.
-func TestRivalsDivideTheLanes(t *testing.T) {
+func TestAGroupIsSharedWhileOthersClaimForIt(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
-	rank := 2
-	b.deps.Peers = &fakePeers{rank: func(uint64) int { return rank }}
-	b.rows()
-	b.is(Nothing)
-	for range 3 {
-		b.push(1)
-		require.Equal(t, ready, b.stateOf("p"), "nobody was in the way yet")
-		b.taken(9)
-		b.acked()
-	}
-	b.push(1)
-	for range 10 {
-		b.pass(LeaseParkMax)
-		b.is(Leased)
-	}
-	b.pass(LeaseParkMax)
-	b.taken(8)
-	b.acked()
-	require.Equal(t, 2*Yield, b.due("p"), "the rest of a batch")
-	b.pass(2 * Yield)
-	require.Equal(t, ready, b.stateOf("p"))
+	b.push(2)
 	b.taken(9)
-	b.acked()
-	require.Equal(t, idle, b.stateOf("p"))
-	b.waker.take()
-	b.push(1)
-	require.Equal(t, 2*Yield, b.due("p"), "a new message")
-	b.push(1)
-	require.Equal(t, 2*Yield, b.due("p"))
-	b.pass(Yield)
-	b.Taken(taking(2, true, true))
-	require.Equal(t, Elsewhere, b.due("p"), "another broker was quicker")
-	b.acked()
-	require.Equal(t, idle, b.stateOf("p"))
-	b.push(1)
-	b.back()
-	require.Equal(t, ready, b.stateOf("p"), "what came back is not divided")
-	b.taken(9)
-	b.acked()
-	rank = 0
-	b.push(1)
-	require.Equal(t, ready, b.stateOf("p"), "the first one does not wait")
-	rank = 2
-	for range 300 {
-		b.taken(9)
-		b.push(1)
-		b.acked()
-		b.pass(2 * time.Second)
-	}
-	b.taken(9)
-	b.acked()
-	b.push(1)
-	require.Equal(t, ready, b.stateOf("p"), "nobody has been in the way for long")
-	b.check()
-}
-
-func TestTheOrderOfALaneIsThatOfItsNames(t *testing.T) {
-	t.Parallel()
-	seen := map[uint64]bool{}
-	for range 2 {
-		b := setupQueue(t, plain)
-		b.deps.Peers = &fakePeers{rank: func(lane uint64) int {
-			seen[lane] = true
-			return 0
-		}}
-		b.ringOf().waste.Store(wasteAll)
-		for _, lane := range names(3) {
-			b.Pushed(tenant, "q", lane, 1)
-		}
-	}
-	require.Len(t, seen, 3)
+	require.False(t, b.Shared(tenant, "q", "g"), "claims of our own")
+	b.Taken(taking(1, true, true))
+	b.pass(SharedFor - 1)
+	require.True(t, b.Shared(tenant, "q", "g"))
+	require.False(t, b.Shared(tenant, "q", "other"))
+	require.False(t, b.Shared(tenant, "other", "g"))
+	b.pass(1)
+	require.False(t, b.Shared(tenant, "q", "g"))
 }

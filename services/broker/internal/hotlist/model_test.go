@@ -243,7 +243,7 @@ func TestNothingIsStrandedOnceAReseedRan(t *testing.T) {
 			rapid.Check(t, func(rt *rapid.T) {
 				b := setup(t, Config{Shards: rapid.IntRange(1, 3).Draw(rt, "shards"), WindowBatch: 5})
 				b.store.settings["q"] = settings
-				b.deps.Peers = &fakePeers{rank: func(lane uint64) int { return int(lane % 3) }}
+				b.deps.Peers = &fakePeers{}
 				b.reseed()
 				m := &machine{database: &database{bench: b, settings: settings, lanes: map[string]*lane{}}}
 				for range rapid.IntRange(1, 120).Draw(rt, "steps") {

@@ -16,9 +16,9 @@ type ring struct {
 
 	ready   atomic.Int64  // slots that are ready
 	news    atomic.Int64  // messages announced
-	waste   atomic.Int64  // share of claims for which others were quicker, of wasteAll
 	turn    atomic.Uint32 // shard the next check-out begins with
 	asked   atomic.Int64  // last check-out
+	rival   atomic.Int64  // when another broker was last heard to claim
 	hungry  atomic.Int64  // last check-out that found nothing
 	armed   atomic.Bool   // in the list of rings with something on the wheel
 	used    atomic.Bool   // second chance of the idle sweep
@@ -58,9 +58,6 @@ func (r *ring) mark(lane int32, m mark) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
-	if was == idle {
-		m.after = r.patience(lane)
-	}
 	s.mark(i, m)
 	return was != ready && s.slots.at(i).state == ready
 }
@@ -71,7 +68,7 @@ func (r *ring) promote(lane int32, now int64, o *settings) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
-	s.promote(i, now, r.patience(lane), o)
+	s.promote(i, now, o)
 	return was != ready && s.slots.at(i).state == ready
 }
 

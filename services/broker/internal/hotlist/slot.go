@@ -115,16 +115,6 @@ func (s *sub) append(i int32, now int64) {
 	s.ring.ready.Add(1)
 }
 
-// yield makes a slot ready when the brokers that come before this one have had
-// their time.
-func (s *sub) yield(i int32, now, after int64) {
-	if after > 0 {
-		s.park(i, now+after, 0)
-		return
-	}
-	s.append(i, now)
-}
-
 // restore makes a slot ready again where it was: before the others.
 func (s *sub) restore(i int32, since int64) {
 	x := s.slots.at(i)
@@ -188,7 +178,6 @@ type mark struct {
 	kind  kind
 	count uint32
 	now   int64
-	after int64 // how long to leave the lane to other brokers
 	o     *settings
 }
 
@@ -221,7 +210,7 @@ func (s *sub) mark(i int32, m mark) {
 	case x.state == idle && m.kind == row:
 		s.append(i, m.now)
 	case x.state == idle:
-		s.place(i, m.now, m.after, m.o)
+		s.place(i, m.now, m.o)
 	case x.state == wheel && m.o.windowed() && before < s.ring.batch && x.marks >= s.ring.batch:
 		s.append(i, m.now)
 	case x.state == inflight && m.kind == row && m.now-x.at > int64(Stranded):
@@ -244,7 +233,7 @@ func (s *sub) free(i int32, now int64) {
 // place puts a lane that has nothing but fresh marks where the queue's deferral
 // wants it. Without a first mark nobody knows how long it has been waiting, so it
 // is ready and SQL decides.
-func (s *sub) place(i int32, now, after int64, o *settings) {
+func (s *sub) place(i int32, now int64, o *settings) {
 	x := s.slots.at(i)
 	due := int64(math.MinInt64)
 	if t := s.times(i, o); t != nil && t.first != 0 {
@@ -256,7 +245,7 @@ func (s *sub) place(i int32, now, after int64, o *settings) {
 		}
 	}
 	if due <= now {
-		s.yield(i, now, after)
+		s.append(i, now)
 		return
 	}
 	s.park(i, due, holding)
@@ -272,7 +261,7 @@ func (s *sub) released(i int32, now int64, o *settings) bool {
 }
 
 // promote acts on the end of a lease whose batch was settled.
-func (s *sub) promote(i int32, now, after int64, o *settings) {
+func (s *sub) promote(i int32, now int64, o *settings) {
 	x := s.slot(i)
 	switch {
 	case x.state == inflight:
@@ -281,9 +270,9 @@ func (s *sub) promote(i int32, now, after int64, o *settings) {
 		s.clear(i)
 	case x.state != wheel || !x.is(leased):
 	case !x.is(emptied):
-		s.yield(i, now, after)
+		s.append(i, now)
 	case x.is(fresh):
-		s.place(i, now, after, o)
+		s.place(i, now, o)
 	default:
 		s.clear(i)
 	}

@@ -106,8 +106,6 @@ func (p peers) Taken(t hotlist.Taking) {
 	})
 }
 
-func (p peers) Rank(lane uint64) int { return p.pool.Rank(lane) }
-
 func (p peers) Released(r announce.Release) {
 	h := hints.Hint{
 		Kind: hints.Released, Tenant: r.Tenant, PartitionID: r.PartitionID, Group: r.Group, Full: r.Full,

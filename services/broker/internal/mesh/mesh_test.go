@@ -150,7 +150,6 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 		require.Eventually(t, func() bool { return len(b.taken())-before == len(tc.want) }, 20*time.Second, time.Millisecond, tc.want)
 		require.Equal(t, tc.want, b.taken()[before:])
 	}
-	require.Equal(t, 1, a.announcer.Rank(7)+b.announcer.Rank(7), "one of them is the first")
 	s := b.Stats().(wire.MeshStats)
 	require.Zero(t, s.MessagesSent, "nothing is passed on")
 	require.Equal(t, int64(12), s.MessagesReceived)
@@ -161,7 +160,7 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 }
 
 // A sweeper is told of timers and switches, tells of what it has fired, and is no
-// server: nobody yields a lane to it.
+// server.
 func TestSweepersArePartOfTheMesh(t *testing.T) {
 	t.Parallel()
 	one, two, three := hintstest.FreePort(t), hintstest.FreePort(t), hintstest.FreePort(t)
@@ -173,9 +172,6 @@ func TestSweepersArePartOfTheMesh(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return a.Sweepers() && b.Sweepers() && pool.Count(hints.Broker) == 2 && a.alive() == 1 && b.alive() == 1
 	}, 20*time.Second, time.Millisecond)
-	for lane := range uint64(100) {
-		require.Equal(t, 1, a.announcer.Rank(lane)+b.announcer.Rank(lane), "one of two is the first")
-	}
 
 	// Each broker tells its nearest timer, and none of the later ones.
 	due := time.Now().Add(time.Hour).Truncate(time.Millisecond)

@@ -19,16 +19,22 @@
 // others from starting. When a call fails for a reason that may lie in one of the
 // lanes, all of them count as missed, so that each goes alone. A group of which
 // several flights in a row only miss (its queue holds messages back, which the
-// shared claim does not do) is not fused for a second; one that misses now and then
-// meets the claims of other brokers, and gains all the more from sharing its own.
+// shared claim does not do) is not fused for a while, which doubles up to a second; one that
+// misses now and then meets the claims of other brokers, and gains all the more from
+// sharing its own.
 //
 // # Pace
 //
-// Departures of a group that delivered less than half of what was asked for keep
-// an interval of paceFactor times what such a call takes, at most MaxPace: a call
-// costs nearly the same for one message as for fifty, and while the processors are
-// busy the messages of a moment later come along. Calls get slow with load, so the
-// interval does too; the first departure after a rest, and any while batches are
-// half full, is immediate. A pop of several lanes goes alone and keeps the same
-// pace.
+// Departures of a group none of whose pops got all that it asked for keep an interval of
+// paceFactor times what such a call takes, at most MaxPace: a call costs nearly the same
+// for one message as for fifty, and while the processors are busy the messages of a moment
+// later come along. Calls get slow with load, so the interval does too. Immediate are the
+// first departure after a rest, one after a full batch, and those of a group that is
+// behind: whose lanes wait for longer than the pace explains. A pop of several lanes goes
+// alone and keeps the same pace.
+//
+// Where other brokers claim for the group too, its last departure was elsewhere, and the
+// interval counts from the first pop that comes: all of it for one pop, down to half of it
+// for many. So consumers that go round the brokers catch up with each other, and one call
+// serves them all.
 package popfusion

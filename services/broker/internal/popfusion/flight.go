@@ -20,7 +20,6 @@ type flight struct {
 	*shard
 	tickets []*ticket
 	claims  []store.PopClaim // of the tickets
-	want    int
 }
 
 // fly makes one flight, which the shard has counted as flying.
@@ -59,7 +58,6 @@ func (f *flight) board(t *ticket) {
 	}
 	f.tickets = append(f.tickets, t)
 	f.claims = append(f.claims, c)
-	f.want += t.claim.Want
 }
 
 func (f *flight) names(partition string) bool {
@@ -117,7 +115,7 @@ func (f *flight) startFlush(ctx context.Context) (context.Context, trace.Span) {
 
 // tell gives everybody what was claimed for him.
 func (f *flight) tell(ctx context.Context, served []store.PopServed, lasted time.Duration) {
-	lanes, took := 0, taken(served)
+	lanes, full := 0, false
 	for i, t := range f.tickets {
 		s := &served[i]
 		if len(s.Segments) == 0 {
@@ -125,11 +123,12 @@ func (f *flight) tell(ctx context.Context, served []store.PopServed, lasted time
 			continue
 		}
 		lanes++
+		full = full || s.Messages() >= t.claim.Want
 		t.settle(Outcome{State: Served, Served: *s}, nil)
 	}
 	if lanes > 0 {
 		f.Admission.Commit()
-		f.keepPace(lasted, took, f.want)
+		f.keepPace(lasted, full)
 	}
 	f.flew(lanes > 0)
 	f.metrics.landed(ctx, lanes, len(f.tickets)-lanes)

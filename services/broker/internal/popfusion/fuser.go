@@ -28,6 +28,10 @@ type Key struct {
 type Claim struct {
 	// Want is how many messages it asks for.
 	Want int
+	// Age is how long the oldest lane of the group has been ready.
+	Age time.Duration
+	// Shared says that other brokers claim for the group, too.
+	Shared bool
 	// Board names the lane, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
 	Board func() (store.PopClaim, bool)
@@ -76,6 +80,9 @@ const (
 	// at 8,000 single messages a second over 8 lanes, 4 cost 9 us more of processor
 	// time for each message, for a median latency of 14 in place of 16 ms.
 	paceFactor = 10
+	// behindPaces is how many of the longest intervals a lane has to have been ready for its
+	// group to be behind: what it reads are crumbs, but there are many.
+	behindPaces = 4
 	// stuckAfter is several times the slowest ordinary commit.
 	stuckAfter = 100 * time.Millisecond
 	// patience bounds the repeats of an aborted claim.
@@ -83,9 +90,10 @@ const (
 	// maxBytes bounds the decoded bytes of one flight, which are in memory at once
 	// (design rule 15).
 	maxBytes = 32 << 20
-	// shunFor is how long a group goes alone of which shunAfter flights in a row have
-	// missed.
-	shunFor   = time.Second
+	// A group of which shunAfter flights in a row have missed goes alone, for leastShun to
+	// maxShun.
+	leastShun = 10 * time.Millisecond
+	maxShun   = time.Second
 	shunAfter = 4
 	// groups bounds the groups of which the pace is remembered.
 	groups = 16384
@@ -191,5 +199,9 @@ func (f *Fuser) Pace(ctx context.Context, k Key) (landed func(took, want int), e
 		return nil, t.err
 	}
 	started := time.Now()
-	return func(took, want int) { s.keepPace(time.Since(started), took, want) }, nil
+	return func(took, want int) {
+		if want > 0 {
+			s.keepPace(time.Since(started), took >= want)
+		}
+	}, nil
 }

@@ -73,6 +73,9 @@ type bundle struct {
 	store *fakeStore
 	gate  *admission.Gate
 	wg    sync.WaitGroup
+	// What claims say of their group.
+	age    time.Duration
+	shared bool
 }
 
 const (
@@ -115,7 +118,7 @@ func (b *bundle) pop(ctx context.Context, group, lane string, want int) *request
 	b.t.Helper()
 	r := &request{}
 	b.wg.Go(func() {
-		r.out, r.err = b.fuser.Do(ctx, keyOf(group), popfusion.Claim{Want: want, Board: func() (store.PopClaim, bool) {
+		r.out, r.err = b.fuser.Do(ctx, keyOf(group), popfusion.Claim{Want: want, Age: b.age, Shared: b.shared, Board: func() (store.PopClaim, bool) {
 			return store.PopClaim{Partition: lane, Budget: want, MaxBytes: 20 << 20}, lane != ""
 		}})
 		r.done, r.at = true, time.Now()
@@ -302,17 +305,79 @@ func (b *bundle) fly(lasts time.Duration, want, take int) {
 func TestCrumbsKeepThePace(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		start := time.Now()
-		b.fly(time.Millisecond, 100, 49)
+		b.fly(time.Millisecond, 100, 99)
 		r := b.ask("b", 100)
-		require.True(t, b.idle(), "less than half was delivered")
+		require.True(t, b.idle(), "less was delivered than was asked for")
 		time.Sleep(10*time.Millisecond - time.Since(start) - 1)
 		require.True(t, b.idle())
 		time.Sleep(time.Nanosecond)
-		b.next().answer(answer{takes: []int{50}})
-		b.served(r, "b", 50)
+		b.next().answer(answer{takes: []int{100}})
+		b.served(r, "b", 100)
 		b.ask("c", 100)
 		b.next().answer(answer{takes: []int{1}})
-		require.Zero(t, time.Since(start)-10*time.Millisecond, "half full batches go at once")
+		require.Zero(t, time.Since(start)-10*time.Millisecond, "full batches go at once")
+	})
+}
+
+func TestOneFullBatchEndsThePace(t *testing.T) {
+	on(t, popfusion.Config{}, func(_ *testing.T, b *bundle) {
+		b.fly(time.Millisecond, 100, 1)
+		for _, lane := range []string{"a", "b", "c"} {
+			b.ask(lane, 100)
+		}
+		time.Sleep(9 * time.Millisecond)
+		b.next().answer(answer{takes: []int{1, 100, 1}})
+		b.fly(0, 100, 100)
+	})
+}
+
+func TestAGroupThatIsBehindKeepsNoPace(t *testing.T) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		b.fly(time.Millisecond, 100, 1)
+		b.age = 4 * popfusion.MaxPaceDefault
+		b.ask("a", 100)
+		require.True(t, b.idle())
+		b.age++
+		b.ask("b", 100)
+		b.next().answer(answer{takes: []int{1, 1}})
+		b.fly(0, 100, 1)
+	})
+}
+
+func TestAmongBrokersFewPopsWaitLongerThanMany(t *testing.T) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		b.fly(time.Millisecond, 100, 1)
+		b.shared = true
+		for pops, wait := range map[int]time.Duration{1: 10 * time.Millisecond, 5: 6 * time.Millisecond} {
+			time.Sleep(time.Second) // no departure here, but elsewhere
+			for i := range pops {
+				b.ask(strconv.Itoa(i), 100)
+			}
+			time.Sleep(wait - 1)
+			require.True(t, b.idle())
+			time.Sleep(time.Nanosecond)
+			c := b.next()
+			require.Len(t, c.Claims, pops)
+			time.Sleep(time.Millisecond)
+			c.answer(answer{takes: []int{1, 1, 1, 1, 1}})
+		}
+	})
+}
+
+func TestAGroupGoesAloneForLongerWhileItKeepsMissing(t *testing.T) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		for range 2 {
+			for _, millis := range []int{10, 20, 40, 80, 160, 320, 640, 1000, 1000} {
+				for range 4 {
+					b.fly(0, 1, 0)
+				}
+				time.Sleep(time.Duration(millis)*time.Millisecond - 1)
+				require.False(t, b.fuser.Fuses(keyOf("g")))
+				time.Sleep(time.Nanosecond)
+				require.True(t, b.fuser.Fuses(keyOf("g")))
+			}
+			b.fly(0, 1, 1)
+		}
 	})
 }
 

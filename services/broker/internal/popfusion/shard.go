@@ -14,6 +14,7 @@ type ticket struct {
 	claim   Claim
 	span    trace.Span // of the request; nil when nobody records it
 	alone   bool
+	came    time.Time
 	ready   chan struct{}
 	outcome Outcome
 	err     error
@@ -38,6 +39,7 @@ type shard struct {
 	took    time.Duration // by a call, smoothed
 	due     *time.Timer   // of the next departure; nil when none is awaited
 	missed  int           // flights since one was served
+	shunFor time.Duration // the last time; 0: a flight was served since
 	shunned time.Time     // until then nothing is shared
 }
 
@@ -45,6 +47,7 @@ type shard struct {
 func (s *shard) add(t *ticket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	t.came = time.Now()
 	s.waiting = append(s.waiting, t)
 	s.depart()
 }
@@ -67,7 +70,7 @@ func (s *shard) depart() {
 			return // landing departs again
 		}
 		now := time.Now()
-		if wait := s.last.Add(s.pace).Sub(now); wait > 0 {
+		if wait := s.departure().Sub(now); wait > 0 {
 			s.await(wait)
 			return
 		}
@@ -82,6 +85,21 @@ func (s *shard) depart() {
 		s.flight++
 		go s.fly(s.flight)
 	}
+}
+
+// departure is when those who wait may go.
+func (s *shard) departure() time.Time {
+	first, last, n := s.waiting[0], s.waiting[len(s.waiting)-1], time.Duration(len(s.waiting))
+	switch {
+	case last.claim.Age > behindPaces*s.cfg.MaxPace:
+		return s.last
+	case !first.claim.Shared:
+		return s.last.Add(s.pace)
+	}
+	// The last departure was elsewhere. Few wait longer than many, so that the many catch
+	// up with them, and nobody leaves while others keep coming.
+	wait := max(s.pace*(n+1)/(2*n), last.came.Sub(first.came)+s.took)
+	return first.came.Add(min(wait, s.pace))
 }
 
 // await has depart called again, when nobody sees to that yet.
@@ -123,12 +141,10 @@ func (s *shard) land(flight uint64) {
 	}
 }
 
-// keepPace learns from a call that delivered took messages of want. What it tells
-// of one group at rest is no news of another: a pace is of the group's own calls.
-func (s *shard) keepPace(lasted time.Duration, took, want int) {
-	if want == 0 {
-		return
-	}
+// keepPace learns from a call that has delivered something; full says that a pop got all
+// it had asked for. What it tells of one group at rest is no news of another: a pace is of
+// the group's own calls.
+func (s *shard) keepPace(lasted time.Duration, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.took == 0 {
@@ -136,7 +152,7 @@ func (s *shard) keepPace(lasted time.Duration, took, want int) {
 	}
 	s.took += (lasted - s.took) / 4
 	s.pace = 0
-	if 2*took < want {
+	if !full {
 		s.pace = min(paceFactor*s.took, s.cfg.MaxPace)
 	}
 	s.depart()
@@ -148,7 +164,7 @@ func (s *shard) keepPace(lasted time.Duration, took, want int) {
 func (s *shard) flew(served bool) {
 	s.mu.Lock()
 	if s.missed++; served {
-		s.missed = 0
+		s.missed, s.shunFor = 0, 0
 	}
 	shun := s.missed >= shunAfter
 	s.mu.Unlock()
@@ -157,9 +173,11 @@ func (s *shard) flew(served bool) {
 	}
 }
 
-// shun has the group go alone for a while.
+// shun has the group go alone for a while, longer each time: lanes that are new to a group
+// are missed too, but only once.
 func (s *shard) shun() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.missed, s.shunned = 0, time.Now().Add(shunFor)
+	s.shunFor = min(max(2*s.shunFor, leastShun), maxShun)
+	s.missed, s.shunned = 0, time.Now().Add(s.shunFor)
 }
