@@ -60,5 +60,6 @@
 // Segments are decoded into pooled buffers and spliced into the reply. One of
 // which only a part was delivered is kept decoded for the next pop of the lane,
 // which then tells the database that it need not be sent; a small one only where that
-// spares the next pop its claim.
+// spares the next pop its claim. Nor are large segments sent to a pop of several lanes
+// that this broker has just written itself (package tails).
 package pop

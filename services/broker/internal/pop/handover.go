@@ -16,7 +16,7 @@ const maxHandover = maxRideBytes / maxRides
 // written lately.
 func (p *poll) handover(c *hotlist.Checkout, row *store.AckRow) (store.Handover, bool) {
 	names := c.Partitions()
-	if p.segments == nil || len(names) == 0 {
+	if p.segments == nil || len(names) == 0 || row.Hashes != nil { // by hashes: it is not known what follows
 		return store.Handover{}, false
 	}
 	a, ok := p.following(names[0], row)
@@ -48,10 +48,7 @@ func (p *poll) following(partition string, row *store.AckRow) (ahead, bool) {
 		return ahead{}, false
 	}
 	at.queue, at.partition, at.group = p.own(partition)
-	return ahead{
-		place: at, key: store.KnownSegment{PartitionID: row.PartitionID, Base: s.Base, CreatedAt: s.CreatedAt.UTC().Format(createdAt)},
-		count: s.Count, next: start, frames: frames,
-	}, true
+	return ahead{place: at, key: keyOf(row.PartitionID, &s), count: s.Count, next: start, frames: frames}, true
 }
 
 // decodesSoon says whether a segment is small enough to be decoded while the acks of

@@ -45,15 +45,14 @@ func (p *poll) fusionKey() popfusion.Key {
 }
 
 // lookTogether claims from one lane in a transaction that other pops of the group
-// share. It is not over when the claim has to be made alone: for several lanes, and
-// for a lane that is not as the ring thinks, which only the database can tell.
-func (p *poll) lookTogether(ctx context.Context) (over bool, err error) {
-	if p.req.Query.Partitions != 1 || !p.Fusion.Fuses(p.fusionKey()) {
-		return false, nil
-	}
+// share. A lane that is not as the ring thinks, which only the database can tell, is
+// asked for alone, and at once: the request has had its departure.
+func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	var c *hotlist.Checkout
 	defer func() { c.Abandon() }()
-	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Board: func() (store.PopClaim, bool) {
+	age, _ := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+	shared := p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Board: func() (store.PopClaim, bool) {
 		if p.suspended() {
 			return store.PopClaim{}, false
 		}
@@ -62,12 +61,12 @@ func (p *poll) lookTogether(ctx context.Context) (over bool, err error) {
 	}})
 	switch {
 	case err != nil:
-		return true, err
+		return err
 	case out.State != popfusion.Served:
 		c.Return(nil) // ready again
-		return false, nil
+		return p.lookAlone(ctx, how, out.State == popfusion.Missed)
 	}
-	return true, p.got(ctx, c, &out.Served)
+	return p.got(ctx, c, &out.Served)
 }
 
 // got delivers what a shared claim has brought of the lane that is checked out.
@@ -96,7 +95,7 @@ func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
 // fullness is how much of what it asked for the request has got. A reply with as
 // many lanes as it may name is full.
 func (p *poll) fullness() (took, want int) {
-	if p.count == 0 || p.lanes == p.req.Query.Partitions {
+	if p.count == 0 || p.lanes == p.req.Query.Partitions || p.lanes >= maxCandidates {
 		return p.count, p.count
 	}
 	return p.count, p.budget()
@@ -141,8 +140,8 @@ func (p *poll) checkout() (*hotlist.Checkout, hotlist.State) {
 func (p *poll) lookInRing(ctx context.Context, how mode) error {
 	ready := p.anyReady()
 	if ready {
-		if over, err := p.lookTogether(ctx); over {
-			return err
+		if p.req.Query.Partitions == 1 && p.Fusion.Fuses(p.fusionKey()) {
+			return p.lookTogether(ctx, how)
 		}
 		landed, err := p.Fusion.Pace(ctx, p.fusionKey())
 		if err != nil {
@@ -207,8 +206,8 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, err error) {
 	defer c.Abandon()
 	err = p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-		names := c.Partitions()
-		args.Known = p.known(names...)
+		names, own := c.Partitions(), p.writtenTo(c.IDs())
+		args.Known = append(p.known(names...), own.keys...)
 		result, err := p.Store.PopList(ctx, p.req.Queue, names, c.SkipWindow(), args)
 		if err != nil {
 			return nil, err
@@ -216,6 +215,9 @@ func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, e
 		// Without any verdict the queue is not there.
 		unseeded = result.Unseeded || len(result.States) == 0
 		c.Return(p.verdicts(&result))
+		for i := range result.Claimed {
+			p.complete(&result.Claimed[i], &own)
+		}
 		return result.Claimed, nil
 	})
 	if unseeded {

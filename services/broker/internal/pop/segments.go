@@ -135,13 +135,11 @@ func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *store.PoppedSegment) error {
 	key := store.KnownSegment{PartitionID: c.PartitionID, Base: s.Base, CreatedAt: s.CreatedAt}
 	if s.Blob == nil {
-		for i := range p.held {
-			if a := &p.held[i]; a.key == key && a.frames.Holds(s.Start, s.Take) {
-				next := *a
-				next.next = s.Start + s.Take
-				p.segments.put(next)
-				return a.frames.Unpack(s.Start, s.Take, r.write)
-			}
+		if a := p.decoded(key, s); a != nil {
+			next := *a
+			next.next = s.Start + s.Take
+			p.segments.put(next)
+			return a.frames.Unpack(s.Start, s.Take, r.write)
 		}
 		if err := p.fetch(ctx, c, s); err != nil {
 			return err
@@ -158,6 +156,16 @@ func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *sto
 		}
 	}
 	return p.Reader.Unpack(s.Blob, s.Start, s.Take, r.write)
+}
+
+// decoded are the frames at hand that hold a claimed slice, if any do.
+func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *ahead {
+	for i := range p.held {
+		if a := &p.held[i]; a.key == key && a.frames.Holds(s.Start, s.Take) {
+			return a
+		}
+	}
+	return nil
 }
 
 // worthKeeping is how many bytes of a segment's frames, from those at hand on, are

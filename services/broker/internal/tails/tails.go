@@ -1,13 +1,14 @@
 // Package tails remembers the segments that this broker has written last, for lanes
-// whose consumers read message by message right behind the producers. A consumer that
+// whose consumers read right behind the producers. A consumer that
 // acknowledges one message and wants the next one can then be given it by an update
-// of its cursor alone: what it reads is here already.
+// of its cursor alone: what it reads is here already. One that reads large segments is
+// spared their way back from the database.
 //
 // Only lanes that somebody has looked for are followed, and only as long as somebody
 // does:
 //
-//	unknown --Find--> followed --Wrote: kept--> followed ...
-//	   ^                  |
+//	unknown --Find, Passed--> followed --Wrote: kept--> followed ...
+//	   ^                          |
 //	   '---- pushed out, or unread for maxUnread segments
 //
 // Stored segments never change, so what is here is what the database has, unless it
@@ -121,15 +122,7 @@ func (c *Cache) Find(lane uuid.UUID, offset int64) (Segment, bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, ok := c.lanes.Get(lane)
-	if !ok {
-		t = &tail{bytes: laneBytes}
-		c.bytes += laneBytes
-		c.lanes.Add(lane, t)
-		c.shrink()
-		return Segment{}, false
-	}
-	t.unread = 0
+	t := c.follow(lane)
 	i, found := slices.BinarySearchFunc(t.segments, offset, func(s Segment, at int64) int {
 		switch {
 		case s.End() < at:
@@ -143,6 +136,46 @@ func (c *Cache) Find(lane uuid.UUID, offset int64) (Segment, bool) {
 		return Segment{}, false
 	}
 	return t.segments[i], true
+}
+
+// Passed says that a lane is read by whole segments, and has been up to an offset. It is
+// followed from now on; of what lies behind, one segment stays, for other groups.
+func (c *Cache) Passed(lane uuid.UUID, offset int64) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for t := c.follow(lane); len(t.segments) > 1 && t.segments[1].End() <= offset; {
+		c.drop(t)
+	}
+}
+
+// Newest returns the last segments of a lane that is followed, n at most.
+func (c *Cache) Newest(lane uuid.UUID, n int) []Segment {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t, ok := c.lanes.Peek(lane)
+	if !ok {
+		return nil
+	}
+	return slices.Clone(t.segments[max(len(t.segments)-n, 0):])
+}
+
+// follow returns the tail of a lane that somebody reads.
+func (c *Cache) follow(lane uuid.UUID) *tail {
+	t, ok := c.lanes.Get(lane)
+	if !ok {
+		t = &tail{bytes: laneBytes}
+		c.bytes += laneBytes
+		c.lanes.Add(lane, t)
+		c.shrink()
+	}
+	t.unread = 0
+	return t
 }
 
 func (c *Cache) grow(t *tail, n int64) {

@@ -298,3 +298,22 @@ func TestTheCacheAgainstAPlainList(t *testing.T) {
 		require.Equal(t, bytes, c.Bytes())
 	})
 }
+
+func TestWhatReadersHavePassedIsLetGo(t *testing.T) {
+	t.Parallel()
+	c := setup(t, 1<<20)
+	c.Wrote(lane(1), seg(0, 10, 100))
+	require.Empty(t, c.Newest(lane(1), 9), "not followed")
+	require.Zero(t, c.Bytes(), "nor by asking")
+	c.Passed(lane(1), 9)
+	all := []tails.Segment{seg(10, 10, 100), seg(20, 10, 100), seg(30, 10, 100)}
+	for _, s := range all {
+		c.Wrote(lane(1), s)
+	}
+	require.Equal(t, all[2:], c.Newest(lane(1), 1))
+	c.Passed(lane(1), 28)
+	require.Equal(t, all, c.Newest(lane(1), 9))
+	c.Passed(lane(1), 29)
+	require.Equal(t, all[1:], c.Newest(lane(1), 9))
+	require.EqualValues(t, laneBytes+2*(segmentBytes+100), c.Bytes())
+}
