@@ -38,6 +38,8 @@ type group struct {
 	statuses []store.AckStatus
 	// batch is set while the group is known to be a whole batch.
 	batch registry.Taken
+	// foreign is set in its place when the database has to find that out.
+	foreign bool
 	// unsure is set when the batch may have been committed, and the answer lost.
 	unsure bool
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
 	"go.opentelemetry.io/otel/metric"
 	"golang.org/x/time/rate"
 
@@ -28,6 +29,9 @@ var ErrOverloaded = admission.ErrOverloaded
 
 // DeadlineDefault is how long a request keeps trying.
 const DeadlineDefault = 10 * time.Second
+
+// piecemealLeases bounds the leases that are known to be acknowledged in parts.
+const piecemealLeases = 1024
 
 // Store is the part of the store that acknowledging needs.
 type Store interface {
@@ -73,6 +77,8 @@ type Service struct {
 	deadline time.Duration
 	metrics  *metrics
 	finder   finder
+	// piecemeal are leases under which an ack was no whole batch: nor will the next one be.
+	piecemeal *lru.Cache[string, struct{}]
 	// failures keeps an outage from filling the log; the metrics count them all.
 	failures rate.Sometimes
 }
@@ -83,8 +89,12 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create ack metrics: %w", err)
 	}
+	piecemeal, err := lru.New[string, struct{}](piecemealLeases)
+	if err != nil {
+		return nil, fmt.Errorf("create the memory of leases: %w", err)
+	}
 	return &Service{
-		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m,
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, piecemeal: piecemeal,
 		finder:   finder{store: deps.Store, admission: deps.Admission},
 		failures: rate.Sometimes{Interval: time.Second},
 	}, nil

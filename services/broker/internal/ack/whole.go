@@ -13,21 +13,37 @@ import (
 )
 
 // sort tells the groups that are exactly a batch which this broker has delivered,
-// all of it completed, from the rest.
+// or look like one of another broker, all of it completed, from the rest.
 func (s *Service) sort(groups []*group) (whole, rest []*group) {
 	shared := cursorsOf(groups)
 	for _, g := range groups {
 		ok := g.lease != "" && !shared[store.CursorKey{PartitionID: g.partition, Group: g.group}] && g.completed()
 		if ok {
 			g.batch, ok = s.Registry.Take(g.partition, g.group, g.lease, g.hashes)
+			g.foreign = !ok && s.foreign(g)
 		}
-		if ok {
+		if ok || g.foreign {
 			whole = append(whole, g)
 		} else {
 			rest = append(rest, g)
 		}
 	}
 	return whole, rest
+}
+
+// foreign says that a group is likely to be a whole batch that another broker has
+// delivered; the database decides. A single message is as likely to be a part of one.
+func (s *Service) foreign(g *group) bool {
+	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.piecemeal.Contains(g.lease) && store.Distinct(g.hashes)
+}
+
+// row is the cursor move of a whole batch.
+func (g *group) row() store.AckRow {
+	row := store.AckRow{PartitionID: g.partition, Group: g.group, Worker: g.lease, End: g.batch.End, Count: len(g.hashes)}
+	if g.foreign {
+		row.Hashes = g.hashes
+	}
+	return row
 }
 
 // cursorsOf finds the cursors on which more than one group acts; nil for none,
@@ -53,7 +69,7 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 	}
 	batches := make([]store.AckRow, len(whole))
 	for i, g := range whole {
-		batches[i] = store.AckRow{PartitionID: g.partition, Group: g.group, Worker: g.lease, End: g.batch.End, Count: len(g.hashes)}
+		batches[i] = g.row()
 	}
 	verdicts, err := s.Batches.Ack(ctx, batches)
 	if err != nil {
@@ -71,8 +87,13 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 			}
 			s.released(tenant, g, true)
 		case ackfusion.Rejected:
+			s.piecemeal.Add(g.lease, struct{}{})
 			again = append(again, g)
 		case ackfusion.Unknown:
+			if g.foreign { // without its end the cursor cannot tell what became of it
+				s.fail(ctx, results, g, v.Err)
+				continue
+			}
 			g.unsure = true
 			again = append(again, g)
 		default:
@@ -100,6 +121,8 @@ func (s *Service) fail(ctx context.Context, results []wire.AckResult, g *group, 
 
 func (s *Service) putBack(groups ...*group) {
 	for _, g := range groups {
-		s.Registry.PutBack(g.batch)
+		if !g.foreign {
+			s.Registry.PutBack(g.batch)
+		}
 	}
 }

@@ -89,9 +89,32 @@ func TestAStrangersAckForgetsNoBatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a", "b")
+	b.store.refused = map[uuid.UUID]string{pid1: "invalid or expired lease"}
 	b.ack(t, item("a", pid1, wire.AckCompleted, "x"), item("b", pid1, wire.AckCompleted, "x"))
-	require.Empty(t, b.store.whole)
+	require.Len(t, b.store.calls, 1, "refused, it goes by its hashes")
+	b.ack(t, item("c", pid1, wire.AckCompleted, "x"), item("d", pid1, wire.AckCompleted, "x"))
+	require.Len(t, b.store.whole, 1, "and so does the next part, at once")
 	require.True(t, b.known(pid1, "w", "a", "b"))
+}
+
+func TestABatchOfAnotherBrokerIsNamedByItsHashes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	one, two := item("a", pid1, wire.AckCompleted, "w"), item("b", pid1, wire.AckCompleted, "w")
+	require.True(t, done(b.ack(t, one, two)))
+	require.Empty(t, b.store.calls)
+	require.Equal(t, []ended{{tenant, pid1, "g", true}}, b.ended)
+	b.ack(t, one)
+	b.ack(t, one, two, one)
+	require.Equal(t, [][]store.AckRow{
+		{{PartitionID: pid1, Group: "g", Worker: "w", Count: 2, Hashes: [][16]byte{segment.Hash("a"), segment.Hash("b")}}},
+	}, b.store.whole, "neither one message nor repeated ones")
+
+	b.store.wholeErr = []error{context.DeadlineExceeded}
+	b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Error: "invalid or expired lease"}, 5
+	for _, r := range b.ack(t, one, two) {
+		require.False(t, r.Success, "after a lost answer no cursor proves a batch whose end is not known")
+	}
 }
 
 func TestARefusedBatchGoesByItsHashes(t *testing.T) {

@@ -12,7 +12,8 @@
 // brought it, unless others are about to come (below). What comes during a flight waits
 // and flies together afterwards, so that bundles grow with the time a commit takes. Rows
 // are taken when the slot is had, not before: those that came in the meantime fly too.
-// Rows of one lane, group and lease are one row, up to the larger end.
+// Rows of one lane, group and lease are one row, up to the larger end. A row that names
+// its batch by hashes, since another broker has delivered it, is folded with none.
 //
 // Pops that wait for the lanes of the rows may ride along (Riders): they claim in
 // the same transaction, after the rows have released their leases. A lane is handed
@@ -21,10 +22,18 @@
 // in memory, one update ends the lease and makes the new one (a handover). A row whose
 // handover is refused flies again by itself, without riders.
 //
-// Consumers that were served that way send their next acks at about the same time. The
-// first of them to come waits for the others, no longer than a flight takes, and ever
-// less often while they do not come: a flight of eight lanes costs little more than one
-// of a single lane. A consumer that is alone waits for nobody.
+// A flight of eight lanes costs little more than one of a single lane, so a busy shard
+// waits, briefly, for three things:
+//
+//	gather    for acks. Consumers that were served together acknowledge together: the
+//	          first waits for as many as were handed lanes, or came together the last time,
+//	          while one comes within the time that a flight takes
+//	muster    after handovers, for the pops of the consumers that were answered then
+//	stand by  for a push. The ack of one message, behind which the next one is about to be
+//	          written while a pop waits for it, keeps out of the flights until then
+//
+// Gathering and mustering happen ever less often while nobody comes. A consumer that is
+// alone waits for nobody.
 //
 // The slot of admission belongs to the flight; the requests that wait are bounded
 // by Gate.Enter and withdrawn after its MaxWait.

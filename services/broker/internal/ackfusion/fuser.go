@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/admission"
@@ -50,6 +51,12 @@ type Store interface {
 type Riders interface {
 	// Board returns the pops that may ride with these rows, nil for none.
 	Board(rows []store.AckRow) Rides
+	// Muster waits, within limit, for a pop for each of the rows, and reports whether
+	// they have come.
+	Muster(rows []store.AckRow, limit time.Duration) bool
+	// Coming returns a channel that is closed when what a pop waits for behind the batch
+	// of a row is written; nil unless that is under way.
+	Coming(row *store.AckRow) <-chan struct{}
 }
 
 // Rides are pops that claim in the transaction that ends the leases they wait for.
@@ -142,16 +149,7 @@ func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Verdict, err
 	}
 	defer leave()
 	ctx = context.WithoutCancel(ctx)
-	span := spans.Of(ctx)
-	rows := make([]*row, len(batches))
-	var leads []*shard
-	for i := range batches {
-		s := f.shardOf(batches[i].PartitionID)
-		var lead bool
-		if rows[i], lead = s.add(&batches[i], span); lead {
-			leads = append(leads, s)
-		}
-	}
+	rows, leads := f.enqueue(batches, spans.Of(ctx))
 	for i, s := range leads {
 		if i < len(leads)-1 {
 			go s.lead(ctx)
@@ -160,6 +158,31 @@ func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Verdict, err
 		}
 	}
 	return f.await(rows), nil
+}
+
+// enqueue has the batches of a request wait, and names the shards whose flights the
+// caller has to lead.
+func (f *Fuser) enqueue(batches []store.AckRow, span trace.Span) (rows []*row, leads []*shard) {
+	rows = make([]*row, len(batches))
+	for i := range batches {
+		s, r := f.shardOf(batches[i].PartitionID), &row{batch: batches[i], done: make(chan struct{})}
+		if span != nil {
+			r.spans = []trace.Span{span}
+		}
+		if f.Riders != nil && len(batches) == 1 {
+			r.coming = f.Riders.Coming(&r.batch)
+		}
+		var lead bool
+		if r.coming != nil {
+			rows[i], lead = r, s.standBy(r)
+		} else {
+			rows[i], lead = s.add(r, i == 0)
+		}
+		if lead {
+			leads = append(leads, s)
+		}
+	}
+	return rows, leads
 }
 
 // await collects the verdicts, and withdraws rows that nobody takes in time.

@@ -286,6 +286,7 @@ func TestAStuckFlightIsLeftToItself(t *testing.T) {
 		require.True(t, gathered.done)
 
 		// Nothing waits when it turns out to be stuck: the next row leads.
+		time.Sleep(time.Second)
 		b.ack(row(1))
 		first = b.next()
 		time.Sleep(time.Second)
@@ -541,6 +542,15 @@ func BenchmarkAckOfOneBatch(b *testing.B) {
 type riders struct {
 	lanes  []byte
 	landed []error
+	coming map[byte]chan struct{} // pushes under way, by lane
+	late   time.Duration          // how long they take to come back
+}
+
+func (r *riders) Coming(row *store.AckRow) <-chan struct{} { return r.coming[row.PartitionID[0]] }
+
+func (r *riders) Muster(_ []store.AckRow, limit time.Duration) bool {
+	time.Sleep(min(r.late, limit))
+	return r.late <= limit
 }
 
 func (r *riders) Board(rows []store.AckRow) ackfusion.Rides {
@@ -634,7 +644,7 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 			b.fuser.Riders = ready
 			hand(b)
-			b.fuser.Riders = nil
+			b.fuser.Riders = &riders{}
 			began := time.Now()
 			first, second := b.ack(row(1)), b.ack(row(2))
 			require.True(t, b.idle())
@@ -647,8 +657,9 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 			for _, r := range []*request{first, second, third} {
 				require.Equal(t, committed(1), r.verdicts)
 			}
+			time.Sleep(time.Second)
 			b.ack(row(4))
-			b.next().answer(answer{}) // nobody was served: no wait
+			b.next().answer(answer{}) // nobody was served, and the shard has rested: no wait
 		})
 	})
 	t.Run("some take their time", func(t *testing.T) {

@@ -26,20 +26,14 @@ type key struct {
 // closed.
 type row struct {
 	batch   store.AckRow
-	plain   bool         // nobody rides with it
-	spans   []trace.Span // of the recorded requests that wait for it
+	plain   bool            // nobody rides with it
+	coming  <-chan struct{} // closed when what follows the batch is written; mostly nil
+	spans   []trace.Span    // of the recorded requests that wait for it
 	done    chan struct{}
 	verdict Verdict
 }
 
 func (r *row) key() key { return key{r.batch.PartitionID, r.batch.Group, r.batch.Worker} }
-
-// carry notes a recorded request.
-func (r *row) carry(span trace.Span) {
-	if span != nil {
-		r.spans = append(r.spans, span)
-	}
-}
 
 func (r *row) settle(v Verdict) {
 	r.verdict = v
@@ -50,32 +44,37 @@ func (r *row) settle(v Verdict) {
 type shard struct {
 	*Fuser
 
-	mu      sync.Mutex
-	waiting map[key]*row
-	queue   []*row // the same rows in order of arrival
-	flying  bool   // a flight gathers rows, or is under way and not stuck
-	flight  uint64 // which one
-	pace    pace
+	mu       sync.Mutex
+	queue    []*row       // in order of arrival
+	waiting  map[key]*row // those of them that others may be folded into
+	standing []*row       // that stand by until more is written to their lanes
+	flying   bool         // a flight gathers rows, or is under way and not stuck
+	flight   uint64       // which one
+	pace     pace
 }
 
-// add puts a batch of a request among those that wait, and tells whether the caller
-// has to lead a flight. span is that of the request, nil when nobody records it.
-func (s *shard) add(b *store.AckRow, span trace.Span) (r *row, lead bool) {
-	k := key{b.PartitionID, b.Group, b.Worker}
+// add puts a row among those that wait, or returns the one that it is folded into, and
+// tells whether the caller has to lead a flight. first says that it is the first one of
+// its request.
+func (s *shard) add(r *row, first bool) (_ *row, lead bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r = s.waiting[k]; r != nil {
-		if b.End > r.batch.End {
-			r.batch = *b
+	if r.batch.Hashes == nil { // other hashes under the same lease deserve another verdict
+		if twin := s.waiting[r.key()]; twin != nil {
+			if r.batch.End > twin.batch.End {
+				twin.batch = r.batch
+			}
+			twin.spans = append(twin.spans, r.spans...)
+			return twin, false
 		}
-		r.carry(span)
-		return r, false
+		s.waiting[r.key()] = r
 	}
-	r = &row{batch: *b, done: make(chan struct{})}
-	r.carry(span)
-	s.waiting[k] = r
 	s.queue = append(s.queue, r)
-	s.pace.came()
+	if first {
+		s.pace.came(!s.flying)
+	} else if s.pace.handing { // lanes are expected then, not requests
+		s.pace.excuse()
+	}
 	lead, s.flying = !s.flying, true
 	return r, lead
 }
@@ -84,16 +83,12 @@ func (s *shard) add(b *store.AckRow, span trace.Span) (r *row, lead bool) {
 func (s *shard) withdraw(r *row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waiting[r.key()] != r {
+	i := slices.Index(s.queue, r)
+	if i < 0 {
 		return
 	}
 	delete(s.waiting, r.key())
-	for i := range s.queue {
-		if s.queue[i] == r {
-			s.queue = append(s.queue[:i], s.queue[i+1:]...)
-			break
-		}
-	}
+	s.queue = slices.Delete(s.queue, i, i+1)
 	r.settle(Verdict{State: Failed, Err: ErrOverloaded})
 }
 
@@ -136,6 +131,7 @@ func (s *shard) lead(ctx context.Context) {
 // fly makes one flight, and tells whether the caller is to make another one.
 func (s *shard) fly(ctx context.Context) (more bool) {
 	s.gather()
+	s.muster()
 	release, err := s.Admission.Acquire(ctx, admission.Ack)
 	rows, flight := s.take()
 	if err != nil {
@@ -180,10 +176,7 @@ func (s *shard) commit(ctx context.Context, rows []*row) {
 
 // call moves the cursors. Pops that wait for the lanes ride along.
 func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, handed []int, err error) {
-	moves := make([]store.AckRow, len(rows))
-	for i, r := range rows {
-		moves[i] = r.batch
-	}
+	moves := movesOf(rows)
 	var rides Rides
 	if s.Riders != nil && (len(rows) > 1 || !rows[0].plain) {
 		rides = s.Riders.Board(moves)
@@ -211,6 +204,14 @@ func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, 
 		s.metrics.committed(ctx, len(rows))
 	}
 	return out, handed, err
+}
+
+func movesOf(rows []*row) []store.AckRow {
+	moves := make([]store.AckRow, len(rows))
+	for i, r := range rows {
+		moves[i] = r.batch
+	}
+	return moves
 }
 
 // rowsKey is the attribute of how many cursors a flush moves.

@@ -83,6 +83,7 @@ type shared struct {
 	lanes     *lanes.Memo
 	announcer *announce.Announcer
 	ids       *mint.Source
+	fuser     *fusion.Fuser // of pushes
 	letters   *deadletter.Filer
 	marks     *dedup.Cache       // nil when switched off
 	tails     *tails.Cache       // nil when switched off
@@ -249,8 +250,9 @@ func (e *engine) deps() httpapi.Deps {
 
 // newPush builds the push path. What pushes share is in the fuser.
 func newPush(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.Logger) (*push.Service, error) {
-	fuser, err := fusion.New(fusion.Config{
-		Shards: cfg.Fusion.Shards, MaxInflight: cfg.Fusion.MaxInflight, BundleMax: cfg.Fusion.BundleMax,
+	var err error
+	s.fuser, err = fusion.New(fusion.Config{
+		Shards: cfg.Fusion.Shards, MaxInflight: cfg.Fusion.MaxInflight, BundleMax: cfg.Fusion.BundleMax, MaxGather: cfg.Fusion.MaxGather,
 	}, fusion.Deps{
 		Store: s.store, Packer: s.packer, Reader: s.reader, Admission: s.gate, Announcer: s.announcer, Marks: s.marks, Tails: s.tails, Batches: s.batches,
 		Meter: tel.Meters.Meter(serviceName + "/fusion"), Logger: log,
@@ -259,7 +261,7 @@ func newPush(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.
 		return nil, err
 	}
 	return push.New(push.Config{Deadline: cfg.Engine.PushDeadline}, push.Deps{
-		Fuser: fuser, Admission: s.gate, IDs: s.ids, Counters: s.counters, Held: s.modes.PushMaintenance,
+		Fuser: s.fuser, Admission: s.gate, IDs: s.ids, Counters: s.counters, Held: s.modes.PushMaintenance,
 		Meter: tel.Meters.Meter(serviceName + "/push"),
 	})
 }
@@ -284,7 +286,7 @@ func newPop(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.L
 	}
 	return pop.New(popConfig(cfg), pop.Deps{
 		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Lanes: s.lanes, HotList: s.hot, Batches: s.batches, Fusion: fuser, Tails: s.tails, Registry: s.registry,
-		Replies: new(replies.Pool), IDs: s.ids, Counters: s.counters, OnPark: s.lookout.Kick, Suspended: s.modes.PopMaintenance,
+		Following: s.fuser.Following, Replies: new(replies.Pool), IDs: s.ids, Counters: s.counters, OnPark: s.lookout.Kick, Suspended: s.modes.PopMaintenance,
 		Meter: tel.Meters.Meter(serviceName + "/pop"), Logger: log,
 	})
 }

@@ -66,6 +66,7 @@ type engine struct {
 	// collector writes what the engine has counted, when it is told to.
 	collector *collector.Collector
 
+	tails    *tails.Cache
 	registry *registry.Registry
 	whole    atomic.Int64 // acks that took the fast path
 	handed   atomic.Int64 // lanes that went from an ack to a waiting pop in one update
@@ -133,10 +134,10 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	for _, wrap := range wraps {
 		pushStore = wrap(pushStore)
 	}
-	recent, err := tails.New(1 << 20)
+	e.tails, err = tails.New(1 << 20)
 	require.NoError(t, err)
-	fuser, err := fusion.New(fusion.Config{}, fusion.Deps{
-		Store: pushStore, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer, Tails: recent,
+	fuser, err := fusion.New(fusion.Config{MaxGather: 10 * time.Millisecond}, fusion.Deps{
+		Store: pushStore, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer, Tails: e.tails,
 		Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
@@ -148,8 +149,8 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 		require.NoError(t, err)
 	}
 	e.pop, err = pop.New(is.pops, pop.Deps{
-		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Lanes: memo, HotList: e.hot, Fusion: together, Tails: recent, Registry: e.registry, IDs: ids,
-		Counters: counters, Meter: noop.Meter{}, Logger: logger,
+		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Lanes: memo, HotList: e.hot, Fusion: together, Tails: e.tails, Registry: e.registry, IDs: ids,
+		Following: fuser.Following, Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/spans"
@@ -43,15 +44,13 @@ type ride struct {
 	row          int
 	handed       bool // handover number claim
 	group, claim int
+	served       *store.PopServed // by a handover
 }
 
 // Board finds a parked pop for every lane that the rows release, has something to
 // deliver, and is waited for. A pop that reads in batches rides only when its batch
 // is there, as otherwise it would claim crumbs.
 func (s *Service) Board(rows []store.AckRow) ackfusion.Rides {
-	if s.HotList == nil || s.Fusion == nil {
-		return nil
-	}
 	var r rides
 	for i := range rows {
 		if len(r.list) == maxRides {
@@ -69,19 +68,63 @@ func (s *Service) Board(rows []store.AckRow) ackfusion.Rides {
 	return &r
 }
 
-func (s *Service) board(r *rides, i int, row *store.AckRow) {
-	lane, ok := s.Lanes.Get(row.PartitionID)
-	if !ok || lane.Queue == "" || !s.Fusion.Fuses(popfusion.Key{Tenant: lane.Tenant, Queue: lane.Queue, Group: row.Group}) {
-		return
+// Coming tells of a message that is about to follow the one of a row, while a pop waits
+// for just one.
+func (s *Service) Coming(row *store.AckRow) <-chan struct{} {
+	if s.Following == nil || row.Count != 1 {
+		return nil
 	}
-	t := wake.Topic{Tenant: lane.Tenant, Queue: lane.Queue, Class: row.Group}
-	batch := 0
+	t, partition, ok := s.stop(row)
+	if !ok {
+		return nil
+	}
+	written := s.Following(fusion.Lane{Tenant: t.Tenant, Queue: t.Queue, Partition: partition}, row.End)
+	if written == nil || s.nextBatch(t) != 1 {
+		return nil
+	}
+	return written
+}
+
+// Muster waits until a pop rests for each of the rows that are of the queue and the group
+// of the first one, and reports whether that happened in time.
+func (s *Service) Muster(rows []store.AckRow, limit time.Duration) bool {
+	t, _, ok := s.stop(&rows[0])
+	if !ok {
+		return false
+	}
+	n := 0
+	for i := range rows[:min(len(rows), maxRides)] {
+		if lane, _ := s.Lanes.Get(rows[i].PartitionID); lane.Tenant == t.Tenant && lane.Queue == t.Queue && rows[i].Group == t.Class {
+			n++
+		}
+	}
+	return s.Hub.Muster(t, n, limit)
+}
+
+// stop is where pops wait that could ride with a row, and the name of its lane.
+func (s *Service) stop(row *store.AckRow) (t wake.Topic, partition string, ok bool) {
+	lane, ok := s.Lanes.Get(row.PartitionID)
+	ok = ok && s.HotList != nil && lane.Queue != "" && s.Fusion.Fuses(popfusion.Key{Tenant: lane.Tenant, Queue: lane.Queue, Group: row.Group})
+	return wake.Topic{Tenant: lane.Tenant, Queue: lane.Queue, Class: row.Group}, lane.Partition, ok
+}
+
+// nextBatch is the batch of the pop whose turn it is; 0 when none rests that would ride.
+func (s *Service) nextBatch(t wake.Topic) (batch int) {
 	s.Hub.Seize(t, func(o wake.Sleeper) bool {
 		if p, ok := o.(*Parked); ok && p.rides() {
 			batch = p.budget()
 		}
 		return false // nobody is taken before there is a lane
 	})
+	return batch
+}
+
+func (s *Service) board(r *rides, i int, row *store.AckRow) {
+	t, partition, ok := s.stop(row)
+	if !ok {
+		return
+	}
+	batch := s.nextBatch(t)
 	if batch == 0 {
 		return
 	}
@@ -100,7 +143,7 @@ func (s *Service) board(r *rides, i int, row *store.AckRow) {
 			return
 		}
 	}
-	c.Return([]hotlist.Verdict{{Partition: lane.Partition, Kind: hotlist.Leased, Until: time.Now().Add(undone)}})
+	c.Return([]hotlist.Verdict{{Partition: partition, Kind: hotlist.Leased, Until: time.Now().Add(undone)}})
 }
 
 // rides says whether the request may be served by somebody else's transaction.
@@ -181,9 +224,24 @@ func (r *rides) Land(served store.NextServed, err error) (handed []int) {
 			continue
 		}
 		handed = append(handed, n.row)
+		if n.handed {
+			n.served = got
+			continue
+		}
 		go n.arrive(got)
 	}
+	go r.handOut()
 	return handed
+}
+
+// handOut answers the pops that were handed their lanes, one after the other: their messages
+// are decoded already, and a goroutine for each would cost more than rendering them.
+func (r *rides) handOut() {
+	for i := range r.list {
+		if n := &r.list[i]; n.served != nil {
+			n.arrive(n.served)
+		}
+	}
 }
 
 // got is what the ride was served.

@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
 	"github.com/queenmq/queen/services/broker/internal/mint"
@@ -93,6 +94,8 @@ type Deps struct {
 	Fusion *popfusion.Fuser
 	// Tails knows what was written last; nil: nothing.
 	Tails *tails.Cache
+	// Following knows what is about to be written: fusion.Fuser.Following. nil: nothing.
+	Following func(lane fusion.Lane, offset int64) <-chan struct{}
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
 	// Replies lends the memory of answers; nil: they are made.

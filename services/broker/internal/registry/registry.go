@@ -242,6 +242,16 @@ func (r *Registry) Lanes(worker string) (lanes []Lane, ok bool) {
 	return lanes, ok
 }
 
+// Foreign says that a registry which remembers batches knows nothing of a lease: most
+// likely another broker has given it out.
+func (r *Registry) Foreign(worker string) bool {
+	if r == nil || !r.sets {
+		return false
+	}
+	_, known := r.leasesOf(worker).get(worker, r.now())
+	return !known
+}
+
 // Keep remembers a lease that runs for another while: all lanes on which it may
 // be live.
 func (r *Registry) Keep(worker string, lanes []Lane, lease time.Duration) {
