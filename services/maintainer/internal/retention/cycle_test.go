@@ -343,7 +343,7 @@ func TestCleanupAndWalkHaveTheirOwnClocks(t *testing.T) {
 	})
 }
 
-func TestCleanupIsTheSameClockForAllReplicas(t *testing.T) {
+func TestRule18CleanupIsTheSameClockForAllReplicas(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
 		for range 10 {
 			_, err := b.Once(t.Context())

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestHeldLanesAreLookedAtLessAndLess(t *testing.T) {
+func TestRule18HeldLanesAreLookedAtLessAndLess(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.lanes(q, 1, 5, 2*time.Hour)[0]

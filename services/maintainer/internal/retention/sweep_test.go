@@ -43,7 +43,7 @@ func TestStepThatDeletesNothingEndsItsLane(t *testing.T) {
 	})
 }
 
-func TestPhasesYieldAndGoOn(t *testing.T) {
+func TestRule18PhasesYieldAndGoOn(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		lanes := b.lanes(q, 100, 1, 2*time.Hour)
