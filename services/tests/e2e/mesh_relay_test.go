@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -22,6 +24,8 @@ import (
 type relays struct {
 	list []*relay
 	wg   sync.WaitGroup
+	// garbled has datagrams lost, repeated and overtaken at random.
+	garbled atomic.Bool
 
 	mu   sync.Mutex
 	side map[string]int // by the port of a sender
@@ -159,8 +163,21 @@ func (r *relay) datagrams() {
 			return
 		}
 		if err == nil && r.net.passes(from.String(), r.target) {
-			_, _ = r.udp.WriteTo(buf[:n], to)
+			r.forward(slices.Clone(buf[:n]), to)
 		}
+	}
+}
+
+func (r *relay) forward(datagram []byte, to net.Addr) {
+	if !r.net.garbled.Load() {
+		_, _ = r.udp.WriteTo(datagram, to)
+		return
+	}
+	for range rand.IntN(4) {
+		r.net.wg.Go(func() {
+			time.Sleep(rand.N(150 * time.Millisecond))
+			_, _ = r.udp.WriteTo(datagram, to)
+		})
 	}
 }
 

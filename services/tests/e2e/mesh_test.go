@@ -257,3 +257,26 @@ func TestMeshSplitsAndHeals(t *testing.T) {
 	require.Empty(t, s.twice)
 	require.Len(t, s.arrived, s.next)
 }
+
+// TestMeshLosesRepeatsAndReordersHints has each lane written, leased and acknowledged behind
+// all brokers, while what they tell each other of it arrives anyhow.
+func TestMeshLosesRepeatsAndReordersHints(t *testing.T) {
+	t.Parallel()
+	m, q := startMeshed(t, 3), queueName(t)
+	m.net.garbled.Store(true)
+	const lanes, rounds = 3, 12
+	for round := range rounds {
+		want := numbers(round*lanes, (round+1)*lanes)
+		for lane := range lanes {
+			m.brokers[(round+lane)%3].PushQueued(t, harness.Item{Queue: q, Partition: strconv.Itoa(lane), Payload: round*lanes + lane})
+		}
+		var got []string
+		for n := round; len(got) < lanes; n++ {
+			p := m.brokers[n%3].Pop(t, q, fmt.Sprintf("consumerGroup=g&wait=true&timeout=%d", stuck.Milliseconds()))
+			require.NotEmpty(t, p.Messages, "stuck with %v of %v", got, want)
+			got = append(got, p.Payloads()...)
+			m.brokers[(n+1)%3].AckOK(t, "g", p.Acks("completed")...)
+		}
+		require.ElementsMatch(t, want, got)
+	}
+}

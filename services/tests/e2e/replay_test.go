@@ -374,7 +374,7 @@ func TestLettersOfAPageAreBounded(t *testing.T) {
 
 func TestReplaysAreHeldBackWithPushes(t *testing.T) {
 	t.Parallel()
-	b := harness.Start(t)
+	b := harness.StartOne(t) // others follow within a second
 	ids := b.PushEach(t, "q", "p", 1)
 	b.AckOK(t, "", b.Pop(t, "q", "").Acks("dlq")...)
 	letter := b.DLQ(t, "q", "")[0]
