@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -235,16 +236,16 @@ func number(text []byte) int {
 	return n
 }
 
-// client spreads a worker's requests over brokers, one connection to each, as
-// requests behind a round-robin balancer are spread.
+// client spreads a worker's requests over brokers, one connection to each, in turn.
 type client struct {
 	conns []*conn
-	next  int
+	next  *atomic.Int64 // its own, or that of a balancer which all workers share
 }
 
 // newClient begins with a different broker for each worker.
 func newClient(addrs []string, worker int) *client {
-	c := &client{next: worker}
+	c := &client{next: new(atomic.Int64)}
+	c.next.Store(int64(worker))
 	for _, a := range addrs {
 		c.conns = append(c.conns, &conn{addr: a})
 	}
@@ -252,9 +253,7 @@ func newClient(addrs []string, worker int) *client {
 }
 
 func (c *client) do(ctx context.Context, request []byte) (reply, error) {
-	n := c.conns[c.next%len(c.conns)]
-	c.next++
-	return n.do(ctx, request)
+	return c.conns[int(c.next.Add(1)-1)%len(c.conns)].do(ctx, request)
 }
 
 func (c *client) close() {

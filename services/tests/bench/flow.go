@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -30,6 +31,9 @@ type flow struct {
 	// refuses, and its last messages may take their time.
 	patient bool
 	status  []byte // the status that a push expects of every message
+	// balanced load is dealt out to the brokers request by request, whoever sends it;
+	// otherwise each worker goes round them by itself.
+	balanced bool
 
 	groups    int // 0: push only
 	consumers int // per group
@@ -43,6 +47,7 @@ type flowRun struct {
 	flow
 	load  *workload
 	addrs []string
+	turn  atomic.Int64 // of a balanced load
 	scale scale
 	push  *tally
 	ack   *tally                  // messages acknowledged; latency from due time to arrival
@@ -97,9 +102,17 @@ func (r *flowRun) loop() loop {
 	return l
 }
 
+func (r *flowRun) client(worker int) *client {
+	c := newClient(r.addrs, worker)
+	if r.balanced {
+		c.next = &r.turn
+	}
+	return c
+}
+
 // pusher sends batches and checks that every message got the wanted status.
 func (r *flowRun) pusher(worker int) sender {
-	c := newClient(r.addrs, worker)
+	c := r.client(worker)
 	rng := newRand(int(time.Now().UnixNano()) + worker)
 	var request []byte
 	return func(ctx context.Context, n int, at time.Time) (int, error) {
@@ -178,7 +191,7 @@ func (r *flowRun) consume(ctx context.Context, w *window) *sync.WaitGroup {
 		for i := range r.consumers {
 			wg.Go(func() {
 				c := &consumer{
-					run: r, client: newClient(r.addrs, i), group: groupName(g), window: w,
+					run: r, client: r.client(i), group: groupName(g), window: w,
 					ends: newHistogram(), pops: newHistogram(),
 				}
 				c.pop = popRequest(r.shape.Queue, c.group, r.popBatch, r.popLanes, r.scale.Poll, "")

@@ -8,10 +8,20 @@ import (
 // threeRate is offered to compare latencies: well below what either side can do.
 const threeRate = 3000
 
-// runThree compares three brokers behind a round-robin balancer with one, by W1:
-// an acknowledgement goes to another broker than its pop did.
+// runThree compares three brokers with one, by W1. Every client goes round their URLs, so
+// that an acknowledgement goes to another broker than its pop did.
 func runThree(ctx context.Context, b *bench, out *outcome) error {
+	return b.threeAgainstOne(ctx, out, w1Flow())
+}
+
+// runThreeBalanced does so behind a balancer, which tears apart what was answered together.
+func runThreeBalanced(ctx context.Context, b *bench, out *outcome) error {
 	f := w1Flow()
+	f.balanced = true
+	return b.threeAgainstOne(ctx, out, f)
+}
+
+func (b *bench) threeAgainstOne(ctx context.Context, out *outcome, f flow) error {
 	f.outstanding = w1Outstanding
 	return b.lab.with(ctx, 3, func(three *stack) error {
 		return b.single(ctx, func(one *stack) error {
