@@ -14,6 +14,9 @@ const (
 	// groupBlocks is how many blocks share a filter once they are all sealed:
 	// 14 million ids are 55 filters to ask, not 3500.
 	groupBlocks = 64
+	// youngBlocks is how many of the newest blocks share one until there are so many. Asked
+	// by itself for a hundred strangers, every third block lets one pass and is read.
+	youngBlocks = 8
 )
 
 // keyOf is the part of a hash that the open block remembers.
@@ -114,6 +117,7 @@ type group struct {
 	blocks []*block
 	filter *filter
 	full   bool
+	merged bool // of young ones
 }
 
 func (g *group) find(q *query) {

@@ -44,8 +44,11 @@ func (m *memory) add(p *builders, b *block) {
 	g := m.groups[len(m.groups)-1]
 	g.blocks = append(g.blocks, b)
 	m.sealed += b.bytes()
-	if len(g.blocks) < groupBlocks {
+	if len(g.blocks) < youngBlocks {
 		return
+	}
+	if from := len(m.groups) - groupBlocks/youngBlocks; from >= 0 && !m.groups[from].merged {
+		g = m.merge(from)
 	}
 	n := 0
 	for _, b := range g.blocks {
@@ -58,6 +61,18 @@ func (m *memory) add(p *builders, b *block) {
 		}
 	}, n)
 	m.sealed += filterBytes(g.filter)
+}
+
+// merge makes one group, as yet without a filter, of the newest ones.
+func (m *memory) merge(from int) *group {
+	all := &group{blocks: make([]*block, 0, groupBlocks), merged: true}
+	for _, g := range m.groups[from:] {
+		all.blocks = append(all.blocks, g.blocks...)
+		m.sealed -= groupOverhead + filterBytes(g.filter)
+	}
+	m.groups = slices.Replace(m.groups, from, len(m.groups), all)
+	m.sealed += groupOverhead
+	return all
 }
 
 const groupOverhead = 64 + 8*groupBlocks

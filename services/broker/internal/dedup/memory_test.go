@@ -204,3 +204,23 @@ func BenchmarkFind(b *testing.B) {
 		})
 	}
 }
+
+func TestIDsAreFoundBeforeAndAfterTheirGroupsAreMerged(t *testing.T) {
+	t.Parallel()
+	var m memory
+	var p builders
+	var qs queries
+	var firsts []byte
+	for n := range groupBlocks + youngBlocks + 2 {
+		hashes := random(blockIDs)
+		m.append(&p, int64(n*blockIDs), hashes, int64(n))
+		firsts = append(firsts, hashes[:hashSize]...)
+		q := qs.get(firsts)
+		m.find(q)
+		q.settle()
+		require.Len(t, q.rows, n+1)
+	}
+	require.Len(t, m.groups, 3, "a merged one, a young one, and one that grows")
+	m.expire(1 << 40)
+	require.Zero(t, m.bytes())
+}
