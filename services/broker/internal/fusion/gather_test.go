@@ -33,14 +33,14 @@ func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)
 	})
 }
 
-// produce has producers push to lane "a" for some rounds, each going round the brokers and
-// thinking a little longer than the one before. It returns the sizes of the bundles.
-func (r *rig) produce(producers, rounds int, brokers ...*fusion.Fuser) (sizes []int) {
+// produce has producers push to lane "a" for some rounds, each thinking a little longer
+// than the one before. It returns the sizes of the bundles.
+func (r *rig) produce(producers, rounds int) (sizes []int) {
 	for p := range producers {
 		r.pending.Go(func() {
 			for n := range rounds {
 				time.Sleep(time.Duration(p+1) * 37 * time.Microsecond)
-				brokers[(p+n)%len(brokers)].Push(context.Background(), []fusion.Part{part("a", fmt.Sprint(p, "/", n))})
+				r.fuser.Push(context.Background(), []fusion.Part{part("a", fmt.Sprint(p, "/", n))})
 			}
 		})
 	}
@@ -89,21 +89,24 @@ func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
 
 func TestProducersThatWereAnsweredTogetherAreWrittenTogether(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
-		for _, size := range r.produce(30, 20, r.fuser)[5:15] {
+		for _, size := range r.produce(30, 20)[5:15] {
 			require.Equal(t, 30, size)
 		}
 	})
 }
 
-func TestProducersThatGoRoundTheBrokersFindTogether(t *testing.T) {
+func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
-		brokers := []*fusion.Fuser{r.fuser}
-		for range 2 {
-			f, err := fusion.New(fusion.Config{MaxGather: maxGather}, r.fuser.Deps)
-			require.NoError(t, err)
-			brokers = append(brokers, f)
-		}
-		require.Contains(t, r.produce(60, 200, brokers...), 60, "they begin in three groups")
+		r.lingers(part("a", "ours"))
+		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs")
+		r.crowded(30)
+		time.Sleep(2 * maxGather) // after which a broker that is alone waits for nobody
+		r.push(part("a", "ahead"))
+		time.Sleep(2*maxGather - 1)
+		r.lingers(several(30)...)
+		require.Equal(t, 31, r.db.seen[len(r.db.seen)-1].segments[0].Count)
+		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
+		require.Zero(t, r.lingers(part("a", "alone")))
 	})
 }
 
