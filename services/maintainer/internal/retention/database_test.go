@@ -68,6 +68,7 @@ func (b *bench) run(replicas int, cfg retention.Config) (stop func()) {
 	for range replicas {
 		r := b.replica(cfg)
 		running.Go(func() { _ = r.Run(ctx) })
+		cfg.Interval += cfg.Interval / 7 // in step, the same one would be first every time
 	}
 	return func() {
 		cancel()
@@ -353,10 +354,11 @@ func TestReplicasNeverOverlap(t *testing.T) {
 			b.age("q", time.Hour)
 			b.trace.forget()
 			stop := b.run(replicas, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1, Cleanup: true})
-			require.Eventually(t, func() bool { return len(b.trace.of("pg_advisory_unlock")) > 40 }, patience, 10*time.Millisecond)
-			leaders := b.trace.leaders(t) // the end may cut cycles off, so before it
+			// The end may cut cycles off, so leaders are looked at before it.
+			for began := time.Now(); len(b.trace.of("pg_advisory_unlock")) <= 40 || len(b.trace.leaders(t)) < 2; time.Sleep(10 * time.Millisecond) {
+				require.Less(t, time.Since(began), patience, "too few cycles, or only one replica ever led")
+			}
 			stop()
-			require.Greater(t, len(leaders), 1, "only one replica ever led")
 			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_segments`))
 			require.EqualValues(t, 10*lanes*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 			require.Eventually(t, func() bool {
