@@ -78,7 +78,7 @@ linters:
             - {pkg: github.com/queenmq/queen/services, desc: "pkg never imports a service"}
         leaves:
           list-mode: lax
-          files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/buildinfo/**", "!$test"]
+          files: ["**/pkg/wire/**", "**/pkg/segment/**", "**/pkg/buildinfo/**", "**/pkg/socket/**", "!$test"]
           deny:
             - {pkg: github.com/queenmq/queen/pkg, desc: "leaf packages import no other package of pkg"}
         platform:

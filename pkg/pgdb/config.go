@@ -1,6 +1,7 @@
 package pgdb
 
 import (
+	"context"
 	"errors"
 	"net"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
 	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/socket"
 )
 
 const (
@@ -149,7 +151,10 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount,
 	}}
-	cc.DialFunc = dialer.DialContext
+	cc.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dialer.DialContext(ctx, network, addr)
+		return socket.Direct(conn), err
+	}
 	// On a deadline the server is told to cancel over a connection of its own;
 	// the socket's deadline is the net for a server that does not answer.
 	cc.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {

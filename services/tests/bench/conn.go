@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/queenmq/queen/pkg/socket"
 )
 
 // requestTimeout bounds one request; a long poll asks for less.
@@ -76,6 +78,7 @@ func (c *conn) send(ctx context.Context, request []byte) error {
 		if err != nil {
 			return err
 		}
+		nc = socket.Direct(nc)
 		c.nc = nc
 		if c.r == nil {
 			size := readBuffer

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/queenmq/queen/pkg/socket"
 )
 
 // A deadline that is farDeadline away or more may end deadlineSlack late.
@@ -126,7 +128,7 @@ func (l clientListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &clientConn{Conn: conn}, nil
+	return &clientConn{Conn: socket.Direct(conn)}, nil
 }
 
 type connKey struct{}

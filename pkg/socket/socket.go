@@ -1,0 +1,24 @@
+// Package socket reads and writes TCP connections without waking the monitor thread of
+// the Go runtime.
+//
+// Package net tells the scheduler of every read and write as of a call that may block. In
+// a process that was idle this wakes the monitor, which then looks every 20 microseconds
+// and takes the processor away from whoever writes for longer than that. A broker that
+// answers in bursts pays a tenth of its time for it, and in vain: sockets of package net
+// never block. So small transfers are made directly. Waiting, deadlines and closing stay
+// with package net.
+//
+// A monitor that sleeps preempts nobody until the next timer of the process is due. Large
+// transfers, which long work follows or precedes, therefore take the usual way.
+package socket
+
+import "net"
+
+// Direct returns a connection that behaves as conn does. It is conn itself unless that is
+// one of TCP on Linux.
+func Direct(conn net.Conn) net.Conn {
+	if tcp, ok := conn.(*net.TCPConn); ok {
+		return direct(tcp)
+	}
+	return conn
+}

@@ -1,0 +1,108 @@
+package socket
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"unsafe"
+)
+
+// maxDirect is the largest direct transfer, in bytes. The collector cannot stop the world
+// during one, which takes some tenths of a millisecond at this size.
+const maxDirect = 1 << 20
+
+type conn struct {
+	*net.TCPConn
+	raw     syscall.RawConn
+	in, out transfer
+}
+
+func direct(tcp *net.TCPConn) net.Conn {
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return tcp
+	}
+	c := &conn{TCPConn: tcp, raw: raw}
+	c.in.step, c.out.step = c.in.read, c.out.write
+	return c
+}
+
+// transfer is the read, or the write, that is under way.
+type transfer struct {
+	mu    sync.Mutex
+	step  func(fd uintptr) (over bool) // bound once, as a closure would be allocated for each
+	rest  []byte
+	errno syscall.Errno
+}
+
+// Read implements net.Conn.
+func (c *conn) Read(p []byte) (int, error) {
+	if len(p) == 0 || len(p) > maxDirect {
+		return c.TCPConn.Read(p)
+	}
+	n, err := c.in.run(c.raw.Read, p)
+	if n == 0 && err == nil {
+		return 0, io.EOF
+	}
+	return n, c.explain("read", err)
+}
+
+// Write implements net.Conn.
+func (c *conn) Write(p []byte) (int, error) {
+	if len(p) == 0 || len(p) > maxDirect {
+		return c.TCPConn.Write(p)
+	}
+	n, err := c.out.run(c.raw.Write, p)
+	return n, c.explain("write", err)
+}
+
+// explain gives an error the form that it has in package net: net/http tells by the name
+// of the operation that a client has just left.
+func (c *conn) explain(op string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if waiting, ok := errors.AsType[*net.OpError](err); ok {
+		waiting.Op = op
+		return waiting
+	}
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, err)}
+}
+
+// run has the poller repeat the step whenever the socket is ready, until it is over.
+func (t *transfer) run(poll func(step func(uintptr) bool) error, p []byte) (n int, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rest, t.errno = p, 0
+	if err = poll(t.step); err == nil && t.errno != 0 {
+		err = t.errno
+	}
+	n, t.rest = len(p)-len(t.rest), nil
+	return n, err
+}
+
+func (t *transfer) read(fd uintptr) (over bool) {
+	t.call(syscall.SYS_READ, fd)
+	return t.errno != syscall.EAGAIN
+}
+
+func (t *transfer) write(fd uintptr) (over bool) {
+	for t.errno = 0; t.errno == 0 && len(t.rest) > 0; {
+		t.call(syscall.SYS_WRITE, fd)
+	}
+	return t.errno != syscall.EAGAIN
+}
+
+// call moves what can be moved at once.
+func (t *transfer) call(trap, fd uintptr) {
+	var n uintptr
+	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {
+		n, _, t.errno = syscall.RawSyscall(trap, fd, uintptr(unsafe.Pointer(&t.rest[0])), uintptr(len(t.rest))) //nolint:gosec // as package syscall passes a buffer
+	}
+	if t.errno == 0 {
+		t.rest = t.rest[n:]
+	}
+}
