@@ -32,6 +32,8 @@ type DB struct {
 
 	resets   resets
 	refusals *refusals
+
+	errStatement, errAcquire error // the causes of the two deadlines
 }
 
 // Option adjusts a DB at Open.
@@ -65,7 +67,12 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("build the pool: %w", err)
 	}
-	return &DB{cfg: cfg, conn: cc, pool: pool, refusals: refused}, nil
+	limit, _ := cfg.limits()
+	return &DB{
+		cfg: cfg, conn: cc, pool: pool, refusals: refused,
+		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
+		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
+	}, nil
 }
 
 // Close closes every session and waits for those in use.
@@ -142,8 +149,7 @@ func (db *DB) run(
 	ctx context.Context, conn *pgx.Conn, fn func(ctx context.Context, conn *pgx.Conn) error, suspect func(error) bool,
 ) error {
 	limit, _ := db.cfg.limits()
-	ctx, cancel := context.WithTimeoutCause(ctx, limit,
-		fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, db.errStatement)
 	defer cancel()
 	err := fn(ctx, conn)
 	if sqlState(err) == codeReadOnly && db.resets.due(time.Now()) {
@@ -167,9 +173,7 @@ func (db *DB) run(
 }
 
 func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	limit := db.cfg.acquireTimeout()
-	ctx, cancel := context.WithTimeoutCause(ctx, limit,
-		fmt.Errorf("no connection within %s: %w", limit, context.DeadlineExceeded))
+	ctx, cancel := context.WithTimeoutCause(ctx, db.cfg.acquireTimeout(), db.errAcquire)
 	defer cancel()
 	waiting := db.waiting.Add(1)
 	defer db.waiting.Add(-1)
