@@ -11,12 +11,6 @@ const (
 	// blockIDs is how many ids a sealed block holds, a longer row excepted. It
 	// bounds what one positive answer of its filter costs: reading 16 KiB.
 	blockIDs = 4096
-	// groupBlocks is how many blocks share a filter once they are all sealed:
-	// 14 million ids are 55 filters to ask, not 3500.
-	groupBlocks = 64
-	// youngBlocks is how many of the newest blocks share one until there are so many. Asked
-	// by itself for a hundred strangers, every third block lets one pass and is read.
-	youngBlocks = 8
 )
 
 // keyOf is the part of a hash that the open block remembers.
@@ -94,9 +88,10 @@ func (b *block) find(q *query, fps []uint32) {
 	// One pass for all of them: a request that sends a thousand ids again finds
 	// them in the same block.
 	q.wanted.reset(q.block)
-	for i, fp := range b.fps {
-		if q.wanted.has(fp) {
+	for i := 0; i < len(b.fps); i++ {
+		if q.wanted.passes(b.fps[i]) && q.wanted.has(b.fps[i]) { // the first is inlined
 			q.add(b.row(i))
+			i = b.starts.after(i, len(b.fps)) - 1
 		}
 	}
 }
@@ -110,28 +105,3 @@ func (b *block) holds(base int64, hashes []byte) bool {
 }
 
 func (b *block) end() int64 { return b.base + int64(len(b.fps)) - 1 }
-
-// group is a run of blocks. A full one has a filter for all of them, which stays
-// as it is when the oldest blocks leave.
-type group struct {
-	blocks []*block
-	filter *filter
-	full   bool
-	merged bool // of young ones
-}
-
-func (g *group) find(q *query) {
-	fps := q.fps
-	if g.full {
-		q.group = q.group[:0]
-		for _, fp := range fps {
-			if mayHold(g.filter, fp) {
-				q.group = append(q.group, fp)
-			}
-		}
-		fps = q.group
-	}
-	for i := len(g.blocks) - 1; i >= 0 && len(fps) > 0 && !q.overflow(); i-- {
-		g.blocks[i].find(q, fps)
-	}
-}

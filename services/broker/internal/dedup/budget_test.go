@@ -118,7 +118,7 @@ func TestALaneThatOutgrowsTheBudgetIsBarred(t *testing.T) {
 func TestTheLeastRecentlyUsedLaneGoesFirst(t *testing.T) {
 	t.Parallel()
 	const ids = 10_000
-	b := setup(t, Config{Bytes: 230_000})
+	b := setup(t, Config{Bytes: 260_000})
 	for n := range 3 {
 		b.warm(t, laneOf(n), ids)
 		b.clock.pass(time.Second)

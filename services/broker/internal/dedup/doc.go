@@ -46,10 +46,9 @@
 //
 // A lane's newest ids are in an open block, by 64 bits of their hashes. Full
 // blocks are sealed: 32 bits of each hash in offset order, one bit to mark where a
-// row begins, and a binary fuse filter; 64 sealed blocks share one more filter, the
-// newest ones by eights.
-// Together less than 7 bytes for an id. A hit names the row that covers its
-// offset. Blocks leave when their newest row is older than the window and 5 s.
+// row begins, and a binary fuse filter; up to 64 sealed blocks share one more filter.
+// Together 7 to 8 bytes for an id. A hit names the row that covers its offset.
+// Blocks leave when their newest row is older than the window and 5 s.
 //
 // A lane that would exceed the budget is barred, after lanes nobody used for 5 s
 // were evicted. A barred lane's window is read page by page for each Mark and

@@ -42,40 +42,10 @@ func (m *memory) add(p *builders, b *block) {
 		m.sealed += groupOverhead
 	}
 	g := m.groups[len(m.groups)-1]
-	g.blocks = append(g.blocks, b)
-	m.sealed += b.bytes()
-	if len(g.blocks) < youngBlocks {
-		return
-	}
-	if from := len(m.groups) - groupBlocks/youngBlocks; from >= 0 && !m.groups[from].merged {
-		g = m.merge(from)
-	}
-	n := 0
-	for _, b := range g.blocks {
-		n += len(b.fps)
-	}
-	g.full = true
-	g.filter = p.build(func(yield func([]uint32)) {
-		for _, b := range g.blocks {
-			yield(b.fps)
-		}
-	}, n)
-	m.sealed += filterBytes(g.filter)
+	m.sealed -= g.bytes()
+	g.add(p, b)
+	m.sealed += g.bytes() + b.bytes()
 }
-
-// merge makes one group, as yet without a filter, of the newest ones.
-func (m *memory) merge(from int) *group {
-	all := &group{blocks: make([]*block, 0, groupBlocks), merged: true}
-	for _, g := range m.groups[from:] {
-		all.blocks = append(all.blocks, g.blocks...)
-		m.sealed -= groupOverhead + filterBytes(g.filter)
-	}
-	m.groups = slices.Replace(m.groups, from, len(m.groups), all)
-	m.sealed += groupOverhead
-	return all
-}
-
-const groupOverhead = 64 + 8*groupBlocks
 
 // expire drops the blocks whose rows are all older than before, in microseconds.
 func (m *memory) expire(before int64) {
@@ -89,7 +59,7 @@ func (m *memory) expire(before int64) {
 		if len(g.blocks) > 0 {
 			return
 		}
-		m.sealed -= groupOverhead + filterBytes(g.filter)
+		m.sealed -= g.bytes()
 		m.groups[0] = nil
 		m.groups = m.groups[1:]
 	}

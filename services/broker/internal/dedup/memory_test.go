@@ -82,7 +82,7 @@ func TestMemoryFindsEveryRowItHolds(t *testing.T) {
 		}
 		sum := m.open.bytes()
 		for _, g := range m.groups {
-			sum += groupOverhead + filterBytes(g.filter)
+			sum += g.bytes()
 			for _, b := range g.blocks {
 				sum += b.bytes()
 			}
@@ -205,22 +205,41 @@ func BenchmarkFind(b *testing.B) {
 	}
 }
 
-func TestIDsAreFoundBeforeAndAfterTheirGroupsAreMerged(t *testing.T) {
+func TestIDsAreFoundBeforeAndAfterTheirGroupsAreFull(t *testing.T) {
 	t.Parallel()
 	var m memory
 	var p builders
 	var qs queries
 	var firsts []byte
-	for n := range groupBlocks + youngBlocks + 2 {
+	for n := range groupBlocks + 10 {
 		hashes := random(blockIDs)
 		m.append(&p, int64(n*blockIDs), hashes, int64(n))
 		firsts = append(firsts, hashes[:hashSize]...)
 		q := qs.get(firsts)
 		m.find(q)
 		q.settle()
-		require.Len(t, q.rows, n+1)
+		require.Len(t, q.rows, n+1, "a stranger of the same fingerprint is in one of the same rows")
 	}
-	require.Len(t, m.groups, 3, "a merged one, a young one, and one that grows")
+	require.Len(t, m.groups, 2, "a full one, and one that grows")
 	m.expire(1 << 40)
 	require.Zero(t, m.bytes())
+}
+
+// A window of a few blocks never fills a group, whose filter must not fill up either.
+func TestRule08AGroupThatGrowsStaysSmallAndSelective(t *testing.T) {
+	t.Parallel()
+	const window, strangers = 20, 10_000
+	var m memory
+	var p builders
+	var qs queries
+	for n := range int64(5 * window) {
+		m.append(&p, n*blockIDs, random(blockIDs), n)
+		if m.expire(n - window); n == 0 {
+			continue
+		}
+		q := qs.get(random(strangers))
+		m.find(q)
+		require.Less(t, len(q.group), strangers/20)
+		require.LessOrEqual(t, m.sealed, 8*int64(m.groups[0].ids()))
+	}
 }
