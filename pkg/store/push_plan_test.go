@@ -80,7 +80,7 @@ func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 		b.exec(`UPDATE queen.log_partitions SET last_offset = 80002 WHERE id = $1`, pid)
 	}
 	check := func(plans []string, window string) {
-		probe := planWith(t, plans, "jsonb_agg(jsonb_build_object('i'")
+		probe := planWith(t, plans, "min(f.off)")
 		require.Contains(t, probe, "Hash Join")
 		for _, slow := range []string{"Merge Join", "Memoize", "Seq Scan", "JIT"} {
 			require.NotContains(t, probe, slow)

@@ -145,8 +145,9 @@ BEGIN
     CROSS JOIN LATERAL queen.log_unnest_hashes(u.hashes) AS x
     WHERE u.from_off IS NOT NULL;
 
+    -- As text: jsonb_build_object looks up the types of its arguments for every row.
     RETURN QUERY
-    SELECT d.ord, jsonb_agg(jsonb_build_object('i', d.idx, 'off', d.off) ORDER BY d.idx)
+    SELECT d.ord, ('[' || string_agg('{"i":' || d.idx::TEXT || ',"off":' || d.off::TEXT || '}', ',' ORDER BY d.idx) || ']')::JSONB
     FROM (
         SELECT i.ord, i.idx, min(f.off) AS off
         FROM (
@@ -256,7 +257,8 @@ DECLARE
     v_since    TIMESTAMPTZ[];
     v_found    INT;
     v_there    INT;
-    v_probes   INT;
+    v_ord      INT;
+    v_probe    BOOLEAN := FALSE;
     v_now      TIMESTAMPTZ;
     v_lane     RECORD;
     v_secs     INT;
@@ -377,23 +379,25 @@ BEGIN
     END IF;
 
     IF (-2 = ALL (p_verified)) IS NOT TRUE THEN
-        -- Aligned with the bundle again: NULL where nothing is to be probed.
-        SELECT count(f.from_off), array_agg(f.from_off ORDER BY u.ord), array_agg(l.floor_off ORDER BY u.ord),
-               array_agg(greatest(v_now, l.written) - make_interval(secs => l.secs) ORDER BY u.ord)
-        INTO v_probes, v_from, v_floors, v_since
-        FROM unnest(p_pids, p_verified, p_mark_pids, p_mark_windows) WITH ORDINALITY AS u (pid, verified, mark_pid, mark_secs, ord)
-        LEFT JOIN unnest(v_ords, v_last, v_floor, v_written, v_window) AS l (ord, last, floor_off, written, secs) ON l.ord = u.ord
-        CROSS JOIN LATERAL (
-            SELECT greatest(l.floor_off - 1, CASE
-                WHEN u.mark_pid = u.pid AND u.verified <= l.last AND l.secs <= u.mark_secs THEN u.verified
-                ELSE -1 END) AS from_off
-        ) AS m
-        CROSS JOIN LATERAL (
-            SELECT CASE WHEN l.secs > 0 AND u.verified IS DISTINCT FROM -2
-                    AND (l.last > m.from_off OR u.ord = ANY (p_suspect_ords))
-                THEN m.from_off END AS from_off
-        ) AS f;
-        IF v_probes > 0 THEN
+        -- Aligned with the bundle again: NULL where nothing is to be probed. Mostly that is
+        -- all of it, which a loop finds sooner than a statement starts.
+        v_from := array_fill(NULL::BIGINT, ARRAY[v_n]);
+        v_floors := v_from;
+        v_since := array_fill(NULL::TIMESTAMPTZ, ARRAY[v_n]);
+        FOR v_i IN 1..v_found LOOP
+            v_ord := v_ords[v_i];
+            v_start := greatest(v_floor[v_i] - 1, CASE
+                WHEN p_mark_pids[v_ord] = p_pids[v_ord] AND p_verified[v_ord] <= v_last[v_i] AND v_window[v_i] <= p_mark_windows[v_ord]
+                THEN p_verified[v_ord] END);
+            IF v_window[v_i] > 0 AND p_verified[v_ord] IS DISTINCT FROM -2
+               AND (v_last[v_i] > v_start OR v_ord = ANY (p_suspect_ords)) THEN
+                v_probe := TRUE;
+                v_from[v_ord] := v_start;
+                v_floors[v_ord] := v_floor[v_i];
+                v_since[v_ord] := greatest(v_now, v_written[v_i]) - make_interval(secs => v_window[v_i]);
+            END IF;
+        END LOOP;
+        IF v_probe THEN
             SELECT COALESCE(array_agg(d.r_ord), '{}'),
                    COALESCE(array_agg(jsonb_build_object('status', 'duplicate', 'partitionId', p_pids[d.r_ord::INT], 'dups', d.r_dups)), '{}')
             INTO v_dup_ords, v_dups
