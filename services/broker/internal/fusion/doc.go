@@ -11,14 +11,13 @@
 //
 // A part that arrives at an idle lane makes it ready. When the shard writes no
 // bundle, the arrival starts one at once, unless the shard is busy and gathers
-// (below). Beside others a bundle starts only
-// when enough waits for it (parallelBytes, parallelLanes). A bundle takes an
-// admission slot first and looks at the queue second, so that whatever gathered
-// while it waited for the slot goes along: all ready lanes up to BundleMax and
-// MaxBundleBytes, each with the parts it has by then, packed as one segment. When a
-// flight is over, after its commit and never before, its lane becomes ready again
-// or idle. So offsets follow the order of arrival, and under load segments and
-// bundles grow by themselves.
+// (below). Beside others a bundle starts only when enough waits for it
+// (parallelBytes, parallelLanes). A bundle takes an admission slot first and looks at
+// the queue second, so that whatever gathered while it waited for the slot goes along:
+// all ready lanes up to BundleMax and MaxBundleBytes, each with the parts it has by
+// then, packed as one segment. When a flight is over, after its commit and never
+// before, its lane becomes ready again or idle. So offsets follow the order of arrival,
+// and under load segments and bundles grow by themselves.
 //
 // A shard holds the lanes of its queues, so that one request's lanes meet in one
 // bundle. A bundle that ends looks at the queue again before it stops; nothing can
@@ -58,5 +57,6 @@
 // A gap in the offsets shows that other brokers write to the same lanes. Producers may then
 // be going round the brokers: the crowd is remembered for a few bundles, a minority waits
 // twice the limit from its arrival, and a majority half of it. So they find together, and
-// brokers take turns at the lanes instead of meeting at their locks.
+// brokers take turns at the lanes instead of meeting at their locks. A crowd that has left
+// as one is remembered for longer, and through one wait in vain.
 package fusion

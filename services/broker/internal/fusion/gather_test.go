@@ -105,6 +105,20 @@ func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
 		time.Sleep(2*maxGather - 1)
 		r.lingers(several(30)...)
 		require.Equal(t, 31, r.db.seen[len(r.db.seen)-1].segments[0].Count)
+		time.Sleep(2 * commit) // all of them have gone on
+		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs again")
+		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
+		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain again")))
+		require.Zero(t, r.lingers(part("a", "alone")))
+	})
+}
+
+// So it is behind a balancer of single requests, where all brokers would wait for each other.
+func TestACrowdOfWhichSomeAreBackAtOnceIsWaitedForOnce(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		r.lingers(part("a", "ours"))
+		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs")
+		r.crowded(30)
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
 		require.Zero(t, r.lingers(part("a", "alone")))
 	})
