@@ -27,35 +27,45 @@ func runDedup(ctx context.Context, b *bench, out *outcome) error {
 		on.shape.Queue, on.shape.ClientIDs = dedupOn, true
 		off := on
 		off.shape.Queue = dedupOff
-		twice := on
-		twice.shape.Repeat = repeated
-		first := twice
-		first.requests = repeated
-		if err := s.runOnce(ctx, first); err != nil {
-			return err
-		}
-		twice.status = duplicateMark
-		got, err := b.compare(ctx, side{"window on", s, on}, side{"window off", s, off}, side{"duplicates only", s, twice})
+		got, err := b.compare(ctx, side{"window on", s, on}, side{"window off", s, off})
 		if err != nil {
 			return err
 		}
-		out.took(got...)
+		again, err := b.duplicates(ctx, s, on, off)
+		if err != nil {
+			return err
+		}
+		out.took(append(got, again...)...)
 		out.add("on/off", "", ratios(got[0], got[1], block.pushRate), atLeast(0.9))
-		out.add("duplicates/off", "", ratios(got[2], got[1], block.pushRate), atLeast(0.5))
+		out.add("duplicates/off", "", ratios(again[0], again[1], block.pushRate), atLeast(0.5))
 		if err := b.restarts(ctx, s, out, on); err != nil {
 			return err
 		}
 		out.tell("on", "msg/s", each(got[0], block.pushRate))
 		out.tell("off", "msg/s", each(got[1], block.pushRate))
-		out.tell("duplicates", "msg/s", each(got[2], block.pushRate))
+		out.tell("duplicates", "msg/s", each(again[0], block.pushRate))
 		out.tell("push p99, on", "ms", each(got[0], block.pushP99))
 		out.tell("push p99, off", "ms", each(got[1], block.pushP99))
-		out.tell("push p99, duplicates", "ms", each(got[2], block.pushP99))
+		out.tell("push p99, duplicates", "ms", each(again[0], block.pushP99))
 		out.tell("server CPU, on", "µs/msg", each(got[0], block.serverCPU))
 		out.tell("server CPU, off", "µs/msg", each(got[1], block.serverCPU))
-		out.tell("server CPU, duplicates", "µs/msg", each(got[2], block.serverCPU))
+		out.tell("server CPU, duplicates", "µs/msg", each(again[0], block.serverCPU))
 		return nil
 	})
+}
+
+// duplicates compares pushes that were all stored before with those of off. They have rounds
+// of their own: they write nothing, and of on and off neither shall be the one that always
+// follows a rest of the disk.
+func (b *bench) duplicates(ctx context.Context, s *stack, on, off flow) ([][]block, error) {
+	on.shape.Repeat = repeated
+	first := on
+	first.requests = repeated
+	if err := s.runOnce(ctx, first); err != nil {
+		return nil, err
+	}
+	on.status = duplicateMark
+	return b.compare(ctx, side{"duplicates only", s, on}, side{"window off", s, off})
 }
 
 // makeHistory gives both queues ten minutes of transaction ids.
