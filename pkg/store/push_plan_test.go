@@ -117,9 +117,9 @@ func TestProbeReadsOnlyAboveTheMark(t *testing.T) {
 		})[0]
 	}
 	for _, p := range push(1000, 50) {
-		require.NotContains(t, p, "jsonb_build_object('i'", "the probe does not run at the tip")
+		require.NotContains(t, p, "min(f.off)", "the probe does not run at the tip")
 	}
-	probe := planWith(t, push(1001, 48), "jsonb_build_object('i'")
+	probe := planWith(t, push(1001, 48), "min(f.off)")
 	require.Regexp(t, `log_txns t_1 .*actual rows=3 loops=1`, probe, "offsets 49 to 51")
 	require.Contains(t, probe, "Hash Join")
 }
