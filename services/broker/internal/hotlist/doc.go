@@ -101,7 +101,8 @@
 // been served; those that are known are served all the while.
 //
 // The watch asks once a second, in one statement for all rings that were found
-// empty lately, for lanes written in the last 3 s. A lost hint costs that second.
+// empty lately, for lanes written in the last 3 s; in another one, further back, for
+// those of them that it has not looked after meanwhile. A lost hint costs that second.
 //
 // # Memory
 //

@@ -120,16 +120,8 @@ func (l *List) nextOwed() time.Duration {
 
 // watches looks after those who found nothing and wait.
 func (l *List) watches(ctx context.Context) {
-	seen := l.now()
 	every(ctx, WatchTick, nil, func(ctx context.Context) time.Duration {
-		now := l.now()
-		// After a failure the next look goes back as far as the last good one.
-		span := max(WatchSpan, time.Duration(now-seen)+WatchSpan-WatchTick)
-		err := l.watch(ctx, min(span, watchSpanMax))
-		switch {
-		case err == nil:
-			seen = now
-		case ctx.Err() == nil:
+		if err := l.Look(ctx); err != nil && ctx.Err() == nil {
 			l.deps.Logger.WarnContext(ctx, "hot list could not watch for new work and will try again",
 				slog.String(logging.KeyComponent, component), logging.Err(err))
 		}
@@ -137,21 +129,31 @@ func (l *List) watches(ctx context.Context) {
 	})
 }
 
-// Look does now what the watch does at intervals, for somebody who knows that it is
-// worth it.
+// Look marks the lanes written lately of the rings that somebody waits for. The watch does
+// so at intervals; others call it when they know that it is worth it. For rings that have
+// missed a look, since it failed or nobody waited, it goes back as far as their last one.
 func (l *List) Look(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	return l.watch(ctx, WatchSpan)
+	var steady, behind []*ring
+	now, longest := l.now(), time.Duration(0)
+	for _, r := range l.rings() {
+		switch gap := time.Duration(now - r.watched.Load()); {
+		case !r.awaited(now):
+		case gap < WatchTick*3/2:
+			steady = append(steady, r)
+		default:
+			behind, longest = append(behind, r), max(longest, gap)
+		}
+	}
+	return errors.Join(l.watch(ctx, steady, WatchSpan), l.watch(ctx, behind, min(longest+WatchSpan-WatchTick, watchSpanMax)))
 }
 
-// watch marks the lanes written lately of the rings that somebody waits for.
-func (l *List) watch(ctx context.Context, span time.Duration) error {
-	now := l.now()
-	waiting := slices.DeleteFunc(l.rings(), func(r *ring) bool { return !r.awaited(now) })
+// watch marks the lanes of some rings that were written within a span.
+func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) error {
 	var problems []error
-	for some := range slices.Chunk(waiting, watchBatch) {
+	for some := range slices.Chunk(rings, watchBatch) {
 		problems = append(problems, l.watchSome(ctx, some, span))
 	}
 	return errors.Join(problems...)
@@ -162,6 +164,7 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 	for i, r := range rings {
 		asked[i] = store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}
 	}
+	now := l.now()
 	rows, err := l.deps.Store.HotlistRecent(ctx, asked, span, watchLimit)
 	if err != nil {
 		return err
@@ -171,6 +174,7 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 		lists[rows[i].Ring] = append(lists[rows[i].Ring], rows[i].PartitionRef)
 	}
 	for i, refs := range lists {
+		rings[i].watched.Store(now)
 		if rings[i].absorb(refs, row) < len(refs) {
 			rings[i].walk.owe()
 		}

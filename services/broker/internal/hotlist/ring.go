@@ -20,6 +20,7 @@ type ring struct {
 	asked   atomic.Int64  // last check-out
 	rival   atomic.Int64  // when another broker was last heard to claim
 	hungry  atomic.Int64  // last check-out that found nothing
+	watched atomic.Int64  // last look of the watch
 	armed   atomic.Bool   // in the list of rings with something on the wheel
 	used    atomic.Bool   // second chance of the idle sweep
 	dropped atomic.Bool   // forgotten: nothing done to it counts
@@ -37,6 +38,7 @@ func newRing(q *queue, group string) *ring {
 	r.walk.phase = int64(h.Sum64() % uint64(max(q.list.cfg.Reseed/5, phaseSpread)))
 	r.used.Store(true)
 	r.hungry.Store(q.list.now()) // somebody asks, or there would be no ring
+	r.watched.Store(q.list.now())
 	return r
 }
 

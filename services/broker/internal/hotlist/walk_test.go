@@ -399,21 +399,21 @@ func TestWatchMarksWhatWasWrittenLately(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.reseed()
-	require.NoError(t, b.watch(t.Context(), WatchSpan))
+	require.NoError(t, b.Look(t.Context()))
 	require.Len(t, b.store.watches, 1, "a pop that waits has made the ring")
 	b.advance(AttentionDefault + 1)
 	b.store.recent = map[string][]store.PartitionRef{"q/g": {{ID: idOf("p"), Name: "p"}}}
-	require.NoError(t, b.watch(t.Context(), WatchSpan))
+	require.NoError(t, b.Look(t.Context()))
 	require.Len(t, b.store.watches, 1, "nobody waits")
 	b.store.watches = nil
 	_, state := b.ask()
 	require.Equal(t, Empty, state)
-	require.NoError(t, b.watch(t.Context(), WatchSpan))
-	require.Equal(t, []time.Duration{WatchSpan}, b.store.watches)
+	require.NoError(t, b.Look(t.Context()))
+	require.Equal(t, []time.Duration{AttentionDefault + 1 + WatchSpan - WatchTick}, b.store.watches, "as far back as nobody waited")
 	require.Equal(t, []string{"p"}, b.waker.take())
 	require.Equal(t, ready, b.stateOf("p"))
 	b.advance(AttentionDefault + 1)
-	require.NoError(t, b.watch(t.Context(), WatchSpan))
+	require.NoError(t, b.Look(t.Context()))
 	require.Len(t, b.store.watches, 1, "nobody waits any more")
 }
 
