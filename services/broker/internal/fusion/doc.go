@@ -50,7 +50,7 @@
 //
 //	as many have come again   so a producer that is alone never waits
 //	a lane was idle           nothing was written to it for a second: it never lingers
-//	enough waits              parallelBytes or parallelLanes
+//	enough waits              parallelLanes, or parallelBytes that came as fast as they are written
 //	a lull                    most have come, and the rest does not follow
 //	the limit                 MaxGather after the last bundle, less for a small crowd
 //

@@ -110,7 +110,13 @@ func (g *gathering) forgets() bool {
 func (g *gathering) half() int { return g.crowd/2 + 1 }
 
 // gathered says that there is nothing to wait for.
-func (s *shard) gathered() bool { return s.arrived >= s.crowd || s.urgent || s.much() }
+func (s *shard) gathered() bool { return s.arrived >= s.crowd || s.urgent || s.pressed() }
+
+// pressed says that enough waits for a bundle of its own, unless that is bytes which have
+// taken twice as long to come as they will take to be written: nothing needs to overlap then.
+func (s *shard) pressed() bool {
+	return len(s.ready) >= parallelLanes || s.much() && (s.bundles > 1 || time.Duration(s.arrived)*s.gap <= 2*s.took)
+}
 
 // gather waits until a bundle is worth writing: for the majority of the crowd, then for the
 // rest while it keeps coming. So a few wait for the many, not the many for a few. It reports

@@ -153,6 +153,19 @@ func TestWhatEndsAGathering(t *testing.T) {
 	}
 }
 
+func TestEnoughBytesThatComeSlowlyAreGatheredAllTheSame(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for n := range 200 {
+			quarter := part("a", strconv.Itoa(n))
+			quarter.Messages[0].Frame.Payload = make([]byte, 24<<10)
+			r.push(quarter)
+			time.Sleep(commit*3/4 + 1)
+		}
+		r.pending.Wait()
+		require.Less(t, len(r.db.seen), 200/4, "four of them are enough for a bundle")
+	})
+}
+
 func TestALaneIsIdleAfterASecond(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {

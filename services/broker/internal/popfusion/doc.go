@@ -29,9 +29,9 @@
 // paceFactor times what such a call takes, at most MaxPace: a call costs nearly the same
 // for one message as for fifty, and while the processors are busy the messages of a moment
 // later come along. Calls get slow with load, so the interval does too. Immediate are the
-// first departure after a rest, one after a full batch, and those of a group that is
-// behind: whose lanes wait for longer than the pace explains. A pop of several lanes goes
-// alone and keeps the same pace.
+// first departure after a rest, one after a full batch unless the two calls before had none,
+// and those of a group that is behind: whose lanes wait for longer than the pace explains.
+// A pop of several lanes goes alone and keeps the same pace.
 //
 // Where other brokers claim for the group too, its last departure was elsewhere, and the
 // interval counts from the first pop that comes: all of it for one pop, down to half of it

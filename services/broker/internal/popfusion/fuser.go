@@ -80,6 +80,9 @@ const (
 	// at 8,000 single messages a second over 8 lanes, 4 cost 9 us more of processor
 	// time for each message, for a median latency of 14 in place of 16 ms.
 	paceFactor = 10
+	// settled is after how many calls without a full batch a single one does not end the
+	// pace: it has mostly left a crumb.
+	settled = 2
 	// behindPaces is how many of the longest intervals a lane has to have been ready for its
 	// group to be behind: what it reads are crumbs, but there are many.
 	behindPaces = 4

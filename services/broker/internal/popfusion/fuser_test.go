@@ -331,6 +331,22 @@ func TestOneFullBatchEndsThePace(t *testing.T) {
 	})
 }
 
+func TestAPaceThatHasSettledEndsWithTheSecondFullBatch(t *testing.T) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		for range 2 {
+			b.fly(time.Millisecond, 100, 1)
+			time.Sleep(9 * time.Millisecond)
+		}
+		b.fly(time.Millisecond, 100, 100)
+		r := b.ask("b", 100)
+		require.True(t, b.idle())
+		time.Sleep(9 * time.Millisecond)
+		b.next().answer(answer{takes: []int{100}})
+		b.served(r, "b", 100)
+		b.fly(0, 100, 100)
+	})
+}
+
 func TestAGroupThatIsBehindKeepsNoPace(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.fly(time.Millisecond, 100, 1)

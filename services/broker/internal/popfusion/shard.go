@@ -36,6 +36,7 @@ type shard struct {
 	flight  uint64 // which one
 	last    time.Time
 	pace    time.Duration // between departures
+	crumbs  int           // calls since one had a full batch
 	took    time.Duration // by a call, smoothed
 	due     *time.Timer   // of the next departure; nil when none is awaited
 	missed  int           // flights since one was served
@@ -152,8 +153,11 @@ func (s *shard) keepPace(lasted time.Duration, full bool) {
 	}
 	s.took += (lasted - s.took) / 4
 	s.pace = 0
-	if !full {
+	if !full || s.crumbs >= settled {
 		s.pace = min(paceFactor*s.took, s.cfg.MaxPace)
+	}
+	if s.crumbs++; full {
+		s.crumbs = 0
 	}
 	s.depart()
 }
