@@ -39,20 +39,21 @@ func standsAsItIs(s string) bool {
 	return true
 }
 
-// appendUUID renders a quoted UUID without an intermediate string.
-func appendUUID(dst []byte, id uuid.UUID) []byte {
+// AppendUUID appends the canonical text of an id, 36 bytes, without an intermediate string.
+func AppendUUID(dst []byte, id uuid.UUID) []byte {
 	const digits = "0123456789abcdef"
-	const blank = `"00000000-0000-0000-0000-000000000000"`
-	at := len(dst) + 1
+	const blank = "00000000-0000-0000-0000-000000000000"
 	dst = append(dst, blank...)
-	for i, b := range id {
-		if i == 4 || i == 6 || i == 8 || i == 10 {
-			at++
-		}
-		dst[at], dst[at+1] = digits[b>>4], digits[b&15]
-		at += 2
+	text := dst[len(dst)-len(blank):]
+	for i, at := range [...]uint8{0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34} {
+		text[at], text[at+1] = digits[id[i]>>4], digits[id[i]&15]
 	}
 	return dst
+}
+
+// appendUUID renders it quoted.
+func appendUUID(dst []byte, id uuid.UUID) []byte {
+	return append(AppendUUID(append(dst, '"'), id), '"')
 }
 
 // appendOptional renders "" as null.

@@ -1,7 +1,7 @@
 package push
 
 import (
-	"encoding/hex"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -65,13 +65,15 @@ func (r *request) mint() error {
 			minted++
 		}
 	}
-	text := make([]byte, 0, minted*uuidText)
+	var text strings.Builder
+	var one [uuidText]byte
+	text.Grow(minted * uuidText)
 	for i := range r.items {
 		if r.items[i].TransactionID == "" {
-			text = appendUUID(text, ids[i])
+			text.Write(wire.AppendUUID(one[:0], ids[i]))
 		}
 	}
-	texts := string(text)
+	texts := text.String()
 	for i := range r.items {
 		it := &r.items[i]
 		res := &r.results[i]
@@ -166,14 +168,3 @@ func (r *request) settleFollowers() {
 }
 
 const uuidText = 36
-
-// appendUUID appends the canonical text of an id.
-func appendUUID(dst []byte, id uuid.UUID) []byte {
-	for i, part := range [][]byte{id[0:4], id[4:6], id[6:8], id[8:10], id[10:16]} {
-		if i > 0 {
-			dst = append(dst, '-')
-		}
-		dst = hex.AppendEncode(dst, part)
-	}
-	return dst
-}
