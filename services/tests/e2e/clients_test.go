@@ -364,7 +364,7 @@ func TestLateAckDoesNotWedgeThePartition(t *testing.T) {
 	for _, r := range b.Ack(t, "", p.Acks("failed")...) { // what a client does next
 		require.False(t, r.Success)
 	}
-	again := b.Pop(t, q, "batch=2&wait=true&timeout=20000")
+	again := b.Pop(t, q, "batch=2&wait=true&timeout=20000&leaseSeconds=60")
 	require.Equal(t, numbers(0, 2), again.Payloads())
 	b.AckOK(t, "", again.Acks("completed")...)
 }

@@ -51,7 +51,7 @@ func TestSweeperFiresAndPrunes(t *testing.T) {
 	require.Len(t, m, 1)
 	require.Equal(t, "reminder", m[0].TransactionID)
 	require.JSONEq(t, `{"n":1}`, string(m[0].Data))
-	require.Equal(t, 1.0, s.Metric(t, `queen_timers_fired_total{result="fired"}`))
+	harness.Eventually(t, sweeping, "it is counted", func() bool { return s.Metric(t, `queen_timers_fired_total{result="fired"}`) == 1 })
 	harness.Eventually(t, sweeping, "the process has told of itself", func() bool {
 		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT 1 FROM queen.system_metrics WHERE service = 'sweeper' AND hostname = $1)`,
 			strings.TrimPrefix(s.URL, "http://"))
@@ -124,8 +124,8 @@ func TestSweeperSwitchedOffLeavesThingsAsTheyAre(t *testing.T) {
 	expireInDatabase(t, b.DB, "gone")
 	scheduleInDatabase(t, b.DB, queueName(t), "reminder")
 	s := harness.StartSweeper(t, b.DB, "QUEEN_SWEEPER=false")
-	require.Contains(t, s.Log(), "the sweeper is switched off: timers wait, and expired keys are not pruned")
 	s.Terminate(t)
+	require.Contains(t, s.Log(), "the sweeper is switched off: timers wait, and expired keys are not pruned")
 	require.Equal(t, 1, keys(t, b.DB))
 	require.Equal(t, 1, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_timers`))
 }

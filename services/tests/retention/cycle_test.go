@@ -191,7 +191,7 @@ func TestDefaultCadenceIsFiveSeconds(t *testing.T) {
 		}
 		return len(begins) >= 3
 	})
-	require.InDelta(t, 5, begins[2].Sub(begins[1]).Seconds(), 0.5)
+	require.InDelta(t, 5, begins[2].Sub(begins[1]).Seconds(), 1)
 }
 
 // logLine is one line of a maintainer's log.

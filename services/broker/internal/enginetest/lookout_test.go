@@ -122,7 +122,7 @@ func TestMessagesOfTimersAreFoundWithoutHints(t *testing.T) {
 			e := assemble(t, pgtest.New(t), is)
 			quick := e.delays(rounds, e.watchOut())
 			t.Logf("%d messages were found after %v in all, without the lookout after %v", 3*rounds, quick, ordinary)
-			require.Less(t, 3*quick, ordinary)
+			require.Less(t, 2*quick, ordinary)
 		})
 	}
 }

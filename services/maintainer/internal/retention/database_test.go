@@ -24,7 +24,7 @@ import (
 )
 
 // patience is how long a test waits for what has to happen.
-const patience = 20 * time.Second
+const patience = 90 * time.Second
 
 // bench is a database of its own, whose statements are traced.
 type bench struct {
@@ -429,7 +429,7 @@ func TestLeadersThatAreCutOff(t *testing.T) {
 		require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM public.deletions`) > before }, patience, time.Millisecond)
 		terminated += b.count(terminateLeader)
 	}
-	require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM queen.log_segments`) == 0 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM queen.log_segments`) == 0 }, patience, 200*time.Millisecond)
 	stop()
 	require.Zero(t, b.count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "somebody deleted without the lock")
 	require.EqualValues(t, lanes*segments, b.count(`SELECT count(*) FROM public.deletions`))

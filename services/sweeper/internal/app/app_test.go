@@ -123,7 +123,8 @@ func TestSwitchedOffItIsReadyAndDoesNothing(t *testing.T) {
 	require.Equal(t, http.StatusOK, code, body)
 	require.Contains(t, lines.String(), `level=WARN msg="the sweeper is switched off: timers wait, and expired keys are not pruned" variable=QUEEN_SWEEPER`)
 	// A sweeper that works is never this long without a probe.
-	require.Never(t, func() bool { return !b.pending() }, 2*cfg.Sweeper.Cycle.MaxSleep, 100*time.Millisecond)
+	time.Sleep(2 * cfg.Sweeper.Cycle.MaxSleep)
+	require.True(t, b.pending())
 	require.NoError(t, p.Stop())
 }
 
