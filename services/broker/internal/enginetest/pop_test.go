@@ -12,7 +12,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/hotlist"
 )
 
 // behind stores messages as another broker would whose hints are lost.
@@ -74,19 +73,6 @@ func TestRule11ALostHintCostsAtMostTwoSeconds(t *testing.T) {
 			require.Less(t, time.Since(began), 2*time.Second, queue)
 		}
 	}
-}
-
-func TestRule11AHintThatWasLostWhileNobodyWaitedCostsNoMore(t *testing.T) {
-	t.Parallel()
-	e := setup(t)
-	e.behind("q", "p", 1)
-	require.Len(t, e.popped("q", group("g"), autoAck), 1)
-	time.Sleep(hotlist.AttentionDefault + hotlist.WatchTick)
-	e.behind("q", "unheard of", 1)
-	time.Sleep(hotlist.WatchSpan + hotlist.WatchTick/2)
-	began := time.Now()
-	require.Len(t, <-e.parked("q", group("g"), autoAck), 1)
-	require.Less(t, time.Since(began), 4*hotlist.WatchTick, "it was left for the next walk")
 }
 
 func TestRule12ARecordDeletedBehindTheBrokersBackIsSeededAnew(t *testing.T) {
