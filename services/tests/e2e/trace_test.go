@@ -37,7 +37,10 @@ func called(parent harness.Span, procedure string) func(harness.Span) bool {
 func TestTraces(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCollector(t)
-	b := harness.StartOne(t, slices.Concat(c.Env(), []string{"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0"})...)
+	b := harness.StartOne(t, slices.Concat(c.Env(), []string{
+		"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0",
+		"QUEEN_ACK_FUSION=1", "QUEEN_ACK_REGISTRY=1", // without them an ack has no flush to be linked with
+	})...)
 	call := func(t *testing.T, n int, method, path string, body any) (trace string, answer harness.Answer) {
 		t.Helper()
 		trace, header := wanted(n)
