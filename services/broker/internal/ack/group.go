@@ -101,10 +101,12 @@ func (g *group) completed() bool {
 }
 
 // runGroup makes the call of one group and fills in its results.
-func (s *Service) runGroup(ctx context.Context, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group) {
+func (s *Service) runGroup(
+	ctx context.Context, calls *retry.Series, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
+) {
 	s.Registry.Forget(g.partition, g.group, g.lease)
 	var out store.AckOutcome
-	err := retry.Do(ctx, deadline, func(ctx context.Context) error {
+	err := calls.Do(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		out, err = s.Store.AckByHash(ctx, g.partition, g.group, g.lease, g.hashes, g.statuses)
 		return err

@@ -22,6 +22,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/errtext"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
 	"github.com/queenmq/queen/services/broker/internal/registry"
+	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // ErrOverloaded refuses a request that changed nothing.
@@ -158,8 +159,9 @@ func (s *Service) byHash(ctx context.Context, tenant uuid.UUID, items []wire.Ack
 	// A group must not be left half done because its client did not wait.
 	work := context.WithoutCancel(ctx)
 	deadline := time.Now().Add(s.deadline)
+	var calls retry.Series
 	for _, g := range groups {
-		s.runGroup(work, deadline, tenant, items, results, g)
+		s.runGroup(work, &calls, deadline, tenant, items, results, g)
 	}
 	return nil
 }

@@ -31,15 +31,16 @@ func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Verdict, error
 	ctx = context.WithoutCancel(ctx)
 	deadline := time.Now().Add(cmp.Or(d.Deadline, DeadlineDefault))
 	verdicts := make([]Verdict, len(rows))
+	var calls retry.Series
 	for i := range rows {
-		verdicts[i] = d.commit(ctx, deadline, rows[i:i+1])
+		verdicts[i] = d.commit(ctx, &calls, deadline, rows[i:i+1])
 	}
 	return verdicts, nil
 }
 
-func (d *Direct) commit(ctx context.Context, deadline time.Time, batch []store.AckRow) Verdict {
+func (d *Direct) commit(ctx context.Context, calls *retry.Series, deadline time.Time, batch []store.AckRow) Verdict {
 	var out []store.AckOutcome
-	err := retry.Do(ctx, deadline, func(ctx context.Context) error {
+	err := calls.Do(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		began := time.Now()
 		out, err = d.Store.AckWhole(ctx, batch, true)

@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 	"github.com/queenmq/queen/services/broker/internal/tails"
 )
 
@@ -147,7 +146,7 @@ func (w *writer) idsOf(seg store.Segment, dups []store.Dup, order []int, ids []u
 }
 
 func (w *writer) segmentAt(fl *flight, partition uuid.UUID, offset int64) (seg store.Segment, found bool, err error) {
-	err = retry.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
+	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
 		var err error
 		seg, found, err = w.Store.SegmentAt(ctx, partition, offset)
 		return err

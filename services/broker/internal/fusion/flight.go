@@ -8,7 +8,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dedup"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // flight is what is being written to one lane: one segment. One goroutine owns it.
@@ -49,7 +48,7 @@ func (fl *flight) deadline() time.Time {
 // gather lists the messages of the parts. Of those that repeat a transaction id
 // of an earlier request in the same segment the first is stored and the others
 // share its fate, unless the queue keeps no window: then all are stored.
-func (f *Fuser) gather(ctx context.Context, fl *flight) error {
+func (w *writer) gather(fl *flight) error {
 	if fl.gathered {
 		return nil
 	}
@@ -78,7 +77,7 @@ func (f *Fuser) gather(ctx context.Context, fl *flight) error {
 		}
 	}
 	if repeats > 0 {
-		open, err := f.windowOpen(ctx, fl)
+		open, err := w.windowOpen(fl)
 		if err != nil {
 			return err
 		}
@@ -104,9 +103,9 @@ func (fl *flight) fold(open bool) {
 
 // windowOpen tells whether the queue of a flight has a dedup window. A queue that
 // does not exist yet will have the default one.
-func (f *Fuser) windowOpen(ctx context.Context, fl *flight) (open bool, err error) {
-	err = retry.Read(ctx, fl.deadline(), func(ctx context.Context) error {
-		settings, found, err := f.Store.QueueSettings(ctx, fl.lane.Tenant, fl.lane.Queue)
+func (w *writer) windowOpen(fl *flight) (open bool, err error) {
+	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
+		settings, found, err := w.Store.QueueSettings(ctx, fl.lane.Tenant, fl.lane.Queue)
 		open = !found || settings.DedupWindow > 0
 		return err
 	})
@@ -114,19 +113,19 @@ func (f *Fuser) windowOpen(ctx context.Context, fl *flight) (open bool, err erro
 }
 
 // pack builds the segment of the messages that are left.
-func (f *Fuser) pack(ctx context.Context, fl *flight) error {
+func (w *writer) pack(fl *flight) error {
 	if fl.packed {
 		return nil
 	}
-	if err := f.gather(ctx, fl); err != nil {
+	if err := w.gather(fl); err != nil {
 		return err
 	}
-	frames := f.frames.get(len(fl.messages))
-	defer f.frames.put(frames)
+	frames := w.frames.get(len(fl.messages))
+	defer w.frames.put(frames)
 	for _, m := range fl.messages {
 		*frames = append(*frames, m.Frame)
 	}
-	blob, hashes, err := f.Packer.Pack(*frames)
+	blob, hashes, err := w.Packer.Pack(*frames)
 	if err != nil {
 		return err
 	}

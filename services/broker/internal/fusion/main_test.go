@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/admission"
@@ -44,9 +45,10 @@ type call struct {
 // database holds every call until the test answers it, when gated; it keeps what
 // was committed.
 type database struct {
-	t     testing.TB
-	calls chan *call    // nil: answer at once
-	takes time.Duration // of each call
+	t      testing.TB
+	calls  chan *call    // nil: answer at once
+	takes  time.Duration // of each call
+	silent time.Duration // until a read of settings has found no connection; 0: it has one
 
 	mu      sync.Mutex
 	lanes   map[string][]string // committed transaction ids by partition
@@ -107,6 +109,10 @@ func (d *database) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, 
 }
 
 func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
+	if d.silent > 0 {
+		time.Sleep(d.silent)
+		return store.QueueSettings{}, false, pgdb.ErrPool
+	}
 	return store.QueueSettings{DedupWindow: d.window}, true, nil
 }
 
@@ -194,4 +200,16 @@ func outcomes(parts []fusion.Part) (all []fusion.Outcome) {
 		}
 	}
 	return all
+}
+
+func TestABundleNoticesAnOutageOnceForAllItsLanes(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		r.db.silent = 10 * time.Second
+		r.db.refuse = func([]store.PushSegment, store.LockWait) error { return context.DeadlineExceeded }
+		began := time.Now()
+		parts := r.push(part("a", "1"), part("b", "1"), part("c", "1"))
+		r.pending.Wait()
+		require.Equal(t, []fusion.Outcome{fusion.Failed, fusion.Failed, fusion.Failed}, outcomes(parts))
+		require.Equal(t, commit+r.db.silent, time.Since(began))
+	})
 }

@@ -34,6 +34,7 @@ type writer struct {
 	patient bool // nobody else waits for what this one waits for
 	shared  bool // somebody else has written to one of the lanes
 	splits  int
+	reads   retry.Series
 }
 
 // bundle writes flights of different lanes. It returns when all have landed but
@@ -143,7 +144,7 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 func (w *writer) prepare(flights []*flight) []*flight {
 	var kept, cold []*flight
 	for _, fl := range flights {
-		switch err := w.pack(w.ctx, fl); {
+		switch err := w.pack(fl); {
 		case err != nil:
 			w.refuse(fl, err)
 			w.land(fl)
@@ -237,7 +238,7 @@ func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
 func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 	kept := flights[:0:0]
 	for _, fl := range flights {
-		open, err := w.windowOpen(w.ctx, fl)
+		open, err := w.windowOpen(fl)
 		if err == nil && open {
 			kept = append(kept, fl)
 			continue

@@ -2,9 +2,11 @@ package retry
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -46,6 +48,34 @@ func Read(ctx context.Context, deadline time.Time, op func(context.Context) erro
 		if err == nil || store.Classify(err) == store.Permanent || !Pause(ctx, attempt, deadline) {
 			return err
 		}
+	}
+}
+
+// Series are calls that one goroutine makes one after the other, for each lane of a
+// request. Each has its first attempt, even behind its deadline, unless the one before has
+// found no connection: an outage must not take the time to notice it once for each lane.
+type Series struct{ outage error }
+
+// Do is the function Do as a part of the series.
+func (s *Series) Do(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	return Do(ctx, deadline, s.guard(deadline, op))
+}
+
+// Read is the function Read as a part of the series.
+func (s *Series) Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	return Read(ctx, deadline, s.guard(deadline, op))
+}
+
+func (s *Series) guard(deadline time.Time, op func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if s.outage != nil && time.Until(deadline) <= 0 {
+			return s.outage
+		}
+		err := op(ctx)
+		if s.outage = nil; errors.Is(err, pgdb.ErrPool) {
+			s.outage = err
+		}
+		return err
 	}
 }
 

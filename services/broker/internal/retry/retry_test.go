@@ -124,3 +124,24 @@ func TestPausesGrowToTheirBound(t *testing.T) {
 		}
 	})
 }
+
+func TestASeriesEndsBehindItsDeadlineOnlyByAnOutage(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[error]int{nil: 10, sqlState("57014"): 10, sqlState("22023"): 10, pgdb.ErrPool: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var series retry.Series
+			deadline, calls := time.Now().Add(time.Second), 0
+			slow := func(context.Context) error {
+				calls++
+				time.Sleep(time.Second)
+				return cause
+			}
+			for range 5 {
+				require.Equal(t, cause, series.Do(t.Context(), deadline, slow))
+				require.Equal(t, cause, series.Read(t.Context(), deadline, slow))
+			}
+			require.Equal(t, want, calls, cause)
+			require.NoError(t, series.Do(t.Context(), time.Now().Add(1), func(context.Context) error { return nil }), "it has time left")
+		})
+	}
+}
