@@ -279,6 +279,25 @@ func TestRule05OnlyTheFirstSubmissionOfMintedIDsGoesWithoutAMark(t *testing.T) {
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone}, verified)
 }
 
+// The lane may be held by the very transaction whose answer was lost.
+func TestRule06MintedIDsThatMayBeStoredAreProbedAlsoAfterAHeldLane(t *testing.T) {
+	t.Parallel()
+	r := setup(t, false, fusion.Config{}, admission.Config{})
+	var verified []int64
+	r.db.refuse = func(segments []store.PushSegment, _ store.LockWait) error {
+		verified = append(verified, segments[0].Verified)
+		return map[int]error{1: context.DeadlineExceeded, 3: errLocked}[len(verified)]
+	}
+	r.db.verdict = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
+		return store.PushVerdict{Status: store.PushBusy}, len(verified) == 2
+	}
+	p := part("a", uuid.NewString())
+	p.Minted = true
+	r.push(p)
+	r.pending.Wait()
+	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone, store.VerifiedNone, store.VerifiedNone}, verified)
+}
+
 // Many requests on few lanes, with everything that can happen to a bundle: all
 // messages that were answered as queued are stored once, in order per client.
 func TestNothingIsLostRepeatedOrReordered(t *testing.T) {

@@ -240,6 +240,7 @@ func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 	for _, fl := range flights {
 		open, err := w.windowOpen(fl)
 		if err == nil && open {
+			fl.minted = false // for good, whatever becomes of the next submission
 			kept = append(kept, fl)
 			continue
 		}
