@@ -55,8 +55,8 @@ func (s *spot) run() {
 // answer is called by whoever has the outcome of the pop.
 func (s *spot) answer(body []byte, err error) {
 	s.body, s.err = body, err
+	_ = s.conn.SetReadDeadline(longAgo) // first: later it could hit the next request
 	close(s.answered)
-	_ = s.conn.SetReadDeadline(longAgo)
 }
 
 // watch waits for the answer, and reports false when the client left before.
@@ -158,11 +158,11 @@ func (s *spot) next() bool {
 
 // rest gives the client as long as an idle connection has.
 func (s *spot) rest() bool {
-	closing := s.lot.isClosing()
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.idle = true
-	return !closing && s.conn.SetReadDeadline(time.Now().Add(idleTimeout)) == nil
+	err := s.conn.SetReadDeadline(time.Now().Add(idleTimeout))
+	s.mu.Unlock()
+	return err == nil && !s.lot.isClosing() // a lot that closes later finds it idle
 }
 
 // interruptIdle ends the wait for a next request.
