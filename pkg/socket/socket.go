@@ -15,7 +15,7 @@ package socket
 import "net"
 
 // Direct returns a connection that behaves as conn does. It is conn itself unless that is
-// one of TCP on Linux.
+// one of TCP on Linux; also under the race detector, which would not see direct transfers.
 func Direct(conn net.Conn) net.Conn {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		return direct(tcp)
