@@ -34,8 +34,8 @@
 //	            would turn them away again.
 //	aborted     the bundle is submitted again, until the deadline of its parts
 //	ambiguous   again, if the window can tell whether it was stored (rule 6)
-//	refused     halves of the bundle, then of the segment, are submitted one after
-//	            the other until the refusal concerns single messages
+//	refused     halves of the bundle, then, alone, of the segment, are submitted one
+//	            after the other until the refusal concerns single messages
 //
 // Only the first submission of minted ids goes without a mark (rule 5); every
 // other one carries what the dedup cache can vouch for. The database decides. A

@@ -283,7 +283,7 @@ func (f *Fuser) start(s *shard) {
 
 // startBeside is start where the bundles of the shard are not soon to be over.
 func (f *Fuser) startBeside(s *shard) {
-	if s.begin(max(f.cfg.MaxInflight, 2), true) {
+	if s.begin(f.cfg.MaxInflight, true) {
 		go f.drain(s)
 	}
 }
@@ -301,9 +301,7 @@ func (f *Fuser) drain(s *shard) {
 		}
 		bundle := s.take(f.cfg.BundleMax)
 		if len(bundle) > 0 {
-			slow := time.AfterFunc(slowBundle, func() { f.startBeside(s) })
 			f.write(s, bundle)
-			slow.Stop()
 		}
 		release()
 		if len(bundle) == 0 {
@@ -316,8 +314,15 @@ func (f *Fuser) drain(s *shard) {
 func (f *Fuser) write(s *shard, bundle []*flight) {
 	ctx, span := startFlush(bundle)
 	defer span.End()
-	w, began := &writer{Fuser: f, shard: s, ctx: ctx}, time.Now()
+	w, began := &writer{Fuser: f, shard: s, ctx: ctx, splits: new(atomic.Int32)}, time.Now()
+	slow := time.AfterFunc(slowBundle, func() {
+		s.countSlow(1)
+		f.startBeside(s)
+	})
 	w.bundle(bundle)
+	if !slow.Stop() {
+		s.countSlow(-1)
+	}
 	s.ended(time.Since(began), w.shared)
 }
 

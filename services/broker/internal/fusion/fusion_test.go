@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/dedup"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
 )
 
@@ -45,21 +47,23 @@ func TestAnIdleLaneIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 
 func TestReadyLanesShareABundle(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, fusion.Config{MaxInflight: 1, BundleMax: 3}, admission.Config{})
-	r.push(part("a", "1"))
-	first := r.next()
-	for i, lane := range []string{"b", "c", "d", "e"} {
-		r.push(part(lane, "1"))
-		r.accumulated(i + 1)
-	}
-	first.commit()
-	second := r.next()
-	require.Equal(t, []string{"b*1", "c*1", "d*1"}, second.lanes())
-	second.commit()
-	third := r.next()
-	require.Equal(t, []string{"e*1"}, third.lanes())
-	third.commit()
-	r.pending.Wait()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, true, fusion.Config{MaxInflight: 1, BundleMax: 3}, admission.Config{})
+		r.push(part("a", "1"))
+		first := r.next()
+		for i, lane := range []string{"b", "c", "d", "e"} {
+			r.push(part(lane, "1"))
+			r.accumulated(i + 1)
+		}
+		first.commit()
+		second := r.next()
+		require.Equal(t, []string{"b*1", "c*1", "d*1"}, second.lanes())
+		second.commit()
+		third := r.next()
+		require.Equal(t, []string{"e*1"}, third.lanes())
+		third.commit()
+		r.pending.Wait()
+	})
 }
 
 func TestOneRequestsLanesShareABundle(t *testing.T) {
@@ -202,6 +206,67 @@ func TestRule13AHeldLaneDelaysNoOther(t *testing.T) {
 	require.Equal(t, []string{"1", "2"}, r.db.lanes["held"])
 }
 
+func TestRule13HalvesOfARefusedBundleWaitForNoLane(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		r.db.verdict = func(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
+			return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
+		}
+		r.db.refuse = r.db.refusePoison
+		parts := r.push(part("held", "1"), part("a", "1"), part("b", "poison"), part("c", "1"))
+		r.pending.Wait()
+		require.Equal(t, []fusion.Outcome{fusion.Queued, fusion.Queued, fusion.Failed, fusion.Queued}, outcomes(parts))
+		last := len(r.db.seen) - 1
+		require.Equal(t, []string{"held*1"}, r.db.seen[last].lanes())
+		for _, c := range r.db.seen[:last] {
+			require.Equal(t, store.SkipLocked, c.wait, c.lanes())
+		}
+	})
+}
+
+func TestRule13WhatComesLateDoesNotWaitForASlowBundle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, true, fusion.Config{MaxInflight: 1}, admission.Config{})
+		r.push(part("slow", "1"))
+		slow := r.next()
+		for _, lane := range []string{"a", "b"} {
+			time.Sleep(time.Second)
+			began := time.Now()
+			r.push(part(lane, "1"))
+			r.next().commit()
+			require.Zero(t, time.Since(began))
+		}
+		slow.commit()
+		r.pending.Wait()
+	})
+}
+
+// coldMarks has to read for every mark, and the first reading takes long.
+type coldMarks struct {
+	*dedup.Cache
+	read atomic.Bool
+}
+
+func (*coldMarks) TryMark(fusion.Lane, []byte) (dedup.Mark, bool) { return dedup.Mark{}, false }
+
+func (m *coldMarks) Mark(context.Context, fusion.Lane, []byte) dedup.Mark {
+	if !m.read.Swap(true) {
+		time.Sleep(time.Second)
+	}
+	return dedup.Mark{Verified: -1}
+}
+
+func TestPiecesOfARefusedSegmentKeepTheirOrderInAColdLane(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		r.fuser.Marks, r.db.refuse = new(coldMarks), r.db.refusePoison
+		p := part("a", "1", "2", "poison", "3")
+		p.Minted = true
+		r.push(p)
+		r.pending.Wait()
+		require.Equal(t, []string{"1", "2", "3"}, r.db.lanes["a"])
+	})
+}
+
 func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	t.Parallel()
 	r := setup(t, true, fusion.Config{MaxInflight: 1}, admission.Config{})
@@ -216,14 +281,7 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	r.accumulated(101)
 	neighbour := r.push(part("a", "n"))
 	r.accumulated(102)
-	r.db.refuse = func(segments []store.PushSegment, _ store.LockWait) error {
-		for _, s := range segments {
-			if slices.Contains(r.db.ids(s), "poison") {
-				return errRefused
-			}
-		}
-		return nil
-	}
+	r.db.refuse = r.db.refusePoison
 	held.commit()
 	done := make(chan struct{})
 	go func() { r.pending.Wait(); close(done) }()

@@ -12,7 +12,7 @@ const (
 	shortBundles = 4
 	// shortRounds is the same for a crowd that was seen to go round the brokers as one.
 	// Brokers that forget it sooner come to differ about its size, and keep tearing it: of
-	// 64 producers a bundle had 41 with 4, and 59 with this.
+	// 64 producers a bundle had 41 with 4, and 57 with this.
 	shortRounds = 24
 	// smallCrowd is below how many of them the majority is enough: a balancer that deals out
 	// requests one by one leaves the last few waiting at other brokers.

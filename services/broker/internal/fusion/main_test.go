@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -92,6 +93,16 @@ func (d *database) write(s store.PushSegment, wait store.LockWait) store.PushVer
 	v := store.PushVerdict{Status: store.PushQueued, PartitionID: uuid.NewSHA1(uuid.Nil, []byte(s.Partition)), BaseOffset: int64(len(d.lanes[s.Partition]))}
 	d.lanes[s.Partition] = append(d.lanes[s.Partition], d.ids(s)...)
 	return v
+}
+
+// refusePoison refuses every bundle with a message of the transaction id "poison".
+func (d *database) refusePoison(segments []store.PushSegment, _ store.LockWait) error {
+	for _, s := range segments {
+		if slices.Contains(d.ids(s), "poison") {
+			return errRefused
+		}
+	}
+	return nil
 }
 
 // ids are the transaction ids of a segment.

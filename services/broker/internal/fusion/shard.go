@@ -25,6 +25,7 @@ type shard struct {
 	ready   []*lane // lanes with parts, not in flight, in order of arrival
 	bytes   int     // that wait in them
 	bundles int     // being written, or about to be
+	slow    int     // of them, those that have taken longer than slowBundle
 	// meetings is how many more bundles wait for their lanes from the start, since
 	// one was turned away.
 	meetings int
@@ -114,8 +115,15 @@ const (
 // much says that enough waits for a bundle of its own.
 func (s *shard) much() bool { return s.bytes >= parallelBytes || len(s.ready) >= parallelLanes }
 
-// begin counts one more bundle, if there is work and room for it. With beside it
-// does not matter how little waits.
+// countSlow counts bundles that have become slow, or off again.
+func (s *shard) countSlow(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.slow += n
+}
+
+// begin counts one more bundle, if there is work and room for it. With beside, or when all
+// bundles are slow, it does not matter how little waits, and there is room for two.
 func (s *shard) begin(most int, beside bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +131,10 @@ func (s *shard) begin(most int, beside bool) bool {
 		s.nudge()
 		return false
 	}
-	if len(s.ready) == 0 || s.bundles >= most || s.bundles > 0 && !s.much() && !beside {
+	if beside = beside || s.slow >= s.bundles; beside {
+		most = max(most, 2)
+	}
+	if len(s.ready) == 0 || s.bundles >= most || !s.much() && !beside {
 		return false
 	}
 	s.bundles++

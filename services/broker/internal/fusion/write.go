@@ -3,6 +3,7 @@ package fusion
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
@@ -33,8 +34,9 @@ type writer struct {
 	ctx     context.Context
 	patient bool // nobody else waits for what this one waits for
 	shared  bool // somebody else has written to one of the lanes
-	splits  int
-	reads   retry.Series
+	// splits are counted for the bundle together with the flights that have left it.
+	splits *atomic.Int32
+	reads  retry.Series
 }
 
 // bundle writes flights of different lanes. It returns when all have landed but
@@ -51,27 +53,27 @@ func (w *writer) bundle(flights []*flight) {
 	w.shard.met(len(held) > 0)
 	held = w.run(held, store.LockWait(busyWait))
 	for _, fl := range held {
-		go w.writeAlone(w.shard, fl)
+		go w.writeAlone(fl)
 	}
 }
 
-// writeAlone waits for a lane that another transaction holds, in the way of
+// writeAlone takes a flight out of its bundle, to wait for its lane in the way of
 // nobody but the lane itself.
-func (f *Fuser) writeAlone(s *shard, fl *flight) {
+func (w *writer) writeAlone(fl *flight) {
 	ctx, span := startFlush([]*flight{fl})
 	defer span.End()
-	w := &writer{Fuser: f, shard: s, ctx: ctx, patient: true}
-	ctx, cancel := context.WithDeadline(w.ctx, fl.deadline())
+	alone := &writer{Fuser: w.Fuser, shard: w.shard, ctx: ctx, patient: true, splits: w.splits}
+	ctx, cancel := context.WithDeadline(ctx, fl.deadline())
 	defer cancel()
-	release, err := f.turn(ctx)
+	release, err := w.turn(ctx)
 	if err != nil {
-		w.refuse(fl, err)
-		w.land(fl)
+		alone.refuse(fl, err)
+		alone.land(fl)
 	} else {
-		w.run([]*flight{fl}, w.patience(fl))
+		alone.run([]*flight{fl}, fl.patience())
 		release()
 	}
-	f.start(s)
+	w.start(w.shard)
 }
 
 // turn takes one of the places for lanes that are waited for, and a slot.
@@ -91,7 +93,7 @@ func (f *Fuser) turn(ctx context.Context) (release func(), err error) {
 
 // patience is how long a flight can wait for its lane. It is never busyWait, the
 // end of which is no end of the flight.
-func (w *writer) patience(fl *flight) store.LockWait {
+func (fl *flight) patience() store.LockWait {
 	return store.LockWait(max(time.Until(fl.deadline()), busyWait+time.Millisecond))
 }
 
@@ -130,8 +132,7 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 			// probes (design rule 6).
 			flights = w.keepProbed(flights, err)
 		default:
-			w.isolate(flights, err)
-			return nil, nil
+			return nil, w.isolate(flights, wait, err)
 		}
 		if flights = w.pause(attempt, flights, err); len(flights) == 0 {
 			return nil, nil
@@ -188,7 +189,7 @@ func (w *writer) read(cold []*flight) (marked []*flight) {
 		late := len(cold) - len(marked)
 		go func() {
 			for range late {
-				go w.writeAlone(w.shard, <-done)
+				go w.writeAlone(<-done)
 			}
 		}()
 		break
@@ -254,26 +255,31 @@ func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 }
 
 // isolate handles a refusal that repeating cannot mend: the fault of one must not
-// fail its neighbours. Halves go one after the other, since the pieces of a
-// segment keep their order.
-func (w *writer) isolate(flights []*flight, cause error) {
-	one := flights[0]
-	if w.splits >= maxSplits || len(flights) == 1 && len(one.messages) == 1 {
+// fail its neighbours. It returns the flights whose lane is held for longer than wait.
+//
+// A segment is only divided outside its bundle: there no piece is put off, for a held lane
+// or a cold one, and so none is overtaken by the next.
+func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (held []*flight) {
+	for _, fl := range flights {
+		fl.minted = false
+	}
+	one, half := flights[0], len(flights)/2
+	switch {
+	case half == 0 && len(one.messages) == 1, w.splits.Add(1) > maxSplits:
 		for _, fl := range flights {
 			w.refuse(fl, cause)
 		}
 		w.land(flights...)
-		return
+	case half > 0:
+		return append(w.run(flights[:half], wait), w.run(flights[half:], wait)...)
+	case !w.patient:
+		go w.writeAlone(one)
+	default:
+		first, second := one.split()
+		w.run([]*flight{first}, one.patience())
+		w.run([]*flight{second}, one.patience())
 	}
-	w.splits++
-	if n := len(flights) / 2; n > 0 {
-		w.run(flights[:n], w.patience(one))
-		w.run(flights[n:], w.patience(one))
-		return
-	}
-	first, second := one.split()
-	w.run([]*flight{first}, w.patience(one))
-	w.run([]*flight{second}, w.patience(one))
+	return nil
 }
 
 // refuse ends what a flight has left without storing it, or without knowing that
