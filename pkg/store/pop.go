@@ -58,8 +58,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 
 // PopWildcard claims from partitions of a queue that the database chooses
 // (log_pop_wildcard_bin_v1). It creates the queue, and registers the group on
-// its first contact; on a queue of more partitions than one pop seeds it goes on
-// seeding before it answers.
+// its first contact; see Pop.SeedLater for a queue of very many partitions.
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
 	answer, err := s.pop(ctx, "pop queue", p,
 		`SELECT meta, blobs FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
@@ -67,12 +66,8 @@ func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped,
 	if err != nil {
 		return nil, err
 	}
-	// What was claimed is leased: a failure to seed must not lose it, and a cursor
-	// that is not seeded here is seeded at its partition's first contact.
-	for after := answer.meta.SeedAfter; after.Valid; {
-		if after, err = s.seedGroup(ctx, p.Tenant, queue, p.Group, after.UUID, seedPage); err != nil {
-			break
-		}
+	if after := answer.meta.SeedAfter; after.Valid && p.SeedLater != nil {
+		p.SeedLater(after.UUID)
 	}
 	return answer.popped()
 }
@@ -93,13 +88,11 @@ func knownColumns(segments []KnownSegment) (k known) {
 	return k
 }
 
-// seedGroup seeds one more page of a group's cursors (log_seed_group_v1) and
-// answers where the next one starts.
-func (s *Store) seedGroup(
-	ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int,
-) (next uuid.NullUUID, err error) {
+// SeedGroup seeds one more page of a group's cursors (log_seed_group_v1) and
+// answers where the next one starts, if there is one.
+func (s *Store) SeedGroup(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID) (next uuid.NullUUID, err error) {
 	err = s.scanOne(ctx, "seed group", `SELECT queen.log_seed_group_v1($1, $2, $3, $4, $5)`,
-		[]any{queue, group, after, limit, tenant}, &next)
+		[]any{queue, group, after, seedPage, tenant}, &next)
 	return next, err
 }
 

@@ -32,7 +32,8 @@ func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue
 }
 
 // LanesPending is PartitionHasPending for many partitions and groups
-// (log_lanes_pending_v1). It answers the positions for which it is true.
+// (log_lanes_pending_v1). It answers the positions for which it is true, of
+// partitions that exist.
 func (s *Store) LanesPending(ctx context.Context, lanes []LaneGroup) ([]int, error) {
 	tenants, queues, groups := make([]uuid.UUID, len(lanes)), make([]string, len(lanes)), make([]string, len(lanes))
 	partitions := make([]string, len(lanes))
@@ -86,6 +87,8 @@ type HotlistRing struct {
 type HotlistRow struct {
 	Ring int // its place in the question
 	PartitionRef
+	// Unregistered stands in the place of a partition: the group has no record for the queue.
+	Unregistered bool
 }
 
 // HotlistRecent lists, for each of the rings, up to limit partitions written
@@ -100,13 +103,15 @@ func (s *Store) HotlistRecent(ctx context.Context, rings []HotlistRing, within t
 	var found []HotlistRow
 	err := s.db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		found = nil
-		rows, err := conn.Query(ctx, `SELECT r_ring, r_id, r_name FROM queen.log_hotlist_recent_v1($1, $2, $3, $4, $5)`,
+		rows, err := conn.Query(ctx, `SELECT r_ring, r_id, COALESCE(r_name, '') FROM queen.log_hotlist_recent_v1($1, $2, $3, $4, $5, TRUE)`,
 			tenants, queues, groups, seconds, limit)
 		if err != nil {
 			return err
 		}
 		var r HotlistRow
-		_, err = pgx.ForEachRow(rows, []any{&r.Ring, &r.ID, &r.Name}, func() error {
+		var id uuid.NullUUID
+		_, err = pgx.ForEachRow(rows, []any{&r.Ring, &id, &r.Name}, func() error {
+			r.ID, r.Unregistered = id.UUID, !id.Valid
 			found = append(found, r)
 			return nil
 		})

@@ -376,7 +376,9 @@ func TestRecentLanesOfSeveralRings(t *testing.T) {
 		require.NoError(t, err)
 		got := map[store.HotlistRow]bool{}
 		for _, r := range rows {
-			got[r] = true
+			if !r.Unregistered {
+				got[r] = true
+			}
 		}
 		return got
 	}

@@ -153,7 +153,8 @@ func (a *spanAnswer) add(r spanRow) error {
 	case "locked":
 		a.judge(CandidateState{Partition: name, State: StateLeased, Until: r.instant(spanUntil), Locked: true})
 	case StateEmpty, StateLeased:
-		a.judge(CandidateState{Partition: name, State: kind, Until: r.instant(spanUntil)})
+		delayed := time.Duration(max(r.number(spanBase), 0)) * time.Microsecond
+		a.judge(CandidateState{Partition: name, State: kind, Until: r.instant(spanUntil), Delayed: delayed})
 	default:
 		return fmt.Errorf("%w: kind %q", errAnswer, kind)
 	}

@@ -243,7 +243,13 @@ func TestBulkSeedOfAHundredThousandLanes(t *testing.T) {
 		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(1, 119999) AS g`)
 	p := popArgs("g", 5)
 	p.SubMode = "new"
-	require.Empty(t, b.wildcard("q", p), "more than one statement seeds: the rest follows in pages")
+	var rest uuid.UUID
+	p.SeedLater = func(after uuid.UUID) { rest = after }
+	require.Empty(t, b.wildcard("q", p))
+	require.NotZero(t, rest, "more than one statement seeds: the rest follows in pages")
+	next, err := b.store.SeedGroup(t.Context(), store.DefaultTenant(), "q", "g", rest)
+	require.NoError(t, err)
+	require.False(t, next.Valid)
 	require.Equal(t, int64(120000), b.count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
 		ON p.id = c.partition_id WHERE c.consumer_group = 'g' AND c.committed = p.last_offset`))
 	pending, err := b.store.HasPending(t.Context(), store.DefaultTenant(), "q", "g")

@@ -96,6 +96,10 @@ type Pop struct {
 	// Known are segments that the caller holds: their blobs are left out of the
 	// answer. PopWildcard and PopDiscover do not look at them.
 	Known []KnownSegment
+	// SeedLater is told by PopWildcard after which partition id SeedGroup can go on, when a
+	// first contact has not made all cursors. It may be nil: a cursor that is not seeded is
+	// made at its partition's first contact.
+	SeedLater func(after uuid.UUID)
 }
 
 // KnownSegment names one stored segment and its content: a partition id is never
@@ -149,6 +153,9 @@ type CandidateState struct {
 	// Locked, on a leased one: no lease is known, another transaction merely held
 	// the row. Worth another try well before Until.
 	Locked bool
+	// Delayed, on a leased one: nobody has it, but delayedProcessing hides its next
+	// message for that long.
+	Delayed time.Duration
 }
 
 // PopListResult is the answer of PopList.

@@ -365,6 +365,9 @@ DECLARE
 BEGIN
     PERFORM pg_advisory_xact_lock(queen.log_registration_key_v1(v_queue, p_group));
     SELECT * INTO v_sub FROM queen.log_subscription_record_v1(v_queue, p_group);
+    IF NOT FOUND THEN
+        RETURN NULL; -- the group was deleted meanwhile
+    END IF;
     RETURN queen.log_seed_page_v1(v_queue, p_group, v_sub.r_mode, v_sub.r_at, FALSE, p_after, GREATEST(p_limit, 1));
 END
 $$;
@@ -1199,7 +1202,7 @@ END
 $$;
 
 -- log_partition_has_pending_v1 for many lanes and groups: the positions for which
--- it is true.
+-- it is true, but for lanes that do not exist, in which a pop could do nothing.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
 CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
@@ -1215,8 +1218,8 @@ BEGIN
     RETURN QUERY
     SELECT u.ord::int
     FROM unnest(p_tenants, p_queues, p_partitions, p_groups) WITH ORDINALITY AS u (tenant, queue, name, grp, ord)
-    LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
-    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p ON TRUE
+    JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
+    CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = u.grp
     WHERE c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1);
 END
@@ -1506,7 +1509,8 @@ $$;
 --             and looks whether it is this one
 --   took      the last offset of a lane, where its slices do not say it
 --   empty, leased (until a time), locked (leased, but by no lease that is known)
---             the other candidates that were come to
+--             the other candidates that were come to. r_base of a leased one that only
+--             the delay of its queue hides is how many microseconds that goes on
 --   unseeded  the group has no record for the queue
 -- This one is for every queue, by the statements of the set.
 BEGIN;
@@ -1575,14 +1579,18 @@ BEGIN
     v_now := clock_timestamp();
     RETURN QUERY
     SELECT CASE WHEN x.leased THEN 'leased' WHEN x.pending AND x.held THEN 'locked' WHEN x.pending OR x.hidden THEN 'leased' ELSE 'empty' END,
-           x.ord, NULL::uuid, NULL::bigint, NULL::int, NULL::bigint, NULL::int, NULL::int, NULL::int, NULL::timestamptz,
+           x.ord, NULL::uuid, NULL::bigint, NULL::int,
+           CASE WHEN x.leased IS NOT TRUE THEN (1e6 * extract(epoch FROM x.visible - v_now))::bigint END,
+           NULL::int, NULL::int, NULL::int, NULL::timestamptz,
            CASE WHEN x.leased THEN x.lease_expires_at WHEN x.pending OR x.hidden THEN v_now + interval '250 milliseconds' END, NULL::bytea
     FROM (
         SELECT t.ord, t.ord = ANY (v_held) AS held, c.lease_expires_at,
                c.worker_id IS NOT NULL AND c.lease_expires_at >= v_now AS leased, p.last_offset > COALESCE(c.committed, -1) AS pending,
                NOT COALESCE(p_skip_window, FALSE) AND q.window_buffer > 0 AND COALESCE((
                    SELECT g.created_at > v_now - make_interval(secs => q.window_buffer)
-                   FROM queen.log_segments AS g WHERE g.partition_id = p.id ORDER BY g.base_offset DESC LIMIT 1), FALSE) AS hidden
+                   FROM queen.log_segments AS g WHERE g.partition_id = p.id ORDER BY g.base_offset DESC LIMIT 1), FALSE) AS hidden,
+               CASE WHEN q.delayed_processing > 0 THEN make_interval(secs => q.delayed_processing) + (
+                   SELECT g.r_created FROM queen.log_segment_at_v1(p.id, GREATEST(c.committed + 1, p.log_start)) AS g) END AS visible
         FROM unnest(v_rest) AS t (ord)
         LEFT JOIN queen.log_partitions AS p ON p.id = v_pids[t.ord]
         LEFT JOIN queen.queues AS q ON q.id = p.queue_id
@@ -1846,15 +1854,18 @@ COMMIT;
 -- the arrays, from 0) up to p_limit probably pending partitions that were written
 -- in the last p_seconds, leased ones included. It reads the queue's own range of
 -- the write index, so it may be asked every second; last_write_at is up to a second
--- late.
+-- late. With p_unknown, a ring whose group has no record for the queue, or whose queue
+-- is gone, gets one more row, without id and name.
 BEGIN;
+DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
 CREATE FUNCTION queen.log_hotlist_recent_v1(
     p_tenants UUID[],
     p_queues  TEXT[],
     p_groups  TEXT[],
     p_seconds INTEGER,
-    p_limit   INTEGER
+    p_limit   INTEGER,
+    p_unknown BOOLEAN DEFAULT FALSE
 )
 RETURNS TABLE (r_ring INTEGER, r_id UUID, r_name TEXT)
 LANGUAGE sql STABLE
@@ -1873,5 +1884,10 @@ AS $$
         WHERE p.queue_id = q.id AND p.last_write_at >= now() - make_interval(secs => p_seconds)
           AND p.last_offset > COALESCE(c.committed, -1)
         LIMIT GREATEST(p_limit, 1)) AS x
+    UNION ALL
+    SELECT (u.ord - 1)::integer, NULL, NULL
+    FROM unnest(p_tenants, p_queues, p_groups) WITH ORDINALITY AS u (tenant, queue, consumer_group, ord)
+    WHERE p_unknown AND NOT queen.log_group_known_v1(
+        u.tenant, (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = u.tenant AND q.name = u.queue), u.consumer_group)
 $$;
 COMMIT;

@@ -12,6 +12,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/pop"
 )
 
 // behind stores messages as another broker would whose hints are lost.
@@ -98,6 +99,83 @@ func TestRule12ARecordDeletedBehindTheBrokersBackIsSeededAnew(t *testing.T) {
 		}))
 		return len(got) == 5 && records == 1
 	}, 10*time.Second, 10*time.Millisecond)
+}
+
+// registered waits until a group has its record, and its ring.
+func (e *engine) registered(queue, group string) {
+	e.t.Helper()
+	require.Eventually(e.t, func() (known bool) {
+		e.scan([]any{&known}, `SELECT count(*) > 0 FROM queen.consumer_groups_metadata WHERE consumer_group = $1`, group)
+		return known
+	}, 10*time.Second, 10*time.Millisecond)
+	require.NoError(e.t, e.hot.Reseed(e.t.Context(), tenant, queue, group))
+}
+
+func TestRule12AnEmptyRingDoesNotStandInForTheRecord(t *testing.T) {
+	t.Parallel()
+	e := setup(t)
+	out := e.parked("q", group("g"), mode("new"))
+	e.registered("q", "g")
+	e.exec(`DELETE FROM queen.consumer_groups_metadata WHERE consumer_group = 'g'`)
+	e.registered("q", "g")
+	e.queued(item("q", "a", "awaited"))
+	require.Equal(t, []string{"awaited"}, ids(<-out))
+}
+
+func TestANewGroupGetsWhatMakesThePartitionItWaitsFor(t *testing.T) {
+	t.Parallel()
+	e := setup(t)
+	req := pop.Request{Tenant: tenant, Queue: "q"}
+	for _, set := range []option{of("reply"), group("g"), mode("new"), batch(1), waiting(10 * time.Second)} {
+		set(&req)
+	}
+	_, parked, err := e.pop.Begin(t.Context(), req)
+	require.NoError(t, err)
+	e.queued(item("q", "reply", "awaited"))
+	body, err := parked.Wait(t.Context())
+	require.NoError(t, err)
+	require.Contains(t, string(body), "awaited")
+}
+
+// A shared claim misses a lane in which the group has no cursor yet.
+func TestANewLaneHasItsTurnAmongLanesWithABacklog(t *testing.T) {
+	t.Parallel()
+	e := setup(t)
+	const lanes = 16
+	for i := range lanes {
+		e.queued(items("q", fmt.Sprint(i), "m", 50)...)
+	}
+	one := []option{group("g"), batch(1), partitions(1), autoAck}
+	require.Len(t, e.popped("q", one...), 1)
+	e.registered("q", "g")
+	e.queued(item("q", "new", "awaited"))
+	var got []string
+	for range 4 * lanes {
+		got = append(got, ids(e.popped("q", one...))...)
+	}
+	require.Contains(t, got, "awaited")
+}
+
+func TestDelayedLanesAreLeftAloneAndHideNoOther(t *testing.T) {
+	t.Parallel()
+	e := setup(t)
+	e.configure("q", `{"delayedProcessing":3600}`)
+	for i := range 100 {
+		e.behind("q", fmt.Sprint(i), 1)
+	}
+	require.Empty(t, e.popped("q", group("g")))
+	e.registered("q", "g")
+	e.behind("q", "due", 1)
+	e.exec(`UPDATE queen.log_segments SET created_at = created_at - interval '2 hours'
+		WHERE partition_id = (SELECT id FROM queen.log_partitions WHERE name = 'due')`)
+	e.hot.MarkGroup(tenant, "q", "due", "g")
+	require.Len(t, e.popped("q", group("g"), partitions(1), autoAck), 1, "behind all others")
+
+	require.Empty(t, e.popped("q", group("g"), partitions(1)))
+	require.Never(t, func() bool {
+		_, ready := e.hot.Age(tenant, "q", "g")
+		return ready > 1 // the watch may have seen the one that was served
+	}, 1500*time.Millisecond, 50*time.Millisecond)
 }
 
 func TestRule14ALaneWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {

@@ -40,6 +40,8 @@ const (
 	Leased
 	// Locked: another transaction held the row.
 	Locked
+	// Delayed: delayedProcessing hides the next message until Verdict.Until.
+	Delayed
 )
 
 // Verdict is what a claim says of one candidate.
@@ -47,7 +49,7 @@ type Verdict struct {
 	Partition   string
 	PartitionID uuid.UUID // uuid.Nil when it is not known
 	Kind        Kind
-	Until       time.Time // Took, Leased
+	Until       time.Time // Took, Leased, Delayed
 	// BatchEnd is the last offset served and LastOffset the last one there was
 	// (Took and TookAutoAck). They decide whether the lane has more: both matter.
 	BatchEnd, LastOffset int64
@@ -352,9 +354,13 @@ func (s *sub) apply(i int32, t *taken, v *Verdict, vc verdictContext) {
 	case Nothing:
 		s.nothing(i, t, vc)
 	case Leased:
-		s.kept(i, t, vc, min(max(vc.until, 0)+Grace, LeaseParkMax))
+		s.kept(i, t, vc, min(max(vc.until, 0)+Grace, LeaseParkMax), leased)
 	case Locked:
-		s.kept(i, t, vc, LockPark+rand.N(LockJitter))
+		s.kept(i, t, vc, LockPark+rand.N(LockJitter), leased)
+	case Delayed:
+		// The delay may have been changed since, and nobody may tell of a cursor that goes back.
+		most := min(max(time.Duration(vc.o.delay), LeaseParkMax), s.ring.queue.list.cfg.Reseed)
+		s.kept(i, t, vc, within(vc.until, revisitMin, most), holding)
 	}
 }
 
@@ -412,8 +418,8 @@ func (s *sub) nothing(i int32, t *taken, vc verdictContext) {
 	s.clear(i)
 }
 
-// kept is the check-in of a lane that somebody else has.
-func (s *sub) kept(i int32, t *taken, vc verdictContext, pause time.Duration) {
+// kept is the check-in of a lane that is not to be had for a while.
+func (s *sub) kept(i int32, t *taken, vc verdictContext, pause time.Duration, why flags) {
 	x := s.slots.at(i)
 	s.back(i, t, vc.o)
 	if x.is(promoted) {
@@ -421,5 +427,5 @@ func (s *sub) kept(i int32, t *taken, vc verdictContext, pause time.Duration) {
 		s.append(i, vc.now)
 		return
 	}
-	s.park(i, vc.now+int64(pause), leased)
+	s.park(i, vc.now+int64(pause), why)
 }

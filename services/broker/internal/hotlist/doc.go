@@ -55,6 +55,7 @@
 //	empty            idle, unless fresh; or wheel while a deferral may hide
 //	                 something: until the last mark + deferral + 1.6 s
 //	leased until T   wheel, T + 300 ms, at most 1 s
+//	delayed until T  wheel, T, at most 30 s
 //	locked           wheel, 20 to 30 ms: somebody merely held the row
 //	none             ready again, where it was: at the head
 //	abandoned        ready again, at the tail
@@ -103,6 +104,8 @@
 // The watch asks once a second, in one statement for all rings that were found
 // empty lately, for lanes written in the last 3 s; in another one, further back, for
 // those of them that it has not looked after meanwhile. A lost hint costs that second.
+// More lanes than it reads make the ring due for a walk; a ring whose group turns out not
+// to be registered is dropped.
 //
 // # Memory
 //

@@ -171,12 +171,18 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 	}
 	lists := make([][]store.PartitionRef, len(rings))
 	for i := range rows {
+		if r := rings[rows[i].Ring]; rows[i].Unregistered {
+			// An empty ring would keep its pops from the first contact that they owe.
+			r.queue.dropGroup(r.group)
+			continue
+		}
 		lists[rows[i].Ring] = append(lists[rows[i].Ring], rows[i].PartitionRef)
 	}
 	for i, refs := range lists {
 		rings[i].watched.Store(now)
-		if rings[i].absorb(refs, row) < len(refs) {
+		if rings[i].absorb(refs, row) < len(refs) || len(refs) == watchLimit {
 			rings[i].walk.owe()
+			kick(l.floor)
 		}
 	}
 	return nil

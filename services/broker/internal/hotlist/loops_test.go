@@ -105,6 +105,23 @@ func TestRule11FullReseedEveryThirtySeconds(t *testing.T) {
 	})
 }
 
+func TestRule11WhatTheWatchHasNoRoomForIsWalked(t *testing.T) {
+	t.Parallel()
+	for written, want := range map[int]state{watchLimit - 1: idle, watchLimit: ready} {
+		live(t, Config{Reseed: 1000 * time.Hour}, func(t *testing.T, b *bench) {
+			b.ask()
+			b.store.list("p")
+			b.store.mu.Lock()
+			for i := range written {
+				b.store.recent["q/g"] = append(b.store.recent["q/g"], store.PartitionRef{ID: idOf(fmt.Sprint(i)), Name: fmt.Sprint(i)})
+			}
+			b.store.mu.Unlock()
+			time.Sleep(WatchTick * 3 / 2)
+			require.Equal(t, want, b.stateOf("p"))
+		})
+	}
+}
+
 func TestRule11WatchGoesFurtherBackAfterAFailure(t *testing.T) {
 	t.Parallel()
 	live(t, Config{}, func(t *testing.T, b *bench) {

@@ -271,3 +271,8 @@ func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (store.Que
 	f.settings++
 	return store.QueueSettings{MinPopWaitMillis: f.minWait}, true, nil
 }
+
+// SeedGroup is never owed here: no first contact leaves anything.
+func (f *fakeStore) SeedGroup(context.Context, uuid.UUID, string, string, uuid.UUID) (uuid.NullUUID, error) {
+	return uuid.NullUUID{}, nil
+}

@@ -66,7 +66,9 @@ func (s *Service) glance(ctx context.Context, rings []ring) error {
 	}
 	lanes := make([][]store.PartitionRef, len(rings))
 	for i := range rows {
-		lanes[rows[i].Ring] = append(lanes[rows[i].Ring], rows[i].PartitionRef)
+		if r := &rows[i]; !r.Unregistered {
+			lanes[r.Ring] = append(lanes[r.Ring], r.PartitionRef)
+		}
 	}
 	for i := range rings {
 		for _, w := range rings[i].watches {

@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 	"github.com/queenmq/queen/services/broker/internal/batches"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
@@ -25,6 +26,7 @@ type poll struct {
 	req      Request
 	worker   string
 	deadline time.Time // of a waiting request, else zero
+	looked   time.Time // first, at its one partition
 
 	held  []ahead // segments that need not be sent
 	body  []byte  // the reply, once something was claimed
@@ -140,13 +142,27 @@ func (p *poll) args() store.Pop {
 func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
 	switch p.req.Route {
 	case Specific:
-		args.Known = p.known(p.req.Partition)
+		args.Known, args.SubFrom = p.known(p.req.Partition), p.startsFrom()
 		return p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 	case Discover:
 		return p.Store.PopDiscover(ctx, p.req.Query.Namespace, p.req.Query.Task, args)
 	default:
+		args.SeedLater = p.seedLater
 		return p.Store.PopWildcard(ctx, p.req.Queue, args)
 	}
+}
+
+// startsFrom is where the group starts in the one partition of the request, should it have
+// no cursor there. "Now" is the first look: a partition that is made while the pop waits
+// holds the very messages that it waits for.
+func (p *poll) startsFrom() string {
+	switch q := &p.req.Query; {
+	case p.looked.IsZero():
+		p.looked = time.Now()
+	case q.SubFrom == "now", q.SubFrom == "" && q.SubMode == wire.ModeNew:
+		return p.looked.UTC().Format(time.RFC3339Nano)
+	}
+	return p.req.Query.SubFrom
 }
 
 // overhead is about what the wire adds to each payload of this reply.

@@ -188,7 +188,7 @@ func TestEmptyPopIsNil(t *testing.T) {
 	require.Equal(t, 1, b.store.count("wildcard"))
 }
 
-func TestHugeBatchesAreCutToWhatAReplyMayHold(t *testing.T) {
+func TestRule15HugeBatchesAreCutToWhatAReplyMayHold(t *testing.T) {
 	t.Parallel()
 	b := setup(t, pop.Config{})
 	q := query(false, 0)
@@ -269,7 +269,7 @@ func TestRoutesPassTheirScope(t *testing.T) {
 	require.Equal(t, []string{"discover", "ns", "task"}, []string{b.store.calls[2].name, b.store.calls[2].queue, b.store.calls[2].partition})
 	args := b.store.calls[0].args
 	require.Positive(t, args.MaxBytes)
-	args.Worker, args.MaxBytes = "", 0
+	args.Worker, args.MaxBytes, args.SeedLater = "", 0, nil
 	require.Equal(t, store.Pop{
 		Tenant: tenant, Group: "g", Budget: 10, LeaseSeconds: 7, MaxPartitions: 3, SubMode: "new", SubFrom: "now",
 	}, args)

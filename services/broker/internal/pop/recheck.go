@@ -114,10 +114,11 @@ func (r *rechecks) take() (due [routes][]watch) {
 }
 
 // Run re-checks what parked pops wait for, once for all that wait for the same,
-// and derives the rings that pops have found missing, until ctx ends.
+// and makes the rings and cursors that pops have found missing, until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() { s.runCursors(ctx) })
 	for range seeders {
 		wg.Go(func() { s.runSeeds(ctx) })
 	}

@@ -62,9 +62,12 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	switch {
 	case err != nil:
 		return err
+	case out.State == popfusion.Missed:
+		// It stays in hand: back in the ring it would be missed at each of its turns.
+		return p.claimAlone(ctx, how, c)
 	case out.State != popfusion.Served:
 		c.Return(nil) // ready again
-		return p.lookAlone(ctx, how, out.State == popfusion.Missed)
+		return p.lookAlone(ctx, how, false)
 	}
 	return p.got(ctx, c, &out.Served)
 }
@@ -112,7 +115,7 @@ func (p *poll) ringEmpty() bool {
 	if p.anyReady() {
 		return false
 	}
-	c, state := p.checkout()
+	c, state := p.checkout(0)
 	c.Abandon() // should a lane have come up just now
 	return state == hotlist.Empty
 }
@@ -124,14 +127,14 @@ func (p *Parked) passOn() {
 	}
 }
 
-// checkout takes candidates from the ring.
-func (p *poll) checkout() (*hotlist.Checkout, hotlist.State) {
+// checkout takes candidates from the ring: four times as many after each claim in vain.
+func (p *poll) checkout(inVain int) (*hotlist.Checkout, hotlist.State) {
 	q := &p.req.Query
 	k := maxCandidates
 	if q.Partitions > 0 && q.Partitions < maxCandidates {
-		k = min(max(q.Partitions*2, minCandidates), maxCandidates)
+		k = min(max(q.Partitions*2, minCandidates)<<(2*inVain), maxCandidates)
 	}
-	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget())
+	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget()<<(2*inVain))
 }
 
 // lookInRing claims from the lanes that the hot list names. An empty ring costs
@@ -152,28 +155,33 @@ func (p *poll) lookInRing(ctx context.Context, how mode) error {
 	return p.lookAlone(ctx, how, ready)
 }
 
-// lookAlone claims by a call of its own. ready says that the ring has lanes.
+// lookAlone claims by a call of its own, unless the ring is empty. ready says that it is not.
 func (p *poll) lookAlone(ctx context.Context, how mode, ready bool) error {
-	var c *hotlist.Checkout
-	var state hotlist.State
-	if !ready {
-		c, state = p.checkout()
-		if state == hotlist.Empty && !p.mayDoubt(how) {
-			return nil
-		}
+	if ready {
+		return p.claimAlone(ctx, how, nil)
 	}
-	defer func() { c.Abandon() }()
+	c, state := p.checkout(0)
+	if state == hotlist.Empty && !p.mayDoubt(how) {
+		return nil
+	}
+	return p.claimAlone(ctx, how, c)
+}
+
+// claimAlone takes a slot and claims from the candidates in hand, if any, then from those
+// that come next.
+func (p *poll) claimAlone(ctx context.Context, how mode, c *hotlist.Checkout) error {
+	defer c.Abandon()
 	release, err := p.admit(ctx)
 	if err != nil {
 		return err
 	}
 	defer release()
-	if ready {
-		c, state = p.checkout()
-	}
-	for range maxRounds {
-		if state != hotlist.Served {
-			return p.unserved(ctx, how, state)
+	for round := range maxRounds {
+		if round > 0 || c == nil {
+			var state hotlist.State
+			if c, state = p.checkout(round); state != hotlist.Served {
+				return p.unserved(ctx, how, state)
+			}
 		}
 		unseeded, err := p.serve(ctx, c)
 		switch {
@@ -182,7 +190,9 @@ func (p *poll) lookAlone(ctx context.Context, how mode, ready bool) error {
 		case unseeded:
 			return p.unserved(ctx, how, hotlist.Unknown)
 		}
-		c, state = p.checkout()
+	}
+	if p.anyReady() {
+		p.Hub.Found(p.topic()) // whoever waits goes on from here
 	}
 	return nil
 }
@@ -238,6 +248,8 @@ func (p *poll) verdicts(r *store.PopListResult) []hotlist.Verdict {
 			p.took(&v, r.Claimed)
 		case s.State == store.StateLeased && s.Locked:
 			v.Kind = hotlist.Locked
+		case s.Delayed > 0:
+			v.Kind, v.Until = hotlist.Delayed, time.Now().Add(s.Delayed)
 		case s.State == store.StateLeased:
 			v.Kind = hotlist.Leased
 		}

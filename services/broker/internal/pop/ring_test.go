@@ -93,7 +93,7 @@ func TestALookGoesOnBehindStaleCandidates(t *testing.T) {
 		body, err := b.svc.Pop(t.Context(), wildcard(query(true, time.Second)))
 		require.NoError(t, err)
 		require.Nil(t, body)
-		require.Equal(t, 3, b.store.count("list"), "two at a time")
+		require.Equal(t, 2, b.store.count("list"), "two, then eight")
 		require.Zero(t, b.ready())
 	})
 }
