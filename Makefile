@@ -107,8 +107,8 @@ test-engine: ## Run the end-to-end suite with three brokers, and with each accel
 	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -timeout 20m ./services/tests/e2e
 
 .PHONY: test-faults
-test-faults: ## Run the tests of chaos, of a failing database and of overload at full length
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e -run 'Chaos|DatabaseFails|TwentyTimes'
+test-faults: ## Run the tests of chaos, of a failing database, of overload and of a million lanes at full length
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e -run 'Chaos|DatabaseFails|TwentyTimes|MillionLanes|WaitsForOneLane'
 
 .PHONY: test-retention
 test-retention: ## Hunt for minutes for deadlocks, lost writes and crashes of retention

@@ -36,7 +36,7 @@ func TestChaos(t *testing.T) {
 	}
 	before := footprints(t, stage.Broker)
 	x := startLoad(t, stage.Broker, queueName(t), rng, loadOptions{
-		pushers: 10, readers: 8, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100}, limit: limit,
+		pushers: 64, readers: 16, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100}, limit: limit,
 	})
 	c := &chaos{t: t, stage: stage, rng: rng, load: x}
 	for range rounds {

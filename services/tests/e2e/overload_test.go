@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -146,7 +145,7 @@ func (t *tally) consumeOnce(ctx context.Context, b *harness.Broker, queue string
 // which the load, the broker and PostgreSQL share here.
 func TestTwentyTimesTheCapacityIsRefusedInBounds(t *testing.T) {
 	duration := 15 * time.Second
-	if os.Getenv("QUEEN_TEST_LONG") == "1" {
+	if harness.Long() {
 		duration = time.Minute
 	}
 	b := harness.StartOne(t, "DB_POOL_SIZE=4", "QUEEN_MAX_BODY_BYTES=16384", "QUEEN_MAX_INFLIGHT_BYTES=16384",
@@ -166,9 +165,10 @@ func TestTwentyTimesTheCapacityIsRefusedInBounds(t *testing.T) {
 	require.Positive(t, most)
 
 	// The first part brings everything that is bounded to its bound.
-	warm := f.open(t, 160, 20*most, duration/3)
+	planned := 22 * most // what is not sent in time is not sent
+	warm := f.open(t, 160, planned, duration/3)
 	memory := resident(t, b)
-	over := f.open(t, 160, 20*most, duration)
+	over := f.open(t, 160, planned, duration)
 	grown := resident(t, b) - memory
 	served := consumed()
 
@@ -179,12 +179,14 @@ func TestTwentyTimesTheCapacityIsRefusedInBounds(t *testing.T) {
 		most, offered, accepted, over.slowest, served.accepted, served.slowest, memory>>20, grown>>10)
 	require.Empty(t, warm.unexpected)
 	require.Empty(t, over.unexpected)
-	require.Greater(t, offered, 10*most, "the load kept up with its plan by half at least")
+	require.GreaterOrEqual(t, offered, 20*most, "the load kept up with its plan")
 	require.GreaterOrEqual(t, accepted, 0.8*most)
 	require.Positive(t, over.refused)
 	require.Less(t, over.slowest, 20*time.Second, "10 s in a queue and the deadline of a push")
 	require.Less(t, served.slowest, 20*time.Second)
-	require.Less(t, grown, memory/4+16<<20, "memory stays flat")
+	if !harness.Race() { // most of the memory is the detector's then
+		require.Less(t, grown, memory/4+16<<20, "memory stays flat")
+	}
 	require.Equal(t, over.sent, over.accepted+over.refused)
 
 	total := first.accepted + before.accepted + warm.accepted + over.accepted

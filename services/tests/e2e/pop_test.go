@@ -376,7 +376,7 @@ func TestPopReplyStaysUnder16MiB(t *testing.T) {
 	for i := range 3 {
 		b.PushQueued(t, harness.Item{Queue: q, Payload: fmt.Sprint(i) + repeat(7<<20)})
 	}
-	p := b.Pop(t, q, "batch=10")
+	p := b.Pop(t, q, "batch=10&leaseSeconds=600") // under the race detector the suite reads it for long
 	require.Len(t, p.Messages, 2)
 	require.LessOrEqual(t, len(p.Body), 17<<20)
 	b.AckOK(t, "", p.Acks("completed")...)

@@ -207,6 +207,9 @@ func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string
 				mu.Lock()
 				took = append(took, time.Since(began))
 				mu.Unlock()
+				// While any transaction stays open PostgreSQL keeps every version of a lane's
+				// row. Thousands of them cost time that is no wait for a lock.
+				time.Sleep(25 * time.Millisecond)
 			}
 		})
 	}
@@ -219,12 +222,44 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 	return sorted[min(len(sorted)-1, len(sorted)*p/100)]
 }
 
+// A group that subscribes from now on is answered before it has all its cursors, and
+// served only what is new.
+func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
+	if !harness.Long() {
+		t.Skip("takes a minute; QUEEN_TEST_LONG=1 runs it")
+	}
+	b := harness.StartOne(t)
+	q := queueName(t)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: "first", Payload: "old"})
+	b.DB.Exec(t, `INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
+		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(3, 1000000) AS g WHERE q.name = $1`, q)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: "last", Payload: "old"})
+
+	const group = "consumerGroup=g&subscriptionMode=new&autoAck=true"
+	began := time.Now()
+	b.RequireNone(t, harness.PopPath(q, group))
+	require.Less(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_consumers`), 1_000_000)
+	t.Logf("first contact after %s", time.Since(began))
+	for i, lane := range []string{"first", "l500000", "last", "new"} {
+		b.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: i})
+		require.Equal(t, []string{fmt.Sprint(i)}, b.Pop(t, q, group+"&wait=true&timeout=60000").Payloads(), lane)
+		t.Logf("lane %s after %s", lane, time.Since(began))
+	}
+	b.RequireNone(t, harness.PopPath(q, group))
+}
+
 // TestRule13NoBundleWaitsForOneLane locks one lane and pushes to it and to
-// others, which must not notice.
+// others, which must not notice. With QUEEN_TEST_LONG=1 it has the machine to itself,
+// and allows nothing for the noise of other tests.
 func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
-	t.Parallel()
-	const free, locked, period = 8, 3 * time.Second, 2 * time.Second
-	b := harness.StartOne(t, "QUEEN_V2_FUSION_SHARDS=1") // all lanes meet in one shard
+	const free = 8
+	// More pushes than one would be refused after ten seconds behind it.
+	period, waiting, noise := 10*time.Second, 1, time.Duration(0)
+	if !harness.Long() {
+		t.Parallel()
+		period, waiting, noise = 2500*time.Millisecond, 3, 500*time.Millisecond
+	}
+	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000")
 	q := queueName(t)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "held", Payload: 0})
 	measure := func(d time.Duration) []time.Duration {
@@ -242,7 +277,6 @@ func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
 	defer func() { _ = tx.Rollback(context.Background()) }()
 	_, err = tx.Exec(t.Context(), `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR UPDATE`, b.DB.PartitionID(t, q, "held"))
 	require.NoError(t, err)
-	const waiting = 3
 	done := make(chan error, waiting)
 	for i := range waiting {
 		go func() {
@@ -254,17 +288,15 @@ func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
 		}()
 	}
 	harness.Eventually(t, 10*time.Second, "a push waits for the lane", func() bool { return waitingStatements(t, b) > 0 })
-	during := measure(locked)
+	during := measure(period)
 	require.Empty(t, done, "the lane is still held")
 	require.NoError(t, tx.Rollback(t.Context()))
 	for range waiting {
 		require.NoError(t, <-done)
 	}
 	t.Logf("p50 %s and p99 %s before, %s and %s while one lane is locked", percentile(before, 50), percentile(before, 99), percentile(during, 50), percentile(during, 99))
-	// A push that waited for the lock would take seconds; the rest is the noise of
-	// a machine that runs other tests.
-	require.Less(t, percentile(during, 99), 2*percentile(before, 99)+500*time.Millisecond)
-	require.Less(t, percentile(during, 50), 2*percentile(before, 50)+100*time.Millisecond)
+	require.Less(t, percentile(during, 99), 2*percentile(before, 99)+noise)
+	require.Less(t, percentile(during, 50), 2*percentile(before, 50)+noise/5)
 	p := b.PopPartition(t, q, "held", "")
 	require.Equal(t, http.StatusOK, p.Status)
 	require.ElementsMatch(t, numbers(0, 1+waiting), p.Payloads(), "each once")

@@ -388,6 +388,30 @@ func TestRule07NoWindowIsScannedUnderTheLock(t *testing.T) {
 	}
 }
 
+// A push holds its lane for no longer than its call takes. The quickest of several tells
+// what the call has to do, whatever else the machine does.
+func TestRule08FarUnderBudgetALaneIsHeldForLessThanFiftyMilliseconds(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	l := dedup.Lane{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
+	w.history(t, l, 5000, 100)
+	c := w.cache(t, 1)
+	const limit = 50 * time.Millisecond
+	held := limit
+	for n := uint64(0); n < 10 && held >= limit; n++ {
+		ids := make([]uint64, 100)
+		for i := range ids {
+			ids[i] = 1_000_000*(n+1) + uint64(i)
+		}
+		s := segmentOf(l, ids)
+		s = marked(s, c.Mark(t.Context(), l, s.Hashes))
+		began := time.Now()
+		require.Equal(t, store.PushQueued, w.push(t, c, l, s).Status)
+		held = time.Since(began)
+	}
+	require.Less(t, held, limit)
+}
+
 // BenchmarkHydrate reads ten minutes of 4000 messages a second.
 func BenchmarkHydrate(b *testing.B) {
 	for _, frames := range []int{8, 100} {

@@ -217,7 +217,7 @@ func TestAnUnreadableOriginalIsTheZeroID(t *testing.T) {
 	require.Equal(t, uuid.Nil, rs[0].MessageID)
 }
 
-func TestBundlesStayWithinTheByteBound(t *testing.T) {
+func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	rng := rand.NewChaCha8([32]byte{1})
@@ -240,7 +240,7 @@ func TestBundlesStayWithinTheByteBound(t *testing.T) {
 	}
 }
 
-func TestBundlesStayWithinTheLaneBound(t *testing.T) {
+func TestRule15BundlesStayWithinTheLaneBound(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	items := make([]wire.PushItem, fusion.BundleMaxDefault+1)
