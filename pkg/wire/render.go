@@ -23,7 +23,7 @@ func appendString(dst []byte, s string) []byte {
 // standsAsItIs says that a string needs no escapes and no check: printable ASCII.
 // Eight bytes are tested at once (Warren, Hacker's Delight, 6-1): each term sets the high
 // bit of some byte if there is one of its kind.
-func standsAsItIs(s string) bool {
+func standsAsItIs[T string | []byte](s T) bool {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	for ; len(s) >= 8; s = s[8:] {
 		w := binary.LittleEndian.Uint64([]byte(s[:8]))

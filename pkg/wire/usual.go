@@ -12,11 +12,12 @@ import (
 
 // usual reads pushes and acks as nearly all of them are: known members only, and names of
 // printable ASCII without escapes. It refuses nothing and explains nothing: at anything
-// else it gives up, and the parser begins anew. Payloads are judged by the library here
-// too. A fuzz test holds both to the same results.
+// else it gives up, and the parser begins anew. Payloads that are not plain are judged by
+// the library here too. A fuzz test holds both to the same results.
 type usual struct {
-	rest []byte
-	odd  bool // it has given up; nothing more is read
+	rest  []byte
+	odd   bool // it has given up; nothing more is read
+	fancy bool // a payload was not plain: nor will the next one be
 }
 
 // decoders are parsers that only find the ends of payloads. A new one costs more than
@@ -210,6 +211,14 @@ func (u *usual) name(seen *uint, bit uint, previous string) string {
 }
 
 func (u *usual) payload(p *parser) []byte {
+	if !u.fancy {
+		if n := plainValue(u.rest, 0, plainDepth); n != notPlain {
+			value := u.rest[:n:n]
+			u.rest = u.rest[n:]
+			return value
+		}
+		u.fancy = true
+	}
 	p.read(u.rest)
 	value, err := p.raw()
 	if u.need(err == nil && utf8.Valid(value)); !u.odd {

@@ -1,0 +1,108 @@
+package wire
+
+import "bytes"
+
+// A plain value is JSON (RFC 8259) without blanks between its tokens, without exponents, and
+// with strings of printable ASCII without escapes. Those are looked at eight bytes at a
+// time, where the library takes one: it was the largest item in the profile of a push.
+//
+// The functions here take where something begins in a text, and return where it ends.
+const (
+	notPlain   = -1 // which says nothing about its being valid
+	plainDepth = 32 // of objects and arrays; below MaxDepth
+)
+
+func plainValue(text []byte, at, depth int) int {
+	switch byteAt(text, at) {
+	case '"':
+		return plainString(text, at)
+	case '{':
+		return plainElements(text, at+1, depth-1, '}')
+	case '[':
+		return plainElements(text, at+1, depth-1, ']')
+	case 't':
+		return plainWord(text, at, "true")
+	case 'f':
+		return plainWord(text, at, "false")
+	case 'n':
+		return plainWord(text, at, "null")
+	case '-':
+		at++
+	}
+	return plainNumber(text, at)
+}
+
+// byteAt is 0, which no token holds, at notPlain and at the end.
+func byteAt(text []byte, at int) byte {
+	if uint(at) < uint(len(text)) {
+		return text[at]
+	}
+	return 0
+}
+
+func plainElements(text []byte, at, depth int, closing byte) int {
+	if depth < 0 {
+		return notPlain
+	}
+	for more := byteAt(text, at) != closing; more; {
+		if closing == '}' {
+			if at = plainString(text, at); byteAt(text, at) != ':' {
+				return notPlain
+			}
+			at++
+		}
+		at = plainValue(text, at, depth)
+		if more = byteAt(text, at) == ','; more {
+			at++
+		}
+	}
+	if byteAt(text, at) != closing {
+		return notPlain
+	}
+	return at + 1
+}
+
+func plainString(text []byte, at int) int {
+	if byteAt(text, at) != '"' {
+		return notPlain
+	}
+	rest := text[at+1:]
+	n := bytes.IndexByte(rest, '"')
+	if n < 0 || !standsAsItIs(rest[:n]) {
+		return notPlain
+	}
+	return at + n + 2
+}
+
+func plainWord(text []byte, at int, word string) int {
+	if end := at + len(word); end <= len(text) && string(text[at:end]) == word {
+		return end
+	}
+	return notPlain
+}
+
+func plainNumber(text []byte, at int) int {
+	end := plainDigits(text, at)
+	if byteAt(text, at) == '0' && end > at+1 {
+		return notPlain
+	}
+	if byteAt(text, end) == '.' {
+		end = plainDigits(text, end+1)
+	}
+	if c := byteAt(text, end); c == 'e' || c == 'E' {
+		return notPlain
+	}
+	return end
+}
+
+// plainDigits wants at least one.
+func plainDigits(text []byte, at int) int {
+	end := at
+	for byteAt(text, end)-'0' <= 9 {
+		end++
+	}
+	if end == at {
+		return notPlain
+	}
+	return end
+}
