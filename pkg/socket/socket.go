@@ -22,3 +22,12 @@ func Direct(conn net.Conn) net.Conn {
 	}
 	return conn
 }
+
+// Announce tells a connection of Direct that at least size bytes are about to be written.
+// If the next write is shorter it travels with the one after it, and the peer is woken
+// once. Should that one not come, the kernel sends what it has after about 200 ms.
+func Announce(conn net.Conn, size int) {
+	if c, ok := conn.(interface{ announce(size int) }); ok {
+		c.announce(size)
+	}
+}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // maxDirect is the largest direct transfer, in bytes. The collector cannot stop the world
@@ -34,10 +36,11 @@ func direct(tcp *net.TCPConn) net.Conn {
 
 // transfer is the read, or the write, that is under way.
 type transfer struct {
-	mu    sync.Mutex
-	step  func(fd uintptr) (over bool) // bound once, as a closure would be allocated for each
-	rest  []byte
-	errno syscall.Errno
+	mu        sync.Mutex
+	step      func(fd uintptr) (over bool) // bound once, as a closure would be allocated for each
+	rest      []byte
+	errno     syscall.Errno
+	announced int // bytes, for the next write
 }
 
 // Read implements net.Conn.
@@ -55,10 +58,17 @@ func (c *conn) Read(p []byte) (int, error) {
 // Write implements net.Conn.
 func (c *conn) Write(p []byte) (int, error) {
 	if len(p) == 0 || len(p) > maxDirect {
+		c.announce(0)
 		return c.TCPConn.Write(p)
 	}
 	n, err := c.out.run(c.raw.Write, p)
 	return n, c.explain("write", err)
+}
+
+func (c *conn) announce(size int) {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	c.out.announced = size
 }
 
 // explain gives an error the form that it has in package net: net/http tells by the name
@@ -87,22 +97,27 @@ func (t *transfer) run(poll func(step func(uintptr) bool) error, p []byte) (n in
 }
 
 func (t *transfer) read(fd uintptr) (over bool) {
-	t.call(syscall.SYS_READ, fd)
+	t.call(unix.SYS_RECVFROM, fd, 0)
 	return t.errno != syscall.EAGAIN
 }
 
 func (t *transfer) write(fd uintptr) (over bool) {
+	flags := uintptr(unix.MSG_NOSIGNAL)
+	if len(t.rest) < t.announced {
+		flags |= unix.MSG_MORE
+	}
+	t.announced = 0
 	for t.errno = 0; t.errno == 0 && len(t.rest) > 0; {
-		t.call(syscall.SYS_WRITE, fd)
+		t.call(unix.SYS_SENDTO, fd, flags)
 	}
 	return t.errno != syscall.EAGAIN
 }
 
 // call moves what can be moved at once.
-func (t *transfer) call(trap, fd uintptr) {
+func (t *transfer) call(trap, fd, flags uintptr) {
 	var n uintptr
 	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {
-		n, _, t.errno = syscall.RawSyscall(trap, fd, uintptr(unsafe.Pointer(&t.rest[0])), uintptr(len(t.rest))) //nolint:gosec // as package syscall passes a buffer
+		n, _, t.errno = syscall.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(&t.rest[0])), uintptr(len(t.rest)), flags, 0, 0) //nolint:gosec // as package syscall passes a buffer
 	}
 	if t.errno == 0 {
 		t.rest = t.rest[n:]

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -92,4 +93,22 @@ func TestOtherConnectionsStayAsTheyAre(t *testing.T) {
 	pipe, _ := net.Pipe()
 	require.Same(t, pipe, socket.Direct(pipe))
 	require.Nil(t, socket.Direct(nil), "of a dial that has failed")
+}
+
+func TestWhatWasAnnouncedArrivesWhetherOrNotAllOfItIsWritten(t *testing.T) {
+	t.Parallel()
+	ours, theirs := pair(t)
+	require.NoError(t, theirs.SetReadDeadline(time.Now().Add(10*time.Second)))
+	for _, writes := range [][]string{{"head", "body"}, {"headbody"}, {"head"}} {
+		socket.Announce(ours, len("headbody"))
+		for _, text := range writes {
+			_, err := io.WriteString(ours, text)
+			require.NoError(t, err)
+		}
+		want := strings.Join(writes, "")
+		got := make([]byte, len(want))
+		_, err := io.ReadFull(theirs, got)
+		require.NoError(t, err)
+		require.Equal(t, want, string(got))
+	}
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -145,5 +146,18 @@ func unwatch(ctx context.Context) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.unwatched = true
+	}
+}
+
+// serverBuffer is how much of an answer net/http writes first, before all the rest.
+const serverBuffer = 4 << 10
+
+// announce has the two writes of a longer answer travel together.
+func announce(r *http.Request, size int) {
+	if size <= serverBuffer || r.Method == http.MethodHead {
+		return
+	}
+	if c, ok := r.Context().Value(connKey{}).(*clientConn); ok {
+		socket.Announce(c.Conn, size)
 	}
 }

@@ -34,6 +34,7 @@ func respond(c echo.Context, status int, body []byte) error {
 // respondAs writes an answer of any type.
 func respondAs(c echo.Context, status int, contentType string, body []byte) error {
 	expectWrite(c, len(body))
+	announce(c.Request(), len(body))
 	header := c.Response().Header()
 	values := []string{contentType, strconv.Itoa(len(body))}
 	header[echo.HeaderContentType], header[echo.HeaderContentLength] = values[:1:1], values[1:]
