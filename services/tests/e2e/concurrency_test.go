@@ -32,6 +32,18 @@ type habits struct {
 	lease int // seconds
 	wait  int // milliseconds that a poll is parked at most
 	batch int // at most
+	// careful is closed when no lease is to be left to expire any more: each costs its lane
+	// seconds, and a backlog would take minutes. nil: never.
+	careful <-chan struct{}
+}
+
+func (h habits) careless() bool {
+	select {
+	case <-h.careful:
+		return false
+	default:
+		return true
+	}
 }
 
 func defaultHabits() habits { return habits{lease: 1, wait: 300, batch: 40} }
@@ -98,7 +110,7 @@ func (w *worker) consume(ctx context.Context, lanes []string) {
 			continue
 		}
 		deliveries := w.l.delivered(w.group, asked, false, p)
-		if len(deliveries) > 0 && w.rng.IntN(25) > 0 { // one in 25 dies with its lease
+		if len(deliveries) > 0 && (w.rng.IntN(25) > 0 || !w.habits.careless()) { // one in 25 dies with its lease
 			w.settle(ctx, deliveries)
 		}
 	}
@@ -117,7 +129,9 @@ func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 		case 1:
 			upTo, signal = w.rng.IntN(len(d.messages)), "retry"
 		case 2:
-			upTo = 1 + w.rng.IntN(len(d.messages)) // the rest expires
+			if w.habits.careless() {
+				upTo = 1 + w.rng.IntN(len(d.messages)) // the rest expires
+			}
 		}
 		for _, m := range d.messages[:upTo] {
 			acks = append(acks, m.Ack("completed"))

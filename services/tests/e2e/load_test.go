@@ -60,6 +60,7 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 	for i := range o.readers {
 		w := newWorker(t, b, x.l, queue, x.groups[i%len(x.groups)], rng.Uint64(), true)
 		w.habits = o.habits
+		w.habits.careful = pushing.Done()
 		x.readers.Go(func() { w.consume(ctx, x.lanes) })
 	}
 	return x
