@@ -467,3 +467,26 @@ func TestPurgedRowsAreNotWaitedFor(t *testing.T) {
 	require.EqualValues(t, 999, b.Mark(t.Context(), lane, hash(1)).Verified)
 	require.Equal(t, []string{"lane", "page"}, b.store.took())
 }
+
+// overtaken has something happen after a lane was read, before the answer is there.
+type overtaken struct {
+	Store
+	meanwhile func()
+}
+
+func (o overtaken) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error) {
+	defer o.meanwhile()
+	return o.Store.Lane(ctx, tenant, queue, partition, slack, known, window)
+}
+
+func TestAnOwnWriteDuringAReadIsNoFailover(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	b.store.write(lane, random(500))
+	b.Mark(t.Context(), lane, hash(9))
+	b.Cache.store = overtaken{b.store, sync.OnceFunc(func() { b.push(lane, hash(1)) })}
+	b.clock.pass(memoTTL)
+	b.Mark(t.Context(), lane, hash(9))
+	require.Equal(t, []int64{500}, b.Mark(t.Context(), lane, hash(1)).Suspects)
+	require.EqualValues(t, 1, b.metric(t, "queen.dedup.hydrations"))
+}

@@ -159,23 +159,24 @@ func (e *entry) chargeLocked() int64 {
 	return grown
 }
 
-// known is the id and the window that a read of the lane need not look for.
-func (e *entry) known() (gen int, id uuid.UUID, window int) {
+// known is where a lane stands before it is read, with the id and the window that the
+// read need not look for.
+func (e *entry) known() (from position, window int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.ready {
-		return e.gen, uuid.Nil, 0
+		return position{gen: e.gen}, 0
 	}
-	return e.gen, e.id, e.window
+	return position{gen: e.gen, id: e.id, verified: e.verified}, e.window
 }
 
 // learnt applies a read of the lane that was sent at a time. cold tells that its
 // window has to be read from the start, by the generation that follows.
-func (e *entry) learnt(gen int, l store.LaneState, found bool, sent, got time.Time) (cold bool, next int, grown int64) {
+func (e *entry) learnt(from position, l store.LaneState, found bool, sent, got time.Time) (cold bool, next int, grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case gen != e.gen || e.dead:
+	case from.gen != e.gen || e.dead:
 		return false, e.gen, 0
 	case !found || l.PartitionID == uuid.Nil || l.Window <= 0:
 		e.voidLocked()
@@ -185,7 +186,7 @@ func (e *entry) learnt(gen int, l store.LaneState, found bool, sent, got time.Ti
 	case l.Start != store.NoStart:
 		e.voidLocked()
 		cold = true
-	case e.ready && l.PartitionID == e.id && l.Last >= e.verified:
+	case e.ready && l.PartitionID == e.id && l.Last >= from.verified: // own writes may have gone further since
 		e.foreign = l.Last > e.tip
 		e.tip = max(e.tip, l.Last)
 		e.window, e.seen, e.tipAt = l.Window, sent, sent

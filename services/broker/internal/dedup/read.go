@@ -79,13 +79,13 @@ func (c *Cache) reading(ctx context.Context) (done func(), err error) {
 }
 
 func (c *Cache) readLane(ctx context.Context, e *entry) error {
-	gen, id, window := e.known()
+	from, window := e.known()
 	sent := c.now()
-	l, found, err := c.laneState(ctx, e.lane, id, window)
+	l, found, err := c.laneState(ctx, e.lane, from.id, window)
 	if err != nil {
 		return err
 	}
-	cold, gen, grown := e.learnt(gen, l, found, sent, c.now())
+	cold, gen, grown := e.learnt(from, l, found, sent, c.now())
 	c.settle(grown)
 	if !cold {
 		return nil
