@@ -104,6 +104,7 @@ type txPushJSON struct {
 	HashesHex   string     `json:"hashesHex"`
 	Blob        []byte     `json:"blobB64"` // encoding/json writes bytes as base64
 	Verified    int64      `json:"verified"`
+	Suspects    []int64    `json:"suspects,omitempty"`
 	PartitionID *uuid.UUID `json:"partitionId,omitempty"`
 	Window      int        `json:"window,omitempty"`
 }
@@ -130,7 +131,7 @@ func (t Transaction) encode() ([]byte, error) {
 		p := &t.Pushes[i]
 		pushes[i] = txPushJSON{
 			Queue: p.Queue, Partition: p.Partition, Count: p.Count, HashesHex: hex.EncodeToString(p.Hashes), Blob: p.Blob,
-			Verified: p.Verified, Window: p.Window,
+			Verified: p.Verified, Suspects: p.Suspects, Window: p.Window,
 		}
 		if p.PartitionID != uuid.Nil {
 			pushes[i].PartitionID = &p.PartitionID

@@ -275,6 +275,22 @@ func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 	require.True(t, b.commit(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}}).Acks[0].Released)
 }
 
+func TestRule07ATransactionReadsTheSuspectRowsAndNoOthers(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.commit(store.Transaction{Pushes: []store.TxPush{txPush("q", "p", 1)}})
+	again := txPush("q", "p", 2)
+	pid := b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].PartitionID
+	again.Verified, again.PartitionID, again.Window, again.Suspects = 1, pid, 3600, []int64{0, 1}
+	_, err := b.transact(store.Transaction{Pushes: []store.TxPush{again}})
+	var refused *store.TxRefused
+	require.ErrorAs(t, err, &refused)
+	require.Equal(t, "duplicate", refused.Reason)
+
+	again.Suspects = []int64{0} // a lie, which only a search of the window would find out
+	require.EqualValues(t, 2, b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].BaseOffset)
+}
+
 // A mark belongs to a lane id and a window; minted ids need no probe at all.
 func TestTransactionMarks(t *testing.T) {
 	t.Parallel()

@@ -235,9 +235,10 @@ type TxPush struct {
 	Count     int
 	Hashes    []byte
 	Blob      []byte
-	// Verified, PartitionID and Window are the mark, as in PushSegment. Without a
-	// partition id only VerifiedMinted says anything.
+	// Verified, Suspects, PartitionID and Window are the mark, as in PushSegment. Without
+	// a partition id only VerifiedMinted says anything.
 	Verified    int64
+	Suspects    []int64
 	PartitionID uuid.UUID
 	Window      int
 }

@@ -938,7 +938,8 @@ $$;
 -- they are given.
 --
 -- A push may carry a mark: "verified" with the "partitionId" and the "window" it
--- was made for; without them it makes no statement. -2 needs neither.
+-- was made for; without them it makes no statement. -2 needs neither. Its
+-- "suspects" are the sidecar rows that it does not vouch for, by their base offsets.
 CREATE OR REPLACE FUNCTION queen.log_transaction_wire_v1(p JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -1021,12 +1022,21 @@ BEGIN
         JOIN queen.log_partitions AS l ON l.queue_id = q.id AND l.name = u.push ->> 'partition' AND l.id = ANY (v_lanes)
         ORDER BY u.ord
     LOOP
-        v_verdict := queen.log_push_one_v1(
-            r.queue, r.partition, (r.push ->> 'count')::INT, decode(r.push ->> 'hashesHex', 'hex'),
-            CASE WHEN r.verified = -2
-                   OR (r.push ->> 'partitionId')::UUID = r.id AND r.secs <= (r.push ->> 'window')::INT
-                 THEN r.verified ELSE -1 END,
-            decode(r.push ->> 'blobB64', 'base64'), r.id, r.secs, v_tenant);
+        IF r.push ? 'suspects' AND (r.push ->> 'partitionId')::UUID = r.id THEN
+            SELECT queen.log_push_multi_v1(
+                ARRAY[r.queue], ARRAY[r.partition], ARRAY[(r.push ->> 'count')::INT], ARRAY[decode(r.push ->> 'hashesHex', 'hex')],
+                ARRAY[r.verified], ARRAY[decode(r.push ->> 'blobB64', 'base64')], ARRAY[v_tenant], ARRAY[r.id],
+                ARRAY[(r.push ->> 'window')::INT], array_agg(1), array_agg(x.base::BIGINT)) -> 0
+            INTO v_verdict
+            FROM jsonb_array_elements_text(r.push -> 'suspects') AS x (base);
+        ELSE
+            v_verdict := queen.log_push_one_v1(
+                r.queue, r.partition, (r.push ->> 'count')::INT, decode(r.push ->> 'hashesHex', 'hex'),
+                CASE WHEN r.verified = -2
+                       OR (r.push ->> 'partitionId')::UUID = r.id AND r.secs <= (r.push ->> 'window')::INT
+                     THEN r.verified ELSE -1 END,
+                decode(r.push ->> 'blobB64', 'base64'), r.id, r.secs, v_tenant);
+        END IF;
         IF v_verdict ->> 'status' <> 'queued' THEN
             RAISE EXCEPTION 'QDUP duplicate messages in queue "%" partition "%"; transaction rolled back', r.queue, r.partition
                 USING ERRCODE = 'unique_violation';

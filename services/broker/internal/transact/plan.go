@@ -192,12 +192,7 @@ func (b *bundle) mark(ctx context.Context) {
 			continue
 		}
 		m := b.Marks.Mark(ctx, b.laneOf(p), p.Hashes)
-		p.PartitionID, p.Window, p.Verified = m.PartitionID, m.Window, m.Verified
-		if len(m.Suspects) > 0 {
-			// A duplicate, in all likelihood. It ends the bundle, so the search is
-			// not worth a list of rows.
-			p.Verified = m.Suspects[0] - 1
-		}
+		p.PartitionID, p.Window, p.Verified, p.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
 	}
 	b.tx.Pushes = pushes
 }
