@@ -180,7 +180,7 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 	}
 	for i, refs := range lists {
 		rings[i].watched.Store(now)
-		if rings[i].absorb(refs, row) < len(refs) || len(refs) == watchLimit {
+		if rings[i].absorb(refs, row) < len(refs) || len(refs) == watchLimit && !rings[i].walk.walking() {
 			rings[i].walk.owe()
 			kick(l.floor)
 		}
