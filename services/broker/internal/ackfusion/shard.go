@@ -132,7 +132,7 @@ func (s *shard) lead(ctx context.Context) {
 func (s *shard) fly(ctx context.Context) (more bool) {
 	s.gather()
 	s.muster()
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.AcquireShared(ctx, admission.Ack)
 	rows, flight := s.take()
 	if err != nil {
 		settle(rows, Verdict{State: Failed, Err: err})
@@ -249,7 +249,7 @@ func (s *shard) conclude(ctx context.Context, r *row, out *store.AckOutcome, han
 
 // alone flies a row that must not hold up others.
 func (s *shard) alone(ctx context.Context, r *row) {
-	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	release, err := s.Admission.AcquireShared(ctx, admission.Ack)
 	if err != nil {
 		r.settle(Verdict{State: Failed, Err: err})
 		return

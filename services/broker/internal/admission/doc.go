@@ -19,8 +19,8 @@
 // # Requests that share a transaction
 //
 // A request that waits for a shared transaction owns no slot; the transaction
-// does. Enter counts such requests against the same bound as the queue, and
-// whoever lets them wait withdraws those that MaxWait has passed over.
+// does (AcquireShared). Enter counts such requests against the same bound as the queue,
+// and whoever lets them wait withdraws those that MaxWait has passed over.
 //
 // # The budget
 //

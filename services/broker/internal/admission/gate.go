@@ -68,6 +68,16 @@ func (g *Gate) MaxWait() time.Duration { return g.cfg.MaxWait }
 // called exactly once. It returns ErrOverloaded when the bounds are exceeded and
 // the context's error when that ends first.
 func (g *Gate) Acquire(ctx context.Context, c Class) (release func(), err error) {
+	return g.acquire(ctx, c, true)
+}
+
+// AcquireShared is Acquire for a transaction of requests that have entered. They are
+// counted already, so it queues however many wait: only it can make them fewer.
+func (g *Gate) AcquireShared(ctx context.Context, c Class) (release func(), err error) {
+	return g.acquire(ctx, c, false)
+}
+
+func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -80,7 +90,7 @@ func (g *Gate) Acquire(ctx context.Context, c Class) (release func(), err error)
 		g.mu.Unlock()
 		return g.releaser(t), nil
 	}
-	if g.crowded(c) {
+	if bounded && g.crowded(c) {
 		g.mu.Unlock()
 		g.metrics.refused(ctx, c)
 		return nil, ErrOverloaded

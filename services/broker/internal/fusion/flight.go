@@ -26,6 +26,7 @@ type flight struct {
 	// submitted yet.
 	minted    bool
 	submitted bool
+	unsure    error // how the answer to a submission was lost, which may have committed
 	packed    bool
 	marked    bool // the segment carries a mark that no submission has used
 	segment   store.PushSegment

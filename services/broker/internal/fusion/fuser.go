@@ -87,7 +87,8 @@ type Config struct {
 	MaxInflight int
 	// BundleMax is the most lanes of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
 	BundleMax int
-	// Alone is the most lanes that are waited for outside bundles (default 8).
+	// Alone is the most lanes that are waited for outside bundles (default 8). As many
+	// may be written there for other reasons.
 	Alone int
 	// MaxGather is how long after one bundle of a busy shard the next one may wait for
 	// more requests (QUEEN_V2_FUSION_GATHER_MS). 0: none waits.
@@ -115,7 +116,8 @@ type Fuser struct {
 	cfg     Config
 	seed    maphash.Seed
 	shards  []shard
-	alone   chan struct{} // a token per lane that is waited for alone
+	held    chan struct{} // a token per lane that is written alone since somebody holds it
+	apart   chan struct{} // or since it was cold or refused: those do not wait for the held ones
 	seen    *lru.Cache[laneHash, sighting]
 	metrics *metrics
 	frames  framePool
@@ -132,8 +134,9 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	cfg.Alone = cmp.Or(cfg.Alone, AloneDefault)
 	f := &Fuser{
 		Deps: deps, cfg: cfg, seed: maphash.MakeSeed(), shards: make([]shard, cfg.Shards),
-		alone: make(chan struct{}, cfg.Alone), failures: rate.Sometimes{Interval: time.Second},
-		summary: summary{every: rate.Sometimes{Interval: summaryInterval}},
+		held: make(chan struct{}, cfg.Alone), apart: make(chan struct{}, cfg.Alone),
+		failures: rate.Sometimes{Interval: time.Second},
+		summary:  summary{every: rate.Sometimes{Interval: summaryInterval}},
 	}
 	if f.Marks == nil {
 		f.Marks = (*dedup.Cache)(nil)
@@ -291,7 +294,7 @@ func (f *Fuser) startBeside(s *shard) {
 // drain writes bundles until the shard has no ready lane.
 func (f *Fuser) drain(s *shard) {
 	for s.gather(f.cfg.MaxGather) {
-		release, err := f.Admission.Acquire(context.Background(), admission.Push)
+		release, err := f.Admission.AcquireShared(context.Background(), admission.Push)
 		if err != nil {
 			// Requests that have waited as long take their parts back themselves.
 			if errors.Is(err, ErrOverloaded) && s.retry() {

@@ -162,9 +162,7 @@ func TestRepeatsAcrossRequestsShareTheFateOfTheFirst(t *testing.T) {
 func TestRule13ABusyLaneIsWaitedForAlone(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, fusion.Config{}, admission.Config{})
-	r.db.verdict = func(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
-		return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
-	}
+	r.db.verdict = holdLane
 	r.db.refuse = func(segments []store.PushSegment, wait store.LockWait) error {
 		if wait != store.SkipLocked && wait < store.LockWait(time.Second) && segments[0].Partition == "held" {
 			return errLocked
@@ -183,13 +181,7 @@ func TestRule13ABusyLaneIsWaitedForAlone(t *testing.T) {
 func TestRule13AHeldLaneDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	r := setup(t, true, fusion.Config{MaxInflight: 1}, admission.Config{})
-	r.db.verdict = func(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
-		return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
-	}
-	r.push(part("held", "1"))
-	r.next().commit()
-	short := r.next()
-	short.answer <- errLocked
+	r.pushToHeldLane()
 	alone := r.next() // stays in the database
 	require.Greater(t, alone.wait, store.LockWait(time.Second))
 	for i := range 3 {
@@ -208,9 +200,7 @@ func TestRule13AHeldLaneDelaysNoOther(t *testing.T) {
 
 func TestRule13HalvesOfARefusedBundleWaitForNoLane(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
-		r.db.verdict = func(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
-			return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
-		}
+		r.db.verdict = holdLane
 		r.db.refuse = r.db.refusePoison
 		parts := r.push(part("held", "1"), part("a", "1"), part("b", "poison"), part("c", "1"))
 		r.pending.Wait()
@@ -238,6 +228,68 @@ func TestRule13WhatComesLateDoesNotWaitForASlowBundle(t *testing.T) {
 		}
 		slow.commit()
 		r.pending.Wait()
+	})
+}
+
+func TestRule13HeldLanesKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, true, fusion.Config{Alone: 1}, admission.Config{})
+		r.pushToHeldLane()
+		held := r.next()
+		r.fuser.Marks = new(coldMarks)
+		cold := r.push(part("cold", "1"))
+		r.next().commit()
+		held.commit()
+		r.pending.Wait()
+		require.Equal(t, []fusion.Outcome{fusion.Queued}, outcomes(cold))
+	})
+}
+
+// pushToHeldLane has a push turned away twice: its next call is alone.
+func (r *rig) pushToHeldLane() {
+	r.db.verdict = holdLane
+	r.push(part("held", "1"))
+	r.next().commit()
+	r.next().answer <- errLocked
+}
+
+// holdLane answers as if somebody held the partition "held".
+func holdLane(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
+	return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
+}
+
+func TestRule06WhatMayBeStoredIsNeverRefusedAsOverload(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, true, fusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Second})
+		r.db.verdict = holdLane
+		parts := r.push(part("held", "1"))
+		r.next().answer <- context.DeadlineExceeded
+		r.next().commit()
+		last := r.next()
+		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // the next slot, for good
+		synctest.Wait()
+		last.answer <- errLocked
+		r.pending.Wait()
+		require.ErrorIs(t, parts[0].Messages[0].Err, context.DeadlineExceeded)
+	})
+}
+
+func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, false, fusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWaiting: 1})
+		release, err := r.gate.Acquire(t.Context(), admission.Pop)
+		require.NoError(t, err)
+		leave, err := r.gate.Enter(t.Context(), admission.Push)
+		require.NoError(t, err)
+		defer leave()
+		parts := r.push(part("a", "1"))
+		synctest.Wait() // for ever, if it asked again and again
+		release()
+		r.pending.Wait()
+		require.Equal(t, []fusion.Outcome{fusion.Queued}, outcomes(parts))
 	})
 }
 

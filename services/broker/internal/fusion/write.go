@@ -2,6 +2,7 @@ package fusion
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -53,19 +54,19 @@ func (w *writer) bundle(flights []*flight) {
 	w.shard.met(len(held) > 0)
 	held = w.run(held, store.LockWait(busyWait))
 	for _, fl := range held {
-		go w.writeAlone(fl)
+		go w.writeAlone(fl, w.held)
 	}
 }
 
 // writeAlone takes a flight out of its bundle, to wait for its lane in the way of
 // nobody but the lane itself.
-func (w *writer) writeAlone(fl *flight) {
+func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	ctx, span := startFlush([]*flight{fl})
 	defer span.End()
 	alone := &writer{Fuser: w.Fuser, shard: w.shard, ctx: ctx, patient: true, splits: w.splits}
 	ctx, cancel := context.WithDeadline(ctx, fl.deadline())
 	defer cancel()
-	release, err := w.turn(ctx)
+	release, err := w.turn(ctx, places)
 	if err != nil {
 		alone.refuse(fl, err)
 		alone.land(fl)
@@ -76,19 +77,19 @@ func (w *writer) writeAlone(fl *flight) {
 	w.start(w.shard)
 }
 
-// turn takes one of the places for lanes that are waited for, and a slot.
-func (f *Fuser) turn(ctx context.Context) (release func(), err error) {
+// turn takes one of the places for lanes that are written alone, and a slot.
+func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(), err error) {
 	select {
-	case f.alone <- struct{}{}:
+	case places <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	slot, err := f.Admission.Acquire(ctx, admission.Push)
+	slot, err := f.Admission.AcquireShared(ctx, admission.Push)
 	if err != nil {
-		<-f.alone
+		<-places
 		return nil, err
 	}
-	return func() { slot(); <-f.alone }, nil
+	return func() { slot(); <-places }, nil
 }
 
 // patience is how long a flight can wait for its lane. It is never busyWait, the
@@ -189,7 +190,7 @@ func (w *writer) read(cold []*flight) (marked []*flight) {
 		late := len(cold) - len(marked)
 		go func() {
 			for range late {
-				go w.writeAlone(<-done)
+				go w.writeAlone(<-done, w.apart)
 			}
 		}()
 		break
@@ -241,7 +242,7 @@ func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 	for _, fl := range flights {
 		open, err := w.windowOpen(fl)
 		if err == nil && open {
-			fl.minted = false // for good, whatever becomes of the next submission
+			fl.minted, fl.unsure = false, cause // for good, whatever becomes of the next submission
 			kept = append(kept, fl)
 			continue
 		}
@@ -273,7 +274,7 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 	case half > 0:
 		return append(w.run(flights[:half], wait), w.run(flights[half:], wait)...)
 	case !w.patient:
-		go w.writeAlone(one)
+		go w.writeAlone(one, w.apart)
 	default:
 		first, second := one.split()
 		w.run([]*flight{first}, one.patience())
@@ -285,6 +286,9 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 // refuse ends what a flight has left without storing it, or without knowing that
 // it is stored.
 func (w *writer) refuse(fl *flight, err error) {
+	if fl.unsure != nil && errors.Is(err, ErrOverloaded) {
+		err = fl.unsure // the other one promises that nothing was stored
+	}
 	w.failures.Do(func() {
 		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, fl.lane.Queue),
 			slog.String(logging.KeyPartition, fl.lane.Partition), slog.Int(logging.KeyCount, len(fl.messages)), logging.Err(err))

@@ -25,14 +25,15 @@ type flight struct {
 // fly makes one flight, which the shard has counted as flying.
 func (s *shard) fly(number uint64) {
 	ctx := context.Background()
-	stuck := time.AfterFunc(stuckAfter, func() { s.land(number) })
-	defer stuck.Stop()
-	release, err := s.Admission.Acquire(ctx, admission.Pop)
+	release, err := s.Admission.AcquireShared(ctx, admission.Pop)
 	if err != nil {
 		settle(s.board(), Outcome{}, err)
 		s.land(number)
 		return
 	}
+	// Not before: more flights would only lengthen the queue for slots.
+	stuck := time.AfterFunc(stuckAfter, func() { s.land(number) })
+	defer stuck.Stop()
 	f := &flight{shard: s}
 	for _, t := range s.board() {
 		f.board(t)
