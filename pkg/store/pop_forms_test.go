@@ -81,6 +81,7 @@ func neutral(r store.PopListResult) store.PopListResult {
 		}
 	}
 	for i := range r.States {
+		r.States[i].Delayed = 0 // of which the form of documents says nothing
 		if !r.States[i].Until.IsZero() {
 			r.States[i].Until = r.States[i].Until.Truncate(1 << 62)
 		}
