@@ -20,13 +20,16 @@ const (
 
 	// chaosRounds of all faults are run when there is time.
 	chaosRounds = 8
+
+	// chaosStride pushes are acknowledged between two faults at least.
+	chaosStride = 2000
 )
 
-// TestChaos kills three brokers and restarts their PostgreSQL, again and again,
-// under load. Every acknowledged push reaches every group, each lane in order;
-// after the last fault no lane is stuck and nothing is left behind.
+// TestChaos kills three brokers and restarts their PostgreSQL, again and again, under
+// the load W1 of the benchmark with nacks: 64 pushers send single messages as fast as
+// they are answered, which takes the whole machine. Every acknowledged push reaches every
+// group, each lane in order; after the last fault no lane is stuck and nothing is left behind.
 func TestChaos(t *testing.T) {
-	t.Parallel()
 	rng, seed := seeded(t)
 	t.Logf("seed %d", seed)
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 3, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=3000", "QUEEN_PUSH_DEADLINE_MS=4000"}})
@@ -36,14 +39,16 @@ func TestChaos(t *testing.T) {
 	}
 	before := footprints(t, stage.Broker)
 	x := startLoad(t, stage.Broker, queueName(t), rng, loadOptions{
-		pushers: 64, readers: 16, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100}, limit: limit,
+		pushers: 64, readers: 16, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100, steady: true}, limit: limit,
 	})
+	x.advance(chaosStride, progressLimit) // lanes and connections are new
+	t.Logf("%.0f pushes a second before the first fault", 4*chaosStride/x.advance(4*chaosStride, progressLimit).Seconds())
 	c := &chaos{t: t, stage: stage, rng: rng, load: x}
 	for range rounds {
 		c.round()
 	}
 	stage.DB.Pool.Reset() // the suite's own sessions are gone too
-	x.advance(100, progressLimit)
+	x.advance(chaosStride, progressLimit)
 	x.drainPushes()
 	x.requireNothingStuck(progressLimit)
 	x.judge()
@@ -80,7 +85,7 @@ func (c *chaos) round() {
 	c.rng.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	began := time.Now()
 	for _, f := range faults {
-		c.load.advance(40, progressLimit)
+		c.load.advance(chaosStride, progressLimit)
 		select { // the moment is the point of the test
 		case <-c.t.Context().Done():
 		case <-time.After(c.millis(900)):

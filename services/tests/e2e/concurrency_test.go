@@ -18,7 +18,7 @@ import (
 // into the ledger.
 type worker struct {
 	t        *testing.T
-	b        *harness.Broker
+	b        *harness.Client
 	l        *ledger
 	queue    string
 	group    string
@@ -32,6 +32,8 @@ type habits struct {
 	lease int // seconds
 	wait  int // milliseconds that a poll is parked at most
 	batch int // at most
+	// steady workers ask the queue for a whole batch of one lane every time, and settle it.
+	steady bool
 	// careful is closed when no lease is to be left to expire any more: each costs its lane
 	// seconds, and a backlog would take minutes. nil: never.
 	careful <-chan struct{}
@@ -42,13 +44,13 @@ func (h habits) careless() bool {
 	case <-h.careful:
 		return false
 	default:
-		return true
+		return !h.steady
 	}
 }
 
 func defaultHabits() habits { return habits{lease: 1, wait: 300, batch: 40} }
 
-func newWorker(t *testing.T, b *harness.Broker, l *ledger, queue, group string, seed uint64, patience bool) *worker {
+func newWorker(t *testing.T, b *harness.Client, l *ledger, queue, group string, seed uint64, patience bool) *worker {
 	return &worker{t: t, b: b, l: l, queue: queue, group: group, rng: rand.New(rand.NewPCG(seed, 7)), patience: patience, habits: defaultHabits()}
 }
 
@@ -90,17 +92,24 @@ func pause(ctx context.Context) {
 	}
 }
 
+// nextPop is the path of a pop.
+func (w *worker) nextPop(lanes []string) string {
+	query := fmt.Sprintf("leaseSeconds=%d&wait=true&timeout=%d&consumerGroup=%s", w.habits.lease, w.habits.wait, w.group)
+	if w.habits.steady {
+		return harness.PopPath(w.queue, fmt.Sprintf("%s&batch=%d", query, w.habits.batch))
+	}
+	query += fmt.Sprintf("&batch=%d&partitions=%d", 1+w.rng.IntN(w.habits.batch), 1+w.rng.IntN(4))
+	if w.rng.IntN(5) == 0 {
+		return harness.PopPartitionPath(w.queue, lanes[w.rng.IntN(len(lanes))], query)
+	}
+	return harness.PopPath(w.queue, query)
+}
+
 // consume pops and settles until ctx ends.
 func (w *worker) consume(ctx context.Context, lanes []string) {
 	for ctx.Err() == nil {
-		query := fmt.Sprintf("leaseSeconds=%d&wait=true&timeout=%d&batch=%d&partitions=%d&consumerGroup=%s",
-			w.habits.lease, w.habits.wait, 1+w.rng.IntN(w.habits.batch), 1+w.rng.IntN(4), w.group)
-		path := harness.PopPath(w.queue, query)
-		if w.rng.IntN(5) == 0 {
-			path = harness.PopPartitionPath(w.queue, lanes[w.rng.IntN(len(lanes))], query)
-		}
 		asked := w.l.tick()
-		p, err := w.b.TryPop(ctx, path)
+		p, err := w.b.TryPop(ctx, w.nextPop(lanes))
 		if err != nil {
 			if ctx.Err() == nil && !w.patience {
 				w.t.Errorf("pop: %v", err)
@@ -173,7 +182,7 @@ func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
 
 	var pushers, consumers sync.WaitGroup
 	for i := range 32 {
-		w := newWorker(t, b, l, q, "", uint64(i), false)
+		w := newWorker(t, b.Client, l, q, "", uint64(i), false)
 		pushers.Go(func() {
 			for n := range 25 {
 				if !w.push(ctx, fmt.Sprintf("%d-%d", i, n), names, 1+w.rng.IntN(14)) {
@@ -181,7 +190,7 @@ func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
 				}
 			}
 		})
-		c := newWorker(t, b, l, q, groups[i%3], uint64(1000+i), false)
+		c := newWorker(t, b.Client, l, q, groups[i%3], uint64(1000+i), false)
 		consumers.Go(func() { c.consume(ctx, names) })
 	}
 	pushers.Wait()

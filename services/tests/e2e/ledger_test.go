@@ -123,7 +123,8 @@ func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[stri
 				break
 			}
 			for _, m := range p.Messages {
-				require.NotContains(t, places[lane], m.TransactionID, "stored twice in %s", lane)
+				_, twice := places[lane][m.TransactionID]
+				require.False(t, twice, "stored twice in %s", lane)
 				require.True(t, l.attempted[lane][m.TransactionID], "invented in %s: %s", lane, m.TransactionID)
 				if payload, ok := pushed[m.TransactionID]; ok {
 					require.Equal(t, `"`+payload+`"`, string(m.Data))
@@ -132,7 +133,8 @@ func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[stri
 			}
 		}
 		for id := range pushed {
-			require.Contains(t, places[lane], id, "an acknowledged push is missing from %s", lane)
+			_, stored := places[lane][id]
+			require.True(t, stored, "an acknowledged push is missing from %s: %s", lane, id)
 		}
 	}
 	return places
@@ -142,9 +144,13 @@ func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[stri
 func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups ...string) {
 	t.Helper()
 	type reader struct{ group, lane string }
-	acks := map[reader][]ackEvent{}
+	type placed struct {
+		ackEvent
+		place int
+	}
+	acks := map[reader][]placed{}
 	for _, a := range l.acks {
-		acks[reader{a.group, a.lane}] = append(acks[reader{a.group, a.lane}], a)
+		acks[reader{a.group, a.lane}] = append(acks[reader{a.group, a.lane}], placed{a, places[a.lane][a.id]})
 	}
 	seen := map[reader]map[int]bool{}
 	for _, d := range l.deliveries {
@@ -161,12 +167,11 @@ func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups .
 		}
 		committed, possible := -1, -1
 		for _, a := range acks[r] {
-			place := places[d.lane][a.id]
 			if a.done > 0 && a.done < d.asked {
-				committed = max(committed, place)
+				committed = max(committed, a.place)
 			}
 			if a.sent < d.arrived {
-				possible = max(possible, place)
+				possible = max(possible, a.place)
 			}
 		}
 		require.Greater(t, first, committed, "%v got again what it had committed", r)

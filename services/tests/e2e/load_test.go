@@ -36,6 +36,14 @@ type loadOptions struct {
 	limit            time.Duration // of everything
 }
 
+// client is that of one worker.
+func (o loadOptions) client(b *harness.Broker) *harness.Client {
+	if o.habits.steady {
+		return b.ForLoad()
+	}
+	return b.Client
+}
+
 const progressLimit = 60 * time.Second
 
 // startLoad configures the queue, so that no nack ends in a dead letter, and
@@ -49,16 +57,18 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 	pushing, x.enough = context.WithCancel(ctx)
 	t.Cleanup(x.stop)
 	for i := range o.pushers {
-		w := newWorker(t, b, x.l, queue, "", rng.Uint64(), true)
+		w := newWorker(t, o.client(b), x.l, queue, "", rng.Uint64(), true)
 		x.pushers.Go(func() {
 			for n := 0; pushing.Err() == nil; n++ {
 				w.push(ctx, fmt.Sprintf("%d-%d", i, n), x.lanes, 1+w.rng.IntN(o.pushSize))
-				pause(pushing) // the consumers have to keep up
+				if !o.habits.steady {
+					pause(pushing) // consumers that let leases expire have to keep up
+				}
 			}
 		})
 	}
 	for i := range o.readers {
-		w := newWorker(t, b, x.l, queue, x.groups[i%len(x.groups)], rng.Uint64(), true)
+		w := newWorker(t, o.client(b), x.l, queue, x.groups[i%len(x.groups)], rng.Uint64(), true)
 		w.habits = o.habits
 		w.habits.careful = pushing.Done()
 		x.readers.Go(func() { w.consume(ctx, x.lanes) })

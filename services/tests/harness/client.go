@@ -45,6 +45,11 @@ func NewClient(urls ...string) *Client {
 	}}
 }
 
+// ForLoad makes a client over the same connections that goes round the brokers by itself,
+// as one that is given their URLs does. Its answers are not held to the OpenAPI document,
+// which costs more than serving them.
+func (c *Client) ForLoad() *Client { return &Client{URL: c.URL, urls: c.urls, http: c.http} }
+
 // turn is the address that the next request goes to.
 func (c *Client) turn() string {
 	return c.urls[(c.next.Add(1)-1)%uint64(len(c.urls))]
