@@ -34,6 +34,11 @@
 -- Starting the set-based statements costs more than the work for one lane does; a single
 -- lane therefore takes plain ones in either form. Rows that are locked are updated by
 -- their ctid, which stays while the lock is held.
+--
+-- A lane is locked by a backward scan of its key, which comes to the newest versions of the
+-- row first. While any transaction stays open PostgreSQL keeps all of them, thousands in ten
+-- seconds, and a lookup by equality reads them from the oldest: a third of a bundle's time
+-- then. As much again goes to the foreign key of log_segments, whose check cannot be told.
 
 -- The form of every timestamp of the engine: UTC, microseconds, trailing Z.
 CREATE OR REPLACE FUNCTION queen.iso_us_v1(p_at TIMESTAMPTZ)
@@ -277,11 +282,13 @@ BEGIN
     -- what the set-based ones cost to start.
     IF v_n = 1 THEN
         IF p_wait_ms = 0 THEN
-            SELECT p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
-            FROM queen.log_partitions AS p WHERE p.id = p_pids[1] FOR NO KEY UPDATE SKIP LOCKED;
+            SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
+            FROM queen.log_partitions AS p WHERE p.id BETWEEN p_pids[1] AND p_pids[1] ORDER BY p.id DESC LIMIT 1
+            FOR NO KEY UPDATE SKIP LOCKED;
         ELSE
-            SELECT p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
-            FROM queen.log_partitions AS p WHERE p.id = p_pids[1] FOR NO KEY UPDATE;
+            SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
+            FROM queen.log_partitions AS p WHERE p.id BETWEEN p_pids[1] AND p_pids[1] ORDER BY p.id DESC LIMIT 1
+            FOR NO KEY UPDATE;
         END IF;
         IF NOT FOUND AND p_wait_ms = 0 AND EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = p_pids[1]) THEN
             RETURN jsonb_build_array(jsonb_build_object('status', 'busy', 'partitionId', p_pids[1]));
@@ -317,7 +324,7 @@ BEGIN
             oldest_live_at = CASE WHEN p.log_start > v_lane.last_offset THEN v_now ELSE p.oldest_live_at END,
             oldest_txn_at = CASE WHEN p.txns_start > v_lane.last_offset THEN v_now ELSE p.oldest_txn_at END,
             last_write_at = CASE WHEN v_now > p.last_write_at + INTERVAL '1 second' THEN v_now ELSE p.last_write_at END
-        WHERE p.id = p_pids[1];
+        WHERE p.ctid = v_lane.held;
         INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
         VALUES (p_pids[1], v_lane.last_offset + 1, v_lane.last_offset + p_msg_counts[1], v_now, p_blobs[1]);
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
@@ -335,7 +342,7 @@ BEGIN
         FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions)) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
-            FROM queen.log_partitions AS x WHERE x.id = u.pid
+            FROM queen.log_partitions AS x WHERE x.id BETWEEN u.pid AND u.pid ORDER BY x.id DESC LIMIT 1
             FOR NO KEY UPDATE SKIP LOCKED) AS p
         CROSS JOIN LATERAL (
             SELECT x.dedup_window_seconds FROM queen.queues AS x
@@ -348,7 +355,7 @@ BEGIN
         FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
-            FROM queen.log_partitions AS x WHERE x.id = u.pid
+            FROM queen.log_partitions AS x WHERE x.id BETWEEN u.pid AND u.pid ORDER BY x.id DESC LIMIT 1
             FOR NO KEY UPDATE) AS p
         CROSS JOIN LATERAL (
             SELECT x.dedup_window_seconds FROM queen.queues AS x

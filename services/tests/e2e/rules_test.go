@@ -190,8 +190,8 @@ func TestRule11ALostHintCostsTwoSeconds(t *testing.T) {
 }
 
 // pushLoop pushes to lanes of its own, one after the other, and answers how long
-// each push took, until the context ends.
-func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string, n int) []time.Duration {
+// each push took, until the context ends. A pusher rests after each answer.
+func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string, n int, rest time.Duration) []time.Duration {
 	var mu sync.Mutex
 	var took []time.Duration
 	var wg sync.WaitGroup
@@ -207,9 +207,7 @@ func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string
 				mu.Lock()
 				took = append(took, time.Since(began))
 				mu.Unlock()
-				// While any transaction stays open PostgreSQL keeps every version of a lane's
-				// row. Thousands of them cost time that is no wait for a lock.
-				time.Sleep(25 * time.Millisecond)
+				time.Sleep(rest)
 			}
 		})
 	}
@@ -252,11 +250,23 @@ func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
 // others, which must not notice. With QUEEN_TEST_LONG=1 it has the machine to itself,
 // and allows nothing for the noise of other tests.
 func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
+	if !harness.Long() {
+		t.Parallel()
+	}
+	t.Run("below capacity", func(t *testing.T) { holdOneLane(t, 25*time.Millisecond) })
+	if harness.Long() {
+		t.Run("at full speed", func(t *testing.T) { holdOneLane(t, 0) })
+	}
+}
+
+// holdOneLane compares pushers that rest for a time with and without the lock. Those that
+// do not rest leave thousands of versions of their lanes' rows, which any open transaction
+// makes PostgreSQL keep and read: they are compared with one that locks nothing.
+func holdOneLane(t *testing.T, rest time.Duration) {
 	const free = 8
 	// More pushes than one would be refused after ten seconds behind it.
 	period, waiting, noise := 10*time.Second, 1, time.Duration(0)
 	if !harness.Long() {
-		t.Parallel()
 		period, waiting, noise = 2500*time.Millisecond, 3, 500*time.Millisecond
 	}
 	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000")
@@ -265,18 +275,21 @@ func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
 	measure := func(d time.Duration) []time.Duration {
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
-		took := pushLoop(ctx, t, b, q, free)
+		took := pushLoop(ctx, t, b, q, free, rest)
 		require.GreaterOrEqual(t, len(took), 2*free)
 		return took
 	}
 	measure(period / 4) // lanes and caches are new
 	before := measure(period)
+	if rest == 0 {
+		t.Logf("p99 %s without any open transaction", percentile(before, 99))
+		end := keepOpen(t, b.DB, `SELECT pg_current_xact_id()`)
+		before = measure(period)
+		end()
+		b.DB.Exec(t, `VACUUM queen.log_partitions`)
+	}
 
-	tx, err := b.DB.Pool.Begin(t.Context())
-	require.NoError(t, err)
-	defer func() { _ = tx.Rollback(context.Background()) }()
-	_, err = tx.Exec(t.Context(), `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR UPDATE`, b.DB.PartitionID(t, q, "held"))
-	require.NoError(t, err)
+	unlock := keepOpen(t, b.DB, `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR UPDATE`, b.DB.PartitionID(t, q, "held"))
 	done := make(chan error, waiting)
 	for i := range waiting {
 		go func() {
@@ -290,7 +303,7 @@ func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
 	harness.Eventually(t, 10*time.Second, "a push waits for the lane", func() bool { return waitingStatements(t, b) > 0 })
 	during := measure(period)
 	require.Empty(t, done, "the lane is still held")
-	require.NoError(t, tx.Rollback(t.Context()))
+	unlock()
 	for range waiting {
 		require.NoError(t, <-done)
 	}
@@ -300,4 +313,15 @@ func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
 	p := b.PopPartition(t, q, "held", "")
 	require.Equal(t, http.StatusOK, p.Status)
 	require.ElementsMatch(t, numbers(0, 1+waiting), p.Payloads(), "each once")
+}
+
+// keepOpen runs a statement in a transaction that stays open until end is called.
+func keepOpen(t *testing.T, db *harness.Database, sql string, args ...any) (end func()) {
+	t.Helper()
+	tx, err := db.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
+	_, err = tx.Exec(t.Context(), sql, args...)
+	require.NoError(t, err)
+	return func() { require.NoError(t, tx.Rollback(t.Context())) }
 }
