@@ -883,6 +883,37 @@ AS $$
     SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
 $$;
 
+-- The end of the batch that a worker holds under a live lease, if it has p_count messages
+-- and none of them is committed; else NULL.
+CREATE OR REPLACE FUNCTION queen.log_batch_end_v1(p_partition_id UUID, p_group TEXT, p_worker TEXT, p_count INTEGER)
+RETURNS BIGINT
+LANGUAGE sql STABLE
+AS $$
+    SELECT c.batch_end FROM queen.log_consumers AS c
+    WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
+      AND c.worker_id = p_worker AND c.lease_expires_at >= statement_timestamp()
+      AND c.committed < c.attempt_offset AND c.batch_end - c.attempt_offset + 1 = p_count
+$$;
+
+-- Whether the sidecar has lost the hash of p_first, and then the segments that hold offsets
+-- from there to p_last: the ids are in them too, for a caller who can read them.
+CREATE OR REPLACE FUNCTION queen.log_purged_span_v1(
+    p_pid UUID, p_first BIGINT, p_last BIGINT,
+    OUT r_purged BOOLEAN, OUT r_bases BIGINT[], OUT r_ends BIGINT[], OUT r_blobs BYTEA[])
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+AS $$
+BEGIN
+    r_purged := (SELECT s.hashes IS NULL FROM queen.log_span_hashes_v1(p_pid, p_first - 1, p_first) AS s);
+    IF r_purged THEN
+        SELECT array_agg(g.base_offset), array_agg(g.end_offset), array_agg(g.blob) INTO r_bases, r_ends, r_blobs
+        FROM queen.log_segments AS g
+        WHERE g.partition_id = p_pid AND g.base_offset <= p_last
+          AND g.base_offset >= COALESCE((SELECT h.r_base FROM queen.log_segment_at_v1(p_pid, p_first) AS h), p_first);
+    END IF;
+END
+$$;
+
 -- Second half of a dead-letter hand-off: files the snapshot, steps over the
 -- message, gives the lease back. Called again it finds no lease, or without a
 -- worker the message passed and no batch leased, and does nothing.

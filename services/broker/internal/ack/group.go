@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/errtext"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/registry"
 	"github.com/queenmq/queen/services/broker/internal/retry"
 )
@@ -114,6 +115,9 @@ func (s *Service) runGroup(
 	if err == nil && !out.OK && g.unsure {
 		out, err = s.settled(ctx, deadline, g, out)
 	}
+	if err == nil && len(out.Unresolved) > 0 && g.completed() {
+		err = s.settleLate(ctx, deadline, g, &out)
+	}
 	if err != nil {
 		s.logFailure(ctx, "acknowledge", g, err)
 		g.refuse(results, errtext.Of(err))
@@ -131,6 +135,22 @@ func (s *Service) runGroup(
 	if out.Released {
 		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed())
 	}
+}
+
+// settleLate mends the outcome of a whole batch whose ids the database has forgotten.
+func (s *Service) settleLate(ctx context.Context, deadline time.Time, g *group, out *store.AckOutcome) error {
+	late := lateack.Ack{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease, Hashes: g.hashes}
+	err := retry.Do(ctx, deadline, func(ctx context.Context) error {
+		whole, err := s.Late.Settle(ctx, late, out)
+		if whole {
+			*out = store.AckOutcome{OK: true, Released: true}
+		}
+		return err
+	})
+	if out.Acked > 0 {
+		return nil // what was committed has to be told in any case
+	}
+	return err
 }
 
 // settled looks whether a refusal only says that the batch was committed before

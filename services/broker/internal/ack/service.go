@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/errtext"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/registry"
 	"github.com/queenmq/queen/services/broker/internal/retry"
 )
@@ -63,6 +64,7 @@ type Deps struct {
 	Store     Store
 	Batches   Batches
 	Registry  *registry.Registry // nil remembers nothing
+	Late      *lateack.Resolver  // nil leaves batches beyond the ack window to the registry
 	Letters   *deadletter.Filer
 	Admission *admission.Gate
 	Announcer Announcer

@@ -30,6 +30,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/lookout"
 	"github.com/queenmq/queen/services/broker/internal/mesh"
 	"github.com/queenmq/queen/services/broker/internal/mint"
@@ -84,6 +85,7 @@ type shared struct {
 	announcer *announce.Announcer
 	ids       *mint.Source
 	fuser     *fusion.Fuser // of pushes
+	late      *lateack.Resolver
 	letters   *deadletter.Filer
 	marks     *dedup.Cache       // nil when switched off
 	tails     *tails.Cache       // nil when switched off
@@ -122,6 +124,7 @@ func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *s
 		return nil, err
 	}
 	s.announcer.Timers = s.lookout
+	s.late = lateack.NewResolver(s.store, s.reader)
 	s.letters = deadletter.NewFiler(s.store, s.reader, log)
 	s.registry = registry.New(registry.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
 	if err := s.heat(cfg, tel, log); err != nil {
@@ -184,7 +187,7 @@ func newEngine(cfg *config.Config, db *boot.Database, tel *telemetry.Telemetry, 
 		return nil, err
 	}
 	e.transactions, err = transact.New(transact.Config{KV: kvLimits(cfg)}, transact.Deps{
-		Store: s.store, Packer: s.packer, Letters: s.letters, Admission: s.gate, Announcer: s.announcer, Registry: s.registry, Marks: s.marks, IDs: s.ids,
+		Store: s.store, Packer: s.packer, Letters: s.letters, Late: s.late, Admission: s.gate, Announcer: s.announcer, Registry: s.registry, Marks: s.marks, IDs: s.ids,
 		Counters: s.counters, Lanes: s.lanes, Meter: tel.Meters.Meter(serviceName + "/transact"), Logger: log,
 	})
 	if err != nil {
@@ -304,7 +307,7 @@ func newAck(cfg *config.Config, s *shared, pops *pop.Service, tel *telemetry.Tel
 		batches = fuser
 	}
 	return ack.New(ack.Config{}, ack.Deps{
-		Store: s.store, Batches: batches, Registry: s.registry, Letters: s.letters, Admission: s.gate, Announcer: s.announcer,
+		Store: s.store, Batches: batches, Registry: s.registry, Letters: s.letters, Late: s.late, Admission: s.gate, Announcer: s.announcer,
 		Counters: s.counters, Lanes: s.lanes, Meter: tel.Meters.Meter(serviceName + "/ack"), Logger: log,
 	})
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/mint"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 	"github.com/queenmq/queen/services/broker/internal/popfusion"
@@ -119,6 +120,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	memo, err := lanes.NewMemo(1024)
 	require.NoError(t, err)
 	hub, ids, letters := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
+	late := lateack.NewResolver(e.store, reader)
 	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Lanes: memo}}
 	if !is.cold {
 		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Waker: hub, Meter: noop.Meter{}, Logger: logger})
@@ -154,14 +156,14 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{
-		Store: e.store, Batches: counting{e.batches(gate, plain), &e.whole}, Registry: e.registry, Letters: letters, Admission: gate, Announcer: announcer,
+		Store: e.store, Batches: counting{e.batches(gate, plain), &e.whole}, Registry: e.registry, Letters: letters, Late: late, Admission: gate, Announcer: announcer,
 		Counters: counters, Lanes: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.quota, err = quota.New(quota.Config{}, quota.Deps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
 	require.NoError(t, err)
 	e.tx, err = transact.New(transact.Config{}, transact.Deps{
-		Store: e.store, Packer: packer, Letters: letters, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
+		Store: e.store, Packer: packer, Letters: letters, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
 		Quota: e.quota, Timers: timers.NewEdge(timers.Config{}, e.quota, ids),
 		Counters: counters, Lanes: memo, Meter: noop.Meter{}, Logger: logger,
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/errtext"
 	"github.com/queenmq/queen/services/broker/internal/kv"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/mint"
 	"github.com/queenmq/queen/services/broker/internal/registry"
 	"github.com/queenmq/queen/services/broker/internal/retry"
@@ -74,6 +75,7 @@ type Config struct {
 type Deps struct {
 	Store     Store
 	Packer    *segment.Packer
+	Late      *lateack.Resolver // nil leaves batches beyond the ack window to the registry
 	Letters   *deadletter.Filer
 	Admission *admission.Gate
 	Announcer Announcer
@@ -160,6 +162,9 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 	out, err := b.submit(ctx)
 	if err != nil && ackRejected(err) && b.byHash() {
+		out, err = b.submit(ctx)
+	}
+	if err != nil && ackRejected(err) && b.recogniseLate(ctx) {
 		out, err = b.submit(ctx)
 	}
 	if err != nil {

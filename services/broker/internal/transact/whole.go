@@ -1,22 +1,20 @@
 package transact
 
 import (
+	"context"
 	"slices"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
 )
 
 // recognise gives the positional form to the acks that are exactly a batch which
 // this broker has delivered, all of it completed. Of the batches of the others
 // nothing is to be expected any more.
 func (b *bundle) recognise() {
-	cursors := make(map[store.CursorKey]int, len(b.tx.Acks))
-	for i := range b.tx.Acks {
-		cursors[store.CursorKey{PartitionID: b.tx.Acks[i].PartitionID, Group: b.tx.Acks[i].Group}]++
-	}
-	for i := range b.tx.Acks {
+	for i, may := range b.mayBeWhole() {
 		a := &b.tx.Acks[i]
-		if a.Worker != "" && completed(a) && cursors[store.CursorKey{PartitionID: a.PartitionID, Group: a.Group}] == 1 {
+		if may {
 			if batch, ok := b.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes); ok {
 				a.Whole, a.End = true, batch.End
 				b.taken = append(b.taken, batch)
@@ -25,6 +23,46 @@ func (b *bundle) recognise() {
 		}
 		b.Registry.Forget(a.PartitionID, a.Group, a.Worker)
 	}
+}
+
+// recogniseLate gives the positional form to whole batches whose ids the database has
+// forgotten, and tells whether there are any. What cannot be read leaves the refusal as it is.
+func (b *bundle) recogniseLate(ctx context.Context) (found bool) {
+	b.tx.Acks = slices.Clone(b.tx.Acks) // the submitted ones are not ours any more
+	for i, may := range b.mayBeWhole() {
+		if !may {
+			continue
+		}
+		a := &b.tx.Acks[i]
+		end, ok, err := b.Late.Batch(ctx, lateack.Ack{CursorKey: cursorOf(a), Worker: a.Worker, Hashes: a.Hashes})
+		if err != nil {
+			b.complain(ctx, err)
+			return false
+		}
+		if ok {
+			a.Whole, a.End, found = true, end, true
+		}
+	}
+	return found
+}
+
+// mayBeWhole says of each ack whether it names a lease, completes all of its messages, and
+// is alone on its cursor.
+func (b *bundle) mayBeWhole() []bool {
+	cursors := make(map[store.CursorKey]int, len(b.tx.Acks))
+	for i := range b.tx.Acks {
+		cursors[cursorOf(&b.tx.Acks[i])]++
+	}
+	may := make([]bool, len(b.tx.Acks))
+	for i := range may {
+		a := &b.tx.Acks[i]
+		may[i] = a.Worker != "" && completed(a) && cursors[cursorOf(a)] == 1
+	}
+	return may
+}
+
+func cursorOf(a *store.TxAck) store.CursorKey {
+	return store.CursorKey{PartitionID: a.PartitionID, Group: a.Group}
 }
 
 func completed(a *store.TxAck) bool {
