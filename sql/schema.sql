@@ -3,7 +3,8 @@
 --
 -- Locks: CREATE ... IF NOT EXISTS on an existing object takes no lock that
 -- stops a reader or a writer. Re-applying is safe: every statement is a no-op
--- when its object exists, and nothing here alters or drops a table.
+-- when its object exists, and nothing here drops a table. A column is added only where
+-- it is missing: a change of the catalogue alone, under ACCESS EXCLUSIVE.
 --
 -- PostgreSQL 15 or newer: cgm_identity_uk uses NULLS NOT DISTINCT.
 
@@ -62,9 +63,27 @@ CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
     subscription_mode      TEXT NOT NULL,
     subscription_timestamp TIMESTAMPTZ NOT NULL,
     created_at             TIMESTAMPTZ NOT NULL DEFAULT now(),
+    -- The next page of lanes to make cursors in (log_seed_next_v1); NULL: none is left.
+    seed_page              SMALLINT,
+    -- When an operator last moved or removed cursors of the group; NULL: never.
+    moved_at               TIMESTAMPTZ,
     CONSTRAINT cgm_identity_uk UNIQUE NULLS NOT DISTINCT
         (tenant_id, consumer_group, queue_id, partition_name, namespace, task)
 );
+
+-- The columns of generation 5, for a table that lacks them.
+DO $$
+BEGIN
+    IF 2 > (
+        SELECT count(*) FROM pg_catalog.pg_attribute
+        WHERE attrelid = 'queen.consumer_groups_metadata'::regclass AND attname IN ('seed_page', 'moved_at')
+    ) THEN
+        ALTER TABLE queen.consumer_groups_metadata
+            ADD COLUMN IF NOT EXISTS seed_page SMALLINT,
+            ADD COLUMN IF NOT EXISTS moved_at TIMESTAMPTZ;
+    END IF;
+END
+$$;
 
 -- The cascade from queues looks rows up by queue_id alone.
 CREATE INDEX IF NOT EXISTS idx_cgm_queue ON queen.consumer_groups_metadata (queue_id);

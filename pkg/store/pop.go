@@ -10,10 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// seedPage is how many cursors of a queue of very many partitions are seeded in
-// one transaction.
-const seedPage = 50_000
-
 // popRow runs one pop call that answers one row, under its byte bound. The bound
 // is a setting of the transaction: it is sent along with the call, so that a
 // pop stays one round trip, and only when it differs from the default.
@@ -39,6 +35,9 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 	if err := json.Unmarshal(text, &answer.meta); err != nil {
 		return answer, fmt.Errorf("%s: %w: %w", name, errAnswer, err)
 	}
+	if answer.meta.Seeding && p.Seeding != nil {
+		p.Seeding()
+	}
 	return answer, nil
 }
 
@@ -58,16 +57,13 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 
 // PopWildcard claims from partitions of a queue that the database chooses
 // (log_pop_wildcard_bin_v1). It creates the queue, and registers the group on
-// its first contact; see Pop.SeedLater for a queue of very many partitions.
+// its first contact; see Pop.Seeding for a queue of very many partitions.
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
 	answer, err := s.pop(ctx, "pop queue", p,
 		`SELECT meta, blobs FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
 		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant)
 	if err != nil {
 		return nil, err
-	}
-	if after := answer.meta.SeedAfter; after.Valid && p.SeedLater != nil {
-		p.SeedLater(after.UUID)
 	}
 	return answer.popped()
 }
@@ -88,12 +84,11 @@ func knownColumns(segments []KnownSegment) (k known) {
 	return k
 }
 
-// SeedGroup seeds one more page of a group's cursors (log_seed_group_v1) and
-// answers where the next one starts, if there is one.
-func (s *Store) SeedGroup(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID) (next uuid.NullUUID, err error) {
-	err = s.scanOne(ctx, "seed group", `SELECT queen.log_seed_group_v1($1, $2, $3, $4, $5)`,
-		[]any{queue, group, after, seedPage, tenant}, &next)
-	return next, err
+// SeedNext makes one more page of the cursors that first contacts have left, of any group
+// (log_seed_next_v1). more is false when none is left, or another caller is at it.
+func (s *Store) SeedNext(ctx context.Context) (more bool, err error) {
+	err = s.scanOne(ctx, "seed cursors", `SELECT queen.log_seed_next_v1()`, nil, &more)
+	return more, err
 }
 
 // PopDiscover claims over all queues that carry the labels

@@ -21,8 +21,8 @@ type popMeta struct {
 			CreatedAt string `json:"createdAt"`
 		} `json:"segments"`
 	} `json:"partitions"`
-	// SeedAfter is set when a queue has too many partitions to seed in one pop.
-	SeedAfter uuid.NullUUID `json:"seedAfter"`
+	// Seeding is set while pages of the group's cursors are owed.
+	Seeding bool `json:"seeding"`
 }
 
 // popAnswer is the row of a pop as it is read.

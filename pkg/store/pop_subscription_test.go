@@ -231,28 +231,3 @@ func TestConcurrentFirstPopsOfANewGroupDeliverNothingOldAndLoseNothingNew(t *tes
 		require.Equal(t, map[string]int{"old": 2, "new": 3}[partition[:3]], n, partition)
 	}
 }
-
-func TestBulkSeedOfAHundredThousandLanes(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("writes 120000 lanes")
-	}
-	b := setupPop(t)
-	b.lay("q", "p", laid{0, 1, hour, nil})
-	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
-		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(1, 119999) AS g`)
-	p := popArgs("g", 5)
-	p.SubMode = "new"
-	var rest uuid.UUID
-	p.SeedLater = func(after uuid.UUID) { rest = after }
-	require.Empty(t, b.wildcard("q", p))
-	require.NotZero(t, rest, "more than one statement seeds: the rest follows in pages")
-	next, err := b.store.SeedGroup(t.Context(), store.DefaultTenant(), "q", "g", rest)
-	require.NoError(t, err)
-	require.False(t, next.Valid)
-	require.Equal(t, int64(120000), b.count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
-		ON p.id = c.partition_id WHERE c.consumer_group = 'g' AND c.committed = p.last_offset`))
-	pending, err := b.store.HasPending(t.Context(), store.DefaultTenant(), "q", "g")
-	require.NoError(t, err)
-	require.False(t, pending)
-}

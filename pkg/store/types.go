@@ -96,10 +96,9 @@ type Pop struct {
 	// Known are segments that the caller holds: their blobs are left out of the
 	// answer. PopWildcard and PopDiscover do not look at them.
 	Known []KnownSegment
-	// SeedLater is told by PopWildcard after which partition id SeedGroup can go on, when a
-	// first contact has not made all cursors. It may be nil: a cursor that is not seeded is
-	// made at its partition's first contact.
-	SeedLater func(after uuid.UUID)
+	// Seeding is called by PopWildcard and PopDiscover when SeedNext has cursors of the group
+	// to make. It may be nil: a partition that has messages gets its cursor when it is claimed.
+	Seeding func()
 }
 
 // KnownSegment names one stored segment and its content: a partition id is never

@@ -23,9 +23,12 @@
 --                                     a first contact of one lane. So the insert of
 --                                     a cursor never meets the uncommitted one of a
 --                                     bulk seed, on which it would have to wait
+--   a page of lanes                   the same for a queue that is seeded in pages, on
+--                                     <queue id>/<group>/<page>, seed 44: exclusive for
+--                                     its seed, tried and shared for a first contact
 --   consumer_watermarks rows          FOR UPDATE SKIP LOCKED
 -- Two inserts may wait for a moment, holding nothing: the provisioning of a queue
--- that a push creates at the same time, and log_seed_group_v1, which is no pop.
+-- that a push creates at the same time, and log_seed_next_v1, which is no pop.
 --
 -- Re-applying is safe under traffic: functions whose row type is part of their
 -- signature are dropped and created in one transaction, the others replaced, and
@@ -267,71 +270,60 @@ BEGIN
 END
 $$;
 
--- Seeds the cursors of at most p_limit lanes of a queue with ids above p_after,
--- ascending, in one statement. Returns the last id when there may be more. Lanes
+-- Seeds the cursors of a group that starts at p_at in some lanes, in one statement. Lanes
 -- that are being deleted are passed over; a lane left out for any reason is
 -- seeded from the record at its first contact, with the same result. p_tail: the
 -- registration of mode new happens now, so its cursors stand at the ends.
-CREATE OR REPLACE FUNCTION queen.log_seed_page_v1(
-    p_queue_id UUID, p_group TEXT, p_mode TEXT, p_at TIMESTAMPTZ, p_tail BOOLEAN, p_after UUID, p_limit INTEGER)
-RETURNS UUID
+CREATE OR REPLACE FUNCTION queen.log_seed_lanes_v1(p_pids UUID[], p_group TEXT, p_at TIMESTAMPTZ, p_tail BOOLEAN)
+RETURNS VOID
 LANGUAGE sql VOLATILE
+SET enable_seqscan = off
 SET jit = off
 AS $$
-    WITH page AS MATERIALIZED (
-        SELECT p.id, p.log_start, p.last_offset
-        FROM queen.log_partitions AS p
-        WHERE p.queue_id = p_queue_id AND p.id > p_after
+    INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
+    SELECT l.id, p_group,
+           CASE WHEN p_at <= '1970-01-01T00:00:00Z' THEN GREATEST(l.log_start - 1, -1)
+                WHEN p_tail THEN l.last_offset
+                ELSE queen.log_seed_offset_v1(l.id, l.log_start, l.last_offset, p_at) END
+    FROM (
+        SELECT p.id, p.log_start, p.last_offset FROM queen.log_partitions AS p
+        WHERE p.id = ANY (p_pids)
         ORDER BY p.id
-        LIMIT p_limit
         FOR KEY SHARE SKIP LOCKED
-    ), seeded AS (
-        INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
-        SELECT l.id, p_group,
-               CASE WHEN p_mode = 'all' AND p_at <= '1970-01-01T00:00:00Z' THEN GREATEST(l.log_start - 1, -1)
-                    WHEN p_tail THEN l.last_offset
-                    ELSE queen.log_seed_offset_v1(l.id, l.log_start, l.last_offset, p_at) END
-        FROM page AS l
-        ORDER BY l.id
-        ON CONFLICT DO NOTHING
-    )
-    SELECT l.id FROM page AS l
-    WHERE (SELECT count(*) FROM page) >= p_limit
-    ORDER BY l.id DESC
-    LIMIT 1
+    ) AS l
+    ON CONFLICT DO NOTHING
 $$;
 
--- Registers a group on a queue and, on its first contact, seeds the cursors of
--- its lanes: of the first 100000 at once, so that the pop keeps its deadline.
--- r_after is the id after which log_seed_group_v1 has to go on, else NULL; r_gone
--- tells that the queue is being deleted, and nothing can be claimed from it.
+-- Registers a group on a queue at its first contact. Up to 10000 lanes get their cursors
+-- with the record. Of more, none does: the record says that they are owed, and once it has
+-- committed log_seed_next_v1 makes them (design rule 12). Answers whether the queue is
+-- there; while it is being deleted nothing can be claimed from it.
 --
 -- Exactly one concurrent caller registers. The others do not wait: they go on
 -- with the lanes that have cursors, and cannot make any before it has committed,
 -- so nothing is delivered from a position that the record does not give. The
 -- record is looked up after the lock, in a statement that sees the commit of the
 -- previous holder.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
-CREATE FUNCTION queen.log_register_group_v1(
-    p_tenant UUID, p_queue_id UUID, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_tail BOOLEAN,
-    OUT r_after UUID, OUT r_gone BOOLEAN)
+CREATE OR REPLACE FUNCTION queen.log_subscribe_v1(
+    p_tenant UUID, p_queue_id UUID, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_tail BOOLEAN)
+RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
+    c_most   CONSTANT INTEGER := 10000;
     v_stored RECORD;
+    v_pids   UUID[];
     v_mode   TEXT;
     v_at     TIMESTAMPTZ;
     v_tail   BOOLEAN := p_tail;
 BEGIN
     PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id FOR KEY SHARE SKIP LOCKED;
-    r_gone := NOT FOUND;
-    IF r_gone OR NOT pg_try_advisory_xact_lock(queen.log_registration_key_v1(p_queue_id, p_group)) THEN
-        RETURN;
+    IF NOT FOUND OR NOT pg_try_advisory_xact_lock(queen.log_registration_key_v1(p_queue_id, p_group)) THEN
+        RETURN FOUND;
     END IF;
     SELECT * INTO v_stored FROM queen.log_subscription_record_v1(p_queue_id, p_group);
     IF v_stored.r_own THEN
-        RETURN;
+        RETURN TRUE;
     END IF;
     v_mode := v_stored.r_mode;
     v_at := v_stored.r_at;
@@ -339,36 +331,85 @@ BEGIN
         SELECT s.r_mode, s.r_at INTO v_mode, v_at FROM queen.log_subscription_v1(p_group, p_sub_mode, p_sub_from) AS s;
         v_tail := TRUE;
     END IF;
-    INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp)
-    VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at)
+    v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT c_most + 1);
+    INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page)
+    VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN cardinality(v_pids) > c_most THEN 0 END)
     ON CONFLICT DO NOTHING;
-    IF FOUND THEN
-        r_after := queen.log_seed_page_v1(p_queue_id, p_group, v_mode, v_at, v_mode = 'new' AND v_tail,
-                                          '00000000-0000-0000-0000-000000000000', 100000);
+    IF FOUND AND cardinality(v_pids) <= c_most THEN
+        PERFORM queen.log_seed_lanes_v1(v_pids, p_group, v_at, v_mode = 'new' AND v_tail);
     END IF;
+    RETURN TRUE;
 END
 $$;
-COMMIT;
 
--- Goes on with the seeding of a queue of very many lanes, one page per call, by
--- the time of the record. Waits for other first contacts of the group: the
--- caller holds nothing.
-CREATE OR REPLACE FUNCTION queen.log_seed_group_v1(
-    p_queue TEXT, p_group TEXT, p_after UUID, p_limit INTEGER,
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
-RETURNS UUID
+-- A queue has 256 pages of lanes: ids are random, and their first byte is the page.
+CREATE OR REPLACE FUNCTION queen.log_page_key_v1(p_queue_id UUID, p_group TEXT, p_page INTEGER)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_queue_id::text || '/' || p_group || '/' || p_page::text, 44)
+$$;
+
+-- When a group starts in a queue, as long as pages of its cursors are owed; else NULL.
+CREATE OR REPLACE FUNCTION queen.log_seeding_from_v1(p_queue_id UUID, p_group TEXT)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN (SELECT CASE WHEN p_group = '__QUEUE_MODE__' THEN '-infinity' ELSE m.subscription_timestamp END
+            FROM queen.consumer_groups_metadata AS m
+            WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group AND m.seed_page IS NOT NULL);
+END
+$$;
+
+-- Whether a lane without a cursor is worth a first contact. While pages are owed (p_from is
+-- what log_seeding_from_v1 says) those that hold nothing for the group are left to them, or
+-- a million would stand before the one that has a message. last_write_at is up to a second
+-- late. A single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_worth_contact_v1(
+    p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_written TIMESTAMPTZ, p_from TIMESTAMPTZ)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_from IS NULL THEN TRUE
+                WHEN p_last < p_log_start OR p_written + interval '1 second' < p_from THEN FALSE
+                ELSE p_written >= p_from OR queen.log_seed_offset_v1(p_pid, p_log_start, p_last, p_from) < p_last END
+$$;
+
+-- Seeds one page of the oldest record that owes any, and answers whether to call again: not
+-- when nothing is owed, nor while another caller is at it. Any broker can go on where one
+-- has stopped. First contacts with the lanes of all other pages go on meanwhile; a seek or
+-- a deletion of the group is before or after.
+CREATE OR REPLACE FUNCTION queen.log_seed_next_v1()
+RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
+SET jit = off
 AS $$
 DECLARE
-    v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    v_sub   RECORD;
+    v_group RECORD;
+    v_page  INTEGER;
+    v_byte  TEXT;
 BEGIN
-    PERFORM pg_advisory_xact_lock(queen.log_registration_key_v1(v_queue, p_group));
-    SELECT * INTO v_sub FROM queen.log_subscription_record_v1(v_queue, p_group);
+    SELECT m.id, m.queue_id, m.consumer_group AS name INTO v_group
+    FROM queen.consumer_groups_metadata AS m WHERE m.seed_page IS NOT NULL ORDER BY m.created_at LIMIT 1;
     IF NOT FOUND THEN
-        RETURN NULL; -- the group was deleted meanwhile
+        RETURN FALSE;
     END IF;
-    RETURN queen.log_seed_page_v1(v_queue, p_group, v_sub.r_mode, v_sub.r_at, FALSE, p_after, GREATEST(p_limit, 1));
+    PERFORM 1 FROM queen.queues AS q WHERE q.id = v_group.queue_id FOR KEY SHARE;
+    PERFORM pg_advisory_xact_lock_shared(queen.log_registration_key_v1(v_group.queue_id, v_group.name));
+    SELECT m.seed_page INTO v_page FROM queen.consumer_groups_metadata AS m WHERE m.id = v_group.id FOR NO KEY UPDATE SKIP LOCKED;
+    IF v_page IS NULL THEN -- held, or done or deleted meanwhile
+        RETURN queen.log_seeding_from_v1(v_group.queue_id, v_group.name) IS NULL;
+    END IF;
+    PERFORM pg_advisory_xact_lock(queen.log_page_key_v1(v_group.queue_id, v_group.name, v_page));
+    v_byte := lpad(to_hex(v_page), 2, '0');
+    -- IS TRUE keeps the plan from an index of the queue, all of which every page would read.
+    PERFORM queen.log_seed_lanes_v1(
+        ARRAY(SELECT p.id FROM queen.log_partitions AS p
+              WHERE p.id BETWEEN rpad(v_byte, 32, '0')::uuid AND rpad(v_byte, 32, 'f')::uuid AND (p.queue_id = v_group.queue_id) IS TRUE),
+        v_group.name, queen.log_seeding_from_v1(v_group.queue_id, v_group.name), FALSE);
+    UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULLIF(v_page + 1, 256) WHERE m.id = v_group.id;
+    RETURN TRUE;
 END
 $$;
 
@@ -393,6 +434,7 @@ BEGIN
         FOR KEY SHARE SKIP LOCKED
     ) AS l
     WHERE pg_try_advisory_xact_lock_shared(queen.log_registration_key_v1(l.queue_id, p_group))
+      AND pg_try_advisory_xact_lock_shared(queen.log_page_key_v1(l.queue_id, p_group, get_byte(uuid_send(l.id), 0)))
       AND pg_try_advisory_xact_lock(hashtextextended(l.id::text || '/' || p_group, 42));
     IF v_free IS NULL THEN
         RETURN;
@@ -926,7 +968,8 @@ $$;
 -- A pop over all lanes of some queues. Candidates are lanes written since the
 -- watermark, less two minutes for the coarse last_write_at and for pushes that
 -- commit late; random, so that competing consumers spread; hints only, the claim
--- decides. p_create goes to the watermark.
+-- decides. p_create goes to the watermark. While pages of the group's cursors are owed, meta
+-- says seeding.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_queues_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN);
 CREATE FUNCTION queen.log_pop_queues_v1(
@@ -951,6 +994,7 @@ DECLARE
     v_since      TIMESTAMPTZ;
     v_verified   TIMESTAMPTZ;
     v_candidates UUID[];
+    v_seeding    TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
 BEGIN
     SELECT min(COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z')), min(COALESCE(w.updated_at, '-infinity'))
     INTO v_since, v_verified
@@ -963,7 +1007,8 @@ BEGIN
         LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
         WHERE p.queue_id = ANY (p_queue_ids)
           AND p.last_write_at >= v_since - interval '2 minutes'
-          AND (c.partition_id IS NULL OR p.last_offset > c.committed)
+          AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
+                  p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
           AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
         ORDER BY random()
         LIMIT CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 512 ELSE GREATEST(4 * p_max, 64) END);
@@ -972,7 +1017,9 @@ BEGIN
         v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, FALSE, FALSE,
         NULL, NULL, NULL) AS x;
 
-    IF blobs = '{}' AND v_verified <= v_now - interval '30 seconds' THEN
+    IF array_remove(v_seeding, NULL) <> '{}' THEN
+        meta := meta || '{"seeding": true}';
+    ELSIF blobs = '{}' AND v_verified <= v_now - interval '30 seconds' THEN
         PERFORM queen.log_pop_empty_scan_v1(p_queue_ids, p_group, v_since, v_now, p_create);
     END IF;
 END
@@ -980,8 +1027,6 @@ $$;
 COMMIT;
 
 -- Creates the queue when it is unknown and registers the group on first contact.
--- When a queue has too many lanes to seed at once, meta carries seedAfter: the
--- caller goes on with log_seed_group_v1.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_wildcard_bin_v1(TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
 CREATE FUNCTION queen.log_pop_wildcard_bin_v1(
@@ -1001,23 +1046,19 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    v_after UUID;
-    v_gone  BOOLEAN := FALSE;
 BEGIN
     IF v_queue IS NULL AND p_queue <> '' THEN
         PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
         v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
     END IF;
     IF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
-        SELECT r.r_after, r.r_gone INTO v_after, v_gone
-        FROM queen.log_register_group_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, FALSE) AS r;
-    END IF;
-    IF v_gone THEN -- or there never was one
-        RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
-        RETURN;
+        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, FALSE) THEN
+            RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
+            RETURN;
+        END IF;
     END IF;
     RETURN QUERY
-    SELECT CASE WHEN v_after IS NULL THEN x.meta ELSE x.meta || jsonb_build_object('seedAfter', v_after) END, x.blobs
+    SELECT x.meta, x.blobs
     FROM queen.log_pop_queues_v1(ARRAY[v_queue], p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
                                  p_max_partitions, p_sub_mode, p_sub_from, TRUE) AS x;
 END
@@ -1097,7 +1138,7 @@ BEGIN
         WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group)
         ORDER BY q.id
     LOOP
-        IF (SELECT r.r_gone FROM queen.log_register_group_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, v_tail) AS r) THEN
+        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, v_tail) THEN
             v_queues := array_remove(v_queues, v_queue);
         END IF;
     END LOOP;
@@ -1838,15 +1879,23 @@ CREATE FUNCTION queen.log_hotlist_reseed_v1(
     p_tenant   UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
 RETURNS TABLE (r_id UUID, r_name TEXT)
-LANGUAGE sql STABLE
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
 AS $$
+DECLARE
+    v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+    v_from  TIMESTAMPTZ := queen.log_seeding_from_v1(v_queue, p_group);
+BEGIN
+    RETURN QUERY
     SELECT p.id, p.name
-    FROM queen.queues AS q
-    JOIN queen.log_partitions AS p ON p.queue_id = q.id
+    FROM queen.log_partitions AS p
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-    WHERE q.tenant_id = p_tenant AND q.name = p_queue AND p.id > p_after_id AND p.last_offset > COALESCE(c.committed, -1)
+    WHERE p.queue_id = v_queue AND p.id > p_after_id AND p.last_offset > COALESCE(c.committed, -1)
+      AND (c.partition_id IS NOT NULL OR queen.log_worth_contact_v1(p.id, p.log_start, p.last_offset, p.last_write_at, v_from))
     ORDER BY p.id
-    LIMIT GREATEST(p_limit, 1)
+    LIMIT GREATEST(p_limit, 1);
+END
 $$;
 COMMIT;
 
@@ -1891,3 +1940,8 @@ AS $$
         u.tenant, (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = u.tenant AND q.name = u.queue), u.consumer_group)
 $$;
 COMMIT;
+
+-- What earlier generations had goes last, when nothing above calls it any more.
+DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_seed_group_v1(TEXT, TEXT, UUID, INTEGER, UUID);
+DROP FUNCTION IF EXISTS queen.log_seed_page_v1(UUID, TEXT, TEXT, TIMESTAMPTZ, BOOLEAN, UUID, INTEGER);

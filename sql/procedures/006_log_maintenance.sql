@@ -117,7 +117,8 @@ $$;
 -- that cover it, and from when on they want its messages. A record alone makes no
 -- reader: the group has to have a cursor on one of the hundred lanes that were left
 -- alone for longest, which every group knows that ever read the queue. So a group
--- whose cursors were deleted holds nothing, whatever became of its record.
+-- whose cursors were deleted holds nothing, whatever became of its record. One whose
+-- cursors are still being seeded is a reader.
 CREATE OR REPLACE FUNCTION queen.log_queue_groups_v1(p_queue_id UUID)
 RETURNS TABLE (r_group TEXT, r_at TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
@@ -130,16 +131,16 @@ BEGIN
     SELECT DISTINCT ON (g.consumer_group) g.consumer_group,
            CASE WHEN g.consumer_group = '__QUEUE_MODE__' THEN '-infinity' ELSE g.subscription_timestamp END
     FROM (
-        SELECT m.consumer_group, m.subscription_timestamp, TRUE AS own
+        SELECT m.consumer_group, m.subscription_timestamp, TRUE AS own, m.seed_page
         FROM queen.consumer_groups_metadata AS m
         WHERE m.queue_id = p_queue_id AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
         UNION ALL
-        SELECT m.consumer_group, m.subscription_timestamp, FALSE
+        SELECT m.consumer_group, m.subscription_timestamp, FALSE, NULL
         FROM queen.consumer_groups_metadata AS m
         WHERE m.queue_id IS NULL AND m.tenant_id = v_queue.tenant_id AND m.partition_name = ''
           AND m.namespace IN ('', v_queue.namespace) AND m.task IN ('', v_queue.task)
     ) AS g
-    WHERE EXISTS (
+    WHERE g.seed_page IS NOT NULL OR EXISTS (
         SELECT 1
         FROM (
             SELECT p.id FROM queen.log_partitions AS p

@@ -8,6 +8,7 @@
 --                                     seed 43: no pop makes cursors of it meanwhile
 --   log_partitions rows               FOR KEY SHARE: cleanup is before or after
 --   log_consumers rows                by partition id
+--   the record of the group
 --   the consumer_watermarks row       last: an empty scan, which took its row or the
 --                                     advisory lock before it looked, is waited for
 --                                     and then undone
@@ -233,6 +234,9 @@ BEGIN
         LIMIT p_limit
         FOR UPDATE OF c);
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
+    IF p_after = '00000000-0000-0000-0000-000000000000' THEN
+        UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL WHERE m.queue_id = v_queue AND m.consumer_group = p_group;
+    END IF;
     DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = v_queue AND w.consumer_group = p_group;
 
     r_done := p_done + cardinality(v_pids);

@@ -221,7 +221,8 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 }
 
 // A group that subscribes from now on is answered before it has all its cursors, and
-// served only what is new.
+// served what is new, and only that, while they are being made: by the next broker when
+// the first is killed.
 func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
 	if !harness.Long() {
 		t.Skip("takes a minute; QUEEN_TEST_LONG=1 runs it")
@@ -236,14 +237,22 @@ func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
 	const group = "consumerGroup=g&subscriptionMode=new&autoAck=true"
 	began := time.Now()
 	b.RequireNone(t, harness.PopPath(q, group))
-	require.Less(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_consumers`), 1_000_000)
 	t.Logf("first contact after %s", time.Since(began))
 	for i, lane := range []string{"first", "l500000", "last", "new"} {
 		b.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: i})
 		require.Equal(t, []string{fmt.Sprint(i)}, b.Pop(t, q, group+"&wait=true&timeout=60000").Payloads(), lane)
 		t.Logf("lane %s after %s", lane, time.Since(began))
 	}
+	owed := func() bool {
+		return harness.Value[bool](t, b.DB, `SELECT seed_page IS NOT NULL FROM queen.consumer_groups_metadata`)
+	}
+	require.True(t, owed())
+	b.Kill()
+	require.NoError(t, b.TryRestart(t.Context()))
 	b.RequireNone(t, harness.PopPath(q, group))
+	harness.Eventually(t, 5*time.Minute, "all pages are seeded", func() bool { return !owed() })
+	t.Logf("all cursors after %s", time.Since(began))
+	require.True(t, caughtUp(t, b, q, "g"))
 }
 
 // TestRule13NoBundleWaitsForOneLane locks one lane and pushes to it and to

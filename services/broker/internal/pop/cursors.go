@@ -2,62 +2,49 @@ package pop
 
 import (
 	"context"
-	"log/slog"
-	"strings"
-
-	"github.com/google/uuid"
+	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 )
 
-// maxUnseeded bounds the groups that wait for the rest of their cursors.
-const maxUnseeded = 256
+// seedResume is how often a broker looks for cursors that another one has left unmade.
+const seedResume = time.Minute
 
-// unseeded is a group whose first contact has made cursors up to a partition id only.
-type unseeded struct {
-	groupKey
-	after uuid.UUID
-}
-
-// seedLater leaves the rest of a first contact to the background: for a million lanes it
-// takes longer than a lease, or a client's patience (design rule 12). Where it is not done,
-// each lane gets the same cursor at its own first contact.
-func (p *poll) seedLater(after uuid.UUID) {
+// seedSoon has the cursors that a first contact has left made in the background: for a
+// million lanes that takes longer than a client's patience (design rule 12).
+func (s *Service) seedSoon() {
 	select {
-	case p.unseeded <- unseeded{groupKey{p.req.Tenant, strings.Clone(p.req.Queue), strings.Clone(p.req.Query.Group)}, after}:
+	case s.unseeded <- struct{}{}:
 	default:
 	}
 }
 
-// runCursors makes the cursors that first contacts have left until ctx ends.
+// runCursors makes the cursors that the database says are owed, until ctx ends.
 func (s *Service) runCursors(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case u := <-s.unseeded:
-			if err := s.seedCursors(ctx, u); err != nil && ctx.Err() == nil {
-				s.Logger.WarnContext(ctx, "cursors of a new group are left to their first contacts",
-					slog.String(logging.KeyQueue, u.queue), slog.String(logging.KeyGroup, u.group), logging.Err(err))
-			}
+		case <-s.unseeded:
+		case <-time.After(seedResume):
+		}
+		if err := s.seedCursors(ctx); err != nil && ctx.Err() == nil {
+			s.Logger.WarnContext(ctx, "could not seed the cursors of new groups and will try again", logging.Err(err))
 		}
 	}
 }
 
-func (s *Service) seedCursors(ctx context.Context, u unseeded) error {
-	for after := (uuid.NullUUID{UUID: u.after, Valid: true}); after.Valid; {
+func (s *Service) seedCursors(ctx context.Context) error {
+	for {
 		release, err := s.Admission.Acquire(ctx, admission.Maint)
 		if err != nil {
 			return err
 		}
-		after, err = s.Store.SeedGroup(ctx, u.tenant, u.queue, u.group, after.UUID)
+		more, err := s.Store.SeedNext(ctx)
 		release()
-		if err != nil {
+		if err != nil || !more {
 			return err
 		}
 	}
-	// A ring that was derived meanwhile lists every lane that had no cursor.
-	s.HotList.DropGroup(u.tenant, u.queue, u.group)
-	return nil
 }

@@ -39,6 +39,7 @@ type fakeStore struct {
 	minWait  int
 	onClaim  func()
 	onProbe  func()
+	owed     int // pages of cursors
 	settings int
 
 	multis []store.MultiPop
@@ -272,7 +273,10 @@ func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (store.Que
 	return store.QueueSettings{MinPopWaitMillis: f.minWait}, true, nil
 }
 
-// SeedGroup is never owed here: no first contact leaves anything.
-func (f *fakeStore) SeedGroup(context.Context, uuid.UUID, string, string, uuid.UUID) (uuid.NullUUID, error) {
-	return uuid.NullUUID{}, nil
+// SeedNext takes one of the pages that are owed.
+func (f *fakeStore) SeedNext(context.Context) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.owed = max(f.owed-1, 0)
+	return f.owed > 0, nil
 }

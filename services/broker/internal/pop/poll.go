@@ -140,6 +140,7 @@ func (p *poll) args() store.Pop {
 
 // search claims from partitions that the database finds.
 func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
+	args.Seeding = p.seedSoon
 	switch p.req.Route {
 	case Specific:
 		args.Known, args.SubFrom = p.known(p.req.Partition), p.startsFrom()
@@ -147,7 +148,6 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 	case Discover:
 		return p.Store.PopDiscover(ctx, p.req.Query.Namespace, p.req.Query.Task, args)
 	default:
-		args.SeedLater = p.seedLater
 		return p.Store.PopWildcard(ctx, p.req.Queue, args)
 	}
 }

@@ -358,3 +358,16 @@ func (b *bundle) exhaust(t *testing.T) (releases []func()) {
 		releases = append(releases, release)
 	}
 }
+
+func TestRule12PagesThatAnotherBrokerLeftAreSeeded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupRing(t, pop.Config{})
+		b.store.mu.Lock()
+		b.store.owed = 3
+		b.store.mu.Unlock()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Zero(t, b.store.owed)
+	})
+}

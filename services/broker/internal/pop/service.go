@@ -67,7 +67,7 @@ type Request struct {
 // Store is the part of the store that popping needs.
 type Store interface {
 	PopWildcard(ctx context.Context, queue string, p store.Pop) ([]store.Popped, error)
-	SeedGroup(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID) (uuid.NullUUID, error)
+	SeedNext(ctx context.Context) (more bool, err error)
 	PopSpecific(ctx context.Context, queue, partition string, p store.Pop) ([]store.Popped, error)
 	PopDiscover(ctx context.Context, namespace, task string, p store.Pop) ([]store.Popped, error)
 	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
@@ -128,7 +128,7 @@ type Service struct {
 	holds    *holds
 	rechecks *rechecks
 	contacts *contacts
-	unseeded chan unseeded
+	unseeded chan struct{} // a pop was told that cursors are owed
 	segments *segments
 	scratch  sync.Pool // *rendering
 	parked   atomic.Int64
@@ -150,7 +150,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {
 		return nil, err
 	}
-	s.unseeded = make(chan unseeded, maxUnseeded)
+	s.unseeded = make(chan struct{}, 1)
 	s.rechecks = newRechecks(s.cfg, deps.HotList != nil)
 	return s, nil
 }

@@ -1,0 +1,89 @@
+package store_test
+
+import (
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// seededAtOnce is how many lanes get their cursors together with the record.
+const seededAtOnce = 10_000
+
+// subscribeAmong registers group g from now on with a queue of so many lanes that hold
+// nothing for it, and answers whether pages are owed. Lane "first" is of the first page.
+func (b *popBench) subscribeAmong(lanes int) (owed bool) {
+	b.t.Helper()
+	b.lay("q", "old", laid{0, 1, hour, nil})
+	b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name)
+		SELECT x.id::uuid, q.id, x.name FROM queen.queues AS q,
+		(VALUES (lpad('1', 32, '0'), 'first'), (repeat('f', 32), 'last')) AS x (id, name)`)
+	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
+		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(4, $1) AS g`, lanes)
+	p := popArgs("g", 5)
+	p.SubMode, p.Seeding = "new", func() { owed = true }
+	require.Empty(b.t, b.wildcard("q", p))
+	return owed
+}
+
+// seedRest answers how many pages were owed.
+func (b *popBench) seedRest() (pages int) {
+	b.t.Helper()
+	for ; ; pages++ {
+		more, err := b.store.SeedNext(b.t.Context())
+		require.NoError(b.t, err)
+		if !more {
+			return pages
+		}
+	}
+}
+
+func TestRule12TheRecordCommitsBeforeThePages(t *testing.T) {
+	t.Parallel()
+	const atTheEnd = `SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
+		ON p.id = c.partition_id WHERE c.committed = p.last_offset`
+	for _, c := range []struct{ lanes, cursors, pages int }{{seededAtOnce, seededAtOnce, 0}, {seededAtOnce + 1, 0, 256}} {
+		b := setupPop(t)
+		require.Equal(t, c.pages > 0, b.subscribeAmong(c.lanes))
+		require.EqualValues(t, c.cursors, b.count(atTheEnd))
+		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.queues AS q, queen.log_queue_groups_v1(q.id)`), "retention waits for the group")
+		require.Equal(t, c.pages, b.seedRest())
+		require.EqualValues(t, c.lanes, b.count(atTheEnd))
+	}
+}
+
+func TestRule12LanesAreSeededLazilyBesideAPage(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.subscribeAmong(seededAtOnce + 1)
+	b.queued(segment("q", "first", 1))
+	b.queued(segment("q", "last", 2))
+	listed, err := b.store.HotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 100)
+	require.NoError(t, err)
+	require.Len(t, listed, 2, "only lanes that have something for the group")
+
+	session, err := b.db.Session(t.Context())
+	require.NoError(t, err)
+	_, err = session.Exec(t.Context(), `BEGIN; SELECT queen.log_seed_next_v1()`)
+	require.NoError(t, err)
+	require.Zero(t, b.seedRest(), "a second broker leaves it to the first")
+	require.Equal(t, []span{{"last", 0, 0}}, b.wildcard("q", listArgs(5, 5)), "a pop does not wait for the page")
+	_, err = session.Exec(t.Context(), `COMMIT`)
+	require.NoError(t, err)
+	require.NoError(t, session.Close(t.Context()))
+	require.Equal(t, []span{{"first", 0, 0}}, b.wildcard("q", listArgs(5, 5)))
+	require.Equal(t, 255, b.seedRest(), "another one goes on where the first has stopped")
+}
+
+func TestADeletedGroupIsSeededNoFurther(t *testing.T) {
+	t.Parallel()
+	for _, metadata := range []bool{true, false} {
+		b := setupPop(t)
+		b.subscribeAmong(seededAtOnce + 1)
+		_, err := b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", metadata, store.GroupStep{})
+		require.NoError(t, err)
+		require.Zero(t, b.seedRest())
+	}
+}
