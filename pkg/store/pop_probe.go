@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -58,64 +57,4 @@ func (s *Store) DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namesp
 	err = s.scanOne(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,
 		[]any{namespace, task, group, tenant}, &pending)
 	return pending, err
-}
-
-// HotlistReseed lists partitions of a queue that probably have something for
-// the group, leased ones included, with ids above after, ascending
-// (log_hotlist_reseed_v1). Start with uuid.Nil.
-func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]PartitionRef, error) {
-	var refs []PartitionRef
-	err := s.db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, `SELECT r_id, r_name FROM queen.log_hotlist_reseed_v1($1, $2, $3, $4, $5)`,
-			queue, group, after, limit, tenant)
-		if err != nil {
-			return err
-		}
-		refs, err = pgx.CollectRows(rows, pgx.RowToStructByPos[PartitionRef])
-		return err
-	})
-	return refs, err
-}
-
-// HotlistRing names a group of a queue.
-type HotlistRing struct {
-	Tenant       uuid.UUID
-	Queue, Group string
-}
-
-// HotlistRow is a partition that may have something for one of the rings asked for.
-type HotlistRow struct {
-	Ring int // its place in the question
-	PartitionRef
-	// Unregistered stands in the place of a partition: the group has no record for the queue.
-	Unregistered bool
-}
-
-// HotlistRecent lists, for each of the rings, up to limit partitions written
-// within a time that probably have something for the group
-// (log_hotlist_recent_v1). It is rounded up to whole seconds.
-func (s *Store) HotlistRecent(ctx context.Context, rings []HotlistRing, within time.Duration, limit int) ([]HotlistRow, error) {
-	tenants, queues, groups := make([]uuid.UUID, len(rings)), make([]string, len(rings)), make([]string, len(rings))
-	for i, r := range rings {
-		tenants[i], queues[i], groups[i] = r.Tenant, r.Queue, r.Group
-	}
-	seconds := int((within + time.Second - 1) / time.Second)
-	var found []HotlistRow
-	err := s.db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
-		found = nil
-		rows, err := conn.Query(ctx, `SELECT r_ring, r_id, COALESCE(r_name, '') FROM queen.log_hotlist_recent_v1($1, $2, $3, $4, $5, TRUE)`,
-			tenants, queues, groups, seconds, limit)
-		if err != nil {
-			return err
-		}
-		var r HotlistRow
-		var id uuid.NullUUID
-		_, err = pgx.ForEachRow(rows, []any{&r.Ring, &id, &r.Name}, func() error {
-			r.ID, r.Unregistered = id.UUID, !id.Valid
-			found = append(found, r)
-			return nil
-		})
-		return err
-	})
-	return found, err
 }

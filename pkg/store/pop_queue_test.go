@@ -376,9 +376,7 @@ func TestRecentLanesOfSeveralRings(t *testing.T) {
 		require.NoError(t, err)
 		got := map[store.HotlistRow]bool{}
 		for _, r := range rows {
-			if !r.Unregistered {
-				got[r] = true
-			}
+			got[r] = true
 		}
 		return got
 	}
@@ -398,6 +396,36 @@ func TestRecentLanesOfSeveralRings(t *testing.T) {
 	require.Len(t, ask(within, 1, ring("q", "g"), ring("q", "h")), 2, "the limit is for each ring")
 	require.Empty(t, ask(within, 10, store.HotlistRing{Tenant: uuid.New(), Queue: "q", Group: "g"}))
 	require.Empty(t, ask(within, 10))
+}
+
+func TestRule11TheWatchSeesWhatHintsTell(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.start(b.lay("q", "drained", laid{0, 1, hour, nil}), "g", 0)
+	old := b.lay("q", "old", laid{0, 1, hour, nil})
+	b.lay("q", "undoubted", laid{0, 1, hour, nil})
+	b.registered("q", "g")
+	b.option("q", "delayed_processing", 7)
+	b.option("q", "window_buffer", 9)
+	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
+	watch := func() store.HotlistSight {
+		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "none", Group: "g"}, {Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
+		sights, err := b.store.HotlistWatch(t.Context(), rings, [][]string{{"undoubted"}, {"drained", "old", "missing"}}, time.Minute, 10)
+		require.NoError(t, err)
+		require.Zero(t, sights[0])
+		sights[1].Age = sights[1].Age.Round(hour)
+		return sights[1]
+	}
+	b.exec(`UPDATE queen.consumer_groups_metadata SET created_at = now() - interval '1000 hours'`)
+	require.Equal(t, store.HotlistSight{Registered: true, Age: 1000 * hour, DelayedProcessing: 7, WindowBuffer: 9, Lanes: []store.PartitionRef{{ID: old, Name: "old"}}}, watch())
+	for _, change := range []string{
+		`log_seek_partition_v1('g', 'q', 'drained', FALSE, 'epoch')`, `log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`,
+		`update_consumer_group_subscription_v1('g', 'epoch')`, `log_delete_consumer_group_v1('g', FALSE)`,
+	} {
+		before := watch().MovedAt
+		b.exec(`SELECT queen.` + change)
+		require.True(t, watch().MovedAt.After(before), change)
+	}
 }
 
 // TestWireFormsCarryBlobsInBase64 checks the documents of the seed's JSON forms.

@@ -38,6 +38,17 @@ BEGIN
 END
 $$;
 
+-- Ends a change of the cursors of a group in a queue. Lanes may be pending now that were not
+-- written lately: the watch of the hot list learns that from the record, and the candidate
+-- scan from the loss of its watermark.
+CREATE OR REPLACE FUNCTION queen.log_group_moved_v1(p_queue_id UUID, p_group TEXT)
+RETURNS VOID
+LANGUAGE sql VOLATILE
+AS $$
+    UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp() WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group;
+    DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = p_queue_id AND w.consumer_group = p_group;
+$$;
+
 -- Moves the cursors of a group in some lanes, whose rows the caller holds, given
 -- ascending by id with what they say: to the end, or just before the first segment
 -- not older than p_timestamp. The lease ends, and the next delivery is a first one.
@@ -129,7 +140,7 @@ BEGIN
         FOR KEY SHARE
     ) AS l;
     PERFORM queen.log_seek_set_v1(v_pids, v_lasts, v_starts, p_group, v_to_end, p_timestamp);
-    DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = v_queue AND w.consumer_group = p_group;
+    PERFORM queen.log_group_moved_v1(v_queue, p_group);
 
     r_done := p_done + v_n;
     IF v_n >= p_limit THEN
@@ -189,7 +200,7 @@ BEGIN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Partition not found');
     END IF;
     PERFORM queen.log_seek_one_v1(v_lane.id, v_lane.last_offset, v_lane.log_start, p_group, v_to_end, p_timestamp);
-    DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = v_queue AND w.consumer_group = p_group;
+    PERFORM queen.log_group_moved_v1(v_queue, p_group);
     RETURN jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionName', p_partition,
         'seekToEnd', v_to_end, 'targetTimestamp', CASE WHEN NOT v_to_end THEN queen.iso_ms_v1(p_timestamp) END, 'updated', TRUE);
 END
@@ -237,7 +248,7 @@ BEGIN
     IF p_after = '00000000-0000-0000-0000-000000000000' THEN
         UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL WHERE m.queue_id = v_queue AND m.consumer_group = p_group;
     END IF;
-    DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = v_queue AND w.consumer_group = p_group;
+    PERFORM queen.log_group_moved_v1(v_queue, p_group);
 
     r_done := p_done + cardinality(v_pids);
     IF cardinality(v_pids) >= p_limit THEN

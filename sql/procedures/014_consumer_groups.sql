@@ -39,7 +39,8 @@ BEGIN
         WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group
         ORDER BY m.id
         FOR NO KEY UPDATE);
-    UPDATE queen.consumer_groups_metadata AS m SET subscription_timestamp = p_timestamp WHERE m.id = ANY (v_ids);
+    UPDATE queen.consumer_groups_metadata AS m SET subscription_timestamp = p_timestamp, moved_at = clock_timestamp()
+    WHERE m.id = ANY (v_ids);
     GET DIAGNOSTICS v_rows = ROW_COUNT;
     v_ids := ARRAY(
         SELECT w.queue_id

@@ -189,6 +189,35 @@ func TestRule11ALostHintCostsTwoSeconds(t *testing.T) {
 	}
 }
 
+// TestRule11ALostHintOfAnOperatorCostsTwoSeconds makes an old message deliverable behind
+// the back of the broker at which a pop waits.
+func TestRule11ALostHintOfAnOperatorCostsTwoSeconds(t *testing.T) {
+	t.Parallel()
+	const slack, start = time.Second, `{"timestamp":"2000-01-01T00:00:00Z"}`
+	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Apart: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=600000"}})
+	operator, readerSide := s.Each[0], s.Each[1]
+	for q, c := range map[string]struct {
+		options string
+		change  func(q string)
+	}{
+		"seek":      {`{}`, func(q string) { operator.Post(t, groupPath("g", "queues", q, "seek"), start) }},
+		"seek-lane": {`{}`, func(q string) { operator.Post(t, seekLanePath("g", q, "p"), start) }},
+		"delete":    {`{}`, func(q string) { operator.Delete(t, groupPath("g", "queues", q)+"?deleteMetadata=false") }},
+		"configure": {`{"delayedProcessing":3600}`, func(q string) { operator.Configure(t, q, `{"delayedProcessing":0}`) }},
+	} {
+		operator.Configure(t, q, c.options)
+		operator.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 0})
+		operator.Pop(t, q, "autoAck=true&consumerGroup=g")
+		s.DB.Exec(t, `UPDATE queen.log_partitions SET last_write_at = now() - interval '1 minute'`)
+		w := park(t.Context(), readerSide, harness.PopPath(q, "wait=true&timeout=10000&autoAck=true&consumerGroup=g"))
+		w.requireParked(t, 300*time.Millisecond)
+		c.change(q)
+		changed := time.Now()
+		require.Equal(t, numbers(0, 1), w.answer(t).Payloads(), q)
+		require.Less(t, w.began.Add(w.took).Sub(changed), 2*time.Second+slack, q)
+	}
+}
+
 // pushLoop pushes to lanes of its own, one after the other, and answers how long
 // each push took, until the context ends. A pusher rests after each answer.
 func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string, n int, rest time.Duration) []time.Duration {

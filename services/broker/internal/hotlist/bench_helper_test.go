@@ -175,6 +175,8 @@ type fakeStore struct {
 	settings map[string]store.QueueSettings
 	lanes    map[string][]store.PartitionRef // by queue and group
 	recent   map[string][]store.PartitionRef
+	age      time.Duration // of the record
+	moved    time.Time
 	err      error
 	pages    int
 	watches  []time.Duration
@@ -218,18 +220,22 @@ func cmpOr(a, b error) error {
 	return b
 }
 
-func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, within time.Duration, limit int) ([]store.HotlistRow, error) {
+func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, doubts [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.watches = append(f.watches, within)
-	var rows []store.HotlistRow
+	sights := make([]store.HotlistSight, len(rings))
 	for i, r := range rings {
-		refs := f.recent[r.Queue+"/"+r.Group]
-		for _, ref := range refs[:min(limit, len(refs))] {
-			rows = append(rows, store.HotlistRow{Ring: i, PartitionRef: ref})
+		refs, o := f.recent[r.Queue+"/"+r.Group], f.settings[r.Queue]
+		refs = slices.Clone(refs[:min(limit, len(refs))])
+		for _, ref := range f.lanes[r.Queue+"/"+r.Group] {
+			if slices.Contains(doubts[i], ref.Name) {
+				refs = append(refs, ref)
+			}
 		}
+		sights[i] = store.HotlistSight{Registered: true, Age: f.age, MovedAt: f.moved, DelayedProcessing: o.DelayedProcessing, WindowBuffer: o.WindowBuffer, Lanes: refs}
 	}
-	return rows, f.err
+	return sights, f.err
 }
 
 // list sets the pending lanes of queue q and group g.

@@ -67,6 +67,7 @@ const (
 	walkers      = 2                     // walks at once
 	watchBatch   = 256                   // rings of one statement of the watch
 	watchLimit   = 5000                  // lanes of one ring in one statement
+	doubtsMax    = 20_000                // lanes of one ring that it asks about by name; more are walked
 	watchSpanMax = time.Minute
 	wakeMax      = 64   // pops woken for the lanes of one tick of the wheel, or of one page
 	foldMax      = 4096 // lanes a queue folds into one wake; beyond, everybody looks
@@ -110,7 +111,7 @@ func (c Config) withDefaults() Config {
 type Store interface {
 	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 	HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]store.PartitionRef, error)
-	HotlistRecent(ctx context.Context, rings []store.HotlistRing, within time.Duration, limit int) ([]store.HotlistRow, error)
+	HotlistWatch(ctx context.Context, rings []store.HotlistRing, doubts [][]string, within time.Duration, limit int) ([]store.HotlistSight, error)
 }
 
 // Waker wakes the pops that wait for a lane; an empty partition is any lane.

@@ -104,8 +104,15 @@
 // The watch asks once a second, in one statement for all rings that were found
 // empty lately, for lanes written in the last 3 s; in another one, further back, for
 // those of them that it has not looked after meanwhile. A lost hint costs that second.
-// More lanes than it reads make the ring due for a walk; a ring whose group turns out not
-// to be registered is dropped.
+// The same statement stands in for the other hints:
+//
+//	more lanes than it reads        the ring is due for a walk
+//	cursors were moved lately       the same, and the walk frees what it lists
+//	the queue has another deferral  its settings are read again
+//	no record as old as the ring    the ring is dropped
+//
+// A lane that went idle on the word of an ack or of a peer, not by a claim of its own, is
+// doubted: the word may have been about an earlier lease. The watch asks once for it by name.
 //
 // # Memory
 //
@@ -113,7 +120,8 @@
 // (TestMemoryPerLane, which fails above 64): 63.2 bytes a lane without its name, for
 // the slot (24.8), the index of names, the id and the index of ids. A name of 16
 // bytes adds 32, half of it the string header. A second group adds another 24.8. A
-// lane on the wheel takes 16 more, and so does one of a queue with a deferral.
+// lane on the wheel takes 16 more, and so does one of a queue with a deferral; a doubted
+// one takes 4.
 //
 // Bounds: 2,000,000 lanes a queue; a check-out is two allocations; a mark is none.
 package hotlist

@@ -3,7 +3,6 @@ package hotlist
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"math"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/store"
 )
 
 // Run does the list's work in the background until ctx ends.
@@ -116,74 +114,4 @@ func (l *List) nextOwed() time.Duration {
 		return 0
 	}
 	return max(time.Millisecond, time.Duration(next-now))
-}
-
-// watches looks after those who found nothing and wait.
-func (l *List) watches(ctx context.Context) {
-	every(ctx, WatchTick, nil, func(ctx context.Context) time.Duration {
-		if err := l.Look(ctx); err != nil && ctx.Err() == nil {
-			l.deps.Logger.WarnContext(ctx, "hot list could not watch for new work and will try again",
-				slog.String(logging.KeyComponent, component), logging.Err(err))
-		}
-		return 0
-	})
-}
-
-// Look marks the lanes written lately of the rings that somebody waits for. The watch does
-// so at intervals; others call it when they know that it is worth it. For rings that have
-// missed a look, since it failed or nobody waited, it goes back as far as their last one.
-func (l *List) Look(ctx context.Context) error {
-	if l == nil {
-		return nil
-	}
-	var steady, behind []*ring
-	now, longest := l.now(), time.Duration(0)
-	for _, r := range l.rings() {
-		switch gap := time.Duration(now - r.watched.Load()); {
-		case !r.awaited(now):
-		case gap < WatchTick*3/2:
-			steady = append(steady, r)
-		default:
-			behind, longest = append(behind, r), max(longest, gap)
-		}
-	}
-	return errors.Join(l.watch(ctx, steady, WatchSpan), l.watch(ctx, behind, min(longest+WatchSpan-WatchTick, watchSpanMax)))
-}
-
-// watch marks the lanes of some rings that were written within a span.
-func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) error {
-	var problems []error
-	for some := range slices.Chunk(rings, watchBatch) {
-		problems = append(problems, l.watchSome(ctx, some, span))
-	}
-	return errors.Join(problems...)
-}
-
-func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration) error {
-	asked := make([]store.HotlistRing, len(rings))
-	for i, r := range rings {
-		asked[i] = store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}
-	}
-	now := l.now()
-	rows, err := l.deps.Store.HotlistRecent(ctx, asked, span, watchLimit)
-	if err != nil {
-		return err
-	}
-	lists := make([][]store.PartitionRef, len(rings))
-	for i := range rows {
-		if r := rings[rows[i].Ring]; rows[i].Unregistered {
-			// An empty ring would keep its pops from the first contact that they owe.
-			r.queue.dropGroup(r.group)
-			continue
-		}
-		lists[rows[i].Ring] = append(lists[rows[i].Ring], rows[i].PartitionRef)
-	}
-	for i, refs := range lists {
-		rings[i].watched.Store(now)
-		if rings[i].absorb(refs, row) < len(refs) || len(refs) == watchLimit && !rings[i].walk.walking() {
-			rings[i].walk.owe()
-			kick(l.floor)
-		}
-	}
-	return nil
 }

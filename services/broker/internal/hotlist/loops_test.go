@@ -425,7 +425,7 @@ func (d *sharedDatabase) HotlistReseed(context.Context, uuid.UUID, string, strin
 	return d.pending(), nil
 }
 
-func (d *sharedDatabase) HotlistRecent(context.Context, []store.HotlistRing, time.Duration, int) ([]store.HotlistRow, error) {
+func (d *sharedDatabase) HotlistWatch(context.Context, []store.HotlistRing, [][]string, time.Duration, int) ([]store.HotlistSight, error) {
 	return nil, nil
 }
 

@@ -13,6 +13,7 @@ type ring struct {
 	batch uint32 // marks that end a window
 	subs  []sub
 	walk  walk
+	born  int64
 
 	ready   atomic.Int64  // slots that are ready
 	news    atomic.Int64  // messages announced
@@ -21,13 +22,15 @@ type ring struct {
 	rival   atomic.Int64  // when another broker was last heard to claim
 	hungry  atomic.Int64  // last check-out that found nothing
 	watched atomic.Int64  // last look of the watch
+	moved   atomic.Int64  // the last move of cursors that it has seen, in microseconds of the database
+	unnamed atomic.Bool   // a doubted lane has lost its number
 	armed   atomic.Bool   // in the list of rings with something on the wheel
 	used    atomic.Bool   // second chance of the idle sweep
 	dropped atomic.Bool   // forgotten: nothing done to it counts
 }
 
 func newRing(q *queue, group string) *ring {
-	r := &ring{queue: q, group: group, batch: uint32(q.list.cfg.WindowBatch), subs: make([]sub, q.list.cfg.Shards)}
+	r := &ring{queue: q, group: group, born: q.list.now(), batch: uint32(q.list.cfg.WindowBatch), subs: make([]sub, q.list.cfg.Shards)}
 	for i := range r.subs {
 		r.subs[i].ring, r.subs[i].shard, r.subs[i].head, r.subs[i].tail = r, int32(i), none, none
 	}

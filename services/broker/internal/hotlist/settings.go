@@ -15,6 +15,8 @@ type settings struct {
 	since         int64 // when the deferral came to be what it is
 }
 
+func nanoseconds(seconds int) int64 { return int64(seconds) * int64(time.Second) }
+
 // defers says whether lanes may hold messages that are not to be seen yet.
 func (o *settings) defers() bool { return o.window > 0 || o.delay > 0 }
 
@@ -75,8 +77,8 @@ func (q *queue) refresh(ctx context.Context) error {
 	}
 	o := &settings{read: now, since: was.since}
 	if found {
-		o.window = int64(time.Duration(read.WindowBuffer) * time.Second)
-		o.delay = int64(time.Duration(read.DelayedProcessing) * time.Second)
+		o.window = nanoseconds(read.WindowBuffer)
+		o.delay = nanoseconds(read.DelayedProcessing)
 	}
 	if o.window != was.window || o.delay != was.delay {
 		o.since = now

@@ -36,6 +36,8 @@ const (
 	// listed: marked by a row or a moved cursor, which count no messages, since the
 	// check-out.
 	listed
+	// doubted: among the doubts of its shard.
+	doubted
 )
 
 const none = -1 // no slot
@@ -68,6 +70,7 @@ type sub struct {
 	head, tail int32 // of the ready list
 	count      [states]int
 	heap       heap
+	doubts     []int32 // slots that were dismissed since the watch last looked
 }
 
 func (s *sub) slot(i int32) *slot {
@@ -162,11 +165,11 @@ func (s *sub) parked(v visit) bool {
 	return x.state == wheel && x.at == v.due
 }
 
-// clear forgets everything about a slot but its epoch.
+// clear forgets everything about a slot but its epoch, and that it is doubted.
 func (s *sub) clear(i int32) {
 	x := s.slots.at(i)
 	s.leave(x)
-	*x = slot{epoch: x.epoch}
+	*x = slot{epoch: x.epoch, flags: x.flags & doubted}
 	s.enter(x, idle, 0)
 	if i < s.seen.n {
 		*s.seen.at(i) = seen{}
@@ -267,14 +270,14 @@ func (s *sub) promote(i int32, now int64, o *settings) {
 	case x.state == inflight:
 		x.flags |= promoted
 	case x.state == ready && x.is(emptied) && !x.is(fresh):
-		s.clear(i)
+		s.dismiss(i)
 	case x.state != wheel || !x.is(leased):
 	case !x.is(emptied):
 		s.append(i, now)
 	case x.is(fresh):
 		s.place(i, now, o)
 	default:
-		s.clear(i)
+		s.dismiss(i)
 	}
 }
 

@@ -99,6 +99,9 @@ func (q *queue) collectSome(from int32) (gone []forgotten, more bool) {
 		if id := q.table.id(lane); id != uuid.Nil {
 			gone = append(gone, forgotten{lane, id})
 		}
+		for _, r := range q.rings {
+			r.unname(lane)
+		}
 		q.table.remove(lane)
 	}
 	return gone, to < q.table.names.n

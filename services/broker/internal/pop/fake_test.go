@@ -252,6 +252,16 @@ func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, 
 	return rows, nil
 }
 
+// HotlistWatch sees what HotlistRecent lists.
+func (f *fakeStore) HotlistWatch(ctx context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
+	rows, err := f.HotlistRecent(ctx, rings, within, limit)
+	sights := slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings))
+	for _, r := range rows {
+		sights[r.Ring].Lanes = append(sights[r.Ring].Lanes, r.PartitionRef)
+	}
+	return sights, err
+}
+
 // idOf is the id of a partition in what was written lately.
 func idOf(partition string) uuid.UUID { return uuid.NewSHA1(uuid.Nil, []byte(partition)) }
 

@@ -65,10 +65,8 @@ func (s *Service) glance(ctx context.Context, rings []ring) error {
 		return fmt.Errorf("look for messages written lately: %w", err)
 	}
 	lanes := make([][]store.PartitionRef, len(rings))
-	for i := range rows {
-		if r := &rows[i]; !r.Unregistered {
-			lanes[r.Ring] = append(lanes[r.Ring], r.PartitionRef)
-		}
+	for _, r := range rows {
+		lanes[r.Ring] = append(lanes[r.Ring], r.PartitionRef)
 	}
 	for i := range rings {
 		for _, w := range rings[i].watches {
