@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Whether one partition is asked for or more, in documents or in rows: equal queues
+// Whether one partition is asked for or more, row by row or as a set: equal queues
 // must give the same slices, verdicts and cursors.
 func TestOneLaneIsClaimedAsTheSetWouldClaimIt(t *testing.T) {
 	t.Parallel()
@@ -33,21 +33,20 @@ func TestOneLaneIsClaimedAsTheSetWouldClaimIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			one, set, rows := b.twin("one", c.before), b.twin("set", c.before), b.twin("rows", c.before)
+			one, set := b.twin("one", c.before), b.twin("set", c.before)
+			// A delay that has passed hides nothing, and is left to the set.
+			b.exec(`UPDATE queen.log_segments SET created_at = created_at - interval '2 seconds'`)
+			b.exec(`UPDATE queen.queues SET delayed_processing = greatest(delayed_processing, 1) WHERE name = 'set'`)
 			for i, p := range c.pops {
 				p.Tenant, p.Group, p.Worker, p.SubMode = store.DefaultTenant(), "g", "w", "all"
 				p.MaxPartitions = 1
-				first, err := b.store.PopListDocuments(t.Context(), "one", []string{"p"}, false, p)
-				require.NoError(t, err)
-				third, err := b.store.PopList(t.Context(), "rows", []string{"p"}, false, p)
+				first, err := b.store.PopList(t.Context(), "one", []string{"p"}, false, p)
 				require.NoError(t, err)
 				p.MaxPartitions = 2
-				second, err := b.store.PopListDocuments(t.Context(), "set", []string{"p"}, false, p)
+				second, err := b.store.PopList(t.Context(), "set", []string{"p"}, false, p)
 				require.NoError(t, err)
 				require.Equal(t, ordered(second), ordered(first), "pop %d", i)
 				require.Equal(t, b.cursor(set), b.cursor(one), "pop %d", i)
-				require.Equal(t, ordered(second), ordered(third), "pop %d", i)
-				require.Equal(t, b.cursor(set), b.cursor(rows), "pop %d", i)
 			}
 		})
 	}
@@ -81,7 +80,7 @@ func neutral(r store.PopListResult) store.PopListResult {
 		}
 	}
 	for i := range r.States {
-		r.States[i].Delayed = 0 // of which the form of documents says nothing
+		r.States[i].Delayed = min(r.States[i].Delayed, 1)
 		if !r.States[i].Until.IsZero() {
 			r.States[i].Until = r.States[i].Until.Truncate(1 << 62)
 		}

@@ -764,13 +764,8 @@ COMMIT;
 -- base offset). blobs holds the stored segments they are cut from, in
 -- the same order; in the place of one that the caller says it holds (p_known_*,
 -- by partition, base offset and creation time) it holds NULL. Nothing else of it
--- is read then but its first chunk. The arrays judge the lanes by position, for
--- the hot list.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
-DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN,
-                                              UUID[], BIGINT[], TIMESTAMPTZ[]);
-CREATE FUNCTION queen.log_pop_pack_v1(
+-- is read then but its first chunk.
+CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
     p_pids        UUID[],
     p_group       TEXT,
     p_budget      INTEGER,
@@ -780,17 +775,11 @@ CREATE FUNCTION queen.log_pop_pack_v1(
     p_max         INTEGER,
     p_sub_mode    TEXT,
     p_sub_from    TEXT,
-    p_skip_window BOOLEAN,
-    p_judge       BOOLEAN,
     p_known_pids  UUID[],
     p_known_bases BIGINT[],
     p_known_times TIMESTAMPTZ[],
     OUT meta      JSONB,
-    OUT blobs     BYTEA[],
-    OUT took      INTEGER[],
-    OUT took_last BIGINT[],
-    OUT rest      INTEGER[],
-    OUT rest_held BOOLEAN[]
+    OUT blobs     BYTEA[]
 )
 LANGUAGE plpgsql VOLATILE
 SET plan_cache_mode = force_generic_plan
@@ -799,14 +788,15 @@ AS $$
 BEGIN
     WITH claim AS MATERIALIZED (
         SELECT * FROM queen.log_pop_lanes_v1(p_pids, p_group, p_budget, p_lease, p_worker, p_auto_ack, p_max,
-                                             p_sub_mode, p_sub_from, p_skip_window, p_judge)
+                                             p_sub_mode, p_sub_from, FALSE, FALSE) AS c
+        WHERE c.r_kind = 'slice'
     ), lanes AS (
         SELECT c.r_ord, jsonb_build_object(
                    'partition', c.r_name, 'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
                    'segments', jsonb_agg(jsonb_build_object(
                        'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
                        'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS lane
-        FROM claim AS c WHERE c.r_kind = 'slice'
+        FROM claim AS c
         GROUP BY c.r_ord, c.r_name, c.r_pid, c.r_attempt
     )
     SELECT jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.lane ORDER BY l.r_ord) FROM lanes AS l), '[]')),
@@ -815,15 +805,10 @@ BEGIN
                                     SELECT 1 FROM unnest(p_known_pids, p_known_bases, p_known_times) AS k (pid, base, at)
                                     WHERE k.pid = c.r_pid AND k.base = c.r_base AND k.at = c.r_created_at)
                                 THEN c.r_blob END ORDER BY c.r_ord, c.r_base)
-               FROM claim AS c WHERE c.r_kind = 'slice'), '{}'),
-           array_agg(c.r_ord) FILTER (WHERE c.r_kind = 'took'), array_agg(c.r_last_offset) FILTER (WHERE c.r_kind = 'took'),
-           array_agg(c.r_ord) FILTER (WHERE c.r_kind IN ('idle', 'locked')),
-           array_agg(c.r_kind = 'locked') FILTER (WHERE c.r_kind IN ('idle', 'locked'))
-    INTO meta, blobs, took, took_last, rest, rest_held
-    FROM claim AS c;
+               FROM claim AS c), '{}')
+    INTO meta, blobs;
 END
 $$;
-COMMIT;
 
 -- The same answer as one document, each segment with its blob in base64, on one
 -- line: encode() breaks lines as MIME does.
@@ -870,7 +855,7 @@ AS $$
 BEGIN
     RETURN QUERY SELECT x.meta, x.blobs FROM queen.log_pop_pack_v1(
         ARRAY[queen.log_partition_id_v1(p_tenant, p_queue, p_partition)], p_group, p_budget, p_lease_seconds, p_worker,
-        p_auto_ack, 1, p_sub_mode, p_sub_from, FALSE, FALSE, p_known_pids, p_known_bases, p_known_times) AS x;
+        p_auto_ack, 1, p_sub_mode, p_sub_from, p_known_pids, p_known_bases, p_known_times) AS x;
 END
 $$;
 COMMIT;
@@ -1014,8 +999,7 @@ BEGIN
         LIMIT CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 512 ELSE GREATEST(4 * p_max, 64) END);
 
     SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
-        v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, FALSE, FALSE,
-        NULL, NULL, NULL) AS x;
+        v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, NULL, NULL, NULL) AS x;
 
     IF array_remove(v_seeding, NULL) <> '{}' THEN
         meta := meta || '{"seeding": true}';
@@ -1436,103 +1420,6 @@ END
 $$;
 COMMIT;
 
--- Claims from the caller's candidates and judges each one it comes to: took (with
--- lastOff), empty, or leased until a time. A candidate that gave nothing but has
--- offsets beyond its cursor is never called empty: a concurrent auto-acking pop
--- leaves no lease to see. It is looked at again after 250 ms, or sooner when
--- locked says that another transaction merely held its row. unseeded marks every
--- state while the group has no record for the queue: the caller then owes a
--- wildcard pop, which registers it. No provisioning, no bulk seed, no watermark.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_pop_swift_v1(UUID, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, BOOLEAN, BIGINT, UUID[], BIGINT[], TIMESTAMPTZ[]);
-DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID);
-DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
-                                              UUID[], BIGINT[], TIMESTAMPTZ[]);
-DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
-                                              UUID[], BIGINT[], TIMESTAMPTZ[], BIGINT);
-CREATE FUNCTION queen.log_pop_list_v1(
-    p_queue          TEXT,
-    p_group          TEXT,
-    p_partitions     TEXT[],
-    p_budget         INTEGER,
-    p_lease_seconds  INTEGER,
-    p_worker         TEXT,
-    p_auto_ack       BOOLEAN,
-    p_max_partitions INTEGER,
-    p_sub_mode       TEXT,
-    p_sub_from       TEXT,
-    p_skip_window    BOOLEAN DEFAULT FALSE,
-    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001',
-    p_known_pids     UUID[] DEFAULT NULL,
-    p_known_bases    BIGINT[] DEFAULT NULL,
-    p_known_times    TIMESTAMPTZ[] DEFAULT NULL,
-    p_max_bytes      BIGINT DEFAULT NULL
-)
-RETURNS TABLE (meta JSONB, blobs BYTEA[], states JSONB)
-LANGUAGE plpgsql VOLATILE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
-AS $$
-DECLARE
-    v_queue  UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    v_known  BOOLEAN;
-    v_names  TEXT[];
-    v_pids   UUID[];
-    v_pop    RECORD;
-    v_now    TIMESTAMPTZ;
-    v_again  JSONB;
-    v_common JSONB := '{}';
-BEGIN
-    IF p_max_bytes > 0 THEN
-        PERFORM set_config('queen.pop_max_bytes', p_max_bytes::TEXT, TRUE);
-    END IF;
-    v_known := v_queue IS NOT NULL AND queen.log_group_known_v1(p_tenant, v_queue, p_group);
-    SELECT array_agg(x.name ORDER BY x.ord), array_agg(p.id ORDER BY x.ord) INTO v_names, v_pids
-    FROM (SELECT u.name, min(u.ord) AS ord FROM unnest(p_partitions) WITH ORDINALITY AS u (name, ord)
-          WHERE u.name IS NOT NULL GROUP BY u.name) AS x
-    LEFT JOIN LATERAL queen.log_partition_named_v1(v_queue, x.name) AS p ON TRUE;
-    IF v_queue IS NULL OR v_names IS NULL THEN
-        RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[], '[]'::jsonb;
-        RETURN;
-    END IF;
-    IF NOT v_known THEN
-        v_common := '{"unseeded": true}';
-    END IF;
-    SELECT * INTO v_pop FROM queen.log_pop_pack_v1(
-        v_pids, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, p_skip_window, TRUE,
-        p_known_pids, p_known_bases, p_known_times);
-
-    -- Read again, in a snapshot after the claim.
-    v_now := clock_timestamp();
-    v_again := jsonb_build_object('s', 'leased', 'until', queen.iso_us_v1(v_now + interval '250 milliseconds'));
-    RETURN QUERY
-    SELECT v_pop.meta, v_pop.blobs, COALESCE(jsonb_agg(v_common || jsonb_build_object('p', s.name) || s.state), '[]')
-    FROM (
-        SELECT v_names[t.ord] AS name, jsonb_build_object('s', 'took', 'lastOff', t.last) AS state
-        FROM unnest(v_pop.took, v_pop.took_last) AS t (ord, last)
-        UNION ALL
-        SELECT v_names[t.ord], CASE
-            WHEN p.id IS NULL THEN '{"s": "empty"}'
-            WHEN c.worker_id IS NOT NULL AND c.lease_expires_at >= v_now
-                THEN jsonb_build_object('s', 'leased', 'until', queen.iso_us_v1(c.lease_expires_at))
-            WHEN p.last_offset > COALESCE(c.committed, -1)
-                THEN CASE WHEN t.held THEN v_again || '{"locked": true}' ELSE v_again END
-            WHEN NOT COALESCE(p_skip_window, FALSE) AND q.window_buffer > 0 AND (
-                SELECT g.created_at > v_now - make_interval(secs => q.window_buffer)
-                FROM queen.log_segments AS g WHERE g.partition_id = p.id ORDER BY g.base_offset DESC LIMIT 1) THEN v_again
-            ELSE '{"s": "empty"}' END
-        FROM unnest(v_pop.rest, v_pop.rest_held) AS t (ord, held)
-        LEFT JOIN queen.log_partitions AS p ON p.id = v_pids[t.ord]
-        LEFT JOIN queen.queues AS q ON q.id = p.queue_id
-        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-    ) AS s;
-END
-$$;
-COMMIT;
-
 -- Whether a caller says that it holds the segment of a lane and a time. The segments of a
 -- bundle share their time; without p_pids it counts in every lane.
 CREATE OR REPLACE FUNCTION queen.log_pop_known_v1(p_pid UUID, p_at TIMESTAMPTZ, p_pids UUID[], p_times TIMESTAMPTZ[])
@@ -1542,7 +1429,7 @@ AS $$
     SELECT p_at = ANY (p_times) AND (array_positions(p_times, p_at) && array_positions(p_pids, p_pid)) IS NOT FALSE
 $$;
 
--- What queen.log_pop_list_v1 does, in rows in place of documents. p_partitions names
+-- The claim of queen.log_pop_list_v1, in rows. p_partitions names
 -- no candidate twice. Kinds of rows:
 --   slice     a part of a segment to deliver, in serve order. r_ord is the place of
 --             the lane among the candidates. In the place of a blob that
@@ -1645,7 +1532,7 @@ COMMIT;
 -- row by row, so that it locks no lane and reads no segment beyond the budgets; a
 -- test holds it to the answers of the set. That it is chosen for any number of lanes
 -- rests on a loop on one session, with the commit, in us of processor time:
---   lanes and segments of each     log_pop_list_v1   this
+--   lanes and segments of each    the set, as JSON   this
 --    1, 1 of one message                        610    140
 --    4, 1 of one message                        700    210
 --   16, 1 of one message                       1120    350
@@ -1868,6 +1755,96 @@ END
 $$;
 COMMIT;
 
+-- Claims from the caller's candidates and judges each one it comes to: took (with
+-- lastOff), empty, or leased until a time. A candidate that gave nothing but has
+-- offsets beyond its cursor is never called empty: a concurrent auto-acking pop
+-- leaves no lease to see. It is looked at again after 250 ms, or sooner when
+-- locked says that another transaction merely held its row. unseeded marks every
+-- state while the group has no record for the queue: the caller then owes a
+-- wildcard pop, which registers it. No provisioning, no bulk seed, no watermark.
+--
+-- delayedUs of a leased one is how much longer the delay of its queue hides it. meta and
+-- blobs are as in log_pop_pack_v1, p_known_* as in log_pop_known_v1. work_mem
+-- holds the largest reply, which would be written to a file and read back.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_pop_swift_v1(UUID, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, BOOLEAN, BIGINT, UUID[], BIGINT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
+                                              UUID[], BIGINT[], TIMESTAMPTZ[]);
+DROP FUNCTION IF EXISTS queen.log_pop_list_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
+                                              UUID[], BIGINT[], TIMESTAMPTZ[], BIGINT);
+CREATE OR REPLACE FUNCTION queen.log_pop_list_v1(
+    p_queue          TEXT,
+    p_group          TEXT,
+    p_partitions     TEXT[],
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_skip_window    BOOLEAN DEFAULT FALSE,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001',
+    p_known_pids     UUID[] DEFAULT NULL,
+    p_known_times    TIMESTAMPTZ[] DEFAULT NULL,
+    p_max_bytes      BIGINT DEFAULT NULL
+)
+RETURNS TABLE (meta JSONB, blobs BYTEA[], states JSONB)
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET jit = off
+SET work_mem = '64MB'
+AS $$
+DECLARE
+    v_names  TEXT[] := '{}';
+    v_name   TEXT;
+    v_row    RECORD;
+    v_lane   INTEGER; -- the place of the last one that gave a slice
+    v_common TEXT := '';
+    -- The documents are written as text: jsonb_build_object looks up the types of its
+    -- arguments for every row.
+    v_meta   TEXT[] := '{}';
+    v_states TEXT[] := '{}'; -- by the place of the candidate, without their closing braces
+BEGIN
+    FOREACH v_name IN ARRAY COALESCE(p_partitions, '{}') LOOP
+        IF v_name IS NOT NULL AND v_name <> ALL (v_names) THEN
+            v_names := v_names || v_name;
+        END IF;
+    END LOOP;
+    blobs := '{}';
+    FOR v_row IN
+        SELECT * FROM queen.log_pop_span_v1(p_queue, p_group, v_names, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions,
+                                            p_sub_mode, p_sub_from, p_skip_window, p_tenant, p_max_bytes, p_known_times, p_known_pids)
+    LOOP
+        v_name := to_json(v_names[v_row.r_ord])::text;
+        IF v_row.r_kind = 'slice' THEN
+            v_meta := v_meta || concat(
+                CASE WHEN v_row.r_ord = v_lane THEN ',' ELSE concat(CASE WHEN v_lane > 0 THEN ']},' END,
+                    '{"partition":', v_name, ',"partitionId":"', v_row.r_pid, '","deliveryAttempt":', v_row.r_attempt, ',"segments":[') END,
+                '{"seq":', v_row.r_base, ',"startOff":', v_row.r_start_idx, ',"take":', v_row.r_take, ',"msgCount":', v_row.r_msg_count,
+                ',"createdAt":"', queen.iso_us_v1(v_row.r_created_at), '"}');
+            blobs := blobs || v_row.r_blob;
+            v_lane := v_row.r_ord;
+        END IF;
+        IF v_row.r_last_offset IS NOT NULL THEN
+            v_states[v_row.r_ord] := concat('{"p":', v_name, ',"s":"took","lastOff":', v_row.r_last_offset);
+        ELSIF v_row.r_kind = 'empty' THEN
+            v_states[v_row.r_ord] := concat('{"p":', v_name, ',"s":"empty"');
+        ELSIF v_row.r_until IS NOT NULL THEN
+            v_states[v_row.r_ord] := concat('{"p":', v_name, ',"s":"leased","until":"', queen.iso_us_v1(v_row.r_until), '"',
+                CASE WHEN v_row.r_kind = 'locked' THEN ',"locked":true' WHEN v_row.r_base > 0 THEN ',"delayedUs":' || v_row.r_base END);
+        ELSIF v_row.r_kind = 'unseeded' THEN
+            v_common := ',"unseeded":true';
+        END IF;
+    END LOOP;
+    meta := concat('{"partitions":[', array_to_string(v_meta, ''), CASE WHEN v_lane > 0 THEN ']}' END, ']}')::jsonb;
+    states := concat('[', NULLIF(array_to_string(v_states, v_common || '},'), '') || v_common || '}', ']')::jsonb;
+    RETURN NEXT;
+END
+$$;
+COMMIT;
+
 -- Probably pending partitions, leased ones included, by keyset in id order.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_reseed_v1(TEXT, TEXT, UUID, INTEGER, UUID);
@@ -1993,3 +1970,6 @@ $$;
 DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_seed_group_v1(TEXT, TEXT, UUID, INTEGER, UUID);
 DROP FUNCTION IF EXISTS queen.log_seed_page_v1(UUID, TEXT, TEXT, TIMESTAMPTZ, BOOLEAN, UUID, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN,
+                                              UUID[], BIGINT[], TIMESTAMPTZ[]);

@@ -14,8 +14,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Both list pops must give the same slices, verdicts and cursors. One works row by
-// row and the other on sets; what they are given here are pairs of equal queues.
+// Both claims of a list pop must give the same slices, verdicts and cursors. One works row
+// by row, the other on sets; they are given pairs of queues that are equal but for a delay
+// which has passed, and which only the set can apply.
 func TestBothListPopsClaimTheSame(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -23,6 +24,7 @@ func TestBothListPopsClaimTheSame(t *testing.T) {
 		rng := rand.New(rand.NewPCG(7, uint64(n)))
 		queues := [2]string{fmt.Sprintf("rows-%d", n), fmt.Sprintf("sets-%d", n)}
 		names := b.mirrored(rng, queues)
+		b.option(queues[1], "delayed_processing", 1)
 		for i := range 4 {
 			p := store.Pop{
 				Tenant: store.DefaultTenant(), Group: "g", Worker: fmt.Sprint("w", i), SubMode: "all",
@@ -33,7 +35,7 @@ func TestBothListPopsClaimTheSame(t *testing.T) {
 			skip := rng.IntN(2) == 0
 			rows, err := b.store.PopList(t.Context(), queues[0], names, skip, p)
 			require.NoError(t, err)
-			sets, err := b.store.PopListDocuments(t.Context(), queues[1], names, skip, p)
+			sets, err := b.store.PopList(t.Context(), queues[1], names, skip, p)
 			require.NoError(t, err)
 			require.Equal(t, ordered(sets), ordered(rows), "queue %d, pop %d: %+v", n, i, p)
 			require.Equal(t, b.readings(queues[1]), b.readings(queues[0]), "queue %d, pop %d: %+v", n, i, p)
@@ -218,7 +220,18 @@ func TestListPopLeavesOutWhatTheCallerHolds(t *testing.T) {
 	b.expire(all.PartitionID)
 	b.option("q", "delayed_processing", 1)
 	require.Equal(t, again.Segments, b.list("q", []string{"p"}, p).Claimed[0].Segments, "also by the statements of the set")
-	p.Known = []store.KnownSegment{{CreatedAt: "yesterday"}}
+	p.Known = []store.KnownSegment{{CreatedAt: "no time"}}
 	_, err := b.store.PopList(t.Context(), "q", []string{"p"}, false, p)
 	require.Error(t, err)
+}
+
+func TestListPopQuotesEveryName(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	const odd = "\"},{\\ \n\u00e9"
+	b.start(b.lay("q", odd, laid{0, 2, hour, nil}), "g", -1)
+	r := b.list("q", []string{odd + odd, odd, odd}, listArgs(100, 4))
+	require.Equal(t, []span{{odd, 0, 1}}, spans(r.Claimed))
+	require.Equal(t, map[string]string{odd: "took", odd + odd: "empty"}, states(r))
+	require.True(t, r.Unseeded)
 }
