@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -25,15 +26,19 @@ func (s *Store) popRow(ctx context.Context, name string, maxBytes int64, call st
 	})
 }
 
-// pop runs one call that answers (meta, blobs).
+// pop runs one call that answers (meta, blobs, its time).
 func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args ...any) (popAnswer, error) {
 	var text []byte
+	var began time.Time
 	answer := popAnswer{name: name}
-	if err := s.popRow(ctx, name, p.MaxBytes, call, args, &text, &answer.blobs); err != nil {
+	if err := s.popRow(ctx, name, p.MaxBytes, call, args, &text, &answer.blobs, &began); err != nil {
 		return answer, err
 	}
 	if err := json.Unmarshal(text, &answer.meta); err != nil {
 		return answer, fmt.Errorf("%s: %w: %w", name, errAnswer, err)
+	}
+	if p.Began != nil {
+		*p.Began = began
 	}
 	if answer.meta.Seeding && p.Seeding != nil {
 		p.Seeding()
@@ -46,7 +51,7 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) ([]Popped, error) {
 	k := knownColumns(p.Known)
 	answer, err := s.pop(ctx, "pop partition", p,
-		`SELECT meta, blobs FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
+		`SELECT meta, blobs, now() FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
 		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
 		k.partitions, k.bases, k.times)
 	if err != nil {
@@ -60,7 +65,7 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 // its first contact; see Pop.Seeding for a queue of very many partitions.
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
 	answer, err := s.pop(ctx, "pop queue", p,
-		`SELECT meta, blobs FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
+		`SELECT meta, blobs, now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
 		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant)
 	if err != nil {
 		return nil, err
@@ -95,7 +100,7 @@ func (s *Store) SeedNext(ctx context.Context) (more bool, err error) {
 // (log_pop_discover_bin_v1). An empty label matches every queue.
 func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) ([]Popped, error) {
 	answer, err := s.pop(ctx, "pop discovery", p,
-		`SELECT meta, blobs FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
+		`SELECT meta, blobs, now() FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
 		namespace, task, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant)
 	if err != nil {
 		return nil, err

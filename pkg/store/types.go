@@ -99,6 +99,8 @@ type Pop struct {
 	// Seeding is called by PopWildcard and PopDiscover when SeedNext has cursors of the group
 	// to make. It may be nil: a partition that has messages gets its cursor when it is claimed.
 	Seeding func()
+	// Began, unless nil, is set to the time of the pop on the database's clock; not by PopList.
+	Began *time.Time
 }
 
 // KnownSegment names one stored segment and its content: a partition id is never

@@ -26,7 +26,7 @@ type poll struct {
 	req      Request
 	worker   string
 	deadline time.Time // of a waiting request, else zero
-	looked   time.Time // first, at its one partition
+	looked   time.Time // first, at its one partition; by the clock that stamps the messages
 
 	held  []ahead // segments that need not be sent
 	body  []byte  // the reply, once something was claimed
@@ -144,6 +144,9 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 	switch p.req.Route {
 	case Specific:
 		args.Known, args.SubFrom = p.known(p.req.Partition), p.startsFrom()
+		if p.looked.IsZero() {
+			args.Began = &p.looked
+		}
 		return p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 	case Discover:
 		return p.Store.PopDiscover(ctx, p.req.Query.Namespace, p.req.Query.Task, args)
@@ -156,10 +159,7 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 // no cursor there. "Now" is the first look: a partition that is made while the pop waits
 // holds the very messages that it waits for.
 func (p *poll) startsFrom() string {
-	switch q := &p.req.Query; {
-	case p.looked.IsZero():
-		p.looked = time.Now()
-	case q.SubFrom == "now", q.SubFrom == "" && q.SubMode == wire.ModeNew:
+	if q := &p.req.Query; !p.looked.IsZero() && (q.SubFrom == "now" || q.SubFrom == "" && q.SubMode == wire.ModeNew) {
 		return p.looked.UTC().Format(time.RFC3339Nano)
 	}
 	return p.req.Query.SubFrom
