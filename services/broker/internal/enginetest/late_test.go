@@ -52,6 +52,19 @@ func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 	}
 }
 
+func TestALateBatchMayRepeatAnID(t *testing.T) {
+	t.Parallel()
+	e := setup(t)
+	e.configure("q", `{"dedupWindowSeconds":0}`)
+	for _, id := range []string{"a", "b", "a"} {
+		e.queued(item("q", "p", id))
+	}
+	ms := e.popped("q", batch(3))
+	e.exec(`DELETE FROM queen.log_txns`)
+	require.False(t, e.completes([]message{ms[0], ms[1], ms[1]}))
+	require.True(t, e.completes(ms))
+}
+
 // leaseAcrossSegments leases a1, a2 and b0 of two segments, and answers messages of that
 // lease with the ids that are asked for.
 func (e *engine) leaseAcrossSegments(queue string, named []string) (ms []message) {

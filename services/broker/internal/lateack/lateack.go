@@ -3,8 +3,8 @@
 //
 // The broker that delivered the batch knows it by its registry. Any other one, and one
 // without a registry, comes to the same answer here, by the ids in the stored segments.
-// So a group that lags or replays gets on, whichever broker its acks reach. Parts of such
-// a batch, and acks that name no lease, stay unresolvable.
+// So a group that lags or replays gets on, whichever broker its acks reach. An ack that
+// does not complete the batch, or names no lease, stays unresolvable.
 package lateack
 
 import (
@@ -21,6 +21,7 @@ import (
 type Store interface {
 	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)
 	PurgedSpan(ctx context.Context, partition uuid.UUID, first, last int64) (segments []store.Segment, purged bool, err error)
+	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
 	AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
 }
 
@@ -70,18 +71,21 @@ func (r *Resolver) Settle(ctx context.Context, a Ack, out *store.AckOutcome) (bo
 	}
 	row := store.AckRow{PartitionID: a.PartitionID, Group: a.Group, Worker: a.Worker, End: end, Count: len(a.Hashes)}
 	done, err := r.store.AckWhole(ctx, []store.AckRow{row}, true)
+	if err != nil && store.Ambiguous(err) {
+		// The answer is lost; a cursor at the end of the batch proves the commit.
+		if committed, found, _ := r.store.Cursor(ctx, a.PartitionID, a.Group); found && committed >= end {
+			return true, nil
+		}
+	}
 	return err == nil && done[0].OK, err
 }
 
 // names says whether an ack names each of the messages that end at an offset once. Of
 // those that retention has taken since their delivery only the number can be compared.
 func (r *Resolver) names(ctx context.Context, a Ack, end int64) (bool, error) {
-	left := make(map[[segment.HashSize]byte]bool, len(a.Hashes))
+	left := make(map[[segment.HashSize]byte]int, len(a.Hashes))
 	for _, h := range a.Hashes {
-		left[h] = true
-	}
-	if len(left) < len(a.Hashes) {
-		return false, nil // design rule 16
+		left[h]++
 	}
 	first := end - int64(len(a.Hashes)) + 1
 	segments, purged, err := r.store.PurgedSpan(ctx, a.PartitionID, first, end)
@@ -93,7 +97,8 @@ func (r *Resolver) names(ctx context.Context, a Ack, end int64) (bool, error) {
 		from, to := max(first, s.Base), min(end, s.End)
 		err := r.reader.Unpack(s.Blob, int(from-s.Base), int(to-from+1), func(_ int, f segment.Frame) error {
 			h := segment.Hash(f.TransactionID)
-			named, left[h] = named && left[h], false
+			left[h]--
+			named = named && left[h] >= 0
 			return nil
 		})
 		if err != nil {
