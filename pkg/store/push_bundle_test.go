@@ -115,3 +115,31 @@ func TestSuspectsAreReadBelowTheMark(t *testing.T) {
 	require.Equal(t, store.PushDuplicate, b.push(suspected(segment("q", "p", 3), 99, 0))[0].Status, "a mark that does not count: the whole window is probed")
 	require.Equal(t, store.PushQueued, b.push(suspected(segment("q", "p", 9), 3, 0, 2, 3))[0].Status)
 }
+
+// Versions of a lane's row pile up behind an open transaction. A duplicate takes the lock
+// and writes nothing, so that what it reads is what the lock costs.
+func TestRule13ALaneIsLockedWithoutReadingItsOldVersions(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.queued(segment("q", "a", 1))
+	b.queued(segment("q", "b", 1))
+	b.exec(`DO $$
+	DECLARE
+		c_table CONSTANT OID := 'queen.log_partitions'::regclass;
+		v RECORD;
+		v_read BIGINT;
+	BEGIN
+		FOR i IN 1..2000 LOOP
+			UPDATE queen.log_partitions SET last_offset = last_offset;
+		END LOOP;
+		FOR v IN SELECT w.wait, l.* FROM (VALUES (0), (20)) AS w (wait), generate_series(1, 2) AS n, LATERAL (
+			SELECT array_agg(t.partition_id) AS pids, array_agg(1) AS counts, array_agg(t.hashes) AS hashes
+			FROM (SELECT * FROM queen.log_txns LIMIT n) AS t) AS l
+		LOOP
+			v_read := pg_stat_get_xact_blocks_fetched(c_table);
+			PERFORM queen.log_push_lanes_v1(v.pids, v.counts, v.hashes, NULL, v.hashes, NULL, NULL, NULL, p_wait_ms => v.wait);
+			v_read := pg_stat_get_xact_blocks_fetched(c_table) - v_read;
+			ASSERT v_read BETWEEN 1 AND 15, format('%s pages for %s lanes, waiting %s ms', v_read, cardinality(v.pids), v.wait);
+		END LOOP;
+	END $$`)
+}

@@ -141,6 +141,9 @@ func (f *fakeStore) PopWildcard(_ context.Context, queue string, p store.Pop) ([
 }
 
 func (f *fakeStore) PopSpecific(_ context.Context, queue, partition string, p store.Pop) ([]store.Popped, error) {
+	if p.Began != nil {
+		*p.Began = time.Now().Add(-time.Hour) // its clock is not the broker's
+	}
 	return f.claim("specific", queue, partition, p)
 }
 

@@ -335,3 +335,18 @@ func TestMinPopWaitDoesNotDelayTheFirstContactOfAGroup(t *testing.T) {
 		<-out
 	})
 }
+
+func TestNowIsTheFirstLookByTheClockOfTheDatabase(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, pop.Config{})
+		req := pop.Request{Tenant: tenant, Route: pop.Specific, Queue: "q", Partition: "p", Query: query(true, 5*time.Second)}
+		req.Query.SubFrom = "now"
+		first := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339Nano)
+		require.NoError(t, (<-b.start(t.Context(), req)).err)
+		synctest.Wait()
+		for i, want := range []string{"now", first, first} {
+			require.Equal(t, want, b.store.calls[i].args.SubFrom)
+		}
+	})
+}
