@@ -68,23 +68,24 @@ func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration)
 		return err
 	}
 	for i := range sights {
-		rings[i].see(&sights[i], now)
+		err = errors.Join(err, rings[i].see(ctx, &sights[i], now))
 	}
-	return nil
+	return err
 }
 
 // see does what the hints would have done that tell of a sight, which was asked for at a time.
-func (r *ring) see(s *store.HotlistSight, asked int64) {
+func (r *ring) see(ctx context.Context, s *store.HotlistSight, asked int64) (err error) {
 	q := r.queue
 	r.watched.Store(asked)
 	if replaced := s.Age > 0 && int64(s.Age) < asked-r.born; replaced || !s.Registered {
 		// The group that the ring was made for is deleted. An empty ring would keep the pops
 		// of the next one from their first contact, and from its backlog.
 		q.dropGroup(r.group)
-		return
+		return nil
 	}
 	if o := q.options(); o.delay != nanoseconds(s.DelayedProcessing) || o.window != nanoseconds(s.WindowBuffer) {
-		q.list.Changed(q.tenant, q.queue)
+		q.distrust()
+		err = q.refresh(ctx) // here: the floor may be busy with a long walk
 	}
 	if at := s.MovedAt.UnixMicro(); !s.MovedAt.IsZero() && r.moved.Swap(at) != at {
 		q.turned(r.group)
@@ -92,6 +93,7 @@ func (r *ring) see(s *store.HotlistSight, asked int64) {
 	if r.absorb(s.Lanes, row) < len(s.Lanes) || len(s.Lanes) >= watchLimit && !r.walk.walking() {
 		r.oweWalk()
 	}
+	return err
 }
 
 // oweWalk has a walk find what the watch cannot.
