@@ -63,8 +63,10 @@ CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
     subscription_mode      TEXT NOT NULL,
     subscription_timestamp TIMESTAMPTZ NOT NULL,
     created_at             TIMESTAMPTZ NOT NULL DEFAULT now(),
-    -- The next page of lanes to make cursors in (log_seed_next_v1); NULL: none is left.
+    -- The next page of lanes to make cursors in (log_seed_next_v1), and the subscription
+    -- that all pages go by, should it be changed meanwhile; both NULL when none is left.
     seed_page              SMALLINT,
+    seed_from              TIMESTAMPTZ,
     -- When an operator last moved or removed cursors of the group; NULL: never.
     moved_at               TIMESTAMPTZ,
     CONSTRAINT cgm_identity_uk UNIQUE NULLS NOT DISTINCT
@@ -74,12 +76,13 @@ CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
 -- The columns of generation 5, for a table that lacks them.
 DO $$
 BEGIN
-    IF 2 > (
+    IF 3 > (
         SELECT count(*) FROM pg_catalog.pg_attribute
-        WHERE attrelid = 'queen.consumer_groups_metadata'::regclass AND attname IN ('seed_page', 'moved_at')
+        WHERE attrelid = 'queen.consumer_groups_metadata'::regclass AND attname IN ('seed_page', 'seed_from', 'moved_at')
     ) THEN
         ALTER TABLE queen.consumer_groups_metadata
             ADD COLUMN IF NOT EXISTS seed_page SMALLINT,
+            ADD COLUMN IF NOT EXISTS seed_from TIMESTAMPTZ,
             ADD COLUMN IF NOT EXISTS moved_at TIMESTAMPTZ;
     END IF;
 END

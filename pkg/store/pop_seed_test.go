@@ -87,3 +87,23 @@ func TestADeletedGroupIsSeededNoFurther(t *testing.T) {
 		require.Zero(t, b.seedRest())
 	}
 }
+
+func TestOperatorsMeetOwedCursorsAsIfTheyWereThere(t *testing.T) {
+	t.Parallel()
+	for change, want := range map[string][]span{
+		`update_consumer_group_subscription_v1('g', now())`:      {{"last", 0, 0}},
+		`update_consumer_group_subscription_v1('g', 'epoch')`:    {{"last", 0, 0}},
+		`log_seek_partition_v1('g', 'q', 'old', FALSE, 'epoch')`: {{"last", 0, 0}, {"old", 0, 0}},
+	} {
+		for _, paged := range []bool{false, true} {
+			b := setupPop(t)
+			b.subscribeAmong(seededAtOnce + 1)
+			b.queued(segment("q", "last", 1))
+			b.exec(`SELECT queen.` + change)
+			if paged {
+				b.seedRest()
+			}
+			require.ElementsMatch(t, want, b.wildcard("q", listArgs(5, 5)), "%s, paged: %t", change, paged)
+		}
+	}
+}

@@ -181,7 +181,7 @@ DECLARE
 BEGIN
     SELECT q.tenant_id, q.namespace, q.task INTO v_queue FROM queen.queues AS q WHERE q.id = p_queue_id;
     RETURN QUERY
-    SELECT TRUE, m.subscription_mode, m.subscription_timestamp
+    SELECT TRUE, m.subscription_mode, COALESCE(m.seed_from, m.subscription_timestamp)
     FROM queen.consumer_groups_metadata AS m
     WHERE m.tenant_id = v_queue.tenant_id AND m.consumer_group = p_group AND m.queue_id = p_queue_id
       AND m.partition_name = '' AND m.namespace = '' AND m.task = '';
@@ -312,6 +312,7 @@ AS $$
 DECLARE
     c_most   CONSTANT INTEGER := 10000;
     v_stored RECORD;
+    v_paged  BOOLEAN;
     v_pids   UUID[];
     v_mode   TEXT;
     v_at     TIMESTAMPTZ;
@@ -332,10 +333,12 @@ BEGIN
         v_tail := TRUE;
     END IF;
     v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT c_most + 1);
-    INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page)
-    VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN cardinality(v_pids) > c_most THEN 0 END)
+    v_paged := cardinality(v_pids) > c_most;
+    INSERT INTO queen.consumer_groups_metadata
+        (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from)
+    VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN v_paged THEN 0 END, CASE WHEN v_paged THEN v_at END)
     ON CONFLICT DO NOTHING;
-    IF FOUND AND cardinality(v_pids) <= c_most THEN
+    IF FOUND AND NOT v_paged THEN
         PERFORM queen.log_seed_lanes_v1(v_pids, p_group, v_at, v_mode = 'new' AND v_tail);
     END IF;
     RETURN TRUE;
@@ -356,8 +359,7 @@ RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-    RETURN (SELECT CASE WHEN p_group = '__QUEUE_MODE__' THEN '-infinity' ELSE m.subscription_timestamp END
-            FROM queen.consumer_groups_metadata AS m
+    RETURN (SELECT m.seed_from FROM queen.consumer_groups_metadata AS m
             WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group AND m.seed_page IS NOT NULL);
 END
 $$;
@@ -376,7 +378,7 @@ AS $$
                 ELSE p_written >= p_from OR queen.log_seed_offset_v1(p_pid, p_log_start, p_last, p_from) < p_last END
 $$;
 
--- Seeds one page of the oldest record that owes any, and answers whether to call again: not
+-- Seeds one page of any record that owes some, and answers whether to call again: not
 -- when nothing is owed, nor while another caller is at it. Any broker can go on where one
 -- has stopped. First contacts with the lanes of all other pages go on meanwhile; a seek or
 -- a deletion of the group is before or after.
@@ -391,11 +393,15 @@ DECLARE
     v_byte  TEXT;
 BEGIN
     SELECT m.id, m.queue_id, m.consumer_group AS name INTO v_group
-    FROM queen.consumer_groups_metadata AS m WHERE m.seed_page IS NOT NULL ORDER BY m.created_at LIMIT 1;
+    FROM queen.consumer_groups_metadata AS m
+    JOIN queen.queues AS q ON q.id = m.queue_id
+    WHERE m.seed_page IS NOT NULL
+    ORDER BY random() -- so that none waits for all pages of another
+    LIMIT 1
+    FOR KEY SHARE OF q SKIP LOCKED;
     IF NOT FOUND THEN
         RETURN FALSE;
     END IF;
-    PERFORM 1 FROM queen.queues AS q WHERE q.id = v_group.queue_id FOR KEY SHARE;
     PERFORM pg_advisory_xact_lock_shared(queen.log_registration_key_v1(v_group.queue_id, v_group.name));
     SELECT m.seed_page INTO v_page FROM queen.consumer_groups_metadata AS m WHERE m.id = v_group.id FOR NO KEY UPDATE SKIP LOCKED;
     IF v_page IS NULL THEN -- held, or done or deleted meanwhile
@@ -408,7 +414,9 @@ BEGIN
         ARRAY(SELECT p.id FROM queen.log_partitions AS p
               WHERE p.id BETWEEN rpad(v_byte, 32, '0')::uuid AND rpad(v_byte, 32, 'f')::uuid AND (p.queue_id = v_group.queue_id) IS TRUE),
         v_group.name, queen.log_seeding_from_v1(v_group.queue_id, v_group.name), FALSE);
-    UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULLIF(v_page + 1, 256) WHERE m.id = v_group.id;
+    UPDATE queen.consumer_groups_metadata AS m
+    SET seed_page = CASE WHEN v_page < 255 THEN v_page + 1 END, seed_from = CASE WHEN v_page < 255 THEN m.seed_from END
+    WHERE m.id = v_group.id;
     RETURN TRUE;
 END
 $$;
@@ -1541,10 +1549,8 @@ COMMIT;
 --    4, 2 of 100 messages                       980    370
 --   16, 2 of 100 messages                      4200    950
 --   64, 2 of 100 messages                     16300   2600
--- Reading all within the budgets at once, by running sums over them, or gathering
--- the segments in arrays, which copies each blob several times, takes longer with
--- any number: 290, 340, 500 and 1130 us for segments of one message, 9000 for 64
--- lanes of large ones.
+-- The documents of log_pop_list_v1 come on top of that (BenchmarkPopList): about 15 us a
+-- segment, and 3 us for each KB of blobs that the caller does not hold.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_span_v1(TEXT, TEXT, TEXT[], INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, UUID,
                                               BIGINT, TIMESTAMPTZ[]);
@@ -1967,9 +1973,11 @@ END
 $$;
 
 -- What earlier generations had goes last, when nothing above calls it any more.
+BEGIN;
 DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_seed_group_v1(TEXT, TEXT, UUID, INTEGER, UUID);
 DROP FUNCTION IF EXISTS queen.log_seed_page_v1(UUID, TEXT, TEXT, TIMESTAMPTZ, BOOLEAN, UUID, INTEGER);
 DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN,
                                               UUID[], BIGINT[], TIMESTAMPTZ[]);
+COMMIT;

@@ -131,7 +131,7 @@ BEGIN
     SELECT DISTINCT ON (g.consumer_group) g.consumer_group,
            CASE WHEN g.consumer_group = '__QUEUE_MODE__' THEN '-infinity' ELSE g.subscription_timestamp END
     FROM (
-        SELECT m.consumer_group, m.subscription_timestamp, TRUE AS own, m.seed_page
+        SELECT m.consumer_group, COALESCE(m.seed_from, m.subscription_timestamp) AS subscription_timestamp, TRUE AS own, m.seed_page
         FROM queen.consumer_groups_metadata AS m
         WHERE m.queue_id = p_queue_id AND m.partition_name = '' AND m.namespace = '' AND m.task = ''
         UNION ALL

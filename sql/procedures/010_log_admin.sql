@@ -40,13 +40,15 @@ $$;
 
 -- Ends a change of the cursors of a group in a queue. Lanes may be pending now that were not
 -- written lately: the watch of the hot list learns that from the record, and the candidate
--- scan from the loss of its watermark.
+-- scan from the loss of its watermark. The stamp comes after all waiting: the watch looks
+-- back for seconds only.
 CREATE OR REPLACE FUNCTION queen.log_group_moved_v1(p_queue_id UUID, p_group TEXT)
 RETURNS VOID
 LANGUAGE sql VOLATILE
 AS $$
-    UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp() WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group;
+    SELECT 1 FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group FOR NO KEY UPDATE;
     DELETE FROM queen.consumer_watermarks AS w WHERE w.queue_id = p_queue_id AND w.consumer_group = p_group;
+    UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp() WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group;
 $$;
 
 -- Moves the cursors of a group in some lanes, whose rows the caller holds, given
@@ -246,7 +248,8 @@ BEGIN
         FOR UPDATE OF c);
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
     IF p_after = '00000000-0000-0000-0000-000000000000' THEN
-        UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL WHERE m.queue_id = v_queue AND m.consumer_group = p_group;
+        UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL, seed_from = NULL
+        WHERE m.queue_id = v_queue AND m.consumer_group = p_group;
     END IF;
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
 
@@ -311,6 +314,7 @@ BEGIN
     WHERE q.tenant_id = p_tenant AND q.name = ANY (v_queues)
     ORDER BY c.partition_id
     FOR UPDATE OF c;
+    PERFORM 1 FROM queen.consumer_groups_metadata AS m WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group ORDER BY m.id FOR UPDATE;
 
     SELECT * INTO v_step FROM queen.log_delete_group_step_v1(
         p_group, NULL, p_delete_metadata, p_tenant, '00000000-0000-0000-0000-000000000000', 2147483647, 0);

@@ -21,7 +21,7 @@ AS $$
 $$;
 
 -- Sets where a group starts in the partitions that it has not touched yet, on all
--- its registrations. It moves no cursor.
+-- its registrations. It moves no cursor, nor those that pages still owe.
 CREATE OR REPLACE FUNCTION queen.update_consumer_group_subscription_v1(
     p_group     TEXT,
     p_timestamp TIMESTAMPTZ,
