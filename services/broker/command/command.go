@@ -29,12 +29,12 @@ const usage = `usage: broker [migrate | check | version]
 Settings are environment variables; see the README.
 `
 
-// gcPercent lets the heap triple between collections, and gcFloor lets it grow to so
+// gcPercent is what the heap grows by between collections, and gcFloor lets it grow to so
 // many bytes in any case, unless GOGC says otherwise. Most of what a broker allocates
 // lives as long as a request: measured, a fifth of its processor time under pushes and
 // pops of 100 messages.
 const (
-	gcPercent = 200
+	gcPercent = 150
 	gcFloor   = 64 << 20
 )
 
