@@ -79,7 +79,7 @@ func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partit
 	r := a.named(Release{
 		Tenant: tenant, PartitionID: partitionID, Group: group, Queue: queue, Partition: partition, Full: full,
 	})
-	a.Local.Released(r)
+	a.released(r, false)
 	if a.Peers != nil {
 		a.Peers.Released(r)
 	}

@@ -57,7 +57,7 @@ func (h hotList) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	h.note("hot repair %s of %s", g, q)
 	return errRepair
 }
-func (h hotList) Promote(id uuid.UUID, g string)           { h.note("hot promote %d of %s", id[15], g) }
+func (h hotList) Promote(id uuid.UUID, g string, _ bool)   { h.note("hot promote %d of %s", id[15], g) }
 func (h hotList) Changed(_ uuid.UUID, q string)            { h.note("hot changed %s", q) }
 func (h hotList) DropQueue(_ uuid.UUID, q string)          { h.note("hot drop %s", q) }
 func (w waker) Wake(_ uuid.UUID, q, p string)              { w.note("wake %s/%s", q, p) }

@@ -36,8 +36,9 @@ type HotList interface {
 	// forgets it.
 	Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error
 	DropGroup(tenant uuid.UUID, queue, group string)
-	// Promote ends the wait for the lease of a group on a partition.
-	Promote(partition uuid.UUID, group string)
+	// Promote ends the wait for the lease of a group on a partition; heard says that a
+	// peer has told of it.
+	Promote(partition uuid.UUID, group string, heard bool)
 	// Changed has the settings of a queue read again, DropQueue forgets it.
 	Changed(tenant uuid.UUID, queue string)
 	DropQueue(tenant uuid.UUID, queue string)
@@ -89,13 +90,16 @@ func (l *Local) Taken(t hotlist.Taking) {
 	}
 }
 
-// Released ends the wait of everybody whom the lease kept from the lane. The
+// Released is for a lease that has ended at a peer.
+func (l *Local) Released(r Release) { l.released(r, true) }
+
+// released ends the wait of everybody whom the lease kept from the lane. The
 // hot list alone would not do: it does not know the lanes that only pops of
 // one partition use.
-func (l *Local) Released(r Release) {
+func (l *Local) released(r Release, heard bool) {
 	r = l.named(r)
 	if l.HotList != nil {
-		l.promote(r)
+		l.promote(r, heard)
 	}
 	switch {
 	case r.Queue == "" && r.Partition == "":
@@ -110,14 +114,14 @@ func (l *Local) Released(r Release) {
 // expired. After a lease that settled everything the hot list decides whether
 // there is more. One that did not has left messages, which the list must be told
 // first; in a lane without a name they are found when the lease was to expire.
-func (l *Local) promote(r Release) {
+func (l *Local) promote(r Release, heard bool) {
 	if !r.Full {
 		if r.Queue == "" || r.Partition == "" {
 			return
 		}
 		l.HotList.MarkGroup(r.Tenant, r.Queue, r.Partition, r.Group)
 	}
-	l.HotList.Promote(r.PartitionID, r.Group)
+	l.HotList.Promote(r.PartitionID, r.Group, heard)
 }
 
 // named fills in the names where they are remembered.

@@ -111,7 +111,7 @@
 //	the queue has another deferral  its settings are read again
 //	no record as old as the ring    the ring is dropped
 //
-// A lane that went idle on the word of an ack or of a peer, not by a claim of its own, is
+// A lane that went idle on the word of a peer, not by a claim or an ack of this broker, is
 // doubted: the word may have been about an earlier lease. The watch asks once for it by name.
 //
 // # Memory

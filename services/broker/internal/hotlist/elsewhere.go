@@ -85,6 +85,7 @@ func (s *sub) elsewhere(i int32, t *Taking, now int64, o *settings) {
 	case t.Leased:
 		s.park(i, now+int64(Elsewhere), leased)
 	case !x.is(leased) && x.is(emptied) && !x.is(fresh):
-		s.dismiss(i)
+		s.clear(i)
+		s.doubt(i)
 	}
 }

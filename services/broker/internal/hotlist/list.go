@@ -141,8 +141,9 @@ func (l *List) MarkGroup(tenant uuid.UUID, queue, partition, group string) {
 	l.deps.Waker.Wake(tenant, queue, partition)
 }
 
-// Promote acts on the end of a lease whose whole batch was settled.
-func (l *List) Promote(partition uuid.UUID, group string) {
+// Promote acts on the end of a lease whose whole batch was settled; heard says that a peer
+// has told of it.
+func (l *List) Promote(partition uuid.UUID, group string, heard bool) {
 	if l == nil {
 		return
 	}
@@ -152,7 +153,7 @@ func (l *List) Promote(partition uuid.UUID, group string) {
 		q := l.serial[p.queue]
 		l.mu.RUnlock()
 		if q != nil {
-			q.promote(p.lane, partition, group)
+			q.promote(p.lane, partition, group, heard)
 		}
 	}
 }

@@ -367,7 +367,7 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 					l.Mark(tenant, "q", lane, 1)
 				default:
 					l.Pushed(tenant, "q", lane, 1)
-					l.Promote(idOf(lane), "g")
+					l.Promote(idOf(lane), "g", false)
 					l.Changed(tenant, "q")
 				}
 			}

@@ -225,13 +225,13 @@ func (m *machine) ack(t *rapid.T, name string, heard bool) {
 	if rapid.Bool().Draw(t, "failed") {
 		if heard {
 			m.MarkGroup(tenant, "q", name, "g")
-			m.Promote(idOf(name), "g")
+			m.Promote(idOf(name), "g", false)
 		}
 		return
 	}
 	l.committed = max(l.committed, l.batchEnd)
 	if heard {
-		m.Promote(idOf(name), "g")
+		m.Promote(idOf(name), "g", false)
 	}
 }
 

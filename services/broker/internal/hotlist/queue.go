@@ -138,14 +138,14 @@ func (q *queue) turned(group string) {
 
 // promote acts on the end of a lease, if the lane has the id. The lock keeps the
 // number with the lane.
-func (q *queue) promote(lane int32, id uuid.UUID, group string) {
+func (q *queue) promote(lane int32, id uuid.UUID, group string, heard bool) {
 	q.mu.RLock()
 	if q.table.id(lane) != id {
 		q.mu.RUnlock()
 		return
 	}
 	r := q.findLocked(group)
-	ready := r != nil && r.promote(lane, q.list.now(), q.options())
+	ready := r != nil && r.promote(lane, q.list.now(), q.options(), heard)
 	q.mu.RUnlock()
 	if ready {
 		q.list.deps.Waker.Free(q.tenant, q.queue, group)

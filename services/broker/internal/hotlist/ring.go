@@ -68,12 +68,15 @@ func (r *ring) mark(lane int32, m mark) bool {
 }
 
 // promote is sub.promote under the lock; it reports whether the lane became ready.
-func (r *ring) promote(lane int32, now int64, o *settings) bool {
+func (r *ring) promote(lane int32, now int64, o *settings, heard bool) bool {
 	s, i := r.sub(lane)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
 	s.promote(i, now, o)
+	if heard && was != idle && s.slots.at(i).state == idle {
+		s.doubt(i)
+	}
 	return was != ready && s.slots.at(i).state == ready
 }
 

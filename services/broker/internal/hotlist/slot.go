@@ -70,7 +70,7 @@ type sub struct {
 	head, tail int32 // of the ready list
 	count      [states]int
 	heap       heap
-	doubts     []int32 // slots that were dismissed since the watch last looked
+	doubts     []int32 // slots that went idle on the word of a peer since the watch last looked
 }
 
 func (s *sub) slot(i int32) *slot {
@@ -270,14 +270,14 @@ func (s *sub) promote(i int32, now int64, o *settings) {
 	case x.state == inflight:
 		x.flags |= promoted
 	case x.state == ready && x.is(emptied) && !x.is(fresh):
-		s.dismiss(i)
+		s.clear(i)
 	case x.state != wheel || !x.is(leased):
 	case !x.is(emptied):
 		s.append(i, now)
 	case x.is(fresh):
 		s.place(i, now, o)
 	default:
-		s.dismiss(i)
+		s.clear(i)
 	}
 }
 

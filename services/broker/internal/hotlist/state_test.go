@@ -31,7 +31,7 @@ func setupQueue(t testing.TB, s store.QueueSettings) *bench {
 
 func (b *bench) push(n int)    { b.Pushed(tenant, "q", "p", n) }
 func (b *bench) back()         { b.MarkGroup(tenant, "q", "p", "g") }
-func (b *bench) acked()        { b.Promote(idOf("p"), "g") }
+func (b *bench) acked()        { b.Promote(idOf("p"), "g", false) }
 func (b *bench) rows()         { b.store.list("p"); b.reseed(); b.store.list() }
 func (b *bench) is(k Kind)     { b.verdict(verdictOf(b, k)) }
 func (b *bench) taken(end int) { b.verdict(leasedTo(b, int64(end))) }

@@ -363,7 +363,7 @@ func TestRecreatedPartitionIsFoundByItsNewID(t *testing.T) {
 	b.verdict(Verdict{Partition: "p", PartitionID: id, Kind: Took, BatchEnd: 8, LastOffset: 9})
 	b.acked()
 	require.Equal(t, wheel, b.stateOf("p"))
-	b.Promote(id, "g")
+	b.Promote(id, "g", false)
 	require.Equal(t, ready, b.stateOf("p"))
 }
 
@@ -373,7 +373,7 @@ func TestNilListRemembersNothing(t *testing.T) {
 	l.Pushed(tenant, "q", "p", 1)
 	l.Mark(tenant, "q", "p", 1)
 	l.MarkGroup(tenant, "q", "p", "g")
-	l.Promote(uuid.New(), "g")
+	l.Promote(uuid.New(), "g", false)
 	l.DropQueue(tenant, "q")
 	l.DropGroup(tenant, "q", "g")
 	l.Changed(tenant, "q")

@@ -102,17 +102,16 @@ func (r *ring) oweWalk() {
 	kick(r.queue.list.floor)
 }
 
-// dismiss clears a slot on the word that all of its messages are settled. That word may be
-// late, and be about an earlier lease: the watch is going to ask.
-func (s *sub) dismiss(i int32) {
-	s.clear(i)
+// doubt notes that a slot was cleared on the word of a peer. That may be late, and be about
+// an earlier lease: the watch is going to ask.
+func (s *sub) doubt(i int32) {
 	if x := s.slots.at(i); !x.is(doubted) {
 		x.flags |= doubted
 		s.doubts = append(s.doubts, i)
 	}
 }
 
-// takeDoubts names the lanes that were dismissed since the last call, and are idle still.
+// takeDoubts names the lanes that were doubted since the last call, and are idle still.
 func (r *ring) takeDoubts() (names []string) {
 	r.queue.mu.RLock()
 	defer r.queue.mu.RUnlock()

@@ -13,7 +13,7 @@ func (b *bench) dismissed(partition string) {
 	b.t.Helper()
 	b.Mark(tenant, "q", partition, 1)
 	b.verdict(Verdict{Partition: partition, PartitionID: idOf(partition), Kind: Took})
-	b.Promote(idOf(partition), "g")
+	b.Promote(idOf(partition), "g", true)
 	require.Equal(b.t, idle, b.stateOf(partition))
 }
 

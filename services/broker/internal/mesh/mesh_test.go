@@ -60,7 +60,11 @@ func (b *broker) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	b.note("repair %s of %s", g, q)
 	return nil
 }
-func (b *broker) Promote(id uuid.UUID, g string)         { b.note("promote %d of %s", id[15], g) }
+
+func (b *broker) Promote(id uuid.UUID, g string, heard bool) {
+	b.note("promote %d of %s, heard %t", id[15], g, heard)
+}
+
 func (b *broker) Changed(_ uuid.UUID, q string)          { b.note("changed %s", q) }
 func (b *broker) DropQueue(_ uuid.UUID, q string)        { b.note("drop %s", q) }
 func (b *broker) Kick()                                  { b.note("switches") }
@@ -122,13 +126,13 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 		},
 		{
 			func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", true) },
-			[]string{"promote 2 of g", "wake q/p"},
+			[]string{"promote 2 of g, heard true", "wake q/p"},
 		},
 		{
 			func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", false) },
-			[]string{"mark q/p of g", "promote 2 of g", "wake q/p"},
+			[]string{"mark q/p of g", "promote 2 of g, heard true", "wake q/p"},
 		},
-		{func(a *announce.Announcer) { a.Released(tenant, lane, "h", "", "p", true) }, []string{"promote 2 of h"}},
+		{func(a *announce.Announcer) { a.Released(tenant, lane, "h", "", "p", true) }, []string{"promote 2 of h, heard true"}},
 		{
 			func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") },
 			[]string{"mark q/ of g", "wake q/"},
