@@ -129,6 +129,15 @@ BEGIN
 END
 $$;
 
+-- The cursor of a group in a lane, for lateral joins: found by its key under any statistics,
+-- where a plain join may read all cursors of the group.
+CREATE OR REPLACE FUNCTION queen.log_consumer_of_v1(p_pid UUID, p_group TEXT)
+RETURNS SETOF queen.log_consumers
+LANGUAGE sql STABLE
+AS $$
+    SELECT c.* FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group OFFSET 0
+$$;
+
 -- 2. Subscriptions ------------------------------------------------------------
 
 CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT)
@@ -1253,7 +1262,7 @@ BEGIN
     FROM unnest(p_tenants, p_queues, p_partitions, p_groups) WITH ORDINALITY AS u (tenant, queue, name, grp, ord)
     JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
     CROSS JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p
-    LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = u.grp
+    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, u.grp) AS c ON TRUE
     WHERE c.partition_id IS NULL OR p.last_offset > GREATEST(c.committed, p.log_start - 1);
 END
 $$;
@@ -1642,12 +1651,14 @@ BEGIN
                 SELECT u.ord, p.id, p.last_offset, c.ctid AS cursor_row, c.committed + 1 AS wanted, c.attempt_offset, c.attempt_count
                 FROM unnest(p_partitions) WITH ORDINALITY AS u (name, ord)
                 CROSS JOIN LATERAL queen.log_partition_named_v1(v_queue, u.name) AS p
-                JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-                WHERE u.ord > v_lane AND p.last_offset > c.committed
-                  AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
+                CROSS JOIN LATERAL (
+                    SELECT x.ctid, x.committed, x.attempt_offset, x.attempt_count FROM queen.log_consumers AS x
+                    WHERE x.partition_id = p.id AND x.consumer_group = p_group AND x.committed < p.last_offset
+                      AND (x.worker_id IS NULL OR x.lease_expires_at IS NULL OR x.lease_expires_at < v_now)
+                    FOR UPDATE SKIP LOCKED) AS c
+                WHERE u.ord > v_lane
                 ORDER BY u.ord
                 LIMIT v_room
-                FOR UPDATE OF c SKIP LOCKED
             ) AS l
             LEFT JOIN LATERAL (
                 SELECT g.base_offset, g.end_offset, g.created_at, g.blob
@@ -1668,7 +1679,7 @@ BEGIN
                 v_fresh := ARRAY(
                     SELECT p.id FROM unnest(p_partitions[v_lane + 1:v_asked]) AS u (name)
                     CROSS JOIN LATERAL queen.log_partition_named_v1(v_queue, u.name) AS p
-                    LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+                    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
                     WHERE c.partition_id IS NULL);
                 IF v_fresh <> '{}' THEN
                     CLOSE c_next;
@@ -1753,7 +1764,7 @@ BEGIN
                    p.last_offset > COALESCE(c.committed, -1) AS pending
             FROM unnest(p_partitions) WITH ORDINALITY AS u (name, ord)
             LEFT JOIN LATERAL queen.log_partition_named_v1(v_queue, u.name) AS p ON TRUE
-            LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+            LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
             WHERE u.ord <= v_lane AND u.ord <> ALL (l_ords)
         ) AS x;
     END IF;
