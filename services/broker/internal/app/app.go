@@ -105,6 +105,7 @@ func (a *App) listeners() error {
 		deps.Tracers = a.tel.Tracers
 	}
 	api, err := httpapi.New(httpapi.Config{
+		FastPath:         a.cfg.Server.FastPath,
 		Version:          buildinfo.Version(),
 		MaxBodyBytes:     a.cfg.Server.MaxBodyBytes,
 		MaxInflightBytes: a.cfg.Server.MaxInflightBytes,

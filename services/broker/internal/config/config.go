@@ -58,6 +58,8 @@ type Server struct {
 	// MaxBodyBytes bounds one request body, MaxInflightBytes those of all requests at work.
 	MaxBodyBytes     int64 `envconfig:"QUEEN_MAX_BODY_BYTES" default:"67108864"`
 	MaxInflightBytes int64 `envconfig:"QUEEN_MAX_INFLIGHT_BYTES" default:"268435456"`
+	// FastPath serves connections that only push, pop and acknowledge with less work.
+	FastPath bool `envconfig:"QUEEN_HTTP_FAST_PATH" default:"true"`
 	// ApplySchema brings the database to this binary's schema at start.
 	ApplySchema bool `envconfig:"QUEEN_APPLY_SCHEMA" default:"true"`
 	// RuntimeRole lists roles that own nothing and run services: whoever applies the

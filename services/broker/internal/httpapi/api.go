@@ -14,11 +14,20 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/fastpath"
 )
 
 // outageLogInterval thins out the log of an outage, in which every request
 // fails in the same way.
 const outageLogInterval = time.Second
+
+// The routes that messages take.
+const (
+	pushPath     = "/api/v1/push"
+	popPath      = "/api/v1/pop"
+	ackPath      = "/api/v1/ack"
+	ackBatchPath = ackPath + "/batch"
+)
 
 // API is the HTTP surface. It is safe for concurrent use.
 type API struct {
@@ -27,6 +36,7 @@ type API struct {
 	echo    *echo.Echo
 	bodies  *bodies
 	lot     *lot
+	fast    *fastpath.Server
 	office  *office
 	metrics *metrics
 	routes  []Route
@@ -48,8 +58,12 @@ func New(cfg Config, deps Deps) (*API, error) {
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, office: newOffice(deps.Admit),
 	}
 	a.lot = newLot(a)
+	a.fast = fastpath.New(fastpath.Config{Handler: a, Takes: a.takesFastPath, GiveBack: a.lot.resume, IdleTimeout: idleTimeout})
 	var err error
 	if a.metrics, err = newMetrics(deps.Meter, a.bodies); err != nil {
+		return nil, err
+	}
+	if err := countConnections(deps.Meter, a.fast); err != nil {
 		return nil, err
 	}
 	if deps.Tracers != nil {
@@ -61,14 +75,14 @@ func New(cfg Config, deps Deps) (*API, error) {
 }
 
 func (a *API) addRoutes() {
-	a.route(http.MethodPost, "/api/v1/push", WriteOnly, a.push)
+	a.route(http.MethodPost, pushPath, WriteOnly, a.push)
 	// No HEAD on pops: it would lease messages that nobody receives.
-	a.route(http.MethodGet, "/api/v1/pop", ReadWrite, a.popping(a.popDiscover))
-	a.route(http.MethodGet, "/api/v1/pop/queue/:queue", ReadWrite, a.popping(a.popQueue))
+	a.route(http.MethodGet, popPath, ReadWrite, a.popping(a.popDiscover))
+	a.route(http.MethodGet, popPath+"/queue/:queue", ReadWrite, a.popping(a.popQueue))
 	// A client that does not escape the slashes of a partition sends more segments.
-	a.route(http.MethodGet, "/api/v1/pop/queue/:queue/partition/*", ReadWrite, a.popping(a.popPartition))
-	a.route(http.MethodPost, "/api/v1/ack", ReadWrite, a.ack)
-	a.route(http.MethodPost, "/api/v1/ack/batch", ReadWrite, a.ackBatch)
+	a.route(http.MethodGet, popPath+"/queue/:queue/partition/*", ReadWrite, a.popping(a.popPartition))
+	a.route(http.MethodPost, ackPath, ReadWrite, a.ack)
+	a.route(http.MethodPost, ackBatchPath, ReadWrite, a.ackBatch)
 	a.route(http.MethodPost, "/api/v1/lease/:leaseId/extend", ReadWrite, a.extend)
 	a.route(http.MethodPost, "/api/v1/transaction", ReadWrite, a.transaction)
 
@@ -114,6 +128,18 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.URL.RawPath = r.URL.EscapedPath()
 	a.dismiss(w)
 	a.echo.ServeHTTP(w, r)
+}
+
+// takesFastPath picks the requests that come by the message: pops, and those with a body
+// that are carried out whether or not their client stays.
+func (a *API) takesFastPath(r *http.Request) bool {
+	if !a.cfg.FastPath {
+		return false
+	}
+	if r.Method == http.MethodGet {
+		return r.ContentLength == 0 && strings.HasPrefix(r.URL.Path, popPath)
+	}
+	return r.URL.Path == pushPath || r.URL.Path == ackPath || r.URL.Path == ackBatchPath
 }
 
 // dismiss has an answer end its connection when clients are to leave.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/socket"
+	"github.com/queenmq/queen/services/broker/internal/fastpath"
 )
 
 // A deadline that is farDeadline away or more may end deadlineSlack late.
@@ -136,7 +137,7 @@ type connKey struct{}
 
 // withConn lets requests find their connection.
 func withConn(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, conn)
+	return context.WithValue(fastpath.Track(ctx, conn), connKey{}, conn)
 }
 
 // unwatch says of a request whose body is yet to be read that it is carried out whether or

@@ -125,6 +125,8 @@ type Deps struct {
 
 // Config holds the bounds of the surface.
 type Config struct {
+	// FastPath has package fastpath serve connections that only push, pop and acknowledge.
+	FastPath     bool
 	Version      string
 	MaxBodyBytes int64 // of one request body
 	// MaxInflightBytes bounds all bodies being worked on, and once more what is set

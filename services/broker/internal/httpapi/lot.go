@@ -162,9 +162,11 @@ func (s *single) Addr() net.Addr { return s.addr }
 
 // resume hands a connection back to the server.
 func (l *lot) resume(conn net.Conn, first []byte) {
+	if c, ok := conn.(*clientConn); ok {
+		conn, first = c.Conn, append(first, c.first...)
+	}
 	ln := &single{conn: &clientConn{Conn: conn, first: first}, addr: conn.LocalAddr()}
-	if err := l.http.Serve(ln); ln.conn != nil { // the server is stopping
-		_ = err
+	if _ = l.http.Serve(ln); ln.conn != nil { // the server is stopping
 		_ = conn.Close()
 	}
 }

@@ -80,6 +80,20 @@ func setupParking(t *testing.T) *parking {
 	return p
 }
 
+// onBothPaths runs a test with connections that come from net/http, and from the fast path.
+func onBothPaths(t *testing.T, test func(*testing.T, *parking)) {
+	t.Helper()
+	t.Parallel()
+	for name, fast := range map[string]bool{"ordinary": false, "fast": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := setupParking(t)
+			p.fast = fast
+			test(t, p)
+		})
+	}
+}
+
 // deliver has one parked pop find a message.
 func (p *parking) deliver() {
 	p.t.Helper()
@@ -106,7 +120,7 @@ func ask(t *testing.T, conn io.Writer, timeout time.Duration) {
 }
 
 // answer reads one answer.
-func answer(t *testing.T, r *bufio.Reader) (*http.Response, string) {
+func answer(t testing.TB, r *bufio.Reader) (*http.Response, string) {
 	t.Helper()
 	res, err := http.ReadResponse(r, nil)
 	require.NoError(t, err)
@@ -117,165 +131,191 @@ func answer(t *testing.T, r *bufio.Reader) (*http.Response, string) {
 }
 
 func TestAParkedPopIsAnsweredAsAnyOther(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, r := p.dial()
-	for range 3 { // on one connection
-		ask(t, conn, 20*time.Second)
-		p.deliver()
-		parked, body := answer(t, r)
-		require.Equal(t, http.StatusOK, parked.StatusCode)
-		require.Contains(t, body, `"data":"hello"`)
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.dial()
+		for range 3 { // on one connection
+			ask(t, conn, 20*time.Second)
+			p.deliver()
+			parked, body := answer(t, r)
+			require.Equal(t, http.StatusOK, parked.StatusCode)
+			require.Contains(t, body, `"data":"hello"`)
 
-		p.deliver()
-		_, err := fmt.Fprintf(conn, longPoll, 0)
-		require.NoError(t, err)
-		ordinary, _ := answer(t, r)
-		for _, res := range []*http.Response{parked, ordinary} {
-			_, err := http.ParseTime(res.Header.Get("Date"))
+			p.deliver()
+			_, err := fmt.Fprintf(conn, longPoll, 0)
 			require.NoError(t, err)
-			res.Header.Del("Date")
+			ordinary, _ := answer(t, r)
+			for _, res := range []*http.Response{parked, ordinary} {
+				_, err := http.ParseTime(res.Header.Get("Date"))
+				require.NoError(t, err)
+				res.Header.Del("Date")
+			}
+			require.Equal(t, ordinary.Header, parked.Header)
+			require.Equal(t, ordinary.ContentLength, parked.ContentLength)
 		}
-		require.Equal(t, ordinary.Header, parked.Header)
-		require.Equal(t, ordinary.ContentLength, parked.ContentLength)
-	}
+	})
 }
 
 func TestAParkedPopEndsAtItsTimeout(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, r := p.dial()
-	began := time.Now()
-	ask(t, conn, 400*time.Millisecond)
-	head := readHead(t, r)
-	require.GreaterOrEqual(t, time.Since(began), 400*time.Millisecond)
-	require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 No Content\r\n"), head)
-	require.NotContains(t, head, "Content-")
-	ask(t, conn, 400*time.Millisecond)
-	require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "), "the connection goes on")
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.dial()
+		began := time.Now()
+		ask(t, conn, 400*time.Millisecond)
+		head := readHead(t, r)
+		require.GreaterOrEqual(t, time.Since(began), 400*time.Millisecond)
+		require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 No Content\r\n"), head)
+		require.NotContains(t, head, "Content-")
+		ask(t, conn, 400*time.Millisecond)
+		require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "), "the connection goes on")
+	})
 }
 
 func TestARequestSentAheadOfAParkedPopIsAnsweredAfterIt(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, r := p.dial()
-	ask(t, conn, 20*time.Second)
-	_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
-	require.NoError(t, err)
-	p.deliver()
-	_, body := answer(t, r)
-	require.Contains(t, body, `"hello"`)
-	res, _ := answer(t, r)
-	require.Equal(t, http.StatusOK, res.StatusCode)
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.dial()
+		ask(t, conn, 20*time.Second)
+		_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
+		require.NoError(t, err)
+		p.deliver()
+		_, body := answer(t, r)
+		require.Contains(t, body, `"hello"`)
+		res, _ := answer(t, r)
+		require.Equal(t, http.StatusOK, res.StatusCode)
+	})
+}
+
+func TestRequestsSentAheadKeepTheirOrderWhileTheConnectionChangesHands(t *testing.T) {
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		var sent strings.Builder
+		var want []string
+		for i := range 600 {
+			switch {
+			case i%200 == 30:
+				fmt.Fprintf(&sent, longPoll, 2*httpapi.ParkAfter.Milliseconds())
+				want = append(want, "^$")
+			case i%41 == 0:
+				sent.WriteString("GET /nowhere HTTP/1.1\r\nHost: x\r\n\r\n")
+				want = append(want, "no_such_route")
+			default:
+				fmt.Fprintf(&sent, "GET /api/v1/pop/queue/q?batch=x%d HTTP/1.1\r\nHost: x\r\n\r\n", i)
+				want = append(want, fmt.Sprintf(`x%d\b`, i))
+			}
+		}
+		conn, r := p.dial()
+		go func() { _, _ = io.WriteString(conn, sent.String()) }()
+		for _, pattern := range want {
+			_, body := answer(t, r)
+			require.Regexp(t, pattern, body)
+		}
+	})
 }
 
 func TestAFailureOfAParkedPopIsTold(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, r := p.dial()
-	ask(t, conn, 20*time.Second)
-	p.store.mu.Lock()
-	p.store.err = errors.New("lost")
-	p.store.mu.Unlock()
-	p.hub.Wake(store.DefaultTenant(), "q", "p")
-	res, body := answer(t, r)
-	require.Equal(t, http.StatusInternalServerError, res.StatusCode)
-	require.Equal(t, `{"error":"pop failed"}`, body)
-	require.Equal(t, "application/json", res.Header.Get("Content-Type"))
-	require.Contains(t, p.log.String(), "request failed")
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.dial()
+		ask(t, conn, 20*time.Second)
+		p.store.mu.Lock()
+		p.store.err = errors.New("lost")
+		p.store.mu.Unlock()
+		p.hub.Wake(store.DefaultTenant(), "q", "p")
+		res, body := answer(t, r)
+		require.Equal(t, http.StatusInternalServerError, res.StatusCode)
+		require.Equal(t, `{"error":"pop failed"}`, body)
+		require.Equal(t, "application/json", res.Header.Get("Content-Type"))
+		require.Contains(t, p.log.String(), "request failed")
+	})
 }
 
 func TestALeavingClientEndsItsParkedPop(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, _ := p.dial()
-	ask(t, conn, 20*time.Second)
-	other, r := p.dial()
-	ask(t, other, 20*time.Second)
-	require.NoError(t, conn.Close())
-	require.Eventually(t, func() bool {
-		_, metrics := p.call(http.MethodGet, "/metrics/prometheus", "")
-		return strings.Contains(metrics, `http_server_active_requests 2`) || // the one that asks, too
-			strings.Contains(metrics, `http_server_active_requests{otel_scope_name="",otel_scope_schema_url="",otel_scope_version=""} 2`)
-	}, 10*time.Second, 10*time.Millisecond)
-	p.deliver()
-	_, body := answer(t, r)
-	require.Contains(t, body, `"hello"`, "the message is not lost on it")
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, _ := p.dial()
+		ask(t, conn, 20*time.Second)
+		other, r := p.dial()
+		ask(t, other, 20*time.Second)
+		require.NoError(t, conn.Close())
+		require.Eventually(t, func() bool {
+			_, metrics := p.call(http.MethodGet, "/metrics/prometheus", "")
+			return strings.Contains(metrics, `http_server_active_requests 2`) || // the one that asks, too
+				strings.Contains(metrics, `http_server_active_requests{otel_scope_name="",otel_scope_schema_url="",otel_scope_version=""} 2`)
+		}, 10*time.Second, 10*time.Millisecond)
+		p.deliver()
+		_, body := answer(t, r)
+		require.Contains(t, body, `"hello"`, "the message is not lost on it")
+	})
 }
 
 func TestAStopAnswersParkedPopsAndClosesTheirConnections(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	parked, r := p.dial()
-	ask(t, parked, 20*time.Second)
-	idle, ri := p.dial()
-	ask(t, idle, 300*time.Millisecond)
-	readHead(t, ri)
-	stopped := make(chan error, 1)
-	go func() { stopped <- p.stop() }()
-	_, err := ri.ReadByte()
-	require.ErrorIs(t, err, io.EOF, "an idle one is closed at once")
-	p.svc.Close()
-	head := readHead(t, r)
-	require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 "), head)
-	require.Contains(t, head, "Connection: close\r\n")
-	_, err = r.ReadByte()
-	require.ErrorIs(t, err, io.EOF)
-	require.NoError(t, <-stopped)
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		parked, r := p.dial()
+		ask(t, parked, 20*time.Second)
+		idle, ri := p.dial()
+		ask(t, idle, 300*time.Millisecond)
+		readHead(t, ri)
+		stopped := make(chan error, 1)
+		go func() { stopped <- p.stop() }()
+		_, err := ri.ReadByte()
+		require.ErrorIs(t, err, io.EOF, "an idle one is closed at once")
+		p.svc.Close()
+		head := readHead(t, r)
+		require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 "), head)
+		require.Contains(t, head, "Connection: close\r\n")
+		_, err = r.ReadByte()
+		require.ErrorIs(t, err, io.EOF)
+		require.NoError(t, <-stopped)
+	})
 }
 
 func TestALeavingLotServesOnAndEndsConnectionsByTheirAnswers(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	parked, r := p.dial()
-	ask(t, parked, 20*time.Second)
-	resting, ri := p.dial()
-	ask(t, resting, 200*time.Millisecond)
-	readHead(t, ri)
-	p.server.Leave()
-	p.deliver()
-	res, body := answer(t, r)
-	require.Contains(t, body, `"data":"hello"`)
-	require.True(t, res.Close)
-	_, err := r.ReadByte()
-	require.ErrorIs(t, err, io.EOF)
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		parked, r := p.dial()
+		ask(t, parked, 20*time.Second)
+		resting, ri := p.dial()
+		ask(t, resting, 200*time.Millisecond)
+		readHead(t, ri)
+		p.server.Leave()
+		p.deliver()
+		res, body := answer(t, r)
+		require.Contains(t, body, `"data":"hello"`)
+		require.True(t, res.Close)
+		_, err := r.ReadByte()
+		require.ErrorIs(t, err, io.EOF)
 
-	ask(t, resting, 20*time.Second)
-	p.deliver()
-	res, body = answer(t, ri)
-	require.Contains(t, body, `"data":"hello"`)
-	require.True(t, res.Close)
+		ask(t, resting, 20*time.Second)
+		p.deliver()
+		res, body = answer(t, ri)
+		require.Contains(t, body, `"data":"hello"`)
+		require.True(t, res.Close)
+	})
 }
 
 func TestAStopWaitsForPopsThatAreParkedAfterItBegan(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, r := p.dial()
-	_, err := fmt.Fprintf(conn, longPoll, 20_000)
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return p.svc.Waiting() == 1 }, 10*time.Second, time.Millisecond)
-	stopped := make(chan error, 1)
-	go func() { stopped <- p.stop() }()
-	select {
-	case err := <-stopped:
-		require.Fail(t, "the pop is not answered yet", "%v", err)
-	case <-time.After(20 * httpapi.ParkAfter): // the server is done with it long before
-	}
-	p.svc.Close()
-	require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "))
-	require.NoError(t, <-stopped)
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.dial()
+		_, err := fmt.Fprintf(conn, longPoll, 20_000)
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return p.svc.Waiting() == 1 }, 10*time.Second, time.Millisecond)
+		stopped := make(chan error, 1)
+		go func() { stopped <- p.stop() }()
+		select {
+		case err := <-stopped:
+			require.Fail(t, "the pop is not answered yet", "%v", err)
+		case <-time.After(20 * httpapi.ParkAfter): // the server is done with it long before
+		}
+		p.svc.Close()
+		require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "))
+		require.NoError(t, <-stopped)
+	})
 }
 
 func TestAStopCutsParkedPopsAtItsDeadline(t *testing.T) {
-	t.Parallel()
-	p := setupParking(t)
-	conn, r := p.dial()
-	ask(t, conn, 20*time.Second)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	require.ErrorContains(t, p.server.Stop(ctx), "drain parked pops")
-	_, err := r.ReadByte()
-	require.Error(t, err)
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		conn, r := p.dial()
+		ask(t, conn, 20*time.Second)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		require.ErrorContains(t, p.server.Stop(ctx), "drain parked pops")
+		_, err := r.ReadByte()
+		require.Error(t, err)
+	})
 }
 
 // TestParkedPopsCostLittle runs alone, so that the memory is its own. Both ends of

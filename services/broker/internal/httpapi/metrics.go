@@ -9,6 +9,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/services/broker/internal/fastpath"
 )
 
 // metrics counts requests. The labels are bounded: routes are templates.
@@ -70,6 +72,20 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 		return nil, fmt.Errorf("create request metrics: %w", err)
 	}
 	return m, nil
+}
+
+// countConnections shows how many clients the fast path serves.
+func countConnections(meter metric.Meter, fast *fastpath.Server) error {
+	_, err := meter.Int64ObservableGauge("queen.http.fast_path_connections",
+		metric.WithDescription("Connections that are served by the fast path."),
+		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			o.Observe(int64(fast.Connections()))
+			return nil
+		}))
+	if err != nil {
+		return fmt.Errorf("create connection metrics: %w", err)
+	}
+	return nil
 }
 
 func (m *metrics) record(ctx context.Context, route, method string, status int, took time.Duration) {

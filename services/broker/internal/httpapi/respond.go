@@ -145,7 +145,7 @@ func placeOf(c echo.Context) []slog.Attr {
 		}
 	}
 	add(logging.KeyQueue, c.Param("queue"))
-	if strings.HasPrefix(c.Path(), "/api/v1/pop/") {
+	if strings.HasPrefix(c.Path(), popPath+"/") {
 		add(logging.KeyPartition, c.Param("*"))
 	}
 	add(logging.KeyPartitionID, c.Param("partitionId"))

@@ -46,6 +46,7 @@ func NewServer(addr string, handler http.Handler, log *slog.Logger) *Server {
 	if api, ok := handler.(*API); ok {
 		s.api = api
 		api.lot.http = s.http
+		s.http.Handler = api.fast
 	}
 	return s
 }
@@ -87,6 +88,7 @@ func (s *Server) Leave() {
 func (s *Server) Stop(ctx context.Context) error {
 	s.Leave()
 	if s.api != nil {
+		s.api.fast.Close()
 		s.api.lot.close()
 	}
 	var errs []error
@@ -94,6 +96,9 @@ func (s *Server) Stop(ctx context.Context) error {
 		errs = append(errs, fmt.Errorf("drain: %w", err), s.http.Close())
 	}
 	if s.api != nil {
+		if err := s.api.fast.Wait(ctx); err != nil { // first: its pops may yet go to the lot
+			errs = append(errs, fmt.Errorf("drain the fast path: %w", err))
+		}
 		if err := s.api.lot.wait(ctx); err != nil {
 			errs = append(errs, fmt.Errorf("drain parked pops: %w", err))
 		}

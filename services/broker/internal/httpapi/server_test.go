@@ -119,3 +119,14 @@ func TestTheLogOfAFailureNamesWhatItConcerns(t *testing.T) {
 	require.Contains(t, b.log.String(), `msg="request failed" method=GET route=/api/v1/pop/queue/:queue/partition/* status=500 `+
 		`queue="q r" partition=p/1 group=g error=broken`)
 }
+
+func TestTheFastPathCanBeSwitchedOff(t *testing.T) {
+	t.Parallel()
+	for on, connections := range map[bool]string{true: "1", false: "0"} {
+		b := setup(t, func(c *httpapi.Config) { c.FastPath = on })
+		b.fast = true
+		b.dial()
+		_, metrics := b.call(http.MethodGet, "/metrics/prometheus", "")
+		require.Contains(t, metrics, "\nqueen_http_fast_path_connections "+connections+"\n")
+	}
+}

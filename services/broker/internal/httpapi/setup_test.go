@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/fastpath"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 )
@@ -178,13 +179,14 @@ type bundle struct {
 	client *http.Client
 	api    *httpapi.API
 	server *httpapi.Server
+	fast   bool         // connections that are dialled begin on the fast path
 	stop   func() error // stops the server and reports how that went
 }
 
 func setup(t *testing.T, adjust ...func(*httpapi.Config)) *bundle {
 	t.Helper()
 	cfg := httpapi.Config{
-		Version: "1.2.3", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20,
+		Version: "1.2.3", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, FastPath: true,
 		PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll},
 	}
 	for _, fn := range adjust {
@@ -197,7 +199,7 @@ func setup(t *testing.T, adjust ...func(*httpapi.Config)) *bundle {
 func setupWith(t testing.TB, replace func(*httpapi.Deps)) *bundle {
 	t.Helper()
 	return start(t, httpapi.Config{
-		Version: "1.2.3", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20,
+		Version: "1.2.3", MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20, FastPath: true,
 		PopDefaults: wire.PopDefaults{Timeout: 30e9, SubMode: wire.ModeAll},
 	}, replace)
 }
@@ -266,7 +268,13 @@ func (b *bundle) dial() (net.Conn, *bufio.Reader) {
 	conn, err := d.DialContext(b.t.Context(), "tcp", b.addr)
 	require.NoError(b.t, err)
 	b.t.Cleanup(func() { _ = conn.Close() })
-	return conn, bufio.NewReader(conn)
+	r := bufio.NewReader(conn)
+	for i := 0; b.fast && i < fastpath.Streak; i++ {
+		_, err := io.WriteString(conn, "GET /api/v1/pop HTTP/1.1\r\nHost: x\r\n\r\n") // refused before anybody is asked
+		require.NoError(b.t, err)
+		answer(b.t, r)
+	}
+	return conn, r
 }
 
 // readHead reads status line and headers as they came over the wire.

@@ -1,0 +1,29 @@
+// Package fastpath serves HTTP/1.1 connections that send plain requests one after the
+// other, without what net/http's server builds anew for each of them: a context, a goroutine,
+// a response with its buffers, and three maps of headers. For requests of one message that
+// is more work than the broker's own (BenchmarkExchange).
+//
+// The protocol stays the business of net/http. Its server accepts every connection, its
+// parser reads every head, and it gets back, unread, whatever is not plain, so that nothing
+// is ever refused here:
+//
+//	            Streak plain requests in a row
+//	net/http ──────────────────────────────────▶ serving ── hijacked ──▶ the handler's
+//	    ▲                                         ▲   │
+//	    │                         a plain request │   │ answered
+//	    │             anything else               │   ▼
+//	    └───────────────────────────────────────── idle ── timeout, Close ──▶ closed
+//
+// A plain request is a GET or a POST of HTTP/1.1 that Config.Takes wants, keeps its
+// connection, expects nothing, declares a body of MaxBody at most, and whose head has
+// arrived whole within one buffer. Clients repeat their heads byte for byte, so each
+// connection keeps the last few that were parsed.
+//
+// # What a handler has to know
+//
+// A request may be served again, so it must not be changed in a way that shows the second
+// time. Its context is that of the connection: it ends when a read or a write fails, and
+// when the client of a request without a body leaves. An answer is final (no 1xx), names
+// its own Content-Type, and ends the connection unless it declares its Content-Length.
+// Of http.ResponseController there are the deadlines and Hijack.
+package fastpath
