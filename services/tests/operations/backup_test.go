@@ -136,11 +136,12 @@ func goesOn(t *testing.T, b *harness.Broker, ids, again []string) {
 	require.NoError(t, err)
 	require.Equal(t, 200, a.Status, a.String())
 
+	// Before a maintainer runs: in the middle of its cycle, run-once would be turned away.
+	require.Equal(t, 0, harness.Maintain(t, b.DB, nil, "run-once").Code)
 	harness.StartMaintainer(t, b.DB)
 	harness.StartSweeper(t, b.DB)
 	fired := b.Pop(t, "reminders", "batch=1&wait=true&timeout=20000")
 	require.Equal(t, []string{"k"}, fired.IDs())
-	require.Equal(t, 0, harness.Maintain(t, b.DB, nil, "run-once").Code)
 }
 
 // catalogue is everything about the schemas that a restore could change, as text.
