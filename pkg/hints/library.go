@@ -5,6 +5,7 @@ import (
 	"crypto/hkdf"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
@@ -58,22 +59,23 @@ func (p *Pool) library(ctx context.Context, label string) (*memberlist.Config, e
 			return nil, fmt.Errorf("derive the key of the pool: %w", err)
 		}
 	}
-	if p.wrap != nil {
-		err = p.wrapTransport(c)
-	}
-	return c, err
+	return c, nil
 }
 
-// wrapTransport lets tests stand between the pool and the network.
-func (p *Pool) wrapTransport(c *memberlist.Config) error {
-	nt, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-		BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger,
-	})
+// open binds the port and starts the library on it.
+func (p *Pool) open(c *memberlist.Config) (*memberlist.Memberlist, error) {
+	t, err := listen(net.ParseIP(c.BindAddr), c.BindPort)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	c.Transport = p.wrap(nt)
-	return nil
+	if c.Transport = t; p.wrap != nil {
+		c.Transport = p.wrap(t)
+	}
+	list, err := memberlist.Create(c)
+	if err != nil {
+		return nil, errors.Join(err, t.Shutdown())
+	}
+	return list, nil
 }
 
 func (p *Pool) bindAddr(ctx context.Context) (net.IP, error) {

@@ -63,7 +63,7 @@ type Pool struct {
 	cfg    Config
 	deps   Deps
 	timing timing
-	wrap   func(memberlist.Transport) memberlist.Transport
+	wrap   func(memberlist.Transport) memberlist.Transport // lets tests stand between the pool and the network
 
 	id       string // ID within bounds
 	name     string // of this life of the process
@@ -118,7 +118,7 @@ func (p *Pool) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if p.list, err = memberlist.Create(cfg); err != nil {
+	if p.list, err = p.open(cfg); err != nil {
 		return fmt.Errorf("open the hint pool on %s:%d (change QUEEN_MESH_BIND_ADDR or QUEEN_MESH_PORT): %w", cfg.BindAddr, cfg.BindPort, err)
 	}
 	p.self = addressOf(p.list.LocalNode())

@@ -571,3 +571,19 @@ func BenchmarkSend(b *testing.B) {
 		}
 	}
 }
+
+func TestPacketsOfAnySizeLeaveAPoolAtWork(t *testing.T) {
+	t.Parallel()
+	nodes := pool(t, 2, nil)
+	stranger, err := new(net.Dialer).DialContext(t.Context(), "udp", address(nodes[1].port))
+	require.NoError(t, err)
+	defer func() { _ = stranger.Close() }()
+	for _, size := range []int{0, 1, hints.MaxDatagram + 1, 65_507} {
+		_, err := stranger.Write(make([]byte, size))
+		require.NoError(t, err)
+	}
+	require.Eventually(t, func() bool {
+		nodes[0].Send(pushed("p", 1))
+		return nodes[1].has(pushed("p", 1))
+	}, patience, 10*time.Millisecond)
+}

@@ -1,4 +1,4 @@
-// Package socket reads and writes TCP connections without waking the monitor thread of
+// Package socket reads and writes TCP and UDP sockets without waking the monitor thread of
 // the Go runtime.
 //
 // Package net tells the scheduler of every read and write as of a call that may block. In
@@ -12,7 +12,10 @@
 // transfers, which long work follows or precedes, therefore take the usual way.
 package socket
 
-import "net"
+import (
+	"net"
+	"net/netip"
+)
 
 // Direct returns a connection that behaves as conn does. It is conn itself unless that is
 // one of TCP on Linux; also under the race detector, which would not see direct transfers.
@@ -31,3 +34,14 @@ func Announce(conn net.Conn, size int) {
 		c.announce(size)
 	}
 }
+
+// Packets is a UDP socket: the methods of net.UDPConn of the same names.
+type Packets interface {
+	ReadFromUDPAddrPort(p []byte) (n int, from netip.AddrPort, err error)
+	WriteToUDPAddrPort(p []byte, to netip.AddrPort) (n int, err error)
+	Close() error
+}
+
+// DirectPackets is Direct for a UDP socket that is not connected. The zone of a sender's
+// address is the index of its interface, not the name.
+func DirectPackets(conn *net.UDPConn) Packets { return directPackets(conn) }

@@ -1,0 +1,141 @@
+package hints
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/queenmq/queen/pkg/socket"
+)
+
+const (
+	// largestPacket is what UDP can carry: a longer one than ours is refused whole, not cut.
+	largestPacket = 64 << 10
+	// receiveBuffer is asked of the kernel, for the bursts of many peers.
+	receiveBuffer = 2 << 20
+	// afterFailure is the pause behind an accept or a read that has failed, for want of
+	// descriptors or memory.
+	afterFailure = 50 * time.Millisecond
+)
+
+// transport carries the packets and streams of memberlist. The library's own is made for a
+// few packets a second: it takes 64 KiB of fresh memory for each, and wakes the monitor of the
+// runtime (package socket). For hundreds of them that was an eighth of a broker's time.
+type transport struct {
+	tcp     *net.TCPListener
+	udp     socket.Packets
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+	closed  chan struct{}
+	close   sync.Once
+	loops   sync.WaitGroup
+}
+
+// listen binds a port for TCP and UDP.
+func listen(ip net.IP, port int) (*transport, error) {
+	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ip, Port: port})
+	if err != nil {
+		return nil, err
+	}
+	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: ip, Port: port})
+	if err != nil {
+		return nil, errors.Join(err, tcp.Close())
+	}
+	_ = udp.SetReadBuffer(receiveBuffer) // a smaller one loses hints sooner
+	t := &transport{
+		tcp: tcp, udp: socket.DirectPackets(udp),
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
+	}
+	t.loops.Go(t.accept)
+	t.loops.Go(t.receive)
+	return t, nil
+}
+
+func (t *transport) accept() {
+	for {
+		conn, err := t.tcp.Accept()
+		if err != nil {
+			if !t.pause() {
+				return
+			}
+			continue
+		}
+		select {
+		case t.streams <- conn:
+		case <-t.closed:
+			_ = conn.Close()
+		}
+	}
+}
+
+func (t *transport) receive() {
+	buf := make([]byte, largestPacket)
+	for {
+		n, from, err := t.udp.ReadFromUDPAddrPort(buf)
+		if err != nil && !t.pause() {
+			return
+		}
+		if n == 0 { // the library takes the first byte for granted
+			continue
+		}
+		select {
+		case t.packets <- &memberlist.Packet{Buf: slices.Clone(buf[:n]), From: net.UDPAddrFromAddrPort(from), Timestamp: time.Now()}:
+		case <-t.closed:
+		}
+	}
+}
+
+// pause waits after a failure, and reports whether the transport is still open.
+func (t *transport) pause() bool {
+	select {
+	case <-t.closed:
+		return false
+	case <-time.After(afterFailure):
+		return true
+	}
+}
+
+// FinalAdvertiseAddr implements memberlist.Transport. The pool has always chosen one.
+func (*transport) FinalAdvertiseAddr(host string, port int) (net.IP, int, error) {
+	ip, err := netip.ParseAddr(host)
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the address for peers: %w", err)
+	}
+	return ip.Unmap().AsSlice(), port, nil
+}
+
+// WriteTo implements memberlist.Transport. Members are known by numbers, never by names.
+func (t *transport) WriteTo(packet []byte, addr string) (time.Time, error) {
+	to, err := netip.ParseAddrPort(addr)
+	if err == nil {
+		_, err = t.udp.WriteToUDPAddrPort(packet, to)
+	}
+	return time.Now(), err
+}
+
+// PacketCh implements memberlist.Transport.
+func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
+
+// DialTimeout implements memberlist.Transport.
+func (*transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return net.DialTimeout("tcp", addr, timeout) //nolint:noctx // the library has none to give
+}
+
+// StreamCh implements memberlist.Transport.
+func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
+
+// Shutdown implements memberlist.Transport.
+func (t *transport) Shutdown() (err error) {
+	t.close.Do(func() {
+		close(t.closed)
+		err = errors.Join(t.tcp.Close(), t.udp.Close())
+		t.loops.Wait()
+	})
+	return err
+}
