@@ -75,20 +75,22 @@ func (w *writer) stored(fl *flight, v *store.PushVerdict) {
 // strip settles the messages that the window already holds and reports whether
 // others are left for another submission.
 func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
-	originals := w.originals(fl, v)
+	originals, unread := w.originals(fl, v)
 	mine := 0
 	for n, d := range v.Dups {
 		if d.Index < 0 || d.Index >= len(fl.messages) {
 			continue
 		}
 		m := fl.messages[d.Index]
-		// Our own id in the log: an attempt whose answer was lost did commit.
-		if originals[n] == m.Frame.MessageID {
+		switch {
+		case originals[n] == m.Frame.MessageID: // an attempt whose answer was lost did commit
 			m.Outcome = Queued
 			mine++
-			continue
+		case originals[n] == uuid.Nil && unread && fl.unsure != nil: // it may have
+			m.fail(fl.unsure)
+		default:
+			m.Outcome, m.Original = Duplicate, originals[n]
 		}
-		m.Outcome, m.Original = Duplicate, originals[n]
 	}
 	if mine > 0 {
 		w.Announcer.Pushed(fl.lane.Tenant, fl.lane.Queue, fl.lane.Partition, mine)
@@ -103,9 +105,9 @@ func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
 }
 
 // originals reads the message ids of stored duplicates, each covering segment
-// once. The zero id stands for one that can no longer be read.
-func (w *writer) originals(fl *flight, v *store.PushVerdict) []uuid.UUID {
-	ids := make([]uuid.UUID, len(v.Dups))
+// once. The zero id stands for one that is gone, or, with unread, whose reading failed.
+func (w *writer) originals(fl *flight, v *store.PushVerdict) (ids []uuid.UUID, unread bool) {
+	ids = make([]uuid.UUID, len(v.Dups))
 	order := make([]int, len(v.Dups))
 	for i := range order {
 		order[i] = i
@@ -122,12 +124,13 @@ func (w *writer) originals(fl *flight, v *store.PushVerdict) []uuid.UUID {
 			err = w.idsOf(seg, v.Dups, order[:n], ids)
 		}
 		if err != nil {
+			unread = true
 			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable", slog.String(logging.KeyQueue, fl.lane.Queue),
 				slog.String(logging.KeyPartition, fl.lane.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
 		}
 		order = order[n:]
 	}
-	return ids
+	return ids, unread
 }
 
 // idsOf reads the ids of the duplicates that one segment covers, which order

@@ -35,7 +35,8 @@
 //	aborted     the bundle is submitted again, until the deadline of its parts
 //	ambiguous   again, if the window can tell whether it was stored (rule 6)
 //	refused     halves of the bundle, then, alone, of the segment, are submitted one
-//	            after the other until the refusal concerns single messages
+//	            after the other until the refusal concerns single messages; or, after
+//	            maxSplits, messages of a single request
 //
 // Only the first submission of minted ids goes without a mark (rule 5); every
 // other one carries what the dedup cache can vouch for. The database decides. A

@@ -2,6 +2,7 @@ package fusion
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -176,7 +177,7 @@ func (fl *flight) carry(m dedup.Mark) {
 
 // split divides a refused flight. The second half follows the first.
 func (fl *flight) split() (first, second *flight) {
-	n := len(fl.messages) / 2
+	n := fl.middle()
 	first, second = new(flight), new(flight)
 	*first, *second = *fl, *fl
 	fl.root.open++
@@ -184,6 +185,27 @@ func (fl *flight) split() (first, second *flight) {
 	first.packed, second.packed = false, false
 	first.marked, second.marked = false, false
 	return first, second
+}
+
+// middle is where a flight is divided: between two requests, if it has several.
+func (fl *flight) middle() int {
+	half := len(fl.messages) / 2
+	for away := range half + 1 {
+		for _, n := range [...]int{half - away, half + away} {
+			if n > 0 && n < len(fl.messages) && fl.messages[n-1].owner != fl.messages[n].owner {
+				return n
+			}
+		}
+	}
+	return half
+}
+
+// oneRequest says that all messages of some packed flights are of the same request.
+func oneRequest(flights []*flight) bool {
+	owner := flights[0].messages[0].owner
+	return !slices.ContainsFunc(flights, func(fl *flight) bool {
+		return fl.messages[0].owner != owner || fl.messages[len(fl.messages)-1].owner != owner
+	})
 }
 
 // fail settles what the flight has left.

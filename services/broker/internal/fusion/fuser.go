@@ -187,6 +187,7 @@ type Message struct {
 	Original uuid.UUID
 	Err      error // of a failed one
 
+	owner   *batch
 	follows *Message // has the same transaction id and came first
 }
 
@@ -228,6 +229,7 @@ func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 		p := &parts[0]
 		p.owner = b
 		for m := range p.Messages {
+			p.Messages[m].owner = b
 			p.bytes += p.Messages[m].Frame.Size()
 		}
 		if s.add(p) && !idle {

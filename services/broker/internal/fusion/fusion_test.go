@@ -355,6 +355,45 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	require.Less(t, len(r.db.seen), 24, "by halves")
 }
 
+func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		r.db.window, r.db.refuse = 0, r.db.refusePoison
+		poison := slices.Repeat([]string{"poison"}, 4*fusion.MaxSplits)
+		var good []fusion.Part
+		for _, p := range []fusion.Part{
+			part("a", "ahead"), part("a", "before"), part("a", poison...), part("a", "between"), part("a", poison...),
+			part("a", "behind"), part("b", poison...), part("c", "beside"),
+		} {
+			if r.push(p); len(p.Messages) == 1 {
+				good = append(good, p)
+			}
+			synctest.Wait()
+		}
+		r.pending.Wait()
+		require.Equal(t, slices.Repeat([]fusion.Outcome{fusion.Queued}, len(good)), outcomes(good))
+		require.Equal(t, []string{"ahead", "before", "between", "behind"}, r.db.lanes["a"])
+		require.Less(t, len(r.db.seen), 3*fusion.MaxSplits)
+	})
+}
+
+func TestRule06WhatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		r.db.unread = errRefused
+		r.db.verdict = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
+			return store.PushVerdict{Status: store.PushDuplicate, Dups: []store.Dup{{}}}, true
+		}
+		r.db.refuse = func([]store.PushSegment, store.LockWait) error {
+			return map[int]error{1: context.DeadlineExceeded}[len(r.db.seen)]
+		}
+		lost := r.push(part("a", "1"))
+		r.pending.Wait()
+		require.ErrorIs(t, lost[0].Messages[0].Err, context.DeadlineExceeded)
+		repeat := r.push(part("a", "1"))
+		r.pending.Wait()
+		require.Equal(t, []fusion.Outcome{fusion.Duplicate}, outcomes(repeat))
+	})
+}
+
 func TestARefusalOfEverythingIsNotRepeatedForEach(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, fusion.Config{}, admission.Config{})

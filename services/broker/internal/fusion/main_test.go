@@ -49,6 +49,7 @@ type database struct {
 	t      testing.TB
 	calls  chan *call    // nil: answer at once
 	takes  time.Duration // of each call
+	unread error         // of reading a segment; nil: it is gone
 	silent time.Duration // until a read of settings has found no connection; 0: it has one
 
 	mu      sync.Mutex
@@ -116,7 +117,7 @@ func (d *database) ids(s store.PushSegment) (ids []string) {
 }
 
 func (d *database) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
-	return store.Segment{}, false, nil
+	return store.Segment{}, false, d.unread
 }
 
 func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {

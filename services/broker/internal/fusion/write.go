@@ -22,9 +22,9 @@ const (
 	busyWait = 20 * time.Millisecond
 	// readWait is how long a bundle waits for the windows of cold lanes.
 	readWait = 25 * time.Millisecond
-	// maxSplits bounds the search for what a refusal concerns: a fault of one
-	// message in the largest segment is found, a fault of all is not repeated for
-	// each.
+	// maxSplits bounds the search for what a refusal concerns within requests: a fault
+	// of one message in the largest segment is found, a fault of all is not repeated for
+	// each. Requests are always told apart, for at most two calls each and lane.
 	maxSplits = 64
 )
 
@@ -266,7 +266,7 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 	}
 	one, half := flights[0], len(flights)/2
 	switch {
-	case half == 0 && len(one.messages) == 1, w.splits.Add(1) > maxSplits:
+	case half == 0 && len(one.messages) == 1, oneRequest(flights) && w.splits.Add(1) > maxSplits:
 		for _, fl := range flights {
 			w.refuse(fl, cause)
 		}
