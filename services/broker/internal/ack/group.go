@@ -133,7 +133,8 @@ func (s *Service) runGroup(
 		s.handOff(ctx, deadline, items, results, g, &out)
 	}
 	if out.Released {
-		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed())
+		// After a lost answer the lane may long be leased anew: it has to be looked at, not cleared.
+		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed() && !g.unsure)
 	}
 }
 

@@ -155,6 +155,9 @@ func TestALostAnswerIsLookedUp(t *testing.T) {
 			require.Equal(t, []wire.AckResult{c.want}, b.ack(t, item("a", pid1, wire.AckCompleted, "w")))
 			require.Len(t, b.store.whole, 1)
 			require.Len(t, b.store.calls, 1)
+			if c.want.LeaseReleased {
+				require.Equal(t, []ended{{tenant, pid1, "g", false}}, b.ended, "rule 11: it may be late, and about an earlier lease")
+			}
 		})
 	}
 }
