@@ -156,16 +156,25 @@ func (p *Parked) resume() {
 	ctx, cancel := context.WithCancel(trace.ContextWithSpan(context.Background(), p.span))
 	defer cancel()
 	p.state, p.cancel = looking, cancel
-	gone := p.gone
+	left := p.deserted()
 	p.mu.Unlock()
 	switch {
 	case p.stopping(), p.suspended():
 		p.finish(ctx, nil)
-	case gone != nil && gone() != nil:
-		p.finish(ctx, gone())
+	case left != nil:
+		p.finish(ctx, left)
 	default:
 		p.run(ctx, p.onWake(p.waiter.Begin()))
 	}
+}
+
+// deserted is why the caller of Wait no longer waits, if so. It is asked under the lock:
+// once Answer has taken that caller's place, the end of his context means nothing.
+func (p *Parked) deserted() error {
+	if p.gone == nil {
+		return nil
+	}
+	return p.gone()
 }
 
 // expire ends the wait at the deadline. A look under way may still deliver.
