@@ -98,14 +98,22 @@ func (p *poll) room(claimed []store.Popped) int {
 		each := messageBytes + len(c.Partition) + len(p.req.Query.Group)
 		for j := range c.Segments {
 			s := &c.Segments[j]
-			size, known, err := segment.DecodedSize(s.Blob)
-			if err != nil || !known {
-				size = uint64(len(s.Blob))
-			}
-			n += s.Take*each + int(min(size, maxReply))*s.Take/max(s.Count, 1)
+			n += s.Take*each + decodedSize(s.Blob)*s.Take/max(s.Count, 1)
 		}
 	}
 	return min(n, maxReply)
+}
+
+// decodedSize is about what a blob decodes to, at most maxReply.
+func decodedSize(blob []byte) int {
+	if len(blob) == 0 { // it is at hand decoded
+		return 0
+	}
+	size, known, err := segment.DecodedSize(blob)
+	if err != nil || !known {
+		size = uint64(len(blob))
+	}
+	return int(min(size, maxReply))
 }
 
 func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHeader, c *store.Popped) error {
