@@ -15,9 +15,10 @@
 //	    └───────────────────────────────────────── idle ── timeout, Close ──▶ closed
 //
 // A plain request is a GET or a POST of HTTP/1.1 that Config.Takes wants, keeps its
-// connection, expects nothing, declares a body of MaxBody at most, and whose head has
-// arrived whole within one buffer. Clients repeat their heads byte for byte, so each
-// connection keeps the last few that were parsed.
+// connection, expects nothing, is within MaxBody and MaxHeaders, and whose head has arrived
+// whole within one buffer. Consumers mostly repeat their heads byte for byte, so each
+// connection keeps the last few that were parsed; one that differs, if only in its length or
+// its trace, is parsed anew and saves less.
 //
 // # What a handler has to know
 //

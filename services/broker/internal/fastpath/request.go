@@ -16,6 +16,10 @@ import (
 // in vain to keep a connection.
 const MaxBody = 256 << 10
 
+// MaxHeaders is the most header names of a plain request. Heads are kept, the first one for as
+// long as the connection, and each name takes a hundred bytes however short it is.
+const MaxHeaders = 64
+
 // keptHeads are enough for a consumer that pushes: its pop, its ack, and two more.
 const keptHeads = 4
 
@@ -24,7 +28,7 @@ const endOfHead = "\r\n\r\n"
 // plain says whether a request may be served here.
 func (s *Server) plain(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodPost) && r.Proto == "HTTP/1.1" && !r.Close &&
-		r.ContentLength >= 0 && r.ContentLength <= MaxBody && r.Header["Expect"] == nil &&
+		r.ContentLength >= 0 && r.ContentLength <= MaxBody && len(r.Header) <= MaxHeaders && r.Header["Expect"] == nil &&
 		r.Host != "" && strings.HasPrefix(r.RequestURI, "/") && s.cfg.Takes(r)
 }
 

@@ -2,6 +2,7 @@ package fastpath_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -39,6 +40,7 @@ func TestAConnectionIsTakenByAStreakAndGivenBackForAnythingElse(t *testing.T) {
 			"GET /a HTTP/1.0\r\nHost: x\r\nConnection: keep-alive\r\n\r\n",
 			"POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n",
 			post("/a", strings.Repeat("b", fastpath.MaxBody+1)),
+			withHeaders(fastpath.MaxHeaders + 1),
 		} {
 			for range 2 { // the second time it breaks a streak
 				res, _ := c.call(request)
@@ -53,9 +55,20 @@ func TestAConnectionIsTakenByAStreakAndGivenBackForAnythingElse(t *testing.T) {
 				_, body := c.call(post("/a", largest))
 				require.True(t, strings.HasSuffix(body, "\n"+largest))
 				require.Equal(t, 1, g.holds())
+				c.call(withHeaders(fastpath.MaxHeaders))
+				require.Equal(t, 1, g.holds())
 			}
 		}
 	})
+}
+
+// withHeaders is a request with so many of them, beside its Host.
+func withHeaders(n int) string {
+	request := []byte("GET /a HTTP/1.1\r\nHost: x\r\n")
+	for i := range n {
+		request = fmt.Appendf(request, "H%d: v\r\n", i)
+	}
+	return string(request) + "\r\n"
 }
 
 // lingers answers after an hour, unless the client leaves.

@@ -3,5 +3,12 @@ package httpapi
 // ParkAfter is how long a pop waits before its connection is parked.
 const ParkAfter = parkAfter
 
+// Parked is how many connections are in the lot.
+func (a *API) Parked() int {
+	a.lot.mu.Lock()
+	defer a.lot.mu.Unlock()
+	return len(a.lot.spots)
+}
+
 // ManagementCalls is how many calls of management routes use the database at once.
 const ManagementCalls = managementCalls

@@ -310,6 +310,7 @@ func TestAStopCutsParkedPopsAtItsDeadline(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		ask(t, conn, 20*time.Second)
+		require.Eventually(t, func() bool { return p.api.Parked() == 1 }, 10*time.Second, time.Millisecond)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorContains(t, p.server.Stop(ctx), "drain parked pops")
