@@ -101,10 +101,10 @@ chart-docs: $(CHART_TOOLS) ## Write charts/queen/README.md from its template and
 
 .PHONY: test-engine
 test-engine: ## Run the end-to-end suite with three brokers, and with each accelerator switched off
-	QUEEN_TEST_BROKERS=3 go test -timeout 20m ./services/tests/e2e
+	QUEEN_TEST_BROKERS=3 go test -count=1 -timeout 20m ./services/tests/e2e
 	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
-		QUEEN_TEST_BROKER_ENV=$$switch go test -timeout 20m ./services/tests/e2e || exit 1; done
-	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -timeout 20m ./services/tests/e2e
+		QUEEN_TEST_BROKER_ENV=$$switch go test -count=1 -timeout 20m ./services/tests/e2e || exit 1; done
+	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -count=1 -timeout 20m ./services/tests/e2e
 
 .PHONY: test-faults
 test-faults: ## Run the tests of chaos, of a failing database, of overload and of a million lanes at full length
@@ -124,7 +124,7 @@ test-rolling: ## Replace every process again and again under load, and look for 
 
 .PHONY: test-race
 test-race: ## Run every test with the race detector, the broker under test included
-	QUEEN_TEST_RACE=1 go test -race -timeout 30m $(PACKAGES)
+	QUEEN_TEST_RACE=1 go test -count=1 -race -timeout 30m $(PACKAGES)
 
 .PHONY: bench
 bench: ## Hold the broker to its targets, row by row (ARGS="-quick -only w1,w2", ARGS=-list)

@@ -131,9 +131,9 @@ func TestByteBoundHoldsAcrossPartitions(t *testing.T) {
 	}
 }
 
-// TestByteBoundDefaultsTo16MiBOfDecodedBytes uses payloads of which zstd leaves a
+// TestRule15APopBringsAtMost16MiBOfDecodedBytes uses payloads of which zstd leaves a
 // few kilobytes: a bound on stored bytes would let all of it pass.
-func TestByteBoundDefaultsTo16MiBOfDecodedBytes(t *testing.T) {
+func TestRule15APopBringsAtMost16MiBOfDecodedBytes(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	blob, decoded := packed(t, 6, 1<<20)

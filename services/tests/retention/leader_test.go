@@ -173,9 +173,9 @@ func requireNoOverlap(t *testing.T, log string) {
 	require.Positive(t, steps, "the log shows the steps")
 }
 
-// TestLeaderIsReplaced lets the leader fail in the middle of a cycle in each way
+// TestRule17ALeaderIsReplaced lets the leader fail in the middle of a cycle in each way
 // there is, twice.
-func TestLeaderIsReplaced(t *testing.T) {
+func TestRule17ALeaderIsReplaced(t *testing.T) {
 	t.Parallel()
 	quick := leaderInterval + failoverSlack
 	for name, c := range map[string]struct {

@@ -30,7 +30,7 @@ func internals() []said {
 		{"Introduction", "pushes never pile up behind a sweep", []string{"TestPushesGoOnWhileTheirLaneIsSwept"}},
 
 		{"The loop", "one cycle every RETENTION_INTERVAL ms, 5000 by default", []string{"TestDefaultCadenceIsFiveSeconds", "TestCadenceIsMeasuredFromTheStart"}},
-		{"The loop", "on one dedicated connection", []string{"TestPhasesFollowTheirOrder", "TestLeaderIsReplaced"}},
+		{"The loop", "on one dedicated connection", []string{"TestPhasesFollowTheirOrder", "TestRule17ALeaderIsReplaced"}},
 		{"The loop", "without the lock: skip this cycle", []string{"TestReplicaWithoutTheLockSkipsTheCycle"}},
 		{"The loop", "five phases in order", []string{"TestPhasesFollowTheirOrder"}},
 		{"The loop", "phases 1 and 2 are looped until done", []string{"TestBacklogIsSweptInBatches", "TestSidecarIsPurgedInBatches"}},
@@ -40,8 +40,8 @@ func internals() []said {
 		{"The loop", "cadence from cycle start; an overrun does not compound", []string{"TestCadenceIsMeasuredFromTheStart"}},
 
 		{"The leader gate", "session lock 737001, tried without waiting", []string{"TestReplicaWithoutTheLockSkipsTheCycle"}},
-		{"The leader gate", "one replica sweeps per cycle, replicas never double-delete", []string{"TestReplicasShareTheWorkWithoutDoingItTwice", "TestLeaderIsReplaced"}},
-		{"The leader gate", "a broken connection cannot leak the lock, and is a warning", []string{"store.TestTheLockDiesWithItsSession", "TestLeaderThatLosesItsSessionStopsAtOnce", "TestLeaderIsReplaced/its session is ended"}},
+		{"The leader gate", "one replica sweeps per cycle, replicas never double-delete", []string{"TestReplicasShareTheWorkWithoutDoingItTwice", "TestRule17ALeaderIsReplaced"}},
+		{"The leader gate", "a broken connection cannot leak the lock, and is a warning", []string{"store.TestTheLockDiesWithItsSession", "TestLeaderThatLosesItsSessionStopsAtOnce", "TestRule17ALeaderIsReplaced/its session is ended"}},
 		{"The leader gate", "no aborted transaction is left behind, even after an error", []string{"TestFailingCycleIsReportedOnce", "TestFailedStepLeavesNeitherDeletionNorHistory"}},
 
 		{"The work list", "all cutoffs from a single now()", []string{"store.TestCutoffsOfThePlan", "retention.TestPhasesRunInTheirOrderUnderTheLock"}},
@@ -194,7 +194,7 @@ func forUsers() []said {
 // makes.
 func beyond() []said {
 	return []said{
-		{"Leadership", "a leader that is killed, cut off, stopped or unreachable is replaced in time", []string{"TestLeaderIsReplaced"}},
+		{"Leadership", "a leader that is killed, cut off, stopped or unreachable is replaced in time", []string{"TestRule17ALeaderIsReplaced"}},
 		{"Leadership", "a leader that loses its session stops at once", []string{"TestLeaderThatLosesItsSessionStopsAtOnce"}},
 		{"Model", "what random pushes, acks, options and cycles leave is what the rules say", []string{"TestRetentionBehavesLikeTheModel"}},
 		{"Locks", "a lane that somebody holds is left to a later cycle", []string{"TestLaneThatIsLockedWaitsForALaterCycle"}},
