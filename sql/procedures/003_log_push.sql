@@ -220,7 +220,8 @@ $$;
 --
 -- The stamp is taken when all locks are held and never lies before the lane's
 -- last_write_at or its newest sidecar row, so a clock that steps back cannot
--- make created_at decrease (last_write_at alone is up to a second late).
+-- make created_at decrease. last_write_at is up to a second late, and no more: of a
+-- lane that has rested for longer the sidecar is not read.
 --
 -- A lane without segments, or without sidecar rows, gets the stamp as watermark of its
 -- oldest. Elsewhere the watermark is left alone: as an indexed column it would cost
@@ -315,10 +316,12 @@ BEGIN
                 RETURN jsonb_build_array(jsonb_build_object('status', 'duplicate', 'partitionId', p_pids[1], 'dups', v_out));
             END IF;
         END IF;
-        v_now := greatest(v_now, v_lane.last_write_at, (
-            SELECT t.created_at FROM queen.log_txns AS t
-            WHERE t.partition_id = p_pids[1] AND t.base_offset >= v_lane.txns_start
-            ORDER BY t.base_offset DESC LIMIT 1));
+        IF v_now <= v_lane.last_write_at + INTERVAL '1 second' THEN
+            v_now := greatest(v_now, v_lane.last_write_at, (
+                SELECT t.created_at FROM queen.log_txns AS t
+                WHERE t.partition_id = p_pids[1] AND t.base_offset >= v_lane.txns_start
+                ORDER BY t.base_offset DESC LIMIT 1));
+        END IF;
         UPDATE queen.log_partitions AS p
         SET last_offset = v_lane.last_offset + p_msg_counts[1],
             oldest_live_at = CASE WHEN p.log_start > v_lane.last_offset THEN v_now ELSE p.oldest_live_at END,
@@ -423,10 +426,10 @@ BEGIN
             oldest_txn_at = CASE WHEN p.txns_start > p.last_offset THEN u.stamp ELSE p.oldest_txn_at END,
             last_write_at = CASE WHEN u.stamp > p.last_write_at + INTERVAL '1 second' THEN u.stamp ELSE p.last_write_at END
         FROM (
-            SELECT h.ord, h.held, greatest(v_now, h.written, (
+            SELECT h.ord, h.held, greatest(v_now, h.written, CASE WHEN v_now <= h.written + INTERVAL '1 second' THEN (
                 SELECT t.created_at FROM queen.log_txns AS t
                 WHERE t.partition_id = p_pids[h.ord] AND t.base_offset >= h.floor_off
-                ORDER BY t.base_offset DESC LIMIT 1)) AS stamp
+                ORDER BY t.base_offset DESC LIMIT 1) END) AS stamp
             FROM (SELECT unnest(v_ords), unnest(v_rows), unnest(v_floor), unnest(v_written)) AS h (ord, held, floor_off, written)
             WHERE (h.ord = ANY (v_skip_ords)) IS NOT TRUE
             OFFSET 0) AS u
