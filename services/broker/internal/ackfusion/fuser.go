@@ -188,22 +188,11 @@ func (f *Fuser) enqueue(batches []store.AckRow, span trace.Span) (rows []*row, l
 // await collects the verdicts, and withdraws rows that nobody takes in time.
 func (f *Fuser) await(rows []*row) []Verdict {
 	verdicts := make([]Verdict, len(rows))
-	var patience *time.Timer
+	patience := f.Admission.Patience()
 	for i, r := range rows {
 		select {
 		case <-r.done:
-			verdicts[i] = r.verdict
-			continue
-		default:
-		}
-		if patience == nil {
-			patience = time.NewTimer(f.Admission.MaxWait())
-			defer patience.Stop()
-		}
-		select {
-		case <-r.done:
-		case <-patience.C:
-			patience.Reset(0) // for the next row
+		case <-patience:
 			f.shardOf(r.batch.PartitionID).withdraw(r)
 			<-r.done
 		}

@@ -24,8 +24,9 @@ const maxLead = 4
 // Gate hands out slots. Take the slot first and the connection second; waiting
 // for anything but the database while holding one starves the others.
 type Gate struct {
-	cfg     Config
-	metrics *metrics
+	cfg      Config
+	metrics  *metrics
+	patience patience
 
 	mu     sync.Mutex
 	law    law // how many slots there may be
@@ -59,10 +60,6 @@ func New(cfg Config, meter metric.Meter) (*Gate, error) {
 	}
 	return g, nil
 }
-
-// MaxWait is how long a request may wait for its turn. It is for those who keep
-// requests waiting after Enter.
-func (g *Gate) MaxWait() time.Duration { return g.cfg.MaxWait }
 
 // Acquire takes a slot and returns the function that gives it back, to be
 // called exactly once. It returns ErrOverloaded when the bounds are exceeded and
@@ -131,7 +128,7 @@ func (g *Gate) wait(ctx context.Context, t *ticket) (func(), error) {
 
 // Enter counts a request that waits for a shared transaction, until leave, which
 // is to be called exactly once. It returns ErrOverloaded at once when too many
-// wait already. Whoever keeps the request waiting withdraws it after MaxWait.
+// wait already. Whoever keeps the request waiting withdraws it at the end of Patience.
 func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

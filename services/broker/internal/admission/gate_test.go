@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
@@ -212,7 +213,6 @@ func TestRequestsThatShareATransactionAreCountedWithTheQueue(t *testing.T) {
 		cancel()
 		_, err = g.Enter(ctx, admission.Push)
 		require.ErrorIs(t, err, context.Canceled)
-		require.Equal(t, admission.MaxWaitDefault, g.MaxWait())
 	})
 }
 
@@ -244,4 +244,22 @@ func TestImpossibleSizesAreRefused(t *testing.T) {
 		_, err := admission.New(cfg, noop.Meter{})
 		require.Error(t, err)
 	}
+}
+
+func TestRule15PatienceEndsAfterTheLongestWaitOrHardlySooner(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const most, step = admission.MaxWaitDefault, admission.MaxWaitDefault / 100
+		g := setup(t, admission.Config{})
+		var waiters sync.WaitGroup
+		for after, want := range map[time.Duration]time.Duration{0: most, step - 1: most - step + 1, step: most, 2 * most: most} {
+			waiters.Go(func() {
+				time.Sleep(after)
+				began := time.Now()
+				<-g.Patience()
+				assert.Equal(t, want, time.Since(began), "beginning after %s", after)
+			})
+		}
+		waiters.Wait()
+	})
 }

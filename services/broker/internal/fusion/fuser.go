@@ -244,13 +244,11 @@ func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 // await waits for the outcomes. A request of which nothing was settled for the
 // longest wait that admission allows takes back the parts that nobody has begun.
 func (f *Fuser) await(b *batch, parts []Part) {
-	limit := time.NewTimer(f.Admission.MaxWait())
-	defer limit.Stop()
 	for left := b.left.Load(); ; {
 		select {
 		case <-b.done:
 			return
-		case <-limit.C:
+		case <-f.Admission.Patience():
 		}
 		now := b.left.Load()
 		if now == left {
@@ -259,7 +257,6 @@ func (f *Fuser) await(b *batch, parts []Part) {
 			return
 		}
 		left = now
-		limit.Reset(f.Admission.MaxWait())
 	}
 }
 

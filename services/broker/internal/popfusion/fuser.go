@@ -169,14 +169,12 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 	t := &ticket{claim: c, span: spans.Of(ctx), ready: make(chan struct{})}
 	s := f.shard(k)
 	s.add(t)
-	limit := time.NewTimer(f.Admission.MaxWait())
-	defer limit.Stop()
 	select {
 	case <-t.ready:
 	case <-ctx.Done():
 		s.withdraw(t, ctx.Err())
 		<-t.ready
-	case <-limit.C:
+	case <-f.Admission.Patience():
 		s.withdraw(t, ErrOverloaded)
 		<-t.ready
 	}
