@@ -11,6 +11,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
+// usualType is that of nearly all answers, whose two headers need no sorting and no checking.
+const usualType = "application/json"
+
 // response is the answer to the request at hand.
 type response struct {
 	conn  *conn
@@ -29,21 +32,28 @@ func (w *response) WriteHeader(status int) {
 		return
 	}
 	w.begun = true
-	w.frame(status)
+	length, declared := contentLength(c.header)
+	w.frame(status, length, declared)
 	line := append(c.out.AvailableBuffer(), "HTTP/1.1 "...)
 	line = append(strconv.AppendInt(line, int64(status), 10), ' ')
 	line = append(line, http.StatusText(status)...)
 	line = append(append(line, "\r\nDate: "...), c.date.now()...)
-	_, _ = c.out.Write(append(line, "\r\n"...))
+	line = append(line, "\r\n"...)
+	if kind := c.header["Content-Type"]; declared && len(c.header) == 2 && len(kind) == 1 && kind[0] == usualType {
+		line = strconv.AppendInt(append(line, "Content-Length: "...), length, 10)
+		_, _ = c.out.Write(append(line, "\r\nContent-Type: "+usualType+"\r\n\r\n"...))
+		return
+	}
+	_, _ = c.out.Write(line)
 	_ = c.header.Write(c.out)
 	_, _ = c.out.WriteString("\r\n")
 }
 
 // frame decides where the answer ends (RFC 9112, 6.3), and whether the connection does.
-func (w *response) frame(status int) {
+func (w *response) frame(status int, length int64, declared bool) {
 	c := w.conn
 	w.last = c.body.err != nil || c.server.closing.Load() || httpguts.HeaderValuesContainsToken(c.header["Connection"], "close")
-	switch length, declared := contentLength(c.header); {
+	switch {
 	case status == http.StatusNoContent, status == http.StatusNotModified:
 	case declared:
 		w.left = length

@@ -63,7 +63,8 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 }
 
 func say(w http.ResponseWriter, text string) {
-	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{"text/plain"}, []string{strconv.Itoa(len(text))}
+	kind := [...]string{"text/plain", "application/json"}[len(text)%2] // their heads are written differently
+	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{kind}, []string{strconv.Itoa(len(text))}
 	_, _ = io.WriteString(w, text)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/labstack/echo/v4"
 	"golang.org/x/time/rate"
 
@@ -43,6 +44,8 @@ type API struct {
 	outage  rate.Sometimes
 	began   time.Time
 	leaving atomic.Bool // clients are to go elsewhere
+
+	popQueries *lru.Cache[string, wire.PopQuery]
 }
 
 // New builds the surface. It fails only when an instrument cannot be created.
@@ -60,6 +63,9 @@ func New(cfg Config, deps Deps) (*API, error) {
 	a.lot = newLot(a)
 	a.fast = fastpath.New(fastpath.Config{Handler: a, Takes: a.takesFastPath, GiveBack: a.lot.resume, IdleTimeout: idleTimeout})
 	var err error
+	if a.popQueries, err = lru.New[string, wire.PopQuery](keptQueries); err != nil {
+		return nil, fmt.Errorf("create the memory of pop queries: %w", err)
+	}
 	if a.metrics, err = newMetrics(deps.Meter, a.bodies); err != nil {
 		return nil, err
 	}

@@ -92,11 +92,8 @@ func (a *API) popDiscover(c echo.Context) error {
 }
 
 func (a *API) pop(c echo.Context, req pop.Request) error {
-	q, err := query(c)
-	if err != nil {
-		return err
-	}
-	if req.Query, err = wire.ParsePopQuery(q, a.cfg.PopDefaults); err != nil {
+	var err error
+	if req.Query, err = a.popQuery(c); err != nil {
 		return err
 	}
 	req.Tenant = a.tenant(c)
@@ -111,6 +108,30 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 	}
 	defer a.deps.Replies.Put(body)
 	return respond(c, http.StatusOK, body)
+}
+
+// Consumers send the same query again and again: keptQueries of them are remembered as they
+// were understood, each of keptQueryBytes at most.
+const (
+	keptQueries    = 1024
+	keptQueryBytes = 256
+)
+
+// popQuery reads the parameters of a pop.
+func (a *API) popQuery(c echo.Context) (wire.PopQuery, error) {
+	text := c.Request().URL.RawQuery
+	if q, ok := a.popQueries.Get(text); ok {
+		return q, nil
+	}
+	values, err := query(c)
+	if err != nil {
+		return wire.PopQuery{}, err
+	}
+	q, err := wire.ParsePopQuery(values, a.cfg.PopDefaults)
+	if err == nil && len(c.Request().RequestURI) <= keptQueryBytes { // the query holds on to all of it
+		a.popQueries.Add(text, q)
+	}
+	return q, err
 }
 
 // answerPop pops, and parks the connection of a pop that waits for long.
