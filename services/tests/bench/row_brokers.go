@@ -2,10 +2,11 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
-// threeRate is offered to compare latencies: well below what either side can do.
+// threeRate is offered to compare latencies at an equal load as well: far below what either side can do.
 const threeRate = 3000
 
 // runThree compares three brokers with one, by W1. Every client goes round their URLs, so
@@ -36,13 +37,14 @@ func (b *bench) threeAgainstOne(ctx context.Context, out *outcome, f flow) error
 			}
 			out.took(append(got, paced...)...)
 			out.add("throughput, ratio", "", ratios(got[0], got[1], block.ackRate), atLeast(0.9))
-			out.add("end to end p99, ratio", "", ratios(paced[0], paced[1], block.endP99), atMost(1.5))
+			out.add("end to end p99, ratio", "", ratios(got[0], got[1], block.endP99), atMost(1.5))
+			out.add(fmt.Sprintf("the same at %d msg/s", threeRate/b.scale.Slower), "", ratios(paced[0], paced[1], block.endP99), atMost(1.5))
 			out.tell("three", "msg/s", each(got[0], block.ackRate))
 			out.tell("one", "msg/s", each(got[1], block.ackRate))
-			out.tell("end to end p99, three", "ms", each(paced[0], block.endP99))
-			out.tell("end to end p99, one", "ms", each(paced[1], block.endP99))
-			out.tell("server CPU, three", "µs/msg", each(paced[0], block.serverCPU))
-			out.tell("server CPU, one", "µs/msg", each(paced[1], block.serverCPU))
+			out.tell("paced: p99, three", "ms", each(paced[0], block.endP99))
+			out.tell("paced: p99, one", "ms", each(paced[1], block.endP99))
+			out.tell("paced: server CPU, three", "µs/msg", each(paced[0], block.serverCPU))
+			out.tell("paced: server CPU, one", "µs/msg", each(paced[1], block.serverCPU))
 			return nil
 		})
 	})

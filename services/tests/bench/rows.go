@@ -54,7 +54,7 @@ func brokerRows(o options) []row {
 		{name: "w4", what: "100 messages over 100 of 100,000 lanes per request, random, pops over 64 lanes", run: runW4},
 		{name: "rss", what: "resident memory of the broker after w4", run: runResident},
 		{name: "idle-lanes", what: "100 active among 100,000 lanes against 100 lanes", run: runIdleLanes},
-		{name: "dedup", what: "client ids, a window of 1 h and ten minutes of history against no window; restarts", run: runDedup},
+		{name: "dedup", what: fmt.Sprintf("client ids, a window of 1 h with %d ids of the last ten minutes against no window; restarts", o.scale.History), run: runDedup},
 		{name: "three", what: "w1 on three brokers behind a round-robin of URLs against one", run: runThree},
 		{name: "three-balanced", what: "three behind a balancer that deals out single requests", run: runThreeBalanced, extra: true},
 		{name: "big-segments", what: "pops of 1 from segments of 10,000 messages against segments of 1", run: runBigSegments},
