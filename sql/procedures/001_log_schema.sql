@@ -106,21 +106,6 @@ BEGIN
 END
 $$;
 
--- Segments of up to half a page stay in their rows. Stored out of line, as they would be
--- from 2 KB on, each costs two chunks with their index entries to write and to delete, and
--- two lookups to read; and that is the size of a few small messages that were fused. A bundle
--- of eight such segments takes 0.92 of the time (BenchmarkInlineSegments).
-DO $$
-BEGIN
-    IF NOT EXISTS (
-        SELECT 1 FROM pg_catalog.pg_class
-        WHERE oid = 'queen.log_segments'::regclass AND array_to_string(reloptions, ',') LIKE '%toast_tuple_target=%'
-    ) THEN
-        ALTER TABLE queen.log_segments SET (toast_tuple_target = 4080);
-    END IF;
-END
-$$;
-
 -- The hash sidecar: one row per segment, 16 bytes per frame, written on every
 -- push. No foreign key: the purge path must not pay for its triggers; whatever
 -- deletes a partition deletes these rows itself.
