@@ -1,0 +1,29 @@
+package pglocal
+
+import (
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAFolderIsFreeAtOnceWhileOtherProgramsAreStarted(t *testing.T) {
+	t.Parallel()
+	dir, started := t.TempDir(), make(chan struct{})
+	go func() {
+		defer close(started)
+		for range 100 {
+			_ = exec.CommandContext(t.Context(), "true").Run()
+		}
+	}()
+	for {
+		unlock, err := lockFolder(dir)
+		require.NoError(t, err)
+		unlock()
+		select {
+		case <-started:
+			return
+		default:
+		}
+	}
+}
