@@ -59,8 +59,8 @@ func (m *members) set(name string, to *member) (known bool) {
 			}
 		}
 	}
+	m.wanted.Store(wanted) // first: who sees a member can tell him
 	m.list.Store(&list)
-	m.wanted.Store(wanted)
 	return known
 }
 

@@ -3,6 +3,7 @@ package mesh_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,13 +61,16 @@ func TestBrokerAndSweeperTellEachOther(t *testing.T) {
 	})
 	require.NoError(t, err)
 	c := cycle{make(chan time.Time, 10), make(chan struct{}, 10)}
+	sweeperLog, said := logtest.NewRecorder()
 	m, err := mesh.New(poolConfig(sweeperPort, brokerPort), mesh.Deps{
-		ServerID: "s", Installation: installation, Sweeper: c, Log: log, Meter: noop.Meter{},
+		ServerID: "s", Installation: installation, Sweeper: c, Log: sweeperLog, Meter: noop.Meter{},
 	})
 	require.NoError(t, err)
 	hintstest.Start(t, broker.Component())
 	hintstest.Start(t, m.Component())
-	require.Eventually(t, func() bool { return broker.Stats().Alive == 1 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool {
+		return broker.Stats().Alive == 1 && strings.Contains(said.String(), "peer joined")
+	}, patience, time.Millisecond, "each knows the other")
 
 	at := time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
 	broker.Send(hints.Hint{Kind: hints.TimerDue, At: at})
