@@ -26,10 +26,10 @@
 -- caller names the lane ids, so that names are not resolved), by BenchmarkPushBundle:
 --
 --   lanes   one call each   the same, known   set-based   set-based, known
---       1             306               284         338                283
---       8             180               160         101                 87
---      32             170               154          70                 62
---     128             182               181          68                 58
+--       1             676               621         661                503
+--       8             338               294         167                146
+--      32             232               206          84                 78
+--     128             234               202          80                 77
 --
 -- Starting the set-based statements costs more than the work for one lane does; a single
 -- lane therefore takes plain ones in either form. Rows that are locked are updated by
