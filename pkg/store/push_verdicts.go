@@ -2,11 +2,11 @@ package store
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"time"
 
+	"github.com/go-json-experiment/json"
 	"github.com/google/uuid"
 )
 
@@ -20,10 +20,7 @@ func parseVerdicts(text []byte, n int) ([]PushVerdict, error) {
 		BaseOffset  int64      `json:"baseOffset"`
 		CreatedAt   time.Time  `json:"createdAt"`
 		PartitionID uuid.UUID  `json:"partitionId"`
-		Dups        []struct {
-			Index  int   `json:"i"`
-			Offset int64 `json:"off"`
-		} `json:"dups"`
+		Dups        []Dup      `json:"dups"`
 	}
 	if err := json.Unmarshal(text, &rows); err != nil {
 		return nil, err
@@ -33,10 +30,7 @@ func parseVerdicts(text []byte, n int) ([]PushVerdict, error) {
 	}
 	verdicts := make([]PushVerdict, n)
 	for i, r := range rows {
-		verdicts[i] = PushVerdict{Status: r.Status, PartitionID: r.PartitionID, BaseOffset: r.BaseOffset, CreatedAt: r.CreatedAt}
-		for _, d := range r.Dups {
-			verdicts[i].Dups = append(verdicts[i].Dups, Dup{Index: d.Index, Offset: d.Offset})
-		}
+		verdicts[i] = PushVerdict{Status: r.Status, PartitionID: r.PartitionID, BaseOffset: r.BaseOffset, CreatedAt: r.CreatedAt, Dups: r.Dups}
 	}
 	return verdicts, nil
 }

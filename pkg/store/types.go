@@ -70,8 +70,8 @@ type PushVerdict struct {
 
 // Dup names one frame of a segment that the window already holds.
 type Dup struct {
-	Index  int   // frame index in the submitted segment
-	Offset int64 // offset of the stored original
+	Index  int   `json:"i"`   // frame index in the submitted segment
+	Offset int64 `json:"off"` // offset of the stored original
 }
 
 // Segment is one stored segment.
