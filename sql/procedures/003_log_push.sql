@@ -105,7 +105,7 @@ BEGIN;
 
 -- The dedup probe of the lanes whose p_from is not NULL: which incoming frames
 -- have a stored twin above p_from and not older than p_since, and the smallest
--- offset of each. One row per lane with twins. Below p_from only the sidecar rows
+-- offset of each. One row per lane with twins, its verdict as JSON text. Below p_from only the sidecar rows
 -- that p_suspect_ords (position of the lane) and p_suspect_bases name are read.
 --
 -- The frames of the window meet the incoming ones in a hash table of the
@@ -121,7 +121,8 @@ BEGIN;
 -- frames, 38 ms against 457 ms). A whole window of 20000 segments of 100 frames
 -- takes 0.45 s: no caller should leave that to the probe.
 DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[]);
-CREATE OR REPLACE FUNCTION queen.log_push_probe_v1(
+DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[], INT[], BIGINT[]);
+CREATE FUNCTION queen.log_push_probe_v1(
     p_pids          UUID[],
     p_hashes        BYTEA[],
     p_from          BIGINT[],
@@ -130,7 +131,7 @@ CREATE OR REPLACE FUNCTION queen.log_push_probe_v1(
     p_suspect_ords  INT[],
     p_suspect_bases BIGINT[]
 )
-RETURNS TABLE (r_ord BIGINT, r_dups JSONB)
+RETURNS TABLE (r_ord BIGINT, r_verdict TEXT)
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -150,9 +151,9 @@ BEGIN
     CROSS JOIN LATERAL queen.log_unnest_hashes(u.hashes) AS x
     WHERE u.from_off IS NOT NULL;
 
-    -- As text: jsonb_build_object looks up the types of its arguments for every row.
     RETURN QUERY
-    SELECT d.ord, ('[' || string_agg('{"i":' || d.idx::TEXT || ',"off":' || d.off::TEXT || '}', ',' ORDER BY d.idx) || ']')::JSONB
+    SELECT d.ord, concat('{"status":"duplicate","partitionId":"', p_pids[d.ord::INT], '","dups":[',
+                         string_agg(concat('{"i":', d.idx, ',"off":', d.off, '}'), ',' ORDER BY d.idx), ']}')
     FROM (
         SELECT i.ord, i.idx, min(f.off) AS off
         FROM (
@@ -270,17 +271,19 @@ DECLARE
     v_secs     INT;
     v_start    BIGINT;
     v_skip_ords BIGINT[];
-    v_skipped  JSONB[];
+    -- Verdicts are text until the end: jsonb is taken apart and built anew by whatever
+    -- encloses it, an eighth of a bundle of duplicates.
+    v_skipped  TEXT[];
     v_dup_ords BIGINT[];
-    v_dups     JSONB[];
+    v_dups     TEXT[];
     v_out      JSONB;
 BEGIN
     IF p_wait_ms > 0 THEN
         PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
     END IF;
 
-    -- One lane, the most frequent bundle: plain statements cost less than half of
-    -- what the set-based ones cost to start.
+    -- One lane, the most frequent bundle: plain statements cost less than the set-based
+    -- ones cost to start.
     IF v_n = 1 THEN
         IF p_wait_ms = 0 THEN
             SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
@@ -308,12 +311,12 @@ BEGIN
         END IF;
         IF v_secs > 0 AND p_verified[1] IS DISTINCT FROM -2
            AND (v_lane.last_offset > v_start OR p_suspect_ords IS NOT NULL) THEN
-            SELECT d.r_dups INTO v_out
+            SELECT ('[' || d.r_verdict || ']')::JSONB INTO v_out
             FROM queen.log_push_probe_v1(p_pids, p_hashes, ARRAY[v_start], ARRAY[v_lane.txns_start],
                 ARRAY[greatest(v_now, v_lane.last_write_at) - make_interval(secs => v_secs)],
                 p_suspect_ords, p_suspect_bases) AS d;
             IF FOUND THEN
-                RETURN jsonb_build_array(jsonb_build_object('status', 'duplicate', 'partitionId', p_pids[1], 'dups', v_out));
+                RETURN v_out;
             END IF;
         END IF;
         IF v_now <= v_lane.last_write_at + INTERVAL '1 second' THEN
@@ -381,11 +384,8 @@ BEGIN
                 WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = u.pid) LIMIT 1
             ) USING ERRCODE = 'serialization_failure';
         END IF;
-        SELECT array_agg(jsonb_build_object('status', 'busy', 'partitionId', p_pids[o::INT])) INTO v_skipped
+        SELECT array_agg(concat('{"status":"busy","partitionId":"', p_pids[o::INT], '"}')) INTO v_skipped
         FROM unnest(v_skip_ords) AS o;
-        IF v_found = 0 THEN
-            RETURN to_jsonb(v_skipped);
-        END IF;
     END IF;
 
     IF (-2 = ALL (p_verified)) IS NOT TRUE THEN
@@ -408,13 +408,15 @@ BEGIN
             END IF;
         END LOOP;
         IF v_probe THEN
-            SELECT COALESCE(array_agg(d.r_ord), '{}'),
-                   COALESCE(array_agg(jsonb_build_object('status', 'duplicate', 'partitionId', p_pids[d.r_ord::INT], 'dups', d.r_dups)), '{}')
-            INTO v_dup_ords, v_dups
+            SELECT array_agg(d.r_ord), array_agg(d.r_verdict) INTO v_dup_ords, v_dups
             FROM queen.log_push_probe_v1(p_pids, p_hashes, v_from, v_floors, v_since, p_suspect_ords, p_suspect_bases) AS d;
             v_skip_ords := v_skip_ords || v_dup_ords;
             v_skipped := v_skipped || v_dups;
         END IF;
+    END IF;
+
+    IF cardinality(v_skip_ords) = v_n THEN
+        RETURN (SELECT ('[' || string_agg(v.verdict, ',' ORDER BY v.ord) || ']')::JSONB FROM unnest(v_skip_ords, v_skipped) AS v (ord, verdict));
     END IF;
 
     -- Blobs and hashes are picked by position: a function scan would copy them,
@@ -442,11 +444,11 @@ BEGIN
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
         SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord] FROM lane AS l
     )
-    SELECT jsonb_agg(v.verdict ORDER BY v.ord)
+    SELECT ('[' || string_agg(v.verdict, ',' ORDER BY v.ord) || ']')::JSONB
     INTO v_out
     FROM (
-        SELECT l.ord::BIGINT, jsonb_build_object('status', 'queued', 'partitionId', l.pid,
-                   'baseOffset', l.base, 'createdAt', queen.iso_us_v1(l.stamp)) AS verdict
+        SELECT l.ord::BIGINT, concat('{"status":"queued","partitionId":"', l.pid,
+                   '","baseOffset":', l.base, ',"createdAt":"', queen.iso_us_v1(l.stamp), '"}') AS verdict
         FROM lane AS l
         UNION ALL
         SELECT unnest(v_skip_ords), unnest(v_skipped)
