@@ -47,7 +47,18 @@ func (w *writer) apply(flights []*flight, verdicts []store.PushVerdict) (again, 
 		w.sighted(fl, v)
 	}
 	w.land(over...)
+	w.remember(flights, verdicts)
 	return again, held
+}
+
+// remember tells the dedup cache of the stored segments. Sealing its blocks takes time, in
+// which producers can read their answers; a bundle that is quicker merely gets an older mark.
+func (w *writer) remember(flights []*flight, verdicts []store.PushVerdict) {
+	for i, fl := range flights {
+		if v := &verdicts[i]; v.Status == store.PushQueued {
+			w.Marks.Wrote(fl.lane.Lane, v.PartitionID, v.BaseOffset, v.CreatedAt, fl.segment.Hashes)
+		}
+	}
 }
 
 // sighted remembers what a verdict says of its lane.
@@ -66,7 +77,6 @@ func (w *writer) stored(fl *flight, v *store.PushVerdict) {
 	for _, m := range fl.messages {
 		m.Outcome = Queued
 	}
-	w.Marks.Wrote(fl.lane.Lane, v.PartitionID, v.BaseOffset, v.CreatedAt, fl.segment.Hashes)
 	w.Tails.Wrote(v.PartitionID, tails.Segment{Base: v.BaseOffset, Count: fl.segment.Count, CreatedAt: v.CreatedAt, Blob: fl.segment.Blob})
 	w.Announcer.Pushed(fl.lane.Tenant, fl.lane.Queue, fl.lane.Partition, len(fl.messages))
 	fl.messages = nil
