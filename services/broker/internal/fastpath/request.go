@@ -17,7 +17,7 @@ import (
 const MaxBody = 256 << 10
 
 // MaxHeaders is the most header names of a plain request. Heads are kept, the first one for as
-// long as the connection, and each name takes a hundred bytes however short it is.
+// long as the connection, and a name of one byte takes a slot of a map and a slice.
 const MaxHeaders = 64
 
 // keptHeads are enough for a consumer that pushes: its pop, its ack, and two more.

@@ -11,9 +11,6 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// usualType is that of nearly all answers, whose two headers need no sorting and no checking.
-const usualType = "application/json"
-
 // response is the answer to the request at hand.
 type response struct {
 	conn  *conn
@@ -39,9 +36,11 @@ func (w *response) WriteHeader(status int) {
 	line = append(line, http.StatusText(status)...)
 	line = append(append(line, "\r\nDate: "...), c.date.now()...)
 	line = append(line, "\r\n"...)
-	if kind := c.header["Content-Type"]; declared && len(c.header) == 2 && len(kind) == 1 && kind[0] == usualType {
+	// Nearly all answers have these two headers, which need no sorting.
+	if kind := c.header["Content-Type"]; declared && len(c.header) == 2 && len(kind) == 1 && httpguts.ValidHeaderFieldValue(kind[0]) {
 		line = strconv.AppendInt(append(line, "Content-Length: "...), length, 10)
-		_, _ = c.out.Write(append(line, "\r\nContent-Type: "+usualType+"\r\n\r\n"...))
+		line = append(append(line, "\r\nContent-Type: "...), kind[0]...)
+		_, _ = c.out.Write(append(line, endOfHead...))
 		return
 	}
 	_, _ = c.out.Write(line)

@@ -63,8 +63,10 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 }
 
 func say(w http.ResponseWriter, text string) {
-	kind := [...]string{"text/plain", "application/json"}[len(text)%2] // their heads are written differently
-	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{kind}, []string{strconv.Itoa(len(text))}
+	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{"text/plain"}, []string{strconv.Itoa(len(text))}
+	if len(text)%2 == 0 { // a head of more than those two is written differently
+		w.Header().Set("Cache-Control", "no-store")
+	}
 	_, _ = io.WriteString(w, text)
 }
 
