@@ -10,5 +10,14 @@ func (a *API) Parked() int {
 	return len(a.lot.spots)
 }
 
+// The bounds of the pop queries that are remembered.
+const (
+	KeptQueries    = keptQueries
+	KeptQueryBytes = keptQueryBytes
+)
+
+// Queries is how many are remembered.
+func (a *API) Queries() int { return a.popQueries.Len() }
+
 // ManagementCalls is how many calls of management routes use the database at once.
 const ManagementCalls = managementCalls

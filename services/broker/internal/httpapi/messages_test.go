@@ -15,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 )
@@ -39,6 +40,27 @@ func TestPopAnswersTheBodyOrNothing(t *testing.T) {
 	}
 	b.want("GET", "/api/v1/pop?namespace=n&batch=5&futureParameter=1", "", http.StatusOK, `{"success":true}`)
 	b.want("GET", "/api/v1/pop", "", http.StatusBadRequest, `{"success":false,"error":"namespace or task is required","messages":[]}`)
+}
+
+func TestPopQueriesAreRememberedWithinBounds(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.pop = func(_ context.Context, req pop.Request) ([]byte, error) {
+		return fmt.Appendf(nil, "%q", req.Query.Group), nil
+	}
+	const path = "/api/v1/pop/queue/q?consumerGroup="
+	ask := func(group string) { b.want("GET", path+group, "", http.StatusOK, `"`+group+`"`) }
+	longest := strings.Repeat("g", httpapi.KeptQueryBytes-len(path))
+	ask(longest + "g")
+	require.Zero(t, b.api.Queries())
+	ask(longest)
+	ask(longest)
+	require.Equal(t, 1, b.api.Queries())
+	for n := range httpapi.KeptQueries {
+		ask(fmt.Sprint("g", n))
+	}
+	require.Equal(t, httpapi.KeptQueries, b.api.Queries())
+	ask(longest)
 }
 
 func TestRequestsThatCannotBeServed(t *testing.T) {
