@@ -66,8 +66,8 @@ const (
 		) AS s`
 	bulkHashes = `INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
 		SELECT s.partition_id, s.base_offset, s.end_offset, s.created_at, (
-			SELECT decode(string_agg(md5(s.partition_id::text || (s.base_offset + i)::text), ''), 'hex')
-			FROM generate_series(0, @messages::bigint - 1) AS i)
+			SELECT string_agg(int8send(hashint8extended(2 * s.base_offset + i, uuid_hash_extended(s.partition_id, 0))), '')
+			FROM generate_series(0, 2 * @messages::bigint - 1) AS i)
 		FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		JOIN queen.log_segments AS s ON s.partition_id = p.id AND s.base_offset >= p.txns_start
 		WHERE q.name = ANY (@queues)`

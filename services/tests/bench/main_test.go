@@ -85,9 +85,10 @@ func TestOptions(t *testing.T) {
 	require.Equal(t, quickScale.Rounds, o.scale.Rounds)
 	require.Equal(t, quickScale.Warmup, o.scale.Warmup)
 
-	_, err = parseOptions([]string{"-table", "x", "-rounds", "0", "-lanes", "0", "-bytes", "10"})
+	_, err = parseOptions([]string{"-table", "x", "-rounds", "0", "-lanes", "0", "-bytes", "10", "-history", "6399"})
 	require.ErrorContains(t, err, "-table x")
 	require.ErrorContains(t, err, "-rounds 0")
+	require.ErrorContains(t, err, "-history 6399: 6400 to")
 	require.ErrorContains(t, err, "-lanes 0")
 	require.ErrorContains(t, err, "-bytes 10")
 	_, err = parseOptions([]string{"-h"})

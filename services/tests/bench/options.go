@@ -55,7 +55,7 @@ type scale struct {
 
 var (
 	fullScale = scale{
-		Block: 10 * time.Second, Warmup: time.Second, Rounds: 5, Blocks: 3, Lanes: 100_000,
+		Block: 10 * time.Second, Warmup: time.Second, Rounds: 5, Blocks: 5, Lanes: 100_000,
 		Parked: 10_000, History: 1_500_000, Hops: 300, Segment: 10_000, Slower: 1,
 		Many: 1_000_000, Stale: 1_000_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 5, Waiting: 20, MaxWait: 10 * time.Second,
 		Rest: 10 * time.Minute, Rested: 16, Timers: 100_000, Later: 5_000_000, Keys: 100_000,
@@ -91,6 +91,8 @@ var errHelp = errors.New("help asked for")
 const (
 	maxDuration = 5 * time.Minute
 	maxRounds   = 20
+	minHistory  = w2Lanes * historySegment
+	maxHistory  = 100_000_000
 )
 
 func parseOptions(args []string) (options, error) {
@@ -99,7 +101,7 @@ func parseOptions(args []string) (options, error) {
 		only             string
 		quick            bool
 		duration, warmup time.Duration
-		rounds           int
+		rounds, history  int
 	)
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.StringVar(&o.table, "table", tableBroker, "what to measure: "+strings.Join(tables, ", "))
@@ -110,6 +112,7 @@ func parseOptions(args []string) (options, error) {
 	fs.DurationVar(&duration, "duration", 0, "length of one measured block (default 10s, with -quick 3s)")
 	fs.DurationVar(&warmup, "warmup", 0, "unmeasured load before each block (default 1s, with -quick 0.5s)")
 	fs.IntVar(&rounds, "rounds", 0, "rounds of a comparison (default 5, with -quick 3)")
+	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 1500000, with -quick 300000)")
 	o.custom.flags(fs)
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
@@ -132,6 +135,8 @@ func parseOptions(args []string) (options, error) {
 			o.scale.Warmup = warmup
 		case "rounds":
 			o.scale.Rounds = rounds
+		case "history":
+			o.scale.History = history
 		}
 	})
 	return o, errors.Join(validTable(o.table), o.scale.validate(), o.custom.validate())
@@ -167,6 +172,9 @@ func (s scale) validate() error {
 	}
 	if s.Rounds < 1 || s.Rounds > maxRounds {
 		problems = append(problems, fmt.Errorf("-rounds %d: 1 to %d is allowed", s.Rounds, maxRounds))
+	}
+	if s.History < minHistory || s.History > maxHistory {
+		problems = append(problems, fmt.Errorf("-history %d: %d to %d is allowed", s.History, minHistory, maxHistory))
 	}
 	return errors.Join(problems...)
 }
