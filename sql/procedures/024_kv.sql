@@ -900,14 +900,16 @@ BEGIN
         RETURN '[]';
     END IF;
 
-    SELECT array_agg(o.what), array_agg(o.name), array_agg(CASE WHEN o.writes THEN o.name END), array_agg(o.creates),
+    -- From PostgreSQL 16 on the rows may be sorted for the DISTINCT, and so for all aggregates.
+    SELECT array_agg(o.what ORDER BY o.ord), array_agg(o.name ORDER BY o.ord),
+           array_agg(CASE WHEN o.writes THEN o.name END ORDER BY o.ord), array_agg(o.creates ORDER BY o.ord),
            bool_and(o.fault IS NULL) AND sum(o.cost) <= CASE WHEN p_in_wire THEN 256 ELSE 4096 END
                AND count(DISTINCT o.name) FILTER (WHERE o.writes) = count(*) FILTER (WHERE o.writes)
     INTO v_whats, v_names, v_writes, v_creates, v_fine
     FROM (
         SELECT e.op ->> 'op' AS what, queen.kv_name_v1(e.op) AS name, e.op ->> 'op' IN ('put', 'putIfAbsent', 'delete', 'incr') AS writes,
-               queen.kv_creates_v1(e.op) AS creates, queen.kv_fault_v1(e.op, p_in_wire) AS fault, queen.kv_cost_v1(e.op) AS cost
-        FROM jsonb_array_elements(p_ops) AS e (op)
+               queen.kv_creates_v1(e.op) AS creates, queen.kv_fault_v1(e.op, p_in_wire) AS fault, queen.kv_cost_v1(e.op) AS cost, e.ord
+        FROM jsonb_array_elements(p_ops) WITH ORDINALITY AS e (op, ord)
         OFFSET 0
     ) AS o;
     IF NOT v_fine THEN
