@@ -64,7 +64,9 @@ AS $$
         UNION ALL
         SELECT 4, 'USAGE', format('SEQUENCE %I.%I', n.nspname, k.relname)
         FROM pg_catalog.pg_class AS k JOIN pg_catalog.pg_namespace AS n ON n.oid = k.relnamespace
-        WHERE n.nspname IN ('queen', 'queen_streams') AND k.relkind = 'S' AND NOT has_sequence_privilege(p_role, k.oid, 'USAGE')
+        WHERE n.nspname IN ('queen', 'queen_streams')
+          -- Conditions are tested in any order, and this one raises for what is no sequence.
+          AND CASE WHEN k.relkind = 'S' THEN NOT has_sequence_privilege(p_role, k.oid, 'USAGE') END
           -- The sequence of an identity column is used as its table is.
           AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_depend AS d
                           WHERE d.classid = 'pg_catalog.pg_class'::regclass AND d.objid = k.oid AND d.deptype = 'i')
