@@ -88,6 +88,18 @@ test: ## Run every test; race detector on for the packages with concurrency
 	go test -count=1 -p 1 ./services/tests/... # they drive binaries, of which the test cache knows nothing
 	QUEEN_TEST_BROKERS=3 go test -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
+# The planner of a newer server may sort rows and test conditions in another order, and so
+# shows what a procedure has merely been lucky with. Tests take the newest one that they find.
+PG_MAJOR ?= 18
+PG_TESTS ?= ./pkg/schema ./pkg/store
+
+.PHONY: test-postgres
+test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs for the run (PG_MAJOR=, PG_TESTS=)
+	@command -v micromamba >/dev/null || { echo "micromamba must be on the PATH; or put a newer PostgreSQL there, and make test" >&2; exit 1; }
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && chmod 755 "$$dir" && \
+		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
+		export PATH="$$dir/env/bin:$$PATH" && postgres --version && go test -count=1 -p 1 -timeout 20m $(PG_TESTS)
+
 .PHONY: chart-test
 chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, all that it renders, its documentation
 	@echo "unit tests of the templates"; $(BIN)/helm-unittest --strict $(CHART)

@@ -22,7 +22,7 @@ func plansOf(t *testing.T, b *bench, runs ...func(ctx context.Context, conn *pgx
 	collect := false
 	cc.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		if collect {
-			plans = append(plans, n.Message)
+			plans = append(plans, strings.ReplaceAll(n.Message, ".00 loops=", " loops=")) // rows have decimals from PostgreSQL 18 on
 		}
 	}
 	ctx := t.Context()
