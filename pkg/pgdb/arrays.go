@@ -2,6 +2,7 @@ package pgdb
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -66,6 +67,12 @@ func acceptArrays(m *pgtype.Map) {
 	acceptArray(m, pgtype.TextArrayOID, AppendElement[string])
 	acceptArray(m, pgtype.Int4ArrayOID, AppendInt4[int32])
 	acceptArray(m, pgtype.Int8ArrayOID, AppendInt8)
+	acceptArray(m, pgtype.BoolArrayOID, func(dst []byte, v bool) []byte {
+		if v {
+			return AppendElement(dst, "\x01")
+		}
+		return AppendElement(dst, "\x00")
+	})
 	acceptArray(m, pgtype.UUIDArrayOID, func(dst []byte, id uuid.UUID) []byte { return AppendElement(dst, id[:]) })
 	acceptArray(m, pgtype.ByteaArrayOID, func(dst, v []byte) []byte {
 		if v == nil {
@@ -102,13 +109,16 @@ func (c *arrayCodec[T]) PlanEncode(m *pgtype.Map, oid uint32, format int16, valu
 	return c.ArrayCodec.PlanEncode(m, oid, format, value)
 }
 
+// arrayRoom is made at once for each element, and for the head: enough for a UUID as text.
+const arrayRoom = 40
+
 // Encode appends an Array or a []T. A nil one, which is NULL, never comes here.
 func (c *arrayCodec[T]) Encode(value any, buf []byte) ([]byte, error) {
 	list, ok := value.([]T)
 	if !ok {
 		return value.(Array).AppendArray(buf), nil
 	}
-	buf = AppendArrayHead(buf, c.ElementType.OID, len(list))
+	buf = AppendArrayHead(slices.Grow(buf, arrayRoom*(1+len(list))), c.ElementType.OID, len(list))
 	for _, v := range list {
 		buf = c.element(buf, v)
 	}

@@ -32,6 +32,7 @@ func TestArgumentsArriveAsTheyAre(t *testing.T) {
 		{"int[]", []int32{math.MinInt32, 1}, "{-2147483648,1}"},
 		{"bigint[]", []int64{-1, math.MaxInt64}, "{-1,9223372036854775807}"},
 		{"bigint[]", []int32{-1}, "{-1}"},
+		{"boolean[]", []bool{true, false}, "{t,f}"},
 		{"bytea[]", [][]byte{nil, {}, {1}}, `{NULL,"\\x","\\x01"}`},
 	} {
 		var got string

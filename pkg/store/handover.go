@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // Handover leases a lane anew in the update that ends its lease, to somebody whose
@@ -64,8 +65,7 @@ type ackAndPop struct {
 	calls   [][]any
 	text    RawJSON // of the plain rows
 	answers []multiAnswer
-	handed  []int32 // places of the handovers that were made, from 1
-	lasts   []int64
+	lasts   pgtype.FlatArray[int64] // of the handovers
 }
 
 func newAckAndPop(rows []AckRow, wait bool, next Next) (*ackAndPop, error) {
@@ -104,10 +104,12 @@ func (c *ackAndPop) part() error {
 }
 
 func (c *ackAndPop) run(ctx context.Context, conn *pgx.Conn) error {
+	if len(c.next.Handovers) > 0 && len(c.plain)+len(c.calls) == 0 { // the rule under load, and cheaper than a batch of one
+		return conn.QueryRow(ctx, handover, c.handovers()...).Scan(&c.lasts)
+	}
 	var batch pgx.Batch
-	c.handed, c.lasts, c.text = nil, nil, nil
 	if len(c.next.Handovers) > 0 {
-		batch.Queue(handover, c.handovers()...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.handed, &c.lasts) })
+		batch.Queue(handover, c.handovers()...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.lasts) })
 	}
 	if len(c.plain) > 0 {
 		call, args := c.acks()
@@ -132,7 +134,7 @@ func (c *ackAndPop) acks() (call string, args []any) {
 	return ackMulti(rows, true, false)
 }
 
-const handover = `SELECT handed, lasts FROM queen.log_handover_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::text[]::timestamptz[], $11)`
+const handover = `SELECT queen.log_handover_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::text[]::timestamptz[], $11)`
 
 // handovers are the arguments of handover.
 func (c *ackAndPop) handovers() []any {
@@ -162,18 +164,16 @@ func (c *ackAndPop) answer() ([]AckOutcome, NextServed, error) {
 			out[at] = plain[i]
 		}
 	}
-	served := NextServed{Handed: make([]int64, len(c.next.Handovers)), Pops: make([][]PopServed, len(c.next.Pops))}
-	for i := range served.Handed {
-		served.Handed[i] = Refused
-		out[c.next.Handovers[i].Row] = AckOutcome{Error: AckBusy}
+	if len(c.lasts) != len(c.next.Handovers) {
+		return nil, NextServed{}, fmt.Errorf("ack and pop: %w: %d verdicts for %d handovers", errAnswer, len(c.lasts), len(c.next.Handovers))
 	}
-	for i, at := range c.handed {
-		if at < 1 || int(at) > len(served.Handed) || i >= len(c.lasts) {
-			return nil, NextServed{}, fmt.Errorf("ack and pop: %w: handover %d of %d", errAnswer, at, len(served.Handed))
+	served := NextServed{Handed: c.lasts, Pops: make([][]PopServed, len(c.next.Pops))}
+	for i, last := range c.lasts {
+		row := c.next.Handovers[i].Row
+		out[row] = AckOutcome{Error: AckBusy}
+		if last != Refused {
+			out[row] = AckOutcome{OK: true, Acked: int64(max(c.rows[row].Count, 0)), Released: true}
 		}
-		served.Handed[at-1] = c.lasts[i]
-		row := c.next.Handovers[at-1].Row
-		out[row] = AckOutcome{OK: true, Acked: int64(max(c.rows[row].Count, 0)), Released: true}
 	}
 	for i := range c.next.Pops {
 		var err error

@@ -29,10 +29,8 @@ func TestAHandoverFindsItsRowsByTheirKeys(t *testing.T) {
 		b.exec(`INSERT INTO queen.log_segments SELECT id, g * 2, g * 2 + 1, now(), '\x01' FROM queen.log_partitions, generate_series(0, 19) AS g`)
 		b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, worker_id, lease_expires_at, attempt_offset)
 			SELECT id, 'g' || g, 0, 1, 'w', now() + interval '1 hour', 1 FROM queen.log_partitions, generate_series(1, 10) AS g`)
-		b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, partition_name, subscription_mode, subscription_timestamp)
-			SELECT 'g' || g, id, p, 'all', now() FROM queen.queues, generate_series(1, 10) AS g, (VALUES (''), ('p1'), ('p2')) AS t (p)`)
 	}
-	check := func(plans []string, registration string) {
+	check := func(plans []string) {
 		t.Helper()
 		plan := planWith(t, plans, "FOR UPDATE SKIP LOCKED")
 		for _, slow := range []string{"Seq Scan", "Hash Join", "Merge Join", "Bitmap", "JIT"} {
@@ -41,11 +39,10 @@ func TestAHandoverFindsItsRowsByTheirKeys(t *testing.T) {
 		require.Contains(t, plan, "Tid Scan on log_consumers c")
 		// Servers differ in how they name the parameters of a subquery.
 		for table, cond := range map[string]string{
-			"log_segments s":               `((partition_id = p.id) AND (base_offset = PARAM))`,
-			"log_partitions p":             `(id = u.pid)`,
-			"queues y":                     `(id = p.queue_id)`,
-			"log_consumers h":              `((partition_id = q.id) AND (consumer_group = u.grp))`,
-			"consumer_groups_metadata m_1": registration,
+			"log_segments s":   `((partition_id = PARAM) AND (base_offset = PARAM))`,
+			"log_partitions p": `(id = PARAM)`,
+			"queues y":         `(id = PARAM)`,
+			"log_consumers h":  `((partition_id = PARAM) AND (consumer_group = PARAM))`,
 		} {
 			require.Regexp(t, ` on `+table+`  \(.*\n +Index Cond: `+strings.ReplaceAll(regexp.QuoteMeta(cond), "PARAM", `\S+`)+`\n`, plan)
 		}
@@ -56,15 +53,12 @@ func TestAHandoverFindsItsRowsByTheirKeys(t *testing.T) {
 		fill()
 		return hand(ctx, conn)
 	})
-	// Of an empty table any index will do; what these read is bounded, by the
-	// registrations of the queue.
 	for _, p := range plans {
-		check(p, `(queue_id = y.id)`)
+		check(p)
 	}
 	require.EqualValues(t, 3, b.count(`SELECT count(*) FROM queen.log_consumers WHERE worker_id = 'x'`))
 	for range 2 { // without statistics, and with those of full tables
-		check(plansOf(t, b.bench, hand)[0],
-			`((tenant_id = y.tenant_id) AND (consumer_group = PARAM) AND (queue_id = y.id) AND (partition_name = ''::text) AND (namespace = ''::text) AND (task = ''::text))`)
+		check(plansOf(t, b.bench, hand)[0])
 		b.exec(`ANALYZE`)
 	}
 	require.EqualValues(t, 9, b.count(`SELECT count(*) FROM queen.log_consumers WHERE worker_id = 'x'`))

@@ -161,15 +161,10 @@ func TestAHandoverLeavesAloneWhatItRefuses(t *testing.T) {
 		}},
 		"the segment behind it": {`UPDATE queen.log_segments SET created_at = (SELECT min(created_at) FROM queen.log_segments WHERE base_offset = 0)`,
 			func(_ *store.AckRow, h *store.Handover) { h.Segment.Base, h.Until = 3, 4 }},
-		"not registered":     {`DELETE FROM queen.consumer_groups_metadata`, asIs},
-		"one lane of it is":  {`UPDATE queen.consumer_groups_metadata SET partition_name = 'a'`, asIs},
-		"for a namespace":    {`UPDATE queen.consumer_groups_metadata SET namespace = 'n'`, asIs},
-		"for a task":         {`UPDATE queen.consumer_groups_metadata SET task = 't'`, asIs},
-		"registered by some": {`UPDATE queen.consumer_groups_metadata SET tenant_id = gen_random_uuid()`, asIs},
-		"no cursor":          {`DELETE FROM queen.log_consumers`, asIs},
-		"another group":      {"", func(r *store.AckRow, _ *store.Handover) { r.Group = "h" }},
-		"the lane is gone":   {`DELETE FROM queen.log_partitions`, asIs},
-		"another lane":       {"", func(r *store.AckRow, _ *store.Handover) { r.PartitionID = uuid.New() }},
+		"no cursor":        {`DELETE FROM queen.log_consumers`, asIs},
+		"another group":    {"", func(r *store.AckRow, _ *store.Handover) { r.Group = "h" }},
+		"the lane is gone": {`DELETE FROM queen.log_partitions`, asIs},
+		"another lane":     {"", func(r *store.AckRow, _ *store.Handover) { r.PartitionID = uuid.New() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -317,16 +317,22 @@ COMMIT;
 -- the end of his batch, which lies in the one segment that p_bases and p_times name.
 -- A row whose lease is not as the caller thinks, or whose next messages may not be
 -- delivered as they are (retention took them, the segment is not the one that comes
--- next, the queue holds messages back, the group is not registered), is left as it is;
--- so is one that somebody has locked. No cursor is named twice.
+-- next, the queue holds messages back), is left as it is; so is one that somebody has
+-- locked. No cursor is named twice.
 --
--- handed are the places of the rows, lasts the newest offsets of their lanes. What is
--- left is for log_ack_multi_v1 and log_pop_multi_v1, which do the same in two statements.
+-- The answer has, in the place of each row, the newest offset of its lane, or -1 where it
+-- was left: to log_ack_multi_v1 and log_pop_multi_v1, which do the same in two statements.
+-- Whether the group has its record for the queue is not asked, since nothing is seeded
+-- here: a handover serves a pop that waits, for which log_hotlist_watch_v1 looks at that.
 --
--- The subqueries, OFFSET 0 and the settings make every plan look each row up by its key,
--- also one that a session has made, and keeps, while the tables were empty. A cursor is
--- locked last, so that nothing is locked that is refused.
-CREATE OR REPLACE FUNCTION queen.log_handover_v1(
+-- Consumers of single messages wait for this call once for each message, and most of its
+-- time goes to starting the nodes of its plan: hence subscripts (there are few rows), and
+-- no aggregate. The subqueries, OFFSET 0 and the settings make every plan look each row up
+-- by its key, also one that a session has made, and keeps, while the tables were empty. A
+-- cursor is locked last, so that nothing is locked that is refused.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_handover_v1(UUID[], TEXT[], BIGINT[], TEXT[], INT[], TEXT[], BIGINT[], INT[], BIGINT[], TIMESTAMPTZ[], BOOLEAN[]);
+CREATE FUNCTION queen.log_handover_v1(
     p_pids    UUID[],
     p_groups  TEXT[],
     p_ends    BIGINT[],
@@ -337,10 +343,9 @@ CREATE OR REPLACE FUNCTION queen.log_handover_v1(
     p_leases  INT[],
     p_bases   BIGINT[],
     p_times   TIMESTAMPTZ[],
-    p_skip    BOOLEAN[],
-    OUT handed INT[],
-    OUT lasts  BIGINT[]
+    p_skip    BOOLEAN[]
 )
+RETURNS BIGINT[]
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -350,41 +355,41 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_now TIMESTAMPTZ := clock_timestamp();
+    v_now   TIMESTAMPTZ := clock_timestamp();
+    v_lasts BIGINT[] := array_fill(-1::BIGINT, ARRAY[COALESCE(cardinality(p_pids), 0)]);
+    v_row   INT;
+    v_last  BIGINT;
 BEGIN
-    WITH moved AS (
+    FOR v_row, v_last IN
         UPDATE queen.log_consumers AS c
-        SET committed = u.upto, batch_end = u.until, worker_id = u.next, lease_acquired_at = v_now,
-            lease_expires_at = v_now + INTERVAL '1 second' * CASE WHEN u.lease > 0 THEN u.lease WHEN q.lease_time > 0 THEN q.lease_time ELSE 60 END,
-            batch_retry_count = 0, attempt_offset = u.upto + 1, attempt_count = 1,
-            total_consumed = c.total_consumed + greatest(u.n, 0)
-        FROM (SELECT generate_subscripts(p_pids, 1), unnest(p_pids), unnest(p_groups), unnest(p_ends), unnest(p_workers), unnest(p_counts),
-                     unnest(p_next), unnest(p_until), unnest(p_leases), unnest(p_bases), unnest(p_times), unnest(p_skip))
-             AS u (ord, pid, grp, upto, worker, n, next, until, lease, base, at, skip)
+        SET committed = p_ends[i], batch_end = p_until[i], worker_id = p_next[i], lease_acquired_at = v_now,
+            lease_expires_at = v_now + INTERVAL '1 second' * q.lease,
+            batch_retry_count = 0, attempt_offset = p_ends[i] + 1, attempt_count = 1,
+            total_consumed = c.total_consumed + greatest(p_counts[i], 0)
+        FROM generate_subscripts(p_pids, 1) AS i
         CROSS JOIN LATERAL (
-            SELECT p.id, p.last_offset, x.lease_time
+            SELECT p.last_offset, (
+                SELECT CASE WHEN p_leases[i] > 0 THEN p_leases[i] WHEN y.lease_time > 0 THEN y.lease_time ELSE 60 END
+                FROM queen.queues AS y
+                WHERE y.id = p.queue_id AND COALESCE(y.delayed_processing, 0) <= 0 AND (p_skip[i] OR COALESCE(y.window_buffer, 0) <= 0)) AS lease
             FROM queen.log_partitions AS p
-            CROSS JOIN LATERAL (
-                SELECT y.lease_time FROM queen.queues AS y
-                WHERE y.id = p.queue_id AND COALESCE(y.delayed_processing, 0) <= 0 AND (u.skip OR COALESCE(y.window_buffer, 0) <= 0)
-                  AND EXISTS (SELECT FROM queen.consumer_groups_metadata AS m
-                              WHERE m.tenant_id = y.tenant_id AND m.consumer_group = u.grp AND m.queue_id = y.id
-                                AND m.partition_name = '' AND m.namespace = '' AND m.task = '' OFFSET 0)
-                OFFSET 0) AS x
-            WHERE p.id = u.pid
-              AND EXISTS (SELECT FROM queen.log_segments AS s
-                          WHERE s.partition_id = p.id AND s.base_offset = u.base AND s.created_at = u.at AND s.end_offset >= u.until OFFSET 0)
+            WHERE p.id = p_pids[i] AND p_bases[i] <= p_ends[i] + 1 AND p_until[i] > p_ends[i] AND (
+                SELECT s.created_at = p_times[i] AND s.end_offset >= p_until[i]
+                FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset = p_bases[i])
             OFFSET 0) AS q
-        WHERE u.base <= u.upto + 1 AND u.until > u.upto AND c.ctid = (
+        WHERE c.ctid = (
             SELECT h.ctid FROM queen.log_consumers AS h
-            WHERE h.partition_id = q.id AND h.consumer_group = u.grp
-              AND h.worker_id = u.worker AND h.lease_expires_at >= v_now AND h.batch_end = u.upto AND h.committed < h.attempt_offset
+            WHERE h.partition_id = p_pids[i] AND h.consumer_group = p_groups[i] AND q.lease IS NOT NULL
+              AND h.worker_id = p_workers[i] AND h.lease_expires_at >= v_now AND h.batch_end = p_ends[i] AND h.committed < h.attempt_offset
             FOR UPDATE SKIP LOCKED)
-        RETURNING u.ord, q.last_offset
-    )
-    SELECT array_agg(m.ord), array_agg(m.last_offset) INTO handed, lasts FROM moved AS m;
+        RETURNING i, q.last_offset
+    LOOP
+        v_lasts[v_row] := v_last;
+    END LOOP;
+    RETURN v_lasts;
 END
 $$;
+COMMIT;
 
 -- For each hash the lowest offset in [p_low, p_high] at which the sidecar rows
 -- with p_from <= base_offset <= p_to hold it; NULL where they do not.
