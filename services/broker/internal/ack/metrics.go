@@ -1,20 +1,16 @@
 package ack
 
 import (
-	"context"
-	"errors"
-
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
+// metrics counts items by the status sent, and by what became of it.
 type metrics struct {
-	items metric.Int64Counter
-	// by status, then outcome
-	labels [statuses][outcomes][]metric.AddOption
+	items [statuses][outcomes]*telemetry.Counter
 }
 
 const (
@@ -34,19 +30,16 @@ const (
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
 	m := &metrics{}
+	items, err := telemetry.NewCounters(meter, "queen.ack.items", "Acknowledged items by the status sent and by what became of it.")
 	for s, status := range [statuses]string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ} {
 		for o, outcome := range [outcomes]string{"accepted", "noop", "refused"} {
-			set := attribute.NewSet(attribute.String("status", status), attribute.String("outcome", outcome))
-			m.labels[s][o] = []metric.AddOption{metric.WithAttributeSet(set)}
+			m.items[s][o] = items.With(attribute.String("status", status), attribute.String("outcome", outcome))
 		}
 	}
-	var err error
-	m.items, err = meter.Int64Counter("queen.ack.items",
-		metric.WithDescription("Acknowledged items by the status sent and by what became of it."))
-	return m, errors.Join(err)
+	return m, err
 }
 
-func (m *metrics) acknowledged(ctx context.Context, items []wire.AckItem, results []wire.AckResult) {
+func (m *metrics) acknowledged(items []wire.AckItem, results []wire.AckResult) {
 	var counts [statuses][outcomes]int64
 	for i := range items {
 		status := completed
@@ -70,7 +63,7 @@ func (m *metrics) acknowledged(ctx context.Context, items []wire.AckItem, result
 	for s := range counts {
 		for o, n := range counts[s] {
 			if n > 0 {
-				m.items.Add(ctx, n, m.labels[s][o]...)
+				m.items[s][o].Add(n)
 			}
 		}
 	}

@@ -119,7 +119,7 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 			return nil, err
 		}
 	}
-	s.metrics.acknowledged(ctx, req.Items, results)
+	s.metrics.acknowledged(req.Items, results)
 	s.count(results, groups)
 	return results, nil
 }

@@ -121,7 +121,7 @@ func (p *poll) gather(ctx context.Context, window time.Duration, g *gathering) b
 	look := time.NewTicker(min(max(window/holdLooks, minHoldLook), maxHoldLook))
 	defer look.Stop()
 	began := time.Now()
-	defer func() { p.metrics.held(ctx, time.Since(began)) }()
+	defer func() { p.metrics.held(time.Since(began)) }()
 	for {
 		select {
 		case <-end.C:

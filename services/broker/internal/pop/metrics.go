@@ -8,6 +8,8 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/telemetry"
 )
 
 // outcome is how a request, or one claim of it, ended.
@@ -38,79 +40,58 @@ const (
 
 func (b boarded) String() string { return [boardings]string{"handed_over", "claimed", "in_vain"}[b] }
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
+// metrics counts pops, and what is done for them.
 type metrics struct {
-	requests, claims, messages metric.Int64Counter
-	rechecks                   metric.Int64Counter
-	fills, fillMicros          metric.Int64Counter // waits for batches to fill
-	targeted, wildcard         metric.Int64Counter
-	rides                      metric.Int64Counter
-	boarded                    [boardings][]metric.AddOption
-	checked                    [outcomes][]metric.AddOption
-	labels                     [routes][outcomes][]metric.AddOption
-	route                      [routes][]metric.AddOption
+	requests, claims   [routes][outcomes]*telemetry.Counter
+	messages           [routes]*telemetry.Counter
+	rides              [boardings]*telemetry.Counter
+	checked, unchecked *telemetry.Counter // shared re-checks that were answered, and that failed
+	fills, fillMicros  *telemetry.Counter // waits for batches to fill
+	targeted, wildcard *telemetry.Counter
 }
 
 func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
-	m := &metrics{}
-	for r := range routes {
-		route := attribute.String("route", r.String())
-		m.route[r] = []metric.AddOption{metric.WithAttributeSet(attribute.NewSet(route))}
-		for o := range outcomes {
-			set := attribute.NewSet(route, attribute.String("outcome", o.String()))
-			m.labels[r][o] = []metric.AddOption{metric.WithAttributeSet(set)}
-		}
-	}
-	for b := range boardings {
-		m.boarded[b] = []metric.AddOption{metric.WithAttributeSet(attribute.NewSet(attribute.String("outcome", b.String())))}
-	}
-	for o, name := range map[outcome]string{empty: "answered", failed: failed.String()} {
-		set := attribute.NewSet(attribute.String("outcome", name))
-		m.checked[o] = []metric.AddOption{metric.WithAttributeSet(set)}
-	}
-	var errs [6]error
-	m.requests, errs[0] = meter.Int64Counter("queen.pop.requests", metric.WithDescription("Pop requests by how they ended."))
-	m.claims, errs[1] = meter.Int64Counter("queen.pop.claims", metric.WithDescription("Claims made in the database by how they ended."))
-	m.messages, errs[2] = meter.Int64Counter("queen.pop.messages", metric.WithDescription("Messages delivered."))
-	_, errs[3] = meter.Int64ObservableGauge("queen.pop.parked",
+	_, err := meter.Int64ObservableGauge("queen.pop.parked",
 		metric.WithDescription("Pops waiting for messages."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(parked.Load())
 			return nil
 		}))
-	m.rechecks, errs[4] = meter.Int64Counter("queen.pop.rechecks",
-		metric.WithDescription("Statements on behalf of all parked pops, by whether they failed."))
-	m.rides, errs[5] = meter.Int64Counter("queen.pop.rides",
-		metric.WithDescription("Waiting pops that were to lease a lane in the transaction of its ack, by how they fared."))
-	return m, errors.Join(append(errs[:], m.ways(meter))...)
-}
-
-// ways are the counters of how pops came to their messages, shown from the start: what
-// appears with its first increment has no rate.
-func (m *metrics) ways(meter metric.Meter) error {
-	var errs []error
-	for _, c := range []struct {
-		to         *metric.Int64Counter
-		name, help string
-	}{
-		{&m.fills, "queen.pop.fill_wait", "Pops held back for their batch to fill (minPopWaitTime)."},
-		{&m.fillMicros, "queen.pop.fill_wait_microseconds", "Microseconds that they were held back."},
-		{&m.targeted, "queen.pop.targeted", "Pops of one partition, named by the client."},
-		{&m.wildcard, "queen.pop.wildcard", "Pops of a queue, a namespace or a task."},
-	} {
-		var err error
-		if *c.to, err = meter.Int64Counter(c.name, metric.WithDescription(c.help)); err == nil {
-			(*c.to).Add(context.Background(), 0)
-		}
-		errs = append(errs, err)
+	counters := func(name, help string) *telemetry.Counters {
+		c, problem := telemetry.NewCounters(meter, name, help)
+		err = errors.Join(err, problem)
+		return c
 	}
-	return errors.Join(errs...)
+	requests := counters("queen.pop.requests", "Pop requests by how they ended.")
+	claims := counters("queen.pop.claims", "Claims made in the database by how they ended.")
+	messages := counters("queen.pop.messages", "Messages delivered.")
+	rechecks := counters("queen.pop.rechecks", "Statements on behalf of all parked pops, by whether they failed.")
+	rides := counters("queen.pop.rides", "Waiting pops that were to lease a lane in the transaction of its ack, by how they fared.")
+	const ended = attribute.Key("outcome")
+	m := &metrics{
+		checked: rechecks.With(ended.String("answered")), unchecked: rechecks.With(ended.String(failed.String())),
+		fills:      counters("queen.pop.fill_wait", "Pops held back for their batch to fill (minPopWaitTime).").With(),
+		fillMicros: counters("queen.pop.fill_wait_microseconds", "Microseconds that they were held back.").With(),
+		targeted:   counters("queen.pop.targeted", "Pops of one partition, named by the client.").With(),
+		wildcard:   counters("queen.pop.wildcard", "Pops of a queue, a namespace or a task.").With(),
+	}
+	for r := range routes {
+		route := attribute.String("route", r.String())
+		m.messages[r] = messages.With(route)
+		for o := range outcomes {
+			m.requests[r][o], m.claims[r][o] = requests.With(route, ended.String(o.String())), claims.With(route, ended.String(o.String()))
+		}
+	}
+	for b := range boardings {
+		m.rides[b] = rides.With(ended.String(b.String()))
+	}
+	return m, err
 }
 
 // held counts a pop that was held back for so long.
-func (m *metrics) held(ctx context.Context, took time.Duration) {
-	m.fills.Add(ctx, 1)
-	m.fillMicros.Add(ctx, took.Microseconds())
+func (m *metrics) held(took time.Duration) {
+	m.fills.Add(1)
+	m.fillMicros.Add(took.Microseconds())
 }
 
 func (m *metrics) answered(ctx context.Context, r Route, messages int, err error) outcome {
@@ -118,7 +99,7 @@ func (m *metrics) answered(ctx context.Context, r Route, messages int, err error
 	switch {
 	case err == nil && messages > 0:
 		o = delivered
-		m.messages.Add(ctx, int64(messages), m.route[r]...)
+		m.messages[r].Add(int64(messages))
 	case errors.Is(err, ErrOverloaded):
 		o = refused
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
@@ -126,16 +107,16 @@ func (m *metrics) answered(ctx context.Context, r Route, messages int, err error
 	case err != nil:
 		o = failed
 	}
-	m.requests.Add(ctx, 1, m.labels[r][o]...)
+	m.requests[r][o].Add(1)
 	if r == Specific {
-		m.targeted.Add(ctx, 1)
+		m.targeted.Add(1)
 	} else {
-		m.wildcard.Add(ctx, 1)
+		m.wildcard.Add(1)
 	}
 	return o
 }
 
-func (m *metrics) claimed(ctx context.Context, r Route, partitions int, err error) {
+func (m *metrics) claimed(r Route, partitions int, err error) {
 	o := empty
 	switch {
 	case err != nil:
@@ -143,11 +124,11 @@ func (m *metrics) claimed(ctx context.Context, r Route, partitions int, err erro
 	case partitions > 0:
 		o = delivered
 	}
-	m.claims.Add(ctx, 1, m.labels[r][o]...)
+	m.claims[r][o].Add(1)
 }
 
 // rode counts a ride.
-func (m *metrics) rode(ctx context.Context, byHandover, served bool) {
+func (m *metrics) rode(byHandover, served bool) {
 	b := inVain
 	switch {
 	case served && byHandover:
@@ -155,13 +136,13 @@ func (m *metrics) rode(ctx context.Context, byHandover, served bool) {
 	case served:
 		b = byClaim
 	}
-	m.rides.Add(ctx, 1, m.boarded[b]...)
+	m.rides[b].Add(1)
 }
 
-func (m *metrics) rechecked(ctx context.Context, err error) {
-	o := empty
+func (m *metrics) rechecked(err error) {
 	if err != nil {
-		o = failed
+		m.unchecked.Add(1)
+		return
 	}
-	m.rechecks.Add(ctx, 1, m.checked[o]...)
+	m.checked.Add(1)
 }

@@ -99,7 +99,7 @@ func (p *poll) take(ctx context.Context, call func(ctx context.Context, args sto
 		p.Batches.Fired(ctx, batches.Pop, messagesOf(claimed), time.Since(began))
 		return err
 	})
-	p.metrics.claimed(ctx, p.req.Route, len(claimed), err)
+	p.metrics.claimed(p.req.Route, len(claimed), err)
 	if err != nil {
 		return err
 	}

@@ -191,7 +191,7 @@ func (s *Service) recheckLanes(ctx context.Context, watches []watch) {
 }
 
 func (s *Service) rechecked(ctx context.Context, err error) {
-	s.metrics.rechecked(ctx, err)
+	s.metrics.rechecked(err)
 	if err != nil {
 		s.Logger.DebugContext(ctx, "re-check failed", logging.Err(err))
 	}

@@ -218,7 +218,7 @@ func (r *rides) Land(served store.NextServed, err error) (handed []int) {
 		if err == nil {
 			got, ok = n.got(r.next.Handovers, &served)
 		}
-		n.parked.metrics.rode(n.ctx, n.handed, ok)
+		n.parked.metrics.rode(n.handed, ok)
 		if !ok {
 			go n.inVain(err)
 			continue

@@ -74,7 +74,7 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 
 // got delivers what a shared claim has brought of the lane that is checked out.
 func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed) error {
-	p.metrics.claimed(ctx, p.req.Route, 1, nil)
+	p.metrics.claimed(p.req.Route, 1, nil)
 	claimed := []store.Popped{s.Popped}
 	v := hotlist.Verdict{Partition: s.Partition, LastOffset: s.LastOffset}
 	p.took(&v, claimed)

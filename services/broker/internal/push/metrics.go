@@ -1,36 +1,25 @@
 package push
 
 import (
-	"context"
-
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
+// metrics counts items by their status.
 type metrics struct {
-	items                     metric.Int64Counter
-	queued, duplicate, failed []metric.AddOption
+	queued, duplicate, failed *telemetry.Counter
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
-	items, err := meter.Int64Counter("queen.push.items",
-		metric.WithDescription("Pushed items by the status they were answered with."))
-	if err != nil {
-		return nil, err
-	}
-	return &metrics{
-		items: items, queued: label(wire.StatusQueued), duplicate: label(wire.StatusDuplicate), failed: label(wire.StatusFailed),
-	}, nil
+	items, err := telemetry.NewCounters(meter, "queen.push.items", "Pushed items by the status they were answered with.")
+	of := func(status string) *telemetry.Counter { return items.With(attribute.String("status", status)) }
+	return &metrics{queued: of(wire.StatusQueued), duplicate: of(wire.StatusDuplicate), failed: of(wire.StatusFailed)}, err
 }
 
-func label(status string) []metric.AddOption {
-	return []metric.AddOption{metric.WithAttributeSet(attribute.NewSet(attribute.String("status", status)))}
-}
-
-func (m *metrics) results(ctx context.Context, rs []wire.PushResult) {
+func (m *metrics) results(rs []wire.PushResult) {
 	var queued, duplicate, failed int64
 	for i := range rs {
 		switch rs[i].Status {
@@ -42,12 +31,7 @@ func (m *metrics) results(ctx context.Context, rs []wire.PushResult) {
 			failed++
 		}
 	}
-	add := func(n int64, opts []metric.AddOption) {
-		if n > 0 {
-			m.items.Add(ctx, n, opts...)
-		}
-	}
-	add(queued, m.queued)
-	add(duplicate, m.duplicate)
-	add(failed, m.failed)
+	m.queued.Add(queued)
+	m.duplicate.Add(duplicate)
+	m.failed.Add(failed)
 }

@@ -74,7 +74,7 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 		return nil, nil
 	}
 	if s.Held != nil && s.Held() {
-		return s.hold(ctx, items)
+		return s.hold(items)
 	}
 	leave, err := s.Admission.Enter(ctx, admission.Push)
 	if err != nil {
@@ -92,13 +92,13 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	}
 	r.collect(parts)
 	r.settleFollowers()
-	s.metrics.results(ctx, r.results)
+	s.metrics.results(r.results)
 	r.count()
 	return r.results, nil
 }
 
 // hold answers a request under maintenance.
-func (s *Service) hold(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
+func (s *Service) hold(items []wire.PushItem) ([]wire.PushResult, error) {
 	r := &request{Service: s, items: items, results: make([]wire.PushResult, len(items))}
 	if err := r.mint(); err != nil {
 		return nil, err
@@ -106,6 +106,6 @@ func (s *Service) hold(ctx context.Context, items []wire.PushItem) ([]wire.PushR
 	for i := range r.results {
 		r.results[i].Status, r.results[i].Error = wire.StatusFailed, heldText
 	}
-	s.metrics.results(ctx, r.results)
+	s.metrics.results(r.results)
 	return r.results, ErrHeld
 }
