@@ -38,7 +38,7 @@ type conn struct {
 
 // serve answers a request whose head net/http has read, and those that follow it.
 func (c *conn) serve(buffers *bufio.ReadWriter, first *http.Request) {
-	c.ctx, c.cancel = context.WithCancel(first.Context())
+	c.ctx, c.cancel = context.WithCancel(c.server.cfg.Context(c.net))
 	defer c.end() // also of a panic, which net/http recovers from
 	c.remote, c.header, c.watched = first.RemoteAddr, make(http.Header), make(chan error, 1)
 	c.takeOver(buffers)

@@ -102,6 +102,13 @@ type body struct {
 	err  error // that has ended it early
 }
 
+// Arrived says of the body of a request that all of it can be read without waiting. It does
+// not know that of those which net/http serves.
+func Arrived(r *http.Request) bool {
+	b, ok := r.Body.(*body)
+	return ok && b.left <= int64(b.conn.in.Buffered())
+}
+
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (n int, _ error) {
 	switch {

@@ -20,6 +20,9 @@ type Config struct {
 	// Takes says, by its head alone, whether the handler of a request keeps the rules of
 	// this package.
 	Takes func(*http.Request) bool
+	// Context makes that of a connection which is taken. Every request searches it several times
+	// for its span, so the long chain of net/http is not built upon.
+	Context func(net.Conn) context.Context
 	// GiveBack has net/http serve a connection again, beginning with the unread bytes.
 	GiveBack func(conn net.Conn, unread []byte)
 	// IdleTimeout bounds the wait for a request, and for a body that nobody has asked for.

@@ -126,6 +126,15 @@ func TestABodyThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
 	})
 }
 
+func TestOnlyABodyThatIsWholeHasArrived(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, r *http.Request) { say(w, fmt.Sprint(fastpath.Arrived(r))) }, func(t *testing.T, g *rig, c *client) {
+		_, whole := c.call(post("/own", "whole"))
+		_, ordinary := g.dial(t, 0).call(post("/own", "whole"))
+		_, cut := c.call(strings.TrimSuffix(post("/own", "never"), "r"))
+		require.Equal(t, []string{"true", "false", "false"}, []string{whole, ordinary, cut})
+	})
+}
+
 func TestAnAnswerThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
 	taken(t, func(w http.ResponseWriter, _ *http.Request) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Second))

@@ -3,6 +3,7 @@ package fastpath_test
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"log"
@@ -46,7 +47,8 @@ func newRig(on bool, own http.HandlerFunc) *rig {
 			}
 			mirror(w, r)
 		}),
-		Takes: func(r *http.Request) bool { return on && r.URL.Path != "/other" },
+		Takes:   func(r *http.Request) bool { return on && r.URL.Path != "/other" },
+		Context: func(net.Conn) context.Context { return context.Background() },
 		GiveBack: func(conn net.Conn, unread []byte) {
 			g.serve(rewound{conn, io.MultiReader(bytes.NewReader(unread), conn)})
 		},

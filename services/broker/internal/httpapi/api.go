@@ -61,7 +61,9 @@ func New(cfg Config, deps Deps) (*API, error) {
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, office: newOffice(deps.Admit),
 	}
 	a.lot = newLot(a)
-	a.fast = fastpath.New(fastpath.Config{Handler: a, Takes: a.takesFastPath, GiveBack: a.lot.resume, IdleTimeout: idleTimeout})
+	a.fast = fastpath.New(fastpath.Config{
+		Handler: a, Takes: a.takesFastPath, Context: connContext, GiveBack: a.lot.resume, IdleTimeout: idleTimeout,
+	})
 	var err error
 	if a.popQueries, err = lru.New[string, wire.PopQuery](keptQueries); err != nil {
 		return nil, fmt.Errorf("create the memory of pop queries: %w", err)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/queenmq/queen/services/broker/internal/fastpath"
 )
 
 var (
@@ -133,6 +135,12 @@ func (bs *bodies) read(w http.ResponseWriter, r *http.Request, l line) (*body, e
 func (bs *bodies) fill(b *body, w http.ResponseWriter, r *http.Request) error {
 	if r.ContentLength == 0 {
 		return nil
+	}
+	if fastpath.Arrived(r) { // it needs no deadline
+		if err := b.reserve(r.Context(), r.ContentLength); err != nil {
+			return err
+		}
+		return b.readTo(r.Body, r.ContentLength)
 	}
 	first, most := r.ContentLength, r.ContentLength
 	if first < 0 {

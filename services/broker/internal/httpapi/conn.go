@@ -140,6 +140,11 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(fastpath.Track(ctx, conn), connKey{}, conn)
 }
 
+// connContext does the same on the fast path.
+func connContext(conn net.Conn) context.Context {
+	return context.WithValue(context.Background(), connKey{}, conn)
+}
+
 // unwatch says of a request whose body is yet to be read that it is carried out whether or
 // not its client stays: its context need not end when he leaves.
 func unwatch(ctx context.Context) {

@@ -36,8 +36,7 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		if err != nil {
 			a.fail(c, routingError(err))
 		}
-		ctx := context.WithoutCancel(c.Request().Context())
-		a.account(ctx, c.Path(), c.Request().Method, c.Response().Status, time.Since(began))
+		a.account(c.Request().Context(), c.Path(), c.Request().Method, c.Response().Status, time.Since(began))
 		return nil
 	}
 }

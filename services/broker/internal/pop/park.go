@@ -259,6 +259,9 @@ func (p *Parked) WaitFor(ctx context.Context, d time.Duration) bool {
 }
 
 func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
+	if p.over() {
+		return true
+	}
 	over := make(chan struct{})
 	p.hear(func([]byte, error) { close(over) }, ctx.Err)
 	select {
@@ -270,6 +273,13 @@ func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
 		<-over
 	}
 	return true
+}
+
+// over says that the outcome is there.
+func (p *Parked) over() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state == answered
 }
 
 // onWake says how to look. A lane of the topic is worth a claim; discovery hears
