@@ -32,6 +32,7 @@ type scale struct {
 	Hops    int           `json:"hops"`    // deliveries from broker to broker
 	Segment int           `json:"segment"` // messages of a large segment
 	Slower  int           `json:"slower"`  // offered rates are divided by this
+	Pacers  int           `json:"pacers"`  // processors of the driver while it offers a rate of the table; 0: all
 	Many    int           `json:"many"`    // lanes of which retention has nothing to do
 	Stale   int           `json:"stale"`   // segments that retention has to delete
 	Step    int           `json:"step"`    // segments deleted at a time
@@ -56,7 +57,7 @@ type scale struct {
 var (
 	fullScale = scale{
 		Block: 10 * time.Second, Warmup: time.Second, Rounds: 5, Blocks: 5, Lanes: 100_000,
-		Parked: 10_000, History: 1_500_000, Hops: 300, Segment: 10_000, Slower: 1,
+		Parked: 10_000, History: 1_500_000, Hops: 300, Segment: 10_000, Slower: 1, Pacers: 1,
 		Many: 1_000_000, Stale: 1_000_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 5, Waiting: 20, MaxWait: 10 * time.Second,
 		Rest: 10 * time.Minute, Rested: 16, Timers: 100_000, Later: 5_000_000, Keys: 100_000,
 		Queues: 200, Shown: 100_000, Asks: 11, AskGap: 4 * time.Second,
@@ -64,7 +65,7 @@ var (
 	}
 	quickScale = scale{
 		Block: 3 * time.Second, Warmup: 500 * time.Millisecond, Rounds: 3, Blocks: 1, Lanes: 100_000,
-		Parked: 10_000, History: 300_000, Hops: 100, Segment: 10_000, Slower: 1,
+		Parked: 10_000, History: 300_000, Hops: 100, Segment: 10_000, Slower: 1, Pacers: 1,
 		Many: 100_000, Stale: 100_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 3, Waiting: 10, MaxWait: 10 * time.Second,
 		Rest: 30 * time.Second, Rested: 8, Timers: 100_000, Later: 500_000, Keys: 100_000,
 		Queues: 200, Shown: 10_000, Asks: 5, AskGap: 4 * time.Second,

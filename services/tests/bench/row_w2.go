@@ -1,6 +1,9 @@
 package main
 
-import "context"
+import (
+	"context"
+	"runtime"
+)
 
 const (
 	w2Queue   = "w2"
@@ -79,8 +82,11 @@ func runW2E(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// endToEnd measures a flow in several blocks.
+// endToEnd measures a flow of a given rate in several blocks. The driver needs a fraction of one
+// processor for that; with more, its threads wake each other at the expense of the servers. It
+// cannot flatter them so: what it sends or reads late counts as their latency.
 func (b *bench) endToEnd(ctx context.Context, s *stack, f flow) ([]block, error) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(b.scale.Pacers))
 	load, err := newWorkload(f.shape)
 	if err != nil {
 		return nil, err
