@@ -65,7 +65,8 @@ type ackAndPop struct {
 	calls   [][]any
 	text    RawJSON // of the plain rows
 	answers []multiAnswer
-	lasts   pgtype.FlatArray[int64] // of the handovers
+	handed  pgtype.FlatArray[int32] // places of the handovers that were made, from 1
+	lasts   pgtype.FlatArray[int64]
 }
 
 func newAckAndPop(rows []AckRow, wait bool, next Next) (*ackAndPop, error) {
@@ -104,12 +105,13 @@ func (c *ackAndPop) part() error {
 }
 
 func (c *ackAndPop) run(ctx context.Context, conn *pgx.Conn) error {
+	c.handed, c.lasts, c.text = nil, nil, nil
 	if len(c.next.Handovers) > 0 && len(c.plain)+len(c.calls) == 0 { // the rule under load, and cheaper than a batch of one
-		return conn.QueryRow(ctx, handover, c.handovers()...).Scan(&c.lasts)
+		return conn.QueryRow(ctx, handover, c.handovers()...).Scan(&c.handed, &c.lasts)
 	}
 	var batch pgx.Batch
 	if len(c.next.Handovers) > 0 {
-		batch.Queue(handover, c.handovers()...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.lasts) })
+		batch.Queue(handover, c.handovers()...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.handed, &c.lasts) })
 	}
 	if len(c.plain) > 0 {
 		call, args := c.acks()
@@ -134,7 +136,7 @@ func (c *ackAndPop) acks() (call string, args []any) {
 	return ackMulti(rows, true, false)
 }
 
-const handover = `SELECT queen.log_handover_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::text[]::timestamptz[], $11)`
+const handover = `SELECT handed, lasts FROM queen.log_handover_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::text[]::timestamptz[], $11)`
 
 // handovers are the arguments of handover.
 func (c *ackAndPop) handovers() []any {
@@ -164,16 +166,18 @@ func (c *ackAndPop) answer() ([]AckOutcome, NextServed, error) {
 			out[at] = plain[i]
 		}
 	}
-	if len(c.lasts) != len(c.next.Handovers) {
-		return nil, NextServed{}, fmt.Errorf("ack and pop: %w: %d verdicts for %d handovers", errAnswer, len(c.lasts), len(c.next.Handovers))
+	served := NextServed{Handed: make([]int64, len(c.next.Handovers)), Pops: make([][]PopServed, len(c.next.Pops))}
+	for i := range served.Handed {
+		served.Handed[i] = Refused
+		out[c.next.Handovers[i].Row] = AckOutcome{Error: AckBusy}
 	}
-	served := NextServed{Handed: c.lasts, Pops: make([][]PopServed, len(c.next.Pops))}
-	for i, last := range c.lasts {
-		row := c.next.Handovers[i].Row
-		out[row] = AckOutcome{Error: AckBusy}
-		if last != Refused {
-			out[row] = AckOutcome{OK: true, Acked: int64(max(c.rows[row].Count, 0)), Released: true}
+	for i, at := range c.handed {
+		if at < 1 || int(at) > len(served.Handed) || i >= len(c.lasts) {
+			return nil, NextServed{}, fmt.Errorf("ack and pop: %w: handover %d of %d", errAnswer, at, len(served.Handed))
 		}
+		served.Handed[at-1] = c.lasts[i]
+		row := c.next.Handovers[at-1].Row
+		out[row] = AckOutcome{OK: true, Acked: int64(max(c.rows[row].Count, 0)), Released: true}
 	}
 	for i := range c.next.Pops {
 		var err error

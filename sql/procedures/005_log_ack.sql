@@ -320,8 +320,8 @@ COMMIT;
 -- next, the queue holds messages back), is left as it is; so is one that somebody has
 -- locked. No cursor is named twice.
 --
--- The answer has, in the place of each row, the newest offset of its lane, or -1 where it
--- was left: to log_ack_multi_v1 and log_pop_multi_v1, which do the same in two statements.
+-- handed are the places of the rows, lasts the newest offsets of their lanes. What is
+-- left is for log_ack_multi_v1 and log_pop_multi_v1, which do the same in two statements.
 -- Whether the group has its record for the queue is not asked, since nothing is seeded
 -- here: a handover serves a pop that waits, for which log_hotlist_watch_v1 looks at that.
 --
@@ -330,9 +330,7 @@ COMMIT;
 -- no aggregate. The subqueries, OFFSET 0 and the settings make every plan look each row up
 -- by its key, also one that a session has made, and keeps, while the tables were empty. A
 -- cursor is locked last, so that nothing is locked that is refused.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_handover_v1(UUID[], TEXT[], BIGINT[], TEXT[], INT[], TEXT[], BIGINT[], INT[], BIGINT[], TIMESTAMPTZ[], BOOLEAN[]);
-CREATE FUNCTION queen.log_handover_v1(
+CREATE OR REPLACE FUNCTION queen.log_handover_v1(
     p_pids    UUID[],
     p_groups  TEXT[],
     p_ends    BIGINT[],
@@ -343,9 +341,10 @@ CREATE FUNCTION queen.log_handover_v1(
     p_leases  INT[],
     p_bases   BIGINT[],
     p_times   TIMESTAMPTZ[],
-    p_skip    BOOLEAN[]
+    p_skip    BOOLEAN[],
+    OUT handed INT[],
+    OUT lasts  BIGINT[]
 )
-RETURNS BIGINT[]
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
@@ -355,10 +354,9 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_now   TIMESTAMPTZ := clock_timestamp();
-    v_lasts BIGINT[] := array_fill(-1::BIGINT, ARRAY[COALESCE(cardinality(p_pids), 0)]);
-    v_row   INT;
-    v_last  BIGINT;
+    v_now  TIMESTAMPTZ := clock_timestamp();
+    v_row  INT;
+    v_last BIGINT;
 BEGIN
     FOR v_row, v_last IN
         UPDATE queen.log_consumers AS c
@@ -384,12 +382,11 @@ BEGIN
             FOR UPDATE SKIP LOCKED)
         RETURNING i, q.last_offset
     LOOP
-        v_lasts[v_row] := v_last;
+        handed := handed || v_row;
+        lasts := lasts || v_last;
     END LOOP;
-    RETURN v_lasts;
 END
 $$;
-COMMIT;
 
 -- For each hash the lowest offset in [p_low, p_high] at which the sidecar rows
 -- with p_from <= base_offset <= p_to hold it; NULL where they do not.
