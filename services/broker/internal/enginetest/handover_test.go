@@ -127,3 +127,37 @@ func TestMessagesTakenOneByOneGoFromHandToHand(t *testing.T) {
 		})
 	}
 }
+
+// A handover does not ask for the record of its group. That the record has gone is found out
+// all the same, and the lanes go on in their order meanwhile.
+func TestRule12HandoversDoNotStandInForTheRecord(t *testing.T) {
+	t.Parallel()
+	const messages = 200
+	e := setup(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	want := map[string][]string{"late": {"late"}}
+	var all []wire.PushItem
+	for n := range messages {
+		all, want["a"] = append(all, item("q", "a", fmt.Sprint(n))), append(want["a"], fmt.Sprint(n))
+	}
+	e.queued(all...)
+	flowing, deleted := make(chan struct{}), make(chan struct{})
+	r := &relay{engine: e, got: make(map[string][]string), left: messages + 1, done: cancel, refuse: func(n int) bool {
+		if n == messages/2 {
+			close(flowing)
+			<-deleted
+		}
+		return false
+	}}
+	var consuming sync.WaitGroup
+	consuming.Go(func() { r.run(ctx, 3) })
+	<-flowing
+	e.exec(`DELETE FROM queen.consumer_groups_metadata`)
+	close(deleted)
+	e.registered("q", "g")
+	e.queued(item("q", "late", "late"))
+	consuming.Wait()
+	require.Equal(t, want, r.got)
+	require.Positive(t, e.handed.Load())
+}
