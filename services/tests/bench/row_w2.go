@@ -83,8 +83,8 @@ func runW2E(ctx context.Context, b *bench, out *outcome) error {
 }
 
 // endToEnd measures a flow of a given rate in several blocks. The driver needs a fraction of one
-// processor for that; with more, its threads wake each other at the expense of the servers. It
-// cannot flatter them so: what it sends or reads late counts as their latency.
+// processor for that; with more, its threads wake each other at the expense of the servers.
+// What it sends or reads late counts as their latency.
 func (b *bench) endToEnd(ctx context.Context, s *stack, f flow) ([]block, error) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(b.scale.Pacers))
 	load, err := newWorkload(f.shape)
