@@ -334,13 +334,14 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// kill ends the session that waits for the locks of tx.
+// kill ends the session that waits for the locks of tx. pg_stat_activity would not do: a
+// transaction keeps its first look at it, and never sees a session that connects later.
 func kill(t *testing.T, tx pgx.Tx) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		var n int
-		require.NoError(t, tx.QueryRow(t.Context(), `SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
-			WHERE datname = current_database() AND pg_backend_pid() = ANY (pg_blocking_pids(pid))`).Scan(&n))
+		require.NoError(t, tx.QueryRow(t.Context(), `SELECT count(pg_terminate_backend(pid)) FROM pg_locks
+			WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))`).Scan(&n))
 		return n > 0
 	}, 10*time.Second, time.Millisecond)
 }
