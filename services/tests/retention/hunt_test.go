@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -197,7 +198,8 @@ func (h *hunt) judge(t *testing.T) {
 	t.Helper()
 	log, err := os.ReadFile(harness.Value[string](t, h.DB, `SHOW data_directory`) + ".log")
 	require.NoError(t, err)
-	require.NotContains(t, string(log), "deadlock detected")
+	_, report, found := strings.Cut(string(log), "deadlock detected") // the whole log would be cut off before it
+	require.False(t, found, "deadlock detected%.6000s", report)
 	require.Zero(t, harness.Value[int](t, h.DB, `SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`))
 	h.aged.requireNothingLost(t, h.DB)
 	h.fleeting.requireNothingLost(t, h.DB)
