@@ -5,7 +5,7 @@
 -- one, log_push_multi_v1 with a bundle.
 --
 -- Locks, in this order: queue rows KEY SHARE and provisioning inserts, each
--- ordered by its unique key, and only when something is missing; then all
+-- ordered by its unique key, and only when something is missing or a lane occurs twice; then all
 -- partition rows FOR NO KEY UPDATE, in one statement, ascending by id where it waits. A plain
 -- FOR UPDATE would block the key-share lock of a first-contact cursor.
 -- Segments and sidecar rows are leaves.
@@ -60,7 +60,8 @@ $$;
 -- dotted name. Empty queue names are skipped: the caller finds them unresolved.
 -- A queue that is being deleted is waited for and created anew; one deleted
 -- between the two statements leaves its partitions unresolved (the KEY SHARE
--- lock sees that, where the foreign key alone would raise).
+-- lock sees that, where the foreign key alone would raise). Partitions that exist are
+-- kept from the insert: its conflict would wait for whoever is writing to them.
 CREATE OR REPLACE FUNCTION queen.log_provision_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
@@ -95,8 +96,27 @@ BEGIN
         ORDER BY q.tenant_id, q.name COLLATE "C"
         FOR KEY SHARE OF q
     ) AS k
+    LEFT JOIN LATERAL queen.log_partition_named_v1(k.queue_id, k.name) AS p ON TRUE
+    WHERE p.id IS NULL
     ORDER BY k.queue_id, k.name COLLATE "C"
     ON CONFLICT (queue_id, name) DO NOTHING;
+END
+$$;
+
+-- Locks the queues of some lanes, for a caller that is going to write to one of them twice
+-- and holds none yet. The second update of a row in a transaction checks its foreign key
+-- again: that would lock the queue after the lane, against the order of its deletion.
+CREATE OR REPLACE FUNCTION queen.log_hold_queues_v1(p_pids UUID[])
+RETURNS VOID
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+BEGIN
+    PERFORM FROM queen.queues AS q
+    WHERE q.id = ANY (ARRAY(SELECT p.queue_id FROM queen.log_partitions AS p WHERE p.id = ANY (p_pids)))
+    ORDER BY q.tenant_id, q.name COLLATE "C"
+    FOR KEY SHARE;
 END
 $$;
 
@@ -612,6 +632,7 @@ BEGIN
     -- Lanes that occur again go in rounds. The first round holds every lane
     -- once, so it takes all the locks, in order. Suspects are named by position,
     -- which a round changes: with any, no mark counts.
+    PERFORM queen.log_hold_queues_v1(v_pids);
     v_out := array_fill(NULL::JSONB, ARRAY[v_n]);
     FOR v_at IN
         SELECT array_agg(k.ord ORDER BY k.ord)

@@ -14,7 +14,9 @@
 --   log_partitions, queues rows       FOR KEY SHARE SKIP LOCKED, ascending by id,
 --                                     before the foreign key of a new row takes
 --                                     the same lock; a pusher's FOR NO KEY UPDATE
---                                     lets it pass, a deleter's FOR UPDATE does not
+--                                     lets it pass, the cleanup's FOR UPDATE does not
+--   the queue of a new cursor         tried and shared transaction advisory lock on
+--                                     <queue id>, seed 45: exclusive for its deletion
 --   first contact of a lane           tried transaction advisory lock on
 --                                     <partition id>/<group>, seed 42
 --   first contact of a queue          tried transaction advisory lock on
@@ -27,8 +29,9 @@
 --                                     <queue id>/<group>/<page>, seed 44: exclusive for
 --                                     its seed, tried and shared for a first contact
 --   consumer_watermarks rows          FOR UPDATE SKIP LOCKED
--- Two inserts may wait for a moment, holding nothing: the provisioning of a queue
--- that a push creates at the same time, and log_seed_next_v1, which is no pop.
+-- Cursors that exist are kept from the inserts, whose conflict would wait for whoever is
+-- moving them. Two inserts may wait for a moment, holding nothing: the provisioning of a
+-- queue that a push creates at the same time, and log_seed_next_v1, which is no pop.
 --
 -- Re-applying is safe under traffic: functions whose row type is part of their
 -- signature are dropped and created in one transaction, the others replaced, and
@@ -145,6 +148,13 @@ RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
 AS $$
     SELECT hashtextextended(p_queue_id::text || '/' || p_group, 43)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_deletion_key_v1(p_queue_id UUID)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_queue_id::text, 45)
 $$;
 
 -- The subscription that a first wildcard or discovery pop registers. Queue mode,
@@ -300,6 +310,8 @@ AS $$
         ORDER BY p.id
         FOR KEY SHARE SKIP LOCKED
     ) AS l
+    LEFT JOIN LATERAL queen.log_consumer_of_v1(l.id, p_group) AS c ON TRUE
+    WHERE c.partition_id IS NULL
     ON CONFLICT DO NOTHING
 $$;
 
@@ -432,7 +444,7 @@ $$;
 
 -- First contact of a group with some lanes: makes the cursors it can without
 -- waiting. The seed is computed in a statement after the locks, so it knows a
--- record whose transaction held them.
+-- record, and the cursors, of a transaction that held them.
 CREATE OR REPLACE FUNCTION queen.log_first_contact_v1(p_pids UUID[], p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
@@ -446,7 +458,7 @@ BEGIN
     SELECT array_agg(l.id) INTO v_free
     FROM (
         SELECT p.id, p.queue_id FROM queen.log_partitions AS p
-        WHERE p.id = ANY (p_pids)
+        WHERE p.id = ANY (p_pids) AND pg_try_advisory_xact_lock_shared(queen.log_deletion_key_v1(p.queue_id))
         ORDER BY p.id
         FOR KEY SHARE SKIP LOCKED
     ) AS l
@@ -460,7 +472,8 @@ BEGIN
     SELECT p.id, p_group,
            queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from)
     FROM queen.log_partitions AS p
-    WHERE p.id = ANY (v_free)
+    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
+    WHERE p.id = ANY (v_free) AND c.partition_id IS NULL
     ORDER BY p.id
     ON CONFLICT DO NOTHING;
 END

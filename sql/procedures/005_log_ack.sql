@@ -4,7 +4,7 @@
 -- Locks: acks take one log_consumers row each, FOR UPDATE, in the order of
 -- (partition_id, consumer_group COLLATE "C") where there are several, and never
 -- a partition row. The transaction takes, in order: rows of queen.kv, rows of
--- queen.log_timers (024 and 025 say in which order), provisioning inserts,
+-- queen.log_timers (024 and 025 say in which order), queue rows and provisioning inserts,
 -- log_partitions rows ascending by id FOR NO KEY UPDATE, then consumers. No lane is
 -- searched while a row of it is locked, see log_ack_seek_v1.
 --
@@ -1038,6 +1038,9 @@ BEGIN
     FROM jsonb_array_elements(v_pushes) AS u (push)
     CROSS JOIN LATERAL queen.log_partition_id_v1(v_tenant, u.push ->> 'queue', u.push ->> 'partition') AS l (id)
     WHERE l.id IS NOT NULL;
+    IF cardinality(v_lanes) < jsonb_array_length(v_pushes) THEN
+        PERFORM queen.log_hold_queues_v1(v_lanes);
+    END IF;
     PERFORM FROM queen.log_partitions AS l WHERE l.id = ANY (v_lanes) ORDER BY l.id FOR NO KEY UPDATE;
     GET DIAGNOSTICS v_locked = ROW_COUNT;
     IF v_locked < cardinality(v_lanes) THEN

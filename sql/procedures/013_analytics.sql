@@ -2,11 +2,15 @@
 -- queues. The tables of what processes count come with 019: readers are in PL/pgSQL.
 --
 -- Locks: the readers take none beyond those of a SELECT. The deletion takes, in this
--- order: the queue row, then all its lanes ascending by id, then
--- all their cursors ascending by (partition_id, consumer_group), each in one
--- statement and FOR UPDATE because the rows are going to be removed. With the
--- queue row held no lane can be added (a new one needs its key), so the second
--- statement sees them all; with the lanes held no pusher can write.
+-- order, each set in one statement:
+--   the queue row          FOR UPDATE: no lane is added any more, and no group seeded or moved
+--   log_deletion_key_v1    nor does a pop make a cursor
+--   its lanes              ascending by id, FOR NO KEY UPDATE: no pusher writes
+--   their cursors          ascending by (partition_id, consumer_group), FOR UPDATE
+--   its lanes again        FOR UPDATE: no dead letter of a timer is added
+-- Before the cursors that last lock would close a cycle with an ack and a pop that share a
+-- transaction: the second update of a cursor checks its foreign key again, and so locks the
+-- lane FOR KEY SHARE.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Deletes a queue and everything that belongs to it. The sidecar and the dead
@@ -36,18 +40,20 @@ BEGIN
             'message', 'Queue not found, nothing was deleted');
     END IF;
 
+    PERFORM pg_advisory_xact_lock(queen.log_deletion_key_v1(v_queue));
     SELECT COALESCE(array_agg(l.id), '{}') INTO v_lanes
     FROM (
         SELECT p.id FROM queen.log_partitions AS p
         WHERE p.queue_id = v_queue
         ORDER BY p.id
-        FOR UPDATE
+        FOR NO KEY UPDATE
     ) AS l;
     PERFORM 1
     FROM queen.log_consumers AS c
     WHERE c.partition_id = ANY (v_lanes)
     ORDER BY c.partition_id, c.consumer_group COLLATE "C"
     FOR UPDATE;
+    PERFORM 1 FROM queen.log_partitions AS p WHERE p.queue_id = v_queue ORDER BY p.id FOR UPDATE;
 
     DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_lanes);
     DELETE FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes);

@@ -1,0 +1,141 @@
+package store_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// PostgreSQL waits in two places that no statement names, and the lock order has to
+// reckon with both:
+//
+//   - The second update of a row in one transaction checks its foreign key again, and so
+//     locks the parent row FOR KEY SHARE after the child.
+//   - INSERT ... ON CONFLICT DO NOTHING waits for whoever is updating the row that it
+//     does nothing about.
+
+// deletion starts the deletion of queue q.
+func (b *popBench) deletion(group *errgroup.Group) {
+	group.Go(func() error {
+		_, err := b.store.DeleteQueue(b.t.Context(), store.DefaultTenant(), "q")
+		return err
+	})
+}
+
+// untilWaiting returns when n sessions of the database wait for a lock.
+func (b *popBench) untilWaiting(n int64) {
+	b.t.Helper()
+	for b.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`) < n {
+		time.Sleep(2 * time.Millisecond)
+	}
+}
+
+// promptly runs a statement that has no lock to wait for.
+func (b *popBench) promptly(sql string, args ...any) {
+	b.t.Helper()
+	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '200ms'`); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, sql, args...)
+		return err
+	})
+}
+
+func TestADeletionWaitsForAnAckAndThePopThatSharesItsTransaction(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	pid := b.lay("q", "p", laid{n: 2})
+	require.Len(t, b.wildcard("q", popArgs("g", 1)), 1)
+	var group errgroup.Group
+	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `SELECT queen.log_ack_at_v1($1, 'g', 'w-g', 0)`, pid); err != nil {
+			return err
+		}
+		b.deletion(&group)
+		if err := waitUntilBlocked(ctx, tx, 1); err != nil {
+			return err
+		}
+		var offset int64
+		return tx.QueryRow(ctx, `SELECT r_start_idx FROM queen.log_pop_v1('q', 'p', 'g', 1, 60, 'next')`).Scan(&offset)
+	})
+	require.NoError(t, group.Wait())
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers`))
+}
+
+func TestADeletionWaitsForWhoeverWritesALaneTwice(t *testing.T) {
+	t.Parallel()
+	for name, write := range map[string]func(context.Context, *store.Store) error{
+		"bundle": func(ctx context.Context, s *store.Store) error {
+			_, err := s.PushMulti(ctx, []store.PushSegment{segment("q", "p", 2), segment("q", "p", 3)})
+			return err
+		},
+		"transaction": func(ctx context.Context, s *store.Store) error {
+			_, err := s.Transaction(ctx, store.Transaction{
+				Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", "p", 2), txPush("q", "p", 3)},
+			})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setupPop(t)
+			b.queued(segment("q", "p", 1))
+			release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
+			var group errgroup.Group
+			group.Go(func() error { return write(t.Context(), b.store) })
+			b.untilWaiting(1)
+			b.deletion(&group)
+			b.untilWaiting(2)
+			release()
+			require.NoError(t, group.Wait())
+			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_txns`))
+		})
+	}
+}
+
+// A cursor that appeared behind the deletion's back would be one that it has not locked.
+func TestNoCursorIsMadeWhileItsQueueIsBeingDeleted(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	pid := b.lay("q", "p", laid{n: 1})
+	b.start(pid, "slow", -1)
+	release := b.hold(`SELECT FROM queen.log_consumers FOR UPDATE`)
+	var group errgroup.Group
+	b.deletion(&group)
+	b.untilWaiting(1)
+	require.Empty(t, b.specific("q", "p", popArgs("g", 1)))
+	require.Equal(t, int64(1), b.cursors(pid))
+	release()
+	require.NoError(t, group.Wait())
+}
+
+// Each of these finds out late that what it is to make is there: another has made it since
+// it looked, or nobody has looked.
+func TestWhatMakesRowsDoesNotWaitForThoseThatExist(t *testing.T) {
+	t.Parallel()
+	for name, call := range map[string]string{
+		"first contact": `SELECT queen.log_first_contact_v1(ARRAY(SELECT id FROM queen.log_partitions), 'g', 'all', '')`,
+		"registration":  `SELECT FROM queen.log_pop_wildcard_bin_v1('q', 'g', 1, 60, 'w', FALSE, 1, 'all', '')`,
+		"provisioning": `SELECT queen.log_provision_v1(array_agg(q.tenant_id), array_agg(q.name::text), array_agg(n))
+			FROM queen.queues AS q, unnest('{old,new}'::text[]) AS n`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setupPop(t)
+			b.start(b.lay("q", "old", laid{n: 1}), "g", -1)
+			b.lay("q", "other", laid{n: 1})
+			b.hold(`UPDATE queen.log_consumers SET committed = 0; UPDATE queen.log_partitions SET log_start = 0 WHERE name = 'old'`)
+			const rows = `SELECT (SELECT count(*) FROM queen.log_consumers) + (SELECT count(*) FROM queen.log_partitions)`
+			before := b.count(rows)
+			b.promptly(call)
+			require.Equal(t, before+1, b.count(rows))
+		})
+	}
+}
