@@ -139,3 +139,48 @@ func TestWhatMakesRowsDoesNotWaitForThoseThatExist(t *testing.T) {
 		})
 	}
 }
+
+func TestRule13ANewLaneMakesNoBundleWaitForItsOtherQueues(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.queued(segment("held", "p", 1))
+	b.hold(`SELECT FROM queen.queues FOR UPDATE; UPDATE queen.queues SET lease_time = 5; UPDATE queen.log_partitions SET log_start = 0`)
+	b.promptly(`SELECT queen.log_push_multi_v1('{held,q}', '{p,new}', '{1,1}', ARRAY[$1::bytea, $1], '{-2,-2}', ARRAY[$1::bytea, $1],
+		p_wait_ms => 0)`, hash(2))
+	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_segments`), "the new lane is written, the held one is not")
+}
+
+// The rows are stored against the order of their ids, which is that of the locks.
+func TestDeletionsThatWaitForTheFirstRowHoldNoneOfTheOthers(t *testing.T) {
+	t.Parallel()
+	const ids = `FROM unnest('{2,1}'::text[]) AS n, CAST(repeat(n, 32) AS uuid) AS made (id)`
+	for table, c := range map[string]struct{ fill, remove string }{
+		"log_dlq": {
+			`(id, partition_id, consumer_group, "offset") SELECT made.id, p.id, n, 0 ` + ids + `, queen.log_partitions AS p`,
+			`SELECT queen.delete_queue_v1('q')`,
+		},
+		"consumer_groups_metadata": {
+			`(id, tenant_id, consumer_group, namespace, subscription_mode, subscription_timestamp)
+				SELECT made.id, q.tenant_id, 'g', (3 - n::int)::text, 'all', now() ` + ids + `, queen.queues AS q`,
+			`SELECT queen.log_delete_group_step_v1('g', NULL, TRUE, tenant_id, '00000000-0000-0000-0000-000000000000', 1, 0) FROM queen.queues`,
+		},
+	} {
+		t.Run(table, func(t *testing.T) {
+			t.Parallel()
+			b := setupPop(t)
+			b.lay("q", "p")
+			b.exec(`INSERT INTO queen.` + table + c.fill)
+			release := b.hold(`SELECT FROM queen.` + table + ` ORDER BY id LIMIT 1 FOR UPDATE`)
+			var group errgroup.Group
+			group.Go(func() error {
+				_, err := b.query(`SELECT count(*)::text FROM (` + c.remove + `) AS x`)
+				return err
+			})
+			b.untilWaiting(1)
+			b.promptly(`SELECT FROM queen.` + table + ` ORDER BY id DESC LIMIT 1 FOR UPDATE`)
+			release()
+			require.NoError(t, group.Wait())
+			require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table))
+		})
+	}
+}

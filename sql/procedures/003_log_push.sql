@@ -61,7 +61,7 @@ $$;
 -- A queue that is being deleted is waited for and created anew; one deleted
 -- between the two statements leaves its partitions unresolved (the KEY SHARE
 -- lock sees that, where the foreign key alone would raise). Partitions that exist are
--- kept from the insert: its conflict would wait for whoever is writing to them.
+-- left out first: nobody is waited for who writes to them, or to their queues (design rule 13).
 CREATE OR REPLACE FUNCTION queen.log_provision_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
@@ -72,12 +72,22 @@ LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
+DECLARE
+    v_tenants    UUID[];
+    v_queues     TEXT[];
+    v_partitions TEXT[];
 BEGIN
+    SELECT array_agg(u.tenant), array_agg(u.queue), array_agg(u.name) INTO v_tenants, v_queues, v_partitions
+    FROM unnest(p_tenants, p_queues, p_partitions) AS u (tenant, queue, name)
+    LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
+    LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.name) AS p ON TRUE
+    WHERE p.id IS NULL;
+
     INSERT INTO queen.queues (tenant_id, name, namespace, task)
     SELECT d.tenant, d.name, split_part(d.name, '.', 1), split_part(d.name, '.', 2)
     FROM (
         SELECT DISTINCT u.tenant, u.name
-        FROM unnest(p_tenants, p_queues) AS u (tenant, name)
+        FROM unnest(v_tenants, v_queues) AS u (tenant, name)
         WHERE u.name <> '' AND u.tenant IS NOT NULL
     ) AS d
     ORDER BY d.tenant, d.name COLLATE "C"
@@ -89,15 +99,13 @@ BEGIN
         SELECT q.id AS queue_id, d.name
         FROM (
             SELECT DISTINCT u.tenant, u.queue, u.name
-            FROM unnest(p_tenants, p_queues, p_partitions) AS u (tenant, queue, name)
+            FROM unnest(v_tenants, v_queues, v_partitions) AS u (tenant, queue, name)
             WHERE u.name IS NOT NULL
         ) AS d
         JOIN queen.queues AS q ON q.tenant_id = d.tenant AND q.name = d.queue
         ORDER BY q.tenant_id, q.name COLLATE "C"
         FOR KEY SHARE OF q
     ) AS k
-    LEFT JOIN LATERAL queen.log_partition_named_v1(k.queue_id, k.name) AS p ON TRUE
-    WHERE p.id IS NULL
     ORDER BY k.queue_id, k.name COLLATE "C"
     ON CONFLICT (queue_id, name) DO NOTHING;
 END

@@ -31,7 +31,8 @@
 --   consumer_watermarks rows          FOR UPDATE SKIP LOCKED
 -- Cursors that exist are kept from the inserts, whose conflict would wait for whoever is
 -- moving them. Two inserts may wait for a moment, holding nothing: the provisioning of a
--- queue that a push creates at the same time, and log_seed_next_v1, which is no pop.
+-- queue that a push creates at the same time, and log_seed_next_v1, which is no pop. A pop
+-- behind an ack of the same transaction may wait for the cleanup, see 005.
 --
 -- Re-applying is safe under traffic: functions whose row type is part of their
 -- signature are dropped and created in one transaction, the others replaced, and
@@ -974,6 +975,7 @@ BEGIN
         INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at)
         SELECT l.id, p_group, v_scanned, p_now
         FROM unnest(v_new) AS l (id)
+        WHERE NOT EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = l.id AND w.consumer_group = p_group)
         ORDER BY l.id
         ON CONFLICT DO NOTHING;
     END IF;

@@ -2,8 +2,10 @@
 -- pushes and acks in one transaction.
 --
 -- Locks: acks take one log_consumers row each, FOR UPDATE, in the order of
--- (partition_id, consumer_group COLLATE "C") where there are several, and never
--- a partition row. The transaction takes, in order: rows of queen.kv, rows of
+-- (partition_id, consumer_group COLLATE "C") where there are several, and no
+-- partition row. (The second update of a cursor in a transaction checks its foreign key again,
+-- which takes that row FOR KEY SHARE: who has it FOR UPDATE must not wait for a cursor.)
+-- The transaction takes, in order: rows of queen.kv, rows of
 -- queen.log_timers (024 and 025 say in which order), queue rows and provisioning inserts,
 -- log_partitions rows ascending by id FOR NO KEY UPDATE, then consumers. No lane is
 -- searched while a row of it is locked, see log_ack_seek_v1.

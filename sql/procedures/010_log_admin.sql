@@ -235,8 +235,11 @@ DECLARE
     v_pids  UUID[];
 BEGIN
     IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' AND (p_queue IS NULL OR v_queue IS NOT NULL) THEN
-        DELETE FROM queen.consumer_groups_metadata AS m
-        WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id IS NOT DISTINCT FROM v_queue;
+        DELETE FROM queen.consumer_groups_metadata AS d WHERE d.id = ANY (ARRAY(
+            SELECT m.id FROM queen.consumer_groups_metadata AS m
+            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id IS NOT DISTINCT FROM v_queue
+            ORDER BY m.id
+            FOR UPDATE));
     END IF;
     v_pids := ARRAY(
         SELECT c.partition_id

@@ -8,9 +8,10 @@
 --   its lanes              ascending by id, FOR NO KEY UPDATE: no pusher writes
 --   their cursors          ascending by (partition_id, consumer_group), FOR UPDATE
 --   its lanes again        FOR UPDATE: no dead letter of a timer is added
--- Before the cursors that last lock would close a cycle with an ack and a pop that share a
--- transaction: the second update of a cursor checks its foreign key again, and so locks the
--- lane FOR KEY SHARE.
+--   their dead letters     ascending by id, FOR UPDATE
+-- Before the cursors, the second lock on the lanes would close a cycle with an ack and a pop
+-- that share a transaction: the second update of a cursor checks its foreign key again, and so
+-- locks the lane FOR KEY SHARE.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Deletes a queue and everything that belongs to it. The sidecar and the dead
@@ -56,6 +57,7 @@ BEGIN
     PERFORM 1 FROM queen.log_partitions AS p WHERE p.queue_id = v_queue ORDER BY p.id FOR UPDATE;
 
     DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_lanes);
+    PERFORM 1 FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes) ORDER BY d.id FOR UPDATE;
     DELETE FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes);
     DELETE FROM queen.queues AS q WHERE q.id = v_queue;
     RETURN jsonb_build_object('deleted', TRUE, 'queue', p_queue, 'existed', TRUE);
