@@ -496,3 +496,34 @@ func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { return fusion.Lanes(r.fuser) == 0 }, 10*time.Second, time.Millisecond)
 }
+
+// notedMarks lists what it is told, by lane and base offset.
+type notedMarks struct {
+	*dedup.Cache
+	mu      sync.Mutex
+	written []string
+}
+
+func (m *notedMarks) Wrote(lane fusion.Lane, _ uuid.UUID, base int64, _ time.Time, hashes []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.written = append(m.written, fmt.Sprintf("%s@%d*%d", lane.Partition, base, len(hashes)/16))
+}
+
+func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, true, fusion.Config{}, admission.Config{})
+		marks := new(notedMarks)
+		r.fuser.Marks, r.db.verdict = marks, holdLane
+		r.push(part("a", "1", "2"), part("held", "1"))
+		r.next().commit()
+		alone := r.next()
+		synctest.Wait()
+		require.Equal(t, []string{"a@0*2"}, marks.written, "a lane that was turned away has stored nothing")
+		alone.commit()
+		r.pending.Wait()
+		synctest.Wait()
+		require.Equal(t, []string{"a@0*2", "held@0*1"}, marks.written)
+	})
+}
