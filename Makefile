@@ -89,7 +89,7 @@ test: ## Run every test; race detector on for the packages with concurrency
 	QUEEN_TEST_BROKERS=3 go test -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 # The planner of a newer server may sort rows and test conditions in another order, and so
-# shows what a procedure has merely been lucky with. Tests take the newest one that they find.
+# shows what a procedure has merely been lucky with.
 PG_MAJOR ?= 18
 PG_TESTS ?= ./pkg/schema ./pkg/store
 
@@ -98,7 +98,7 @@ test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs 
 	@command -v micromamba >/dev/null || { echo "micromamba must be on the PATH; or put a newer PostgreSQL there, and make test" >&2; exit 1; }
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && chmod 755 "$$dir" && \
 		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
-		export PATH="$$dir/env/bin:$$PATH" && postgres --version && go test -count=1 -p 1 -timeout 20m $(PG_TESTS)
+		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && go test -count=1 -p 1 -timeout 20m $(PG_TESTS)
 
 .PHONY: chart-test
 chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, all that it renders, its documentation

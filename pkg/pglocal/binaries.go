@@ -15,6 +15,9 @@ import (
 // MinMajor is the oldest PostgreSQL that Queen runs on.
 const MinMajor = 15
 
+// majorVariable chooses among the installed versions, for a server that has no data yet.
+const majorVariable = "QUEEN_TEST_PG_MAJOR"
+
 // ErrNoBinaries says that no usable PostgreSQL was found or could be provided.
 var ErrNoBinaries = errors.New("no usable PostgreSQL found")
 
@@ -31,14 +34,19 @@ func Provide(ctx context.Context, logf func(format string, args ...any)) (Binari
 	return provide(ctx, logf, 0)
 }
 
-// provide looks for one major version; 0 means any that is new enough.
+// provide looks for one major version; 0 means that of majorVariable, or any that is new enough.
 func provide(ctx context.Context, logf func(string, ...any), major int) (Binaries, error) {
+	if chosen := os.Getenv(majorVariable); major == 0 && chosen != "" {
+		if major, _ = strconv.Atoi(chosen); major < MinMajor {
+			return Binaries{}, fmt.Errorf("%s=%s: a major version of PostgreSQL, %d or newer, is wanted", majorVariable, chosen, MinMajor)
+		}
+	}
 	b, err := newest(installed(ctx, candidates(ctx)), major)
 	if err == nil {
 		return b, nil
 	}
 	if major != 0 {
-		// An installation would bring some other version; the data needs this one.
+		// An installation would bring some other version.
 		return b, err
 	}
 	installErr := installPackage(ctx, logf)

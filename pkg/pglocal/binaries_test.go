@@ -135,3 +135,16 @@ func TestReasonIsTheLastFatalMessage(t *testing.T) {
 	require.Equal(t, "FATAL:  could not create any TCP/IP sockets", reason([]byte(log)))
 	require.Equal(t, "b", reason([]byte("a\nb\n")))
 }
+
+func TestAVersionMayBeChosen(t *testing.T) {
+	there, err := Provide(t.Context(), t.Logf)
+	require.NoError(t, err)
+	for chosen, refusal := range map[string]string{"999": "version 999 is needed", "14": "15 or newer", "latest": "QUEEN_TEST_PG_MAJOR=latest"} {
+		t.Setenv(majorVariable, chosen)
+		_, err = Provide(t.Context(), t.Logf)
+		require.ErrorContains(t, err, refusal)
+	}
+	got, err := provide(t.Context(), t.Logf, there.Major)
+	require.NoError(t, err, "data that exists keeps its version")
+	require.Equal(t, there, got)
+}
