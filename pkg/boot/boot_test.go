@@ -209,8 +209,10 @@ func TestPersistRepeatsItselfInTheLogNowAndThen(t *testing.T) {
 
 func TestARoleThatDoesNotExistEndsTheInstallationAtOnce(t *testing.T) {
 	t.Parallel()
-	d := open(t, pgtest.NewConfig(t), time.Minute)
-	err := d.InstallSchema(t.Context(), "nobody_of_that_name")
+	d := open(t, pgtest.NewConfig(t), time.Hour)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := d.InstallSchema(ctx, "nobody_of_that_name")
 	require.ErrorIs(t, err, schema.ErrNoRole)
 	require.ErrorContains(t, err, `QUEEN_RUNTIME_ROLE: grant to role "nobody_of_that_name"`)
 }

@@ -31,7 +31,8 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 		return d.grant(ctx, roles)
 	}
 	return d.persist(ctx, d.wait, componentSchema, apply, func(err error) bool {
-		return !refused(err) && !errors.Is(err, schema.ErrUnknownFiles) && store.Classify(err) == store.Transient
+		return !refused(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
+			store.Classify(err) == store.Transient
 	})
 }
 
