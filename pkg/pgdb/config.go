@@ -60,7 +60,8 @@ type Config struct {
 
 	// ApplicationName is what pg_stat_activity shows; empty means "queen".
 	ApplicationName string `ignored:"true"`
-	// AcquireTimeout bounds the wait for a free connection; 0 means 10 s.
+	// AcquireTimeout bounds the wait for a connection of a full pool; 0 means 10 s. Who
+	// finds room for a new one waits at least as long as connecting may take.
 	AcquireTimeout time.Duration `ignored:"true"`
 	// MaxWaiting bounds how many callers want a connection at once, those that get one
 	// immediately included; 0 sets no bound.

@@ -33,7 +33,7 @@ type DB struct {
 	resets   resets
 	refusals *refusals
 
-	errStatement, errAcquire error // the causes of the two deadlines
+	errStatement, errAcquire, errConnect error // the causes of the deadlines
 }
 
 // Option adjusts a DB at Open.
@@ -72,6 +72,7 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 		cfg: cfg, conn: cc, pool: pool, refusals: refused,
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
+		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
 	}, nil
 }
 
@@ -172,8 +173,20 @@ func (db *DB) run(
 	return err
 }
 
+// patience is how long a connection is waited for. A short limit is meant to turn callers
+// away from a busy pool, not to fail the first ones of a server that is slow to let them in.
+func (db *DB) patience() (limit time.Duration, cause error) {
+	if limit = db.cfg.acquireTimeout(); limit < connectTimeout {
+		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() {
+			return connectTimeout, db.errConnect
+		}
+	}
+	return limit, db.errAcquire
+}
+
 func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, db.cfg.acquireTimeout(), db.errAcquire)
+	limit, cause := db.patience()
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, cause)
 	defer cancel()
 	waiting := db.waiting.Add(1)
 	defer db.waiting.Add(-1)

@@ -3,12 +3,14 @@ package pgdb_test
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -116,7 +118,7 @@ func TestDeadlinesDoNotLeakConnections(t *testing.T) {
 func TestAnExhaustedPoolIsErrPool(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
-	cfg.PoolSize, cfg.AcquireTimeout = 2, 3*time.Second // making a connection counts
+	cfg.PoolSize, cfg.AcquireTimeout = 2, 50*time.Millisecond
 	db := open(t, cfg)
 	hold := func(ctx context.Context, _ *pgx.Conn) error {
 		return db.Do(ctx, "inner", func(ctx context.Context, _ *pgx.Conn) error {
@@ -127,10 +129,26 @@ func TestAnExhaustedPoolIsErrPool(t *testing.T) {
 	err := db.Do(t.Context(), "outer", hold)
 	require.ErrorIs(t, err, pgdb.ErrPool)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.ErrorContains(t, err, "outer: inner: get: pool: no connection within 3s")
+	require.ErrorContains(t, err, "outer: inner: get: pool: no connection within 50ms")
 	require.Zero(t, db.Stat().Waiting)
 	require.Positive(t, db.Stat().Waits)
 	require.NoError(t, db.Ping(t.Context()), "and recovers")
+}
+
+func TestAServerThatIsSlowToConnectIsNoExhaustedPool(t *testing.T) {
+	t.Parallel()
+	cfg := pgtest.Empty(t)
+	cfg.AcquireTimeout = 10 * time.Millisecond
+	db, err := pgdb.Open(t.Context(), cfg, func(c *pgxpool.Config) {
+		dial := c.ConnConfig.DialFunc
+		c.ConnConfig.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			time.Sleep(10 * cfg.AcquireTimeout)
+			return dial(ctx, network, addr)
+		}
+	})
+	require.NoError(t, err)
+	t.Cleanup(db.Close)
+	require.NoError(t, db.Ping(t.Context()))
 }
 
 func TestStatCountsWhoWaits(t *testing.T) {
