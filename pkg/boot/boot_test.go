@@ -3,7 +3,6 @@ package boot
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
@@ -40,11 +40,7 @@ func open(t *testing.T, cfg pgdb.Config, wait time.Duration) *Database {
 // unreachable is the address of a port on which nobody listens.
 func unreachable(t *testing.T) pgdb.Config {
 	t.Helper()
-	var lc net.ListenConfig
-	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, ln.Close())
-	return pgdb.Config{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000}
+	return pgdb.Config{Host: "127.0.0.1", Port: freeport.For(t), User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000}
 }
 
 func TestConnectGivesUpOnAnUnreachableServer(t *testing.T) {

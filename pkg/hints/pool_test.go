@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/lifecycle"
@@ -114,18 +115,9 @@ func address(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 // ports finds ports that are free for TCP and UDP.
 func ports(t *testing.T, n int) []int {
 	t.Helper()
-	var list []int
-	for len(list) < n {
-		var lc net.ListenConfig
-		l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		port := l.Addr().(*net.TCPAddr).Port
-		u, err := lc.ListenPacket(t.Context(), "udp", address(port))
-		if err == nil {
-			list = append(list, port)
-			defer func() { require.NoError(t, u.Close()) }()
-		}
-		defer func() { require.NoError(t, l.Close()) }()
+	list := make([]int, n)
+	for i := range list {
+		list[i] = freeport.For(t)
 	}
 	return list
 }

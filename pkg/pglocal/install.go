@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	embedded "github.com/fergusstrange/embedded-postgres"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // aptScript keeps Debian from creating and starting a cluster of its own while
@@ -90,7 +92,7 @@ func unpack(ctx context.Context, dir string) (Binaries, error) {
 	if b, err := inspect(ctx, bin); err == nil {
 		return b, nil
 	}
-	port, err := freePort(ctx)
+	port, err := freeport.Reserve(ctx)
 	if err != nil {
 		return Binaries{}, err
 	}

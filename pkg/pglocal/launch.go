@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 const (
@@ -43,7 +45,7 @@ func (s *Server) launch(ctx context.Context) error {
 
 func (s *Server) choosePort(ctx context.Context) (int, error) {
 	if s.opts.Port == 0 {
-		return freePort(ctx)
+		return freeport.Reserve(ctx)
 	}
 	return s.opts.Port, checkPort(ctx, s.opts.Port)
 }

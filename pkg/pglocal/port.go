@@ -18,20 +18,6 @@ var ErrPortTaken = errors.New("port is taken")
 
 const loopback = "127.0.0.1"
 
-func freePort(ctx context.Context) (int, error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", net.JoinHostPort(loopback, "0"))
-	if err != nil {
-		return 0, fmt.Errorf("find a free port: %w", err)
-	}
-	_, text, err := net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		return 0, errors.Join(err, l.Close())
-	}
-	port, err := strconv.Atoi(text)
-	return port, errors.Join(err, l.Close())
-}
-
 // checkPort names who holds the port, where that can be seen.
 func checkPort(ctx context.Context, port int) error {
 	var lc net.ListenConfig

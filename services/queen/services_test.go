@@ -7,12 +7,14 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/pgtest"
 )
 
@@ -31,7 +33,7 @@ func TestMain(m *testing.M) {
 func TestAllServicesWorkTogether(t *testing.T) {
 	t.Parallel()
 	db := pgtest.NewConfig(t)
-	port := freePort(t)
+	port := strconv.Itoa(freeport.For(t))
 	env := append(os.Environ(), variableChild+"=1",
 		"PG_HOST="+db.Host, fmt.Sprint("PG_PORT=", db.Port), "PG_USER="+db.User, "PG_PASSWORD="+string(db.Password), "PG_DATABASE="+db.Database,
 		"PORT="+port, "QUEEN_BIND_ADDR=127.0.0.1", "QUEEN_OPS_ADDR=", "QUEEN_SYNC_ENABLED=false", "DB_POOL_SIZE=4", "QUEEN_KV_POOL_SIZE=4")
@@ -58,16 +60,6 @@ func TestAllServicesWorkTogether(t *testing.T) {
 	require.NoError(t, <-done)
 	_, err = net.DialTimeout("tcp", "127.0.0.1:"+port, time.Second)
 	require.Error(t, err, "the broker runs on")
-}
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer func() { _ = ln.Close() }()
-	_, port, err := net.SplitHostPort(ln.Addr().String())
-	require.NoError(t, err)
-	return port
 }
 
 // call sends a body, or asks without one. No answer is status 0.

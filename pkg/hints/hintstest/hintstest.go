@@ -3,7 +3,6 @@ package hintstest
 
 import (
 	"context"
-	"net"
 	"sync"
 	"testing"
 
@@ -18,22 +17,6 @@ import (
 // waits for none of them, and each ends by itself within a heartbeat.
 func ProbesUnderWay() goleak.Option {
 	return goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
-}
-
-// FreePort finds a port that is free for TCP and UDP.
-func FreePort(t *testing.T) int {
-	t.Helper()
-	var lc net.ListenConfig
-	for {
-		l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		u, err := lc.ListenPacket(t.Context(), "udp", l.Addr().String())
-		require.NoError(t, l.Close())
-		if err == nil {
-			require.NoError(t, u.Close())
-			return l.Addr().(*net.TCPAddr).Port
-		}
-	}
 }
 
 // Start runs a pool until the test ends, or until the function that it returns is

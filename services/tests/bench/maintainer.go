@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"strconv"
 	"time"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // peakLook is how often the memory of a short process is read before it ends.
@@ -53,7 +55,7 @@ func (v *service) showComplaints() error {
 }
 
 func (s *stack) newMaintainer(ctx context.Context, env []string) (*service, error) {
-	port, err := freePort(ctx)
+	port, err := freeport.Reserve(ctx)
 	if err != nil {
 		return nil, err
 	}

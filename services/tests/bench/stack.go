@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/pglocal"
 	"github.com/queenmq/queen/services/tests/process"
 )
@@ -244,7 +244,7 @@ func meshSettings(ctx context.Context, n int) ([][]string, error) {
 	peers := make([]string, n)
 	for i := range n {
 		var err error
-		if ports[i], err = freePort(ctx); err != nil {
+		if ports[i], err = freeport.Reserve(ctx); err != nil {
 			return nil, err
 		}
 		peers[i] = "127.0.0.1:" + strconv.Itoa(ports[i])
@@ -259,7 +259,7 @@ func meshSettings(ctx context.Context, n int) ([][]string, error) {
 }
 
 func (s *stack) newBroker(ctx context.Context, i int, more []string) (*service, error) {
-	port, err := freePort(ctx)
+	port, err := freeport.Reserve(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -372,14 +372,4 @@ func (s *stack) stop() {
 func (s *stack) checkpoint(ctx context.Context) error {
 	_, err := s.db.Exec(ctx, "CHECKPOINT")
 	return err
-}
-
-func freePort(ctx context.Context) (int, error) {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().(*net.TCPAddr).Port, nil
 }

@@ -8,11 +8,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // newSweeper prepares a sweeper with its usual settings.
 func (s *stack) newSweeper(ctx context.Context, i int, more []string) (*service, error) {
-	port, err := freePort(ctx)
+	port, err := freeport.Reserve(ctx)
 	if err != nil {
 		return nil, err
 	}

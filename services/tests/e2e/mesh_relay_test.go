@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/services/tests/harness"
 )
 
@@ -75,30 +76,6 @@ func listenBoth(t *testing.T) (net.PacketConn, net.Listener) {
 		}
 		require.NoError(t, tcp.Close())
 	}
-}
-
-// quietPorts finds addresses that stay free until the brokers bind them: no
-// kernel hands them out by itself.
-func quietPorts(t *testing.T, n int) (addrs []string) {
-	t.Helper()
-	var lc net.ListenConfig
-	for len(addrs) < n {
-		addr := fmt.Sprintf("127.0.0.1:%d", 10_000+rand.IntN(20_000))
-		tcp, err := lc.Listen(t.Context(), "tcp", addr)
-		if err != nil {
-			continue
-		}
-		udp, err := lc.ListenPacket(t.Context(), "udp", addr)
-		require.NoError(t, tcp.Close())
-		if err != nil {
-			continue
-		}
-		require.NoError(t, udp.Close())
-		if !slices.Contains(addrs, addr) {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs
 }
 
 // split puts every broker on a side; nothing passes from one to the other.
@@ -249,7 +226,10 @@ type meshed struct {
 // startMeshed starts n brokers on one database and waits until they are one pool.
 func startMeshed(t *testing.T, n int, env ...string) *meshed {
 	t.Helper()
-	targets := quietPorts(t, n)
+	targets := make([]string, n)
+	for i := range targets {
+		targets[i] = freeport.Address(freeport.For(t))
+	}
 	m := &meshed{net: newRelays(t, targets)}
 	var peers []string
 	for _, r := range m.net.list {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/pglocal"
 )
 
@@ -272,7 +273,7 @@ func meshEnvironment(ctx context.Context, n int) ([][]string, error) {
 	ports := make([]string, n)
 	peers := make([]string, n)
 	for i := range n {
-		port, err := reservePort(ctx)
+		port, err := freeport.Reserve(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -293,16 +294,18 @@ func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []str
 	if err != nil {
 		return nil, err
 	}
-	port, err := reservePort(ctx)
+	port, err := freeport.Reserve(ctx)
 	if err != nil {
 		return nil, err
 	}
 	url := "http://127.0.0.1:" + strconv.Itoa(port)
 	address := ""
 	if ops {
-		if address, err = reserveAddress(ctx); err != nil {
+		opsPort, err := freeport.Reserve(ctx)
+		if err != nil {
 			return nil, err
 		}
+		address = freeport.Address(opsPort)
 	}
 	env = slices.Concat(cleanEnvironment(), db.brokerEnv(), []string{
 		"PORT=" + strconv.Itoa(port), "QUEEN_BIND_ADDR=127.0.0.1", "QUEEN_OPS_ADDR=" + address,

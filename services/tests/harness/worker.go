@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // worker is one running service without clients.
@@ -22,8 +24,7 @@ func newWorker(t testing.TB, name string, binary func() (string, error), db *Dat
 	t.Helper()
 	path, err := binary()
 	require.NoError(t, err)
-	address, err := reserveAddress(t.Context())
-	require.NoError(t, err)
+	address := freeport.Address(freeport.For(t))
 	env = slices.Concat(cleanEnvironment(), db.env, []string{"QUEEN_OPS_ADDR=" + address, "QUEEN_SERVER_ID=" + address}, env)
 	url := "http://" + address
 	return &worker{Client: NewClient(url), DB: db, service: newService(name, path, url+"/ready", env)}

@@ -2,7 +2,6 @@ package soak
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // plan answers one request after the other: a status, or a connection that ends (0).
@@ -61,12 +62,8 @@ func TestClientKnowsWhenSomethingMayHaveHappened(t *testing.T) {
 
 func TestClientGoesToTheNextAddress(t *testing.T) {
 	t.Parallel()
-	var lc net.ListenConfig
-	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, ln.Close())
 	srv, _ := plan(t, http.StatusCreated)
-	got, v, err := ask(t, time.Minute, "http://"+ln.Addr().String(), srv.URL)
+	got, v, err := ask(t, time.Minute, "http://"+freeport.Address(freeport.For(t)), srv.URL)
 	require.NoError(t, err)
 	require.Zero(t, got.lost)
 	require.True(t, v.OK)

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/opsserver"
@@ -236,16 +237,12 @@ func TestLosingTheDatabaseShowsInHealthOnly(t *testing.T) {
 
 func TestBootGivesUpOnAnUnreachableDatabase(t *testing.T) {
 	t.Parallel()
-	var lc net.ListenConfig
-	ln, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
 	cfg := configFor(pgdb.Config{
-		Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000,
+		Host: "127.0.0.1", Port: freeport.For(t), User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000,
 	})
-	require.NoError(t, ln.Close())
 	cfg.Server.BootDBWait = 300 * time.Millisecond
 	b := launch(t, cfg)
-	err = <-b.done
+	err := <-b.done
 	require.ErrorIs(t, err, pgdb.ErrPool)
 	require.ErrorContains(t, err, "start database: PostgreSQL at 127.0.0.1:")
 	require.ErrorContains(t, err, "did not answer within 300ms (PG_URL, or PG_HOST and PG_PORT; QUEEN_BOOT_DB_WAIT_MS")

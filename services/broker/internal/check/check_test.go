@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 func noEnv(string) string { return "" }
@@ -109,9 +111,7 @@ func TestWhatIsNoQueenIsCalledThat(t *testing.T) {
 
 func TestAServerThatDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	gone := httptest.NewServer(http.NotFoundHandler())
-	gone.Close()
-	code, stdout, _ := runCheck(gone.URL)
+	code, stdout, _ := runCheck("http://" + freeport.Address(freeport.For(t)))
 	require.Equal(t, exitFailed, code)
 	require.Contains(t, stdout, "connection refused")
 

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/logtest"
@@ -105,7 +106,7 @@ func sweeper(t *testing.T, port int, peers string, receive func(hints.Hint)) (po
 
 func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 	t.Parallel()
-	one, two := hintstest.FreePort(t), hintstest.FreePort(t)
+	one, two := freeport.For(t), freeport.For(t)
 	peers := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d", one, two)
 	a, b := start(t, one, peers), start(t, two, peers)
 	require.Eventually(t, func() bool {
@@ -167,7 +168,7 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 // server.
 func TestSweepersArePartOfTheMesh(t *testing.T) {
 	t.Parallel()
-	one, two, three := hintstest.FreePort(t), hintstest.FreePort(t), hintstest.FreePort(t)
+	one, two, three := freeport.For(t), freeport.For(t), freeport.For(t)
 	peers := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", one, two, three)
 	a, b := start(t, one, peers), start(t, two, peers)
 	require.False(t, a.Sweepers())

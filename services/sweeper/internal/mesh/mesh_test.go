@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/logtest"
@@ -54,7 +55,7 @@ func TestBrokerAndSweeperTellEachOther(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t)
 	received := make(chan hints.Hint, 10)
-	brokerPort, sweeperPort := hintstest.FreePort(t), hintstest.FreePort(t)
+	brokerPort, sweeperPort := freeport.For(t), freeport.For(t)
 	broker, err := hints.New(poolConfig(brokerPort, sweeperPort), hints.Deps{
 		ID: "b", Role: hints.Broker, Installation: installation, Log: log, Meter: noop.Meter{},
 		Receive: func(h hints.Hint) { received <- h },

@@ -1,0 +1,57 @@
+package freeport_test
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/freeport"
+)
+
+// many is so many ports that two who drew them by chance would have some in common.
+const many = 400
+
+const variableChild = "FREEPORT_TEST_CHILD"
+
+func TestTwoProcessesNeverGetTheSamePort(t *testing.T) {
+	mine := map[string]bool{}
+	for range many {
+		mine[strconv.Itoa(freeport.For(t))] = true
+	}
+	require.Len(t, mine, many)
+	if os.Getenv(variableChild) != "" {
+		for port := range mine {
+			fmt.Println(port)
+		}
+		return
+	}
+	runtime.GC() // must not end a reservation
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), variableChild+"=1")
+	out, err := child.Output()
+	require.NoError(t, err)
+	theirs := strings.Fields(string(out))
+	require.Greater(t, len(theirs), many)
+	for _, port := range theirs {
+		require.False(t, mine[port], port)
+	}
+}
+
+func TestAPortCanBeBoundAndIsNoneThatTheSystemHandsOut(t *testing.T) {
+	var lc net.ListenConfig
+	port := freeport.For(t)
+	require.Less(t, port, 32768)
+	stream, err := lc.Listen(t.Context(), "tcp", freeport.Address(port))
+	require.NoError(t, err)
+	packets, err := lc.ListenPacket(t.Context(), "udp", freeport.Address(port))
+	require.NoError(t, err)
+	require.NoError(t, stream.Close())
+	require.NoError(t, packets.Close())
+}
