@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -175,6 +176,31 @@ func TestPushTakesThousandsOfItemsAtOnce(t *testing.T) {
 	}
 	require.Len(t, seen, 2000)
 	require.Equal(t, numbers(0, 2000), b.Pop(t, q, "batch=5000").Payloads())
+}
+
+func TestRule15ALargePushToOneLaneIsStoredInPiecesAndInOrder(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	items, want := make([]harness.Item, 20), make([]string, 20)
+	for i := range items {
+		noise := make([]byte, 1<<20) // becomes Base64, and that much again when it is compressed
+		_, _ = rand.Read(noise)      // never fails
+		want[i] = fmt.Sprint(i)
+		items[i] = harness.Item{Queue: q, TransactionID: want[i], Payload: noise}
+	}
+	b.PushQueued(t, items...)
+	var commits, largest int
+	b.DB.Row(t, `SELECT count(DISTINCT xmin::text), max(octet_length(blob)) FROM queen.log_segments WHERE partition_id = $1`,
+		[]any{b.DB.PartitionID(t, q, "Default")}, []any{&commits, &largest})
+	require.Greater(t, commits, 2)
+	require.LessOrEqual(t, largest, 8<<20)
+	var got []string
+	for len(got) < len(want) {
+		p := b.Pop(t, q, "batch=20&autoAck=true")
+		require.NotEmpty(t, p.Messages)
+		got = append(got, p.IDs()...)
+	}
+	require.Equal(t, want, got)
 }
 
 func TestPushIsVisibleToTheNextPop(t *testing.T) {

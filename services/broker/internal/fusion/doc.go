@@ -37,6 +37,8 @@
 //	refused     halves of the bundle, then, alone, of the segment, are submitted one
 //	            after the other until the refusal concerns single messages; or, after
 //	            maxSplits, messages of a single request
+//	oversize    its blob exceeds MaxBundleBytes: alone, in pieces, one commit after the
+//	            other; the lane stays in flight, and an outage fails all that is left
 //
 // Only the first submission of minted ids goes without a mark (rule 5); every
 // other one carries what the dedup cache can vouch for. The database decides. A

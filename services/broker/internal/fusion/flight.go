@@ -16,8 +16,8 @@ type flight struct {
 	lane  *lane
 	parts []*Part
 	bytes int
-	// A refused flight is split; its pieces keep their root, which is over when
-	// all of them are.
+	// A refused or oversize flight is split; its pieces keep their root, which is over
+	// when all of them are.
 	root *flight
 	open int
 	// messages still to be stored, in order; repeats of an id are not among them.
@@ -175,19 +175,41 @@ func (fl *flight) carry(m dedup.Mark) {
 	fl.marked = true
 }
 
-// split divides a refused flight. The second half follows the first.
-func (fl *flight) split() (first, second *flight) {
-	n := fl.middle()
-	first, second = new(flight), new(flight)
-	*first, *second = *fl, *fl
-	fl.root.open++
-	first.messages, second.messages = fl.messages[:n:n], fl.messages[n:]
-	first.packed, second.packed = false, false
-	first.marked, second.marked = false, false
-	return first, second
+// split divides a flight into pieces that follow each other, before the given messages.
+func (fl *flight) split(before ...int) []*flight {
+	pieces, from := make([]*flight, 0, len(before)+1), 0
+	for _, to := range append(before, len(fl.messages)) {
+		piece := *fl
+		piece.messages, piece.packed, piece.marked = fl.messages[from:to:to], false, false
+		pieces, from = append(pieces, &piece), to
+	}
+	fl.root.open += len(before)
+	return pieces
 }
 
-// middle is where a flight is divided: between two requests, if it has several.
+// oversize says that a packed flight is too large for a bundle, and can be divided.
+func (fl *flight) oversize() bool {
+	return len(fl.segment.Blob) > MaxBundleBytes && len(fl.messages) > 1
+}
+
+// bounds is where an oversize flight is divided, so that each piece nearly fills a bundle if
+// it compresses as the whole has. One that does worse is divided again.
+func (fl *flight) bounds() (before []int) {
+	whole := 0
+	for _, m := range fl.messages {
+		whole += m.Frame.Size()
+	}
+	const fill = MaxBundleBytes / 16 * 15
+	room, size := int(int64(whole)*fill/int64(len(fl.segment.Blob))), 0
+	for i, m := range fl.messages {
+		if size += m.Frame.Size(); size > room && i > 0 {
+			before, size = append(before, i), m.Frame.Size()
+		}
+	}
+	return before
+}
+
+// middle is where a refused flight is divided: between two requests, if it has several.
 func (fl *flight) middle() int {
 	half := len(fl.messages) / 2
 	for away := range half + 1 {

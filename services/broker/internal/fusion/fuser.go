@@ -32,8 +32,9 @@ var ErrOverloaded = admission.ErrOverloaded
 
 // Bounds of one database call.
 const (
-	// MaxBundleBytes is the most frame bytes, and so about the most blob bytes, of
-	// a bundle. One part that is larger travels alone: it is one commit.
+	// MaxBundleBytes bounds the blobs of a bundle (design rule 15). Parts are taken in by
+	// their frames; a larger one travels alone, and in pieces if its blob is larger too.
+	// Only the blob of a single message can exceed it.
 	MaxBundleBytes = 8 << 20
 	// MaxSegmentMessages is where a segment takes in no further part.
 	MaxSegmentMessages = 10_000

@@ -142,7 +142,8 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 }
 
 // prepare packs and marks flights. What cannot be packed has landed; a lane whose
-// window has to be read first leaves the bundle if that takes long.
+// window has to be read first leaves the bundle if that takes long, and one whose segment
+// is oversize at once.
 func (w *writer) prepare(flights []*flight) []*flight {
 	var kept, cold []*flight
 	for _, fl := range flights {
@@ -150,6 +151,10 @@ func (w *writer) prepare(flights []*flight) []*flight {
 		case err != nil:
 			w.refuse(fl, err)
 			w.land(fl)
+		case fl.oversize() && w.patient:
+			w.inOrder(fl.split(fl.bounds()...))
+		case fl.oversize():
+			go w.writeAlone(fl, w.apart)
 		case w.tryMark(fl):
 			kept = append(kept, fl)
 		default:
@@ -276,11 +281,27 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 	case !w.patient:
 		go w.writeAlone(one, w.apart)
 	default:
-		first, second := one.split()
-		w.run([]*flight{first}, one.patience())
-		w.run([]*flight{second}, one.patience())
+		w.inOrder(one.split(one.middle()))
 	}
 	return nil
+}
+
+// inOrder writes the pieces of a flight one after the other. When one fails for a reason
+// that is not its own, so do those behind it: what the producer sends again must not have
+// been overtaken.
+func (w *writer) inOrder(pieces []*flight) {
+	for len(pieces) > 0 {
+		fl := pieces[0]
+		last := fl.messages[len(fl.messages)-1]
+		w.run([]*flight{fl}, fl.patience())
+		if pieces = pieces[1:]; len(pieces) > 0 && last.Outcome == Failed && store.Classify(last.Err) != store.Permanent {
+			for _, rest := range pieces {
+				w.refuse(rest, last.Err)
+			}
+			w.land(pieces...)
+			return
+		}
+	}
 }
 
 // refuse ends what a flight has left without storing it, or without knowing that

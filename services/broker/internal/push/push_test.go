@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
@@ -215,29 +214,6 @@ func TestAnUnreadableOriginalIsTheZeroID(t *testing.T) {
 	rs := b.push(t, item("q", "a", "1", "1"))
 	require.Equal(t, []string{"duplicate"}, statuses(rs))
 	require.Equal(t, uuid.Nil, rs[0].MessageID)
-}
-
-func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
-	t.Parallel()
-	b := setup(t, push.Config{})
-	rng := rand.NewChaCha8([32]byte{1})
-	// Payloads are opaque here: bytes that do not compress.
-	incompressible := func(mib int) string {
-		raw := make([]byte, mib<<20)
-		_, _ = rng.Read(raw) // never fails
-		return string(raw)
-	}
-	rs := b.push(t, item("q", "a", "", incompressible(3)), item("q", "b", "", incompressible(3)),
-		item("q", "c", "", incompressible(3)), item("q", "huge", "", incompressible(9)), item("q", "d", "", "1"))
-	require.Equal(t, []string{"queued", "queued", "queued", "queued", "queued"}, statuses(rs))
-	require.Len(t, b.store.calls, 4, "a and b; c; huge; d")
-	for _, call := range b.store.calls {
-		size := 0
-		for _, s := range call {
-			size += len(s.Blob)
-		}
-		require.True(t, size <= fusion.MaxBundleBytes || len(call) == 1, "%d bytes in %d segments", size, len(call))
-	}
 }
 
 func TestRule15BundlesStayWithinTheLaneBound(t *testing.T) {
