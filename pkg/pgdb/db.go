@@ -33,7 +33,7 @@ type DB struct {
 	resets   resets
 	refusals *refusals
 
-	errStatement, errAcquire, errConnect error // the causes of the deadlines
+	errStatement, errAcquire, errConnect, errLate error // the causes of the deadlines
 }
 
 // Option adjusts a DB at Open.
@@ -72,6 +72,7 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 		cfg: cfg, conn: cc, pool: pool, refusals: refused,
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
+		errLate:      fmt.Errorf("no connection in the time that was left: %w", context.DeadlineExceeded),
 		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
 	}, nil
 }
@@ -173,19 +174,33 @@ func (db *DB) run(
 	return err
 }
 
+type untilKey struct{}
+
+// Until has the calls of a context wait for a connection no longer than until a deadline, or
+// than connecting may take where that is later. Unlike the context's own deadline it ends no
+// statement, and so leaves no outcome unknown.
+func Until(ctx context.Context, deadline time.Time) context.Context {
+	return context.WithValue(ctx, untilKey{}, deadline)
+}
+
 // patience is how long a connection is waited for. A short limit is meant to turn callers
 // away from a busy pool, not to fail the first ones of a server that is slow to let them in.
-func (db *DB) patience() (limit time.Duration, cause error) {
+func (db *DB) patience(ctx context.Context) (limit time.Duration, cause error) {
 	if limit = db.cfg.acquireTimeout(); limit < connectTimeout {
 		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() {
 			return connectTimeout, db.errConnect
+		}
+	}
+	if deadline, ok := ctx.Value(untilKey{}).(time.Time); ok {
+		if left := max(time.Until(deadline), connectTimeout); left < limit {
+			return left, db.errLate
 		}
 	}
 	return limit, db.errAcquire
 }
 
 func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	limit, cause := db.patience()
+	limit, cause := db.patience(ctx)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, cause)
 	defer cancel()
 	waiting := db.waiting.Add(1)

@@ -394,3 +394,17 @@ func TestWorkOnASessionOfOnesOwn(t *testing.T) {
 	require.ErrorIs(t, run(ctx, "SELECT pg_sleep(300)"), context.DeadlineExceeded)
 	require.True(t, own.IsClosed(), "a cancel request may still be on its way")
 }
+
+func TestUntilShortensTheWaitForAConnectionAndEndsNoStatement(t *testing.T) {
+	t.Parallel()
+	cfg := pgtest.Empty(t)
+	cfg.PoolSize, cfg.AcquireTimeout = 2, time.Hour
+	db := open(t, cfg)
+	late := pgdb.Until(t.Context(), time.Now())
+	require.NoError(t, db.Ping(late))
+	err := db.Do(t.Context(), "outer", func(context.Context, *pgx.Conn) error {
+		return db.Do(t.Context(), "inner", func(context.Context, *pgx.Conn) error { return db.Ping(late) })
+	})
+	require.ErrorIs(t, err, pgdb.ErrExhausted)
+	require.ErrorContains(t, err, "no connection in the time that was left")
+}

@@ -28,9 +28,9 @@ const (
 	// a connection attempt that was under way takes 5 s to be given up.
 	outageRecovery = 10 * time.Second
 
-	// requestBound is the longest that a request may take whatever PostgreSQL
-	// does: 10 s for admission, 10 s for a connection, 2 s for the statement here
-	// and 3 s to cancel it.
+	// requestBound is when existing clients give up. A statement that gets no answer takes
+	// 2 s here and 3 s to cancel; the steps behind it share 10 s for admission or attempts,
+	// and the last attempt may wait 5 s for a connection.
 	requestBound = 30 * time.Second
 )
 
@@ -74,7 +74,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 			took := x.advance(50, outageRecovery)
 			t.Logf("%d pushes before, 50 more %s after the outage, slowest request %s", stored, took.Round(time.Millisecond), s.Slowest())
 			x.finish()
-			require.Less(t, s.Slowest(), requestBound, "a request hung")
+			require.Less(t, s.Slowest().Took, requestBound, "a request hung: %s", s.Slowest())
 			requireNoLeak(t, s.Broker, before)
 		})
 	}

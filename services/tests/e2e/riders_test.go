@@ -399,5 +399,5 @@ func TestRidersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	require.Zero(t, harness.Value[int64](t, b.DB, `SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`))
 	require.Equal(t, []int64{workers * rounds * 3 / 4}, harness.Value[[]int64](t, b.DB,
 		`SELECT array_agg(DISTINCT (value #>> '{}')::bigint) FROM queen.kv WHERE namespace = $1`, ns), "every committed one counted once")
-	require.Less(t, b.Slowest().Seconds(), 20.0)
+	require.Less(t, b.Slowest().Took.Seconds(), 20.0)
 }

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -33,7 +34,7 @@ type Client struct {
 	// verify looks at every answer; nil where there is nothing to compare them with.
 	verify func(*http.Request, Answer)
 
-	slowest atomic.Int64 // what the longest request took
+	slowest atomic.Pointer[Timing]
 }
 
 // NewClient makes a client with connections of its own. With several addresses
@@ -65,15 +66,21 @@ type Answer struct {
 	Body   []byte
 }
 
-// Slowest is what the longest request so far took.
-func (c *Client) Slowest() time.Duration { return time.Duration(c.slowest.Load()) }
+// Timing is how long a request took, and which one it was.
+type Timing struct {
+	Took    time.Duration
+	Request string // method and path
+	Status  int    // 0: no answer came
+}
 
-func (c *Client) note(took time.Duration) {
-	for {
-		longest := c.slowest.Load()
-		if int64(took) <= longest || c.slowest.CompareAndSwap(longest, int64(took)) {
-			return
-		}
+func (t Timing) String() string { return fmt.Sprintf("%s (%s: %d)", t.Took, t.Request, t.Status) }
+
+// Slowest is the longest request so far.
+func (c *Client) Slowest() Timing { return *cmp.Or(c.slowest.Load(), new(Timing)) }
+
+func (c *Client) note(req *http.Request, status int, took time.Duration) {
+	for longest := c.slowest.Load(); longest == nil || took > longest.Took; longest = c.slowest.Load() {
+		c.slowest.CompareAndSwap(longest, &Timing{Took: took, Request: req.Method + " " + req.URL.RequestURI(), Status: status})
 	}
 }
 
@@ -98,9 +105,9 @@ func (c *Client) Call(ctx context.Context, method, path string, body []byte, hea
 	return a, err
 }
 
-func (c *Client) exchange(req *http.Request) (Answer, error) {
+func (c *Client) exchange(req *http.Request) (a Answer, err error) {
 	began := time.Now()
-	defer func() { c.note(time.Since(began)) }()
+	defer func() { c.note(req, a.Status, time.Since(began)) }()
 	res, err := c.http.Do(req)
 	if err != nil {
 		return Answer{}, err

@@ -448,7 +448,7 @@ func TestUnknownLeasesAreSearchedTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
-		const took = 100 * time.Millisecond
+		const took = 100 * time.Microsecond // so that nobody queues for too long
 		b.store.onSearch = func() { time.Sleep(took) }
 		start := time.Now()
 		var wg sync.WaitGroup
@@ -484,5 +484,21 @@ func TestExtendFailsWithItsCause(t *testing.T) {
 		b.store.renewErr = fmt.Errorf("renew lease: %w", pgdb.ErrPool)
 		_, err := b.svc.Extend(t.Context(), tenant, "w", 30)
 		require.ErrorIs(t, err, pgdb.ErrPool)
+	})
+}
+
+func TestARenewalQueuesBehindASearchAsLongAsForASlot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, end := setup(t), make(chan struct{})
+		b.store.onSearch = func() { <-end }
+		first := make(chan error)
+		go func() { _, err := b.svc.Extend(t.Context(), tenant, "one", 30); first <- err }()
+		synctest.Wait()
+		_, err := b.svc.Extend(t.Context(), tenant, "other", 30)
+		require.ErrorIs(t, err, ack.ErrOverloaded)
+		close(end)
+		require.NoError(t, <-first, "a search that has begun is waited for")
+		time.Sleep(time.Minute) // the pauses
 	})
 }

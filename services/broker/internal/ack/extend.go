@@ -20,6 +20,7 @@ import (
 // once.
 func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error) {
 	res := wire.ExtendResult{LeaseID: leaseID}
+	deadline := time.Now().Add(s.deadline)
 	at, err := s.cursors(ctx, leaseID)
 	if err != nil || len(at) == 0 {
 		return res, err
@@ -29,7 +30,7 @@ func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, secon
 		return res, err
 	}
 	defer release()
-	err = retry.Do(ctx, time.Now().Add(s.deadline), func(ctx context.Context) error {
+	err = retry.Do(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		res.Renewed, res.ExpiresAt, err = s.Store.RenewLanes(ctx, leaseID, seconds, at)
 		return err
@@ -93,12 +94,25 @@ type search struct {
 // find returns the cursors at which a worker holds live leases.
 func (f *finder) find(ctx context.Context, worker string, patience time.Duration) ([]store.CursorKey, error) {
 	s := f.join(ctx, worker, patience)
-	select {
-	case <-s.done:
-		return s.found[worker], s.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	for queued := f.admission.Patience(); ; queued = nil {
+		select {
+		case <-s.done:
+			return s.found[worker], s.err
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-queued:
+			if !f.begun(s) {
+				return nil, ErrOverloaded
+			}
+		}
 	}
+}
+
+// begun says that a search no longer waits for the one before it.
+func (f *finder) begun(s *search) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.next != s
 }
 
 // join adds a worker to the next search, which begins after it was asked for.
@@ -137,12 +151,13 @@ func (f *finder) run(ctx context.Context, patience time.Duration) {
 }
 
 func (f *finder) search(ctx context.Context, workers []string, patience time.Duration) (found map[string][]store.CursorKey, err error) {
+	deadline := time.Now().Add(patience)
 	release, err := f.admission.Acquire(ctx, admission.Ack)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	err = retry.Read(ctx, time.Now().Add(patience), func(ctx context.Context) error {
+	err = retry.Read(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		found, err = f.store.FindLeases(ctx, workers)
 		return err

@@ -126,18 +126,27 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 
 // run carries out the groups: first those that go by their hashes, then the whole
 // batches, and those of them that were refused by their hashes, too. Groups on one
-// cursor keep their order, since a whole batch is alone on its cursor.
+// cursor keep their order, since a whole batch is alone on its cursor. The steps share a
+// deadline, so that an outage is not waited out by each.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	whole, rest := s.sort(groups)
-	if err := s.byHash(ctx, tenant, items, results, rest); err != nil {
+	deadline := time.Now().Add(s.deadline)
+	var calls retry.Series
+	if err := s.byHash(ctx, &calls, deadline, tenant, items, results, rest); err != nil {
 		s.putBack(whole...)
 		return err
+	}
+	if outage := calls.Outage(); outage != nil {
+		for _, g := range whole {
+			s.fail(ctx, results, g, outage)
+		}
+		return nil
 	}
 	undone := whole
 	again, err := s.commit(ctx, tenant, results, whole)
 	if err == nil {
 		undone = again
-		err = s.byHash(context.WithoutCancel(ctx), tenant, items, results, again)
+		err = s.byHash(context.WithoutCancel(ctx), &calls, deadline, tenant, items, results, again)
 	}
 	if err == nil || len(undone) == len(groups) && !slices.ContainsFunc(undone, func(g *group) bool { return g.unsure }) {
 		return err
@@ -149,7 +158,9 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 }
 
 // byHash works through groups one after another under one slot.
-func (s *Service) byHash(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
+func (s *Service) byHash(
+	ctx context.Context, calls *retry.Series, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
+) error {
 	if len(groups) == 0 {
 		return nil
 	}
@@ -160,10 +171,8 @@ func (s *Service) byHash(ctx context.Context, tenant uuid.UUID, items []wire.Ack
 	defer release()
 	// A group must not be left half done because its client did not wait.
 	work := context.WithoutCancel(ctx)
-	deadline := time.Now().Add(s.deadline)
-	var calls retry.Series
 	for _, g := range groups {
-		s.runGroup(work, &calls, deadline, tenant, items, results, g)
+		s.runGroup(work, calls, deadline, tenant, items, results, g)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package ack_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -298,4 +300,24 @@ func BenchmarkAckOfAWholeBatch(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestTheStepsOfARequestWaitOutOneOutageTogether(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		b.delivered(pid1, "w", 7, "a")
+		outage := slices.Repeat([]error{pgdb.ErrPool}, 1000)
+		b.store.wholeErr, b.store.errs[pid2] = outage, outage
+		began := time.Now()
+		for _, r := range b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckFailed, "w")) {
+			require.False(t, r.Success)
+			require.NotEmpty(t, r.Error)
+		}
+		require.LessOrEqual(t, time.Since(began), ack.DeadlineDefault)
+
+		b.store.wholeErr = nil
+		require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
+		require.Len(t, b.store.whole, 1, "the batch was remembered")
+	})
 }

@@ -23,13 +23,13 @@ type Direct struct {
 
 // Ack is Fuser.Ack.
 func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Verdict, error) {
+	deadline := time.Now().Add(cmp.Or(d.Deadline, DeadlineDefault))
 	release, err := d.Admission.Acquire(ctx, admission.Ack)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	ctx = context.WithoutCancel(ctx)
-	deadline := time.Now().Add(cmp.Or(d.Deadline, DeadlineDefault))
 	verdicts := make([]Verdict, len(rows))
 	var calls retry.Series
 	for i := range rows {

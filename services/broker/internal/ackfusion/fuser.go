@@ -79,7 +79,8 @@ type Config struct {
 	Hold time.Duration
 	// MaxRows is the most rows of one transaction (default 128).
 	MaxRows int
-	// Deadline is how long a flight may start another attempt (default 10 s).
+	// Deadline is how long after its oldest row came a flight may start another attempt
+	// (default 10 s).
 	Deadline time.Duration
 }
 
@@ -164,8 +165,9 @@ func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Verdict, err
 // caller has to lead.
 func (f *Fuser) enqueue(batches []store.AckRow, span trace.Span) (rows []*row, leads []*shard) {
 	rows = make([]*row, len(batches))
+	now := time.Now()
 	for i := range batches {
-		s, r := f.shardOf(batches[i].PartitionID), &row{batch: batches[i], done: make(chan struct{})}
+		s, r := f.shardOf(batches[i].PartitionID), &row{batch: batches[i], since: now, done: make(chan struct{})}
 		if span != nil {
 			r.spans = []trace.Span{span}
 		}

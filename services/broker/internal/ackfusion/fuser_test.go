@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 	"go.uber.org/goleak"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/admission"
@@ -742,4 +743,25 @@ func acquire(t *testing.T, g *admission.Gate) (release func(), ok bool) {
 	defer cancel()
 	release, err := g.Acquire(ctx, admission.Push)
 	return release, err == nil
+}
+
+func TestTheWaitForASlotCountsTowardsTheDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, ackfusion.Config{Shards: 1, Deadline: maxWait / 2}, 2)
+		var releases []func()
+		for range 2 {
+			release, err := b.gate.Acquire(t.Context(), admission.Ack)
+			require.NoError(t, err)
+			releases = append(releases, release)
+		}
+		r := b.ack(row(1))
+		time.Sleep(maxWait / 2)
+		for _, release := range releases {
+			release()
+		}
+		b.next().reply <- answer{err: pgdb.ErrPool}
+		b.wg.Wait()
+		require.ErrorIs(t, r.verdicts[0].Err, pgdb.ErrPool)
+	})
 }

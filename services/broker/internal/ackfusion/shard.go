@@ -26,6 +26,7 @@ type key struct {
 // closed.
 type row struct {
 	batch   store.AckRow
+	since   time.Time
 	plain   bool            // nobody rides with it
 	coming  <-chan struct{} // closed when what follows the batch is written; mostly nil
 	spans   []trace.Span    // of the recorded requests that wait for it
@@ -184,7 +185,7 @@ func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, 
 	ctx, span := startFlush(ctx, rows, rides)
 	defer span.End()
 	var served store.NextServed
-	err = retry.Do(ctx, time.Now().Add(s.cfg.Deadline), func(ctx context.Context) error {
+	err = retry.Do(ctx, s.deadline(rows), func(ctx context.Context) error {
 		var err error
 		began := time.Now()
 		if rides == nil {
@@ -204,6 +205,11 @@ func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, 
 		s.metrics.committed(ctx, len(rows))
 	}
 	return out, handed, err
+}
+
+// deadline is that of the row that has waited longest: the wait for a flight counts.
+func (s *shard) deadline(rows []*row) time.Time {
+	return slices.MinFunc(rows, func(a, b *row) int { return a.since.Compare(b.since) }).since.Add(s.cfg.Deadline)
 }
 
 func movesOf(rows []*row) []store.AckRow {

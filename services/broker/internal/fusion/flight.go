@@ -47,6 +47,15 @@ func (fl *flight) deadline() time.Time {
 	return last
 }
 
+func lastDeadline(flights []*flight) (last time.Time) {
+	for _, fl := range flights {
+		if d := fl.deadline(); d.After(last) {
+			last = d
+		}
+	}
+	return last
+}
+
 // gather lists the messages of the parts. Of those that repeat a transaction id
 // of an earlier request in the same segment the first is stored and the others
 // share its fate, unless the queue keeps no window: then all are stored.
@@ -280,6 +289,9 @@ func (fl *flight) settle(s *shard) {
 		}
 	}
 	for _, p := range fl.parts {
+		if len(p.Messages) > 0 && p.Messages[0].Outcome != Failed {
+			p.owner.stored.Add(1)
+		}
 		p.owner.finish(s)
 	}
 }

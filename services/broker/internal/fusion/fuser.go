@@ -194,10 +194,11 @@ type Message struct {
 
 // batch is the parts of one request.
 type batch struct {
-	ctx  context.Context // of the request, without its end
-	span trace.Span      // of the request; nil when nobody records it
-	left atomic.Int32
-	done chan struct{}
+	ctx    context.Context // of the request, without its end
+	span   trace.Span      // of the request; nil when nobody records it
+	left   atomic.Int32    // parts without an outcome
+	stored atomic.Int32    // parts that have not failed
+	done   chan struct{}
 }
 
 // finish settles one part, which is of that shard.
@@ -242,22 +243,23 @@ func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 	return parts
 }
 
-// await waits for the outcomes. A request of which nothing was settled for the
-// longest wait that admission allows takes back the parts that nobody has begun.
+// await waits for the outcomes. A request of which nothing was stored for the longest wait
+// that admission allows takes back the parts that nobody has begun: it does not have an
+// outage fail them bundle by bundle.
 func (f *Fuser) await(b *batch, parts []Part) {
-	for left := b.left.Load(); ; {
+	for stored := b.stored.Load(); ; {
 		select {
 		case <-b.done:
 			return
 		case <-f.Admission.Patience():
 		}
-		now := b.left.Load()
-		if now == left {
+		now := b.stored.Load()
+		if now == stored {
 			f.withdraw(b, parts)
 			<-b.done
 			return
 		}
-		left = now
+		stored = now
 	}
 }
 

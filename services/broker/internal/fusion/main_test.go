@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -223,5 +224,24 @@ func TestABundleNoticesAnOutageOnceForAllItsLanes(t *testing.T) {
 		r.pending.Wait()
 		require.Equal(t, []fusion.Outcome{fusion.Failed, fusion.Failed, fusion.Failed}, outcomes(parts))
 		require.Equal(t, commit+r.db.silent, time.Since(began))
+	})
+}
+
+func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const maxWait = 10 * time.Second
+		r := setup(t, false, fusion.Config{MaxInflight: 1, BundleMax: 1}, admission.Config{MaxWait: maxWait})
+		r.db.takes = 3 * time.Second
+		r.db.refuse = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
+		var parts []fusion.Part
+		for i := range 100 {
+			parts = append(parts, part(fmt.Sprint(i), "x"))
+			parts[i].Deadline = time.Now()
+		}
+		began := time.Now()
+		r.fuser.Push(t.Context(), parts)
+		require.Equal(t, slices.Repeat([]fusion.Outcome{fusion.Failed}, len(parts)), outcomes(parts))
+		require.LessOrEqual(t, time.Since(began), maxWait+r.db.takes)
 	})
 }

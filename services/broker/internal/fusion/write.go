@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 	"github.com/queenmq/queen/services/broker/internal/batches"
@@ -210,7 +211,7 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 		messages += fl.segment.Count
 	}
 	began := time.Now()
-	verdicts, err := w.Store.PushBundle(w.ctx, segments, wait)
+	verdicts, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(flights)), segments, wait)
 	w.Batches.Fired(w.ctx, batches.Push, messages, time.Since(began))
 	if err == nil {
 		w.Admission.Commit()
@@ -221,13 +222,7 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 
 // pause waits before another attempt and returns the flights that are worth one.
 func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
-	var last time.Time
-	for _, fl := range flights {
-		if d := fl.deadline(); d.After(last) {
-			last = d
-		}
-	}
-	more := len(flights) > 0 && retry.Pause(w.ctx, attempt, last)
+	more := len(flights) > 0 && retry.Pause(w.ctx, attempt, lastDeadline(flights))
 	now := time.Now()
 	kept := flights[:0:0]
 	for _, fl := range flights {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/queenmq/queen/pkg/pgdb"
 )
 
 const (
@@ -167,7 +169,7 @@ func (p *poll) window(ctx context.Context) time.Duration {
 		return value
 	}
 	defer release()
-	settings, found, err := p.Store.QueueSettings(ctx, p.req.Tenant, p.req.Queue)
+	settings, found, err := p.Store.QueueSettings(pgdb.Until(ctx, time.Now()), p.req.Tenant, p.req.Queue)
 	if err != nil {
 		return value
 	}

@@ -7,6 +7,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
@@ -269,11 +270,15 @@ func (n *ride) arrive(s *store.PopServed) {
 
 // inVain has the pop look for itself. A transaction that failed may have leased the lane
 // all the same: under a name that nobody is told, so that no renewal keeps it from
-// those that wait for it.
+// those that wait for it. An outage that the transaction has waited out is the pop's answer.
 func (n *ride) inVain(err error) {
 	defer n.cancel()
 	n.checkout.Return(nil)
 	p := n.parked
+	if errors.Is(err, pgdb.ErrPool) {
+		p.finish(n.ctx, err)
+		return
+	}
 	if err != nil {
 		worker, err := p.IDs.New()
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
 	"github.com/queenmq/queen/services/broker/internal/pop"
@@ -264,4 +265,16 @@ func TestAfterARideThatFailedTheLeaseHasAnotherName(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAPopDoesNotWaitOutAnOutageAgainThatItsRideHasMet(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setupFused(t, pop.Config{})
+		row := b.leased(t)
+		out := b.start(t.Context(), wildcard(query(true, time.Minute)))
+		synctest.Wait()
+		require.Empty(t, b.svc.Board([]store.AckRow{row}).Land(store.NextServed{}, pgdb.ErrPool))
+		require.ErrorIs(t, (<-out).err, pop.ErrPool)
+	})
 }

@@ -31,8 +31,9 @@ func Definite(err error) bool {
 
 // Do calls op until it succeeds, fails in a way that repeating cannot mend, or
 // the deadline passes; it returns the last error. No attempt starts after the
-// deadline; one that has started is bounded by the statement deadline.
+// deadline; one that has started is bounded by pgdb.Until and the statement deadline.
 func Do(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
 		if err == nil || !Definite(err) || !Pause(ctx, attempt, deadline) {
@@ -43,6 +44,7 @@ func Do(ctx context.Context, deadline time.Time, op func(context.Context) error)
 
 // Read is Do for a call that changes nothing: a lost answer is no reason to stop.
 func Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
 		if err == nil || store.Classify(err) == store.Permanent || !Pause(ctx, attempt, deadline) {
@@ -65,6 +67,10 @@ func (s *Series) Do(ctx context.Context, deadline time.Time, op func(context.Con
 func (s *Series) Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	return Read(ctx, deadline, s.guard(deadline, op))
 }
+
+// Outage is the error of the last call, if that has found no connection for as long as it
+// could be repeated.
+func (s *Series) Outage() error { return s.outage }
 
 func (s *Series) guard(deadline time.Time, op func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -24,8 +25,9 @@ type bundle struct {
 	results []wire.TxResult
 	acks    [][]int // by position in tx.Acks: its operations
 	taken   []registry.Taken
-	riders  *riders // nil without any
-	refusal string  // why it cannot be submitted at all
+	riders  *riders   // nil without any
+	refusal string    // why it cannot be submitted at all
+	until   time.Time // when no further window is read, and no attempt repeated
 	// submitted: the database may have seen it.
 	submitted bool
 }
@@ -56,6 +58,7 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *ride
 		return nil, err
 	}
 	b := &bundle{
+		until:   time.Now().Add(s.deadline),
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
 		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), riders: r,
 	}
@@ -184,7 +187,11 @@ func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 // mark says for every push what is known of its lane's window, so that no lane is
 // locked while a window is searched (design rule 7). That ids were minted for this
 // request holds for one submission only (rule 5).
+//
+// Windows that cannot be read by the deadline are left to the database.
 func (b *bundle) mark(ctx context.Context) {
+	ctx, cancel := context.WithDeadline(ctx, b.until)
+	defer cancel()
 	pushes := slices.Clone(b.tx.Pushes) // the submitted ones are not ours any more
 	for i := range pushes {
 		p := &pushes[i]

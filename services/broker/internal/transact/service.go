@@ -226,7 +226,7 @@ func (b *bundle) complain(ctx context.Context, err error) {
 }
 
 func (b *bundle) submit(ctx context.Context) (out store.TransactionResult, err error) {
-	err = retry.Do(ctx, time.Now().Add(b.deadline), func(ctx context.Context) error {
+	err = retry.Do(ctx, b.until, func(ctx context.Context) error {
 		if b.submitted {
 			b.mark(ctx)
 		}

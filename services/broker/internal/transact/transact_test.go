@@ -24,6 +24,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 	"github.com/queenmq/queen/services/broker/internal/deadletter"
+	"github.com/queenmq/queen/services/broker/internal/dedup"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
 	"github.com/queenmq/queen/services/broker/internal/mint"
 	"github.com/queenmq/queen/services/broker/internal/registry"
@@ -523,4 +524,34 @@ func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
 			require.Equal(t, c.kept, ok)
 		})
 	}
+}
+
+// silentWindows is a database that answers no read of a dedup window.
+type silentWindows struct{ dedup.Store }
+
+func (silentWindows) Lane(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {
+	<-ctx.Done()
+	return store.LaneState{}, false, ctx.Err()
+}
+
+func TestColdLanesAreWaitedForUntilOneDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t)
+		var err error
+		b.svc.Marks, err = dedup.New(dedup.Config{Bytes: 1 << 20}, dedup.Deps{Store: silentWindows{}, Meter: noop.Meter{}, Logger: b.svc.Logger})
+		require.NoError(t, err)
+		var req wire.TxRequest
+		for i := range 20 {
+			req.Ops = append(req.Ops, pushOp("q", fmt.Sprint(i), "id", "1"))
+		}
+		began := time.Now()
+		resp, err := b.svc.Run(t.Context(), tenant, "", req)
+		require.NoError(t, err)
+		require.True(t, resp.Success)
+		require.Equal(t, transact.DeadlineDefault, time.Since(began))
+		for _, p := range b.store.calls[0].Pushes {
+			require.EqualValues(t, store.VerifiedNone, p.Verified, "the database has to search")
+		}
+	})
 }
