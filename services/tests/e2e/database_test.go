@@ -29,8 +29,8 @@ const (
 	outageRecovery = 10 * time.Second
 
 	// requestBound is when existing clients give up. A statement that gets no answer takes
-	// 2 s here and 3 s to cancel; the steps behind it share 10 s for admission or attempts,
-	// and the last attempt may wait 5 s for a connection.
+	// 2 s here and 3 s to cancel; the step behind it has 10 s for admission and attempts,
+	// of which the last may wait 5 s for a connection.
 	requestBound = 30 * time.Second
 )
 

@@ -126,8 +126,8 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 
 // run carries out the groups: first those that go by their hashes, then the whole
 // batches, and those of them that were refused by their hashes, too. Groups on one
-// cursor keep their order, since a whole batch is alone on its cursor. The steps share a
-// deadline, so that an outage is not waited out by each.
+// cursor keep their order, since a whole batch is alone on its cursor. The steps by hash
+// share a deadline, and an outage that the first has waited out ends the request.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	whole, rest := s.sort(groups)
 	deadline := time.Now().Add(s.deadline)

@@ -761,6 +761,8 @@ func TestTheWaitForASlotCountsTowardsTheDeadline(t *testing.T) {
 			release()
 		}
 		b.next().reply <- answer{err: pgdb.ErrPool}
+		time.Sleep(time.Second) // in which it is repeated all the same
+		b.next().reply <- answer{err: pgdb.ErrPool}
 		b.wg.Wait()
 		require.ErrorIs(t, r.verdicts[0].Err, pgdb.ErrPool)
 	})

@@ -207,9 +207,14 @@ func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, 
 	return out, handed, err
 }
 
+// leastRetry is how long a flight may be repeated however long its rows have waited: a
+// transaction that was aborted is tried again (design rule 10).
+const leastRetry = time.Second
+
 // deadline is that of the row that has waited longest: the wait for a flight counts.
 func (s *shard) deadline(rows []*row) time.Time {
-	return slices.MinFunc(rows, func(a, b *row) int { return a.since.Compare(b.since) }).since.Add(s.cfg.Deadline)
+	oldest := slices.MinFunc(rows, func(a, b *row) int { return a.since.Compare(b.since) })
+	return time.Now().Add(max(s.cfg.Deadline-time.Since(oldest.since), min(s.cfg.Deadline, leastRetry)))
 }
 
 func movesOf(rows []*row) []store.AckRow {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/retry"
@@ -97,7 +98,7 @@ func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store
 // head files the letter. After a lost answer it asks again; being told then that
 // the lease is gone means that the first time did it.
 func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadLetter) (refusal string, err error) {
-	lost := false
+	ctx, lost := pgdb.Until(ctx, deadline), false
 	for attempt := 0; ; attempt++ {
 		out, err := f.store.DLQHead(ctx, letter)
 		if err == nil {

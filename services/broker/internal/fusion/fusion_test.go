@@ -527,3 +527,19 @@ func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
 		require.Equal(t, []string{"a@0*2", "held@0*1"}, marks.written)
 	})
 }
+
+func TestALaneThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, true, fusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Minute})
+		r.db.verdict = holdLane
+		parts := r.push(part("held", "1"))
+		r.next().commit()
+		last := r.next()
+		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // the next slot, for good
+		synctest.Wait()
+		last.answer <- errLocked
+		r.pending.Wait()
+		require.ErrorIs(t, parts[0].Messages[0].Err, fusion.ErrOverloaded)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -69,7 +70,7 @@ func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	defer cancel()
 	release, err := w.turn(ctx, places)
 	if err != nil {
-		alone.refuse(fl, err)
+		alone.refuse(fl, ErrOverloaded) // also where its deadline came before that of the queue
 		alone.land(fl)
 	} else {
 		alone.run([]*flight{fl}, fl.patience())
@@ -281,22 +282,31 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 	return nil
 }
 
-// inOrder writes the pieces of a flight one after the other. When one fails for a reason
-// that is not its own, so do those behind it: what the producer sends again must not have
+// inOrder writes the pieces of a flight one after the other. Pieces of one request stop at a
+// failure that is not the fault of a message: what the producer sends again must not have
 // been overtaken.
 func (w *writer) inOrder(pieces []*flight) {
+	together := oneRequest(pieces)
 	for len(pieces) > 0 {
 		fl := pieces[0]
-		last := fl.messages[len(fl.messages)-1]
+		messages := slices.Clone(fl.messages) // the flight forgets those that are settled
 		w.run([]*flight{fl}, fl.patience())
-		if pieces = pieces[1:]; len(pieces) > 0 && last.Outcome == Failed && store.Classify(last.Err) != store.Permanent {
+		if pieces = pieces[1:]; len(pieces) == 0 || !together {
+			continue
+		}
+		if i := slices.IndexFunc(messages, (*Message).mayPass); i >= 0 {
 			for _, rest := range pieces {
-				w.refuse(rest, last.Err)
+				w.refuse(rest, messages[i].Err)
 			}
 			w.land(pieces...)
 			return
 		}
 	}
+}
+
+// mayPass says that a message has failed, and may be stored when it is sent again.
+func (m *Message) mayPass() bool {
+	return m.Outcome == Failed && store.Classify(m.Err) != store.Permanent
 }
 
 // refuse ends what a flight has left without storing it, or without knowing that

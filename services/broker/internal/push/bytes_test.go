@@ -119,6 +119,21 @@ func TestRule15NoPieceOvertakesOneThatAnOutageHasFailed(t *testing.T) {
 	})
 }
 
+func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, items := setup(t, push.Config{}), laneOf(noises(5*mib, 1, 5*mib))
+		b.push(t, items[1])
+		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
+			if call > 2 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes[:16]) {
+				return false, pgdb.ErrPool // for the first piece without its duplicate
+			}
+			return true, nil
+		}
+		require.Equal(t, []string{"failed", "duplicate", "failed"}, statuses(b.push(t, items...)))
+	})
+}
+
 func TestRule15ARefusedPieceFailsNoOther(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})

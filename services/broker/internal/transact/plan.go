@@ -27,7 +27,7 @@ type bundle struct {
 	taken   []registry.Taken
 	riders  *riders   // nil without any
 	refusal string    // why it cannot be submitted at all
-	until   time.Time // when no further window is read, and no attempt repeated
+	until   time.Time // when no attempt is repeated any more
 	// submitted: the database may have seen it.
 	submitted bool
 }
@@ -188,20 +188,24 @@ func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 // locked while a window is searched (design rule 7). That ids were minted for this
 // request holds for one submission only (rule 5).
 //
-// Windows that cannot be read by the deadline are left to the database.
-func (b *bundle) mark(ctx context.Context) {
-	ctx, cancel := context.WithDeadline(ctx, b.until)
-	defer cancel()
+// A read that is given up behind the deadline ends the request with ErrOverloaded: a silent
+// database is not waited for lane by lane.
+func (b *bundle) mark(ctx context.Context) error {
 	pushes := slices.Clone(b.tx.Pushes) // the submitted ones are not ours any more
 	for i := range pushes {
 		p := &pushes[i]
 		if p.Verified == store.VerifiedMinted && !b.submitted {
 			continue
 		}
+		began := time.Now()
 		m := b.Marks.Mark(ctx, b.laneOf(p), p.Hashes)
+		if time.Since(began) >= dedup.WaitDefault && time.Until(b.until) <= 0 {
+			return ErrOverloaded
+		}
 		p.PartitionID, p.Window, p.Verified, p.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
 	}
 	b.tx.Pushes = pushes
+	return nil
 }
 
 func (b *bundle) laneOf(p *store.TxPush) dedup.Lane {

@@ -147,7 +147,9 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 	if b.refusal != "" {
 		return b.refused(wire.ReasonAckRejected, b.refusal), nil
 	}
-	b.mark(ctx)
+	if err := b.mark(ctx); err != nil {
+		return wire.TxResponse{}, err
+	}
 	release, err := s.Admission.Acquire(ctx, admission.Push)
 	if err != nil {
 		return wire.TxResponse{}, err
@@ -197,6 +199,9 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 		resp = b.lost(lost)
 	case errors.As(err, &refused):
 		resp = b.refused(refused.Reason, refused.Text)
+	case errors.Is(err, ErrOverloaded):
+		b.putBack()
+		return resp, err
 	case retry.Definite(err):
 		b.putBack()
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
@@ -228,7 +233,9 @@ func (b *bundle) complain(ctx context.Context, err error) {
 func (b *bundle) submit(ctx context.Context) (out store.TransactionResult, err error) {
 	err = retry.Do(ctx, b.until, func(ctx context.Context) error {
 		if b.submitted {
-			b.mark(ctx)
+			if err := b.mark(ctx); err != nil {
+				return err
+			}
 		}
 		b.submitted = true
 		if b.riders != nil {

@@ -546,12 +546,9 @@ func TestColdLanesAreWaitedForUntilOneDeadline(t *testing.T) {
 			req.Ops = append(req.Ops, pushOp("q", fmt.Sprint(i), "id", "1"))
 		}
 		began := time.Now()
-		resp, err := b.svc.Run(t.Context(), tenant, "", req)
-		require.NoError(t, err)
-		require.True(t, resp.Success)
+		_, err = b.svc.Run(t.Context(), tenant, "", req)
+		require.ErrorIs(t, err, transact.ErrOverloaded)
 		require.Equal(t, transact.DeadlineDefault, time.Since(began))
-		for _, p := range b.store.calls[0].Pushes {
-			require.EqualValues(t, store.VerifiedNone, p.Verified, "the database has to search")
-		}
+		require.Empty(t, b.store.calls, "rule 7: no window is searched under a lock instead")
 	})
 }
