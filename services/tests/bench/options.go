@@ -57,7 +57,7 @@ type scale struct {
 var (
 	fullScale = scale{
 		Block: 10 * time.Second, Warmup: time.Second, Rounds: 5, Blocks: 5, Lanes: 100_000,
-		Parked: 10_000, History: 1_500_000, Hops: 300, Segment: 10_000, Slower: 1, Pacers: 1,
+		Parked: 10_000, History: 24_000_000, Hops: 300, Segment: 10_000, Slower: 1, Pacers: 1,
 		Many: 1_000_000, Stale: 1_000_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 5, Waiting: 20, MaxWait: 10 * time.Second,
 		Rest: 10 * time.Minute, Rested: 16, Timers: 100_000, Later: 5_000_000, Keys: 100_000,
 		Queues: 200, Shown: 100_000, Asks: 11, AskGap: 4 * time.Second,
@@ -113,7 +113,7 @@ func parseOptions(args []string) (options, error) {
 	fs.DurationVar(&duration, "duration", 0, "length of one measured block (default 10s, with -quick 3s)")
 	fs.DurationVar(&warmup, "warmup", 0, "unmeasured load before each block (default 1s, with -quick 0.5s)")
 	fs.IntVar(&rounds, "rounds", 0, "rounds of a comparison (default 5, with -quick 3)")
-	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 1500000, with -quick 300000)")
+	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 24000000, as of 40,000 a second; with -quick 300000)")
 	o.custom.flags(fs)
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
