@@ -18,10 +18,11 @@ type batch struct {
 	index map[Hint]int // key -> position in list, counted from base
 	base  int
 	ready chan struct{} // holds a token while the batch may hold something
+	urged chan struct{} // and while that may be urgent
 }
 
 func newBatch(limit int) *batch {
-	return &batch{limit: limit, index: make(map[Hint]int), ready: make(chan struct{}, 1)}
+	return &batch{limit: limit, index: make(map[Hint]int), ready: make(chan struct{}, 1), urged: make(chan struct{}, 1)}
 }
 
 // add reports false when the batch is full.
@@ -41,12 +42,17 @@ func (b *batch) add(h *Hint) bool {
 	if len(b.list) == 1 {
 		b.signal()
 	}
+	if h.Kind.urgent() {
+		raise(b.urged)
+	}
 	return true
 }
 
-func (b *batch) signal() {
+func (b *batch) signal() { raise(b.ready) }
+
+func raise(token chan<- struct{}) {
 	select {
-	case b.ready <- struct{}{}:
+	case token <- struct{}{}:
 	default:
 	}
 }
@@ -67,6 +73,10 @@ func (b *batch) take(budget int, into []Hint) []Hint {
 	b.base += n
 	if b.list = b.list[n:]; len(b.list) == 0 {
 		b.list, b.base = nil, 0 // a burst's memory is not kept
+		select {
+		case <-b.urged:
+		default:
+		}
 	}
 	b.mu.Unlock()
 	slices.SortStableFunc(into, func(x, y Hint) int {

@@ -12,7 +12,8 @@
 //
 // The hints of one commit are sent together, half a millisecond after the first of them;
 // of a busy process a few flushes follow each other so, and then one for each
-// FlushInterval. A flush goes straight to every member that can use it, not
+// FlushInterval. Word of a claim or of the end of a lease does not wait for that: it has as
+// many flushes of its own. A flush goes straight to every member that can use it, not
 // through the slow gossip queue, in datagrams that no network fragments. A hint
 // too long for one is sent with less in it: without the lane it means the queue.
 //

@@ -42,6 +42,10 @@ func (k Kind) String() string {
 	return names[k]
 }
 
+// urgent says that somebody may be waiting for the hint. A consumer that goes round the brokers
+// is at the next one at once: that must know by then which lanes are leased, and which no more.
+func (k Kind) urgent() bool { return k == Taken || k == Released }
+
 // Role is what a member does in the installation.
 type Role string
 

@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// FlushInterval is the least mean time between flushes. To receive a datagram
-	// takes about 50 us of processor time, whatever is in it.
+	// FlushInterval is the least mean time between flushes, and again between those that
+	// urgent hints bring forward. To receive a datagram takes about 50 us of processor
+	// time, whatever is in it.
 	FlushInterval = 10 * time.Millisecond
-	// flushBurst is how many flushes may follow each other sooner: word of a claim that
-	// waits behind that of a push has the peers claim in vain.
+	// flushBurst is how many flushes may follow each other sooner.
 	flushBurst = 3
 	// flushDelay is how long the first hint of a commit waits for the others.
 	flushDelay = 500 * time.Microsecond
@@ -167,19 +167,41 @@ func (p *Pool) Send(h Hint) {
 }
 
 // sender flushes: once per interval on average, and after a pause as soon as the hints of
-// one commit are together.
+// one commit are together. Word of leases has as many turns again, which pushes cannot use up.
 func (p *Pool) sender(ctx context.Context) {
 	turns := rate.NewLimiter(rate.Every(p.timing.flush), p.timing.burst)
+	urgent := rate.NewLimiter(rate.Every(p.timing.flush), p.timing.burst)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-p.batch.ready:
 		}
-		if !lifecycle.Sleep(ctx, max(turns.Reserve().Delay(), flushDelay)) {
+		if !p.awaitTurn(ctx, turns.Reserve(), urgent) {
 			return
 		}
 		p.flush(ctx)
+	}
+}
+
+// awaitTurn waits for a turn, unless an urgent hint finds one of its own sooner. It reports
+// false when ctx ends.
+func (p *Pool) awaitTurn(ctx context.Context, turn *rate.Reservation, urgent *rate.Limiter) bool {
+	limit := time.NewTimer(max(turn.Delay(), flushDelay))
+	defer limit.Stop()
+	for urged := p.batch.urged; ; {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-limit.C:
+			return true
+		case <-urged:
+			if turn.Delay() > flushDelay && urgent.Allow() {
+				turn.Cancel()
+				limit.Reset(flushDelay)
+				urged = nil
+			}
+		}
 	}
 }
 

@@ -329,6 +329,23 @@ func TestAFlushIsBounded(t *testing.T) {
 	require.Equal(t, int64(1+left), nodes[0].Sent())
 }
 
+func TestWordOfALeaseHasTurnsOfItsOwnAndNoMore(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []hints.Kind{hints.Taken, hints.Released} {
+		nodes := pool(t, 2, func(_ int, o *options) { o.rest, o.calm = true, true })
+		together(t, 1, nodes...)
+		sent := func(n int64) func() bool { return func() bool { return nodes[0].Stats().Sent == n } }
+		nodes[0].Send(pushed("first", 1)) // goes at once; then the sender rests
+		require.Eventually(t, sent(1), patience, time.Millisecond)
+		nodes[0].Send(pushed("second", 1))
+		lease := hints.Hint{Kind: kind, Queue: "q", Partition: "p", Group: "g"}
+		nodes[0].Send(lease)
+		require.Eventually(t, sent(3), patience, time.Millisecond, "what has waited goes along")
+		nodes[0].Send(lease)
+		require.Never(t, sent(4), 50*time.Millisecond, time.Millisecond)
+	}
+}
+
 func TestEqualHintsBecomeOne(t *testing.T) {
 	t.Parallel()
 	early, late := time.UnixMilli(1000), time.UnixMilli(2000)

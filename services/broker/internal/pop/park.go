@@ -52,7 +52,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	if err != nil {
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
-	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String()}}
+	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String(), came: time.Now()}}
 	if !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err = p.look(ctx, first); err != nil {
 			err = p.explain(ctx, err)

@@ -25,6 +25,7 @@ type poll struct {
 	*Service
 	req      Request
 	worker   string
+	came     time.Time
 	deadline time.Time // of a waiting request, else zero
 	looked   time.Time // first, at its one partition; by the clock that stamps the messages
 

@@ -52,13 +52,14 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	defer func() { c.Abandon() }()
 	age, _ := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	shared := p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group)
-	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Board: func() (store.PopClaim, bool) {
+	board := func() (store.PopClaim, bool) {
 		if p.suspended() {
 			return store.PopClaim{}, false
 		}
 		c, _ = p.HotList.Checkout(p.req.Tenant, p.req.Queue, p.req.Query.Group, 1, p.budget())
 		return p.board(c)
-	}})
+	}
+	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Board: board})
 	switch {
 	case err != nil:
 		return err

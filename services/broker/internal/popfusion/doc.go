@@ -34,7 +34,8 @@
 // A pop of several lanes goes alone and keeps the same pace.
 //
 // Where other brokers claim for the group too, its last departure was elsewhere, and the
-// interval counts from the first pop that comes: all of it for one pop, down to half of it
-// for many. So consumers that go round the brokers catch up with each other, and one call
-// serves them all.
+// interval counts from the arrival of the first pop, also one that has then waited for word of
+// a lane: all of it for one pop, down to half of it for many. So consumers that go round the
+// brokers catch up with each other, and one call serves them all. The departures of one broker
+// keep the whole interval in any case.
 package popfusion

@@ -32,6 +32,8 @@ type Claim struct {
 	Age time.Duration
 	// Shared says that other brokers claim for the group, too.
 	Shared bool
+	// Waited is how long the request has been at this broker.
+	Waited time.Duration
 	// Board names the lane, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
 	Board func() (store.PopClaim, bool)

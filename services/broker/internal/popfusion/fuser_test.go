@@ -76,6 +76,7 @@ type bundle struct {
 	// What claims say of their group.
 	age    time.Duration
 	shared bool
+	waited time.Duration
 }
 
 const (
@@ -118,9 +119,11 @@ func (b *bundle) pop(ctx context.Context, group, lane string, want int) *request
 	b.t.Helper()
 	r := &request{}
 	b.wg.Go(func() {
-		r.out, r.err = b.fuser.Do(ctx, keyOf(group), popfusion.Claim{Want: want, Age: b.age, Shared: b.shared, Board: func() (store.PopClaim, bool) {
+		claim := popfusion.Claim{Want: want, Age: b.age, Shared: b.shared, Waited: b.waited}
+		claim.Board = func() (store.PopClaim, bool) {
 			return store.PopClaim{Partition: lane, Budget: want, MaxBytes: 20 << 20}, lane != ""
-		}})
+		}
+		r.out, r.err = b.fuser.Do(ctx, keyOf(group), claim)
 		r.done, r.at = true, time.Now()
 	})
 	synctest.Wait()
@@ -378,6 +381,29 @@ func TestAmongBrokersFewPopsWaitLongerThanMany(t *testing.T) {
 			c.answer(answer{takes: []int{1, 1, 1, 1, 1}})
 		}
 	})
+}
+
+func TestAmongBrokersTheWaitForALaneCountsButThePaceIsKept(t *testing.T) {
+	t.Parallel()
+	const took, pace = time.Millisecond, 10 * time.Millisecond
+	for name, c := range map[string]struct{ rest, waited, want time.Duration }{
+		"word of the lane came late":         {time.Second, 4 * time.Millisecond, pace - 4*time.Millisecond},
+		"parked for long: others may follow": {time.Second, time.Minute, took},
+		"right behind a departure here":      {0, time.Minute, pace - took},
+	} {
+		t.Run(name, func(t *testing.T) {
+			on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+				b.fly(took, 100, 1)
+				time.Sleep(c.rest)
+				b.shared, b.waited = true, c.waited
+				b.ask("a", 100)
+				time.Sleep(c.want - 1)
+				require.True(t, b.idle())
+				time.Sleep(time.Nanosecond)
+				b.next().answer(answer{})
+			})
+		})
+	}
 }
 
 func TestAGroupGoesAloneForLongerWhileItKeepsMissing(t *testing.T) {

@@ -99,8 +99,18 @@ func (s *shard) departure() time.Time {
 	}
 	// The last departure was elsewhere. Few wait longer than many, so that the many catch
 	// up with them, and nobody leaves while others keep coming.
-	wait := max(s.pace*(n+1)/(2*n), last.came.Sub(first.came)+s.took)
-	return first.came.Add(min(wait, s.pace))
+	from := first.came
+	for _, t := range s.waiting {
+		if came := t.came.Add(-t.claim.Waited); came.Before(from) {
+			from = came
+		}
+	}
+	wait := max(s.pace*(n+1)/(2*n), last.came.Sub(from)+s.took)
+	// Pops that were parked for long have their wait behind them, but for the others that
+	// are woken with them, and for the pace of this broker.
+	return slices.MaxFunc([]time.Time{
+		from.Add(min(wait, s.pace)), first.came.Add(min(s.took, s.pace)), s.last.Add(s.pace),
+	}, time.Time.Compare)
 }
 
 // await has depart called again, when nobody sees to that yet.
