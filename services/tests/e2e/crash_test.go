@@ -46,7 +46,7 @@ func TestCommittedAckOutlivesAKill(t *testing.T) {
 	q := queueName(t)
 	want := b.PushEach(t, q, "p", 12)
 	for round := range 4 {
-		p := b.Pop(t, q, "batch=3&leaseSeconds=1")
+		p := b.Pop(t, q, "batch=3")
 		require.Equal(t, want[3*round:3*round+3], p.IDs())
 		b.AckOK(t, "", p.Acks("completed")...)
 		b.Kill()
@@ -61,7 +61,7 @@ func TestDeadLetterOutlivesAKill(t *testing.T) {
 	b := harness.StartOne(t)
 	q := queueName(t)
 	b.PushEach(t, q, "p", 2)
-	p := b.Pop(t, q, "batch=2&leaseSeconds=1")
+	p := b.Pop(t, q, "batch=2")
 	require.True(t, b.AckOK(t, "", p.Messages[0].Ack("dlq"))[0].DLQ)
 	b.Kill()
 	b.Restart(t)

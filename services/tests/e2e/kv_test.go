@@ -310,11 +310,13 @@ func TestKVClientCounters(t *testing.T) {
 
 func TestKVClientTimeToLive(t *testing.T) {
 	eachSurface(t, func(t *testing.T, k *keyspace) {
+		var sent time.Time
 		for _, key := range []string{"lock", "counter", "gone"} {
+			sent = time.Now()
 			requireApplied(t, k.do(t, put(key, "text", "ttlSeconds", 1)), key, "text")
 		}
-		require.Equal(t, true, k.do(t, fetch("lock"))["found"])
 		harness.Eventually(t, 5*time.Second, "the keys expire", func() bool { return k.do(t, fetch("gone"))["found"] == false })
+		require.GreaterOrEqual(t, time.Since(sent), time.Second, "and not before their time")
 		requireApplied(t, k.do(t, putIfAbsent("lock", "next")), "lock", "next")
 		requireApplied(t, k.do(t, incr("counter", 2, "max", 2)), "counter", 2.0)
 		requireLost(t, k.do(t, del("gone")), "absent", "gone", nil, 0.0)

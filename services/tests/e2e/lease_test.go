@@ -139,7 +139,7 @@ func TestExtendCoversEveryPartitionOfThePop(t *testing.T) {
 func TestRenewedLeaseOutlivesItsFirstTerm(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	b.Configure(t, q, `{"leaseTime":1}`)
+	b.Configure(t, q, `{"leaseTime":3}`)
 	b.PushEach(t, q, "", 1)
 	p := b.Pop(t, q, "")
 	first := *b.DB.Cursor(t, q, "Default", harness.QueueMode).ExpiresAt

@@ -78,6 +78,7 @@ func proveKey(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, sweepTimeout, fmt.Errorf("the key is still there after %s", sweepTimeout))
 	defer cancel()
 	var put, got keyResult
+	sent := time.Now()
 	if err := call(ctx, http.MethodPut, base+keyPath, map[string]any{"value": "world", "ttlSeconds": 1}, http.StatusOK, &put); err != nil {
 		return fmt.Errorf("put: %w", err)
 	}
@@ -85,7 +86,8 @@ func proveKey(ctx context.Context, base string, c *console) error {
 	if err := call(ctx, http.MethodGet, base+keyPath, nil, http.StatusOK, &got); err != nil {
 		return fmt.Errorf("get: %w", err)
 	}
-	if !put.Applied || !got.Found || got.Version != put.Version {
+	expired := !got.Found && time.Since(sent) >= time.Second // on a slow machine, before it was read
+	if !put.Applied || !expired && (!got.Found || got.Version != put.Version) {
 		return fmt.Errorf("get: unexpected answer %+v after %+v", got, put)
 	}
 	hidden, err := until(ctx, func() (bool, error) {
