@@ -479,10 +479,8 @@ func TestGroupsChangeBesideEverythingElse(t *testing.T) {
 	for n, job := range work {
 		wg.Go(func() {
 			for i := range 40 {
-				if err := job(i); err != nil && store.Classify(err) != store.Transient {
+				if err := job(i); err != nil && !aborted(err) {
 					t.Errorf("job %d: %v", n, err)
-				} else if err != nil {
-					require.NotContains(t, err.Error(), "40P01", "job %d", n)
 				}
 			}
 		})

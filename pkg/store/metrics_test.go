@@ -206,7 +206,7 @@ func TestARepeatedFlushIsWrittenOnce(t *testing.T) {
 		g.Go(func() error {
 			for {
 				_, err := b.store.FlushMetrics(t.Context(), f)
-				if store.Classify(err) != store.Transient {
+				if !aborted(err) {
 					return err
 				}
 			}

@@ -188,7 +188,7 @@ func TestDeletionRacesPush(t *testing.T) {
 					if err == nil {
 						break
 					}
-					if store.Classify(err) != store.Transient || store.Ambiguous(err) {
+					if !aborted(err) {
 						return err
 					}
 				}

@@ -207,25 +207,48 @@ func TestRefreshesThatMeetAddUpInTurn(t *testing.T) {
 	require.NoError(t, <-refreshed)
 }
 
-// Refreshes of two replicas and of an operator go on beside pushes, acks and
+// Were the first rows of queues waited for, a refresh that found a row missing could meet
+// one that has found it since, and holds it while it waits for a row of the first.
+func TestARefreshDoesNotWaitForTheFirstRowsOfAnother(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	const write = `SELECT queen.log_stats_write_v1(array_agg(id), array_agg($1::bigint), array_agg($1), array_agg($1),
+		array_agg($1), array_agg($1), array_agg(now())) FROM queen.queues WHERE name = ANY ($2)`
+	b.lay("known", "p")
+	b.refresh()
+	b.lay("new", "p")
+	release := b.hold(write, 7, []string{"new"})
+	b.promptly(write, 8, []string{"known", "new"})
+	release()
+	require.EqualValues(t, 7, b.figures("queue", b.queueID("new")).Total)
+	require.EqualValues(t, 8, b.figures("queue", b.queueID("known")).Total)
+
+	b.lay("newer", "p")
+	b.hold(write, 9, []string{"known"})
+	require.EqualValues(t, 1, b.count(write, 9, []string{"newer"}), "a refresh that makes no row keeps nobody from it")
+}
+
+// Refreshes of two replicas and of an operator go on beside pushes, pops, seeks and
 // deletions: nothing fails, and at rest the figures are exact.
 func TestRefreshesBesideEverythingElse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const rounds = 40
 	queues := []string{"a", "b", "c", "d"}
+	pop := popArgs("g", 1)
+	pop.AutoAck, pop.SubMode = true, "all"
 	var work errgroup.Group
 	for _, queue := range queues {
 		work.Go(func() error {
 			for range rounds {
-				v, err := b.store.PushMulti(t.Context(), []store.PushSegment{fresh(queue, "p", 2), fresh(queue, "r", 1)})
-				if err != nil && store.Classify(err) != store.Transient {
+				_, err := b.store.PushMulti(t.Context(), []store.PushSegment{fresh(queue, "p", 2), fresh(queue, "r", 1)})
+				if err != nil && !aborted(err) {
 					return err
 				}
-				if err != nil || v[0].Status != store.PushQueued {
-					continue
+				if _, err := b.store.PopSpecific(t.Context(), queue, "p", pop); err != nil {
+					return err
 				}
-				if err := b.consume(v[0].PartitionID, v[0].BaseOffset); err != nil {
+				if _, err := b.store.SeekPartition(t.Context(), pop.Tenant, queue, "r", pop.Group, store.SeekTo{End: true}); err != nil {
 					return err
 				}
 			}
@@ -259,16 +282,9 @@ func TestRefreshesBesideEverythingElse(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, work.Wait())
+	require.Equal(t, int64(2*rounds), b.count(`SELECT sum(c.total_consumed) FROM queen.log_consumers AS c
+		JOIN queen.log_partitions AS p ON p.id = c.partition_id JOIN queen.queues AS q ON q.id = p.queue_id
+		WHERE q.name IN ('c', 'd')`), "every pop of the queues that stay took a message")
 	b.refresh()
 	b.requireStatsAreExact()
-}
-
-// consume moves the cursor of a lane, unless the lane is gone.
-func (b *bench) consume(pid uuid.UUID, upto int64) error {
-	return b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, `INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
-			SELECT p.id, 'g', $2 FROM queen.log_partitions AS p WHERE p.id = $1 FOR KEY SHARE
-			ON CONFLICT (partition_id, consumer_group) DO UPDATE SET committed = EXCLUDED.committed`, pid, upto)
-		return err
-	})
 }

@@ -7,7 +7,9 @@
 -- which is a deletion of its queue, and a new queue that is being deleted are left
 -- out (SKIP LOCKED). The KEY SHARE lock that the foreign key needs is taken before
 -- a first stats row is inserted, so that a queue deleted meanwhile is a row less
--- and no error. A deletion waits for the rest of the refresh at most.
+-- and no error. A deletion waits for the rest of the refresh at most. First rows are
+-- inserted by one refresh at a time, which has tried the transaction advisory lock on
+-- 'stats', seed 46: an insert cannot skip a row that another is inserting, or holds by now.
 --
 -- Transaction lock 737002 makes the reconciler one among all replicas. The request
 -- of an operator, log_refresh_all_stats_v1, does not ask for it: beside a refresh
@@ -260,7 +262,7 @@ $$;
 
 -- Those of the given queues whose stats row may be written, locked until the end of
 -- the transaction: the rows that exist and, where p_create, the queues that have
--- none yet. Nobody is waited for.
+-- none yet, unless another refresh is making such rows. Nobody is waited for.
 --
 -- Rows are looked up one by one in subqueries that cannot become a join: a plan made
 -- while the table was small, or was not analysed yet, found them by the kind of row
@@ -290,10 +292,17 @@ BEGIN
     v_missing := ARRAY(
         SELECT u.id FROM unnest(p_queues) AS u (id)
         WHERE (SELECT s.queue_id FROM queen.queue_figures_v1(u.id) AS s) IS NULL);
+    IF v_missing = '{}' THEN
+        RETURN v_old;
+    END IF;
+    IF NOT pg_try_advisory_xact_lock(hashtextextended('stats', 46)) THEN
+        RETURN v_old;
+    END IF;
+    -- Whoever had that lock until now may have made some of them.
     SELECT COALESCE(array_agg(h.id), '{}') INTO v_new
     FROM (
         SELECT q.id FROM queen.queues AS q
-        WHERE q.id = ANY (v_missing)
+        WHERE q.id = ANY (v_missing) AND (SELECT s.queue_id FROM queen.queue_figures_v1(q.id) AS s) IS NULL
         ORDER BY q.id
         FOR KEY SHARE SKIP LOCKED
     ) AS h;
