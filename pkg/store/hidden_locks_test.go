@@ -12,13 +12,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// PostgreSQL waits in two places that no statement names, and the lock order has to
-// reckon with both:
+// PostgreSQL waits in three places that no statement names, and the lock order has to
+// reckon with all:
 //
 //   - The second update of a row in one transaction checks its foreign key again, and so
 //     locks the parent row FOR KEY SHARE after the child.
 //   - INSERT ... ON CONFLICT DO NOTHING waits for whoever is updating the row that it
 //     does nothing about.
+//   - FOR KEY SHARE SKIP LOCKED of a row that was updated since the statement began goes on
+//     to its newer versions, and waits for whoever holds those.
 
 // deletion starts the deletion of queue q.
 func (b *popBench) deletion(group *errgroup.Group) {
@@ -31,7 +33,9 @@ func (b *popBench) deletion(group *errgroup.Group) {
 // untilWaiting returns when n sessions of the database wait for a lock.
 func (b *popBench) untilWaiting(n int64) {
 	b.t.Helper()
-	for b.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`) < n {
+	for end := time.Now().Add(time.Minute); b.count(`SELECT count(*) FROM pg_stat_activity
+		WHERE datname = current_database() AND wait_event_type = 'Lock'`) < n; {
+		require.True(b.t, time.Now().Before(end), "fewer than %d sessions have come to wait", n)
 		time.Sleep(2 * time.Millisecond)
 	}
 }
@@ -114,6 +118,31 @@ func TestNoCursorIsMadeWhileItsQueueIsBeingDeleted(t *testing.T) {
 	require.Equal(t, int64(1), b.cursors(pid))
 	release()
 	require.NoError(t, group.Wait())
+}
+
+// The scan is stopped in the statement that locks its queues; one is then configured and deleted.
+func TestAnEmptyScanDoesNotWaitForADeletionThatWaitsForItsCursor(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.exec(`INSERT INTO queen.queues (id, name) VALUES (repeat('1', 32)::uuid, 'first'), (repeat('2', 32)::uuid, 'q')`)
+	b.start(b.lay("q", "p"), "g", -1)
+	b.exec(`CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT) RETURNS BIGINT
+		LANGUAGE plpgsql IMMUTABLE AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN 2; END'`)
+	release := b.hold(`SELECT pg_advisory_xact_lock(1)`)
+	var group errgroup.Group
+	group.Go(func() error {
+		return b.db.Do(t.Context(), "scan", func(ctx context.Context, conn *pgx.Conn) error {
+			return failure(conn.Exec(ctx, `SELECT FROM queen.log_consumers FOR UPDATE;
+				SELECT queen.log_pop_empty_scan_v1(ARRAY(SELECT id FROM queen.queues), 'g', now(), now(), TRUE)`))
+		})
+	})
+	b.untilWaiting(1)
+	b.option("q", "lease_time", 5)
+	b.deletion(&group)
+	b.untilWaiting(2)
+	release()
+	require.NoError(t, group.Wait())
+	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks`), "of the queue that stays")
 }
 
 // Each of these finds out late that what it is to make is there: another has made it since

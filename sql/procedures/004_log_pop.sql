@@ -28,7 +28,10 @@
 --   a page of lanes                   the same for a queue that is seeded in pages, on
 --                                     <queue id>/<group>/<page>, seed 44: exclusive for
 --                                     its seed, tried and shared for a first contact
---   consumer_watermarks rows          FOR UPDATE SKIP LOCKED
+--   consumer_watermarks rows          FOR UPDATE SKIP LOCKED; the queue of a new one FOR
+--                                     SHARE SKIP LOCKED: KEY SHARE of a row that was just
+--                                     updated waits for whoever holds the new version,
+--                                     and a deletion may be waiting for this pop's cursors
 -- Cursors that exist are kept from the inserts, whose conflict would wait for whoever is
 -- moving them. Two inserts may wait for a moment, holding nothing: the provisioning of a
 -- queue that a push creates at the same time, and log_seed_next_v1, which is no pop. A pop
@@ -949,13 +952,18 @@ BEGIN
         SELECT w.queue_id FROM queen.consumer_watermarks AS w
         WHERE w.queue_id = ANY (p_queue_ids) AND w.consumer_group = p_group
         ORDER BY w.queue_id FOR UPDATE SKIP LOCKED);
+    -- One scan of a group at a time locks the queue: scans that overlap without end would
+    -- keep a configure waiting.
     v_new := ARRAY(
-        SELECT l.id
-        FROM (SELECT q.id FROM queen.queues AS q
-              WHERE q.id = ANY (p_queue_ids) AND NOT EXISTS (
-                  SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = q.id AND w.consumer_group = p_group)
-              ORDER BY q.id FOR KEY SHARE OF q SKIP LOCKED) AS l
-        WHERE pg_try_advisory_xact_lock(queen.log_registration_key_v1(l.id, p_group)));
+        SELECT q.id FROM queen.queues AS q
+        WHERE q.id = ANY (ARRAY(
+            SELECT l.id
+            FROM (SELECT u.id FROM unnest(p_queue_ids) AS u (id)
+                  WHERE NOT EXISTS (
+                      SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = u.id AND w.consumer_group = p_group)
+                  OFFSET 0) AS l
+            WHERE pg_try_advisory_xact_lock(queen.log_registration_key_v1(l.id, p_group))))
+        ORDER BY q.id FOR SHARE SKIP LOCKED);
     IF v_old = '{}' AND v_new = '{}' THEN
         RETURN;
     END IF;

@@ -1,0 +1,328 @@
+package store_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// TestTheLockOrderHoldsForAnyCallsAtOnce lets the procedures that write meet on a few
+// queues, which are deleted and made anew all the time. Each round takes a kind
+// of call or two, so that a rare pair meets often (swarm testing: Groce et al., ISSTA 2012).
+// The seed would not repeat a schedule; -count hunts for longer.
+func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
+	t.Parallel()
+	const sessions, calls = 8, 30
+	s := &swarm{bench: setup(t)}
+	kinds := s.kinds()
+	for _, kindsAtOnce := range []int{1, 2} {
+		for some := range slices.Chunk(shuffled(slices.Collect(maps.Keys(kinds))), kindsAtOnce) {
+			// Without these there would be nothing to meet on.
+			some = append([]string{"push", "consume", "delete queue"}, slices.Repeat(some, 4/kindsAtOnce)...)
+			all, ctx := errgroup.WithContext(t.Context())
+			for range sessions {
+				all.Go(func() error {
+					for i := 0; i < calls && ctx.Err() == nil; i++ {
+						kind := oneOf(some...)
+						if err := unexpected(kinds[kind](t.Context())); err != nil {
+							return fmt.Errorf("%s among %q: %w", kind, some, err)
+						}
+					}
+					return nil
+				})
+			}
+			require.NoError(t, all.Wait())
+		}
+	}
+	require.Positive(t, s.claimed.Load())
+	require.Zero(t, s.count(`SELECT count(*) FROM (SELECT partition_id FROM queen.log_txns UNION SELECT partition_id FROM queen.log_dlq) AS t
+		WHERE NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`), "rows without a lane")
+}
+
+// unexpected is err, with all that the server has said, unless a call may lose a race so.
+func unexpected(err error) error {
+	var refused *store.TxRefused
+	var pg *pgconn.PgError
+	switch {
+	case aborted(err), errors.As(err, &refused):
+		return nil
+	case errors.As(err, &pg):
+		return fmt.Errorf("%w\n%s\n%s", err, pg.Detail, pg.Where)
+	}
+	return err
+}
+
+func oneOf[T any](all ...T) T { return all[rand.IntN(len(all))] }
+
+func shuffled[T any](all []T) []T {
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}
+
+// failure drops the result of a call.
+func failure[T any](_ T, err error) error { return err }
+
+// swarm makes calls with arguments drawn from few.
+type swarm struct {
+	*bench
+	claimed atomic.Int64
+}
+
+func (*swarm) queue() string     { return oneOf("n.a", "n.b", "n.c", "n.d", "n.e") }
+func (*swarm) partition() string { return oneOf("p", "r", "s") }
+func (*swarm) group() string     { return oneOf("g", "h") }
+
+func (s *swarm) kinds() map[string]func(context.Context) error {
+	tenant := store.DefaultTenant()
+	return map[string]func(context.Context) error{
+		"push": s.push, "consume": s.consume, "transaction": s.transaction, "timers": s.timers,
+		"dead letters": s.deadLetters, "retention": s.retention, "refresh": s.refresh,
+		"delete queue": func(ctx context.Context) error { return failure(s.store.DeleteQueue(ctx, tenant, s.queue())) },
+		"configure": func(ctx context.Context) error {
+			return failure(s.store.Configure(ctx, tenant, s.queue(), fmt.Appendf(nil, `{"retryLimit": %d}`, rand.IntN(3)), true))
+		},
+		"seek": func(ctx context.Context) error {
+			if rand.IntN(2) == 0 {
+				return failure(s.store.SeekPartition(ctx, tenant, s.queue(), s.partition(), s.group(), oneOf(epoch, toEnd)))
+			}
+			return failure(s.store.SeekStep(ctx, tenant, s.queue(), s.group(), oneOf(epoch, toEnd), store.GroupStep{}))
+		},
+		"delete group": func(ctx context.Context) error {
+			if rand.IntN(3) == 0 {
+				return failure(s.store.DeleteGroupLabels(ctx, tenant, s.group(), true))
+			}
+			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), s.group(), oneOf(true, false), store.GroupStep{}))
+		},
+		"subscribe": func(ctx context.Context) error {
+			return failure(s.store.Subscribe(ctx, tenant, s.group(), time.Unix(rand.Int64N(1000), 0)))
+		},
+		"metrics": func(ctx context.Context) error {
+			if rand.IntN(2) == 0 {
+				return failure(s.store.FoldPartitionEvents(ctx, 10))
+			}
+			one := store.Counted{PushMessages: 1}
+			return failure(s.store.FlushMetrics(ctx, &store.MetricsFlush{
+				ID: uuid.New(), Queues: []store.QueueMetrics{named(s.queue(), one), named(s.queue(), one)},
+			}))
+		},
+	}
+}
+
+// push gives every message the id 1, by which it can be acknowledged.
+func (s *swarm) push(ctx context.Context) error {
+	segments := make([]store.PushSegment, 1+rand.IntN(6))
+	for i := range segments {
+		segments[i] = segment(s.queue(), s.partition(), 1, 1, 1)
+		segments[i].Verified = store.VerifiedMinted
+	}
+	return failure(s.store.PushBundle(ctx, segments, oneOf(store.WaitForLocks, store.SkipLocked)))
+}
+
+// swarmBatch is a lease, and the segment in which it ends.
+type swarmBatch struct {
+	store.AckRow
+	segment store.KnownSegment
+}
+
+// claim pops a few messages, in any of the forms.
+func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
+	p := popArgs(s.group(), 1+rand.IntN(4))
+	p.Worker, p.SubMode = uuid.NewString(), "all"
+	var popped []store.Popped
+	switch rand.IntN(4) {
+	case 0:
+		popped, err = s.store.PopSpecific(ctx, s.queue(), s.partition(), p)
+	case 1:
+		popped, err = s.store.PopDiscover(ctx, "n", "", p)
+	case 2:
+		var listed store.PopListResult
+		listed, err = s.store.PopList(ctx, s.queue(), shuffled([]string{"p", "r", "s"}), false, p)
+		popped = listed.Claimed
+	default:
+		popped, err = s.store.PopWildcard(ctx, s.queue(), p)
+	}
+	for _, lane := range popped {
+		last := lane.Segments[len(lane.Segments)-1]
+		batches = append(batches, swarmBatch{
+			store.AckRow{PartitionID: lane.PartitionID, Group: p.Group, Worker: p.Worker, End: last.Base + int64(last.Start+last.Take) - 1, Count: 1},
+			store.KnownSegment{PartitionID: lane.PartitionID, Base: last.Base, CreatedAt: last.CreatedAt},
+		})
+	}
+	s.claimed.Add(int64(len(batches)))
+	return batches, err
+}
+
+// claims are the batches of two pops, in no order.
+func (s *swarm) claims(ctx context.Context) ([]swarmBatch, error) {
+	first, err := s.claim(ctx)
+	if err != nil {
+		return nil, err
+	}
+	second, err := s.claim(ctx)
+	return shuffled(append(first, second...)), err
+}
+
+func (s *swarm) consume(ctx context.Context) error {
+	batches, err := s.claims(ctx)
+	if err != nil || len(batches) == 0 {
+		return err
+	}
+	rows, first := make([]store.AckRow, len(batches)), batches[0]
+	for i, b := range batches {
+		rows[i] = b.AckRow
+	}
+	switch rand.IntN(5) {
+	case 0:
+		_, _, err = s.store.RenewLease(ctx, first.Worker, 60)
+	case 1:
+		_, err = s.store.AckByHash(ctx, first.PartitionID, first.Group, first.Worker, hashes(1),
+			statuses(oneOf(store.AckCompleted, store.AckFailed, store.AckRetry, store.AckDLQ)))
+	case 2:
+		return failure(s.store.AckMulti(ctx, rows))
+	default:
+		_, _, err = s.store.AckAndPop(ctx, rows, oneOf(true, false), store.Next{
+			Handovers: []store.Handover{{Worker: first.Worker, Until: first.End + 1, Segment: first.segment}},
+			Pops: []store.MultiPop{{
+				Tenant: store.DefaultTenant(), Queue: s.queue(), Group: first.Group, AutoAck: true,
+				Claims: []store.PopClaim{{Partition: s.partition(), Budget: 1, Worker: "next", MaxBytes: 1 << 20}},
+			}},
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return failure(s.store.AckWhole(ctx, rows, true))
+}
+
+func (s *swarm) timer() string {
+	op := schedule(oneOf("t", "u", "v"), -1, fmt.Sprintf(`,"partition":%q`, s.partition()))
+	return strings.Replace(op, `"queue":"q"`, fmt.Sprintf(`"queue":%q`, s.queue()), 1)
+}
+
+func (s *swarm) transaction(ctx context.Context) error {
+	batches, err := s.claims(ctx)
+	if err != nil {
+		return err
+	}
+	tx := store.Transaction{Tenant: store.DefaultTenant()}
+	for _, b := range batches {
+		tx.Acks = append(tx.Acks, txAck(b.PartitionID, b.Group, b.Worker, 1))
+	}
+	for range 1 + rand.IntN(3) {
+		tx.Pushes = append(tx.Pushes, txPush(s.queue(), s.partition(), rand.Uint64()))
+	}
+	if rand.IntN(2) == 0 {
+		tx.KV, tx.Timers = list([]string{incr(oneOf("k", "l"), `"delta":1`)}), list([]string{s.timer()})
+	}
+	return failure(s.store.Transaction(ctx, tx))
+}
+
+// timers schedules some, and fires or buries what is due.
+func (s *swarm) timers(ctx context.Context) error {
+	for range 2 {
+		if _, err := s.applyTimers(ctx, s.timer()); err != nil {
+			return err
+		}
+	}
+	claimed, err := s.store.TimersClaim(ctx, store.TimerClaim{Shards: store.Shards(0), Lease: time.Millisecond, Rows: 5})
+	if err != nil || len(claimed) == 0 {
+		return err
+	}
+	if rand.IntN(2) == 0 {
+		return failure(s.store.TimersFire(ctx, bundled(claimed)))
+	}
+	if _, err := s.store.TimersFail(ctx, heldOf(claimed), store.TimerFailure{MaxAttempts: 1}); err != nil {
+		return err
+	}
+	letters := make([]store.TimerLetter, len(claimed))
+	for i, c := range claimed {
+		letters[i] = store.TimerLetter{TimerKey: c.TimerKey, Payload: c.Payload}
+	}
+	_, _, err = s.store.TimersDeadLetter(ctx, letters, 1)
+	return err
+}
+
+// deadLetters files some, and replays or removes them.
+func (s *swarm) deadLetters(ctx context.Context) error {
+	batches, err := s.claims(ctx)
+	if err != nil {
+		return err
+	}
+	for _, b := range batches {
+		filed, err := s.store.DLQHead(ctx, store.DeadLetter{
+			PartitionID: b.PartitionID, Group: b.Group, Worker: b.Worker, Offset: b.End, TransactionID: "t", Payload: []byte("1"),
+		})
+		if err != nil {
+			return err
+		}
+		switch replay := replayOf(filed.ID, s.queue()); rand.IntN(4) {
+		case 0:
+			_, err = s.store.DLQDelete(ctx, replay.Tenant, b.PartitionID, "t")
+		case 1:
+			_, err = s.store.DLQPurge(ctx, store.DLQFilter{Tenant: replay.Tenant, Queue: replay.Queue}, 10)
+		case 2:
+			replay.Hash = hash(rand.Uint64())
+			_, err = s.store.DLQReplay(ctx, replay)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retention makes every kind of step, with everything past its time.
+func (s *swarm) retention(ctx context.Context) error {
+	var lanes []uuid.UUID
+	if err := s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM queen.log_partitions ORDER BY random() LIMIT 2)`).Scan(&lanes)
+	}); err != nil {
+		return err
+	}
+	m, err := s.store.Maintenance(ctx)
+	if err != nil {
+		return err
+	}
+	defer m.Close(ctx)
+	now := time.Now()
+	for _, lane := range lanes {
+		if rand.IntN(2) == 0 {
+			_, err = m.RetentionStep(ctx, lane, &now, nil, 100)
+		} else {
+			_, err = m.EvictStep(ctx, lane, now, 100)
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := m.TxnsStep(ctx, lane, now, 100); err != nil {
+			return err
+		}
+	}
+	if _, err := m.CleanupStep(ctx, now, store.LaneKey{}, 10); err != nil {
+		return err
+	}
+	return failure(m.WalkStep(ctx, uuid.Nil, 100, true))
+}
+
+func (s *swarm) refresh(ctx context.Context) error {
+	if rand.IntN(3) > 0 {
+		return failure(s.store.RefreshStatsNow(ctx))
+	}
+	_, _, err := s.store.RefreshStatsPaged(ctx, 0, 3, 2)
+	return err
+}
