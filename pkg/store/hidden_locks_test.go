@@ -179,37 +179,51 @@ func TestRule13ANewLaneMakesNoBundleWaitForItsOtherQueues(t *testing.T) {
 	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_segments`), "the new lane is written, the held one is not")
 }
 
-// The rows are stored against the order of their ids, which is that of the locks.
+// The rows are stored against the order of their keys, which is that of the locks.
 func TestDeletionsThatWaitForTheFirstRowHoldNoneOfTheOthers(t *testing.T) {
 	t.Parallel()
 	const ids = `FROM unnest('{2,1}'::text[]) AS n, CAST(repeat(n, 32) AS uuid) AS made (id)`
-	for table, c := range map[string]struct{ fill, remove string }{
-		"log_dlq": {
+	const deleteQueue = `SELECT queen.delete_queue_v1('q')`
+	for name, c := range map[string]struct{ table, key, fill, remove string }{
+		"letters of a queue": {
+			"log_dlq", "id",
 			`(id, partition_id, consumer_group, "offset") SELECT made.id, p.id, n, 0 ` + ids + `, queen.log_partitions AS p`,
-			`SELECT queen.delete_queue_v1('q')`,
+			deleteQueue,
 		},
-		"consumer_groups_metadata": {
+		"records of a queue": {
+			"consumer_groups_metadata", "id",
+			`(id, queue_id, consumer_group, subscription_mode, subscription_timestamp)
+				SELECT made.id, q.id, (3 - n::int)::text, 'all', now() ` + ids + `, queen.queues AS q`,
+			deleteQueue,
+		},
+		"watermarks of a queue": {
+			"consumer_watermarks", "consumer_group",
+			`(queue_id, consumer_group) SELECT q.id, n ` + ids + `, queen.queues AS q`,
+			deleteQueue,
+		},
+		"records of a group": {
+			"consumer_groups_metadata", "id",
 			`(id, tenant_id, consumer_group, namespace, subscription_mode, subscription_timestamp)
 				SELECT made.id, q.tenant_id, 'g', (3 - n::int)::text, 'all', now() ` + ids + `, queen.queues AS q`,
 			`SELECT queen.log_delete_group_step_v1('g', NULL, TRUE, tenant_id, '00000000-0000-0000-0000-000000000000', 1, 0) FROM queen.queues`,
 		},
 	} {
-		t.Run(table, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setupPop(t)
 			b.lay("q", "p")
-			b.exec(`INSERT INTO queen.` + table + c.fill)
-			release := b.hold(`SELECT FROM queen.` + table + ` ORDER BY id LIMIT 1 FOR UPDATE`)
+			b.exec(`INSERT INTO queen.` + c.table + c.fill)
+			release := b.hold(`SELECT FROM queen.` + c.table + ` ORDER BY ` + c.key + ` LIMIT 1 FOR UPDATE`)
 			var group errgroup.Group
 			group.Go(func() error {
 				_, err := b.query(`SELECT count(*)::text FROM (` + c.remove + `) AS x`)
 				return err
 			})
 			b.untilWaiting(1)
-			b.promptly(`SELECT FROM queen.` + table + ` ORDER BY id DESC LIMIT 1 FOR UPDATE`)
+			b.promptly(`SELECT FROM queen.` + c.table + ` ORDER BY ` + c.key + ` DESC LIMIT 1 FOR UPDATE`)
 			release()
 			require.NoError(t, group.Wait())
-			require.Zero(t, b.count(`SELECT count(*) FROM queen.`+table))
+			require.Zero(t, b.count(`SELECT count(*) FROM queen.`+c.table))
 		})
 	}
 }

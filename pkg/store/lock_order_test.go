@@ -21,6 +21,19 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
+// dawdle has a statement pause now and then between two rows that it writes, so that
+// others get in between.
+const dawdle = `CREATE FUNCTION queen.dawdle() RETURNS trigger LANGUAGE plpgsql AS $$
+	BEGIN
+		IF random() < 0.15 THEN PERFORM pg_sleep(0.003); END IF;
+		RETURN COALESCE(NEW, OLD);
+	END $$;
+	DO $$ DECLARE t TEXT; BEGIN
+		FOR t IN SELECT tablename FROM pg_tables WHERE schemaname = 'queen' AND tablename NOT IN ('log_segments', 'log_txns') LOOP
+			EXECUTE format('CREATE TRIGGER dawdle BEFORE INSERT OR UPDATE OR DELETE ON queen.%I FOR EACH ROW EXECUTE FUNCTION queen.dawdle()', t);
+		END LOOP;
+	END $$`
+
 // TestTheLockOrderHoldsForAnyCallsAtOnce lets the procedures that write meet on a few
 // queues, which are deleted and made anew all the time. Each round takes a kind
 // of call or two, so that a rare pair meets often (swarm testing: Groce et al., ISSTA 2012).
@@ -29,6 +42,7 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 	t.Parallel()
 	const sessions, calls = 8, 30
 	s := &swarm{bench: setup(t)}
+	s.exec(dawdle)
 	kinds := s.kinds()
 	for _, kindsAtOnce := range []int{1, 2} {
 		for some := range slices.Chunk(shuffled(slices.Collect(maps.Keys(kinds))), kindsAtOnce) {

@@ -9,6 +9,8 @@
 --   their cursors          ascending by (partition_id, consumer_group), FOR UPDATE
 --   its lanes again        FOR UPDATE: no dead letter of a timer is added
 --   their dead letters     ascending by id, FOR UPDATE
+--   its groups' records    ascending by id, FOR UPDATE, and
+--   their watermarks       ascending by group: a new subscription takes both across queues
 -- Before the cursors, the second lock on the lanes would close a cycle with an ack and a pop
 -- that share a transaction: the second update of a cursor checks its foreign key again, and so
 -- locks the lane FOR KEY SHARE.
@@ -59,6 +61,8 @@ BEGIN
     DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_lanes);
     PERFORM 1 FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes) ORDER BY d.id FOR UPDATE;
     DELETE FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes);
+    PERFORM 1 FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = v_queue ORDER BY m.id FOR UPDATE;
+    PERFORM 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = v_queue ORDER BY w.consumer_group COLLATE "C" FOR UPDATE;
     DELETE FROM queen.queues AS q WHERE q.id = v_queue;
     RETURN jsonb_build_object('deleted', TRUE, 'queue', p_queue, 'existed', TRUE);
 END
