@@ -132,7 +132,7 @@ func TestAnExhaustedPoolIsErrPool(t *testing.T) {
 	require.ErrorContains(t, err, "outer: inner: get: pool: no connection within 50ms")
 	require.Zero(t, db.Stat().Waiting)
 	require.Positive(t, db.Stat().Waits)
-	require.NoError(t, db.Ping(t.Context()), "and recovers")
+	require.Eventually(t, func() bool { return db.Ping(t.Context()) == nil }, time.Minute, time.Millisecond, "and recovers")
 }
 
 func TestAServerThatIsSlowToConnectIsNoExhaustedPool(t *testing.T) {

@@ -36,6 +36,6 @@
 // Where other brokers claim for the group too, its last departure was elsewhere, and the
 // interval counts from the arrival of the first pop, also one that has then waited for word of
 // a lane: all of it for one pop, down to half of it for many. So consumers that go round the
-// brokers catch up with each other, and one call serves them all. The departures of one broker
-// keep the whole interval in any case.
+// brokers catch up with each other, and one call serves them all. That never shortens the
+// interval between two departures of one broker.
 package popfusion

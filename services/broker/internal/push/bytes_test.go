@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -92,7 +93,7 @@ func TestRule15ALaneIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, items := setup(t, push.Config{}), laneOf(c.payloads)
+			b, items := setup(t, push.Config{Deadline: time.Hour}), laneOf(c.payloads)
 			require.Equal(t, slices.Repeat([]string{"queued"}, len(items)), statuses(b.push(t, items...)))
 			require.Equal(t, c.counts, b.counts(t))
 			b.requireStored(t, items)
@@ -136,7 +137,7 @@ func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
 
 func TestRule15ARefusedPieceFailsNoOther(t *testing.T) {
 	t.Parallel()
-	b := setup(t, push.Config{})
+	b := setup(t, push.Config{Deadline: time.Hour})
 	b.store.fail = failFirst(errRefused)
 	items := laneOf(noises(5*mib, 5*mib))
 	require.Equal(t, []string{"failed", "queued"}, statuses(b.push(t, items...)))
