@@ -120,14 +120,14 @@ func TestNoCursorIsMadeWhileItsQueueIsBeingDeleted(t *testing.T) {
 	require.NoError(t, group.Wait())
 }
 
-// The scan is stopped in the statement that locks its queues; one is then configured and deleted.
+// The scan is stopped between two queues, of which the second is then configured and deleted.
 func TestAnEmptyScanDoesNotWaitForADeletionThatWaitsForItsCursor(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.exec(`INSERT INTO queen.queues (id, name) VALUES (repeat('1', 32)::uuid, 'first'), (repeat('2', 32)::uuid, 'q')`)
 	b.start(b.lay("q", "p"), "g", -1)
-	b.exec(`CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT) RETURNS BIGINT
-		LANGUAGE plpgsql IMMUTABLE AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN 2; END'`)
+	b.exec(`CREATE FUNCTION queen.stop() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END';
+		CREATE TRIGGER stop BEFORE INSERT ON queen.consumer_watermarks FOR EACH ROW EXECUTE FUNCTION queen.stop()`)
 	release := b.hold(`SELECT pg_advisory_xact_lock(1)`)
 	var group errgroup.Group
 	group.Go(func() error {
@@ -143,6 +143,42 @@ func TestAnEmptyScanDoesNotWaitForADeletionThatWaitsForItsCursor(t *testing.T) {
 	release()
 	require.NoError(t, group.Wait())
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks`), "of the queue that stays")
+}
+
+// The refresh is stopped in the statement that locks new queues, its first after an advisory lock.
+func TestARefreshDoesNotWaitForTheDeletionOfAQueueJustConfigured(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.lay("q", "p")
+	b.exec(`CREATE OR REPLACE FUNCTION queen.queue_figures_v1(p_queue UUID) RETURNS SETOF queen.stats LANGUAGE plpgsql STABLE AS $$
+		BEGIN PERFORM pg_advisory_xact_lock(1) FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'advisory'; END $$`)
+	release := b.hold(`SELECT pg_advisory_xact_lock(1)`)
+	var group errgroup.Group
+	group.Go(func() error { return failure(b.store.RefreshStatsNow(t.Context())) })
+	b.untilWaiting(1)
+	b.option("q", "lease_time", 5)
+	b.hold(`SELECT FROM queen.queues FOR UPDATE`)
+	release()
+	require.NoError(t, group.Wait())
+	require.Empty(t, b.keys("queue"))
+}
+
+// A new subscription may hold the records of other queues while it waits for this one.
+func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.lay("q", "p", laid{n: 1})
+	require.Len(t, b.wildcard("q", popArgs("g", 1)), 1)
+	release := b.hold(`SELECT FROM queen.log_consumers FOR UPDATE`)
+	var group errgroup.Group
+	group.Go(func() error {
+		return failure(b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", true, store.GroupStep{}))
+	})
+	b.untilWaiting(1)
+	b.promptly(`SELECT FROM queen.consumer_groups_metadata FOR UPDATE`)
+	release()
+	require.NoError(t, group.Wait())
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
 }
 
 // Each of these finds out late that what it is to make is there: another has made it since

@@ -73,7 +73,7 @@ func unexpected(err error) error {
 	var refused *store.TxRefused
 	var pg *pgconn.PgError
 	switch {
-	case aborted(err), errors.As(err, &refused):
+	case aborted(err), errors.As(err, &refused) && refused.Reason == store.TxReasonAckRejected:
 		return nil
 	case errors.As(err, &pg):
 		return fmt.Errorf("%w\n%s\n%s", err, pg.Detail, pg.Where)
@@ -97,9 +97,11 @@ type swarm struct {
 	claimed atomic.Int64
 }
 
-func (*swarm) queue() string     { return oneOf("n.a", "n.b", "n.c", "n.d", "n.e") }
-func (*swarm) partition() string { return oneOf("p", "r", "s") }
-func (*swarm) group() string     { return oneOf("g", "h") }
+func (*swarm) queues() []string     { return shuffled([]string{"n.a", "n.b", "n.c", "n.d", "n.e"}) }
+func (*swarm) partitions() []string { return shuffled([]string{"p", "r", "s"}) }
+func (s *swarm) queue() string      { return s.queues()[0] }
+func (s *swarm) partition() string  { return s.partitions()[0] }
+func (*swarm) group() string        { return oneOf("g", "h") }
 
 func (s *swarm) kinds() map[string]func(context.Context) error {
 	tenant := store.DefaultTenant()
@@ -165,7 +167,7 @@ func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 		popped, err = s.store.PopDiscover(ctx, "n", "", p)
 	case 2:
 		var listed store.PopListResult
-		listed, err = s.store.PopList(ctx, s.queue(), shuffled([]string{"p", "r", "s"}), false, p)
+		listed, err = s.store.PopList(ctx, s.queue(), s.partitions(), false, p)
 		popped = listed.Claimed
 	default:
 		popped, err = s.store.PopWildcard(ctx, s.queue(), p)
@@ -209,18 +211,28 @@ func (s *swarm) consume(ctx context.Context) error {
 	case 2:
 		return failure(s.store.AckMulti(ctx, rows))
 	default:
-		_, _, err = s.store.AckAndPop(ctx, rows, oneOf(true, false), store.Next{
-			Handovers: []store.Handover{{Worker: first.Worker, Until: first.End + 1, Segment: first.segment}},
-			Pops: []store.MultiPop{{
-				Tenant: store.DefaultTenant(), Queue: s.queue(), Group: first.Group, AutoAck: true,
-				Claims: []store.PopClaim{{Partition: s.partition(), Budget: 1, Worker: "next", MaxBytes: 1 << 20}},
-			}},
-		})
+		_, _, err = s.store.AckAndPop(ctx, rows, oneOf(true, false), s.next(first))
 	}
 	if err != nil {
 		return err
 	}
 	return failure(s.store.AckWhole(ctx, rows, true))
+}
+
+// next pops from all lanes, so from those just acknowledged too. With a handover the acks
+// would wait for no cursor.
+func (s *swarm) next(first swarmBatch) (next store.Next) {
+	if rand.IntN(2) == 0 {
+		next.Handovers = []store.Handover{{Worker: first.Worker, Until: first.End + 1, Segment: first.segment}}
+	}
+	for _, queue := range s.queues() {
+		pop := store.MultiPop{Tenant: store.DefaultTenant(), Queue: queue, Group: first.Group, AutoAck: true}
+		for _, partition := range s.partitions() {
+			pop.Claims = append(pop.Claims, store.PopClaim{Partition: partition, Budget: 1, Worker: "next", MaxBytes: 1 << 20})
+		}
+		next.Pops = append(next.Pops, pop)
+	}
+	return next
 }
 
 func (s *swarm) timer() string {

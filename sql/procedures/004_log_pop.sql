@@ -952,18 +952,13 @@ BEGIN
         SELECT w.queue_id FROM queen.consumer_watermarks AS w
         WHERE w.queue_id = ANY (p_queue_ids) AND w.consumer_group = p_group
         ORDER BY w.queue_id FOR UPDATE SKIP LOCKED);
-    -- One scan of a group at a time locks the queue: scans that overlap without end would
-    -- keep a configure waiting.
     v_new := ARRAY(
-        SELECT q.id FROM queen.queues AS q
-        WHERE q.id = ANY (ARRAY(
-            SELECT l.id
-            FROM (SELECT u.id FROM unnest(p_queue_ids) AS u (id)
-                  WHERE NOT EXISTS (
-                      SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = u.id AND w.consumer_group = p_group)
-                  OFFSET 0) AS l
-            WHERE pg_try_advisory_xact_lock(queen.log_registration_key_v1(l.id, p_group))))
-        ORDER BY q.id FOR SHARE SKIP LOCKED);
+        SELECT l.id
+        FROM (SELECT u.id FROM unnest(p_queue_ids) AS u (id)
+              WHERE NOT EXISTS (
+                  SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = u.id AND w.consumer_group = p_group)
+              OFFSET 0) AS l
+        WHERE pg_try_advisory_xact_lock(queen.log_registration_key_v1(l.id, p_group)));
     IF v_old = '{}' AND v_new = '{}' THEN
         RETURN;
     END IF;
@@ -981,10 +976,12 @@ BEGIN
     WHERE w.queue_id = ANY (v_old) AND w.consumer_group = p_group;
     IF p_create OR v_scanned = p_now THEN
         INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at)
-        SELECT l.id, p_group, v_scanned, p_now
-        FROM unnest(v_new) AS l (id)
-        WHERE NOT EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = l.id AND w.consumer_group = p_group)
-        ORDER BY l.id
+        SELECT q.id, p_group, v_scanned, p_now
+        FROM queen.queues AS q
+        WHERE q.id = ANY (v_new)
+          AND NOT EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = q.id AND w.consumer_group = p_group)
+        ORDER BY q.id
+        FOR SHARE OF q SKIP LOCKED
         ON CONFLICT DO NOTHING;
     END IF;
 END

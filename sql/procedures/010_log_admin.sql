@@ -209,8 +209,8 @@ END
 $$;
 
 -- One step of the deletion of a group, in one queue or, with p_queue NULL, of its
--- registrations for namespaces and tasks. The registration goes before the cursors
--- and only in the first step: whoever registers the group anew meanwhile keeps that
+-- registrations for namespaces and tasks. The registration goes with the first cursors,
+-- and only in that step: whoever registers the group anew meanwhile keeps that
 -- record, and by it the lanes whose new cursors go are seeded again, with the same
 -- result. r_after, r_done and r_answer are as in a seek.
 BEGIN;
@@ -234,13 +234,6 @@ DECLARE
     v_queue UUID := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
     v_pids  UUID[];
 BEGIN
-    IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' AND (p_queue IS NULL OR v_queue IS NOT NULL) THEN
-        DELETE FROM queen.consumer_groups_metadata AS d WHERE d.id = ANY (ARRAY(
-            SELECT m.id FROM queen.consumer_groups_metadata AS m
-            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id IS NOT DISTINCT FROM v_queue
-            ORDER BY m.id
-            FOR UPDATE));
-    END IF;
     v_pids := ARRAY(
         SELECT c.partition_id
         FROM queen.log_partitions AS p
@@ -250,6 +243,13 @@ BEGIN
         LIMIT p_limit
         FOR UPDATE OF c);
     DELETE FROM queen.log_consumers AS c WHERE c.partition_id = ANY (v_pids) AND c.consumer_group = p_group;
+    IF p_delete_metadata AND p_after = '00000000-0000-0000-0000-000000000000' AND (p_queue IS NULL OR v_queue IS NOT NULL) THEN
+        DELETE FROM queen.consumer_groups_metadata AS d WHERE d.id = ANY (ARRAY(
+            SELECT m.id FROM queen.consumer_groups_metadata AS m
+            WHERE m.tenant_id = p_tenant AND m.consumer_group = p_group AND m.queue_id IS NOT DISTINCT FROM v_queue
+            ORDER BY m.id
+            FOR UPDATE));
+    END IF;
     IF p_after = '00000000-0000-0000-0000-000000000000' THEN
         UPDATE queen.consumer_groups_metadata AS m SET seed_page = NULL, seed_from = NULL
         WHERE m.queue_id = v_queue AND m.consumer_group = p_group;

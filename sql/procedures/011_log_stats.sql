@@ -4,12 +4,13 @@
 -- Locks. The readers take none beyond those of a SELECT. The reconciler reads
 -- without locks and then writes rows of queen.stats ascending by queue id, then
 -- the rollups (018_stats). It waits for no row of a queue: a stats row that somebody holds,
--- which is a deletion of its queue, and a new queue that is being deleted are left
--- out (SKIP LOCKED). The KEY SHARE lock that the foreign key needs is taken before
--- a first stats row is inserted, so that a queue deleted meanwhile is a row less
--- and no error. A deletion waits for the rest of the refresh at most. First rows are
--- inserted by one refresh at a time, which has tried the transaction advisory lock on
--- 'stats', seed 46: an insert cannot skip a row that another is inserting, or holds by now.
+-- which is a deletion of its queue, and a new queue that is being deleted or configured
+-- are left out (SKIP LOCKED). A queue is locked before its first stats row is inserted, so
+-- that one deleted meanwhile is a row less and no error; FOR SHARE, since KEY SHARE of a row
+-- that was just updated waits for whoever holds the new version. A deletion, and a configure
+-- of such a queue, wait for the rest of the refresh at most. First rows are inserted by one
+-- refresh at a time, which has tried the transaction advisory lock on 'stats', seed 46: an
+-- insert cannot skip a row that another is inserting, or holds by now.
 --
 -- Transaction lock 737002 makes the reconciler one among all replicas. The request
 -- of an operator, log_refresh_all_stats_v1, does not ask for it: beside a refresh
@@ -304,7 +305,7 @@ BEGIN
         SELECT q.id FROM queen.queues AS q
         WHERE q.id = ANY (v_missing) AND (SELECT s.queue_id FROM queen.queue_figures_v1(q.id) AS s) IS NULL
         ORDER BY q.id
-        FOR KEY SHARE SKIP LOCKED
+        FOR SHARE SKIP LOCKED
     ) AS h;
     RETURN v_old || v_new;
 END
