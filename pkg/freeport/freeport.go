@@ -9,7 +9,6 @@
 package freeport
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -27,16 +26,16 @@ const (
 
 // Reserve answers a port that is free for TCP and UDP, and that no other call answers
 // while this process lives.
-func Reserve(ctx context.Context) (int, error) {
+func Reserve() (int, error) {
 	start := rand.IntN(count)
 	for i := range count {
 		port := first + (start+i)%count
 		// The twin first: a look at somebody else's port could get in the way of its server.
-		switch err := hold(port + count); {
+		switch err := bind(syscall.SOCK_DGRAM, port+count, true); {
 		case errors.Is(err, syscall.EADDRINUSE):
 		case err != nil:
 			return 0, fmt.Errorf("reserve a port: %w", err)
-		case isFree(ctx, port):
+		case Try(port) == nil && bind(syscall.SOCK_DGRAM, port, false) == nil:
 			return port, nil
 		}
 	}
@@ -46,44 +45,43 @@ func Reserve(ctx context.Context) (int, error) {
 // Address is a port with the loopback address before it.
 func Address(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// hold binds a UDP port for good. It takes a bare descriptor, as the collector would close
-// a connection that nobody refers to.
-func hold(port int) error {
-	syscall.ForkLock.RLock() // no child inherits it
+// Try tells why a TCP server could not bind a port now: syscall.EADDRINUSE where it is taken.
+// Unlike a listener that is closed again, it leaves the port free at once.
+func Try(port int) error { return bind(syscall.SOCK_STREAM, port, false) }
+
+// bind binds a port, for good or for a moment. It takes a bare descriptor, as the collector
+// would close a connection that nobody refers to. No child is started meanwhile: from its
+// fork to its exec it would have a copy of the socket, and keep the port bound.
+func bind(kind, port int, keep bool) error {
+	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)
+	fd, err := syscall.Socket(syscall.AF_INET, kind, 0)
 	if err != nil {
 		return err
 	}
 	syscall.CloseOnExec(fd)
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port}); err != nil {
-		return errors.Join(err, syscall.Close(fd))
+	if kind == syscall.SOCK_STREAM { // as servers do: connections that linger are no obstacle
+		err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
 	}
-	return nil
-}
-
-func isFree(ctx context.Context, port int) bool {
-	var lc net.ListenConfig
-	stream, err := lc.Listen(ctx, "tcp", Address(port))
-	if err != nil {
-		return false
+	if err == nil {
+		err = syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: port})
 	}
-	defer func() { _ = stream.Close() }()
-	packets, err := lc.ListenPacket(ctx, "udp", Address(port))
-	return err == nil && packets.Close() == nil
+	if err == nil && keep {
+		return nil
+	}
+	return errors.Join(err, syscall.Close(fd))
 }
 
 // Test is what For needs of a test.
 type Test interface {
 	Helper()
-	Context() context.Context
 	Fatal(args ...any)
 }
 
 // For is Reserve for a test, which it ends when there is no port.
 func For(t Test) int {
 	t.Helper()
-	port, err := Reserve(t.Context())
+	port, err := Reserve()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package freeport_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -8,7 +9,9 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -54,4 +57,27 @@ func TestAPortCanBeBoundAndIsNoneThatTheSystemHandsOut(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, stream.Close())
 	require.NoError(t, packets.Close())
+}
+
+// A child has a copy of every descriptor from its fork to its exec, and with the socket that
+// has tried a port it would keep the port.
+func TestAPortIsFreeAtOnceWhileChildrenAreStarted(t *testing.T) {
+	var children sync.WaitGroup
+	defer children.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	for range 4 {
+		children.Go(func() {
+			for ctx.Err() == nil {
+				_ = exec.CommandContext(ctx, "true").Run()
+			}
+		})
+	}
+	var lc net.ListenConfig
+	for range many {
+		stream, err := lc.Listen(ctx, "tcp", freeport.Address(freeport.For(t)))
+		require.NoError(t, err)
+		require.NoError(t, stream.Close())
+		time.Sleep(100 * time.Microsecond) // so that they last for many children
+	}
 }

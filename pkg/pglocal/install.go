@@ -92,7 +92,7 @@ func unpack(ctx context.Context, dir string) (Binaries, error) {
 	if b, err := inspect(ctx, bin); err == nil {
 		return b, nil
 	}
-	port, err := freeport.Reserve(ctx)
+	port, err := freeport.Reserve()
 	if err != nil {
 		return Binaries{}, err
 	}

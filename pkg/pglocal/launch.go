@@ -30,7 +30,7 @@ var errTransient = errors.New("will pass")
 func (s *Server) launch(ctx context.Context) error {
 	var err error
 	for range launchAttempts {
-		if s.port, err = s.choosePort(ctx); err != nil {
+		if s.port, err = s.choosePort(); err != nil {
 			return err
 		}
 		if err = s.launchOnce(ctx); !errors.Is(err, errTransient) {
@@ -43,11 +43,11 @@ func (s *Server) launch(ctx context.Context) error {
 	return err
 }
 
-func (s *Server) choosePort(ctx context.Context) (int, error) {
+func (s *Server) choosePort() (int, error) {
 	if s.opts.Port == 0 {
-		return freeport.Reserve(ctx)
+		return freeport.Reserve()
 	}
-	return s.opts.Port, checkPort(ctx, s.opts.Port)
+	return s.opts.Port, checkPort(s.opts.Port)
 }
 
 func (s *Server) launchOnce(ctx context.Context) error {

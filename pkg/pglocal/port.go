@@ -1,16 +1,15 @@
 package pglocal
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // ErrPortTaken says that something else listens on the given port.
@@ -19,11 +18,10 @@ var ErrPortTaken = errors.New("port is taken")
 const loopback = "127.0.0.1"
 
 // checkPort names who holds the port, where that can be seen.
-func checkPort(ctx context.Context, port int) error {
-	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, "tcp", net.JoinHostPort(loopback, strconv.Itoa(port)))
+func checkPort(port int) error {
+	err := freeport.Try(port)
 	if err == nil {
-		return l.Close()
+		return nil
 	}
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("listen on port %d: %w", port, err)

@@ -22,7 +22,7 @@ const peakLook = 20 * time.Millisecond
 // maintained runs fn beside a maintainer with its usual settings and the given
 // ones, and notes the most memory that it had.
 func (b *bench) maintained(ctx context.Context, s *stack, env []string, fn func() error) error {
-	m, err := s.newMaintainer(ctx, env)
+	m, err := s.newMaintainer(env)
 	if err != nil {
 		return err
 	}
@@ -54,8 +54,8 @@ func (v *service) showComplaints() error {
 	return err
 }
 
-func (s *stack) newMaintainer(ctx context.Context, env []string) (*service, error) {
-	port, err := freeport.Reserve(ctx)
+func (s *stack) newMaintainer(env []string) (*service, error) {
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (b *bench) runCycle(ctx context.Context, s *stack) (cycleReport, error) {
 	var got cycleReport
 	if s.maintainer == nil {
 		var err error
-		if s.maintainer, err = s.newMaintainer(ctx, nil); err != nil {
+		if s.maintainer, err = s.newMaintainer(nil); err != nil {
 			return got, err
 		}
 	}

@@ -25,7 +25,7 @@ func runLater(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		v, err := s.newSweeper(ctx, 0, []string{laterEvery})
+		v, err := s.newSweeper(0, []string{laterEvery})
 		if err != nil {
 			return err
 		}

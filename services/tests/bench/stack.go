@@ -211,19 +211,19 @@ func (s *stack) start(ctx context.Context, c crew) error {
 	}
 	mesh := make([][]string, c.members())
 	if c.members() > 1 && !c.apart {
-		if mesh, err = meshSettings(ctx, c.members()); err != nil {
+		if mesh, err = meshSettings(c.members()); err != nil {
 			return err
 		}
 	}
 	for i := range c.brokers {
-		b, err := s.newBroker(ctx, i, slices.Concat(c.env, mesh[i]))
+		b, err := s.newBroker(i, slices.Concat(c.env, mesh[i]))
 		if err != nil {
 			return err
 		}
 		s.brokers = append(s.brokers, b)
 	}
 	for i := range c.sweepers {
-		v, err := s.newSweeper(ctx, i, mesh[c.brokers+i])
+		v, err := s.newSweeper(i, mesh[c.brokers+i])
 		if err != nil {
 			return err
 		}
@@ -238,13 +238,13 @@ func (s *stack) start(ctx context.Context, c crew) error {
 }
 
 // meshSettings makes several services known to each other on loopback.
-func meshSettings(ctx context.Context, n int) ([][]string, error) {
+func meshSettings(n int) ([][]string, error) {
 	settings := make([][]string, n)
 	ports := make([]int, n)
 	peers := make([]string, n)
 	for i := range n {
 		var err error
-		if ports[i], err = freeport.Reserve(ctx); err != nil {
+		if ports[i], err = freeport.Reserve(); err != nil {
 			return nil, err
 		}
 		peers[i] = "127.0.0.1:" + strconv.Itoa(ports[i])
@@ -258,8 +258,8 @@ func meshSettings(ctx context.Context, n int) ([][]string, error) {
 	return settings, nil
 }
 
-func (s *stack) newBroker(ctx context.Context, i int, more []string) (*service, error) {
-	port, err := freeport.Reserve(ctx)
+func (s *stack) newBroker(i int, more []string) (*service, error) {
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // newSweeper prepares a sweeper with its usual settings.
-func (s *stack) newSweeper(ctx context.Context, i int, more []string) (*service, error) {
-	port, err := freeport.Reserve(ctx)
+func (s *stack) newSweeper(i int, more []string) (*service, error) {
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}

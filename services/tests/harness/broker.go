@@ -240,7 +240,7 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	all := &Broker{DB: db}
 	mesh := make([][]string, n+setup.Sweepers)
 	if !setup.Apart {
-		if mesh, err = meshEnvironment(ctx, len(mesh)); err != nil {
+		if mesh, err = meshEnvironment(len(mesh)); err != nil {
 			return nil, err
 		}
 	}
@@ -265,7 +265,7 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 }
 
 // meshEnvironment joins n processes; one has nobody to talk to.
-func meshEnvironment(ctx context.Context, n int) ([][]string, error) {
+func meshEnvironment(n int) ([][]string, error) {
 	out := make([][]string, n)
 	if n == 1 {
 		return out, nil
@@ -273,7 +273,7 @@ func meshEnvironment(ctx context.Context, n int) ([][]string, error) {
 	ports := make([]string, n)
 	peers := make([]string, n)
 	for i := range n {
-		port, err := freeport.Reserve(ctx)
+		port, err := freeport.Reserve()
 		if err != nil {
 			return nil, err
 		}
@@ -294,14 +294,14 @@ func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []str
 	if err != nil {
 		return nil, err
 	}
-	port, err := freeport.Reserve(ctx)
+	port, err := freeport.Reserve()
 	if err != nil {
 		return nil, err
 	}
 	url := "http://127.0.0.1:" + strconv.Itoa(port)
 	address := ""
 	if ops {
-		opsPort, err := freeport.Reserve(ctx)
+		opsPort, err := freeport.Reserve()
 		if err != nil {
 			return nil, err
 		}
