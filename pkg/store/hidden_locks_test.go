@@ -3,7 +3,6 @@ package store_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -28,16 +27,6 @@ func (b *popBench) deletion(group *errgroup.Group) {
 		_, err := b.store.DeleteQueue(b.t.Context(), store.DefaultTenant(), "q")
 		return err
 	})
-}
-
-// untilWaiting returns when n sessions of the database wait for a lock.
-func (b *popBench) untilWaiting(n int64) {
-	b.t.Helper()
-	for end := time.Now().Add(time.Minute); b.count(`SELECT count(*) FROM pg_stat_activity
-		WHERE datname = current_database() AND wait_event_type = 'Lock'`) < n; {
-		require.True(b.t, time.Now().Before(end), "fewer than %d sessions have come to wait", n)
-		time.Sleep(2 * time.Millisecond)
-	}
 }
 
 // promptly runs a statement that has no lock to wait for.
@@ -94,9 +83,9 @@ func TestADeletionWaitsForWhoeverWritesALaneTwice(t *testing.T) {
 			release := b.hold(`SELECT FROM queen.log_partitions FOR NO KEY UPDATE`)
 			var group errgroup.Group
 			group.Go(func() error { return write(t.Context(), b.store) })
-			b.untilWaiting(1)
+			b.waiting(1)
 			b.deletion(&group)
-			b.untilWaiting(2)
+			b.waiting(2)
 			release()
 			require.NoError(t, group.Wait())
 			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_txns`))
@@ -113,7 +102,7 @@ func TestNoCursorIsMadeWhileItsQueueIsBeingDeleted(t *testing.T) {
 	release := b.hold(`SELECT FROM queen.log_consumers FOR UPDATE`)
 	var group errgroup.Group
 	b.deletion(&group)
-	b.untilWaiting(1)
+	b.waiting(1)
 	require.Empty(t, b.specific("q", "p", popArgs("g", 1)))
 	require.Equal(t, int64(1), b.cursors(pid))
 	release()
@@ -136,10 +125,10 @@ func TestAnEmptyScanDoesNotWaitForADeletionThatWaitsForItsCursor(t *testing.T) {
 				SELECT queen.log_pop_empty_scan_v1(ARRAY(SELECT id FROM queen.queues), 'g', now(), now(), TRUE)`))
 		})
 	})
-	b.untilWaiting(1)
+	b.waiting(1)
 	b.option("q", "lease_time", 5)
 	b.deletion(&group)
-	b.untilWaiting(2)
+	b.waiting(2)
 	release()
 	require.NoError(t, group.Wait())
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.consumer_watermarks`), "of the queue that stays")
@@ -155,7 +144,7 @@ func TestARefreshDoesNotWaitForTheDeletionOfAQueueJustConfigured(t *testing.T) {
 	release := b.hold(`SELECT pg_advisory_xact_lock(1)`)
 	var group errgroup.Group
 	group.Go(func() error { return failure(b.store.RefreshStatsNow(t.Context())) })
-	b.untilWaiting(1)
+	b.waiting(1)
 	b.option("q", "lease_time", 5)
 	b.hold(`SELECT FROM queen.queues FOR UPDATE`)
 	release()
@@ -174,7 +163,7 @@ func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
 	group.Go(func() error {
 		return failure(b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", true, store.GroupStep{}))
 	})
-	b.untilWaiting(1)
+	b.waiting(1)
 	b.promptly(`SELECT FROM queen.consumer_groups_metadata FOR UPDATE`)
 	release()
 	require.NoError(t, group.Wait())
@@ -255,7 +244,7 @@ func TestDeletionsThatWaitForTheFirstRowHoldNoneOfTheOthers(t *testing.T) {
 				_, err := b.query(`SELECT count(*)::text FROM (` + c.remove + `) AS x`)
 				return err
 			})
-			b.untilWaiting(1)
+			b.waiting(1)
 			b.promptly(`SELECT FROM queen.` + c.table + ` ORDER BY ` + c.key + ` DESC LIMIT 1 FOR UPDATE`)
 			release()
 			require.NoError(t, group.Wait())
