@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,7 +25,8 @@ func readsOf(ctx context.Context, tx pgx.Tx, table string) (r reads, err error) 
 
 // TestPopReadsLittleMoreThanItDelivers runs pops on a lane of thousands of
 // segments whose blobs are stored out of line, on a session that made its plans
-// while the tables were empty, and counts rows and TOAST chunks.
+// while the tables were empty, and counts rows and TOAST chunks. Then again, with the
+// plans that statistics lead to.
 func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -88,16 +90,23 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_segments
 		SELECT p.id, g * 10, g * 10 + 9, now() - interval '1 hour', $1 FROM queen.log_partitions AS p, generate_series(0, 2999) AS g WHERE p.name LIKE 'deep%'`, blob)
 	b.exec(`UPDATE queen.log_partitions SET last_offset = 29999, last_write_at = now() WHERE name LIKE 'deep%'`)
-	b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8')`)
-	b.exec(`DELETE FROM queen.consumer_watermarks`)
-	for _, p := range pops {
-		before, after := run(p.call)
-		require.Zero(t, after.scans-before.scans, "%s: sequential scans", p.name)
-		require.LessOrEqual(t, after.rows-before.rows, 3*p.rows+15, "%s: rows read", p.name)
-		// Each delivered blob whole, and one chunk for its header.
-		require.LessOrEqual(t, after.chunks-before.chunks, p.rows*(chunks+1), "%s: chunks read", p.name)
-		require.GreaterOrEqual(t, after.chunks-before.chunks, p.rows*chunks, "%s: delivered", p.name)
+	popAll := func(known string) {
+		b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8')`)
+		b.exec(`DELETE FROM queen.consumer_watermarks`)
+		for _, p := range pops {
+			before, after := run(p.call)
+			name := p.name + ", statistics of " + known
+			assert.Zero(t, after.scans-before.scans, "%s: sequential scans", name)
+			assert.LessOrEqual(t, after.rows-before.rows, 3*p.rows+15, "%s: rows read", name)
+			// Each delivered blob whole, and one chunk for its header.
+			assert.LessOrEqual(t, after.chunks-before.chunks, p.rows*(chunks+1), "%s: chunks read", name)
+			assert.GreaterOrEqual(t, after.chunks-before.chunks, p.rows*chunks, "%s: delivered", name)
+		}
+		assert.Less(t, b.rowsRead(session, "log_segments", shared), int64(20), "shared, statistics of %s: rows read", known)
 	}
+	popAll("an empty table")
+	b.exec(`ANALYZE queen.log_segments`)
+	popAll("deep lanes")
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, 3000) AS g`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
@@ -106,6 +115,17 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		for _, table := range []string{"log_partitions", "log_consumers"} {
 			require.Less(t, b.rowsRead(session, table, call), int64(20), "%s: rows of %s", call, table)
 		}
+	}
+	// With few segments to the usual lane, all of them seem cheap to fetch and sort.
+	b.exec(`ANALYZE queen.log_partitions`)
+	b.exec(`UPDATE queen.log_partitions SET queue_id = (SELECT id FROM queen.queues WHERE name = 'names'), name = 'shallow-' || id
+		WHERE name LIKE 'idle-%' AND queue_id = (SELECT id FROM queen.queues WHERE name = 'q')`)
+	for _, each := range []int{1, 20} {
+		b.exec(`INSERT INTO queen.log_segments
+			SELECT p.id, g, g, now(), '1' FROM generate_series(1, $1::int) AS g, queen.log_partitions AS p
+			WHERE p.name LIKE 'shallow-%' ON CONFLICT DO NOTHING`, each)
+		b.exec(`ANALYZE queen.log_segments`)
+		popAll(fmt.Sprintf("lanes of %d segments", each))
 	}
 }
 

@@ -1609,6 +1609,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_hashjoin = off
 SET enable_mergejoin = off
+SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
@@ -1661,7 +1662,8 @@ BEGIN
     <<claim>>
     WHILE v_lane < v_count AND v_n < v_max AND v_left > 0 AND v_bytes > 0 LOOP
         v_room := v_max - v_n;
-        -- A fetch locks a lane when the one before it has been read to its end.
+        -- A fetch locks a lane when the one before it has been read to its end. Segments have
+        -- to come in the order of the index: a bitmap scan would fetch and sort the whole backlog.
         OPEN c_next NO SCROLL FOR
             SELECT l.ord::int, l.id, l.last_offset, l.cursor_row, l.attempt_offset, l.attempt_count, s.base_offset,
                    GREATEST(l.wanted - s.base_offset, 0)::int, (s.end_offset - s.base_offset + 1)::int, s.created_at,
