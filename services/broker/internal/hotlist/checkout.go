@@ -94,14 +94,16 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*C
 	r.asked.Store(now)
 	r.used.Store(true)
 	q.used.Store(true)
+	// Asked before the look: a walk that ends in between has filled the ring behind it.
+	cold := r.walk.cold(now, l.cfg.Reseed)
 	if r.ready.Load() == 0 && !r.armed.Load() {
-		return nil, r.fruitless(now)
+		return nil, r.fruitless(now, cold)
 	}
 	c := &Checkout{ring: r, taken: l.buffers.Get().(*[]taken)}
 	c.collect(max(1, k), max(1, batch), now)
 	if len(*c.taken) == 0 {
 		c.settle()
-		return nil, r.fruitless(now)
+		return nil, r.fruitless(now, cold)
 	}
 	c.names = make([]string, len(*c.taken))
 	q.mu.RLock()
@@ -117,9 +119,9 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*C
 }
 
 // fruitless says what a check-out that found nothing should do.
-func (r *ring) fruitless(now int64) State {
+func (r *ring) fruitless(now int64, cold bool) State {
 	r.hungry.Store(now)
-	if r.walk.cold(now, r.queue.list.cfg.Reseed) {
+	if cold {
 		return Cold
 	}
 	return Empty

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -121,6 +122,23 @@ func TestMarksDuringAWalkAreNotLost(t *testing.T) {
 	lanes, state := b.ask()
 	require.Equal(t, Served, state)
 	require.Equal(t, []string{"p"}, lanes)
+}
+
+func TestAFirstWalkThatEndsDuringACheckoutDoesNotLetAFullRingSeemEmpty(t *testing.T) {
+	t.Parallel()
+	b := setup(t, Config{})
+	r := b.ensure(tenant, "q", "g")
+	r.used.Store(false)
+	r.walk.mu.Lock() // the check-out gets as far as its question about the walk
+	state := make(chan State, 1)
+	go func() { _, s := b.ask(); state <- s }()
+	for !r.used.Load() {
+		runtime.Gosched()
+	}
+	r.absorb([]store.PartitionRef{{ID: idOf("p"), Name: "p"}}, row)
+	r.walk.seeded, r.walk.began = true, b.List.now()
+	r.walk.mu.Unlock()
+	require.Equal(t, Served, <-state)
 }
 
 func TestColdUntilTheFirstWalkAndWhenALaneIsNotKnown(t *testing.T) {
