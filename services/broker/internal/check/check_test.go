@@ -2,12 +2,15 @@ package check
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -164,6 +167,43 @@ func TestAFailedStepLeavesNothingBehind(t *testing.T) {
 		require.Contains(t, asked, "DELETE "+path)
 	}
 	require.Equal(t, len(b.asked), strings.Count(asked, " Bearer pass"))
+}
+
+func TestTheCleanupDoesNotOvertakeAnInterruptedWrite(t *testing.T) {
+	t.Parallel()
+	ctx, interrupt := context.WithCancel(t.Context())
+	b := &broken{}
+	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/api/v1/configure" {
+			interrupt()
+			time.Sleep(100 * time.Millisecond)
+		}
+		b.ServeHTTP(w, r)
+	})
+	require.False(t, Run(ctx, Options{URL: url, Timeout: time.Minute}, &textReporter{out: io.Discard}))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	require.Regexp(t, `^GET /health ,POST /api/v1/configure (,DELETE [^,]+){3}$`, strings.Join(b.asked, ","))
+}
+
+func TestAWriteIsHeardOutAfterAnInterruptionButNotAfterItsTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		lasts := func(ctx context.Context) time.Duration {
+			began := time.Now()
+			write, done := heardOut(ctx)
+			defer done()
+			<-write.Done()
+			require.Equal(t, context.Cause(ctx), context.Cause(write))
+			return time.Since(began)
+		}
+		interrupted, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, interrupt)
+		require.Equal(t, time.Second+writeGrace, lasts(interrupted))
+		late, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.Equal(t, time.Second, lasts(late))
+	})
 }
 
 func TestJSONIsComparedByValue(t *testing.T) {

@@ -19,6 +19,8 @@ const (
 	maxShown  = 200     // characters that are shown of an error
 	// maxRetryAfter is the longest that a broker is believed that asks to come again.
 	maxRetryAfter = 5 * time.Second
+	// writeGrace is how long after an interruption the answer to a write is still waited for.
+	writeGrace = 5 * time.Second
 )
 
 // client calls one installation.
@@ -66,7 +68,25 @@ func (c *client) call(ctx context.Context, method, path string, body, into any, 
 	}
 }
 
+// heardOut outlasts an interruption of ctx by writeGrace, but not its deadline. A broker
+// finishes a write that its client has given up, and might do so behind the cleanup.
+func heardOut(ctx context.Context) (_ context.Context, done func()) {
+	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) {
+			_ = pause(own, writeGrace)
+		}
+		cancel(context.Cause(ctx))
+	})
+	return own, func() { stop(); cancel(nil) }
+}
+
 func (c *client) send(ctx context.Context, method, path string, body []byte) (answer, error) {
+	if method != http.MethodGet && ctx.Err() == nil {
+		var done func()
+		ctx, done = heardOut(ctx)
+		defer done()
+	}
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
 	if err != nil {
 		return answer{}, err
