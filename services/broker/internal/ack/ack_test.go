@@ -405,16 +405,18 @@ func TestOverloadChangesNothing(t *testing.T) {
 
 func TestExtend(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	b.store.leases = map[string][]store.CursorKey{"w": {{PartitionID: pid1, Group: "g"}}}
-	b.store.renewed, b.store.expires = 1, "2026-03-01T08:00:00.000123Z"
-	for range 2 {
-		res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
-		require.NoError(t, err)
-		require.Equal(t, wire.ExtendResult{LeaseID: "w", Renewed: 1, ExpiresAt: "2026-03-01T08:00:00.000123Z"}, res)
-		require.Equal(t, []any{"w", 30, b.store.leases["w"]}, b.store.renewal)
-	}
-	require.Equal(t, [][]string{{"w"}}, b.store.searched, "once in the life of a lease")
+	synctest.Test(t, func(t *testing.T) { // a search has to begin within MaxWait
+		b := setup(t)
+		b.store.leases = map[string][]store.CursorKey{"w": {{PartitionID: pid1, Group: "g"}}}
+		b.store.renewed, b.store.expires = 1, "2026-03-01T08:00:00.000123Z"
+		for range 2 {
+			res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
+			require.NoError(t, err)
+			require.Equal(t, wire.ExtendResult{LeaseID: "w", Renewed: 1, ExpiresAt: "2026-03-01T08:00:00.000123Z"}, res)
+			require.Equal(t, []any{"w", 30, b.store.leases["w"]}, b.store.renewal)
+		}
+		require.Equal(t, [][]string{{"w"}}, b.store.searched, "once in the life of a lease")
+	})
 }
 
 func TestALeaseOfThisBrokerIsNotSearched(t *testing.T) {
@@ -436,11 +438,13 @@ func TestALeaseOfThisBrokerIsNotSearched(t *testing.T) {
 
 func TestAnUnknownLeaseRenewsNothing(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
-	require.NoError(t, err)
-	require.Equal(t, wire.ExtendResult{LeaseID: "w"}, res)
-	require.Nil(t, b.store.renewal)
+	synctest.Test(t, func(t *testing.T) { // a search has to begin within MaxWait
+		b := setup(t)
+		res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
+		require.NoError(t, err)
+		require.Equal(t, wire.ExtendResult{LeaseID: "w"}, res)
+		require.Nil(t, b.store.renewal)
+	})
 }
 
 // Whoever asks during a search shares the next one, which begins after a pause.

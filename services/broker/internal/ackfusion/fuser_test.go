@@ -633,7 +633,7 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	t.Parallel()
 	const took = 3 * time.Millisecond
 	got := store.PopServed{Popped: store.Popped{Segments: make([]store.PoppedSegment, 1)}}
-	ready := &riders{lanes: []byte{1, 2, 3}}
+	ready := func() *riders { return &riders{lanes: []byte{1, 2, 3}} } // they note their landings
 	// hand makes a flight that hands three lanes on.
 	hand := func(b *bundle) {
 		b.ack(row(1), row(2), row(3))
@@ -643,7 +643,7 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	}
 	t.Run("all come", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready
+			b.fuser.Riders = ready()
 			hand(b)
 			b.fuser.Riders = &riders{}
 			began := time.Now()
@@ -665,7 +665,7 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	})
 	t.Run("some take their time", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready
+			b.fuser.Riders = ready()
 			hand(b)
 			first := b.ack(row(1))
 			time.Sleep(took - 1)
@@ -693,7 +693,7 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	})
 	t.Run("one alone waits for nobody", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready
+			b.fuser.Riders = ready()
 			for range 10 {
 				b.ack(row(1))
 				c := b.next()
@@ -704,7 +704,7 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	})
 	t.Run("the wait has a bound", func(t *testing.T) {
 		on(t, ackfusion.Config{Hold: time.Second}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready
+			b.fuser.Riders = ready()
 			b.ack(row(1), row(2))
 			c := b.next()
 			time.Sleep(time.Second)

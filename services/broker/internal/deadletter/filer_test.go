@@ -131,12 +131,14 @@ func TestOutcomes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f, filer, p := setup(t)
-			c.prepare(f, &p)
-			refusal, err := filer.File(t.Context(), soon(), p)
-			require.ErrorIs(t, err, c.err)
-			require.Equal(t, c.refusal, refusal)
-			require.Len(t, f.letters, c.letters)
+			synctest.Test(t, func(t *testing.T) {
+				f, filer, p := setup(t)
+				c.prepare(f, &p)
+				refusal, err := filer.File(t.Context(), soon(), p)
+				require.ErrorIs(t, err, c.err)
+				require.Equal(t, c.refusal, refusal)
+				require.Len(t, f.letters, c.letters)
+			})
 		})
 	}
 }

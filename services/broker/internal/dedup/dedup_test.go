@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -410,29 +411,28 @@ func TestAPushDoesNotWaitForAHugeLane(t *testing.T) {
 
 func TestWaitingEndsWithTheContextAndAtTheLimit(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{Wait: 20 * time.Millisecond})
-	b.store.write(lane, random(1000))
-	release := make(chan struct{})
-	b.store.onRead = func(kind string) {
-		if kind == "page" {
-			<-release
+	synctest.Test(t, func(t *testing.T) { // the holder has to reach its page within the limit
+		b := setup(t, Config{Wait: 20 * time.Millisecond})
+		b.store.write(lane, random(1000))
+		release := make(chan struct{})
+		b.store.onRead = func(kind string) {
+			if kind == "page" {
+				<-release
+			}
 		}
-	}
-	var holder sync.WaitGroup
-	holder.Go(func() { b.Mark(context.Background(), lane, hash(1)) })
-	require.Eventually(t, func() bool {
-		b.store.mu.Lock()
-		defer b.store.mu.Unlock()
-		return len(b.store.reads) == 2
-	}, 10*time.Second, time.Millisecond)
-	m := b.Mark(t.Context(), lane, hash(1))
-	require.Equal(t, Mark{PartitionID: b.store.id(lane), Window: 3600, Verified: -1}, m)
-	gone, cancel := context.WithCancel(t.Context())
-	cancel()
-	require.Equal(t, m, b.Mark(gone, lane, hash(1)))
-	close(release)
-	holder.Wait()
-	require.NotContains(t, b.log.String(), "WARN", "nothing is broken")
+		var holder sync.WaitGroup
+		holder.Go(func() { b.Mark(context.Background(), lane, hash(1)) })
+		synctest.Wait()
+		require.Equal(t, []string{"lane", "page"}, b.store.took())
+		m := b.Mark(t.Context(), lane, hash(1))
+		require.Equal(t, Mark{PartitionID: b.store.id(lane), Window: 3600, Verified: -1}, m)
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		require.Equal(t, m, b.Mark(gone, lane, hash(1)))
+		close(release)
+		holder.Wait()
+		require.NotContains(t, b.log.String(), "WARN", "nothing is broken")
+	})
 }
 
 func TestAFailingDatabaseLeavesItToSQL(t *testing.T) {

@@ -184,11 +184,13 @@ func TestParkedPopsAreSeen(t *testing.T) {
 		e.scan([]any{&n}, `SELECT parked FROM queen.worker_metrics ORDER BY id DESC LIMIT 1`)
 		return n
 	}
-	require.Eventually(t, func() bool { return parked() == 1 }, 10*time.Second, 10*time.Millisecond)
 	var queue, replica float64
-	e.scan([]any{&queue}, `SELECT coalesce(sum(parked_count), 0) FROM queen.queue_lag_metrics`)
+	require.Eventually(t, func() bool { // the flush during which it is parked may miss it for its queue
+		n := parked()
+		e.scan([]any{&queue}, `SELECT coalesce(sum(parked_count), 0) FROM queen.queue_lag_metrics`)
+		return n == 1 && queue > 0
+	}, 10*time.Second, 10*time.Millisecond)
 	e.scan([]any{&replica}, `SELECT coalesce(sum(parked_count), 0) FROM queen.queue_parked_replica`)
-	require.Positive(t, queue)
 	require.Equal(t, queue, replica)
 	e.queued(item("q", "p", "second"))
 	require.Len(t, <-waiting, 1)

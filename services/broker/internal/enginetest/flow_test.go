@@ -320,11 +320,12 @@ func TestParkedPopsAreWoken(t *testing.T) {
 		t.Parallel()
 		e := setup(t)
 		e.configure("q", `{"delayedProcessing":1}`)
+		began := time.Now()
 		e.queued(item("q", "a", "x"))
-		require.Empty(t, e.popped("q"))
 		r := <-start(e)
 		require.NoError(t, r.err)
 		require.Equal(t, []string{"x"}, ids(r.ms))
+		require.GreaterOrEqual(t, time.Since(began), time.Second, "not before its time")
 	})
 }
 

@@ -199,9 +199,11 @@ func TestRule14ALaneWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
 	case <-time.After(300 * time.Millisecond):
 	}
 	require.NoError(t, tx.Commit(t.Context()))
-	began := time.Now()
+	var freed, claimed time.Time // by the database: how long the claim takes to commit is no matter
+	e.scan([]any{&freed}, `SELECT now()`)
 	require.Equal(t, []string{"held"}, ids(<-out))
-	require.Less(t, time.Since(began), 500*time.Millisecond, "it was not left for the re-check")
+	e.scan([]any{&claimed}, `SELECT lease_acquired_at FROM queen.log_consumers WHERE consumer_group = 'g'`)
+	require.Less(t, claimed.Sub(freed), 500*time.Millisecond, "it was not left for the re-check")
 }
 
 func TestSmallPopsOfALargeSegmentDeliverEveryFrameInOrder(t *testing.T) {

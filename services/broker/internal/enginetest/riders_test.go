@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/transact"
@@ -291,18 +290,20 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := pgtest.NewConfig(t)
+			e := setup(t)
+			// Only the bundle that is to miss its deadline has a short one.
+			cfg, deps := e.db.Config(), e.tx.Deps
 			cfg.StatementTimeout = 400
 			impatient, err := pgdb.Open(t.Context(), cfg)
 			require.NoError(t, err)
 			t.Cleanup(impatient.Close)
-			e := broker(t, impatient, false)
-			e.tx, err = transact.New(transact.Config{Deadline: time.Nanosecond}, e.tx.Deps)
+			deps.Store = store.New(impatient)
+			hasty, err := transact.New(transact.Config{Deadline: time.Nanosecond}, deps)
 			require.NoError(t, err)
 			ms := e.scene()
 			before := e.state()
 
-			holder, err := impatient.Session(t.Context())
+			holder, err := e.db.Session(t.Context())
 			require.NoError(t, err)
 			defer func() { require.NoError(t, holder.Close(context.Background())) }()
 			lock, err := holder.Begin(t.Context())
@@ -310,7 +311,7 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 			_, err = lock.Exec(t.Context(), held)
 			require.NoError(t, err)
 
-			_, err = e.tx.Run(t.Context(), tenant, "", full(ms))
+			_, err = hasty.Run(t.Context(), tenant, "", full(ms))
 			require.ErrorIs(t, err, transact.ErrFailed, "at the deadline of its statement")
 
 			ended := make(chan error, 1)

@@ -321,38 +321,40 @@ func TestPiecesOfARefusedSegmentKeepTheirOrderInAColdLane(t *testing.T) {
 
 func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	t.Parallel()
-	r := setup(t, true, fusion.Config{MaxInflight: 1}, admission.Config{})
-	r.push(part("a", "0"))
-	held := r.next()
-	ids := make([]string, 100)
-	for i := range ids {
-		ids[i] = strconv.Itoa(i)
-	}
-	ids[37] = "poison"
-	mixed := r.push(part("a", ids...), part("b", "1"))
-	r.accumulated(101)
-	neighbour := r.push(part("a", "n"))
-	r.accumulated(102)
-	r.db.refuse = r.db.refusePoison
-	held.commit()
-	done := make(chan struct{})
-	go func() { r.pending.Wait(); close(done) }()
-	for over := false; !over; {
-		select {
-		case c := <-r.db.calls:
-			c.commit()
-		case <-done:
-			over = true
+	synctest.Test(t, func(t *testing.T) { // lane b waits only while the first bundle is not slow
+		r := setup(t, true, fusion.Config{MaxInflight: 1}, admission.Config{})
+		r.push(part("a", "0"))
+		held := r.next()
+		ids := make([]string, 100)
+		for i := range ids {
+			ids[i] = strconv.Itoa(i)
 		}
-	}
-	want := append([]string{"0"}, ids...)
-	want = append(slices.DeleteFunc(want, func(id string) bool { return id == "poison" }), "n")
-	require.Equal(t, want, r.db.lanes["a"], "all others, in order")
-	require.Equal(t, fusion.Failed, mixed[0].Messages[37].Outcome)
-	require.ErrorIs(t, mixed[0].Messages[37].Err, errRefused)
-	require.Equal(t, fusion.Queued, mixed[1].Messages[0].Outcome)
-	require.Equal(t, fusion.Queued, neighbour[0].Messages[0].Outcome)
-	require.Less(t, len(r.db.seen), 24, "by halves")
+		ids[37] = "poison"
+		mixed := r.push(part("a", ids...), part("b", "1"))
+		r.accumulated(101)
+		neighbour := r.push(part("a", "n"))
+		r.accumulated(102)
+		r.db.refuse = r.db.refusePoison
+		held.commit()
+		done := make(chan struct{})
+		go func() { r.pending.Wait(); close(done) }()
+		for over := false; !over; {
+			select {
+			case c := <-r.db.calls:
+				c.commit()
+			case <-done:
+				over = true
+			}
+		}
+		want := append([]string{"0"}, ids...)
+		want = append(slices.DeleteFunc(want, func(id string) bool { return id == "poison" }), "n")
+		require.Equal(t, want, r.db.lanes["a"], "all others, in order")
+		require.Equal(t, fusion.Failed, mixed[0].Messages[37].Outcome)
+		require.ErrorIs(t, mixed[0].Messages[37].Err, errRefused)
+		require.Equal(t, fusion.Queued, mixed[1].Messages[0].Outcome)
+		require.Equal(t, fusion.Queued, neighbour[0].Messages[0].Outcome)
+		require.Less(t, len(r.db.seen), 24, "by halves")
+	})
 }
 
 func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {

@@ -3,6 +3,7 @@ package gcpace_test
 import (
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"testing"
 	"time"
 
@@ -60,9 +61,9 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) { //nolint:paralleltest // th
 	held := make([]byte, 256*mib)
 	runtime.GC()
 	require.Eventually(t, func() bool {
-		now := debug.SetGCPercent(1000) // tells what was in force
-		debug.SetGCPercent(now)
-		return now == 100
+		percent := []metrics.Sample{{Name: "/gc/gogc:percent"}} // to ask by setting it could undo a change
+		metrics.Read(percent)
+		return percent[0].Value.Uint64() == 100
 	}, 10*time.Second, time.Millisecond)
 	runtime.KeepAlive(held)
 	stop()

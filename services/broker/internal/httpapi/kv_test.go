@@ -302,10 +302,14 @@ func TestRefusedTenantsGetTheirStatus(t *testing.T) {
 	b.refused("GET", "/api/v1/kv/n/k", "", 403, "feature_gated", "")
 	limited, faults := setupKeys(t, quota.Config{WriteRate: 1, WriteBurst: 1})
 	put := `[{"op":"put","ns":"n","key":"k","value":1,"forever":true}]`
-	limited.answer("POST", batch, put, 200)
+	var puts []string
+	for i := range 60 { // a debt of a minute, which outlasts the call however slow it is
+		puts = append(puts, fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","value":1,"forever":true}`, i))
+	}
+	limited.answer("POST", batch, "["+strings.Join(puts, ",")+"]", 200)
 	limited.refused("POST", batch, put, 429, "rate_limited", "")
 	res, _ := limited.call("POST", batch, put)
-	require.Equal(t, "1", res.Header.Get("Retry-After"))
+	require.Regexp(t, `^([345]\d|60)$`, res.Header.Get("Retry-After"))
 	require.Equal(t, 1, faults.calls, "a refused call takes no connection")
 	limited.answer("GET", "/api/v1/kv/n/k", "", 200)
 }

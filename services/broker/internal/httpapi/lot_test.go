@@ -231,6 +231,7 @@ func TestALeavingClientEndsItsParkedPop(t *testing.T) {
 		ask(t, conn, 20*time.Second)
 		other, r := p.dial()
 		ask(t, other, 20*time.Second)
+		require.Eventually(t, func() bool { return p.svc.Waiting() == 2 }, 10*time.Second, time.Millisecond)
 		require.NoError(t, conn.Close())
 		require.Eventually(t, func() bool {
 			_, metrics := p.call(http.MethodGet, "/metrics/prometheus", "")

@@ -137,7 +137,7 @@ func TestCountersCountRequestsAndMessages(t *testing.T) {
 	b.call("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":1},{"queue":"q","payload":2}]}`)
 	res, body := b.call("GET", "/metrics", "")
 	require.Equal(t, http.StatusOK, res.StatusCode)
-	require.Regexp(t, `^\{"uptime":0,"requests":\{"total":2,"rate":0\},"messages":\{"total":2,"rate":0\},`+
+	require.Regexp(t, `^\{"uptime":\d{1,2},"requests":\{"total":2,"rate":0\},"messages":\{"total":2,"rate":0\},`+
 		`"database":\{"poolSize":7,"idleConnections":3,"waitingRequests":0\},`+
 		`"memory":\{"rss":[1-9]\d{5,},"heapTotal":0,"heapUsed":0,"external":0,"arrayBuffers":0\},"cpu":\{"user":0,"system":0\}\}$`, body)
 }

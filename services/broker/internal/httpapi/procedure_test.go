@@ -18,9 +18,12 @@ import (
 func TestManagementCallsAreAdmitted(t *testing.T) {
 	t.Parallel()
 	var inside, most, admitted atomic.Int64
+	var raising sync.Mutex // or a lower number could replace a higher one
 	b := setupWith(t, func(d *httpapi.Deps) {
 		d.Admit = func(context.Context) (func(), error) {
 			admitted.Add(1)
+			raising.Lock()
+			defer raising.Unlock()
 			if n := inside.Add(1); n > most.Load() {
 				most.Store(n)
 			}

@@ -220,7 +220,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	other := open(t, cfg)
-	cfg.StatementTimeout, cfg.ServerEnds = 200, true
+	cfg.StatementTimeout, cfg.ServerEnds = 1500, true // it binds the calls that wait for nobody, too
 	db := open(t, cfg)
 	s := newService(t, kv.Config{}, store.New(db), noQuotas{})
 	require.Empty(t, apply(t, s, aPut))

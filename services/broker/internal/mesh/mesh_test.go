@@ -158,7 +158,8 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 	s := b.Stats().(wire.MeshStats)
 	require.Zero(t, s.MessagesSent, "nothing is passed on")
 	require.Equal(t, int64(12), s.MessagesReceived)
-	require.Equal(t, int64(12), a.Stats().(wire.MeshStats).MessagesSent)
+	// A hint is counted after it was sent, by when it may have arrived.
+	require.Eventually(t, func() bool { return a.Stats().(wire.MeshStats).MessagesSent == 12 }, 20*time.Second, time.Millisecond)
 	require.Equal(t, 2, s.PeerCount)
 	require.Zero(t, s.ServersDead)
 	require.Equal(t, wire.MeshPeer{Host: "127.0.0.1", Port: one, Connected: true, Resolved: true, ResolvedIP: "127.0.0.1"}, s.Peers[0])

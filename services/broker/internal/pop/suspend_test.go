@@ -34,8 +34,9 @@ func TestSuspendedPopsFindNothingAndAskNobody(t *testing.T) {
 					b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 					before := len(b.store.calls)
 					for _, wait := range []bool{true, false} {
-						req.Query.Wait = wait
-						a := <-b.start(t.Context(), req)
+						own := req // the kinds share it, and run at once
+						own.Query.Wait = wait
+						a := <-b.start(t.Context(), own)
 						require.NoError(t, a.err)
 						require.Nil(t, a.body)
 						require.Zero(t, a.took)

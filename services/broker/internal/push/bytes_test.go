@@ -73,7 +73,8 @@ func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
 	rs := b.push(t, item("q", "a", "", noise(3*mib)), item("q", "b", "", noise(3*mib)),
 		item("q", "c", "", noise(3*mib)), item("q", "huge", "", noise(9*mib)), item("q", "d", "", "1"))
 	require.Equal(t, slices.Repeat([]string{"queued"}, 5), statuses(rs))
-	require.Equal(t, []int{2, 1, 1, 1}, b.counts(t), "a and b; c; huge; d")
+	// Bundles of different lanes have no order: beside a slow one the next is begun.
+	require.ElementsMatch(t, []int{2, 1, 1, 1}, b.counts(t), "a and b; c; huge; d")
 }
 
 func TestRule15ALaneIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {

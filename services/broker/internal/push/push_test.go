@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -189,21 +190,24 @@ func TestRepeatsInOneRequestFollowTheFirst(t *testing.T) {
 
 func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
 	t.Parallel()
-	b := setup(t, push.Config{})
-	old := b.push(t, item("q", "a", "1", "1"), item("q", "a", "2", "1"))
-	more := b.push(t, item("q", "a", "3", "1"))
-	rs := b.push(t, item("q", "a", "n1", "1"), item("q", "a", "3", "1"), item("q", "a", "1", "1"),
-		item("q", "b", "1", "1"), item("q", "a", "n2", "1"), item("q", "a", "2", "1"))
-	require.Equal(t, []string{"queued", "duplicate", "duplicate", "queued", "queued", "duplicate"}, statuses(rs))
-	require.Equal(t, more[0].MessageID, rs[1].MessageID)
-	require.Equal(t, old[0].MessageID, rs[2].MessageID)
-	require.Equal(t, old[1].MessageID, rs[5].MessageID)
-	stored := b.stored(t, "q", "a")
-	require.Len(t, stored, 5)
-	require.Equal(t, "n1", stored[3].TransactionID)
-	require.Equal(t, "n2", stored[4].TransactionID)
-	require.Len(t, b.store.calls, 4, "the neighbour lane was not submitted again")
-	require.Len(t, b.store.calls[3], 1)
+	synctest.Test(t, func(t *testing.T) {
+		b := setup(t, push.Config{})
+		old := b.push(t, item("q", "a", "1", "1"), item("q", "a", "2", "1"))
+		more := b.push(t, item("q", "a", "3", "1"))
+		synctest.Wait() // a bundle that is just ending could take one lane without the other
+		rs := b.push(t, item("q", "a", "n1", "1"), item("q", "a", "3", "1"), item("q", "a", "1", "1"),
+			item("q", "b", "1", "1"), item("q", "a", "n2", "1"), item("q", "a", "2", "1"))
+		require.Equal(t, []string{"queued", "duplicate", "duplicate", "queued", "queued", "duplicate"}, statuses(rs))
+		require.Equal(t, more[0].MessageID, rs[1].MessageID)
+		require.Equal(t, old[0].MessageID, rs[2].MessageID)
+		require.Equal(t, old[1].MessageID, rs[5].MessageID)
+		stored := b.stored(t, "q", "a")
+		require.Len(t, stored, 5)
+		require.Equal(t, "n1", stored[3].TransactionID)
+		require.Equal(t, "n2", stored[4].TransactionID)
+		require.Len(t, b.store.calls, 4, "the neighbour lane was not submitted again")
+		require.Len(t, b.store.calls[3], 1)
+	})
 }
 
 func TestAnUnreadableOriginalIsTheZeroID(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -66,7 +67,7 @@ func (f *fakeStore) KVQuotas(_ context.Context, tenants int) ([]store.KVQuota, e
 	defer f.mu.Unlock()
 	f.reads++
 	f.tenants = tenants
-	return f.quotas, f.err
+	return slices.Clone(f.quotas), f.err // they are read without the lock
 }
 
 func (f *fakeStore) set(change func(*fakeStore)) {

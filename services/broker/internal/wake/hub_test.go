@@ -362,30 +362,32 @@ func BenchmarkWakeAmongTenThousandWaiters(b *testing.B) {
 
 func TestAFreedLaneWakesOneOfItsGroupEveryTime(t *testing.T) {
 	t.Parallel()
-	h := wake.NewHub()
-	defer h.Close()
-	a, b := register(h, 3, topic("q", "", "a")), register(h, 3, topic("q", "", "b"))
-	pinned := register(h, 3, topic("q", "p", "a"))
-	all := register(h, 3, topic("", "", "a"))
-	for i := range a {
-		h.Free(tenant, "q", "a")
-		require.True(t, woken(a[i]), "nothing is folded")
-	}
-	require.Zero(t, count(b))
-	require.Zero(t, count(pinned))
-	require.Zero(t, count(all))
-	h.Free(tenant, "nowhere", "a")
+	synctest.Test(t, func(t *testing.T) { // no tick comes, which would release what is folded
+		h := wake.NewHub()
+		defer h.Close()
+		a, b := register(h, 3, topic("q", "", "a")), register(h, 3, topic("q", "", "b"))
+		pinned := register(h, 3, topic("q", "p", "a"))
+		all := register(h, 3, topic("", "", "a"))
+		for i := range a {
+			h.Free(tenant, "q", "a")
+			require.True(t, woken(a[i]), "nothing is folded")
+		}
+		require.Zero(t, count(b))
+		require.Zero(t, count(pinned))
+		require.Zero(t, count(all))
+		h.Free(tenant, "nowhere", "a")
 
-	for i := range pinned {
-		h.FreePinned(tenant, "q", "p", "a")
-		require.True(t, woken(pinned[i]))
-	}
-	require.Equal(t, 1, count(all), "discovery wakes are folded")
-	require.Zero(t, count(b))
-	h.FreePinned(tenant, "q", "other", "a")
-	require.Equal(t, 1, count(all))
-	h.FreePinned(tenant, "", "p", "a")
-	require.Equal(t, 1, count(all), "only the lane is known")
+		for i := range pinned {
+			h.FreePinned(tenant, "q", "p", "a")
+			require.True(t, woken(pinned[i]))
+		}
+		require.Equal(t, 1, count(all), "discovery wakes are folded")
+		require.Zero(t, count(b))
+		h.FreePinned(tenant, "q", "other", "a")
+		require.Equal(t, 1, count(all))
+		h.FreePinned(tenant, "", "p", "a")
+		require.Equal(t, 1, count(all), "only the lane is known")
+	})
 }
 
 func TestSeizeTakesOneThatSuitsWithoutWakingIt(t *testing.T) {
