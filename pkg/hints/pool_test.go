@@ -234,6 +234,8 @@ func TestHintsReachEverybodyElse(t *testing.T) {
 				require.ElementsMatch(t, want, n.received())
 			}
 			require.Empty(t, nodes[0].received(), "nothing comes back")
+			// Hints are counted after they have left.
+			require.Eventually(t, func() bool { return nodes[0].Stats().Sent >= int64(len(want)) }, patience, time.Millisecond)
 			s := nodes[0].Stats()
 			require.Equal(t, int64(len(want)), s.Sent)
 			require.Len(t, s.Peers, 3)
@@ -258,7 +260,9 @@ func TestRolesGetWhatTheyCanUse(t *testing.T) {
 	for _, h := range []hints.Hint{pushed("p", 1), due, flags} {
 		nodes[0].Send(h)
 	}
-	require.Eventually(t, func() bool { return nodes[1].has(flags) && nodes[2].has(flags) }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { // hints come in any order
+		return len(nodes[1].received()) >= 2 && len(nodes[2].received()) >= 3
+	}, patience, time.Millisecond)
 	require.ElementsMatch(t, []hints.Hint{due, flags}, nodes[1].received())
 	require.Len(t, nodes[2].received(), 3, "what a later version needs is not known here")
 

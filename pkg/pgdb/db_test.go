@@ -49,12 +49,12 @@ func busy(t *testing.T, witness *pgdb.DB, application string) string {
 func TestADeadlineCancelsTheStatementOnTheServer(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
-	cfg.ApplicationName, cfg.StatementTimeout = "deadline", 100
+	cfg.ApplicationName, cfg.StatementTimeout = "deadline", 1000 // the statement has to be running by then
 	db, witness := open(t, cfg), pgtest.New(t)
 
 	_, err := get(t.Context(), db, "SELECT pg_sleep(300)::text")
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.ErrorContains(t, err, "get: statement deadline of 100ms")
+	require.ErrorContains(t, err, "get: statement deadline of 1s")
 	var pg *pgconn.PgError
 	require.ErrorAs(t, err, &pg, "the server itself ended the statement")
 	require.Equal(t, "57014", pg.Code)
@@ -198,9 +198,9 @@ func TestAFullPoolTurnsAwayWhoIsTooMany(t *testing.T) {
 func TestAServerThatEndsStatementsKeepsTheSession(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
-	cfg.StatementTimeout, cfg.ServerEnds, cfg.PoolSize = 50, true, 2
+	cfg.StatementTimeout, cfg.ServerEnds, cfg.PoolSize = 1000, true, 2 // the quick statements have to keep it
 	db := open(t, cfg)
-	require.Equal(t, "50ms", mustGet(t, db, "SHOW statement_timeout"))
+	require.Equal(t, "1s", mustGet(t, db, "SHOW statement_timeout"))
 	session := mustGet(t, db, "SELECT pg_backend_pid()::text")
 	_, err := get(t.Context(), db, "SELECT pg_sleep(300)::text")
 	var pg *pgconn.PgError
@@ -381,13 +381,12 @@ func TestWorkOnASessionOfOnesOwn(t *testing.T) {
 			return err
 		})
 	}
-	require.NoError(t, run(t.Context(), "SET statement_timeout = '20ms'"))
-	err = run(t.Context(), "SELECT pg_sleep(300)")
+	err = run(t.Context(), "SET LOCAL statement_timeout = '20ms'; SELECT pg_sleep(300)")
 	require.ErrorContains(t, err, "own work")
 	var pg *pgconn.PgError
 	require.ErrorAs(t, err, &pg)
 	require.Equal(t, "57014", pg.Code)
-	require.NoError(t, run(t.Context(), "SET statement_timeout = 0"), "it is still open")
+	require.NoError(t, run(t.Context(), "SELECT 1"), "it is still open")
 
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()

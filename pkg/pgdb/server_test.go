@@ -97,7 +97,7 @@ func TestTLSAgainstARealServer(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, tc.want, got, name)
 	}
-	cfg.SSLRootCert, cfg.StatementTimeout = ca, 100
+	cfg.SSLRootCert, cfg.StatementTimeout = ca, 1000 // the statement has to be running by then
 	requireCancelled(t, cfg)
 }
 

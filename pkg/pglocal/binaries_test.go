@@ -47,8 +47,9 @@ func TestTheNewestVersionWins(t *testing.T) {
 	require.ErrorContains(t, err, "none is installed")
 }
 
+// Not parallel: a child that another test forks while a script is written has it open
+// for writing until its exec, and such a file cannot be run.
 func TestInstalledIsWhatRuns(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755))
@@ -64,8 +65,8 @@ func TestInstalledIsWhatRuns(t *testing.T) {
 
 // The archive holds three scripts: one that prints a version, and an initdb and
 // a pg_ctl that fail, as the real ones do for root.
+// Not parallel: it too runs what it has just written.
 func TestDownloadedBinariesAreUnpackedAlsoWhenTheirServerCannotRun(t *testing.T) {
-	t.Parallel()
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		t.Skip("the archive's name depends on the platform")
 	}

@@ -106,6 +106,10 @@ func copyFile(t *testing.T, from, to string) string {
 	t.Helper()
 	data, err := os.ReadFile(from)
 	require.NoError(t, err)
+	// A child that is forked meanwhile would have the file open for writing until its exec,
+	// and such a file cannot be run.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	require.NoError(t, os.WriteFile(to, data, 0o755))
 	return to
 }

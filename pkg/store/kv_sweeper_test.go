@@ -192,6 +192,7 @@ func TestKVUsageDoesNotGoBack(t *testing.T) {
 func TestKVUsageSamples(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
+	b.exec(`ALTER TABLE queen.kv SET (autovacuum_enabled = off)`) // it would put the estimates below right
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'k' || g, '1', g FROM generate_series(1, 2000) AS g`)
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'q', 'k' || g, now(), 't', gen_random_uuid(), '\x01' FROM generate_series(1, 1000) AS g`)

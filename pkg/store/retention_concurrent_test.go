@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -244,6 +245,10 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 		group.Go(func() error { return keepHouse(ctx, b.bench, m) })
 	}
 	err := traffic.Wait()
+	// The pushes may have left no lane empty for as long as a round of steps takes.
+	assert.Eventually(t, func() bool {
+		return b.count(`SELECT count(*) FROM queen.retention_history WHERE retention_type = '__partition_deleted__'`) > 0
+	}, 30*time.Second, 5*time.Millisecond, "a lane was cleaned up")
 	stop()
 	require.NoError(t, group.Wait())
 	require.NoError(t, err)
@@ -254,7 +259,6 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	b.one([]any{&stored}, `SELECT coalesce(sum(end_offset - base_offset + 1), 0) FROM queen.log_segments`)
 	b.one([]any{&gone}, `SELECT coalesce(sum(h.messages_deleted), 0) FROM queen.retention_history AS h WHERE h.retention_type = 'retention'`)
 	require.Equal(t, pushed.Load(), stored+gone, "each message is stored, or in the history")
-	require.NotZero(t, b.count(`SELECT count(*) FROM queen.retention_history WHERE retention_type = '__partition_deleted__'`))
 }
 
 // pushUntilStored repeats what failed without being stored.

@@ -62,11 +62,10 @@ func TestALeadersSessionHasLimits(t *testing.T) {
 func TestAStatementThatTakesTooLongCostsNoLeadership(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
-	require.NoError(t, b.m.Run(t.Context(), `SET statement_timeout = '20ms'`))
-	err := b.m.Run(t.Context(), `SELECT pg_sleep(60)`)
+	// The limit ends with the statement: the one that lifted it could run into it too.
+	err := b.m.Run(t.Context(), `SET LOCAL statement_timeout = '20ms'; SELECT pg_sleep(60)`)
 	require.True(t, store.TimedOut(err), "%v", err)
 	require.False(t, store.Locked(err))
-	require.NoError(t, b.m.Run(t.Context(), `SET statement_timeout = '5s'`))
 	_, err = b.m.Plan(t.Context())
 	require.NoError(t, err)
 	got, err := b.session().TryLock(t.Context())

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -37,6 +38,10 @@ func TestArguments(t *testing.T) {
 func actor(t *testing.T, script string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "queen")
+	// A child that is forked meanwhile would have the file open for writing until its exec,
+	// and such a file cannot be run.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\n"+script), 0o700))
 	return path
 }

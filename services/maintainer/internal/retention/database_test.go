@@ -224,7 +224,9 @@ func TestPhasesOnADatabase(t *testing.T) {
 		require.Equal(t, report.Phase(name).Messages, planned.Phase(name).Messages)
 		require.Equal(t, report.Phase(name).Bytes, planned.Phase(name).Bytes)
 	}
-	require.EqualValues(t, 3+2+3, b.count(`SELECT count(*) FROM queen.retention_history`), "one for each step of two segments")
+	// A slow step is followed by smaller ones, so their number is not certain.
+	require.EqualValues(t, 20, b.count(`SELECT max(messages_deleted) FROM queen.retention_history`), "a row for each step of two segments at most")
+	require.EqualValues(t, 80+50, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`))
 
 	b.trace.forget()
 	report = b.once(retention.Config{})

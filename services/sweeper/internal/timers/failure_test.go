@@ -259,6 +259,7 @@ func TestTimersThatCannotBeGivenBackWaitForTheirLease(t *testing.T) {
 func TestAStaleSegmentIsGivenBackAndLeftToOthersForAWhile(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
+		b.db.cost[callFire] = ms // the claim that runs ahead is over before anything is given back
 		b.db.add(3, 0)
 		b.db.set(func(f *fakeDB) {
 			f.fault = func(call string, _ int) error {
