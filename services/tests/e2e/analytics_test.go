@@ -36,7 +36,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	}()
 	defer func() { cancel(); <-gone }()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		assert.Len(c, b.Get(t, "/api/v1/analytics/queue-parked-replicas").Object(t)["series"], 1)
+		assert.NotEmpty(c, b.Get(t, "/api/v1/analytics/queue-parked-replicas").Object(t)["series"]) // a point a minute
 		assert.Equal(c, int64(6), countedOf(t, b.DB, q).PushMessages)
 		assert.Equal(c, int64(5), countedOf(t, b.DB, q).PopMessages)
 		assert.Equal(c, int64(3), countedOf(t, b.DB, q).AckSuccess)

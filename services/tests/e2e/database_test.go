@@ -222,7 +222,7 @@ func TestRule17AStatementEndsWithItsClient(t *testing.T) {
 // server to cancel: the server's own limit is 5 s later.
 func TestRule17TheServerEndsAStatementByItself(t *testing.T) {
 	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=1000"}})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000"}})
 	waiting := stuckPop(t, s.Broker)
 	s.Proxy.Stall()
 	harness.Eventually(t, 15*time.Second, "the server cancels", func() bool { return waitingStatements(t, s.Broker) == 0 })

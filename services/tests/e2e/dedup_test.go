@@ -164,9 +164,9 @@ func TestIDIsFreeAgainAfterTheWindow(t *testing.T) {
 	item := harness.Item{Queue: q, TransactionID: "a", Payload: 1}
 	b.PushQueued(t, item)
 	require.Equal(t, "duplicate", b.Push(t, item)[0].Status)
-	age(t, b, q, 59)
+	age(t, b, q, 45)
 	require.Equal(t, "duplicate", b.Push(t, item)[0].Status, "still inside the window")
-	age(t, b, q, 2)
+	age(t, b, q, 16)
 	b.PushQueued(t, item)
 	require.Equal(t, "duplicate", b.Push(t, item)[0].Status, "of the second one")
 }

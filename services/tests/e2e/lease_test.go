@@ -53,9 +53,9 @@ func TestExtendNeverRefusesABody(t *testing.T) {
 			b, q := shared(t)
 			b.PushEach(t, q, "p", 1)
 			p := b.Pop(t, q, "leaseSeconds=1000")
-			// Leave a moment of the lease, so that the extension decides.
-			b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() + interval '900 milliseconds' WHERE partition_id = $1`, p.PartitionID)
-			before := harness.Value[time.Time](t, b.DB, `SELECT now()`)
+			// Leave less of the lease than is asked for, so that the extension decides.
+			before := harness.Value[time.Time](t, b.DB, `UPDATE queen.log_consumers SET lease_expires_at = now() + $2::interval
+				WHERE partition_id = $1 RETURNING now()`, p.PartitionID, want-time.Millisecond)
 			e := b.Extend(t, p.LeaseID, body)
 			after := harness.Value[time.Time](t, b.DB, `SELECT now()`)
 			require.True(t, e.Success, "%+v", e)

@@ -53,6 +53,16 @@ func (w *parked) answer(t *testing.T) harness.Popped {
 	return w.p
 }
 
+// awaitRegistered waits until a poll has registered its group: only what is pushed
+// after that is new to it.
+func awaitRegistered(t *testing.T, b *harness.Broker, queue, group string) {
+	t.Helper()
+	harness.Eventually(t, 20*time.Second, "the group is registered", func() bool {
+		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT 1 FROM queen.consumer_groups_metadata m
+			JOIN queen.queues q ON q.id = m.queue_id WHERE q.name = $1 AND m.consumer_group = $2)`, queue, group)
+	})
+}
+
 // TestLongPollIsWoken runs on a broker whose parked pops do not look again by
 // themselves for half a minute: only a wake can answer them sooner.
 func TestLongPollIsWoken(t *testing.T) {
@@ -74,6 +84,9 @@ func TestLongPollIsWoken(t *testing.T) {
 			t.Parallel()
 			q := queueName(t)
 			w := park(t.Context(), b, path(q))
+			if route == "group" {
+				awaitRegistered(t, b, q, "g")
+			}
 			w.requireParked(t, 500*time.Millisecond)
 			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 1})
 			soon(t, w, "1")
@@ -82,6 +95,9 @@ func TestLongPollIsWoken(t *testing.T) {
 			t.Parallel()
 			q := queueName(t)
 			w := park(t.Context(), b, path(q))
+			if route == "group" {
+				awaitRegistered(t, b, q, "g")
+			}
 			w.requireParked(t, 500*time.Millisecond)
 			b.Commit(t, tx(push(harness.Item{Queue: q, Partition: "p", Payload: 1})))
 			soon(t, w, "1")
@@ -189,6 +205,7 @@ func TestLongPollFirstContactKeepsItsPlace(t *testing.T) {
 	b, q := shared(t)
 	b.PushEach(t, q, "", 2)
 	w := park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=30000&consumerGroup=g&subscriptionMode=new"))
+	awaitRegistered(t, b, q, "g")
 	w.requireParked(t, 500*time.Millisecond)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "born-later", Payload: "new"})
 	require.Equal(t, []string{`"new"`}, w.answer(t).Payloads())
@@ -272,7 +289,7 @@ func TestGracefulStopWakesParkedPolls(t *testing.T) {
 	} {
 		polls = append(polls, park(t.Context(), b, path))
 	}
-	polls[0].requireParked(t, 500*time.Millisecond)
+	harness.Eventually(t, 20*time.Second, "all of them are parked", func() bool { return b.Metric(t, "queen_pop_parked") == float64(len(polls)) })
 	b.Terminate(t)
 	for _, w := range polls {
 		w.answer(t).RequireEmpty(t)

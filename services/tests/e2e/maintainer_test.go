@@ -62,6 +62,13 @@ func leaderLocks(t *testing.T, db *harness.Database) int {
 		WHERE locktype = 'advisory' AND objid = $1 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, leaderLock)
 }
 
+// awaitNoLeader waits for the lock of a maintainer that was stopped. Where that cut a
+// statement off, the lock goes with the session, which the server ends in its own time.
+func awaitNoLeader(t *testing.T, db *harness.Database) {
+	t.Helper()
+	harness.Eventually(t, 10*time.Second, "the lock is free", func() bool { return leaderLocks(t, db) == 0 })
+}
+
 func TestMaintainerDeletesWhatAConfigureAllows(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
@@ -79,7 +86,7 @@ func TestMaintainerDeletesWhatAConfigureAllows(t *testing.T) {
 	require.Equal(t, 1.0, m.Metric(t, "queen_retention_leader"))
 
 	m.Terminate(t)
-	require.Zero(t, leaderLocks(t, b.DB))
+	awaitNoLeader(t, b.DB)
 	b.PushEach(t, going, "p", 1)
 	require.Len(t, b.Pop(t, going, "").Messages, 1)
 	require.Equal(t, 3, harness.Value[int](t, b.DB, `SELECT p.last_offset FROM queen.log_partitions AS p
@@ -298,7 +305,7 @@ func TestMaintainerStopsInTheMiddleOfAStep(t *testing.T) {
 	began := time.Now()
 	m.Terminate(t)
 	require.Less(t, time.Since(began), 10*time.Second)
-	require.Zero(t, leaderLocks(t, b.DB))
+	awaitNoLeader(t, b.DB)
 	require.NoError(t, tx.Rollback(t.Context()))
 	require.Equal(t, 3, totalMessages(t, b, q))
 }

@@ -89,8 +89,20 @@ func TestPushWaitsOutAShortLock(t *testing.T) {
 		}
 		done <- err
 	}()
-	harness.Eventually(t, 10*time.Second, "the push waits", func() bool { return waitingStatements(t, b) > 0 })
-	harness.Eventually(t, 10*time.Second, "its first try is over", func() bool { return waitingStatements(t, b) == 0 })
+	// The pause between two tries is too short to be seen: they are told apart by when they began.
+	waitsSince := func() *time.Time {
+		return harness.Value[*time.Time](t, b.DB, `SELECT min(query_start) FROM pg_stat_activity
+			WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active'`)
+	}
+	var first *time.Time
+	harness.Eventually(t, 10*time.Second, "the push waits", func() bool {
+		first = waitsSince()
+		return first != nil
+	})
+	harness.Eventually(t, 10*time.Second, "its first try is over", func() bool {
+		since := waitsSince()
+		return since == nil || since.After(*first)
+	})
 	release()
 	require.NoError(t, <-done, "one statement deadline is not the push's")
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "").Payloads(), "stored once")
@@ -123,8 +135,10 @@ func TestCutConnectionsAreSurvived(t *testing.T) {
 		}
 	}
 	<-done
+	// The last cut may have come after the last push, and a pop that meets a cut connection fails.
+	peer := b.Sibling(t)
 	for w := range pushers {
-		got := drain(t, b, harness.PopPartitionPath(q, fmt.Sprint(w), "batch=1000"))
+		got := drain(t, peer, harness.PopPartitionPath(q, fmt.Sprint(w), "batch=1000"))
 		require.Equal(t, numbers(0, each), got, "each once and in order")
 	}
 }

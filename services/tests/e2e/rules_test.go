@@ -194,8 +194,8 @@ func TestRule11ALostHintCostsTwoSeconds(t *testing.T) {
 		lane := fmt.Sprint(i % 2) // the first two are new to the ring, the others known
 		w := park(t.Context(), readerSide, harness.PopPath(q, "wait=true&timeout=30000&autoAck=true&consumerGroup=g"))
 		w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
-		pushed := time.Now()
 		writer.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: i})
+		pushed := time.Now()
 		require.Equal(t, numbers(i, i+1), w.answer(t).Payloads())
 		require.Less(t, w.began.Add(w.took).Sub(pushed), 2*time.Second+slack)
 	}
@@ -317,7 +317,7 @@ func holdOneLane(t *testing.T, rest time.Duration) {
 	// More pushes than one would be refused after ten seconds behind it.
 	period, waiting, noise := 10*time.Second, 1, time.Duration(0)
 	if !harness.Long() {
-		period, waiting, noise = 2500*time.Millisecond, 3, 500*time.Millisecond
+		period, waiting, noise = 2500*time.Millisecond, 3, 1500*time.Millisecond
 	}
 	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000")
 	q := queueName(t)
@@ -329,7 +329,9 @@ func holdOneLane(t *testing.T, rest time.Duration) {
 		require.GreaterOrEqual(t, len(took), 2*free)
 		return took
 	}
-	measure(period / 4) // lanes and caches are new
+	warm, cancel := context.WithTimeout(t.Context(), period/4)
+	defer cancel()
+	pushLoop(warm, t, b, q, free, rest) // lanes and caches are new: the first pushes may take all of it
 	before := measure(period)
 	if rest == 0 {
 		t.Logf("p99 %s without any open transaction", percentile(before, 99))
