@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,6 +45,8 @@ type bundle struct {
 	log    *bytes.Buffer
 	tails  *tails.Cache
 	list   *hotlist.List
+
+	mu     sync.Mutex // pops that are served together tell of their batches at once
 	told   []batch
 	forget bool // remember no batches
 }
@@ -62,6 +65,8 @@ func (b *bundle) Delivered(partition uuid.UUID, group, worker string, end int64,
 	if b.forget {
 		return
 	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.told = append(b.told, batch{partition, group, worker, end, bytes.Clone(hashes), lease})
 }
 
