@@ -98,7 +98,7 @@ func runFake(t *testing.T, f *fakeBroker, more func(*flow)) block {
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
 	short := tinyScale
-	short.Quiet = 300 * time.Millisecond
+	short.Quiet = 2 * time.Second
 	s := &stack{lab: &lab{scale: short}, brokers: []*service{{addr: server.Listener.Addr().String()}}}
 	fl := flow{
 		shape: shape{Queue: "q", Batch: 5, Lanes: 4}, pushers: 2, requests: 20,
@@ -232,6 +232,8 @@ func TestAnAnsweredPopIsNotParked(t *testing.T) {
 		require.NoError(t, conns[i].send(t.Context(), newRequest(http.MethodGet, path, "")))
 		t.Cleanup(conns[i].close)
 	}
+	_, err := conns[1].r.Peek(1) // the answer has come
+	require.NoError(t, err)
 	require.NoError(t, allWaiting(conns[:1]))
 	require.EqualError(t, allWaiting(conns), "1 of 2 pops did not stay parked: answered 429: busy")
 }

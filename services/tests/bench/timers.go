@@ -94,6 +94,11 @@ func (e emptied) each(name string) ([]float64, error) { return growth(e.before, 
 // the instant at which it is due to the time stamp of the last message. The queue must
 // be new.
 func (s *stack) empty(ctx context.Context, queue string, timers int) (e emptied, err error) {
+	// The look just before the backlog is due may come too late to count from.
+	idle, err := s.sweeperMetrics(ctx)
+	if err != nil {
+		return e, err
+	}
 	due, err := s.makeBacklog(ctx, queue, timers)
 	if err != nil {
 		return e, err
@@ -107,7 +112,7 @@ func (s *stack) empty(ctx context.Context, queue string, timers int) (e emptied,
 	if e.before, err = s.sweeperMetrics(ctx); err != nil {
 		return e, err
 	}
-	if err := s.awaitFired(ctx, e.before, timers); err != nil {
+	if err := s.awaitFired(ctx, idle, timers); err != nil {
 		return e, err
 	}
 	after, err := s.usage(ctx)

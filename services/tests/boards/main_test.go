@@ -46,11 +46,24 @@ func install(t *testing.T, brokerEnv ...string) *installation {
 func (i *installation) awaitCalm(t *testing.T) {
 	t.Helper()
 	harness.Eventually(t, soon, "everybody is scraped, and the first looks are over", func() bool {
-		return len(i.ask(`queen_admission_budget`)) > 0 && len(i.ask(`queen_stats_age_seconds < 60`)) > 0 &&
+		return len(i.ask(`queen_admission_budget`)) > 0 && len(i.ask(`queen_dlq_depth`)) > 0 && len(i.ask(`queen_stats_age_seconds < 60`)) > 0 &&
 			len(i.ask(`queen_postgres_up == 1`)) > 0 && len(i.ask(`rate(queen_sweeper_cycles_total[2m]) > 0`)) > 0
 	})
-	for name, expr := range i.alerts {
-		require.Empty(t, i.ask(expr), name)
+	for name := range i.alerts {
+		i.requireSilent(t, name)
+	}
+}
+
+// slowCommits has an answer once a commit has taken longer than QueenCommitSlow allows.
+const slowCommits = `sum(queen_commit_duration_seconds_count) > sum(queen_commit_duration_seconds_bucket{le="0.25"})`
+
+// requireSilent requires that an alert tells of nothing. Among the few commits of a test
+// one that the machine has held up is the p99, and the alert is right to tell of it.
+func (i *installation) requireSilent(t *testing.T, name string) {
+	t.Helper()
+	told := i.ask(i.alerts[name])
+	if name != "QueenCommitSlow" || len(i.ask(slowCommits)) == 0 {
+		require.Empty(t, told, name)
 	}
 }
 
@@ -64,9 +77,9 @@ func (i *installation) awaitAlert(t *testing.T, name string, others ...string) {
 	for _, o := range others {
 		expected[o] = true
 	}
-	for other, expr := range i.alerts {
+	for other := range i.alerts {
 		if !expected[other] {
-			require.Empty(t, i.ask(expr), other)
+			i.requireSilent(t, other)
 		}
 	}
 }

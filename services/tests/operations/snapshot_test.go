@@ -95,6 +95,8 @@ func TestAnOldSnapshotIsFoundAndEnded(t *testing.T) {
 	vacuumed(t, stage.DB, vacuum, false)
 	m.Terminate(t)
 	m.Restart(t)
-	require.Less(t, gauge(t, m, "queen_postgres_oldest_snapshot_seconds"), held)
-	require.Less(t, gauge(t, m, "queen_postgres_longest_idle_transaction_seconds"), idle)
+	// A look may meet a slow statement that is older than the session was.
+	harness.Eventually(t, patience, "the metrics fall", func() bool {
+		return gauge(t, m, "queen_postgres_oldest_snapshot_seconds") < held && gauge(t, m, "queen_postgres_longest_idle_transaction_seconds") < idle
+	})
 }

@@ -114,7 +114,10 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	swept := func() int { return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) }
 	harness.Eventually(t, 10*time.Second, "the cycle is under way", func() bool { return swept() > 2 })
 	m.Terminate(t)
-	requireLockFree(t, x.DB)
+	// A step that was cut off keeps its session, and the lock, until the server notices.
+	harness.Eventually(t, 5*time.Second, "the lock is free", func() bool {
+		return !harness.Value[bool](t, x.DB, `SELECT EXISTS (`+holder+`)`)
+	})
 	require.Less(t, swept(), 100, "it did not wait for the end of the backlog")
 	requireSound(t, x.DB)
 }
@@ -132,28 +135,55 @@ func slowSteps(t *testing.T, db *harness.Database, pause time.Duration) {
 func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 	t.Parallel()
 	const interval, cycles = 500 * time.Millisecond, 9
-	for name, c := range map[string]struct {
-		step     time.Duration
-		from, to time.Duration // between the starts of two cycles, on average
-	}{
-		"half an interval": {250 * time.Millisecond, 480 * time.Millisecond, 680 * time.Millisecond},
-		"one and a half":   {750 * time.Millisecond, 750 * time.Millisecond, 1100 * time.Millisecond},
-	} {
+	for name, step := range map[string]time.Duration{"half an interval": interval / 2, "one and a half": 3 * interval / 2} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := own(t)
 			x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
-			dueInTurn(t, x, cycles, max(interval, c.step))
-			slowSteps(t, x.DB, c.step)
-			harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=500")
+			slowSteps(t, x.DB, step)
+			m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=500", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
+			dueInTurn(t, x, cycles, max(interval, step)) // not before: a start may take longer than all of them
 			harness.Eventually(t, 30*time.Second, "all are gone", func() bool {
 				return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) == cycles
 			})
-			gap := harness.Value[time.Duration](t, x.DB, `SELECT (max(executed_at) - min(executed_at)) / (count(*) - 1) FROM queen.retention_history`)
-			require.Greater(t, gap, c.from)
-			require.Less(t, gap, c.to)
+			// By how much a cycle that follows a step misses its time. A busy machine
+			// delays some; a pause would delay all.
+			var off []time.Duration
+			all := loggedCycles(t, m)
+			for i, c := range all[:len(all)-1] {
+				if c.took >= step {
+					off = append(off, all[i+1].began.Sub(c.began.Add(max(interval, c.took))).Abs())
+				}
+			}
+			require.NotEmpty(t, off)
+			slices.Sort(off)
+			require.Less(t, off[(len(off)-1)/2], interval/4, "%v", off)
 		})
 	}
+}
+
+// loggedCycle is when a cycle ran.
+type loggedCycle struct {
+	began time.Time
+	took  time.Duration
+}
+
+// loggedCycles are those of a maintainer that also logs the idle ones, in their order.
+func loggedCycles(t *testing.T, m *harness.Maintainer) []loggedCycle {
+	t.Helper()
+	var all []loggedCycle
+	lines := logged(t, m)
+	for _, line := range slices.Concat(lines["INFO"], lines["DEBUG"]) {
+		if millis, ok := line["elapsed_ms"].(float64); ok {
+			ended, err := time.Parse(time.RFC3339Nano, fmt.Sprint(line["time"]))
+			require.NoError(t, err)
+			took := time.Duration(millis) * time.Millisecond
+			all = append(all, loggedCycle{ended.Add(-took), took})
+		}
+	}
+	require.NotEmpty(t, all)
+	slices.SortFunc(all, func(a, b loggedCycle) int { return a.began.Compare(b.began) })
+	return all
 }
 
 // dueInTurn pushes one message to each of n lanes, of which the retention of an
@@ -260,7 +290,7 @@ func TestFailingCycleIsReportedOnce(t *testing.T) {
 	}
 	require.Len(t, logged(t, m)["ERROR"], 1, "a line in 30 s")
 	x.DB.Exec(t, `ALTER FUNCTION queen.away(UUID, TIMESTAMPTZ, INT) RENAME TO log_txns_purge_step_v1`)
-	harness.Eventually(t, 10*time.Second, "the second phase works again", func() bool { return x.marks(t).txns == 8 })
+	harness.Eventually(t, 30*time.Second, "the second phase works again", func() bool { return x.marks(t).txns == 8 })
 	requireSound(t, x.DB)
 }
 

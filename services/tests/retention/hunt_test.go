@@ -53,6 +53,7 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	case <-time.After(length):
 	}
 	harness.Eventually(t, time.Minute, "every kind of removal has been met", func() bool { return h.sawEveryKind(t) })
+	harness.Eventually(t, time.Minute, "a lane has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
 	x.stop()
 	x.requireTurns()
 	h.judge(t)
@@ -204,13 +205,17 @@ func (h *hunt) judge(t *testing.T) {
 	h.aged.requireNothingLost(t, h.DB)
 	h.fleeting.requireNothingLost(t, h.DB)
 	requireSound(t, h.DB)
-	again := harness.Value[int](t, h.DB, `SELECT count(*) - count(DISTINCT x.name) FROM public.lanes AS x JOIN queen.queues AS q ON q.id = x.queue_id
-		WHERE q.name = $1`, h.fleeting.queue)
-	t.Logf("%d lanes were removed and made again", again)
-	require.Positive(t, again)
+	t.Logf("%d lanes were removed and made again", h.madeAgain(t))
 	for kind, n := range h.kinds(t) {
 		t.Logf("%s: %d", kind, n)
 	}
+}
+
+// madeAgain counts the lanes that were made after one of their name was removed.
+func (h *hunt) madeAgain(t *testing.T) int {
+	t.Helper()
+	return harness.Value[int](t, h.DB, `SELECT count(*) - count(DISTINCT x.name) FROM public.lanes AS x JOIN queen.queues AS q ON q.id = x.queue_id
+		WHERE q.name = $1`, h.fleeting.queue)
 }
 
 // sawEveryKind waits on a busy machine, too, where sweeps follow each other slowly.
@@ -274,7 +279,10 @@ func TestPushesGoOnWhileTheirLaneIsSwept(t *testing.T) {
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	makeBacklog(t, x, 1, 20000)
 	first := func() int64 { return harness.Value[int64](t, x.DB, `SELECT log_start FROM queen.log_partitions`) }
-	harness.StartMaintainer(t, x.DB)
+	// The sweep begins with the pushes, and has more steps than a slow machine needs for ten.
+	release := hold(t, x.DB)
+	harness.StartMaintainer(t, x.DB, "RETENTION_BATCH_SIZE=100")
+	release()
 	slowest, pushes := time.Duration(0), 0
 	for first() < 20000 {
 		began := time.Now()

@@ -143,8 +143,9 @@ func (x *trio) judge(t *testing.T) {
 
 var (
 	statementLine = regexp.MustCompile(`^(\d+) replica\d LOG:  (?:execute [^:]*|statement): (.*)`)
-	endLine       = regexp.MustCompile(`^(\d+) replica\d LOG:  disconnection:`)
 	stepCall      = regexp.MustCompile(`queen\.log_(retention|txns_purge|evict_max_wait|partition_cleanup)_step_v1`)
+	// A session tells why it ends before its lock goes, and of its disconnection after that.
+	endLine = regexp.MustCompile(`^(\d+) replica\d (?:FATAL:|LOG:  (?:could not receive data|disconnection:))`)
 )
 
 // requireNoOverlap reads the statements of all replicas in the order in which the

@@ -11,6 +11,7 @@ import (
 	"os"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -70,14 +71,23 @@ func queueName(t *testing.T) string {
 	return name[:min(len(name), 80)] + "-" + cryptorand.Text()[:8]
 }
 
-// cycle runs one cycle to its end and answers what it printed.
+// timeUp is what a cycle says of a phase that left work to the next one.
+const timeUp = "its time was up"
+
+// cycle runs one cycle to its end and answers what it printed. Where the machine is so
+// slow that a phase runs out of time, the next cycles do the rest.
 func (c *cell) cycle(t *testing.T, env ...string) string {
 	t.Helper()
 	c.sweep.Lock()
 	defer c.sweep.Unlock()
-	end := runOnce(t, c.DB, env...)
-	require.Zero(t, end.Code, "%+v", end)
-	return end.Stdout
+	printed := ""
+	harness.Eventually(t, time.Minute, "a cycle gets through", func() bool {
+		end := runOnce(t, c.DB, env...)
+		require.Zero(t, end.Code, "%+v", end)
+		printed += end.Stdout
+		return !strings.Contains(end.Stdout, timeUp)
+	})
+	return printed
 }
 
 // runOnce is cycle for a test that expects something else than its success.

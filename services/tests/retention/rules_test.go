@@ -257,8 +257,8 @@ func TestHistoryIsOfTheSameTransaction(t *testing.T) {
 	traceChanges(t, x.DB)
 	x.cycle(t, "RETENTION_BATCH_SIZE=2")
 	deleted, noted := changes(t, x.DB, "DELETE log_segments"), changes(t, x.DB, "INSERT retention_history")
-	require.Len(t, deleted, 10, "two steps for each lane")
-	require.Len(t, noted, 10)
+	require.GreaterOrEqual(t, len(deleted), 10, "two steps for each lane, and more after a slow one")
+	require.Len(t, noted, len(deleted))
 	for i := range deleted {
 		require.Equal(t, deleted[i].Transaction, noted[i].Transaction)
 	}

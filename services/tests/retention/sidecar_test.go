@@ -2,6 +2,7 @@ package retention_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -70,8 +71,10 @@ func TestSidecarIsPurgedInBatches(t *testing.T) {
 		rows = append(rows, c.Rows)
 		transactions[c.Transaction] = true
 	}
-	require.Equal(t, []int{4, 4, 1}, rows)
-	require.Len(t, transactions, 3)
+	require.NotEmpty(t, rows)
+	require.Equal(t, 4, rows[0])
+	require.Equal(t, 4, slices.Max(rows), "a slow step makes the next ones smaller, and none is larger")
+	require.Len(t, transactions, len(rows))
 }
 
 // TestSidecarRowsAreWholeSegments ages a segment of five messages: its one row

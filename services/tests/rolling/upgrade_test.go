@@ -62,7 +62,7 @@ func TestAnOlderVersionBesideANewerSchema(t *testing.T) {
 		})
 		require.Contains(t, why, refusal, name)
 	}
-	require.Contains(t, b.Log(), refusal)
+	harness.Eventually(t, patience, "the broker logs why", func() bool { return strings.Contains(b.Log(), refusal) })
 
 	b.Terminate(t)
 	m.Terminate(t)

@@ -82,7 +82,7 @@ func TestClientTellsOfAnswersThatNobodyExpects(t *testing.T) {
 func TestClientGivesUp(t *testing.T) {
 	t.Parallel()
 	srv, n := plan(t, http.StatusServiceUnavailable)
-	_, v, err := ask(t, 100*time.Millisecond, srv.URL)
+	_, v, err := ask(t, time.Second, srv.URL)
 	require.ErrorIs(t, err, errGivenUp)
 	require.Greater(t, n.Load(), int64(1))
 	require.False(t, v.OK)

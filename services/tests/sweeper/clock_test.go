@@ -68,9 +68,10 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			}
 			doomed := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
 			held := proxy.HoldStatement(fireCall)
+			now = harness.Value[time.Time](t, c.DB, `SELECT clock_timestamp()`)
 			c.promise(t, renamed("leased-", c.backlog(t, 20, 5))...)
 			await(t, held.Caught, "the fire")
-			require.Positive(t, c.claimed(t))
+			require.True(t, harness.Value[time.Time](t, c.DB, `SELECT max(claimed_until) FROM queen.log_timers`).After(now))
 			doomed.Kill()
 			harness.StartSweeper(t, c.DB, shortLease)
 			c.requireOnce(t)

@@ -19,7 +19,7 @@ func TestSweeperKilledBetweenClaimAndFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
+	s := harness.StartSweeper(t, c.DB, through(proxy)...)
 	held := proxy.HoldStatement(fireCall)
 	c.promise(t, c.backlog(t, 60, 6)...)
 	await(t, held.Caught, "the fire")
@@ -27,10 +27,10 @@ func TestSweeperKilledBetweenClaimAndFire(t *testing.T) {
 	require.Positive(t, c.claimed(t))
 	require.Zero(t, c.stored(t))
 	key := harness.Value[string](t, c.DB, `SELECT min(timer_key) FROM queen.log_timers WHERE claim_token IS NOT NULL`)
-	if a := c.Delete(t, timerPath(c.queue, key)); c.claimed(t) > 0 { // the lease may end at any moment
-		require.Equal(t, "too_late", a.Object(t)["status"], a)
-	}
-	harness.StartSweeper(t, c.DB, shortLease)
+	a := c.Delete(t, timerPath(c.queue, key))
+	require.Equal(t, "too_late", a.Object(t)["status"], a)
+	harness.StartSweeper(t, c.DB)
+	c.endLeases(t)
 	c.requireOnce(t)
 }
 
@@ -39,7 +39,7 @@ func TestSweeperKilledBetweenFireAndAnswer(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
-	s := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
+	s := harness.StartSweeper(t, c.DB, through(proxy)...)
 	held := proxy.HoldAnswer(fireCall)
 	c.promise(t, c.backlog(t, 60, 6)...)
 	await(t, held.Caught, "the answer of the fire")
@@ -105,7 +105,7 @@ func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 			c.fired(t)
 			release := holdLanes(t, c)
 			c.promise(t, renamed("again-", c.backlog(t, 60, 4))...)
-			awaitWaiting(t, c)
+			awaitWaiting(t, c, 1)
 			require.NoError(t, stage.Server.Restart(t.Context(), mode))
 			release()
 			c.DB.Pool.Reset()
@@ -126,12 +126,12 @@ func holdLanes(t *testing.T, c *cell) func() {
 	return func() { _ = tx.Rollback(t.Context()) } // the session may be gone
 }
 
-// awaitWaiting waits until a sweeper's fire waits for a lock.
-func awaitWaiting(t *testing.T, c *cell) {
+// awaitWaiting waits until so many fires wait for a lock.
+func awaitWaiting(t *testing.T, c *cell, fires int) {
 	t.Helper()
-	harness.Eventually(t, patience, "the fire waits for a lane", func() bool {
-		return harness.Value[bool](t, c.DB, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()
-			AND wait_event_type = 'Lock' AND query LIKE '%log_timers_fire_v1%')`)
+	harness.Eventually(t, patience, "fires wait for a lock", func() bool {
+		return harness.Value[int](t, c.DB, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
+			AND wait_event_type = 'Lock' AND query LIKE '%log_timers_fire_v1%'`) >= fires
 	})
 }
 

@@ -172,6 +172,12 @@ func (c *cell) claimed(t *testing.T) int {
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL AND claimed_until > clock_timestamp()`)
 }
 
+// endLeases lets the leases of all claims run out now.
+func (c *cell) endLeases(t *testing.T) {
+	t.Helper()
+	c.DB.Exec(t, `UPDATE queen.log_timers SET claimed_until = now() WHERE claim_token IS NOT NULL`)
+}
+
 // stored counts the messages that the lanes of the test's queue have been given.
 func (c *cell) stored(t *testing.T) int {
 	t.Helper()

@@ -24,12 +24,13 @@ func TestStatementsOfASweeper(t *testing.T) {
 	breakLane(t, c.DB, "poison", "22000")
 	c.put(t, "k", 3)
 	c.expire(t, "")
+	c.put(t, "alive", 1) // the timers may be gone before the first rollup
 	c.promise(t, c.backlog(t, 40, 4)...)
 	(&cell{Broker: c.Broker, queue: c.queue}).promise(t, schedule(c.queue, "p", "poison", 0))
 	s := harness.StartSweeper(t, c.DB, append(quickAttempts, "PG_USER=sweeper", "QUEEN_KV_USAGE_EVERY_MS=1000")...)
 	c.requireOnce(t)
 	harness.Eventually(t, patience, "everything was done once", func() bool {
-		return c.keys(t) == 0 && s.Metric(t, "queen_timers_dlq_total") == 1 &&
+		return c.keys(t) == 1 && s.Metric(t, "queen_timers_dlq_total") == 1 &&
 			harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.kv_usage`) == 1
 	})
 	s.Terminate(t)

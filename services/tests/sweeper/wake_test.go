@@ -1,6 +1,7 @@
 package sweeper_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -21,6 +22,8 @@ func TestScheduleWakesASleepingSweeper(t *testing.T) {
 	}})
 	c := newCell(stage.Broker)
 	for i, b := range stage.Each {
+		// The sweeper may know of a broker before the broker knows of it.
+		harness.Eventually(t, patience, "the broker knows the sweeper", func() bool { return b.Metric(t, `queen_mesh_members{role="sweeper"}`) == 1 })
 		one := &cell{Broker: b, queue: fmt.Sprintf("%s-%d", c.queue, i)}
 		popped := park(t, stage.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true&batch=2"))
 		r := one.promise(t, schedule(one.queue, "route", "lane", 0))
@@ -110,7 +113,15 @@ func TestSweepersShareABacklog(t *testing.T) {
 		harness.Eventually(t, patience, "it sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") >= 1500 })
 		all = append(all, s)
 	}
+	// Each reads the switch at a moment of its own: the first must not be done by then.
+	tx, err := c.DB.Pool.Begin(t.Context())
+	require.NoError(t, err)
+	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
+	_, err = tx.Exec(t.Context(), `LOCK TABLE queen.log_segments IN SHARE MODE`)
+	require.NoError(t, err)
 	c.flip(t, `{"timersFire":true}`)
+	awaitWaiting(t, c, len(all))
+	require.NoError(t, tx.Rollback(t.Context()))
 	harness.Eventually(t, patience, "all of them fire", func() bool {
 		for _, s := range all {
 			if metricOf(t, s, `queen_timers_fired_total{result="fired"}`) == 0 && c.pending(t) > 0 {

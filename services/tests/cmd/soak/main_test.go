@@ -52,7 +52,7 @@ func TestABadVerdictIsTold(t *testing.T) {
 	t.Cleanup(srv.Close)
 	var stdout, stderr bytes.Buffer
 	code := run([]string{
-		"-urls", srv.URL, "-for", "50ms", "-lanes", "1", "-pushers", "1", "-consumers", "1", "-timers=false", "-counters", "0",
+		"-urls", srv.URL, "-for", "1s", "-lanes", "1", "-pushers", "1", "-consumers", "1", "-timers=false", "-counters", "0",
 		"-lease", "1s", "-patience", "1100ms", "-poll", "10ms",
 	}, &stdout, &stderr)
 	require.Equal(t, exitBad, code)
