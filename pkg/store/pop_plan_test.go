@@ -45,6 +45,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 			'00000000-0000-0000-0000-000000000001', NULL, NULL)`, 7},
 		{"wildcard", `SELECT blobs FROM queen.log_pop_wildcard_bin_v1('q', 'g5', 10, 60, 'w', TRUE, 1, 'all', '')`, 1},
 		{"delayed", `SELECT blobs FROM queen.log_pop_specific_bin_v1('delayed', 'deep', 'g6', 10, 60, 'w', TRUE, 'all', '')`, 1},
+		{"since a time before everything", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g10', 10, 60, 'w', TRUE, 'all', '2000-01-01')`, 1},
 		{"new, far from the head", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g7', 10, 60, 'w', TRUE, 'new', '')`, 0},
 		{"since a time after everything", `SELECT blobs FROM queen.log_pop_specific_bin_v1('q', 'deep', 'g8', 10, 60, 'w', TRUE, 'all', '2099-01-01')`, 0},
 	}
@@ -91,7 +92,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		SELECT p.id, g * 10, g * 10 + 9, now() - interval '1 hour', $1 FROM queen.log_partitions AS p, generate_series(0, 2999) AS g WHERE p.name LIKE 'deep%'`, blob)
 	b.exec(`UPDATE queen.log_partitions SET last_offset = 29999, last_write_at = now() WHERE name LIKE 'deep%'`)
 	popAll := func(known string) {
-		b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8')`)
+		b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8', 'g10')`)
 		b.exec(`DELETE FROM queen.consumer_watermarks`)
 		for _, p := range pops {
 			before, after := run(p.call)
@@ -107,6 +108,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	popAll("an empty table")
 	b.exec(`ANALYZE queen.log_segments`)
 	popAll("deep lanes")
+	run(fmt.Sprintf(push, "a", "b")) // its plans are made anew, too, while there are few lanes
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, 3000) AS g`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
@@ -120,7 +122,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	b.exec(`ANALYZE queen.log_partitions`)
 	b.exec(`UPDATE queen.log_partitions SET queue_id = (SELECT id FROM queen.queues WHERE name = 'names'), name = 'shallow-' || id
 		WHERE name LIKE 'idle-%' AND queue_id = (SELECT id FROM queen.queues WHERE name = 'q')`)
-	for _, each := range []int{1, 20} {
+	for _, each := range []int{1, 9, 20} {
 		b.exec(`INSERT INTO queen.log_segments
 			SELECT p.id, g, g, now(), '1' FROM generate_series(1, $1::int) AS g, queen.log_partitions AS p
 			WHERE p.name LIKE 'shallow-%' ON CONFLICT DO NOTHING`, each)

@@ -255,6 +255,7 @@ CREATE OR REPLACE FUNCTION queen.log_seed_offset_v1(p_pid UUID, p_log_start BIGI
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE
 SET enable_seqscan = off
+SET enable_bitmapscan = off
 AS $$
 BEGIN
     IF (SELECT s.created_at >= p_at FROM queen.log_segments AS s
