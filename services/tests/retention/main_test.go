@@ -71,21 +71,28 @@ func queueName(t *testing.T) string {
 	return name[:min(len(name), 80)] + "-" + cryptorand.Text()[:8]
 }
 
-// timeUp is what a cycle says of a phase that left work to the next one.
-const timeUp = "its time was up"
+const (
+	// timeUp is what a cycle says of a phase that left work to the next one.
+	timeUp = "its time was up"
+	// leastTime is how long a phase has at least.
+	leastTime = 500 * time.Millisecond
+)
 
 // cycle runs one cycle to its end and answers what it printed. Where the machine is so
-// slow that a phase runs out of time, the next cycles do the rest.
+// slow that a phase runs out of time, another follows.
 func (c *cell) cycle(t *testing.T, env ...string) string {
 	t.Helper()
 	c.sweep.Lock()
 	defer c.sweep.Unlock()
 	printed := ""
 	harness.Eventually(t, time.Minute, "a cycle gets through", func() bool {
+		began := time.Now()
 		end := runOnce(t, c.DB, env...)
 		require.Zero(t, end.Code, "%+v", end)
 		printed += end.Stdout
-		return !strings.Contains(end.Stdout, timeUp)
+		unfinished := strings.Contains(end.Stdout, timeUp)
+		require.False(t, unfinished && time.Since(began) < leastTime, "a phase gave up before its time: %s", end.Stdout)
+		return !unfinished
 	})
 	return printed
 }

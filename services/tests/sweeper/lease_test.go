@@ -19,14 +19,13 @@ func TestLateFireIsStale(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
-	late := harness.StartSweeper(t, c.DB, through(proxy)...)
+	late := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
 	held := proxy.HoldStatement(fireCall)
 	c.promise(t, c.backlog(t, 60, 6)...)
 	await(t, held.Caught, "the fire")
-	claims := c.claimed(t)
+	claims := harness.Value[int](t, c.DB, `SELECT count(claim_token) FROM queen.log_timers`) // their lease may be over already
 	require.Positive(t, claims)
-	harness.StartSweeper(t, c.DB)
-	c.endLeases(t)
+	harness.StartSweeper(t, c.DB, shortLease)
 	c.fired(t)
 	held.Release()
 	harness.Eventually(t, patience, "the late fire is told", func() bool {

@@ -104,12 +104,16 @@ func TestAnEmptyRingCostsNothing(t *testing.T) {
 		b := setupRing(t, pop.Config{})
 		b.known(t)
 		releases := b.exhaust(t) // not even a slot
-		out := b.start(t.Context(), wildcard(query(true, 5*time.Second)))
+		q := query(true, 5*time.Second)
+		q.Batch = 1 // a larger one asks now and then whether the queue wants it held
+		out := b.start(t.Context(), wildcard(q))
+		synctest.Wait()
+		require.EqualValues(t, 1, b.svc.Waiting(), "it is parked, and does not stand in line for a slot")
 		a := <-out
 		require.NoError(t, a.err)
 		require.Nil(t, a.body)
 		require.Equal(t, 5*time.Second, a.took)
-		require.Zero(t, b.store.total()-b.store.count("recent"))
+		require.Equal(t, b.store.total(), b.store.count("recent")+b.store.count("reseed"), "only what all pops share")
 		for _, release := range releases {
 			release()
 		}
