@@ -108,7 +108,7 @@ func TestAnEmptyRingCostsNothing(t *testing.T) {
 		q.Batch = 1 // a larger one asks now and then whether the queue wants it held
 		out := b.start(t.Context(), wildcard(q))
 		synctest.Wait()
-		require.EqualValues(t, 1, b.svc.Waiting(), "it is parked, and does not stand in line for a slot")
+		require.Equal(t, 1, b.svc.Waiting(), "it is parked, and does not stand in line for a slot")
 		a := <-out
 		require.NoError(t, a.err)
 		require.Nil(t, a.body)
