@@ -2,8 +2,6 @@ package wire
 
 import (
 	"bytes"
-	"slices"
-	"strconv"
 
 	"github.com/google/uuid"
 )
@@ -162,62 +160,4 @@ func (p *parser) pushItem(f *pushFields, tx bool) (PushItem, error) {
 		}
 	}
 	return f.item, nil
-}
-
-// PushResult is the verdict on one item.
-type PushResult struct {
-	Index         int
-	MessageID     uuid.UUID
-	TransactionID string
-	QueueName     string
-	Status        string // queued, duplicate, buffered or failed
-	Error         string // why, with failed only
-}
-
-// Statuses of a PushResult.
-const (
-	StatusQueued    = "queued"
-	StatusDuplicate = "duplicate"
-	StatusBuffered  = "buffered"
-	StatusFailed    = "failed"
-)
-
-// pushResultBytes is what an element of an answer takes beside its names.
-const pushResultBytes = 140
-
-// PushResultsSize is about how long the answer of a push is.
-func PushResultsSize(rs []PushResult) int {
-	if len(rs) == 0 {
-		return 2
-	}
-	return 2 + len(rs)*(pushResultBytes+len(rs[0].TransactionID)+len(rs[0].QueueName))
-}
-
-// AppendPushResults renders the answer of a push.
-func AppendPushResults(dst []byte, rs []PushResult) []byte {
-	dst = slices.Grow(dst, PushResultsSize(rs))
-	dst = append(dst, '[')
-	for i := range rs {
-		r := &rs[i]
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = append(dst, `{"index":`...)
-		dst = strconv.AppendInt(dst, int64(r.Index), 10)
-		dst = append(dst, `,"message_id":`...)
-		dst = appendUUID(dst, r.MessageID)
-		dst = append(dst, `,"transaction_id":`...)
-		dst = appendString(dst, r.TransactionID)
-		dst = append(dst, `,"queueName":`...)
-		dst = appendString(dst, r.QueueName)
-		dst = append(dst, `,"status":"`...)
-		dst = append(dst, r.Status...)
-		dst = append(dst, '"')
-		if r.Error != "" {
-			dst = append(dst, `,"error":`...)
-			dst = appendString(dst, r.Error)
-		}
-		dst = append(dst, '}')
-	}
-	return append(dst, ']')
 }

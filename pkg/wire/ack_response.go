@@ -1,0 +1,53 @@
+package wire
+
+import "strconv"
+
+// AckResult is the verdict on one acknowledgement.
+type AckResult struct {
+	Index         int
+	TransactionID string
+	Success       bool
+	Error         string // "" is null
+	LeaseReleased bool
+	DLQ           bool
+	Noop          bool
+}
+
+// ackResultBytes is what most elements of an answer take beside their names.
+const ackResultBytes = 110
+
+// AckResultsSize is about how large the answer gets.
+func AckResultsSize(rs []AckResult) int {
+	if len(rs) == 0 {
+		return 0
+	}
+	return len(rs) * (ackResultBytes + len(rs[0].TransactionID))
+}
+
+// AppendAckResults renders the answer of either ack route.
+func AppendAckResults(dst []byte, rs []AckResult) []byte {
+	dst = append(dst, '[')
+	for i := range rs {
+		r := &rs[i]
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = append(dst, `{"index":`...)
+		dst = strconv.AppendInt(dst, int64(r.Index), 10)
+		dst = append(dst, `,"transactionId":`...)
+		dst = appendString(dst, r.TransactionID)
+		dst = append(dst, `,"success":`...)
+		dst = appendBool(dst, r.Success)
+		dst = append(dst, `,"error":`...)
+		dst = appendOptional(dst, r.Error)
+		dst = append(dst, `,"leaseReleased":`...)
+		dst = appendBool(dst, r.LeaseReleased)
+		dst = append(dst, `,"dlq":`...)
+		dst = appendBool(dst, r.DLQ)
+		if r.Noop {
+			dst = append(dst, `,"noop":true`...)
+		}
+		dst = append(dst, '}')
+	}
+	return append(dst, ']')
+}

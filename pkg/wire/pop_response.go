@@ -1,0 +1,98 @@
+package wire
+
+import (
+	"strconv"
+
+	"github.com/google/uuid"
+)
+
+// PopHeader is what all messages of one answer share.
+type PopHeader struct {
+	Queue             string
+	Partition         string // of the first claimed partition
+	PartitionID       string
+	LeaseID           string // "" under autoAck
+	Group             string
+	PartitionsClaimed int
+}
+
+// PopMessage is one delivered message.
+type PopMessage struct {
+	ID            uuid.UUID
+	TransactionID string
+	TraceID       uuid.UUID
+	HasTrace      bool
+	Data          []byte // JSON, spliced as it is
+	ProducerSub   string // "" is null
+}
+
+// PopTail is what the messages of one stored segment share.
+type PopTail struct {
+	CreatedAt   string
+	PartitionID string
+	Partition   string
+	Attempt     int
+}
+
+// AppendPopStart opens the answer of a pop; messages follow, then AppendPopEnd.
+func AppendPopStart(dst []byte, h PopHeader) []byte {
+	dst = append(dst, `{"success":true,"queue":`...)
+	dst = appendString(dst, h.Queue)
+	dst = append(dst, `,"partition":`...)
+	dst = appendString(dst, h.Partition)
+	dst = append(dst, `,"partitionId":`...)
+	dst = appendString(dst, h.PartitionID)
+	dst = append(dst, `,"leaseId":`...)
+	dst = appendString(dst, h.LeaseID)
+	dst = append(dst, `,"consumerGroup":`...)
+	dst = appendString(dst, h.Group)
+	return append(dst, `,"messages":[`...)
+}
+
+// AppendPopMessage renders one message; all but the first follow a comma. tail is
+// what AppendPopTail made for the messages it belongs to.
+func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte {
+	if !first {
+		dst = append(dst, ',')
+	}
+	dst = append(dst, `{"id":`...)
+	dst = appendUUID(dst, m.ID)
+	dst = append(dst, `,"transactionId":`...)
+	dst = appendString(dst, m.TransactionID)
+	dst = append(dst, `,"traceId":`...)
+	if m.HasTrace {
+		dst = appendUUID(dst, m.TraceID)
+	} else {
+		dst = append(dst, "null"...)
+	}
+	dst = append(dst, `,"data":`...)
+	dst = append(dst, m.Data...)
+	dst = append(dst, `,"producerSub":`...)
+	dst = appendOptional(dst, m.ProducerSub)
+	return append(dst, tail...)
+}
+
+// AppendPopTail renders how the messages of one stored segment end: what they
+// share, and what makes up most of a small one.
+func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
+	dst = append(dst, `,"createdAt":`...)
+	dst = appendString(dst, t.CreatedAt)
+	dst = append(dst, `,"partitionId":`...)
+	dst = appendString(dst, t.PartitionID)
+	dst = append(dst, `,"partition":`...)
+	dst = appendString(dst, t.Partition)
+	dst = append(dst, `,"leaseId":`...)
+	dst = appendString(dst, h.LeaseID)
+	dst = append(dst, `,"consumerGroup":`...)
+	dst = appendString(dst, h.Group)
+	dst = append(dst, `,"deliveryAttempt":`...)
+	dst = strconv.AppendInt(dst, int64(t.Attempt), 10)
+	return append(dst, '}')
+}
+
+// AppendPopEnd closes the answer of a pop.
+func AppendPopEnd(dst []byte, h PopHeader) []byte {
+	dst = append(dst, `],"partitionsClaimed":`...)
+	dst = strconv.AppendInt(dst, int64(h.PartitionsClaimed), 10)
+	return append(dst, '}')
+}

@@ -1,0 +1,55 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// ack handles POST /api/v1/ack.
+func (a *API) ack(c echo.Context) error { return a.settle(c, wire.ParseAck) }
+
+// ackBatch handles POST /api/v1/ack/batch.
+func (a *API) ackBatch(c echo.Context) error { return a.settle(c, wire.ParseAckBatch) }
+
+func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, error)) error {
+	unwatch(c.Request().Context())
+	return a.withItems(c, upkeep, func(b *body) error {
+		req, err := parse(b.bytes())
+		if err != nil {
+			return err
+		}
+		b.haveItems(len(req.Items))
+		describeAck(c.Request().Context(), &req)
+		results, err := a.deps.Ack.Ack(c.Request().Context(), a.tenant(c), req)
+		if err != nil {
+			return err
+		}
+		return a.respondIn(c, http.StatusOK, wire.AckResultsSize(results), func(dst []byte) []byte {
+			return wire.AppendAckResults(dst, results)
+		})
+	})
+}
+
+// extend handles POST /api/v1/lease/:leaseId/extend. Nothing in the body can
+// make it fail, short of its size.
+func (a *API) extend(c echo.Context) error {
+	lease, err := unescape(c.Param("leaseId"), wire.KindLease)
+	if err != nil {
+		return err
+	}
+	return a.withBody(c, func(body []byte) error {
+		seconds := wire.ParseExtend(body)
+		result := wire.ExtendResult{LeaseID: lease}
+		// What cannot be a lease id is an unknown lease, not a bad request.
+		if wire.CheckName(wire.KindLease, lease) == nil {
+			result, err = a.deps.Ack.Extend(c.Request().Context(), a.tenant(c), lease, seconds)
+			if err != nil {
+				return &callError{"renew", err}
+			}
+		}
+		return respond(c, http.StatusOK, wire.AppendExtendResult(nil, result))
+	})
+}

@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/push"
+)
+
+// push handles POST /api/v1/push.
+func (a *API) push(c echo.Context) error {
+	unwatch(c.Request().Context())
+	return a.withItems(c, intake, func(b *body) error {
+		items, err := wire.ParsePush(b.bytes())
+		if err != nil {
+			return err
+		}
+		b.haveItems(len(items))
+		describePush(c.Request().Context(), items)
+		results, err := a.deps.Push.Push(c.Request().Context(), a.tenant(c), a.producer(c), items)
+		status := http.StatusCreated
+		switch {
+		case errors.Is(err, push.ErrHeld):
+			status = http.StatusInternalServerError // there is nowhere else to put them
+		case err != nil:
+			return err
+		default:
+			a.metrics.messages.Add(int64(len(items)))
+		}
+		return a.respondIn(c, status, wire.PushResultsSize(results), func(dst []byte) []byte {
+			return wire.AppendPushResults(dst, results)
+		})
+	})
+}

@@ -1,0 +1,52 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/google/uuid"
+	"github.com/labstack/echo/v4"
+
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// transaction handles POST /api/v1/transaction. Its own failures have the
+// envelope of its answers.
+func (a *API) transaction(c echo.Context) error {
+	return a.withItems(c, intake, func(b *body) error {
+		req, err := wire.ParseTransaction(b.bytes())
+		if err != nil {
+			return refuseTransaction(c, err)
+		}
+		b.haveItems(len(req.Ops))
+		result, err := a.deps.Transaction.Run(c.Request().Context(), a.tenant(c), a.producer(c), req)
+		if err != nil {
+			return refuseTransaction(c, err)
+		}
+		return respond(c, http.StatusOK, wire.AppendTxResponse(nil, result))
+	})
+}
+
+// refuseTransaction answers a request that cannot be served, or whose riders may not
+// be carried out now. Any other error is answered as on every route.
+func refuseTransaction(c echo.Context, err error) error {
+	var malformed *wire.Error
+	var refusal *wire.Refusal
+	var status int
+	var resp wire.TxResponse
+	switch {
+	case errors.As(err, &malformed):
+		status, resp.Reason, resp.Error = malformed.Status, wire.ReasonBadRequest, malformed.Text
+	case errors.As(err, &refusal):
+		status, resp.Reason, resp.Error, resp.Detail = refusal.Status, refusal.Code, refusal.Code, refusal.Detail
+		setRetryAfter(c, refusal)
+	default:
+		return err
+	}
+	id, err := uuid.NewV7()
+	if err != nil {
+		return err
+	}
+	resp.TransactionID = id.String()
+	return respond(c, status, wire.AppendTxResponse(nil, resp))
+}
