@@ -34,8 +34,8 @@
 -- one that reads all of 5,000,000 keys with both indexes (2 GB) 1.6 s, 4.9 s elapsed: once
 -- a minute, the default, that is a tenth of one worker of three at the most.
 --
--- Re-applying is safe: create-only tables, sequence and index, grants that already
--- hold, CREATE OR REPLACE with unchanged signatures.
+-- Re-applying is safe: create-only tables, sequence and index, CREATE OR REPLACE with
+-- unchanged signatures.
 
 -- One row per key, expired ones included until the sweeper takes them. shard is
 -- fixed at 64 for ever; nobody computes it again to compare. There is no index on
@@ -96,9 +96,6 @@ CREATE TABLE IF NOT EXISTS queen.kv_usage (
     autovacuum_vacuum_threshold = 500,
     vacuum_truncate = off
 );
-
-GRANT SELECT, INSERT, UPDATE, DELETE ON queen.kv, queen.kv_quota, queen.kv_usage TO PUBLIC;
-GRANT USAGE ON SEQUENCE queen.kv_version_seq TO PUBLIC;
 
 -- Helpers. Each answers for every input; their parameters have no names, since
 -- their identity is checked as a list of types.

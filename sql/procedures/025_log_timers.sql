@@ -44,9 +44,8 @@
 -- 1,500 bytes (50), 1,710 (70), 1,790 (90), 1,840 (100), the table of a steady 1,500/s
 -- 10 to 12 MB.
 --
--- Re-applying is safe: create-only table and index, grants that already hold, CREATE
--- OR REPLACE; the claim, whose result type is part of what it is, is dropped in the
--- transaction that creates it.
+-- Re-applying is safe: create-only table and index, CREATE OR REPLACE; the claim, whose
+-- result type is part of what it is, is dropped in the transaction that creates it.
 
 -- One row per pending timer; a delivered or cancelled one leaves no trace. The queue
 -- is not looked at before the fire. Every step of a timer's life changes visible_at,
@@ -86,8 +85,6 @@ CREATE TABLE IF NOT EXISTS queen.log_timers (
 -- timers of the same instant cost 70 us for a timer with it, and costs 33 without;
 -- timers of different instants cost the same either way.
 CREATE INDEX IF NOT EXISTS idx_log_timers_visible ON queen.log_timers (shard, visible_at) WITH (deduplicate_items = off);
-
-GRANT SELECT, INSERT, UPDATE, DELETE ON queen.log_timers TO PUBLIC;
 
 -- Requests
 
