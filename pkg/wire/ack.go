@@ -1,5 +1,7 @@
 package wire
 
+import "strconv"
+
 // AckItem is one acknowledgement.
 type AckItem struct {
 	TransactionID string
@@ -8,6 +10,8 @@ type AckItem struct {
 	LeaseID       string // "" acknowledges without a lease
 	Error         string // the consumer's reason
 	Group         string
+	Offset        int64 // with HasOffset: which of several messages with this id is meant
+	HasOffset     bool
 }
 
 // Normalised statuses of an acknowledgement.
@@ -41,6 +45,7 @@ const (
 	bitAckLease
 	bitAckError
 	bitAckGroup
+	bitAckOffset
 )
 
 // ackMember reads a member that an acknowledgement knows. Strings that equal
@@ -59,10 +64,24 @@ func (p *parser) ackMember(a *AckItem, seen *uint, key []byte, last *AckItem) (k
 		a.Error, err = p.prose(seen, bitAckError, "error", last.Error)
 	case "consumerGroup":
 		a.Group, err = p.member(seen, bitAckGroup, KindGroup, last.Group)
+	case "offset":
+		err = p.nullable(seen, bitAckOffset, "offset", func() error { return p.ackOffset(a) })
 	default:
 		return false, nil
 	}
 	return true, err
+}
+
+func (p *parser) ackOffset(a *AckItem) error {
+	value, err := p.raw()
+	if err != nil {
+		return err
+	}
+	if a.Offset, err = strconv.ParseInt(string(value), 10, 64); err != nil || a.Offset < 0 {
+		return p.fail("a whole number from 0 is allowed here, got %s", clip(value))
+	}
+	a.HasOffset = true
+	return nil
 }
 
 // prose reads free text under its key.

@@ -112,6 +112,9 @@ func (u *usual) ackItem(last *AckItem) AckItem {
 			sent := u.name(&seen, bitAckStatus, AckCompleted)
 			u.need(sent != "") // null and "" mean different things
 			item.Status = normaliseStatus(sent)
+		case "offset":
+			u.need(!item.HasOffset)
+			item.Offset, item.HasOffset = u.offset(), true
 		default:
 			u.need(false)
 		}
@@ -208,6 +211,21 @@ func (u *usual) name(seen *uint, bit uint, previous string) string {
 	name := string(text)
 	u.need(standsAsItIs(name))
 	return name
+}
+
+// offset reads a number of digits only, and too few of them to overflow.
+func (u *usual) offset() (n int64) {
+	const maxDigits = 18
+	u.rest = bytes.TrimLeft(u.rest, blanks)
+	end := plainDigits(u.rest, 0)
+	if u.need(end != notPlain && end <= maxDigits && (end == 1 || u.rest[0] != '0')); u.odd {
+		return 0
+	}
+	for _, digit := range u.rest[:end] {
+		n = n*10 + int64(digit-'0')
+	}
+	u.rest = u.rest[end:]
+	return n
 }
 
 func (u *usual) payload(p *parser) []byte {
