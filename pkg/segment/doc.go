@@ -14,7 +14,8 @@
 //	  u16     psub_len, then the producer sub   only with flag 2
 //	  ...     payload, to the end of the body
 //
-// The zstd frame carries its content size and no checksum: PostgreSQL's pages
-// have their own, and the size lets SQL bound a reply without decoding. What would
-// compress badly stands in it uncompressed.
+// The zstd frame carries its content size, which lets SQL bound a response without
+// decoding, and zstd's content checksum, because PostgreSQL's page checksums are often
+// off. Segments of schema generation 5 have no checksum; readers of every generation
+// accept both forms. What would compress badly stands in the frame uncompressed.
 package segment

@@ -78,7 +78,7 @@ func NewPacker(level int) (*Packer, error) {
 
 func newEncoder(level zstd.EncoderLevel, more ...zstd.EOption) (*zstd.Encoder, error) {
 	e, err := zstd.NewWriter(nil, append(more,
-		zstd.WithEncoderLevel(level), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true))...)
+		zstd.WithEncoderLevel(level), zstd.WithEncoderCRC(true), zstd.WithSingleSegment(true))...)
 	if err != nil {
 		return nil, fmt.Errorf("make the zstd encoder: %w", err)
 	}

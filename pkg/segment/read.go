@@ -39,8 +39,8 @@ func NewReader(maxDecoded int) (*Reader, error) {
 // Unpack calls fn for take frames from start on, in order, with each frame's
 // index in the segment. A frame's payload and strings are valid only inside fn.
 // The error is fn's own, or wraps ErrCorrupt or ErrTooLarge; a range that the
-// segment does not have whole is ErrCorrupt. What lies behind the range is not
-// looked at, so damage there costs only the messages there.
+// segment does not have whole is ErrCorrupt. The checksum covers the whole segment.
+// In one that has none, what lies behind the range is not looked at.
 func (r *Reader) Unpack(blob []byte, start, take int, fn func(index int, f Frame) error) error {
 	if start < 0 || take < 0 {
 		return fmt.Errorf("%w: %d frames from %d on are asked for", ErrCorrupt, take, start)

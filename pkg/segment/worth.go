@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"math/bits"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 const (
@@ -127,23 +129,26 @@ func (s *survey) bitsPerByte() float64 {
 const (
 	zstdMagic  = 0xFD2FB528
 	oneSegment = 1 << 5 // the window is the content, and its size is named
+	checksum   = 1 << 2 // the low 32 bits of the content's XXH64 follow the last block
 	lastBlock  = 1
 	blockBytes = 128 << 10 // the most that a block may hold
 	frameHead  = 4 + 1 + 4
+	frameTail  = 4
 )
 
 // store makes the zstd frame that holds raw as it is.
 func store(raw []byte) []byte {
 	blocks := max(1, (len(raw)+blockBytes-1)/blockBytes)
-	dst := make([]byte, 0, frameHead+3*blocks+len(raw))
+	dst := make([]byte, 0, frameHead+3*blocks+len(raw)+frameTail)
+	sum := uint32(xxhash.Sum64(raw)) //nolint:gosec // the format keeps the low half
 	dst = binary.LittleEndian.AppendUint32(dst, zstdMagic)
 	switch n := len(raw); {
 	case n < 1<<8:
-		dst = append(dst, oneSegment, byte(n))
+		dst = append(dst, oneSegment|checksum, byte(n))
 	case n < 1<<16+1<<8:
-		dst = binary.LittleEndian.AppendUint16(append(dst, oneSegment|1<<6), uint16(n-1<<8))
+		dst = binary.LittleEndian.AppendUint16(append(dst, oneSegment|checksum|1<<6), uint16(n-1<<8))
 	default:
-		dst = binary.LittleEndian.AppendUint32(append(dst, oneSegment|2<<6), uint32(n))
+		dst = binary.LittleEndian.AppendUint32(append(dst, oneSegment|checksum|2<<6), uint32(n))
 	}
 	for range blocks {
 		part := raw[:min(len(raw), blockBytes)]
@@ -155,5 +160,5 @@ func store(raw []byte) []byte {
 		dst = append(dst, byte(head), byte(head>>8), byte(head>>16))
 		dst = append(dst, part...)
 	}
-	return dst
+	return binary.LittleEndian.AppendUint32(dst, sum)
 }
