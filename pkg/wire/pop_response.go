@@ -19,6 +19,7 @@ type PopHeader struct {
 // PopMessage is one delivered message.
 type PopMessage struct {
 	ID            uuid.UUID
+	Offset        int64 // in its partition
 	TransactionID string
 	TraceID       uuid.UUID
 	HasTrace      bool
@@ -59,6 +60,8 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 	dst = appendUUID(dst, m.ID)
 	dst = append(dst, `,"transactionId":`...)
 	dst = appendString(dst, m.TransactionID)
+	dst = append(dst, `,"offset":`...)
+	dst = strconv.AppendInt(dst, m.Offset, 10)
 	dst = append(dst, `,"traceId":`...)
 	if m.HasTrace {
 		dst = appendUUID(dst, m.TraceID)
@@ -91,7 +94,34 @@ func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 }
 
 // AppendPopEnd closes the answer of a pop.
-func AppendPopEnd(dst []byte, h PopHeader) []byte {
+func AppendPopEnd(dst []byte, h PopHeader) []byte { return AppendPopEndDamaged(dst, h, nil) }
+
+// CodeSegmentCorrupt names the error of a stored segment that cannot be read.
+const CodeSegmentCorrupt = "segment_corrupt"
+
+// PopDamage is a partition that a pop claimed and could not deliver.
+type PopDamage struct {
+	Partition   string
+	PartitionID string
+	Offset      int64 // of the first message in the damaged segment that was due
+}
+
+// AppendPopEndDamaged closes the response of a pop and lists the partitions that it
+// leaves out, if there are any.
+func AppendPopEndDamaged(dst []byte, h PopHeader, damaged []PopDamage) []byte {
+	for i, d := range damaged {
+		if i == 0 {
+			dst = append(dst, `],"errors":[`...)
+		} else {
+			dst = append(dst, ',')
+		}
+		dst = append(dst, `{"code":"`+CodeSegmentCorrupt+`","partition":`...)
+		dst = appendString(dst, d.Partition)
+		dst = append(dst, `,"partitionId":`...)
+		dst = appendString(dst, d.PartitionID)
+		dst = append(dst, `,"offset":`...)
+		dst = append(strconv.AppendInt(dst, d.Offset, 10), '}')
+	}
 	dst = append(dst, `],"partitionsClaimed":`...)
 	dst = strconv.AppendInt(dst, int64(h.PartitionsClaimed), 10)
 	return append(dst, '}')

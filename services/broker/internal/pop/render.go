@@ -2,6 +2,7 @@ package pop
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -17,7 +18,7 @@ const (
 	messageOverhead = 512
 	// messageBytes is what the wire has of most messages beside payload, transaction
 	// id and names, less what a frame has.
-	messageBytes = 288
+	messageBytes = 304
 	// maxReply bounds one reply, unless its first message alone is larger (design
 	// rule 15).
 	maxReply = 16 << 20
@@ -34,15 +35,18 @@ type rendering struct {
 	message wire.PopMessage
 	tail    []byte // how the messages of the segment at hand end
 	hashes  []byte // of the partition at hand, when they are wanted
+	base    int64  // offset of the first message in the segment at hand
 	count   int    // messages written
 	hash    bool
 }
 
-// write renders one frame. Nothing is allocated for it.
-func (r *rendering) write(_ int, f segment.Frame) error {
+// write renders one frame. Its payload is checked although pushes check theirs: timers
+// of generation 5 and replayed dead letters can store bytes that are not JSON, and one
+// such payload would make the whole response unparsable after every lease.
+func (r *rendering) write(index int, f segment.Frame) error {
 	m := &r.message
-	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, f.Payload
-	m.TraceID, m.HasTrace = f.TraceID, f.HasTrace
+	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
+	m.Offset, m.TraceID, m.HasTrace = r.base+int64(index), f.TraceID, f.HasTrace
 	r.dst = wire.AppendPopMessage(r.dst, r.count == 0, m, r.tail)
 	r.count++
 	if r.hash {
@@ -59,18 +63,30 @@ func (r *rendering) reset() {
 	}
 }
 
+// DamagedError says that a stored segment cannot be read, so that no group can pass it.
+type DamagedError struct {
+	wire.PopDamage
+	cause error
+}
+
+func (e *DamagedError) Error() string {
+	return fmt.Sprintf("partition %q (%s) cannot be read at offset %d: %v; restore the segment, or seek the group past it",
+		e.Partition, e.PartitionID, e.Offset, e.cause)
+}
+
+// Unwrap makes it an ErrFailed.
+func (e *DamagedError) Unwrap() []error { return []error{ErrFailed, e.cause} }
+
 // render writes the reply into p.body, decoding one segment at a time and
 // copying payload bytes as they are. It leaves p.body nil when nothing was
-// claimed.
+// claimed. A damaged partition must not hold up those that were claimed with it: it
+// is left out and listed in the response, and is the error only when no other remains.
 func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	room := p.room(claimed)
 	if room == 0 {
 		return nil
 	}
-	h := wire.PopHeader{
-		Queue: p.req.Queue, Partition: claimed[0].Partition, PartitionID: claimed[0].PartitionID.String(),
-		LeaseID: p.worker, Group: p.req.Query.Group, PartitionsClaimed: len(claimed),
-	}
+	h := wire.PopHeader{Queue: p.req.Queue, LeaseID: p.worker, Group: p.req.Query.Group}
 	if p.req.Query.AutoAck {
 		h.LeaseID = ""
 	}
@@ -80,13 +96,31 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 		p.scratch.Put(r)
 	}()
 	r.hash = p.Registry != nil && !p.req.Query.AutoAck
-	r.dst = wire.AppendPopStart(p.Replies.Get(room), h)
+	r.dst = p.Replies.Get(room)
+	var damaged []wire.PopDamage
+	var failure error
 	for i := range claimed {
-		if err := p.renderPartition(ctx, r, &h, &claimed[i]); err != nil {
+		c, size, count := &claimed[i], len(r.dst), r.count
+		if h.PartitionsClaimed == 0 { // the header names the first partition that is delivered
+			h.Partition, h.PartitionID = c.Partition, c.PartitionID.String()
+			r.dst = wire.AppendPopStart(r.dst, h)
+		}
+		err := p.renderPartition(ctx, r, &h, c)
+		if err == nil {
+			h.PartitionsClaimed++
+			continue
+		}
+		damage, ok := errors.AsType[*DamagedError](err)
+		if !ok {
 			return err
 		}
+		r.dst, r.count = r.dst[:size], count
+		damaged, failure = append(damaged, damage.PopDamage), err
 	}
-	p.body, p.count, p.lanes = wire.AppendPopEnd(r.dst, h), r.count, len(claimed)
+	if h.PartitionsClaimed == 0 {
+		return failure
+	}
+	p.body, p.count, p.lanes = wire.AppendPopEndDamaged(r.dst, h, damaged), r.count, h.PartitionsClaimed
 	return nil
 }
 
@@ -121,13 +155,16 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 	r.hashes = r.hashes[:0]
 	for i := range c.Segments {
 		s := &c.Segments[i]
-		tail.CreatedAt = s.CreatedAt
+		tail.CreatedAt, r.base = s.CreatedAt, s.Base
 		r.tail = wire.AppendPopTail(r.tail[:0], h, &tail)
 		if err := p.unpack(ctx, r, c, s); err != nil {
 			// The lane cannot move past this segment: say where it is.
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyQueue, p.req.Queue),
 				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, tail.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
+			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) {
+				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: tail.PartitionID, Offset: s.Base + int64(s.Start)}, err}
+			}
 			return fmt.Errorf("%w: %w", ErrFailed, err)
 		}
 	}

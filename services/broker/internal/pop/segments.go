@@ -2,6 +2,7 @@ package pop
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -211,7 +212,7 @@ func (p *poll) fetch(ctx context.Context, c *store.Popped, s *store.PoppedSegmen
 		return err
 	}
 	if !found || stored.Base != s.Base || stored.CreatedAt.UTC().Format(createdAt) != s.CreatedAt {
-		return fmt.Errorf("%w: it is no longer stored", segment.ErrCorrupt)
+		return errors.New("the segment is no longer stored")
 	}
 	s.Blob = stored.Blob
 	return nil
