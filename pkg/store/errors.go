@@ -93,3 +93,6 @@ func Locked(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code == "55P03"
 }
+
+// NotSent reports whether a call failed on its connection before any of it was sent.
+func NotSent(err error) bool { return pgconn.SafeToRetry(err) }

@@ -15,6 +15,7 @@ type PushResult struct {
 	QueueName     string
 	Status        string // queued, duplicate, buffered or failed
 	Error         string // why, with failed only
+	Detail        string // the cause in words, when it lies with the database
 }
 
 // Statuses of a PushResult.
@@ -33,7 +34,7 @@ func PushResultsSize(rs []PushResult) int {
 	if len(rs) == 0 {
 		return 2
 	}
-	return 2 + len(rs)*(pushResultBytes+len(rs[0].TransactionID)+len(rs[0].QueueName))
+	return 2 + len(rs)*(pushResultBytes+len(rs[0].TransactionID)+len(rs[0].QueueName)+len(rs[0].Error)+len(rs[0].Detail))
 }
 
 // AppendPushResults renders the answer of a push.
@@ -59,6 +60,10 @@ func AppendPushResults(dst []byte, rs []PushResult) []byte {
 		if r.Error != "" {
 			dst = append(dst, `,"error":`...)
 			dst = appendString(dst, r.Error)
+		}
+		if r.Detail != "" {
+			dst = append(dst, `,"detail":`...)
+			dst = appendString(dst, r.Detail)
 		}
 		dst = append(dst, '}')
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"github.com/queenmq/queen/pkg/socket"
 	"github.com/queenmq/queen/services/broker/internal/fastpath"
 )
@@ -152,6 +154,20 @@ func unwatch(ctx context.Context) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.unwatched = true
+	}
+}
+
+// outliveClient keeps a request that changes something running when its client closes
+// the connection. The server cannot tell a client that has left from one that closed
+// only its sending half and waits for the response. Reads and pops are given up, since
+// a pop would lease messages to nobody.
+func outliveClient(c echo.Context) {
+	switch r := c.Request(); {
+	case r.Method == http.MethodGet, r.Method == http.MethodHead:
+	case c.Path() == pushPath, c.Path() == ackPath, c.Path() == ackBatchPath:
+		// These call unwatch, which has the same effect without copying the request.
+	default:
+		c.SetRequest(r.WithContext(context.WithoutCancel(r.Context())))
 	}
 }
 

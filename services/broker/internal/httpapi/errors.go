@@ -12,12 +12,14 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/errtext"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 	"github.com/queenmq/queen/services/broker/internal/transact"
 )
 
-// statusClientGone is what logs and metrics show for a request whose client did
-// not wait for the answer. Nobody receives it.
+// statusClientGone is the status of a request that was given up because its client
+// closed the connection. The response is still written: a client that closed only its
+// sending half reads on, and would otherwise get the empty 200 of net/http.
 const statusClientGone = 499
 
 var (
@@ -41,8 +43,23 @@ type failure struct {
 	status int
 	text   string // goes into {"error": text}
 	code   string // goes into "code", mostly empty
+	detail string // goes into "detail", mostly empty
 	// refusal is what the families of keys, timers and switches answer instead.
 	refusal *wire.Refusal
+}
+
+// retryLater reports whether the response carries Retry-After.
+func (f failure) retryLater() bool {
+	return f.status == http.StatusTooManyRequests || f.status == http.StatusServiceUnavailable
+}
+
+// databaseFailure is 503 during an outage of the database, and 500 otherwise.
+func databaseFailure(text string, err error) failure {
+	f := failure{status: http.StatusInternalServerError, text: text, detail: errtext.Detail(err)}
+	if errtext.Outage(err) {
+		f.status = http.StatusServiceUnavailable
+	}
+	return f
 }
 
 // failureOf is the one table from errors to statuses.
@@ -50,6 +67,7 @@ func failureOf(ctx context.Context, err error) failure {
 	var wireErr *wire.Error
 	var refusal *wire.Refusal
 	var call *callError
+	var damaged *pop.DamagedError
 	var asked *store.BrowseRefused
 	switch {
 	case errors.As(err, &refusal) && (ctx.Err() == nil || refusal.Status < http.StatusInternalServerError):
@@ -75,15 +93,17 @@ func failureOf(ctx context.Context, err error) failure {
 	case errors.Is(err, errFraming): // only the client and its line have a part in reading
 		return failure{status: http.StatusBadRequest, text: "bad body: " + errFraming.Error()}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
-		return failure{status: http.StatusInternalServerError, text: "pool"}
+		return failure{status: http.StatusServiceUnavailable, text: errtext.Pool, detail: errtext.Detail(err)}
+	case errors.As(err, &damaged):
+		return failure{status: http.StatusInternalServerError, text: pop.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
 	case errors.Is(err, pop.ErrFailed):
-		return failure{status: http.StatusInternalServerError, text: pop.ErrFailed.Error()}
+		return databaseFailure(pop.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrFailed):
-		return failure{status: http.StatusInternalServerError, text: transact.ErrFailed.Error()}
+		return databaseFailure(transact.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrUnknown):
-		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error()}
+		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error(), detail: errtext.Detail(err)}
 	case errors.As(err, &call):
-		return failure{status: http.StatusInternalServerError, text: call.Error()}
+		return databaseFailure(call.Error(), err)
 	}
 	return failure{status: http.StatusInternalServerError, text: "internal error"}
 }

@@ -64,6 +64,7 @@ func (a *API) guarded(c echo.Context, next echo.HandlerFunc) (err error) {
 	if c.Request().Method == http.MethodOptions && c.Get(echo.ContextKeyHeaderAllow) != nil {
 		return errMethod // the router would answer it by itself
 	}
+	outliveClient(c)
 	return next(c)
 }
 

@@ -25,6 +25,8 @@ func (a *API) push(c echo.Context) error {
 		switch {
 		case errors.Is(err, push.ErrHeld):
 			status = http.StatusInternalServerError // there is nowhere else to put them
+		case errors.Is(err, push.ErrUnavailable):
+			status = unavailable(c)
 		case err != nil:
 			return err
 		default:

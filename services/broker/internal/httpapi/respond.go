@@ -14,7 +14,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/logging"
-	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 	"github.com/queenmq/queen/services/broker/internal/pop"
@@ -61,6 +60,13 @@ func nothing(c echo.Context) error {
 	return c.NoContent(http.StatusNoContent)
 }
 
+// unavailable sets Retry-After and returns the status of a response whose items all
+// failed for want of the database.
+func unavailable(c echo.Context) int {
+	c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
+	return http.StatusServiceUnavailable
+}
+
 // answerPatience is how long a client may pause while it takes an answer, beyond
 // what a slow line needs.
 const answerPatience = 30 * time.Second
@@ -73,8 +79,9 @@ func expectWrite(c echo.Context, size int) {
 }
 
 type errorBody struct {
-	Error string `json:"error"`
-	Code  string `json:"code,omitempty"`
+	Error  string `json:"error"`
+	Code   string `json:"code,omitempty"`
+	Detail string `json:"detail,omitempty"`
 }
 
 // fail answers an error and logs it where an operator has to know.
@@ -85,11 +92,6 @@ func (a *API) fail(c echo.Context, err error) {
 	if c.Response().Committed {
 		return
 	}
-	if f.status == statusClientGone {
-		c.Response().Status = statusClientGone // for logs and metrics
-		c.Response().Committed = true
-		return
-	}
 	switch {
 	case f.refusal != nil:
 		refuse(c, f.refusal)
@@ -97,9 +99,9 @@ func (a *API) fail(c echo.Context, err error) {
 	case f.status == http.StatusMethodNotAllowed:
 		allow, _ := c.Get(echo.ContextKeyHeaderAllow).(string)
 		c.Response().Header().Set(echo.HeaderAllow, strings.TrimPrefix(allow, allowPrefix))
-	case f.status == http.StatusTooManyRequests:
+	case f.retryLater():
 		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
-	case f.status == http.StatusRequestTimeout:
+	case f.status == http.StatusRequestTimeout, f.status == statusClientGone:
 		c.Response().Header().Set(echo.HeaderConnection, "close")
 	}
 	_ = respond(c, f.status, errorJSON(f))
@@ -128,7 +130,7 @@ const headerTimersHint = "x-queen-timers-hint"
 func retryAfter() string { return strconv.Itoa(int(admission.RetryAfter / time.Second)) }
 
 func errorJSON(f failure) []byte {
-	body, err := json.Marshal(errorBody{Error: f.text, Code: f.code})
+	body, err := json.Marshal(errorBody{Error: f.text, Code: f.code, Detail: f.detail})
 	if err != nil { // strings always encode
 		return []byte(`{"error":"internal error"}`)
 	}
@@ -179,7 +181,7 @@ func (a *API) logFailure(ctx context.Context, method, route string, place func()
 		}
 		return
 	}
-	if errors.Is(err, pgdb.ErrPool) || errors.Is(err, pop.ErrPool) || errors.Is(err, pop.ErrFailed) {
+	if f.status == http.StatusServiceUnavailable || errors.Is(err, pop.ErrFailed) {
 		a.outage.Do(line)
 		return
 	}

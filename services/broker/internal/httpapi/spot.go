@@ -112,7 +112,7 @@ func (s *spot) outcome() (status int, body []byte, extra string) {
 			return statusClientGone, nil, ""
 		}
 		s.lot.api.logFailure(ctx, http.MethodGet, s.route, s.place, f, s.err)
-		if f.status == http.StatusTooManyRequests {
+		if f.retryLater() {
 			extra = echo.HeaderRetryAfter + ": " + retryAfter() + "\r\n"
 		}
 		return f.status, errorJSON(f), extra

@@ -51,11 +51,12 @@ func (r *request) collect(parts []fusion.Part) {
 			out, res := &parts[i].Messages[m], &r.results[n]
 			switch out.Outcome {
 			case fusion.Queued:
-				res.Status = wire.StatusQueued
+				res.Status, r.stored = wire.StatusQueued, true
 			case fusion.Duplicate:
-				res.Status, res.MessageID = wire.StatusDuplicate, out.Original
+				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 			default:
-				res.Status, res.Error = wire.StatusFailed, errtext.Of(out.Err)
+				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.Detail(out.Err)
+				r.outage = r.outage || errtext.Unavailable(out.Err)
 				r.broken = r.broken || !errors.Is(out.Err, fusion.ErrOverloaded)
 			}
 		}

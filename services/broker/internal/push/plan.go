@@ -21,6 +21,8 @@ type request struct {
 	follows []int32 // index of the first item with the same id in the same lane, or leader
 	groups  []group
 	broken  bool // the database failed some of it
+	stored  bool // some item is in the log, by this request or an earlier one
+	outage  bool // some item failed because the database was unavailable
 }
 
 // group is the part of a request that goes to one lane.
@@ -160,7 +162,7 @@ func (r *request) settleFollowers() {
 			continue
 		}
 		res, from := &r.results[i], &r.results[first]
-		res.MessageID, res.Status, res.Error = from.MessageID, from.Status, from.Error
+		res.MessageID, res.Status, res.Error, res.Detail = from.MessageID, from.Status, from.Error, from.Detail
 		if from.Status == wire.StatusQueued {
 			res.Status = wire.StatusDuplicate
 		}

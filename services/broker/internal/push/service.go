@@ -24,6 +24,10 @@ var ErrOverloaded = admission.ErrOverloaded
 // its result, and none is stored.
 var ErrHeld = errors.New("push maintenance is on")
 
+// ErrUnavailable says that no item is known to be stored, because the database was
+// unavailable. Every item has its result.
+var ErrUnavailable = errors.New("the database is unavailable")
+
 // heldText tells the client of an item why.
 const heldText = "push maintenance is on and this broker has no disk spool: nothing was stored"
 
@@ -68,7 +72,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 // request order. It returns when every item has its verdict, and never while
 // payload bytes are still being read: a client that leaves after admission does
 // not stop its messages half way. An error (ErrOverloaded, or the context's)
-// means that nothing was stored; with ErrHeld there are results all the same.
+// means that nothing was stored; with ErrHeld and ErrUnavailable there are results.
 func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
@@ -94,6 +98,9 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	r.settleFollowers()
 	s.metrics.results(r.results)
 	r.count()
+	if r.outage && !r.stored {
+		return r.results, ErrUnavailable
+	}
 	return r.results, nil
 }
 
