@@ -9,12 +9,18 @@ type AckResult struct {
 	Success       bool
 	Error         string // "" is null
 	LeaseReleased bool
-	DLQ           bool
+	DLQ           bool // this item's message was filed as a dead letter
 	Noop          bool
+	// Unapplied marks an accepted item that had no effect: its message is delivered again.
+	Unapplied bool
+	// Detail gives the cause of Error in words; "" is left out.
+	Detail string
 }
 
+const unappliedMember = `,"applied":false`
+
 // ackResultBytes is what most elements of an answer take beside their names.
-const ackResultBytes = 110
+const ackResultBytes = 124
 
 // AckResultsSize is about how large the answer gets.
 func AckResultsSize(rs []AckResult) int {
@@ -44,8 +50,14 @@ func AppendAckResults(dst []byte, rs []AckResult) []byte {
 		dst = appendBool(dst, r.LeaseReleased)
 		dst = append(dst, `,"dlq":`...)
 		dst = appendBool(dst, r.DLQ)
-		if r.Noop {
-			dst = append(dst, `,"noop":true`...)
+		dst = append(dst, `,"noop":`...)
+		dst = appendBool(dst, r.Noop)
+		if r.Unapplied {
+			dst = append(dst, unappliedMember...)
+		}
+		if r.Detail != "" {
+			dst = append(dst, `,"detail":`...)
+			dst = appendString(dst, r.Detail)
 		}
 		dst = append(dst, '}')
 	}

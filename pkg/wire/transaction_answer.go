@@ -18,6 +18,7 @@ type TxResult struct {
 	QueueName     string    // push
 	Duplicate     bool      // push: repeats an earlier item of the bundle
 	DLQ           bool      // ack: the message was dead-lettered
+	Unapplied     bool      // ack: it had no effect, and the message is delivered again
 }
 
 // TxResponse is the answer of a transaction. What comes after Success is for one
@@ -116,7 +117,11 @@ func appendTxResult(dst []byte, i int, r *TxResult) []byte {
 		dst = append(dst, `,"type":"ack","success":true,"transactionId":`...)
 		dst = appendString(dst, r.TransactionID)
 		dst = append(dst, `,"error":null,"dlq":`...)
-		return append(appendBool(dst, r.DLQ), '}')
+		dst = appendBool(dst, r.DLQ)
+		if r.Unapplied {
+			dst = append(dst, unappliedMember...)
+		}
+		return append(dst, '}')
 	}
 	dst = append(dst, `,"type":"push","success":true,"transactionId":`...)
 	dst = appendString(dst, r.TransactionID)

@@ -64,9 +64,8 @@ func TestAckAnswersTheDocumentedShape(t *testing.T) {
 	require.Equal(t, http.StatusOK, a.Status)
 	items := a.Objects(t)
 	require.Len(t, items, 1)
-	delete(items[0], "noop") // may be left out where it does not apply
 	require.Equal(t, map[string]any{"index": 0.0, "transactionId": m.TransactionID, "success": true, "error": nil,
-		"leaseReleased": false, "dlq": false}, items[0])
+		"leaseReleased": false, "dlq": false, "noop": false}, items[0])
 
 	a = b.Post(t, "/api/v1/ack/batch", `{"acknowledgments":[]}`)
 	require.Equal(t, http.StatusOK, a.Status)

@@ -3,6 +3,7 @@ package ack
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -28,6 +29,10 @@ import (
 
 // ErrOverloaded refuses a request that changed nothing.
 var ErrOverloaded = admission.ErrOverloaded
+
+// ErrUnavailable comes with the results of a request that did not reach the database
+// and settled no item.
+var ErrUnavailable = errors.New("database unavailable")
 
 // DeadlineDefault is how long a request keeps trying.
 const DeadlineDefault = 10 * time.Second
