@@ -253,14 +253,34 @@ AS $$
     END
 $$;
 
--- A put without its expectation.
+-- The size of a value: the bytes of its compact JSON text, with numbers written out
+-- in full as they are returned. jsonb prints a blank behind every comma and colon;
+-- those blanks are the ones outside strings. Once escaped backslashes and quotes are
+-- removed, every other piece between quotes is outside a string.
+CREATE OR REPLACE FUNCTION queen.kv_value_size_v1(p_value JSONB)
+RETURNS BIGINT
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE
+AS $$
+DECLARE
+    v_text TEXT := p_value::TEXT;
+BEGIN
+    RETURN octet_length(v_text) - (
+        SELECT sum(octet_length(s.piece) - octet_length(replace(s.piece, ' ', '')))
+        FROM string_to_table(replace(replace(v_text, chr(92) || chr(92), ''), chr(92) || '"', ''), '"') WITH ORDINALITY AS s (piece, ord)
+        WHERE s.ord % 2 = 1);
+END
+$$;
+
+-- A put without its expectation. Only a value that is too long with its blanks is
+-- measured without them.
 CREATE OR REPLACE FUNCTION queen.kv_put_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
     SELECT CASE
         WHEN NOT p_op ? 'value' THEN 'kv_bad_request value is missing; null is a value'
-        WHEN octet_length((p_op -> 'value')::TEXT) > 65536 THEN 'kv_value_too_large a value has at most 65536 bytes as JSON text'
+        WHEN octet_length((p_op -> 'value')::TEXT) <= 65536 THEN NULL
+        WHEN queen.kv_value_size_v1(p_op -> 'value') > 65536 THEN 'kv_value_too_large a value has at most 65536 bytes as JSON text'
     END
 $$;
 
@@ -800,7 +820,7 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
     SELECT CASE p_op ->> 'op'
         WHEN 'putIfAbsent' THEN TRUE
-        WHEN 'put' THEN NOT p_op ? 'expect' OR p_op -> 'expect' = '0'
+        WHEN 'put' THEN NOT p_op ? '_if' AND (NOT p_op ? 'expect' OR p_op -> 'expect' = '0')
         WHEN 'incr' THEN queen.kv_bounded_v1(p_op, 0) IS TRUE
         ELSE FALSE END
 $$;
@@ -853,6 +873,43 @@ BEGIN
 END
 $$;
 
+-- A put or delete under If-Match or If-None-Match. The broker adds the member "_if":
+-- the key's version must be in the array "only", if there is one, and must not be in
+-- the array "not". An absent or expired key has version 0. When the condition is
+-- false, the reason is "condition", also for a required write.
+CREATE OR REPLACE FUNCTION queen.kv_write_if_v1(p_tenant UUID, p_op JSONB, p_index INT, p_now TIMESTAMPTZ)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_version BIGINT;
+    v_out     JSONB;
+BEGIN
+    LOOP
+        SELECT k.version INTO v_version
+        FROM queen.kv AS k
+        WHERE k.tenant_id = p_tenant AND k.namespace = p_op ->> 'ns' AND k.key = p_op ->> 'key'
+          AND queen.kv_live_v1(k.expires_at, p_now)
+        FOR UPDATE;
+        v_version := COALESCE(v_version, 0);
+        IF NOT (p_op #> '{_if,only}') @> to_jsonb(v_version) OR (p_op #> '{_if,not}') @> to_jsonb(v_version) THEN
+            RETURN queen.kv_refuse_v1(p_op - 'required', p_index, 'condition', NULL, v_version);
+        ELSIF v_version > 0 OR p_op -> 'expect' > '0' THEN
+            RETURN queen.kv_write_v1(p_tenant, p_op - '_if', p_index, p_now);
+        ELSIF p_op ->> 'op' = 'delete' THEN
+            RETURN CASE WHEN p_op ? 'expect' THEN queen.kv_applied_v1(p_op, p_index, NULL, 0)
+                ELSE queen.kv_refuse_v1(p_op, p_index, 'absent', NULL, 0) END;
+        END IF;
+        -- There is no row to lock. If another writer creates the key first, this put
+        -- locks that row and the next pass checks the condition against it.
+        v_out := queen.kv_put_v1(p_tenant, (p_op - 'required') || '{"expect":0}', p_index, p_now);
+        IF v_out -> 'applied' = 'true' THEN
+            RETURN v_out;
+        END IF;
+    END LOOP;
+END
+$$;
+
 -- One write, by the statements of its own.
 CREATE OR REPLACE FUNCTION queen.kv_write_v1(p_tenant UUID, p_op JSONB, p_index INT, p_now TIMESTAMPTZ)
 RETURNS JSONB
@@ -861,6 +918,8 @@ AS $$
 BEGIN
     IF p_op ->> 'op' = 'incr' THEN
         RETURN queen.kv_incr_v1(p_tenant, p_op, p_index, p_now);
+    ELSIF p_op ? '_if' AND p_op ->> 'op' <> 'putIfAbsent' THEN
+        RETURN queen.kv_write_if_v1(p_tenant, p_op, p_index, p_now);
     ELSIF p_op ->> 'op' = 'delete' THEN
         RETURN queen.kv_delete_v1(p_tenant, p_op, p_index, p_now);
     END IF;
@@ -1051,7 +1110,7 @@ BEGIN
         IF v_fault IS NULL THEN
             RETURN jsonb_build_array(queen.kv_incr_v1(p_tenant, v_op, 0, COALESCE(p_now, now())));
         END IF;
-    ELSIF v_op ->> 'op' IN ('put', 'putIfAbsent') THEN
+    ELSIF v_op ->> 'op' IN ('put', 'putIfAbsent') AND NOT v_op ? '_if' THEN
         v_fault := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op),
             queen.kv_expiry_fault_v1(v_op), queen.kv_put_fault_v1(v_op), queen.kv_expect_fault_v1(v_op), queen.kv_required_fault_v1(v_op));
         IF v_fault IS NULL THEN

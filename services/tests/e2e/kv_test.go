@@ -470,9 +470,6 @@ func TestKVClientPathBodies(t *testing.T) {
 	for method, body := range map[string]string{"GET": "", "PUT": `{"value":2,"forever":true}`, "DELETE": ""} {
 		requireRefusal(t, call(method, "k?consistency=strong", body), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
 	}
-	a, err := b.Call(t.Context(), "PUT", kvPath+"/"+ns+"/k", []byte(`{"value":2,"forever":true}`), "Content-Type", "application/json", "If-Match", `"0"`)
-	require.NoError(t, err)
-	require.Equal(t, true, a.Object(t)["applied"], "If-Match is not read: %s", a)
 }
 
 // requireRefusal requires the envelope of the families of keys and timers.

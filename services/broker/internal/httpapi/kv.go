@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strconv"
 	"unicode/utf8"
 
 	"github.com/labstack/echo/v4"
@@ -21,12 +20,16 @@ const (
 	reasonFieldInPath = "kv_field_in_path"
 	reasonNamespace   = "kv_bad_namespace"
 	reasonKey         = "kv_bad_key"
+	reasonCondition   = "kv_bad_condition"
 	reasonBodySize    = "kv_body_too_large"
 	reasonBodiesBusy  = "kv_bodies_in_flight"
 )
 
 // kvBatch handles POST /api/v1/kv.
 func (a *API) kvBatch(c echo.Context) error {
+	if problem := unsupportedCondition(c); problem != "" {
+		return badKV(reasonCondition, problem+`; use "expect" in an operation`)
+	}
 	return a.withKVBody(c, func(body []byte) error {
 		ops, err := wire.ParseOperations(body)
 		if err != nil {
@@ -46,50 +49,73 @@ func (a *API) kvBatch(c echo.Context) error {
 }
 
 // kvGet handles GET /api/v1/kv/:ns/*key.
-func (a *API) kvGet(c echo.Context) error { return a.kvOne(c, "get", nil) }
-
-// kvPut handles PUT /api/v1/kv/:ns/*key.
-func (a *API) kvPut(c echo.Context) error {
-	return a.withKVBody(c, func(body []byte) error {
-		members, err := wire.ParseKVPut(body)
-		if err != nil {
-			return badKVBody(err)
-		}
-		return a.kvOne(c, "put", members)
-	})
-}
-
-// kvDelete handles DELETE /api/v1/kv/:ns/*key.
-func (a *API) kvDelete(c echo.Context) error {
-	return a.withKVBody(c, func(body []byte) error {
-		members, err := wire.ParseKVDelete(body)
-		if err != nil {
-			return badKVBody(err)
-		}
-		return a.kvOne(c, "delete", members)
-	})
-}
-
-// kvOne carries out one operation on the key of the path, and answers the element
-// of its result.
-func (a *API) kvOne(c echo.Context, op string, members []byte) error {
-	namespace, key, err := kvNames(c)
+func (a *API) kvGet(c echo.Context) error {
+	cond, err := keyConditionOf(c)
 	if err != nil {
 		return err
 	}
-	ops := wire.AppendKVOperation(nil, op, namespace, key, members)
-	answer, err := a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), ops)
-	switch {
-	case err != nil:
+	answer, err := a.kvOne(c, "get", nil)
+	if err != nil {
 		return err
-	case answer.Lost != nil:
-		return respond(c, http.StatusOK, wire.AppendKVLost(nil, *answer.Lost))
 	}
 	element := only(answer.Results)
-	if op == "get" {
-		setETag(c, element)
+	version := keyResultOf(element).Version
+	setETag(c, version)
+	switch {
+	case !cond.matchHolds(version):
+		return cond.failure(version)
+	case !cond.noneMatchHolds(version):
+		expectWrite(c, 0)
+		return c.NoContent(http.StatusNotModified)
 	}
 	return respond(c, http.StatusOK, element)
+}
+
+// kvPut handles PUT /api/v1/kv/:ns/*key.
+func (a *API) kvPut(c echo.Context) error { return a.kvWrite(c, "put", wire.ParseKVPut) }
+
+// kvDelete handles DELETE /api/v1/kv/:ns/*key.
+func (a *API) kvDelete(c echo.Context) error { return a.kvWrite(c, "delete", wire.ParseKVDelete) }
+
+// kvWrite writes the key of the path and responds with the result.
+func (a *API) kvWrite(c echo.Context, op string, parse func(body []byte) ([]byte, error)) error {
+	return a.withKVBody(c, func(body []byte) error {
+		members, err := parse(body)
+		if err != nil {
+			return badKVBody(err)
+		}
+		cond, err := keyConditionOf(c)
+		if err != nil {
+			return err
+		}
+		if members, err = cond.appendTo(members); err != nil {
+			return err
+		}
+		answer, err := a.kvOne(c, op, members)
+		switch {
+		case err != nil:
+			return err
+		case answer.Lost != nil:
+			return respond(c, http.StatusOK, wire.AppendKVLost(nil, *answer.Lost))
+		}
+		element := only(answer.Results)
+		if cond.given() {
+			if result := keyResultOf(element); result.Reason == conditionFalse {
+				setETag(c, result.Version)
+				return cond.failure(result.Version)
+			}
+		}
+		return respond(c, http.StatusOK, element)
+	})
+}
+
+// kvOne carries out one operation on the key of the path.
+func (a *API) kvOne(c echo.Context, op string, members []byte) (kv.Answer, error) {
+	namespace, key, err := kvNames(c)
+	if err != nil {
+		return kv.Answer{}, err
+	}
+	return a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), wire.AppendKVOperation(nil, op, namespace, key, members))
 }
 
 // kvNames are the names of the path, each decoded once: a key may hold a slash, as
@@ -127,15 +153,16 @@ func noQuery(c echo.Context) error {
 // only is the one element of an array.
 func only(array []byte) []byte { return array[1 : len(array)-1] }
 
-// setETag shows the version of a row that was found.
-func setETag(c echo.Context, element []byte) {
-	var row struct {
-		Found   bool  `json:"found"`
-		Version int64 `json:"version"`
-	}
-	if err := json.Unmarshal(element, &row); err == nil && row.Found {
-		c.Response().Header().Set("ETag", strconv.Quote(strconv.FormatInt(row.Version, 10)))
-	}
+// keyResult is what the handlers read of the result of one operation.
+type keyResult struct {
+	Reason  string `json:"reason"`
+	Version int64  `json:"version"` // 0 for an absent key
+}
+
+func keyResultOf(element []byte) keyResult {
+	var r keyResult
+	_ = json.Unmarshal(element, &r) // the database wrote it
+	return r
 }
 
 // withKVBody is withBody with refusals in the words of the family.

@@ -19,6 +19,9 @@ type switchesBody struct {
 	QuotaAgeMs     int64 `json:"quotaAgeMs"`
 	QuotaHot       int   `json:"quotaHot"`
 	Mirrored       *bool `json:"mirrored,omitempty"`
+	// Error and Detail are set when a change could not be stored.
+	Error  string `json:"error,omitempty"`
+	Detail string `json:"detail,omitempty"`
 }
 
 func (a *API) switchesBody(s store.KVSwitches) switchesBody {
@@ -36,6 +39,9 @@ func (a *API) getSwitches(c echo.Context) error {
 
 // setSwitches handles POST /api/v1/system/kv-timers.
 func (a *API) setSwitches(c echo.Context) error {
+	if problem := unsupportedCondition(c); problem != "" {
+		return badRequest(problem)
+	}
 	return a.withBody(c, func(body []byte) error {
 		change, err := wire.ParseSwitchChange(body)
 		if err != nil {
@@ -45,6 +51,12 @@ func (a *API) setSwitches(c echo.Context) error {
 		a.deps.FlagsChanged()
 		answer := a.switchesBody(a.deps.Switches.Switches())
 		answer.Mirrored = &mirrored
+		if !mirrored {
+			answer.Error = "switches_not_stored"
+			answer.Detail = "the change could not be stored in the database: it holds on this broker only, and other brokers and the sweeper do not see it"
+			c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
+			return respondValue(c, http.StatusServiceUnavailable, answer)
+		}
 		return respondValue(c, http.StatusOK, answer)
 	})
 }

@@ -48,6 +48,7 @@ const (
 // Reasons that only the routes have.
 const (
 	reasonBadQuery       = "timers_bad_query"
+	reasonTimerCondition = "timers_bad_condition"
 	reasonBadName        = "timers_bad_name"
 	reasonBodyTooLarge   = "timers_body_too_large"
 	reasonBodies         = "timers_bodies_in_flight"
@@ -67,6 +68,9 @@ func refuseTimers(reason, format string, args ...any) error {
 
 // applyTimers handles POST /api/v1/timers.
 func (a *API) applyTimers(c echo.Context) error {
+	if problem := unsupportedCondition(c); problem != "" {
+		return refuseTimers(reasonTimerCondition, "%s", problem)
+	}
 	b, err := a.bodies.read(c.Response(), c.Request(), intake)
 	if err != nil {
 		return timersBodyError(err)
@@ -107,6 +111,9 @@ func timersBodyError(err error) error {
 
 // cancelTimer handles DELETE /api/v1/timers/:queue/*. Of a body nothing is read.
 func (a *API) cancelTimer(c echo.Context) error {
+	if problem := unsupportedCondition(c); problem != "" {
+		return refuseTimers(reasonTimerCondition, "%s", problem)
+	}
 	queue, key, err := timerNames(c)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ const (
 type Limits struct {
 	MaxOps        int // operations
 	MaxKeys       int // keys: one for an operation on one, all that a read of many may return
-	MaxValueBytes int // of one value, as it was sent
+	MaxValueBytes int // of one value, as valueSize counts
 	MaxKeyBytes   int // of one key
 }
 
@@ -262,12 +262,13 @@ func (in *inspector) member(op *operation, name []byte) error {
 			op.limit = int(max(1, min(n, pageMax)))
 		}
 	case memberValue:
-		op.value = len(value)
+		op.value = valueSize(value)
 	case memberDelta:
 		op.delta = len(value)
 	}
 	if op.value > in.limits.MaxValueBytes {
-		return in.fault(http.StatusRequestEntityTooLarge, reasonValue, "a value of %d bytes, %d are allowed", op.value, in.limits.MaxValueBytes)
+		return in.fault(http.StatusRequestEntityTooLarge, reasonValue,
+			"the value has %d bytes as compact JSON with numbers written out in full, %d are allowed", op.value, in.limits.MaxValueBytes)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func TestDemandOfOperations(t *testing.T) {
 	}{
 		"nothing":           {`[]`, kv.Demand{}},
 		"a get":             {`[` + aGet + `]`, kv.Demand{Ops: 1, Keys: 1, Reads: 1}},
-		"a put":             {`[{"op":"put","ns":"n","key":"k","value":{"a": 1},"forever":true}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 8}},
+		"a put":             {`[{"op":"put","ns":"n","key":"k","value":{"a": 1},"forever":true}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 7}},
 		"escapes":           {`[{"\u006fp":"p\u0075t","value":null}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 4}},
 		"putIfAbsent":       {`[{"op":"putIfAbsent","value":"abc"}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 5}},
 		"incr":              {`[{"op":"incr","delta":-10}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 3}},
