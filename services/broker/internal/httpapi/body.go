@@ -8,12 +8,11 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/budget"
 	"github.com/queenmq/queen/services/broker/internal/fastpath"
 )
 
@@ -33,11 +32,6 @@ const (
 	beginShare = 8
 	// stride is how much of a body may arrive under one deadline.
 	stride = 1 << 20
-
-	// Buffers are pooled by size, from 4 KiB in steps of 4 up to 4 MiB, so that a
-	// small body never pins a large buffer. Larger ones are left to the collector.
-	smallestClass = 4 << 10
-	classes       = 6
 )
 
 // line is where a request waits for the budget. Everybody gets its turn in the
@@ -51,44 +45,50 @@ const (
 	lines
 )
 
-// bodies reads request bodies into pooled buffers within one byte budget.
+// bodies reads request bodies into pooled buffers within byte budgets. A request takes
+// them in the order of the fields.
 type bodies struct {
-	max        int64
-	wait       time.Duration
-	patience   time.Duration
-	budget     *semaphore.Weighted // FIFO: a large body is not overtaken for ever
-	begin      *semaphore.Weighted // of large bodies that have only begun to arrive
-	beginMax   int64
-	inflight   atomic.Int64
+	max      int64
+	wait     time.Duration
+	patience time.Duration
+
+	begin  *budget.Budget // of large bodies that have only begun to arrive
+	budget *budget.Budget // of bodies
+	items  *budget.Budget // of the work on their items
+
 	maxWaiting int64               // in each line
-	waiting    [lines]atomic.Int64 // requests that wait for bytes or items
+	waiting    [lines]atomic.Int64 // requests that wait for a budget
 
-	maxItems      int64 // bytes
-	items         *semaphore.Weighted
-	inflightItems atomic.Int64
-
-	pools [classes]sync.Pool // of *[]byte
+	buffers
 }
 
 func newBodies(cfg Config) *bodies {
 	return &bodies{
 		max: cfg.MaxBodyBytes, wait: cmp.Or(cfg.InflightWait, InflightWaitDefault),
-		patience: cmp.Or(cfg.BodyPatience, BodyPatienceDefault),
-		budget:   semaphore.NewWeighted(cfg.MaxInflightBytes),
-		begin:    semaphore.NewWeighted(cfg.MaxInflightBytes / beginShare), beginMax: cfg.MaxInflightBytes / beginShare,
+		patience:   cmp.Or(cfg.BodyPatience, BodyPatienceDefault),
+		begin:      budget.New(cfg.MaxInflightBytes / beginShare),
+		budget:     budget.New(cfg.MaxInflightBytes),
+		items:      budget.New(cfg.MaxInflightBytes),
 		maxWaiting: int64(cmp.Or(cfg.MaxWaiting, MaxWaitingDefault)),
-		maxItems:   cfg.MaxInflightBytes, items: semaphore.NewWeighted(cfg.MaxInflightBytes),
 	}
+}
+
+// tooLarge is errTooLarge with the limit.
+func (bs *bodies) tooLarge() error {
+	return fmt.Errorf("%w: QUEEN_MAX_BODY_BYTES allows %d bytes, both as sent and as decoded", errTooLarge, bs.max)
 }
 
 // body is one request body. Its bytes are valid until release.
 type body struct {
 	owner    *bodies
 	line     line
-	buf      *[]byte       // nil until bytes are reserved
-	reserved int64         // of the budget
-	begun    int64         // of that for beginnings, until there is a reservation
-	items    int64         // bytes set aside for its items
+	buf      *[]byte // nil until bytes are reserved
+	start    int     // of the text in buf, after a byte order mark
+	reserved int64   // bytes that buf may be filled to
+	begun    budget.Hold
+	held     budget.Hold // reserved, and while decoding what is decoded from
+	items    budget.Hold
+	itemCost int64
 	left     time.Duration // of the time to wait for a budget
 }
 
@@ -96,29 +96,33 @@ func (b *body) bytes() []byte {
 	if b.buf == nil {
 		return nil
 	}
-	return *b.buf
+	return (*b.buf)[b.start:]
 }
 
 // release gives buffer and budget back.
 func (b *body) release() {
-	if b.buf == nil {
-		return
+	if b.buf != nil {
+		b.owner.recycle(b.buf)
 	}
-	b.haveItems(0)
-	b.endBegin()
-	b.owner.recycle(b.buf)
-	b.owner.inflight.Add(-b.reserved)
-	b.owner.budget.Release(b.reserved)
+	b.items.Release()
+	b.held.Release()
+	b.begun.Release()
 }
 
-// read reads the whole body. The caller releases it when nothing refers to its
-// bytes any more.
+// read reads and decodes the whole body. The caller releases it when nothing refers to
+// its bytes any more.
 func (bs *bodies) read(w http.ResponseWriter, r *http.Request, l line) (*body, error) {
-	if r.ContentLength > bs.max {
-		return nil, errTooLarge
+	coding, err := contentCoding(w, r)
+	if err != nil {
+		return nil, err
 	}
-	b := &body{owner: bs, line: l, left: bs.wait}
-	err := bs.fill(b, w, r)
+	if r.ContentLength > bs.max {
+		return nil, bs.tooLarge()
+	}
+	b := &body{owner: bs, line: l, left: bs.wait, begun: bs.begin.Hold(), held: bs.budget.Hold(), items: bs.items.Hold()}
+	if err = bs.fill(b, w, r); err == nil {
+		err = b.decode(r.Context(), coding)
+	}
 	if err == nil {
 		return b, nil
 	}
@@ -193,33 +197,28 @@ func (a *arrival) Read(p []byte) (int, error) {
 
 // listen has a large body prove itself: an announcement costs nothing, so only what has
 // arrived makes room for more. The room is not of the budget, of which a body takes all
-// it needs at once: bodies that hold a part and wait for the rest could wait for each
-// other.
+// it needs at once. A small body does not wait for that room, which large ones may have
+// filled.
 func (b *body) listen(ctx context.Context, src io.Reader, length int64) error {
-	if length <= firstChunk || firstChunk > b.owner.beginMax {
+	if length <= firstChunk || firstChunk > b.owner.begin.Size() {
 		return nil
 	}
-	if err := b.wait(ctx, b.owner.begin, firstChunk); err != nil {
+	if !b.begun.TryGrow(firstChunk) && b.owner.budget.Small(length) {
+		return nil
+	}
+	if err := b.wait(ctx, &b.begun, firstChunk); err != nil {
 		return err
 	}
-	for more := int64(firstChunk); ; more = b.begun {
-		b.begun += more
-		b.owner.inflight.Add(more)
-		b.room(b.begun)
-		if err := b.readTo(src, b.begun); err != nil {
+	for {
+		n := b.begun.Bytes()
+		b.room(n)
+		if err := b.readTo(src, n); err != nil {
 			return err
 		}
-		if 2*b.begun > length/beginShare || !b.owner.begin.TryAcquire(b.begun) {
+		if 2*n > length/beginShare || !b.begun.TryGrow(2*n) {
 			return nil
 		}
 	}
-}
-
-// endBegin gives back what was taken for the beginning of a body.
-func (b *body) endBegin() {
-	b.owner.inflight.Add(-b.begun)
-	b.owner.begin.Release(b.begun)
-	b.begun = 0
 }
 
 // readTo reads until n bytes of a body of known length are there.
@@ -251,7 +250,7 @@ func (b *body) readAll(ctx context.Context, src io.Reader, known bool) error {
 		if have := int64(len(*b.buf)); have == b.reserved {
 			more := min(b.reserved, b.owner.max-b.reserved)
 			if more == 0 {
-				return expectEnd(src)
+				return b.expectEnd(src)
 			}
 			if err := b.reserve(ctx, more); err != nil {
 				return err
@@ -263,34 +262,41 @@ func (b *body) readAll(ctx context.Context, src io.Reader, known bool) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("%w: %w", errFraming, err)
+			return framingError(err)
 		}
 	}
 }
 
 // expectEnd refuses a body that goes on beyond the largest one.
-func expectEnd(src io.Reader) error {
+func (b *body) expectEnd(src io.Reader) error {
 	var one [1]byte
 	switch n, err := io.ReadFull(src, one[:]); {
 	case n > 0:
-		return errTooLarge
+		return b.owner.tooLarge()
 	case errors.Is(err, io.EOF):
 		return nil
 	default:
-		return fmt.Errorf("%w: %w", errFraming, err)
+		return framingError(err)
 	}
+}
+
+// framingError blames a failed read on the framing, unless a decoder has named the cause.
+func framingError(err error) error {
+	if _, named := errors.AsType[*wire.Error](err); named {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errFraming, err)
 }
 
 // reserve takes n more bytes of the budget and only then makes room for them, so
 // that requests which wait for their turn hold no memory but that of a beginning.
 func (b *body) reserve(ctx context.Context, n int64) error {
-	if err := b.wait(ctx, b.owner.budget, n); err != nil {
+	if err := b.wait(ctx, &b.held, b.held.Bytes()+n); err != nil {
 		return err
 	}
 	b.reserved += n
-	b.owner.inflight.Add(n)
 	b.room(b.reserved)
-	b.endBegin()
+	b.begun.Release()
 	return nil
 }
 
@@ -307,11 +313,11 @@ func (b *body) room(n int64) {
 	}
 }
 
-// wait takes n of a budget. Only the waiting counts against its bound, not the
+// wait grows a share to n bytes. Only the waiting counts against its bound, not the
 // time that a body takes to arrive in between. Those who wait hold a connection
 // each, so there is a bound on them too.
-func (b *body) wait(ctx context.Context, budget *semaphore.Weighted, n int64) error {
-	if budget.TryAcquire(n) {
+func (b *body) wait(ctx context.Context, share *budget.Hold, n int64) error {
+	if share.TryGrow(n) {
 		return nil
 	}
 	waiting := &b.owner.waiting[b.line]
@@ -322,42 +328,11 @@ func (b *body) wait(ctx context.Context, budget *semaphore.Weighted, n int64) er
 	began := time.Now()
 	ctx, cancel := context.WithTimeoutCause(ctx, b.left, errBusy)
 	defer cancel()
-	if err := budget.Acquire(ctx, n); err != nil {
-		return context.Cause(ctx)
+	if err := share.Grow(ctx, n); err != nil {
+		return err
 	}
 	b.left -= time.Since(began)
 	return nil
-}
-
-// buffer returns an empty buffer with room for n bytes.
-func (bs *bodies) buffer(n int64) *[]byte {
-	class, size := classOf(n)
-	if class < 0 {
-		size = n
-	} else if buf, ok := bs.pools[class].Get().(*[]byte); ok {
-		return buf
-	}
-	buf := make([]byte, 0, size)
-	return &buf
-}
-
-func (bs *bodies) recycle(buf *[]byte) {
-	if class, size := classOf(int64(cap(*buf))); size == int64(cap(*buf)) {
-		*buf = (*buf)[:0]
-		bs.pools[class].Put(buf)
-	}
-}
-
-// classOf is the smallest pool whose buffers hold n bytes, or -1.
-func classOf(n int64) (class int, size int64) {
-	size = smallestClass
-	for class := range classes {
-		if n <= size {
-			return class, size
-		}
-		size *= 4
-	}
-	return -1, 0
 }
 
 // transferTime is how long n bytes may take on the slowest line that is accepted.

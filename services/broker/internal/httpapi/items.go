@@ -3,37 +3,119 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/queenmq/queen/pkg/wire"
 )
 
-// itemCost is about what one item of a request costs beside its bytes, from
-// parsing it to answering for it: 300,000 of the smallest ones were seen to take
-// 300 MB, thirty times their body.
-const itemCost = 1 << 10
+const (
+	// itemCost is about what one item of a push or an ack takes beside its bytes, from
+	// parsing to the response, and operationCost the same in a transaction.
+	itemCost      = 1 << 10
+	operationCost = 2 << 10
+	// payloadCopies is how often the bytes of a body are in memory beside it: as frames,
+	// and compressed or on their way to the database.
+	payloadCopies = 2
+	// baseShare is what a request that runs alone may use beyond the budgets: half of the
+	// memory that the chart adds for everything else.
+	baseShare = 96 << 20
+	// fullBudget is the default of QUEEN_MAX_INFLIGHT_BYTES. From there on every request
+	// within the limits on body and items is served.
+	fullBudget = 256 << 20
+)
 
-// expectItems takes as much of the budget as the items of the body can cost,
-// before they are parsed. An item is an object, so there are no more of them than
-// opening braces. The budget is not the one of the bytes: a request that holds
-// bytes and waits for more of them could wait for another one that does the same,
-// while one that has its share of both waits for nothing here. A request beyond
-// the whole budget is worked on alone.
+// expectItems sets memory aside for the work on the items of the body, before they are
+// parsed. A request that needs more than the whole budget runs alone, and one that
+// needs more than the broker has is rejected.
 func (b *body) expectItems(ctx context.Context) error {
-	n := min(int64(bytes.Count(b.bytes(), []byte("{")))*itemCost, b.owner.maxItems)
-	if err := b.wait(ctx, b.owner.items, n); err != nil {
-		return err
+	// An item is an object, so a small request need not be looked at more closely.
+	count := bytes.Count(b.bytes(), []byte("{"))
+	if b.itemCost = itemCost; !b.owner.items.Small(b.workFor(count)) {
+		count, b.itemCost = countItems(b.bytes())
 	}
-	b.items = n
-	b.owner.inflightItems.Add(n)
-	return nil
+	// The parser rejects more items than these.
+	work, size := b.workFor(min(count, wire.MaxElements)), int64(len(b.bytes()))
+	inflight := b.owner.items.Size()
+	if most := 2*inflight + baseShare; inflight < fullBudget && size+work > most {
+		return &wire.Error{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf(
+			"request is too large for this broker's memory: %d items in %d bytes need %d bytes (%d for each item and %d times the body), "+
+				"and with QUEEN_MAX_INFLIGHT_BYTES=%d the limit for one request is %d; send fewer items at a time",
+			count, size, size+b.workFor(count), b.itemCost, 1+payloadCopies, inflight, most)}
+	}
+	return b.wait(ctx, &b.items, work)
 }
 
 // haveItems gives back what was taken for objects that turned out to be part of
 // payloads.
 func (b *body) haveItems(count int) {
-	surplus := b.items - int64(count)*itemCost
-	if surplus <= 0 {
-		return
+	if work := b.workFor(count); work < b.items.Bytes() {
+		b.items.Set(work)
 	}
-	b.items -= surplus
-	b.owner.inflightItems.Add(-surplus)
-	b.owner.items.Release(surplus)
+}
+
+// workFor is the memory for the work on the body, if it has count items.
+func (b *body) workFor(count int) int64 {
+	return int64(count)*b.itemCost + payloadCopies*int64(len(b.bytes()))
+}
+
+// countItems counts the objects in the lists of a push, an ack batch or a transaction,
+// without allocating, and returns what each costs. Objects inside payloads do not count.
+// It does not check the syntax, which is the parser's job.
+func countItems(text []byte) (count int, cost int64) {
+	cost = itemCost
+	var name []byte // the last string, which names the array that follows it
+	// Lists and their objects alternate from the outermost object on. depth counts those
+	// that are open, and skipped what is open inside any other value.
+	depth, skipped := 0, 0
+	for at := 0; at < len(text); at++ {
+		switch c := text[at]; c {
+		case '"':
+			end := endOfString(text, at+1)
+			name, at = text[at+1:end], end
+		case '{', '[':
+			inList := depth%2 == 0
+			switch {
+			case skipped > 0, inList != (c == '{'), !inList && !namesList(name, depth):
+				skipped++
+				continue
+			case inList && depth > 0:
+				count++
+			case bytes.EqualFold(name, []byte("operations")):
+				cost = operationCost
+			}
+			depth++
+		case '}', ']':
+			if skipped > 0 {
+				skipped--
+			} else {
+				depth--
+			}
+		}
+	}
+	return count, cost
+}
+
+// namesList reports whether a member of an object at some depth may be a list of items.
+// Spellings vary, so at the top every member counts that is not a payload, which the
+// ack of a single message may carry.
+func namesList(name []byte, depth int) bool {
+	if depth == 1 {
+		return !bytes.EqualFold(name, []byte("data")) && !bytes.EqualFold(name, []byte("payload"))
+	}
+	return depth == 3 && (bytes.EqualFold(bytes.Trim(name, "_-"), []byte("items")) || bytes.ContainsRune(name, '\\'))
+}
+
+// endOfString is the position of the quote that ends a string, or len(text).
+func endOfString(text []byte, from int) int {
+	for at := from; ; at++ {
+		n := bytes.IndexByte(text[at:], '"')
+		if n < 0 {
+			return len(text)
+		}
+		at += n
+		if escapes := at - from - len(bytes.TrimRight(text[from:at], `\`)); escapes%2 == 0 {
+			return at
+		}
+	}
 }

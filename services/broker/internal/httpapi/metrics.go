@@ -52,7 +52,7 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 		return nil, fmt.Errorf("create request metrics: %w", err)
 	}
 	items, err := meter.Int64ObservableGauge("queen.http.inflight_items", metric.WithUnit("By"),
-		metric.WithDescription("Bytes set aside for the items of those bodies."))
+		metric.WithDescription("Bytes set aside for the items of those bodies and for copies of their payloads."))
 	if err != nil {
 		return nil, fmt.Errorf("create request metrics: %w", err)
 	}
@@ -63,8 +63,8 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 	}
 	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		o.ObserveInt64(active, m.active.Load())
-		o.ObserveInt64(inflight, bs.inflight.Load())
-		o.ObserveInt64(items, bs.inflightItems.Load())
+		o.ObserveInt64(inflight, bs.begin.Used()+bs.budget.Used())
+		o.ObserveInt64(items, bs.items.Used())
 		o.ObserveInt64(waiting, bs.waiting[intake].Load()+bs.waiting[upkeep].Load())
 		return nil
 	}, active, inflight, items, waiting)

@@ -1,0 +1,175 @@
+// Package budget shares a number of bytes of memory among requests.
+//
+// Large requests get their share in order of arrival. One that needs more than the
+// whole budget runs alone. Small requests pass them, and have a reserve beside the
+// budget, so that they keep flowing while large ones run or wait.
+package budget
+
+import (
+	"container/list"
+	"context"
+	"sync"
+)
+
+const (
+	// reserveShare is the reserve for small requests, and smallShare the most that a
+	// small request holds, as parts of the budget.
+	reserveShare = 8
+	smallShare   = 32
+	// extendShare is the part of the free bytes that Extend hands out, so that there
+	// is always something left for the next request.
+	extendShare = 4
+)
+
+// class is the size of a request.
+type class int
+
+const (
+	small class = iota
+	large
+	classes
+)
+
+// Budget is safe for concurrent use. A nil one has no limit.
+type Budget struct {
+	size int64
+
+	mu      sync.Mutex // protects what follows, and the fields of every Hold
+	used    [classes]int64
+	stalled [classes]int64     // the part of used whose holders wait for more
+	waiting [classes]list.List // of *waiter, oldest first
+	repaid  chan struct{}      // closed when an overdraft ends; nil when nobody waits for that
+}
+
+// New returns a budget of size bytes. The reserve is an eighth more.
+func New(size int64) *Budget { return &Budget{size: size} }
+
+// Size is the budget without its reserve, in bytes.
+func (b *Budget) Size() int64 { return b.size }
+
+// Small reports whether a request of n bytes passes the large ones.
+func (b *Budget) Small(n int64) bool { return n <= b.size/smallShare }
+
+// Used is the number of bytes that are held.
+func (b *Budget) Used() int64 {
+	if b == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used[small] + b.used[large]
+}
+
+// Waiting is the number of requests that wait in Grow.
+func (b *Budget) Waiting() int {
+	if b == nil {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiting[small].Len() + b.waiting[large].Len()
+}
+
+// Hold returns an empty share of the budget.
+func (b *Budget) Hold() Hold { return Hold{budget: b} }
+
+// Adopt returns the Hold of n bytes that Hold.Detach has left in the budget.
+func (b *Budget) Adopt(n int64) Hold {
+	if b == nil {
+		return Hold{}
+	}
+	return Hold{budget: b, bytes: n, class: b.classOf(n)}
+}
+
+// AwaitRepayment waits while the budget is overdrawn by more than half its size.
+func (b *Budget) AwaitRepayment(ctx context.Context) error {
+	for {
+		repaid := b.overdraft()
+		if repaid == nil {
+			return nil
+		}
+		select {
+		case <-repaid:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Overdrawn reports whether AwaitRepayment would wait.
+func (b *Budget) Overdrawn() bool { return b.overdraft() != nil }
+
+// overdraft returns a channel that is closed when the overdraft ends, or nil without one.
+func (b *Budget) overdraft() <-chan struct{} {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.repaid == nil && b.overdrawn() {
+		b.repaid = make(chan struct{})
+	}
+	return b.repaid
+}
+
+func (b *Budget) overdrawn() bool { return b.used[small]+b.used[large] > b.size+b.size/2 }
+
+func (b *Budget) classOf(n int64) class {
+	if b.Small(n) {
+		return small
+	}
+	return large
+}
+
+// free is the number of bytes that a request of a class may take. It may be negative.
+func (b *Budget) free(c class) int64 {
+	reserve := b.size/reserveShare - b.used[small]
+	shared := b.size - b.used[large]
+	switch {
+	case c == large:
+		return shared + min(reserve, 0)
+	case b.waiting[large].Len() > 0: // small requests must not starve it
+		return reserve
+	}
+	return reserve + max(shared, 0)
+}
+
+// fits reports whether h may grow to n bytes. It also may when all others that are in its
+// way wait themselves, since they would otherwise wait for each other.
+func (b *Budget) fits(h *Hold, n int64) bool {
+	c := b.classOf(n)
+	switch {
+	case n-h.bytes <= b.free(c):
+		return true
+	case b.used[c] > b.stalled[c]:
+		return false
+	}
+	return c == small || b.used[small]-b.stalled[small] <= b.size/reserveShare
+}
+
+// waiter is a Hold that waits to grow.
+type waiter struct {
+	hold    *Hold
+	bytes   int64
+	granted chan struct{}
+}
+
+// grant serves those who wait, as far as there is room.
+func (b *Budget) grant() {
+	for _, c := range [...]class{large, small} {
+		for e := b.waiting[c].Front(); e != nil; e = b.waiting[c].Front() {
+			w := e.Value.(*waiter)
+			if !b.fits(w.hold, w.bytes) {
+				break
+			}
+			b.waiting[c].Remove(e)
+			b.stalled[w.hold.class] -= w.hold.bytes
+			w.hold.set(w.bytes, c)
+			close(w.granted)
+		}
+	}
+	if b.repaid != nil && !b.overdrawn() {
+		close(b.repaid)
+		b.repaid = nil
+	}
+}
