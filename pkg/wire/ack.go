@@ -1,6 +1,9 @@
 package wire
 
-import "strconv"
+import (
+	"cmp"
+	"math"
+)
 
 // AckItem is one acknowledgement.
 type AckItem struct {
@@ -25,194 +28,132 @@ const (
 // AckRequest is the body of either ack route.
 type AckRequest struct{ Items []AckItem }
 
-// normaliseStatus is exact and case-sensitive; what it does not know has failed.
-func normaliseStatus(sent string) string {
-	switch sent {
-	case AckCompleted, "success", "acked", "ok":
-		return AckCompleted
-	case AckRetry:
-		return AckRetry
-	case AckDLQ:
-		return AckDLQ
+// ackStatuses are the known statuses; the last three are other words for completed.
+var ackStatuses = []string{AckCompleted, AckFailed, AckRetry, AckDLQ, "success", "acked", "ok"}
+
+// normaliseStatus takes one of ackStatuses, or "" for none.
+func normaliseStatus(word string) string {
+	if word == AckFailed || word == AckRetry || word == AckDLQ {
+		return word
 	}
-	return AckFailed
+	return AckCompleted
 }
 
-const (
-	bitAckTransaction uint = iota
-	bitAckPartition
-	bitAckStatus
-	bitAckLease
-	bitAckError
-	bitAckGroup
-	bitAckOffset
+var (
+	ackNames      = ackItemNames()
+	ackBatchNames = NewNames("acknowledgments", KindGroup)
 )
 
-// ackMember reads a member that an acknowledgement knows. Strings that equal
-// those of the last one are shared with it.
-func (p *parser) ackMember(a *AckItem, seen *uint, key []byte, last *AckItem) (known bool, err error) {
-	switch string(key) {
-	case "transactionId":
-		a.TransactionID, err = p.member(seen, bitAckTransaction, KindTransactionID, "")
-	case "partitionId":
-		a.PartitionID, err = p.prose(seen, bitAckPartition, "partitionId", last.PartitionID)
-	case "status":
-		err = p.ackStatus(a, seen)
-	case "leaseId":
-		a.LeaseID, err = p.member(seen, bitAckLease, KindLease, last.LeaseID)
-	case "error":
-		a.Error, err = p.prose(seen, bitAckError, "error", last.Error)
-	case "consumerGroup":
-		a.Group, err = p.member(seen, bitAckGroup, KindGroup, last.Group)
-	case "offset":
-		err = p.nullable(seen, bitAckOffset, "offset", func() error { return p.ackOffset(a) })
-	default:
-		return false, nil
-	}
-	return true, err
+// ackItemNames are the members of an ack, and more. Consumers may send a popped message back as
+// it is, with the members that their client library has added to it.
+func ackItemNames(more ...string) *Names {
+	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset"}, more...)...).
+		Mistake("success", "status").
+		Ignoring("id", "data", "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "retryCount", "errorMessage")
 }
 
-func (p *parser) ackOffset(a *AckItem) error {
-	value, err := p.raw()
-	if err != nil {
-		return err
+// ackItem reads an ack; its group is "" when it names none. Strings that equal those of the
+// last one are shared with it.
+func ackItem(f *Fields, last *AckItem) AckItem {
+	return AckItem{
+		TransactionID: f.Name(KindTransactionID, KindTransactionID),
+		PartitionID:   f.text(KindPartitionID, last.PartitionID),
+		Status:        normaliseStatus(f.WordOr("status", AckFailed, ackStatuses...)),
+		LeaseID:       f.name(KindLease, KindLease, last.LeaseID),
+		Error:         f.text("error", last.Error),
+		Group:         f.name(KindGroup, KindGroup, last.Group),
+		Offset:        int64(f.Int("offset", 0, 0, math.MaxInt)),
+		HasOffset:     f.Given("offset"),
 	}
-	if a.Offset, err = strconv.ParseInt(string(value), 10, 64); err != nil || a.Offset < 0 {
-		return p.fail("a whole number from 0 is allowed here, got %s", clip(value))
+}
+
+// missing names a member without which the ack addresses no message, "" for none.
+func (a *AckItem) missing() string {
+	const needed = ": an ack needs the partitionId and the transactionId of the popped message"
+	switch {
+	case a.PartitionID == "":
+		return "missing field `partitionId`" + needed
+	case a.TransactionID == "":
+		return "missing field `transactionId`" + needed
 	}
-	a.HasOffset = true
+	return ""
+}
+
+// Check rejects a request with an ack that addresses no message.
+func (r AckRequest) Check() error {
+	for i := range r.Items {
+		switch problem := r.Items[i].missing(); {
+		case problem == "":
+		case len(r.Items) == 1:
+			return badBody("%s", problem)
+		default:
+			return badBody("acknowledgments[%d]: %s", i, problem)
+		}
+	}
 	return nil
 }
 
-// prose reads free text under its key.
-func (p *parser) prose(seen *uint, bit uint, key, previous string) (string, error) {
-	if err := p.once(seen, bit, key); err != nil {
-		return "", err
-	}
-	p.push(key)
-	defer p.pop()
-	return p.freeText(previous)
-}
+func groupOrDefault(group string) string { return cmp.Or(group, QueueModeGroup) }
 
-// ackStatus tells null, which is completed, from "", which is not.
-func (p *parser) ackStatus(a *AckItem, seen *uint) error {
-	if p.dec.PeekKind() == 'n' {
-		if err := p.once(seen, bitAckStatus, "status"); err != nil {
-			return err
-		}
-		return p.skip()
-	}
-	sent, err := p.prose(seen, bitAckStatus, "status", AckCompleted)
-	a.Status = normaliseStatus(sent)
-	return err
-}
-
-func newAckItem() AckItem { return AckItem{Status: AckCompleted} }
-
-func groupOrDefault(group string) string {
-	if group == "" {
-		return QueueModeGroup
-	}
-	return group
-}
-
-// ParseAck reads the body of POST /api/v1/ack.
-func ParseAck(body []byte) (AckRequest, error) {
+// ReadAck reads the body of POST /api/v1/ack.
+func ReadAck(body []byte) (AckRequest, Warnings, error) {
 	if item, ok := usualAck(body); ok {
-		return ackRequest(item.Group, item), nil
+		return ackRequest("", nil, item)
 	}
-	return parseAck(body)
+	return readAck(body)
 }
 
-// ackRequest is items of one group.
-func ackRequest(group string, items ...AckItem) AckRequest {
+func readAck(body []byte) (AckRequest, Warnings, error) {
+	f := ReadObject(body, ackNames)
+	item := ackItem(f, &AckItem{})
+	if f.err != nil {
+		return AckRequest{}, nil, f.err
+	}
+	return ackRequest("", f.Warnings(), item)
+}
+
+// ackRequest gives each item its group: its own, or that of the request. Where the two differ,
+// either choice could move the cursor of a group that was not meant.
+func ackRequest(group string, w Warnings, items ...AckItem) (AckRequest, Warnings, error) {
 	for i := range items {
-		items[i].Group = groupOrDefault(group)
-	}
-	return AckRequest{Items: items}
-}
-
-func parseAck(body []byte) (AckRequest, error) {
-	p, err := newParser(body)
-	if err != nil {
-		return AckRequest{}, err
-	}
-	item, err := p.ackObject(&AckItem{})
-	if err != nil {
-		return AckRequest{}, err
-	}
-	if err := p.finish(); err != nil {
-		return AckRequest{}, err
-	}
-	return ackRequest(item.Group, item), nil
-}
-
-func (p *parser) ackObject(last *AckItem) (AckItem, error) {
-	item := newAckItem()
-	var seen uint
-	err := p.object(func(key []byte) error {
-		known, err := p.ackMember(&item, &seen, key, last)
-		if err != nil || known {
-			return err
+		own := items[i].Group
+		if own != "" && group != "" && own != group {
+			return AckRequest{}, nil, badBody("acknowledgments[%d].consumerGroup: %q contradicts the consumerGroup of the request, %q; leave one of them out",
+				i, clip(own), clip(group))
 		}
-		return p.skip()
-	})
-	return item, err
+		items[i].Group = cmp.Or(own, group, QueueModeGroup)
+	}
+	return AckRequest{Items: items}, w, nil
 }
 
-// ParseAckBatch reads the body of POST /api/v1/ack/batch. The group stands at
-// the top only; an item's own is not read.
-func ParseAckBatch(body []byte) (AckRequest, error) {
+// ReadAckBatch reads the body of POST /api/v1/ack/batch.
+func ReadAckBatch(body []byte) (AckRequest, Warnings, error) {
 	if items, group, ok := usualAcks(body); ok {
-		return ackRequest(group, items...), nil
+		return ackRequest(group, nil, items...)
 	}
-	return parseAckBatch(body)
+	return readAckBatch(body)
 }
 
-func parseAckBatch(body []byte) (AckRequest, error) {
-	p, err := newParser(body)
-	if err != nil {
-		return AckRequest{}, err
-	}
-	var req AckRequest
-	var group string
-	var seen uint
-	err = p.object(func(key []byte) (err error) {
-		switch string(key) {
-		case "consumerGroup":
-			group, err = p.member(&seen, bitAckGroup, KindGroup, "")
-			return err
-		case "acknowledgments":
-			if err := p.once(&seen, bitAckTransaction, "acknowledgments"); err != nil {
-				return err
-			}
-			req.Items, err = p.ackItems()
-			return err
-		}
-		return p.skip()
-	})
-	if err != nil {
-		return AckRequest{}, err
-	}
-	if err := p.finish(); err != nil {
-		return AckRequest{}, err
-	}
-	if seen&(1<<bitAckTransaction) == 0 {
-		return AckRequest{}, badBody("missing field `acknowledgments`: an array is needed, which may be empty")
-	}
-	return ackRequest(group, req.Items...), nil
-}
-
-func (p *parser) ackItems() ([]AckItem, error) {
+func readAckBatch(body []byte) (AckRequest, Warnings, error) {
 	items := []AckItem{}
-	p.push("acknowledgments")
-	defer p.pop()
-	var last AckItem
-	err := p.array(func(i int) error {
-		p.at(i)
-		item, err := p.ackObject(&last)
-		items, last = append(items, item), item
-		return err
+	top := readObject(body, ackBatchNames, func(p *parser, name string) (bool, error) {
+		if name == KindGroup {
+			return false, nil
+		}
+		var f Fields
+		var last AckItem
+		return true, p.objects(ackNames, &f, func() error {
+			last = ackItem(&f, &last)
+			items = append(items, last)
+			return f.err
+		})
 	})
-	return items, err
+	group := top.Name(KindGroup, KindGroup)
+	if !top.Has("acknowledgments") {
+		top.Fail(badBody("missing field `acknowledgments`: an array is needed, which may be empty"))
+	}
+	if top.err != nil {
+		return AckRequest{}, nil, top.err
+	}
+	return ackRequest(group, top.Warnings(), items...)
 }

@@ -1,36 +1,40 @@
-// Package wire is the broker's HTTP vocabulary: requests parsed from bytes, and
-// responses rendered to bytes. It decides what a well-formed request is; it
-// knows nothing of HTTP servers, engines or databases.
+// Package wire reads the broker's requests and renders its responses. It decides what a
+// well-formed request is, and knows nothing of HTTP servers, engines or databases.
 //
-// What is decided here about JSON:
+// # One reader
 //
-//   - A body is one JSON object in UTF-8 without a byte order mark, with
-//     nothing after it. Invalid UTF-8 anywhere is refused.
-//   - A payload is any JSON value. Its bytes are kept exactly as sent, from its
-//     first to its last byte; blanks around it are not part of it. Repeated
-//     keys, numbers of any size and unpaired surrogate escapes inside it are
-//     the sender's business and survive unchanged.
-//   - Payload slices alias the body: the caller keeps the body alive and
-//     unchanged for as long as it uses them.
-//   - A value nested deeper than MaxDepth is refused, known or not, and so is an
-//     array of more than MaxElements items, acknowledgements or operations.
-//   - The riders of a transaction, its arrays kv and timers, are passed on as they
-//     stand: what an operation on a key or a timer says is for others to read. Their
-//     results come after those of the operations; see AppendTxResponse.
-//   - A known key given twice in an envelope or an item is refused; unknown
-//     keys are ignored, also those that only another kind of operation knows.
-//     Keys are compared after their escapes are read, and with their case.
-//     null means "not given", except for a payload; so does an empty partition,
-//     transaction id or group.
-//   - Names (queue, partition, group, transaction id, lease id) are limited in
-//     length and hold no control characters and no unpaired surrogates; see
-//     CheckName. A push needs a queue name, while a configuration takes the empty
-//     one. Prose (the reason of an acknowledgement) is never refused: what
-//     PostgreSQL cannot hold is replaced.
+// Every object and every query is read through Fields, against the Names that its route
+// declares. The rules are therefore the same everywhere:
 //
-// And about queries: a value that is not of its parameter's type is refused, the
-// first of a repeated parameter counts, and times that cannot be read are passed
-// on, because a subscription does not fail over them.
+//   - A known name may be written in any letter case, in snake_case or in kebab-case. Two
+//     spellings with different values are rejected, and so is one member given twice.
+//   - A known word may be written in any letter case.
+//   - A whole number or a boolean may be a string. A partition or a transaction id may be a
+//     number. Times have the forms of ParseTime.
+//   - Null means "not given", except for a payload. So does an empty partition, transaction
+//     id, group or time.
+//   - An unknown name is rejected when it is a likely mistake for a known one that the object
+//     lacks: one edit away and at least five characters long, or listed with Names.Mistake.
+//     Any other one is ignored and reported in Warnings, as is an unknown word that has a
+//     specified meaning. Names that existing clients send are accepted without a warning.
+//   - A call that deletes, seeks, purges or redrives has strict Names: every unknown name and
+//     every empty value is rejected.
 //
-// Every refusal is an *Error that names the place, the fault and what is allowed.
+// Pushes and acks in their usual form take a quicker path (usual.go), which hands anything else
+// to Fields. A fuzz test holds both to the same results.
+//
+// # JSON
+//
+//   - A body is one JSON object in UTF-8, with nothing after it. The caller has removed a
+//     content encoding and a byte order mark.
+//   - A payload is any JSON value. Its bytes are kept exactly as sent, without the blanks around
+//     it. Repeated keys, numbers of any size and unpaired surrogate escapes inside it survive.
+//   - Payload slices alias the body, which the caller keeps unchanged while it uses them.
+//   - A value nested deeper than MaxDepth is rejected, known or not, and so is an array of more
+//     than MaxElements items, acknowledgements or operations.
+//   - Names of queues, partitions, groups, transactions and leases are limited in length and hold
+//     no control characters and no unpaired surrogates; see CheckName. Prose, such as the error
+//     of an ack, is never rejected: what PostgreSQL cannot hold is replaced.
+//
+// A rejection is an *Error that names the place, what is wrong and what is allowed.
 package wire

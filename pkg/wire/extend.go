@@ -1,38 +1,37 @@
 package wire
 
 import (
+	"errors"
 	"math"
 	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // DefaultExtendSeconds is how far a lease is extended when the body says nothing.
 const DefaultExtendSeconds = 60
 
-// ParseExtend reads the body of a lease extension. It never fails: whatever does
-// not say a number of seconds means the default. A fraction is cut off, and what
-// is out of range becomes the nearest bound.
-func ParseExtend(body []byte) int {
-	p, err := newParser(body)
-	if err != nil {
-		return DefaultExtendSeconds
+var extendNames = NewNames("seconds").Ignoring(KindLease)
+
+// ReadExtend reads the body of a lease extension: the seconds. A body that is empty, or no JSON
+// object at all, means the default. A fraction is cut off, and what is out of range becomes the
+// nearest bound.
+func ReadExtend(body []byte) (seconds int, w Warnings, err error) {
+	f := ReadOptionalObject(body, extendNames)
+	if f.err != nil && (CheckPayload(body) != nil || jsontext.Value(body).Kind() != '{') {
+		return DefaultExtendSeconds, Warnings{"the body is no JSON object and is ignored"}, nil
 	}
-	seconds := DefaultExtendSeconds
-	err = p.object(func(key []byte) error {
-		if string(key) != "seconds" || p.dec.PeekKind() != '0' {
-			return p.skip()
-		}
-		value, err := p.raw()
-		if err != nil {
-			return err
-		}
-		sent, _ := strconv.ParseFloat(string(value), 64) // infinite when it is out of range
-		seconds = int(max(1, min(sent, math.MaxInt32)))
-		return nil
-	})
-	if err != nil || p.finish() != nil {
-		return DefaultExtendSeconds
+	text, given := f.scalar("seconds")
+	if !given {
+		return DefaultExtendSeconds, f.Warnings(), f.err
 	}
-	return seconds
+	sent, err := strconv.ParseFloat(text, 64) // infinite when it is out of range
+	if errors.Is(err, strconv.ErrSyntax) || strings.Trim(text, "0123456789+-.eE") != "" {
+		f.Invalid("seconds", "a number")
+		sent = DefaultExtendSeconds
+	}
+	return int(max(1, min(sent, math.MaxInt32))), f.Warnings(), f.err
 }
 
 // ExtendResult is the outcome of a lease extension.

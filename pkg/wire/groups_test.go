@@ -14,12 +14,11 @@ func TestSeekBodies(t *testing.T) {
 		``:                                     {Empty: true},
 		" \n":                                  {Empty: true},
 		`{}`:                                   {Empty: true},
-		`{"other":{"toEnd":true}}`:             {Empty: true},
 		`{"toEnd":true}`:                       {ToEnd: true},
 		`{"toEnd":false}`:                      {},
 		`{"toEnd":null,"timestamp":null}`:      {},
 		`{"timestamp":"2026-01-01T00:00:00Z"}`: {Timestamp: "2026-01-01T00:00:00Z"},
-		`{"timestamp":"x","toEnd":true}`:       {ToEnd: true, Timestamp: "x"},
+		`{"timestamp":"now","to_end":"true"}`:  {ToEnd: true, Timestamp: "now"},
 	} {
 		got, err := wire.ParseSeek([]byte(body))
 		require.NoError(t, err, body)
@@ -33,6 +32,7 @@ func TestSeekBodies(t *testing.T) {
 		`{"toEnd":1}`:                 "bad body: toEnd: a boolean is allowed here, got a number",
 		`{"toEnd":true,"toEnd":true}`: `bad body: key "toEnd" is given twice`,
 		`{"timestamp":{}}`:            "bad body: timestamp: a string is allowed here, got an object",
+		`{"other":{"toEnd":true}}`:    `bad body: unknown member "other"; the known ones are toEnd, timestamp`,
 		`{} {}`:                       "bad body: 2 bytes follow the JSON object",
 	} {
 		_, err := wire.ParseSeek([]byte(body))

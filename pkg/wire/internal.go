@@ -1,79 +1,38 @@
 package wire
 
-import "net/http"
-
 // Notify is the body of POST /internal/api/notify.
 type Notify struct {
 	Queue     string
 	Partition string // empty when the lane is not known
 }
 
-const (
-	bitNotifyQueue = iota
-	bitNotifyPartition
+var (
+	notifyNames  = NewNames(KindQueue, KindPartition)
+	enabledNames = NewNames("enabled")
 )
 
-// ParseNotify reads the body of POST /internal/api/notify.
-func ParseNotify(body []byte) (Notify, error) {
-	p, err := newParser(body)
-	if err != nil {
-		return Notify{}, err
-	}
-	var n Notify
-	var seen uint
-	err = p.object(func(key []byte) (err error) {
-		switch string(key) {
-		case KindQueue:
-			n.Queue, err = p.member(&seen, bitNotifyQueue, KindQueue, "")
-		case KindPartition:
-			n.Partition, err = p.member(&seen, bitNotifyPartition, KindPartition, "")
-		default:
-			err = p.skip()
-		}
-		return err
-	})
-	if err != nil {
-		return Notify{}, err
-	}
-	if err := p.finish(); err != nil {
-		return Notify{}, err
-	}
+// ReadNotify reads the body of POST /internal/api/notify.
+func ReadNotify(body []byte) (Notify, Warnings, error) {
+	f := ReadObject(body, notifyNames)
+	n := Notify{Queue: f.Name(KindQueue, KindQueue), Partition: f.Name(KindPartition, KindPartition)}
 	if n.Queue == "" {
-		return Notify{}, badBody("missing field `queue`: a name is needed")
+		f.Fail(badBody("missing field `queue`: a name is needed"))
 	}
-	return n, nil
+	if f.err != nil {
+		return Notify{}, nil, f.err
+	}
+	return n, f.Warnings(), nil
 }
 
-// ParseEnabled reads the body of POST /api/v1/system/maintenance and of its sibling
+// ReadEnabled reads the body of POST /api/v1/system/maintenance and of its sibling
 // for pops.
-func ParseEnabled(body []byte) (enabled bool, err error) {
-	p, err := newParser(body)
-	if err != nil {
-		return false, err
+func ReadEnabled(body []byte) (enabled bool, w Warnings, err error) {
+	f := ReadObject(body, enabledNames)
+	enabled, ok := f.boolean("enabled", false)
+	if !ok || !f.Given("enabled") {
+		f.Fail(badRequest("enabled (boolean) is required"))
 	}
-	given := false
-	var seen uint
-	err = p.object(func(key []byte) error {
-		if string(key) != "enabled" {
-			return p.skip()
-		}
-		if err := p.once(&seen, 0, "enabled"); err != nil {
-			return err
-		}
-		switch p.dec.PeekKind() {
-		case 't', 'f':
-			given = true
-			return p.flag(&enabled)
-		}
-		return p.skip()
-	})
-	if err == nil {
-		err = p.finish()
-	}
-	if err == nil && !given {
-		err = &Error{Status: http.StatusBadRequest, Text: "enabled (boolean) is required"}
-	}
-	return enabled && err == nil, err
+	return enabled && f.err == nil, f.Warnings(), f.err
 }
 
 // Maintenance are the two flags that hold traffic back.

@@ -25,7 +25,7 @@ func TestParseNotify(t *testing.T) {
 	}
 	for _, body := range []string{
 		``, `[]`, `{}`, `{"queue":""}`, `{"queue":null}`, `{"queue":1}`, `{"queue":"q","queue":"r"}`, `{"queue":"q"`,
-		`{"queue":"q\u0000"}`, `{"queue":"` + strings.Repeat("q", 256) + `"}`, `{"queue":"q","partition":1}`,
+		`{"queue":"q\u0000"}`, `{"queue":"` + strings.Repeat("q", 256) + `"}`, `{"queue":"q","partition":true}`,
 	} {
 		_, err := wire.ParseNotify([]byte(body))
 		var we *wire.Error

@@ -16,6 +16,11 @@ type parser struct {
 	dec  *jsontext.Decoder
 	buf  bytes.Buffer // what dec reads
 	path []step       // for error texts: "items[3].payload"
+
+	spare    *jsontext.Decoder // for tagged
+	spareBuf bytes.Buffer
+	warnings Warnings
+	warned   []string // the names and words that warnings are about
 }
 
 // step is one part of the way to the current value; the text is made only when
@@ -89,6 +94,14 @@ func (p *parser) place() string {
 	return b.String()
 }
 
+// within names the current place in a warning.
+func (p *parser) within() string {
+	if len(p.path) == 0 {
+		return ""
+	}
+	return " in " + p.place()
+}
+
 // syntax turns the library's error into ours.
 func (p *parser) syntax(err error) error { return badBody("%v", err) }
 
@@ -106,7 +119,8 @@ func (p *parser) object(member func(key []byte) error) error {
 		if err != nil {
 			return p.syntax(err)
 		}
-		if err := member(unquoteKey(quoted)); err != nil {
+		end := p.dec.InputOffset() // the body's bytes stay valid, the decoder's only until the next read
+		if err := member(unquoteKey(p.body[end-int64(len(quoted)) : end])); err != nil {
 			return err
 		}
 	}
@@ -139,6 +153,17 @@ func (p *parser) array(element func(i int) error) error {
 		return p.syntax(err)
 	}
 	return nil
+}
+
+// objects reads an array of objects that have the same names. each gets them one by one.
+func (p *parser) objects(names *Names, f *Fields, each func() error) error {
+	return p.array(func(i int) error {
+		p.at(i)
+		if err := f.read(p, names, nil); err != nil {
+			return err
+		}
+		return each()
+	})
 }
 
 // unquoteKey views a key without its quotes; escaped keys are rare and copied.
@@ -194,6 +219,49 @@ func (p *parser) raw() ([]byte, error) {
 	return value, nil
 }
 
+// since is the value that was read from an offset on, without the separator before it.
+func (p *parser) since(offset int64) []byte {
+	end := p.dec.InputOffset()
+	return bytes.TrimLeft(p.body[offset:end:end], blanks+",:")
+}
+
+// tagged reads an object whose member tag, which may come last, decides what the others mean.
+// It passes over the object to find that word ("" for none), and then lets read take the object
+// from its beginning.
+func (p *parser) tagged(tag string, read func(word string) error) error {
+	object, word, err := p.survey(tag)
+	if err != nil {
+		return err
+	}
+	if p.spare == nil {
+		p.spare = new(jsontext.Decoder)
+	}
+	p.spareBuf = *bytes.NewBuffer(object)
+	p.spare.Reset(&p.spareBuf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	body, dec := p.body, p.dec
+	p.body, p.dec = object, p.spare
+	defer func() { p.body, p.dec = body, dec }()
+	return read(word)
+}
+
+// survey passes over an object and returns it, with the string under the member tag, which is
+// a single word in lower case.
+func (p *parser) survey(tag string) (object []byte, word string, err error) {
+	before := p.dec.InputOffset()
+	err = p.object(func(key []byte) error {
+		isTag := word == "" && bytes.EqualFold(bytes.Trim(key, "_-"), []byte(tag))
+		value, err := p.dec.ReadValue()
+		if err != nil {
+			return p.syntax(err)
+		}
+		if isTag && value[0] == '"' { // no other value is a known word
+			word = string(unquoteKey(value))
+		}
+		return nil
+	})
+	return p.since(before), word, err
+}
+
 // skip passes over an unknown member.
 func (p *parser) skip() error {
 	_, err := p.raw()
@@ -219,44 +287,32 @@ func verbatim(quoted []byte) (inner []byte, ok bool) {
 	return inner, bytes.IndexByte(inner, '\\') < 0
 }
 
-// freeText takes the next value as prose that is only stored: what PostgreSQL
-// cannot hold is replaced instead of refused. previous is as in name.
-func (p *parser) freeText(previous string) (string, error) {
-	quoted, err := p.quoted()
-	if quoted == nil {
-		return "", err
-	}
+// proseOf is a quoted string that is only stored: what PostgreSQL cannot hold is replaced.
+// previous is as in nameOf.
+func proseOf(quoted []byte, previous string) string {
 	if inner, ok := verbatim(quoted); ok {
-		return shared(inner, previous), nil
+		return shared(inner, previous)
 	}
 	s, _ := jsontext.AppendUnquote(nil, quoted) // its error says that a replacement was made
-	return strings.ReplaceAll(string(s), "\x00", "\uFFFD"), nil
+	return strings.ReplaceAll(string(s), "\x00", "\uFFFD")
 }
 
-// name takes the next value as a name of that kind; null gives "". It shares the
-// memory of previous, a name of the same kind, when they are equal: requests
-// repeat most of their names.
-func (p *parser) name(kind, previous string) (string, error) {
-	quoted, err := p.quoted()
-	if quoted == nil {
-		return "", err
-	}
-	var s string
+// nameOf is a quoted string as a name of that kind, or what is wrong with it. It shares the
+// memory of previous, a name of the same kind, when they are equal: requests repeat most of
+// their names.
+func nameOf(quoted []byte, kind, previous string) (name, problem string) {
 	if inner, ok := verbatim(quoted); ok {
-		if s = shared(inner, previous); s == previous {
-			return s, nil // checked when it came first
+		if name = shared(inner, previous); name == previous {
+			return name, "" // checked when it came first
 		}
 	} else {
 		unquoted, err := jsontext.AppendUnquote(nil, quoted)
 		if err != nil {
-			return "", p.fail("holds an unpaired surrogate")
+			return "", "holds an unpaired surrogate"
 		}
-		s = string(unquoted)
+		name = string(unquoted)
 	}
-	if fault := nameFault(kind, s); fault != "" {
-		return "", p.fail("%s", fault)
-	}
-	return s, nil
+	return name, nameFault(kind, name)
 }
 
 func shared(text []byte, previous string) string {
@@ -264,16 +320,6 @@ func shared(text []byte, previous string) string {
 		return previous
 	}
 	return string(text)
-}
-
-// member reads a name under its key, which is also its kind.
-func (p *parser) member(seen *uint, bit uint, kind, previous string) (string, error) {
-	if err := p.once(seen, bit, kind); err != nil {
-		return "", err
-	}
-	p.push(kind)
-	defer p.pop()
-	return p.name(kind, previous)
 }
 
 // once refuses a known key that has been seen.

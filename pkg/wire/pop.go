@@ -1,10 +1,9 @@
 package wire
 
 import (
-	"errors"
 	"math"
 	"net/url"
-	"strconv"
+	"strings"
 	"time"
 )
 
@@ -30,7 +29,7 @@ type PopQuery struct {
 	Timeout      time.Duration
 	Group        string
 	SubMode      string // ModeAll or ModeNew
-	SubFrom      string
+	SubFrom      string // "", "now" or an RFC 3339 instant in UTC
 	Namespace    string
 	Task         string
 }
@@ -41,118 +40,94 @@ type PopDefaults struct {
 	SubMode string
 }
 
-// query reads typed parameters and keeps the first problem. Of a repeated
-// parameter the first value counts.
-type query struct {
-	values url.Values
-	err    error
+// autopilot is accepted and means nothing here.
+var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "wait", "timeout", KindGroup, "subscriptionMode",
+	"subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation").
+	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
+
+// Pop is the query of a pop as it was read.
+type Pop struct {
+	Query    PopQuery
+	Warnings Warnings
+	// Relative says that the query holds an age such as "5m ago", so the same text means
+	// something else later.
+	Relative bool
 }
 
-// ParsePopQuery reads the parameters of a pop. A value that is not of its
-// parameter's type refuses the request; unknown parameters are ignored.
-// autopilot is accepted and means nothing here. A timeout of 0 does not wait; its
-// upper bound is that of 32 bits, 24 days: a parked pop costs little, and ends
-// with its connection.
-func ParsePopQuery(values url.Values, d PopDefaults) (PopQuery, error) {
-	q := query{values: values}
-	p := PopQuery{
-		Batch:        q.integer("batch", DefaultBatch),
-		Partitions:   max(q.integer("partitions", DefaultPartitions), 0),
-		LeaseSeconds: max(q.integer("leaseSeconds", 0), 0),
-		AutoAck:      q.boolean("autoAck"),
-		Wait:         q.boolean("wait"),
-		Timeout:      q.timeout(d.Timeout),
-		Group:        groupOrDefault(q.text(KindGroup)),
-		SubMode:      d.SubMode,
-		SubFrom:      q.instant("subscriptionFrom"),
-		Namespace:    q.text(KindNamespace),
-		Task:         q.text(KindTask),
+// ReadPop reads the parameters of a pop. A timeout of 0 does not wait; its upper bound is that
+// of 32 bits, 24 days: a parked pop costs little, and ends with its connection.
+func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
+	f := ReadQuery(values, popNames)
+	q := PopQuery{
+		Batch:        popInt(f, "batch", DefaultBatch),
+		Partitions:   max(popInt(f, "partitions", DefaultPartitions), 0),
+		LeaseSeconds: max(popInt(f, "leaseSeconds", 0), 0),
+		AutoAck:      popBool(f, "autoAck"),
+		Wait:         popBool(f, "wait"),
+		Timeout:      time.Duration(popInt(f, "timeout", int(min(d.Timeout.Milliseconds(), math.MaxInt32)))) * time.Millisecond,
+		Group:        groupOrDefault(f.Name(KindGroup, KindGroup)),
+		SubMode:      subscriptionMode(f, d.SubMode),
+		Namespace:    f.Name(KindNamespace, KindNamespace),
+		Task:         f.Name(KindTask, KindTask),
 	}
-	q.boolean("autopilot")
-	if q.boolean("conflation") && q.err == nil {
-		q.err = badRequest("conflation is not supported by this broker; leave the parameter out")
+	if q.Batch <= 0 {
+		q.Batch = DefaultBatch
 	}
-	if p.Batch <= 0 {
-		p.Batch = DefaultBatch
+	if q.Timeout < 0 {
+		rejectPop(f, "timeout", "0 or more milliseconds")
 	}
-	if len(p.Group)+len(p.Namespace)+len(p.Task) > MaxSubscriptionBytes && q.err == nil {
-		q.err = badRequest("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes)
+	popBool(f, "autopilot")
+	if popBool(f, "conflation") {
+		f.Fail(badRequest("conflation is not supported by this broker; leave the parameter out"))
 	}
-	if mode := values.Get("subscriptionMode"); mode != "" {
-		p.SubMode = normaliseMode(mode)
+	if len(q.Group)+len(q.Namespace)+len(q.Task) > MaxSubscriptionBytes {
+		f.Fail(badRequest("consumerGroup, namespace and task: longer than %d bytes together", MaxSubscriptionBytes))
 	}
-	return p, q.err
+	at, text := f.instant("subscriptionFrom")
+	switch {
+	case strings.EqualFold(text, timeNow):
+		q.SubFrom = timeNow // the database's clock decides
+	case text != "":
+		q.SubFrom = at.Format(time.RFC3339Nano)
+	}
+	return Pop{Query: q, Warnings: f.Warnings(), Relative: relativeTime.MatchString(text)}, f.err
 }
 
-// normaliseMode: "new" and "new-only" start at the tail, anything else at the
-// oldest retained message.
-func normaliseMode(sent string) string {
-	if sent == ModeNew || sent == "new-only" {
+// subscriptionMode tells whether a new group starts at the tail or at the oldest retained message.
+func subscriptionMode(f *Fields, fallback string) string {
+	switch f.WordOr("subscriptionMode", ModeAll, ModeAll, "earliest", "from_beginning", ModeNew, "new-only", "latest") {
+	case "":
+		return fallback
+	case ModeNew, "new-only", "latest":
 		return ModeNew
 	}
 	return ModeAll
 }
 
-func (q *query) fail(name, value, allowed string) {
-	if q.err == nil {
-		q.err = badRequest("%s=%q: %s is allowed", name, clip(value), allowed)
-	}
+func rejectPop(f *Fields, name, allowed string) {
+	f.Fail(badRequest("%s=%q: %s is allowed", name, clip(f.Raw(name)), allowed))
 }
 
-func (q *query) integer(name string, def int) int {
-	if !q.values.Has(name) {
-		return def
+// popInt and popBool reject an empty value, which other routes take for an absent one: "?autoAck"
+// hardly means false.
+func popInt(f *Fields, name string, fallback int) int {
+	if !f.Has(name) {
+		return fallback
 	}
-	v := q.values.Get(name)
-	n, err := strconv.ParseInt(v, 10, 32)
+	n, ok := f.anyInt(name)
 	switch {
-	case errors.Is(err, strconv.ErrRange):
-		q.fail(name, v, int32Range)
-	case err != nil:
-		q.fail(name, v, "a whole number")
+	case !ok:
+		rejectPop(f, name, "a whole number")
+	case n < math.MinInt32 || n > math.MaxInt32:
+		rejectPop(f, name, wholeNumber(math.MinInt32, math.MaxInt32))
 	}
-	return int(n)
+	return n
 }
 
-func (q *query) boolean(name string) bool {
-	switch v := q.values.Get(name); {
-	case !q.values.Has(name), v == "false":
-		return false
-	case v == "true":
-		return true
-	default:
-		q.fail(name, v, "true or false")
-		return false
+func popBool(f *Fields, name string) bool {
+	value, ok := f.boolean(name, false)
+	if !ok || f.Has(name) && !f.Given(name) {
+		rejectPop(f, name, "true or false")
 	}
+	return value
 }
-
-// timeout is in milliseconds; 0 answers at once.
-func (q *query) timeout(def time.Duration) time.Duration {
-	ms := q.integer("timeout", int(min(def.Milliseconds(), math.MaxInt32)))
-	if ms < 0 {
-		q.fail("timeout", q.values.Get("timeout"), "0 or more milliseconds")
-	}
-	return time.Duration(ms) * time.Millisecond
-}
-
-// text reads a name, whose kind is also the parameter's name.
-func (q *query) text(kind string) string {
-	v := q.values.Get(kind)
-	if err := CheckName(kind, v); err != nil && q.err == nil {
-		q.err = err
-	}
-	return v
-}
-
-// instant never refuses: a first contact must not fail on a time that cannot be
-// read, and what could not even be sent to the database is none.
-func (q *query) instant(name string) string {
-	v := q.values.Get(name)
-	if nameFault(name, v) != "" {
-		return unreadable
-	}
-	return v
-}
-
-// unreadable stands for a time that no database would take as text.
-const unreadable = "unreadable"

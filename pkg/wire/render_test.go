@@ -10,19 +10,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-func TestAckResultsAreRendered(t *testing.T) {
-	t.Parallel()
-	got := wire.AppendAckResults(nil, []wire.AckResult{
-		{Index: 0, TransactionID: "a", Success: true, LeaseReleased: true, DLQ: true},
-		{Index: 1, TransactionID: "b", Error: `no "x"`},
-		{Index: 2, TransactionID: "c", Success: true, Noop: true},
-	})
-	require.Equal(t, `[{"index":0,"transactionId":"a","success":true,"error":null,"leaseReleased":true,"dlq":true},`+
-		`{"index":1,"transactionId":"b","success":false,"error":"no \"x\"","leaseReleased":false,"dlq":false},`+
-		`{"index":2,"transactionId":"c","success":true,"error":null,"leaseReleased":false,"dlq":false,"noop":true}]`, string(got))
-	require.Equal(t, "[]", string(wire.AppendAckResults(nil, nil)))
-}
-
 func TestExtendResultsAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"leaseId":"l","success":true,"renewed":2,"newExpiresAt":"T","expiresAt":"T","lease_expires_at":"T"}`,
@@ -103,9 +90,9 @@ func TestAPopIsRendered(t *testing.T) {
 	}, wire.AppendPopTail(nil, &h, &wire.PopTail{CreatedAt: "C", PartitionID: "pid", Partition: "p", Attempt: 2}))
 	body = wire.AppendPopEnd(body, h)
 	require.Equal(t, `{"success":true,"queue":"q","partition":"p","partitionId":"pid","leaseId":"lease","consumerGroup":"g","messages":[`+
-		`{"id":"`+traceText+`","transactionId":"t","traceId":null,"data":{"n" : 7},"producerSub":null,"createdAt":"2026-03-01T08:00:00.000123Z",`+
+		`{"id":"`+traceText+`","transactionId":"t","offset":0,"traceId":null,"data":{"n" : 7},"producerSub":null,"createdAt":"2026-03-01T08:00:00.000123Z",`+
 		`"partitionId":"pid","partition":"p","leaseId":"lease","consumerGroup":"g","deliveryAttempt":1},`+
-		`{"id":"`+traceText+`","transactionId":"u","traceId":"`+traceText+`","data":null,"producerSub":"me","createdAt":"C",`+
+		`{"id":"`+traceText+`","transactionId":"u","offset":0,"traceId":"`+traceText+`","data":null,"producerSub":"me","createdAt":"C",`+
 		`"partitionId":"pid","partition":"p","leaseId":"lease","consumerGroup":"g","deliveryAttempt":2}],"partitionsClaimed":1}`, string(body))
 	require.True(t, json.Valid(body))
 }

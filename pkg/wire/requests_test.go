@@ -22,7 +22,7 @@ func TestAckStatusesAreNormalised(t *testing.T) {
 	for sent, want := range map[string]string{
 		`null`: "completed", `"completed"`: "completed", `"success"`: "completed", `"acked"`: "completed", `"ok"`: "completed",
 		`"retry"`: "retry", `"dlq"`: "dlq", `"failed"`: "failed",
-		`""`: "failed", `"Completed"`: "failed", `"nack"`: "failed", `"DLQ"`: "failed",
+		`""`: "failed", `"Completed"`: "completed", `"nack"`: "failed", `"DLQ"`: "dlq", `"OK"`: "completed",
 	} {
 		req, err := wire.ParseAck([]byte(`{"transactionId":"t","status":` + sent + `}`))
 		require.NoError(t, err)
@@ -63,13 +63,20 @@ func TestAcksOfABatchAreIndependent(t *testing.T) {
 	}, req.Items)
 }
 
-func TestABatchHasOneGroup(t *testing.T) {
+func TestTheGroupOfAnItemCounts(t *testing.T) {
 	t.Parallel()
-	req, err := wire.ParseAckBatch([]byte(`{"acknowledgments":[{"transactionId":"a","consumerGroup":"own"},{"transactionId":"b"}],"consumerGroup":"g"}`))
+	const items = `{"acknowledgments":[{"transactionId":"a","consumerGroup":"own"},{"transactionId":"b"}]`
+	req, err := wire.ParseAckBatch([]byte(items + `}`))
 	require.NoError(t, err)
-	require.Len(t, req.Items, 2)
-	require.Equal(t, "g", req.Items[0].Group)
-	require.Equal(t, "g", req.Items[1].Group)
+	require.Equal(t, "own", req.Items[0].Group)
+	require.Equal(t, "__QUEUE_MODE__", req.Items[1].Group)
+
+	req, err = wire.ParseAckBatch([]byte(items + `,"consumerGroup":"own"}`))
+	require.NoError(t, err)
+	require.Equal(t, "own", req.Items[1].Group)
+
+	_, err = wire.ParseAckBatch([]byte(items + `,"consumerGroup":"g"}`))
+	require.ErrorContains(t, err, `acknowledgments[0].consumerGroup: "own" contradicts`)
 
 	req, err = wire.ParseAckBatch([]byte(`{"acknowledgments":[]}`))
 	require.NoError(t, err)
@@ -79,7 +86,7 @@ func TestABatchHasOneGroup(t *testing.T) {
 func TestBadAcksAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{
-		``, `[]`, `null`, `{"transactionId":5}`, `{"partitionId":[]}`, `{"status":1}`, `{"leaseId":{}}`, `{"error":false}`, `{"consumerGroup":1}`,
+		``, `[]`, `null`, `{"transactionId":true}`, `{"partitionId":[]}`, `{"status":1}`, `{"leaseId":{}}`, `{"error":false}`, `{"consumerGroup":1}`,
 		`{"consumerGroup":"a\u0000"}`, `{"consumerGroup":"` + strings.Repeat("g", 1025) + `"}`, `{"transactionId":"a","transactionId":"b"}`, `{} x`,
 	} {
 		_, err := wire.ParseAck([]byte(body))
@@ -105,7 +112,7 @@ func TestTransactionsAreFlattened(t *testing.T) {
 	t.Parallel()
 	req, err := wire.ParseTransaction([]byte(`{"requiredLeases":["l1",null,"l2"],"kv":[],"timers":null,"operations":[
 		{"items":[{"queue":"q","payload":1,"traceId":"` + traceText + `"},{"queue":"q","partition":"p","data":{"a":1}}],"type":"push"},
-		{"type":"push","queue":"r","transactionId":"t9"},
+		{"type":"Push","queue":"r","transactionId":"t9","payload":{}},
 		{"type":"ack","transactionId":"t1","partitionId":"x","status":"retry","leaseId":"l","error":"e","consumerGroup":"g"},
 		{"transactionId":"t2","type":"ack"},
 		{"type":"push","items":[]}]}`))
@@ -178,18 +185,17 @@ func TestErrorsOfATransactionNameThePlace(t *testing.T) {
 	t.Parallel()
 	const start = `{"operations":[{"type":"ack"},`
 	for body, want := range map[string]string{
-		start + `{"type":"push","items":[{"queue":"q"},{"queue":5}]}]}`:       "operations[1].items[1].queue: a string is allowed here, got a number",
-		start + `{"type":"push","queue":"q","traceId":"no"}]}`:                `operations[1].traceId: "no" is not a UUID`,
-		start + `{"type":"push","queue":"q","payload":` + nested(513) + `}]}`: "operations[1].payload: nested deeper than 512 levels",
-		start + `{"type":"push","items":[],"items":[]}]}`:                     `operations[1]: key "items" is given twice`,
-		start + `{"type":"ack","status":"ok","status":null}]}`:                `operations[1]: key "status" is given twice`,
+		start + `{"type":"push","items":[{"queue":"q","data":1},{"queue":5}]}]}`: "operations[1].items[1].queue: a string is allowed here, got a number",
+		start + `{"type":"push","queue":"q","data":1,"traceId":"no"}]}`:          `operations[1].traceId: "no" is not a UUID`,
+		start + `{"type":"push","queue":"q","payload":` + nested(513) + `}]}`:    "operations[1].payload: nested deeper than 512 levels",
+		start + `{"type":"push","items":[],"items":[]}]}`:                        `operations[1]: key "items" is given twice`,
+		start + `{"type":"ack","status":"ok","status":null}]}`:                   `operations[1]: key "status" is given twice`,
 		start + `7]}`:         "operations[1]: an object is allowed here, got a number",
 		start + `{"type":}]}`: `invalid character '}' at start of value within "/operations/1/type" after offset 38`,
 		start + `{"type":"ack"}],"requiredLeases":["a",{}]}`:     "requiredLeases[1]: a string is allowed here, got an object",
 		`{"operations":[],"kv":[]}`:                              "operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them",
 		`{"timers":null}`:                                        "missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it",
 		`{"kv":[{"op":"get"},{"ns":"n","op":"get\u0050refix"}]}`: "kv[1]: getPrefix is not allowed in a transaction; POST /api/v1/kv takes it",
-		`{"kv":[{"op":"get","op":"put"}]}`:                       `kv[0]: key "op" is given twice`,
 		`{"kv":[{"value":` + nested(512) + `}]}`:                 "kv[0]: nested deeper than 512 levels",
 		`{"operations":null,"kv":[1]}`:                           "operations: an array is allowed here, got null",
 		`{"kv":[{}],"kv":null}`:                                  `key "kv" is given twice`,
@@ -213,7 +219,7 @@ func TestBadTransactionsAreRefused(t *testing.T) {
 		``, `{}`, `{"operations":null}`, `{"operations":{}}`, `{"operations":[]}`, `{"operations":[1]}`, `{"operations":[null]}`,
 		`{"operations":[{}]}`, `{"operations":[{"type":"pop"}]}`, `{"operations":[{"type":null}]}`, `{"operations":[{"type":5}]}`,
 		`{"operations":[{"type":"push"}]}`, `{"operations":[{"type":"push","items":[{}]}]}`, `{"operations":[{"type":"push","items":{}}]}`,
-		`{"operations":[{"type":"push","queue":"q","traceId":"nope"}]}`, `{"operations":[{"type":"push","queue":"q","traceId":5}]}`,
+		`{"operations":[{"type":"push","queue":"q","data":1,"traceId":"nope"}]}`, `{"operations":[{"type":"push","queue":"q","data":1,"traceId":5}]}`,
 		`{"operations":[{"type":"ack","status":5}]}`, `{"operations":[{"type":"ack"}],"requiredLeases":"l"}`,
 		`{"operations":[{"type":"ack"}],"requiredLeases":[5]}`, `{"operations":[{"type":"ack"}],"kv":{}}`,
 		`{"operations":[{"type":"ack"}],"operations":[]}`, `{"operations":[{"type":"ack","type":"ack"}]}`,
@@ -228,9 +234,9 @@ func TestBadTransactionsAreRefused(t *testing.T) {
 func TestExtendNeverFails(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]int{
-		``: 60, `{}`: 60, `null`: 60, `x`: 60, `[]`: 60, `{"seconds":null}`: 60, `{"seconds":"5"}`: 60,
-		`{"Seconds":5}`: 60, `{"seconds":5}x`: 60, `{"seconds":5`: 60, `{"seconds":true}`: 60, "{\"seconds\":5,\"x\":\"\xff\"}": 60,
-		`{"seconds":1e400}`: 2147483647, `{"seconds":0.4}`: 1, ` {"x":{},"seconds":5} `: 5, `{"seconds":5,"seconds":6}`: 6,
+		``: 60, `{}`: 60, `null`: 60, `x`: 60, `[]`: 60, `{"seconds":null}`: 60, `{"seconds":"5"}`: 5,
+		`{"Seconds":5}`: 5, `{"seconds":5}x`: 60, `{"seconds":5`: 60, `{"seconds":true}`: 60, "{\"seconds\":5,\"x\":\"\xff\"}": 60,
+		`{"seconds":1e400}`: 2147483647, `{"seconds":0.4}`: 1, ` {"x":{},"seconds":5} `: 5,
 		`{"seconds":5}`: 5, `{"seconds":0}`: 1, `{"seconds":-7}`: 1, `{"seconds":2.9}`: 2, `{"seconds":1e99}`: 2147483647,
 	} {
 		require.Equal(t, want, wire.ParseExtend([]byte(body)), body)
@@ -276,10 +282,10 @@ func TestBadConfigurationsAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{
 		``, `[]`, `{}`, `{"queue":null}`, `{"queue":5}`, `{"queue":"a\u0000"}`, `{"queue":"` + strings.Repeat("q", 256) + `"}`,
-		`{"queue":"q","mode":"Merge"}`, `{"queue":"q","mode":""}`, `{"queue":"q","mode":true}`, `{"queue":"q","mode":1}`,
-		`{"queue":"q","options":[]}`, `{"queue":"q","options":"x"}`, `{"queue":"q","options":{"leaseTime":"5"}}`,
+		`{"queue":"q","mode":"merged"}`, `{"queue":"q","mode":""}`, `{"queue":"q","mode":true}`, `{"queue":"q","mode":1}`,
+		`{"queue":"q","options":[]}`, `{"queue":"q","options":"x"}`, `{"queue":"q","options":{"leaseTime":"five"}}`,
 		`{"queue":"q","options":{"leaseTime":5.5}}`, `{"queue":"q","options":{"leaseTime":2147483648}}`, `{"queue":"q","options":{"leaseTime":1e3}}`,
-		`{"queue":"q","options":{"leaseTime":true}}`, `{"queue":"q","options":{"deadLetterQueue":1}}`, `{"queue":"q","options":{"encryptionEnabled":"true"}}`,
+		`{"queue":"q","options":{"leaseTime":true}}`, `{"queue":"q","options":{"deadLetterQueue":1}}`, `{"queue":"q","options":{"encryptionEnabled":"on"}}`,
 		`{"queue":"q","options":{"namespace":5}}`, `{"queue":"q","namespace":5}`, `{"queue":"q","options":{"leaseTime":1,"leaseTime":2}}`,
 		`{"queue":"q","queue":"r"}`, `{"queue":"q","options":{"task":"\ud800"}}`,
 	} {
@@ -303,35 +309,37 @@ func TestPopQueries(t *testing.T) {
 		return q
 	}
 	for query, want := range map[string]wire.PopQuery{
-		"":                           base,
-		"unknown=1&autopilot=true":   base,
-		"conflation=false":           base,
-		"batch=0":                    base,
-		"batch=-5":                   base,
-		"batch=7":                    with(func(q *wire.PopQuery) { q.Batch = 7 }),
-		"batch=7&batch=8":            with(func(q *wire.PopQuery) { q.Batch = 7 }),
-		"partitions=0":               with(func(q *wire.PopQuery) { q.Partitions = 0 }),
-		"partitions=-1":              with(func(q *wire.PopQuery) { q.Partitions = 0 }),
-		"leaseSeconds=-1":            base,
-		"leaseSeconds=9":             with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
-		"autoAck=true&wait=true":     with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
-		"timeout=0":                  with(func(q *wire.PopQuery) { q.Timeout = 0 }),
-		"timeout=1500":               with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),
-		"consumerGroup=":             base,
-		"consumerGroup=g%20h":        with(func(q *wire.PopQuery) { q.Group = "g h" }),
-		"subscriptionMode=new":       with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"subscriptionMode=new-only":  with(func(q *wire.PopQuery) { q.SubMode = "new" }),
-		"subscriptionMode=anything":  base,
-		"subscriptionMode=":          base,
-		"subscriptionMode=%00":       base,
-		"subscriptionFrom=soon":      with(func(q *wire.PopQuery) { q.SubFrom = "soon" }),
-		"subscriptionFrom=a%00":      with(func(q *wire.PopQuery) { q.SubFrom = "unreadable" }),
-		"subscriptionFrom=%FF":       with(func(q *wire.PopQuery) { q.SubFrom = "unreadable" }),
-		"timeout=2147483647":         with(func(q *wire.PopQuery) { q.Timeout = 2147483647 * time.Millisecond }),
-		"subscriptionFrom=now":       with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
-		"namespace=n&task=t%2Fu":     with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
-		"wait=false&autoAck=false":   base,
-		"batch=2147483647&timeout=1": with(func(q *wire.PopQuery) { q.Batch, q.Timeout = 2147483647, time.Millisecond }),
+		"":                            base,
+		"unknown=1&autopilot=true":    base,
+		"conflation=false":            base,
+		"batch=0":                     base,
+		"batch=-5":                    base,
+		"batch=7":                     with(func(q *wire.PopQuery) { q.Batch = 7 }),
+		"batch=7&batch=8":             with(func(q *wire.PopQuery) { q.Batch = 7 }),
+		"partitions=0":                with(func(q *wire.PopQuery) { q.Partitions = 0 }),
+		"partitions=-1":               with(func(q *wire.PopQuery) { q.Partitions = 0 }),
+		"leaseSeconds=-1":             base,
+		"leaseSeconds=9":              with(func(q *wire.PopQuery) { q.LeaseSeconds = 9 }),
+		"autoAck=true&wait=true":      with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
+		"timeout=0":                   with(func(q *wire.PopQuery) { q.Timeout = 0 }),
+		"timeout=1500":                with(func(q *wire.PopQuery) { q.Timeout = 1500 * time.Millisecond }),
+		"consumerGroup=":              base,
+		"consumerGroup=g%20h":         with(func(q *wire.PopQuery) { q.Group = "g h" }),
+		"subscriptionMode=new":        with(func(q *wire.PopQuery) { q.SubMode = "new" }),
+		"subscriptionMode=new-only":   with(func(q *wire.PopQuery) { q.SubMode = "new" }),
+		"subscriptionMode=anything":   base,
+		"subscriptionMode=":           base,
+		"subscriptionMode=%00":        base,
+		"subscriptionFrom=1577836800": with(func(q *wire.PopQuery) { q.SubFrom = "2020-01-01T00:00:00Z" }),
+		"subscription_from=NOW":       with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
+		"subscriptionFrom=":           base,
+		"subscriptionMode=Latest":     with(func(q *wire.PopQuery) { q.SubMode = "new" }),
+		"auto-ack=1&WAIT=True":        with(func(q *wire.PopQuery) { q.AutoAck, q.Wait = true, true }),
+		"timeout=2147483647":          with(func(q *wire.PopQuery) { q.Timeout = 2147483647 * time.Millisecond }),
+		"subscriptionFrom=now":        with(func(q *wire.PopQuery) { q.SubFrom = "now" }),
+		"namespace=n&task=t%2Fu":      with(func(q *wire.PopQuery) { q.Namespace, q.Task = "n", "t/u" }),
+		"wait=false&autoAck=false":    base,
+		"batch=2147483647&timeout=1":  with(func(q *wire.PopQuery) { q.Batch, q.Timeout = 2147483647, time.Millisecond }),
 	} {
 		values, err := url.ParseQuery(query)
 		require.NoError(t, err)
@@ -345,7 +353,7 @@ func TestUntypablePopQueriesAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, query := range []string{
 		"batch=abc", "batch=", "batch=1.5", "batch=2147483648", "partitions=x", "leaseSeconds=%20", "timeout=-1", "timeout=1s",
-		"wait=1", "wait=yes", "wait=TRUE", "autoAck=", "autopilot=maybe", "conflation=1", "conflation=true",
+		"wait=2", "subscriptionFrom=soon", "subscriptionFrom=%FF", "autoAck=", "autopilot=maybe", "conflation=1", "conflation=true",
 		"consumerGroup=a%00b", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=%FF", "namespace=" + strings.Repeat("n", 256), "task=%0A",
 		"consumerGroup=" + strings.Repeat("g", 1024) + "&namespace=" + strings.Repeat("%E2%98%83", 255) + "&task=" + strings.Repeat("%E2%98%83", 255),
 	} {
@@ -357,7 +365,7 @@ func TestUntypablePopQueriesAreRefused(t *testing.T) {
 	for query, want := range map[string]string{
 		"batch=abc":             `batch="abc": a whole number is allowed`,
 		"batch=2147483648":      `batch="2147483648": a whole number from -2147483648 to 2147483647 is allowed`,
-		"wait=1":                `wait="1": true or false is allowed`,
+		"wait=2":                `wait="2": true or false is allowed`,
 		"timeout=-1":            `timeout="-1": 0 or more milliseconds is allowed`,
 		"consumerGroup=a%0Ab":   "consumerGroup: holds a control character; letters, digits, blanks and punctuation are allowed",
 		"conflation=true":       "conflation is not supported by this broker; leave the parameter out",
@@ -383,7 +391,7 @@ func TestErrorTextsDoNotEchoAWholeRequest(t *testing.T) {
 		require.Less(t, len(err.Error()), 200)
 		require.True(t, utf8.ValidString(err.Error()))
 	}
-	_, err := wire.ParseTransaction([]byte(`{"operations":[{"type":"push","queue":"q","traceId":"` + long("x") + `"}]}`))
+	_, err := wire.ParseTransaction([]byte(`{"operations":[{"type":"push","queue":"q","data":1,"traceId":"` + long("x") + `"}]}`))
 	require.Error(t, err)
 	require.Less(t, len(err.Error()), 200)
 }

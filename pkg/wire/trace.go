@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/json"
+import (
+	"cmp"
+	"encoding/json"
+)
 
 // Limits of the names that a trace carries.
 const (
@@ -18,92 +21,54 @@ type Trace struct {
 	Names         []string
 }
 
-const (
-	bitTraceTransaction = iota
-	bitTracePartition
-	bitTraceGroup
-	bitTraceEvent
-	bitTraceData
-	bitTraceNames
-)
-
 // KindPartitionID is what errors call the id of a partition.
 const KindPartitionID = "partitionId"
 
-// ParseTrace reads the body of POST /api/v1/traces.
-func ParseTrace(body []byte) (Trace, error) {
-	p, err := newParser(body)
-	if err != nil {
-		return Trace{}, err
-	}
-	t := Trace{}
-	var seen uint
-	err = p.object(func(key []byte) error { return p.traceMember(&t, &seen, string(key)) })
-	if err == nil {
-		err = p.finish()
-	}
-	switch {
-	case err != nil:
-	case t.TransactionID == "" || t.PartitionID == "":
-		err = badRequest("transactionId and partitionId are required")
-	case t.Data == nil:
-		err = badRequest("data is required")
-	}
-	if t.ConsumerGroup == "" {
-		t.ConsumerGroup = QueueModeGroup
-	}
-	if t.EventType == "" {
-		t.EventType = "info"
-	}
-	return t, err
-}
+var traceMembers = NewNames(KindTransactionID, KindPartitionID, KindGroup, "eventType", "data", "traceNames")
 
-func (p *parser) traceMember(t *Trace, seen *uint, key string) (err error) {
-	switch key {
-	case KindTransactionID:
-		t.TransactionID, err = p.member(seen, bitTraceTransaction, key, "")
-	case KindPartitionID:
-		t.PartitionID, err = p.member(seen, bitTracePartition, key, "")
-	case KindGroup:
-		t.ConsumerGroup, err = p.member(seen, bitTraceGroup, key, "")
-	case "eventType":
-		err = p.nullable(seen, bitTraceEvent, key, func() (err error) {
-			t.EventType, err = p.freeText("")
-			return err
-		})
-	case "data":
-		if err = p.once(seen, bitTraceData, key); err == nil {
-			t.Data, err = p.raw()
-		}
-	case "traceNames":
-		if err = p.once(seen, bitTraceNames, key); err == nil {
+// ReadTrace reads the body of POST /api/v1/traces.
+func ReadTrace(body []byte) (Trace, Warnings, error) {
+	var t Trace
+	f := readObject(body, traceMembers, func(p *parser, name string) (done bool, err error) {
+		if done = name == "traceNames"; done {
 			t.Names, err = p.traceNames()
 		}
-	default:
-		err = p.skip()
+		return done, err
+	})
+	t.TransactionID = f.Name(KindTransactionID, KindTransactionID)
+	t.PartitionID = f.Name(KindPartitionID, KindPartitionID)
+	t.ConsumerGroup = groupOrDefault(f.Name(KindGroup, KindGroup))
+	t.EventType = cmp.Or(f.Text("eventType"), "info")
+	t.Data = f.Raw("data")
+	switch {
+	case t.TransactionID == "" || t.PartitionID == "":
+		f.Fail(badRequest("transactionId and partitionId are required"))
+	case t.Data == nil:
+		f.Fail(badRequest("data is required"))
 	}
-	return err
+	return t, f.Warnings(), f.err
 }
 
-// traceNames reads an array of names or a single one. What is neither is ignored, and
-// so are elements that are no texts.
+// traceNames reads an array of names or a single one. What is no string is ignored.
 func (p *parser) traceNames() (names []string, err error) {
 	add := func(int) error {
-		if p.dec.PeekKind() != '"' {
-			return p.skip()
-		}
-		name, err := p.freeText("")
-		switch {
-		case err != nil:
+		value, err := p.raw()
+		if err != nil || value[0] == 'n' {
 			return err
-		case name == "":
+		}
+		if value[0] != '"' {
+			p.warnOnce("traceNames", func() string { return "a value in traceNames is no string and is ignored" })
 			return nil
+		}
+		switch name := proseOf(value, ""); {
+		case name == "":
 		case len(name) > MaxTraceNameBytes:
 			return badBody("traceNames: a name is longer than %d bytes", MaxTraceNameBytes)
 		case len(names) == MaxTraceNames:
 			return badBody("traceNames: more than %d names", MaxTraceNames)
+		default:
+			names = append(names, name)
 		}
-		names = append(names, name)
 		return nil
 	}
 	if p.dec.PeekKind() == '[' {

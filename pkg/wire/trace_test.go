@@ -40,7 +40,7 @@ func TestParseTrace(t *testing.T) {
 		`{"transactionId":"t","partitionId":"p"}`:                                                "data is required",
 		`{"transactionId":"t","partitionId":"p","data":1,"data":2}`:                              `bad body: key "data" is given twice`,
 		`{"transactionId":"t","partitionId":"p","data":1,"eventType":5}`:                         "bad body: eventType: a string is allowed here, got a number",
-		`{"transactionId":1}`:                                                                    "bad body: transactionId: a string is allowed here, got a number",
+		`{"transactionId":[]}`:                                                                   "bad body: transactionId: a string is allowed here, got an array",
 		`{"transactionId":"t","partitionId":"p","data":1} x`:                                     "bad body: 1 bytes follow the JSON object",
 		`{"transactionId":"t","partitionId":"p","data":1,"traceNames":["n",` + names + `]}`:      "bad body: traceNames: more than 100 names",
 		`{"data":1,"traceNames":"` + strings.Repeat("n", wire.MaxTraceNameBytes+1) + `"}`:        "bad body: traceNames: a name is longer than 1024 bytes",
@@ -54,7 +54,7 @@ func TestParseTrace(t *testing.T) {
 func TestParseReplay(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]wire.Destination{
-		"": {}, " \n": {}, `{}`: {}, `{"queue":null,"partition":null,"other":[1]}`: {},
+		"": {}, " \n": {}, `{}`: {}, `{"queue":null,"partition":null}`: {},
 		`{"queue":" a ","partition":"b"}`: {Queue: "a", Partition: "b"}, `{"partition":"b"}`: {Partition: "b"},
 	} {
 		got, err := wire.ParseReplay([]byte(body))
@@ -62,7 +62,8 @@ func TestParseReplay(t *testing.T) {
 		require.Equal(t, want, got, body)
 	}
 	for body, want := range map[string]string{
-		`{"queue":""}`:              "queue must not be blank; leave it out to keep that of the dead letter",
+		`{"queue":""}`:              `bad body: member "queue" is empty: give it a value or leave it out; the known ones are queue, partition`,
+		`{"toQueue":"q"}`:           `bad body: unknown member "toQueue"; the known ones are queue, partition`,
 		`{"partition":"  "}`:        "partition must not be blank; leave it out to keep that of the dead letter",
 		`{"queue":"a","queue":"b"}`: `bad body: key "queue" is given twice`,
 		`{"queue":{}}`:              "bad body: queue: a string is allowed here, got an object",

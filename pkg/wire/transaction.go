@@ -1,11 +1,9 @@
 package wire
 
 import (
-	"bytes"
 	"encoding/json"
 	"net/http"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 )
 
@@ -39,240 +37,170 @@ type TxRequest struct {
 // HasRiders tells whether there is an operation on a key or a timer.
 func (r *TxRequest) HasRiders() bool { return r.KV != nil || r.Timers != nil }
 
+// Check rejects a transaction with an ack that addresses no message.
+func (r *TxRequest) Check() error {
+	for i := range r.Ops {
+		if problem := r.Ops[i].Ack.missing(); r.Ops[i].Kind == TxAck && problem != "" {
+			return badBody("operations, at index %d of the results: %s", i, problem)
+		}
+	}
+	return nil
+}
+
 const unknownOperation = "segments transaction supports only push and ack operations"
 
-const (
-	bitOperations uint = iota
-	bitLeases
-	bitKV
-	bitTimers
+// Types of operations. The last three are rejected with advice.
+var operationTypes = []string{"push", "ack", "kv", "timer", "timers"}
+
+var (
+	txNames     = NewNames("operations", "requiredLeases", "kv", "timers")
+	txItemNames = itemNames("data", "traceId")
+	txPushNames = itemNames("data", "traceId", "type", "items")
+	txAckNames  = ackItemNames("type")
+	txTypeNames = NewNames("type")
 )
 
-// txParser reads a transaction. An operation's type may come after its other
-// members, and decides what they mean; so each operation is surveyed by the
-// outer parser and then read by the inner one.
-type txParser struct {
-	outer, inner *parser
-	req          TxRequest
-	operations   int // a push of no items is one
-	lastPush     PushItem
-	lastAck      AckItem
+// txReader reads a transaction.
+type txReader struct {
+	req             TxRequest
+	operations      int // a push of no items is one
+	operation, item Fields
+	lastPush        PushItem
+	lastAck         AckItem
 }
 
-// ParseTransaction reads the body of POST /api/v1/transaction. The text of an
+// ReadTransaction reads the body of POST /api/v1/transaction. The text of an
 // unknown operation type carries no prefix: clients show it.
-func ParseTransaction(body []byte) (TxRequest, error) {
-	p, err := newParser(body)
-	if err != nil {
-		return TxRequest{}, err
-	}
-	t := txParser{outer: p, inner: &parser{dec: new(jsontext.Decoder)}}
-	var seen uint
-	if err := p.object(func(key []byte) error { return t.member(key, &seen) }); err != nil {
-		return TxRequest{}, err
-	}
-	if err := p.finish(); err != nil {
-		return TxRequest{}, err
-	}
+func ReadTransaction(body []byte) (TxRequest, Warnings, error) {
+	var t txReader
+	f := readObject(body, txNames, t.member)
 	switch {
+	case f.err != nil:
+		return TxRequest{}, nil, f.err
 	case t.operations > 0 || t.req.HasRiders():
-		return t.req, nil
-	case seen&(1<<bitOperations) == 0:
-		return TxRequest{}, badBody("missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it")
+		return t.req, f.Warnings(), nil
+	case !f.Has("operations"):
+		return TxRequest{}, nil, badBody("missing field `operations`: an array of push and ack operations is needed, or one of kv or timers operations beside it")
 	}
-	return TxRequest{}, badBody("operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them")
+	return TxRequest{}, nil, badBody("operations: empty; at least one push or ack operation is needed, or one of kv or timers beside them")
 }
 
-func (t *txParser) member(key []byte, seen *uint) error {
-	p := t.outer
-	switch string(key) {
-	case "operations":
-		if err := p.once(seen, bitOperations, "operations"); err != nil {
-			return err
-		}
-		p.push("operations")
-		defer p.pop()
-		return p.array(func(i int) error {
+func (t *txReader) member(p *parser, name string) (bool, error) {
+	switch {
+	case name == "operations":
+		return true, p.array(func(i int) error {
 			p.at(i)
 			t.operations++
-			return t.operation()
+			return p.tagged("type", func(word string) error { return t.readOperation(p, word) })
 		})
-	case "requiredLeases":
-		if err := p.once(seen, bitLeases, "requiredLeases"); err != nil {
-			return err
-		}
-		return p.leases(&t.req)
-	case "kv":
-		return p.rider(&t.req.KV, seen, bitKV, "kv", p.keyOperation)
-	case "timers":
-		return p.rider(&t.req.Timers, seen, bitTimers, "timers", p.skip)
+	case p.dec.PeekKind() == 'n':
+		return false, nil
+	case name == "kv":
+		return true, p.rider(&t.req.KV, p.keyOperation)
+	case name == "timers":
+		return true, p.rider(&t.req.Timers, p.skip)
 	}
-	return p.skip()
+	return true, p.leases(&t.req)
 }
 
-func (t *txParser) operation() error {
-	body, kind, err := t.outer.survey("type")
-	if err != nil {
-		return err
-	}
-	t.inner.path = append(t.inner.path[:0], t.outer.path...)
-	t.inner.read(body)
-	switch kind {
+func (t *txReader) readOperation(p *parser, sent string) error {
+	f := &t.operation
+	switch word, _ := MatchWord(sent, operationTypes...); word {
 	case "push":
-		return t.push()
+		return t.push(p)
 	case "ack":
-		ack, err := t.inner.ackObject(&t.lastAck)
-		t.lastAck = ack
-		ack.Group = groupOrDefault(ack.Group)
-		t.req.Ops = append(t.req.Ops, TxOp{Kind: TxAck, Ack: ack})
-		return err
+		if err := f.read(p, txAckNames, nil); err != nil {
+			return err
+		}
+		t.lastAck = ackItem(f, &t.lastAck)
+		t.lastAck.Group = groupOrDefault(t.lastAck.Group)
+		t.req.Ops = append(t.req.Ops, TxOp{Kind: TxAck, Ack: t.lastAck})
+		return f.err
 	case "kv":
-		return t.misplaced(kind, "kv")
+		return p.misplaced(word, "kv")
 	case "timer", "timers":
-		return t.misplaced(kind, "timers")
+		return p.misplaced(word, "timers")
+	}
+	if err := f.read(p, txTypeNames, nil); err != nil { // such as a misspelt "type"
+		return err
 	}
 	return &Error{http.StatusBadRequest, unknownOperation}
 }
 
-// misplaced refuses an operation that is written where pushes and acks are.
-func (t *txParser) misplaced(kind, array string) error {
-	return t.outer.fail("a %q operation is not allowed here; it belongs into the array %q at the TOP LEVEL of the request, beside %q",
+// misplaced rejects an operation that is written where pushes and acks are.
+func (p *parser) misplaced(kind, array string) error {
+	return p.fail("a %q operation is not allowed here; it belongs into the array %q at the TOP LEVEL of the request, beside %q",
 		kind, array, "operations")
 }
 
-// survey passes over an operation and tells what kind of one it is by a member, ""
-// for none.
-func (p *parser) survey(member string) (body []byte, kind string, err error) {
-	typed := false
-	before := p.dec.InputOffset()
-	err = p.object(func(key []byte) error {
-		value, err := p.dec.ReadValue()
-		switch {
-		case err != nil:
-			return p.syntax(err)
-		case string(key) != member:
-			return nil
-		case typed:
-			return p.fail("key %q is given twice", member)
-		}
-		typed = true
-		if value[0] == '"' { // no other value is a known word
-			kind = string(unquoteKey(value))
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, "", err
-	}
-	body = p.body[before:p.dec.InputOffset():p.dec.InputOffset()]
-	return body[bytes.IndexByte(body, '{'):], kind, nil // blanks and a comma come before
-}
-
 // push reads a push operation: a list of items, or the only one itself.
-func (t *txParser) push() error {
-	p := t.inner
-	hasList := false
-	f, err := p.txFields(&t.lastPush, func(key []byte) error {
-		switch {
-		case string(key) != "items":
-			return p.skip()
-		case hasList:
-			return p.fail("key %q is given twice", "items")
-		case p.dec.PeekKind() == 'n':
-			return p.skip()
+func (t *txReader) push(p *parser) error {
+	f := &t.operation
+	err := f.read(p, txPushNames, func(p *parser, name string) (bool, error) {
+		if name != "items" || p.dec.PeekKind() == 'n' {
+			return false, nil
 		}
-		hasList = true
-		return t.items()
+		return true, p.objects(txItemNames, &t.item, func() error { return t.add(&t.item) })
 	})
-	if err != nil || hasList {
+	switch {
+	case err != nil:
 		return err
+	case !f.Given("items"):
+		return t.add(f)
 	}
-	return t.add(&f)
-}
-
-// items reads the items of a push operation: those of a push, and what only a
-// transaction takes: the data alias and the trace id.
-func (t *txParser) items() error {
-	p := t.inner
-	p.push("items")
-	defer p.pop()
-	return p.array(func(i int) error {
-		p.at(i)
-		f, err := p.txFields(&t.lastPush, func([]byte) error { return p.skip() })
-		if err != nil {
-			return err
+	for _, name := range txItemNames.known {
+		if f.Given(name) {
+			p.warnOnce(name, func() string { return "member " + quote(name) + p.within() + ` is ignored beside "items"` })
 		}
-		return t.add(&f)
-	})
-}
-
-func (t *txParser) add(f *pushFields) error {
-	item, err := t.inner.pushItem(f, true)
-	t.lastPush = item
-	t.req.Ops = append(t.req.Ops, TxOp{Kind: TxPush, Push: item, TraceID: f.traceID, HasTrace: f.hasTrace})
-	return err
-}
-
-// txFields reads the members of one item; other gets those it does not know.
-func (p *parser) txFields(last *PushItem, other func(key []byte) error) (pushFields, error) {
-	var f pushFields
-	err := p.object(func(key []byte) error {
-		if known, err := p.pushMember(&f, key, last, true); known || err != nil {
-			return err
-		}
-		return other(key)
-	})
-	return f, err
-}
-
-// trace reads a trace id: a UUID, or nothing.
-func (p *parser) trace(f *pushFields) error {
-	if err := p.once(&f.seen, bitTrace, "traceId"); err != nil {
-		return err
 	}
-	p.push("traceId")
-	defer p.pop()
-	s, err := p.freeText("")
-	if err != nil || s == "" {
-		return err
-	}
-	id, err := uuid.Parse(s)
-	if err != nil {
-		return p.fail("%q is not a UUID", clip(s))
-	}
-	f.traceID, f.hasTrace = id, true
 	return nil
 }
 
-func (p *parser) leases(req *TxRequest) error {
-	p.push("requiredLeases")
-	defer p.pop()
-	if p.dec.PeekKind() == 'n' {
-		return p.skip()
+// add takes an item of a push, with what only a transaction has: data as another name for
+// payload, and the trace id.
+func (t *txReader) add(f *Fields) error {
+	payload, data := f.Raw("payload"), f.Raw("data")
+	switch {
+	case payload == nil:
+		payload = data
+	case data != nil && !f.same(payload, data):
+		f.p.warnOnce("data", func() string { return `member "data"` + f.p.within() + ` is ignored beside "payload"` })
 	}
+	t.lastPush = pushItem(f, &t.lastPush, payload)
+	op := TxOp{Kind: TxPush, Push: t.lastPush}
+	if text := f.Text("traceId"); text != "" {
+		var err error
+		if op.TraceID, err = uuid.Parse(text); err != nil {
+			f.Reject("traceId", "%q is not a UUID", clip(text))
+		}
+		op.HasTrace = true
+	}
+	t.req.Ops = append(t.req.Ops, op)
+	return f.err
+}
+
+func (p *parser) leases(req *TxRequest) error {
 	return p.array(func(i int) error {
 		p.at(i)
-		id, err := p.name(KindLease, "")
+		quoted, err := p.quoted()
+		if quoted == nil {
+			return err
+		}
+		id, problem := nameOf(quoted, KindLease, "")
+		if problem != "" {
+			return p.fail("%s", problem)
+		}
 		if id != "" {
 			req.RequiredLeases = append(req.RequiredLeases, id)
 		}
-		return err
+		return nil
 	})
 }
 
 // rider takes an array of riders as it stands, when it holds anything; each passes
 // over one of them. What they say is no matter of the wire.
-func (p *parser) rider(rider *json.RawMessage, seen *uint, bit uint, key string, each func() error) error {
-	if err := p.once(seen, bit, key); err != nil {
-		return err
-	}
-	p.push(key)
-	defer p.pop()
-	switch kind := p.dec.PeekKind(); kind {
-	case 'n':
-		return p.skip()
-	case '[':
-	default:
+func (p *parser) rider(rider *json.RawMessage, each func() error) error {
+	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array of operations at the TOP LEVEL of the request", kind)
 	}
 	before, n := p.dec.InputOffset(), 0
@@ -282,9 +210,7 @@ func (p *parser) rider(rider *json.RawMessage, seen *uint, bit uint, key string,
 		return each()
 	})
 	if err == nil && n > 0 {
-		after := p.dec.InputOffset()
-		text := p.body[before:after:after]
-		*rider = text[bytes.IndexByte(text, '['):] // blanks and a colon come before
+		*rider = p.since(before)
 	}
 	return err
 }
@@ -299,7 +225,7 @@ func (p *parser) keyOperation() error {
 	switch {
 	case err != nil:
 		return err
-	case op == "getPrefix":
+	case fold(op) == "getprefix":
 		return p.fail("getPrefix is not allowed in a transaction; POST /api/v1/kv takes it")
 	case tooDeep(body):
 		return p.fail("nested deeper than %d levels", MaxDepth)

@@ -20,11 +20,22 @@ type usual struct {
 	fancy bool // a payload was not plain: nor will the next one be
 }
 
+// The members that an object has had, as bits.
+const (
+	bitQueue uint = iota
+	bitPartition
+	bitTransactionID
+	bitLease
+	bitStatus
+	bitError
+	bitGroup
+)
+
 // decoders are parsers that only find the ends of payloads. A new one costs more than
 // reading a small request does.
 var decoders = sync.Pool{New: func() any { return &parser{dec: new(jsontext.Decoder)} }}
 
-// usualPush is ParsePush for a usual body.
+// usualPush is ReadPush for a usual body.
 func usualPush(body []byte) (items []PushItem, ok bool) {
 	p := decoders.Get().(*parser)
 	defer func() {
@@ -65,21 +76,21 @@ func (u *usual) pushItem(p *parser, last *PushItem) (item PushItem) {
 	return item
 }
 
-// usualAck reads the one item of a usual body of ParseAck.
+// usualAck reads the one item of a usual body of ReadAck.
 func usualAck(body []byte) (item AckItem, ok bool) {
 	u := usual{rest: body}
 	item = u.ackItem(&AckItem{})
 	return item, u.done()
 }
 
-// usualAcks reads the items and the group of a usual body of ParseAckBatch.
+// usualAcks reads the items and the group of a usual body of ReadAckBatch.
 func usualAcks(body []byte) (items []AckItem, group string, ok bool) {
 	u := usual{rest: body}
 	var seen uint
 	for more := u.open('{'); more; more = u.next('}') {
 		key := u.key()
 		if string(key) == "consumerGroup" {
-			group = u.name(&seen, bitAckGroup, "")
+			group = u.name(&seen, bitGroup, "")
 			continue
 		}
 		u.need(string(key) == "acknowledgments" && items == nil)
@@ -94,23 +105,23 @@ func usualAcks(body []byte) (items []AckItem, group string, ok bool) {
 }
 
 func (u *usual) ackItem(last *AckItem) AckItem {
-	item := newAckItem()
+	item := AckItem{Status: AckCompleted}
 	var seen uint
 	for more := u.open('{'); more; more = u.next('}') {
 		switch string(u.key()) {
 		case "transactionId":
-			item.TransactionID = u.name(&seen, bitAckTransaction, "")
+			item.TransactionID = u.name(&seen, bitTransactionID, "")
 		case "partitionId":
-			item.PartitionID = u.name(&seen, bitAckPartition, last.PartitionID)
+			item.PartitionID = u.name(&seen, bitPartition, last.PartitionID)
 		case "leaseId":
-			item.LeaseID = u.name(&seen, bitAckLease, last.LeaseID)
+			item.LeaseID = u.name(&seen, bitLease, last.LeaseID)
 		case "consumerGroup":
-			item.Group = u.name(&seen, bitAckGroup, last.Group)
+			item.Group = u.name(&seen, bitGroup, last.Group)
 		case "error":
-			item.Error = u.name(&seen, bitAckError, last.Error)
+			item.Error = u.name(&seen, bitError, last.Error)
 		case "status":
-			sent := u.name(&seen, bitAckStatus, AckCompleted)
-			u.need(sent != "") // null and "" mean different things
+			sent := u.name(&seen, bitStatus, AckCompleted)
+			u.need(slices.Contains(ackStatuses, sent))
 			item.Status = normaliseStatus(sent)
 		case "offset":
 			u.need(!item.HasOffset)

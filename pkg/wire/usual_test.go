@@ -13,7 +13,8 @@ func usualBodies() []string {
 		`{"items":[{"queue":"q","partition":"p","payload":{"a":[1,"é\n"]},"transactionId":"t"},{"payload":1,"queue":"q"}]}`,
 		`{"items": [{"queue": "` + strings.Repeat("q", MaxQueueNameChars) + `", "partition": null, "payload": null}]}` + "\n",
 		`{"transactionId":"t","partitionId":"p","leaseId":"l","status":"failed","error":"no","consumerGroup":"g"}`,
-		`{"acknowledgments":[{"transactionId":"t","status":"ok","error":null},{"consumerGroup":"h","leaseId":""}],"consumerGroup":"g"}`,
+		`{"acknowledgments":[{"transactionId":"t","partitionId":"p","status":"ok","error":null,"offset":10},` +
+			`{"transactionId":"u","partitionId":"p","consumerGroup":"g","leaseId":"","offset":0}],"consumerGroup":"g"}`,
 	}
 }
 
@@ -21,22 +22,29 @@ func usualBodies() []string {
 // reports whether it took anything.
 func requireAsParsed(t *testing.T, body []byte) (taken bool) {
 	t.Helper()
-	same := func(want, got any, err error) {
+	same := func(want, got any, w Warnings, err error) {
 		taken = true
+		require.Empty(t, w, "%q", body)
 		require.NoError(t, err, "%q", body)
 		require.Equal(t, want, got, "%q", body)
 	}
 	if items, ok := usualPush(body); ok {
-		want, err := parsePush(body)
-		same(want, items, err)
+		want, w, err := readPush(body)
+		same(want, items, w, err)
 	}
 	if item, ok := usualAck(body); ok {
-		want, err := parseAck(body)
-		same(want, ackRequest(item.Group, item), err)
+		want, w, err := readAck(body)
+		got, _, _ := ackRequest("", nil, item)
+		same(want, got, w, err)
 	}
 	if items, group, ok := usualAcks(body); ok {
-		want, err := parseAckBatch(body)
-		same(want, ackRequest(group, items...), err)
+		want, w, err := readAckBatch(body)
+		got, _, contradiction := ackRequest(group, nil, items...)
+		if contradiction != nil {
+			require.Equal(t, contradiction, err, "%q", body)
+			return true
+		}
+		same(want, got, w, err)
 	}
 	return taken
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/labstack/echo/v4"
+
+	"github.com/queenmq/queen/pkg/wire"
 )
 
 // Access is who may use a route where requests are authenticated. The classes are
@@ -35,16 +37,42 @@ type Route struct {
 // which stands beside every GET that changes nothing, is left out.
 func (a *API) Routes() []Route { return append([]Route(nil), a.routes...) }
 
-// route adds a route.
-func (a *API) route(method, path string, access Access, h echo.HandlerFunc) {
-	a.echo.Add(method, path, h)
+// add adds a route whose handler takes care of the query. A path that does not end in a name of
+// the user's is also served with a trailing slash.
+func (a *API) add(method, path string, access Access, h echo.HandlerFunc) {
+	a.serve(method, path, h)
 	a.routes = append(a.routes, Route{method, path, access})
 }
 
-// read adds a route that changes nothing, so that HEAD is harmless.
+// addRead is add for a route that changes nothing, so that HEAD is harmless.
+func (a *API) addRead(path string, access Access, h echo.HandlerFunc) {
+	a.add(http.MethodGet, path, access, h)
+	a.serve(http.MethodHead, path, h)
+}
+
+func (a *API) serve(method, path string, h echo.HandlerFunc) {
+	a.echo.Add(method, path, h)
+	if last := path[strings.LastIndexByte(path, '/')+1:]; !strings.ContainsAny(last, ":*") {
+		a.echo.Add(method, path+"/", func(c echo.Context) error {
+			c.SetPath(path) // one route in logs and metrics
+			return h(c)
+		})
+	}
+}
+
+// route adds a route without parameters.
+func (a *API) route(method, path string, access Access, h echo.HandlerFunc) {
+	a.add(method, path, access, a.ignoringQuery(h))
+}
+
+// read adds a route without parameters that changes nothing.
 func (a *API) read(path string, access Access, h echo.HandlerFunc) {
-	a.route(http.MethodGet, path, access, h)
-	a.echo.HEAD(path, h)
+	a.addRead(path, access, a.ignoringQuery(h))
+}
+
+// readWith is read for a route with parameters.
+func (a *API) readWith(path string, access Access, names *wire.Names, h queryHandler) {
+	a.addRead(path, access, a.withQuery(names, h))
 }
 
 // strays tells whether the last name in the path has swallowed slashes: the router

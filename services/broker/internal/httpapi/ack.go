@@ -9,18 +9,22 @@ import (
 )
 
 // ack handles POST /api/v1/ack.
-func (a *API) ack(c echo.Context) error { return a.settle(c, wire.ParseAck) }
+func (a *API) ack(c echo.Context) error { return a.settle(c, wire.ReadAck) }
 
 // ackBatch handles POST /api/v1/ack/batch.
-func (a *API) ackBatch(c echo.Context) error { return a.settle(c, wire.ParseAckBatch) }
+func (a *API) ackBatch(c echo.Context) error { return a.settle(c, wire.ReadAckBatch) }
 
-func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, error)) error {
+func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, wire.Warnings, error)) error {
 	unwatch(c.Request().Context())
 	return a.withItems(c, upkeep, func(b *body) error {
-		req, err := parse(b.bytes())
+		req, w, err := parse(b.bytes())
+		if err == nil {
+			err = req.Check()
+		}
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		b.haveItems(len(req.Items))
 		describeAck(c.Request().Context(), &req)
 		results, err := a.deps.Ack.Ack(c.Request().Context(), a.tenant(c), req)
@@ -33,15 +37,18 @@ func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, error)
 	})
 }
 
-// extend handles POST /api/v1/lease/:leaseId/extend. Nothing in the body can
-// make it fail, short of its size.
+// extend handles POST /api/v1/lease/:leaseId/extend.
 func (a *API) extend(c echo.Context) error {
 	lease, err := unescape(c.Param("leaseId"), wire.KindLease)
 	if err != nil {
 		return err
 	}
 	return a.withBody(c, func(body []byte) error {
-		seconds := wire.ParseExtend(body)
+		seconds, w, err := wire.ReadExtend(body)
+		if err != nil {
+			return err
+		}
+		a.warn(c, w)
 		result := wire.ExtendResult{LeaseID: lease}
 		// What cannot be a lease id is an unknown lease, not a bad request.
 		if wire.CheckName(wire.KindLease, lease) == nil {

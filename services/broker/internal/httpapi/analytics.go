@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -43,20 +42,20 @@ type Analytics interface {
 }
 
 func (a *API) addAnalyticsRoutes() {
-	a.read("/api/v1/status", ReadOnly, a.series("status", Analytics.Status, byQueue, byLabels))
-	a.read("/api/v1/status/queues", ReadOnly, a.statusQueues)
-	a.read("/api/v1/status/queues/:queue", ReadOnly, a.statusQueue)
-	a.read("/api/v1/status/analytics", ReadOnly, a.messageVolume)
+	a.addRead("/api/v1/status", ReadOnly, a.series("status", Analytics.Status, byQueue, byLabels))
+	a.readWith("/api/v1/status/queues", ReadOnly, labelNames("from", "to", "limit", "offset"), a.statusQueues)
+	a.readWith("/api/v1/status/queues/:queue", ReadOnly, noNames.Ignoring("includePartitions"), a.statusQueue)
+	a.readWith("/api/v1/status/analytics", ReadOnly, labelNames("from", "to", "interval"), a.messageVolume)
 	a.route(http.MethodPost, "/api/v1/stats/refresh", Admin, a.refreshStats)
-	a.read("/api/v1/analytics/queue-lag", ReadOnly, a.series("queue lag", Analytics.QueueLag, byQueue))
-	a.read("/api/v1/analytics/queue-ops", ReadOnly, a.series("queue ops", Analytics.QueueOps, byQueue))
-	a.read("/api/v1/analytics/queue-parked-replicas", ReadOnly, a.series("parked replicas", Analytics.QueueParkedReplicas, byQueue))
-	a.read("/api/v1/analytics/retention", ReadOnly, a.series("retention analytics", Analytics.RetentionTimeseries, byQueue, grouped))
-	a.read("/api/v1/analytics/system-metrics", ReadOnly, a.series("system metrics", Analytics.SystemMetrics, byProcess))
-	a.read("/api/v1/analytics/worker-metrics", ReadOnly, a.series("worker metrics", Analytics.WorkerMetrics, byQueue, byLabels, byProcess))
-	a.read("/api/v1/analytics/workload", ReadOnly, a.series("workload", Analytics.Workload, byQueue, byLabels, grouped))
-	a.read("/api/v1/analytics/dlq-signatures", ReadOnly, a.dlqSignatures)
-	a.read("/api/v1/analytics/partition-liveness", ReadOnly, a.partitionLiveness)
+	a.addRead("/api/v1/analytics/queue-lag", ReadOnly, a.series("queue lag", Analytics.QueueLag, byQueue))
+	a.addRead("/api/v1/analytics/queue-ops", ReadOnly, a.series("queue ops", Analytics.QueueOps, byQueue))
+	a.addRead("/api/v1/analytics/queue-parked-replicas", ReadOnly, a.series("parked replicas", Analytics.QueueParkedReplicas, byQueue))
+	a.addRead("/api/v1/analytics/retention", ReadOnly, a.series("retention analytics", Analytics.RetentionTimeseries, byQueue, grouped))
+	a.addRead("/api/v1/analytics/system-metrics", ReadOnly, a.series("system metrics", Analytics.SystemMetrics, byProcess))
+	a.addRead("/api/v1/analytics/worker-metrics", ReadOnly, a.series("worker metrics", Analytics.WorkerMetrics, byQueue, byLabels, byProcess))
+	a.addRead("/api/v1/analytics/workload", ReadOnly, a.series("workload", Analytics.Workload, byQueue, byLabels, grouped))
+	a.readWith("/api/v1/analytics/dlq-signatures", ReadOnly, wire.NewNames("queue", "limit"), a.dlqSignatures)
+	a.readWith("/api/v1/analytics/partition-liveness", ReadOnly, labelNames("limit"), a.partitionLiveness)
 	a.read("/api/v1/analytics/postgres-stats", ReadOnly, a.postgresStats)
 }
 
@@ -66,51 +65,64 @@ const (
 	seriesWindowMax = seriesPointsMax * 6 * time.Hour
 )
 
-// series is the handler of a reader that takes a window and what the filters read. It
-// looks at no other parameter.
+// labelNames are the parameters that choose queues, and more.
+func labelNames(more ...string) *wire.Names {
+	return wire.NewNames(append([]string{"queue", "namespace", "task"}, more...)...)
+}
+
+// seriesFilter is some parameters of a series, and how they are read.
+type seriesFilter struct {
+	names []string
+	read  func(p *wire.Fields, f *store.TimeseriesFilter)
+}
+
+// series is the handler of a reader that takes a window and filters.
 func (a *API) series(
-	verb string, read func(r Analytics, ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error),
-	filters ...func(p *params, f *store.TimeseriesFilter),
+	verb string, read func(r Analytics, ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error), filters ...seriesFilter,
 ) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		p := parameters(c)
+	names := []string{"from", "to"}
+	for _, filter := range filters {
+		names = append(names, filter.names...)
+	}
+	return a.withQuery(wire.NewNames(names...), func(c echo.Context, p *wire.Fields) error {
 		var f store.TimeseriesFilter
-		f.From, f.To = p.window(seriesWindowMax)
+		f.From, f.To = window(p, seriesWindowMax)
 		for _, filter := range filters {
-			filter(p, &f)
+			filter.read(p, &f)
 		}
-		if p.err != nil {
-			return p.err
+		if err := p.Err(); err != nil {
+			return err
 		}
 		f.Tenant = a.tenant(c)
 		return a.procedure(c, verb, func(ctx context.Context) (store.RawJSON, error) { return read(a.deps.Analytics, ctx, f) })
-	}
+	})
 }
 
-func byQueue(p *params, f *store.TimeseriesFilter) { f.Queue = p.name("queue", wire.KindQueue) }
-
-func byLabels(p *params, f *store.TimeseriesFilter) {
-	f.Namespace, f.Task = p.name("namespace", wire.KindNamespace), p.name("task", wire.KindTask)
-}
-
-func byProcess(p *params, f *store.TimeseriesFilter) {
-	f.Hostname = p.name("hostname", "hostname")
-	if p.text("workerId") != "" {
-		worker := p.number("workerId", 0, 0, math.MaxInt32)
-		f.Worker = &worker
-	}
-}
-
-func grouped(p *params, f *store.TimeseriesFilter) {
-	f.GroupBy = p.text("groupBy")
-	if !slices.Contains([]string{"", "namespace", "task", "queue"}, f.GroupBy) && p.err == nil {
-		p.err = badRequest("bad groupBy")
-	}
-}
+var (
+	byQueue = seriesFilter{[]string{"queue"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+		f.Queue = p.Name("queue", wire.KindQueue)
+	}}
+	byLabels = seriesFilter{[]string{"namespace", "task"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+		f.Namespace, f.Task = p.Name("namespace", wire.KindNamespace), p.Name("task", wire.KindTask)
+	}}
+	byProcess = seriesFilter{[]string{"hostname", "workerId"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+		f.Hostname = p.Name("hostname", "hostname")
+		if p.Given("workerId") {
+			worker := p.Int("workerId", 0, 0, math.MaxInt32)
+			f.Worker = &worker
+		}
+	}}
+	grouped = seriesFilter{[]string{"groupBy"}, func(p *wire.Fields, f *store.TimeseriesFilter) {
+		var known bool
+		if f.GroupBy, known = wire.MatchWord(p.Text("groupBy"), "namespace", "task", "queue"); !known && p.Given("groupBy") {
+			p.Fail(badRequest("bad groupBy"))
+		}
+	}}
+)
 
 // window is the part of the time from from to to, either of which may be absent.
-func (p *params) window(most time.Duration) (from, to time.Time) {
-	from, to = p.instant("from"), p.instant("to")
+func window(p *wire.Fields, most time.Duration) (from, to time.Time) {
+	from, to = p.Time("from"), p.Time("to")
 	end := to
 	if end.IsZero() {
 		end = time.Now()
@@ -118,24 +130,23 @@ func (p *params) window(most time.Duration) (from, to time.Time) {
 	switch {
 	case from.IsZero():
 	case from.After(end) && !to.IsZero():
-		p.reject("from", "must not be after to")
+		p.Reject("from", "must not be after to")
 	case end.Sub(from) > most:
-		p.reject("from", "must be at most %d days before the end of the window", most/(24*time.Hour))
+		p.Reject("from", "must be at most %d days before the end of the window", most/(24*time.Hour))
 	}
 	return from, to
 }
 
 // statusQueues handles GET /api/v1/status/queues. Its figures are the last ones: from and
 // to, which clients send, choose nothing.
-func (a *API) statusQueues(c echo.Context) error {
-	p := parameters(c)
+func (a *API) statusQueues(c echo.Context, p *wire.Fields) error {
 	f := store.StatusFilter{
-		Queue: p.name("queue", wire.KindQueue), Namespace: p.name("namespace", wire.KindNamespace), Task: p.name("task", wire.KindTask),
+		Queue: p.Name("queue", wire.KindQueue), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
 	}
-	f.Limit, f.Offset = p.page(statusQueuesDefault)
-	p.window(math.MaxInt64)
-	if p.err != nil {
-		return p.err
+	f.Limit, f.Offset = pageBounds(p, statusQueuesDefault)
+	window(p, math.MaxInt64)
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "queue status", func(ctx context.Context) (store.RawJSON, error) { return a.deps.Analytics.StatusQueues(ctx, f) })
@@ -144,7 +155,7 @@ func (a *API) statusQueues(c echo.Context) error {
 const statusQueuesDefault = 100
 
 // statusQueue handles GET /api/v1/status/queues/:queue. Partitions are always there.
-func (a *API) statusQueue(c echo.Context) error {
+func (a *API) statusQueue(c echo.Context, _ *wire.Fields) error {
 	queue, err := name(c, "queue", wire.KindQueue)
 	if err != nil {
 		return err
@@ -156,12 +167,11 @@ func (a *API) statusQueue(c echo.Context) error {
 
 // messageVolume handles GET /api/v1/status/analytics. An interval that is none is an
 // hour.
-func (a *API) messageVolume(c echo.Context) error {
-	p := parameters(c)
+func (a *API) messageVolume(c echo.Context, p *wire.Fields) error {
 	width := time.Hour
 	f := store.TimeseriesFilter{
-		Queue: p.name("queue", wire.KindQueue), Namespace: p.name("namespace", wire.KindNamespace), Task: p.name("task", wire.KindTask),
-		Interval: p.text("interval"),
+		Queue: p.Name("queue", wire.KindQueue), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
+		Interval: p.WordOr("interval", "hour", "hour", "minute", "day"),
 	}
 	switch f.Interval {
 	case "minute":
@@ -171,9 +181,9 @@ func (a *API) messageVolume(c echo.Context) error {
 	default:
 		f.Interval = ""
 	}
-	f.From, f.To = p.window(seriesPointsMax * width)
-	if p.err != nil {
-		return p.err
+	f.From, f.To = window(p, seriesPointsMax*width)
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "analytics", func(ctx context.Context) (store.RawJSON, error) { return a.deps.Analytics.Analytics(ctx, f) })
@@ -192,20 +202,14 @@ const (
 	livenessMax       = 200
 )
 
-// clamped is a whole number, or the nearest one that is allowed.
-func (p *params) clamped(param string, fallback, lowest, highest int) int {
-	return min(max(p.number(param, fallback, math.MinInt32, math.MaxInt32), lowest), highest)
-}
-
 // dlqSignatures handles GET /api/v1/analytics/dlq-signatures.
-func (a *API) dlqSignatures(c echo.Context) error {
-	p := parameters(c)
-	f := store.SignatureFilter{Queue: p.name("queue", wire.KindQueue), Limit: p.clamped("limit", signaturesDefault, 1, signaturesMax)}
-	if f.Queue == "" && p.err == nil {
-		p.err = badRequest("queue required")
+func (a *API) dlqSignatures(c echo.Context, p *wire.Fields) error {
+	f := store.SignatureFilter{Queue: p.Name("queue", wire.KindQueue), Limit: p.Clamped("limit", signaturesDefault, 1, signaturesMax)}
+	if f.Queue == "" {
+		p.Fail(badRequest("queue required"))
 	}
-	if p.err != nil {
-		return p.err
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "dead letter signatures", func(ctx context.Context) (store.RawJSON, error) {
@@ -215,21 +219,20 @@ func (a *API) dlqSignatures(c echo.Context) error {
 
 // partitionLiveness handles GET /api/v1/analytics/partition-liveness. An empty label is
 // one like any other.
-func (a *API) partitionLiveness(c echo.Context) error {
-	p := parameters(c)
+func (a *API) partitionLiveness(c echo.Context, p *wire.Fields) error {
 	label := func(param, kind string) *string {
-		value := p.name(param, kind)
-		if !p.values.Has(param) {
+		value := p.Name(param, kind)
+		if !p.Has(param) {
 			return nil
 		}
 		return &value
 	}
 	f := store.LivenessFilter{
 		Queue: label("queue", wire.KindQueue), Namespace: label("namespace", wire.KindNamespace), Task: label("task", wire.KindTask),
-		Limit: p.clamped("limit", livenessDefault, 1, livenessMax),
+		Limit: p.Clamped("limit", livenessDefault, 1, livenessMax),
 	}
-	if p.err != nil {
-		return p.err
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "partition liveness", func(ctx context.Context) (store.RawJSON, error) {

@@ -45,6 +45,8 @@ type API struct {
 	began   time.Time
 	leaving atomic.Bool // clients are to go elsewhere
 
+	warnings   warnings
+	pops       *lru.Cache[string, wire.Pop] // by query string
 	popQueries *lru.Cache[string, wire.PopQuery]
 }
 
@@ -68,6 +70,12 @@ func New(cfg Config, deps Deps) (*API, error) {
 	if a.popQueries, err = lru.New[string, wire.PopQuery](keptQueries); err != nil {
 		return nil, fmt.Errorf("create the memory of pop queries: %w", err)
 	}
+	if a.pops, err = lru.New[string, wire.Pop](keptQueries); err != nil {
+		return nil, fmt.Errorf("create the cache of pop queries: %w", err)
+	}
+	if a.warnings, err = newWarnings(deps.Meter); err != nil {
+		return nil, err
+	}
 	if a.metrics, err = newMetrics(deps.Meter, a.bodies); err != nil {
 		return nil, err
 	}
@@ -85,10 +93,10 @@ func New(cfg Config, deps Deps) (*API, error) {
 func (a *API) addRoutes() {
 	a.route(http.MethodPost, pushPath, WriteOnly, a.push)
 	// No HEAD on pops: it would lease messages that nobody receives.
-	a.route(http.MethodGet, popPath, ReadWrite, a.popping(a.popDiscover))
-	a.route(http.MethodGet, popPath+"/queue/:queue", ReadWrite, a.popping(a.popQueue))
+	a.add(http.MethodGet, popPath, ReadWrite, a.popping(a.popDiscover))
+	a.add(http.MethodGet, popPath+"/queue/:queue", ReadWrite, a.popping(a.popQueue))
 	// A client that does not escape the slashes of a partition sends more segments.
-	a.route(http.MethodGet, popPath+"/queue/:queue/partition/*", ReadWrite, a.popping(a.popPartition))
+	a.add(http.MethodGet, popPath+"/queue/:queue/partition/*", ReadWrite, a.popping(a.popPartition))
 	a.route(http.MethodPost, ackPath, ReadWrite, a.ack)
 	a.route(http.MethodPost, ackBatchPath, ReadWrite, a.ackBatch)
 	a.route(http.MethodPost, "/api/v1/lease/:leaseId/extend", ReadWrite, a.extend)
@@ -97,7 +105,7 @@ func (a *API) addRoutes() {
 	a.route(http.MethodPost, "/api/v1/configure", ReadWrite, a.configure)
 	a.addResourceRoutes()
 	a.addAnalyticsRoutes()
-	a.route(http.MethodDelete, "/api/v1/resources/queues/:queue", Admin, a.deleteQueue)
+	a.add(http.MethodDelete, "/api/v1/resources/queues/:queue", Admin, a.rejectingQuery(a.rejectingBody(a.deleteQueue)))
 	a.addBrowseRoutes()
 	a.addDeadLetterRoutes()
 	a.addTraceRoutes()
@@ -121,9 +129,9 @@ func (a *API) addRoutes() {
 func (a *API) addKVRoutes() {
 	a.route(http.MethodPost, "/api/v1/kv", ReadWrite, a.kvBatch)
 	// No literal segment may ever stand where a key can: it would hide that key.
-	a.read("/api/v1/kv/:ns/*", ReadOnly, a.kvGet)
-	a.route(http.MethodPut, "/api/v1/kv/:ns/*", ReadWrite, a.kvPut)
-	a.route(http.MethodDelete, "/api/v1/kv/:ns/*", ReadWrite, a.kvDelete)
+	a.addRead("/api/v1/kv/:ns/*", ReadOnly, a.kvGet)
+	a.add(http.MethodPut, "/api/v1/kv/:ns/*", ReadWrite, a.kvPut)
+	a.add(http.MethodDelete, "/api/v1/kv/:ns/*", ReadWrite, a.kvDelete)
 	a.read("/api/v1/resources/kv/namespaces", ReadOnly, a.kvNamespaces)
 	a.route(http.MethodPost, "/api/v1/resources/kv/list", ReadOnly, a.kvList)
 	a.read("/api/v1/system/kv-timers", Admin, a.getSwitches)
@@ -182,16 +190,6 @@ func unescape(raw, kind string) (string, error) {
 		return "", badRequest(fmt.Sprintf("bad %s in the path: %v", kind, err))
 	}
 	return decoded, nil
-}
-
-// query parses the query string; url.Values of the standard library would drop
-// what does not parse.
-func query(c echo.Context) (url.Values, error) {
-	q, err := url.ParseQuery(c.Request().URL.RawQuery)
-	if err != nil {
-		return nil, badRequest("bad query: " + strings.TrimPrefix(err.Error(), "invalid "))
-	}
-	return q, nil
 }
 
 func badRequest(text string) error {

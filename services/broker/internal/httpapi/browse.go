@@ -27,18 +27,19 @@ const (
 )
 
 func (a *API) addBrowseRoutes() {
-	a.read("/api/v1/messages", ReadOnly, a.listMessages)
+	filters := wire.NewNames("queue", "partition", "namespace", "ns", "task", "status", "from", "to", "limit", "offset", "after").
+		Ignoring("consumerGroup")
+	a.readWith("/api/v1/messages", ReadOnly, filters, a.listMessages)
 	a.read("/api/v1/messages/:partitionId/:transactionId", ReadOnly, a.getMessage)
-	a.route(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", ReadWrite, a.deleteLetters)
-	a.route(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", ReadWrite, a.retryLetter)
+	a.add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", ReadWrite, a.rejectingQuery(a.rejectingBody(a.deleteLetters)))
+	a.add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", ReadWrite, a.rejectingQuery(a.rejectingBody(a.retryLetter)))
 }
 
 // listMessages handles GET /api/v1/messages.
-func (a *API) listMessages(c echo.Context) error {
-	p := parameters(c)
+func (a *API) listMessages(c echo.Context, p *wire.Fields) error {
 	f := messageFilter(p)
-	if p.err != nil {
-		return p.err
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "message list", func(ctx context.Context) (store.RawJSON, error) {
@@ -46,22 +47,22 @@ func (a *API) listMessages(c echo.Context) error {
 	})
 }
 
-func messageFilter(p *params) store.MessageFilter {
+func messageFilter(p *wire.Fields) store.MessageFilter {
 	f := store.MessageFilter{
-		Queue:     p.name("queue", wire.KindQueue),
-		Partition: p.name("partition", wire.KindPartition),
-		Namespace: p.name("namespace", wire.KindNamespace),
-		Task:      p.name("task", wire.KindTask),
-		Status:    p.choice("status", "", "pending", "processing", "completed", "dead_letter"),
-		From:      p.instant("from"),
-		To:        p.instant("to"),
-		Limit:     p.number("limit", messagesLimitDefault, 1, pageLimitMax),
-		Offset:    p.number("offset", 0, 0, messagesOffsetMax),
+		Queue:     p.Name("queue", wire.KindQueue),
+		Partition: p.Name("partition", wire.KindPartition),
+		Namespace: p.Name("namespace", wire.KindNamespace),
+		Task:      p.Name("task", wire.KindTask),
+		Status:    p.Word("status", "pending", "processing", "completed", "failed", "dead_letter"),
+		From:      p.Time("from"),
+		To:        p.Time("to"),
+		Limit:     p.Limit("limit", messagesLimitDefault, 1, pageLimitMax),
+		Offset:    p.Int("offset", 0, 0, messagesOffsetMax),
 	}
 	if f.Namespace == "" {
-		f.Namespace = p.name("ns", wire.KindNamespace)
+		f.Namespace = p.Name("ns", wire.KindNamespace)
 	}
-	f.After = p.after(f.Offset)
+	f.After = pageToken(p, f.Offset)
 	return f
 }
 

@@ -38,20 +38,19 @@ const (
 )
 
 func (a *API) addDeadLetterRoutes() {
-	a.read("/api/v1/dlq", ReadOnly, a.listLetters)
-	a.route(http.MethodDelete, "/api/v1/dlq", Admin, a.purgeLetters)
-	a.route(http.MethodPost, "/api/v1/dlq/:id/replay", ReadWrite, a.replayLetter)
+	a.readWith("/api/v1/dlq", ReadOnly, dlqNames("limit", "offset", "after"), a.listLetters)
+	a.add(http.MethodDelete, "/api/v1/dlq", Admin, a.rejectingBody(a.withQuery(dlqNames().Strict(), a.purgeLetters)))
+	a.add(http.MethodPost, "/api/v1/dlq/:id/replay", ReadWrite, a.rejectingQuery(a.replayLetter))
 }
 
 // listLetters handles GET /api/v1/dlq.
-func (a *API) listLetters(c echo.Context) error {
-	p := parameters(c)
+func (a *API) listLetters(c echo.Context, p *wire.Fields) error {
 	f := dlqFilter(p)
-	f.Limit = min(p.number("limit", dlqLimitDefault, 0, pageOffsetMax), dlqLimitMax)
-	f.Offset = p.number("offset", 0, 0, pageOffsetMax)
-	f.After = p.after(f.Offset)
-	if p.err != nil {
-		return p.err
+	f.Limit = p.Limit("limit", dlqLimitDefault, 0, dlqLimitMax)
+	f.Offset = p.Int("offset", 0, 0, pageOffsetMax)
+	f.After = pageToken(p, f.Offset)
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	return a.procedure(c, "dlq lookup", func(ctx context.Context) (store.RawJSON, error) {
@@ -59,25 +58,29 @@ func (a *API) listLetters(c echo.Context) error {
 	})
 }
 
-func dlqFilter(p *params) store.DLQFilter {
+// dlqNames are the parameters of dlqFilter, and more.
+func dlqNames(more ...string) *wire.Names {
+	return wire.NewNames(append([]string{"queue", "consumerGroup", "partition", "from", "to"}, more...)...)
+}
+
+func dlqFilter(p *wire.Fields) store.DLQFilter {
 	return store.DLQFilter{
-		Queue:         p.name("queue", wire.KindQueue),
-		ConsumerGroup: p.name("consumerGroup", wire.KindGroup),
-		Partition:     p.name("partition", wire.KindPartition),
-		From:          p.instant("from"),
-		To:            p.instant("to"),
+		Queue:         p.Name("queue", wire.KindQueue),
+		ConsumerGroup: p.Name("consumerGroup", wire.KindGroup),
+		Partition:     p.Name("partition", wire.KindPartition),
+		From:          p.Time("from"),
+		To:            p.Time("to"),
 	}
 }
 
 // purgeLetters handles DELETE /api/v1/dlq.
-func (a *API) purgeLetters(c echo.Context) error {
-	p := parameters(c)
+func (a *API) purgeLetters(c echo.Context, p *wire.Fields) error {
 	f := dlqFilter(p)
 	if f.Queue == "" {
-		p.require("queue")
+		p.Reject("queue", "is required")
 	}
-	if p.err != nil {
-		return p.err
+	if err := p.Err(); err != nil {
+		return err
 	}
 	f.Tenant = a.tenant(c)
 	deleted, err := a.purge(c.Request().Context(), f)
@@ -162,8 +165,7 @@ func (a *API) deleteLetters(c echo.Context) error {
 	})
 }
 
-// retryLetter handles POST /api/v1/messages/:partitionId/:transactionId/retry. Of a
-// body nothing is read.
+// retryLetter handles POST /api/v1/messages/:partitionId/:transactionId/retry.
 func (a *API) retryLetter(c echo.Context) error {
 	at, err := addressOf(c)
 	if err != nil {

@@ -56,14 +56,15 @@ const repairWarning = "the cursors are moved, but the list of ready partitions c
 func (a *API) addGroupRoutes() {
 	const root = "/api/v1/consumer-groups"
 	a.read(root, ReadOnly, a.listGroups)
-	a.read(root+"/lagging", ReadOnly, a.laggingLanes)
-	a.read(root+"/:group", ReadOnly, a.groupDetails)
-	a.route(http.MethodDelete, root+"/:group", Admin, a.deleteGroup)
+	a.readWith(root+"/lagging", ReadOnly, wire.NewNames("minLagSeconds", "limit"), a.laggingLanes)
+	a.readWith(root+"/:group", ReadOnly, wire.NewNames("queue", "after", "limit"), a.groupDetails)
+	deletion := wire.NewNames("deleteMetadata").Strict()
+	a.add(http.MethodDelete, root+"/:group", Admin, a.rejectingBody(a.withQuery(deletion, a.deleteGroup)))
 	a.route(http.MethodPost, root+"/:group/subscription", ReadWrite, a.subscribe)
-	a.route(http.MethodDelete, root+"/:group/queues/:queue", Admin, a.deleteGroupOfQueue)
-	a.route(http.MethodPost, root+"/:group/queues/:queue/seek", ReadWrite, a.seekQueue)
+	a.add(http.MethodDelete, root+"/:group/queues/:queue", Admin, a.rejectingBody(a.withQuery(deletion, a.deleteGroupOfQueue)))
+	a.add(http.MethodPost, root+"/:group/queues/:queue/seek", ReadWrite, a.rejectingQuery(a.seekQueue))
 	// A client that does not escape the slashes of a partition sends more segments.
-	a.route(http.MethodPost, root+"/:group/queues/:queue/partitions/*", ReadWrite, a.seekPartition)
+	a.add(http.MethodPost, root+"/:group/queues/:queue/partitions/*", ReadWrite, a.rejectingQuery(a.seekPartition))
 }
 
 // listGroups handles GET /api/v1/consumer-groups.
@@ -74,12 +75,11 @@ func (a *API) listGroups(c echo.Context) error {
 }
 
 // laggingLanes handles GET /api/v1/consumer-groups/lagging.
-func (a *API) laggingLanes(c echo.Context) error {
-	p := parameters(c)
-	seconds := p.number("minLagSeconds", lagDefault, 0, lagMax)
-	limit := p.number("limit", pageLimitMax, 1, pageLimitMax)
-	if p.err != nil {
-		return p.err
+func (a *API) laggingLanes(c echo.Context, p *wire.Fields) error {
+	seconds := p.Int("minLagSeconds", lagDefault, 0, lagMax)
+	limit := p.Limit("limit", pageLimitMax, 1, pageLimitMax)
+	if err := p.Err(); err != nil {
+		return err
 	}
 	return a.procedure(c, "lag lookup", func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Groups.LaggingLanes(ctx, a.tenant(c), seconds, limit)
@@ -87,21 +87,20 @@ func (a *API) laggingLanes(c echo.Context) error {
 }
 
 // groupDetails handles GET /api/v1/consumer-groups/:group.
-func (a *API) groupDetails(c echo.Context) error {
+func (a *API) groupDetails(c echo.Context, p *wire.Fields) error {
 	group, err := groupName(c)
 	if err != nil {
 		return err
 	}
-	p := parameters(c)
 	page := store.GroupPage{
-		Group: group, Queue: p.name("queue", wire.KindQueue), After: p.name("after", wire.KindPartition),
-		Limit: p.number("limit", groupLanesMax, 1, groupLanesMax),
+		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Name("after", wire.KindPartition),
+		Limit: p.Limit("limit", groupLanesMax, 1, groupLanesMax),
 	}
 	if page.After != "" && page.Queue == "" {
-		p.reject("after", "needs a queue: it is the partition to go on behind")
+		p.Reject("after", "needs a queue: it is the partition to go on behind")
 	}
-	if p.err != nil {
-		return p.err
+	if err := p.Err(); err != nil {
+		return err
 	}
 	return a.procedure(c, "consumer group lookup", func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Groups.GroupDetails(ctx, a.tenant(c), page)
@@ -115,14 +114,11 @@ func (a *API) subscribe(c echo.Context) error {
 		return err
 	}
 	return a.withBody(c, func(body []byte) error {
-		text, err := wire.ParseSubscription(body)
+		at, w, err := wire.ReadSubscription(body)
 		if err != nil {
 			return err
 		}
-		at, ok := parseInstant(text)
-		if !ok {
-			return badRequest("subscriptionTimestamp " + instantFault)
-		}
+		a.warn(c, w)
 		doc, err := a.ask(c.Request().Context(), "subscription update", func(ctx context.Context) (store.RawJSON, error) {
 			return a.deps.Groups.Subscribe(ctx, a.tenant(c), group, at)
 		})
@@ -140,10 +136,11 @@ func (a *API) seekQueue(c echo.Context) error {
 		return err
 	}
 	return a.withBody(c, func(body []byte) error {
-		s, err := wire.ParseSeek(body)
+		s, w, err := wire.ReadSeek(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		to, err := seekTo(s)
 		if err != nil {
 			return err
@@ -207,7 +204,7 @@ func (a *API) repair(c echo.Context, queue, group string, doc store.RawJSON) sto
 
 // seekPartition handles POST /api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek.
 func (a *API) seekPartition(c echo.Context) error {
-	raw, ok := strings.CutSuffix(c.Param("*"), "/seek")
+	raw, ok := strings.CutSuffix(strings.TrimSuffix(c.Param("*"), "/"), "/seek")
 	if !ok {
 		return errNoRoute
 	}
@@ -223,10 +220,11 @@ func (a *API) seekPartition(c echo.Context) error {
 		return err
 	}
 	return a.withBody(c, func(body []byte) error {
-		s, err := wire.ParseSeek(body)
+		s, w, err := wire.ReadSeek(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		s.ToEnd = s.ToEnd || s.Empty // Go clients say nothing and mean the end
 		to, err := seekTo(s)
 		if err != nil {
@@ -252,21 +250,18 @@ func seekTo(s wire.Seek) (store.SeekTo, error) {
 	if err := s.Check(); err != nil || s.ToEnd {
 		return store.SeekTo{End: true}, err
 	}
-	at, ok := parseInstant(s.Timestamp)
-	if !ok {
-		return store.SeekTo{}, badRequest("timestamp " + instantFault)
-	}
+	at, _ := wire.ParseTime(s.Timestamp, time.Now()) // ReadSeek has checked it
 	return store.SeekTo{At: at}, nil
 }
 
 // deleteGroup handles DELETE /api/v1/consumer-groups/:group.
-func (a *API) deleteGroup(c echo.Context) error {
+func (a *API) deleteGroup(c echo.Context, p *wire.Fields) error {
 	group, err := groupName(c)
 	if err != nil {
 		return err
 	}
-	metadata, err := deletesMetadata(c)
-	if err != nil {
+	metadata := p.Bool("deleteMetadata", true)
+	if err := p.Err(); err != nil {
 		return err
 	}
 	queues, step, err := a.deleteLabels(c, group, metadata)
@@ -307,13 +302,13 @@ func (a *API) deleteFromQueue(c echo.Context, queue, group string, metadata bool
 }
 
 // deleteGroupOfQueue handles DELETE /api/v1/consumer-groups/:group/queues/:queue.
-func (a *API) deleteGroupOfQueue(c echo.Context) error {
+func (a *API) deleteGroupOfQueue(c echo.Context, p *wire.Fields) error {
 	group, queue, err := groupNames(c)
 	if err != nil {
 		return err
 	}
-	metadata, err := deletesMetadata(c)
-	if err != nil {
+	metadata := p.Bool("deleteMetadata", true)
+	if err := p.Err(); err != nil {
 		return err
 	}
 	step, err := a.deleteFromQueue(c, queue, group, metadata, store.GroupStep{})
@@ -323,13 +318,6 @@ func (a *API) deleteGroupOfQueue(c echo.Context) error {
 	return respond(c, http.StatusOK, extended(step.Answer, struct {
 		Queue string `json:"queueName"`
 	}{queue}))
-}
-
-// deletesMetadata says whether a deletion takes the registrations along.
-func deletesMetadata(c echo.Context) (bool, error) {
-	p := parameters(c)
-	metadata := p.flag("deleteMetadata", true)
-	return metadata, p.err
 }
 
 // groupName is the group in the path.

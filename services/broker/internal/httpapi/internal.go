@@ -11,10 +11,11 @@ import (
 // notify handles POST /internal/api/notify: somebody else has written messages.
 func (a *API) notify(c echo.Context) error {
 	return a.withBody(c, func(body []byte) error {
-		n, err := wire.ParseNotify(body)
+		n, w, err := wire.ReadNotify(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		a.deps.Notify(a.tenant(c), n.Queue, n.Partition)
 		return respondValue(c, http.StatusOK, struct {
 			Status string `json:"status"`

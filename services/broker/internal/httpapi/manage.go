@@ -11,26 +11,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// configure handles POST /api/v1/configure.
-func (a *API) configure(c echo.Context) error {
-	return a.withBody(c, func(body []byte) error {
-		req, err := wire.ParseConfigure(body)
-		if err != nil {
-			return err
-		}
-		tenant := a.tenant(c)
-		doc, err := a.deps.Store.Configure(c.Request().Context(), tenant, req.Queue, req.Options, req.Merge)
-		if err != nil {
-			return &callError{"configure", err}
-		}
-		status := passThroughStatus(doc)
-		if status == http.StatusOK {
-			a.deps.QueueChanged(tenant, req.Queue, false)
-		}
-		return respond(c, status, doc)
-	})
-}
-
 // deleteQueue handles DELETE /api/v1/resources/queues/:queue.
 func (a *API) deleteQueue(c echo.Context) error {
 	queue, err := name(c, "queue", wire.KindQueue)

@@ -119,10 +119,11 @@ func (a *API) setPopMaintenance(c echo.Context) error {
 // setMode changes a mode and answers what it has become.
 func (a *API) setMode(c echo.Context, set func(ctx context.Context, on bool) (mirrored bool), answer func(on, mirrored bool) any) error {
 	return a.withBody(c, func(body []byte) error {
-		on, err := wire.ParseEnabled(body)
+		on, w, err := wire.ReadEnabled(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		ctx, cancel := recording(c)
 		defer cancel()
 		mirrored := set(ctx, on)

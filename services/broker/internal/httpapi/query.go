@@ -1,11 +1,8 @@
 package httpapi
 
 import (
-	"fmt"
 	"net/url"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
@@ -18,127 +15,107 @@ const (
 	pageOffsetMax = 1<<31 - 1
 )
 
-// params are the query parameters of a management route. They arrive as text; an
-// empty one counts as absent, and one that no handler asks for is ignored. What is
-// wrong with the first bad one is kept in err, so that a handler looks once.
-type params struct {
-	values url.Values
-	err    error
+// query parses the query string; url.Values of the standard library would drop
+// what does not parse.
+func query(c echo.Context) (url.Values, error) {
+	q, err := url.ParseQuery(c.Request().URL.RawQuery)
+	if err != nil {
+		return nil, badRequest("bad query: " + strings.TrimPrefix(err.Error(), "invalid "))
+	}
+	return q, nil
 }
 
-// parameters reads the query string of a request.
-func parameters(c echo.Context) *params {
-	values, err := query(c)
-	return &params{values: values, err: err}
-}
+// queryHandler serves a route that has parameters. Their names have been checked; it reads
+// their values and then checks p.Err.
+type queryHandler func(c echo.Context, p *wire.Fields) error
 
-// reject keeps the first thing that is wrong.
-func (p *params) reject(param, format string, args ...any) {
-	if p.err == nil {
-		p.err = badRequest(param + " " + fmt.Sprintf(format, args...))
-	}
-}
-
-// text is a parameter as it was sent, "" when it is absent.
-func (p *params) text(param string) string { return p.values.Get(param) }
-
-// name is a parameter that holds a name of a kind.
-func (p *params) name(param, kind string) string {
-	value := p.text(param)
-	if err := wire.CheckName(kind, value); err != nil && p.err == nil {
-		p.err = err
-	}
-	return value
-}
-
-// number is a whole number from lowest to highest.
-func (p *params) number(param string, fallback, lowest, highest int) int {
-	text := strings.TrimSpace(p.text(param))
-	if text == "" {
-		return fallback
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < lowest || n > highest {
-		p.reject(param, "must be a whole number from %d to %d", lowest, highest)
-		return fallback
-	}
-	return n
-}
-
-// after is the mark behind which a page begins, which an offset would contradict.
-func (p *params) after(offset int) string {
-	mark := p.text("after")
-	if fault := textFault(mark); fault != "" {
-		p.reject("after", "%s", fault)
-	}
-	if mark != "" && offset > 0 {
-		p.reject("after", "and offset exclude each other")
-	}
-	return mark
-}
-
-// require says that a parameter is missing.
-func (p *params) require(param string) { p.reject(param, "is required") }
-
-// page is the size of a page and the number of rows before it.
-func (p *params) page(limit int) (size, offset int) {
-	return p.number("limit", limit, 1, pageLimitMax), p.number("offset", 0, 0, pageOffsetMax)
-}
-
-// flag is a truth value, in the spellings that clients use.
-func (p *params) flag(param string, fallback bool) bool {
-	switch strings.ToLower(strings.TrimSpace(p.text(param))) {
-	case "":
-	case "true", "1", "yes":
-		return true
-	case "false", "0", "no":
-		return false
-	default:
-		p.reject(param, "must be true or false, 1 or 0, yes or no")
-	}
-	return fallback
-}
-
-// choice is one of a few words; the first one is the fallback.
-func (p *params) choice(param string, words ...string) string {
-	text := strings.TrimSpace(p.text(param))
-	if text == "" {
-		return words[0]
-	}
-	for _, word := range words {
-		if text == word {
-			return word
+// withQuery reads the parameters for h, and reports the warnings with the response.
+func (a *API) withQuery(names *wire.Names, h queryHandler) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		values, err := query(c)
+		if err != nil {
+			return err
 		}
+		p := wire.ReadQuery(values, names)
+		if err := p.Err(); err != nil {
+			return err
+		}
+		c.Response().Before(func() { a.warn(c, p.Warnings()) })
+		return h(c, p)
 	}
-	p.reject(param, "must be one of %s", strings.TrimPrefix(strings.Join(words, ", "), ", ")) // the fallback may be none
-	return words[0]
 }
 
-// layouts are the spellings of instants that clients use. One without a zone is UTC.
-var layouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02T15:04", time.DateOnly}
+var (
+	noNames       = wire.NewNames()
+	strictlyEmpty = noNames.Strict()
+)
 
-// instant is a point in time, zero when it is absent.
-func (p *params) instant(param string) time.Time {
-	// A plus sign that was not escaped arrives as a blank.
-	text := strings.ReplaceAll(strings.TrimSpace(p.text(param)), " ", "+")
-	if text == "" {
-		return time.Time{}
+// ignoringQuery serves a route without parameters, and reports those that were sent.
+func (a *API) ignoringQuery(h echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if c.Request().URL.RawQuery == "" {
+			return h(c)
+		}
+		if values, err := query(c); err != nil {
+			a.warn(c, wire.Warnings{"the query is malformed and is ignored"})
+		} else {
+			a.warn(c, wire.ReadQuery(values, noNames).Warnings())
+		}
+		return h(c)
 	}
-	t, ok := parseInstant(text)
+}
+
+// rejectingQuery serves a route that deletes, seeks or redrives and has no parameters.
+func (a *API) rejectingQuery(h echo.HandlerFunc) echo.HandlerFunc {
+	return a.withQuery(strictlyEmpty, func(c echo.Context, _ *wire.Fields) error { return h(c) })
+}
+
+// rejectingBody serves a route that deletes or redrives and reads no body: a filter that
+// is sent there would not be applied. Clients send nothing, or {}.
+func (a *API) rejectingBody(h echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if c.Request().ContentLength != 0 {
+			if err := a.withBody(c, func(body []byte) error { return wire.ReadOptionalObject(body, strictlyEmpty).Err() }); err != nil {
+				return err
+			}
+		}
+		return h(c)
+	}
+}
+
+// pageToken is the parameter after, behind which a page begins. An offset would contradict it.
+func pageToken(p *wire.Fields, offset int) string {
+	token := p.Text("after")
+	if fault := textFault(token); fault != "" {
+		p.Reject("after", "%s", fault)
+	}
+	if token != "" && offset > 0 {
+		p.Reject("after", "and offset exclude each other")
+	}
+	return token
+}
+
+// pageBounds is the size of a page and the number of rows before it.
+func pageBounds(p *wire.Fields, limit int) (size, offset int) {
+	return p.Limit("limit", limit, 1, pageLimitMax), p.Int("offset", 0, 0, pageOffsetMax)
+}
+
+// popParameters reads the query of a pop and reports its warnings.
+func (a *API) popParameters(c echo.Context) (wire.PopQuery, error) {
+	text := c.Request().URL.RawQuery
+	pop, ok := a.pops.Get(text)
 	if !ok {
-		p.reject(param, instantFault)
-	}
-	return t
-}
-
-const instantFault = "must be an RFC 3339 instant"
-
-// parseInstant reads an instant, in the spellings that clients use.
-func parseInstant(text string) (t time.Time, ok bool) {
-	for _, layout := range layouts {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t.UTC(), true
+		values, err := query(c)
+		if err != nil {
+			return wire.PopQuery{}, err
+		}
+		if pop, err = wire.ReadPop(values, a.cfg.PopDefaults); err != nil {
+			return wire.PopQuery{}, err
+		}
+		if !pop.Relative && len(c.Request().RequestURI) <= keptQueryBytes { // the query holds on to all of it
+			a.pops.Add(text, pop)
 		}
 	}
-	return time.Time{}, false
+	a.warn(c, pop.Warnings)
+	return pop.Query, nil
 }

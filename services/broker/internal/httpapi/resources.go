@@ -12,9 +12,9 @@ import (
 )
 
 func (a *API) addResourceRoutes() {
-	a.read("/api/v1/resources/queues", ReadOnly, a.listQueues)
+	a.readWith("/api/v1/resources/queues", ReadOnly, wire.NewNames("stats").Ignoring("namespace", "task", "limit", "offset"), a.listQueues)
 	a.read("/api/v1/resources/queues/:queue", ReadOnly, a.getQueue)
-	a.read("/api/v1/resources/queues/:queue/depth", ReadOnly, a.queueDepth)
+	a.readWith("/api/v1/resources/queues/:queue/depth", ReadOnly, wire.NewNames("group"), a.queueDepth)
 	a.read("/api/v1/resources/overview", ReadOnly, a.overview)
 	a.read("/api/v1/resources/namespaces", ReadOnly, a.namespaces)
 	a.read("/api/v1/resources/tasks", ReadOnly, a.tasks)
@@ -26,12 +26,8 @@ const noQueue = `{"error":"Queue not found"}`
 
 // listQueues handles GET /api/v1/resources/queues. The whole list is answered, whatever
 // clients send beside stats.
-func (a *API) listQueues(c echo.Context) error {
-	p := parameters(c)
-	if p.err != nil {
-		return p.err
-	}
-	cached := p.text("stats") == "cached"
+func (a *API) listQueues(c echo.Context, p *wire.Fields) error {
+	cached := p.WordOr("stats", "live", "live", "cached") == "cached"
 	return a.procedure(c, "queue list", func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Store.ListQueues(ctx, a.tenant(c), cached)
 	})
@@ -49,15 +45,14 @@ func (a *API) getQueue(c echo.Context) error {
 }
 
 // queueDepth handles GET /api/v1/resources/queues/:queue/depth.
-func (a *API) queueDepth(c echo.Context) error {
+func (a *API) queueDepth(c echo.Context, p *wire.Fields) error {
 	queue, err := name(c, "queue", wire.KindQueue)
 	if err != nil {
 		return err
 	}
-	p := parameters(c)
-	group := p.name("group", "group")
-	if p.err != nil {
-		return p.err
+	group := p.Name("group", "group")
+	if err := p.Err(); err != nil {
+		return err
 	}
 	return a.procedure(c, "queue depth", func(ctx context.Context) (store.RawJSON, error) {
 		doc, err := a.deps.Analytics.QueueDepth(ctx, a.tenant(c), queue, group)
@@ -92,10 +87,11 @@ func (a *API) tasks(c echo.Context) error {
 // partitionsChanged handles POST /api/v1/partitions/changed.
 func (a *API) partitionsChanged(c echo.Context) error {
 	return a.withBody(c, func(body []byte) error {
-		asked, err := wire.ParseChanged(body)
+		asked, w, err := wire.ReadChanged(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		entries := make([]store.ChangedEntry, len(asked))
 		for i, e := range asked {
 			entries[i] = store.ChangedEntry(e)

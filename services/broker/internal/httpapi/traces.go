@@ -32,18 +32,20 @@ const kindTraceName = "traceName"
 
 func (a *API) addTraceRoutes() {
 	a.route(http.MethodPost, "/api/v1/traces", ReadWrite, a.recordTrace)
-	a.read("/api/v1/traces/names", ReadOnly, a.traceNames)
-	a.read("/api/v1/traces/by-name/:traceName", ReadOnly, a.tracesByName)
-	a.read("/api/v1/traces/:partitionId/:transactionId", ReadOnly, a.messageTraces)
+	paged := wire.NewNames("limit", "offset", "after")
+	a.readWith("/api/v1/traces/names", ReadOnly, paged, a.traceNames)
+	a.readWith("/api/v1/traces/by-name/:traceName", ReadOnly, paged, a.tracesByName)
+	a.readWith("/api/v1/traces/:partitionId/:transactionId", ReadOnly, wire.NewNames("limit", "after"), a.messageTraces)
 }
 
 // recordTrace handles POST /api/v1/traces.
 func (a *API) recordTrace(c echo.Context) error {
 	return a.withBody(c, func(body []byte) error {
-		t, err := wire.ParseTrace(body)
+		t, w, err := wire.ReadTrace(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, w)
 		doc, err := a.ask(c.Request().Context(), "trace", func(ctx context.Context) (store.RawJSON, error) {
 			return a.deps.Traces.RecordTrace(ctx, store.Trace{
 				Tenant: a.tenant(c), PartitionID: t.PartitionID, TransactionID: t.TransactionID, ConsumerGroup: t.ConsumerGroup,
@@ -62,15 +64,14 @@ func (a *API) recordTrace(c echo.Context) error {
 }
 
 // messageTraces handles GET /api/v1/traces/:partitionId/:transactionId.
-func (a *API) messageTraces(c echo.Context) error {
+func (a *API) messageTraces(c echo.Context, p *wire.Fields) error {
 	at, err := addressOf(c)
 	if err != nil {
 		return err
 	}
-	p := parameters(c)
-	page := store.PageArgs{Limit: p.number("limit", pageLimitMax, 1, pageLimitMax), After: p.after(0)}
-	if p.err != nil {
-		return p.err
+	page := store.PageArgs{Limit: p.Limit("limit", pageLimitMax, 1, pageLimitMax), After: pageToken(p, 0)}
+	if err := p.Err(); err != nil {
+		return err
 	}
 	if !at.exists {
 		return respond(c, http.StatusOK, []byte(`{"traces":[]}`))
@@ -81,7 +82,7 @@ func (a *API) messageTraces(c echo.Context) error {
 }
 
 // tracesByName handles GET /api/v1/traces/by-name/:traceName.
-func (a *API) tracesByName(c echo.Context) error {
+func (a *API) tracesByName(c echo.Context, p *wire.Fields) error {
 	traceName, err := unescape(c.Param("traceName"), kindTraceName)
 	if err != nil {
 		return err
@@ -89,7 +90,7 @@ func (a *API) tracesByName(c echo.Context) error {
 	if fault := textFault(traceName); fault != "" {
 		return badRequest(kindTraceName + ": " + fault)
 	}
-	page, err := tracePage(c, tracesLimitDefault)
+	page, err := tracePage(p, tracesLimitDefault)
 	if err != nil {
 		return err
 	}
@@ -99,8 +100,8 @@ func (a *API) tracesByName(c echo.Context) error {
 }
 
 // traceNames handles GET /api/v1/traces/names.
-func (a *API) traceNames(c echo.Context) error {
-	page, err := tracePage(c, traceNamesLimitDefault)
+func (a *API) traceNames(c echo.Context, p *wire.Fields) error {
+	page, err := tracePage(p, traceNamesLimitDefault)
 	if err != nil {
 		return err
 	}
@@ -109,10 +110,9 @@ func (a *API) traceNames(c echo.Context) error {
 	})
 }
 
-func tracePage(c echo.Context, limit int) (store.PageArgs, error) {
-	p := parameters(c)
+func tracePage(p *wire.Fields, limit int) (store.PageArgs, error) {
 	var page store.PageArgs
-	page.Limit, page.Offset = p.page(limit)
-	page.After = p.after(page.Offset)
-	return page, p.err
+	page.Limit, page.Offset = pageBounds(p, limit)
+	page.After = pageToken(p, page.Offset)
+	return page, p.Err()
 }

@@ -14,10 +14,14 @@ import (
 // envelope of its answers.
 func (a *API) transaction(c echo.Context) error {
 	return a.withItems(c, intake, func(b *body) error {
-		req, err := wire.ParseTransaction(b.bytes())
+		req, w, err := wire.ReadTransaction(b.bytes())
+		if err == nil {
+			err = req.Check()
+		}
 		if err != nil {
 			return refuseTransaction(c, err)
 		}
+		a.warn(c, w)
 		b.haveItems(len(req.Ops))
 		result, err := a.deps.Transaction.Run(c.Request().Context(), a.tenant(c), a.producer(c), req)
 		if err != nil {

@@ -1,0 +1,271 @@
+package wire
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Fields holds the members of one JSON object, or the parameters of one query, under their
+// documented names. Its methods read them as typed values. The first error is kept and the
+// methods go on with their fallbacks, so a caller reads everything and then checks Err once.
+type Fields struct {
+	p      *parser
+	names  *Names
+	query  bool
+	fields []field  // parallel to names.known
+	others [][]byte // names that are not known, as sent
+	err    error
+}
+
+type field struct {
+	sent  []byte // the name as it was spelt; nil when the field is absent
+	value []byte // JSON, or the text of a parameter
+}
+
+// ReadObject reads a body that is one JSON object. Raw values alias the body.
+func ReadObject(body []byte, names *Names) *Fields { return readObject(body, names, nil) }
+
+// ReadOptionalObject is ReadObject for a body that may also be empty or null.
+func ReadOptionalObject(body []byte, names *Names) *Fields {
+	if text := bytes.Trim(body, blanks); len(text) == 0 || string(text) == "null" {
+		body = []byte("{}")
+	}
+	return ReadObject(body, names)
+}
+
+// nested reads the value of a member straight from the parser, which spares large arrays a
+// second pass. It reports false to leave the value to Fields.
+type nested func(p *parser, name string) (done bool, err error)
+
+func readObject(body []byte, names *Names, read nested) *Fields {
+	f := new(Fields)
+	p, err := newParser(body)
+	if err != nil {
+		f.reset(new(parser), names)
+		f.err = err
+		return f
+	}
+	if f.read(p, names, read) == nil {
+		f.err = p.finish()
+	}
+	return f
+}
+
+// ReadOperations reads a JSON array of objects whose member "op" decides which other members
+// they have. namesOf gets that word as it was sent, "" without one, and returns names that
+// include "op". The Fields that each gets are valid until it returns. place is what errors call
+// the array.
+func ReadOperations(array []byte, place string, namesOf func(op string) *Names, each func(f *Fields) error) (Warnings, error) {
+	p, err := newParser(array)
+	if err != nil {
+		return nil, err
+	}
+	var f Fields
+	p.push(place)
+	err = p.array(func(i int) error {
+		p.at(i)
+		return p.tagged("op", func(op string) error {
+			if err := f.read(p, namesOf(op), nil); err != nil {
+				return err
+			}
+			if err := each(&f); err != nil {
+				return err
+			}
+			return f.err
+		})
+	})
+	return p.warnings, err
+}
+
+// ReadQuery reads the parameters of a query. Of a parameter that is repeated, the first value
+// counts.
+func ReadQuery(values url.Values, names *Names) *Fields {
+	f := &Fields{query: true}
+	f.reset(new(parser), names)
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		i := f.lookUp([]byte(key))
+		if i == noIndex || len(values[key]) == 0 {
+			continue
+		}
+		first := values[key][0]
+		f.Fail(f.set(i, []byte(key), []byte(first)))
+		switch {
+		case !slices.ContainsFunc(values[key], func(v string) bool { return v != first }):
+		case names.strict:
+			f.Fail(f.failure("parameter %q is given twice with different values", key))
+		default:
+			f.Warn("parameter " + quote(key) + " is repeated, only its first value counts")
+		}
+	}
+	f.Fail(f.checkNames())
+	return f
+}
+
+// Err is the first thing that was wrong, as an *Error.
+func (f *Fields) Err() error { return f.err }
+
+// Warnings are those of the whole request so far.
+func (f *Fields) Warnings() Warnings { return f.p.warnings }
+
+// Warn adds a warning. The text must not come from the client.
+func (f *Fields) Warn(text string) { f.p.warnings = f.p.warnings.With(text) }
+
+// Reject records that the value of a name is wrong, unless there is an error already.
+func (f *Fields) Reject(name, format string, args ...any) {
+	if f.query {
+		f.Fail(badRequest("%s %s", name, fmt.Sprintf(format, args...)))
+		return
+	}
+	f.p.push(name)
+	defer f.p.pop()
+	f.Fail(f.p.fail(format, args...))
+}
+
+// Fail records an error, unless there is one already. It ignores nil.
+func (f *Fields) Fail(err error) {
+	if f.err == nil {
+		f.err = err
+	}
+}
+
+func (f *Fields) failure(format string, args ...any) error {
+	if f.query {
+		return badRequest(format, args...)
+	}
+	return f.p.fail(format, args...)
+}
+
+func (f *Fields) noun() string {
+	if f.query {
+		return "parameter"
+	}
+	return "member"
+}
+
+func (f *Fields) reset(p *parser, names *Names) {
+	f.p, f.names, f.err, f.others = p, names, nil, f.others[:0]
+	f.fields = slices.Grow(f.fields[:0], len(names.known))[:len(names.known)]
+	clear(f.fields)
+}
+
+// read takes the object that comes next. It reuses the memory of f.
+func (f *Fields) read(p *parser, names *Names, read nested) error {
+	f.reset(p, names)
+	f.err = p.object(func(key []byte) error {
+		i := f.lookUp(key)
+		if i == noIndex {
+			return p.skip()
+		}
+		value, err := f.value(i, read)
+		if err != nil {
+			return err
+		}
+		return f.set(i, key, value)
+	})
+	if f.err == nil {
+		f.err = f.checkNames()
+	}
+	return f.err
+}
+
+// value takes the value of the known member i.
+func (f *Fields) value(i int, read nested) ([]byte, error) {
+	p, name := f.p, f.names.known[i]
+	p.push(name)
+	defer p.pop()
+	if read != nil && f.fields[i].sent == nil {
+		before := p.dec.InputOffset()
+		if done, err := read(p, name); done || err != nil {
+			return p.since(before), err
+		}
+	}
+	return p.raw()
+}
+
+// maxUnknownNames bounds the unknown names of one object that are kept for checkNames, and so
+// the memory and time that they cost.
+const maxUnknownNames = 256
+
+// lookUp finds a name in any spelling, and notes an unknown one.
+func (f *Fields) lookUp(sent []byte) int {
+	if i := f.names.exact(sent); i != noIndex {
+		return i
+	}
+	folded := fold(string(sent))
+	if i := slices.Index(f.names.folded, folded); i >= 0 {
+		return i
+	}
+	if !slices.Contains(f.names.ignored, folded) && len(f.others) < maxUnknownNames {
+		f.others = append(f.others, sent)
+	}
+	return noIndex
+}
+
+func (f *Fields) set(i int, sent, value []byte) error {
+	switch first := f.fields[i]; {
+	case first.sent == nil:
+		f.fields[i] = field{sent, value}
+	case bytes.Equal(first.sent, sent):
+		return f.failure("key %q is given twice", clip(sent))
+	case !f.same(first.value, value):
+		return f.failure("%s is given twice with different values, as %q and as %q", f.names.known[i], clip(first.sent), clip(sent))
+	}
+	return nil
+}
+
+// same compares two values but for their blanks, escapes and the quotes around a scalar.
+func (f *Fields) same(a, b []byte) bool {
+	if f.query {
+		return bytes.Equal(a, b)
+	}
+	plain := func(value []byte) []byte {
+		if value[0] == '"' {
+			return unquoteKey(value)
+		}
+		compact := jsontext.Value(bytes.Clone(value))
+		_ = compact.Compact() // it has been read as valid
+		return compact
+	}
+	return bytes.Equal(plain(a), plain(b))
+}
+
+// checkNames rejects or reports the unknown names, once it is known which others are there.
+func (f *Fields) checkNames() error {
+	for _, other := range f.others {
+		sent := string(other)
+		advice := f.names.likelyMeant(fold(sent), f.given)
+		switch {
+		case advice != "":
+			return f.failure("unknown %s %q: did you mean %s? (%s)", f.noun(), clip(sent), advice, f.names.list())
+		case f.names.strict:
+			return f.failure("unknown %s %q; %s", f.noun(), clip(sent), f.names.list())
+		}
+		f.p.warnOnce(sent, func() string { return "unknown " + f.noun() + " " + quote(sent) + f.p.within() + " is ignored" })
+	}
+	if f.names.strict {
+		for i, field := range f.fields {
+			if field.sent != nil && f.blank(field.value) {
+				return f.failure("%s %q is empty: give it a value or leave it out; %s", f.noun(), f.names.known[i], f.names.list())
+			}
+		}
+	}
+	return nil
+}
+
+func (f *Fields) blank(value []byte) bool {
+	if f.query {
+		return len(value) == 0
+	}
+	return string(value) == `""`
+}
+
+// given reports whether the known name i has a value: null and an empty parameter are none.
+func (f *Fields) given(i int) bool {
+	value := f.fields[i].value
+	return len(value) > 0 && (f.query || value[0] != 'n')
+}

@@ -1,0 +1,169 @@
+package wire
+
+import (
+	"slices"
+	"strings"
+)
+
+// Names lists the members of one kind of object, or the parameters of one route. It is built
+// once and then only read; each method returns a changed copy.
+type Names struct {
+	known    []string
+	folded   []string // of known
+	ignored  []string // folded
+	mistakes []mistake
+	strict   bool
+}
+
+// mistake is a name that people send in place of a known one.
+type mistake struct {
+	folded string
+	meant  int    // index in known; noIndex when no name here does what the sender wants
+	advice string // completes "did you mean"
+}
+
+// NewNames lists the names that are read, in their documented spelling. Where consumerGroup is
+// one of them, "group" is a known mistake.
+func NewNames(known ...string) *Names {
+	n := &Names{known: known, folded: foldAll(known)}
+	if slices.Contains(known, KindGroup) {
+		return n.Mistake("group", KindGroup)
+	}
+	return n
+}
+
+// Ignoring adds names that existing clients send and that have no effect. They are accepted
+// without a warning, also by a strict call.
+func (n *Names) Ignoring(names ...string) *Names {
+	c := *n
+	c.ignored = slices.Concat(n.ignored, foldAll(names))
+	return &c
+}
+
+// Mistake rejects the name sent unless the known name meant is given too.
+func (n *Names) Mistake(sent, meant string) *Names {
+	return n.with(mistake{fold(sent), n.index(meant), `"` + meant + `"`})
+}
+
+// Unsupported rejects a name that asks for something which is done elsewhere. The advice
+// completes the question "did you mean".
+func (n *Names) Unsupported(sent, advice string) *Names {
+	return n.with(mistake{fold(sent), noIndex, advice})
+}
+
+func (n *Names) with(m mistake) *Names {
+	c := *n
+	c.mistakes = slices.Concat(n.mistakes, []mistake{m})
+	return &c
+}
+
+// Strict is for calls that delete, seek, purge or redrive, where a filter that is not applied
+// widens the damage: every unknown name and every empty value is rejected.
+func (n *Names) Strict() *Names {
+	c := *n
+	c.strict = true
+	return &c
+}
+
+// index finds a name that the program asks for. Asking for another one is a bug.
+func (n *Names) index(name string) int {
+	i := slices.Index(n.known, name)
+	if i < 0 {
+		panic("wire: " + name + " is not among the known names") //nolint:forbidigo // independent of the request
+	}
+	return i
+}
+
+// exact finds a name in its documented spelling.
+func (n *Names) exact(sent []byte) int {
+	for i, name := range n.known {
+		if string(sent) == name {
+			return i
+		}
+	}
+	return noIndex
+}
+
+// likelyMeant tells what an unknown name, folded, is a likely mistake for. given says whether
+// the object has a known name.
+func (n *Names) likelyMeant(folded string, given func(i int) bool) (advice string) {
+	for _, m := range n.mistakes {
+		if m.folded == folded && (m.meant == noIndex || !given(m.meant)) {
+			return m.advice
+		}
+	}
+	for i, name := range n.folded {
+		if len(folded) >= minTypoLength && oneEditApart(folded, name) && !given(i) {
+			return `"` + n.known[i] + `"`
+		}
+	}
+	return ""
+}
+
+// minTypoLength keeps short names from being taken for typos: most are one edit from another.
+const minTypoLength = 5
+
+// list is the known names for an error text.
+func (n *Names) list() string {
+	if len(n.known) == 0 {
+		return "this call takes none"
+	}
+	return "the known ones are " + strings.Join(n.known, ", ")
+}
+
+// fold removes what tells camelCase, snake_case and kebab-case apart. Only ASCII letters have a
+// case here.
+func fold(name string) string {
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r == '_' || r == '-':
+			return -1
+		case 'A' <= r && r <= 'Z':
+			return r - 'A' + 'a'
+		}
+		return r
+	}, name)
+}
+
+func foldAll(names []string) []string {
+	folded := make([]string, len(names))
+	for i, name := range names {
+		folded[i] = fold(name)
+	}
+	return folded
+}
+
+// oneEditApart reports whether one insertion, deletion, replacement or swap of neighbours turns
+// a into b.
+func oneEditApart(a, b string) bool {
+	if len(a) > len(b) {
+		a, b = b, a
+	}
+	i := 0
+	for i < len(a) && a[i] == b[i] {
+		i++
+	}
+	a, b = a[i:], b[i:]
+	switch {
+	case len(a) != len(b):
+		return a == b[1:]
+	case a == "":
+		return false
+	}
+	return a[1:] == b[1:] || len(a) > 1 && a[0] == b[1] && a[1] == b[0] && a[2:] == b[2:]
+}
+
+// MatchWord finds a word among the known ones, whatever its letter case, underscores and hyphens,
+// and returns the documented spelling.
+func MatchWord(sent string, words ...string) (word string, ok bool) {
+	if slices.Contains(words, sent) {
+		return sent, true
+	}
+	sent = fold(sent)
+	for _, word := range words {
+		if fold(word) == sent {
+			return word, true
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,222 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Has reports whether a name was sent, also as null or empty.
+func (f *Fields) Has(name string) bool { return f.fields[f.names.index(name)].sent != nil }
+
+// Given reports whether a name has a value. Null and an empty parameter are none.
+func (f *Fields) Given(name string) bool { return f.given(f.names.index(name)) }
+
+// Raw is the JSON of a member, null included, and nil when the member is absent.
+func (f *Fields) Raw(name string) []byte { return f.fields[f.names.index(name)].value }
+
+// get is Raw for a value that is given.
+func (f *Fields) get(name string) []byte {
+	if i := f.names.index(name); f.given(i) {
+		return f.fields[i].value
+	}
+	return nil
+}
+
+// Invalid rejects the value of a name and says what is allowed.
+func (f *Fields) Invalid(name, allowed string) {
+	if f.query {
+		f.Reject(name, "must be %s", allowed)
+		return
+	}
+	f.Reject(name, "%s is allowed here, got %s", allowed, clip(f.Raw(name)))
+}
+
+func (f *Fields) wrongKind(name, allowed string) {
+	f.Reject(name, "%s is allowed here, got %s", allowed, kindName(jsontext.Value(f.Raw(name)).Kind()))
+}
+
+// scalar is a value as text, without quotes and surrounding blanks.
+func (f *Fields) scalar(name string) (text string, given bool) {
+	value := f.get(name)
+	if value != nil && !f.query && value[0] == '"' {
+		return strings.TrimSpace(string(unquoteKey(value))), true
+	}
+	text = strings.TrimSpace(string(value))
+	return text, text != ""
+}
+
+// Text is a string, "" when it is not given. In a body, what PostgreSQL cannot hold is replaced.
+func (f *Fields) Text(name string) string { return f.text(name, "") }
+
+// text shares the memory of previous when they are equal: items repeat most of their strings.
+func (f *Fields) text(name, previous string) string {
+	switch value := f.get(name); {
+	case value == nil || f.query:
+		return string(value)
+	case value[0] == '"':
+		return proseOf(value, previous)
+	}
+	f.wrongKind(name, "a string")
+	return ""
+}
+
+// Name is a name of a kind, checked as by CheckName; "" when it is not given. A partition or a
+// transaction id may be a number, whose digits as they were written are the name.
+func (f *Fields) Name(name, kind string) string { return f.name(name, kind, "") }
+
+func (f *Fields) name(name, kind, previous string) string {
+	value := f.get(name)
+	switch {
+	case value == nil:
+		return ""
+	case f.query:
+		f.Fail(CheckName(kind, string(value)))
+		return string(value)
+	case value[0] == '"':
+	case (kind == KindPartition || kind == KindTransactionID) && jsontext.Value(value).Kind() == '0':
+		value = []byte(`"` + string(value) + `"`)
+	default:
+		f.wrongKind(name, "a string")
+		return ""
+	}
+	s, problem := nameOf(value, kind, previous)
+	if problem != "" {
+		f.Reject(name, "%s", problem)
+	}
+	return s
+}
+
+// Int is a whole number from lowest to highest, which may be written as a string.
+func (f *Fields) Int(name string, fallback, lowest, highest int) int {
+	text, given := f.scalar(name)
+	if !given {
+		return fallback
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < lowest || n > highest {
+		f.Invalid(name, wholeNumber(lowest, highest))
+		return fallback
+	}
+	return n
+}
+
+func wholeNumber(lowest, highest int) string {
+	if highest == math.MaxInt {
+		return fmt.Sprintf("a whole number from %d", lowest)
+	}
+	return fmt.Sprintf("a whole number from %d to %d", lowest, highest)
+}
+
+// Limit is Int for the size of a page: any number above highest is highest.
+func (f *Fields) Limit(name string, fallback, lowest, highest int) int {
+	if n, ok := f.anyInt(name); ok && n > highest {
+		return highest
+	}
+	return f.Int(name, fallback, lowest, highest)
+}
+
+// Clamped is Limit that also raises any number below lowest.
+func (f *Fields) Clamped(name string, fallback, lowest, highest int) int {
+	if n, ok := f.anyInt(name); ok {
+		return min(max(n, lowest), highest)
+	}
+	return f.Int(name, fallback, lowest, highest)
+}
+
+// anyInt reads a whole number of any size as the nearest int.
+func (f *Fields) anyInt(name string) (n int, ok bool) {
+	text, _ := f.scalar(name)
+	if !f.query && strings.ContainsAny(text, ".eE") { // JSON encoders write large numbers as 1e+21
+		x, err := strconv.ParseFloat(text, 64)
+		const exact = 1 << 53
+		return int(min(max(x, -exact), exact)), (err == nil || errors.Is(err, strconv.ErrRange)) && x == math.Trunc(x)
+	}
+	n, err := strconv.Atoi(text)
+	return n, err == nil || errors.Is(err, strconv.ErrRange)
+}
+
+// Bool is true or false, which may be written as a string in any letter case. A query may also
+// say 1 or 0, yes or no.
+func (f *Fields) Bool(name string, fallback bool) bool {
+	value, ok := f.boolean(name, fallback)
+	switch {
+	case ok:
+	case f.query:
+		f.Invalid(name, "true or false, 1 or 0, yes or no")
+	case f.Raw(name)[0] == '"':
+		f.Invalid(name, "true or false")
+	default:
+		f.wrongKind(name, "a boolean")
+	}
+	return value
+}
+
+func (f *Fields) boolean(name string, fallback bool) (value, ok bool) {
+	text, given := f.scalar(name)
+	switch text = strings.ToLower(text); {
+	case text == "true", f.query && (text == "1" || text == "yes"):
+		return true, true
+	case text == "false", f.query && (text == "0" || text == "no"):
+		return false, true
+	}
+	return fallback, !given
+}
+
+// Word is one of a few words, in its documented spelling; "" when it is not given.
+func (f *Fields) Word(name string, words ...string) string {
+	text, given := f.scalar(name)
+	word, ok := MatchWord(text, words...)
+	if given && !ok {
+		f.Invalid(name, "one of "+strings.Join(words, ", "))
+	}
+	return word
+}
+
+// WordOr is Word where every other word has a specified meaning, other, and gets a warning.
+func (f *Fields) WordOr(name, other string, words ...string) string {
+	if f.get(name) == nil {
+		return ""
+	}
+	sent := f.text(name, words[0])
+	word, ok := MatchWord(strings.TrimSpace(sent), words...)
+	if ok {
+		return word
+	}
+	f.p.warnOnce(name+"="+sent, func() string {
+		return "unknown " + name + " " + quote(sent) + f.p.within() + " counts as " + quote(other)
+	})
+	return other
+}
+
+// Time is an instant in one of the forms of ParseTime. It is zero only when none is given.
+func (f *Fields) Time(name string) time.Time {
+	at, _ := f.instant(name)
+	return at
+}
+
+// instant also returns the text that it has read, "" for none.
+func (f *Fields) instant(name string) (at time.Time, text string) {
+	text, _ = f.scalar(name)
+	if text == "" || f.query && text == "null" {
+		if f.names.strict && f.get(name) != nil {
+			f.Invalid(name, TimeForms)
+		}
+		return time.Time{}, ""
+	}
+	if f.query {
+		text = restorePlus(text)
+	} else if kind := jsontext.Value(f.Raw(name)).Kind(); kind != '"' && kind != '0' {
+		f.wrongKind(name, "a string")
+	}
+	at, ok := ParseTime(text, time.Now())
+	if !ok {
+		f.Invalid(name, TimeForms)
+	}
+	return at, text
+}
