@@ -133,7 +133,7 @@ func (m *MaintenanceSession) PurgeMetrics(ctx context.Context, cutoff time.Time,
 		{"purge system metrics", `SELECT queen.system_metrics_purge_v1($1, $2)`},
 	} {
 		var n int64
-		err = errors.Join(err, m.row(ctx, purge.name, purge.call, []any{cutoff, rows}, &n))
+		err = errors.Join(err, m.write(ctx, purge.name, purge.call, []any{cutoff, rows}, &n))
 		deleted += n
 	}
 	return deleted, err

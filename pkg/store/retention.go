@@ -71,12 +71,11 @@ func (m *MaintenanceSession) OthersAtWork(ctx context.Context) (busy bool, err e
 
 // TryLock takes the leader's lock if nobody has it, and sets the limits of a
 // leader's session: before the lock, in one statement, so that a leader that is
-// stopped as soon as it has the lock loses it all the same. The session commits
-// asynchronously from then on: a step that a crash loses is done again.
+// stopped as soon as it has the lock loses it all the same.
 func (m *MaintenanceSession) TryLock(ctx context.Context) (got bool, err error) {
 	var ignored string
 	const try = `SELECT set_config('idle_session_timeout', $2, FALSE) || set_config('lock_timeout', $3, FALSE)
-		|| set_config('statement_timeout', $4, FALSE) || set_config('synchronous_commit', 'off', FALSE), pg_try_advisory_lock($1)`
+		|| set_config('statement_timeout', $4, FALSE), pg_try_advisory_lock($1)`
 	args := []any{maintenanceLock, leaderIdleLimit, StepLockWait.String(), leaderStatementLimit.String()}
 	if err := m.row(ctx, "take the maintenance lock", try, args, &ignored, &got); err != nil || got {
 		return got, err
@@ -109,4 +108,13 @@ func (m *MaintenanceSession) row(ctx context.Context, name, call string, args []
 	return m.do(ctx, name, func(ctx context.Context) error {
 		return m.conn.QueryRow(ctx, call, args...).Scan(dest...)
 	})
+}
+
+// commitAsync lets the transaction that evaluates it commit without waiting for the disk.
+// Nobody is promised the leader's work: a step that a crash loses is done again.
+const commitAsync = `set_config('synchronous_commit', 'off', TRUE)`
+
+// write is row for a SELECT that changes something. It commits asynchronously.
+func (m *MaintenanceSession) write(ctx context.Context, name, call string, args []any, dest ...any) error {
+	return m.row(ctx, name, `SELECT step.* FROM `+commitAsync+`, (`+call+`) AS step`, args, dest...)
 }

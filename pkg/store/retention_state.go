@@ -21,7 +21,7 @@ type Walk struct {
 func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error) {
 	w := Walk{Last: after}
 	var last *uuid.UUID
-	err := m.row(ctx, "watermark walk", `SELECT (r ->> 'last')::UUID, (r ->> 'examined')::INT, (r ->> 'repaired')::INT,
+	err := m.write(ctx, "watermark walk", `SELECT (r ->> 'last')::UUID, (r ->> 'examined')::INT, (r ->> 'repaired')::INT,
 		(r ->> 'skipped')::INT, (r ->> 'end')::BOOLEAN
 		FROM queen.log_watermark_walk_step_v1($1, $2, $3) AS r`,
 		[]any{after, limit, deep}, &last, &w.Examined, &w.Repaired, &w.Skipped, &w.End)
@@ -37,7 +37,7 @@ func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limi
 // ClockDue is true at most once per every for a name, whoever asks and whichever
 // replica leads; asking winds the clock up (maintenance_clock_due_v1).
 func (m *MaintenanceSession) ClockDue(ctx context.Context, name string, every time.Duration) (due bool, err error) {
-	err = m.row(ctx, "ask the maintenance clock", `SELECT queen.maintenance_clock_due_v1($1, $2)`, []any{name, every.Seconds()}, &due)
+	err = m.write(ctx, "ask the maintenance clock", `SELECT queen.maintenance_clock_due_v1($1, $2)`, []any{name, every.Seconds()}, &due)
 	return due, err
 }
 
@@ -55,7 +55,7 @@ func (m *MaintenanceSession) Position(ctx context.Context, name string) (id uuid
 func (m *MaintenanceSession) SetPosition(ctx context.Context, name string, id uuid.UUID) error {
 	return m.do(ctx, "keep the position", func(ctx context.Context) error {
 		_, err := m.conn.Exec(ctx, `INSERT INTO queen.system_state (key, value) VALUES ($1, to_jsonb($2::TEXT))
-			ON CONFLICT (key) DO UPDATE SET value = excluded.value, updated_at = now()`, positionKey+name, id.String())
+			ON CONFLICT (key) DO UPDATE SET value = excluded.value, updated_at = now() RETURNING `+commitAsync, positionKey+name, id.String())
 		return err
 	})
 }

@@ -44,7 +44,7 @@ func (m *MaintenanceSession) EvictStep(ctx context.Context, pid uuid.UUID, cutof
 
 func (m *MaintenanceSession) step(ctx context.Context, name, call string, args ...any) (Step, error) {
 	var s Step
-	if err := m.row(ctx, name, call, args, &s.Deleted, &s.Messages, &s.Bytes, &s.NewStart, &s.Done); err != nil {
+	if err := m.write(ctx, name, call, args, &s.Deleted, &s.Messages, &s.Bytes, &s.NewStart, &s.Done); err != nil {
 		return Step{}, err
 	}
 	return s, nil
@@ -64,7 +64,7 @@ func (m *MaintenanceSession) CleanupStep(ctx context.Context, cutoff time.Time, 
 	var c Cleanup
 	var at *time.Time
 	var id *uuid.UUID
-	err := m.row(ctx, "cleanup step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'examined')::INT,
+	err := m.write(ctx, "cleanup step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'examined')::INT,
 		(r ->> 'last_at')::TIMESTAMPTZ, (r ->> 'last_id')::UUID, (r ->> 'done')::BOOLEAN
 		FROM queen.log_partition_cleanup_step_v1($1, $2, $3, $4) AS r`,
 		[]any{cutoff, rows, after.At, after.ID}, &c.Deleted, &c.Examined, &at, &id, &c.Done)

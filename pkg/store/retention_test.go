@@ -47,7 +47,7 @@ func TestALeadersSessionHasLimits(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	for name, want := range map[string]string{
-		"idle_session_timeout": "10s", "lock_timeout": "1s", "statement_timeout": "5s", "synchronous_commit": "off",
+		"idle_session_timeout": "10s", "lock_timeout": "1s", "statement_timeout": "5s", "synchronous_commit": "on",
 	} {
 		got, err := b.m.Setting(t.Context(), name)
 		require.NoError(t, err)
@@ -57,6 +57,27 @@ func TestALeadersSessionHasLimits(t *testing.T) {
 	got, err := b.m.Setting(t.Context(), "idle_session_timeout")
 	require.NoError(t, err)
 	require.Equal(t, "0", got, "it may wait for its next turn")
+}
+
+func TestALeaderCommitsAsynchronouslyWithinItsTransactionsOnly(t *testing.T) {
+	t.Parallel()
+	b := setupKeep(t)
+	require.NoError(t, b.m.Run(t.Context(), `
+		CREATE FUNCTION public.note() RETURNS trigger LANGUAGE plpgsql AS
+			$$ BEGIN PERFORM set_config('test.commit', current_setting('synchronous_commit'), FALSE); RETURN NULL; END $$;
+		CREATE CONSTRAINT TRIGGER note AFTER INSERT ON queen.system_state INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.note()`))
+	for name, write := range map[string]func() error{
+		"a step":       func() error { _, err := b.m.ClockDue(t.Context(), "test", time.Hour); return err },
+		"the position": func() error { return b.m.SetPosition(t.Context(), "test", uuid.New()) },
+	} {
+		require.NoError(t, b.m.Run(t.Context(), `SET test.commit = ''`))
+		require.NoError(t, write())
+		for setting, want := range map[string]string{"test.commit": "off", "synchronous_commit": "on"} {
+			got, err := b.m.Setting(t.Context(), setting)
+			require.NoError(t, err)
+			require.Equal(t, want, got, "%s after %s", setting, name)
+		}
+	}
 }
 
 func TestAStatementThatTakesTooLongCostsNoLeadership(t *testing.T) {
