@@ -2,6 +2,7 @@ package pgdb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,7 @@ type DB struct {
 
 	resets   resets
 	refusals *refusals
+	pooler   pooler
 
 	errStatement, errAcquire, errConnect, errLate error // the causes of the deadlines
 }
@@ -58,23 +60,44 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	pc.MaxConns = int32(cfg.PoolSize)
 	pc.MaxConnLifetimeJitter = lifetimeJitter
 	pc.PingTimeout = pingTimeout
-	refused := &refusals{}
-	pc.BeforeConnect, pc.AfterConnect = refused.beforeConnect, refused.afterConnect(cfg.prepareSession)
-	for _, o := range opts {
-		o(pc)
-	}
-	pool, err := pgxpool.NewWithConfig(ctx, pc)
-	if err != nil {
-		return nil, fmt.Errorf("build the pool: %w", err)
-	}
 	limit, _ := cfg.limits()
-	return &DB{
-		cfg: cfg, conn: cc, pool: pool, refusals: refused,
+	db := &DB{
+		cfg: cfg, conn: cc, refusals: &refusals{},
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
 		errLate:      fmt.Errorf("no connection in the time that was left: %w", context.DeadlineExceeded),
 		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
-	}, nil
+	}
+	pc.BeforeConnect, pc.AfterConnect = db.beforeConnect, db.afterConnect
+	for _, o := range opts {
+		o(pc)
+	}
+	if db.pool, err = pgxpool.NewWithConfig(ctx, pc); err != nil {
+		return nil, fmt.Errorf("build the pool: %w", err)
+	}
+	return db, nil
+}
+
+// beforeConnect holds the pool back from a server or a pooler that has no room.
+func (db *DB) beforeConnect(context.Context, *pgx.ConnConfig) error {
+	if limit := db.pooler.limit(); limit > 0 && db.open() >= limit {
+		return errPoolerFull
+	}
+	return db.refusals.admit(time.Now())
+}
+
+func (db *DB) afterConnect(ctx context.Context, conn *pgx.Conn) error {
+	db.refusals.over()
+	if err := db.pooler.admit(ctx, conn.PgConn(), db.open); err != nil {
+		return err
+	}
+	return db.prepareSession(ctx, conn)
+}
+
+// open is the number of established connections of the pool.
+func (db *DB) open() int32 {
+	s := db.pool.Stat()
+	return s.AcquiredConns() + s.IdleConns()
 }
 
 // Close closes every session and waits for those in use.
@@ -90,7 +113,7 @@ func (db *DB) Session(ctx context.Context) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
-	if err := db.cfg.prepareSession(ctx, conn); err != nil {
+	if err := db.prepareSession(ctx, conn); err != nil {
 		closeConn(ctx, conn)
 		return nil, err
 	}
@@ -139,11 +162,19 @@ func (db *DB) try(ctx context.Context, fn func(ctx context.Context, conn *pgx.Co
 	if err != nil {
 		return err
 	}
-	defer conn.Release()
+	defer db.release(ctx, conn)
 	if db.cfg.ServerEnds {
 		return db.run(ctx, conn.Conn(), fn, sessionSuspect)
 	}
 	return db.run(ctx, conn.Conn(), fn, suspect)
+}
+
+// release returns a connection to the pool, or to a pooler that has too few.
+func (db *DB) release(ctx context.Context, conn *pgxpool.Conn) {
+	if limit := db.pooler.limit(); limit > 0 && db.open() > limit {
+		closeConn(ctx, conn.Conn())
+	}
+	conn.Release()
 }
 
 // run makes one attempt on a connection, and closes it when it must not be used again.
@@ -222,7 +253,7 @@ func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 }
 
 // take gets a connection of the pool, an idle or a new one. A pool that has some and is
-// refused more is as large as the server lets it be: then one of those is waited for.
+// refused more is as large as the server or its pooler lets it be: then one of those is waited for.
 func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
 		conn, err := db.pool.Acquire(ctx)
@@ -230,8 +261,8 @@ func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 			return conn, nil
 		}
 		db.refusals.note(err, time.Now())
-		s := db.pool.Stat()
-		if sqlState(err) != codeTooMany || s.AcquiredConns()+s.IdleConns() == 0 || !lifecycle.Sleep(ctx, sharePause) {
+		full := sqlState(err) == codeTooMany || errors.Is(err, errPoolerFull)
+		if !full || db.open() == 0 || !lifecycle.Sleep(ctx, sharePause) {
 			return nil, err
 		}
 	}
@@ -239,7 +270,7 @@ func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 
 // closeConn says goodbye to the server, within a limit of its own because ctx
 // may have ended. A closed connection is destroyed on release, not recycled.
-func closeConn(ctx context.Context, conn *pgx.Conn) {
+func closeConn(ctx context.Context, conn interface{ Close(context.Context) error }) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	_ = conn.Close(ctx)

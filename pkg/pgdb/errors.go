@@ -20,6 +20,7 @@ const (
 	codeReadOnly           = "25006" // read_only_sql_transaction
 	codeTooMany            = "53300" // too_many_connections
 	codeInvalidParameter   = "22023"
+	codePrivilege          = "42501"
 	codeCanceled           = "57014" // query_canceled
 	codeFeature            = "0A000"
 	codeStatementName      = "26000"

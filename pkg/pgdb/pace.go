@@ -1,13 +1,10 @@
 package pgdb
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 )
 
 const (
@@ -95,14 +92,4 @@ func (r *refusals) over() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last = nil
-}
-
-// beforeConnect and afterConnect are the hooks of the pool.
-func (r *refusals) beforeConnect(context.Context, *pgx.ConnConfig) error { return r.admit(time.Now()) }
-
-func (r *refusals) afterConnect(prepare func(context.Context, *pgx.Conn) error) func(context.Context, *pgx.Conn) error {
-	return func(ctx context.Context, conn *pgx.Conn) error {
-		r.over()
-		return prepare(ctx, conn)
-	}
 }
