@@ -8,7 +8,16 @@
 --
 -- PostgreSQL 15 or newer: cgm_identity_uk uses NULLS NOT DISTINCT.
 
-CREATE SCHEMA IF NOT EXISTS queen;
+-- IF NOT EXISTS would need CREATE on the database even where the schema exists. USAGE
+-- opens no table: every function runs with the rights of its caller.
+DO $$
+BEGIN
+    IF to_regnamespace('queen') IS NULL THEN
+        CREATE SCHEMA queen;
+        GRANT USAGE ON SCHEMA queen TO PUBLIC;
+    END IF;
+END
+$$;
 
 -- What was applied. An identical boot finds its own sums here and runs no DDL;
 -- min_compatible is the oldest generation of binary that may run on this database.
@@ -182,5 +191,3 @@ CREATE TABLE IF NOT EXISTS queen.system_state (
     value      JSONB NOT NULL,
     updated_at TIMESTAMPTZ NOT NULL DEFAULT now()
 );
-
-GRANT USAGE ON SCHEMA queen TO PUBLIC;

@@ -2,8 +2,11 @@ package schema
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -56,13 +59,15 @@ type Result struct {
 	Newer   bool     // the database is of a newer generation; nothing was applied
 	// Found is the generation of the database before; 0: it had none.
 	Found int
+	// Repaired names the objects that were missing or changed, and are whole again.
+	Repaired []string
 }
 
 // Apply brings the database to this build's schema. It is safe to call from
 // any number of processes at once and on a database under traffic. It needs a
 // connection that stays on one server session: direct, or a pooler in session
-// mode. The errors are ErrServerTooOld, ErrTooNew, ErrUnknownFiles,
-// ErrPrivilege, a *BlockedError, or the failing file and cause.
+// mode. The errors are ErrServerTooOld, ErrEncoding, ErrTooNew, ErrUnknownFiles,
+// ErrDamaged, ErrPrivilege, a *BlockedError, or the failing file and cause.
 func Apply(ctx context.Context, db *pgdb.DB, opts Options) (Result, error) {
 	files, err := embedded()
 	if err != nil {
@@ -72,6 +77,12 @@ func Apply(ctx context.Context, db *pgdb.DB, opts Options) (Result, error) {
 }
 
 func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (Result, error) {
+	for i, f := range files {
+		var err error
+		if files[i].objects, err = inventory(f.text); err != nil {
+			return Result{}, fmt.Errorf("read %s: %w", f.name, err)
+		}
+	}
 	conn, err := db.Session(ctx)
 	if err != nil {
 		return Result{}, err
@@ -79,6 +90,9 @@ func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (R
 	// Closing the session also gives up the advisory lock.
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if err := checkServer(ctx, conn); err != nil {
+		return Result{}, err
+	}
+	if err := checkEncoding(ctx, conn); err != nil {
 		return Result{}, err
 	}
 	a := &applier{conn: conn, db: db, opts: opts, files: files}
@@ -102,6 +116,8 @@ type plan struct {
 	newer bool   // the database is ahead: nothing is to be done
 	found int    // the generation of the database
 	other bool   // another build of this generation has applied its files
+
+	damaged []string // objects of files that the record holds for applied
 }
 
 func (p plan) done() bool { return p.newer || len(p.todo) == 0 && !p.lift }
@@ -126,18 +142,43 @@ func (a *applier) run(ctx context.Context) (Result, error) {
 		a.opts.Logger.WarnContext(ctx, "the database has files of another build of this generation, which are replaced",
 			slog.Int(logging.KeyGeneration, Generation))
 	}
+	result, err := a.carryOut(ctx, p)
+	if err != nil && len(p.damaged) > 0 && !errors.Is(err, ErrDamaged) {
+		err = fmt.Errorf("repair %s: %w", strings.Join(p.damaged, ", "), err)
+	}
+	return result, err
+}
+
+// carryOut applies the files of a plan, and checks that the schema is whole afterwards.
+func (a *applier) carryOut(ctx context.Context, p plan) (Result, error) {
 	result := Result{Found: p.found}
+	repaired := slices.Clone(p.damaged)
+	if len(p.damaged) > 0 {
+		if err := a.forget(ctx, p.todo); err != nil {
+			return result, err
+		}
+	}
 	for _, f := range p.todo {
 		if err := a.apply(ctx, f); err != nil {
 			return result, fmt.Errorf("apply %s: %w", f.name, err)
 		}
+		mended, err := a.mend(ctx, f)
+		if err != nil {
+			return result, err
+		}
+		repaired = append(repaired, mended...)
 		a.opts.Logger.InfoContext(ctx, "schema file applied", slog.String(logging.KeyFile, f.name))
 		result.Applied = append(result.Applied, f.name)
 	}
+	if err := a.verify(ctx); err != nil {
+		return result, err
+	}
+	slices.Sort(repaired)
+	result.Repaired = slices.Compact(repaired)
 	return result, a.lift(ctx)
 }
 
-// plan compares the record with this build.
+// plan compares the record and the catalogue with this build.
 func (a *applier) plan(ctx context.Context) (plan, error) {
 	rec, err := readRecord(ctx, a.conn)
 	if err != nil {
@@ -152,8 +193,14 @@ func (a *applier) plan(ctx context.Context) (plan, error) {
 	if a.opts.Force {
 		return plan{todo: a.files, lift: true, found: rec.generation}, nil
 	}
-	todo, complete := rec.outdated(a.files), rec.complete(a.files)
-	return plan{todo: todo, lift: !complete, found: rec.generation, other: complete && len(todo) > 0}, nil
+	held, err := readCatalogue(ctx, a.conn)
+	if err != nil {
+		return plan{}, err
+	}
+	outdated, complete := rec.outdated(a.files), rec.complete(a.files)
+	todo, damaged := held.repairs(a.files, outdated)
+	other := complete && slices.ContainsFunc(outdated, func(f file) bool { return rec.files[f.name].sha != "" })
+	return plan{todo: todo, lift: !complete, found: rec.generation, other: other, damaged: damaged}, nil
 }
 
 // lock waits for other appliers. It polls, because the blocking form would be
@@ -191,7 +238,7 @@ func (a *applier) lock(ctx context.Context) error {
 func (a *applier) prepare(ctx context.Context) error {
 	settings := fmt.Sprintf(`SET statement_timeout = 0; SET lock_timeout = %d;
 		SET idle_in_transaction_session_timeout = '60s'; SET check_function_bodies = off;
-		SET client_min_messages = warning; SET search_path = ''`, lockSlice.Milliseconds())
+		SET search_path = ''`, lockSlice.Milliseconds())
 	if _, err := a.conn.PgConn().Exec(ctx, settings).ReadAll(); err != nil {
 		return fmt.Errorf("set session parameters: %w", err)
 	}
@@ -232,12 +279,8 @@ func (a *applier) apply(ctx context.Context, f file) error {
 // lift raises the generation of the files that did not change. Only then is the
 // database of this generation: Check looks at all of them.
 func (a *applier) lift(ctx context.Context) error {
-	names := make([]string, len(a.files))
-	for i, f := range a.files {
-		names[i] = f.name
-	}
 	_, err := a.conn.Exec(ctx, `UPDATE queen.schema_files SET generation = $1, min_compatible = $2
-		WHERE name = ANY($3) AND generation < $1`, Generation, MinCompatible, names)
+		WHERE name = ANY($3) AND generation < $1`, Generation, MinCompatible, fileNames(a.files))
 	if err != nil {
 		return fmt.Errorf("record the generation: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 
 // Check returns nil when this build may use the database: every file of this
 // build is recorded with its generation, or the database is newer and admits
-// it. The errors are ErrServerTooOld, ErrTooNew, ErrNotReady, or the cause.
+// it. The errors are ErrServerTooOld, ErrEncoding, ErrTooNew, ErrNotReady, or the cause.
 func Check(ctx context.Context, db *pgdb.DB) error {
 	files, err := embedded()
 	if err != nil {
@@ -27,6 +27,11 @@ func Check(ctx context.Context, db *pgdb.DB) error {
 		}
 		if newer, err := rec.newer(); newer {
 			return err
+		}
+		if !rec.exists {
+			if err := checkEncoding(ctx, conn); err != nil {
+				return err
+			}
 		}
 		if rec.exists && len(rec.files) == 0 {
 			return checkByHand(ctx, conn)

@@ -6,6 +6,9 @@
 // and runs no DDL. A binary older than the database applies nothing, and runs
 // only if the recorded minimum compatible generation admits it.
 //
+// The record is not trusted alone: the objects that the files create are compared
+// with the catalogue, and a file whose objects are missing or changed is applied again.
+//
 // Applying is safe under traffic: each statement is its own small transaction
 // (a drop-and-create pair shares one), no lock is waited for longer than two
 // seconds at a time, and appliers exclude one another by a session lock.

@@ -19,6 +19,10 @@ var (
 	ErrUnknownFiles = errors.New("the database holds schema files that this build does not know")
 	// ErrServerTooOld says that PostgreSQL itself is too old.
 	ErrServerTooOld = errors.New("PostgreSQL 15 or newer is required")
+	// ErrEncoding says that Queen is not installed in the database and cannot be.
+	ErrEncoding = errors.New("the database must have the encoding UTF8")
+	// ErrDamaged says that the database lacks something that Apply cannot bring back.
+	ErrDamaged = errors.New("the schema is damaged beyond what applying it repairs")
 	// ErrPrivilege says that the role may not do what applying needs.
 	ErrPrivilege = errors.New("the database role lacks a privilege")
 	// ErrBlocked says that a lock could not be had within the budget.

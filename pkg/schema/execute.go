@@ -116,7 +116,7 @@ func pause(ctx context.Context) error {
 func explain(err error, cfg pgdb.Config) error {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == codePrivilege {
-		return fmt.Errorf("%w: role %q needs CREATE on database %q, and must own the schemas queen and queen_streams and all in them: %w",
+		return fmt.Errorf("%w: role %q needs CREATE on database %q unless the schemas queen and queen_streams exist, and must own both and all in them: %w",
 			ErrPrivilege, cfg.User, cfg.Database, err)
 	}
 	return err

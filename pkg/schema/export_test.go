@@ -3,6 +3,10 @@ package schema
 import (
 	"context"
 	"io/fs"
+	"maps"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 )
@@ -49,4 +53,31 @@ func FilePieces() (map[string][]string, error) {
 		}
 	}
 	return all, nil
+}
+
+// Unwatched lists what a database holds and the inventory of the embedded files lacks.
+func Unwatched(ctx context.Context, db *pgdb.DB) ([]string, error) {
+	files, err := embedded()
+	if err != nil {
+		return nil, err
+	}
+	var held catalogue
+	err = db.Do(ctx, "read the catalogue", func(ctx context.Context, conn *pgx.Conn) (err error) {
+		held, err = readCatalogue(ctx, conn)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		objects, err := inventory(f.text)
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range objects {
+			delete(held[o.name], o.detail)
+		}
+	}
+	maps.DeleteFunc(held, func(_ string, details map[string]string) bool { return len(details) == 0 })
+	return slices.Sorted(maps.Keys(held)), nil
 }

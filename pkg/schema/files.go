@@ -30,6 +30,8 @@ type file struct {
 	name string // "schema.sql" or the procedure's base name
 	text string
 	sha  string
+
+	objects []object // what it creates; only an applier reads them in
 }
 
 // load reads the embedded files in the order of application.
@@ -51,6 +53,14 @@ func load(fsys fs.FS) ([]file, error) {
 		})
 	}
 	return files, nil
+}
+
+func fileNames(files []file) []string {
+	names := make([]string, len(files))
+	for i, f := range files {
+		names[i] = f.name
+	}
+	return names
 }
 
 func embedded() ([]file, error) { return load(queensql.Files) }

@@ -1,10 +1,17 @@
 -- Tables of the streaming surface: registered queries and their keyed state.
 -- The procedures that use them come in 007 to 009.
 --
--- Locks: creation only. Re-applying is safe: create-only statements and
--- grants that already hold.
+-- Locks: creation only. Re-applying is safe: create-only statements.
 
-CREATE SCHEMA IF NOT EXISTS queen_streams;
+-- As for the schema queen: a role that was given the schema needs no right on the database.
+DO $$
+BEGIN
+    IF to_regnamespace('queen_streams') IS NULL THEN
+        CREATE SCHEMA queen_streams;
+        GRANT USAGE ON SCHEMA queen_streams TO PUBLIC;
+    END IF;
+END
+$$;
 
 CREATE TABLE IF NOT EXISTS queen_streams.queries (
     id           UUID PRIMARY KEY DEFAULT gen_random_uuid(),
@@ -30,6 +37,3 @@ CREATE TABLE IF NOT EXISTS queen_streams.state (
 );
 
 CREATE INDEX IF NOT EXISTS idx_streams_state_partition ON queen_streams.state (partition_id);
-
-GRANT USAGE ON SCHEMA queen_streams TO PUBLIC;
-GRANT SELECT, INSERT, UPDATE, DELETE ON queen_streams.queries, queen_streams.state TO PUBLIC;

@@ -1,0 +1,95 @@
+-- What must hold of the tables once they all exist: a replica identity, no rights for
+-- PUBLIC, and a sequence of key versions that is ahead of the stored ones.
+--
+-- Locks: setting a replica identity takes ACCESS EXCLUSIVE on one table of metrics, for
+-- a change of the catalogue alone. Grants stop no reader or writer. Re-applying is safe:
+-- each block changes only what is not yet as it should be.
+
+-- Under a publication, PostgreSQL rejects every UPDATE and DELETE of a table that has no
+-- replica identity. These two tables have no primary key.
+DO $$
+BEGIN
+    IF NOT EXISTS (
+        SELECT 1 FROM pg_catalog.pg_class AS c
+        WHERE c.oid = 'queen.queue_lag_metrics'::regclass
+          AND (c.relreplident = 'f' OR EXISTS (SELECT 1 FROM pg_catalog.pg_index AS i WHERE i.indrelid = c.oid AND i.indisreplident))
+    ) THEN
+        ALTER TABLE queen.queue_lag_metrics REPLICA IDENTITY USING INDEX queue_lag_metrics_bucket_time_queue_id_key;
+    END IF;
+END
+$$;
+
+DO $$
+BEGIN
+    IF (SELECT c.relreplident <> 'f' FROM pg_catalog.pg_class AS c WHERE c.oid = 'queen.partition_events'::regclass) THEN
+        ALTER TABLE queen.partition_events REPLICA IDENTITY FULL;
+    END IF;
+END
+$$;
+
+-- Takes every right on Queen's tables and sequences from PUBLIC. A role that runs the
+-- services may hold some of its rights through PUBLIC alone, so the same transaction
+-- first grants it those. Such a role is known by its right to write the log. Where PUBLIC
+-- has that right too, it is known by the sessions of the services.
+DO $$
+DECLARE
+    v_roles  OID[];
+    v_object RECORD;
+    v_grant  RECORD;
+BEGIN
+    v_roles := ARRAY(
+        SELECT x.grantee
+        FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x
+        WHERE c.oid IN ('queen.log_segments'::regclass, 'queen.log_txns'::regclass) AND x.privilege_type IN ('INSERT', 'DELETE'));
+    IF 0 = ANY (v_roles) THEN
+        v_roles := v_roles || ARRAY(
+            SELECT a.usesysid FROM pg_catalog.pg_stat_activity AS a
+            WHERE a.datname = current_database() AND a.application_name LIKE 'queen%');
+    END IF;
+
+    FOR v_object IN
+        WITH ours (oid, needed) AS (
+            SELECT t.r_table::regclass::oid, 'SELECT'::TEXT || t.r_changes FROM queen.runtime_tables_v1() AS t
+            UNION ALL
+            SELECT 'queen.kv_version_seq'::regclass::oid, '{USAGE}'
+            UNION ALL
+            -- The sequences of identity columns, which need no right of their own.
+            SELECT d.objid, '{}' FROM queen.runtime_tables_v1() AS t
+            JOIN pg_catalog.pg_depend AS d ON d.refobjid = t.r_table::regclass AND d.deptype = 'i'
+            WHERE d.classid = 'pg_catalog.pg_class'::regclass AND d.refclassid = d.classid
+        )
+        SELECT c.oid::regclass AS name, c.relowner AS owner, o.needed, array_agg(x.privilege_type) AS held,
+               CASE c.relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END AS kind
+        FROM ours AS o JOIN pg_catalog.pg_class AS c ON c.oid = o.oid CROSS JOIN aclexplode(c.relacl) AS x
+        WHERE x.grantee = 0
+        GROUP BY c.oid, c.relowner, c.relkind, o.needed
+        ORDER BY c.oid
+    LOOP
+        FOR v_grant IN
+            SELECT r.rolname, string_agg(n.privilege, ', ') AS privileges
+            FROM pg_catalog.pg_roles AS r CROSS JOIN unnest(v_object.needed) AS n (privilege)
+            WHERE r.oid = ANY (v_roles) AND r.oid <> v_object.owner AND n.privilege = ANY (v_object.held)
+            GROUP BY r.rolname
+        LOOP
+            EXECUTE format('GRANT %s ON %s %s TO %I', v_grant.privileges, v_object.kind, v_object.name, v_grant.rolname);
+        END LOOP;
+        EXECUTE format('REVOKE ALL ON %s %s FROM PUBLIC', v_object.kind, v_object.name);
+        -- A role that does not own the object gets a warning from REVOKE, not an error.
+        IF NOT pg_has_role(v_object.owner, 'USAGE') THEN
+            RAISE EXCEPTION 'must be owner of % to revoke the rights of PUBLIC', v_object.name USING ERRCODE = 'insufficient_privilege';
+        END IF;
+    END LOOP;
+END
+$$;
+
+-- A sequence that was dropped and created again would repeat versions, and a stale
+-- conditional write could then succeed. A sample of the keys shows that without a full scan.
+DO $$
+DECLARE
+    v_seen BIGINT := (SELECT max(s.version) FROM (SELECT k.version FROM queen.kv AS k LIMIT 100000) AS s);
+BEGIN
+    IF v_seen > (SELECT CASE WHEN q.is_called THEN q.last_value ELSE 0 END FROM queen.kv_version_seq AS q) THEN
+        PERFORM setval('queen.kv_version_seq', (SELECT max(k.version) FROM queen.kv AS k));
+    END IF;
+END
+$$;
