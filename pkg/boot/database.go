@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/queenmq/queen/pkg/pgdb"
@@ -16,6 +17,8 @@ type Database struct {
 	*pgdb.DB
 	wait time.Duration
 	log  *slog.Logger
+
+	settings atomic.Pointer[map[string]string] // as last read by checkSettings
 }
 
 // Open prepares the pool; Connect is the first to need the server. wait is how
@@ -32,11 +35,15 @@ func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemet
 	return &Database{DB: db, wait: wait, log: log}, nil
 }
 
-// Connect waits until PostgreSQL answers, for as long as the operator allows.
+// Connect waits until PostgreSQL answers, for as long as the operator allows,
+// and warns of its unsafe settings.
 func (d *Database) Connect(ctx context.Context) error {
-	err := d.persist(ctx, d.wait, componentServer, d.Ping, func(error) bool { return true })
+	err := d.persist(ctx, d.wait, componentServer, d.checkSettings, func(err error) bool { return !refused(err) })
 	if err == nil || ctx.Err() != nil {
 		return err
+	}
+	if refused(err) {
+		return fmt.Errorf("PostgreSQL at %s cannot be used: %w", d.Config().Address(), err)
 	}
 	return fmt.Errorf("PostgreSQL at %s did not answer within %s (PG_URL, or PG_HOST and PG_PORT; QUEEN_BOOT_DB_WAIT_MS is how long to wait): %w",
 		d.Config().Address(), d.wait, err)

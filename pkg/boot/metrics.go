@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// Observe shows the connection pool and the age of the process.
+// Observe shows the connection pool, the durability of commits and the age of the process.
 func (d *Database) Observe(meter metric.Meter) error {
 	began := time.Now()
 	_, err := meter.Int64ObservableGauge("queen.uptime_seconds", metric.WithDescription("Age of the process."),
@@ -20,7 +20,7 @@ func (d *Database) Observe(meter metric.Meter) error {
 			o.Observe(int64(time.Since(began).Seconds()))
 			return nil
 		}))
-	if err := errors.Join(err, d.observePool(meter), d.observeWaits(meter)); err != nil {
+	if err := errors.Join(err, d.observePool(meter), d.observeWaits(meter), d.observeSettings(meter)); err != nil {
 		return fmt.Errorf("create process metrics: %w", err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/pkg/store"
 )
@@ -32,7 +33,7 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 	}
 	return d.persist(ctx, d.wait, componentSchema, apply, func(err error) bool {
 		return !refused(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
-			store.Classify(err) == store.Transient
+			!errors.Is(err, schema.ErrDamaged) && store.Classify(err) == store.Transient
 	})
 }
 
@@ -45,6 +46,9 @@ func (d *Database) applySchema(ctx context.Context) error {
 	case res.Newer:
 		d.log.WarnContext(ctx, "the database has a newer schema, which admits this version; nothing was applied",
 			slog.Int(logging.KeyGeneration, res.Found), slog.Int(logging.KeyOwn, schema.Generation))
+	case len(res.Repaired) > 0:
+		d.log.WarnContext(ctx, "the schema was damaged and has been repaired; a table that was missing is empty",
+			slog.Any(logging.KeyObjects, res.Repaired), slog.Int(logging.KeyApplied, len(res.Applied)))
 	default:
 		d.log.InfoContext(ctx, "schema is up to date", slog.Int(logging.KeyApplied, len(res.Applied)),
 			slog.Duration(logging.KeyElapsed, time.Since(began)))
@@ -78,10 +82,16 @@ func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
 }
 
 // Usable returns nil when the database answers and has a schema that this build
-// can work with.
-func (d *Database) Usable(ctx context.Context) error { return schema.Check(ctx, d.DB) }
+// can work with. It also notices settings that have changed since the boot.
+func (d *Database) Usable(ctx context.Context) error {
+	if err := schema.Check(ctx, d.DB); err != nil {
+		return err
+	}
+	return d.checkSettings(ctx)
+}
 
 // refused tells that this build and this database will never fit.
 func refused(err error) bool {
-	return errors.Is(err, schema.ErrTooNew) || errors.Is(err, schema.ErrServerTooOld)
+	return errors.Is(err, schema.ErrTooNew) || errors.Is(err, schema.ErrServerTooOld) || errors.Is(err, schema.ErrEncoding) ||
+		errors.Is(err, pgdb.ErrTransactionPooler) || errors.Is(err, pgdb.ErrReplicaRole)
 }

@@ -57,6 +57,7 @@ const (
 	KeyMetricsPurged  = "metrics_purged"
 	// KeyNotLogged is how many lines of the kind were left out since the one before.
 	KeyNotLogged    = "not_logged"
+	KeyObjects      = "objects"
 	KeyOffset       = "offset"
 	KeyOldest       = "oldest"
 	KeyOldestWaitMs = "oldest_wait_ms"
@@ -103,6 +104,7 @@ const (
 	KeySegmentsPerCommit = "segments_per_commit"
 	KeyService           = "service"
 	KeySessions          = "sessions"
+	KeySetting           = "setting"
 	KeySignal            = "signal"
 	KeySlots             = "slots"
 	KeySpan              = "span_id"
@@ -124,6 +126,7 @@ const (
 	KeyTxnsPurged = "txns_purged"
 	KeyUnpruned   = "unpruned"
 	KeyUsedBytes  = "used_bytes"
+	KeyValue      = "value"
 	KeyVariable   = "variable"
 	KeyVersion    = "version"
 	KeyWheel      = "wheel"

@@ -1,0 +1,78 @@
+package boot
+
+import (
+	"context"
+	"log/slog"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+// risk is a setting that a session cannot or must not override, and that does harm.
+type risk struct {
+	setting string
+	harmful func(value string) bool
+	harm    string
+	durable bool // it decides whether commits survive a crash
+}
+
+func off(value string) bool { return value == "off" }
+
+func risks() []risk {
+	return []risk{
+		{"synchronous_commit", off, "a crash of PostgreSQL can lose messages that were confirmed; set it to on", true},
+		{"fsync", off, "a crash of the machine can lose confirmed messages and corrupt the database; set it to on", true},
+		{
+			"server_encoding", func(value string) bool { return value != "UTF8" },
+			"keys and dead letters with text beyond ASCII can fail or come back garbled; move to a UTF8 database", false,
+		},
+		{"default_transaction_read_only", func(value string) bool { return value == "on" }, "every write fails until it is reset", false},
+		{"track_activities", off, "open transactions are not seen, so a listing of changed partitions can miss a write; set it to on", false},
+		{"track_counts", off, "autovacuum does not run, so Queen's tables grow and slow down; set it to on", false},
+		{"autovacuum", off, "Queen's tables grow and slow down; set it to on", false},
+	}
+}
+
+// checkSettings reads the settings that carry a risk, and warns of each when it turns harmful.
+func (d *Database) checkSettings(ctx context.Context) error {
+	var names []string
+	for _, r := range risks() {
+		names = append(names, r.setting)
+	}
+	values, err := store.New(d.DB).Settings(ctx, names...)
+	if err != nil {
+		return err
+	}
+	before := d.settings.Swap(&values)
+	for _, r := range risks() {
+		if value := values[r.setting]; r.harmful(value) && (before == nil || (*before)[r.setting] != value) {
+			d.log.WarnContext(ctx, "a setting of PostgreSQL is unsafe", slog.String(logging.KeySetting, r.setting),
+				slog.String(logging.KeyValue, value), slog.String(logging.KeyReason, r.harm))
+		}
+	}
+	return nil
+}
+
+// observeSettings shows whether commits survive a crash, as last read.
+func (d *Database) observeSettings(meter metric.Meter) error {
+	_, err := meter.Int64ObservableGauge("queen.db_durability_off",
+		metric.WithDescription("1 while the setting of PostgreSQL is off, so that a crash can lose confirmed messages."),
+		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+			values := d.settings.Load()
+			for _, r := range risks() {
+				if values == nil || !r.durable {
+					continue
+				}
+				var isOff int64
+				if r.harmful((*values)[r.setting]) {
+					isOff = 1
+				}
+				o.Observe(isOff, metric.WithAttributes(attribute.String("setting", r.setting)))
+			}
+			return nil
+		}))
+	return err
+}

@@ -1,0 +1,9 @@
+package store
+
+import "context"
+
+// Settings reads settings of PostgreSQL as they hold for the sessions of this store.
+func (s *Store) Settings(ctx context.Context, names ...string) (values map[string]string, err error) {
+	err = s.scanOne(ctx, "read settings", `SELECT jsonb_object_agg(n, current_setting(n)) FROM unnest($1::TEXT[]) AS n`, []any{names}, &values)
+	return values, err
+}
