@@ -153,6 +153,24 @@ func TestASizeLeftOutIsAccepted(t *testing.T) {
 	require.ErrorIs(t, err, segment.ErrTooLarge)
 }
 
+func TestNoFlippedBitIsReadAsOtherContent(t *testing.T) {
+	t.Parallel()
+	r := newReader(t, 1<<20)
+	for name, payload := range map[string]string{"stored": `"kq3Zr9"`, "compressed": `"` + strings.Repeat("abcd", 100) + `"`} {
+		blob, _, err := newPacker(t).Pack([]segment.Frame{{TransactionID: "t", Payload: []byte(payload)}})
+		require.NoError(t, err)
+		want, err := r.Frame(blob, 0)
+		require.NoError(t, err)
+		for bit := range 8 * len(blob) {
+			damaged := bytes.Clone(blob)
+			damaged[bit/8] ^= 1 << (bit % 8)
+			if got, err := r.Frame(damaged, 0); err == nil { // zstd ignores a few bits of its headers
+				require.Equal(t, want, got, "%s, bit %d", name, bit)
+			}
+		}
+	}
+}
+
 // The SQL side reads the size out of the header without decoding the blob.
 func TestTheHeaderTellsTheSize(t *testing.T) {
 	t.Parallel()
@@ -164,7 +182,7 @@ func TestTheHeaderTellsTheSize(t *testing.T) {
 		require.NoError(t, h.Decode(blob[:min(len(blob), 18)]))
 		require.True(t, h.HasFCS)
 		require.True(t, h.SingleSegment)
-		require.False(t, h.HasCheckSum)
+		require.True(t, h.HasCheckSum)
 		require.EqualValues(t, size, h.FrameContentSize)
 		got, known, err := segment.DecodedSize(blob)
 		require.NoError(t, err)

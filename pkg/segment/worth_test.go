@@ -64,7 +64,7 @@ func TestCompressionIsSpentWhereItPays(t *testing.T) {
 		}
 		blob, _, err := newPacker(t).Pack(frames)
 		require.NoError(t, err)
-		require.Less(t, float64(len(blob)), tc.most*float64(raw), name)
+		require.Less(t, float64(len(blob)-4), tc.most*float64(raw), name) // without the checksum
 		var h zstd.Header
 		require.NoError(t, h.Decode(blob))
 		require.Equal(t, tc.stored, !h.FirstBlock.Compressed, name)
@@ -92,7 +92,7 @@ func TestWhatIsStoredAsItIsComesBack(t *testing.T) {
 		}
 		blob, _, err := newPacker(t).Pack([]segment.Frame{{Payload: payload}})
 		require.NoError(t, err)
-		require.LessOrEqual(t, len(blob), size+13+3*(size>>17))
+		require.LessOrEqual(t, len(blob), size+17+3*(size>>17))
 		require.Len(t, decompress(t, blob), size)
 		declared, known, err := segment.DecodedSize(blob)
 		require.NoError(t, err)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/queenmq/queen/pkg/wire"
 )
 
 // rawKey marks a snapshot that jsonb could not hold as it was.
@@ -33,11 +35,11 @@ func DecodeSnapshot(snapshot []byte) []byte {
 	return raw
 }
 
-// AsJSON is a payload as it may stand in an answer: as it is, or {"$raw": base64} when
-// it is no JSON. Pushed payloads have been read as JSON, those of timers by nobody: one
-// that went out as it is would spoil every answer with it, or pass for a part of one.
+// AsJSON returns a payload as it may stand in a response: unchanged if a push would
+// accept it, and otherwise as {"$raw": base64}. Timers carry arbitrary bytes, which would
+// make the whole response unparsable, or pass for a part of it.
 func AsJSON(payload []byte) []byte {
-	if json.Valid(payload) {
+	if wire.CheckPayload(payload) == nil {
 		return payload
 	}
 	return rawForm(payload)

@@ -19,7 +19,8 @@ type PopHeader struct {
 // PopMessage is one delivered message.
 type PopMessage struct {
 	ID            uuid.UUID
-	Offset        int64 // in its partition
+	Offset        int64 // in its partition; rendered with HasOffset
+	HasOffset     bool
 	TransactionID string
 	TraceID       uuid.UUID
 	HasTrace      bool
@@ -60,8 +61,9 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 	dst = appendUUID(dst, m.ID)
 	dst = append(dst, `,"transactionId":`...)
 	dst = appendString(dst, m.TransactionID)
-	dst = append(dst, `,"offset":`...)
-	dst = strconv.AppendInt(dst, m.Offset, 10)
+	if m.HasOffset {
+		dst = strconv.AppendInt(append(dst, `,"offset":`...), m.Offset, 10)
+	}
 	dst = append(dst, `,"traceId":`...)
 	if m.HasTrace {
 		dst = appendUUID(dst, m.TraceID)

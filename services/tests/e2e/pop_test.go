@@ -31,7 +31,7 @@ func TestPopAnswerHasTheDocumentedShape(t *testing.T) {
 	messages := top["messages"].([]any)
 	require.Len(t, messages, 1)
 	m := messages[0].(map[string]any)
-	requireKeys(t, m, "id", "transactionId", "traceId", "data", "producerSub", "createdAt", "partitionId", "partition",
+	requireKeys(t, m, "id", "transactionId", "offset", "traceId", "data", "producerSub", "createdAt", "partitionId", "partition",
 		"leaseId", "consumerGroup", "deliveryAttempt")
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$`, m["createdAt"])
 	at, err := time.Parse(time.RFC3339, m["createdAt"].(string))
@@ -39,7 +39,7 @@ func TestPopAnswerHasTheDocumentedShape(t *testing.T) {
 	require.WithinDuration(t, time.Now(), at, time.Minute, "UTC, whatever the server's zone")
 	delete(m, "createdAt")
 	require.Equal(t, map[string]any{
-		"id": r.MessageID, "transactionId": "inv-7", "traceId": nil, "data": map[string]any{"n": 7.0}, "producerSub": nil,
+		"id": r.MessageID, "transactionId": "inv-7", "offset": 0.0, "traceId": nil, "data": map[string]any{"n": 7.0}, "producerSub": nil,
 		"partitionId": pid, "partition": "acct-9", "leaseId": lease, "consumerGroup": "mail", "deliveryAttempt": 1.0,
 	}, m)
 }

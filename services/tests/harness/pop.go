@@ -17,6 +17,7 @@ import (
 type Message struct {
 	ID              string          `json:"id"`
 	TransactionID   string          `json:"transactionId"`
+	Offset          int64           `json:"offset"`
 	TraceID         *string         `json:"traceId"`
 	Data            json.RawMessage `json:"data"`
 	ProducerSub     *string         `json:"producerSub"`

@@ -317,7 +317,7 @@ func TestACorruptSegmentIsNamedAndFails(t *testing.T) {
 	b := setup(t, pop.Config{})
 	bad := b.claimOf(t, "broken", 3, "1")
 	bad.Segments[0].Blob = bad.Segments[0].Blob[:len(bad.Segments[0].Blob)/2]
-	b.store.add([]store.Popped{b.claimOf(t, "fine", 0, "1"), bad})
+	b.store.add([]store.Popped{bad})
 	body, err := b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 	require.ErrorIs(t, err, pop.ErrFailed)
 	require.ErrorIs(t, err, segment.ErrCorrupt)

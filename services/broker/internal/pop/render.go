@@ -46,7 +46,7 @@ type rendering struct {
 func (r *rendering) write(index int, f segment.Frame) error {
 	m := &r.message
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
-	m.Offset, m.TraceID, m.HasTrace = r.base+int64(index), f.TraceID, f.HasTrace
+	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
 	r.dst = wire.AppendPopMessage(r.dst, r.count == 0, m, r.tail)
 	r.count++
 	if r.hash {
