@@ -158,16 +158,25 @@ func TestDatabaseOutage(t *testing.T) {
 	requireKeys(t, health, "status", "database", "engine", "version")
 	require.Equal(t, []any{"unhealthy", "disconnected"}, []any{health["status"], health["database"]})
 
-	r := b.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 7}, harness.Item{Queue: q + "-2", Payload: 8})
-	for i, item := range r {
+	unavailable := func(a harness.Answer) harness.Answer {
+		t.Helper()
+		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
+		require.Equal(t, "1", a.Header.Get("Retry-After"))
+		require.Contains(t, string(a.Body), `"detail":"the `, a)
+		return a
+	}
+	var pushed []harness.PushResult
+	unavailable(b.Post(t, "/api/v1/push", mustJSON(t, map[string]any{"items": []harness.Item{
+		{Queue: q, Partition: "p", TransactionID: "a", Payload: 7}, {Queue: q + "-2", Payload: 8},
+	}}))).Into(t, &pushed)
+	require.Len(t, pushed, 2)
+	for i, item := range pushed {
 		require.Equal(t, "failed", item.Status, "no spool is configured")
 		require.NotEmpty(t, item.Error)
 		require.Equal(t, i, item.Index)
 	}
 	for _, path := range []string{harness.PopPath(q, ""), harness.PopPartitionPath(q, "p", ""), "/api/v1/pop?namespace=" + q} {
-		a = b.Get(t, path)
-		require.Equal(t, http.StatusInternalServerError, a.Status, a)
-		require.Contains(t, []string{"pool", "pop failed"}, a.ErrorText(t))
+		require.Contains(t, []string{"pool", "pop failed"}, unavailable(b.Get(t, path)).ErrorText(t))
 	}
 	ack := b.Ack(t, "", p.Acks("completed")...)[0]
 	require.False(t, ack.Success)
@@ -175,13 +184,11 @@ func TestDatabaseOutage(t *testing.T) {
 	for path, body := range map[string]string{
 		"/api/v1/lease/" + p.LeaseID + "/extend": `{}`,
 		"/api/v1/configure":                      `{"queue":"` + q + `"}`,
+		"/api/v1/transaction":                    `{"operations":[{"type":"push","queue":"` + q + `","payload":1}]}`,
 	} {
-		a = b.Post(t, path, body)
-		require.Equal(t, http.StatusInternalServerError, a.Status, a)
-		require.NotEmpty(t, a.ErrorText(t))
+		require.NotEmpty(t, unavailable(b.Post(t, path, body)).ErrorText(t))
 	}
-	a = b.Post(t, "/api/v1/transaction", `{"operations":[{"type":"push","queue":"`+q+`","payload":1}]}`)
-	require.Equal(t, http.StatusInternalServerError, a.Status, a)
+	unavailable(b.Get(t, "/api/v1/resources/queues"))
 	require.Equal(t, http.StatusBadRequest, b.Post(t, "/api/v1/push", `{`).Status, "what needs no database is still answered")
 
 	require.NoError(t, server.Restart(t.Context(), "fast"))
@@ -206,7 +213,7 @@ func TestParkedPollsOutliveAnOutage(t *testing.T) {
 	b.PushEach(t, q, "", 1)
 	<-w.done
 	if w.err != nil { // an outage may also be reported; the client polls again
-		require.Equal(t, http.StatusInternalServerError, w.p.Status)
+		require.Equal(t, http.StatusServiceUnavailable, w.p.Status)
 		w = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=50000"))
 	}
 	require.Equal(t, numbers(0, 1), w.answer(t).Payloads())

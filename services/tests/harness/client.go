@@ -184,11 +184,12 @@ func (a Answer) Objects(t testing.TB) []map[string]any {
 	return v
 }
 
-// ErrorText is the value of the only key of an error envelope.
+// ErrorText is the error of an error envelope, which has no other member but detail.
 func (a Answer) ErrorText(t testing.TB) string {
 	t.Helper()
 	require.Equal(t, "application/json", mediaType(a.Header), "error answers are JSON")
 	body := a.Object(t)
+	delete(body, "detail")
 	require.Len(t, body, 1, "an error envelope has exactly one key: %s", a)
 	text, ok := body["error"].(string)
 	require.True(t, ok, "an error envelope holds a text: %s", a)

@@ -26,9 +26,10 @@ type PushResult struct {
 	QueueName     string `json:"queueName"`
 	Status        string `json:"status"`
 	Error         string `json:"error"`
+	Detail        string `json:"detail"`
 }
 
-// TryPush pushes items; an answer other than 201 is an error.
+// TryPush pushes items; a response other than 201, or 503 with its results, is an error.
 func (c *Client) TryPush(ctx context.Context, items ...Item) ([]PushResult, error) {
 	body, err := json.Marshal(map[string]any{"items": items})
 	if err != nil {
@@ -38,7 +39,7 @@ func (c *Client) TryPush(ctx context.Context, items ...Item) ([]PushResult, erro
 	if err != nil {
 		return nil, err
 	}
-	if a.Status != http.StatusCreated {
+	if a.Status != http.StatusCreated && a.Status != http.StatusServiceUnavailable {
 		return nil, fmt.Errorf("push answered %s", a)
 	}
 	var results []PushResult

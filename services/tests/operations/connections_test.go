@@ -91,7 +91,7 @@ func TestAServerWithoutConnectionsIsNotStormed(t *testing.T) {
 	producers.refused(t, "too many clients already", 5)
 	a, err := stage.Call(t.Context(), http.MethodGet, harness.PopPath("crowd", "consumerGroup=g"), nil)
 	require.NoError(t, err)
-	require.Equal(t, http.StatusInternalServerError, a.Status, a)
+	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	require.Equal(t, "pool", a.ErrorText(t))
 	a = stage.Get(t, "/api/v1/kv/carts/one")
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)

@@ -40,7 +40,7 @@ func outageCause(err error) string {
 	case state == "25006":
 		return "the database is read-only"
 	case errors.Is(err, pgdb.ErrExhausted):
-		return "all connections of this broker to the database are in use"
+		return "the connections of this broker to the database are busy"
 	case errors.Is(err, pgdb.ErrPool):
 		return "the database cannot be reached"
 	case state == "57014", state == "" && timedOut(err):

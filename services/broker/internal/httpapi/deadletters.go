@@ -245,6 +245,7 @@ type replayFailure struct {
 	Success bool   `json:"success"`
 	Result  string `json:"result,omitempty"`
 	Error   string `json:"error"`
+	Detail  string `json:"detail,omitempty"`
 	Removed *bool  `json:"dlqRowRemoved"`
 }
 
@@ -259,11 +260,14 @@ func heldBack() replayFailure {
 func (a *API) notMoved(c echo.Context, err error, unknown bool) error {
 	ctx := c.Request().Context()
 	f := failureOf(ctx, err)
-	if f.status != http.StatusInternalServerError {
+	if f.status < http.StatusInternalServerError {
 		return err
 	}
 	a.logFailure(ctx, c.Request().Method, c.Path(), func() []slog.Attr { return placeOf(c) }, f, err)
-	answer := replayFailure{Error: f.text, Removed: new(bool)}
+	answer := replayFailure{Error: f.text, Detail: f.detail, Removed: new(bool)}
+	if f.retryLater() {
+		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
+	}
 	if unknown {
 		answer.Removed = nil
 	}

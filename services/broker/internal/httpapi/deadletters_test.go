@@ -83,12 +83,16 @@ func TestFailedReplaysTellWhatIsKnown(t *testing.T) {
 	for failure, want := range map[error]string{
 		fmt.Errorf("replay: %w", context.DeadlineExceeded):                      `{"success":false,"error":"dlq replay failed: replay: context deadline exceeded","dlqRowRemoved":null}`,
 		error(&pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "no"}): `{"success":false,"error":"dlq replay failed: ERROR: no (SQLSTATE P0001)","dlqRowRemoved":false}`,
-		fmt.Errorf("acquire: %w", pgdb.ErrPool):                                 `{"success":false,"error":"pool","dlqRowRemoved":false}`,
 	} {
 		g.move = failure
 		for _, path := range paths {
 			b.want("POST", path, `{}`, http.StatusInternalServerError, want)
 		}
+	}
+	g.move = fmt.Errorf("acquire: %w", pgdb.ErrPool)
+	for _, path := range paths {
+		b.want("POST", path, `{}`, http.StatusServiceUnavailable,
+			`{"success":false,"error":"pool","detail":"the database cannot be reached","dlqRowRemoved":false}`)
 	}
 	g.lookup = errors.New("boom")
 	b.want("POST", paths[0], `{}`, http.StatusInternalServerError, `{"success":false,"error":"dlq lookup failed: boom","dlqRowRemoved":false}`)
@@ -149,7 +153,7 @@ func TestFailuresOfBrowsing(t *testing.T) {
 		{errors.New("boom"), "GET", message, "", `{"error":"message lookup failed: boom"}`, 500},
 		{errors.New("boom"), "POST", "/api/v1/traces", trace, `{"error":"trace failed: boom"}`, 500},
 		{errors.New("boom"), "GET", "/api/v1/traces/names", "", `{"error":"trace lookup failed: boom"}`, 500},
-		{pgdb.ErrPool, "GET", "/api/v1/messages", "", `{"error":"pool"}`, 500},
+		{pgdb.ErrPool, "GET", "/api/v1/messages", "", unreachable, 503},
 		{&store.BrowseRefused{Text: "too much"}, "GET", "/api/v1/messages", "", `{"error":"too much"}`, 400},
 		{browse.ErrNotFound, "GET", message, "", `{"error":"Message not found"}`, 404},
 		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed"}`, 500},

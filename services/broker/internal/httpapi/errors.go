@@ -55,11 +55,10 @@ func (f failure) retryLater() bool {
 
 // databaseFailure is 503 during an outage of the database, and 500 otherwise.
 func databaseFailure(text string, err error) failure {
-	f := failure{status: http.StatusInternalServerError, text: text, detail: errtext.Detail(err)}
 	if errtext.Outage(err) {
-		f.status = http.StatusServiceUnavailable
+		return failure{status: http.StatusServiceUnavailable, text: text, detail: errtext.Detail(err)}
 	}
-	return f
+	return failure{status: http.StatusInternalServerError, text: text}
 }
 
 // failureOf is the one table from errors to statuses.
@@ -101,7 +100,7 @@ func failureOf(ctx context.Context, err error) failure {
 	case errors.Is(err, transact.ErrFailed):
 		return databaseFailure(transact.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrUnknown):
-		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error(), detail: errtext.Detail(err)}
+		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error()}
 	case errors.As(err, &call):
 		return databaseFailure(call.Error(), err)
 	}

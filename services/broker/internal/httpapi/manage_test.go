@@ -69,20 +69,24 @@ func TestFailedCallsSayWhichOne(t *testing.T) {
 		errors.New("boom"):                      "%s failed: boom",
 		fmt.Errorf("acquire: %w", pgdb.ErrPool): "pool",
 	} {
+		status := 500
+		if text == "pool" {
+			status = 503
+		}
 		answer := func(verb string) string {
 			if text == "pool" {
-				return `{"error":"pool"}`
+				return unreachable
 			}
 			return fmt.Sprintf(`{"error":"`+text+`"}`, verb)
 		}
 		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return nil, fault }
 		b.queues = func(string, string) (store.RawJSON, error) { return nil, fault }
 		b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return nil, fault }
-		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, 500, answer("configure"))
-		b.want("GET", "/api/v1/resources/queues", "", 500, answer("queue list"))
-		b.want("GET", "/api/v1/resources/queues/q", "", 500, answer("queue lookup"))
-		b.want("DELETE", "/api/v1/resources/queues/q", "", 500, answer("queue delete"))
-		b.want("GET", "/api/v1/dlq", "", 500, answer("dlq lookup"))
+		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status, answer("configure"))
+		b.want("GET", "/api/v1/resources/queues", "", status, answer("queue list"))
+		b.want("GET", "/api/v1/resources/queues/q", "", status, answer("queue lookup"))
+		b.want("DELETE", "/api/v1/resources/queues/q", "", status, answer("queue delete"))
+		b.want("GET", "/api/v1/dlq", "", status, answer("dlq lookup"))
 	}
 }
 

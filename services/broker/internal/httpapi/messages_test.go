@@ -147,6 +147,8 @@ func TestWhatCannotBeALeaseIsAnUnknownLease(t *testing.T) {
 	}
 }
 
+const unreachable = `{"error":"pool","detail":"the database cannot be reached"}`
+
 func TestFailuresHaveOneStatusEach(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -166,16 +168,16 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 		status             int
 		answer             string
 	}{
-		{pool, "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"pool"}`},
-		{fmt.Errorf("x: %w", pop.ErrPool), "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"pool"}`},
+		{pool, "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
+		{fmt.Errorf("%w: %w", pop.ErrPool, pool), "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
 		{fmt.Errorf("x: %w", pop.ErrFailed), "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"pop failed"}`},
 		{admission.ErrOverloaded, "GET", "/api/v1/pop/queue/q", "", 429, `{"error":"overloaded, try again later"}`},
 		{admission.ErrOverloaded, "POST", "/api/v1/push", item, 429, `{"error":"overloaded, try again later"}`},
 		{admission.ErrOverloaded, "POST", "/api/v1/ack", "{}", 429, `{"error":"overloaded, try again later"}`},
 		{admission.ErrOverloaded, "POST", "/api/v1/ack/batch", `{"acknowledgments":[]}`, 429, `{"error":"overloaded, try again later"}`},
-		{pool, "POST", "/api/v1/lease/l/extend", "{}", 500, `{"error":"pool"}`},
+		{pool, "POST", "/api/v1/lease/l/extend", "{}", 503, unreachable},
 		{errors.New("no luck"), "POST", "/api/v1/lease/l/extend", "{}", 500, `{"error":"renew failed: no luck"}`},
-		{pool, "POST", "/api/v1/transaction", ops, 500, `{"error":"pool"}`},
+		{pool, "POST", "/api/v1/transaction", ops, 503, unreachable},
 		{fmt.Errorf("%w: detail", transact.ErrFailed), "POST", "/api/v1/transaction", ops, 500, `{"error":"transaction failed"}`},
 		{fmt.Errorf("%w: detail", transact.ErrUnknown), "POST", "/api/v1/transaction", ops, 500, `{"error":"outcome of the transaction is unknown"}`},
 		{errors.New("secret detail"), "POST", "/api/v1/transaction", ops, 500, `{"error":"internal error"}`},

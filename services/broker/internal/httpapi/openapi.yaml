@@ -16,6 +16,8 @@ info:
     - Every 204 has neither a body nor headers that describe one.
     - 429 means that nothing was stored, and that the request may be sent again after
       `Retry-After`.
+    - A request other than GET or HEAD is carried out even if its client closes the connection. A read
+      or a pop is given up then, with status 499.
     - `x-queen-access` of an operation is the level of access that it needs where
       authentication is on. `public` needs no token; `read-only` takes the roles read-only,
       read-write and admin; `write-only` takes write-only, read-write and admin;
@@ -47,7 +49,8 @@ paths:
       summary: Store messages
       description: |
         A queue and a partition come into being with the first message for them. Messages of
-        one partition keep their order. A 201 says nothing of an item: look at its `status`.
+        one partition keep their order. A 201 may hold `failed` items beside stored ones: look at
+        the `status` of each.
       tags: [messages]
       x-queen-access: write-only
       requestBody:
@@ -65,6 +68,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500":
           description: The broker or its database failed; or push maintenance is on, and every item is `failed`.
@@ -74,6 +78,13 @@ paths:
                 oneOf:
                   - {$ref: '#/components/schemas/Error'}
                   - {type: array, items: {$ref: '#/components/schemas/PushResult'}}
+        "503":
+          description: The database is unavailable, and every item is `failed`. Send the request again, with the same transaction ids.
+          headers:
+            Retry-After: {$ref: '#/components/headers/RetryAfter'}
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/PushResult'}}
 
   /api/v1/pop:
     get:
@@ -116,6 +127,7 @@ paths:
                   - {$ref: '#/components/schemas/NoLabels'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/pop/queue/{queue}:
     get:
@@ -144,6 +156,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/pop/queue/{queue}/partition/{partition}:
     get:
@@ -174,6 +187,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/ack:
     post:
@@ -194,8 +208,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/NotAcknowledged'}
 
   /api/v1/ack/batch:
     post:
@@ -214,8 +230,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/NotAcknowledged'}
 
   /api/v1/lease/{leaseId}/extend:
     post:
@@ -250,8 +268,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/transaction:
     post:
@@ -280,6 +300,7 @@ paths:
         "403": {$ref: '#/components/responses/TransactionNotTaken'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429":
           description: Over a rate, or overloaded. Nothing was stored.
           headers:
@@ -292,12 +313,15 @@ paths:
                   - {$ref: '#/components/schemas/Error'}
         "500": {$ref: '#/components/responses/Failure'}
         "503":
-          description: Keys and timers cannot be changed now.
+          description: The database is unavailable, or keys and timers cannot be changed now. Nothing was stored.
           headers:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/TransactionRefused'}
+              schema:
+                anyOf:
+                  - {$ref: '#/components/schemas/TransactionRefused'}
+                  - {$ref: '#/components/schemas/Error'}
 
   /api/v1/configure:
     post:
@@ -331,8 +355,10 @@ paths:
                   - {$ref: '#/components/schemas/InvalidOption'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/resources/queues:
     get:
@@ -357,6 +383,7 @@ paths:
               schema: {$ref: '#/components/schemas/QueueList'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/resources/queues/{queue}:
     parameters:
@@ -376,6 +403,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: deleteQueue
       summary: Delete a queue with all that it holds
@@ -390,6 +418,7 @@ paths:
               schema: {$ref: '#/components/schemas/QueueDeleted'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/resources/queues/{queue}/depth:
     get:
@@ -413,6 +442,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/resources/overview:
     get:
@@ -427,6 +457,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Overview'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/resources/namespaces:
     get:
@@ -453,6 +484,7 @@ paths:
                           properties:
                             namespace: {type: string}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/resources/tasks:
     get:
@@ -479,6 +511,7 @@ paths:
                           properties:
                             task: {type: string}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/partitions/changed:
     post:
@@ -511,8 +544,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups:
     get:
@@ -528,6 +563,7 @@ paths:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/Group'}}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups/lagging:
     get:
@@ -553,6 +589,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/LaggingPartition'}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups/{group}:
     parameters:
@@ -583,6 +620,7 @@ paths:
                 additionalProperties: {$ref: '#/components/schemas/GroupCursors'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: deleteGroup
       summary: Delete a group
@@ -599,6 +637,7 @@ paths:
               schema: {$ref: '#/components/schemas/GroupDeleted'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups/{group}/subscription:
     post:
@@ -637,8 +676,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups/{group}/queues/{queue}:
     delete:
@@ -658,6 +699,7 @@ paths:
               schema: {$ref: '#/components/schemas/GroupOfQueueDeleted'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups/{group}/queues/{queue}/seek:
     post:
@@ -691,8 +733,10 @@ paths:
               schema: {$ref: '#/components/schemas/NothingToSeek'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek:
     post:
@@ -729,8 +773,10 @@ paths:
               schema: {$ref: '#/components/schemas/Unsuccessful'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/dlq:
     get:
@@ -759,6 +805,7 @@ paths:
               schema: {$ref: '#/components/schemas/DeadLetterPage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: purgeDeadLetters
       summary: Delete dead letters of a queue
@@ -779,6 +826,7 @@ paths:
               schema: {$ref: '#/components/schemas/DeadLettersPurged'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/dlq/{id}/replay:
     post:
@@ -814,9 +862,10 @@ paths:
               schema: {$ref: '#/components/schemas/DeadLetterGone'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/NotReplayed'}
-        "503": {$ref: '#/components/responses/NotReplayed'}
+        "503": {$ref: '#/components/responses/NotReplayedOrFailure'}
 
   /api/v1/messages:
     get:
@@ -871,6 +920,7 @@ paths:
               schema: {$ref: '#/components/schemas/MessagePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/messages/{partitionId}/{transactionId}:
     parameters:
@@ -891,6 +941,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: deleteDeadLettersAtAddress
       summary: Delete the dead letters of a message
@@ -906,6 +957,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "404": {$ref: '#/components/responses/NothingAtAddress'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/messages/{partitionId}/{transactionId}/retry:
     parameters:
@@ -922,7 +974,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "404": {$ref: '#/components/responses/NothingAtAddress'}
         "500": {$ref: '#/components/responses/NotReplayedOrFailure'}
-        "503": {$ref: '#/components/responses/NotReplayed'}
+        "503": {$ref: '#/components/responses/NotReplayedOrFailure'}
 
   /api/v1/traces:
     post:
@@ -964,8 +1016,10 @@ paths:
               schema: {$ref: '#/components/schemas/Unsuccessful'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/traces/names:
     get:
@@ -989,6 +1043,7 @@ paths:
               schema: {$ref: '#/components/schemas/TraceNamePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/traces/by-name/{traceName}:
     get:
@@ -1017,6 +1072,7 @@ paths:
               schema: {$ref: '#/components/schemas/NamedTracePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/traces/{partitionId}/{transactionId}:
     get:
@@ -1041,6 +1097,7 @@ paths:
               schema: {$ref: '#/components/schemas/TracePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/status:
     get:
@@ -1063,6 +1120,7 @@ paths:
               schema: {$ref: '#/components/schemas/Status'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/status/queues:
     get:
@@ -1090,6 +1148,7 @@ paths:
                   pagination: {$ref: '#/components/schemas/Pagination'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/status/queues/{queue}:
     get:
@@ -1109,6 +1168,7 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/status/analytics:
     get:
@@ -1152,6 +1212,7 @@ paths:
                   to: {type: string, format: date-time}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/stats/refresh:
     post:
@@ -1167,6 +1228,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/StatsRefreshed'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/queue-lag:
     get:
@@ -1187,6 +1249,7 @@ paths:
               schema: {type: array, items: {$ref: '#/components/schemas/QueueLagPoint'}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/queue-ops:
     get:
@@ -1214,6 +1277,7 @@ paths:
                       queues: {type: array, items: {type: string}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/queue-parked-replicas:
     get:
@@ -1257,6 +1321,7 @@ paths:
                             workerId: {type: integer}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/retention:
     get:
@@ -1307,6 +1372,7 @@ paths:
                                 queues: {type: integer, minimum: 0}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/system-metrics:
     get:
@@ -1335,6 +1401,7 @@ paths:
                       replicas: {type: array, items: {$ref: '#/components/schemas/SystemReplica'}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/worker-metrics:
     get:
@@ -1366,6 +1433,7 @@ paths:
                       summary: {$ref: '#/components/schemas/WorkerSums'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/workload:
     get:
@@ -1401,6 +1469,7 @@ paths:
                       tenant: {$ref: '#/components/schemas/Workload'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/dlq-signatures:
     get:
@@ -1427,6 +1496,7 @@ paths:
               schema: {$ref: '#/components/schemas/DeadLetterSignatures'}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/partition-liveness:
     get:
@@ -1456,6 +1526,7 @@ paths:
                   rows: {type: array, items: {$ref: '#/components/schemas/PartitionLiveness'}}
         "400": {$ref: '#/components/responses/BadRequest'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/analytics/postgres-stats:
     get:
@@ -1470,6 +1541,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/PostgresStats'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/kv:
     post:
@@ -1510,6 +1582,7 @@ paths:
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1546,6 +1619,7 @@ paths:
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1569,6 +1643,7 @@ paths:
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1589,6 +1664,7 @@ paths:
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1655,6 +1731,7 @@ paths:
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1696,6 +1773,7 @@ paths:
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1801,6 +1879,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Switches'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     post:
       operationId: setSwitches
       summary: Switch keys or timers on or off
@@ -1827,8 +1906,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/system/maintenance:
     get:
@@ -1844,6 +1925,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Maintenance'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     post:
       operationId: setMaintenance
       summary: Hold pushes back or let them pass
@@ -1866,8 +1948,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/system/maintenance/pop:
     get:
@@ -1882,6 +1966,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/PopMaintenance'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
     post:
       operationId: setPopMaintenance
       summary: Hold pops back or let them pass
@@ -1904,8 +1989,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/system/shared-state:
     get:
@@ -1921,6 +2008,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/SharedState'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/status/buffers:
     get:
@@ -1936,6 +2024,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Buffers'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /auth/me:
     get:
@@ -1951,6 +2040,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Identity'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /auth/login:
     get:
@@ -1965,6 +2055,7 @@ paths:
             text/html:
               schema: {type: string}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /auth/logout:
     post:
@@ -1983,6 +2074,7 @@ paths:
                 properties:
                   success: {const: true}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /internal/api/notify:
     post:
@@ -2014,8 +2106,10 @@ paths:
         "400": {$ref: '#/components/responses/BadRequest'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
+        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /internal/api/shared-state/stats:
     get:
@@ -2026,6 +2120,7 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/MeshStats'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /internal/api/inter-instance/stats:
     get:
@@ -2036,6 +2131,7 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/MeshStats'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /health:
     get:
@@ -2087,6 +2183,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Counters'}
         "500": {$ref: '#/components/responses/Failure'}
+        "503": {$ref: '#/components/responses/Unavailable'}
 
   /metrics/prometheus:
     get:
@@ -2327,10 +2424,35 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     Failure:
-      description: The broker or its database failed; `pool` says that there was no connection.
+      description: The broker failed, or a statement failed or timed out.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
+    Unavailable:
+      description: |
+        The database is stopped, read-only, or out of connections or disk space; `detail` says which.
+        The error `pool` means that there was no connection.
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    NotAcknowledged:
+      description: The database is unavailable, and no message was settled.
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema: {type: array, items: {$ref: '#/components/schemas/AckResult'}}
+    UnsupportedEncoding:
+      description: A `Content-Encoding` other than gzip, zstd or identity.
+      content:
+        application/json:
+          schema:
+            anyOf:
+              - {$ref: '#/components/schemas/Error'}
+              - {$ref: '#/components/schemas/Refusal'}
+              - {$ref: '#/components/schemas/TransactionRefused'}
     NothingToDeliver:
       description: Nothing to deliver.
     Popped:
@@ -2421,6 +2543,8 @@ components:
       required: [error]
       properties:
         error: {type: string, minLength: 1}
+        code: {type: string, description: For programs., examples: [segment_corrupt]}
+        detail: {type: string, description: The cause in words.}
     NoLabels:
       type: object
       required: [success, error, messages]
@@ -2492,6 +2616,7 @@ components:
             `queued` is committed; of a `duplicate` nothing was written; `buffered` is on the
             broker's disk, to be committed later; `failed` is neither.
         error: {type: string, description: Why it has failed.}
+        detail: {type: string, description: 'The cause in words, when it lies with the database.'}
 
     PopResult:
       type: object
@@ -2505,12 +2630,26 @@ components:
         consumerGroup: {type: string}
         messages: {type: array, minItems: 1, items: {$ref: '#/components/schemas/PoppedMessage'}}
         partitionsClaimed: {type: integer, minimum: 1}
+        errors:
+          type: array
+          description: |
+            Partitions that were claimed too, and are left out because a stored segment is damaged. A pop
+            that has no other partition is a 500 with the same `code`.
+          items:
+            type: object
+            required: [code, partition, partitionId, offset]
+            properties:
+              code: {const: segment_corrupt}
+              partition: {type: string}
+              partitionId: {type: string, format: uuid}
+              offset: {type: integer, minimum: 0}
     PoppedMessage:
       type: object
-      required: [id, transactionId, traceId, data, producerSub, createdAt, partitionId, partition, leaseId, consumerGroup, deliveryAttempt]
+      required: [id, transactionId, offset, traceId, data, producerSub, createdAt, partitionId, partition, leaseId, consumerGroup, deliveryAttempt]
       properties:
         id: {type: string, format: uuid}
         transactionId: {type: string, description: Acknowledge with this.}
+        offset: {type: integer, minimum: 0, description: Position in the partition. An ack may carry it.}
         traceId: {type: [string, "null"], format: uuid, description: That of the push in a transaction.}
         data: {$ref: '#/components/schemas/AnyJSON'}
         producerSub: {type: [string, "null"], description: Subject of the sender's token.}
@@ -2527,6 +2666,7 @@ components:
         transactionId: {type: [string, "null"]}
         partitionId: {type: [string, "null"]}
         status: {$ref: '#/components/schemas/AckStatus'}
+        offset: {type: [integer, "null"], minimum: 0, description: Names one message where transaction ids repeat.}
         leaseId: {type: [string, "null"], description: Without one no lease is checked.}
         error: {type: [string, "null"], description: The reason that a dead letter shows.}
     AckStatus:
@@ -2556,8 +2696,12 @@ components:
         success: {type: boolean}
         error: {type: [string, "null"], description: Why it was refused.}
         leaseReleased: {type: boolean, description: The lease of the partition has ended.}
-        dlq: {type: boolean, description: A message became a dead letter.}
-        noop: {const: true, description: The cursor was there already.}
+        dlq: {type: boolean, description: This message became a dead letter.}
+        noop: {type: boolean, description: The cursor was there already.}
+        applied:
+          const: false
+          description: The item stands behind a `failed`, `retry` or `dlq` of its partition, so its message is delivered again.
+        detail: {type: string, description: 'The cause in words, when it lies with the database.'}
     ExtendResult:
       type: object
       required: [leaseId, success, renewed, newExpiresAt, expiresAt, lease_expires_at]
@@ -2657,6 +2801,8 @@ components:
         transactionId: {type: string}
         error: {type: "null"}
         dlq: {type: boolean, description: The message became a dead letter.}
+        noop: {type: boolean, description: The cursor was there already.}
+        applied: {const: false, description: As in the result of an ack.}
     TransactionKeyResult:
       description: A result of a key with its place among all results, which `index` is here.
       allOf:
@@ -2770,6 +2916,15 @@ components:
         task: {type: string}
         storage: {const: segments}
         options: {$ref: '#/components/schemas/QueueOptions'}
+        warnings:
+          type: array
+          description: Options that were accepted and have no effect.
+          items:
+            type: object
+            required: [option, message]
+            properties:
+              option: {type: string}
+              message: {type: string}
     InvalidOption:
       type: object
       required: [error, invalid]
@@ -3708,6 +3863,7 @@ components:
         success: {type: boolean, const: false}
         result: {type: string, const: maintenance, description: Only while pushes are held back.}
         error: {type: string}
+        detail: {type: string, description: The cause in words.}
         dlqRowRemoved: {type: [boolean, "null"], description: 'Null: the answer of the database was lost.'}
     MessageStatus:
       type: string

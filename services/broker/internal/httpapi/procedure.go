@@ -41,13 +41,13 @@ func newOffice(admit func(ctx context.Context) (func(), error)) *office {
 // gets no turn is told what it is told without a connection.
 func (o *office) enter(ctx context.Context) (leave func(), err error) {
 	if err := o.desks.Acquire(ctx, 1); err != nil {
-		return nil, fmt.Errorf("%w: %w", pgdb.ErrPool, err)
+		return nil, fmt.Errorf("%w: %w", pgdb.ErrExhausted, err)
 	}
 	release, err := o.admit(ctx)
 	if err != nil {
 		o.desks.Release(1)
 		if errors.Is(err, admission.ErrOverloaded) {
-			return nil, fmt.Errorf("%w: %v", pgdb.ErrPool, err) //nolint:errorlint // it would be answered as such
+			return nil, fmt.Errorf("%w: %v", pgdb.ErrExhausted, err) //nolint:errorlint // it would be answered as such
 		}
 		return nil, err
 	}

@@ -59,6 +59,7 @@ func TestManagementCallsWithoutAPlaceSayPool(t *testing.T) {
 		d.Admit = func(context.Context) (func(), error) { return nil, admission.ErrOverloaded }
 	})
 	for range 2 * httpapi.ManagementCalls { // none of them keeps a desk
-		b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusInternalServerError, `{"error":"pool"}`)
+		b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusServiceUnavailable,
+			`{"error":"pool","detail":"the connections of this broker to the database are busy"}`)
 	}
 }

@@ -102,8 +102,10 @@ func TestDefiniteAbortsAreRepeatedUntilTheDeadline(t *testing.T) {
 				b := setup(t, push.Config{})
 				b.store.fail = func(int, []store.PushSegment) (bool, error) { return false, err }
 				start := time.Now()
-				rs := b.push(t, item("q", "a", "", "1"), item("q", "a", "x", "1"), item("q", "a", "x", "1"))
+				rs, failure := b.svc.Push(t.Context(), tenant, "", []wire.PushItem{item("q", "a", "", "1"), item("q", "a", "x", "1"), item("q", "a", "x", "1")})
+				require.ErrorIs(t, failure, push.ErrUnavailable)
 				require.Equal(t, []string{"failed", "failed", "failed"}, statuses(rs))
+				require.NotEmpty(t, rs[2].Detail, "a repeated id shares the cause")
 				require.InDelta(t, push.DeadlineDefault, time.Since(start), float64(retry.LastPause))
 				require.Greater(t, len(b.store.calls), 20)
 				require.NotContains(t, rs[0].Error, "SQLSTATE")
