@@ -101,6 +101,23 @@ type Pop struct {
 	Seeding func()
 	// Began, unless nil, is set to the time of the pop on the database's clock; not by PopList.
 	Began *time.Time
+	// Miss, unless nil, is set to why the pop found nothing; not by PopList.
+	Miss *PopMiss
+	// MaxStoredBytes bounds the blobs that are sent; <= 0: no bound. A claim of more is rolled
+	// back, with an error for which OversizeClaim reports true.
+	MaxStoredBytes int64
+}
+
+// PopMiss says why a pop may have come back empty although there are messages.
+type PopMiss struct {
+	// Contended says that another transaction held a partition with unleased messages.
+	// The same pop may succeed a moment later.
+	Contended bool
+	// Unregistered says that another transaction kept the group from being registered.
+	Unregistered bool
+	// Due is how long the first message stays held back by windowBuffer or
+	// delayedProcessing; 0 when none is.
+	Due time.Duration
 }
 
 // KnownSegment names one stored segment and its content: a partition id is never
