@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/ack"
 )
 
 // ack handles POST /api/v1/ack.
@@ -28,10 +30,14 @@ func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, wire.W
 		b.haveItems(len(req.Items))
 		describeAck(c.Request().Context(), &req)
 		results, err := a.deps.Ack.Ack(c.Request().Context(), a.tenant(c), req)
-		if err != nil {
+		status := http.StatusOK
+		switch {
+		case errors.Is(err, ack.ErrUnavailable):
+			status = unavailable(c)
+		case err != nil:
 			return err
 		}
-		return a.respondIn(c, http.StatusOK, wire.AckResultsSize(results), func(dst []byte) []byte {
+		return a.respondIn(c, status, wire.AckResultsSize(results), func(dst []byte) []byte {
 			return wire.AppendAckResults(dst, results)
 		})
 	})
