@@ -59,6 +59,12 @@ type Answer struct {
 // Verify compares the answer to a request with the description.
 func (c *Contract) Verify(req *http.Request, a Answer) error {
 	p := c.find(req.URL.EscapedPath())
+	if bare, ok := strings.CutSuffix(req.URL.EscapedPath(), "/"); ok {
+		// One trailing slash is allowed unless the path ends in a name of the user's.
+		if literal := c.find(bare); literal != nil && !strings.HasSuffix(literal.template, "}") && (p == nil || a.Status != http.StatusNotFound) {
+			p = literal
+		}
+	}
 	switch {
 	case p == nil:
 		return a.mustBe(req, http.StatusNotFound, noSuchRoute)

@@ -45,9 +45,8 @@ type API struct {
 	began   time.Time
 	leaving atomic.Bool // clients are to go elsewhere
 
-	warnings   warnings
-	pops       *lru.Cache[string, wire.Pop] // by query string
-	popQueries *lru.Cache[string, wire.PopQuery]
+	warnings warnings
+	pops     *lru.Cache[string, wire.Pop] // by query string
 }
 
 // New builds the surface. It fails only when an instrument cannot be created.
@@ -67,9 +66,6 @@ func New(cfg Config, deps Deps) (*API, error) {
 		Handler: a, Takes: a.takesFastPath, Context: connContext, GiveBack: a.lot.resume, IdleTimeout: idleTimeout,
 	})
 	var err error
-	if a.popQueries, err = lru.New[string, wire.PopQuery](keptQueries); err != nil {
-		return nil, fmt.Errorf("create the memory of pop queries: %w", err)
-	}
 	if a.pops, err = lru.New[string, wire.Pop](keptQueries); err != nil {
 		return nil, fmt.Errorf("create the cache of pop queries: %w", err)
 	}

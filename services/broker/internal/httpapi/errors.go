@@ -80,7 +80,7 @@ func failureOf(ctx context.Context, err error) failure {
 	case errors.Is(err, errMethod):
 		return failure{status: http.StatusMethodNotAllowed, text: "method not allowed"}
 	case errors.Is(err, errTooLarge):
-		return failure{status: http.StatusRequestEntityTooLarge, text: errTooLarge.Error()}
+		return failure{status: http.StatusRequestEntityTooLarge, text: errTooLarge.Error(), detail: err.Error()}
 	case errors.Is(err, errSlow):
 		return failure{status: http.StatusRequestTimeout, text: errSlow.Error()}
 	case errors.Is(err, errCutOff):

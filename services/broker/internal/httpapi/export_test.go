@@ -17,7 +17,7 @@ const (
 )
 
 // Queries is how many are remembered.
-func (a *API) Queries() int { return a.popQueries.Len() }
+func (a *API) Queries() int { return a.pops.Len() }
 
 // ManagementCalls is how many calls of management routes use the database at once.
 const ManagementCalls = managementCalls

@@ -12,6 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 )
 
@@ -63,6 +64,7 @@ func (l *lot) park(c echo.Context, parked *pop.Parked, began time.Time) bool {
 	}
 	c.Response().Committed = true // by somebody else
 	s := &spot{lot: l, conn: conn, parked: parked, began: began, route: c.Path(), answered: make(chan struct{})}
+	s.warning = c.Response().Header().Get(wire.HeaderWarning)
 	if r, ok := conn.(*clientConn); ok && len(r.first) == 0 {
 		s.conn = r.Conn
 	}

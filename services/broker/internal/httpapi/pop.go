@@ -52,20 +52,16 @@ const noLabels = `{"success":false,"error":"namespace or task is required","mess
 
 // popDiscover handles GET /api/v1/pop.
 func (a *API) popDiscover(c echo.Context) error {
-	q, err := query(c)
-	if err != nil {
-		return err
-	}
-	if q.Get("namespace") == "" && q.Get("task") == "" {
-		return respond(c, http.StatusBadRequest, []byte(noLabels))
-	}
 	return a.pop(c, pop.Request{Route: pop.Discover})
 }
 
 func (a *API) pop(c echo.Context, req pop.Request) error {
 	var err error
-	if req.Query, err = a.popQuery(c); err != nil {
+	if req.Query, err = a.popParameters(c); err != nil {
 		return err
+	}
+	if req.Route == pop.Discover && req.Query.Namespace == "" && req.Query.Task == "" {
+		return respond(c, http.StatusBadRequest, []byte(noLabels))
 	}
 	req.Tenant = a.tenant(c)
 	describePop(c.Request().Context(), &req)
@@ -87,23 +83,6 @@ const (
 	keptQueries    = 1024
 	keptQueryBytes = 256
 )
-
-// popQuery reads the parameters of a pop.
-func (a *API) popQuery(c echo.Context) (wire.PopQuery, error) {
-	text := c.Request().URL.RawQuery
-	if q, ok := a.popQueries.Get(text); ok {
-		return q, nil
-	}
-	values, err := query(c)
-	if err != nil {
-		return wire.PopQuery{}, err
-	}
-	q, err := wire.ParsePopQuery(values, a.cfg.PopDefaults)
-	if err == nil && len(c.Request().RequestURI) <= keptQueryBytes { // the query holds on to all of it
-		a.popQueries.Add(text, q)
-	}
-	return q, err
-}
 
 // answerPop pops, and parks the connection of a pop that waits for long.
 func (a *API) answerPop(c echo.Context, req pop.Request) ([]byte, error) {

@@ -14,10 +14,11 @@ import (
 func (a *API) push(c echo.Context) error {
 	unwatch(c.Request().Context())
 	return a.withItems(c, intake, func(b *body) error {
-		items, err := wire.ParsePush(b.bytes())
+		items, warnings, err := wire.ReadPush(b.bytes())
 		if err != nil {
 			return err
 		}
+		a.warn(c, warnings)
 		b.haveItems(len(items))
 		describePush(c.Request().Context(), items)
 		results, err := a.deps.Push.Push(c.Request().Context(), a.tenant(c), a.producer(c), items)

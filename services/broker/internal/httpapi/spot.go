@@ -13,6 +13,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 )
 
@@ -26,6 +27,8 @@ type spot struct {
 	route  string
 	early  []byte // of the next request, which the client sent ahead
 	byte   [1]byte
+
+	warning string // value of the header Queen-Warning, if any
 
 	answered chan struct{}
 	body     []byte
@@ -82,6 +85,9 @@ func (s *spot) reply() bool {
 	defer s.account(status)
 	if status == statusClientGone {
 		return false
+	}
+	if s.warning != "" {
+		extra += wire.HeaderWarning + ": " + s.warning + "\r\n"
 	}
 	stays := !s.lot.api.leaving.Load()
 	_ = s.conn.SetReadDeadline(time.Time{})
