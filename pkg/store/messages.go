@@ -17,7 +17,7 @@ type MessageFilter struct {
 	Queue           string
 	Partition       string
 	Namespace, Task string
-	Status          string
+	Status          string // pending, processing, completed, or dead_letter, also named failed
 	From, To        time.Time
 	Limit, Offset   int
 	After           string // the "next" of an earlier page
@@ -32,6 +32,10 @@ func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, err
 	filters.text("partition", f.Partition)
 	filters.text("namespace", f.Namespace)
 	filters.text("task", f.Task)
+	// No message rests in a status of failed: it is retried, or it becomes a dead letter.
+	if f.Status == "failed" {
+		f.Status = "dead_letter"
+	}
 	filters.text("status", f.Status)
 	filters.instant("from", f.From)
 	filters.instant("to", f.To)

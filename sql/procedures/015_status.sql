@@ -3,10 +3,78 @@
 -- Locks: none beyond those of a SELECT. Re-applying is safe: CREATE OR REPLACE only. In
 -- PL/pgSQL: the tables of what processes count come with 019.
 
+-- A summary of the dead letters that are stored, at a cost that does not grow with their
+-- number. Up to 10,000 of them everything is exact. Beyond that, currentMessages is
+-- p_reconciled, affectedPartitions stops at 10,000, and the errors are counted among the
+-- newest 10,000, or fewer where their texts exceed 8 MiB; sampled is then true.
+CREATE OR REPLACE FUNCTION queen.dlq_summary_v1(p_reconciled BIGINT)
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    c_rows   CONSTANT INTEGER := 10000;
+    c_bytes  CONSTANT BIGINT := 8388608;
+    c_errors CONSTANT INTEGER := 5;
+    v_stored     BIGINT;
+    v_counted    BIGINT;
+    v_partitions BIGINT;
+    v_errors     JSONB;
+BEGIN
+    -- octet_length does not fetch a long text, so only those within c_bytes are read.
+    WITH newest AS MATERIALIZED (
+        SELECT d.error, row_number() OVER w AS n, COALESCE(sum(octet_length(d.error)) OVER w, 0) AS bytes
+        FROM (
+            SELECT x.id, x.failed_at, x.error FROM queen.log_dlq AS x
+            ORDER BY x.failed_at DESC, x.id DESC
+            LIMIT c_rows + 1
+        ) AS d
+        WINDOW w AS (ORDER BY d.failed_at DESC, d.id DESC ROWS UNBOUNDED PRECEDING)
+    ), errors AS (
+        SELECT COALESCE(NULLIF(s.error, ''), 'unknown') COLLATE "C" AS error, count(*) AS n
+        FROM newest AS s
+        WHERE s.n <= c_rows AND s.bytes <= c_bytes
+        GROUP BY 1
+    )
+    SELECT (SELECT count(*) FROM newest), (SELECT COALESCE(sum(e.n), 0) FROM errors AS e),
+           COALESCE(jsonb_agg(jsonb_build_object('error', t.error, 'count', t.n) ORDER BY t.n DESC, t.error), '[]')
+    INTO v_stored, v_counted, v_errors
+    FROM (SELECT e.* FROM errors AS e ORDER BY e.n DESC, e.error LIMIT c_errors) AS t;
+
+    -- One descent of an index for each partition, however many dead letters it has.
+    WITH RECURSIVE affected AS (
+        (SELECT d.partition_id, 1 AS n FROM queen.log_dlq AS d ORDER BY d.partition_id LIMIT 1)
+        UNION ALL
+        SELECT x.partition_id, a.n + 1
+        FROM affected AS a
+        CROSS JOIN LATERAL (
+            SELECT d.partition_id FROM queen.log_dlq AS d WHERE d.partition_id > a.partition_id ORDER BY d.partition_id LIMIT 1
+        ) AS x
+        WHERE a.n < c_rows
+    )
+    SELECT count(*) INTO v_partitions FROM affected;
+
+    RETURN jsonb_build_object(
+        'currentMessages', CASE WHEN v_stored > c_rows THEN greatest(v_stored, p_reconciled) ELSE v_stored END,
+        'affectedPartitions', v_partitions, 'topErrors', v_errors, 'sampled', v_counted < v_stored);
+END
+$$;
+
+-- Messages per request, 0 before the first request.
+CREATE OR REPLACE FUNCTION queen.batch_efficiency_v1(p_messages BIGINT, p_requests BIGINT)
+RETURNS NUMERIC
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT COALESCE(round(p_messages::NUMERIC / NULLIF(p_requests, 0), 2), 0)
+$$;
+
 -- What goes through, what is there, who works and what went wrong. Filter keys, all
 -- optional: from (an hour ago), to (now), queue, namespace, task, _tenant. They choose the
 -- points of throughput; everything else is of the whole installation. The figures of
--- queues and messages are reconciled ones, as old as statsAge says.
+-- queues and messages are reconciled ones, as old as statsAge says. Requests, batch
+-- efficiency and totalMessages are lifetime totals, as old as the last flush of metrics.
 --
 -- leases.active counts the cursors, so it is null where their table has more than 64 MB,
 -- some half a million of them: then it took longer than all the rest together.
@@ -25,6 +93,7 @@ DECLARE
     v_queues  RECORD;
     v_life    RECORD;
     v_leases  BIGINT;
+    v_dead    JSONB;
 BEGIN
     SELECT w.* INTO v_window FROM queen.metrics_window_v1(p_filters) AS w;
     -- The processes beside the work: gauges of brokers, averaged over replicas and time.
@@ -41,10 +110,18 @@ BEGIN
         WHERE m.service = 'broker' AND m.captured_at >= v_window.r_from AND m.captured_at <= v_window.r_to
         GROUP BY bucket
     ) AS g;
-    SELECT COALESCE(jsonb_agg(p.point || COALESCE(v_gauges -> (p.point ->> 'timestamp'),
-               '{"cpuUserUs": null, "cpuSystemUs": null, "rssBytes": null, "poolSize": null, "poolIdle": null, "poolActive": null}') ORDER BY p.n), '[]')
+    -- The dashboard of the original system reads some of the values under other names.
+    SELECT COALESCE(jsonb_agg(p.point || g.gauges || jsonb_build_object(
+               'ingested', p.point -> 'pushMessages', 'ingestedPerSecond', p.point -> 'pushPerSecond',
+               'processed', p.point -> 'ackMessages', 'processedPerSecond', p.point -> 'ackPerSecond',
+               'dbPoolActive', g.gauges -> 'poolActive', 'dbPoolIdle', g.gauges -> 'poolIdle', 'dbPoolSize', g.gauges -> 'poolSize'
+           ) ORDER BY p.n), '[]')
     INTO v_points
-    FROM jsonb_array_elements(v_points) WITH ORDINALITY AS p (point, n);
+    FROM jsonb_array_elements(v_points) WITH ORDINALITY AS p (point, n)
+    CROSS JOIN LATERAL (
+        SELECT COALESCE(v_gauges -> (p.point ->> 'timestamp'),
+            '{"cpuUserUs": null, "cpuSystemUs": null, "rssBytes": null, "poolSize": null, "poolIdle": null, "poolActive": null}') AS gauges
+    ) AS g;
 
     SELECT COALESCE(sum(s.child_count), 0) AS partitions, COALESCE(sum(s.total_messages), 0) AS total,
            COALESCE(sum(s.pending_messages), 0) AS pending, COALESCE(sum(s.processing_messages), 0) AS processing,
@@ -58,8 +135,9 @@ BEGIN
     INTO v_queues
     FROM queen.queues AS q
     LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE;
-    SELECT COALESCE(max(s.db_errors), 0) AS db_errors, COALESCE(max(s.ack_failed), 0) AS ack_failed INTO v_life
-    FROM queen.worker_metrics_summary AS s;
+    -- All NULL before the first flush.
+    SELECT s.* INTO v_life FROM queen.worker_metrics_summary AS s WHERE s.scope = 'cluster';
+    v_dead := queen.dlq_summary_v1(v_now.dead_letter::BIGINT);
     IF pg_relation_size('queen.log_consumers') <= c_count_bytes THEN
         SELECT count(*) INTO v_leases FROM queen.log_consumers AS k WHERE k.lease_expires_at > now();
     END IF;
@@ -71,11 +149,18 @@ BEGIN
         'throughput', v_points,
         'queues', jsonb_build_object('total', v_queues.total, 'withPending', v_queues.pending, 'partitions', v_now.partitions),
         'messages', jsonb_build_object('total', v_now.total, 'pending', v_now.pending, 'processing', v_now.processing,
-            'completed', v_now.completed, 'failed', NULL, 'deadLetter', v_now.dead_letter, 'retainedBytes', v_now.bytes),
+            'completed', v_now.completed, 'failed', NULL, 'deadLetter', v_now.dead_letter, 'retainedBytes', v_now.bytes,
+            'requests', jsonb_build_object('push', COALESCE(v_life.push_requests, 0), 'pop', COALESCE(v_life.pop_requests, 0),
+                'ack', COALESCE(v_life.ack_requests, 0)),
+            'batchEfficiency', jsonb_build_object('push', queen.batch_efficiency_v1(v_life.push_messages, v_life.push_requests),
+                'pop', queen.batch_efficiency_v1(v_life.pop_messages, v_life.pop_requests),
+                'ack', queen.batch_efficiency_v1(v_life.ack_success, v_life.ack_requests))),
         'leases', jsonb_build_object('active', v_leases, 'messages', v_now.processing),
-        'deadLetterQueue', jsonb_build_object('total', v_now.dead_letter, 'queues', v_queues.with_dead),
+        -- A dead letter is stored before a flush counts it.
+        'deadLetterQueue', v_dead || jsonb_build_object('total', v_now.dead_letter, 'queues', v_queues.with_dead,
+            'totalMessages', greatest(v_life.dlq_count, (v_dead ->> 'currentMessages')::BIGINT)),
         'workers', queen.worker_list_v1(now() - INTERVAL '2 minutes', now()),
-        'errors', jsonb_build_object('dbErrors', v_life.db_errors, 'ackFailed', v_life.ack_failed),
+        'errors', jsonb_build_object('dbErrors', COALESCE(v_life.db_errors, 0), 'ackFailed', COALESCE(v_life.ack_failed, 0)),
         'statsAge', queen.stats_age_v1());
 END
 $$;

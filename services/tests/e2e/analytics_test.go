@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"testing"
 	"time"
@@ -90,10 +91,24 @@ func checkStatus(t *testing.T, b *harness.Broker, q string) {
 	points := d["throughput"].([]any)
 	require.Len(t, points, int(d["pointCount"].(float64)))
 	require.InDelta(t, 6, sumOf(points, "pushMessages"), 0)
-	requireKeys(t, points[0].(object), append(workerPoint(), "cpuUserUs", "cpuSystemUs", "rssBytes", "poolSize", "poolIdle", "poolActive")...)
+	requireKeys(t, points[0].(object), append(workerPoint(), "cpuUserUs", "cpuSystemUs", "rssBytes", "poolSize", "poolIdle", "poolActive",
+		"ingested", "processed", "ingestedPerSecond", "processedPerSecond", "dbPoolActive", "dbPoolIdle", "dbPoolSize")...)
+	require.Equal(t, []float64{6, 3}, []float64{sumOf(points, "ingested"), sumOf(points, "processed")})
+	require.InDelta(t, 6.0/60, sumOf(points, "ingestedPerSecond"), 0.002)
+	require.InDelta(t, 3.0/60, sumOf(points, "processedPerSecond"), 0.002)
+	point := points[0].(object)
+	require.Positive(t, point["dbPoolSize"])
+	require.Equal(t, []any{point["poolSize"], point["poolIdle"], point["poolActive"]}, []any{point["dbPoolSize"], point["dbPoolIdle"], point["dbPoolActive"]})
+	messages := d["messages"].(object)
+	pops := sumOf(points, "popRequests")
+	require.Equal(t, object{"push": 1.0, "pop": pops, "ack": 2.0}, messages["requests"])
+	require.Equal(t, object{"push": 6.0, "pop": math.Round(500/pops) / 100, "ack": 1.5}, messages["batchEfficiency"])
 	require.Equal(t, object{"total": 3.0, "withPending": 1.0, "partitions": 1.0}, d["queues"])
 	require.Equal(t, object{"active": 1.0, "messages": 1.0}, d["leases"])
-	require.Equal(t, object{"total": 1.0, "queues": 1.0}, d["deadLetterQueue"])
+	require.Equal(t, object{
+		"total": 1.0, "queues": 1.0, "totalMessages": 1.0, "currentMessages": 1.0, "affectedPartitions": 1.0, "sampled": false,
+		"topErrors": []any{object{"error": "Retries exhausted", "count": 1.0}},
+	}, d["deadLetterQueue"])
 	require.Equal(t, object{"dbErrors": 0.0, "ackFailed": 0.0}, d["errors"])
 	worker := d["workers"].([]any)[0].(object)
 	require.Equal(t, []any{"here", 0.0, "broker", 11.0}, []any{worker["hostname"], worker["workerId"], worker["service"], worker["messagesProcessed"]})
