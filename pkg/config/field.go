@@ -65,6 +65,15 @@ func fieldsOf(spec any) []field {
 	return fields
 }
 
+// allFields lists the leaves of several structs.
+func allFields(specs []any) []field {
+	var fields []field
+	for _, spec := range specs {
+		fields = append(fields, fieldsOf(spec)...)
+	}
+	return fields
+}
+
 // override gives fields other defaults.
 func override(fields []field, defaults []string) {
 	for _, entry := range defaults {
@@ -116,9 +125,12 @@ func (f field) source() (string, bool) {
 	return f.name, false
 }
 
+// replaced reports whether the variable that takes this one's place is set.
+func (f field) replaced() bool { return f.without != "" && TrimCR(os.Getenv(f.without)) != "" }
+
 // conflict refuses a variable beside the one that takes its place.
 func (f field) conflict() error {
-	if f.without == "" || os.Getenv(f.without) == "" {
+	if !f.replaced() {
 		return nil
 	}
 	name, given := f.source()
@@ -142,9 +154,9 @@ func (f field) load() error {
 	if err == nil {
 		return nil
 	}
-	raw := os.Getenv(name)
+	raw := TrimCR(os.Getenv(name))
 	if f.secret {
-		raw = mask(raw)
+		raw = mask(os.Getenv(name))
 	}
 	problem := &ValueError{Name: name, Value: raw, Allowed: allowedText(err)}
 	if !given {

@@ -17,16 +17,15 @@ type Resolver interface{ Resolve() }
 // them. The error is an *Error with every problem of all of them.
 //
 // A field names its variable with `envconfig:"NAME"` and its default with
-// `default:"…"`, which `defaults:"NAME=…"` of the struct around its struct overrules. Texts (string, Secret) are taken verbatim, also when empty;
+// `default:"…"`, which `defaults:"NAME=…"` of the struct around its struct overrules.
+// A secret is taken verbatim and any other text without a trailing carriage return, also when empty;
 // every other type trims blanks and takes the default when the variable is
 // blank. Whole numbers, decimals, booleans and texts stand for themselves, a
 // time.Duration is a number of milliseconds.
 func Load(specs ...any) error {
 	var problems []error
-	for _, spec := range specs {
-		for _, f := range fieldsOf(spec) {
-			problems = append(problems, split(errors.Join(f.load(), f.conflict()))...)
-		}
+	for _, f := range allFields(specs) {
+		problems = append(problems, split(errors.Join(f.load(), f.conflict()))...)
 	}
 	for _, spec := range specs {
 		resolve(reflect.ValueOf(spec))
@@ -36,6 +35,9 @@ func Load(specs ...any) error {
 	}
 	if len(problems) == 0 {
 		return nil
+	}
+	for i := range problems {
+		problems[i] = explainLineEnd(problems[i], specs)
 	}
 	return &Error{Problems: problems}
 }

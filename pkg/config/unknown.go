@@ -3,8 +3,9 @@ package config
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"regexp"
-	"sort"
+	"slices"
 	"strings"
 
 	"github.com/queenmq/queen/pkg/logging"
@@ -21,46 +22,78 @@ const maxHintDistance = 3
 
 const serviceLinks = `_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?$`
 
+// knownVariables maps every name that the specs read to its field.
+func knownVariables(specs []any) map[string]field {
+	known := map[string]field{}
+	for _, f := range allFields(specs) {
+		known[f.name] = f
+		for _, a := range f.aliases {
+			known[a] = f
+		}
+	}
+	return known
+}
+
+// unread returns the variables of environ that are not known and that a person has set.
+func unread(environ []string, known map[string]field) map[string]string {
+	links := regexp.MustCompile(serviceLinks)
+	values := map[string]string{}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		if _, read := known[name]; !read && !isServiceLink(links, name, value) {
+			values[name] = value
+		}
+	}
+	return values
+}
+
 // FindUnknown lists the variables of environ (os.Environ()) whose names begin
 // with prefix and that no spec reads.
 func FindUnknown(environ []string, prefix string, specs ...any) []Unknown {
-	known := map[string]bool{}
-	for _, spec := range specs {
-		for _, f := range fieldsOf(spec) {
-			known[f.name] = true
-			for _, a := range f.aliases {
-				known[a] = true
-			}
-		}
-	}
-	links := regexp.MustCompile(serviceLinks)
+	known := knownVariables(specs)
 	var unknown []Unknown
-	for _, entry := range environ {
-		name, value, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, prefix) && !known[name] && !isServiceLink(links, name, value) {
-			unknown = append(unknown, Unknown{Name: name, Hint: nearest(name, known)})
+	for _, name := range slices.Sorted(maps.Keys(unread(environ, known))) {
+		if strings.HasPrefix(name, prefix) {
+			unknown = append(unknown, Unknown{Name: name, Hint: nearest(name, known, maxHintDistance)})
 		}
 	}
-	sort.Slice(unknown, func(i, j int) bool { return unknown[i].Name < unknown[j].Name })
 	return unknown
 }
 
-// testPrefix is of the variables of the test suites, which share the prefix.
-const testPrefix = "QUEEN_TEST_"
+const (
+	ownPrefix = "QUEEN_"
+	// testPrefix is of the variables of the test suites, which share the prefix.
+	testPrefix = "QUEEN_TEST_"
+)
 
-// WarnUnknown logs the variables of environ that look like ours and that no spec
-// reads: misspelt ones, and those of features that this version does not have.
+// WarnUnknown logs the variables of environ that will not do what they seem to: QUEEN_*
+// variables that no spec reads, other programs' names for our settings (DATABASE_URL,
+// PGSSLMODE), and secrets that end in a line break. It never logs a value.
 func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs ...any) {
-	for _, u := range FindUnknown(environ, "QUEEN_", specs...) {
-		if strings.HasPrefix(u.Name, testPrefix) {
-			continue
+	known := knownVariables(specs)
+	instead := map[string]string{}
+	for _, u := range FindUnknown(environ, ownPrefix, specs...) {
+		if !strings.HasPrefix(u.Name, testPrefix) {
+			instead[u.Name] = u.Hint
 		}
-		attrs := []slog.Attr{slog.String(logging.KeyVariable, u.Name)}
-		if u.Hint != "" {
-			attrs = append(attrs, slog.String(logging.KeyDidYouMean, u.Hint))
+	}
+	for name, value := range unread(environ, known) {
+		if variable, ok := lookAlike(name, known); ok && TrimCR(value) != "" {
+			instead[name] = variable
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(instead)) {
+		attrs := []slog.Attr{slog.String(logging.KeyVariable, name)}
+		switch hint, f := instead[name], known[instead[name]]; {
+		case f.replaced(): // setting it as well would be an error
+			attrs = append(attrs, slog.String(logging.KeyDidYouMean, f.without),
+				slog.String(logging.KeyReason, f.without+" is set and takes the place of "+hint))
+		case hint != "":
+			attrs = append(attrs, slog.String(logging.KeyDidYouMean, hint))
 		}
 		log.LogAttrs(ctx, slog.LevelWarn, "environment variable is not read", attrs...)
 	}
+	warnLineEnds(ctx, log, specs)
 }
 
 // isServiceLink recognises the variables that Kubernetes puts into every
@@ -70,15 +103,16 @@ func isServiceLink(links *regexp.Regexp, name, value string) bool {
 	return links.MatchString(name) || strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://")
 }
 
-func nearest(name string, known map[string]bool) string {
-	best, hint := maxHintDistance+1, ""
+// nearest returns the known name that is the fewest edits away, at most limit.
+func nearest(name string, known map[string]field, limit int) string {
+	best, hint := limit+1, ""
 	for candidate := range known {
 		d := distance(name, candidate)
 		if d < best || d == best && candidate < hint {
 			best, hint = d, candidate
 		}
 	}
-	if best > maxHintDistance {
+	if best > limit {
 		return ""
 	}
 	return hint

@@ -107,6 +107,9 @@ func (f field) assign(decoded reflect.Value) error {
 	if f.choices != nil && !contains(f.choices, decoded.String()) {
 		return allowedError(strings.Join(f.choices, " or "))
 	}
+	if f.isString() && !f.secret {
+		decoded.SetString(TrimCR(decoded.String()))
+	}
 	f.value.Set(decoded.Convert(f.value.Type()))
 	return nil
 }

@@ -141,8 +141,8 @@ func (c Config) plainHost() error {
 	return &config.ValueError{Name: "PG_HOST", Value: "<hidden>", Allowed: "a host name, an address or the folder of a socket, and no connection string (that is PG_URL),"}
 }
 
-// connConfig builds pgx's configuration. What PGHOST and its like say in the
-// environment is overwritten: PG_* are the only source.
+// connConfig builds pgx's configuration. PG_* are the only source: PGHOST and the other
+// variables of libpq have no effect.
 func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	cc, err := c.serverConfig()
 	if err != nil {
@@ -169,15 +169,13 @@ func (c Config) serverConfig() (*pgx.ConnConfig, error) {
 	if c.URL != "" {
 		return c.urlConfig()
 	}
-	cc, err := pgx.ParseConfig("sslmode=disable")
+	blank, err := blankPoolConfig()
 	if err != nil {
 		return nil, err
 	}
+	cc := blank.ConnConfig
 	cc.Host, cc.Port = c.Host, uint16(c.Port)
 	cc.User, cc.Password, cc.Database = c.User, c.Password.Reveal(), c.Database
-	cc.Fallbacks, cc.ValidateConnect = nil, nil
-	cc.SSLNegotiation, cc.ChannelBinding, cc.RequireAuth = "", "prefer", ""
-	cc.ConnectTimeout = connectTimeout
 	cc.TLSConfig, err = c.tlsConfig()
 	return cc, err
 }

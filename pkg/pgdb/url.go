@@ -50,15 +50,6 @@ const rootsSystem = "system"
 // maxConnectTimeout leaves a caller the time for another server.
 const maxConnectTimeout = time.Minute
 
-// neutral is what a parameter is that the URL does not name. Without these the parser
-// would take it from PGPASSWORD and its like, or from the home folder.
-var neutral = map[string]string{
-	paramPort: "5432", paramPassword: "", paramRoots: "", "passfile": "", "sslcert": "", "sslkey": "",
-	"sslcertmode": "allow", "sslpassword": "", "sslsni": "1", "sslnegotiation": "", "channel_binding": "",
-	"require_auth": "", "min_protocol_version": "", "max_protocol_version": "",
-	"connect_timeout": strconv.Itoa(int(connectTimeout.Seconds())),
-}
-
 // target is what a URL leads to.
 type target struct {
 	conn  *pgx.ConnConfig
@@ -84,17 +75,12 @@ func (c Config) parseURL() (target, error) {
 	if err := errors.Join(urlServer(params), modeErr, sessionErr); err != nil {
 		return target{}, err
 	}
-	added := url.Values{paramMode: {mode}, paramSession: {session}}
-	for name, value := range neutral {
-		if _, given := params[name]; !given {
-			added.Set(name, value)
-		}
-	}
+	added := withNeutral(url.Values{paramMode: {mode}, paramSession: {session}}, params)
 	separator := "?"
 	if strings.Contains(afterCredentials(text), "?") {
 		separator = "&"
 	}
-	conn, err := pgx.ParseConfig(text + separator + added.Encode())
+	conn, err := parseAlone(pgx.ParseConfig, text+separator+added)
 	if err != nil {
 		return target{}, urlError(urlReason(err))
 	}
@@ -143,10 +129,6 @@ func scanURL(text string) (map[string]string, error) {
 		if value != "" {
 			params[name] = value
 		}
-	}
-	// The ports of several hosts are a list, also where all of them are left out.
-	if strings.Contains(hosts, ",") || strings.Contains(hosts[strings.LastIndexByte(hosts, ']')+1:], ":") {
-		params[paramPort] = ""
 	}
 	return params, scanQuery(query, params)
 }
@@ -238,6 +220,8 @@ func urlSession(params map[string]string) (string, error) {
 // Resolve fills the parts from the URL, for whoever shows them; a URL that cannot be
 // used is left to Validate.
 func (c *Config) Resolve() {
+	// No URL ends in a carriage return, so this secret is the one that is trimmed.
+	c.URL = config.Secret(config.TrimCR(c.URL.Reveal()))
 	if c.URL == "" {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 
 // Settings are the standard variables of OpenTelemetry that decide whether and where
 // traces and metrics go, and which traces. The library reads them by itself, and others
-// besides; here they are checked and shown.
+// besides; here they are shown. CleanEnvironment leaves none that is invalid.
 type Settings struct {
 	Disabled bool `envconfig:"OTEL_SDK_DISABLED" default:"false"`
 	// TracesExporter and MetricsExporter are otlp, console or none. Without them, an
@@ -15,6 +15,9 @@ type Settings struct {
 	TracesExporter  string   `envconfig:"OTEL_TRACES_EXPORTER"`
 	MetricsExporter string   `envconfig:"OTEL_METRICS_EXPORTER"`
 	Endpoint        Endpoint `envconfig:"OTEL_EXPORTER_OTLP_ENDPOINT"`
+	// Propagators name the headers that carry the trace of a caller; without any,
+	// tracecontext and baggage.
+	Propagators string `envconfig:"OTEL_PROPAGATORS"`
 	// Sampler decides which traces are recorded. The parentbased ones do what the
 	// caller says, where he says something.
 	Sampler string `envconfig:"OTEL_TRACES_SAMPLER" default:"parentbased_always_on" allowed:"always_on,always_off,traceidratio,parentbased_always_on,parentbased_always_off,parentbased_traceidratio"`

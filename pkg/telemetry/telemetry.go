@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	dto "github.com/prometheus/client_model/go"
 	"go.opentelemetry.io/contrib/exporters/autoexport"
+	"go.opentelemetry.io/contrib/propagators/autoprop"
 	"go.opentelemetry.io/otel"
 	promexporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/metric"
@@ -46,7 +47,8 @@ type Telemetry struct {
 }
 
 // New reads the standard OTEL_* variables. Without any, nothing is exported and
-// spans cost nothing; metrics are always there to be scraped.
+// spans cost nothing. Metrics are always there to be scraped, also under
+// OTEL_SDK_DISABLED, which stops every export: alerts and autoscalers depend on them.
 func New(ctx context.Context, cfg Config) (*Telemetry, error) {
 	res, err := newResource(ctx, cfg)
 	if err != nil {
@@ -56,7 +58,7 @@ func New(ctx context.Context, cfg Config) (*Telemetry, error) {
 		Tracers:    noop.NewTracerProvider(),
 		Registry:   prometheus.NewRegistry(),
 		idle:       &histograms{byName: map[string]*dto.MetricFamily{}},
-		Propagator: propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{}),
+		Propagator: autoprop.NewTextMapPropagator(), // OTEL_PROPAGATORS, or tracecontext and baggage
 	}
 	err = errors.Join(t.startTraces(ctx, res), t.startMetrics(ctx, res))
 	if err != nil {

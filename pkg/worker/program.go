@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -11,7 +10,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/cli"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/telemetry"
 )
@@ -24,11 +23,7 @@ const (
 	ExitOwn    = 3
 )
 
-// The commands.
-const (
-	commandOnce    = "run-once"
-	commandVersion = "version"
-)
+const commandOnce = "run-once"
 
 // Settings are the configuration of a worker.
 type Settings interface {
@@ -60,20 +55,13 @@ type Program[C Settings, S Service] struct {
 
 // Run does what the arguments say and returns the exit code.
 func (p Program[C, S]) Run(args []string, stdout, stderr io.Writer) int {
-	if len(args) == 0 {
-		return p.exit(p.with(stderr, p.serve), stderr)
-	}
-	command, rest := args[0], args[1:]
 	switch {
-	case command == commandOnce:
-		return p.once(rest, stdout, stderr)
-	case len(rest) > 0:
-	case command == commandVersion:
-		fmt.Fprintln(stdout, buildinfo.Version())
+	case len(args) == 0:
+		return p.exit(p.with(stderr, p.serve), stderr)
+	case cli.HelpOrVersion(args, p.Usage, stdout):
 		return ExitOK
-	case command == "help" || command == "-h" || command == "--help":
-		fmt.Fprint(stdout, p.Usage)
-		return ExitOK
+	case args[0] == commandOnce:
+		return p.once(args[1:], stdout, stderr)
 	}
 	fmt.Fprintf(stderr, "%s: unknown arguments %q\n\n%s", p.Name, args, p.Usage)
 	return ExitUsage
@@ -88,11 +76,7 @@ func (p Program[C, S]) once(args []string, stdout, stderr io.Writer) int {
 	if err == nil && flags.NArg() > 0 {
 		err = fmt.Errorf("unknown arguments %q", flags.Args())
 	}
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stdout, p.Usage)
-		return ExitOK
-	case err != nil:
+	if err != nil {
 		fmt.Fprintf(stderr, "%s: %s: %s\n\n%s", p.Name, commandOnce, err, p.Usage)
 		return ExitUsage
 	}
@@ -121,6 +105,7 @@ func (p Program[C, S]) serve(ctx context.Context, cfg C, log *slog.Logger, s S) 
 // with hands a service to work. The first signal asks it to stop; the second one ends
 // the process at once.
 func (p Program[C, S]) with(stderr io.Writer, work func(context.Context, C, *slog.Logger, S) error) error {
+	ignored := telemetry.CleanEnvironment()
 	cfg, err := p.Load()
 	if err != nil {
 		return err
@@ -132,6 +117,7 @@ func (p Program[C, S]) with(stderr io.Writer, work func(context.Context, C, *slo
 	log := logging.New(stderr, cfg.Logger())
 	telemetry.LogErrors(log)
 	cfg.Warn(ctx, log)
+	ignored.Warn(ctx, log)
 	s, err := p.New(ctx, cfg, log)
 	if err != nil {
 		return err

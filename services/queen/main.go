@@ -20,7 +20,7 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // an image without a system has no authorities to trust
 
-	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/cli"
 	broker "github.com/queenmq/queen/services/broker/command"
 	maintainer "github.com/queenmq/queen/services/maintainer/command"
 	sweeper "github.com/queenmq/queen/services/sweeper/command"
@@ -30,6 +30,7 @@ const usage = `usage: queen [broker | maintainer | sweeper] [arguments of that s
        queen version
 
 Without arguments it runs one of each until SIGINT or SIGTERM, or until one ends.
+--help (or -h) and --version work with every command.
 Settings are environment variables; see the README.
 `
 
@@ -57,11 +58,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return maintainer.Run(args[1:], stdout, stderr)
 	case nameSweeper:
 		return sweeper.Run(args[1:], stdout, stderr)
-	case "version":
-		fmt.Fprintln(stdout, buildinfo.Version())
-		return exitOK
-	case "help", "-h", "--help":
-		fmt.Fprint(stdout, usage)
+	}
+	if cli.HelpOrVersion(args, usage, stdout) {
 		return exitOK
 	}
 	fmt.Fprintf(stderr, "queen: unknown arguments %q\n\n%s", args, usage)

@@ -10,7 +10,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/queenmq/queen/pkg/buildinfo"
+	"github.com/queenmq/queen/pkg/cli"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/app"
@@ -25,6 +25,8 @@ const usage = `usage: broker [migrate | check | version]
   migrate        apply the schema to the database and exit
   check [URL]    try out a running installation over HTTP; check --help tells more
   version        print the version
+
+--help (or -h) and --version work with every command.
 
 Settings are environment variables; see the README.
 `
@@ -54,13 +56,9 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	switch {
 	case command == "check":
 		return check.Command(args[1:], os.Getenv, stdout, stderr)
+	case cli.HelpOrVersion(args, usage, stdout):
+		return exitOK
 	case len(args) > 1:
-	case command == "version":
-		fmt.Fprintln(stdout, buildinfo.Version())
-		return exitOK
-	case command == "help" || command == "-h" || command == "--help":
-		fmt.Fprint(stdout, usage)
-		return exitOK
 	case command == "" || command == "migrate":
 		if err := work(command == "migrate"); err != nil {
 			fmt.Fprintln(stderr, "broker: "+err.Error())
@@ -75,6 +73,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 // work serves, or only migrates. The first signal asks it to stop; the second
 // one ends the process at once.
 func work(migrate bool) error {
+	ignored := telemetry.CleanEnvironment()
 	cfg, err := config.Load()
 	if err != nil {
 		return err
@@ -89,6 +88,7 @@ func work(migrate bool) error {
 	log := logging.New(os.Stderr, cfg.Logging)
 	telemetry.LogErrors(log)
 	cfg.Show(ctx, log)
+	ignored.Warn(ctx, log)
 	a, err := app.New(ctx, cfg, log)
 	if err != nil {
 		return err

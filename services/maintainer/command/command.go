@@ -19,6 +19,8 @@ const usage = `usage: maintainer [run-once [--dry-run] [--json] | version]
     --json       print one JSON object instead of a table
   version        print the version
 
+--help (or -h) and --version work with every command.
+
 Exit codes: 0 done, also when nothing was due; 1 failed; 2 wrong arguments;
 3 another maintainer is in the middle of a cycle, nothing was done.
 

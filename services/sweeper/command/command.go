@@ -18,6 +18,8 @@ const usage = `usage: sweeper [run-once [--json] | version]
     --json       print one JSON object instead of a table
   version        print the version
 
+--help (or -h) and --version work with every command.
+
 Exit codes: 0 done, also when nothing was due; 1 failed; 2 wrong arguments.
 
 Settings are environment variables; see the README.

@@ -219,3 +219,21 @@ func TestRetryAfterIsBelievedWithinReason(t *testing.T) {
 		require.Equal(t, want, answer{header: http.Header{"Retry-After": {text}}}.retryAfter(), text)
 	}
 }
+
+func TestVariablesLoseTheirCarriageReturn(t *testing.T) {
+	t.Parallel()
+	tokens := make(chan string, 1)
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case tokens <- r.Header.Get("Authorization"):
+		default:
+		}
+		w.WriteHeader(http.StatusNotFound)
+	}))
+	defer s.Close()
+	env := map[string]string{"QUEEN_URL": s.URL + "\r", "QUEEN_TOKEN": "sesame\r"}
+	var stdout, stderr bytes.Buffer
+	require.Equal(t, exitFailed, Command(nil, func(name string) string { return env[name] }, &stdout, &stderr))
+	require.Equal(t, "Bearer sesame", <-tokens)
+	require.Equal(t, "broker check: warning: QUEEN_TOKEN ends in a carriage return (CR), which is not sent\n", stderr.String())
+}

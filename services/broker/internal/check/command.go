@@ -12,6 +12,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/queenmq/queen/pkg/cli"
+	"github.com/queenmq/queen/pkg/config"
 )
 
 // Exit codes.
@@ -26,6 +29,7 @@ const (
 	minTimeout     = 100 * time.Millisecond
 	maxTimeout     = time.Hour
 	defaultPort    = "6632"
+	tokenVariable  = "QUEEN_TOKEN"
 )
 
 const usage = `usage: broker check [flags] [URL]
@@ -38,6 +42,8 @@ http://localhost:$PORT (6632).
   --timeout 30s   longest that one step may take, the wait for the timer included
   --json          report in JSON
   --token TOKEN   bearer token, where access is guarded; without it QUEEN_TOKEN
+  --help, -h      print this text
+  --version       print the version
 
 Exit code: 0 all is well, 1 a step failed, 2 wrong arguments.
 `
@@ -52,12 +58,16 @@ type Options struct {
 
 // Command is `broker check` without its first word. getenv reads the environment.
 func Command(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
-	o, err := parse(args, getenv)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stdout, usage)
+	if cli.HelpOrVersion(args, usage, stdout) {
 		return exitOK
-	case err != nil:
+	}
+	// No HTTP header can hold a carriage return, so even the token loses it.
+	trimmed := func(name string) string { return config.TrimCR(getenv(name)) }
+	if trimmed(tokenVariable) != getenv(tokenVariable) {
+		fmt.Fprintf(stderr, "broker check: warning: %s ends in a carriage return (CR), which is not sent\n", tokenVariable)
+	}
+	o, err := parse(args, trimmed)
+	if err != nil {
 		fmt.Fprintf(stderr, "broker check: %v\n\n%s", err, usage)
 		return exitUsage
 	}
@@ -80,7 +90,7 @@ func parse(args []string, getenv func(string) string) (Options, error) {
 	flags := flag.NewFlagSet("check", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	flags.DurationVar(&o.Timeout, "timeout", defaultTimeout, "")
-	flags.StringVar(&o.Token, "token", getenv("QUEEN_TOKEN"), "")
+	flags.StringVar(&o.Token, "token", getenv(tokenVariable), "")
 	flags.BoolVar(&o.JSON, "json", false, "")
 	var rest []string
 	for {

@@ -1,0 +1,55 @@
+package config
+
+import (
+	"regexp"
+	"strings"
+)
+
+// databasePrefix matches how libpq, images, platforms and frameworks begin the names of
+// their database settings, once underscores are removed.
+var databasePrefix = regexp.MustCompile(`^(QUEEN)?(POSTGRESQL|POSTGRES|DATABASE|PG|DB)`)
+
+// databaseSettings lists, for each of our variables, what follows that prefix in other
+// people's names for the same setting. Those under the empty name have no counterpart.
+var databaseSettings = map[string]string{
+	"PG_URL": "URL URI DSN CONNECTIONSTRING CONNECTIONURL CONNSTRING SERVICE SERVICEFILE " +
+		"SSLCERT SSLKEY SSLPASSWORD SSLNEGOTIATION CHANNELBINDING CONNECTTIMEOUT TARGETSESSIONATTRS",
+	"PG_HOST":                    "HOST HOSTNAME HOSTADDR ADDR ADDRESS SERVER",
+	"PG_PORT":                    "PORT",
+	"PG_USER":                    "USER USERNAME",
+	"PG_PASSWORD":                "PASSWORD PASS PASSWD PWD PASSFILE PASSWORDFILE",
+	"PG_DATABASE":                "DATABASE DB NAME DBNAME DATABASENAME",
+	"PG_USE_SSL":                 "USESSL SSL SSLMODE SSLENABLED REQUIRESSL TLS USETLS",
+	"PG_SSL_REJECT_UNAUTHORIZED": "SSLREJECTUNAUTHORIZED SSLVERIFY",
+	"PG_SSL_ROOT_CERT":           "SSLROOTCERT SSLCA CACERT",
+	"DB_POOL_SIZE":               "POOLSIZE POOL POOLMAX MAXCONNS",
+	"QUEEN_STMT_TIMEOUT_MS":      "STATEMENTTIMEOUT",
+	"": "OPTIONS TZ APPNAME SCHEMA CLIENTENCODING DATESTYLE GEQO REQUIREAUTH REQUIREPEER LOADBALANCEHOSTS " +
+		"SSLSNI SSLCERTMODE SSLCOMPRESSION SSLCRL SSLCRLDIR SSLMINPROTOCOLVERSION SSLMAXPROTOCOLVERSION " +
+		"MINPROTOCOLVERSION MAXPROTOCOLVERSION GSSENCMODE GSSLIB GSSDELEGATION KRBSRVNAME",
+}
+
+// maxTypoDistance is how many letters of a PG_ name may be wrong for it to count as one
+// of ours. It is small because other programs share the prefix (PG_MAJOR, PG_COLOR).
+const maxTypoDistance = 2
+
+// lookAlike reports whether name, which is not known, looks like a setting of ours, and
+// returns the known variable to set instead, if there is one.
+func lookAlike(name string, known map[string]field) (instead string, ok bool) {
+	name = strings.ToUpper(name)
+	if bare, prefixed := strings.CutPrefix(name, ownPrefix); prefixed && known[bare].name != "" {
+		return bare, true
+	}
+	joined := strings.ReplaceAll(name, "_", "")
+	if prefix := databasePrefix.FindString(joined); prefix != "" {
+		for variable, spellings := range databaseSettings {
+			if contains(strings.Fields(spellings), joined[len(prefix):]) {
+				return variable, variable == "" || known[variable].name != ""
+			}
+		}
+	}
+	if strings.HasPrefix(name, "PG_") {
+		instead = nearest(name, known, maxTypoDistance)
+	}
+	return instead, instead != ""
+}
