@@ -48,6 +48,9 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 		for some := range slices.Chunk(shuffled(slices.Collect(maps.Keys(kinds))), kindsAtOnce) {
 			// Without these there would be nothing to meet on.
 			some = append([]string{"push", "consume", "delete queue"}, slices.Repeat(some, 4/kindsAtOnce)...)
+			// So few queues make a pop lock a whole queue or group only if it may take few locks.
+			s.exec(fmt.Sprintf(`CREATE OR REPLACE FUNCTION queen.log_narrow_locks_max_v1() RETURNS INTEGER
+				LANGUAGE sql IMMUTABLE AS 'SELECT %d'`, oneOf(2, 6, 24)))
 			all, ctx := errgroup.WithContext(t.Context())
 			for range sessions {
 				all.Go(func() error {
@@ -121,6 +124,11 @@ func (s *swarm) kinds() map[string]func(context.Context) error {
 		"delete group": func(ctx context.Context) error {
 			if rand.IntN(3) == 0 {
 				return failure(s.store.DeleteGroupLabels(ctx, tenant, s.group(), true))
+			}
+			if rand.IntN(3) == 0 {
+				return s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
+					return failure(conn.Exec(ctx, `SELECT queen.log_delete_consumer_group_v1($1)`, s.group()))
+				})
 			}
 			return failure(s.store.DeleteGroupStep(ctx, tenant, s.queue(), s.group(), oneOf(true, false), store.GroupStep{}))
 		},

@@ -40,6 +40,9 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 	if p.Began != nil {
 		*p.Began = began
 	}
+	if p.Miss != nil {
+		*p.Miss = answer.meta.miss()
+	}
 	if answer.meta.Seeding && p.Seeding != nil {
 		p.Seeding()
 	}
@@ -51,9 +54,10 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) ([]Popped, error) {
 	k := knownColumns(p.Known)
 	answer, err := s.pop(ctx, "pop partition", p,
-		`SELECT meta, blobs, now() FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
+		`SELECT meta, queen.log_pop_fit_v1(blobs, $14), now()
+		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
 		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
-		k.partitions, k.bases, k.times)
+		k.partitions, k.bases, k.times, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +69,8 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 // its first contact; see Pop.Seeding for a queue of very many partitions.
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
 	answer, err := s.pop(ctx, "pop queue", p,
-		`SELECT meta, blobs, now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant)
+		`SELECT meta, queen.log_pop_fit_v1(blobs, $11), now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
+		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +104,8 @@ func (s *Store) SeedNext(ctx context.Context) (more bool, err error) {
 // (log_pop_discover_bin_v1). An empty label matches every queue.
 func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) ([]Popped, error) {
 	answer, err := s.pop(ctx, "pop discovery", p,
-		`SELECT meta, blobs, now() FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
-		namespace, task, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant)
+		`SELECT meta, queen.log_pop_fit_v1(blobs, $12), now() FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
+		namespace, task, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}

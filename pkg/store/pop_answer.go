@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -23,6 +24,14 @@ type popMeta struct {
 	} `json:"partitions"`
 	// Seeding is set while pages of the group's cursors are owed.
 	Seeding bool `json:"seeding"`
+	// See PopMiss for the rest.
+	Contended    bool  `json:"contended"`
+	Unregistered bool  `json:"unregistered"`
+	DueUs        int64 `json:"dueUs"`
+}
+
+func (m *popMeta) miss() PopMiss {
+	return PopMiss{Contended: m.Contended, Unregistered: m.Unregistered, Due: time.Duration(m.DueUs) * time.Microsecond}
 }
 
 // popAnswer is the row of a pop as it is read.

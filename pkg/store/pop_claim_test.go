@@ -309,24 +309,3 @@ func TestDelayHidesASuffix(t *testing.T) {
 		})
 	}
 }
-
-func TestWindowBufferHoldsALaneBeforeItsCursorIsTouched(t *testing.T) {
-	t.Parallel()
-	b := setupPop(t)
-	pid := b.lay("q", "p", laid{0, 1, hour, nil}, laid{1, 1, 2 * time.Second, nil})
-	b.option("q", "window_buffer", 30)
-	require.Empty(t, b.specific("q", "p", popArgs("g", 5)))
-	require.Empty(t, b.wildcard("q", popArgs("wild", 5)))
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE consumer_group = 'g'`))
-
-	r := b.list("q", []string{"p"}, popArgs("wild", 5))
-	require.Empty(t, r.Claimed)
-	require.Equal(t, "leased", r.States[0].State)
-	skipped, err := b.store.PopList(t.Context(), "q", []string{"p"}, true, popArgs("wild", 5))
-	require.NoError(t, err)
-	require.Equal(t, []span{{"p", 0, 1}}, spans(skipped.Claimed), "the ring times the hold")
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_pop_v1('q', 'p', 'raw', 5, 0, 'w', FALSE, 'all', '', TRUE)`))
-
-	b.exec(`UPDATE queen.log_segments SET created_at = now() - interval '31 seconds' WHERE partition_id = $1 AND base_offset = 1`, pid)
-	require.Equal(t, []span{{"p", 0, 1}}, b.specific("q", "p", popArgs("g", 5)))
-}

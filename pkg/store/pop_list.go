@@ -11,12 +11,12 @@ import (
 // PopList claims from the caller's candidates and judges each one it came to
 // (log_pop_list_v1).
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
-	const call = `SELECT meta, blobs, states
+	const call = `SELECT meta, queen.log_pop_fit_v1(blobs, $16), states
 		FROM queen.log_pop_list_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14::text[]::timestamptz[], $15)`
 	k := knownColumns(p.Known)
 	args := []any{
 		queue, p.Group, partitions, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, skipWindow, p.Tenant,
-		k.partitions, k.times, p.MaxBytes,
+		k.partitions, k.times, p.MaxBytes, p.MaxStoredBytes,
 	}
 	var text, states []byte
 	answer := popAnswer{name: "pop list"}

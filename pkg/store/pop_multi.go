@@ -35,6 +35,9 @@ type MultiPop struct {
 	Queue, Group string
 	AutoAck      bool
 	Claims       []PopClaim
+	// MaxStoredBytes bounds the blobs that are sent; <= 0: no bound. A claim of more is rolled
+	// back, with an error for which OversizeClaim reports true.
+	MaxStoredBytes int64
 }
 
 // Bound has the claims share a number of decoded bytes, beside their own bounds.
@@ -44,7 +47,8 @@ func (m *MultiPop) Bound(bytes int64) {
 	}
 }
 
-const popMulti = `SELECT lane_at, lane_pid, lane_try, lane_last, seg_at, seg_base, seg_start, seg_take, seg_count, seg_time, blobs
+const popMulti = `SELECT lane_at, lane_pid, lane_try, lane_last, seg_at, seg_base, seg_start, seg_take, seg_count, seg_time,
+	queen.log_pop_fit_v1(blobs, $14)
 	FROM queen.log_pop_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`
 
 // args are the arguments of popMulti. A lane that is named twice would be delivered
@@ -58,7 +62,7 @@ func (m *MultiPop) args() ([]any, error) {
 	}
 	return []any{
 		m.Tenant, m.Queue, m.Group, c.partitions, c.budgets, c.leases, c.workers, c.bytes, c.skips, m.AutoAck,
-		c.known.partitions, c.known.bases, c.known.times,
+		c.known.partitions, c.known.bases, c.known.times, m.MaxStoredBytes,
 	}, nil
 }
 

@@ -16,18 +16,19 @@
 --                                     the same lock; a pusher's FOR NO KEY UPDATE
 --                                     lets it pass, the cleanup's FOR UPDATE does not
 --   the queue of a new cursor         tried and shared transaction advisory lock on
---                                     <queue id>, seed 45: exclusive for its deletion
---   first contact of a lane           tried transaction advisory lock on
---                                     <partition id>/<group>, seed 42
---   first contact of a queue          tried transaction advisory lock on
---                                     <queue id>/<group>, seed 43: exclusive for
---                                     the one that registers and seeds, shared for
---                                     a first contact of one lane. So the insert of
---                                     a cursor never meets the uncommitted one of a
---                                     bulk seed, on which it would have to wait
---   a page of lanes                   the same for a queue that is seeded in pages, on
---                                     <queue id>/<group>/<page>, seed 44: exclusive for
---                                     its seed, tried and shared for a first contact
+--                                     <queue id>, seed 45: exclusive for its deletion.
+--                                     With the whole group locked, the queue row FOR SHARE
+--                                     SKIP LOCKED instead
+--   the right to insert for a group   tried transaction advisory locks on three levels, so
+--                                     that an insert never meets an uncommitted one, on
+--                                     which it would have to wait. An exclusive lock covers
+--                                     all below it, and needs shared locks above it:
+--                                       <tenant>/<group>, seed 47
+--                                       <queue id>/<group>, seed 43
+--                                       <partition id>/<group>, seed 42
+--   a page of partitions              in a queue that is seeded in pages, one of four keys of
+--                                     the group, seed 44: exclusive for the seed of the
+--                                     page, tried and shared for a first contact
 --   consumer_watermarks rows          FOR UPDATE SKIP LOCKED; the queue of a new one FOR
 --                                     SHARE SKIP LOCKED: KEY SHARE of a row that was just
 --                                     updated waits for whoever holds the new version,
@@ -36,6 +37,14 @@
 -- moving them. Two inserts may wait for a moment, holding nothing: the provisioning of a
 -- queue that a push creates at the same time, and log_seed_next_v1, which is no pop. A pop
 -- behind an ack of the same transaction may wait for the cleanup, see 005.
+--
+-- Advisory locks live in the server's lock table, which has room for 64 for each connection
+-- by default. A pop holds at most 31: log_narrow_locks_max_v1 on queues and partitions, the
+-- group in both modes, four for pages, and one for a registration by labels. A pop that needs
+-- more takes one lock on the next level up.
+--
+-- A pop that comes back empty because it skipped a lock says so (log_pop_outlook_v1), and
+-- its caller tries again in a new transaction.
 --
 -- Re-applying is safe under traffic: functions whose row type is part of their
 -- signature are dropped and created in one transaction, the others replaced, and
@@ -70,8 +79,9 @@ DECLARE
     v_bytes INTEGER;
     v_size  BIGINT;
 BEGIN
-    -- What the packer writes for 256 bytes to 64 KiB, in as few steps as can be.
-    IF substring(v_head FROM 1 FOR 5) = '\x28b52ffd60'::bytea AND octet_length(v_head) > 6 THEN
+    -- What the packer writes for 256 bytes to 64 KiB, with a checksum or without, in as few
+    -- steps as can be.
+    IF substring(v_head FROM 1 FOR 5) IN ('\x28b52ffd64'::bytea, '\x28b52ffd60'::bytea) AND octet_length(v_head) > 6 THEN
         RETURN 256::BIGINT + get_byte(v_head, 5) + 256 * get_byte(v_head, 6);
     END IF;
     IF octet_length(v_head) < 6 OR substring(v_head FROM 1 FOR 4) <> '\x28b52ffd'::bytea THEN
@@ -105,6 +115,27 @@ AS $$
     SELECT CASE WHEN current_setting('queen.pop_max_bytes', TRUE) ~ '^0*[1-9][0-9]{0,17}$'
                 THEN LEAST(current_setting('queen.pop_max_bytes', TRUE)::bigint, 2147483647)
                 ELSE 16777216 END
+$$;
+
+-- Rolls back a claim whose segments the caller has no memory for. DETAIL is their size.
+CREATE OR REPLACE FUNCTION queen.log_pop_reject_v1(p_bytes BIGINT)
+RETURNS BYTEA[]
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RAISE EXCEPTION 'QPOP claim rolled back: the broker repeats it once it has memory for its segments'
+        USING ERRCODE = 'QP001', DETAIL = p_bytes::text;
+END
+$$;
+
+-- The blobs of a claim, if they take at most p_max bytes (0 or less: no bound). The bound on
+-- decoded bytes does not cover them, since a slice is sent with its whole segment. A single
+-- expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_pop_fit_v1(p_blobs BYTEA[], p_max BIGINT)
+RETURNS BYTEA[]
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT CASE WHEN p_max > 0 AND pg_column_size(p_blobs) > p_max THEN queen.log_pop_reject_v1(pg_column_size(p_blobs)) ELSE p_blobs END
 $$;
 
 -- A point in time as clients write it: RFC 3339 or ISO 8601, with or without a
@@ -145,6 +176,33 @@ AS $$
     SELECT c.* FROM queen.log_consumers AS c WHERE c.partition_id = p_pid AND c.consumer_group = p_group OFFSET 0
 $$;
 
+-- When the first stored message at or after an offset was written; NULL without one.
+CREATE OR REPLACE FUNCTION queen.log_next_written_v1(p_pid UUID, p_offset BIGINT)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN COALESCE(
+        (SELECT g.r_created FROM queen.log_segment_at_v1(p_pid, p_offset) AS g),
+        (SELECT s.created_at FROM queen.log_segments AS s
+         WHERE s.partition_id = p_pid AND s.base_offset > p_offset ORDER BY s.base_offset LIMIT 1));
+END
+$$;
+
+-- When a partition becomes deliverable to a cursor; NULL if the queue holds nothing back. Both
+-- windowBuffer and delayedProcessing count from the oldest unconsumed message, so later writes
+-- never postpone it. At the end of a window the younger messages go out with that one, while
+-- a delay also hides each of them for its own time. A single expression, so that the planner
+-- inlines it.
+CREATE OR REPLACE FUNCTION queen.log_due_at_v1(p_pid UUID, p_committed BIGINT, p_delay INTEGER, p_window INTEGER, p_skip_window BOOLEAN)
+RETURNS TIMESTAMPTZ
+LANGUAGE sql STABLE
+AS $$
+    SELECT CASE WHEN p_delay > 0 OR p_window > 0 AND p_skip_window IS NOT TRUE
+                THEN queen.log_next_written_v1(p_pid, COALESCE(p_committed, -1) + 1)
+                     + make_interval(secs => GREATEST(p_delay, CASE WHEN p_skip_window IS NOT TRUE THEN p_window END)) END
+$$;
+
 -- 2. Subscriptions ------------------------------------------------------------
 
 CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT)
@@ -159,6 +217,95 @@ RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
 AS $$
     SELECT hashtextextended(p_queue_id::text, 45)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_group_key_v1(p_tenant UUID, p_group TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_tenant::text || '/' || p_group, 47)
+$$;
+
+-- Shared for the seed of a page, exclusive for a seek or a deletion of the group. It is apart
+-- from the registration key, so that a pop can lock the whole queue while pages are seeded.
+CREATE OR REPLACE FUNCTION queen.log_seeding_key_v1(p_queue_id UUID, p_group TEXT)
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT hashtextextended(p_queue_id::text || '/' || p_group, 48)
+$$;
+
+-- How many advisory locks on single queues and partitions the pops of one transaction take.
+CREATE OR REPLACE FUNCTION queen.log_narrow_locks_max_v1()
+RETURNS INTEGER
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT 24
+$$;
+
+-- Those that this transaction holds, each as its key and x (exclusive) or s (shared). They are
+-- listed in a setting of the transaction: reading pg_locks would lock the whole lock table.
+CREATE OR REPLACE FUNCTION queen.log_narrow_locks_v1()
+RETURNS TEXT[]
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT string_to_array(COALESCE(current_setting('queen.narrow_locks', TRUE), ''), ',')
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_narrow_locks_left_v1()
+RETURNS INTEGER
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT queen.log_narrow_locks_max_v1() - cardinality(queen.log_narrow_locks_v1())
+$$;
+
+-- Tries a lock on a queue or a partition. FALSE also when the transaction has its fill.
+CREATE OR REPLACE FUNCTION queen.log_try_narrow_lock_v1(p_key BIGINT, p_exclusive BOOLEAN)
+RETURNS BOOLEAN
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_held TEXT[] := queen.log_narrow_locks_v1();
+    v_lock TEXT := p_key::text || CASE WHEN p_exclusive THEN 'x' ELSE 's' END;
+BEGIN
+    IF v_lock = ANY (v_held) THEN
+        RETURN TRUE;
+    ELSIF cardinality(v_held) >= queen.log_narrow_locks_max_v1() THEN
+        RETURN FALSE;
+    ELSIF NOT (CASE WHEN p_exclusive THEN pg_try_advisory_xact_lock(p_key) ELSE pg_try_advisory_xact_lock_shared(p_key) END) THEN
+        RETURN FALSE;
+    END IF;
+    RETURN set_config('queen.narrow_locks', array_to_string(v_held || v_lock, ','), TRUE) IS NOT NULL;
+END
+$$;
+
+-- Whether this transaction has locked a group in all queues of a tenant.
+CREATE OR REPLACE FUNCTION queen.log_holds_group_v1(p_tenant UUID, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT current_setting('queen.locked_group', TRUE) IS NOT DISTINCT FROM queen.log_group_key_v1(p_tenant, p_group)::text
+$$;
+
+-- Tries to lock a group in all queues of a tenant.
+CREATE OR REPLACE FUNCTION queen.log_try_lock_group_v1(p_tenant UUID, p_group TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT CASE WHEN pg_try_advisory_xact_lock(queen.log_group_key_v1(p_tenant, p_group))
+                THEN set_config('queen.locked_group', queen.log_group_key_v1(p_tenant, p_group)::text, TRUE) IS NOT NULL
+                ELSE FALSE END
+$$;
+
+-- Tries to lock a group in one queue.
+CREATE OR REPLACE FUNCTION queen.log_try_lock_queue_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT, p_exclusive BOOLEAN)
+RETURNS BOOLEAN
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT CASE WHEN queen.log_holds_group_v1(p_tenant, p_group) THEN TRUE
+                WHEN pg_try_advisory_xact_lock_shared(queen.log_group_key_v1(p_tenant, p_group))
+                THEN queen.log_try_narrow_lock_v1(queen.log_registration_key_v1(p_queue_id, p_group), p_exclusive)
+                ELSE FALSE END
 $$;
 
 -- The subscription that a first wildcard or discovery pop registers. Queue mode,
@@ -345,7 +492,7 @@ DECLARE
     v_tail   BOOLEAN := p_tail;
 BEGIN
     PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id FOR KEY SHARE SKIP LOCKED;
-    IF NOT FOUND OR NOT pg_try_advisory_xact_lock(queen.log_registration_key_v1(p_queue_id, p_group)) THEN
+    IF NOT FOUND OR NOT queen.log_try_lock_queue_v1(p_tenant, p_queue_id, p_group, TRUE) THEN
         RETURN FOUND;
     END IF;
     SELECT * INTO v_stored FROM queen.log_subscription_record_v1(p_queue_id, p_group);
@@ -371,12 +518,13 @@ BEGIN
 END
 $$;
 
--- A queue has 256 pages of lanes: ids are random, and their first byte is the page.
+-- A queue has 256 pages of lanes: ids are random, and their first byte is the page. All pages
+-- of a group share four keys, which bounds what a pop over any number of them locks.
 CREATE OR REPLACE FUNCTION queen.log_page_key_v1(p_queue_id UUID, p_group TEXT, p_page INTEGER)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT hashtextextended(p_queue_id::text || '/' || p_group || '/' || p_page::text, 44)
+    SELECT hashtextextended(p_group || '/' || ((get_byte(uuid_send(p_queue_id), 0) + p_page) % 4)::text, 44)
 $$;
 
 -- When a group starts in a queue, as long as pages of its cursors are owed; else NULL.
@@ -406,7 +554,7 @@ $$;
 
 -- Seeds one page of any record that owes some, and answers whether to call again: not
 -- when nothing is owed, nor while another caller is at it. Any broker can go on where one
--- has stopped. First contacts with the lanes of all other pages go on meanwhile; a seek or
+-- has stopped. First contacts with three quarters of the pages go on meanwhile; a seek or
 -- a deletion of the group is before or after.
 CREATE OR REPLACE FUNCTION queen.log_seed_next_v1()
 RETURNS BOOLEAN
@@ -418,7 +566,7 @@ DECLARE
     v_page  INTEGER;
     v_byte  TEXT;
 BEGIN
-    SELECT m.id, m.queue_id, m.consumer_group AS name INTO v_group
+    SELECT m.id, m.tenant_id, m.queue_id, m.consumer_group AS name INTO v_group
     FROM queen.consumer_groups_metadata AS m
     JOIN queen.queues AS q ON q.id = m.queue_id
     WHERE m.seed_page IS NOT NULL
@@ -428,7 +576,8 @@ BEGIN
     IF NOT FOUND THEN
         RETURN FALSE;
     END IF;
-    PERFORM pg_advisory_xact_lock_shared(queen.log_registration_key_v1(v_group.queue_id, v_group.name));
+    PERFORM pg_advisory_xact_lock_shared(queen.log_group_key_v1(v_group.tenant_id, v_group.name));
+    PERFORM pg_advisory_xact_lock_shared(queen.log_seeding_key_v1(v_group.queue_id, v_group.name));
     SELECT m.seed_page INTO v_page FROM queen.consumer_groups_metadata AS m WHERE m.id = v_group.id FOR NO KEY UPDATE SKIP LOCKED;
     IF v_page IS NULL THEN -- held, or done or deleted meanwhile
         RETURN queen.log_seeding_from_v1(v_group.queue_id, v_group.name) IS NULL;
@@ -447,6 +596,65 @@ BEGIN
 END
 $$;
 
+-- Takes the locks under which a group's cursors are inserted, and returns the partitions for
+-- which it got them. It locks each partition if that fits the transaction's share, else each
+-- queue, else the group. Where the wider lock is not to be had, it takes the narrower ones
+-- that fit: the other partitions are left to the next pop.
+CREATE OR REPLACE FUNCTION queen.log_lock_new_cursors_v1(p_pids UUID[], p_group TEXT)
+RETURNS UUID[]
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_left  INTEGER := queen.log_narrow_locks_left_v1();
+    v_queue RECORD;
+    v_whole BOOLEAN; -- one lock covers all partitions of the queue
+    v_paged BOOLEAN;
+    v_pid   UUID;
+    v_free  UUID[] := '{}';
+BEGIN
+    FOR v_queue IN
+        SELECT p.queue_id AS id, (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id) AS tenant,
+               array_agg(p.id) AS pids, 2 * count(*) OVER () AS queue_locks
+        FROM queen.log_partitions AS p
+        WHERE p.id = ANY (p_pids)
+        GROUP BY p.queue_id
+    LOOP
+        v_whole := queen.log_holds_group_v1(v_queue.tenant, p_group);
+        IF NOT v_whole AND v_queue.queue_locks > v_left THEN
+            v_whole := queen.log_try_lock_group_v1(v_queue.tenant, p_group);
+        END IF;
+        IF v_whole THEN
+            PERFORM 1 FROM queen.queues AS q WHERE q.id = v_queue.id FOR SHARE SKIP LOCKED;
+            CONTINUE WHEN NOT FOUND;
+        ELSE
+            CONTINUE WHEN NOT queen.log_try_narrow_lock_v1(queen.log_deletion_key_v1(v_queue.id), FALSE);
+            -- Four are kept in reserve, so that a later call can still lock the queue.
+            IF v_queue.queue_locks + cardinality(p_pids) + 4 > v_left THEN
+                v_whole := queen.log_try_lock_queue_v1(v_queue.tenant, v_queue.id, p_group, TRUE);
+            END IF;
+            IF NOT v_whole THEN
+                CONTINUE WHEN NOT queen.log_try_lock_queue_v1(v_queue.tenant, v_queue.id, p_group, FALSE);
+            END IF;
+        END IF;
+        -- Read under the lock, which keeps out the registration that would start the pages.
+        SELECT queen.log_seeding_from_v1(v_queue.id, p_group) IS NOT NULL INTO v_paged;
+        FOREACH v_pid IN ARRAY v_queue.pids LOOP
+            IF v_paged THEN
+                CONTINUE WHEN NOT pg_try_advisory_xact_lock_shared(queen.log_page_key_v1(v_queue.id, p_group, get_byte(uuid_send(v_pid), 0)));
+            END IF;
+            IF NOT v_whole THEN
+                CONTINUE WHEN NOT queen.log_try_narrow_lock_v1(hashtextextended(v_pid::text || '/' || p_group, 42), TRUE);
+            END IF;
+            v_free := v_free || v_pid;
+        END LOOP;
+    END LOOP;
+    RETURN v_free;
+END
+$$;
+
 -- First contact of a group with some lanes: makes the cursors it can without
 -- waiting. The seed is computed in a statement after the locks, so it knows a
 -- record, and the cursors, of a transaction that held them.
@@ -458,21 +666,12 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_free UUID[];
+    v_free UUID[] := queen.log_lock_new_cursors_v1(p_pids, p_group);
 BEGIN
-    SELECT array_agg(l.id) INTO v_free
-    FROM (
-        SELECT p.id, p.queue_id FROM queen.log_partitions AS p
-        WHERE p.id = ANY (p_pids) AND pg_try_advisory_xact_lock_shared(queen.log_deletion_key_v1(p.queue_id))
-        ORDER BY p.id
-        FOR KEY SHARE SKIP LOCKED
-    ) AS l
-    WHERE pg_try_advisory_xact_lock_shared(queen.log_registration_key_v1(l.queue_id, p_group))
-      AND pg_try_advisory_xact_lock_shared(queen.log_page_key_v1(l.queue_id, p_group, get_byte(uuid_send(l.id), 0)))
-      AND pg_try_advisory_xact_lock(hashtextextended(l.id::text || '/' || p_group, 42));
-    IF v_free IS NULL THEN
+    IF v_free = '{}' THEN
         RETURN;
     END IF;
+    v_free := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.id = ANY (v_free) ORDER BY p.id FOR KEY SHARE SKIP LOCKED);
     INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
     SELECT p.id, p_group,
            queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from)
@@ -487,8 +686,8 @@ $$;
 -- 3. The claim ----------------------------------------------------------------
 
 -- The candidates worth a row lock, read without one: those with no cursor yet,
--- and those that are lease-free and have an offset beyond the cursor, unless the
--- window buffer or the delay hides what there is. r_pending is an upper bound of
+-- and those that are lease-free and have an offset beyond the cursor, once they
+-- are due (log_due_at_v1). r_pending is an upper bound of
 -- what a batch could take; r_visible the newest creation time that may show.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_ready_v1(UUID[], TEXT, TIMESTAMPTZ, BOOLEAN);
@@ -508,20 +707,8 @@ AS $$
     LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
     WHERE (c.partition_id IS NULL
            OR p.last_offset > c.committed
-              AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < p_now))
-      AND (p_skip_window OR COALESCE(q.window_buffer, 0) <= 0 OR NOT COALESCE((
-               SELECT s.created_at > p_now - make_interval(secs => q.window_buffer)
-               FROM queen.log_segments AS s WHERE s.partition_id = p.id ORDER BY s.base_offset DESC LIMIT 1), FALSE))
-      AND (c.partition_id IS NULL OR COALESCE(q.delayed_processing, 0) <= 0 OR NOT COALESCE((
-               SELECT s.created_at > p_now - make_interval(secs => q.delayed_processing)
-               FROM queen.log_segments AS s
-               WHERE s.partition_id = p.id AND s.base_offset >= COALESCE((
-                   SELECT h.base_offset FROM (
-                       SELECT g.base_offset, g.end_offset FROM queen.log_segments AS g
-                       WHERE g.partition_id = p.id AND g.base_offset <= c.committed + 1
-                       ORDER BY g.base_offset DESC LIMIT 1) AS h
-                   WHERE h.end_offset > c.committed), c.committed + 1)
-               ORDER BY s.base_offset LIMIT 1), FALSE))
+              AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < p_now)
+              AND (queen.log_due_at_v1(p.id, c.committed, q.delayed_processing, q.window_buffer, p_skip_window) > p_now) IS NOT TRUE)
     ORDER BY x.ord
 $$;
 COMMIT;
@@ -580,6 +767,8 @@ DECLARE
     v_to     INTEGER;
     v_want   INTEGER;
     v_sum    BIGINT;
+    v_new    UUID[];
+    v_unripe UUID[] := '{}'; -- new to the group, and not ready now that they have a cursor
     -- The lanes locked in this round: l_at is the position among the candidates.
     l_at INTEGER[]; l_pid UUID[]; l_wanted BIGINT[]; l_from BIGINT[]; l_attempt INTEGER[]; l_first BIGINT[]; l_end BIGINT[]; l_took INTEGER[];
     v_locked INTEGER;
@@ -607,10 +796,10 @@ BEGIN
             v_want := v_want + 1;
         END LOOP;
         IF TRUE = ANY (c_fresh[v_at:v_at + v_want - 1]) THEN
-            PERFORM queen.log_first_contact_v1(
-                ARRAY(SELECT x.pid FROM unnest(c_pid[v_at:v_at + v_want - 1], c_fresh[v_at:v_at + v_want - 1]) AS x (pid, fresh)
-                      WHERE x.fresh),
-                p_group, p_sub_mode, p_sub_from);
+            v_new := ARRAY(SELECT x.pid FROM unnest(c_pid[v_at:v_at + v_want - 1], c_fresh[v_at:v_at + v_want - 1]) AS x (pid, fresh)
+                           WHERE x.fresh);
+            PERFORM queen.log_first_contact_v1(v_new, p_group, p_sub_mode, p_sub_from);
+            v_unripe := ARRAY(SELECT unnest(v_new) EXCEPT SELECT x.r_pid FROM queen.log_pop_ready_v1(v_new, p_group, v_now, p_skip_window) AS x);
         END IF;
         -- ... and those that may stand in: the ones after them that have a cursor.
         v_to := v_at + v_want - 1;
@@ -624,7 +813,7 @@ BEGIN
             SELECT v_at - 1 + u.ord::int AS at, c.partition_id, c.committed, c.attempt_offset, c.attempt_count
             FROM unnest(c_pid[v_at:v_to]) WITH ORDINALITY AS u (pid, ord)
             JOIN queen.log_consumers AS c ON c.partition_id = u.pid AND c.consumer_group = p_group
-            WHERE c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now
+            WHERE (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now) AND u.pid <> ALL (v_unripe)
             ORDER BY u.ord
             LIMIT v_want
             FOR UPDATE OF c SKIP LOCKED
@@ -794,12 +983,45 @@ END
 $$;
 COMMIT;
 
+-- Why a claim from some partitions came back empty, as members of its meta:
+--   contended  one of them has no cursor yet, or has messages that are neither leased nor held
+--              back: another transaction was in the way
+--   dueUs      otherwise, in how many microseconds the first of them is due
+CREATE OR REPLACE FUNCTION queen.log_pop_outlook_v1(p_pids UUID[], p_group TEXT)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_now TIMESTAMPTZ := clock_timestamp();
+    v_due TIMESTAMPTZ;
+BEGIN
+    SELECT min(CASE WHEN c.partition_id IS NULL THEN v_now
+                    ELSE COALESCE(queen.log_due_at_v1(p.id, c.committed, q.delayed_processing, q.window_buffer, FALSE), v_now) END)
+    INTO v_due
+    FROM unnest(p_pids) AS x (pid)
+    JOIN queen.log_partitions AS p ON p.id = x.pid
+    JOIN queen.queues AS q ON q.id = p.queue_id
+    LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
+    WHERE c.partition_id IS NULL
+       OR p.last_offset > GREATEST(c.committed, p.log_start - 1)
+          AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now);
+    RETURN CASE WHEN v_due <= v_now THEN '{"contended": true}'
+                WHEN v_due > v_now THEN jsonb_build_object('dueUs', (1e6 * extract(epoch FROM v_due - v_now))::bigint)
+                ELSE '{}' END;
+END
+$$;
+
 -- A claim as the binary pops answer it. meta describes the slices: partitions, in
 -- serve order, each with its name, id, deliveryAttempt and segments (seq is the
 -- base offset). blobs holds the stored segments they are cut from, in
 -- the same order; in the place of one that the caller says it holds (p_known_*,
 -- by partition, base offset and creation time) it holds NULL. Nothing else of it
--- is read then but its first chunk.
+-- is read then but its first chunk. The meta of an empty claim includes log_pop_outlook_v1.
 CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
     p_pids        UUID[],
     p_group       TEXT,
@@ -842,6 +1064,9 @@ BEGIN
                                 THEN c.r_blob END ORDER BY c.r_ord, c.r_base)
                FROM claim AS c), '{}')
     INTO meta, blobs;
+    IF blobs = '{}' AND p_pids <> '{}' THEN
+        meta := meta || queen.log_pop_outlook_v1(p_pids, p_group);
+    END IF;
 END
 $$;
 
@@ -932,7 +1157,8 @@ $$;
 -- nothing to claim: moves it only when nothing is pending even with leases
 -- ignored, since a backlog behind somebody's lease must not fall out of the scan.
 -- Otherwise only notes that this was verified. p_create: also for queues without
--- a row, which then starts at the epoch. A row somebody else holds is left alone.
+-- a row, which then starts at the epoch. A row somebody else holds is left alone,
+-- and so are new rows beyond the transaction's share of locks: the next scan makes them.
 --
 -- What is going to be written is locked before the look: a cursor that goes back
 -- takes the same locks, so it is seen here, or undoes there what was written. The
@@ -955,11 +1181,11 @@ BEGIN
         ORDER BY w.queue_id FOR UPDATE SKIP LOCKED);
     v_new := ARRAY(
         SELECT l.id
-        FROM (SELECT u.id FROM unnest(p_queue_ids) AS u (id)
-              WHERE NOT EXISTS (
+        FROM (SELECT u.id, u.tenant_id FROM queen.queues AS u
+              WHERE u.id = ANY (p_queue_ids) AND NOT EXISTS (
                   SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = u.id AND w.consumer_group = p_group)
               OFFSET 0) AS l
-        WHERE pg_try_advisory_xact_lock(queen.log_registration_key_v1(l.id, p_group)));
+        WHERE queen.log_try_lock_queue_v1(l.tenant_id, l.id, p_group, TRUE));
     IF v_old = '{}' AND v_new = '{}' THEN
         RETURN;
     END IF;
@@ -993,6 +1219,9 @@ $$;
 -- commit late; random, so that competing consumers spread; hints only, the claim
 -- decides. p_create goes to the watermark. While pages of the group's cursors are owed, meta
 -- says seeding.
+--
+-- When a full sample of candidates gives nothing, because they are held back or hold nothing
+-- for the group, a much larger one is tried: they must not hide the few that are due.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_queues_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN);
 CREATE FUNCTION queen.log_pop_queues_v1(
@@ -1013,6 +1242,8 @@ LANGUAGE plpgsql VOLATILE
 SET jit = off
 AS $$
 DECLARE
+    c_sample_max CONSTANT INTEGER := 4096;
+    v_sample     INTEGER := CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 512 ELSE GREATEST(4 * p_max, 64) END;
     v_now        TIMESTAMPTZ := clock_timestamp();
     v_since      TIMESTAMPTZ;
     v_verified   TIMESTAMPTZ;
@@ -1024,31 +1255,35 @@ BEGIN
     FROM unnest(p_queue_ids) AS q (id)
     LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group;
 
-    v_candidates := ARRAY(
-        SELECT p.id
-        FROM queen.log_partitions AS p
-        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
-        WHERE p.queue_id = ANY (p_queue_ids)
-          AND p.last_write_at >= v_since - interval '2 minutes'
-          AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
-                  p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
-          AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
-        ORDER BY random()
-        LIMIT CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 512 ELSE GREATEST(4 * p_max, 64) END);
-
-    SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
-        v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, NULL, NULL, NULL) AS x;
+    LOOP
+        v_candidates := ARRAY(
+            SELECT p.id
+            FROM queen.log_partitions AS p
+            LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+            WHERE p.queue_id = ANY (p_queue_ids)
+              AND p.last_write_at >= v_since - interval '2 minutes'
+              AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
+                      p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
+              AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
+            ORDER BY random()
+            LIMIT v_sample);
+        SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
+            v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, NULL, NULL, NULL) AS x;
+        EXIT WHEN blobs <> '{}' OR meta ? 'contended' OR cardinality(v_candidates) < v_sample OR v_sample = c_sample_max;
+        v_sample := c_sample_max;
+    END LOOP;
 
     IF array_remove(v_seeding, NULL) <> '{}' THEN
         meta := meta || '{"seeding": true}';
-    ELSIF blobs = '{}' AND v_verified <= v_now - interval '30 seconds' THEN
+    ELSIF blobs = '{}' AND NOT meta ? 'contended' AND v_verified <= v_now - interval '30 seconds' THEN
         PERFORM queen.log_pop_empty_scan_v1(p_queue_ids, p_group, v_since, v_now, p_create);
     END IF;
 END
 $$;
 COMMIT;
 
--- Creates the queue when it is unknown and registers the group on first contact.
+-- Creates the queue when it is unknown and registers the group on first contact. meta says
+-- unregistered when another transaction was in the way of that.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_wildcard_bin_v1(TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
 CREATE FUNCTION queen.log_pop_wildcard_bin_v1(
@@ -1068,6 +1303,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+    v_note  JSONB := '{}';
 BEGIN
     IF v_queue IS NULL AND p_queue <> '' THEN
         PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
@@ -1077,10 +1313,12 @@ BEGIN
         IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, FALSE) THEN
             RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
             RETURN;
+        ELSIF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
+            v_note := '{"unregistered": true}';
         END IF;
     END IF;
     RETURN QUERY
-    SELECT x.meta, x.blobs
+    SELECT CASE WHEN v_note = '{}' THEN x.meta ELSE x.meta || v_note END, x.blobs
     FROM queen.log_pop_queues_v1(ARRAY[v_queue], p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
                                  p_max_partitions, p_sub_mode, p_sub_from, TRUE) AS x;
 END
@@ -1111,7 +1349,8 @@ $$;
 -- Discovery: the queues of a tenant that carry the labels. Its registration names
 -- the labels and no queue, and its time decides where the group starts in a queue
 -- that appears later: nothing pushed after it is missed. A pop that meets the
--- registration of another one in flight delivers nothing this time.
+-- registration of another one in flight delivers nothing this time, and its meta says
+-- unregistered.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_discover_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
 CREATE FUNCTION queen.log_pop_discover_bin_v1(
@@ -1135,12 +1374,13 @@ DECLARE
     v_task      TEXT := COALESCE(p_task, '');
     v_tail      BOOLEAN := FALSE;
     v_queues    UUID[];
+    v_new       UUID[];
     v_queue     UUID;
 BEGIN
     IF NOT queen.log_discovery_known_v1(p_tenant, p_group, v_namespace, v_task) THEN
         IF NOT pg_try_advisory_xact_lock(hashtextextended(
             p_tenant::text || '/' || p_group || '/' || v_namespace || '/' || v_task, 43)) THEN
-            RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
+            RETURN QUERY SELECT '{"partitions": [], "unregistered": true}'::jsonb, '{}'::bytea[];
             RETURN;
         END IF;
         INSERT INTO queen.consumer_groups_metadata
@@ -1155,11 +1395,13 @@ BEGIN
         SELECT q.id FROM queen.queues AS q
         WHERE q.tenant_id = p_tenant AND (v_namespace = '' OR q.namespace = v_namespace) AND (v_task = '' OR q.task = v_task)
         ORDER BY q.id);
-    FOR v_queue IN
-        SELECT q.id FROM unnest(v_queues) AS q (id)
-        WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group)
-        ORDER BY q.id
-    LOOP
+    v_new := ARRAY(SELECT q.id FROM unnest(v_queues) AS q (id) WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group) ORDER BY q.id);
+    -- Without this lock only some queues are registered. The others follow with later pops,
+    -- and the registration for the labels decides where the group starts in them.
+    IF cardinality(v_new) > queen.log_narrow_locks_left_v1() THEN
+        PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
+    END IF;
+    FOREACH v_queue IN ARRAY v_new LOOP
         IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, v_tail) THEN
             v_queues := array_remove(v_queues, v_queue);
         END IF;
@@ -1476,7 +1718,7 @@ $$;
 --   took      the last offset of a lane, where its slices do not say it
 --   empty, leased (until a time), locked (leased, but by no lease that is known)
 --             the other candidates that were come to. r_base of a leased one that only
---             the delay of its queue hides is how many microseconds that goes on
+--             the delay or the window of its queue hides is how many microseconds that goes on
 --   unseeded  the group has no record for the queue
 -- This one is for every queue, by the statements of the set.
 BEGIN;
@@ -1544,19 +1786,16 @@ BEGIN
     -- Read again, in a snapshot after the claim.
     v_now := clock_timestamp();
     RETURN QUERY
-    SELECT CASE WHEN x.leased THEN 'leased' WHEN x.pending AND x.held THEN 'locked' WHEN x.pending OR x.hidden THEN 'leased' ELSE 'empty' END,
+    SELECT CASE WHEN x.leased THEN 'leased' WHEN x.pending IS NOT TRUE THEN 'empty'
+                WHEN x.held AND (x.due > v_now) IS NOT TRUE THEN 'locked' ELSE 'leased' END,
            x.ord, NULL::uuid, NULL::bigint, NULL::int,
-           CASE WHEN x.leased IS NOT TRUE THEN (1e6 * extract(epoch FROM x.visible - v_now))::bigint END,
+           CASE WHEN x.leased IS NOT TRUE THEN (1e6 * extract(epoch FROM x.due - v_now))::bigint END,
            NULL::int, NULL::int, NULL::int, NULL::timestamptz,
-           CASE WHEN x.leased THEN x.lease_expires_at WHEN x.pending OR x.hidden THEN v_now + interval '250 milliseconds' END, NULL::bytea
+           CASE WHEN x.leased THEN x.lease_expires_at WHEN x.pending THEN v_now + interval '250 milliseconds' END, NULL::bytea
     FROM (
         SELECT t.ord, t.ord = ANY (v_held) AS held, c.lease_expires_at,
                c.worker_id IS NOT NULL AND c.lease_expires_at >= v_now AS leased, p.last_offset > COALESCE(c.committed, -1) AS pending,
-               NOT COALESCE(p_skip_window, FALSE) AND q.window_buffer > 0 AND COALESCE((
-                   SELECT g.created_at > v_now - make_interval(secs => q.window_buffer)
-                   FROM queen.log_segments AS g WHERE g.partition_id = p.id ORDER BY g.base_offset DESC LIMIT 1), FALSE) AS hidden,
-               CASE WHEN q.delayed_processing > 0 THEN make_interval(secs => q.delayed_processing) + (
-                   SELECT g.r_created FROM queen.log_segment_at_v1(p.id, GREATEST(c.committed + 1, p.log_start)) AS g) END AS visible
+               queen.log_due_at_v1(p.id, c.committed, q.delayed_processing, q.window_buffer, p_skip_window) AS due
         FROM unnest(v_rest) AS t (ord)
         LEFT JOIN queen.log_partitions AS p ON p.id = v_pids[t.ord]
         LEFT JOIN queen.queues AS q ON q.id = p.queue_id
@@ -1697,14 +1936,18 @@ BEGIN
             FETCH c_next INTO r_ord, r_pid, r_last_offset, v_row, v_from, v_tries, r_base, r_start_idx, r_msg_count, r_created_at, r_blob, v_size;
             IF (r_ord IS NULL AND v_room > 0 OR r_ord > v_lane + 1) AND v_asked < COALESCE(r_ord - 1, v_count) THEN
                 -- Candidates were passed over. Those that are new to the group get their
-                -- cursors, and are come to in their turn.
-                v_asked := COALESCE(r_ord - 1, v_count);
-                v_fresh := ARRAY(
-                    SELECT p.id FROM unnest(p_partitions[v_lane + 1:v_asked]) AS u (name)
+                -- cursors, no more at a time than can be served, and are come to in their turn.
+                SELECT array_agg(x.id), CASE WHEN count(*) = LEAST(v_room, v_left) THEN max(x.ord) ELSE COALESCE(r_ord - 1, v_count) END
+                INTO v_fresh, v_asked
+                FROM (
+                    SELECT p.id, u.ord FROM unnest(p_partitions[:COALESCE(r_ord - 1, v_count)]) WITH ORDINALITY AS u (name, ord)
                     CROSS JOIN LATERAL queen.log_partition_named_v1(v_queue, u.name) AS p
                     LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
-                    WHERE c.partition_id IS NULL);
-                IF v_fresh <> '{}' THEN
+                    WHERE u.ord > GREATEST(v_lane, v_asked) AND c.partition_id IS NULL
+                    ORDER BY u.ord
+                    LIMIT LEAST(v_room, v_left)
+                ) AS x;
+                IF v_fresh IS NOT NULL THEN
                     CLOSE c_next;
                     PERFORM queen.log_first_contact_v1(v_fresh, p_group, p_sub_mode, p_sub_from);
                     CONTINUE claim;
@@ -1803,8 +2046,8 @@ COMMIT;
 -- state while the group has no record for the queue: the caller then owes a
 -- wildcard pop, which registers it. No provisioning, no bulk seed, no watermark.
 --
--- delayedUs of a leased one is how much longer the delay of its queue hides it. meta and
--- blobs are as in log_pop_pack_v1, p_known_* as in log_pop_known_v1. work_mem
+-- delayedUs of a leased one is how much longer the delay or the window of its queue hides it.
+-- meta and blobs are as in log_pop_pack_v1, p_known_* as in log_pop_known_v1. work_mem
 -- holds the largest reply, which would be written to a file and read back.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_swift_v1(UUID, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, BOOLEAN, BIGINT, UUID[], BIGINT[], TIMESTAMPTZ[]);

@@ -4,8 +4,11 @@
 -- Locks. The readers take none beyond those of a SELECT. What moves or removes
 -- cursors takes, in this order, each set ascending in one statement:
 --   the queue row                     FOR KEY SHARE: a deletion is before or after
---   registration of the group         transaction advisory lock on <queue id>/<group>,
---                                     seed 43: no pop makes cursors of it meanwhile
+--   the group                         transaction advisory lock on <tenant>/<group>, seed
+--                                     47: shared, or exclusive in place of the next two
+--   registration of the group         the same on <queue id>/<group>, seed 43: no pop
+--                                     makes cursors of it meanwhile
+--   seeding of the group              the same, seed 48: nor does the seed of a page
 --   log_partitions rows               FOR KEY SHARE: cleanup is before or after
 --   log_consumers rows                by partition id
 --   the record of the group
@@ -31,8 +34,10 @@ DECLARE
     v_queue UUID;
 BEGIN
     SELECT q.id INTO v_queue FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue FOR KEY SHARE;
-    IF FOUND THEN
+    IF FOUND AND NOT queen.log_holds_group_v1(p_tenant, p_group) THEN
+        PERFORM pg_advisory_xact_lock_shared(queen.log_group_key_v1(p_tenant, p_group));
         PERFORM pg_advisory_xact_lock(queen.log_registration_key_v1(v_queue, p_group));
+        PERFORM pg_advisory_xact_lock(queen.log_seeding_key_v1(v_queue, p_group));
     END IF;
     RETURN v_queue;
 END
@@ -307,9 +312,9 @@ BEGIN
         ORDER BY q.id
         FOR KEY SHARE
     ) AS l;
-    FOREACH v_queue IN ARRAY v_queues LOOP
-        PERFORM queen.log_group_hold_v1(p_group, v_queue, p_tenant);
-    END LOOP;
+    -- One lock for any number of queues. The second call notes it, so that the steps take none.
+    PERFORM pg_advisory_xact_lock(queen.log_group_key_v1(p_tenant, p_group));
+    PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
     PERFORM 1
     FROM queen.queues AS q
     JOIN queen.log_partitions AS p ON p.queue_id = q.id
