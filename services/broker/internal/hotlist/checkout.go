@@ -40,7 +40,7 @@ const (
 	Leased
 	// Locked: another transaction held the row.
 	Locked
-	// Delayed: delayedProcessing hides the next message until Verdict.Until.
+	// Delayed: delayedProcessing or windowBuffer hides the next message until Verdict.Until.
 	Delayed
 )
 
@@ -358,6 +358,7 @@ func (s *sub) apply(i int32, t *taken, v *Verdict, vc verdictContext) {
 	case Leased:
 		s.kept(i, t, vc, min(max(vc.until, 0)+Grace, LeaseParkMax), leased)
 	case Locked:
+		s.ring.locked.Store(vc.now + int64(LockPark+LockJitter))
 		s.kept(i, t, vc, LockPark+rand.N(LockJitter), leased)
 	case Delayed:
 		// The delay may have been changed since, and nobody may tell of a cursor that goes back.
@@ -413,6 +414,7 @@ func (s *sub) nothing(i int32, t *taken, vc verdictContext) {
 	if seen := s.times(i, vc.o); seen != nil {
 		if left := vc.o.clear(seen.last) - vc.now; left > 0 {
 			s.back(i, t, vc.o)
+			seen.first = 0 // the next message opens a window of its own
 			s.park(i, vc.now+int64(within(time.Duration(left), revisitMin, LeaseParkMax)), 0)
 			return
 		}

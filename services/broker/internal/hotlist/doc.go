@@ -83,6 +83,7 @@
 //
 // # Windows
 //
+// A window runs from the oldest unconsumed message of a lane, here as in SQL.
 // SQL applies delayedProcessing always, and windowBuffer unless it is told that
 // the ring has (SkipWindow). A check-out says so only when every lane in it has
 // waited out its window here or has reached the threshold; lanes of the two kinds

@@ -178,6 +178,26 @@ func (l *List) Age(tenant uuid.UUID, queue, group string) (oldestReady time.Dura
 	return r.age(l.now()), ready
 }
 
+// Contended says whether a pop of the group that got nothing may get something in a moment:
+// partitions are ready, are checked out by pops that may not take them all, or were found
+// locked by another transaction.
+func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
+	if l == nil {
+		return false
+	}
+	q := l.queue(tenant, queue)
+	if q == nil {
+		return false
+	}
+	r := q.find(group)
+	if r == nil {
+		return true // dropped since the pop looked
+	}
+	now := l.now()
+	n := r.counts()
+	return n[ready]+n[inflight] > 0 || now <= r.locked.Load()
+}
+
 // News counts the messages that were announced to a group, from some time on; ok
 // says whether it has a ring. Two counts tell how many came between them, also
 // those that somebody has taken.

@@ -21,6 +21,7 @@ type ring struct {
 	asked   atomic.Int64  // last check-out
 	rival   atomic.Int64  // when another broker was last heard to claim
 	hungry  atomic.Int64  // last check-out that found nothing
+	locked  atomic.Int64  // until when a partition whose row was locked may be on the wheel
 	watched atomic.Int64  // last look of the watch
 	moved   atomic.Int64  // the last move of cursors that it has seen, in microseconds of the database
 	unnamed atomic.Bool   // a doubted lane has lost its number
