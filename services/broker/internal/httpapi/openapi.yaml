@@ -893,8 +893,8 @@ paths:
           schema: {type: string, maxLength: 255}
         - name: status
           in: query
-          description: Only those of which this has become.
-          schema: {type: string, enum: ["", pending, processing, completed, dead_letter]}
+          description: Only messages with this status. `failed` is another name for `dead_letter`.
+          schema: {type: string, enum: ["", pending, processing, completed, dead_letter, failed]}
         - name: from
           in: query
           description: Only what was created then or later; an hour ago when absent.
@@ -1600,6 +1600,14 @@ paths:
         description: The key; at most 512 bytes.
         x-queen-rest-of-path: true
         schema: {type: string}
+      - name: If-Match
+        in: header
+        description: '`*`, or versions in quotes of which the key must have one; otherwise 412.'
+        schema: {type: string, examples: ['"17"']}
+      - name: If-None-Match
+        in: header
+        description: '`*`, or versions in quotes of which the key must have none; otherwise 412, and 304 for a read.'
+        schema: {type: string, examples: ['*']}
     get:
       operationId: getKey
       summary: Read a key
@@ -1616,10 +1624,11 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/KeyResult'}
+        "304": {description: The key has a version that `If-None-Match` names.}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
+        "412": {$ref: '#/components/responses/KeyConditionFailed'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
-        "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
@@ -1642,6 +1651,7 @@ paths:
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
+        "412": {$ref: '#/components/responses/KeyConditionFailed'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
@@ -1663,6 +1673,7 @@ paths:
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
+        "412": {$ref: '#/components/responses/KeyConditionFailed'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
@@ -1879,7 +1890,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Switches'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
     post:
       operationId: setSwitches
       summary: Switch keys or timers on or off
@@ -1909,7 +1919,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
+        "503": {$ref: '#/components/responses/SwitchNotStored'}
 
   /api/v1/system/maintenance:
     get:
@@ -1925,7 +1935,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Maintenance'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
     post:
       operationId: setMaintenance
       summary: Hold pushes back or let them pass
@@ -1951,7 +1960,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
+        "503": {$ref: '#/components/responses/SwitchNotStored'}
 
   /api/v1/system/maintenance/pop:
     get:
@@ -1966,7 +1975,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/PopMaintenance'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
     post:
       operationId: setPopMaintenance
       summary: Hold pops back or let them pass
@@ -1992,7 +2000,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
+        "503": {$ref: '#/components/responses/SwitchNotStored'}
 
   /api/v1/system/shared-state:
     get:
@@ -2008,7 +2016,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/SharedState'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /api/v1/status/buffers:
     get:
@@ -2024,7 +2031,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Buffers'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /auth/me:
     get:
@@ -2040,7 +2046,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Identity'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /auth/login:
     get:
@@ -2055,7 +2060,6 @@ paths:
             text/html:
               schema: {type: string}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /auth/logout:
     post:
@@ -2074,7 +2078,6 @@ paths:
                 properties:
                   success: {const: true}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /internal/api/notify:
     post:
@@ -2109,7 +2112,6 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /internal/api/shared-state/stats:
     get:
@@ -2120,7 +2122,6 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/MeshStats'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /internal/api/inter-instance/stats:
     get:
@@ -2131,7 +2132,6 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/MeshStats'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /health:
     get:
@@ -2183,7 +2183,6 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Counters'}
         "500": {$ref: '#/components/responses/Failure'}
-        "503": {$ref: '#/components/responses/Unavailable'}
 
   /metrics/prometheus:
     get:
@@ -2473,6 +2472,26 @@ components:
             anyOf:
               - {$ref: '#/components/schemas/TransactionRefused'}
               - {$ref: '#/components/schemas/Error'}
+    KeyConditionFailed:
+      description: '`If-Match` or `If-None-Match` does not hold. The code is `kv_precondition_failed`, and nothing was written.'
+      headers:
+        ETag:
+          description: The version in quotes, when the key exists.
+          schema: {type: string, pattern: '^"[0-9]+"$'}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Refusal'}
+    SwitchNotStored:
+      description: The change could not be stored in the database, and holds on this broker only.
+      headers:
+        Retry-After: {$ref: '#/components/headers/RetryAfter'}
+      content:
+        application/json:
+          schema:
+            anyOf:
+              - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/SwitchesSet'}]
+              - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/MaintenanceSet'}]
+              - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/PopMaintenance'}]
     KeyWritten:
       description: The result, or that it was required and not applied.
       content:
@@ -2562,6 +2581,7 @@ components:
           description: The code.
           enum:
             - kv_bad_request
+            - kv_precondition_failed
             - kv_quota_exceeded
             - kv_disabled
             - kv_unavailable
@@ -2689,7 +2709,7 @@ components:
         acknowledgments: {type: array, items: {$ref: '#/components/schemas/AckItem'}}
     AckResult:
       type: object
-      required: [index, transactionId, success, error, leaseReleased, dlq]
+      required: [index, transactionId, success, error, leaseReleased, dlq, noop]
       properties:
         index: {type: integer, minimum: 0, description: Position in the request.}
         transactionId: {type: string}
@@ -3168,9 +3188,25 @@ components:
               allOf:
                 - {$ref: '#/components/schemas/MessageFigures'}
                 - type: object
-                  required: [retainedBytes]
+                  required: [retainedBytes, requests, batchEfficiency]
                   properties:
                     retainedBytes: {type: integer, minimum: 0}
+                    requests:
+                      type: object
+                      description: Requests since the installation exists.
+                      required: [push, pop, ack]
+                      properties:
+                        push: {type: integer, minimum: 0}
+                        pop: {type: integer, minimum: 0}
+                        ack: {type: integer, minimum: 0}
+                    batchEfficiency:
+                      type: object
+                      description: Messages per request; 0 before the first.
+                      required: [push, pop, ack]
+                      properties:
+                        push: {type: number, minimum: 0}
+                        pop: {type: number, minimum: 0}
+                        ack: {type: number, minimum: 0}
             leases:
               type: object
               required: [active, messages]
@@ -3179,10 +3215,23 @@ components:
                 messages: {type: integer, minimum: 0}
             deadLetterQueue:
               type: object
-              required: [total, queues]
+              required: [total, queues, totalMessages, currentMessages, affectedPartitions, topErrors, sampled]
               properties:
                 total: {type: integer, minimum: 0}
                 queues: {type: integer, minimum: 0}
+                totalMessages: {type: integer, minimum: 0, description: Dead-lettered since the installation exists.}
+                currentMessages: {type: integer, minimum: 0, description: Stored now.}
+                affectedPartitions: {type: integer, minimum: 0}
+                topErrors:
+                  type: array
+                  maxItems: 5
+                  items:
+                    type: object
+                    required: [error, count]
+                    properties:
+                      error: {type: string}
+                      count: {type: integer, minimum: 1}
+                sampled: {type: boolean, description: '`topErrors` counts only the newest 10,000 dead letters, or 8 MiB of their errors.'}
             workers: {type: array, description: Of the last two minutes., items: {$ref: '#/components/schemas/Worker'}}
             errors:
               type: object
@@ -3232,8 +3281,15 @@ components:
       allOf:
         - {$ref: '#/components/schemas/WorkerPoint'}
         - type: object
-          required: [cpuUserUs, cpuSystemUs, rssBytes, poolSize, poolIdle, poolActive]
+          required: [cpuUserUs, cpuSystemUs, rssBytes, poolSize, poolIdle, poolActive, ingested, processed, ingestedPerSecond, processedPerSecond, dbPoolSize, dbPoolIdle, dbPoolActive]
           properties:
+            ingested: {type: integer, minimum: 0, description: The same as `pushMessages`.}
+            processed: {type: integer, minimum: 0, description: The same as `ackMessages`.}
+            ingestedPerSecond: {type: number, minimum: 0}
+            processedPerSecond: {type: number, minimum: 0}
+            dbPoolSize: {type: [number, "null"], minimum: 0, description: The same as `poolSize`.}
+            dbPoolIdle: {type: [number, "null"], minimum: 0, description: The same as `poolIdle`.}
+            dbPoolActive: {type: [number, "null"], minimum: 0, description: The same as `poolActive`.}
             cpuUserUs: {type: [number, "null"], description: Hundredths of a percent.}
             cpuSystemUs: {type: [number, "null"], description: Hundredths of a percent.}
             rssBytes: {type: [number, "null"], minimum: 0}
