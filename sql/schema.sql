@@ -8,13 +8,11 @@
 --
 -- PostgreSQL 15 or newer: cgm_identity_uk uses NULLS NOT DISTINCT.
 
--- IF NOT EXISTS would need CREATE on the database even where the schema exists. USAGE
--- opens no table: every function runs with the rights of its caller.
+-- IF NOT EXISTS would need CREATE on the database even where the schema exists.
 DO $$
 BEGIN
     IF to_regnamespace('queen') IS NULL THEN
         CREATE SCHEMA queen;
-        GRANT USAGE ON SCHEMA queen TO PUBLIC;
     END IF;
 END
 $$;
@@ -191,3 +189,6 @@ CREATE TABLE IF NOT EXISTS queen.system_state (
     value      JSONB NOT NULL,
     updated_at TIMESTAMPTZ NOT NULL DEFAULT now()
 );
+
+-- This opens no table: every function runs with the rights of its caller.
+GRANT USAGE ON SCHEMA queen TO PUBLIC;

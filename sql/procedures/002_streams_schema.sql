@@ -1,14 +1,14 @@
 -- Tables of the streaming surface: registered queries and their keyed state.
 -- The procedures that use them come in 007 to 009.
 --
--- Locks: creation only. Re-applying is safe: create-only statements.
+-- Locks: creation only. Re-applying is safe: create-only statements and
+-- a grant that already holds.
 
 -- As for the schema queen: a role that was given the schema needs no right on the database.
 DO $$
 BEGIN
     IF to_regnamespace('queen_streams') IS NULL THEN
         CREATE SCHEMA queen_streams;
-        GRANT USAGE ON SCHEMA queen_streams TO PUBLIC;
     END IF;
 END
 $$;
@@ -37,3 +37,5 @@ CREATE TABLE IF NOT EXISTS queen_streams.state (
 );
 
 CREATE INDEX IF NOT EXISTS idx_streams_state_partition ON queen_streams.state (partition_id);
+
+GRANT USAGE ON SCHEMA queen_streams TO PUBLIC;
