@@ -316,6 +316,16 @@ groups:
             At the limit new pods cannot start. Pools together (DB_POOL_SIZE and QUEEN_KV_POOL_SIZE of each broker, the
             pools of maintainers and sweepers) must fit, rolling updates counted twice. Lower the pools, raise
             max_connections, or put PgBouncer in session mode before it.
+      - alert: QueenCommitsNotDurable
+        expr: max by (setting) (queen_db_durability_off) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "PostgreSQL runs with {{ $labels.setting }} off: a crash can lose confirmed messages."
+          runbook: |
+            1. `SELECT name, setting, source FROM pg_settings WHERE name IN ('fsync', 'synchronous_commit')`, as the role
+               of the services, says where it was set: for the server, the database or the role.
+            2. Set it to on there. A change for a database or a role reaches new sessions only: restart the services.
       - alert: QueenFreezeAge
         expr: max(queen_postgres_freeze_age) > 1e9
         for: 1h

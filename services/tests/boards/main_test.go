@@ -62,6 +62,11 @@ const slowCommits = `sum(queen_commit_duration_seconds_count) > sum(queen_commit
 func (i *installation) requireSilent(t *testing.T, name string) {
 	t.Helper()
 	told := i.ask(i.alerts[name])
+	if name == "QueenCommitsNotDurable" {
+		// The server of the tests runs without fsync, unless it is somebody else's.
+		require.Equal(t, harness.Value[bool](t, i.DB, `SELECT current_setting('fsync') = 'off'`), len(told) > 0, name)
+		return
+	}
 	if name != "QueenCommitSlow" || len(i.ask(slowCommits)) == 0 {
 		require.Empty(t, told, name)
 	}
