@@ -89,14 +89,10 @@ func (s *suite) startServer(ctx context.Context, name string, connections int) (
 	return server, nil
 }
 
-// create makes a database, a copy of another one or an empty one.
-func (p *postgres) create(ctx context.Context, template string) (*Database, error) {
+// create makes a database; options are those of CREATE DATABASE.
+func (p *postgres) create(ctx context.Context, options string) (*Database, error) {
 	name := "queen_e2e_" + strconv.Itoa(os.Getpid()) + "_" + strconv.FormatInt(p.number.Add(1), 10)
-	statement := "CREATE DATABASE " + pgx.Identifier{name}.Sanitize()
-	if template != "" {
-		statement += " TEMPLATE " + pgx.Identifier{template}.Sanitize()
-	}
-	if _, err := p.admin.Exec(ctx, statement); err != nil {
+	if _, err := p.admin.Exec(ctx, "CREATE DATABASE "+pgx.Identifier{name}.Sanitize()+" "+options); err != nil {
 		return nil, fmt.Errorf("create a database: %w", err)
 	}
 	return openDatabase(ctx, p.url, name)

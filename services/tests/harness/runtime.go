@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/freeport"
 )
 
 // variableOwner lets services run as the owner of the schema, as an installation does
@@ -113,5 +115,45 @@ func (s *suite) createReady(ctx context.Context, pg *postgres, owner bool) (*Dat
 	if err != nil {
 		return nil, err
 	}
-	return pg.create(ctx, template)
+	return pg.create(ctx, "TEMPLATE "+pgx.Identifier{template}.Sanitize())
+}
+
+// NewBareDatabase makes a database without the schema, to which services connect as a
+// superuser, and in which brokers apply it. options are those of CREATE DATABASE.
+func NewBareDatabase(t testing.TB, options string) *Database {
+	t.Helper()
+	db := newDatabase(t, func(ctx context.Context, pg *postgres) (*Database, error) { return pg.create(ctx, options) })
+	db.asOwner()
+	return db
+}
+
+// AsSchemaOwner has services connect as a role that may connect, owns the two empty
+// schemas, and has no other right.
+func (d *Database) AsSchemaOwner(t testing.TB) {
+	t.Helper()
+	name := d.Name + "_owner"
+	d.Exec(t, fmt.Sprintf(`CREATE ROLE %[1]s LOGIN PASSWORD '%[2]s';
+		REVOKE ALL ON DATABASE %[3]s FROM PUBLIC; REVOKE ALL ON SCHEMA public FROM PUBLIC; GRANT CONNECT ON DATABASE %[3]s TO %[1]s;
+		CREATE SCHEMA queen AUTHORIZATION %[1]s; CREATE SCHEMA queen_streams AUTHORIZATION %[1]s`, name, runtimePassword, d.Name))
+	t.Cleanup(func() {
+		_, err := d.Pool.Exec(context.Background(), "DROP OWNED BY "+name+"; DROP ROLE "+name)
+		require.NoError(t, err)
+	})
+	d.ownerEnv = slices.Concat(d.ownerEnv, []string{"PG_USER=" + name, "PG_PASSWORD=" + runtimePassword})
+	d.asOwner()
+}
+
+// StartOn runs one broker on a database until the test ends.
+func StartOn(t testing.TB, db *Database, env ...string) *Broker {
+	t.Helper()
+	return (&Broker{DB: db}).Sibling(t, env...)
+}
+
+// RunBroker runs the broker's binary on a database with the given arguments to its end.
+func RunBroker(t testing.TB, db *Database, env []string, args ...string) Ended {
+	t.Helper()
+	path, err := current.broker()
+	require.NoError(t, err)
+	listen := []string{"PORT=" + strconv.Itoa(freeport.For(t)), "QUEEN_BIND_ADDR=127.0.0.1", "QUEEN_OPS_ADDR="}
+	return execute(t, path, slices.Concat(cleanEnvironment(), db.brokerEnv(), listen, env), args...)
 }
