@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"math"
 
@@ -19,55 +18,31 @@ type AckRow struct {
 	End         int64 // inclusive end of the leased batch
 	Count       int
 	// Hashes stand in for End where the caller does not know it: those of the
-	// messages, in order, no two equal. The row is refused unless they are its batch.
+	// messages, in order. The row is refused unless they are its batch, and also if End
+	// is above 0 and is not where that batch ends.
 	Hashes [][16]byte
 }
 
 // ackVerdict is the JSON of the ack procedures.
 type ackVerdict struct {
-	OK         bool     `json:"ok"`
-	Error      string   `json:"error"`
-	Acked      int64    `json:"acked"`
-	Off        int64    `json:"off"`
-	Released   bool     `json:"released"`
-	Dropped    bool     `json:"dropped"`
-	DLQ        bool     `json:"dlq"`
-	Worker     string   `json:"worker"`
-	Noop       []string `json:"noopHashes"`
-	Stale      []string `json:"staleHashes"`
-	Unresolved []string `json:"unresolvedHashes"`
+	OK       bool        `json:"ok"`
+	Error    string      `json:"error"`
+	Acked    int64       `json:"acked"`
+	Off      int64       `json:"off"`
+	Released bool        `json:"released"`
+	Dropped  bool        `json:"dropped"`
+	DLQ      bool        `json:"dlq"`
+	Worker   string      `json:"worker"`
+	Effects  AckEffects  `json:"effects"`
+	Purged   OffsetRange `json:"purged"`
 }
 
-// outcome turns the lists of hashes back into positions. One hash may have been
-// submitted with several statuses, and be listed for some of them only.
-func (v ackVerdict) outcome(hashes [][16]byte, statuses []AckStatus) AckOutcome {
-	completed := func(i int) bool { return statuses == nil || statuses[i] == AckCompleted || statuses[i] == "" }
+func (v ackVerdict) outcome() AckOutcome {
 	return AckOutcome{
 		OK: v.OK, Error: v.Error, Acked: v.Acked, Offset: v.Off, Released: v.Released, Dropped: v.Dropped,
 		DLQ: v.DLQ, Worker: v.Worker,
-		Noop:       positions(v.Noop, hashes, completed),
-		Stale:      positions(v.Stale, hashes, func(i int) bool { return !completed(i) }),
-		Unresolved: positions(v.Unresolved, hashes, func(int) bool { return true }),
+		Noop: v.Effects.positions(EffectNoop), Stale: v.Effects.positions(EffectStale), Unresolved: v.Effects.positions(EffectUnresolved),
 	}
-}
-
-// positions finds each listed hash among the submitted ones that can be meant.
-// Both are in input order and a list may name one hash several times, so one pass
-// suffices.
-func positions(list []string, hashes [][16]byte, meant func(i int) bool) []int {
-	if len(list) == 0 {
-		return nil
-	}
-	found := make([]int, 0, len(list))
-	for i := range hashes {
-		if len(found) == len(list) {
-			break
-		}
-		if meant(i) && hex.EncodeToString(hashes[i][:]) == list[len(found)] {
-			found = append(found, i)
-		}
-	}
-	return found
 }
 
 func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackVerdict, error) {
@@ -82,23 +57,12 @@ func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackVer
 	return v, nil
 }
 
-// AckByHash resolves transaction ids by their hashes and moves the cursor of one
-// (partition, group) by the full contract (log_ack_by_hash_v1). worker "" skips
-// the lease check. statuses has the length of hashes; nil stands for all
-// completed. Where all are, and no two hashes are equal, it goes by
-// log_ack_completed_v1, which is quick about a whole batch.
+// AckByHash is AckItems for items without offsets and a caller that reads no segments.
+// worker "" skips the lease check. statuses has the length of hashes; nil stands for all
+// completed.
 func (s *Store) AckByHash(ctx context.Context, pid uuid.UUID, group, worker string, hashes [][16]byte, statuses []AckStatus) (AckOutcome, error) {
-	var v ackVerdict
-	var err error
-	if allCompleted(statuses, len(hashes)) && Distinct(hashes) {
-		v, err = s.ack(ctx, "ack", `SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, group, worker, joined(hashes))
-	} else {
-		v, err = s.ack(ctx, "ack", `SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, $5)`, pid, group, worker, split(hashes), texts(statuses))
-	}
-	if err != nil {
-		return AckOutcome{}, err
-	}
-	return v.outcome(hashes, statuses), nil
+	report, err := s.AckItems(ctx, AckItems{CursorKey: CursorKey{pid, group}, Worker: worker, Hashes: hashes, Statuses: statuses})
+	return report.AckOutcome, err
 }
 
 // allCompleted says so of n messages. No statuses stand for that, too many or too
@@ -170,7 +134,7 @@ func (s *Store) Ack(ctx context.Context, tenant uuid.UUID, queue, partition, gro
 // released is the outcome of a positional ack, which ends the lease when it is
 // accepted.
 func released(v ackVerdict) AckOutcome {
-	out := v.outcome(nil, nil)
+	out := v.outcome()
 	out.Released = v.OK
 	return out
 }

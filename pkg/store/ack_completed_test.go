@@ -111,8 +111,7 @@ func TestAckOfWhatIsLeftOfABatchCompletesIt(t *testing.T) {
 	})
 }
 
-// Repeated ids say not which of them is meant: they go by the other form.
-func TestAckOfRepeatedIDsGoesByHash(t *testing.T) {
+func TestAWholeBatchMayRepeatAnID(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(`INSERT INTO queen.queues (name, dedup_window_seconds) VALUES ('q', 0)`)
@@ -120,7 +119,7 @@ func TestAckOfRepeatedIDsGoesByHash(t *testing.T) {
 	b.leased(pid, group, "w", -1, 2)
 	got, err := b.store.AckByHash(t.Context(), pid, group, "w", hashes(1, 2, 2), nil)
 	require.NoError(t, err)
-	require.Equal(t, store.AckOutcome{OK: true, Acked: 2, Offset: 1}, got, "the first copy, as ever")
+	require.Equal(t, store.AckOutcome{OK: true, Acked: 3, Offset: 2, Released: true}, got)
 }
 
 func TestAckOfABatchThatLostItsHashes(t *testing.T) {

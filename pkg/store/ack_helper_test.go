@@ -37,7 +37,7 @@ func (b *bench) cursorAt(pid uuid.UUID, group string, committed int64) {
 }
 
 // leased creates a cursor whose batch (committed, end] worker holds for a minute,
-// on its second attempt, one retry spent, ten messages consumed so far.
+// on its second attempt, one retry spent by its first message, ten messages consumed so far.
 func (b *bench) leased(pid uuid.UUID, group, worker string, committed, end int64) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, worker_id, lease_acquired_at,

@@ -24,7 +24,7 @@ func TestPositionalAck(t *testing.T) {
 	}{
 		"the end of the batch":             {4, true, 4, store.AckOutcome{OK: true, Acked: 4, Released: true}, finished(4, 14)},
 		"beyond it is clamped":             {math.MaxInt64, true, 3, store.AckOutcome{OK: true, Acked: 3, Released: true}, finished(4, 13)},
-		"below it keeps the retry state":   {2, true, 2, store.AckOutcome{OK: true, Acked: 2, Released: true}, free(2, 12, 1)},
+		"below it keeps the attempts":      {2, true, 2, store.AckOutcome{OK: true, Acked: 2, Released: true}, free(2, 12, 0)},
 		"below the cursor moves nothing":   {-1, true, 0, store.AckOutcome{OK: true, Released: true}, free(0, 10, 1)},
 		"a negative count counts nothing":  {4, true, -5, store.AckOutcome{OK: true, Released: true}, finished(4, 10)},
 		"not ok only gives the lease back": {4, false, 4, store.AckOutcome{OK: true, Released: true}, free(0, 10, 1)},
@@ -107,7 +107,7 @@ func TestAckMultiAnswersInInputOrder(t *testing.T) {
 		{OK: true, Acked: 2, Released: true},
 	}, got)
 	require.Equal(t, finished(4, 14), b.state(p, "b"))
-	require.Equal(t, free(2, 12, 1), b.state(p, "a"))
+	require.Equal(t, free(2, 12, 0), b.state(p, "a"))
 	require.Equal(t, finished(1, 12), b.state(r, "a"))
 
 	got, err = b.store.AckMulti(t.Context(), nil)

@@ -144,7 +144,7 @@ func TestTheFirstGoodRowOfACursorIsTaken(t *testing.T) {
 	require.Equal(t, []store.AckOutcome{
 		{Error: "invalid or expired lease"}, {OK: true, Acked: 2, Released: true}, {Error: "invalid or expired lease"}, {Error: "no leased batch"},
 	}, got)
-	require.Equal(t, free(3, 12, 1), b.state(pid, "g"))
+	require.Equal(t, free(3, 12, 0), b.state(pid, "g"))
 }
 
 func TestCursor(t *testing.T) {

@@ -15,7 +15,7 @@ func TestDeadLetterIsFiledAndSteppedOver(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.lane()
-	b.leased(pid, group, "w", 0, 4)
+	b.leased(pid, group, "w", 1, 4)
 	letter := store.DeadLetter{
 		PartitionID: pid, Group: group, Worker: "w", Offset: 2, MessageID: uuid.New(), TransactionID: "tx",
 		Payload: []byte(`{"a": [1, "x"]}`), Error: "no \x00such\xff account",

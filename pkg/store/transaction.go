@@ -115,6 +115,7 @@ type txAckJSON struct {
 	Worker      string       `json:"worker,omitempty"`
 	Workers     []string     `json:"workers,omitempty"`
 	Acks        []txHashJSON `json:"acks,omitzero"`
+	Old         *OldIDs      `json:"old,omitempty"`
 	Upto        *int64       `json:"uptoOff,omitempty"`
 	Count       int          `json:"count,omitempty"`
 	Whole       bool         `json:"whole,omitempty"`
@@ -123,6 +124,7 @@ type txAckJSON struct {
 type txHashJSON struct {
 	Hash   string    `json:"h"`
 	Status AckStatus `json:"status"`
+	Offset *int64    `json:"offset,omitempty"`
 }
 
 func (t Transaction) encode() ([]byte, error) {
@@ -143,6 +145,10 @@ func (t Transaction) encode() ([]byte, error) {
 		if len(a.Statuses) != len(a.Hashes) {
 			return nil, &TxRefused{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d statuses; %s",
 				i, len(a.Hashes), len(a.Statuses), rolledBack)}
+		}
+		if a.Offsets != nil && len(a.Offsets) != len(a.Hashes) {
+			return nil, &TxRefused{Reason: TxReasonMisaligned, Text: fmt.Sprintf("ack %d has %d hashes and %d offsets; %s",
+				i, len(a.Hashes), len(a.Offsets), rolledBack)}
 		}
 		acks[i] = a.encode()
 	}
@@ -168,9 +174,12 @@ func (a *TxAck) encode() txAckJSON {
 		out.Upto, out.Count, out.Whole = &a.End, len(a.Hashes), true
 		return out
 	}
-	out.Acks = make([]txHashJSON, len(a.Hashes))
+	out.Acks, out.Old = make([]txHashJSON, len(a.Hashes)), a.Old
 	for k := range a.Hashes {
-		out.Acks[k] = txHashJSON{hex.EncodeToString(a.Hashes[k][:]), a.Statuses[k]}
+		out.Acks[k] = txHashJSON{Hash: hex.EncodeToString(a.Hashes[k][:]), Status: a.Statuses[k]}
+		if a.Offsets != nil {
+			out.Acks[k].Offset = &a.Offsets[k]
+		}
 	}
 	return out
 }
@@ -208,11 +217,15 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 			ackVerdict
 			Index int `json:"index"`
 		} `json:"acks"`
-		KV     RawJSON `json:"kv"`
-		Timers RawJSON `json:"timers"`
+		KV     RawJSON       `json:"kv"`
+		Timers RawJSON       `json:"timers"`
+		Purged []OffsetRange `json:"purged"`
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
 		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", errAnswer, err)
+	}
+	if answer.Purged != nil && len(answer.Purged) == len(t.Acks) {
+		return TransactionResult{Purged: answer.Purged}, nil
 	}
 	if len(answer.Pushes) != len(t.Pushes) || len(answer.Acks) != len(t.Acks) {
 		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d verdicts for %d pushes and %d acks", errAnswer,
@@ -234,9 +247,14 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 		if a.Index < 0 || a.Index >= len(t.Acks) {
 			return TransactionResult{}, fmt.Errorf("transaction: %w: verdict for ack %d of %d", errAnswer, a.Index, len(t.Acks))
 		}
-		ack := &t.Acks[a.Index]
-		result.Acks[a.Index] = a.outcome(ack.Hashes, ack.Statuses)
-		if ack.Whole {
+		result.Acks[a.Index] = a.outcome()
+		if a.Effects != nil {
+			if result.Effects == nil {
+				result.Effects = make(map[int]AckEffects)
+			}
+			result.Effects[a.Index] = a.Effects
+		}
+		if t.Acks[a.Index].Whole {
 			result.Acks[a.Index].Released = true // or the transaction would have been refused
 		}
 	}

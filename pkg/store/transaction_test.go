@@ -87,7 +87,7 @@ func TestTransactionPushesAndAcks(t *testing.T) {
 		{OK: true, Acked: 4, Offset: 4, Released: true},
 	}, out.Acks, "in the order of the request")
 	require.Equal(t, finished(1, 12), b.state(r, "a"))
-	require.Equal(t, held(3, 13, 1).Committed, b.state(p, "b").Committed)
+	require.Equal(t, held(3, 13, 0).Committed, b.state(p, "b").Committed)
 	require.Equal(t, finished(4, 14), b.state(p, "a"))
 
 	var bases []int64
@@ -131,9 +131,9 @@ func TestTransactionSignalsKeepTheirMeaning(t *testing.T) {
 		{OK: true, Acked: 1, Offset: 1, Released: true, Stale: []int{0}},
 		{OK: true, Acked: 1, Offset: 2, DLQ: true, Worker: "w", Stale: []int{0}},
 	}, out.Acks, "a message below the cursor is no failure")
-	require.Equal(t, free(1, 11, 1), b.state(pid, "retry"))
-	require.Equal(t, free(1, 11, 2), b.state(pid, "failed"))
-	require.Equal(t, held(1, 11, 1), b.state(pid, "dlq"))
+	require.Equal(t, free(1, 11, 0), b.state(pid, "retry"))
+	require.Equal(t, free(1, 11, 1), b.state(pid, "failed"))
+	require.Equal(t, held(1, 11, 0), b.state(pid, "dlq"))
 	filed, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: "dlq", Worker: out.Acks[2].Worker, Offset: out.Acks[2].Offset, Payload: []byte(`1`)})
 	require.NoError(t, err)
 	require.True(t, filed.OK)
@@ -353,7 +353,7 @@ func TestTransactionWireForms(t *testing.T) {
 		"positional, not ok":              {ack(`"worker":"w","uptoOff":4,"ok":false,"count":4`), "", free(0, 10, 1)},
 		"positional, another lease":       {ack(`"worker":"x","uptoOff":4`), "QTXN ack failed: invalid or expired lease; transaction rolled back", held(0, 10, 1)},
 		"positional, listed holder":       {ack(`"workers":["w"],"uptoOff":4,"count":4`), "", finished(4, 14)},
-		"hashes of the older form":        {ack(`"acks":[{"h":"` + hex.EncodeToString(hash(1)) + `"},{"h":"` + hex.EncodeToString(hash(2)) + `","ok":false}]`), "", free(1, 11, 2)},
+		"hashes of the older form":        {ack(`"acks":[{"h":"` + hex.EncodeToString(hash(1)) + `"},{"h":"` + hex.EncodeToString(hash(2)) + `","ok":false}]`), "", free(1, 11, 1)},
 		"no hashes":                       {ack(`"worker":"w","acks":[]`), "", held(0, 10, 1)},
 		"an empty list of workers":        {ack(`"workers":[],"acks":[]`), "", held(0, 10, 1)},
 		"a rider that is null":            {`{"kv":null,"timers":null,"acks":null,"pushes":null}`, "", held(0, 10, 1)},

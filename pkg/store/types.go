@@ -271,6 +271,9 @@ type TxAck struct {
 	Workers  []string
 	Hashes   [][16]byte
 	Statuses []AckStatus
+	// Offsets and Old are as in AckItems.
+	Offsets []int64
+	Old     *OldIDs
 	// Whole says that the hashes, all completed, are exactly the leased batch that
 	// ends at End: the cursor is moved there without a search for them.
 	Whole bool
@@ -296,6 +299,11 @@ type TransactionResult struct {
 	Acks   []AckOutcome
 	KV     RawJSON // an array, or nothing without such a rider
 	Timers TimersApplied
+	// Effects are those of the acks, by position. An ack that was applied in full has none.
+	Effects map[int]AckEffects
+	// Purged, unless it is nil, says that nothing was done: the caller has to read the ids
+	// of these offsets and submit again. It is aligned with the acks; some ranges are empty.
+	Purged []OffsetRange
 }
 
 // QueueSettings is the part of a queue's configuration that the broker acts on.

@@ -133,6 +133,8 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     attempt_count     INTEGER NOT NULL DEFAULT 0,
     total_consumed    BIGINT NOT NULL DEFAULT 0,
     created_at        TIMESTAMPTZ NOT NULL DEFAULT now(),
+    -- Retries spent, by offset. Read it through log_retry_counts_v1.
+    retry_counts      JSONB,
     PRIMARY KEY (partition_id, consumer_group)
 ) WITH (
     fillfactor = 50,
@@ -141,6 +143,19 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     autovacuum_vacuum_cost_delay = 0,
     vacuum_truncate = off
 );
+
+-- Generation 6 adds retry_counts. Only the catalogue changes, and it is asked first
+-- because ALTER takes ACCESS EXCLUSIVE even when it has nothing to add.
+DO $$
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM pg_catalog.pg_attribute
+        WHERE attrelid = 'queen.log_consumers'::regclass AND attname = 'retry_counts'
+    ) THEN
+        ALTER TABLE queen.log_consumers ADD COLUMN IF NOT EXISTS retry_counts JSONB;
+    END IF;
+END
+$$;
 
 -- Slices a blob at a 16-byte stride into (idx from 0, hash); trailing partial
 -- bytes are ignored. A single SELECT, so the planner inlines it.

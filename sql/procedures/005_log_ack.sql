@@ -8,7 +8,7 @@
 -- The transaction takes, in order: rows of queen.kv, rows of
 -- queen.log_timers (024 and 025 say in which order), queue rows and provisioning inserts,
 -- log_partitions rows ascending by id FOR NO KEY UPDATE, then consumers. No lane is
--- searched while a row of it is locked, see log_ack_seek_v1.
+-- searched while a row of it is locked, see log_ack_seek_v2.
 --
 -- Measured on PostgreSQL 15, one message in a transaction of its own: the lease of
 -- log_pop_specific_bin_v1 and its positional ack write 454 bytes of WAL (740 with
@@ -121,7 +121,7 @@ BEGIN
         UPDATE queen.log_consumers AS l
         SET committed = CASE WHEN v_upto IS NULL THEN l.committed ELSE greatest(l.committed, least(v_upto, l.batch_end)) END,
             worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
-            batch_retry_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.batch_retry_count END,
+            batch_retry_count = CASE WHEN v_upto > l.committed THEN 0 ELSE l.batch_retry_count END,
             attempt_offset = CASE WHEN v_upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN v_upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
             total_consumed = l.total_consumed + v_count
@@ -200,8 +200,9 @@ $$;
 -- "busy", so that one held cursor does not hold up the others.
 --
 -- A caller that has not delivered a batch does not know its end, and names its
--- messages in p_hashes: 16 bytes each, no two equal, NULL for the other rows. Unless
--- they are the leased batch, whole and in order, the row is refused.
+-- messages in p_hashes: 16 bytes each, NULL for the other rows. Unless they are the
+-- leased batch, whole and in order, the row is refused. An end above 0 in such a row is
+-- the offset that the client gave for the last message, and has to match as well.
 --
 -- Starting a statement is most of what a small call costs, so the one that does the
 -- work is as plain as can be, and reasons are sought only for what it has left. Arrays
@@ -269,6 +270,7 @@ BEGIN
             SELECT c.batch_end FROM queen.log_consumers AS c
             WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND c.worker_id = u.worker
               AND 16 * (c.batch_end - c.committed) = octet_length(u.hashes)
+              AND (u.upto > 0 AND u.upto <> c.batch_end) IS NOT TRUE
               AND u.hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(c.partition_id, c.committed, c.batch_end) AS s)
             OFFSET 0) AS b ON TRUE;
     END IF;
@@ -277,7 +279,7 @@ BEGIN
         UPDATE queen.log_consumers AS l
         SET committed = CASE WHEN u.upto IS NULL THEN l.committed ELSE greatest(l.committed, least(u.upto, l.batch_end)) END,
             worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
-            batch_retry_count = CASE WHEN u.upto >= l.batch_end THEN 0 ELSE l.batch_retry_count END,
+            batch_retry_count = CASE WHEN u.upto > l.committed THEN 0 ELSE l.batch_retry_count END,
             attempt_offset = CASE WHEN u.upto >= l.batch_end THEN NULL ELSE l.attempt_offset END,
             attempt_count = CASE WHEN u.upto >= l.batch_end THEN 0 ELSE l.attempt_count END,
             total_consumed = l.total_consumed + CASE WHEN u.upto IS NULL THEN 0 ELSE greatest(u.n, 0) END
@@ -409,7 +411,7 @@ CREATE OR REPLACE FUNCTION queen.log_ack_match_v1(
     p_hashes BYTEA[]
 )
 RETURNS BIGINT[]
-LANGUAGE plpgsql
+LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 SET enable_nestloop = off
@@ -448,7 +450,7 @@ $$;
 -- ascending, so the first page that has a hash has its lowest offset.
 CREATE OR REPLACE FUNCTION queen.log_ack_resolve_v1(p_pid UUID, p_low BIGINT, p_high BIGINT, p_hashes BYTEA[])
 RETURNS BIGINT[]
-LANGUAGE plpgsql
+LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
@@ -510,7 +512,7 @@ $$;
 -- downwards in the same way: what is acked twice was mostly acked just before.
 CREATE OR REPLACE FUNCTION queen.log_ack_below_v1(p_pid UUID, p_committed BIGINT, p_hashes BYTEA[])
 RETURNS BOOLEAN[]
-LANGUAGE plpgsql
+LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
@@ -543,159 +545,325 @@ BEGIN
 END
 $$;
 
--- Where the hashes of an ack are, without a lock: the cursor and the end of the
--- batch as they are now, and for each hash its lowest offset beyond the cursor and
--- within the batch, -1 when it occurs only at or below the cursor, NULL for
--- neither. An id that is not in the batch is searched through the whole lane
--- (200 to 500 ms for a million frames), too long to keep a cursor locked. For a
--- lease that would be refused nothing is searched; the answer has no cursor then.
-CREATE OR REPLACE FUNCTION queen.log_ack_seek_v1(
+-- Replaces each NULL in p_offs by -1 if its hash occurs at or below the cursor. p_seen
+-- and p_seen_offs are the cursor and the result of an earlier search, or NULL. With them
+-- only the offsets that the cursor has passed since are read, unless it has moved back.
+CREATE OR REPLACE FUNCTION queen.log_ack_settled_v1(
+    p_pid       UUID,
+    p_committed BIGINT,
+    p_hashes    BYTEA[],
+    p_offs      BIGINT[],
+    p_seen      BIGINT,
+    p_seen_offs BIGINT[]
+)
+RETURNS BIGINT[]
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    v_below BOOLEAN[];
+    v_moved BIGINT[];
+BEGIN
+    IF array_position(p_offs, NULL) IS NULL OR p_committed < 0 THEN
+        RETURN p_offs;
+    END IF;
+    IF p_seen IS NULL OR p_committed < p_seen THEN
+        v_below := queen.log_ack_below_v1(p_pid, p_committed, (
+            SELECT array_agg(CASE WHEN u.off IS NULL THEN u.h END ORDER BY u.ord)
+            FROM unnest(p_hashes, p_offs) WITH ORDINALITY AS u (h, off, ord)));
+    ELSE
+        v_moved := queen.log_ack_resolve_v1(p_pid, p_seen + 1, p_committed, p_hashes);
+        SELECT array_agg(u.was BETWEEN -1 AND p_committed OR u.moved IS NOT NULL ORDER BY u.ord) INTO v_below
+        FROM unnest(p_seen_offs, v_moved) WITH ORDINALITY AS u (was, moved, ord);
+    END IF;
+    RETURN (SELECT array_agg(CASE WHEN u.off IS NULL AND u.below THEN -1 ELSE u.off END ORDER BY u.ord)
+            FROM unnest(p_offs, v_below) WITH ORDINALITY AS u (off, below, ord));
+END
+$$;
+
+-- Checks the offsets that the items of an ack carry, with the result codes of
+-- log_ack_locate_v1. An item without one (a negative or NULL element) gets NULL.
+-- p_old_ids are the hashes from offset p_old_first on, and stand in for the sidecar
+-- below p_old_end, which is NULL if the caller has none. An offset down there for which
+-- no id is stored any more cannot be checked, and is believed.
+CREATE OR REPLACE FUNCTION queen.log_ack_check_offsets_v1(
+    p_pid       UUID,
+    p_after     BIGINT,
+    p_batch_end BIGINT,
+    p_hashes    BYTEA[],
+    p_offsets   BIGINT[],
+    p_old_first BIGINT,
+    p_old_end   BIGINT,
+    p_old_ids   BYTEA
+)
+RETURNS BIGINT[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        SELECT array_agg(CASE
+                   WHEN (u.off >= 0) IS NOT TRUE THEN NULL
+                   WHEN u.off > p_batch_end THEN -3
+                   WHEN s.h <> u.h THEN -2
+                   WHEN s.h IS NULL AND (u.off < p_old_end) IS NOT TRUE THEN NULL
+                   WHEN u.off <= p_after THEN -1
+                   ELSE u.off END ORDER BY u.ord)
+        FROM unnest(p_hashes, p_offsets) WITH ORDINALITY AS u (h, off, ord)
+        CROSS JOIN LATERAL (
+            SELECT CASE WHEN u.off >= p_old_first AND u.off < p_old_end
+                THEN NULLIF(substr(p_old_ids, 1 + 16 * (u.off - p_old_first)::INT, 16), '')
+                ELSE (
+                    SELECT CASE WHEN t.end_offset >= u.off THEN substr(t.hashes, 1 + 16 * (u.off - t.base_offset)::INT, 16) END
+                    FROM queen.log_txns AS t
+                    WHERE t.partition_id = p_pid AND t.base_offset <= u.off
+                    ORDER BY t.base_offset DESC
+                    LIMIT 1)
+                END AS h
+            OFFSET 0) AS s
+    );
+END
+$$;
+
+-- Gives the k-th mention of a hash its k-th offset in (p_after, p_high], leaving out the
+-- offsets in p_taken. Further mentions get the last one. A hash that occurs only at or
+-- below p_after gets -1; any other, and a NULL hash, gets NULL. The sidecar is read from
+-- p_low on, and below that p_old_ids, the hashes from offset p_old_first on.
+--
+-- There is no join, so no plan is quadratic: mentions and messages are sorted together,
+-- and each IN is a hashed subplan (IS TRUE keeps the planner from making it a join).
+CREATE OR REPLACE FUNCTION queen.log_ack_assign_v1(
+    p_pid       UUID,
+    p_after     BIGINT,
+    p_low       BIGINT,
+    p_high      BIGINT,
+    p_hashes    BYTEA[],
+    p_taken     BIGINT[],
+    p_old_first BIGINT,
+    p_old_ids   BYTEA
+)
+RETURNS BIGINT[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN (
+        WITH stored AS (
+            SELECT p_old_first + x.idx AS off, x.h
+            FROM queen.log_unnest_hashes(p_old_ids) AS x
+            WHERE p_old_first + x.idx < p_low
+            UNION ALL
+            SELECT s.base_offset + x.idx, x.h
+            FROM (
+                SELECT t.base_offset, t.hashes || ''::BYTEA AS hashes
+                FROM queen.log_txns AS t
+                WHERE t.partition_id = p_pid AND t.base_offset <= p_high AND t.base_offset >= COALESCE((
+                    SELECT f.base_offset FROM queen.log_txns AS f
+                    WHERE f.partition_id = p_pid AND f.base_offset <= p_low
+                    ORDER BY f.base_offset DESC LIMIT 1), p_low)
+                OFFSET 0
+            ) AS s
+            CROSS JOIN LATERAL queen.log_unnest_hashes(s.hashes) AS x
+            WHERE s.base_offset + x.idx >= p_low
+        ), ids AS (
+            SELECT array_agg(e.ord ORDER BY e.ord) FILTER (WHERE e.ord IS NOT NULL) AS mentions,
+                   array_agg(e.off ORDER BY e.off)
+                       FILTER (WHERE e.off > p_after AND (e.off IN (SELECT unnest(p_taken))) IS NOT TRUE) AS free,
+                   max(e.off) AS last
+            FROM (
+                SELECT s.h, s.off, NULL::BIGINT AS ord FROM stored AS s
+                WHERE s.off <= p_high AND (s.h IN (SELECT unnest(p_hashes))) IS TRUE
+                UNION ALL
+                SELECT u.h, NULL, u.ord FROM unnest(p_hashes) WITH ORDINALITY AS u (h, ord)
+            ) AS e
+            GROUP BY e.h
+        )
+        SELECT array_agg(COALESCE(i.free[least(m.k, cardinality(i.free))],
+                   CASE WHEN i.last > p_after THEN i.last WHEN i.last IS NOT NULL THEN -1 END) ORDER BY m.ord)
+        FROM ids AS i
+        CROSS JOIN LATERAL unnest(i.mentions) WITH ORDINALITY AS m (ord, k)
+    );
+END
+$$;
+
+-- Finds the message that each item of an ack names. An element of o_offs is its offset,
+-- or -1: it is at or below the cursor; -2: the item's offset holds another id; -3: the
+-- item's offset is beyond the batch; NULL: it was not found. p_first is where the leased
+-- batch began. For p_seen and p_seen_offs see log_ack_settled_v1.
+--
+-- Below txns_start the ids are only in the segments, which SQL cannot decode. A caller
+-- that can decode them passes in p_old the offsets it has read so far, at first an empty
+-- range, and in p_old_ids their hashes. Those end with the range, and begin later where
+-- retention has deleted segments. If the batch has purged offsets outside p_old, the
+-- result is only o_purged: the range to read before calling again. With p_old NULL
+-- purged ids are not found.
+--
+-- STABLE, like all that it calls: a purge must not commit between the read of txns_start
+-- and the read of the sidecar.
+CREATE OR REPLACE FUNCTION queen.log_ack_locate_v1(
+    p_pid       UUID,
+    p_committed BIGINT,
+    p_first     BIGINT,
+    p_batch_end BIGINT,
+    p_hashes    BYTEA[],
+    p_offsets   BIGINT[],
+    p_old       INT8RANGE,
+    p_old_ids   BYTEA,
+    p_seen      BIGINT,
+    p_seen_offs BIGINT[],
+    OUT o_offs   BIGINT[],
+    OUT o_purged INT8RANGE
+)
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+    -- Without a batch, repeats of an id are sought this far beyond the first occurrences.
+    c_reach     CONSTANT INT := 10000;
+    v_start     BIGINT := COALESCE((SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = p_pid), 0);
+    -- A batch begins above the cursor where retention has deleted what lay between.
+    v_after     BIGINT := greatest(p_committed, CASE WHEN p_batch_end IS NOT NULL THEN p_first - 1 END);
+    v_low       BIGINT := greatest(v_after + 1, v_start);
+    v_high      BIGINT := p_batch_end;
+    v_purged    INT8RANGE;
+    v_old_first BIGINT;
+    v_checked   BIGINT[];
+    v_sought    BYTEA[] := p_hashes;
+    v_distinct  BOOLEAN := TRUE;
+BEGIN
+    IF p_old IS NOT NULL AND p_batch_end IS NOT NULL AND least(p_first, v_after + 1) < v_start THEN
+        v_purged := int8range(least(p_first, v_after + 1), least(v_start, p_batch_end + 1));
+        IF NOT p_old @> v_purged THEN
+            o_purged := v_purged;
+            RETURN;
+        END IF;
+        v_old_first := upper(p_old) - COALESCE(octet_length(p_old_ids), 0) / 16;
+    END IF;
+
+    IF 0 <= ANY (p_offsets) THEN
+        v_checked := queen.log_ack_check_offsets_v1(p_pid, v_after, p_batch_end, p_hashes, p_offsets,
+            v_old_first, CASE WHEN p_old IS NOT NULL THEN least(v_start, p_batch_end + 1) END, p_old_ids);
+        IF 0 <= ALL (p_offsets) THEN
+            o_offs := v_checked;
+            RETURN;
+        END IF;
+        SELECT array_agg(CASE WHEN (u.off >= 0) IS NOT TRUE THEN u.h END ORDER BY u.ord) INTO v_sought
+        FROM unnest(p_hashes, p_offsets) WITH ORDINALITY AS u (h, off, ord);
+    ELSIF cardinality(p_hashes) > 1 THEN
+        SELECT count(DISTINCT u.h) = count(*) INTO v_distinct FROM unnest(p_hashes) AS u (h);
+    END IF;
+
+    IF v_distinct AND v_purged IS NULL AND v_checked IS NULL THEN
+        o_offs := queen.log_ack_resolve_v1(p_pid, v_low, v_high, p_hashes);
+    ELSE
+        IF v_high IS NULL THEN
+            SELECT COALESCE(max(u.off) + c_reach, v_after) INTO v_high
+            FROM unnest(queen.log_ack_resolve_v1(p_pid, v_low, NULL, p_hashes)) AS u (off);
+        END IF;
+        o_offs := queen.log_ack_assign_v1(p_pid, v_after, v_low, v_high, v_sought, v_checked, v_old_first, p_old_ids);
+    END IF;
+    IF array_position(o_offs, NULL) IS NULL THEN
+        RETURN;
+    END IF;
+
+    o_offs := queen.log_ack_settled_v1(p_pid, v_after, v_sought, o_offs, p_seen, p_seen_offs);
+    IF v_checked IS NOT NULL OR v_old_first > v_after + 1 THEN
+        -- Where retention has deleted leased messages together with their ids, the ids
+        -- that are found nowhere are taken to be theirs. The cursor passes nothing that
+        -- could still be delivered.
+        SELECT array_agg(CASE
+                   WHEN i.has_offset THEN i.checked
+                   WHEN i.off IS NULL AND v_after + i.unknown < v_old_first THEN v_after + i.unknown
+                   ELSE i.off END ORDER BY i.ord)
+        INTO o_offs
+        FROM (
+            SELECT u.ord, u.off, u.checked, u.h IS NULL AS has_offset,
+                   count(*) FILTER (WHERE u.off IS NULL AND u.h IS NOT NULL) OVER (ORDER BY u.ord) AS unknown
+            FROM unnest(v_sought, o_offs, v_checked) WITH ORDINALITY AS u (h, off, checked, ord)
+        ) AS i;
+    END IF;
+END
+$$;
+
+-- log_ack_locate_v1 for the cursor as it is now, without a lock. An id that is not in
+-- the batch is searched through the whole partition (200 to 500 ms for a million
+-- frames), too long to keep a cursor locked. For a lease that would be rejected nothing
+-- is searched, and the result has no cursor. Segments count only while the batch is
+-- under a live lease, whether or not the ack names it.
+CREATE OR REPLACE FUNCTION queen.log_ack_seek_v2(
     p_partition_id UUID,
     p_group        TEXT,
     p_worker       TEXT,
     p_hashes       BYTEA[],
+    p_offsets      BIGINT[],
+    p_old          INT8RANGE,
+    p_old_ids      BYTEA,
     OUT o_committed BIGINT,
     OUT o_batch_end BIGINT,
-    OUT o_offs      BIGINT[]
+    OUT o_offs      BIGINT[],
+    OUT o_purged    INT8RANGE
 )
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    c       RECORD;
-    v_below BOOLEAN[];
+    c RECORD;
+    f RECORD;
 BEGIN
-    -- Offsets below txns_start have lost their hashes.
-    SELECT l.committed, l.batch_end, l.worker_id, l.lease_expires_at,
-           greatest(l.committed + 1, COALESCE((SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = l.partition_id), 0)) AS low
-    INTO c
+    SELECT l.committed, l.attempt_offset, l.batch_end, l.worker_id, l.lease_expires_at INTO c
     FROM queen.log_consumers AS l
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
     IF NOT FOUND OR queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at) IS NOT NULL
        OR COALESCE(cardinality(p_hashes), 0) = 0 THEN
         RETURN;
     END IF;
+    f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.attempt_offset, c.batch_end, p_hashes, p_offsets,
+        CASE WHEN c.lease_expires_at >= clock_timestamp() THEN p_old END, p_old_ids, NULL, NULL);
     o_committed := c.committed;
     o_batch_end := c.batch_end;
-    o_offs := queen.log_ack_resolve_v1(p_partition_id, c.low, c.batch_end, p_hashes);
-    IF array_position(o_offs, NULL) IS NOT NULL AND c.committed >= 0 THEN
-        v_below := queen.log_ack_below_v1(p_partition_id, c.committed, (
-            SELECT array_agg(CASE WHEN u.off IS NULL THEN u.h END ORDER BY u.ord)
-            FROM unnest(p_hashes, o_offs) WITH ORDINALITY AS u (h, off, ord)));
-        SELECT array_agg(CASE WHEN u.off IS NULL AND u.below THEN -1 ELSE u.off END ORDER BY u.ord) INTO o_offs
-        FROM unnest(o_offs, v_below) WITH ORDINALITY AS u (off, below, ord);
-    END IF;
+    o_offs := f.o_offs;
+    o_purged := f.o_purged;
 END
 $$;
 
--- Brings what log_ack_seek_v1 found up to a row that was locked since. It costs
--- what the cursor has moved meanwhile, and the batch that is leased now; only a
--- cursor that went back, or a lease that came to an end without one, is searched
--- anew.
-CREATE OR REPLACE FUNCTION queen.log_ack_refresh_v1(
-    p_partition_id UUID,
-    p_committed    BIGINT,
-    p_batch_end    BIGINT,
-    p_hashes       BYTEA[],
-    p_seen         BIGINT,
-    p_offs         BIGINT[]
-)
-RETURNS BIGINT[]
-LANGUAGE plpgsql
-AS $$
-DECLARE
-    v_low   BIGINT := COALESCE((SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = p_partition_id), 0);
-    v_offs  BIGINT[] := queen.log_ack_resolve_v1(p_partition_id, greatest(p_committed + 1, v_low), p_batch_end, p_hashes);
-    v_below BOOLEAN[];
-    v_moved BIGINT[];
-BEGIN
-    IF array_position(v_offs, NULL) IS NULL OR p_committed < 0 THEN
-        RETURN v_offs;
-    END IF;
-    IF p_seen IS NULL OR p_committed < p_seen THEN
-        v_below := queen.log_ack_below_v1(p_partition_id, p_committed, (
-            SELECT array_agg(CASE WHEN u.off IS NULL THEN u.h END ORDER BY u.ord)
-            FROM unnest(p_hashes, v_offs) WITH ORDINALITY AS u (h, off, ord)));
-    ELSE
-        -- What was below stays there; the rest may be in what was passed since.
-        v_moved := queen.log_ack_resolve_v1(p_partition_id, p_seen + 1, p_committed, p_hashes);
-        SELECT array_agg(u.was = -1 OR u.moved IS NOT NULL ORDER BY u.ord) INTO v_below
-        FROM unnest(p_offs, v_moved) WITH ORDINALITY AS u (was, moved, ord);
-    END IF;
-    RETURN (SELECT array_agg(CASE WHEN u.off IS NULL AND u.below THEN -1 ELSE u.off END ORDER BY u.ord)
-            FROM unnest(v_offs, v_below) WITH ORDINALITY AS u (off, below, ord));
-END
-$$;
-
--- The authoritative ack. An ack of an offset completes everything below it; the
--- lowest explicit signal (dlq before failed before retry at one offset) stops
--- the cursor below itself and decides what becomes of the lease. Signals act on
--- a leased batch only: without one they just stop the cursor.
-CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v1(
-    p_partition_id UUID,
-    p_group        TEXT,
-    p_worker       TEXT,
-    p_hashes       BYTEA[],
-    p_statuses     TEXT[]
-)
+-- The retries that the messages above a cursor have spent, by offset. Each count is tied
+-- to its message, so no path that moves a cursor can pass it on to another one. Setting
+-- batch_retry_count to 0 discards them all. A row from before generation 6 has only that
+-- one count, which goes to the message at the head.
+CREATE OR REPLACE FUNCTION queen.log_retry_counts_v1(p_committed BIGINT, p_count INTEGER, p_counts JSONB)
 RETURNS JSONB
-LANGUAGE plpgsql
+LANGUAGE sql STABLE
 AS $$
-DECLARE
-    s RECORD;
-BEGIN
-    s := queen.log_ack_seek_v1(p_partition_id, p_group, p_worker, p_hashes);
-    RETURN queen.log_ack_decide_v1(p_partition_id, p_group, p_worker, p_hashes, p_statuses,
-        s.o_committed, s.o_batch_end, s.o_offs);
-END
+    SELECT CASE WHEN p_count = 0 THEN '{}' ELSE COALESCE(p_counts, jsonb_build_object((p_committed + 1)::TEXT, p_count)) END
 $$;
 
--- log_ack_by_hash_v1 for completed messages, no two of which have the same hash; the
--- caller vouches for that. p_hashes are their hashes, 16 bytes each, one after the
--- other.
---
--- Mostly they are a batch that another broker has delivered, whole and in order.
--- Then they equal what the sidecar has of the span, byte for byte, and the ack is
--- one UPDATE as in log_ack_at_v1, which compares anew should the row have changed
--- meanwhile. Measured, microseconds of the server's CPU for a call, its transaction
--- included, for batches of 1, 8 and 100 messages in 1, 2 and 10 segments:
---
---     log_ack_by_hash_v1       150   280   450
---     this, a whole batch       45    95   100
---     log_ack_at_v1             15    30    60
-CREATE OR REPLACE FUNCTION queen.log_ack_completed_v1(p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA)
+-- The result of an ack that has done nothing, and needs the ids of a range first.
+CREATE OR REPLACE FUNCTION queen.log_ack_purged_v1(p_purged INT8RANGE)
 RETURNS JSONB
-LANGUAGE plpgsql
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
+LANGUAGE sql STABLE
 AS $$
-DECLARE
-    v_n   BIGINT := octet_length(p_hashes) / 16;
-    v_off BIGINT;
-BEGIN
-    UPDATE queen.log_consumers AS l
-    SET committed = l.batch_end, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, batch_retry_count = 0,
-        attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + v_n
-    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
-      AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
-      -- A sidecar row that is missing makes the right side shorter than the span.
-      AND l.batch_end - l.committed = v_n
-      AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)
-    RETURNING l.committed INTO v_off;
-    IF FOUND THEN
-        RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);
-    END IF;
-    RETURN queen.log_ack_by_hash_v1(p_partition_id, p_group, p_worker,
-        ARRAY(SELECT x.h FROM queen.log_unnest_hashes(p_hashes) AS x ORDER BY x.idx), NULL);
-END
+    SELECT jsonb_build_object('ok', FALSE, 'purged', jsonb_build_object('from', lower(p_purged), 'to', upper(p_purged)))
 $$;
 
--- log_ack_by_hash_v1 with what log_ack_seek_v1 has found.
-CREATE OR REPLACE FUNCTION queen.log_ack_decide_v1(
+-- The authoritative ack, given what log_ack_seek_v2 has found. An ack of an offset
+-- completes everything below it. The lowest explicit signal (dlq before failed before
+-- retry at one offset) stops the cursor below itself and decides what becomes of the
+-- lease. Signals act on a leased batch only: without one they just stop the cursor.
+--
+-- "effects" says what became of each item, and is left out when all were completed:
+-- applied, head (the signal that acted), unapplied (at or behind that signal), noop and
+-- stale (completed, or not, at or below the cursor), mismatched, outside, unresolved.
+-- The lists of hashes say part of the same to brokers of generation 5.
+CREATE OR REPLACE FUNCTION queen.log_ack_decide_v2(
     p_partition_id UUID,
     p_group        TEXT,
     p_worker       TEXT,
     p_hashes       BYTEA[],
     p_statuses     TEXT[],
+    p_offsets      BIGINT[],
+    p_old          INT8RANGE,
+    p_old_ids      BYTEA,
     p_seen         BIGINT,
     p_seen_end     BIGINT,
     p_offs         BIGINT[]
@@ -705,22 +873,27 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     c         queen.log_consumers%ROWTYPE;
+    f         RECORD;
     v_n       INT := COALESCE(cardinality(p_hashes), 0);
     v_fault   TEXT;
     v_kinds   TEXT[];
     v_offs    BIGINT[] := p_offs;
     v_signal  TEXT;
     v_poison  BIGINT;
+    v_head    BIGINT;
     v_limit   INT;
     v_letters BOOLEAN;
+    v_counts  JSONB;
+    v_spent   INT := 0;
+    v_most    INT;
     v_act     TEXT := 'advance';
     v_end     BOOLEAN;
     v_new     BIGINT;
     v_delta   BIGINT;
     v_lists   JSONB;
 BEGIN
-    IF p_statuses IS NOT NULL AND cardinality(p_statuses) <> v_n THEN
-        RAISE EXCEPTION 'QACK misaligned arrays: % hashes, % statuses', v_n, cardinality(p_statuses)
+    IF cardinality(p_statuses) <> v_n OR cardinality(p_offsets) <> v_n THEN
+        RAISE EXCEPTION 'QACK misaligned arrays: % hashes, % statuses, % offsets', v_n, cardinality(p_statuses), cardinality(p_offsets)
             USING ERRCODE = 'invalid_parameter_value';
     END IF;
     SELECT * INTO c
@@ -735,11 +908,15 @@ BEGIN
         RETURN jsonb_build_object('ok', FALSE, 'error', v_fault);
     END IF;
     IF v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end) THEN
-        v_offs := queen.log_ack_refresh_v1(p_partition_id, c.committed, c.batch_end, p_hashes, p_seen, p_offs);
+        f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.attempt_offset, c.batch_end, p_hashes, p_offsets,
+            CASE WHEN c.lease_expires_at >= clock_timestamp() THEN p_old END, p_old_ids, p_seen, p_offs);
+        IF f.o_purged IS NOT NULL THEN
+            RETURN queen.log_ack_purged_v1(f.o_purged);
+        END IF;
+        v_offs := f.o_offs;
     END IF;
 
-    IF v_n > 0 AND array_position(v_offs, NULL) IS NULL AND array_position(v_offs, -1) IS NULL
-       AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
+    IF v_n > 0 AND 0 <= ALL (v_offs) AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
         -- Nothing but good news of what is in the batch, as almost always: a third of
         -- the work of this procedure is saved.
         v_new := v_offs[1];
@@ -756,28 +933,39 @@ BEGIN
         INTO v_kinds
         FROM unnest(p_hashes, p_statuses) WITH ORDINALITY AS u (h, status, ord);
 
-        SELECT u.kind, u.off INTO v_signal, v_poison
-        FROM unnest(v_kinds, v_offs) AS u (kind, off)
+        SELECT u.kind, u.off, u.ord INTO v_signal, v_poison, v_head
+        FROM unnest(v_kinds, v_offs) WITH ORDINALITY AS u (kind, off, ord)
         WHERE u.off >= 0 AND u.kind <> 'ok'
-        ORDER BY u.off, array_position(ARRAY['dlq', 'failed', 'retry'], u.kind)
+        ORDER BY u.off, array_position(ARRAY['dlq', 'failed', 'retry'], u.kind), u.ord
         LIMIT 1;
 
-        SELECT COALESCE(max(u.off) FILTER (WHERE u.kind = 'ok' AND u.off >= 0 AND (v_poison IS NULL OR u.off < v_poison)), c.committed),
+        SELECT COALESCE(max(i.off) FILTER (WHERE i.effect = 'applied'), c.committed),
                jsonb_build_object(
-                   'noopHashes', COALESCE(jsonb_agg(encode(u.h, 'hex') ORDER BY u.ord)
-                       FILTER (WHERE u.off = -1 AND u.kind = 'ok'), '[]'),
-                   'staleHashes', COALESCE(jsonb_agg(encode(u.h, 'hex') ORDER BY u.ord)
-                       FILTER (WHERE u.off = -1 AND u.kind <> 'ok'), '[]'),
-                   'unresolvedHashes', COALESCE(jsonb_agg(encode(u.h, 'hex') ORDER BY u.ord)
-                       FILTER (WHERE u.off IS NULL), '[]'))
+                   'effects', jsonb_agg(i.effect ORDER BY i.ord),
+                   'noopHashes', COALESCE(jsonb_agg(encode(i.h, 'hex') ORDER BY i.ord) FILTER (WHERE i.effect = 'noop'), '[]'),
+                   'staleHashes', COALESCE(jsonb_agg(encode(i.h, 'hex') ORDER BY i.ord) FILTER (WHERE i.effect = 'stale'), '[]'),
+                   'unresolvedHashes', COALESCE(jsonb_agg(encode(i.h, 'hex') ORDER BY i.ord) FILTER (WHERE i.effect = 'unresolved'), '[]'))
         INTO v_new, v_lists
-        FROM unnest(p_hashes, v_kinds, v_offs) WITH ORDINALITY AS u (h, kind, off, ord);
+        FROM (
+            SELECT u.h, u.off, u.ord, CASE
+                WHEN u.off IS NULL THEN 'unresolved'
+                WHEN u.off = -3 THEN 'outside'
+                WHEN u.off = -2 THEN 'mismatched'
+                WHEN u.off = -1 AND u.kind = 'ok' THEN 'noop'
+                WHEN u.off = -1 AND u.kind <> 'ok' THEN 'stale'
+                WHEN u.ord = v_head AND c.batch_end IS NOT NULL THEN 'head'
+                WHEN u.kind = 'ok' AND (v_poison IS NULL OR u.off < v_poison) THEN 'applied'
+                ELSE 'unapplied' END AS effect
+            FROM unnest(p_hashes, v_kinds, v_offs) WITH ORDINALITY AS u (h, kind, off, ord)
+        ) AS i;
     END IF;
     v_delta := greatest(v_new - c.committed, 0);
+    v_counts := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts);
 
     -- What that does to the batch.
     IF c.batch_end IS NOT NULL THEN
         IF v_signal = 'failed' THEN
+            v_spent := COALESCE((v_counts ->> v_poison::TEXT)::INT, 0);
             SELECT q.retry_limit, COALESCE(q.dead_letter_queue, TRUE) OR COALESCE(q.dlq_after_max_retries, TRUE)
             INTO v_limit, v_letters
             FROM queen.log_partitions AS p
@@ -789,16 +977,27 @@ BEGIN
             WHEN v_signal IS NULL THEN 'advance'
             WHEN v_signal = 'retry' THEN 'release'
             WHEN v_signal = 'dlq' THEN 'letter'
-            WHEN c.batch_retry_count < COALESCE(v_limit, 3) THEN 'charge'
+            WHEN v_spent < COALESCE(v_limit, 3) THEN 'charge'
             WHEN COALESCE(v_letters, TRUE) THEN 'letter'
             ELSE 'drop'
         END;
     END IF;
     v_end := v_act IN ('complete', 'release', 'charge', 'drop');
 
+    IF v_act = 'charge' THEN
+        v_counts := v_counts || jsonb_build_object(v_poison::TEXT, v_spent + 1);
+    ELSIF v_act = 'drop' THEN
+        v_new := v_poison;
+    END IF;
+    IF v_counts <> '{}' THEN
+        SELECT jsonb_object_agg(e.key, e.value), max(e.value::INT) INTO v_counts, v_most
+        FROM jsonb_each(v_counts) AS e
+        WHERE e.key::BIGINT > v_new;
+    END IF;
+
     IF v_act <> 'advance' OR v_delta > 0 THEN
         UPDATE queen.log_consumers AS l
-        SET committed = CASE WHEN v_act = 'drop' THEN v_poison ELSE v_new END,
+        SET committed = v_new,
             total_consumed = c.total_consumed + v_delta + CASE WHEN v_act = 'drop' THEN 1 ELSE 0 END,
             worker_id = CASE WHEN NOT v_end THEN c.worker_id END,
             batch_end = CASE WHEN NOT v_end THEN c.batch_end END,
@@ -807,10 +1006,8 @@ BEGIN
             lease_expires_at = CASE
                 WHEN v_act = 'letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
                 WHEN NOT v_end THEN c.lease_expires_at END,
-            batch_retry_count = CASE
-                WHEN v_act = 'charge' THEN c.batch_retry_count + 1
-                WHEN v_act IN ('complete', 'drop') THEN 0
-                ELSE c.batch_retry_count END,
+            batch_retry_count = COALESCE(v_most, 0),
+            retry_counts = NULLIF(v_counts, '{}'),
             attempt_offset = CASE WHEN v_act <> 'complete' THEN c.attempt_offset END,
             attempt_count = CASE WHEN v_act <> 'complete' THEN c.attempt_count ELSE 0 END
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
@@ -822,6 +1019,127 @@ BEGIN
         WHEN 'drop' THEN jsonb_build_object('dropped', TRUE, 'off', v_poison)
         ELSE jsonb_build_object('off', v_new) END;
 END
+$$;
+
+-- An ack by the hashes of transaction ids: the search, then the decision.
+CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
+    p_partition_id UUID,
+    p_group        TEXT,
+    p_worker       TEXT,
+    p_hashes       BYTEA[],
+    p_statuses     TEXT[],
+    p_offsets      BIGINT[],
+    p_old          INT8RANGE,
+    p_old_ids      BYTEA
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    s RECORD;
+BEGIN
+    s := queen.log_ack_seek_v2(p_partition_id, p_group, p_worker, p_hashes, p_offsets, p_old, p_old_ids);
+    IF s.o_purged IS NOT NULL THEN
+        RETURN queen.log_ack_purged_v1(s.o_purged);
+    END IF;
+    RETURN queen.log_ack_decide_v2(p_partition_id, p_group, p_worker, p_hashes, p_statuses, p_offsets, p_old, p_old_ids,
+        s.o_committed, s.o_batch_end, s.o_offs);
+END
+$$;
+
+-- log_ack_by_hash_v2 for completed messages. p_hashes are their hashes, 16 bytes each,
+-- one after the other. If the items carry offsets, those are consecutive and end with
+-- p_last; otherwise it is NULL.
+--
+-- Mostly they are a batch that another broker has delivered, whole and in order.
+-- Then they equal what the sidecar has of the span, byte for byte, and the ack is
+-- one UPDATE as in log_ack_at_v1, which compares anew should the row have changed
+-- meanwhile. Measured, microseconds of the server's CPU for a call, its transaction
+-- included, for batches of 1, 8 and 100 messages in 1, 2 and 10 segments:
+--
+--     search and decision      150   280   450
+--     this, a whole batch       45    95   100
+--     log_ack_at_v1             15    30    60
+CREATE OR REPLACE FUNCTION queen.log_ack_completed_v2(
+    p_partition_id UUID,
+    p_group        TEXT,
+    p_worker       TEXT,
+    p_hashes       BYTEA,
+    p_last         BIGINT,
+    p_old          INT8RANGE,
+    p_old_ids      BYTEA
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+DECLARE
+    v_n       BIGINT := octet_length(p_hashes) / 16;
+    v_off     BIGINT;
+    v_hashes  BYTEA[];
+    v_offsets BIGINT[];
+BEGIN
+    UPDATE queen.log_consumers AS l
+    SET committed = l.batch_end, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, batch_retry_count = 0,
+        attempt_offset = NULL, attempt_count = 0, total_consumed = l.total_consumed + v_n
+    WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
+      AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
+      AND (p_last IS NULL OR p_last = l.batch_end)
+      -- A sidecar row that is missing makes the right side shorter than the span.
+      AND l.batch_end - l.committed = v_n
+      AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)
+    RETURNING l.committed INTO v_off;
+    IF FOUND THEN
+        RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);
+    END IF;
+    SELECT array_agg(x.h ORDER BY x.idx), array_agg(p_last - v_n + 1 + x.idx ORDER BY x.idx) INTO v_hashes, v_offsets
+    FROM queen.log_unnest_hashes(p_hashes) AS x;
+    RETURN queen.log_ack_by_hash_v2(p_partition_id, p_group, p_worker, v_hashes, NULL, v_offsets, p_old, p_old_ids);
+END
+$$;
+
+-- The next five are the forms of generation 5, whose callers send no offsets and no
+-- ids from segments.
+CREATE OR REPLACE FUNCTION queen.log_ack_seek_v1(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[],
+    OUT o_committed BIGINT, OUT o_batch_end BIGINT, OUT o_offs BIGINT[])
+LANGUAGE sql
+AS $$
+    SELECT s.o_committed, s.o_batch_end, s.o_offs
+    FROM queen.log_ack_seek_v2(p_partition_id, p_group, p_worker, p_hashes, NULL, NULL, NULL) AS s
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_ack_refresh_v1(
+    p_partition_id UUID, p_committed BIGINT, p_batch_end BIGINT, p_hashes BYTEA[], p_seen BIGINT, p_offs BIGINT[])
+RETURNS BIGINT[]
+LANGUAGE sql
+AS $$
+    SELECT (queen.log_ack_locate_v1(p_partition_id, p_committed, NULL, p_batch_end, p_hashes, NULL, NULL, NULL, p_seen, p_offs)).o_offs
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_ack_decide_v1(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[], p_statuses TEXT[],
+    p_seen BIGINT, p_seen_end BIGINT, p_offs BIGINT[])
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_ack_decide_v2(p_partition_id, p_group, p_worker, p_hashes, p_statuses, NULL, NULL, NULL, p_seen, p_seen_end, p_offs)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v1(
+    p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[], p_statuses TEXT[])
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_ack_by_hash_v2(p_partition_id, p_group, p_worker, p_hashes, p_statuses, NULL, NULL, NULL)
+$$;
+
+CREATE OR REPLACE FUNCTION queen.log_ack_completed_v1(p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA)
+RETURNS JSONB
+LANGUAGE sql
+AS $$
+    SELECT queen.log_ack_completed_v2(p_partition_id, p_group, p_worker, p_hashes, NULL, NULL, NULL)
 $$;
 
 -- The cursors on which workers hold live leases, by one pass over all cursors:
@@ -908,7 +1226,8 @@ LANGUAGE plpgsql STABLE
 SET enable_seqscan = off
 AS $$
 BEGIN
-    r_purged := (SELECT s.hashes IS NULL FROM queen.log_span_hashes_v1(p_pid, p_first - 1, p_first) AS s);
+    r_purged := (SELECT s.hashes IS NULL FROM queen.log_span_hashes_v1(p_pid, p_first - 1, p_first) AS s)
+        OR EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = p_pid AND p.txns_start > p_first);
     IF r_purged THEN
         SELECT array_agg(g.base_offset), array_agg(g.end_offset), array_agg(g.blob) INTO r_bases, r_ends, r_blobs
         FROM queen.log_segments AS g
@@ -955,14 +1274,30 @@ BEGIN
     END IF;
     INSERT INTO queen.log_dlq
         (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count)
-    VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_error, c.batch_retry_count)
+    VALUES (p_partition_id, p_group, p_off, p_message_id, p_txn, p_payload, p_error,
+        COALESCE((queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts) ->> p_off::TEXT)::INT, 0))
     RETURNING id INTO v_id;
     UPDATE queen.log_consumers AS l
     SET committed = greatest(c.committed, p_off), worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
-        attempt_offset = NULL, attempt_count = 0, batch_retry_count = 0, total_consumed = c.total_consumed + 1
+        attempt_offset = NULL, attempt_count = 0, batch_retry_count = 0, retry_counts = NULL,
+        total_consumed = c.total_consumed + 1
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
     RETURN jsonb_build_object('ok', TRUE, 'id', v_id);
 END
+$$;
+
+-- An ack of a transaction, as the arguments of log_ack_by_hash_v2.
+CREATE OR REPLACE FUNCTION queen.log_transaction_items_v1(p_ack JSONB)
+RETURNS TABLE (hashes BYTEA[], statuses TEXT[], offsets BIGINT[], old_range INT8RANGE, old_ids BYTEA)
+LANGUAGE sql STABLE
+AS $$
+    SELECT array_agg(decode(h.item ->> 'h', 'hex') ORDER BY h.ord),
+           array_agg(COALESCE(h.item ->> 'status',
+               CASE WHEN h.item -> 'ok' = 'false' THEN 'failed' ELSE 'completed' END) ORDER BY h.ord),
+           array_agg((h.item ->> 'offset')::BIGINT ORDER BY h.ord),
+           CASE WHEN p_ack ? 'old' THEN int8range((p_ack #>> '{old,from}')::BIGINT, (p_ack #>> '{old,to}')::BIGINT) END,
+           decode(p_ack #>> '{old,hashesB64}', 'base64')
+    FROM jsonb_array_elements(p_ack -> 'acks') WITH ORDINALITY AS h (item, ord)
 $$;
 
 -- Pushes and acks, and what rides with them (kv, timers), all or nothing. Every
@@ -975,6 +1310,9 @@ $$;
 -- A push may carry a mark: "verified" with the "partitionId" and the "window" it
 -- was made for; without them it makes no statement. -2 needs neither. Its
 -- "suspects" are the sidecar rows that it does not vouch for, by their base offsets.
+--
+-- If acks that carry "old" need more ids from the segments (see log_ack_locate_v1),
+-- nothing is done, and the result is "purged": for each ack a range or null.
 CREATE OR REPLACE FUNCTION queen.log_transaction_wire_v1(p JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -988,6 +1326,7 @@ DECLARE
     v_done    JSONB[] := '{}';
     v_acked   JSONB[] := '{}';
     v_found   JSONB[] := '{}';
+    v_purged  BOOLEAN := FALSE;
     v_verdict JSONB;
     v_riders  JSONB := '{}';
     r         RECORD;
@@ -1016,8 +1355,14 @@ BEGIN
         FROM jsonb_array_elements(v_acks) WITH ORDINALITY AS a (ack, ord)
         ORDER BY a.ord
     LOOP
-        v_found := v_found || queen.log_transaction_seek_v1(r.grp, r.ack);
+        v_verdict := queen.log_transaction_seek_v1(r.grp, r.ack);
+        v_found := v_found || v_verdict;
+        v_purged := v_purged OR v_verdict ? 'purged';
     END LOOP;
+    IF v_purged THEN
+        RETURN jsonb_build_object('ok', FALSE, 'purged', (
+            SELECT jsonb_agg(f.found -> 'purged' ORDER BY f.ord) FROM unnest(v_found) WITH ORDINALITY AS f (found, ord)));
+    END IF;
 
     -- Riders come before every lock of the log; one instant serves both.
     IF jsonb_array_length(NULLIF(p -> 'kv', 'null')) > 0 THEN
@@ -1106,20 +1451,23 @@ BEGIN
 END
 $$;
 
--- What log_ack_seek_v1 finds for an ack of a transaction.
+-- What log_ack_seek_v2 finds for an ack of a transaction.
 CREATE OR REPLACE FUNCTION queen.log_transaction_seek_v1(p_group TEXT, p_ack JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
+    a RECORD;
     s RECORD;
 BEGIN
     IF jsonb_typeof(p_ack -> 'acks') IS DISTINCT FROM 'array' THEN
         RETURN '{}';
     END IF;
-    s := queen.log_ack_seek_v1((p_ack ->> 'partitionId')::UUID, p_group, p_ack ->> 'worker', (
-        SELECT array_agg(decode(h.item ->> 'h', 'hex') ORDER BY h.ord)
-        FROM jsonb_array_elements(p_ack -> 'acks') WITH ORDINALITY AS h (item, ord)));
+    SELECT * INTO a FROM queen.log_transaction_items_v1(p_ack);
+    s := queen.log_ack_seek_v2((p_ack ->> 'partitionId')::UUID, p_group, p_ack ->> 'worker', a.hashes, a.offsets, a.old_range, a.old_ids);
+    IF s.o_purged IS NOT NULL THEN
+        RETURN queen.log_ack_purged_v1(s.o_purged);
+    END IF;
     RETURN jsonb_build_object('committed', s.o_committed, 'batchEnd', s.o_batch_end, 'offs', s.o_offs::TEXT);
 END
 $$;
@@ -1155,13 +1503,10 @@ BEGIN
     IF v_verdict IS NOT NULL THEN
         NULL;
     ELSIF jsonb_typeof(p_ack -> 'acks') = 'array' THEN
-        SELECT queen.log_ack_decide_v1(p_pid, p_group, v_worker,
-                   array_agg(decode(h.item ->> 'h', 'hex') ORDER BY h.ord),
-                   array_agg(COALESCE(h.item ->> 'status',
-                       CASE WHEN h.item -> 'ok' = 'false' THEN 'failed' ELSE 'completed' END) ORDER BY h.ord),
+        SELECT queen.log_ack_decide_v2(p_pid, p_group, v_worker, a.hashes, a.statuses, a.offsets, a.old_range, a.old_ids,
                    (p_found ->> 'committed')::BIGINT, (p_found ->> 'batchEnd')::BIGINT, (p_found ->> 'offs')::BIGINT[])
         INTO v_verdict
-        FROM jsonb_array_elements(p_ack -> 'acks') WITH ORDINALITY AS h (item, ord);
+        FROM queen.log_transaction_items_v1(p_ack) AS a;
     ELSE
         -- The tenant owns the lane: that was seen above, and ids are not used again.
         v_verdict := queen.log_ack_at_v1(p_pid, p_group, v_worker, (p_ack ->> 'uptoOff')::BIGINT,
@@ -1169,6 +1514,11 @@ BEGIN
             COALESCE((p_ack ->> 'whole')::BOOLEAN, FALSE));
     END IF;
 
+    IF v_verdict ? 'purged' THEN
+        -- The next attempt meets the purge in its search, and asks for the ids.
+        RAISE EXCEPTION 'QTXN the ids of a leased batch were purged meanwhile; transaction rolled back'
+            USING ERRCODE = 'serialization_failure';
+    END IF;
     IF (v_verdict ->> 'ok')::BOOLEAN IS NOT TRUE THEN
         RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', COALESCE(v_verdict ->> 'error', 'partition not found')
             USING ERRCODE = 'QT001';
@@ -1176,6 +1526,18 @@ BEGIN
     IF v_verdict -> 'unresolvedHashes' <> '[]' THEN
         RAISE EXCEPTION 'QTXN ack references unknown transactionId; transaction rolled back'
             USING ERRCODE = 'QT001', DETAIL = (v_verdict -> 'unresolvedHashes')::TEXT;
+    END IF;
+    IF v_verdict -> 'effects' ?| ARRAY['mismatched', 'outside'] THEN
+        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', (
+            SELECT format(CASE e.effect
+                       WHEN 'outside' THEN 'invalid offset: %s is not in the leased batch'
+                       ELSE 'invalid offset: the message at %s has another transactionId' END,
+                   p_ack -> 'acks' -> (e.ord::INT - 1) ->> 'offset')
+            FROM jsonb_array_elements_text(v_verdict -> 'effects') WITH ORDINALITY AS e (effect, ord)
+            WHERE e.effect IN ('mismatched', 'outside')
+            ORDER BY e.ord
+            LIMIT 1)
+            USING ERRCODE = 'QT001';
     END IF;
     RETURN v_verdict;
 END

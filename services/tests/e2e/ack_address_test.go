@@ -62,7 +62,8 @@ func TestAckWithoutALeaseAnywhereIsUnbounded(t *testing.T) {
 	require.Equal(t, numbers(3, 4), b.Pop(t, q, "").Payloads())
 }
 
-func TestPurgedHashesAreUnresolvable(t *testing.T) {
+// Segments stand in for the sidecar only below txns_start.
+func TestHashesLostAboveThePurgeMarkAreUnresolvable(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 2, "")
 	b.DB.Exec(t, `DELETE FROM queen.log_txns WHERE partition_id = $1`, p.PartitionID)
@@ -182,14 +183,11 @@ func TestAckOfAnUnknownAddress(t *testing.T) {
 	got := b.Ack(t, "",
 		harness.Ack{TransactionID: id, PartitionID: "019a0000-0000-7000-8000-000000000000"},
 		harness.Ack{TransactionID: id, PartitionID: "not-a-uuid"},
-		harness.Ack{TransactionID: id, PartitionID: ""},
 		p.Messages[0].Ack("completed"))
 	require.Equal(t, "consumer not found", got[0].ErrorText())
 	require.False(t, got[1].Success)
 	require.NotEmpty(t, got[1].ErrorText())
-	require.False(t, got[2].Success)
-	require.NotEmpty(t, got[2].ErrorText())
-	require.True(t, got[3].Success, "the others do not suffer")
+	require.True(t, got[2].Success, "the others do not suffer")
 	require.Equal(t, "consumer not found", b.Ack(t, "stranger", p.Messages[0].Ack("completed"))[0].ErrorText(), "a group that never popped")
 	require.Nil(t, b.DB.Cursor(t, q, "p", "stranger"))
 }

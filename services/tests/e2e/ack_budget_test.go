@@ -73,7 +73,7 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		require.Equal(t, dead, nack(t, b, q, "failed"))
 	})
-	t.Run("a partial completion does not", func(t *testing.T) {
+	t.Run("so does passing the message that spent it", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		b.Configure(t, q, `{"retryLimit":1}`)
@@ -81,8 +81,43 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		p := b.Pop(t, q, "batch=3")
 		b.AckOK(t, "", p.Messages[0].Ack("completed"))
-		require.Equal(t, 1, b.DB.Cursor(t, q, "p", harness.QueueMode).RetryCount)
-		require.Equal(t, dead, verdicts(b.Ack(t, "", p.Messages[1].Ack("failed"))), "other head message, same budget")
+		require.Equal(t, released, verdicts(b.Ack(t, "", p.Messages[1].Ack("failed"))))
+		require.Equal(t, dead, nack(t, b, q, "failed"))
+		letter := b.DLQ(t, q, "")[0]
+		require.Equal(t, []any{"1", 1}, []any{string(letter.Data), letter.RetryCount})
+	})
+	t.Run("also by a pop with autoAck", func(t *testing.T) {
+		t.Parallel()
+		b, q := shared(t)
+		b.Configure(t, q, `{"retryLimit":1}`)
+		b.PushTogether(t, q, "p", 2)
+		require.Equal(t, released, nack(t, b, q, "failed"))
+		require.Equal(t, numbers(0, 1), b.Pop(t, q, "batch=1&autoAck=true").Payloads())
+		require.Equal(t, released, nack(t, b, q, "failed"))
+		require.Equal(t, dead, nack(t, b, q, "failed"))
+	})
+	t.Run("or by retention", func(t *testing.T) {
+		t.Parallel()
+		b, q := shared(t)
+		b.Configure(t, q, `{"retryLimit":1}`)
+		b.PushEach(t, q, "p", 2)
+		require.Equal(t, released, nack(t, b, q, "failed"))
+		evict(t, b, b.DB.PartitionID(t, q, "p"), 1)
+		require.Equal(t, dead, nack(t, b, q, "dlq"))
+		letter := b.DLQ(t, q, "")[0]
+		require.Equal(t, []any{"1", 0}, []any{string(letter.Data), letter.RetryCount})
+	})
+	t.Run("messages that fail in turn each spend their own", func(t *testing.T) {
+		t.Parallel()
+		b, q := shared(t)
+		b.Configure(t, q, `{"retryLimit":2}`)
+		b.PushTogether(t, q, "p", 2)
+		for round, want := range [][]verdict{released, released, released, released, dead} {
+			p := b.Pop(t, q, "batch=2")
+			require.Equal(t, round+1, p.Messages[0].DeliveryAttempt)
+			require.Equal(t, want, verdicts(b.Ack(t, "", p.Messages[round%2].Ack("failed"))))
+		}
+		require.Equal(t, 2, b.DLQ(t, q, "")[0].RetryCount)
 	})
 	t.Run("dead-lettering and dropping reset it", func(t *testing.T) {
 		t.Parallel()

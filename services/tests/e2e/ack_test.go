@@ -26,13 +26,14 @@ func leased(t *testing.T, n int, options string) (*harness.Broker, string, harne
 // verdict is what an ack item reports, without its identity.
 type verdict struct {
 	success, released, dlq, noop bool
+	unapplied                    bool
 	err                          string
 }
 
 func verdicts(results []harness.AckResult) []verdict {
 	out := make([]verdict, len(results))
 	for i, r := range results {
-		out[i] = verdict{r.Success, r.LeaseReleased, r.DLQ, r.Noop, r.ErrorText()}
+		out[i] = verdict{r.Success, r.LeaseReleased, r.DLQ, r.Noop, r.Applied != nil && !*r.Applied, r.ErrorText()}
 	}
 	return out
 }
@@ -80,6 +81,7 @@ func TestAckBranches(t *testing.T) {
 	ok := verdict{success: true}
 	released := verdict{success: true, released: true}
 	dead := verdict{success: true, released: true, dlq: true}
+	behind := verdict{success: true, released: true, unapplied: true}
 	// Messages that a dead-lettered one above them took along were not consumed.
 	skipped := map[string]int64{"dlq alone passes those below it": 2, "dlq last": 3}
 	cases := map[string]struct {
@@ -97,27 +99,27 @@ func TestAckBranches(t *testing.T) {
 		"only the middle":                 {"", []string{"", "", "completed"}, all(1, ok), 2, true, 0, []string{"3", "4"}, nil},
 		"only the first":                  {"", []string{"completed"}, all(1, ok), 0, true, 0, numbers(1, 5), nil},
 		"first and last":                  {"", []string{"completed", "", "", "", "completed"}, all(2, released), 4, false, 0, nil, nil},
-		"retry of all":                    {"", []string{"retry", "retry", "retry", "retry", "retry"}, all(5, released), -1, false, 0, numbers(0, 5), nil},
-		"failed for all charges one":      {"", []string{"failed", "failed", "failed", "failed", "failed"}, all(5, released), -1, false, 1, numbers(0, 5), nil},
-		"ok failed ok ok ok":              {"", []string{"completed", "failed", "completed", "completed", "completed"}, all(5, released), 0, false, 1, numbers(1, 5), nil},
-		"ok retry ok ok ok":               {"", []string{"completed", "retry", "completed", "completed", "completed"}, all(5, released), 0, false, 0, numbers(1, 5), nil},
+		"retry of all":                    {"", []string{"retry", "retry", "retry", "retry", "retry"}, []verdict{released, behind, behind, behind, behind}, -1, false, 0, numbers(0, 5), nil},
+		"failed for all charges one":      {"", []string{"failed", "failed", "failed", "failed", "failed"}, []verdict{released, behind, behind, behind, behind}, -1, false, 1, numbers(0, 5), nil},
+		"ok failed ok ok ok":              {"", []string{"completed", "failed", "completed", "completed", "completed"}, []verdict{released, released, behind, behind, behind}, 0, false, 1, numbers(1, 5), nil},
+		"ok retry ok ok ok":               {"", []string{"completed", "retry", "completed", "completed", "completed"}, []verdict{released, released, behind, behind, behind}, 0, false, 0, numbers(1, 5), nil},
 		"ok - - failed":                   {"", []string{"completed", "", "", "failed"}, all(2, released), 0, false, 1, numbers(1, 5), nil},
 		"- - ok failed implies a done":    {"", []string{"", "", "completed", "failed"}, all(2, released), 2, false, 1, numbers(3, 5), nil},
-		"failed below a retry":            {"", []string{"", "failed", "retry"}, all(2, released), -1, false, 1, numbers(0, 5), nil},
-		"retry below a failed":            {"", []string{"", "retry", "failed"}, all(2, released), -1, false, 0, numbers(0, 5), nil},
+		"failed below a retry":            {"", []string{"", "failed", "retry"}, []verdict{released, behind}, -1, false, 1, numbers(0, 5), nil},
+		"retry below a failed":            {"", []string{"", "retry", "failed"}, []verdict{released, behind}, -1, false, 0, numbers(0, 5), nil},
 		"failed last":                     {"", []string{"completed", "completed", "completed", "completed", "failed"}, all(5, released), 3, false, 1, numbers(4, 5), nil},
 		"dlq first":                       {"", []string{"dlq"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"dlq in the middle":               {"", []string{"completed", "completed", "dlq", "completed", "completed"}, all(5, dead), 2, false, 0, numbers(3, 5), []string{"2"}},
+		"dlq in the middle":               {"", []string{"completed", "completed", "dlq", "completed", "completed"}, []verdict{released, released, dead, behind, behind}, 2, false, 0, numbers(3, 5), []string{"2"}},
 		"dlq alone passes those below it": {"", []string{"", "", "dlq"}, all(1, dead), 2, false, 0, numbers(3, 5), []string{"2"}},
-		"dlq last":                        {"", []string{"completed", "", "", "", "dlq"}, all(2, dead), 4, false, 0, nil, []string{"4"}},
-		"dlq of all files the head":       {"", []string{"dlq", "dlq", "dlq", "dlq", "dlq"}, all(5, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"failed below a dlq":              {"", []string{"failed", "dlq"}, all(2, released), -1, false, 1, numbers(0, 5), nil},
-		"dlq below a failed":              {"", []string{"dlq", "failed"}, all(2, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"exhausted":                       {`{"retryLimit":0}`, []string{"completed", "failed", "completed"}, all(3, dead), 1, false, 0, numbers(2, 5), []string{"1"}},
+		"dlq last":                        {"", []string{"completed", "", "", "", "dlq"}, []verdict{released, dead}, 4, false, 0, nil, []string{"4"}},
+		"dlq of all files the head":       {"", []string{"dlq", "dlq", "dlq", "dlq", "dlq"}, []verdict{dead, behind, behind, behind, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
+		"failed below a dlq":              {"", []string{"failed", "dlq"}, []verdict{released, behind}, -1, false, 1, numbers(0, 5), nil},
+		"dlq below a failed":              {"", []string{"dlq", "failed"}, []verdict{dead, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
+		"exhausted":                       {`{"retryLimit":0}`, []string{"completed", "failed", "completed"}, []verdict{released, dead, behind}, 1, false, 0, numbers(2, 5), []string{"1"}},
 		"exhausted, retry is free":        {`{"retryLimit":0}`, []string{"completed", "retry"}, all(2, released), 0, false, 0, numbers(1, 5), nil},
 		"exhausted, one flag is on":       {`{"retryLimit":0,"deadLetterQueue":false}`, []string{"failed"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
 		"exhausted, the other is on":      {`{"retryLimit":0,"dlqAfterMaxRetries":false}`, []string{"failed"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"exhausted, both off":             {`{"retryLimit":0,"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"completed", "failed", "completed"}, all(3, released), 1, false, 0, numbers(2, 5), nil},
+		"exhausted, both off":             {`{"retryLimit":0,"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"completed", "failed", "completed"}, []verdict{released, released, behind}, 1, false, 0, numbers(2, 5), nil},
 		"dlq with both off":               {`{"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"dlq"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
 	}
 	for name, c := range cases {
@@ -168,12 +170,12 @@ func TestAckStatusWords(t *testing.T) {
 		`,"status":"dlq"`:            "dlq",
 		`,"status":"failed"`:         "failed",
 		`,"status":""`:               "failed",
-		`,"status":"Completed"`:      "failed",
-		`,"status":"OK"`:             "failed",
-		`,"status":" completed"`:     "failed",
+		`,"status":"Completed"`:      "completed",
+		`,"status":"OK"`:             "completed",
+		`,"status":" completed"`:     "completed",
 		`,"status":"nack"`:           "failed",
-		`,"status":"DLQ"`:            "failed",
-		`,"status":"Retry"`:          "failed",
+		`,"status":"DLQ"`:            "dlq",
+		`,"status":"Retry"`:          "retry",
 		`,"status":"compl\u0065ted"`: "completed",
 	}
 	for _, route := range []string{"single", "batch"} {

@@ -12,8 +12,9 @@ import (
 type model struct {
 	lanes      map[string][]string
 	cursors    map[reader]*cursor
-	registered map[string]bool // groups with a durable record
-	dead       []string        // group, lane and id of every dead letter
+	registered map[string]bool        // groups with a durable record
+	dead       []string               // group, lane and id of every dead letter
+	spent      map[reader]map[int]int // retries, by offset
 	retryLimit int
 	deadOn     bool
 }
@@ -26,14 +27,17 @@ type cursor struct {
 	batchEnd      int // -1: none
 	worker        string
 	live          bool // the lease has not run out
-	retries       int
-	attemptOffset int // -1: none
+	retries       int  // the most that a message above the cursor has spent
+	attemptOffset int  // -1: none
 	attempts      int
 	consumed      int
 }
 
 func newModel() *model {
-	return &model{lanes: map[string][]string{}, cursors: map[reader]*cursor{}, registered: map[string]bool{}, retryLimit: 3, deadOn: true}
+	return &model{
+		lanes: map[string][]string{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
+		spent: map[reader]map[int]int{}, retryLimit: 3, deadOn: true,
+	}
 }
 
 func newCursor(committed int) *cursor {
@@ -113,41 +117,66 @@ func (m *model) deliver(r reader, n int, worker string, auto bool) (ids []string
 type item struct {
 	id, status string
 
-	success, noop bool
-	err           string
+	success, noop  bool
+	dlq, unapplied bool
+	err            string
 }
 
-// ack settles the items of one lane, lease and group, and answers the flags
-// that they share.
-func (m *model) ack(r reader, lease string, items []item) (released, dead bool) {
+// ack settles the items of one lane, lease and group, and answers whether the
+// lease has ended.
+func (m *model) ack(r reader, lease string, items []item) (released bool) {
 	c := m.cursors[r]
 	switch {
 	case c == nil:
 		refuse(items, "consumer not found")
-		return false, false
+		return false
 	case lease != "" && (c.worker != lease || !c.live):
 		refuse(items, leaseText)
-		return false, false
+		return false
 	}
-	signal, signalAt, newest := "", -1, c.committed
+	before := c.committed
+	signal, signalAt, head, newest := "", -1, -1, c.committed
 	for i := range items {
 		at := m.resolve(r, c, &items[i])
 		if at < 0 || items[i].status == "completed" {
 			continue
 		}
 		if signalAt < 0 || at < signalAt || (at == signalAt && rank(items[i].status) > rank(signal)) {
-			signal, signalAt = items[i].status, at
+			signal, signalAt, head = items[i].status, at, i
 		}
 	}
 	for i := range items {
 		at := slices.Index(m.lanes[r.lane], items[i].id)
-		if items[i].success && !items[i].noop && items[i].status == "completed" && (signalAt < 0 || at < signalAt) {
+		switch it := &items[i]; {
+		case !it.success || it.noop:
+		case it.status == "completed" && (signalAt < 0 || at < signalAt):
 			newest = max(newest, at)
+		default:
+			it.unapplied = i != head || c.batchEnd < 0
 		}
 	}
 	c.consumed += newest - c.committed
 	c.committed = newest
-	return m.settle(r, c, signal, signalAt)
+	if c.retries == 0 {
+		m.spent[r] = map[int]int{}
+	}
+	dead := len(m.dead)
+	released = m.settle(r, c, signal, signalAt)
+	if len(m.dead) > dead {
+		items[head].dlq = true
+		return released
+	}
+	// Only an ack that acts writes the row.
+	if !released && newest == before {
+		return false
+	}
+	c.retries = 0
+	for at, n := range m.spent[r] {
+		if at > c.committed {
+			c.retries = max(c.retries, n)
+		}
+	}
+	return released
 }
 
 func refuse(items []item, text string) {
@@ -176,35 +205,34 @@ func (m *model) resolve(r reader, c *cursor, it *item) int {
 }
 
 // settle ends an ack: what the head signal does to the lease and the budget.
-func (m *model) settle(r reader, c *cursor, signal string, at int) (released, dead bool) {
+func (m *model) settle(r reader, c *cursor, signal string, at int) (released bool) {
 	if c.batchEnd < 0 {
-		return false, false
+		return false
 	}
 	switch {
-	case signal == "dlq", signal == "failed" && c.retries >= m.retryLimit && m.deadOn:
+	case signal == "dlq", signal == "failed" && m.spent[r][at] >= m.retryLimit && m.deadOn:
 		m.dead = append(m.dead, r.group+" "+r.lane+" "+m.lanes[r.lane][at])
 		c.committed = max(c.committed, at)
 		c.consumed++
 		c.reset()
-		return true, true
-	case signal == "failed" && c.retries >= m.retryLimit: // dropped
+		return true
+	case signal == "failed" && m.spent[r][at] >= m.retryLimit: // dropped
 		c.committed = at
 		c.consumed++
 		c.release()
-		c.retries = 0
-		return true, false
+		return true
 	case signal == "failed":
-		c.retries++
+		m.spent[r][at]++
 		c.release()
-		return true, false
+		return true
 	case signal == "retry":
 		c.release()
-		return true, false
+		return true
 	case c.committed >= c.batchEnd:
 		c.reset()
-		return true, false
+		return true
 	}
-	return false, false
+	return false
 }
 
 func (c *cursor) release() { c.batchEnd, c.worker, c.live = -1, "", false }

@@ -292,14 +292,14 @@ func (s *machine) settle(l lease, named string, items []item) {
 	}
 	results, err := s.b.TryAck(s.ctx, l.group, acks...)
 	require.NoError(s.rt, err)
-	released, dead := s.m.ack(l.reader, named, items)
+	released := s.m.ack(l.reader, named, items)
 	for i, it := range items {
 		r := results[i]
 		require.Equal(s.rt, it.success, r.Success, "item %d %+v: %s", i, it, r.ErrorText())
 		require.Equal(s.rt, it.err, r.ErrorText(), "item %d %+v", i, it)
 		require.Equal(s.rt, it.noop, r.Noop, "item %d %+v", i, it)
 		if it.success && !it.noop {
-			require.Equal(s.rt, []bool{released, dead}, []bool{r.LeaseReleased, r.DLQ}, "item %d %+v", i, it)
+			require.Equal(s.rt, []bool{released, it.dlq, it.unapplied}, []bool{r.LeaseReleased, r.DLQ, r.Applied != nil}, "item %d %+v", i, it)
 		}
 	}
 }

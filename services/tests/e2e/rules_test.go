@@ -100,18 +100,6 @@ func TestRule06AnAmbiguousAckMayBeSentAgain(t *testing.T) {
 	require.Equal(t, numbers(2, 4), s.PopPartition(t, q, "p", "").Payloads())
 }
 
-func TestRule06ALateAckWhoseAnswerIsLostSucceeds(t *testing.T) {
-	t.Parallel()
-	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_ACK_REGISTRY=0"}})
-	q := queueName(t)
-	s.PushTogether(t, q, "p", 2)
-	p := s.PopPartition(t, q, "p", "")
-	s.DB.Exec(t, `DELETE FROM queen.log_txns`)
-	lost := s.Proxy.LoseAnswer("log_ack_at")
-	s.AckOK(t, "", p.Acks("completed")...)
-	answerLost(t, lost)
-}
-
 // sabotage makes the first n statements that write to a table fail with an
 // SQLSTATE. What they counted outlives their rollback.
 func sabotage(t *testing.T, db *harness.Database, table, state string, n int) {

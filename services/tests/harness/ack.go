@@ -18,6 +18,7 @@ type Ack struct {
 	Status        string `json:"status,omitempty"`
 	LeaseID       string `json:"leaseId,omitempty"`
 	Error         string `json:"error,omitempty"`
+	Offset        *int64 `json:"offset,omitempty"`
 	// ConsumerGroup is read by the single route and in transactions only.
 	ConsumerGroup string `json:"consumerGroup,omitempty"`
 }
@@ -31,6 +32,8 @@ type AckResult struct {
 	LeaseReleased bool    `json:"leaseReleased"`
 	DLQ           bool    `json:"dlq"`
 	Noop          bool    `json:"noop"`
+	Applied       *bool   `json:"applied"`
+	Detail        string  `json:"detail"`
 }
 
 // ErrorText is the reason of a refusal, or "".
@@ -41,8 +44,8 @@ func (r AckResult) ErrorText() string {
 	return *r.Error
 }
 
-// TryAck sends a batch for a group ("" for none); an answer other than 200 is
-// an error.
+// TryAck sends a batch for a group ("" for none); an answer other than 200, or 503
+// with the results, is an error.
 func (c *Client) TryAck(ctx context.Context, group string, acks ...Ack) ([]AckResult, error) {
 	request := map[string]any{"acknowledgments": acks}
 	if group != "" {
@@ -56,7 +59,7 @@ func (c *Client) TryAck(ctx context.Context, group string, acks ...Ack) ([]AckRe
 	if err != nil {
 		return nil, err
 	}
-	if a.Status != http.StatusOK {
+	if a.Status != http.StatusOK && a.Status != http.StatusServiceUnavailable {
 		return nil, fmt.Errorf("ack answered %s", a)
 	}
 	var results []AckResult

@@ -26,6 +26,7 @@ type TxResult struct {
 	QueueName     string  `json:"queueName"`
 	Duplicate     bool    `json:"duplicate"`
 	DLQ           bool    `json:"dlq"`
+	Applied       *bool   `json:"applied"`
 	Error         *string `json:"error"`
 }
 

@@ -78,7 +78,7 @@ func internals() []said {
 		{"The sidecar purge", "runs for every partition", []string{"TestSidecarIsPurgedOfEveryLane", "TestSidecarWindow/the dedup window by default"}},
 		{"The sidecar purge", "the cutoff is the greatest of the dedup window, the consumed window and 900 s", []string{"TestSidecarWindow"}},
 		{"The sidecar purge", "a row is kept while the probe or a late ack could need it", []string{"TestPurgedIdMayComeAgain", "TestLateAckInsideTheWindowResolves"}},
-		{"The sidecar purge", "a hash that is gone is unknown: redelivery over loss", []string{"TestLateAckBeyondTheWindowIsUnresolvable"}},
+		{"The sidecar purge", "a hash that is gone is unknown: redelivery over loss", []string{"TestLateAckBeyondTheWindowNeedsALease"}},
 		{"The sidecar purge", "txns_start moves under the partition's lock", []string{"store.TestAStepThatWaitedForAPush", "TestPurgedIdMayComeAgain", "TestMaintainerMayEndAtAnyMoment"}},
 		{"The sidecar purge", "whole rows; the watermark lands on the boundary", []string{"TestSidecarRowsAreWholeSegments", "TestSidecarWindow"}},
 		{"The sidecar purge", "its size does not depend on retention or backlog", []string{"TestSidecarDoesNotGrowWithTheBacklog"}},
@@ -180,7 +180,7 @@ func forUsers() []said {
 
 		{"The ack window is separate", "max(dedupWindowSeconds, completedRetentionSeconds, 900 s)", []string{"TestSidecarWindow"}},
 		{"The ack window is separate", "purged on its own watermark", []string{"TestSidecarWindow", "TestHashThatOutlivesItsMessageIsHarmless"}},
-		{"The ack window is separate", "a late ack is unresolvable and the message redelivers", []string{"TestLateAckBeyondTheWindowIsUnresolvable", "TestClientSuites/acks across the sweep"}},
+		{"The ack window is separate", "a late ack without a lease is unresolvable and the message redelivers", []string{"TestLateAckBeyondTheWindowNeedsALease", "TestClientSuites/acks across the sweep"}},
 		{"The ack window is separate", "a hash that outlives its message is harmless", []string{"TestHashThatOutlivesItsMessageIsHarmless"}},
 		{"The ack window is separate", "raising dedupWindowSeconds lengthens it", []string{"TestLateAckInsideTheWindowResolves"}},
 

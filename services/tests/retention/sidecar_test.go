@@ -106,9 +106,10 @@ func TestSidecarDoesNotGrowWithTheBacklog(t *testing.T) {
 	require.Len(t, x.all(t, "g"), 1002)
 }
 
-// TestLateAckBeyondTheWindowIsUnresolvable delivers two messages, purges their
-// hashes, and acknowledges one: it is refused and the messages come again.
-func TestLateAckBeyondTheWindowIsUnresolvable(t *testing.T) {
+// TestLateAckBeyondTheWindowNeedsALease delivers two messages and purges their hashes.
+// The first is acknowledged under the lease. The second is rejected once the lease has
+// expired, and comes again.
+func TestLateAckBeyondTheWindowNeedsALease(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.push(t, 3)
@@ -117,17 +118,17 @@ func TestLateAckBeyondTheWindowIsUnresolvable(t *testing.T) {
 	x.cycle(t)
 	require.Equal(t, 1, x.hashes(t))
 
-	for _, status := range []string{"completed", "failed"} {
-		r := x.Ack(t, "g", p.Messages[0].Ack(status))[0]
-		require.False(t, r.Success)
-		require.Equal(t, unresolvedText, r.ErrorText())
-	}
-	require.EqualValues(t, -1, x.DB.Committed(t, x.queue, lane, "g"))
+	x.AckOK(t, "g", p.Messages[0].Ack("completed"))
 	x.DB.ExpireLeases(t, x.queue)
-	require.Equal(t, numbers(0, 3), x.Pop(t, x.queue, "consumerGroup=g&batch=10").Payloads(), "they are delivered again")
+	for _, status := range []string{"completed", "failed"} {
+		late := p.Messages[1].Ack(status)
+		late.LeaseID = ""
+		require.Equal(t, unresolvedText, x.Ack(t, "g", late)[0].ErrorText())
+	}
+	require.Equal(t, numbers(1, 3), x.Pop(t, x.queue, "consumerGroup=g&batch=10").Payloads())
 }
 
-// TestLateAckInsideTheWindowResolves is the same with the dedup window raised
+// TestLateAckInsideTheWindowResolves raises the dedup window
 // beyond the age of the messages.
 func TestLateAckInsideTheWindowResolves(t *testing.T) {
 	t.Parallel()

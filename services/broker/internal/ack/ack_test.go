@@ -2,8 +2,10 @@ package ack_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -41,7 +43,7 @@ const (
 	unresolved = "unresolvable: transaction not in the ack window (hash purged or never pushed); if leased, the message redelivers"
 )
 
-// call is one use of AckByHash.
+// call is one use of AckItems.
 type call struct {
 	Partition     uuid.UUID
 	Group, Worker string
@@ -53,6 +55,7 @@ type call struct {
 type fakeStore struct {
 	calls    []call
 	outcomes map[uuid.UUID]store.AckOutcome
+	effects  store.AckEffects // of every call
 	errs     map[uuid.UUID][]error
 	onCall   func()
 
@@ -114,19 +117,20 @@ func (f *fakeStore) FindLeases(_ context.Context, workers []string) (map[string]
 	return f.leases, nil
 }
 
-func (f *fakeStore) AckByHash(ctx context.Context, partition uuid.UUID, group, worker string, hashes [][16]byte, statuses []store.AckStatus) (store.AckOutcome, error) {
-	f.calls = append(f.calls, call{partition, group, worker, hashes, statuses})
+func (f *fakeStore) AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error) {
+	partition := a.PartitionID
+	f.calls = append(f.calls, call{partition, a.Group, a.Worker, a.Hashes, a.Statuses})
 	if f.onCall != nil {
 		f.onCall()
 	}
 	if err := ctx.Err(); err != nil {
-		return store.AckOutcome{}, err
+		return store.AckReport{}, err
 	}
 	if errs := f.errs[partition]; len(errs) > 0 {
 		f.errs[partition] = errs[1:]
-		return store.AckOutcome{}, errs[0]
+		return store.AckReport{}, errs[0]
 	}
-	return f.outcomes[partition], nil
+	return store.AckReport{AckOutcome: f.outcomes[partition], Effects: f.effects}, nil
 }
 
 func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
@@ -205,7 +209,9 @@ func item(id string, partition uuid.UUID, status, lease string) wire.AckItem {
 func (b *bundle) ack(t *testing.T, items ...wire.AckItem) []wire.AckResult {
 	t.Helper()
 	rs, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: items})
-	require.NoError(t, err)
+	if slices.ContainsFunc(rs, func(r wire.AckResult) bool { return r.Success }) || !errors.Is(err, ack.ErrUnavailable) {
+		require.NoError(t, err)
+	}
 	require.Len(t, rs, len(items))
 	return rs
 }
@@ -248,16 +254,6 @@ func TestResults(t *testing.T) {
 		"dropped":        {store.AckOutcome{OK: true, Released: true, Dropped: true}, all(func(r *wire.AckResult) { r.LeaseReleased = true })},
 		"no such lease":  {store.AckOutcome{Error: "invalid or expired lease"}, all(func(r *wire.AckResult) { r.Success, r.Error = false, "invalid or expired lease" })},
 		"no such reader": {store.AckOutcome{Error: "consumer not found"}, all(func(r *wire.AckResult) { r.Success, r.Error = false, "consumer not found" })},
-		"nothing to do": {store.AckOutcome{OK: true, Noop: []int{0, 2}, Stale: []int{1}}, []wire.AckResult{
-			result(0, "a", func(r *wire.AckResult) { r.Noop = true }),
-			result(1, "b", func(r *wire.AckResult) { r.Success, r.Error = false, stale }),
-			result(2, "a", func(r *wire.AckResult) { r.Noop = true }),
-		}},
-		"one unknown": {store.AckOutcome{OK: true, Unresolved: []int{1}}, []wire.AckResult{
-			result(0, "a", func(*wire.AckResult) {}),
-			result(1, "b", func(r *wire.AckResult) { r.Success, r.Error = false, unresolved }),
-			result(2, "a", func(*wire.AckResult) {}),
-		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -268,17 +264,52 @@ func TestResults(t *testing.T) {
 	}
 }
 
-func TestOneIDUnderSeveralStatuses(t *testing.T) {
+func TestEachItemReportsItsOwnEffect(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	// The store may name any mention of the id.
-	b.store.outcomes[pid1] = store.AckOutcome{OK: true, Noop: []int{0}, Stale: []int{0}}
-	rs := b.ack(t, item("a", pid1, wire.AckFailed, "w"), item("a", pid1, wire.AckCompleted, "w"), item("a", pid1, wire.AckRetry, "w"))
+	b.store.effects = store.AckEffects{
+		store.EffectStale, store.EffectNoop, store.EffectApplied, store.EffectHead, store.EffectUnapplied,
+		store.EffectUnresolved, store.EffectMismatched, store.EffectOutside,
+	}
+	items := make([]wire.AckItem, len(b.store.effects))
+	for i := range items {
+		items[i] = item("a", pid1, wire.AckFailed, "w")
+		items[i].Offset, items[i].HasOffset = int64(10*i), i > 5
+	}
 	require.Equal(t, []wire.AckResult{
 		{Index: 0, TransactionID: "a", Error: stale},
 		{Index: 1, TransactionID: "a", Success: true, Noop: true},
-		{Index: 2, TransactionID: "a", Error: stale},
-	}, rs)
+		{Index: 2, TransactionID: "a", Success: true},
+		{Index: 3, TransactionID: "a", Success: true},
+		{Index: 4, TransactionID: "a", Success: true, Unapplied: true},
+		{Index: 5, TransactionID: "a", Error: unresolved},
+		{Index: 6, TransactionID: "a", Error: "invalid offset: the message at 60 has another transactionId"},
+		{Index: 7, TransactionID: "a", Error: "invalid offset: 70 is not in the leased batch"},
+	}, b.ack(t, items...))
+}
+
+func TestARequestThatSettlesNothingInAnOutageIsUnavailable(t *testing.T) {
+	t.Parallel()
+	for text, failure := range map[string]error{
+		"the disk of the database is full": &pgconn.PgError{Severity: "ERROR", Code: "53100", Message: "no space"},
+		"the database is read-only":        &pgconn.PgError{Severity: "ERROR", Code: "25006", Message: "read-only"},
+		"the database cannot be reached":   fmt.Errorf("ack: %w", pgdb.ErrPool),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := setup(t)
+			b.store.errs[pid1], b.store.wholeErr = slices.Repeat([]error{failure}, 1000), slices.Repeat([]error{failure}, 1000)
+			b.delivered(pid1, "whole", 7, "a")
+			for _, lease := range []string{"w", "whole"} {
+				rs, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, lease)}})
+				require.ErrorIs(t, err, ack.ErrUnavailable)
+				require.False(t, rs[0].Success)
+				require.Equal(t, text, rs[0].Detail)
+			}
+			rs := b.ack(t, item("b", pid2, wire.AckCompleted, "w"), item("a", pid1, wire.AckCompleted, "w"))
+			require.True(t, rs[0].Success, "one settled item makes it a result, and no error")
+			require.Equal(t, text, rs[1].Detail)
+		})
+	}
 }
 
 func TestAMalformedPartitionIDFailsItsItemOnly(t *testing.T) {
@@ -340,10 +371,12 @@ func TestDeadLetterHandOff(t *testing.T) {
 	b.store.outcomes[pid1] = store.AckOutcome{OK: true, DLQ: true, Offset: 7, Worker: "w"}
 	early, poison := item("x", pid1, wire.AckFailed, "w"), item("poison", pid1, wire.AckFailed, "w")
 	early.Error, poison.Error = "later", "boom"
-	rs := b.ack(t, item("head", pid1, wire.AckCompleted, "w"), early, poison)
-	for _, r := range rs {
-		require.True(t, r.Success && r.DLQ && r.LeaseReleased)
-	}
+	b.store.effects = store.AckEffects{store.EffectApplied, store.EffectUnapplied, store.EffectHead}
+	require.Equal(t, []wire.AckResult{
+		{Index: 0, TransactionID: "head", Success: true, LeaseReleased: true},
+		{Index: 1, TransactionID: "x", Success: true, LeaseReleased: true, Unapplied: true},
+		{Index: 2, TransactionID: "poison", Success: true, LeaseReleased: true, DLQ: true},
+	}, b.ack(t, item("head", pid1, wire.AckCompleted, "w"), early, poison))
 	require.Len(t, b.store.letters, 1)
 	require.Equal(t, "poison", b.store.letters[0].TransactionID)
 	require.Equal(t, "boom", b.store.letters[0].Error)
@@ -351,11 +384,12 @@ func TestDeadLetterHandOff(t *testing.T) {
 	require.Equal(t, []ended{{tenant, pid1, "g", false}}, b.ended)
 }
 
-func TestARejectedHandOffFailsTheItemsThatAskedForIt(t *testing.T) {
+func TestARejectedHandOffFailsTheItemThatAskedForIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.segmentFound = false
-	b.store.outcomes[pid1] = store.AckOutcome{OK: true, DLQ: true, Offset: 7, Worker: "w", Unresolved: []int{2}}
+	b.store.outcomes[pid1] = store.AckOutcome{OK: true, DLQ: true, Offset: 7, Worker: "w"}
+	b.store.effects = store.AckEffects{store.EffectApplied, store.EffectHead, store.EffectUnresolved}
 	rs := b.ack(t, item("head", pid1, wire.AckCompleted, "w"), item("poison", pid1, wire.AckDLQ, "w"), item("ghost", pid1, wire.AckDLQ, "w"))
 	require.Equal(t, []wire.AckResult{
 		{Index: 0, TransactionID: "head", Success: true},

@@ -8,6 +8,6 @@
 //	foreign  several completed messages under a lease that is not known here: the same,
 //	         if the database finds that they are the leased batch
 //	by hash  everything else, and what the first two refuse: the database resolves each
-//	         message, in a call for this group alone. A whole batch that is too old for
-//	         that is compared with its segments (package lateack)
+//	         message, in a call for this group alone. For messages that are older than
+//	         the sidecar it asks for their ids first (package lateack)
 package ack

@@ -2,6 +2,7 @@ package ack
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -24,6 +25,9 @@ import (
 const (
 	textStale = "already committed: the cursor moved past this message before this ack"
 	textLost  = "unresolvable: transaction not in the ack window (hash purged or never pushed); if leased, the message redelivers"
+	// These two take the offset.
+	textMismatched = "invalid offset: the message at %d has another transactionId"
+	textOutside    = "invalid offset: %d is not in the leased batch"
 )
 
 type groupKey struct {
@@ -37,12 +41,17 @@ type group struct {
 	items    []int // positions in the request
 	hashes   [][16]byte
 	statuses []store.AckStatus
+	offsets  []int64 // nil if no item carries one
+	// unleased are those of the items that name no lease, if the others do; see join.
+	unleased *group
 	// batch is set while the group is known to be a whole batch.
 	batch registry.Taken
 	// foreign is set in its place when the database has to find that out.
 	foreign bool
 	// unsure is set when the batch may have been committed, and the answer lost.
 	unsure bool
+	// err is why the group, or its dead letter, was not carried out.
+	err error
 }
 
 // split sorts items into groups, in order of appearance, and answers those whose
@@ -71,11 +80,49 @@ func split(items []wire.AckItem, results []wire.AckResult) []*group {
 				groups = append(groups, g)
 			}
 		}
-		g.items = append(g.items, i)
-		g.hashes = append(g.hashes, segment.Hash(it.TransactionID))
-		g.statuses = append(g.statuses, store.AckStatus(it.Status))
+		g.add(i, it)
 	}
 	return groups
+}
+
+// join moves items that name no lease into the first group that names one for the same
+// cursor. In a call of their own they would not see its failed items, and could move the
+// cursor past them.
+func join(groups []*group, items []wire.AckItem) []*group {
+	if len(groups) < 2 || !slices.ContainsFunc(groups, func(g *group) bool { return g.lease == "" }) {
+		return groups
+	}
+	leased := make(map[groupKey]*group)
+	for _, g := range slices.Backward(groups) {
+		if g.lease != "" {
+			leased[groupKey{g.partition, "", g.group}] = g
+		}
+	}
+	return slices.DeleteFunc(groups, func(g *group) bool {
+		into := leased[g.groupKey]
+		if into == nil {
+			return false
+		}
+		positions := slices.Concat(into.items, g.items)
+		slices.Sort(positions)
+		*into = group{groupKey: into.groupKey, unleased: g}
+		for _, i := range positions {
+			into.add(i, &items[i])
+		}
+		return true
+	})
+}
+
+// add appends the item at position i of the request.
+func (g *group) add(i int, it *wire.AckItem) {
+	offset := store.NoOffset
+	if it.HasOffset {
+		offset = it.Offset
+	}
+	g.offsets = store.AppendOffset(g.offsets, len(g.items), offset)
+	g.items = append(g.items, i)
+	g.hashes = append(g.hashes, segment.Hash(it.TransactionID))
+	g.statuses = append(g.statuses, store.AckStatus(it.Status))
 }
 
 // together says that two items are of one group.
@@ -106,25 +153,21 @@ func (s *Service) runGroup(
 	ctx context.Context, calls *retry.Series, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
 ) {
 	s.Registry.Forget(g.partition, g.group, g.lease)
-	var out store.AckOutcome
-	err := calls.Do(ctx, deadline, func(ctx context.Context) error {
-		var err error
-		out, err = s.Store.AckByHash(ctx, g.partition, g.group, g.lease, g.hashes, g.statuses)
-		return err
-	})
+	out, err := s.submit(ctx, calls, deadline, g)
 	if err == nil && !out.OK && g.unsure {
 		out, err = s.settled(ctx, deadline, g, out)
 	}
-	if err == nil && len(out.Unresolved) > 0 && g.completed() {
-		err = s.settleLate(ctx, deadline, g, &out)
-	}
 	if err != nil {
 		s.logFailure(ctx, "acknowledge", g, err)
-		g.refuse(results, errtext.Of(err))
+		g.abort(results, err)
 		return
 	}
 	if !out.OK {
 		g.refuse(results, out.Error)
+		if g.unleased != nil { // a lease that is not valid does not concern them
+			s.runGroup(ctx, calls, deadline, tenant, items, results, g.unleased)
+			g.err = g.unleased.err
+		}
 		return
 	}
 	s.Admission.Commit()
@@ -133,31 +176,41 @@ func (s *Service) runGroup(
 		s.handOff(ctx, deadline, items, results, g, &out)
 	}
 	if out.Released {
+		s.Late.Forget(g.lateLease())
 		// After a lost answer the lane may long be leased anew: it has to be looked at, not cleared.
 		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed() && !g.unsure)
 	}
 }
 
-// settleLate mends the outcome of a whole batch whose ids the database has forgotten.
-func (s *Service) settleLate(ctx context.Context, deadline time.Time, g *group, out *store.AckOutcome) error {
-	late := lateack.Ack{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease, Hashes: g.hashes}
-	err := retry.Do(ctx, deadline, func(ctx context.Context) error {
-		whole, err := s.Late.Settle(ctx, late, out)
-		if whole {
-			*out = store.AckOutcome{OK: true, Released: true}
-		}
-		return err
-	})
-	if out.Acked > 0 {
-		return nil // what was committed has to be told in any case
+// submit sends a group to the database, and again with the ids of old messages if it asks
+// for them. It asks once more only if a purge or another lease came in between.
+func (s *Service) submit(ctx context.Context, calls *retry.Series, deadline time.Time, g *group) (out store.AckReport, err error) {
+	lease := g.lateLease()
+	acks := store.AckItems{
+		CursorKey: lease.CursorKey, Worker: g.lease, Hashes: g.hashes, Statuses: g.statuses, Offsets: g.offsets, Old: s.Late.Known(lease),
 	}
-	return err
+	for {
+		err = calls.Do(ctx, deadline, func(ctx context.Context) (err error) {
+			out, err = s.Store.AckItems(ctx, acks)
+			return err
+		})
+		if err != nil || out.Purged.Empty() {
+			return out, err
+		}
+		if acks.Old, err = s.Late.Read(ctx, deadline, lease, out.Purged); err != nil {
+			return out, err
+		}
+	}
+}
+
+func (g *group) lateLease() lateack.Lease {
+	return lateack.Lease{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease}
 }
 
 // settled looks whether a refusal only says that the batch was committed before
 // its answer was lost. A cursor at the end of the batch proves that all of it is
 // done.
-func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, refusal store.AckOutcome) (store.AckOutcome, error) {
+func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, refusal store.AckReport) (store.AckReport, error) {
 	var committed int64
 	var found bool
 	err := retry.Read(ctx, deadline, func(ctx context.Context) error {
@@ -166,43 +219,42 @@ func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, ref
 		return err
 	})
 	if err == nil && found && committed >= g.batch.End {
-		return store.AckOutcome{OK: true, Released: true}, nil
+		return wholeBatch, nil
 	}
 	return refusal, err
 }
 
 // handOff completes a dead-letter request and adjusts the results: the lease
-// ends with it, or the items that asked for it are refused.
-func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckOutcome) {
+// ends with it, or the item that asked for it is rejected.
+func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
+	head := out.Effects.Head()
 	refusal, err := s.Letters.File(ctx, deadline, deadletter.Poison{
-		PartitionID: g.partition, Group: g.group, Worker: out.Worker,
-		Offset: out.Offset, Reasons: g.reasons(items),
+		PartitionID: g.partition, Group: g.group, Worker: out.Worker, Offset: out.Offset,
+		Reason: deadletter.Reason(len(g.items), head, func(n int) *wire.AckItem { return &items[g.items[n]] }),
 	})
-	if err != nil {
+	switch r := &results[g.items[head]]; {
+	case err != nil:
 		s.logFailure(ctx, "dead-letter", g, err)
-		refusal = errtext.Of(err)
-	}
-	out.Released = refusal == ""
-	if out.Released {
+		g.err, r.Success, r.Error, r.Detail = err, false, errtext.Of(err), errtext.Detail(err)
+	case refusal != "":
+		r.Success, r.Error = false, refusal
+	default:
 		s.Counters.DeadLettered()
-	}
-	for n, i := range g.items {
-		r := &results[i]
-		r.LeaseReleased, r.DLQ = out.Released, out.Released
-		if refusal != "" && r.Success && g.statuses[n] != store.AckCompleted {
-			r.Success, r.Error = false, refusal
+		r.DLQ, out.Released = true, true
+		for _, i := range g.items {
+			results[i].LeaseReleased = true
 		}
 	}
 }
 
-func (g *group) reasons(items []wire.AckItem) []deadletter.Reason {
-	var reasons []deadletter.Reason
-	for n, i := range g.items {
-		if g.statuses[n] != store.AckCompleted {
-			reasons = append(reasons, deadletter.Reason{TransactionID: items[i].TransactionID, Error: items[i].Error})
-		}
+// abort reports that the call of a group has failed.
+func (g *group) abort(results []wire.AckResult, err error) {
+	g.err = err
+	g.refuse(results, errtext.Of(err))
+	detail := errtext.Detail(err)
+	for _, i := range g.items {
+		results[i].Detail = detail
 	}
-	return reasons
 }
 
 // refuse gives every item of the group the same error.
@@ -213,36 +265,27 @@ func (g *group) refuse(results []wire.AckResult, text string) {
 }
 
 // accept reports a group that was carried out, with the items that could not act.
-func (g *group) accept(results []wire.AckResult, out *store.AckOutcome) {
-	for _, i := range g.items {
-		results[i].Success, results[i].LeaseReleased = true, out.Released
-	}
-	// The verdict belongs to the transaction id: where one is named more than
-	// once, it applies to every mention with a status of that kind.
-	noop, stale, lost := g.named(out.Noop), g.named(out.Stale), g.named(out.Unresolved)
+func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 	for n, i := range g.items {
-		done := g.statuses[n] == store.AckCompleted
-		switch r := &results[i]; {
-		case lost[g.hashes[n]]:
-			r.Success, r.Error = false, textLost
-		case done && noop[g.hashes[n]]:
+		r := &results[i]
+		r.Error = ""
+		switch out.Effects.Of(n) {
+		case store.EffectApplied, store.EffectHead:
+		case store.EffectUnapplied:
+			r.Unapplied = true
+		case store.EffectNoop:
 			r.Noop = true
-		case !done && stale[g.hashes[n]]:
-			r.Success, r.Error = false, textStale
+		case store.EffectStale:
+			r.Error = textStale
+		case store.EffectMismatched:
+			r.Error = fmt.Sprintf(textMismatched, g.offsets[n])
+		case store.EffectOutside:
+			r.Error = fmt.Sprintf(textOutside, g.offsets[n])
+		default:
+			r.Error = textLost
 		}
+		r.Success, r.LeaseReleased = r.Error == "", out.Released
 	}
-}
-
-// named returns the hashes at some positions; nil for none, which is the rule.
-func (g *group) named(positions []int) map[[16]byte]bool {
-	if len(positions) == 0 {
-		return nil
-	}
-	set := make(map[[16]byte]bool, len(positions))
-	for _, n := range positions {
-		set[g.hashes[n]] = true
-	}
-	return set
 }
 
 // released tells whom it concerns that a lease has ended; full says that its whole

@@ -42,7 +42,7 @@ const piecemealLeases = 1024
 
 // Store is the part of the store that acknowledging needs.
 type Store interface {
-	AckByHash(ctx context.Context, partition uuid.UUID, group, worker string, hashes [][16]byte, statuses []store.AckStatus) (store.AckOutcome, error)
+	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
 	RenewLanes(ctx context.Context, worker string, seconds int, at []store.CursorKey) (renewed int, expiresAt string, err error)
@@ -111,14 +111,15 @@ func New(cfg Config, deps Deps) (*Service, error) {
 // Ack carries out the acknowledgements of one request and returns one result for
 // each, in request order. Groups of one partition, lease and consumer group are
 // independent: a failing one does not affect the others. A client that leaves
-// after admission does not stop its acknowledgements half way. An error
-// (ErrOverloaded, or the context's) means that nothing was changed.
+// after admission does not stop its acknowledgements half way. An error without
+// results (ErrOverloaded, or the context's) means that nothing was changed. ErrUnavailable
+// comes with the results.
 func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	results := make([]wire.AckResult, len(req.Items))
 	for i := range req.Items {
 		results[i].Index, results[i].TransactionID = i, req.Items[i].TransactionID
 	}
-	groups := split(req.Items, results)
+	groups := join(split(req.Items, results), req.Items)
 	if len(groups) > 0 {
 		if err := s.run(ctx, tenant, req.Items, results, groups); err != nil {
 			return nil, err
@@ -126,7 +127,16 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 	}
 	s.metrics.acknowledged(req.Items, results)
 	s.count(results, groups)
-	return results, nil
+	return results, unavailable(results, groups)
+}
+
+// unavailable returns ErrUnavailable if the database failed a group and no item succeeded.
+func unavailable(results []wire.AckResult, groups []*group) error {
+	i := slices.IndexFunc(groups, func(g *group) bool { return g.err != nil && errtext.Unavailable(g.err) })
+	if i < 0 || slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.Success }) {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, groups[i].err)
 }
 
 // run carries out the groups: first those that go by their hashes, then the whole
@@ -157,7 +167,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 		return err
 	}
 	for _, g := range undone {
-		g.refuse(results, errtext.Of(err))
+		g.abort(results, err)
 	}
 	return nil
 }

@@ -9,8 +9,10 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/ackfusion"
-	"github.com/queenmq/queen/services/broker/internal/errtext"
 )
+
+// wholeBatch is the report of an ack that completed its batch.
+var wholeBatch = store.AckReport{AckOutcome: store.AckOutcome{OK: true, Released: true}}
 
 // sort tells the groups that are exactly a batch which this broker has delivered,
 // or look like one of another broker, all of it completed, from the rest.
@@ -19,7 +21,7 @@ func (s *Service) sort(groups []*group) (whole, rest []*group) {
 	for _, g := range groups {
 		ok := g.lease != "" && !shared[store.CursorKey{PartitionID: g.partition, Group: g.group}] && g.completed()
 		if ok {
-			g.batch, ok = s.Registry.Take(g.partition, g.group, g.lease, g.hashes)
+			g.batch, ok = s.Registry.Take(g.partition, g.group, g.lease, g.hashes, g.offsets)
 			g.foreign = !ok && s.foreign(g)
 		}
 		if ok || g.foreign {
@@ -34,7 +36,8 @@ func (s *Service) sort(groups []*group) (whole, rest []*group) {
 // foreign says that a group is likely to be a whole batch that another broker has
 // delivered; the database decides. A single message is as likely to be a part of one.
 func (s *Service) foreign(g *group) bool {
-	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.piecemeal.Contains(g.lease) && store.Distinct(g.hashes)
+	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.piecemeal.Contains(g.lease) &&
+		(g.offsets == nil || store.Consecutive(g.offsets))
 }
 
 // row is the cursor move of a whole batch.
@@ -42,6 +45,9 @@ func (g *group) row() store.AckRow {
 	row := store.AckRow{PartitionID: g.partition, Group: g.group, Worker: g.lease, End: g.batch.End, Count: len(g.hashes)}
 	if g.foreign {
 		row.Hashes = g.hashes
+		if g.offsets != nil {
+			row.End = g.offsets[len(g.offsets)-1]
+		}
 	}
 	return row
 }
@@ -80,7 +86,7 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 	for i, g := range whole {
 		switch v := verdicts[i]; v.State {
 		case ackfusion.Committed:
-			g.accept(results, &store.AckOutcome{OK: true, Released: true})
+			g.accept(results, &wholeBatch)
 			if v.Handed { // nobody else is to look at the lane
 				s.Registry.Released(g.partition, g.group, g.lease)
 				continue
@@ -116,7 +122,7 @@ func (s *Service) fail(ctx context.Context, results []wire.AckResult, g *group, 
 	if !errors.Is(err, ErrOverloaded) {
 		s.logFailure(ctx, "acknowledge", g, err)
 	}
-	g.refuse(results, errtext.Of(err))
+	g.abort(results, err)
 }
 
 func (s *Service) putBack(groups ...*group) {

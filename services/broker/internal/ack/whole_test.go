@@ -107,15 +107,47 @@ func TestABatchOfAnotherBrokerIsNamedByItsHashes(t *testing.T) {
 	require.Empty(t, b.store.calls)
 	require.Equal(t, []ended{{tenant, pid1, "g", true}}, b.ended)
 	b.ack(t, one)
-	b.ack(t, one, two, one)
 	require.Equal(t, [][]store.AckRow{
 		{{PartitionID: pid1, Group: "g", Worker: "w", Count: 2, Hashes: [][16]byte{segment.Hash("a"), segment.Hash("b")}}},
-	}, b.store.whole, "neither one message nor repeated ones")
+	}, b.store.whole, "not one message")
 
 	b.store.wholeErr = []error{context.DeadlineExceeded}
 	b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Error: "invalid or expired lease"}, 5
 	for _, r := range b.ack(t, one, two) {
 		require.False(t, r.Success, "after a lost answer no cursor proves a batch whose end is not known")
+	}
+}
+
+func TestAWholeBatchMayCarryItsOffsets(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		lease   string
+		offsets []int64 // of a and b
+		whole   bool
+	}{
+		"known here":        {"w", []int64{6, 7}, true},
+		"swapped":           {"w", []int64{7, 6}, false},
+		"of another batch":  {"w", []int64{8, 9}, false},
+		"one of them twice": {"w", []int64{7, 7}, false},
+		"of another broker": {"x", []int64{6, 7}, true},
+		"with a gap":        {"x", []int64{5, 7}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setup(t)
+			b.delivered(pid1, "w", 7, "a", "b")
+			items := []wire.AckItem{item("a", pid1, wire.AckCompleted, c.lease), item("b", pid1, wire.AckCompleted, c.lease)}
+			for i := range items {
+				items[i].Offset, items[i].HasOffset = c.offsets[i], true
+			}
+			b.ack(t, items...)
+			if !c.whole {
+				require.Empty(t, b.store.whole)
+				return
+			}
+			require.Empty(t, b.store.calls)
+			require.EqualValues(t, 7, b.store.whole[0][0].End)
+		})
 	}
 }
 
@@ -125,7 +157,7 @@ func TestARefusedBatchGoesByItsHashes(t *testing.T) {
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
 	b.store.refused = map[uuid.UUID]string{pid1: "batch partly committed"}
-	b.store.outcomes[pid1] = store.AckOutcome{OK: true, Noop: []int{0}}
+	b.store.effects = store.AckEffects{store.EffectNoop}
 	rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 	require.Equal(t, wire.AckResult{Index: 0, TransactionID: "a", Success: true, Noop: true}, rs[0])
 	require.True(t, done(rs[1:]))

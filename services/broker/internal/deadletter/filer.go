@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
@@ -29,19 +31,13 @@ type Store interface {
 	DLQHead(ctx context.Context, d store.DeadLetter) (store.DLQOutcome, error)
 }
 
-// Reason is one negative acknowledgement of the group that led to the hand-off.
-type Reason struct {
-	TransactionID string
-	Error         string
-}
-
 // Poison is a message whose cursor stands before it, its lease still held.
 type Poison struct {
 	PartitionID uuid.UUID
 	Group       string
 	Worker      string // holder of the lease, which the ack has prolonged for the hand-off
 	Offset      int64
-	Reasons     []Reason
+	Reason      string // see Reason
 }
 
 // Filer completes hand-offs. It is safe for concurrent use.
@@ -91,7 +87,7 @@ func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store
 	return store.DeadLetter{
 		PartitionID: p.PartitionID, Group: p.Group, Worker: p.Worker, Offset: p.Offset,
 		MessageID: frame.MessageID, TransactionID: frame.TransactionID, Payload: frame.Payload,
-		Error: storable(reasonFor(frame.TransactionID, p.Reasons)),
+		Error: storable(cmp.Or(p.Reason, DefaultReason)),
 	}, "", nil
 }
 
@@ -119,25 +115,16 @@ func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadL
 	}
 }
 
-// reasonFor picks the text of the acknowledgement that named the message, else
-// the first text there is.
-func reasonFor(transactionID string, reasons []Reason) string {
-	first := ""
-	for _, r := range reasons {
-		if r.Error == "" {
-			continue
-		}
-		if r.TransactionID == transactionID {
-			return r.Error
-		}
-		if first == "" {
-			first = r.Error
+// Reason picks the error text for a dead letter: that of the item at position head, else
+// the first that a negative acknowledgement gives. item returns an item by its position.
+func Reason(n, head int, item func(int) *wire.AckItem) string {
+	text := item(head).Error
+	for i := 0; i < n && text == ""; i++ {
+		if it := item(i); it.Status != wire.AckCompleted {
+			text = it.Error
 		}
 	}
-	if first == "" {
-		return DefaultReason
-	}
-	return first
+	return text
 }
 
 // storable drops what a text column refuses: a reason must not keep its message

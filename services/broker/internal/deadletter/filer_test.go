@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/deadletter"
 )
 
@@ -77,7 +78,7 @@ func soon() time.Time { return time.Now().Add(time.Second) }
 func TestTheMessageIsFiledAsItWasSent(t *testing.T) {
 	t.Parallel()
 	f, filer, p := setup(t)
-	p.Reasons = []deadletter.Reason{{TransactionID: "poison", Error: "boom"}}
+	p.Reason = "boom"
 	refusal, err := filer.File(t.Context(), soon(), p)
 	require.NoError(t, err)
 	require.Empty(t, refusal)
@@ -90,18 +91,20 @@ func TestTheMessageIsFiledAsItWasSent(t *testing.T) {
 func TestReasons(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		reasons []deadletter.Reason
-		want    string
+		errors []string // of a completed item and of failed ones, the last of which is the head
+		want   string
 	}{
-		"of the poison message":             {[]deadletter.Reason{{"x", "other"}, {"poison", "mine"}}, "mine"},
-		"the first, when it gave none":      {[]deadletter.Reason{{"x", ""}, {"y", "first"}, {"z", "second"}, {"poison", ""}}, "first"},
-		"the default, when nobody gave one": {[]deadletter.Reason{{"poison", ""}}, "Retries exhausted"},
-		"without what a text cannot hold":   {[]deadletter.Reason{{"poison", "a\x00b\xffc"}}, "ab\uFFFDc"},
+		"of the poison message":             {[]string{"", "other", "mine"}, "mine"},
+		"the first, when it gave none":      {[]string{"completed", "", "first", "second", ""}, "first"},
+		"the default, when nobody gave one": {[]string{"", ""}, "Retries exhausted"},
+		"without what a text cannot hold":   {[]string{"", "a\x00b\xffc"}, "ab\uFFFDc"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f, filer, p := setup(t)
-			p.Reasons = c.reasons
+			p.Reason = deadletter.Reason(len(c.errors), len(c.errors)-1, func(i int) *wire.AckItem {
+				return &wire.AckItem{Status: []string{wire.AckCompleted, wire.AckFailed}[min(i, 1)], Error: c.errors[i]}
+			})
 			_, err := filer.File(t.Context(), soon(), p)
 			require.NoError(t, err)
 			require.Equal(t, c.want, f.letters[0].Error)

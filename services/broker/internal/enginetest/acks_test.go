@@ -231,12 +231,8 @@ func TestRule16ABatchWithARepeatedIDIsAckedByItsHashes(t *testing.T) {
 	}
 	ms := e.popped("q", of("a"), batch(3))
 	require.Len(t, ms, 3)
-	// Both mentions of x name its first copy, which is all that an ack can say. The
-	// end of the batch is not reached, and the second copy redelivers.
-	rs := e.settle(wire.AckCompleted, ms...)
-	require.False(t, rs[0].LeaseReleased)
+	require.True(t, e.settle(wire.AckCompleted, ms...)[0].LeaseReleased)
 	require.Zero(t, e.whole.Load())
-	e.settle(wire.AckCompleted, ms[2])
 	require.Empty(t, e.popped("q", of("a")))
 }
 

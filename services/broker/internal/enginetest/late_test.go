@@ -9,14 +9,15 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Beyond the ack window the registry knows more than the sidecar does. No answer may show
+// Below txns_start the registry knows more than the sidecar does. No answer may show
 // whether an ack has met it.
 func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 	t.Parallel()
 	const (
-		purgeAll   = `DELETE FROM queen.log_txns`
-		purgeFirst = purgeAll + ` WHERE base_offset = 0`
+		purgeAll   = `DELETE FROM queen.log_txns; UPDATE queen.log_partitions SET txns_start = 5`
+		purgeFirst = `DELETE FROM queen.log_txns WHERE base_offset = 0; UPDATE queen.log_partitions SET txns_start = 3`
 		evictFirst = `DELETE FROM queen.log_segments WHERE base_offset = 0`
+		evictAll   = `DELETE FROM queen.log_segments WHERE base_offset < 5`
 	)
 	for name, c := range map[string]struct {
 		purge   string
@@ -27,9 +28,9 @@ func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 		"in another order":              {purgeAll, []string{"b0", "a1", "a2"}, true},
 		"across the edge of the window": {purgeFirst, []string{"a1", "a2", "b0"}, true},
 		"partly evicted":                {purgeAll + ";" + evictFirst, []string{"a1", "a2", "b0"}, true},
-		"its beginning":                 {purgeAll, []string{"a1", "a2"}, false},
-		"its end":                       {purgeAll, []string{"a2", "b0"}, false},
-		"one message twice":             {purgeAll, []string{"a1", "a2", "a2"}, false},
+		"wholly evicted":                {purgeAll + ";" + evictAll, []string{"a1", "a2", "b0"}, true},
+		"more than were evicted":        {purgeAll + ";" + evictFirst, []string{"a1", "a2", "x", "b0"}, false},
+		"its end":                       {purgeAll, []string{"a2", "b0"}, true},
 		"a neighbour of the batch":      {purgeAll, []string{"a1", "a2", "b1"}, false},
 		"a stranger at the edge":        {purgeFirst, []string{"x", "a2", "b0"}, false},
 		"a stranger within the window":  {evictFirst, []string{"x", "a2", "b0"}, false},
@@ -44,25 +45,13 @@ func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 					e.exec(c.purge)
 					require.Equal(t, c.settled, complete(ms), queue)
 					if c.settled {
-						require.Equal(t, []string{"b1"}, ids(e.popped(queue, of("p"))), queue)
+						e.queued(item(queue, "p", "c0"))
+						require.Contains(t, ids(e.popped(queue, of("p"), batch(2))), "c0", queue)
 					}
 				}
 			}
 		})
 	}
-}
-
-func TestALateBatchMayRepeatAnID(t *testing.T) {
-	t.Parallel()
-	e := setup(t)
-	e.configure("q", `{"dedupWindowSeconds":0}`)
-	for _, id := range []string{"a", "b", "a"} {
-		e.queued(item("q", "p", id))
-	}
-	ms := e.popped("q", batch(3))
-	e.exec(`DELETE FROM queen.log_txns`)
-	require.False(t, e.completes([]message{ms[0], ms[1], ms[1]}))
-	require.True(t, e.completes(ms))
 }
 
 // leaseAcrossSegments leases a1, a2 and b0 of two segments, and answers messages of that

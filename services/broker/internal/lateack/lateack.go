@@ -1,109 +1,144 @@
-// Package lateack recognises the ack of a whole leased batch whose messages are older than
-// the ack window, so that the database cannot resolve their ids any more.
+// Package lateack supplies the transaction ids of leased messages that are older than the
+// sidecar, so that a group which lags or replays can acknowledge them like any others.
 //
-// The broker that delivered the batch knows it by its registry. Any other one, and one
-// without a registry, comes to the same answer here, by the ids in the stored segments.
-// So a group that lags or replays gets on, whichever broker its acks reach. An ack that
-// does not complete the batch, or names no lease, stays unresolvable.
+// The database resolves every ack, but cannot decode segments. When a part of a leased
+// batch lies below txns_start, it does nothing and names that part. The caller reads the
+// ids here and sends the ack again with them. They are cached for the next ack under the
+// same lease, so a batch that is acknowledged message by message is read once.
 package lateack
 
 import (
 	"context"
 	"fmt"
+	"math"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/retry"
+)
+
+const (
+	// cacheBytes bounds the cache: it holds the ids of about 250,000 messages.
+	cacheBytes = 4 << 20
+	// entryBytes is what an entry costs beside its texts and hashes.
+	entryBytes = 256
 )
 
 // Store is the part of the store that a Resolver needs.
 type Store interface {
-	BatchEnd(ctx context.Context, at store.CursorKey, worker string, count int) (end int64, ok bool, err error)
 	PurgedSpan(ctx context.Context, partition uuid.UUID, first, last int64) (segments []store.Segment, purged bool, err error)
-	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
-	AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
 }
 
-// Ack names messages that were all completed under one lease.
-type Ack struct {
+// Lease is a cursor and the lease that an ack names for it, "" for none.
+type Lease struct {
 	store.CursorKey
 	Worker string
-	Hashes [][segment.HashSize]byte
 }
 
-// Resolver compares acks with stored segments. It is safe for concurrent use; a nil one
-// recognises nothing.
+// Resolver reads and caches ids. It is safe for concurrent use; a nil one has no ids and
+// is never asked for any.
 type Resolver struct {
 	store  Store
 	reader *segment.Reader
+
+	mu sync.Mutex // protects cache and size
+	// An offset never changes its id, so an entry that outlives its lease does no harm.
+	cache *simplelru.LRU[Lease, *store.OldIDs]
+	size  int
 }
 
 // NewResolver returns a resolver over a store.
-func NewResolver(s Store, r *segment.Reader) *Resolver { return &Resolver{store: s, reader: r} }
+func NewResolver(s Store, reader *segment.Reader) *Resolver {
+	r := &Resolver{store: s, reader: reader}
+	// It fails only for a size below 1.
+	r.cache, _ = simplelru.NewLRU(math.MaxInt, func(l Lease, ids *store.OldIDs) { r.size -= cost(l, ids) })
+	return r
+}
 
-// Batch says whether an ack is the whole batch of its lease, beyond the ack window, and
-// where that ends. It changes nothing.
-func (r *Resolver) Batch(ctx context.Context, a Ack) (end int64, ok bool, err error) {
+func cost(l Lease, ids *store.OldIDs) int {
+	return entryBytes + len(l.Group) + len(l.Worker) + cap(ids.Hashes)
+}
+
+// Known returns the ids to send with the first attempt of an ack. The caller must not
+// change them.
+func (r *Resolver) Known(l Lease) *store.OldIDs {
 	if r == nil {
-		return 0, false, nil
+		return nil
 	}
-	if end, ok, err = r.store.BatchEnd(ctx, a.CursorKey, a.Worker, len(a.Hashes)); !ok {
-		return 0, false, err
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ids, ok := r.cache.Get(l); ok {
+		return ids
 	}
-	ok, err = r.names(ctx, a, end)
-	return end, ok, err
+	return &store.OldIDs{}
 }
 
-// Settle takes over an ack whose outcome has left ids unresolved. It reports whether the
-// ack is a whole batch all the same, which is committed then.
-func (r *Resolver) Settle(ctx context.Context, a Ack, out *store.AckOutcome) (bool, error) {
-	if r == nil || a.Worker == "" {
-		return false, nil
+// Forget drops the ids of a lease that has ended.
+func (r *Resolver) Forget(l Lease) {
+	if r == nil {
+		return
 	}
-	if out.Released && out.Acked >= int64(len(a.Hashes)) {
-		// Its last message was young enough, and has committed those before it.
-		return r.names(ctx, a, out.Offset)
-	}
-	end, ok, err := r.Batch(ctx, a)
-	if !ok {
-		return false, err
-	}
-	row := store.AckRow{PartitionID: a.PartitionID, Group: a.Group, Worker: a.Worker, End: end, Count: len(a.Hashes)}
-	done, err := r.store.AckWhole(ctx, []store.AckRow{row}, true)
-	if err != nil && store.Ambiguous(err) {
-		// The answer is lost; a cursor at the end of the batch proves the commit.
-		if committed, found, _ := r.store.Cursor(ctx, a.PartitionID, a.Group); found && committed >= end {
-			return true, nil
-		}
-	}
-	return err == nil && done[0].OK, err
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cache.Remove(l)
 }
 
-// names says whether an ack names each of the messages that end at an offset once. Of
-// those that retention has taken since their delivery only the number can be compared.
-func (r *Resolver) names(ctx context.Context, a Ack, end int64) (bool, error) {
-	left := make(map[[segment.HashSize]byte]int, len(a.Hashes))
-	for _, h := range a.Hashes {
-		left[h]++
+// Read returns the ids of the offsets that the database has asked for. Attempts start
+// until the deadline.
+func (r *Resolver) Read(ctx context.Context, deadline time.Time, l Lease, purged store.OffsetRange) (*store.OldIDs, error) {
+	var segments []store.Segment
+	err := retry.Read(ctx, deadline, func(ctx context.Context) (err error) {
+		segments, _, err = r.store.PurgedSpan(ctx, l.PartitionID, purged.From, purged.To-1)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	first := end - int64(len(a.Hashes)) + 1
-	segments, purged, err := r.store.PurgedSpan(ctx, a.PartitionID, first, end)
-	if !purged {
-		return false, err
+	ids := &store.OldIDs{OffsetRange: purged}
+	if ids.Hashes, err = r.hashes(segments, purged); err != nil {
+		return nil, err
 	}
-	named := true
+	r.remember(l, ids)
+	return ids, nil
+}
+
+// hashes returns the ids of the end of a range, as far back as its segments are stored.
+func (r *Resolver) hashes(segments []store.Segment, span store.OffsetRange) ([]byte, error) {
+	byEnd := make(map[int64]store.Segment, len(segments))
 	for _, s := range segments {
-		from, to := max(first, s.Base), min(end, s.End)
-		err := r.reader.Unpack(s.Blob, int(from-s.Base), int(to-from+1), func(_ int, f segment.Frame) error {
+		byEnd[min(s.End+1, span.To)] = s
+	}
+	hashes := make([]byte, (span.To-span.From)*segment.HashSize)
+	to := span.To
+	for s, ok := byEnd[to]; ok && to > span.From; s, ok = byEnd[to] {
+		from := max(span.From, s.Base)
+		err := r.reader.Unpack(s.Blob, int(from-s.Base), int(to-from), func(i int, f segment.Frame) error {
 			h := segment.Hash(f.TransactionID)
-			left[h]--
-			named = named && left[h] >= 0
+			copy(hashes[(s.Base+int64(i)-span.From)*segment.HashSize:], h[:])
 			return nil
 		})
 		if err != nil {
-			return false, fmt.Errorf("read the ids at offset %d: %w", from, err)
+			return nil, fmt.Errorf("read the ids at offset %d: %w", from, err)
 		}
+		to = from
 	}
-	return named, nil
+	return hashes[(to-span.From)*segment.HashSize:], nil
+}
+
+func (r *Resolver) remember(l Lease, ids *store.OldIDs) {
+	// The names may point into the body of a request.
+	l.Group, l.Worker = strings.Clone(l.Group), strings.Clone(l.Worker)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cache.Remove(l)
+	r.cache.Add(l, ids)
+	for r.size += cost(l, ids); r.size > cacheBytes; {
+		r.cache.RemoveOldest()
+	}
 }

@@ -46,29 +46,51 @@ func (m *mixer) mix(s *scratch, hash []byte) sum {
 	return sum{binary.BigEndian.Uint64(s.out[:8]), binary.BigEndian.Uint64(s.out[8:])}
 }
 
-// distinct digests concatenated hashes; ok tells whether no two are equal.
-func (m *mixer) distinct(hashes []byte) (total sum, ok bool) {
+// fingerprint stands for the messages of a batch.
+type fingerprint struct {
+	set sum // does not depend on their order
+	// places weights each message with its distance from the end of the batch, so it
+	// changes when offsets are attached to other ids.
+	places uint64
+}
+
+func (f *fingerprint) add(v sum, fromEnd int64) {
+	f.set.add(v)
+	f.places += v.hi * uint64(fromEnd)
+}
+
+// distinct digests the concatenated hashes of a batch; ok tells whether no two are equal.
+func (m *mixer) distinct(hashes []byte) (total fingerprint, ok bool) {
 	s := m.scratch.Get().(*scratch)
 	defer m.scratch.Put(s)
-	s.reset(len(hashes) / hashSize)
-	for i := 0; i < len(hashes); i += hashSize {
-		v := m.mix(s, hashes[i:i+hashSize])
+	n := len(hashes) / hashSize
+	s.reset(n)
+	for i := range n {
+		v := m.mix(s, hashes[i*hashSize:][:hashSize])
 		if !s.insert(v) {
-			return sum{}, false
+			return fingerprint{}, false
 		}
-		total.add(v)
+		total.add(v, int64(n-1-i))
 	}
 	return total, true
 }
 
-// digest is the sum of hashes, repeated ones counted repeatedly.
-func (m *mixer) digest(hashes [][hashSize]byte) (total sum) {
+// names reports whether hashes are the messages of a batch, in any order, and whether
+// each is at its offset, unless offsets is nil.
+func (m *mixer) names(b *batch, hashes [][hashSize]byte, offsets []int64) bool {
 	s := m.scratch.Get().(*scratch)
 	defer m.scratch.Put(s)
+	var total fingerprint
 	for i := range hashes {
-		total.add(m.mix(s, hashes[i][:]))
+		var fromEnd int64
+		if offsets != nil {
+			if fromEnd = b.end - offsets[i]; fromEnd < 0 || fromEnd >= int64(b.count) {
+				return false
+			}
+		}
+		total.add(m.mix(s, hashes[i][:]), fromEnd)
 	}
-	return total
+	return total.set == b.ids.set && (offsets == nil || total.places == b.ids.places)
 }
 
 // reset empties the table and makes it at least twice as large as n.

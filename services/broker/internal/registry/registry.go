@@ -23,7 +23,7 @@ const (
 	shardCount = 16
 
 	// What an entry costs beside its texts, with its share of map and list.
-	batchBytes = 280
+	batchBytes = 288
 	leaseBytes = 240
 	laneBytes  = 24
 )
@@ -54,7 +54,7 @@ type batch struct {
 	worker string
 	end    int64
 	count  int
-	set    sum
+	ids    fingerprint
 }
 
 // Taken is a batch that was matched and thereby forgotten.
@@ -127,12 +127,12 @@ func (r *Registry) Delivered(partition uuid.UUID, group, worker string, end int6
 		return
 	}
 	m := r.batchesOf(k)
-	set, ok := r.mix.distinct(hashes)
+	ids, ok := r.mix.distinct(hashes)
 	if !ok {
 		m.drop(k)
 		return
 	}
-	m.put(k, batch{worker: worker, end: end, count: len(hashes) / hashSize, set: set}, batchCost(worker), now, expires)
+	m.put(k, batch{worker: worker, end: end, count: len(hashes) / hashSize, ids: ids}, batchCost(worker), now, expires)
 }
 
 func batchCost(worker string) int64 { return int64(batchBytes + len(worker)) }
@@ -140,13 +140,13 @@ func batchCost(worker string) int64 { return int64(batchBytes + len(worker)) }
 // Match tells whether an ack under the lease worker names exactly the batch that
 // was delivered under it, and where that batch ends. It forgets the batch.
 func (r *Registry) Match(partition uuid.UUID, group, worker string, hashes [][hashSize]byte) (end int64, ok bool) {
-	t, ok := r.Take(partition, group, worker, hashes)
+	t, ok := r.Take(partition, group, worker, hashes, nil)
 	return t.End, ok
 }
 
 // Take is Match for a caller who may find that nothing came of it, and then uses
-// PutBack.
-func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][hashSize]byte) (t Taken, ok bool) {
+// PutBack. Unless offsets is nil, it has to hold the offset of every message.
+func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][hashSize]byte, offsets []int64) (t Taken, ok bool) {
 	if r == nil || !r.sets || worker == "" {
 		return Taken{}, false
 	}
@@ -154,7 +154,7 @@ func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][has
 	m := r.batchesOf(k)
 	it, ok := m.get(k, r.now())
 	b := it.value
-	if !ok || b.worker != worker || b.count != len(hashes) || b.set != r.mix.digest(hashes) {
+	if !ok || b.worker != worker || b.count != len(hashes) || !r.mix.names(&b, hashes, offsets) {
 		return Taken{}, false
 	}
 	// Of two acks at once one takes it.

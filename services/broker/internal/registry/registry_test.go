@@ -246,7 +246,7 @@ func TestABatchOfWhichNothingCameIsPutBack(t *testing.T) {
 	t.Parallel()
 	r, c := setup(t, 0)
 	r.Delivered(pid, group, worker, 41, flat(ids(1, 2)), minute)
-	taken, ok := r.Take(pid, group, worker, ids(1, 2))
+	taken, ok := r.Take(pid, group, worker, ids(1, 2), nil)
 	require.True(t, ok)
 	require.EqualValues(t, 41, taken.End)
 	r.PutBack(taken)

@@ -12,8 +12,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/deadletter"
 )
 
-// complete announces the timers of a committed bundle, files its dead letters, and
-// announces its messages and the leases that it ended.
+// complete announces the timers of a committed bundle, files its dead letters, notes in
+// the results what each ack did, and announces its messages and the leases that it ended.
 func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 	if next := out.Timers.Next; !next.IsZero() {
 		b.Announcer.TimerDue(next, b.riders.soonest())
@@ -21,10 +21,17 @@ func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 	acks, deadline := out.Acks, time.Now().Add(letterPatience)
 	for n := range acks {
 		released := acks[n].Released
+		for k, i := range b.acks[n] {
+			b.results[i].Unapplied = out.Effects[n].Of(k) == store.EffectUnapplied
+		}
 		if acks[n].DLQ {
-			released = b.file(ctx, deadline, n, &acks[n])
+			head := out.Effects[n].Head()
+			released = b.file(ctx, deadline, n, head, &acks[n])
+			r := &b.results[b.acks[n][head]]
+			r.DLQ, r.Unapplied = released, !released
 		}
 		if a := &b.tx.Acks[n]; released {
+			b.Late.Forget(leaseOf(a))
 			b.Registry.Released(a.PartitionID, a.Group, a.Worker)
 			b.Announcer.Released(b.tx.Tenant, a.PartitionID, a.Group, "", "",
 				!acks[n].DLQ && !acks[n].Dropped && completed(a))
@@ -37,15 +44,11 @@ func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 
 // file completes one hand-off. When it cannot, the lease expires, the message
 // redelivers, and its next negative acknowledgement asks for the hand-off again.
-func (b *bundle) file(ctx context.Context, deadline time.Time, n int, out *store.AckOutcome) bool {
+func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out *store.AckOutcome) bool {
 	a := &b.tx.Acks[n]
 	p := deadletter.Poison{
 		PartitionID: a.PartitionID, Group: a.Group, Worker: out.Worker, Offset: out.Offset,
-	}
-	for _, i := range b.acks[n] {
-		if op := &b.req.Ops[i].Ack; op.Status != wire.AckCompleted {
-			p.Reasons = append(p.Reasons, deadletter.Reason{TransactionID: op.TransactionID, Error: op.Error})
-		}
+		Reason: deadletter.Reason(len(b.acks[n]), head, func(k int) *wire.AckItem { return &b.req.Ops[b.acks[n][k]].Ack }),
 	}
 	refusal, err := b.Letters.File(ctx, deadline, p)
 	place := []any{
@@ -66,11 +69,6 @@ func (b *bundle) file(ctx context.Context, deadline time.Time, n int, out *store
 }
 
 func (b *bundle) committed(out *store.TransactionResult) (wire.TxResponse, error) {
-	for n, ops := range b.acks {
-		for _, i := range ops {
-			b.results[i].DLQ = out.Acks[n].DLQ
-		}
-	}
 	riders, err := b.riders.results(len(b.results), out)
 	if err != nil {
 		return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrUnknown, err)

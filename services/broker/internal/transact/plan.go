@@ -149,6 +149,11 @@ func (b *bundle) planAcks() {
 			b.acks = append(b.acks, nil)
 		}
 		a := &b.tx.Acks[n]
+		offset := store.NoOffset
+		if op.Ack.HasOffset {
+			offset = op.Ack.Offset
+		}
+		a.Offsets = store.AppendOffset(a.Offsets, len(a.Hashes), offset)
 		a.Hashes = append(a.Hashes, segment.Hash(op.Ack.TransactionID))
 		a.Statuses = append(a.Statuses, store.AckStatus(op.Ack.Status))
 		b.acks[n] = append(b.acks[n], i)
@@ -181,6 +186,7 @@ func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 	} else {
 		a.Workers = b.req.RequiredLeases
 	}
+	a.Old = b.Late.Known(leaseOf(&a))
 	return a
 }
 

@@ -163,10 +163,11 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 // from a commit.
 func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 	out, err := b.submit(ctx)
-	if err != nil && ackRejected(err) && b.byHash() {
-		out, err = b.submit(ctx)
-	}
-	if err != nil && ackRejected(err) && b.recogniseLate(ctx) {
+	for ackRejected(err) && b.byHash() || out.Purged != nil {
+		if err := b.readOldIDs(ctx, out.Purged); err != nil {
+			b.putBack()
+			return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrFailed, err)
+		}
 		out, err = b.submit(ctx)
 	}
 	if err != nil {
@@ -181,6 +182,20 @@ func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 	}
 	b.complete(ctx, &out)
 	return b.committed(&out)
+}
+
+// readOldIDs gives the acks the ids of old messages that the database has asked for. It
+// asks once more only if a purge or another lease came in between.
+func (b *bundle) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
+	b.tx.Acks = slices.Clone(b.tx.Acks) // the submitted ones are not ours any more
+	for i, span := range purged {
+		if a := &b.tx.Acks[i]; !span.Empty() {
+			if a.Old, err = b.Late.Read(ctx, b.until, leaseOf(a), span); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func ackRejected(err error) bool {

@@ -40,12 +40,13 @@ var (
 )
 
 type fakeStore struct {
-	calls  []store.Transaction
-	errs   []error
-	acks   []store.AckOutcome // nil: all carried out
-	kv     string             // results
-	timers store.TimersApplied
-	onCall func()
+	calls   []store.Transaction
+	errs    []error
+	acks    []store.AckOutcome // nil: all carried out
+	effects map[int]store.AckEffects
+	kv      string // results
+	timers  store.TimersApplied
+	onCall  func()
 
 	segment store.Segment
 	found   bool
@@ -74,7 +75,7 @@ func (f *fakeStore) Transaction(ctx context.Context, tx store.Transaction) (stor
 		}
 	}
 	return store.TransactionResult{
-		Pushes: make([]store.PushVerdict, len(tx.Pushes)), Acks: acks, KV: store.RawJSON(f.kv), Timers: f.timers,
+		Pushes: make([]store.PushVerdict, len(tx.Pushes)), Acks: acks, Effects: f.effects, KV: store.RawJSON(f.kv), Timers: f.timers,
 	}, nil
 }
 
@@ -345,12 +346,14 @@ func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
 			b := setup(t)
 			b.store.filed = c.filed
 			b.store.acks = []store.AckOutcome{{OK: true, DLQ: true, Offset: 7, Worker: "w"}, {OK: true}}
+			b.store.effects = map[int]store.AckEffects{0: {store.EffectHead}}
 			b.lanes.Put(pid1, lanes.Lane{Tenant: tenant, Queue: "src", Partition: "p"})
 			poison := ackOp("poison", pid1, wire.AckDLQ, "w")
 			poison.Ack.Error = "boom"
 			resp := b.run(t, nil, poison, ackOp("b", pid2, wire.AckCompleted, "w"), pushOp("q", "a", "x", "1"))
 			require.True(t, resp.Success)
-			require.True(t, resp.Results[0].DLQ)
+			filed := c.wakes == 2
+			require.Equal(t, []bool{filed, !filed}, []bool{resp.Results[0].DLQ, resp.Results[0].Unapplied})
 			require.False(t, resp.Results[1].DLQ)
 			require.Len(t, b.store.letters, c.letters)
 			require.Equal(t, "boom", b.store.letters[0].Error)

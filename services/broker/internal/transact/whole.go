@@ -1,7 +1,6 @@
 package transact
 
 import (
-	"context"
 	"slices"
 
 	"github.com/queenmq/queen/pkg/store"
@@ -15,7 +14,7 @@ func (b *bundle) recognise() {
 	for i, may := range b.mayBeWhole() {
 		a := &b.tx.Acks[i]
 		if may {
-			if batch, ok := b.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes); ok {
+			if batch, ok := b.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes, a.Offsets); ok {
 				a.Whole, a.End = true, batch.End
 				b.taken = append(b.taken, batch)
 				continue
@@ -23,27 +22,6 @@ func (b *bundle) recognise() {
 		}
 		b.Registry.Forget(a.PartitionID, a.Group, a.Worker)
 	}
-}
-
-// recogniseLate gives the positional form to whole batches whose ids the database has
-// forgotten, and tells whether there are any. What cannot be read leaves the refusal as it is.
-func (b *bundle) recogniseLate(ctx context.Context) (found bool) {
-	b.tx.Acks = slices.Clone(b.tx.Acks) // the submitted ones are not ours any more
-	for i, may := range b.mayBeWhole() {
-		if !may {
-			continue
-		}
-		a := &b.tx.Acks[i]
-		end, ok, err := b.Late.Batch(ctx, lateack.Ack{CursorKey: cursorOf(a), Worker: a.Worker, Hashes: a.Hashes})
-		if err != nil {
-			b.complain(ctx, err)
-			return false
-		}
-		if ok {
-			a.Whole, a.End, found = true, end, true
-		}
-	}
-	return found
 }
 
 // mayBeWhole says of each ack whether it names a lease, completes all of its messages, and
@@ -63,6 +41,10 @@ func (b *bundle) mayBeWhole() []bool {
 
 func cursorOf(a *store.TxAck) store.CursorKey {
 	return store.CursorKey{PartitionID: a.PartitionID, Group: a.Group}
+}
+
+func leaseOf(a *store.TxAck) lateack.Lease {
+	return lateack.Lease{CursorKey: cursorOf(a), Worker: a.Worker}
 }
 
 func completed(a *store.TxAck) bool {

@@ -1,0 +1,137 @@
+package store
+
+import (
+	"context"
+	"slices"
+)
+
+// NoOffset stands in a list of offsets for an item that carries none.
+const NoOffset int64 = -1
+
+// OffsetRange is the offsets from From up to To, excluding To.
+type OffsetRange struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+}
+
+// Empty reports whether the range has no offset.
+func (r OffsetRange) Empty() bool { return r.From >= r.To }
+
+// OldIDs are the transaction ids of leased messages that the sidecar no longer has,
+// read from their segments. The zero value says that none have been read yet.
+type OldIDs struct {
+	OffsetRange
+	// Hashes has 16 bytes for each message and ends with the range. It begins later than
+	// the range where retention has deleted segments.
+	Hashes []byte `json:"hashesB64"`
+}
+
+// AckItems are the acknowledgements of one request for one cursor.
+type AckItems struct {
+	CursorKey
+	Worker   string // the lease to check; "" skips the check
+	Hashes   [][16]byte
+	Statuses []AckStatus // aligned with Hashes; nil: all completed
+	// Offsets is aligned with Hashes, or nil. Among the items that have NoOffset, the
+	// k-th with a hash names the k-th unsettled message with that hash.
+	Offsets []int64
+	// Old is nil for a caller that cannot read segments: purged ids do not resolve then.
+	Old *OldIDs
+}
+
+// AckEffect is what became of one item of an accepted ack.
+type AckEffect string
+
+// The effects of an item.
+const (
+	EffectApplied    AckEffect = "applied"    // its message is completed
+	EffectHead       AckEffect = "head"       // the failed, retry or dlq that was carried out
+	EffectUnapplied  AckEffect = "unapplied"  // none: its message is delivered again, or is the head's
+	EffectNoop       AckEffect = "noop"       // completed, but the cursor had passed it
+	EffectStale      AckEffect = "stale"      // not completed, but the cursor had passed it
+	EffectUnresolved AckEffect = "unresolved" // no such message was found
+	EffectMismatched AckEffect = "mismatched" // its offset holds another transaction id
+	EffectOutside    AckEffect = "outside"    // its offset is beyond the leased batch
+)
+
+// AckEffects are aligned with the items of an ack. Nil means that all were applied.
+type AckEffects []AckEffect
+
+// Of returns the effect of the item at position i.
+func (e AckEffects) Of(i int) AckEffect {
+	if e == nil {
+		return EffectApplied
+	}
+	return e[i]
+}
+
+// Head returns the position of the item with EffectHead, or -1.
+func (e AckEffects) Head() int { return slices.Index(e, EffectHead) }
+
+func (e AckEffects) positions(effect AckEffect) (found []int) {
+	for i := range e {
+		if e[i] == effect {
+			found = append(found, i)
+		}
+	}
+	return found
+}
+
+// AckReport is the result of AckItems.
+type AckReport struct {
+	AckOutcome
+	Effects AckEffects
+	// Purged, unless it is empty, says that nothing was done: the caller has to read the
+	// ids of these offsets and call again with them.
+	Purged OffsetRange
+}
+
+// AckItems finds the messages that the items name and moves the cursor
+// (log_ack_by_hash_v2). Items that may be a whole completed batch go through
+// log_ack_completed_v2, which is quicker if they are.
+func (s *Store) AckItems(ctx context.Context, a AckItems) (AckReport, error) {
+	var from, to *int64
+	var ids []byte
+	if a.Old != nil {
+		from, to, ids = &a.Old.From, &a.Old.To, a.Old.Hashes
+	}
+	const old = `CASE WHEN $4::bigint IS NOT NULL THEN int8range($4, $5) END, $6)`
+	call, args := `SELECT queen.log_ack_by_hash_v2($1, $2, $3, $7, $8, $9, `+old, []any{a.PartitionID, a.Group, a.Worker, from, to, ids}
+	if n := len(a.Hashes); allCompleted(a.Statuses, n) && (a.Offsets == nil || len(a.Offsets) == n && Consecutive(a.Offsets)) {
+		var last *int64
+		if a.Offsets != nil {
+			last = &a.Offsets[n-1]
+		}
+		call, args = `SELECT queen.log_ack_completed_v2($1, $2, $3, $7, $8, `+old, append(args, joined(a.Hashes), last)
+	} else {
+		args = append(args, split(a.Hashes), texts(a.Statuses), a.Offsets)
+	}
+	v, err := s.ack(ctx, "ack", call, args...)
+	if err != nil {
+		return AckReport{}, err
+	}
+	return AckReport{AckOutcome: v.outcome(), Effects: v.Effects, Purged: v.Purged}, nil
+}
+
+// Consecutive reports whether there are offsets, none is NoOffset, and each is one above
+// the one before it.
+func Consecutive(offsets []int64) bool {
+	for i, o := range offsets {
+		if o < 0 || o-offsets[0] != int64(i) {
+			return false
+		}
+	}
+	return len(offsets) > 0
+}
+
+// AppendOffset adds the offset of the item at position n, which may be NoOffset, to the
+// offsets of the items before it. The list stays nil until an item has an offset.
+func AppendOffset(offsets []int64, n int, offset int64) []int64 {
+	if offsets == nil && offset == NoOffset {
+		return nil
+	}
+	for len(offsets) < n {
+		offsets = append(offsets, NoOffset)
+	}
+	return append(offsets, offset)
+}
