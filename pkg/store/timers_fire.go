@@ -2,12 +2,13 @@ package store
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/wire"
 )
 
 // TimerGroup is the consumer group under which timers are dead-lettered.
@@ -276,7 +277,7 @@ func (s *Store) timersDeadLetter(ctx context.Context, letters []TimerLetter, pay
 
 // snapshot is the payload as far as it can be seen from here to be storable.
 func (l *TimerLetter) snapshot() []byte {
-	if !json.Valid(l.Payload) || isRawForm(l.Payload) || !fitsJSONB(l.Payload) {
+	if wire.CheckPayload(l.Payload) != nil || isRawForm(l.Payload) || !fitsJSONB(l.Payload) {
 		return rawForm(l.Payload)
 	}
 	return l.Payload

@@ -56,32 +56,6 @@ func readObject(body []byte, names *Names, read nested) *Fields {
 	return f
 }
 
-// ReadOperations reads a JSON array of objects whose member "op" decides which other members
-// they have. namesOf gets that word as it was sent, "" without one, and returns names that
-// include "op". The Fields that each gets are valid until it returns. place is what errors call
-// the array.
-func ReadOperations(array []byte, place string, namesOf func(op string) *Names, each func(f *Fields) error) (Warnings, error) {
-	p, err := newParser(array)
-	if err != nil {
-		return nil, err
-	}
-	var f Fields
-	p.push(place)
-	err = p.array(func(i int) error {
-		p.at(i)
-		return p.tagged("op", func(op string) error {
-			if err := f.read(p, namesOf(op), nil); err != nil {
-				return err
-			}
-			if err := each(&f); err != nil {
-				return err
-			}
-			return f.err
-		})
-	})
-	return p.warnings, err
-}
-
 // ReadQuery reads the parameters of a query. Of a parameter that is repeated, the first value
 // counts.
 func ReadQuery(values url.Values, names *Names) *Fields {

@@ -2,39 +2,18 @@ package wire
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// The members that the body of a route of one key may have, and that are passed on.
-const (
-	kvValue uint = iota
-	kvTTL
-	kvForever
-	kvExpect
-	kvRequired
-	kvInPath // those that are in the path already
-	kvOther
+var (
+	kvPutNames    = NewNames("value", "ttlSeconds", "forever", "expect", "required").Mistake("version", "expect")
+	kvDeleteNames = NewNames("expect", "required").Mistake("version", "expect").Strict()
+	kvPageNames   = NewNames("namespace", "prefix", "after", "limit", "keysOnly", "includeExpired")
+	switchNames   = NewNames("kv", "timersSchedule", "timersFire")
 )
-
-func kvMember(key []byte) uint {
-	switch string(key) {
-	case "value":
-		return kvValue
-	case "ttlSeconds":
-		return kvTTL
-	case "forever":
-		return kvForever
-	case "expect":
-		return kvExpect
-	case "required":
-		return kvRequired
-	case "op", "ns", "namespace", "key":
-		return kvInPath
-	}
-	return kvOther
-}
 
 // FieldInPathError is the error of a body that names what the path has named.
 type FieldInPathError struct{ Field string }
@@ -44,56 +23,32 @@ func (e *FieldInPathError) Error() string {
 	return "field `" + e.Field + "` is in the path and must not be in the body"
 }
 
-// ParseKVPut reads the body of a put by path: its members as they follow those of
+// ReadKVPut reads the body of a put by path: its members as they follow those of
 // the path, `,"value":1,"forever":true` for one.
-func ParseKVPut(body []byte) ([]byte, error) { return kvMembers(body, kvValue) }
+func ReadKVPut(body []byte) ([]byte, Warnings, error) { return kvMembers(ReadObject(body, kvPutNames)) }
 
-// ParseKVDelete reads the body of a delete by path, which may be empty or null, as
-// ParseKVPut does.
-func ParseKVDelete(body []byte) ([]byte, error) {
-	if len(body) == 0 {
-		return nil, nil
-	}
-	return kvMembers(body, kvExpect)
+// ReadKVDelete reads the body of a delete by path, which may be empty or null, as
+// ReadKVPut does. It rejects unknown members.
+func ReadKVDelete(body []byte) ([]byte, Warnings, error) {
+	return kvMembers(ReadOptionalObject(body, kvDeleteNames))
 }
 
-// kvMembers passes on the members from first on.
-func kvMembers(body []byte, first uint) ([]byte, error) {
-	p, err := newParser(body)
-	if err != nil {
-		return nil, err
-	}
-	if first == kvExpect && p.dec.PeekKind() == 'n' {
-		if err := p.skip(); err != nil {
-			return nil, err
+// ParseKVPut is ReadKVPut without the warnings.
+func ParseKVPut(body []byte) ([]byte, error) { return withoutWarnings(ReadKVPut(body)) }
+
+// ParseKVDelete is ReadKVDelete without the warnings.
+func ParseKVDelete(body []byte) ([]byte, error) { return withoutWarnings(ReadKVDelete(body)) }
+
+func kvMembers(f *Fields) ([]byte, Warnings, error) {
+	for _, other := range f.others {
+		if name, ok := MatchWord(string(other), "op", "ns", "namespace", "key"); ok {
+			return nil, nil, &FieldInPathError{name}
 		}
-		return nil, p.finish()
 	}
-	var members []byte
-	var seen uint
-	err = p.object(func(key []byte) error {
-		m := kvMember(key)
-		switch {
-		case m == kvInPath:
-			return &FieldInPathError{string(key)}
-		case m == kvOther || m < first:
-			return p.skip()
-		}
-		if err := p.once(&seen, m, string(key)); err != nil {
-			return err
-		}
-		p.push(string(key))
-		defer p.pop()
-		value, err := p.raw()
-		members = append(members, `,"`...)
-		members = append(members, key...)
-		members = append(append(members, `":`...), value...)
-		return err
-	})
-	if err != nil {
-		return nil, err
+	if f.err != nil {
+		return nil, nil, f.err
 	}
-	return members, p.finish()
+	return f.appendMembers(nil), f.Warnings(), nil
 }
 
 // AppendKVOperation renders an array of one operation on one key; members are those
@@ -116,100 +71,33 @@ type KVPage struct {
 	KeysOnly, IncludeExpired bool
 }
 
-// ParseKVPage reads the body of a listing. A limit may be any whole number; the
-// nearest one that is allowed counts.
-func ParseKVPage(body []byte) (KVPage, error) {
-	var page KVPage
-	p, err := newParser(body)
-	if err != nil {
-		return page, err
-	}
-	var seen uint
-	err = p.object(func(key []byte) error {
-		bit, read := p.pageMember(&page, key)
-		if read == nil {
-			return p.skip()
-		}
-		if err := p.once(&seen, bit, string(key)); err != nil {
-			return err
-		}
-		p.push(string(key))
-		defer p.pop()
-		if p.dec.PeekKind() == 'n' {
-			return p.skip()
-		}
-		return read()
-	})
-	if err != nil {
-		return page, err
-	}
-	return page, p.finish()
-}
-
-func (p *parser) pageMember(page *KVPage, key []byte) (bit uint, read func() error) {
-	switch string(key) {
-	case "namespace":
-		return 0, func() error { return p.text(&page.Namespace) }
-	case "prefix":
-		return 1, func() error { return p.text(&page.Prefix) }
-	case "after":
-		return 2, func() error { return p.text(&page.After) }
-	case "limit":
-		return 3, func() error { return p.pageLimit(&page.Limit) }
-	case "keysOnly":
-		return 4, func() error { return p.flag(&page.KeysOnly) }
-	case "includeExpired":
-		return 5, func() error { return p.flag(&page.IncludeExpired) }
-	}
-	return 0, nil
-}
-
-// text reads a string that PostgreSQL can hold.
-func (p *parser) text(dest *string) error {
-	quoted, err := p.quoted()
-	if err != nil {
-		return err
-	}
-	unquoted, err := jsontext.AppendUnquote(nil, quoted)
-	if err != nil {
-		return p.fail("holds an unpaired surrogate")
-	}
-	for _, c := range unquoted {
-		if c == 0 {
-			return p.fail("holds a zero character")
-		}
-	}
-	*dest = string(unquoted)
-	return nil
-}
-
-func (p *parser) flag(dest *bool) error {
-	switch kind := p.dec.PeekKind(); kind {
-	case 't', 'f':
-		*dest = kind == 't'
-		return p.skip()
-	default:
-		return p.wrongKind("a boolean", kind)
-	}
-}
-
 // maxKVPage is the longest page of keys.
 const maxKVPage = 1000
 
-func (p *parser) pageLimit(dest *int) error {
-	if kind := p.dec.PeekKind(); kind != '0' {
-		return p.wrongKind("a whole number", kind)
+// ReadKVPage reads the body of a listing. A limit may be any whole number; the
+// nearest one that is allowed counts.
+func ReadKVPage(body []byte) (KVPage, Warnings, error) {
+	f := ReadObject(body, kvPageNames)
+	page := KVPage{
+		Namespace: f.keyText("namespace"), Prefix: f.keyText("prefix"), After: f.keyText("after"),
+		Limit: f.Clamped("limit", 0, 1, maxKVPage), KeysOnly: f.Bool("keysOnly", false), IncludeExpired: f.Bool("includeExpired", false),
 	}
-	value, err := p.raw()
-	if err != nil {
-		return err
+	return page, f.Warnings(), f.err
+}
+
+// ParseKVPage is ReadKVPage without the warnings.
+func ParseKVPage(body []byte) (KVPage, error) { return withoutWarnings(ReadKVPage(body)) }
+
+// keyText is Text that rejects what PostgreSQL cannot hold: a replacement would name other keys.
+func (f *Fields) keyText(name string) string {
+	if value := f.get(name); value != nil && value[0] == '"' {
+		if text, err := jsontext.AppendUnquote(nil, value); err != nil {
+			f.Reject(name, "holds an unpaired surrogate")
+		} else if slices.Contains(text, 0) {
+			f.Reject(name, "holds a zero character")
+		}
 	}
-	n, _ := strconv.ParseFloat(string(value), 64) // infinite when it is out of range
-	if n >= 1 && n <= maxKVPage && n != float64(int(n)) {
-		return p.fail("a whole number is allowed here, got %s", clip(value))
-	}
-	*dest = int(max(1, min(n, maxKVPage)))
-	return nil
+	return f.Text(name)
 }
 
 // AppendResults renders the answer of a batch of operations on keys or timers.
@@ -254,44 +142,30 @@ func AppendKVLost(dst []byte, l KVLost) []byte {
 // leaves one as it is.
 type SwitchChange struct{ KV, TimersSchedule, TimersFire *bool }
 
-// ParseSwitchChange reads it. At least one switch must be named.
-func ParseSwitchChange(body []byte) (SwitchChange, error) {
-	var c SwitchChange
-	p, err := newParser(body)
-	if err != nil {
-		return c, err
-	}
-	var seen uint
-	err = p.object(func(key []byte) error {
-		bit, dest := c.member(key)
-		if dest == nil {
-			return p.skip()
+// ReadSwitchChange reads it. At least one switch must be named.
+func ReadSwitchChange(body []byte) (SwitchChange, Warnings, error) {
+	f := ReadObject(body, switchNames)
+	read := func(name string) *bool {
+		if !f.Has(name) {
+			return nil
 		}
-		if err := p.once(&seen, bit, string(key)); err != nil {
-			return err
+		if !f.Given(name) {
+			f.wrongKind(name, "a boolean")
 		}
-		p.push(string(key))
-		defer p.pop()
-		*dest = new(bool)
-		return p.flag(*dest)
-	})
-	if err == nil && c == (SwitchChange{}) {
-		err = badBody("none of kv, timersSchedule and timersFire is given")
+		on := f.Bool(name, false)
+		return &on
 	}
-	if err != nil {
-		return SwitchChange{}, err
+	c := SwitchChange{KV: read("kv"), TimersSchedule: read("timersSchedule"), TimersFire: read("timersFire")}
+	if c == (SwitchChange{}) {
+		f.Fail(badBody("none of kv, timersSchedule and timersFire is given"))
 	}
-	return c, p.finish()
+	if f.err != nil {
+		return SwitchChange{}, nil, f.err
+	}
+	return c, f.Warnings(), nil
 }
 
-func (c *SwitchChange) member(key []byte) (bit uint, dest **bool) {
-	switch string(key) {
-	case "kv":
-		return 0, &c.KV
-	case "timersSchedule":
-		return 1, &c.TimersSchedule
-	case "timersFire":
-		return 2, &c.TimersFire
-	}
-	return 0, nil
+// ParseSwitchChange is ReadSwitchChange without the warnings.
+func ParseSwitchChange(body []byte) (SwitchChange, error) {
+	return withoutWarnings(ReadSwitchChange(body))
 }

@@ -12,24 +12,21 @@ import (
 
 func TestBodyOfOneKeyIsPassedOn(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct {
-		body, put, remove string
-	}{
-		{`{}`, ``, ``},
-		{` {"value": {"a" : [1, 2]} , "forever":true} `, `,"value":{"a" : [1, 2]},"forever":true`, ``},
-		{`{"expect":7,"ttlSeconds":1.5,"required":false,"other":{"op":1},"value":null}`,
-			`,"expect":7,"ttlSeconds":1.5,"required":false,"value":null`, `,"expect":7,"required":false`},
-		{`{"v\u0061lue":1}`, `,"value":1`, ``},
+	for body, want := range map[string]string{
+		`{}`: ``, `{"v\u0061lue":1}`: `,"value":1`,
+		` {"value": {"a" : [1, 2]} , "forever":true} `:                                 `,"value":{"a" : [1, 2]},"forever":true`,
+		`{"expect":7,"ttlSeconds":1.5,"required":false,"other":{"op":1},"value":null}`: `,"value":null,"ttlSeconds":1.5,"expect":7,"required":false`,
+		`{"Value":"7","ttl_seconds":"60","REQUIRED":"True"}`:                           `,"value":"7","ttlSeconds":60,"required":true`,
 	} {
-		put, err := wire.ParseKVPut([]byte(tc.body))
-		require.NoError(t, err, tc.body)
-		require.Equal(t, tc.put, string(put))
-		remove, err := wire.ParseKVDelete([]byte(tc.body))
-		require.NoError(t, err, tc.body)
-		require.Equal(t, tc.remove, string(remove))
+		put, err := wire.ParseKVPut([]byte(body))
+		require.NoError(t, err, body)
+		require.Equal(t, want, string(put))
 		ops := wire.AppendKVOperation(nil, "put", "n", `a"/é`, put)
-		require.JSONEq(t, `[{"op":"put","ns":"n","key":"a\"/é"`+tc.put+`}]`, string(ops))
+		require.JSONEq(t, `[{"op":"put","ns":"n","key":"a\"/é"`+want+`}]`, string(ops))
 	}
+	remove, err := wire.ParseKVDelete([]byte(`{"required":false,"Expect":"7"}`))
+	require.NoError(t, err)
+	require.Equal(t, `,"expect":7,"required":false`, string(remove))
 }
 
 func TestBodyOfOneKeyThatIsRefused(t *testing.T) {
@@ -65,14 +62,14 @@ func TestListingOfKeys(t *testing.T) {
 		},
 		`{"namespace":null,"prefix":null,"after":null,"limit":null,"keysOnly":null,"includeExpired":null}`: {},
 		`{"limit":0}`: {Limit: 1}, `{"limit":-1e99}`: {Limit: 1}, `{"limit":1000}`: {Limit: 1000}, `{"limit":1001}`: {Limit: 1000},
-		`{"limit":1e999}`: {Limit: 1000}, `{"limit":2.0}`: {Limit: 2},
+		`{"limit":1e999}`: {Limit: 1000}, `{"limit":2.0}`: {Limit: 2}, `{"Limit":"7","keys_only":"true"}`: {Limit: 7, KeysOnly: true},
 	} {
 		got, err := wire.ParseKVPage([]byte(body))
 		require.NoError(t, err, body)
 		require.Equal(t, want, got, body)
 	}
 	for body, text := range map[string]string{
-		`{"limit":"7"}`: "limit: a whole number is allowed here, got a string", `{"limit":1.5}`: "got 1.5",
+		`{"limit":"x"}`: "limit: a whole number", `{"limit":1.5}`: "got 1.5",
 		`{"keysOnly":1}`: "keysOnly: a boolean is allowed here", `{"prefix":"\u0000"}`: "prefix: holds a zero character",
 		`{"after":"\ud800"}`: "after: holds an unpaired surrogate", `{"after":[]}`: "after: a string is allowed",
 		`{"limit":1,"limit":1}`: "given twice", `[]`: "an object is allowed", `{} 1`: "bytes follow", ``: "empty",
@@ -96,9 +93,10 @@ func TestChangesOfSwitches(t *testing.T) {
 	t.Parallel()
 	on, off := true, false
 	for body, want := range map[string]wire.SwitchChange{
-		`{"kv":true}`:                 {KV: &on},
-		`{"timersSchedule":false}`:    {TimersSchedule: &off},
-		`{"x":7,"timersFire":false} `: {TimersFire: &off},
+		`{"timers_fire":"False"}`:                              {TimersFire: &off},
+		`{"kv":true}`:                                          {KV: &on},
+		`{"timersSchedule":false}`:                             {TimersSchedule: &off},
+		`{"x":7,"timersFire":false} `:                          {TimersFire: &off},
 		`{"kv":false,"timersSchedule":true,"timersFire":true}`: {KV: &off, TimersSchedule: &on, TimersFire: &on},
 	} {
 		got, err := wire.ParseSwitchChange([]byte(body))

@@ -1,43 +1,203 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/json"
+	"slices"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-var operationsNames = NewNames("operations")
+// Operations is the body of POST /api/v1/kv or POST /api/v1/timers.
+type Operations struct {
+	// Array holds the operations with their documented names, words and types, and without
+	// unknown members. It aliases the body when that is how they were sent.
+	Array json.RawMessage
+	// Deletes tells that one of them deletes a key or cancels a timer.
+	Deletes bool
+}
 
-// FindOperations finds the operations in the body of POST /api/v1/kv or POST /api/v1/timers: an
-// array, or an object with one under "operations". The result is a part of body; what its
-// elements are, the caller finds out.
-func FindOperations(body []byte) (json.RawMessage, Warnings, error) {
+// ReadKVOperations reads the body of POST /api/v1/kv: an array of operations, or an object with
+// one under "operations". Missing members and values out of range are left to the database.
+func ReadKVOperations(body []byte) (Operations, Warnings, error) {
+	return readOperations(body, keyOperations.read)
+}
+
+// ReadTimerOperations is ReadKVOperations for POST /api/v1/timers.
+func ReadTimerOperations(body []byte) (Operations, Warnings, error) {
+	return readOperations(body, timerOperations.read)
+}
+
+// ParseOperations finds the array in either body and returns it as it was sent.
+func ParseOperations(body []byte) (json.RawMessage, error) {
+	ops, _, err := readOperations(body, func(p *parser) (Operations, error) {
+		array, err := p.raw()
+		return Operations{Array: array}, err
+	})
+	return ops.Array, err
+}
+
+var (
+	operationsNames = NewNames("operations")
+	opNames         = NewNames("op")
+)
+
+func readOperations(body []byte, read func(p *parser) (Operations, error)) (ops Operations, _ Warnings, err error) {
 	if jsontext.Value(body).Kind() == '[' {
-		ops, err := bareArray(body)
-		return ops, nil, err
+		return readBareOperations(body, read)
 	}
-	f := ReadObject(body, operationsNames)
-	ops := f.Raw("operations")
+	f := readObject(body, operationsNames, func(p *parser, _ string) (bool, error) {
+		if kind := p.dec.PeekKind(); kind != '[' {
+			return true, p.wrongKind("an array", kind)
+		}
+		ops, err = read(p)
+		return true, err
+	})
 	switch {
-	case ops == nil:
+	case ops.Array == nil:
 		f.Fail(badBody("missing field `operations`: an array of operations is needed"))
-	case ops[0] != '[':
-		f.wrongKind("operations", "an array")
+	case ops.Deletes && len(f.others) > 0: // such as dryRun
+		f.Fail(badBody("unknown member %q beside operations that delete or cancel; %s", clip(f.others[0]), operationsNames.list()))
 	}
 	if f.err != nil {
-		return nil, nil, f.err
+		return Operations{}, nil, f.err
 	}
 	return ops, f.Warnings(), nil
 }
 
-func bareArray(body []byte) (json.RawMessage, error) {
+func readBareOperations(body []byte, read func(p *parser) (Operations, error)) (Operations, Warnings, error) {
 	p, err := newParser(body)
 	if err != nil {
-		return nil, err
+		return Operations{}, nil, err
 	}
-	ops, err := p.raw()
+	ops, err := read(p)
+	if err == nil {
+		err = p.finish()
+	}
 	if err != nil {
+		return Operations{}, nil, err
+	}
+	return ops, p.warnings, nil
+}
+
+// operationSet describes the operations on keys, or those on timers.
+type operationSet []operationKind
+
+// operationKind is one value of the member "op".
+type operationKind struct {
+	word  string
+	names *Names
+	// reserved are names that the broker or the database rejects with a reason of its own, so
+	// they are passed on. "_" stands for all names that begin with an underscore.
+	reserved []string
+	// rejection says why the operation is not allowed here; "" when it is.
+	rejection string
+}
+
+// find returns the kind that a word names, nil for none.
+func (s operationSet) find(sent string) *operationKind {
+	i := slices.IndexFunc(s, func(k operationKind) bool { return k.word == sent })
+	if i < 0 {
+		i = slices.IndexFunc(s, func(k operationKind) bool { return fold(k.word) == fold(sent) })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &s[i]
+}
+
+// read takes the array of operations that comes next. It copies the array only when an operation
+// has to be rewritten.
+func (s operationSet) read(p *parser) (ops Operations, _ error) {
+	if len(p.path) == 0 {
+		p.push("operations")
+		defer p.pop()
+	}
+	var f Fields
+	var out []byte
+	start := p.dec.InputOffset()
+	copied := start // out holds the array up to here
+	err := p.array(func(i int) error {
+		p.at(i)
+		before := p.dec.InputOffset()
+		rewritten, err := s.readOne(p, &f)
+		if err != nil {
+			return err
+		}
+		ops.Deletes = ops.Deletes || f.names != nil && f.names.strict
+		if rewritten != nil {
+			end := p.dec.InputOffset()
+			out = append(append(out, p.body[copied:end-int64(len(p.since(before)))]...), rewritten...)
+			copied = end
+		}
+		return nil
+	})
+	if err != nil {
+		return Operations{}, err
+	}
+	ops.Array = p.since(start)
+	if out != nil {
+		ops.Array = append(bytes.TrimLeft(out, blanks+":"), p.body[copied:p.dec.InputOffset()]...)
+	}
+	return ops, nil
+}
+
+// readOne takes one operation into f. It returns its documented form, or nil if the operation can
+// stay as it is. So can one that is no object or has no known word: it fails the whole call later.
+func (s operationSet) readOne(p *parser, f *Fields) (rewritten []byte, err error) {
+	if p.dec.PeekKind() != '{' {
+		return nil, p.skip()
+	}
+	// Clients put "op" first, which spares the pass that looks for it.
+	if rest, ok := bytes.CutPrefix(bytes.TrimLeft(p.body[p.dec.InputOffset():], blanks+","), []byte(`{"op":"`)); ok {
+		word, _, _ := bytes.Cut(rest, []byte(`"`))
+		if kind := s.find(string(word)); kind != nil {
+			return kind.read(p, f)
+		}
+	}
+	err = p.tagged("op", func(word string) (err error) {
+		switch kind := s.find(word); {
+		case kind != nil:
+			rewritten, err = kind.read(p, f)
+			return err
+		case tooDeep(p.body):
+			return p.fail("nested deeper than %d levels", MaxDepth)
+		}
+		defer func(w Warnings) { p.warnings = w }(p.warnings) // without a word, no name is known
+		return f.read(p, opNames, nil)                        // a second "op" must not get past
+	})
+	return rewritten, err
+}
+
+func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error) {
+	if k.rejection != "" {
+		return nil, p.fail("%s", k.rejection)
+	}
+	earlier := p.warnings
+	if err := f.read(p, k.names, nil); err != nil {
 		return nil, err
 	}
-	return ops, p.finish()
+	if sent := f.Raw("op"); string(unquoteKey(sent)) == k.word && f.documented() {
+		return nil, nil
+	}
+	rewritten = appendString([]byte(`{"op":`), k.word)
+	rewritten = f.appendMembers(rewritten)
+	if name := k.reservedAmong(f.others); name != "" {
+		p.warnings = earlier // it is not ignored
+		rewritten = append(appendString(append(rewritten, ','), name), ":null"...)
+	}
+	return append(rewritten, '}'), nil
+}
+
+// reservedAmong finds a reserved name among unknown ones, "" for none.
+func (k *operationKind) reservedAmong(others [][]byte) string {
+	for _, other := range others {
+		if bytes.HasPrefix(other, []byte("_")) && slices.Contains(k.reserved, "_") {
+			return "_"
+		}
+		if name, ok := MatchWord(string(other), k.reserved...); ok && name != "_" {
+			return name
+		}
+	}
+	return ""
 }

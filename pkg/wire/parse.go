@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"encoding/json"
-	"net/url"
-)
+import "net/url"
 
 // The functions of this file read requests for callers that have no use for warnings.
 
@@ -40,11 +37,6 @@ func ParseEnabled(body []byte) (bool, error) { return withoutWarnings(ReadEnable
 
 // ParseChanged is ReadChanged without the warnings.
 func ParseChanged(body []byte) ([]ChangedEntry, error) { return withoutWarnings(ReadChanged(body)) }
-
-// ParseOperations is FindOperations without the warnings.
-func ParseOperations(body []byte) (json.RawMessage, error) {
-	return withoutWarnings(FindOperations(body))
-}
 
 // ParsePopQuery is ReadPop without the warnings.
 func ParsePopQuery(values url.Values, d PopDefaults) (PopQuery, error) {

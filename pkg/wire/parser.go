@@ -322,15 +322,6 @@ func shared(text []byte, previous string) string {
 	return string(text)
 }
 
-// once refuses a known key that has been seen.
-func (p *parser) once(seen *uint, bit uint, key string) error {
-	if *seen&(1<<bit) != 0 {
-		return p.fail("key %q is given twice", key)
-	}
-	*seen |= 1 << bit
-	return nil
-}
-
 // tooDeep looks at length and number of brackets first: few cannot nest deeply.
 func tooDeep(value []byte) bool {
 	if len(value) <= MaxDepth {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 )
 
@@ -29,8 +30,8 @@ type TxOp struct {
 type TxRequest struct {
 	Ops            []TxOp // request order
 	RequiredLeases []string
-	// The riders: arrays of operations on keys and timers, as the client has written
-	// them. They alias the body, and are nil when there are none.
+	// The riders: arrays of operations on keys and timers, in the form of
+	// Operations.Array. They are nil when there are none.
 	KV, Timers json.RawMessage
 }
 
@@ -96,9 +97,9 @@ func (t *txReader) member(p *parser, name string) (bool, error) {
 	case p.dec.PeekKind() == 'n':
 		return false, nil
 	case name == "kv":
-		return true, p.rider(&t.req.KV, p.keyOperation)
+		return true, p.rider(&t.req.KV, txKeyOperations)
 	case name == "timers":
-		return true, p.rider(&t.req.Timers, p.skip)
+		return true, p.rider(&t.req.Timers, timerOperations)
 	}
 	return true, p.leases(&t.req)
 }
@@ -197,38 +198,14 @@ func (p *parser) leases(req *TxRequest) error {
 	})
 }
 
-// rider takes an array of riders as it stands, when it holds anything; each passes
-// over one of them. What they say is no matter of the wire.
-func (p *parser) rider(rider *json.RawMessage, each func() error) error {
+// rider takes an array of operations on keys or timers, when it holds anything.
+func (p *parser) rider(rider *json.RawMessage, set operationSet) error {
 	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array of operations at the TOP LEVEL of the request", kind)
 	}
-	before, n := p.dec.InputOffset(), 0
-	err := p.array(func(i int) error {
-		p.at(i)
-		n++
-		return each()
-	})
-	if err == nil && n > 0 {
-		*rider = p.since(before)
+	ops, err := set.read(p)
+	if err == nil && jsontext.Value(ops.Array[1:]).Kind() != ']' {
+		*rider = ops.Array
 	}
 	return err
-}
-
-// keyOperation passes over an operation on keys. Reading a prefix takes as long as it
-// has keys, which is too long for a transaction.
-func (p *parser) keyOperation() error {
-	if p.dec.PeekKind() != '{' {
-		return p.skip()
-	}
-	body, op, err := p.survey("op")
-	switch {
-	case err != nil:
-		return err
-	case fold(op) == "getprefix":
-		return p.fail("getPrefix is not allowed in a transaction; POST /api/v1/kv takes it")
-	case tooDeep(body):
-		return p.fail("nested deeper than %d levels", MaxDepth)
-	}
-	return nil
 }

@@ -123,12 +123,15 @@ func TestKVConditionsThatCannotBeHonouredAreRejected(t *testing.T) {
 	}
 	for _, route := range [][3]string{
 		{"POST", kvPath, `[]`}, {"POST", "/api/v1/timers", `[]`}, {"DELETE", "/api/v1/timers/q/k", ""}, {"POST", "/api/v1/system/kv-timers", `{"kv":true}`},
+		{"POST", "/api/v1/transaction", `{"kv":[{"op":"get","ns":"n","key":"k"}]}`},
 	} {
 		a := send(t, k.Broker, append(asGo(), "If-Match", "*"), route[0], route[1], route[2])
 		require.Equal(t, 400, a.Status, a)
 		require.Contains(t, string(a.Body), "If-Match is not supported")
 	}
 	require.Equal(t, "old", k.value(t))
+	listing := send(t, k.Broker, append(asGo(), "If-Match", "*"), "GET", "/api/v1/timers/q", "")
+	require.Contains(t, listing.Header.Get("Queen-Warning"), "If-Match is not supported")
 
 	lost := k.call(t, http.MethodPut, `{"value":1,"forever":true,"expect":999999999}`, "If-Match", "*").Object(t)
 	require.Equal(t, "version", lost["reason"], "the header holds, and expect still counts")

@@ -210,7 +210,7 @@ func TestTimersRefusals(t *testing.T) {
 		{change("_anything", nil), 400, "timers_bad_request", "timers_server_owned_field"},
 		{without("queue"), 400, "timers_bad_request", "timers_queue_required"},
 		{without("delayMs"), 400, "timers_bad_request", "timers_delay_required"},
-		{change("delayMs", "5"), 400, "timers_bad_request", "timers_delay_required"},
+		{change("delayMs", "5s"), 400, "timers_bad_request", "timers_delay_required"},
 		{without("payload"), 400, "timers_bad_request", "timers_payload_required"},
 		{change("payload", "{}"), 400, "timers_bad_request", "timers_payload_not_base64"},
 		{change("delayMs", 7776000001), 403, "timer_horizon_exceeded", "timers_horizon"},

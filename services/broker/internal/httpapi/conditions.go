@@ -171,9 +171,9 @@ func setETag(c echo.Context, version int64) {
 	}
 }
 
-// unsupportedCondition describes a conditional header on a write whose route has no
-// entity tag to compare, "" if there is none. Such a write must be rejected: its client
-// believes that it is guarded.
+// unsupportedCondition describes a conditional header on a route that has no entity tag
+// to compare, "" if there is none. A write with one must be rejected: its client believes
+// that it is guarded.
 func unsupportedCondition(c echo.Context) string {
 	for _, name := range [...]string{headerIfMatch, headerIfNoneMatch, headerIfUnmodifiedSince} {
 		if c.Request().Header[name] != nil {
@@ -181,4 +181,11 @@ func unsupportedCondition(c echo.Context) string {
 		}
 	}
 	return ""
+}
+
+// warnOfCondition reports a conditional header on a read whose route has no entity tag.
+func (a *API) warnOfCondition(c echo.Context) {
+	if problem := unsupportedCondition(c); problem != "" {
+		a.warn(c, wire.Warnings{problem})
+	}
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"unicode/utf8"
@@ -31,11 +32,17 @@ func (a *API) kvBatch(c echo.Context) error {
 		return badKV(reasonCondition, problem+`; use "expect" in an operation`)
 	}
 	return a.withKVBody(c, func(body []byte) error {
-		ops, err := wire.ParseOperations(body)
+		ops, warnings, err := wire.ReadKVOperations(body)
 		if err != nil {
 			return badKVBody(err)
 		}
-		answer, err := a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), ops)
+		if ops.Deletes {
+			if err := noQuery(c); err != nil {
+				return err
+			}
+		}
+		a.warn(c, warnings)
+		answer, err := a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), ops.Array)
 		if err != nil {
 			return err
 		}
@@ -72,18 +79,19 @@ func (a *API) kvGet(c echo.Context) error {
 }
 
 // kvPut handles PUT /api/v1/kv/:ns/*key.
-func (a *API) kvPut(c echo.Context) error { return a.kvWrite(c, "put", wire.ParseKVPut) }
+func (a *API) kvPut(c echo.Context) error { return a.kvWrite(c, "put", wire.ReadKVPut) }
 
 // kvDelete handles DELETE /api/v1/kv/:ns/*key.
-func (a *API) kvDelete(c echo.Context) error { return a.kvWrite(c, "delete", wire.ParseKVDelete) }
+func (a *API) kvDelete(c echo.Context) error { return a.kvWrite(c, "delete", wire.ReadKVDelete) }
 
 // kvWrite writes the key of the path and responds with the result.
-func (a *API) kvWrite(c echo.Context, op string, parse func(body []byte) ([]byte, error)) error {
+func (a *API) kvWrite(c echo.Context, op string, read func(body []byte) ([]byte, wire.Warnings, error)) error {
 	return a.withKVBody(c, func(body []byte) error {
-		members, err := parse(body)
+		members, warnings, err := read(body)
 		if err != nil {
 			return badKVBody(err)
 		}
+		a.warn(c, warnings)
 		cond, err := keyConditionOf(c)
 		if err != nil {
 			return err
@@ -144,10 +152,18 @@ func kvName(raw, reason string) (string, error) {
 
 // noQuery refuses parameters: a client that sends some believes that they matter.
 func noQuery(c echo.Context) error {
-	if c.Request().URL.RawQuery != "" {
-		return badKV(reasonQueryString, "this route takes no parameters")
+	if problem := unwantedQuery(c); problem != "" {
+		return badKV(reasonQueryString, problem)
 	}
 	return nil
+}
+
+// unwantedQuery describes the query of a call that takes none, "" if it has none.
+func unwantedQuery(c echo.Context) string {
+	if text := c.Request().URL.RawQuery; text != "" {
+		return fmt.Sprintf("this call takes no parameters, got %.80q", text)
+	}
+	return ""
 }
 
 // only is the one element of an array.
@@ -168,7 +184,10 @@ func keyResultOf(element []byte) keyResult {
 // withKVBody is withBody with refusals in the words of the family.
 func (a *API) withKVBody(c echo.Context, use func(body []byte) error) error {
 	err := a.withBody(c, use)
+	var bad *wire.Error
 	switch {
+	case errors.As(err, &bad):
+		return &wire.Refusal{Status: bad.Status, Code: kv.CodeBadRequest, Reason: kv.ReasonBadBody, Detail: bad.Text}
 	case errors.Is(err, errTooLarge):
 		return &wire.Refusal{
 			Status: http.StatusRequestEntityTooLarge, Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error(),

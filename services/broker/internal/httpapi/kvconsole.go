@@ -14,6 +14,7 @@ func (a *API) kvNamespaces(c echo.Context) error {
 	if err := noQuery(c); err != nil {
 		return err
 	}
+	a.warnOfCondition(c)
 	list, err := a.deps.Keys.Namespaces(c.Request().Context(), a.tenant(c))
 	if err != nil {
 		return err
@@ -28,10 +29,12 @@ func (a *API) kvList(c echo.Context) error {
 		return err
 	}
 	return a.withKVBody(c, func(body []byte) error {
-		page, err := wire.ParseKVPage(body)
+		page, warnings, err := wire.ReadKVPage(body)
 		if err != nil {
 			return badKVBody(err)
 		}
+		a.warn(c, warnings)
+		a.warnOfCondition(c)
 		doc, err := a.deps.Keys.List(c.Request().Context(), a.tenant(c), store.KVPage(page))
 		if err != nil {
 			return err

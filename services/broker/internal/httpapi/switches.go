@@ -34,6 +34,7 @@ func (a *API) switchesBody(s store.KVSwitches) switchesBody {
 
 // getSwitches handles GET /api/v1/system/kv-timers.
 func (a *API) getSwitches(c echo.Context) error {
+	a.warnOfCondition(c)
 	return respondValue(c, http.StatusOK, a.switchesBody(a.deps.Switches.RefreshSwitches(c.Request().Context())))
 }
 
@@ -43,10 +44,11 @@ func (a *API) setSwitches(c echo.Context) error {
 		return badRequest(problem)
 	}
 	return a.withBody(c, func(body []byte) error {
-		change, err := wire.ParseSwitchChange(body)
+		change, warnings, err := wire.ReadSwitchChange(body)
 		if err != nil {
 			return err
 		}
+		a.warn(c, warnings)
 		mirrored := a.deps.Switches.SetSwitches(c.Request().Context(), store.KVSwitchChange(change))
 		a.deps.FlagsChanged()
 		answer := a.switchesBody(a.deps.Switches.Switches())

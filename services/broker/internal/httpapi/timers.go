@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -31,11 +30,16 @@ type Timers interface {
 
 func (a *API) addTimerRoutes() {
 	a.route(http.MethodPost, "/api/v1/timers", WriteOnly, a.applyTimers)
-	a.read("/api/v1/timers/:queue", ReadOnly, a.listTimers)
+	a.addRead("/api/v1/timers/:queue", ReadOnly, a.listTimers)
 	// A key may hold slashes, escaped or not.
 	a.read("/api/v1/timers/:queue/*", ReadOnly, a.peekTimer)
-	a.route(http.MethodDelete, "/api/v1/timers/:queue/*", ReadWrite, a.cancelTimer)
+	a.add(http.MethodDelete, "/api/v1/timers/:queue/*", ReadWrite, a.cancelTimer)
 }
+
+var (
+	listTimerNames   = wire.NewNames("mode", "after", "limit", "prefix")
+	cancelTimerNames = wire.NewNames("txn").Strict()
+)
 
 // Limits of what the timer routes take in the path and the query.
 const (
@@ -76,11 +80,15 @@ func (a *API) applyTimers(c echo.Context) error {
 		return timersBodyError(err)
 	}
 	defer b.release()
-	ops, err := wire.ParseOperations(b.bytes())
+	ops, warnings, err := wire.ReadTimerOperations(b.bytes())
 	if err != nil {
 		return timersBodyError(err)
 	}
-	results, err := a.deps.Timers.Apply(c.Request().Context(), a.tenant(c), a.producer(c), ops)
+	if problem := unwantedQuery(c); problem != "" && ops.Deletes {
+		return refuseTimers(reasonBadQuery, "%s", problem)
+	}
+	a.warn(c, warnings)
+	results, err := a.deps.Timers.Apply(c.Request().Context(), a.tenant(c), a.producer(c), ops.Array)
 	if err != nil {
 		return err
 	}
@@ -94,7 +102,7 @@ func timersBodyError(err error) error {
 	var bad *wire.Error
 	switch {
 	case errors.As(err, &bad):
-		return refuseTimers(timers.ReasonBadBody, "%s", bad.Text)
+		return &wire.Refusal{Status: bad.Status, Code: timers.CodeBadRequest, Reason: timers.ReasonBadBody, Detail: bad.Text}
 	case errors.Is(err, errCutOff), errors.Is(err, errFraming):
 		return refuseTimers(timers.ReasonBadBody, "bad body: %v", err)
 	case errors.Is(err, errTooLarge):
@@ -109,7 +117,7 @@ func timersBodyError(err error) error {
 	return err
 }
 
-// cancelTimer handles DELETE /api/v1/timers/:queue/*. Of a body nothing is read.
+// cancelTimer handles DELETE /api/v1/timers/:queue/*.
 func (a *API) cancelTimer(c echo.Context) error {
 	if problem := unsupportedCondition(c); problem != "" {
 		return refuseTimers(reasonTimerCondition, "%s", problem)
@@ -118,11 +126,14 @@ func (a *API) cancelTimer(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	q, err := timersQuery(c)
+	q, err := timersQuery(c, cancelTimerNames)
 	if err != nil {
 		return err
 	}
-	txn := q.Get("txn")
+	if err := a.rejectingBody(func(echo.Context) error { return nil })(c); err != nil {
+		return timersBodyError(err)
+	}
+	txn := q.Text("txn")
 	if err := timerName(wire.KindTransactionID, "txn", txn); err != nil {
 		return err
 	}
@@ -139,6 +150,7 @@ func (a *API) peekTimer(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	a.warnOfCondition(c)
 	doc, err := a.deps.Timers.Peek(c.Request().Context(), a.tenant(c), queue, key)
 	if err != nil {
 		return err
@@ -152,40 +164,37 @@ func (a *API) listTimers(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	q, err := timersQuery(c)
+	q, err := timersQuery(c, listTimerNames)
 	if err != nil {
 		return err
 	}
-	switch mode := q.Get("mode"); mode {
-	case "", "list":
-	case "count":
-		return a.countTimers(c, queue, q)
-	default:
+	a.warn(c, q.Warnings())
+	a.warnOfCondition(c)
+	switch mode := q.Word("mode", "list", "count"); {
+	case q.Err() != nil:
 		return refuseTimers(reasonModeUnknown, "mode must be list or count")
+	case mode == "count":
+		return a.countTimers(c, queue, q)
+	case q.Given("prefix"):
+		a.warn(c, wire.Warnings{`parameter "prefix" is ignored without mode=count`})
 	}
-	after := q.Get("after")
+	limit := q.Clamped("limit", timersLimitDefault, 1, timersLimitMax)
+	if q.Err() != nil {
+		a.warn(c, wire.Warnings{fmt.Sprintf(`parameter "limit" is not a whole number and counts as %d`, limit)})
+	}
+	after := q.Text("after")
 	if fault := textFault(after); fault != "" {
 		return refuseTimers(reasonBadQuery, "after: %s", fault)
 	}
-	doc, err := a.deps.Timers.List(c.Request().Context(), a.tenant(c), queue, after, timersLimit(q.Get("limit")))
+	doc, err := a.deps.Timers.List(c.Request().Context(), a.tenant(c), queue, after, limit)
 	if err != nil {
 		return err
 	}
 	return respond(c, http.StatusOK, doc)
 }
 
-// timersLimit is the size of a page: the nearest one that is allowed, or the usual
-// one for what is no number.
-func timersLimit(text string) int {
-	n, err := strconv.Atoi(text)
-	if err != nil {
-		return timersLimitDefault
-	}
-	return min(max(n, 1), timersLimitMax)
-}
-
-func (a *API) countTimers(c echo.Context, queue string, q url.Values) error {
-	prefix := q.Get("prefix")
+func (a *API) countTimers(c echo.Context, queue string, q *wire.Fields) error {
+	prefix := q.Text("prefix")
 	switch {
 	case q.Has("after"), q.Has("limit"):
 		return refuseTimers(reasonCountPage, "a count takes neither after nor limit")
@@ -258,10 +267,14 @@ func textFault(s string) string {
 	return ""
 }
 
-func timersQuery(c echo.Context) (url.Values, error) {
-	q, err := url.ParseQuery(c.Request().URL.RawQuery)
-	if err != nil {
-		return nil, refuseTimers(reasonBadQuery, "bad query: %s", strings.TrimPrefix(err.Error(), "invalid "))
+// timersQuery reads the query, with errors in the envelope of the timer routes.
+func timersQuery(c echo.Context, names *wire.Names) (*wire.Fields, error) {
+	values, err := query(c)
+	if err == nil {
+		q := wire.ReadQuery(values, names)
+		if err = q.Err(); err == nil {
+			return q, nil
+		}
 	}
-	return q, nil
+	return nil, refuseTimers(reasonBadQuery, "%v", err)
 }

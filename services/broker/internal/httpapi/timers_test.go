@@ -69,7 +69,7 @@ func setupTimers(t *testing.T) (*bundle, *timersFake) {
 func TestTimerOperationsComeInBothForms(t *testing.T) {
 	t.Parallel()
 	b, _ := setupTimers(t)
-	for _, body := range []string{`[{"op":"cancel"}]`, `{"operations":[{"op":"cancel"}],"other":1}`} {
+	for _, body := range []string{`[{"op":"cancel"}]`, `{"operations":[{"op":"cancel"}]}`} {
 		b.want("POST", "/api/v1/timers", body, http.StatusOK, `{"results":[{"op":"cancel"}]}`)
 	}
 	b.want("POST", "/api/v1/timers", `[]`, http.StatusOK, `{"results":[]}`)
@@ -95,7 +95,7 @@ func TestTimersInPathsAreDecodedOnce(t *testing.T) {
 		b.want("GET", "/api/v1/timers/"+path, "", http.StatusOK, string(quoted))
 		quoted, err = json.Marshal("cancel " + want + "|t/1")
 		require.NoError(t, err)
-		b.want("DELETE", "/api/v1/timers/"+path+"?txn=t%2F1&other=x", `{"not":"read"`, http.StatusOK, string(quoted))
+		b.want("DELETE", "/api/v1/timers/"+path+"?txn=t%2F1", `{}`, http.StatusOK, string(quoted))
 	}
 	b.want("DELETE", "/api/v1/timers/q/k", "", http.StatusOK, `"cancel q|k|"`)
 }
@@ -133,14 +133,14 @@ func TestTimersAreListedByPages(t *testing.T) {
 	b, _ := setupTimers(t)
 	for query, want := range map[string]string{
 		"": "|100", "?mode=list": "|100", "?mode=&limit=": "|100", "?limit=1": "|1", "?limit=0": "|1", "?limit=-7": "|1",
-		"?limit=1000": "|1000", "?limit=1001": "|1000", "?limit=ten": "|100", "?limit=1e2": "|100",
+		"?limit=1000": "|1000", "?limit=1001": "|1000", "?Limit=99999999999999999999&MODE=List": "|1000", "?limit=ten": "|100", "?limit=1e2": "|100",
 		"?after=a%2Fb+c&limit=7&prefix=x": "a/b c|7",
 	} {
 		b.want("GET", "/api/v1/timers/q%2F1"+query, "", http.StatusOK, `"list q/1|`+want+`"`)
 	}
 	for query, reason := range map[string]string{
-		"?mode=counts": "timers_read_mode_unknown", "?mode=COUNT": "timers_read_mode_unknown",
-		"?after=%00": "timers_bad_query", "?after=%FF": "timers_bad_query", "?after=%": "timers_bad_query", "?a;b": "timers_bad_query",
+		"?mode=counts": "timers_read_mode_unknown",
+		"?after=%00":   "timers_bad_query", "?after=%FF": "timers_bad_query", "?after=%": "timers_bad_query", "?a;b": "timers_bad_query",
 	} {
 		b.refused("GET", "/api/v1/timers/q"+query, "", http.StatusBadRequest, "timers_bad_request", reason)
 	}

@@ -13,6 +13,9 @@ import (
 // transaction handles POST /api/v1/transaction. Its own failures have the
 // envelope of its answers.
 func (a *API) transaction(c echo.Context) error {
+	if problem := unsupportedCondition(c); problem != "" {
+		return refuseTransaction(c, badRequest(problem))
+	}
 	return a.withItems(c, intake, func(b *body) error {
 		req, w, err := wire.ReadTransaction(b.bytes())
 		if err == nil {

@@ -1,0 +1,105 @@
+package wire
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+var (
+	tenantNames = []string{"tenant", "tenantId"}
+	putNames    = NewNames("op", "ns", "key", "value", "ttlSeconds", "forever", "expect", "required").Mistake("version", "expect")
+
+	getPrefix = operationKind{word: "getPrefix", names: NewNames("op", "ns", "prefix", "after", "limit", "keysOnly"), reserved: tenantNames}
+	// The operations on keys that a transaction takes too.
+	boundedKeyOperations = operationSet{
+		{word: "get", names: NewNames("op", "ns", "key"), reserved: tenantNames},
+		{word: "put", names: putNames, reserved: tenantNames},
+		{word: "putIfAbsent", names: putNames, reserved: tenantNames},
+		{
+			word: "incr", reserved: append([]string{"expect"}, tenantNames...),
+			names: NewNames("op", "ns", "key", "delta", "min", "max", "ttlSeconds", "forever", "required").Unsupported("version", `a put with "expect"`),
+		},
+		{word: "delete", names: NewNames("op", "ns", "key", "expect", "required").Mistake("version", "expect").Strict()},
+		{word: "getMany", names: NewNames("op", "ns", "keys"), reserved: tenantNames},
+	}
+	keyOperations = slices.Concat(boundedKeyOperations, operationSet{getPrefix})
+	// Reading a prefix takes as long as it has keys, which is too long for a transaction.
+	txKeyOperations = slices.Concat(boundedKeyOperations, operationSet{
+		{word: getPrefix.word, rejection: "getPrefix is not allowed in a transaction; POST /api/v1/kv takes it"},
+	})
+
+	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", "payloadZstd", "encrypted")
+	// What log_timer_fault_v1 and the broker do not take from a client.
+	serverTimerNames = append([]string{
+		"_", "producerSub", "messageId", "deliverAt", "delaySeconds", "attempts", "claimToken", "claimedUntil",
+	}, tenantNames...)
+	timerOperations = operationSet{
+		{word: "schedule", names: scheduleNames, reserved: serverTimerNames},
+		{word: "reschedule", names: scheduleNames, reserved: serverTimerNames},
+		{word: "cancel", names: NewNames("op", "queue", "timerKey", "partition", "txn").Strict()},
+	}
+)
+
+// documented reports whether the object has only known members, each with its documented
+// spelling and type.
+func (f *Fields) documented() bool {
+	for i, name := range f.names.known {
+		if field := f.fields[i]; field.sent != nil && (string(field.sent) != name || f.converted(name, field.value) != nil) {
+			return false
+		}
+	}
+	return len(f.others) == 0
+}
+
+// appendMembers writes the known members but "op", each behind a comma, with their documented
+// spelling and type.
+func (f *Fields) appendMembers(dst []byte) []byte {
+	for i, name := range f.names.known {
+		value := f.fields[i].value
+		if value == nil || name == "op" {
+			continue
+		}
+		if converted := f.converted(name, value); converted != nil {
+			value = converted
+		}
+		dst = append(append(appendString(append(dst, ','), name), ':'), value...)
+	}
+	return dst
+}
+
+// converted is the JSON of a member of an operation that was sent as another type than its own.
+// It is nil for a value of the right type, and for a wrong one, which the database rejects.
+func (f *Fields) converted(name string, value []byte) []byte {
+	switch name {
+	case "ttlSeconds", "expect", "delta", "min", "max", "limit", "delayMs":
+		if value[0] == '"' {
+			text, _ := f.scalar(name)
+			return numberOf(text)
+		}
+	case "forever", "required", "keysOnly", "payloadZstd", "encrypted":
+		if value[0] != '"' {
+			return nil
+		}
+		if on, ok := f.boolean(name, false); ok {
+			return strconv.AppendBool(nil, on)
+		}
+	case "partition", "txn":
+		if jsontext.Value(value).Kind() == '0' {
+			return appendString(nil, string(value))
+		}
+	}
+	return nil
+}
+
+// numberOf is the JSON number that a text spells, nil for none. A counter keeps all its digits.
+func numberOf(text string) []byte {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return strconv.AppendInt(nil, n, 10)
+	}
+	if number := jsontext.Value(text); number.Kind() == '0' && number.IsValid() {
+		return number
+	}
+	return nil
+}
