@@ -118,3 +118,21 @@ func TestUnknownNamesOnKeysAndTimersAreReported(t *testing.T) {
 		require.Contains(t, a.Header.Get("Queen-Warning"), `"`+c[3]+`"`, c)
 	}
 }
+
+func TestKeysAndTimersWithoutTheDatabase(t *testing.T) {
+	t.Parallel()
+	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000"}})
+	s.Proxy.Cut()
+	const get, cancel = `[{"op":"get","ns":"n","key":"k"}]`, `[{"op":"cancel","queue":"q","timerKey":"t"}]`
+	for _, c := range [][3]string{
+		{"GET", "kv/n/k", ""}, {"PUT", "kv/n/k", putNew}, {"DELETE", "kv/n/k", ""}, {"POST", "kv", get},
+		{"GET", "resources/kv/namespaces", ""}, {"POST", "resources/kv/list", `{"namespace":"n"}`},
+		{"GET", "timers/q", ""}, {"GET", "timers/q/t", ""}, {"DELETE", "timers/q/t", ""}, {"POST", "timers", cancel},
+		{"POST", "transaction", `{"kv":` + get + `,"timers":` + cancel + `}`}, {"POST", "system/kv-timers", `{"timersFire":false}`},
+	} {
+		a := send(t, s.Broker, asGo(), c[0], "/api/v1/"+c[1], c[2])
+		require.Equal(t, http.StatusServiceUnavailable, a.Status, "%v: %s", c, a)
+		require.NotEmpty(t, a.Header.Get("Retry-After"), c)
+		require.NotEmpty(t, a.Object(t)["detail"], c)
+	}
+}
