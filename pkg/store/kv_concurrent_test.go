@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -159,6 +160,7 @@ func TestKVLosersLearnWhatBeatThem(t *testing.T) {
 		create   = `INSERT INTO queen.kv (namespace, key, value, version) VALUES ('n', 'k', '"new"', 500)`
 		restored = `UPDATE queen.kv SET value = '7', version = 1 WHERE key = 'k'`
 	)
+	putIf := func(condition string) string { return put("k", `"value":2,"forever":true,"_if":`+condition) }
 	cases := []struct {
 		name, change, op string
 		laid             bool // the row is there before, as version 1 with value 5
@@ -180,6 +182,12 @@ func TestKVLosersLearnWhatBeatThem(t *testing.T) {
 		{"delete, rewritten", rewrite, `{"op":"delete","ns":"n","key":"k","expect":1}`, true, element{"applied": false, "reason": "version", "version": 500., "value": "new"}},
 		{"delete, removed", remove, `{"op":"delete","ns":"n","key":"k","expect":1}`, true, element{"applied": false, "reason": "absent", "version": 0., "value": nil}},
 		{"delete that expects nothing, removed", remove, `{"op":"delete","ns":"n","key":"k","expect":0}`, true, element{"applied": true, "version": 0., "value": nil}},
+		{"one of two versions, rewritten", rewrite, putIf(`{"only":[1,2]}`), true, element{"applied": false, "reason": "condition", "version": 500.}},
+		{"any version, rewritten", rewrite, putIf(`{"not":[0]}`), true, element{"applied": true, "value": 2.}},
+		{"any version, removed", remove, putIf(`{"not":[0]}`), true, element{"applied": false, "reason": "condition", "version": 0.}},
+		{"not that version, created with it", create, putIf(`{"not":[500]}`), false, element{"applied": false, "reason": "condition", "version": 500.}},
+		{"not that version, created with another", create, putIf(`{"not":[1]}`), false, element{"applied": true, "value": 2.}},
+		{"delete of one version, rewritten", rewrite, `{"op":"delete","ns":"n","key":"k","_if":{"only":[1]}}`, true, element{"applied": false, "reason": "condition"}},
 		{"delete without expectation, rewritten", rewrite, `{"op":"delete","ns":"n","key":"k"}`, true, element{"applied": true, "version": 500., "value": "new"}},
 	}
 	for _, c := range cases {
@@ -202,4 +210,24 @@ func TestKVALostCreationHoldsTheRow(t *testing.T) {
 	got := b.behind(`SELECT queen.kv_apply_v1('[{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true}]', '00000000-0000-0000-0000-000000000001')`,
 		put("k", `"value":3,"forever":true`))
 	require.Equal(t, true, got["applied"])
+}
+
+// Writes that share a call keep their conditions and the limit on a value.
+func TestKVFusedWritesAreCheckedLikeSingleOnes(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.kv(put("a", `"value":1,"forever":true`))
+	const create = `"value":2,"forever":true,"_if":{"only":[0]}`
+	digits := func(first string) string {
+		return `"forever":true,"value":[` + first + strings.Repeat(",1", 32766) + `]`
+	}
+	out, err := b.store.KVTogether(t.Context(), store.DefaultTenant(), list([]string{put("a", create), put("b", create), put("c", digits("10"))}))
+	require.NoError(t, err)
+	results := b.elements(out, 3)
+	require.Equal(t, []any{"condition", true, true}, []any{results[0]["reason"], results[1]["applied"], results[2]["applied"]})
+
+	_, err = b.store.KVTogether(t.Context(), store.DefaultTenant(), list([]string{put("d", create), put("e", digits("100"))}))
+	var refused *store.KVRefused
+	require.ErrorAs(t, err, &refused)
+	require.Equal(t, "kv_value_too_large", refused.Reason)
 }

@@ -133,7 +133,7 @@ func TestTimersClientCancel(t *testing.T) {
 		require.JSONEq(t, mustJSON(t, object{"ok": true, "status": "cancelled", "queue": q, "timerKey": "k/1", "txn": "txn-k/1"}), string(a.Body))
 		require.Equal(t, object{"ok": true, "status": "cancelled", "txn": "txn-l"}, part(timers(t, b, header, cancel(q, "l"))[0], "ok", "status", "txn"))
 
-		a = send(t, b, header, "DELETE", timerPath(q, "never/was", escape)+"?txn=mine%2F1&other=2", "")
+		a = send(t, b, header, "DELETE", timerPath(q, "never/was", escape)+"?txn=mine%2F1", "")
 		require.Equal(t, http.StatusOK, a.Status, a)
 		require.JSONEq(t, mustJSON(t, object{"ok": false, "status": "absent", "queue": q, "timerKey": "never/was", "txn": "mine/1"}), string(a.Body))
 		a = send(t, b, header, "DELETE", timerPath(q, "k/1", escape), "")
