@@ -16,6 +16,9 @@ SERVICES := broker maintainer sweeper queen
 # What pkg/store does at once happens in PostgreSQL, which the detector does not see.
 RACE_PACKAGES  = $$(go list ./pkg/... ./services/broker/... ./services/maintainer/... ./services/queen/... ./services/sweeper/... | grep -v /pkg/store$$)
 
+# Packages whose tests drive binaries in `make test`; compat has a target of its own.
+BINARY_PACKAGES = $$(go list ./services/tests/... | grep -v /compat$$)
+
 # What makes the engine fast and may be switched off without changing an answer.
 SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
 
@@ -85,8 +88,12 @@ chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUB
 test: ## Run every test; race detector on for the packages with concurrency
 	go test -race $(RACE_PACKAGES)
 	go test ./sql/... ./pkg/store ./pkg/socket
-	go test -count=1 -p 1 ./services/tests/... # they drive binaries, of which the test cache knows nothing
+	go test -count=1 -p 1 $(BINARY_PACKAGES) # they drive binaries, of which the test cache knows nothing
 	QUEEN_TEST_BROKERS=3 go test -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
+
+.PHONY: compat-test
+compat-test: ## Check that the last release's data, binaries, Go API, routes, variables, metrics and chart values keep working
+	go test -count=1 -timeout 30m ./services/tests/compat
 
 # The planner of a newer server may sort rows and test conditions in another order, and so
 # shows what a procedure has merely been lucky with.
@@ -191,8 +198,8 @@ $(BIN)/image: $(wildcard $(IMAGE)/*.go) $(IMAGE)/go.mod $(IMAGE)/go.sum
 	@mkdir -p $(BIN)
 	cd $(IMAGE) && GOWORK=off go build -o $@ .
 
-# The linter is a tool dependency of its own module, so that its dependencies
-# never meet those of the product.
+# The linter and apidiff are tool dependencies of a module of their own, so that their
+# dependencies never meet those of the product.
 $(GOLANGCI): .tools/go.mod .tools/go.sum
 	@mkdir -p $(BIN)
 	cd .tools && GOWORK=off go build -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
