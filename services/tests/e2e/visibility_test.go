@@ -3,10 +3,12 @@ package e2e_test
 import (
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/queenmq/queen/services/tests/harness"
 )
@@ -126,6 +128,42 @@ func TestWindowBufferHoldsARecentlyWrittenPartition(t *testing.T) {
 	p := popUntil(t, b, harness.PopPath(q, "batch=4&wait=false"))
 	require.Equal(t, numbers(0, 3), p.Payloads())
 	require.GreaterOrEqual(t, time.Since(createdAt(t, p.Messages[0])), 2*time.Second)
+}
+
+func TestWindowBufferDeliversAPartitionThatIsWrittenSteadily(t *testing.T) {
+	t.Parallel()
+	for name, route := range popRoutes() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, q := shared(t)
+			b.Configure(t, q, `{"windowBuffer":1}`)
+			b.PushEach(t, q, "0", 1)
+			var got [2]harness.Popped
+			var pops errgroup.Group
+			var pending atomic.Int32
+			for i, query := range []string{"consumerGroup=polls&autoAck=true", "consumerGroup=waits&wait=true&timeout=30000"} {
+				pending.Add(1)
+				pops.Go(func() (err error) {
+					defer pending.Add(-1)
+					for err == nil && got[i].Status != http.StatusOK {
+						got[i], err = b.TryPop(t.Context(), route(q, 0, "batch=1000&"+query))
+						time.Sleep(50 * time.Millisecond) // the pace of a client
+					}
+					return err
+				})
+			}
+			pushed := 1
+			harness.Eventually(t, 20*time.Second, "delivery beside the writes", func() bool {
+				b.PushQueued(t, harness.Item{Queue: q, Partition: "0", Payload: pushed})
+				pushed++
+				return pending.Load() == 0
+			})
+			require.NoError(t, pops.Wait())
+			for _, p := range got {
+				require.Equal(t, numbers(0, len(p.Messages)), p.Payloads())
+			}
+		})
+	}
 }
 
 func TestWindowBufferHoldsEachPartitionByItself(t *testing.T) {

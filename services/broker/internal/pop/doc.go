@@ -14,7 +14,8 @@
 // cold, and an answer that the group is not registered, lead to the search by the
 // database, which registers the group; then the ring is derived in the background.
 // A pop that does not wait has the database confirm, at most once a second for
-// each group of a queue, that there is nothing.
+// each group of a queue, that there is nothing. It looks again when it has merely lost
+// a race, for a lock in the database or for lanes that other pops have checked out.
 //
 // Every candidate is given back to the ring with what became of it, or as it was
 // when the claim did not come to it, failed or its client left.

@@ -63,13 +63,13 @@ func (h *holds) holds(r *Request) bool {
 // before they are claimed: until the batch is full, the window has passed or the
 // deadline has come. The hold takes place before the claim, without slot or
 // connection, since a claimed batch cannot grow.
-func (p *poll) lookAfterHold(ctx context.Context, how mode) error {
+func (p *Parked) lookAfterHold(ctx context.Context, how mode) error {
 	if p.suspended() {
 		return nil
 	}
 	window := p.window(ctx)
 	if window <= 0 {
-		return p.look(ctx, how)
+		return p.lookAndSchedule(ctx, how)
 	}
 	if p.inRing() && p.ringEmpty() {
 		return nil
@@ -81,7 +81,7 @@ func (p *poll) lookAfterHold(ctx context.Context, how mode) error {
 	if g.there > 0 && g.there < p.budget() && !p.gather(ctx, window, &g) {
 		return ctx.Err()
 	}
-	return p.look(ctx, how)
+	return p.lookAndSchedule(ctx, how)
 }
 
 // gathering is what is known of a batch that gathers.

@@ -54,7 +54,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	}
 	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String(), came: time.Now()}}
 	if !req.Query.Wait || req.Query.Timeout <= 0 {
-		if err = p.look(ctx, first); err != nil {
+		if err = p.lookPastRaces(ctx, first); err != nil {
 			err = p.explain(ctx, err)
 		}
 		p.answered(ctx, err)

@@ -29,6 +29,8 @@ type poll struct {
 	deadline time.Time // of a waiting request, else zero
 	looked   time.Time // first, at its one partition; by the clock that stamps the messages
 
+	race race
+
 	held  []ahead // segments that need not be sent
 	body  []byte  // the reply, once something was claimed
 	count int     // messages in it
@@ -141,7 +143,8 @@ func (p *poll) args() store.Pop {
 
 // search claims from partitions that the database finds.
 func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-	args.Seeding = p.seedSoon
+	args.Seeding, args.Miss = p.seedSoon, &p.race.miss
+	p.race.searched = true
 	switch p.req.Route {
 	case Specific:
 		args.Known, args.SubFrom = p.known(p.req.Partition), p.startsFrom()

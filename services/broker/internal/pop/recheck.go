@@ -97,6 +97,25 @@ func (r *rechecks) stir(w *watch) {
 	}
 }
 
+// advance has a topic re-checked within d at the latest.
+func (r *rechecks) advance(w *watch, d time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if at := time.Now().Add(d); at.Before(w.due) {
+		w.due = at
+	}
+}
+
+// lookAndSchedule looks for a pop that waits. Nothing announces the end of a window, of a
+// delay or of another transaction, so the re-check of the topic is brought forward to it.
+func (p *Parked) lookAndSchedule(ctx context.Context, how mode) error {
+	err := p.lookPastRaces(ctx, how)
+	if miss := &p.race.miss; p.body == nil && (miss.Due > 0 || miss.Contended) {
+		p.rechecks.advance(p.watch, miss.Due)
+	}
+	return err
+}
+
 // take returns copies of the topics that are due now, and sets their next time.
 func (r *rechecks) take() (due [routes][]watch) {
 	now := time.Now()

@@ -206,6 +206,10 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 	if err := p.contact(ctx); err != nil {
 		return err
 	}
+	// A search that lost a race, or found what the ring lacks, does not vouch for the ring.
+	if !p.race.lost() && (state != hotlist.Empty || p.body == nil) {
+		p.contacts.searched.Add(p.groupKey(), time.Now())
+	}
 	if state != hotlist.Empty {
 		p.contacts.seed(p.groupKey())
 	}
@@ -311,6 +315,9 @@ func newContacts() (*contacts, error) {
 // mayDoubt says whether a pop that is not going to wait has the database confirm
 // that there is nothing. Those that wait are told within a second.
 func (p *poll) mayDoubt(how mode) bool {
+	if p.race.mustSearch {
+		return true
+	}
 	if how != first || !p.deadline.IsZero() {
 		return false
 	}
@@ -332,7 +339,6 @@ func (p *poll) contact(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.contacts.searched.Add(p.groupKey(), time.Now())
 	// What was claimed beside the ring has to be looked at again.
 	for _, name := range served {
 		p.HotList.MarkGroup(p.req.Tenant, p.req.Queue, name, p.req.Query.Group)
