@@ -136,7 +136,7 @@ func TestWindowBufferDeliversAPartitionThatIsWrittenSteadily(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
-			b.Configure(t, q, `{"windowBuffer":1}`)
+			b.Configure(t, q, fmt.Sprintf(`{"windowBuffer":1,"namespace":%q}`, q))
 			b.PushEach(t, q, "0", 1)
 			var got [2]harness.Popped
 			var pops errgroup.Group
