@@ -90,9 +90,9 @@ func TestAPopIsRendered(t *testing.T) {
 	}, wire.AppendPopTail(nil, &h, &wire.PopTail{CreatedAt: "C", PartitionID: "pid", Partition: "p", Attempt: 2}))
 	body = wire.AppendPopEnd(body, h)
 	require.Equal(t, `{"success":true,"queue":"q","partition":"p","partitionId":"pid","leaseId":"lease","consumerGroup":"g","messages":[`+
-		`{"id":"`+traceText+`","transactionId":"t","offset":0,"traceId":null,"data":{"n" : 7},"producerSub":null,"createdAt":"2026-03-01T08:00:00.000123Z",`+
+		`{"id":"`+traceText+`","transactionId":"t","traceId":null,"data":{"n" : 7},"producerSub":null,"createdAt":"2026-03-01T08:00:00.000123Z",`+
 		`"partitionId":"pid","partition":"p","leaseId":"lease","consumerGroup":"g","deliveryAttempt":1},`+
-		`{"id":"`+traceText+`","transactionId":"u","offset":0,"traceId":"`+traceText+`","data":null,"producerSub":"me","createdAt":"C",`+
+		`{"id":"`+traceText+`","transactionId":"u","traceId":"`+traceText+`","data":null,"producerSub":"me","createdAt":"C",`+
 		`"partitionId":"pid","partition":"p","leaseId":"lease","consumerGroup":"g","deliveryAttempt":2}],"partitionsClaimed":1}`, string(body))
 	require.True(t, json.Valid(body))
 }

@@ -323,7 +323,7 @@ func checkRefusals(t *testing.T, b *harness.Broker) {
 		"analytics/retention?groupBy=x":                     "bad groupBy",
 		"analytics/workload?groupBy=x":                      "bad groupBy",
 		"analytics/dlq-signatures":                          "queue required",
-		"analytics/queue-ops?from=x":                        "from must be an RFC 3339 instant",
+		"analytics/queue-ops?from=x":                        "from must be " + timeForms,
 		"analytics/queue-lag?from=2026-01-02&to=2026-01-01": "from must not be after to",
 		"analytics/worker-metrics?workerId=x":               "workerId must be a whole number from 0 to 2147483647",
 		"status/queues?limit=0":                             "limit must be a whole number from 1 to 1000",

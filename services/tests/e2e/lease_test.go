@@ -43,7 +43,7 @@ func TestExtendNeverRefusesABody(t *testing.T) {
 	t.Parallel()
 	cases := map[string]time.Duration{ // body -> how far from now
 		`{}`: 60 * time.Second, ``: 60 * time.Second, `not json`: 60 * time.Second, `{"seconds":`: 60 * time.Second, `null`: 60 * time.Second,
-		`[]`: 60 * time.Second, `5`: 60 * time.Second, `{"seconds":null}`: 60 * time.Second, `{"seconds":"90"}`: 60 * time.Second,
+		`[]`: 60 * time.Second, `5`: 60 * time.Second, `{"seconds":null}`: 60 * time.Second, `{"seconds":"90"}`: 90 * time.Second,
 		`{"other":1}`: 60 * time.Second, `{"seconds":0}`: time.Second, `{"seconds":-5}`: time.Second, `{"seconds":1}`: time.Second,
 		`{"seconds":120}`: 120 * time.Second, `{"seconds":86400,"x":[{}]}`: 24 * time.Hour,
 	}

@@ -121,11 +121,11 @@ func badPushes() []odd {
 	item := func(members string) string { return `{"items":[{"queue":"QUEUE-ok","payload":1},{` + members + `}]}` }
 	out := []odd{}
 	for _, body := range []string{
-		`{}`, `{"items":null}`, `{"items":{}}`, `{"items":"x"}`, `{"items":1}`, `{"Items":[]}`,
+		`{}`, `{"items":null}`, `{"items":{}}`, `{"items":"x"}`, `{"items":1}`, `{"Items":[],"items":[{"queue":"QUEUE","payload":1}]}`,
 		`{"items":[null]}`, `{"items":[1]}`, `{"items":["x"]}`, `{"items":[[]]}`, `{"items":[{}]}`,
 		item(`"queue":"QUEUE"`), item(`"queue":"QUEUE","data":1`), item(`"payload":1`), item(`"queue":null,"payload":1`),
-		item(`"queue":7,"payload":1`), item(`"queue":["QUEUE"],"payload":1`), item(`"queue":"QUEUE","payload":1,"partition":7`),
-		item(`"queue":"QUEUE","payload":1,"partition":{}`), item(`"queue":"QUEUE","payload":1,"transactionId":7`),
+		item(`"queue":7,"payload":1`), item(`"queue":["QUEUE"],"payload":1`), item(`"queue":"QUEUE","payload":1,"partition":true`),
+		item(`"queue":"QUEUE","payload":1,"partition":{}`), item(`"queue":"QUEUE","payload":1,"transactionId":true`),
 		item(`"queue":"QUEUE","payload":1,"transactionId":["x"]`), item(`"queue":"QUEUE","payload":}`), item(`"queue":"QUEUE","payload":1 2`),
 		item(`"queue":"QUEUE","payload":` + strings.Repeat("[", 513) + strings.Repeat("]", 513)),
 		item(`"queue":"QUEUE","payload":"` + "\xff" + `"`),
@@ -151,8 +151,8 @@ func badPops() []odd {
 	var out []odd
 	for _, query := range []string{
 		"batch=abc", "batch=1.5", "batch=", "batch=1e3", "batch=99999999999999999999", "batch=0x10", "batch=%00", "partitions=x", "partitions=true",
-		"leaseSeconds=soon", "leaseSeconds=9999999999999", "timeout=1s", "timeout=abc&wait=true", "autoAck=1", "autoAck=yes", "autoAck=TRUE",
-		"autoAck=", "wait=1", "wait=on", "wait=True", "wait=0", "autopilot=2", "conflation=x", "conflation=true",
+		"leaseSeconds=soon", "leaseSeconds=9999999999999", "timeout=1s", "timeout=abc&wait=true", "autoAck=2", "subscriptionFrom=garbage",
+		"autoAck=", "wait=on", "group=g", "partition=p", "autopilot=2", "conflation=x", "conflation=true",
 		"conflation=true&consumerGroup=g", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=a%00b", "consumerGroup=a%0Ab", "consumerGroup=%FF",
 	} {
 		out = append(out, get(popQueue+"?"+query, 400), get(popLane+"?"+query, 400), get(popLabel+"?namespace=QUEUE&"+query, 400))
@@ -167,12 +167,10 @@ func badPops() []odd {
 		odd{method: "GET", path: popLabel, status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?namespace=&task=", status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?ns=x", status: 400, want: noLabels},
-		get(popLane+"?subscriptionFrom=garbage&consumerGroup=g", 204),
 		get(popLane+"?subscriptionMode=%F0%9F%90%9D&consumerGroup=g", 204),
 		get(popLane+"?batch=-1&partitions=-1&leaseSeconds=-1", 204),
 		get(popLane+"?unknown=1&batch=1&autopilot=true&maxPartitions=abc", 204),
 		get(popLane+"?wait=true&timeout=0", 204),
-		get(popLabel+"?namespace=QUEUE&subscriptionFrom=garbage", 204),
 	)
 	return out
 }
@@ -181,8 +179,9 @@ func badAcks() []odd {
 	const ghost = `"transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000"`
 	var out []odd
 	for _, body := range []string{
-		`{"transactionId":7}`, `{"transactionId":{}}`, `{"partitionId":7}`, `{"status":7}`, `{"status":[]}`, `{"leaseId":7}`, `{"error":7}`,
-		`{"consumerGroup":7}`, `{"consumerGroup":{}}`,
+		`{"transactionId":{},"partitionId":"p"}`, `{"transactionId":"t","partitionId":7}`, `{` + ghost + `,"status":7}`, `{` + ghost + `,"status":[]}`,
+		`{` + ghost + `,"leaseId":7}`, `{` + ghost + `,"error":7}`, `{` + ghost + `,"consumerGroup":7}`, `{` + ghost + `,"offset":-1}`,
+		`{}`, `{"transactionId":"","partitionId":""}`, `{"transactionId":"t"}`, `{"partitionId":"019a0000-0000-7000-8000-000000000000"}`,
 	} {
 		out = append(out, bad(ackPath, body))
 	}
@@ -200,8 +199,7 @@ func badAcks() []odd {
 	}
 	// Well-formed but hopeless acknowledgements are answered item by item.
 	for _, members := range []string{
-		``, `"transactionId":"","partitionId":""`, `"transactionId":null,"partitionId":null,"status":null,"leaseId":null,"error":null`,
-		`"transactionId":"t"`, `"partitionId":"019a0000-0000-7000-8000-000000000000"`, ghost, ghost + `,"status":"nonsense"`,
+		ghost, ghost + `,"status":"nonsense"`,
 		ghost + `,"leaseId":"nonsense"`, `"transactionId":"t","partitionId":"not-a-uuid"`, `"transactionId":"t","partitionId":"; DROP TABLE"`,
 		`"transactionId":"t","partitionId":"` + strings.Repeat("a", 5000) + `"`, `"transactionId":"t","partitionId":"{019a0000-0000-7000-8000-000000000000}"`,
 	} {
@@ -220,21 +218,21 @@ func badTransactions() []odd {
 	for _, body := range []string{
 		`{}`, `{"operations":null}`, `{"operations":{}}`, `{"operations":"x"}`, `{"operations":[null]}`, `{"operations":[1]}`, `{"operations":[[]]}`,
 		op(`"type":"push","items":{}`), op(`"type":"push","items":[1]`), op(`"type":"push","items":[{"queue":7}]`), op(`"type":"push","payload":1`),
-		op(`"type":"push","items":[{"payload":1}]`), op(`"type":"push","queue":"QUEUE","partition":7`),
+		op(`"type":"push","items":[{"payload":1}]`), op(`"type":"push","queue":"QUEUE","payload":1,"partition":[]`), op(`"type":"ack"`),
 		op(`"type":"push","queue":"QUEUE","payload":1,"transactionId":{}`), op(`"type":"ack","transactionId":7`), op(`"type":"ack","consumerGroup":[]`),
 		op(`"type":"push","queue":"QUEUE` + strings.Repeat("x", 256) + `"`), op(`"type":"push","queue":"QUEUE","partition":"` + strings.Repeat("x", 1025) + `"`),
 		op(`"type":"push","queue":"QUEUE","transactionId":"a\u0000"`), `{"operations":[]}`, `{"operations":[],"requiredLeases":"x"}`, `{"operations":[],"requiredLeases":[7]}`,
 	} {
 		out = append(out, refused(txPath, body))
 	}
-	for _, members := range []string{``, `"type":"pop"`, `"type":"Push"`, `"type":""`, `"type":null`, `"type":7`} {
+	for _, members := range []string{``, `"type":"pop"`, `"type":""`, `"type":null`, `"type":7`} {
 		c := refused(txPath, op(members))
 		c.prefix = unknownOp
 		out = append(out, c)
 	}
 	// Well-formed but hopeless bundles are processed and rolled back.
 	for _, members := range []string{
-		`"type":"ack"`, `"type":"ack","transactionId":"t","partitionId":"not-a-uuid"`,
+		`"type":"ack","transactionId":"t","partitionId":"not-a-uuid"`,
 		`"type":"ack","transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000"`,
 		`"type":"ack","transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000","status":"nonsense"`,
 	} {
@@ -252,7 +250,7 @@ func badConfigures() []odd {
 		out = append(out, refused(confPath, body))
 	}
 	for _, option := range []string{
-		`"leaseTime":"60"`, `"leaseTime":1.5`, `"leaseTime":true`, `"leaseTime":[]`, `"leaseTime":99999999999`, `"retryLimit":{}`, `"deadLetterQueue":"true"`,
+		`"leaseTime":"60s"`, `"retryLimit":-1`, `"leaseTime":1.5`, `"leaseTime":true`, `"leaseTime":[]`, `"leaseTime":99999999999`, `"retryLimit":{}`, `"deadLetterQueue":"on"`,
 		`"deadLetterQueue":1`, `"namespace":7`, `"task":{}`, `"priority":"high"`, `"encryptionEnabled":"yes"`, `"dedupWindowSeconds":"x"`,
 	} {
 		out = append(out, refused(confPath, `{"queue":"QUEUE","options":{`+option+`}}`))

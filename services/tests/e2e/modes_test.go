@@ -162,7 +162,7 @@ func TestModesNeedABoolean(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	for _, path := range []string{maintenancePath, popMaintenancePath} {
-		for _, body := range []string{`{}`, `{"enabled":null}`, `{"enabled":"true"}`, `{"enabled":1}`, `{"enabled":{}}`} {
+		for _, body := range []string{`{}`, `{"enabled":null}`, `{"enabled":"on"}`, `{"enabled":1}`, `{"enabled":{}}`} {
 			a := b.Post(t, path, body)
 			require.Equal(t, http.StatusBadRequest, a.Status, a)
 			require.JSONEq(t, `{"error":"enabled (boolean) is required"}`, string(a.Body))
@@ -233,9 +233,12 @@ func TestModesWithoutTheDatabase(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	require.Equal(t, http.StatusOK, b.Get(t, "/status").Status)
 
-	switchMode(t, b, maintenancePath, true,
-		`{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":false,"message":"Maintenance mode ENABLED. All PUSHes routing to file buffer."}`)
-	popsHeld(t, b)
+	for _, path := range []string{maintenancePath, popMaintenancePath} {
+		a := b.Post(t, path, `{"enabled":true}`)
+		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
+		require.NotEmpty(t, a.Header.Get("Retry-After"))
+		require.Equal(t, "mode_not_stored", a.Object(t)["error"])
+	}
 	require.JSONEq(t, `{"maintenanceMode":true,"popMaintenanceMode":true,"bufferedMessages":0,"bufferHealthy":false,`+
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":false,`+noFiles+`}}`, string(b.Get(t, maintenancePath).Body))
 	require.Equal(t, http.StatusNoContent, b.Get(t, harness.PopPath("q", "")).Status)

@@ -118,7 +118,7 @@ func TestConfigureMergeKeepsWhatItOmits(t *testing.T) {
 
 func TestRefusedConfigureWritesNothing(t *testing.T) {
 	t.Parallel()
-	for _, mode := range []string{`"Merge"`, `""`, `true`, `1`, `"replace "`, `{}`} {
+	for _, mode := range []string{`"merged"`, `""`, `true`, `1`, `{}`} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)

@@ -121,7 +121,7 @@ func TestReplayToAnotherLane(t *testing.T) {
 	path := "/api/v1/dlq/" + b.DLQ(t, q, "")[0].ID + "/replay"
 	for body, want := range map[string]string{
 		`{"queue":" "}`:          "queue must not be blank; leave it out to keep that of the dead letter",
-		`{"partition":""}`:       "partition must not be blank; leave it out to keep that of the dead letter",
+		`{"partition":" "}`:      "partition must not be blank; leave it out to keep that of the dead letter",
 		`{"queue":1}`:            "bad body: queue: a string is allowed here, got a number",
 		`[]`:                     "bad body: an object is allowed here, got an array",
 		`{"partition":"\u0001"}`: "bad body: partition: holds a control character; letters, digits, blanks and punctuation are allowed",
@@ -304,7 +304,7 @@ func TestPurgeOfLetters(t *testing.T) {
 	require.Equal(t, "odd", b.Delete(t, "/api/v1/dlq?queue="+q+"&consumerGroup=odd").Object(t)["consumerGroup"])
 	a := b.Delete(t, "/api/v1/dlq?queue=unknown-"+q)
 	require.Equal(t, http.StatusOK, a.Status, a)
-	for _, query := range []string{"", "?queue=", "?consumerGroup=odd"} {
+	for _, query := range []string{"", "?consumerGroup=odd"} {
 		a := b.Delete(t, "/api/v1/dlq"+query)
 		require.Equal(t, http.StatusBadRequest, a.Status, a)
 		require.Equal(t, "queue is required", a.ErrorText(t))

@@ -215,7 +215,7 @@ func TestChangedPartitions(t *testing.T) {
 	for body, text := range map[string]string{
 		`{"entries":5}`:                                   "bad body: entries: an array is allowed here, got a number",
 		`{"entries":[{"queue":""}]}`:                      "bad body: entries[0].queue: a name is needed",
-		`{"entries":[{"queue":"q","since":"yesterday"}]}`: `bad body: entries[0].since: "yesterday" is no RFC 3339 instant`,
+		`{"entries":[{"queue":"q","since":"yesterday"}]}`: "bad body: entries[0].since: " + timeForms + ` is allowed here, got "yesterday"`,
 	} {
 		a := b.Post(t, "/api/v1/partitions/changed", body)
 		require.Equal(t, http.StatusBadRequest, a.Status, a)

@@ -131,7 +131,7 @@ func TestInstantInsideASegmentStartsAtTheNextOne(t *testing.T) {
 	require.Equal(t, numbers(3, 4), drain(t, b, harness.PopPath(q, "consumerGroup=b&subscriptionFrom="+at.Add(time.Microsecond).Format(time.RFC3339Nano))))
 }
 
-func TestUnreadableInstantNeverFailsThePop(t *testing.T) {
+func TestUnreadableInstantRegistersNothing(t *testing.T) {
 	t.Parallel()
 	for _, from := range []string{"yesterday", "2020-13-45T99:99:99Z", "'; DROP TABLE x", "12345678901234567890"} {
 		t.Run(from, func(t *testing.T) {
@@ -139,10 +139,10 @@ func TestUnreadableInstantNeverFailsThePop(t *testing.T) {
 			b, q := shared(t)
 			b.PushEach(t, q, "", 1)
 			query := "consumerGroup=g&subscriptionFrom=" + url.QueryEscape(from)
-			drain(t, b, harness.PopPath(q, query))
-			drain(t, b, harness.PopPartitionPath(q, "Default", query))
-			b.PushQueued(t, harness.Item{Queue: q, Payload: "after"})
-			require.Contains(t, drain(t, b, harness.PopPath(q, query)), `"after"`)
+			for _, path := range []string{harness.PopPath(q, query), harness.PopPartitionPath(q, "Default", query), "/api/v1/pop?namespace=" + q + "&" + query} {
+				requireRejected(t, b.Get(t, path), "subscriptionFrom must be "+timeForms)
+			}
+			require.Equal(t, numbers(0, 1), drain(t, b, harness.PopPath(q, "consumerGroup=g")))
 		})
 	}
 }

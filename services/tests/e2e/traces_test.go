@@ -133,12 +133,11 @@ func TestBadTracesAreRefused(t *testing.T) {
 		require.Equal(t, http.StatusCreated, b.Post(t, tracesPath, body).Status, "nobody asks whether the message exists")
 	}
 	for path, want := range map[string]string{
-		tracesPath + "/names?limit=0":                "limit must be a whole number from 1 to 1000",
-		tracesPath + "/names?offset=x":               "offset must be a whole number from 0 to 2147483647",
-		tracesPath + "/by-name/" + q + "?limit=1001": "limit must be a whole number from 1 to 1000",
-		tracesPath + "/by-name/" + q + "?after=1":    `after must be the "next" of an earlier page`,
-		tracesPath + "/by-name/a%00":                 "traceName: holds a NUL",
-		tracesPath + "/" + zeroUUID + "/t?limit=-1":  "limit must be a whole number from 1 to 1000",
+		tracesPath + "/names?limit=0":               "limit must be a whole number from 1 to 1000",
+		tracesPath + "/names?offset=x":              "offset must be a whole number from 0 to 2147483647",
+		tracesPath + "/by-name/" + q + "?after=1":   `after must be the "next" of an earlier page`,
+		tracesPath + "/by-name/a%00":                "traceName: holds a NUL",
+		tracesPath + "/" + zeroUUID + "/t?limit=-1": "limit must be a whole number from 1 to 1000",
 	} {
 		a := b.Get(t, path)
 		require.Equal(t, http.StatusBadRequest, a.Status, "%s: %s", path, a)

@@ -56,7 +56,6 @@ func TestTransactionPushForms(t *testing.T) {
 		"data for payload":              {`{"type":"push","items":[{"queue":"Q","data":{"a":[]}}]}`, `{"a":[]}`, "Default"},
 		"payload wins over data":        {`{"type":"push","items":[{"queue":"Q","data":1,"payload":2}]}`, `2`, "Default"},
 		"null payload":                  {`{"type":"push","items":[{"queue":"Q","payload":null}]}`, `null`, "Default"},
-		"neither":                       {`{"type":"push","items":[{"queue":"Q"}]}`, `{}`, "Default"},
 		"empty partition is absent":     {`{"type":"push","items":[{"queue":"Q","partition":"","payload":1}]}`, `1`, "Default"},
 		"null members are absent":       {`{"type":"push","items":[{"queue":"Q","partition":null,"transactionId":null,"traceId":null,"payload":1}]}`, `1`, "Default"},
 		"payload bytes are kept":        {`{"type":"push","items":[{"queue":"Q","payload":{ "b" : 1.50, "b":2 }}]}`, `{ "b" : 1.50, "b":2 }`, "Default"},

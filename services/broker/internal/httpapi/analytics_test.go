@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -127,15 +129,15 @@ func TestReadersAreAskedWhatTheQuerySays(t *testing.T) {
 		"resources/overview":                                             asked("overview", `null`),
 		"resources/namespaces":                                           asked("namespaces", `null`),
 		"resources/tasks":                                                asked("tasks", `null`),
-		"analytics/retention?groupBy=Task":                               `{"error":"bad groupBy"}`,
+		"analytics/retention?groupBy=Tasks":                              `{"error":"bad groupBy"}`,
 		"analytics/workload?groupBy=x":                                   `{"error":"bad groupBy"}`,
 		"analytics/dlq-signatures":                                       `{"error":"queue required"}`,
-		"analytics/dlq-signatures?queue=q&limit=many":                    `{"error":"limit must be a whole number from -2147483648 to 2147483647"}`,
-		"analytics/queue-ops?from=yesterday":                             `{"error":"from must be an RFC 3339 instant"}`,
+		"analytics/dlq-signatures?queue=q&limit=many":                    `{"error":"limit must be a whole number from 1 to 1000"}`,
+		"analytics/queue-ops?from=yesterday":                             fmt.Sprintf(`{"error":%q}`, "from must be "+wire.TimeForms),
 		"analytics/worker-metrics?workerId=-1":                           `{"error":"workerId must be a whole number from 0 to 2147483647"}`,
 		"analytics/queue-ops?from=2016-01-01&to=2026-01-01":              `{"error":"from must be at most 2500 days before the end of the window"}`,
 		"status/analytics?interval=minute&from=2026-01-01&to=2026-01-08": `{"error":"from must be at most 6 days before the end of the window"}`,
-		"status/queues?limit=1001":                                       `{"error":"limit must be a whole number from 1 to 1000"}`,
+		"status/queues?limit=0":                                          `{"error":"limit must be a whole number from 1 to 1000"}`,
 		"resources/queues/unknown/depth":                                 `{"error":"Queue not found"}`,
 		"analytics/queue-ops?queue=" + strings.Repeat("x", 256):          `{"error":"queue: longer than 255 characters"}`,
 	} {

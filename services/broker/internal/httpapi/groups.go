@@ -77,7 +77,7 @@ func (a *API) listGroups(c echo.Context) error {
 // laggingLanes handles GET /api/v1/consumer-groups/lagging.
 func (a *API) laggingLanes(c echo.Context, p *wire.Fields) error {
 	seconds := p.Int("minLagSeconds", lagDefault, 0, lagMax)
-	limit := p.Limit("limit", pageLimitMax, 1, pageLimitMax)
+	limit := wholeLimit(p, pageLimitMax, "only the longest lags are listed")
 	if err := p.Err(); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (a *API) groupDetails(c echo.Context, p *wire.Fields) error {
 	}
 	page := store.GroupPage{
 		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Name("after", wire.KindPartition),
-		Limit: p.Limit("limit", groupLanesMax, 1, groupLanesMax),
+		Limit: wholeLimit(p, groupLanesMax, "go on with queue, and the last partition as after"),
 	}
 	if page.After != "" && page.Queue == "" {
 		p.Reject("after", "needs a queue: it is the partition to go on behind")

@@ -69,7 +69,7 @@ func TestRequestsThatCannotBeServed(t *testing.T) {
 	for _, tc := range []struct{ method, path, body string }{
 		{"POST", "/api/v1/push", ``}, {"POST", "/api/v1/push", `{`}, {"POST", "/api/v1/push", `[]`}, {"POST", "/api/v1/push", `{}`},
 		{"POST", "/api/v1/push", `{"items":[{"queue":"q","data":1}]}`},
-		{"GET", "/api/v1/pop/queue/q?batch=abc", ``}, {"GET", "/api/v1/pop/queue/q?wait=1", ``},
+		{"GET", "/api/v1/pop/queue/q?batch=abc", ``}, {"GET", "/api/v1/pop/queue/q?wait=2", ``},
 		{"GET", "/api/v1/pop/queue/q?conflation=true&consumerGroup=g", ``},
 		{"POST", "/api/v1/ack", ``}, {"POST", "/api/v1/ack/batch", `{"acknowledgments":1}`},
 		{"POST", "/api/v1/configure", `{}`}, {"POST", "/api/v1/configure", `{"queue":1}`},
@@ -116,7 +116,7 @@ func TestAckAnswersAnArray(t *testing.T) {
 	require.Regexp(t, `^\[\{"index":0,"transactionId":"t","success":true,`, got)
 }
 
-func TestExtendNeverRefusesItsBody(t *testing.T) {
+func TestExtendDefaultsToAMinute(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	seen := make(chan string, 1)
@@ -125,7 +125,7 @@ func TestExtendNeverRefusesItsBody(t *testing.T) {
 		return wire.ExtendResult{LeaseID: lease, Renewed: 1, ExpiresAt: "2026-03-01T08:00:00.000123Z"}, nil
 	}
 	for body, want := range map[string]string{
-		``: "l/1 60", `not json`: "l/1 60", `{}`: "l/1 60", `[]`: "l/1 60", `{"seconds":"x"}`: "l/1 60", `{"seconds":5}`: "l/1 5",
+		``: "l/1 60", `not json`: "l/1 60", `{}`: "l/1 60", `[]`: "l/1 60", `{"seconds":"600"}`: "l/1 600", `{"seconds":5}`: "l/1 5",
 	} {
 		b.want("POST", "/api/v1/lease/l%2F1/extend", body, http.StatusOK, `{"leaseId":"l/1","success":true,"renewed":1,`+
 			`"newExpiresAt":"2026-03-01T08:00:00.000123Z","expiresAt":"2026-03-01T08:00:00.000123Z","lease_expires_at":"2026-03-01T08:00:00.000123Z"}`)

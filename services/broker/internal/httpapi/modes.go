@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"time"
 
@@ -128,7 +129,18 @@ func (a *API) setMode(c echo.Context, set func(ctx context.Context, on bool) (mi
 		defer cancel()
 		mirrored := set(ctx, on)
 		a.deps.FlagsChanged()
-		return respondValue(c, http.StatusOK, answer(on, mirrored))
+		if mirrored {
+			return respondValue(c, http.StatusOK, answer(on, true))
+		}
+		doc, err := json.Marshal(answer(on, false))
+		if err != nil {
+			return err
+		}
+		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
+		return respond(c, http.StatusServiceUnavailable, extended(doc, struct {
+			Error  string `json:"error"`
+			Detail string `json:"detail"`
+		}{"mode_not_stored", "the change could not be stored in the database: it holds on this broker only, and other brokers do not see it"}))
 	})
 }
 

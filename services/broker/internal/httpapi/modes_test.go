@@ -51,7 +51,7 @@ func TestModeNeedsABoolean(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, path := range []string{maintenancePath, maintenancePath + "/pop"} {
-		for _, body := range []string{`{}`, `{"enabled":null}`, `{"enabled":1}`, `{"enabled":"true"}`, `{"enabled":[true]}`, `{"Enabled":true}`} {
+		for _, body := range []string{`{}`, `{"enabled":null}`, `{"enabled":1}`, `{"enabled":"on"}`, `{"enabled":[true]}`} {
 			b.want("POST", path, body, http.StatusBadRequest, `{"error":"enabled (boolean) is required"}`)
 		}
 		for _, body := range []string{``, `[]`, `true`, `{"enabled":true`, `{"enabled":true,"enabled":false}`, `{"enabled":true}}`} {
@@ -69,8 +69,9 @@ func TestModesAreAnsweredWithoutTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.modes.err = errors.New("down")
-	b.want("POST", maintenancePath, `{"enabled":true}`, http.StatusOK, `{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":false,`+
-		`"message":"Maintenance mode ENABLED. All PUSHes routing to file buffer."}`)
+	b.want("POST", maintenancePath, `{"enabled":true}`, http.StatusServiceUnavailable, `{"maintenanceMode":true,"bufferedMessages":0,"bufferHealthy":false,`+
+		`"message":"Maintenance mode ENABLED. All PUSHes routing to file buffer.","error":"mode_not_stored",`+
+		`"detail":"the change could not be stored in the database: it holds on this broker only, and other brokers do not see it"}`)
 	b.want("GET", maintenancePath, "", http.StatusOK, `{"maintenanceMode":true,"popMaintenanceMode":false,"bufferedMessages":0,"bufferHealthy":false,`+
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":false,`+noFiles+`}}`)
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 
@@ -98,6 +99,16 @@ func pageToken(p *wire.Fields, offset int) string {
 // pageBounds is the size of a page and the number of rows before it.
 func pageBounds(p *wire.Fields, limit int) (size, offset int) {
 	return p.Limit("limit", limit, 1, pageLimitMax), p.Int("offset", 0, 0, pageOffsetMax)
+}
+
+// wholeLimit is the limit of a route whose response has no place to say that it was cut, so a
+// warning does, with advice. The default is the maximum.
+func wholeLimit(p *wire.Fields, most int, advice string) int {
+	limit := p.Limit("limit", most, 1, most)
+	if p.Clamped("limit", most, 1, most+1) > most {
+		p.Warn(fmt.Sprintf("limit is cut to %d: %s", most, advice))
+	}
+	return limit
 }
 
 // popParameters reads the query of a pop and reports its warnings.

@@ -22,7 +22,7 @@ func TestUnknownRoutesAnswerTheEnvelope(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, tc := range []struct{ method, path string }{
-		{"GET", "/api/v1/nothing"}, {"POST", "/api/v1/push/"}, {"POST", "/api/v2/push"}, {"GET", "/api/"},
+		{"GET", "/api/v1/nothing"}, {"POST", "/api/v1/push//"}, {"GET", "/api/v1/pop/queue/q/"}, {"DELETE", "/api/v1/resources/queues/q/"}, {"POST", "/api/v2/push"}, {"GET", "/api/"},
 		{"POST", "/streams/v1/query"}, {"GET", "/auth/you"}, {"POST", "/auth/login/x"}, {"POST", "/internal/api/reload"}, {"PUT", "/"},
 		{"POST", "/assets/x.js"}, {"DELETE", "/health/x"}, {"GET", "/API/v1/pop"}, {"POST", "/api/v1/%70ush"},
 		{"GET", "/api/v1/resources/queues/q/depths"}, {"POST", "/api/v1/resources/queues/q/depth/x"},

@@ -28,7 +28,7 @@ type warnings struct {
 
 func newWarnings(meter metric.Meter) (warnings, error) {
 	requests, err := meter.Int64Counter("queen.http.request_warnings",
-		metric.WithDescription("Requests with an unknown member, parameter or word, which got the header "+wire.HeaderWarning+"."))
+		metric.WithDescription("Requests that got the header "+wire.HeaderWarning+", mostly for an unknown member, parameter or word."))
 	if err != nil {
 		return warnings{}, fmt.Errorf("create the counter of warnings: %w", err)
 	}
