@@ -260,9 +260,9 @@ broker:
     ackRegistryMiB: 64
     # -- Large segments that were delivered in part
     segmentCacheMiB: 32
-    # -- Bodies of requests at work. Their items may take as much again, and slow uploads an eighth
+    # -- Bodies of requests at work. Their items and large pops share as much again, and slow uploads take an eighth. Below 256, a request with more items than fit gets 413
     requestBodiesMiB: 256
-    # -- Everything else: the process, its connections, answers on their way
+    # -- Everything else: the process, its connections, and 128 MiB for pop responses and their segments. The broker counts on 192
     baseMiB: 192
   # -- Largest body of a request
   maxBodyMiB: 64

@@ -44,7 +44,13 @@ The job that applies the schema has its pool and the one that holds the lock.
 {{- toJson (dict "rows" $rows "total" $total "max" $max "reserve" $reserve "usable" (sub $max $reserve)) -}}
 {{- end -}}
 
-{{/* The memory that a broker may fill, in MiB, as JSON. */}}
+{{/*
+The memory that a broker may fill, in MiB, as JSON.
+
+The broker computes the same sum from its variables, with a base of 192 MiB, and collects
+garbage to stay within it. Pop responses and their segments are paid from the base and from
+the second requestBodiesMiB, which they share with the items of requests.
+*/}}
 {{- define "queen.memory" -}}
 {{- $memory := .set.memory -}}
 {{- $bodies := int $memory.requestBodiesMiB -}}

@@ -18,10 +18,15 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/gcpace"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 const serviceName = "queen-broker"
+
+// unmanagedBytes is the part of a broker's memory that is kept from the Go runtime: the
+// binary itself, and what is allocated while a collection runs.
+const unmanagedBytes = 80 << 20
 
 // The states of a broker.
 const (
@@ -109,6 +114,7 @@ func (a *App) listeners() error {
 		Version:          buildinfo.Version(),
 		MaxBodyBytes:     a.cfg.Server.MaxBodyBytes,
 		MaxInflightBytes: a.cfg.Server.MaxInflightBytes,
+		MaxItemBytes:     a.cfg.ItemBytes(),
 		MaxWaiting:       a.cfg.Budget.MaxWaiting,
 		FetchSafeFloor:   a.cfg.Sink.SafeFloor,
 		PopDefaults:      popDefaults(a.cfg),
@@ -144,6 +150,7 @@ func (a *App) ready() error {
 // this order and stop in the reverse one.
 func (a *App) Run(ctx context.Context) error {
 	began := time.Now()
+	defer gcpace.Limit(a.cfg.MemoryBytes() - unmanagedBytes)()
 	a.log.InfoContext(ctx, "broker is starting", slog.String(logging.KeyVersion, buildinfo.Version()),
 		slog.String(logging.KeyCommit, buildinfo.Commit()), slog.String(logging.KeyGo, runtime.Version()), slog.Int(logging.KeyPID, os.Getpid()))
 	g := lifecycle.NewGroup(lifecycle.Config{

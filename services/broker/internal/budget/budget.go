@@ -45,7 +45,12 @@ type Budget struct {
 func New(size int64) *Budget { return &Budget{size: size} }
 
 // Size is the budget without its reserve, in bytes.
-func (b *Budget) Size() int64 { return b.size }
+func (b *Budget) Size() int64 {
+	if b == nil {
+		return 0
+	}
+	return b.size
+}
 
 // Small reports whether a request of n bytes passes the large ones.
 func (b *Budget) Small(n int64) bool { return n <= b.size/smallShare }

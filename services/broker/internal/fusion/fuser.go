@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,10 @@ const (
 // slowBundle is how long the lanes that are ready wait for a bundle to be over: one
 // that is repeated, or searched for what was refused, must not hold them up.
 const slowBundle = 50 * time.Millisecond
+
+// partsAtOnce bounds the parts of one request that wait in the shards. A shard writes its
+// partitions in order of arrival, so other requests wait for that many at most.
+const partsAtOnce = 1024
 
 // rememberedLanes bounds the lane ids that are remembered: about 5 MB.
 const rememberedLanes = 32 << 10
@@ -212,8 +217,30 @@ func (b *batch) finish(s *shard) {
 // Push stores the parts of one request and returns when every message has its
 // outcome. The lanes of parts are distinct. The end of ctx stops nothing.
 func (f *Fuser) Push(ctx context.Context, parts []Part) {
-	if len(parts) == 0 {
+	if len(parts) <= partsAtOnce {
+		f.pushTogether(ctx, parts)
 		return
+	}
+	timeout := f.Admission.Patience()
+	for some := range slices.Chunk(parts, partsAtOnce) {
+		select {
+		case <-timeout: // nothing was stored for that long: see await
+			for i := range some {
+				some[i].fail(ErrOverloaded)
+			}
+		default:
+			if f.pushTogether(ctx, some) {
+				timeout = f.Admission.Patience()
+			}
+		}
+	}
+}
+
+// pushTogether enqueues parts at once, waits for their outcomes and reports whether any
+// was stored.
+func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
+	if len(parts) == 0 {
+		return false
 	}
 	b := &batch{ctx: context.WithoutCancel(ctx), span: spans.Of(ctx), done: make(chan struct{})}
 	b.left.Store(int32(len(parts)))
@@ -221,6 +248,7 @@ func (f *Fuser) Push(ctx context.Context, parts []Part) {
 		rest = f.enqueue(b, rest)
 	}
 	f.await(b, parts)
+	return b.stored.Load() > 0
 }
 
 // enqueue hands the first parts, as far as they are of one shard, to that shard. It

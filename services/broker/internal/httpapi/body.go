@@ -68,7 +68,7 @@ func newBodies(cfg Config) *bodies {
 		patience:   cmp.Or(cfg.BodyPatience, BodyPatienceDefault),
 		begin:      budget.New(cfg.MaxInflightBytes / beginShare),
 		budget:     budget.New(cfg.MaxInflightBytes),
-		items:      budget.New(cfg.MaxInflightBytes),
+		items:      budget.New(cmp.Or(cfg.MaxItemBytes, cfg.MaxInflightBytes)),
 		maxWaiting: int64(cmp.Or(cfg.MaxWaiting, MaxWaitingDefault)),
 	}
 }

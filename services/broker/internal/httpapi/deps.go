@@ -129,9 +129,10 @@ type Config struct {
 	FastPath     bool
 	Version      string
 	MaxBodyBytes int64 // of one request body
-	// MaxInflightBytes bounds all bodies being worked on, and once more what is set
-	// aside for their items.
+	// MaxInflightBytes bounds all bodies being worked on.
 	MaxInflightBytes int64
+	// MaxItemBytes bounds what is set aside for their items (default: as much again).
+	MaxItemBytes int64
 	// MaxWaiting is the number of requests that may wait for their share of it
 	// (default 4096): of pushes and transactions, and as many of all others.
 	MaxWaiting int

@@ -36,7 +36,7 @@ func (b *body) expectItems(ctx context.Context) error {
 	}
 	// The parser rejects more items than these.
 	work, size := b.workFor(min(count, wire.MaxElements)), int64(len(b.bytes()))
-	inflight := b.owner.items.Size()
+	inflight := b.owner.budget.Size()
 	if most := 2*inflight + baseShare; inflight < fullBudget && size+work > most {
 		return &wire.Error{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf(
 			"request is too large for this broker's memory: %d items in %d bytes need %d bytes (%d for each item and %d times the body), "+

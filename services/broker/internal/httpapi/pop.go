@@ -66,6 +66,7 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 	req.Tenant = a.tenant(c)
 	describePop(c.Request().Context(), &req)
 	body, err := a.answerPop(c, req)
+	defer a.deps.Replies.Sent(body)
 	a.dismiss(c.Response()) // again: it may have waited
 	switch {
 	case err != nil:
@@ -73,7 +74,6 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 	case body == nil:
 		return nothing(c)
 	}
-	defer a.deps.Replies.Put(body)
 	return respond(c, http.StatusOK, body)
 }
 

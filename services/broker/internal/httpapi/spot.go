@@ -44,6 +44,7 @@ var longAgo = time.Unix(1, 0)
 func (s *spot) run() {
 	defer s.lot.leave(s)
 	if !s.watch() {
+		s.sent()
 		s.account(statusClientGone)
 		_ = s.conn.Close()
 		return
@@ -83,6 +84,7 @@ func (s *spot) watch() bool {
 func (s *spot) reply() bool {
 	status, body, extra := s.outcome()
 	defer s.account(status)
+	defer s.sent()
 	if status == statusClientGone {
 		return false
 	}
@@ -94,12 +96,14 @@ func (s *spot) reply() bool {
 	_ = s.conn.SetWriteDeadline(time.Now().Add(answerPatience + transferTime(int64(len(body)))))
 	parts := net.Buffers{appendHead(nil, status, len(body), stays, extra), body}
 	_, err := parts.WriteTo(s.conn)
-	if s.body != nil {
-		s.lot.api.deps.Replies.Put(s.body)
-		s.body = nil
-	}
 	_ = s.conn.SetWriteDeadline(time.Time{})
 	return stays && err == nil
+}
+
+// sent gives the memory of the response back.
+func (s *spot) sent() {
+	s.lot.api.deps.Replies.Sent(s.body)
+	s.body = nil
 }
 
 // place is what the request is about.

@@ -20,7 +20,7 @@ func (p *poll) handover(c *hotlist.Checkout, row *store.AckRow) (store.Handover,
 		return store.Handover{}, false
 	}
 	a, ok := p.following(names[0], row)
-	if !ok {
+	if !ok || !p.tryReserve(true) {
 		return store.Handover{}, false
 	}
 	p.held = append(p.held[:0], a)

@@ -9,7 +9,9 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/broker/internal/budget"
 )
 
 // outcome is how a request, or one claim of it, ended.
@@ -88,6 +90,24 @@ func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
 	return m, err
 }
 
+// observeMemory shows the two budgets of pops.
+func observeMemory(meter metric.Meter, responses, segments *budget.Budget) error {
+	gauge := func(name, unit, help string, value func(*budget.Budget) int64) error {
+		_, err := meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(help),
+			metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
+				o.Observe(value(responses), metric.WithAttributes(attribute.String("budget", "responses")))
+				o.Observe(value(segments), metric.WithAttributes(attribute.String("budget", "segments")))
+				return nil
+			}))
+		return err
+	}
+	return errors.Join(
+		gauge("queen.pop.memory", "By", "Bytes set aside for pop responses, and for large segments that are being read.", (*budget.Budget).Used),
+		gauge("queen.pop.memory_limit", "By", "Size of those budgets.", (*budget.Budget).Size),
+		gauge("queen.pop.waiting_memory", "", "Pops waiting for room in them.", func(b *budget.Budget) int64 { return int64(b.Waiting()) }),
+	)
+}
+
 // held counts a pop that was held back for so long.
 func (m *metrics) held(took time.Duration) {
 	m.fills.Add(1)
@@ -118,7 +138,9 @@ func (m *metrics) answered(ctx context.Context, r Route, messages int, err error
 
 func (m *metrics) claimed(r Route, partitions int, err error) {
 	o := empty
-	switch {
+	switch _, oversize := store.OversizeClaim(err); {
+	case oversize:
+		o = refused
 	case err != nil:
 		o = failed
 	case partitions > 0:

@@ -53,6 +53,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 		return nil, nil, errors.Join(ErrFailed, err)
 	}
 	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String(), came: time.Now()}}
+	p.memory.response, p.memory.segments = s.Replies.Budget().Hold(), s.Decoding.Hold()
 	if !req.Query.Wait || req.Query.Timeout <= 0 {
 		if err = p.lookPastRaces(ctx, first); err != nil {
 			err = p.explain(ctx, err)

@@ -29,7 +29,8 @@ type poll struct {
 	deadline time.Time // of a waiting request, else zero
 	looked   time.Time // first, at its one partition; by the clock that stamps the messages
 
-	race race
+	race   race
+	memory memory
 
 	held  []ahead // segments that need not be sent
 	body  []byte  // the reply, once something was claimed
@@ -48,20 +49,30 @@ const (
 	probe             // claim only if the cheap probe says that it is worth it
 )
 
-// look takes a slot, then a connection, and claims what there is. The hot list
-// may know better.
+// look claims what there is, and again with more memory if that was too little.
 func (p *poll) look(ctx context.Context, how mode) error {
+	defer p.releaseMemory()
+	for {
+		if err := p.lookOnce(ctx, how); !p.oversize(err) {
+			return err
+		}
+		p.releaseMemory()
+	}
+}
+
+// lookOnce takes memory, a slot, then a connection, and claims. The hot list may know
+// better.
+func (p *poll) lookOnce(ctx context.Context, how mode) error {
 	if p.suspended() {
 		return nil
 	}
 	if p.inRing() {
 		return p.lookInRing(ctx, how)
 	}
-	release, err := p.admit(ctx)
-	if err != nil {
+	if err := p.admitClaim(ctx); err != nil {
 		return err
 	}
-	defer release()
+	defer p.leaveSlot()
 	if how == probe && p.cfg.PendingGate {
 		if pending, err := p.pending(ctx); err != nil || !pending {
 			return err
@@ -121,7 +132,7 @@ func messagesOf(claimed []store.Popped) (n int) {
 
 // deliver renders what was claimed.
 func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
-	if err := p.render(ctx, claimed); err != nil {
+	if err := p.renderWithinBudget(ctx, claimed); err != nil {
 		return err
 	}
 	p.tally(claimed)
@@ -133,11 +144,12 @@ func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
 
 func (p *poll) args() store.Pop {
 	q := &p.req.Query
-	budget := p.budget()
+	response, stored := p.bounds()
+	budget := max(min(p.budget(), int(response)/2/p.overhead()), 1)
 	return store.Pop{
 		Tenant: p.req.Tenant, Group: q.Group, Budget: budget, LeaseSeconds: q.LeaseSeconds,
 		Worker: p.worker, AutoAck: q.AutoAck, MaxPartitions: q.Partitions,
-		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: maxReply - int64(budget*p.overhead()),
+		SubMode: q.SubMode, SubFrom: q.SubFrom, MaxBytes: max(response-int64(budget*p.overhead()), 1), MaxStoredBytes: stored,
 	}
 }
 

@@ -44,6 +44,7 @@ type ride struct {
 	checkout     *hotlist.Checkout
 	row          int
 	handed       bool // handover number claim
+	left         bool // out of the transaction, for lack of memory
 	group, claim int
 	served       *store.PopServed // by a handover
 }
@@ -184,7 +185,11 @@ func (r *rides) add(n ride, row *store.AckRow) {
 		r.list = append(r.list, n)
 		return
 	}
-	claim, _ := p.board(n.checkout)
+	claim, ok := p.board(n.checkout)
+	if n.left = !ok; n.left {
+		r.list = append(r.list, n)
+		return
+	}
 	for n.group = range r.next.Pops {
 		if m := &r.next.Pops[n.group]; m.Tenant == p.req.Tenant && m.Queue == p.req.Queue && m.Group == p.req.Query.Group {
 			n.claim = len(m.Claims)
@@ -216,7 +221,7 @@ func (r *rides) Land(served store.NextServed, err error) (handed []int) {
 		n := &r.list[i]
 		var got *store.PopServed
 		ok := false
-		if err == nil {
+		if err == nil && !n.left {
 			got, ok = n.got(r.next.Handovers, &served)
 		}
 		n.parked.metrics.rode(n.handed, ok)
@@ -263,6 +268,7 @@ func (n *ride) arrive(s *store.PopServed) {
 	defer n.cancel()
 	p := n.parked
 	err := p.got(n.ctx, n.checkout, s)
+	p.releaseMemory()
 	p.waiter.Served()
 	p.passOn()
 	p.finish(n.ctx, err)
@@ -275,6 +281,7 @@ func (n *ride) inVain(err error) {
 	defer n.cancel()
 	n.checkout.Return(nil)
 	p := n.parked
+	p.releaseMemory()
 	if errors.Is(err, pgdb.ErrPool) {
 		p.finish(n.ctx, err)
 		return

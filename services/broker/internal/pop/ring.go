@@ -59,7 +59,7 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 		c, _ = p.HotList.Checkout(p.req.Tenant, p.req.Queue, p.req.Query.Group, 1, p.budget())
 		return p.board(c)
 	}
-	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Board: board})
+	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Board: board, MaxStoredBytes: &p.memory.stored})
 	switch {
 	case err != nil:
 		return err
@@ -83,16 +83,22 @@ func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed)
 	return p.deliver(ctx, claimed)
 }
 
-// board is the claim on the one lane that was checked out.
+// board is the claim on the one lane that was checked out. It reports false when there is
+// none, or no memory for the claim.
 func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
 	names := c.Partitions()
 	if len(names) == 0 {
 		return store.PopClaim{}, false
 	}
+	known := p.known(names...)
+	if !p.tryReserve(len(known) > 0) {
+		return store.PopClaim{}, false
+	}
 	args := p.args()
+	p.memory.stored = args.MaxStoredBytes
 	return store.PopClaim{
 		Partition: names[0], Budget: args.Budget, LeaseSeconds: args.LeaseSeconds, Worker: args.Worker, MaxBytes: args.MaxBytes,
-		SkipWindow: c.SkipWindow(), Known: p.known(names...),
+		SkipWindow: c.SkipWindow(), Known: known,
 	}, true
 }
 
@@ -172,11 +178,10 @@ func (p *poll) lookAlone(ctx context.Context, how mode, ready bool) error {
 // that come next.
 func (p *poll) claimAlone(ctx context.Context, how mode, c *hotlist.Checkout) error {
 	defer c.Abandon()
-	release, err := p.admit(ctx)
-	if err != nil {
+	if err := p.admitClaim(ctx); err != nil {
 		return err
 	}
-	defer release()
+	defer p.leaveSlot()
 	for round := range maxRounds {
 		if round > 0 || c == nil {
 			var state hotlist.State

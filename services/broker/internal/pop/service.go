@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/collector"
@@ -18,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
 	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/budget"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/lanes"
@@ -99,8 +101,11 @@ type Deps struct {
 	Following func(lane fusion.Lane, offset int64) <-chan struct{}
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
-	// Replies lends the memory of answers; nil: they are made.
-	Replies  *replies.Pool
+	// Replies lends the memory of responses, which the caller returns by Replies.Sent;
+	// nil: they are made.
+	Replies *replies.Pool
+	// Decoding bounds the large segments that are being fetched and decoded; nil: no bound.
+	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
 	// OnPark is called when a pop begins to wait while none did. It may be nil, and
 	// must not block.
@@ -130,6 +135,7 @@ type Service struct {
 	contacts *contacts
 	unseeded chan struct{} // a pop was told that cursors are owed
 	segments *segments
+	sizes    *lru.Cache[source, sizes]
 	scratch  sync.Pool // *rendering
 	parked   atomic.Int64
 }
@@ -140,6 +146,12 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	var err error
 	if s.metrics, err = newMetrics(deps.Meter, &s.parked); err != nil {
 		return nil, fmt.Errorf("create pop metrics: %w", err)
+	}
+	if err := observeMemory(deps.Meter, deps.Replies.Budget(), deps.Decoding); err != nil {
+		return nil, fmt.Errorf("create pop memory metrics: %w", err)
+	}
+	if s.sizes, err = newSizes(); err != nil {
+		return nil, err
 	}
 	if s.holds, err = newHolds(); err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ type flight struct {
 	*shard
 	tickets []*ticket
 	claims  []store.PopClaim // of the tickets
+	stored  int64            // bound on the blobs of all of them
 }
 
 // fly makes one flight, which the shard has counted as flying.
@@ -59,6 +60,9 @@ func (f *flight) board(t *ticket) {
 	}
 	f.tickets = append(f.tickets, t)
 	f.claims = append(f.claims, c)
+	if t.claim.MaxStoredBytes != nil {
+		f.stored += *t.claim.MaxStoredBytes
+	}
 }
 
 func (f *flight) names(partition string) bool {
@@ -75,7 +79,7 @@ func (f *flight) claim(ctx context.Context) {
 	ctx, span := f.startFlush(ctx)
 	defer span.End()
 	started := time.Now()
-	m := store.MultiPop{Tenant: f.key.Tenant, Queue: f.key.Queue, Group: f.key.Group, AutoAck: f.key.AutoAck, Claims: f.claims}
+	m := store.MultiPop{Tenant: f.key.Tenant, Queue: f.key.Queue, Group: f.key.Group, AutoAck: f.key.AutoAck, Claims: f.claims, MaxStoredBytes: f.stored}
 	m.Bound(maxBytes)
 	var served []store.PopServed
 	err := retry.Do(ctx, started.Add(patience), func(ctx context.Context) error {

@@ -37,6 +37,9 @@ type Claim struct {
 	// Board names the lane, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
 	Board func() (store.PopClaim, bool)
+	// MaxStoredBytes is read after Board. The claims of one call add theirs up to its
+	// store.MultiPop.MaxStoredBytes. It may be nil.
+	MaxStoredBytes *int64
 }
 
 // State is what became of a claim.

@@ -3,6 +3,8 @@ package replies
 import (
 	"math/bits"
 	"sync"
+
+	"github.com/queenmq/queen/services/broker/internal/budget"
 )
 
 // Buffers are pooled by size, in powers of two, so that a small body never pins a
@@ -15,6 +17,26 @@ const (
 // Pool lends buffers. A nil one makes them. It is safe for concurrent use.
 type Pool struct {
 	classes [largestBits - smallestBits + 1]sync.Pool // of *[]byte
+	budget  *budget.Budget
+}
+
+// NewPool returns a pool with a budget for the responses of pops. The zero Pool has none.
+func NewPool(pops *budget.Budget) *Pool { return &Pool{budget: pops} }
+
+// Budget is the budget that the capacity of every pop response is charged to, or nil.
+func (p *Pool) Budget() *budget.Budget {
+	if p == nil {
+		return nil
+	}
+	return p.budget
+}
+
+// Sent is Put for the response of a pop, and also gives its budget back. Call it exactly
+// once for every response, whether or not the client has received it.
+func (p *Pool) Sent(response []byte) {
+	charge := p.Budget().Adopt(int64(cap(response)))
+	charge.Release()
+	p.Put(response)
 }
 
 // Get returns an empty buffer with room for n bytes.

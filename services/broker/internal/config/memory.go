@@ -1,0 +1,27 @@
+package config
+
+// The fixed terms of the memory formula, which is the chart's queen.memory.
+const (
+	mebibyte       = 1 << 20
+	parkedPopBytes = 8 << 10
+	baseBytes      = 192 * mebibyte
+	// leastPopBytes is room for four of the largest pop responses.
+	leastPopBytes = 64 * mebibyte
+)
+
+// MemoryBytes is the resident memory that a broker with these settings stays within.
+func (c *Config) MemoryBytes() int64 {
+	caches := (int64(c.Dedup.CacheMB) + int64(c.Acks.RegistryMB) + int64(c.Flow.SegmentCacheMB)) * mebibyte
+	inflight := c.Server.MaxInflightBytes
+	return caches + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*parkedPopBytes + baseBytes
+}
+
+// PopBytes is the budget for pop responses, and once more that for their segments. Both
+// are part of the base, and grow at the expense of ItemBytes.
+func (c *Config) PopBytes() int64 { return leastPopBytes + c.popShare() }
+
+// ItemBytes is the budget for the work on the items of requests.
+func (c *Config) ItemBytes() int64 { return c.Server.MaxInflightBytes - 2*c.popShare() }
+
+// popShare is what each budget of pops gets of the formula's second MaxInflightBytes.
+func (c *Config) popShare() int64 { return max(c.Server.MaxInflightBytes-leastPopBytes, 0) / 4 }

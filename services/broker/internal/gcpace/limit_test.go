@@ -1,0 +1,33 @@
+package gcpace_test
+
+import (
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/gcpace"
+)
+
+func TestLimitGivesWayToLiveMemoryButNotBeyondGOMEMLIMIT(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
+	const target, most = 64 * mib, 100 * mib
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(most))
+	stop := gcpace.Limit(target)
+	becomes := func(limit int64) {
+		t.Helper()
+		require.Eventually(t, func() bool {
+			runtime.GC()
+			return debug.SetMemoryLimit(-1) == limit
+		}, 30*time.Second, time.Millisecond)
+	}
+	becomes(target)
+	held := make([]byte, 90*mib)
+	becomes(most)
+	runtime.KeepAlive(held)
+	becomes(target)
+	stop()
+	becomes(most)
+}
