@@ -159,13 +159,12 @@ func TestBadMessageParametersAreRefused(t *testing.T) {
 	b, _ := shared(t)
 	for query, want := range map[string]string{
 		"limit=0":                               "limit must be a whole number from 1 to 1000",
-		"limit=1001":                            "limit must be a whole number from 1 to 1000",
 		"limit=ten":                             "limit must be a whole number from 1 to 1000",
 		"offset=-1":                             "offset must be a whole number from 0 to 10000",
 		"offset=10001":                          "offset must be a whole number from 0 to 10000",
-		"from=yesterday":                        "from must be an RFC 3339 instant",
-		"to=1":                                  "to must be an RFC 3339 instant",
-		"status=lost":                           "status must be one of pending, processing, completed, dead_letter",
+		"from=yesterday":                        "from must be " + timeForms,
+		"to=1":                                  "to must be " + timeForms,
+		"status=lost":                           "status must be one of pending, processing, completed, failed, dead_letter",
 		"after=x":                               `after must be the "next" of an earlier page`,
 		"after=x&offset=1":                      "after and offset exclude each other",
 		"queue=" + url.QueryEscape(repeat(256)): "queue: longer than 255 characters",
@@ -175,7 +174,7 @@ func TestBadMessageParametersAreRefused(t *testing.T) {
 		require.Equal(t, http.StatusBadRequest, a.Status, "%s: %s", query, a)
 		require.Equal(t, want, a.ErrorText(t), query)
 	}
-	for _, query := range []string{"limit=1", "limit=1000", "offset=0", "offset=10000"} {
+	for _, query := range []string{"limit=1", "limit=1000", "limit=1001", "offset=0", "offset=10000"} {
 		require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/messages?"+query).Status, query)
 	}
 }
@@ -199,7 +198,7 @@ func TestStatusOfAMessage(t *testing.T) {
 	b.AckOK(t, "g", b.Pop(t, q, "batch=1&consumerGroup=g").Acks("dlq")...)
 	require.Equal(t, []string{"pending", "pending", "dead_letter", "completed"}, statuses())
 	for status, want := range map[string][]string{
-		"pending": {"3", "2"}, "processing": {}, "completed": {"0"}, "dead_letter": {"1"},
+		"pending": {"3", "2"}, "processing": {}, "completed": {"0"}, "dead_letter": {"1"}, "failed": {"1"},
 	} {
 		require.Equal(t, want, browse(t, b, q, "&status="+status).payloads(), status)
 	}
