@@ -52,7 +52,7 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare connection settings: %w", err)
 	}
-	pc, err := pgxpool.ParseConfig("sslmode=disable")
+	pc, err := blankPoolConfig()
 	if err != nil {
 		return nil, fmt.Errorf("prepare pool settings: %w", err)
 	}
