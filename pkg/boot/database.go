@@ -49,6 +49,15 @@ func (d *Database) Connect(ctx context.Context) error {
 		d.Config().Address(), d.wait, err)
 }
 
+// Reserve opens a first connection of another pool of the process where a pooler is in the
+// way, since this pool may take all that the pooler has before the other one is used.
+func (d *Database) Reserve(ctx context.Context, other *Database) error {
+	if !d.BehindPooler() {
+		return nil
+	}
+	return other.Retry(ctx, other.Ping)
+}
+
 // Retry makes a call of the boot again while only the connection is to blame.
 func (d *Database) Retry(ctx context.Context, call func(context.Context) error) error {
 	return d.persist(ctx, d.wait, componentServer, call, func(err error) bool { return store.Classify(err) == store.Transient })

@@ -47,7 +47,7 @@ func (d *Database) applySchema(ctx context.Context) error {
 		d.log.WarnContext(ctx, "the database has a newer schema, which admits this version; nothing was applied",
 			slog.Int(logging.KeyGeneration, res.Found), slog.Int(logging.KeyOwn, schema.Generation))
 	case len(res.Repaired) > 0:
-		d.log.WarnContext(ctx, "the schema was damaged and has been repaired; a table that was missing is empty",
+		d.log.WarnContext(ctx, "the schema was damaged and has been repaired",
 			slog.Any(logging.KeyObjects, res.Repaired), slog.Int(logging.KeyApplied, len(res.Applied)))
 	default:
 		d.log.InfoContext(ctx, "schema is up to date", slog.Int(logging.KeyApplied, len(res.Applied)),

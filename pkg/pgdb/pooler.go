@@ -30,8 +30,11 @@ const (
 	// the sharing for a moment.
 	probeRounds = 3
 
-	// poolerWait is how long an additional connection waits for a server session.
-	poolerWait = time.Second
+	// poolerWait is how long an additional connection waits for a server session. It is
+	// shorter than the shortest wait for a connection, which then ends with a shared one.
+	poolerWait = 500 * time.Millisecond
+	// probeWait is the same for the connections of a probe.
+	probeWait = time.Second
 
 	// ceilingTime is how long a pool stays small after it has filled a pooler.
 	ceilingTime = time.Minute
@@ -55,6 +58,9 @@ type ceiling struct {
 	size  int32
 	until time.Time
 }
+
+// BehindPooler tells whether the connections lead to a pooler. It is false until the first one was made.
+func (db *DB) BehindPooler() bool { return db.pooler.present.Load() }
 
 // check returns ErrTransactionPooler unless conn has a server session to itself. It
 // must run before anything is set on conn, which would reach the pooler's other clients.
@@ -89,7 +95,7 @@ func probe(ctx context.Context, first *pgconn.PgConn, id string, cfg *pgconn.Con
 			break // the pooler takes no more clients
 		}
 		defer closeConn(ctx, conn)
-		id, err := sessionID(ctx, conn, poolerWait)
+		id, err := sessionID(ctx, conn, probeWait)
 		if err != nil {
 			break // all of its server sessions are taken
 		}
