@@ -26,12 +26,12 @@ func commandLines(p program) [][]string {
 	help := p("--help").Stdout
 	synopsis, _, _ := strings.Cut(help, "\n\n")
 	var lines [][]string
-	for _, word := range missing(append(source{synopsis}.find(`([a-z-]+)`), "help", "-h", "--help"), nil) {
+	for _, word := range distinct(append(source{synopsis}.find(`([a-z-]+)`), "help", "-h", "--help")) {
 		if !accepts(word) {
 			continue
 		}
 		lines = append(lines, []string{word})
-		for _, example := range missing(source{help, p(word, "--help").Stdout}.find(`(--[a-z-]+(?: \w+)?)`), nil) {
+		for _, example := range distinct(source{help, p(word, "--help").Stdout}.find(`(--[a-z-]+(?: \w+)?)`)) {
 			// The word behind a flag is its value only if the flag needs one.
 			withValue := append([]string{word}, strings.Fields(example)...)
 			if accepts(withValue[:2]...) {

@@ -125,9 +125,11 @@ func memberBreaks(before, after members) []string {
 
 // missing returns the names of before that after lacks, sorted and without repeats.
 func missing(before, after []string) []string {
-	names := slices.Compact(slices.Sorted(slices.Values(before)))
-	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(after, name) })
+	return slices.DeleteFunc(distinct(before), func(name string) bool { return slices.Contains(after, name) })
 }
+
+// distinct returns names sorted and without repeats.
+func distinct(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
 // plant returns a document with one passage replaced.
 func plant(t *testing.T, document, passage, replacement string) []byte {

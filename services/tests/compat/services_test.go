@@ -53,7 +53,7 @@ func TestWhatServicesShow(t *testing.T) {
 		t.Run("variables of the "+service, func(t *testing.T) {
 			t.Parallel()
 			was := readVariables(before.logs()[service], oldSource)
-			require.Subset(t, was.settings, []string{"PG_DATABASE", "PG_DB"}, "settings and aliases are found")
+			require.Subset(t, was.logged, []string{"PG_DATABASE", "PG_DB"}, "settings and aliases are found")
 			requireCompatible(t, variableBreaks(was, readVariables(after.logs()[service], newSource)))
 		})
 		t.Run("metrics of the "+service, func(t *testing.T) {

@@ -14,7 +14,8 @@ const variableName = `[A-Z][A-Z0-9_]+`
 
 // variables are the environment variables of one service.
 type variables struct {
-	settings []string // logged at boot, and their aliases
+	logged   []string // settings that the service shows at boot, and their aliases
+	declared []string // settings and aliases in the tags of the source; not all are logged
 	direct   []string // read past the configuration, with Getenv or LookupEnv
 	quoted   []string // every string of the source that could name a variable
 }
@@ -30,13 +31,18 @@ func readVariables(log string, s source) variables {
 		}
 		for key := range entry {
 			if isName(key) {
-				v.settings = append(v.settings, key)
+				v.logged = append(v.logged, key)
 			}
 		}
 	}
-	for _, tag := range s.find("`([^`\n]*\\balias:\"[^`\n]*)`") {
-		if name := (source{tag}).find(`envconfig:"(\w+)"`); len(name) == 1 && slices.Contains(v.settings, name[0]) {
-			v.settings = append(v.settings, strings.Split((source{tag}).find(`alias:"([^"]*)"`)[0], ",")...)
+	for _, tag := range s.find("`([^`\n]*envconfig:\"\\w+\"[^`\n]*)`") {
+		names := source{tag}.find(`envconfig:"(\w+)"`)
+		for _, aliases := range (source{tag}).find(`alias:"([^"]+)"`) {
+			names = append(names, strings.Split(aliases, ",")...)
+		}
+		v.declared = append(v.declared, names...)
+		if slices.Contains(v.logged, names[0]) {
+			v.logged = append(v.logged, names[1:]...)
 		}
 	}
 	return v
@@ -47,7 +53,11 @@ func readVariables(log string, s source) variables {
 // directly may move into a constant or a list.
 func variableBreaks(before, after variables) []string {
 	var breaks []string
-	for _, name := range slices.Concat(missing(before.settings, after.settings), missing(before.direct, slices.Concat(after.settings, after.quoted))) {
+	gone := slices.Concat(
+		missing(before.logged, after.logged),
+		missing(before.declared, after.declared),
+		missing(before.direct, slices.Concat(after.declared, after.quoted)))
+	for _, name := range distinct(gone) {
 		breaks = append(breaks, "the variable "+name+" is gone")
 	}
 	return breaks
@@ -55,15 +65,21 @@ func variableBreaks(before, after variables) []string {
 
 func TestPlantedBreaksOfVariablesAreFound(t *testing.T) {
 	t.Parallel()
-	before := readVariables(`{"msg":"config: server","PORT":1,"OLD_NAME":2,"GONE":3,"slots":4}`+"\n"+`{"msg":"ready","NO_SETTING":1}`, source{
+	const shared = "Shared int `envconfig:\"NOT_LOADED\"`"
+	before := readVariables(`{"msg":"config: server","PORT":1,"OLD_NAME":2,"NOT_LOADED":3,"slots":4}`+"\n"+`{"msg":"ready","NO_SETTING":1}`, source{
+		shared,
 		"Port int `envconfig:\"PORT\" alias:\"KEPT_ALIAS,LOST_ALIAS\"`",
-		"Unused int `envconfig:\"OF_ANOTHER_SERVICE\" alias:\"ITS_ALIAS\"`",
+		"Renamed int `envconfig:\"OLD_NAME\"`",
+		"Quiet int `envconfig:\"NOT_LOGGED\"`",
 		`os.Getenv("MOVED"); getenv("UNREAD")`,
 	})
 	after := readVariables(`{"msg":"config: server","PORT":1,"NEW_NAME":2}`, source{
+		shared,
 		"Port int `envconfig:\"PORT\" alias:\"KEPT_ALIAS\"`",
 		"Renamed int `envconfig:\"NEW_NAME\" alias:\"OLD_NAME\"`",
-		`const moved = "MOVED"; atLeast("GONE", 1)`,
+		`const moved = "MOVED"; atLeast("NOT_LOGGED", 1)`,
 	})
-	require.Equal(t, []string{"the variable GONE is gone", "the variable LOST_ALIAS is gone", "the variable UNREAD is gone"}, variableBreaks(before, after))
+	require.Equal(t, []string{
+		"the variable LOST_ALIAS is gone", "the variable NOT_LOADED is gone", "the variable NOT_LOGGED is gone", "the variable UNREAD is gone",
+	}, variableBreaks(before, after))
 }
