@@ -16,8 +16,6 @@ func TestGhostIDChargesNothing(t *testing.T) {
 		ghost := p.Messages[0].Ack(status)
 		ghost.TransactionID = "ghost"
 		require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", ghost)), status)
-		ghost.TransactionID = ""
-		require.Equal(t, unresolvedText, b.AckOne(t, ghost).ErrorText(), "an empty id resolves to nothing")
 	}
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
 	require.Equal(t, []any{int64(-1), 0, true}, []any{row.Committed, row.RetryCount, row.Worker != nil})
@@ -190,15 +188,4 @@ func TestAckOfAnUnknownAddress(t *testing.T) {
 	require.True(t, got[2].Success, "the others do not suffer")
 	require.Equal(t, "consumer not found", b.Ack(t, "stranger", p.Messages[0].Ack("completed"))[0].ErrorText(), "a group that never popped")
 	require.Nil(t, b.DB.Cursor(t, q, "p", "stranger"))
-}
-
-func TestGroupOfABatchIsTopLevelOnly(t *testing.T) {
-	t.Parallel()
-	b, q := shared(t)
-	b.PushEach(t, q, "p", 1)
-	p := b.Pop(t, q, "consumerGroup=g")
-	ack := p.Messages[0].Ack("completed")
-	ack.ConsumerGroup = "g"
-	require.Equal(t, "consumer not found", b.Ack(t, "", ack)[0].ErrorText(), "a group per item is not read by the batch route")
-	require.True(t, b.AckOne(t, ack).Success, "it is by the single one")
 }

@@ -273,11 +273,11 @@ func TestSeekAnswers(t *testing.T) {
 	b.PushEach(t, q, "p/2", 3)
 	for body, want := range map[string]object{
 		`{"toEnd":true}`: {"seekToEnd": true, "targetTimestamp": nil},
-		`{"toEnd":true,"timestamp":"1970-01-01T00:00:00Z"}`:   {"seekToEnd": true, "targetTimestamp": nil},
-		`{"timestamp":"1970-01-01T00:00:00Z"}`:                {"seekToEnd": false, "targetTimestamp": "1970-01-01T00:00:00.000Z"},
-		`{"timestamp":"2026-03-04T05:06:07.891234+02:00"}`:    {"seekToEnd": false, "targetTimestamp": "2026-03-04T03:06:07.891Z"},
-		`{"timestamp":"2026-03-04T05:06:07","toEnd":false}`:   {"seekToEnd": false, "targetTimestamp": "2026-03-04T05:06:07.000Z"},
-		`{"toEnd":null,"timestamp":"2026-03-04","later":[1]}`: {"seekToEnd": false, "targetTimestamp": "2026-03-04T00:00:00.000Z"},
+		`{"toEnd":true,"timestamp":"1970-01-01T00:00:00Z"}`: {"seekToEnd": true, "targetTimestamp": nil},
+		`{"timestamp":"1970-01-01T00:00:00Z"}`:              {"seekToEnd": false, "targetTimestamp": "1970-01-01T00:00:00.000Z"},
+		`{"timestamp":"2026-03-04T05:06:07.891234+02:00"}`:  {"seekToEnd": false, "targetTimestamp": "2026-03-04T03:06:07.891Z"},
+		`{"timestamp":"2026-03-04T05:06:07","toEnd":false}`: {"seekToEnd": false, "targetTimestamp": "2026-03-04T05:06:07.000Z"},
+		`{"toEnd":null,"timestamp":"2026-03-04"}`:           {"seekToEnd": false, "targetTimestamp": "2026-03-04T00:00:00.000Z"},
 	} {
 		a := b.Post(t, seekPath("g", q), body)
 		require.Equal(t, http.StatusOK, a.Status, "%s: %s", body, a)

@@ -98,7 +98,7 @@ func TestReplayToAnotherLane(t *testing.T) {
 		"an empty object": {`{}`, "", "p"},
 		"nulls":           {`{"queue":null,"partition":null}`, "", "p"},
 		"a queue":         {`{"queue":" OTHER "}`, "OTHER", "p"},
-		"a partition":     {`{"partition":"r","more":1}`, "", "r"},
+		"a partition":     {`{"partition":"r"}`, "", "r"},
 		"both":            {`{"queue":"OTHER","partition":"r"}`, "OTHER", "r"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -128,6 +128,8 @@ func window(p *wire.Fields, most time.Duration) (from, to time.Time) {
 		end = time.Now()
 	}
 	switch {
+	case from.IsZero() && time.Until(end) > most: // the window then begins shortly before now
+		p.Reject("to", "must be at most %d days ahead", most/(24*time.Hour))
 	case from.IsZero():
 	case from.After(end) && !to.IsZero():
 		p.Reject("from", "must not be after to")
