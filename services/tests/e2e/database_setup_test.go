@@ -124,6 +124,7 @@ func TestAPoolLargerThanItsPoolerSharesWhatItGets(t *testing.T) {
 	harness.Eventually(t, 30*time.Second, "more connections are wanted than the pooler has", func() bool {
 		return b.Metric(t, "queen_db_pool_active")+b.Metric(t, "queen_db_pool_waiting") > 6
 	})
+	require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/timers/q").Status, "the pool for keys and timers has a connection of its own")
 	require.NoError(t, lock.Rollback(t.Context()))
 	require.NoError(t, requests.Wait())
 	require.Equal(t, 12, harness.Value[int](t, db, `SELECT count(*) FROM queen.log_segments`))

@@ -178,6 +178,7 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: a.db.Disconnect})
 	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keys.db.Disconnect})
 	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect})
+	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keys.db) }})
 	g.Add(lifecycle.Component{Name: "schema", Start: a.prepareSchema})
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
