@@ -110,14 +110,23 @@ func TestParkedPopsGiveTheirMemoryBack(t *testing.T) {
 	b.Configure(t, q, `{}`)
 	const groups = 6
 	var waiting []*parked
+	var leased []harness.Popped
 	for g := range groups {
 		waiting = append(waiting, park(t.Context(), b, harness.PopPath(q, fmt.Sprintf("wait=true&timeout=60000&batch=5&consumerGroup=g%d", g))))
 	}
-	harness.Eventually(t, 30*time.Second, "all are parked", func() bool { return b.Metric(t, "queen_pop_parked") == groups })
+	allParked := func() bool { return b.Metric(t, "queen_pop_parked") == groups }
+	harness.Eventually(t, 30*time.Second, "all are parked", allParked)
 	requirePopMemoryFree(t, b)
-	pushPayloads(t, b, q, 5, func() string { return incompressible(200_000) })
-	for _, w := range waiting {
-		require.NotEmpty(t, w.answer(t).Messages)
+	pushPayloads(t, b, q, 10, func() string { return incompressible(200_000) })
+	for g, w := range waiting {
+		// The next pop of the group waits for this lease, and may claim with its ack.
+		leased = append(leased, w.answer(t))
+		waiting[g] = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=60000&batch=5&consumerGroup="+leased[g].ConsumerGroup))
+	}
+	harness.Eventually(t, 30*time.Second, "all are parked again", allParked)
+	for g, w := range waiting {
+		b.AckOK(t, leased[g].ConsumerGroup, leased[g].Acks("completed")...)
+		require.EqualValues(t, len(leased[g].Messages), w.answer(t).Messages[0].Offset)
 	}
 	requirePopMemoryFree(t, b)
 }

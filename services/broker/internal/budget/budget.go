@@ -53,7 +53,7 @@ func (b *Budget) Size() int64 {
 }
 
 // Small reports whether a request of n bytes passes the large ones.
-func (b *Budget) Small(n int64) bool { return n <= b.size/smallShare }
+func (b *Budget) Small(n int64) bool { return n <= b.Size()/smallShare }
 
 // Used is the number of bytes that are held.
 func (b *Budget) Used() int64 {

@@ -140,7 +140,7 @@ func (p *poll) bounds() (response, stored int64) {
 	if responses == nil {
 		return maxReply, 0
 	}
-	if m.expected.message == 0 {
+	if m.expected.message <= leastResponse {
 		m.response.Extend(usualResponse)
 	}
 	want := int64(maxReply)
@@ -190,12 +190,16 @@ func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) e
 // message beyond the byte bound, so it also waits while those overdraw the budget.
 func (p *poll) awaitDecoding(ctx context.Context, need int64) error {
 	m, responses := &p.memory, p.Replies.Budget()
-	if need <= smallSegment || m.segments.TryGrow(need) && !responses.Overdrawn() {
+	if need <= smallSegment {
+		return nil
+	}
+	small := p.Decoding.Small(need)
+	if m.segments.TryGrow(need) && (small || !responses.Overdrawn()) {
 		return nil
 	}
 	p.leaveSlot()
 	p.noteSizes(sizes{message: m.expected.message, segments: need}) // later pops wait before they claim
-	if err := m.segments.Grow(ctx, need); err != nil {
+	if err := m.segments.Grow(ctx, need); err != nil || small {
 		return err
 	}
 	return responses.AwaitRepayment(ctx)
@@ -220,7 +224,8 @@ func segmentMemory(claimed []store.Popped) (need int64, sent bool) {
 
 // noteSizes remembers sizes for the next pops of the source, unless they are small.
 func (p *poll) noteSizes(s sizes) {
-	if s.message <= leastResponse/2 {
+	// Rounded up, it rarely changes from one pop to the next.
+	if s.message = (s.message + messageOverhead - 1) / messageOverhead * messageOverhead; s.message <= messageOverhead {
 		s.message = 0
 	}
 	if s.segments <= smallSegment {

@@ -14,7 +14,8 @@
 //	   '--client left, MaxWait passed, overloaded---> error, nothing was claimed
 //
 // The messages of a flight are in memory together, so that its claims share a bound
-// on bytes. A group has one flight at a time, so that those who come meanwhile go
+// on bytes, and add up their bounds on stored bytes.
+// A group has one flight at a time, so that those who come meanwhile go
 // together with the next one. A flight that takes longer than stuckAfter no longer keeps
 // others from starting. When a call fails for a reason that may lie in one of the
 // lanes, all of them count as missed, so that each goes alone. A group of which
