@@ -405,7 +405,7 @@ BEGIN
                    'ackRequests', COALESCE(w.ack_requests, 0), 'ackSuccess', COALESCE(w.ack_success, 0),
                    'ackFailed', COALESCE(w.ack_failed, 0), 'transactions', COALESCE(w.transactions, 0), 'conflated', 0,
                    'partitionsCreated', COALESCE(w.created, 0), 'partitionsDeleted', COALESCE(w.deleted, 0),
-                   'parkedAvg', round(COALESCE(w.parked, 0) / (SELECT count(*) FROM buckets), 2),
+                   'parkedAvg', round(COALESCE(w.parked, 0) / (SELECT greatest(count(*), 1) FROM buckets), 2),
                    'avgLagMs', round((w.lag_sum / NULLIF(w.pop_messages, 0)::DOUBLE PRECISION)::NUMERIC, 2),
                    'maxLagMs', round(w.max_lag::NUMERIC, 2)
                ), COALESCE(e.points, '{}'), (SELECT count(*) FROM buckets)::INTEGER, s.now) AS document
@@ -415,7 +415,7 @@ BEGIN
     )
     SELECT jsonb_build_object(
                'timeRange', v_window.r_range, 'bucketMinutes', v_window.r_minutes, 'groupBy', v_by,
-               'buckets', (SELECT jsonb_agg(queen.iso_ms_v1(b.at) ORDER BY b.at) FROM buckets AS b),
+               'buckets', (SELECT COALESCE(jsonb_agg(queen.iso_ms_v1(b.at) ORDER BY b.at), '[]') FROM buckets AS b),
                'rows', (
                    SELECT COALESCE(jsonb_agg(jsonb_build_object('key', d.key) || d.document ORDER BY d.pushed DESC, d.key COLLATE "C"), '[]')
                    FROM documents AS d WHERE d.kind = 'row'),
