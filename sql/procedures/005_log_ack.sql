@@ -1077,8 +1077,8 @@ AS $$
 DECLARE
     v_n       BIGINT := octet_length(p_hashes) / 16;
     v_off     BIGINT;
-    v_hashes  BYTEA[];
-    v_offsets BIGINT[];
+    v_hashes  BYTEA[] := ARRAY[p_hashes];
+    v_offsets BIGINT[] := ARRAY[p_last];
 BEGIN
     UPDATE queen.log_consumers AS l
     SET committed = l.batch_end, worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, batch_retry_count = 0,
@@ -1093,8 +1093,11 @@ BEGIN
     IF FOUND THEN
         RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);
     END IF;
-    SELECT array_agg(x.h ORDER BY x.idx), array_agg(p_last - v_n + 1 + x.idx ORDER BY x.idx) INTO v_hashes, v_offsets
-    FROM queen.log_unnest_hashes(p_hashes) AS x;
+    -- A single ack out of a batch comes this way, and is spared a statement.
+    IF v_n <> 1 THEN
+        SELECT array_agg(x.h), array_agg(p_last - v_n + 1 + x.idx) INTO v_hashes, v_offsets
+        FROM queen.log_unnest_hashes(p_hashes) AS x;
+    END IF;
     RETURN queen.log_ack_by_hash_v2(p_partition_id, p_group, p_worker, v_hashes, NULL, v_offsets, p_old, p_old_ids);
 END
 $$;
@@ -1286,18 +1289,18 @@ BEGIN
 END
 $$;
 
--- An ack of a transaction, as the arguments of log_ack_by_hash_v2.
+-- An ack of a transaction, as the arguments of log_ack_by_hash_v2. Nothing sorts, so the
+-- arrays keep the order of the items.
 CREATE OR REPLACE FUNCTION queen.log_transaction_items_v1(p_ack JSONB)
 RETURNS TABLE (hashes BYTEA[], statuses TEXT[], offsets BIGINT[], old_range INT8RANGE, old_ids BYTEA)
 LANGUAGE sql STABLE
 AS $$
-    SELECT array_agg(decode(h.item ->> 'h', 'hex') ORDER BY h.ord),
-           array_agg(COALESCE(h.item ->> 'status',
-               CASE WHEN h.item -> 'ok' = 'false' THEN 'failed' ELSE 'completed' END) ORDER BY h.ord),
-           array_agg((h.item ->> 'offset')::BIGINT ORDER BY h.ord),
+    SELECT array_agg(decode(h.item ->> 'h', 'hex')),
+           array_agg(COALESCE(h.item ->> 'status', CASE WHEN h.item -> 'ok' = 'false' THEN 'failed' ELSE 'completed' END)),
+           array_agg((h.item ->> 'offset')::BIGINT),
            CASE WHEN p_ack ? 'old' THEN int8range((p_ack #>> '{old,from}')::BIGINT, (p_ack #>> '{old,to}')::BIGINT) END,
            decode(p_ack #>> '{old,hashesB64}', 'base64')
-    FROM jsonb_array_elements(p_ack -> 'acks') WITH ORDINALITY AS h (item, ord)
+    FROM jsonb_array_elements(p_ack -> 'acks') AS h (item)
 $$;
 
 -- Pushes and acks, and what rides with them (kv, timers), all or nothing. Every
