@@ -368,12 +368,13 @@ BEGIN
     END IF;
 
     -- What the lock returns is the newest version of each row. Lanes that are not
-    -- held, or not there, are missing. Who waits for none needs no order.
+    -- held, or not there, are missing. SKIP LOCKED can still wait while it follows the
+    -- updates of a row, so both forms lock in the order of the ids.
     IF p_wait_ms = 0 THEN
         SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
                array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds))
         INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window
-        FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions)) AS u (ord, pid, queue, partition)
+        FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
             FROM queen.log_partitions AS x WHERE x.id BETWEEN u.pid AND u.pid ORDER BY x.id DESC LIMIT 1
