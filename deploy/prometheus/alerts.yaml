@@ -155,7 +155,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the requests are answered 5xx."
           runbook: |
             1. Dashboard "Queen / Broker", "Failures by route". The log has one line for each error, with queue and cause.
-            2. 503 with Retry-After: the broker sheds load; see QueenPoolExhausted.
+            2. 503 with Retry-After: the database is unavailable or all connections are busy; see QueenDatabaseDown and QueenPoolExhausted.
       - alert: QueenWritesFail
         expr: >-
           (sum(rate(queen_push_items_total{status="failed"}[2m])) > 0
@@ -166,7 +166,7 @@ groups:
         annotations:
           summary: Messages are refused because PostgreSQL does not store them.
           runbook: |
-            Pushes are answered "failed" message by message, within a 201, so that QueenRequestsFail stays silent.
+            A push of which nothing was stored is a 503. Failed items beside stored ones are within a 201.
             1. The broker's log has "push failed" or "transaction failed" with queue, partition and cause.
             2. SQLSTATE 53100: the disk is full (deploy/runbooks/disk-full.md). 25006: the server is read-only, a standby
                after a failover (deploy/runbooks/postgresql-failover.md).

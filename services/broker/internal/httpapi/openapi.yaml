@@ -6,8 +6,14 @@ info:
   description: |
     Every route of a broker. The path is the only version marker.
 
-    - Bodies are JSON whatever `Content-Type` says. Members and query parameters that a
-      broker does not know are ignored, unless a route says otherwise.
+    - Bodies are JSON whatever `Content-Type` says: UTF-8, or UTF-16 with a byte order mark. They
+      may have a `Content-Encoding` of gzip or zstd.
+    - Names and words may be in any letter case, snake_case or kebab-case, and whole numbers and
+      booleans may be strings. A `limit` above its maximum is the maximum.
+    - A time is RFC 3339 (also with a blank for `T`, or without seconds, zone or time of day), an
+      HTTP date, epoch seconds or milliseconds, `now`, or an age such as `5m ago`.
+    - An unknown name is a 400 if it is a likely typo, or if the call deletes, cancels, seeks or
+      replays. Any other is ignored, and reported in the response header `Queen-Warning`.
     - Names in paths are percent-decoded once, after routing: a slash inside a name is
       sent as `%2F`.
     - Routes with GET answer HEAD as well, except those that pop.
@@ -217,7 +223,7 @@ paths:
     post:
       operationId: ackBatch
       summary: Acknowledge messages of one group
-      description: The group stands at the top; that of an item is not read.
+      description: The group stands at the top or in each item. An item that contradicts the top is a 400.
       tags: [messages]
       x-queen-access: read-write
       requestBody:
@@ -241,8 +247,7 @@ paths:
       summary: Prolong a lease
       description: |
         Prolongs every partition of the lease, and never shortens it. A lease that has run out
-        stays so: `success` is false then. No body is wrong; one that names no number of
-        seconds means the default.
+        stays so: `success` is false then. A body without `seconds` means the default.
       tags: [messages]
       x-queen-access: read-write
       parameters:
@@ -2255,7 +2260,7 @@ components:
     batch:
       name: batch
       in: query
-      description: The most messages of this call, over all its partitions. Below 1 means the default.
+      description: The most messages of this call, over all its partitions; fewer while memory is short. Below 1 means the default.
       schema: {type: integer, format: int32, default: 200}
     partitions:
       name: partitions
@@ -2291,14 +2296,14 @@ components:
       name: subscriptionMode
       in: query
       description: |
-        Where a group begins that the queue does not know yet. `new` and `new-only` begin with what
-        comes from now on, anything else with the oldest message. The default is the broker's
+        Where a group begins that the queue does not know yet. `new`, `new-only` and `latest` begin with what
+        comes from now on; `all`, `earliest` and, with a warning, any other word begin with the oldest message. The default is the broker's
         `DEFAULT_SUBSCRIPTION_MODE`.
       schema: {type: string, examples: [all, new]}
     subscriptionFrom:
       name: subscriptionFrom
       in: query
-      description: '`now`, or the instant from which on a new group reads; it goes before the mode.'
+      description: '`now`, or the instant from which on a new group reads; it goes before the mode. An unreadable one is a 400.'
       schema: {type: string, examples: [now, "2026-03-01T08:00:00Z"]}
     autopilot:
       name: autopilot
@@ -2411,12 +2416,12 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     TooLarge:
-      description: The body is larger than `QUEEN_MAX_BODY_BYTES`.
+      description: The body, as sent or as decoded, is larger than `QUEEN_MAX_BODY_BYTES`, or its items do not fit the memory of the broker.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     Overloaded:
-      description: Too much is going on. Nothing was stored.
+      description: The broker is overloaded or short of memory, or locks kept a pop from its messages for 5 s. Nothing was stored.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
@@ -2682,9 +2687,11 @@ components:
 
     AckItem:
       type: object
+      required: [transactionId, partitionId]
       properties:
-        transactionId: {type: [string, "null"]}
-        partitionId: {type: [string, "null"]}
+        transactionId: {type: string}
+        partitionId: {type: string}
+        consumerGroup: {type: [string, "null"], default: __QUEUE_MODE__}
         status: {$ref: '#/components/schemas/AckStatus'}
         offset: {type: [integer, "null"], minimum: 0, description: Names one message where transaction ids repeat.}
         leaseId: {type: [string, "null"], description: Without one no lease is checked.}
@@ -2694,13 +2701,10 @@ components:
       default: completed
       description: |
         `completed` (or `success`, `acked`, `ok`), `retry` for once more, `dlq` for a dead
-        letter; anything else has failed and is charged to the retry limit.
+        letter, `failed` to spend one of the message's retries. Any other word counts as `failed`, with a warning.
     AckRequest:
       allOf:
         - {$ref: '#/components/schemas/AckItem'}
-        - type: object
-          properties:
-            consumerGroup: {type: [string, "null"], default: __QUEUE_MODE__}
     AckBatchRequest:
       type: object
       required: [acknowledgments]
@@ -2720,7 +2724,7 @@ components:
         noop: {type: boolean, description: The cursor was there already.}
         applied:
           const: false
-          description: The item stands behind a `failed`, `retry` or `dlq` of its partition, so its message is delivered again.
+          description: The item had no effect, as behind a `failed`, `retry` or `dlq` of its partition. Its message is delivered again.
         detail: {type: string, description: 'The cause in words, when it lies with the database.'}
     ExtendResult:
       type: object
@@ -2768,6 +2772,7 @@ components:
           properties:
             type: {const: push}
     TransactionItem:
+      description: One of `payload` and `data` is needed.
       type: object
       required: [queue]
       properties:
@@ -2821,7 +2826,6 @@ components:
         transactionId: {type: string}
         error: {type: "null"}
         dlq: {type: boolean, description: The message became a dead letter.}
-        noop: {type: boolean, description: The cursor was there already.}
         applied: {const: false, description: As in the result of an ack.}
     TransactionKeyResult:
       description: A result of a key with its place among all results, which `index` is here.
@@ -2873,17 +2877,17 @@ components:
         mode: {type: [string, "null"], enum: [replace, merge, null], default: replace}
         options: {$ref: '#/components/schemas/QueueOptionsRequest'}
     QueueOptionsRequest:
-      description: What is null gets its default.
+      description: What is null gets its default. A negative number is a 400, except for `priority`, `minPopWaitTime` and `dedupWindowSeconds`.
       type: [object, "null"]
       properties:
         namespace: {type: [string, "null"], default: "", maxLength: 255, description: Label for pops by namespace.}
         task: {type: [string, "null"], default: "", maxLength: 255, description: Label for pops by task.}
         leaseTime: {type: [integer, "null"], format: int32, default: 300, description: Seconds of a lease.}
-        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: How often a batch may fail before its first message is given up.}
+        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: Retries of each message before it is given up.}
         deadLetterQueue: {type: [boolean, "null"], default: true, description: Keeps what is given up; so does the next.}
         dlqAfterMaxRetries: {type: [boolean, "null"], default: true}
         delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: Seconds before a message can be delivered.}
-        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: Seconds that a partition gathers messages.}
+        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: 'Seconds that a partition is held back, counted from its oldest unconsumed message.'}
         minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, default: 0, description: Milliseconds that a waiting pop gathers for.}
         retentionEnabled: {type: [boolean, "null"], default: false, description: Switches the next two on.}
         retentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: Age at which messages go; 0 for never.}
