@@ -148,6 +148,8 @@ func TestPlantedChangesOfValuesAreFound(t *testing.T) {
 
 // TestStoredDataOpensAfterTheUpgrade stops the release before the new version starts, so
 // that nothing is served from the memory of a broker.
+//
+//nolint:tparallel // the views are compared before the other subtests change the data
 func TestStoredDataOpensAfterTheUpgrade(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabaseFor(t, true)
