@@ -1094,7 +1094,7 @@ BEGIN
         RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);
     END IF;
     -- A single ack out of a batch comes this way, and is spared a statement.
-    IF v_n <> 1 THEN
+    IF v_n IS DISTINCT FROM 1 THEN
         SELECT array_agg(x.h), array_agg(p_last - v_n + 1 + x.idx) INTO v_hashes, v_offsets
         FROM queen.log_unnest_hashes(p_hashes) AS x;
     END IF;
