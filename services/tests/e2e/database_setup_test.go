@@ -99,10 +99,11 @@ func TestEverythingWorksThroughAPoolerInSessionMode(t *testing.T) {
 	requireEverythingWorks(t, db, harness.StartPgBouncer(t, db)...)
 }
 
-func TestAPoolLargerThanItsPoolerSharesWhatItGets(t *testing.T) {
+func TestAPoolLargerThanItsPoolerLeavesRoomForOthers(t *testing.T) {
 	t.Parallel()
 	db := harness.NewBareDatabase(t, "")
-	b := harness.StartOn(t, db, append(harness.StartPgBouncer(t, db, "default_pool_size = 6"), "DB_POOL_SIZE=40")...)
+	pooler := harness.StartPgBouncer(t, db, "default_pool_size = 6")
+	b := harness.StartOn(t, db, append(pooler, "DB_POOL_SIZE=40")...)
 	b.Configure(t, "q", `{}`)
 	// While the table is locked, each request wants a connection of its own.
 	lock, err := db.Pool.Begin(t.Context())
@@ -128,6 +129,8 @@ func TestAPoolLargerThanItsPoolerSharesWhatItGets(t *testing.T) {
 	require.NoError(t, lock.Rollback(t.Context()))
 	require.NoError(t, requests.Wait())
 	require.Equal(t, 12, harness.Value[int](t, db, `SELECT count(*) FROM queen.log_segments`))
+	// The broker has given connections back, so that another service can start.
+	harness.StartSweeper(t, db, pooler...)
 }
 
 func TestEverythingWorksWhateverTheDatabaseSets(t *testing.T) {
