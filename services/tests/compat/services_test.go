@@ -45,7 +45,9 @@ func TestWhatServicesShow(t *testing.T) {
 
 	t.Run("OpenAPI", func(t *testing.T) {
 		t.Parallel()
-		requireCompatible(t, memberBreaks(servedRoutes(t, before.broker), servedRoutes(t, after.broker)))
+		breaks := memberBreaks(servedRoutes(t, before.broker), servedRoutes(t, after.broker))
+		requireCompatible(t, missing(breaks, corrections))
+		require.Empty(t, missing(corrections, breaks), "these corrections no longer apply")
 	})
 	for _, service := range services {
 		oldSource, newSource := released.source(t, service), current.source(t, service)
