@@ -230,8 +230,8 @@ func TestLosingTheDatabaseShowsInHealthOnly(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, code)
 	require.Contains(t, body, `"status":"unhealthy","database":"disconnected"`)
 	code, body = b.call("GET", "/api/v1/pop/queue/q", "")
-	require.Equal(t, http.StatusInternalServerError, code)
-	require.Equal(t, `{"error":"pool"}`, body)
+	require.Equal(t, http.StatusServiceUnavailable, code)
+	require.Contains(t, body, `{"error":"pool","detail":`)
 	require.NoError(t, b.stop())
 }
 

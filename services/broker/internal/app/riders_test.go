@@ -47,7 +47,7 @@ func TestRidersAreServedWithinTheirLimits(t *testing.T) {
 		{"transaction", `{"kv":[` + get + `]}`, http.StatusForbidden, []string{`"success":false,"reason":"kv_disabled","error":"kv_disabled","detail":"`, off}},
 		{"transaction", timer("0"), http.StatusForbidden, []string{`"success":false,"reason":"timers_disabled","error":"timers_disabled","detail":"`, off}},
 		{"transaction", `{"timers":[` + cancel + `]}`, http.StatusOK, []string{`"absent"`}},
-		{"transaction", `{"operations":[{"type":"push","queue":"q"}],"kv":[],"timers":null}`, http.StatusOK, []string{`"success":true`}},
+		{"transaction", `{"operations":[{"type":"push","queue":"q","payload":1}],"kv":[],"timers":null}`, http.StatusOK, []string{`"success":true`}},
 	} {
 		status, answer := b.call("POST", "/api/v1/"+c.path, c.body)
 		require.Equal(t, c.status, status, "%s: %s", c.body, answer)

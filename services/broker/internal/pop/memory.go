@@ -232,9 +232,9 @@ func (p *poll) noteSizes(s sizes) {
 		s.segments = 0
 	}
 	k := p.source()
-	switch {
-	case s == p.memory.expected:
-	case s == sizes{}:
+	switch s {
+	case p.memory.expected:
+	case sizes{}:
 		p.sizes.Remove(k)
 	default:
 		p.sizes.Add(source{k.tenant, strings.Clone(k.queue), strings.Clone(k.namespace), strings.Clone(k.task)}, s)
