@@ -121,13 +121,14 @@ func TestDelayedSegmentsAreNotSealedOver(t *testing.T) {
 func TestWindowBufferHoldsARecentlyWrittenPartition(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	b.Configure(t, q, `{"windowBuffer":2}`)
+	b.Configure(t, q, `{"windowBuffer":3600}`)
 	b.PushTogether(t, q, "", 3)
 	b.RequireNone(t, harness.PopPath(q, "batch=4&wait=false"))
 	b.RequireNone(t, harness.PopPartitionPath(q, "Default", "batch=4"))
-	p := popUntil(t, b, harness.PopPath(q, "batch=4&wait=false"))
-	require.Equal(t, numbers(0, 3), p.Payloads())
-	require.GreaterOrEqual(t, time.Since(createdAt(t, p.Messages[0])), 2*time.Second)
+	age(t, b, q, 3600)
+	b.PushQueued(t, harness.Item{Queue: q, Payload: 3})
+	p := popUntil(t, b, harness.PopPath(q, "batch=10&wait=false"))
+	require.Equal(t, numbers(0, 4), p.Payloads(), "the young message goes out with the old ones")
 }
 
 func TestWindowBufferDeliversAPartitionThatIsWrittenSteadily(t *testing.T) {
