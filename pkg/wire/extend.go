@@ -20,7 +20,7 @@ var extendNames = NewNames("seconds").Ignoring(KindLease)
 func ReadExtend(body []byte) (seconds int, w Warnings, err error) {
 	f := ReadOptionalObject(body, extendNames)
 	if f.err != nil && (CheckPayload(body) != nil || jsontext.Value(body).Kind() != '{') {
-		return DefaultExtendSeconds, Warnings{"the body is no JSON object and is ignored"}, nil
+		return DefaultExtendSeconds, Warnings{"the body is no JSON object and is ignored"}, nil //nolint:nilerr // the warning reports it
 	}
 	text, given := f.scalar("seconds")
 	if !given {

@@ -61,6 +61,8 @@ func (a *API) serve(method, path string, h echo.HandlerFunc) {
 }
 
 // route adds a route without parameters.
+//
+//nolint:unparam // every route states its method
 func (a *API) route(method, path string, access Access, h echo.HandlerFunc) {
 	a.add(method, path, access, a.ignoringQuery(h))
 }
@@ -71,6 +73,8 @@ func (a *API) read(path string, access Access, h echo.HandlerFunc) {
 }
 
 // readWith is read for a route with parameters.
+//
+//nolint:unparam // every route states its access
 func (a *API) readWith(path string, access Access, names *wire.Names, h queryHandler) {
 	a.addRead(path, access, a.withQuery(names, h))
 }

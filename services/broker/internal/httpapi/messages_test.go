@@ -173,7 +173,7 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 		{fmt.Errorf("x: %w", pop.ErrFailed), "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"pop failed"}`},
 		{admission.ErrOverloaded, "GET", "/api/v1/pop/queue/q", "", 429, `{"error":"overloaded, try again later"}`},
 		{admission.ErrOverloaded, "POST", "/api/v1/push", item, 429, `{"error":"overloaded, try again later"}`},
-		{admission.ErrOverloaded, "POST", "/api/v1/ack", "{}", 429, `{"error":"overloaded, try again later"}`},
+		{admission.ErrOverloaded, "POST", "/api/v1/ack", `{"transactionId":"t","partitionId":"p"}`, 429, `{"error":"overloaded, try again later"}`},
 		{admission.ErrOverloaded, "POST", "/api/v1/ack/batch", `{"acknowledgments":[]}`, 429, `{"error":"overloaded, try again later"}`},
 		{pool, "POST", "/api/v1/lease/l/extend", "{}", 503, unreachable},
 		{errors.New("no luck"), "POST", "/api/v1/lease/l/extend", "{}", 500, `{"error":"renew failed: no luck"}`},
