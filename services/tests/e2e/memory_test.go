@@ -157,11 +157,13 @@ func TestPeakMemoryOfASmallPodStaysWithinTheFormula(t *testing.T) {
 	// call requires one of some statuses, and discards the response.
 	call := func(method, path, body string, statuses ...int) {
 		req, err := http.NewRequestWithContext(t.Context(), method, b.URL+path, strings.NewReader(body))
-		if !assert.NoError(t, err) {
+		if err != nil {
+			t.Error(err)
 			return
 		}
 		res, err := http.DefaultClient.Do(req)
-		if !assert.NoError(t, err) {
+		if err != nil {
+			t.Error(err)
 			return
 		}
 		defer func() { _ = res.Body.Close() }()

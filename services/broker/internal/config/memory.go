@@ -16,12 +16,15 @@ func (c *Config) MemoryBytes() int64 {
 	return caches + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*parkedPopBytes + baseBytes
 }
 
-// PopBytes is the budget for pop responses, and once more that for their segments. Both
-// are part of the base, and grow at the expense of ItemBytes.
-func (c *Config) PopBytes() int64 { return leastPopBytes + c.popShare() }
+// SegmentBytes is the budget for large segments that pops read. It is part of the base.
+func (*Config) SegmentBytes() int64 { return leastPopBytes }
+
+// ResponseBytes is the budget for pop responses. It is part of the base, and grows at the
+// expense of ItemBytes.
+func (c *Config) ResponseBytes() int64 { return leastPopBytes + c.popShare() }
 
 // ItemBytes is the budget for the work on the items of requests.
-func (c *Config) ItemBytes() int64 { return c.Server.MaxInflightBytes - 2*c.popShare() }
+func (c *Config) ItemBytes() int64 { return c.Server.MaxInflightBytes - c.popShare() }
 
-// popShare is what each budget of pops gets of the formula's second MaxInflightBytes.
-func (c *Config) popShare() int64 { return max(c.Server.MaxInflightBytes-leastPopBytes, 0) / 4 }
+// popShare is what pop responses get of the formula's second MaxInflightBytes.
+func (c *Config) popShare() int64 { return max(c.Server.MaxInflightBytes-leastPopBytes, 0) / 4 * 3 }

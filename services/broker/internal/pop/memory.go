@@ -32,9 +32,9 @@ const (
 	usualResponse = 256 << 10
 	// smallSegment is up to where a segment needs no memory set aside.
 	smallSegment = 256 << 10
-	// idleShare is the part of the budget up to whose use every pop gets the full byte
-	// bound, whatever its queue had last time.
-	idleShare = 2
+	// ampleFree is from how many free bytes on, or from half the budget if that is less,
+	// every pop asks for the full byte bound, whatever its queue had last time.
+	ampleFree = 4 * maxReply
 	// memoryTimeout is how long a pop without a deadline waits for memory before it claims.
 	memoryTimeout = 20 * time.Second
 	// sizedSources bounds the queues whose sizes are remembered.
@@ -144,8 +144,10 @@ func (p *poll) bounds() (response, stored int64) {
 		m.response.Extend(usualResponse)
 	}
 	want := int64(maxReply)
-	// After a claim that was rolled back, what the queue had last time is known to be wrong.
-	if m.rejected == 0 && responses.Used() > responses.Size()/idleShare {
+	// A single message comes whatever the bound. After a claim that was rolled back, what the
+	// queue had last time is known to be wrong.
+	ample := responses.Size()-responses.Used() >= min(ampleFree, responses.Size()/2)
+	if m.rejected == 0 && (p.budget() == 1 || !ample) {
 		want = min(want, 2*int64(p.budget())*max(m.expected.message, int64(p.overhead())))
 	}
 	response = min(m.response.Extend(want), maxReply)
