@@ -314,17 +314,13 @@ func TestKVNamesAreCollatedByBytes(t *testing.T) {
 	require.Equal(t, "key namespace queue timer_key", columns)
 }
 
-// The rights that everybody has on the tables.
-func TestKVGrants(t *testing.T) {
+func TestPublicHasNoPrivilegeOnKeysOrTimers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, table := range []string{"kv", "kv_quota", "kv_usage", "log_timers"} {
-		for _, right := range []string{"SELECT", "INSERT", "UPDATE", "DELETE"} {
-			require.EqualValues(t, 1, b.count(`SELECT count(*) WHERE has_table_privilege('public', $1, $2)`, "queen."+table, right), "%s on %s", right, table)
-		}
+		require.Zero(t, b.count(`SELECT count(*) WHERE has_table_privilege('public', $1, 'SELECT, INSERT, UPDATE, DELETE')`, "queen."+table), table)
 	}
-	require.EqualValues(t, 1, b.count(`SELECT count(*) WHERE has_sequence_privilege('public', 'queen.kv_version_seq', 'USAGE')
-		AND NOT has_sequence_privilege('public', 'queen.kv_version_seq', 'SELECT')`))
+	require.Zero(t, b.count(`SELECT count(*) WHERE has_sequence_privilege('public', 'queen.kv_version_seq', 'USAGE, SELECT')`))
 }
 
 // The files of the sweeper and of the quota are nothing that the rest needs.

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/fusion"
+	"github.com/queenmq/queen/services/broker/internal/push"
 )
 
 func TestPushPopAck(t *testing.T) {
@@ -149,7 +150,9 @@ func TestALostAnswerStoresNothingTwice(t *testing.T) {
 	require.Equal(t, rs[0].MessageID, ms[0].ID)
 
 	e.configure("off", `{"dedupWindowSeconds":0}`)
-	rs = e.pushed(item("off", "a", "x"))
+	rs, err := e.push.Push(t.Context(), tenant, "", []wire.PushItem{item("off", "a", "x")})
+	require.ErrorIs(t, err, push.ErrUnavailable)
+	require.Contains(t, rs[0].Detail, "may have committed")
 	require.Equal(t, []string{"failed"}, statuses(rs))
 	require.NotEmpty(t, rs[0].Error)
 	require.Len(t, e.popped("off"), 1)

@@ -177,7 +177,7 @@ func (o operation) requireResponses(t *testing.T) {
 	for code, response := range o.Responses.Codes.FromOldest() {
 		codes[code] = true
 		require.NotEmpty(t, response.Description, "%s: %s", o, code)
-		if code == "204" {
+		if code == "204" || code == "304" {
 			require.Zero(t, orderedmap.Len(response.Content), o)
 			continue
 		}
@@ -187,7 +187,7 @@ func (o operation) requireResponses(t *testing.T) {
 	if o.RequestBody == nil {
 		return
 	}
-	for _, code := range []string{"400", "408", "413", "429", "500"} {
+	for _, code := range []string{"400", "408", "413", "415", "429", "500"} {
 		require.True(t, codes[code], "%s: %s is missing", o, code)
 	}
 }
