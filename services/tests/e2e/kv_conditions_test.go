@@ -79,6 +79,7 @@ func TestKVConditionalHeaders(t *testing.T) {
 		{"expired", []string{noneMatch, `"TAG"`}, 200, ""},
 	} {
 		t.Run(c.state+" "+strings.Join(c.header, " "), func(t *testing.T) {
+			t.Parallel()
 			k := newConditionalKey(t, c.state)
 			var old any
 			tag := ""
