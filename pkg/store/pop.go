@@ -100,6 +100,13 @@ func (s *Store) SeedNext(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
+// UndoAutoAck turns an autoAck claim of the offsets first to last into a lease of worker
+// (log_undo_auto_ack_v1). undone is false if the group has moved on meanwhile.
+func (s *Store) UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (undone bool, err error) {
+	err = s.scanOne(ctx, "undo autoAck", `SELECT queen.log_undo_auto_ack_v1($1, $2, $3, $4, $5)`, []any{partition, group, worker, first, last}, &undone)
+	return undone, err
+}
+
 // PopDiscover claims over all queues that carry the labels
 // (log_pop_discover_bin_v1). An empty label matches every queue.
 func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) ([]Popped, error) {

@@ -56,6 +56,36 @@ AS $$
     UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp() WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group;
 $$;
 
+-- Turns an autoAck claim of the offsets p_first to p_last, which the broker could not
+-- deliver, into a lease, so that its messages come again when that expires. Takes the locks
+-- of a seek. Returns FALSE, and changes nothing, if the group has moved on meanwhile.
+CREATE OR REPLACE FUNCTION queen.log_undo_auto_ack_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_first BIGINT, p_last BIGINT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_queue RECORD;
+BEGIN
+    SELECT q.id, q.name, q.tenant_id, q.lease_time INTO v_queue
+    FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
+    WHERE p.id = p_pid;
+    IF NOT FOUND OR queen.log_group_hold_v1(p_group, v_queue.name, v_queue.tenant_id) IS NULL THEN
+        RETURN FALSE;
+    END IF;
+    PERFORM FROM queen.log_partitions AS p WHERE p.id = p_pid FOR KEY SHARE;
+    UPDATE queen.log_consumers AS c
+    SET committed = p_first - 1, total_consumed = c.total_consumed - (p_last - p_first + 1),
+        worker_id = p_worker, batch_end = p_last, lease_acquired_at = clock_timestamp(),
+        lease_expires_at = clock_timestamp() + make_interval(secs => v_queue.lease_time)
+    WHERE c.partition_id = p_pid AND c.consumer_group = p_group AND c.committed = p_last AND c.worker_id IS NULL;
+    IF NOT FOUND THEN
+        RETURN FALSE;
+    END IF;
+    PERFORM queen.log_group_moved_v1(v_queue.id, p_group);
+    RETURN TRUE;
+END
+$$;
+
 -- Moves the cursors of a group in some lanes, whose rows the caller holds, given
 -- ascending by id with what they say: to the end, or just before the first segment
 -- not older than p_timestamp. The lease ends, and the next delivery is a first one.

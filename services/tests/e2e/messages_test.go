@@ -265,7 +265,8 @@ func TestMessagesWithoutTheirSegmentOrSidecar(t *testing.T) {
 	b.DB.Exec(t, `UPDATE queen.log_segments SET blob = 'damaged' WHERE partition_id = $1::uuid AND base_offset = 2`, pid)
 	a = b.Get(t, messagePath(pid, ids[2]))
 	require.Equal(t, http.StatusInternalServerError, a.Status, a)
-	require.Equal(t, "frame decode failed", a.ErrorText(t))
+	require.JSONEq(t, `{"error":"frame decode failed","code":"segment_corrupt"}`, string(a.Body))
+	require.Contains(t, string(b.Get(t, "/api/v1/messages?queue="+q).Body), `"error":"segment_corrupt"`)
 	page = browse(t, b, q, "")
 	require.False(t, page.Messages[0].PayloadAvailable)
 }

@@ -100,3 +100,18 @@ func TestADamagedSegmentIsANamedError(t *testing.T) {
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "damaged", Payload: 8})
 	require.Equal(t, []string{"8"}, b.PopPartition(t, q, "damaged", "consumerGroup=alone").Payloads())
 }
+
+func TestAnAutoAckPopLosesNothingToADamagedSegment(t *testing.T) {
+	t.Parallel()
+	b, q := shared(t)
+	b.Configure(t, q, `{"leaseTime":1}`)
+	b.PushEach(t, q, "p", 3)
+	flip := func() {
+		b.DB.Exec(t, `UPDATE queen.log_segments SET blob = set_byte(blob, 30, get_byte(blob, 30) # 1)`+ofPartition+` AND base_offset = 1`, q, "p")
+	}
+	flip()
+	a := b.Get(t, harness.PopPath(q, "autoAck=true&wait=true&timeout=20000"))
+	require.Equal(t, "segment_corrupt", a.Object(t)["code"], a)
+	flip()
+	require.Equal(t, numbers(0, 3), b.Pop(t, q, "autoAck=true&wait=true&timeout=20000").Payloads())
+}

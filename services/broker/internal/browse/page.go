@@ -11,6 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
 )
 
 // page is a listing as the database answers it, and as it goes to the client when the
@@ -45,6 +46,8 @@ type message struct {
 	LeaseExpiresAt   *string         `json:"leaseExpiresAt"`
 	Data             json.RawMessage `json:"data"`
 	Payload          json.RawMessage `json:"payload"`
+	// Error is why the message has no contents, if its segment is damaged.
+	Error string `json:"error,omitempty"`
 	// Of a payload that is too long to be shown: its length and its beginning.
 	PayloadBytes   int    `json:"payloadBytes,omitempty"`
 	PayloadPreview string `json:"payloadPreview,omitempty"`
@@ -115,6 +118,11 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 	})
 	if err != nil {
 		s.unreadable(ctx, key.PartitionID, key.Base, err)
+		for _, m := range members {
+			if !m.PayloadAvailable {
+				m.Error = wire.CodeSegmentCorrupt
+			}
+		}
 	}
 }
 

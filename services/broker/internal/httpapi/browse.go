@@ -83,8 +83,6 @@ func (a *API) getMessage(c echo.Context) error {
 	switch {
 	case errors.Is(err, browse.ErrNotFound):
 		return errNoMessage
-	case errors.Is(err, browse.ErrDecode):
-		return &wire.Error{Status: http.StatusInternalServerError, Text: browse.ErrDecode.Error()}
 	case err != nil:
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/browse"
 	"github.com/queenmq/queen/services/broker/internal/errtext"
 	"github.com/queenmq/queen/services/broker/internal/pop"
 	"github.com/queenmq/queen/services/broker/internal/transact"
@@ -95,6 +96,8 @@ func failureOf(ctx context.Context, err error) failure {
 		return failure{status: http.StatusServiceUnavailable, text: errtext.Pool, detail: errtext.Detail(err)}
 	case errors.As(err, &damaged):
 		return failure{status: http.StatusInternalServerError, text: pop.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
+	case errors.Is(err, browse.ErrDecode):
+		return failure{status: http.StatusInternalServerError, text: browse.ErrDecode.Error(), code: wire.CodeSegmentCorrupt}
 	case errors.Is(err, pop.ErrFailed):
 		return databaseFailure(pop.ErrFailed.Error(), err)
 	case errors.Is(err, transact.ErrFailed):

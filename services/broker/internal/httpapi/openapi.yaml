@@ -3970,6 +3970,7 @@ components:
         traceId: {type: [string, "null"], format: uuid}
         producerSub: {type: [string, "null"]}
         payloadAvailable: {type: boolean}
+        error: {const: segment_corrupt, description: The segment of the message is damaged.}
         isEncrypted: {type: boolean}
         segment:
           type: object

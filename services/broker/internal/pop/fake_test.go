@@ -222,6 +222,10 @@ func (f *fakeStore) serve(partition string) (s store.PopServed) {
 }
 
 // SegmentAt reads a stored segment.
+func (*fakeStore) UndoAutoAck(context.Context, uuid.UUID, string, string, int64, int64) (bool, error) {
+	return true, nil
+}
+
 func (f *fakeStore) SegmentAt(_ context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -63,20 +63,6 @@ func (r *rendering) reset() {
 	}
 }
 
-// DamagedError says that a stored segment cannot be read, so that no group can pass it.
-type DamagedError struct {
-	wire.PopDamage
-	cause error
-}
-
-func (e *DamagedError) Error() string {
-	return fmt.Sprintf("partition %q (%s) cannot be read at offset %d: %v; restore the segment, or seek the group past it",
-		e.Partition, e.PartitionID, e.Offset, e.cause)
-}
-
-// Unwrap makes it an ErrFailed.
-func (e *DamagedError) Unwrap() []error { return []error{ErrFailed, e.cause} }
-
 // render writes the reply into p.body, decoding one segment at a time and
 // copying payload bytes as they are. It leaves p.body nil when nothing was
 // claimed. A damaged partition must not hold up those that were claimed with it: it
@@ -114,6 +100,7 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 		if !ok {
 			return err
 		}
+		p.keepUndelivered(ctx, c)
 		r.dst, r.count = r.dst[:size], count
 		damaged, failure = append(damaged, damage.PopDamage), err
 	}

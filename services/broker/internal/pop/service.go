@@ -74,6 +74,7 @@ type Store interface {
 	PopDiscover(ctx context.Context, namespace, task string, p store.Pop) ([]store.Popped, error)
 	PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p store.Pop) (store.PopListResult, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
+	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
 	HasPending(ctx context.Context, tenant uuid.UUID, queue, group string) (bool, error)
 	LanesPending(ctx context.Context, lanes []store.LaneGroup) ([]int, error)
 	PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (int, error)
