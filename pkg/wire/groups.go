@@ -42,7 +42,10 @@ func (s Seek) Check() error {
 
 const subscriptionTimestamp = "subscriptionTimestamp"
 
-var subscriptionNames = NewNames(subscriptionTimestamp)
+// A filter that was ignored would move the subscription in more queues than was meant.
+const subscriptionScope = "a subscription changes in all queues of the group; seek to move it in one"
+
+var subscriptionNames = NewNames(subscriptionTimestamp).Unsupported(KindQueue, subscriptionScope).Unsupported(KindPartition, subscriptionScope)
 
 // ReadSubscription reads the body of a new subscription: its timestamp.
 func ReadSubscription(body []byte) (time.Time, Warnings, error) {

@@ -42,6 +42,8 @@ func TestSeekBodies(t *testing.T) {
 
 func TestSubscriptionBodies(t *testing.T) {
 	t.Parallel()
+	_, err := wire.ParseSubscription([]byte(`{"queue":"q","subscriptionTimestamp":"2026-01-01"}`))
+	require.ErrorContains(t, err, "all queues of the group")
 	at, err := wire.ParseSubscription([]byte(`{"x":[],"subscriptionTimestamp":"2026-01-01"}`))
 	require.NoError(t, err)
 	require.Equal(t, "2026-01-01", at)

@@ -122,9 +122,8 @@ func TestBadTracesAreRefused(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, a.Status)
 	require.Contains(t, a.ErrorText(t), "bad body: ")
 	a = b.Post(t, tracesPath, `{"transactionId":"t","partitionId":"nonsense","data":null}`)
-	require.Equal(t, http.StatusInternalServerError, a.Status, a)
-	require.Contains(t, a.ErrorText(t), "trace failed: ")
-	require.Contains(t, a.ErrorText(t), `invalid input syntax for type uuid: "nonsense"`)
+	require.Equal(t, http.StatusBadRequest, a.Status, a)
+	require.Contains(t, a.ErrorText(t), "partitionId")
 
 	for body := range map[string]bool{
 		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":null}`:                                           true,

@@ -143,7 +143,7 @@ func (l library) TraceNames(context.Context, uuid.UUID, store.PageArgs) (store.R
 func TestFailuresOfBrowsing(t *testing.T) {
 	t.Parallel()
 	message := "/api/v1/messages/" + uuid.NewString() + "/t"
-	trace := `{"transactionId":"t","partitionId":"p","data":1}`
+	trace := `{"transactionId":"t","partitionId":"` + uuid.NewString() + `","data":1}`
 	for _, c := range []struct {
 		err                        error
 		method, path, body, answer string
@@ -156,7 +156,7 @@ func TestFailuresOfBrowsing(t *testing.T) {
 		{pgdb.ErrPool, "GET", "/api/v1/messages", "", unreachable, 503},
 		{&store.BrowseRefused{Text: "too much"}, "GET", "/api/v1/messages", "", `{"error":"too much"}`, 400},
 		{browse.ErrNotFound, "GET", message, "", `{"error":"Message not found"}`, 404},
-		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed"}`, 500},
+		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed","code":"segment_corrupt"}`, 500},
 	} {
 		b := setupWith(t, func(d *httpapi.Deps) { d.Browser, d.Traces = library{err: c.err}, library{err: c.err} })
 		b.want(c.method, c.path, c.body, c.status, c.answer)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/lanes"
 )
 
 // Traces is the part of the store behind the routes of traces.
@@ -44,6 +45,9 @@ func (a *API) recordTrace(c echo.Context) error {
 		t, w, err := wire.ReadTrace(body)
 		if err != nil {
 			return err
+		}
+		if _, err := lanes.ParseID(t.PartitionID); err != nil {
+			return badRequest("bad body: partitionId: the UUID that a popped message carries is needed")
 		}
 		a.warn(c, w)
 		doc, err := a.ask(c.Request().Context(), "trace", func(ctx context.Context) (store.RawJSON, error) {
