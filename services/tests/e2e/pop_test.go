@@ -372,7 +372,7 @@ func TestDrainedQueueShowsOldLanesToANewWrite(t *testing.T) {
 
 func TestPopReplyStaysUnder16MiB(t *testing.T) {
 	t.Parallel()
-	b, q := shared(t)
+	b, q := harness.StartOne(t), queueName(t) // the pops of other tests would make the response shorter
 	for i := range 3 {
 		b.PushQueued(t, harness.Item{Queue: q, Payload: fmt.Sprint(i) + repeat(7<<20)})
 	}
