@@ -168,7 +168,7 @@ func TestSwitchesAreChangedOneByOne(t *testing.T) {
 		want[name] = false
 		require.Equal(t, want, read())
 	}
-	for _, body := range []string{``, `{}`, `{"other":true}`, `[]`, `{"kv":"false"}`, `{"kv":0}`} {
+	for _, body := range []string{``, `{}`, `{"other":true}`, `[]`, `{"kv":"maybe"}`, `{"kv":0}`} {
 		require.Equal(t, http.StatusBadRequest, c.Post(t, switchesPath, body).Status, body)
 	}
 	require.Equal(t, want, read())
