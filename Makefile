@@ -93,7 +93,7 @@ test: ## Run every test; race detector on for the packages with concurrency
 
 .PHONY: compat-test
 compat-test: ## Check that the last release's data, binaries, Go API, routes, variables, metrics and chart values keep working
-	go test -count=1 -timeout 30m ./services/tests/compat
+	go test -count=1 -timeout 30m ./services/tests/e2e/compat
 
 # The planner of a newer server may sort rows and test conditions in another order, and so
 # shows what a procedure has merely been lucky with.
@@ -131,15 +131,15 @@ test-faults: ## Run the tests of chaos, of a failing database, of overload and o
 
 .PHONY: test-retention
 test-retention: ## Hunt for minutes for deadlocks, lost writes and crashes of retention
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/retention
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/retention
 
 .PHONY: test-sweeper
 test-sweeper: ## Let sweepers steal each other's leases for minutes, and look for a timer that fired twice or never
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/sweeper
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/sweeper
 
 .PHONY: test-rolling
 test-rolling: ## Replace every process again and again under load, and look for a lost message or an error
-	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/rolling
+	QUEEN_TEST_LONG=1 go test -count=1 -timeout 20m ./services/tests/e2e/rolling
 
 .PHONY: test-race
 test-race: ## Run every test with the race detector, the broker under test included
@@ -147,23 +147,23 @@ test-race: ## Run every test with the race detector, the broker under test inclu
 
 .PHONY: bench
 bench: ## Hold the broker to its targets, row by row (ARGS="-quick -only w1,w2", ARGS=-list)
-	@go run ./services/tests/bench $(ARGS)
+	@go run ./services/tests/cmd/bench $(ARGS)
 
 .PHONY: bench-retention
 bench-retention: ## Hold the maintainer to its targets, row by row (ARGS as for bench)
-	@go run ./services/tests/bench -table retention -json .bin/bench-retention.json $(ARGS)
+	@go run ./services/tests/cmd/bench -table retention -json .bin/bench-retention.json $(ARGS)
 
 .PHONY: bench-timers
 bench-timers: ## Hold timers and the sweeper to their targets, row by row (ARGS as for bench)
-	@go run ./services/tests/bench -table timers -json .bin/bench-timers.json $(ARGS)
+	@go run ./services/tests/cmd/bench -table timers -json .bin/bench-timers.json $(ARGS)
 
 .PHONY: bench-kv
 bench-kv: ## Hold key/value state to its targets, beside pgbench (ARGS as for bench)
-	@go run ./services/tests/bench -table kv -json .bin/bench-kv.json $(ARGS)
+	@go run ./services/tests/cmd/bench -table kv -json .bin/bench-kv.json $(ARGS)
 
 .PHONY: bench-admin
 bench-admin: ## Hold management routes and scrapes to their targets on 5 million messages (ARGS as for bench)
-	@go run ./services/tests/bench -table admin -json .bin/bench-admin.json $(ARGS)
+	@go run ./services/tests/cmd/bench -table admin -json .bin/bench-admin.json $(ARGS)
 
 .PHONY: lint
 lint: $(GOLANGCI) ## Run golangci-lint with the pinned version, dependency rule included

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/harness"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // leased is a queue with n messages, all of them leased to one consumer.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/harness"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // The tests of this file send what the existing clients send, byte for byte

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/harness"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // keysAndTimers returns a function that sends a request to the common broker. In its path and

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/queenmq/queen/services/tests/harness"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // model is what one queue should look like: logs as lists of transaction ids

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/harness"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // TestFirstPopDecidesWhereAGroupStarts pushes 0..2 before the group's first

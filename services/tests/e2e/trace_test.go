@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/harness"
+	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // wanted is the traceparent of a caller who wants the request recorded. n makes the

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/queenmq/queen/services/tests/process"
+	"github.com/queenmq/queen/services/tests/internal/process"
 )
 
 const readyTimeout = 90 * time.Second

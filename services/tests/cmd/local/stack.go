@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/pglocal"
-	"github.com/queenmq/queen/services/tests/process"
+	"github.com/queenmq/queen/services/tests/internal/process"
 )
 
 // stack is everything that `make run` starts, stopped in reverse order.

@@ -23,7 +23,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/queenmq/queen/services/tests/soak"
+	"github.com/queenmq/queen/services/tests/internal/soak"
 )
 
 // Exit codes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/soak"
+	"github.com/queenmq/queen/services/tests/internal/soak"
 )
 
 func TestArguments(t *testing.T) {

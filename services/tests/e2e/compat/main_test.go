@@ -1,0 +1,55 @@
+package compat_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+const (
+	// timeout bounds every wait for a condition. Only a failing test waits that long.
+	timeout      = time.Minute
+	pollInterval = 50 * time.Millisecond
+)
+
+// The two versions under test. TestMain builds them.
+var released, current version
+
+// services are the programs that connect to the database.
+var services = []string{"broker", "maintainer", "sweeper"}
+
+func TestMain(m *testing.M) {
+	var err error
+	if released, current, err = buildVersions(context.Background()); err != nil {
+		fmt.Fprintln(os.Stderr, "compat:", err)
+		os.Exit(1)
+	}
+	os.Exit(harness.Main(m))
+}
+
+// run runs a program in a folder and returns its standard output.
+func run(ctx context.Context, dir string, command ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Dir = dir
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", strings.Join(command, " "), err, &stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// requireCompatible fails the test with one line for each break.
+func requireCompatible(t *testing.T, breaks []string) {
+	t.Helper()
+	if len(breaks) > 0 {
+		t.Fatalf("incompatible with %s:\n  %s", released.name, strings.Join(breaks, "\n  "))
+	}
+}
