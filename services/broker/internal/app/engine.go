@@ -17,35 +17,35 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/ack"
-	"github.com/queenmq/queen/services/broker/internal/ackfusion"
-	"github.com/queenmq/queen/services/broker/internal/admission"
-	"github.com/queenmq/queen/services/broker/internal/announce"
 	"github.com/queenmq/queen/services/broker/internal/batches"
-	"github.com/queenmq/queen/services/broker/internal/browse"
-	"github.com/queenmq/queen/services/broker/internal/budget"
+	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
+	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
+	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/deadletter"
-	"github.com/queenmq/queen/services/broker/internal/dedup"
-	"github.com/queenmq/queen/services/broker/internal/fusion"
-	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
+	"github.com/queenmq/queen/services/broker/internal/engine/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/engine/push"
+	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
+	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
+	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/lanes"
 	"github.com/queenmq/queen/services/broker/internal/lateack"
-	"github.com/queenmq/queen/services/broker/internal/lookout"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 	"github.com/queenmq/queen/services/broker/internal/mesh"
-	"github.com/queenmq/queen/services/broker/internal/mint"
-	"github.com/queenmq/queen/services/broker/internal/modes"
-	"github.com/queenmq/queen/services/broker/internal/pop"
-	"github.com/queenmq/queen/services/broker/internal/popfusion"
-	"github.com/queenmq/queen/services/broker/internal/push"
-	"github.com/queenmq/queen/services/broker/internal/registry"
+	"github.com/queenmq/queen/services/broker/internal/notify/announce"
+	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
+	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 	"github.com/queenmq/queen/services/broker/internal/replay"
 	"github.com/queenmq/queen/services/broker/internal/replies"
-	"github.com/queenmq/queen/services/broker/internal/scrape"
-	"github.com/queenmq/queen/services/broker/internal/tails"
-	"github.com/queenmq/queen/services/broker/internal/transact"
-	"github.com/queenmq/queen/services/broker/internal/wake"
 )
 
 // engine is what stands between the HTTP surface and the store.
@@ -56,7 +56,7 @@ type engine struct {
 	modes        *modes.Modes
 	announcer    *announce.Announcer
 	mesh         *mesh.Mesh
-	lookout      *lookout.Lookout
+	lookout      *timerpoll.Lookout
 	pushes       *push.Service
 	pops         *pop.Service
 	acks         *ack.Service
@@ -70,7 +70,7 @@ type engine struct {
 	counters *collector.Counters
 	batches  *batches.Recorder
 	marks    *dedup.Cache // nil when switched off
-	registry *registry.Registry
+	registry *leases.Registry
 }
 
 // shared are the parts that several services of the engine use.
@@ -82,18 +82,18 @@ type shared struct {
 	hub       *wake.Hub
 	modes     *modes.Modes
 	hot       *hotlist.List // nil when it is switched off
-	lanes     *lanes.Memo
+	lanes     *partitions.Memo
 	announcer *announce.Announcer
 	ids       *mint.Source
-	fuser     *fusion.Fuser // of pushes
+	fuser     *pushfusion.Fuser // of pushes
 	late      *lateack.Resolver
 	letters   *deadletter.Filer
-	marks     *dedup.Cache       // nil when switched off
-	tails     *tails.Cache       // nil when switched off
-	registry  *registry.Registry // of the batches that pops have delivered under leases
+	marks     *dedup.Cache     // nil when switched off
+	tails     *tails.Cache     // nil when switched off
+	registry  *leases.Registry // of the batches that pops have delivered under leases
 	counters  *collector.Counters
 	batches   *batches.Recorder
-	lookout   *lookout.Lookout
+	lookout   *timerpoll.Lookout
 }
 
 func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *slog.Logger) (*shared, error) {
@@ -108,7 +108,7 @@ func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *s
 	if s.reader, err = segment.NewReader(0); err != nil {
 		return nil, err
 	}
-	if s.lanes, err = lanes.NewMemo(lanes.SizeDefault); err != nil {
+	if s.lanes, err = partitions.NewMemo(partitions.SizeDefault); err != nil {
 		return nil, err
 	}
 	s.modes, err = modes.New(modes.Deps{Store: s.store, Meter: tel.Meters.Meter(serviceName + "/modes"), Logger: log, PopsHeld: s.hub.Rouse})
@@ -120,14 +120,14 @@ func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *s
 	if err != nil {
 		return nil, err
 	}
-	s.lookout, err = lookout.New(lookout.Deps{Store: s.store, Meter: tel.Meters.Meter(serviceName + "/lookout"), Logger: log})
+	s.lookout, err = timerpoll.New(timerpoll.Deps{Store: s.store, Meter: tel.Meters.Meter(serviceName + "/lookout"), Logger: log})
 	if err != nil {
 		return nil, err
 	}
 	s.announcer.Timers = s.lookout
 	s.late = lateack.NewResolver(s.store, s.reader)
 	s.letters = deadletter.NewFiler(s.store, s.reader, log)
-	s.registry = registry.New(registry.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
+	s.registry = leases.New(leases.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
 	if err := s.heat(cfg, tel, log); err != nil {
 		return nil, err
 	}
@@ -255,9 +255,9 @@ func (e *engine) deps() httpapi.Deps {
 // newPush builds the push path. What pushes share is in the fuser.
 func newPush(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.Logger) (*push.Service, error) {
 	var err error
-	s.fuser, err = fusion.New(fusion.Config{
+	s.fuser, err = pushfusion.New(pushfusion.Config{
 		Shards: cfg.Fusion.Shards, MaxInflight: cfg.Fusion.MaxInflight, BundleMax: cfg.Fusion.BundleMax, MaxGather: cfg.Fusion.MaxGather,
-	}, fusion.Deps{
+	}, pushfusion.Deps{
 		Store: s.store, Packer: s.packer, Reader: s.reader, Admission: s.gate, Announcer: s.announcer, Marks: s.marks, Tails: s.tails, Batches: s.batches,
 		Meter: tel.Meters.Meter(serviceName + "/fusion"), Logger: log,
 	})

@@ -11,10 +11,10 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/kv"
-	"github.com/queenmq/queen/services/broker/internal/quota"
-	"github.com/queenmq/queen/services/broker/internal/timers"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
 const (

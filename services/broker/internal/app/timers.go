@@ -5,9 +5,9 @@ import (
 
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/mint"
-	"github.com/queenmq/queen/services/broker/internal/quota"
-	"github.com/queenmq/queen/services/broker/internal/timers"
+	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/timers"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
 // timersEdge checks operations on timers, wherever they come from.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
 // outageLogInterval thins out the log of an outage, in which every request

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/budget"
-	"github.com/queenmq/queen/services/broker/internal/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 )
 
 // Browser shows messages as JSON.

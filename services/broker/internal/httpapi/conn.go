@@ -10,7 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/socket"
-	"github.com/queenmq/queen/services/broker/internal/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
 // A deadline that is farDeadline away or more may end deadlineSlack late.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 	"github.com/queenmq/queen/services/broker/internal/replay"
 )

@@ -15,9 +15,9 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/kv"
-	"github.com/queenmq/queen/services/broker/internal/pop"
-	"github.com/queenmq/queen/services/broker/internal/quota"
+	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 	"github.com/queenmq/queen/services/broker/internal/replies"
 )
 

@@ -11,11 +11,11 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/admission"
-	"github.com/queenmq/queen/services/broker/internal/browse"
-	"github.com/queenmq/queen/services/broker/internal/errtext"
-	"github.com/queenmq/queen/services/broker/internal/pop"
-	"github.com/queenmq/queen/services/broker/internal/transact"
+	"github.com/queenmq/queen/services/broker/internal/engine/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
 // statusClientGone is the status of a request that was given up because its client

@@ -11,8 +11,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/admission"
-	"github.com/queenmq/queen/services/broker/internal/kv"
+	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
 // Reasons of requests on keys that are not understood.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
 // FuzzBatch sends anything to the batch of keys, with a database behind it: only

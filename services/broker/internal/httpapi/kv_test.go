@@ -18,9 +18,9 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/kv"
-	"github.com/queenmq/queen/services/broker/internal/quota"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
 // keysBundle is the surface over keys in a database of its own.

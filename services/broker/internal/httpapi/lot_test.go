@@ -21,12 +21,12 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/lanes"
-	"github.com/queenmq/queen/services/broker/internal/mint"
-	"github.com/queenmq/queen/services/broker/internal/pop"
-	"github.com/queenmq/queen/services/broker/internal/wake"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
 // claims is a store that delivers what a test has put into it.
@@ -66,7 +66,7 @@ func setupParking(t *testing.T) *parking {
 	p := &parking{store: &claims{}, hub: wake.NewHub()}
 	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})
 	require.NoError(t, err)
-	memo, err := lanes.NewMemo(16)
+	memo, err := partitions.NewMemo(16)
 	require.NoError(t, err)
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)

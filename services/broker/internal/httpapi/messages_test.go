@@ -14,10 +14,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/admission"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/pop"
-	"github.com/queenmq/queen/services/broker/internal/transact"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
 func TestPushAnswersOneElementPerItem(t *testing.T) {

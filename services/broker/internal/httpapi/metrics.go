@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/queenmq/queen/services/broker/internal/fastpath"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
 // metrics counts requests. The labels are bounded: routes are templates.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/admission"
-	"github.com/queenmq/queen/services/broker/internal/timers"
+	"github.com/queenmq/queen/services/broker/internal/engine/timers"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
 // Timers keeps messages that are delivered later. Its errors are *wire.Refusal.

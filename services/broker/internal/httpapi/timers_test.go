@@ -21,10 +21,10 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/mint"
+	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/mint"
-	"github.com/queenmq/queen/services/broker/internal/quota"
-	"github.com/queenmq/queen/services/broker/internal/timers"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
 // timersFake notes the calls and answers with them.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/lanes"
+	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 )
 
 // Traces is the part of the store behind the routes of traces.
@@ -46,7 +46,7 @@ func (a *API) recordTrace(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		if _, err := lanes.ParseID(t.PartitionID); err != nil {
+		if _, err := partitions.ParseID(t.PartitionID); err != nil {
 			return badRequest("bad body: partitionId: the UUID that a popped message carries is needed")
 		}
 		a.warn(c, w)

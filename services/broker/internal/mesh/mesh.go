@@ -12,8 +12,8 @@ import (
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/announce"
-	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 )
 
 // transport is the name that readers of the statistics know.

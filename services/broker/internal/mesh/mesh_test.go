@@ -19,9 +19,9 @@ import (
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/announce"
-	"github.com/queenmq/queen/services/broker/internal/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/mesh"
+	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }

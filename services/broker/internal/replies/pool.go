@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sync"
 
-	"github.com/queenmq/queen/services/broker/internal/budget"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
 // Buffers are pooled by size, in powers of two, so that a small body never pins a

@@ -1,0 +1,60 @@
+package partitions_test
+
+import (
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+)
+
+func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
+	t.Parallel()
+	m, err := partitions.NewMemo(2)
+	require.NoError(t, err)
+	a, b, c := uuid.New(), uuid.New(), uuid.New()
+	m.Put(a, partitions.Lane{Queue: "q", Partition: "a"})
+	m.Put(b, partitions.Lane{Queue: "q", Partition: "b"})
+	_, ok := m.Get(a)
+	require.True(t, ok)
+	m.Put(c, partitions.Lane{Queue: "q", Partition: "c"})
+	_, ok = m.Get(b)
+	require.False(t, ok)
+	lane, ok := m.Get(a)
+	require.True(t, ok)
+	require.Equal(t, "a", lane.Partition)
+}
+
+func TestMemoKeepsAKnownQueueAgainstADiscoveredLane(t *testing.T) {
+	t.Parallel()
+	m, err := partitions.NewMemo(2)
+	require.NoError(t, err)
+	id := uuid.New()
+	m.Put(id, partitions.Lane{Partition: "a"})
+	m.Put(id, partitions.Lane{Queue: "q", Partition: "a"})
+	m.Put(id, partitions.Lane{Partition: "a"})
+	lane, ok := m.Get(id)
+	require.True(t, ok)
+	require.Equal(t, "q", lane.Queue)
+}
+
+func TestMemoRefusesAnImpossibleSize(t *testing.T) {
+	t.Parallel()
+	_, err := partitions.NewMemo(0)
+	require.Error(t, err)
+}
+
+func TestParseID(t *testing.T) {
+	t.Parallel()
+	const canonical = "0199aa10-1111-7abc-8def-000000000001"
+	for _, text := range []string{canonical, "0199AA10-1111-7ABC-8DEF-000000000001", "{" + canonical + "}"} {
+		id, err := partitions.ParseID(text)
+		require.NoError(t, err)
+		require.Equal(t, canonical, id.String())
+	}
+	for _, text := range []string{"", "x", "urn:uuid:" + canonical, canonical + "0"} {
+		_, err := partitions.ParseID(text)
+		require.EqualError(t, err, `invalid input syntax for type uuid: "`+text+`"`)
+	}
+}

@@ -1,0 +1,193 @@
+package ack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
+	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/time/rate"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/leases"
+	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
+	"github.com/queenmq/queen/services/broker/internal/lateack"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/retry"
+)
+
+// ErrOverloaded refuses a request that changed nothing.
+var ErrOverloaded = admission.ErrOverloaded
+
+// ErrUnavailable comes with the results of a request that did not reach the database
+// and settled no item.
+var ErrUnavailable = errors.New("database unavailable")
+
+// DeadlineDefault is how long a request keeps trying.
+const DeadlineDefault = 10 * time.Second
+
+// piecemealLeases bounds the leases that are known to be acknowledged in parts.
+const piecemealLeases = 1024
+
+// Store is the part of the store that acknowledging needs.
+type Store interface {
+	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
+	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
+	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
+	RenewLanes(ctx context.Context, worker string, seconds int, at []store.CursorKey) (renewed int, expiresAt string, err error)
+}
+
+// Batches commits whole batches: an ackfusion.Fuser, or a Direct.
+type Batches interface {
+	Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Verdict, error)
+}
+
+// Announcer hears of leases that have ended.
+type Announcer interface {
+	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
+}
+
+// Config holds the settings of a Service. Zero values take the defaults.
+type Config struct {
+	// Deadline is how long a request may start another attempt (default 10 s).
+	Deadline time.Duration
+}
+
+// Deps are what a Service works with.
+type Deps struct {
+	Store     Store
+	Batches   Batches
+	Registry  *leases.Registry  // nil remembers nothing
+	Late      *lateack.Resolver // nil leaves batches beyond the ack window to the registry
+	Letters   *deadletter.Filer
+	Admission *admission.Gate
+	Announcer Announcer
+	Counters  *collector.Counters // nil counts nothing
+	Lanes     *partitions.Memo    // names the queues for them
+	Meter     metric.Meter
+	Logger    *slog.Logger
+}
+
+// Service carries out acknowledgements. It is safe for concurrent use.
+type Service struct {
+	Deps
+	deadline time.Duration
+	metrics  *metrics
+	finder   finder
+	// piecemeal are leases under which an ack was no whole batch: nor will the next one be.
+	piecemeal *lru.Cache[string, struct{}]
+	// failures keeps an outage from filling the log; the metrics count them all.
+	failures rate.Sometimes
+}
+
+// New builds a Service. It fails only when an instrument cannot be created.
+func New(cfg Config, deps Deps) (*Service, error) {
+	m, err := newMetrics(deps.Meter)
+	if err != nil {
+		return nil, fmt.Errorf("create ack metrics: %w", err)
+	}
+	piecemeal, err := lru.New[string, struct{}](piecemealLeases)
+	if err != nil {
+		return nil, fmt.Errorf("create the memory of leases: %w", err)
+	}
+	return &Service{
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, piecemeal: piecemeal,
+		finder:   finder{store: deps.Store, admission: deps.Admission},
+		failures: rate.Sometimes{Interval: time.Second},
+	}, nil
+}
+
+// Ack carries out the acknowledgements of one request and returns one result for
+// each, in request order. Groups of one partition, lease and consumer group are
+// independent: a failing one does not affect the others. A client that leaves
+// after admission does not stop its acknowledgements half way. An error without
+// results (ErrOverloaded, or the context's) means that nothing was changed. ErrUnavailable
+// comes with the results.
+func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
+	results := make([]wire.AckResult, len(req.Items))
+	for i := range req.Items {
+		results[i].Index, results[i].TransactionID = i, req.Items[i].TransactionID
+	}
+	groups := join(split(req.Items, results), req.Items)
+	if len(groups) > 0 {
+		if err := s.run(ctx, tenant, req.Items, results, groups); err != nil {
+			return nil, err
+		}
+	}
+	s.metrics.acknowledged(req.Items, results)
+	s.count(results, groups)
+	return results, unavailable(results, groups)
+}
+
+// unavailable returns ErrUnavailable if the database failed a group and no item succeeded.
+func unavailable(results []wire.AckResult, groups []*group) error {
+	i := slices.IndexFunc(groups, func(g *group) bool { return g.err != nil && errtext.Unavailable(g.err) })
+	if i < 0 || slices.ContainsFunc(results, func(r wire.AckResult) bool { return r.Success }) {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, groups[i].err)
+}
+
+// run carries out the groups: first those that go by their hashes, then the whole
+// batches, and those of them that were refused by their hashes, too. Groups on one
+// cursor keep their order, since a whole batch is alone on its cursor. The steps by hash
+// share a deadline, and an outage that the first has waited out ends the request.
+func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
+	whole, rest := s.sort(groups)
+	deadline := time.Now().Add(s.deadline)
+	var calls retry.Series
+	if err := s.byHash(ctx, &calls, deadline, tenant, items, results, rest); err != nil {
+		s.putBack(whole...)
+		return err
+	}
+	if outage := calls.Outage(); outage != nil {
+		for _, g := range whole {
+			s.fail(ctx, results, g, outage)
+		}
+		return nil
+	}
+	undone := whole
+	again, err := s.commit(ctx, tenant, results, whole)
+	if err == nil {
+		undone = again
+		err = s.byHash(context.WithoutCancel(ctx), &calls, deadline, tenant, items, results, again)
+	}
+	if err == nil || len(undone) == len(groups) && !slices.ContainsFunc(undone, func(g *group) bool { return g.unsure }) {
+		return err
+	}
+	for _, g := range undone {
+		g.abort(results, err)
+	}
+	return nil
+}
+
+// byHash works through groups one after another under one slot.
+func (s *Service) byHash(
+	ctx context.Context, calls *retry.Series, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
+) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	if err != nil {
+		return err
+	}
+	defer release()
+	// A group must not be left half done because its client did not wait.
+	work := context.WithoutCancel(ctx)
+	for _, g := range groups {
+		s.runGroup(work, calls, deadline, tenant, items, results, g)
+	}
+	return nil
+}

@@ -1,0 +1,90 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+)
+
+// Below txns_start the registry knows more than the sidecar does. No answer may show
+// whether an ack has met it.
+func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
+	t.Parallel()
+	const (
+		purgeAll   = `DELETE FROM queen.log_txns; UPDATE queen.log_partitions SET txns_start = 5`
+		purgeFirst = `DELETE FROM queen.log_txns WHERE base_offset = 0; UPDATE queen.log_partitions SET txns_start = 3`
+		evictFirst = `DELETE FROM queen.log_segments WHERE base_offset = 0`
+		evictAll   = `DELETE FROM queen.log_segments WHERE base_offset < 5`
+	)
+	for name, c := range map[string]struct {
+		purge   string
+		acked   []string // of the batch a1, a2, b0
+		settled bool
+	}{
+		"the batch":                     {purgeAll, []string{"a1", "a2", "b0"}, true},
+		"in another order":              {purgeAll, []string{"b0", "a1", "a2"}, true},
+		"across the edge of the window": {purgeFirst, []string{"a1", "a2", "b0"}, true},
+		"partly evicted":                {purgeAll + ";" + evictFirst, []string{"a1", "a2", "b0"}, true},
+		"wholly evicted":                {purgeAll + ";" + evictAll, []string{"a1", "a2", "b0"}, true},
+		"more than were evicted":        {purgeAll + ";" + evictFirst, []string{"a1", "a2", "x", "b0"}, false},
+		"its end":                       {purgeAll, []string{"a2", "b0"}, true},
+		"a neighbour of the batch":      {purgeAll, []string{"a1", "a2", "b1"}, false},
+		"a stranger at the edge":        {purgeFirst, []string{"x", "a2", "b0"}, false},
+		"a stranger within the window":  {evictFirst, []string{"x", "a2", "b0"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e := setup(t)
+			for who, acker := range map[string]*engine{"same": e, "other": broker(t, e.db, false), "plain": broker(t, e.db, true)} {
+				for route, complete := range map[string]func([]message) bool{"ack": acker.completes, "transaction": acker.commits} {
+					queue := who + "-" + route
+					ms := e.leaseAcrossSegments(queue, c.acked)
+					e.exec(c.purge)
+					require.Equal(t, c.settled, complete(ms), queue)
+					if c.settled {
+						e.queued(item(queue, "p", "c0"))
+						require.Contains(t, ids(e.popped(queue, of("p"), batch(2))), "c0", queue)
+					}
+				}
+			}
+		})
+	}
+}
+
+// leaseAcrossSegments leases a1, a2 and b0 of two segments, and answers messages of that
+// lease with the ids that are asked for.
+func (e *engine) leaseAcrossSegments(queue string, named []string) (ms []message) {
+	e.queued(item(queue, "p", "a0"), item(queue, "p", "a1"), item(queue, "p", "a2"))
+	e.queued(item(queue, "p", "b0"), item(queue, "p", "b1"))
+	e.popped(queue, of("p"), batch(1), autoAck)
+	m := e.popped(queue, of("p"), batch(3))[0]
+	for _, m.TransactionID = range named {
+		ms = append(ms, m)
+	}
+	return ms
+}
+
+// completes says whether an ack of messages succeeds for each, and ends their lease.
+func (e *engine) completes(ms []message) bool {
+	var acks []wire.AckItem
+	for _, m := range ms {
+		acks = append(acks, ackOf(m, store.QueueModeGroup, "completed"))
+	}
+	all := true
+	for _, r := range e.acked(acks...) {
+		all = all && r.Success && r.LeaseReleased
+	}
+	return all
+}
+
+// commits says whether a transaction that completes messages succeeds.
+func (e *engine) commits(ms []message) bool {
+	var ops []wire.TxOp
+	for _, m := range ms {
+		ops = append(ops, ackOp(m, "completed", m.LeaseID))
+	}
+	return e.run(nil, ops...).Success
+}

@@ -1,0 +1,244 @@
+package pop
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+)
+
+// A pop takes memory from two budgets, in this order:
+//
+//	responses  from before its claim until the client has read the response
+//	segments   for large stored segments, while they are fetched and decoded
+//
+// Before it claims, it waits for the room of one message and of the segments that its queue
+// had last time. Its byte bound is then what it can get of the first budget without waiting,
+// so under pressure responses get shorter. The database rolls back a claim whose blobs exceed
+// what was set aside, and the pop repeats it with more. Once messages are leased a pop may
+// still wait, for segments that decode to more than expected, but it does not fail.
+const (
+	// leastResponse is the least that a pop waits for.
+	leastResponse = 4 << 10
+	// usualResponse is what a pop of small messages asks for at least.
+	usualResponse = 256 << 10
+	// smallSegment is up to where a segment needs no memory set aside.
+	smallSegment = 256 << 10
+	// ampleFree is from how many free bytes on, or from half the budget if that is less,
+	// every pop asks for the full byte bound, whatever its queue had last time.
+	ampleFree = 4 * maxReply
+	// memoryTimeout is how long a pop without a deadline waits for memory before it claims.
+	memoryTimeout = 20 * time.Second
+	// sizedSources bounds the queues whose sizes are remembered.
+	sizedSources = 16384
+)
+
+// source is a queue, or the labels of a discovery pop.
+type source struct {
+	tenant                 uuid.UUID
+	queue, namespace, task string
+}
+
+// sizes is what pops of a source have needed lately, in bytes. It is zero for small ones.
+type sizes struct {
+	message  int64 // in a response
+	segments int64 // of the budget for segments
+}
+
+func newSizes() (*lru.Cache[source, sizes], error) {
+	cache, err := lru.New[source, sizes](sizedSources)
+	if err != nil {
+		return nil, fmt.Errorf("create the cache of message sizes: %w", err)
+	}
+	return cache, nil
+}
+
+// memory is what one pop holds of the budgets.
+type memory struct {
+	response, segments budget.Hold
+	expected           sizes
+	stored             int64  // bound on the blobs of its claim in a shared transaction
+	rejected           int64  // size of the blobs of a claim that was rolled back
+	slot               func() // releases the admission slot; nil without one
+}
+
+func (p *poll) source() source {
+	if p.req.Route == Discover {
+		return source{tenant: p.req.Tenant, namespace: p.req.Query.Namespace, task: p.req.Query.Task}
+	}
+	return source{tenant: p.req.Tenant, queue: p.req.Queue}
+}
+
+// expect looks up what the next claim is likely to need.
+func (p *poll) expect() (response, segments int64) {
+	m := &p.memory
+	m.expected, _ = p.sizes.Peek(p.source())
+	// More than the budget would overdraw it, and the pop would wait for itself.
+	return max(min(m.expected.message, p.Replies.Budget().Size()), leastResponse), max(m.expected.segments, m.rejected)
+}
+
+// admitClaim waits for memory and then for a slot, which the caller releases by leaveSlot.
+func (p *poll) admitClaim(ctx context.Context) (err error) {
+	response, segments := p.expect()
+	if err := p.reserve(ctx, response, segments); err != nil {
+		return err
+	}
+	p.memory.slot, err = p.admit(ctx)
+	return err
+}
+
+func (p *poll) leaveSlot() {
+	if p.memory.slot != nil {
+		p.memory.slot()
+		p.memory.slot = nil
+	}
+}
+
+// reserve waits for memory before a claim. The error is ErrOverloaded or that of ctx.
+func (p *poll) reserve(ctx context.Context, response, segments int64) error {
+	m := &p.memory
+	if m.response.TryGrow(response) && m.segments.TryGrow(segments) {
+		return nil
+	}
+	p.releaseMemory() // a pop that waits holds only what comes before it in the order
+	limit := memoryTimeout
+	if !p.deadline.IsZero() {
+		limit = max(time.Until(p.deadline), time.Second)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, ErrOverloaded)
+	defer cancel()
+	if err := m.response.Grow(ctx, response); err != nil {
+		return err
+	}
+	return m.segments.Grow(ctx, segments)
+}
+
+// tryReserve is reserve for a claim in a shared transaction, which cannot wait. One whose
+// segment is cached goes ahead without memory for another.
+func (p *poll) tryReserve(cached bool) bool {
+	response, segments := p.expect()
+	return p.memory.response.TryGrow(response) && (p.memory.segments.TryGrow(segments) || cached)
+}
+
+func (p *poll) releaseMemory() {
+	p.memory.segments.Release()
+	p.memory.response.Release()
+}
+
+// bounds takes what it can of the memory for the response. It returns how large that may
+// get, and how many bytes of blobs the claim may bring (0: any number).
+func (p *poll) bounds() (response, stored int64) {
+	m, responses := &p.memory, p.Replies.Budget()
+	if responses == nil {
+		return maxReply, 0
+	}
+	if m.expected.message <= leastResponse {
+		m.response.Extend(usualResponse)
+	}
+	want := int64(maxReply)
+	// A single message comes whatever the bound. After a claim that was rolled back, what the
+	// queue had last time is known to be wrong.
+	ample := responses.Size()-responses.Used() >= min(ampleFree, responses.Size()/2)
+	if m.rejected == 0 && (p.budget() == 1 || !ample) {
+		want = min(want, 2*int64(p.budget())*max(m.expected.message, int64(p.overhead())))
+	}
+	response = min(m.response.Extend(want), maxReply)
+	return response, max(2*response, smallSegment) + m.segments.Bytes()
+}
+
+// oversize notes the size of a claim that the database has rolled back, if err says so.
+func (p *poll) oversize(err error) bool {
+	stored, ok := store.OversizeClaim(err)
+	if ok {
+		p.memory.rejected = stored
+		p.noteSizes(sizes{message: p.memory.expected.message, segments: stored})
+	}
+	return ok
+}
+
+// renderWithinBudget renders what was claimed, and leaves the response charged to the
+// budget until replies.Pool.Sent.
+func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) error {
+	if len(claimed) == 0 {
+		return nil
+	}
+	m := &p.memory
+	seen := sizes{message: m.expected.message, segments: m.expected.segments}
+	if need, sent := segmentMemory(claimed); sent {
+		// Large segments are forgotten slowly: a queue may have small ones in between.
+		seen.segments = max(need, seen.segments-seen.segments/8)
+		if err := p.awaitDecoding(ctx, need); err != nil {
+			return err
+		}
+	}
+	if err := p.render(ctx, claimed); err != nil || p.body == nil {
+		return err
+	}
+	m.response.Detach(int64(cap(p.body)))
+	seen.message = int64(len(p.body) / p.count)
+	p.noteSizes(seen)
+	return nil
+}
+
+// awaitDecoding waits for the memory to decode a large segment. Such a segment may hold a
+// message beyond the byte bound, so it also waits while those overdraw the budget.
+func (p *poll) awaitDecoding(ctx context.Context, need int64) error {
+	m, responses := &p.memory, p.Replies.Budget()
+	if need <= smallSegment {
+		return nil
+	}
+	small := p.Decoding.Small(need)
+	if m.segments.TryGrow(need) && (small || !responses.Overdrawn()) {
+		return nil
+	}
+	p.leaveSlot()
+	p.noteSizes(sizes{message: m.expected.message, segments: need}) // later pops wait before they claim
+	if err := m.segments.Grow(ctx, need); err != nil || small {
+		return err
+	}
+	return responses.AwaitRepayment(ctx)
+}
+
+// segmentMemory is what the largest segment of a claim takes: its blob in the driver and
+// here, and its frames. sent is false when all were cached.
+func segmentMemory(claimed []store.Popped) (need int64, sent bool) {
+	for i := range claimed {
+		for j := range claimed[i].Segments {
+			blob := claimed[i].Segments[j].Blob
+			if len(blob) == 0 {
+				continue
+			}
+			decoded, _, _ := segment.DecodedSize(blob) // 0 for a damaged one, which rendering reports
+			need = max(need, 2*int64(len(blob))+int64(min(cmp.Or(decoded, uint64(len(blob))), segment.MaxDecodedBytes)))
+			sent = true
+		}
+	}
+	return need, sent
+}
+
+// noteSizes remembers sizes for the next pops of the source, unless they are small.
+func (p *poll) noteSizes(s sizes) {
+	// Rounded up, it rarely changes from one pop to the next.
+	if s.message = (s.message + messageOverhead - 1) / messageOverhead * messageOverhead; s.message <= messageOverhead {
+		s.message = 0
+	}
+	if s.segments <= smallSegment {
+		s.segments = 0
+	}
+	k := p.source()
+	switch s {
+	case p.memory.expected:
+	case sizes{}:
+		p.sizes.Remove(k)
+	default:
+		p.sizes.Add(source{k.tenant, strings.Clone(k.queue), strings.Clone(k.namespace), strings.Clone(k.task)}, s)
+	}
+}

@@ -1,0 +1,82 @@
+package push
+
+import (
+	"errors"
+	"time"
+
+	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+)
+
+// parts turns the groups of a request into what fusion stores.
+func (r *request) parts(deadline time.Time) []pushfusion.Part {
+	parts := make([]pushfusion.Part, len(r.groups))
+	messages := make([]pushfusion.Message, 0, len(r.items))
+	for i := range r.groups {
+		g := &r.groups[i]
+		from := len(messages)
+		for _, n := range g.items {
+			messages = append(messages, pushfusion.Message{Frame: segment.Frame{
+				MessageID: r.results[n].MessageID, TransactionID: r.results[n].TransactionID,
+				ProducerSub: r.sub, Payload: r.items[n].Payload,
+			}})
+		}
+		parts[i] = pushfusion.Part{
+			Lane:     pushfusion.Lane{Tenant: r.tenant, Queue: g.queue, Partition: g.partition},
+			Messages: messages[from:len(messages):len(messages)], Minted: g.minted, Deadline: deadline,
+		}
+	}
+	return parts
+}
+
+// refused tells that no part was begun.
+func refused(parts []pushfusion.Part) bool {
+	for i := range parts {
+		for m := range parts[i].Messages {
+			if !errors.Is(parts[i].Messages[m].Err, pushfusion.ErrOverloaded) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// collect puts the outcomes where the items were.
+func (r *request) collect(parts []pushfusion.Part) {
+	for i := range r.groups {
+		for m, n := range r.groups[i].items {
+			out, res := &parts[i].Messages[m], &r.results[n]
+			switch out.Outcome {
+			case pushfusion.Queued:
+				res.Status, r.stored = wire.StatusQueued, true
+			case pushfusion.Duplicate:
+				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
+			default:
+				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.Detail(out.Err)
+				r.outage = r.outage || errtext.Unavailable(out.Err)
+				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded)
+			}
+		}
+	}
+}
+
+// count has the queues count what was stored.
+func (r *request) count() {
+	var t collector.Tally
+	for i := range r.groups {
+		var n collector.Counts
+		for _, item := range r.groups[i].items {
+			if r.results[item].Status == wire.StatusQueued {
+				n.PushMessages++
+			}
+		}
+		t.Add(collector.Queue(r.tenant, r.groups[i].queue), &n)
+	}
+	r.Counters.AddTally(&t, &collector.Counts{PushRequests: 1})
+	if r.broken {
+		r.Counters.DatabaseFailed()
+	}
+}

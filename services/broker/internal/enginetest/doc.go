@@ -1,3 +1,0 @@
-// Package enginetest holds the tests of push, pop, ack and transactions together
-// on a real database.
-package enginetest

@@ -1,0 +1,213 @@
+package popfusion
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/spans"
+)
+
+// Key says which pops may share a transaction.
+type Key struct {
+	Tenant       uuid.UUID
+	Queue, Group string
+	AutoAck      bool
+}
+
+// Claim is one pop of one lane.
+type Claim struct {
+	// Want is how many messages it asks for.
+	Want int
+	// Age is how long the oldest lane of the group has been ready.
+	Age time.Duration
+	// Shared says that other brokers claim for the group, too.
+	Shared bool
+	// Waited is how long the request has been at this broker.
+	Waited time.Duration
+	// Board names the lane, or reports false when there is none left. It is called
+	// at most once, before Do returns, from another goroutine.
+	Board func() (store.PopClaim, bool)
+	// MaxStoredBytes is read after Board. The claims of one call add theirs up to its
+	// store.MultiPop.MaxStoredBytes. It may be nil.
+	MaxStoredBytes *int64
+}
+
+// State is what became of a claim.
+type State int
+
+// The states.
+const (
+	NoLane State = iota // Board knew none
+	Missed              // the shared claim had nothing to say about the lane
+	Served
+)
+
+// Outcome is a State, with what was claimed when it is Served.
+type Outcome struct {
+	State  State
+	Served store.PopServed
+}
+
+// ErrOverloaded refuses what claimed nothing.
+var ErrOverloaded = admission.ErrOverloaded
+
+// Store is the part of the store that fusion needs.
+type Store interface {
+	PopMulti(ctx context.Context, m store.MultiPop) ([]store.PopServed, error)
+}
+
+// Config holds the settings of a Fuser. Zero values take the defaults.
+type Config struct {
+	// MaxClaims is the most pops of one flight (default 64).
+	MaxClaims int
+	// MaxPace bounds the interval between departures (default 20 ms). Negative:
+	// every departure is immediate.
+	MaxPace time.Duration
+}
+
+// Defaults of Config.
+const (
+	MaxClaimsDefault = 64
+	MaxPaceDefault   = 20 * time.Millisecond
+
+	// paceFactor is the interval between departures in durations of a call: a group
+	// that reads crumbs has a call under way for a tenth of the time at most. Measured
+	// at 8,000 single messages a second over 8 lanes, 4 cost 9 us more of processor
+	// time for each message, for a median latency of 14 in place of 16 ms.
+	paceFactor = 10
+	// settled is after how many calls without a full batch a single one does not end the
+	// pace: it has mostly left a crumb.
+	settled = 2
+	// behindPaces is how many of the longest intervals a lane has to have been ready for its
+	// group to be behind: what it reads are crumbs, but there are many.
+	behindPaces = 4
+	// stuckAfter is several times the slowest ordinary commit.
+	stuckAfter = 100 * time.Millisecond
+	// patience bounds the repeats of an aborted claim.
+	patience = 2 * time.Second
+	// maxBytes bounds the decoded bytes of one flight, which are in memory at once
+	// (design rule 15).
+	maxBytes = 32 << 20
+	// A group of which shunAfter flights in a row have missed goes alone, for leastShun to
+	// maxShun.
+	leastShun = 10 * time.Millisecond
+	maxShun   = time.Second
+	shunAfter = 4
+	// groups bounds the groups of which the pace is remembered.
+	groups = 16384
+)
+
+// Deps are what a Fuser works with.
+type Deps struct {
+	Store     Store
+	Admission *admission.Gate
+	Batches   *batches.Recorder
+	Meter     metric.Meter
+}
+
+// Fuser lets pops share transactions. It is safe for concurrent use.
+type Fuser struct {
+	Deps
+	cfg     Config
+	metrics *metrics
+	shards  *lru.Cache[Key, *shard]
+}
+
+// New builds a Fuser. It fails only when an instrument cannot be created.
+func New(cfg Config, deps Deps) (*Fuser, error) {
+	f := &Fuser{Deps: deps, cfg: Config{
+		MaxClaims: cmp.Or(cfg.MaxClaims, MaxClaimsDefault), MaxPace: max(cmp.Or(cfg.MaxPace, MaxPaceDefault), 0),
+	}}
+	var err error
+	if f.metrics, err = newMetrics(deps.Meter); err != nil {
+		return nil, fmt.Errorf("create pop fusion metrics: %w", err)
+	}
+	if f.shards, err = lru.New[Key, *shard](groups); err != nil {
+		return nil, fmt.Errorf("create the groups of pop fusion: %w", err)
+	}
+	return f, nil
+}
+
+// shard finds the group. One that is forgotten while it is in use merely shares
+// less.
+func (f *Fuser) shard(k Key) *shard {
+	if s, ok := f.shards.Get(k); ok {
+		return s
+	}
+	k.Queue, k.Group = strings.Clone(k.Queue), strings.Clone(k.Group)
+	s := &shard{Fuser: f, key: k}
+	if other, existed, _ := f.shards.PeekOrAdd(k, s); existed {
+		return other
+	}
+	return s
+}
+
+// Fuses says whether claims of the group are worth sharing at the moment.
+func (f *Fuser) Fuses(k Key) bool {
+	if f == nil {
+		return false
+	}
+	s := f.shard(k)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !time.Now().Before(s.shunned)
+}
+
+// Do claims one lane together with others. An error means that nothing was claimed,
+// unless it is ambiguous.
+func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
+	leave, err := f.Admission.Enter(ctx, admission.Pop)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer leave()
+	t := &ticket{claim: c, span: spans.Of(ctx), ready: make(chan struct{})}
+	s := f.shard(k)
+	s.add(t)
+	select {
+	case <-t.ready:
+	case <-ctx.Done():
+		s.withdraw(t, ctx.Err())
+		<-t.ready
+	case <-f.Admission.Patience():
+		s.withdraw(t, ErrOverloaded)
+		<-t.ready
+	}
+	return t.outcome, t.err
+}
+
+// Pace waits for the departure of a pop that goes alone. Call landed, exactly once,
+// with what it delivered and what it had asked for; 0 of 0 says nothing.
+func (f *Fuser) Pace(ctx context.Context, k Key) (landed func(took, want int), err error) {
+	if f == nil {
+		return func(int, int) {}, nil
+	}
+	t := &ticket{alone: true, ready: make(chan struct{})}
+	s := f.shard(k)
+	s.add(t)
+	select {
+	case <-t.ready:
+	case <-ctx.Done():
+		s.withdraw(t, ctx.Err())
+		<-t.ready
+	}
+	if t.err != nil {
+		return nil, t.err
+	}
+	started := time.Now()
+	return func(took, want int) {
+		if want > 0 {
+			s.keepPace(time.Since(started), took >= want)
+		}
+	}, nil
+}

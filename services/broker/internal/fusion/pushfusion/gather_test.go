@@ -1,0 +1,193 @@
+package pushfusion_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+)
+
+const (
+	commit    = time.Millisecond
+	maxGather = 10 * time.Millisecond
+)
+
+// gathering runs a test on a clock of its own, with a database that takes its time.
+func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := setup(t, false, pushfusion.Config{MaxGather: most}, admission.Config{})
+		r.db.takes = commit
+		test(t, r)
+		r.pending.Wait()
+		require.Zero(t, pushfusion.Lanes(r.fuser))
+	})
+}
+
+// produce has producers push to lane "a" for some rounds, each thinking a little longer
+// than the one before. It returns the sizes of the bundles.
+func (r *rig) produce(producers, rounds int) (sizes []int) {
+	for p := range producers {
+		r.pending.Go(func() {
+			for n := range rounds {
+				time.Sleep(time.Duration(p+1) * 37 * time.Microsecond)
+				r.fuser.Push(context.Background(), []pushfusion.Part{part("a", fmt.Sprint(p, "/", n))})
+			}
+		})
+	}
+	r.pending.Wait()
+	for _, c := range r.db.seen {
+		sizes = append(sizes, c.segments[0].Count)
+	}
+	return sizes
+}
+
+// crowded has a bundle answer so many requests for lane "a".
+func (r *rig) crowded(requests int) {
+	for range 1 + requests {
+		r.push(part("a", uuid.NewString()))
+		synctest.Wait()
+	}
+	r.pending.Wait()
+	synctest.Wait()
+}
+
+// lingers is how long requests that come at once wait for their bundle.
+func (r *rig) lingers(requests ...pushfusion.Part) time.Duration {
+	began := time.Now()
+	for _, p := range requests {
+		r.push(p)
+	}
+	r.pending.Wait()
+	synctest.Wait()
+	return time.Since(began) - commit
+}
+
+func several(requests int) (parts []pushfusion.Part) {
+	for i := range requests {
+		parts = append(parts, part("a", strconv.Itoa(i)))
+	}
+	return parts
+}
+
+func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for range 20 {
+			require.Zero(t, r.lingers(part("a", "1")))
+		}
+	})
+}
+
+func TestProducersThatWereAnsweredTogetherAreWrittenTogether(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for _, size := range r.produce(30, 20)[5:15] {
+			require.Equal(t, 30, size)
+		}
+	})
+}
+
+func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		r.lingers(part("a", "ours"))
+		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs")
+		r.crowded(30)
+		time.Sleep(2 * maxGather) // after which a broker that is alone waits for nobody
+		r.push(part("a", "ahead"))
+		time.Sleep(2*maxGather - 1)
+		r.lingers(several(30)...)
+		require.Equal(t, 31, r.db.seen[len(r.db.seen)-1].segments[0].Count)
+		time.Sleep(2 * commit) // all of them have gone on
+		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs again")
+		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
+		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain again")))
+		require.Zero(t, r.lingers(part("a", "alone")))
+	})
+}
+
+// So it is behind a balancer of single requests, where all brokers would wait for each other.
+func TestACrowdOfWhichSomeAreBackAtOnceIsWaitedForOnce(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		r.lingers(part("a", "ours"))
+		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs")
+		r.crowded(30)
+		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
+		require.Zero(t, r.lingers(part("a", "alone")))
+	})
+}
+
+func TestWhatEndsAGathering(t *testing.T) {
+	t.Parallel()
+	much := part("a", "1")
+	much.Messages[0].Frame.Payload = make([]byte, 96<<10)
+	for name, c := range map[string]struct {
+		most, rest time.Duration
+		crowd      int
+		come       []pushfusion.Part
+		want       time.Duration
+	}{
+		"all have come":              {maxGather, 0, 30, several(30), 0},
+		"a lull behind the majority": {maxGather, 0, 30, several(16), commit},
+		"the limit":                  {maxGather, 0, 30, several(15), maxGather},
+		"that of a small crowd":      {maxGather, 0, 3, several(1), 3 * commit},
+		"what a rest has left of it": {maxGather, maxGather - 1, 30, several(1), 1},
+		"an idle lane":               {maxGather, 0, 30, []pushfusion.Part{part("b", "1")}, 0},
+		"enough bytes":               {maxGather, 0, 30, []pushfusion.Part{much}, 0},
+		"switched off":               {0, 0, 30, several(1), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			gathering(t, c.most, func(t *testing.T, r *rig) {
+				r.crowded(c.crowd)
+				time.Sleep(c.rest)
+				require.Equal(t, c.want, r.lingers(c.come...))
+			})
+		})
+	}
+}
+
+func TestEnoughBytesThatComeSlowlyAreGatheredAllTheSame(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for n := range 200 {
+			quarter := part("a", strconv.Itoa(n))
+			quarter.Messages[0].Frame.Payload = make([]byte, 24<<10)
+			r.push(quarter)
+			time.Sleep(commit*3/4 + 1)
+		}
+		r.pending.Wait()
+		require.Less(t, len(r.db.seen), 200/4, "four of them are enough for a bundle")
+	})
+}
+
+func TestALaneIsIdleAfterASecond(t *testing.T) {
+	gathering(t, maxGather, func(t *testing.T, r *rig) {
+		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {
+			r.lingers(part("b", "1"))
+			time.Sleep(rest - 3*commit) // two bundles, and a lull between them
+			r.crowded(30)
+			require.Equal(t, want, r.lingers(part("b", "2")))
+		}
+	})
+}
+
+func TestWhatFollowsAnOffsetIsKnownWhileItIsWritten(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		lane := part("a").Lane
+		r.lingers(part("a", "0", "1"))
+		require.Nil(t, r.fuser.Following(lane, 1), "nothing is under way")
+		r.push(part("a", "2"))
+		synctest.Wait()
+		require.Nil(t, r.fuser.Following(lane, 0), "what follows is there already")
+		written := r.fuser.Following(lane, 1)
+		require.NotNil(t, written)
+		<-written
+		require.Len(t, r.db.lanes["a"], 3)
+	})
+}

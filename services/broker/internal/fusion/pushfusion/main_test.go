@@ -1,0 +1,247 @@
+package pushfusion_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/metric/noop"
+	"go.uber.org/goleak"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/segment"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// patience is how long a test waits for what must come, looking each tick.
+const (
+	patience = 10 * time.Second
+	tick     = time.Millisecond
+)
+
+var (
+	tenant           = store.DefaultTenant()
+	errRefused error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "refused"}
+	errLocked  error = &pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "canceling statement due to lock timeout"}
+)
+
+// call is one bundle that reached the database, and waits there for its answer.
+type call struct {
+	segments []store.PushSegment
+	wait     store.LockWait
+	answer   chan error // nil: commit
+}
+
+// database holds every call until the test answers it, when gated; it keeps what
+// was committed.
+type database struct {
+	t      testing.TB
+	calls  chan *call    // nil: answer at once
+	takes  time.Duration // of each call
+	unread error         // of reading a segment; nil: it is gone
+	silent time.Duration // until a read of settings has found no connection; 0: it has one
+
+	mu      sync.Mutex
+	lanes   map[string][]string // committed transaction ids by partition
+	verdict func(store.PushSegment, store.LockWait) (store.PushVerdict, bool)
+	refuse  func([]store.PushSegment, store.LockWait) error
+	window  int
+	seen    []call
+	reader  *segment.Reader
+}
+
+func (d *database) PushBundle(_ context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
+	if d.calls != nil {
+		c := &call{segments: segments, wait: wait, answer: make(chan error)}
+		d.calls <- c
+		if err := <-c.answer; err != nil {
+			return nil, err
+		}
+	}
+	time.Sleep(d.takes)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.seen = append(d.seen, call{segments: segments, wait: wait})
+	if d.refuse != nil {
+		if err := d.refuse(segments, wait); err != nil {
+			return nil, err
+		}
+	}
+	verdicts := make([]store.PushVerdict, len(segments))
+	for i, s := range segments {
+		verdicts[i] = d.write(s, wait)
+	}
+	return verdicts, nil
+}
+
+func (d *database) write(s store.PushSegment, wait store.LockWait) store.PushVerdict {
+	if d.verdict != nil {
+		if v, ok := d.verdict(s, wait); ok {
+			return v
+		}
+	}
+	v := store.PushVerdict{Status: store.PushQueued, PartitionID: uuid.NewSHA1(uuid.Nil, []byte(s.Partition)), BaseOffset: int64(len(d.lanes[s.Partition]))}
+	d.lanes[s.Partition] = append(d.lanes[s.Partition], d.ids(s)...)
+	return v
+}
+
+// refusePoison refuses every bundle with a message of the transaction id "poison".
+func (d *database) refusePoison(segments []store.PushSegment, _ store.LockWait) error {
+	for _, s := range segments {
+		if slices.Contains(d.ids(s), "poison") {
+			return errRefused
+		}
+	}
+	return nil
+}
+
+// ids are the transaction ids of a segment.
+func (d *database) ids(s store.PushSegment) (ids []string) {
+	for i := range s.Count {
+		f, err := d.reader.Frame(s.Blob, i)
+		require.NoError(d.t, err)
+		ids = append(ids, f.TransactionID)
+	}
+	return ids
+}
+
+func (d *database) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
+	return store.Segment{}, false, d.unread
+}
+
+func (d *database) QueueSettings(context.Context, uuid.UUID, string) (store.QueueSettings, bool, error) {
+	if d.silent > 0 {
+		time.Sleep(d.silent)
+		return store.QueueSettings{}, false, pgdb.ErrPool
+	}
+	return store.QueueSettings{DedupWindow: d.window}, true, nil
+}
+
+type rig struct {
+	t       testing.TB
+	db      *database
+	fuser   *pushfusion.Fuser
+	gate    *admission.Gate
+	pending sync.WaitGroup
+}
+
+func (r *rig) Pushed(uuid.UUID, string, string, int) {}
+
+func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Config) *rig {
+	t.Helper()
+	r := &rig{t: t, db: &database{t: t, lanes: make(map[string][]string), window: 3600}}
+	if gated {
+		r.db.calls = make(chan *call)
+	}
+	packer, err := segment.NewPacker(3)
+	require.NoError(t, err)
+	r.db.reader, err = segment.NewReader(0)
+	require.NoError(t, err)
+	r.gate, err = admission.New(gate, noop.Meter{})
+	require.NoError(t, err)
+	r.fuser, err = pushfusion.New(cfg, pushfusion.Deps{
+		Store: r.db, Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
+		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	return r
+}
+
+// part is messages of one lane; their transaction ids are given by the client.
+func part(partition string, ids ...string) pushfusion.Part {
+	p := pushfusion.Part{
+		Lane: pushfusion.Lane{Tenant: tenant, Queue: "q", Partition: partition}, Deadline: time.Now().Add(10 * time.Second),
+	}
+	for _, id := range ids {
+		p.Messages = append(p.Messages, pushfusion.Message{Frame: segment.Frame{
+			MessageID: uuid.New(), TransactionID: id, Payload: []byte(`{}`),
+		}})
+	}
+	return p
+}
+
+// push starts a request and returns its parts, settled once wait returns.
+func (r *rig) push(parts ...pushfusion.Part) []pushfusion.Part {
+	r.pending.Go(func() { r.fuser.Push(context.Background(), parts) })
+	return parts
+}
+
+// next is the next bundle that reached the database.
+func (r *rig) next() *call {
+	r.t.Helper()
+	select {
+	case c := <-r.db.calls:
+		return c
+	case <-time.After(patience):
+		require.FailNow(r.t, "no bundle came")
+		return nil
+	}
+}
+
+// commit answers a bundle.
+func (c *call) commit() { c.answer <- nil }
+
+func (c *call) lanes() (names []string) {
+	for _, s := range c.segments {
+		names = append(names, fmt.Sprint(s.Partition, "*", s.Count))
+	}
+	return names
+}
+
+// accumulated waits until so many messages wait behind those in flight.
+func (r *rig) accumulated(n int) {
+	r.t.Helper()
+	require.Eventually(r.t, func() bool { return pushfusion.Waiting(r.fuser) == n }, patience, tick)
+}
+
+func outcomes(parts []pushfusion.Part) (all []pushfusion.Outcome) {
+	for i := range parts {
+		for m := range parts[i].Messages {
+			all = append(all, parts[i].Messages[m].Outcome)
+		}
+	}
+	return all
+}
+
+func TestABundleNoticesAnOutageOnceForAllItsLanes(t *testing.T) {
+	gathering(t, 0, func(t *testing.T, r *rig) {
+		r.db.silent = 10 * time.Second
+		r.db.refuse = func([]store.PushSegment, store.LockWait) error { return context.DeadlineExceeded }
+		began := time.Now()
+		parts := r.push(part("a", "1"), part("b", "1"), part("c", "1"))
+		r.pending.Wait()
+		require.Equal(t, []pushfusion.Outcome{pushfusion.Failed, pushfusion.Failed, pushfusion.Failed}, outcomes(parts))
+		require.Equal(t, commit+r.db.silent, time.Since(began))
+	})
+}
+
+func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const maxWait = 10 * time.Second
+		r := setup(t, false, pushfusion.Config{MaxInflight: 1, BundleMax: 1}, admission.Config{MaxWait: maxWait})
+		r.db.takes = 3 * time.Second
+		r.db.refuse = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
+		var parts []pushfusion.Part
+		for i := range 100 {
+			parts = append(parts, part(fmt.Sprint(i), "x"))
+			parts[i].Deadline = time.Now()
+		}
+		began := time.Now()
+		r.fuser.Push(t.Context(), parts)
+		require.Equal(t, slices.Repeat([]pushfusion.Outcome{pushfusion.Failed}, len(parts)), outcomes(parts))
+		require.LessOrEqual(t, time.Since(began), maxWait+r.db.takes)
+	})
+}

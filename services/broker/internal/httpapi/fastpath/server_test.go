@@ -1,0 +1,224 @@
+package fastpath_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
+)
+
+// taken runs a test, by a clock of its own, on a connection that the fast path has.
+func taken(t *testing.T, own http.HandlerFunc, test func(t *testing.T, g *rig, c *client)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := newRig(true, own)
+		c := g.dial(t, fastpath.Streak)
+		require.Equal(t, 1, g.holds())
+		test(t, g, c)
+	})
+}
+
+func (g *rig) holds() int {
+	synctest.Wait()
+	return g.Connections()
+}
+
+func TestAConnectionIsTakenByAStreakAndGivenBackForAnythingElse(t *testing.T) {
+	taken(t, nil, func(t *testing.T, g *rig, c *client) {
+		for _, request := range []string{
+			getOther,
+			"PUT /a HTTP/1.1\r\nHost: x\r\n\r\n",
+			"GET /a HTTP/1.0\r\nHost: x\r\nConnection: keep-alive\r\n\r\n",
+			"POST /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n",
+			post("/a", strings.Repeat("b", fastpath.MaxBody+1)),
+			withHeaders(fastpath.MaxHeaders + 1),
+		} {
+			for range 2 { // the second time it breaks a streak
+				res, _ := c.call(request)
+				require.Equal(t, http.StatusOK, res.StatusCode)
+				for range fastpath.Streak - 1 {
+					c.call(get)
+					require.Zero(t, g.holds(), "%.80q", request)
+				}
+			}
+			for range 2 {
+				largest := strings.Repeat("b", fastpath.MaxBody)
+				_, body := c.call(post("/a", largest))
+				require.True(t, strings.HasSuffix(body, "\n"+largest))
+				require.Equal(t, 1, g.holds())
+				c.call(withHeaders(fastpath.MaxHeaders))
+				require.Equal(t, 1, g.holds())
+			}
+		}
+	})
+}
+
+// withHeaders is a request with so many of them, beside its Host.
+func withHeaders(n int) string {
+	request := []byte("GET /a HTTP/1.1\r\nHost: x\r\n")
+	for i := range n {
+		request = fmt.Appendf(request, "H%d: v\r\n", i)
+	}
+	return string(request) + "\r\n"
+}
+
+// lingers answers after an hour, unless the client leaves.
+func lingers(w http.ResponseWriter, r *http.Request) {
+	select {
+	case <-time.After(time.Hour):
+		say(w, "late")
+	case <-r.Context().Done():
+	}
+}
+
+func TestOnlyAnIdleConnectionTimesOut(t *testing.T) {
+	taken(t, lingers, func(t *testing.T, g *rig, c *client) {
+		for _, request := range []string{getOwn, post("/own", "a")} {
+			time.Sleep(idleTimeout - 1)
+			res, body := c.call(request)
+			require.Equal(t, "late", body)
+			require.Equal(t, time.Now().UTC().Format(http.TimeFormat), res.Header.Get("Date"))
+			require.Equal(t, idleTimeout, c.closesAfter())
+			c = g.dial(t, fastpath.Streak)
+		}
+	})
+}
+
+func TestAClientThatLeavesEndsItsRequest(t *testing.T) {
+	taken(t, lingers, func(t *testing.T, g *rig, c *client) {
+		c.send(getOwn)
+		time.Sleep(2 * idleTimeout)
+		require.Equal(t, 1, g.holds())
+		require.NoError(t, c.Close())
+		require.Zero(t, g.holds())
+	})
+}
+
+func TestABodyThatNobodyReadsIsNotTakenForARequest(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, _ *http.Request) { say(w, "no") }, func(t *testing.T, _ *rig, c *client) {
+		c.call(post("/own", strings.Repeat(getOther, 1000)) + get)
+		_, body := c.answer()
+		require.Contains(t, body, "/a?b=c")
+
+		c.call(strings.TrimSuffix(post("/own", "never"), "ver"))
+		require.Equal(t, idleTimeout, c.closesAfter())
+	})
+}
+
+func TestABodyThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(time.Second))
+		mirror(w, r)
+	}, func(t *testing.T, _ *rig, c *client) {
+		res, body := c.call(strings.TrimSuffix(post("/own", "never"), "ver"))
+		require.Contains(t, body, "timeout")
+		require.True(t, res.Close)
+		require.Zero(t, c.closesAfter())
+	})
+}
+
+func TestOnlyABodyThatIsWholeHasArrived(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, r *http.Request) { say(w, fmt.Sprint(fastpath.Arrived(r))) }, func(t *testing.T, g *rig, c *client) {
+		_, whole := c.call(post("/own", "whole"))
+		_, ordinary := g.dial(t, 0).call(post("/own", "whole"))
+		_, cut := c.call(strings.TrimSuffix(post("/own", "never"), "r"))
+		require.Equal(t, []string{"true", "false", "false"}, []string{whole, ordinary, cut})
+	})
+}
+
+func TestAnAnswerThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, _ *http.Request) {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Second))
+		say(w, "unheard")
+	}, func(t *testing.T, g *rig, c *client) {
+		c.send(getOwn)
+		time.Sleep(time.Second)
+		require.Zero(t, g.holds())
+	})
+}
+
+func TestAnAnswerWhoseEndIsInDoubtIsTheLast(t *testing.T) {
+	t.Parallel()
+	threeBytes := func(header, value string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "3")
+			w.Header().Set(header, value)
+			_, _ = io.WriteString(w, "abc")
+		}
+	}
+	for name, own := range map[string]http.HandlerFunc{
+		"short":      threeBytes("Content-Length", "4"),
+		"long":       threeBytes("Content-Length", "2"),
+		"told so":    threeBytes("Connection", "close"),
+		"undeclared": func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "abc") },
+		"panic":      func(http.ResponseWriter, *http.Request) { panic("oops") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			taken(t, own, func(t *testing.T, g *rig, c *client) {
+				c.send(getOwn)
+				require.Zero(t, c.closesAfter())
+				require.Zero(t, g.holds())
+			})
+		})
+	}
+}
+
+func TestAHijackerGetsWhatWasSentAheadAndNoDeadline(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, _ *http.Request) {
+		conn, buffers, _ := http.NewResponseController(w).Hijack()
+		go func() { _, _ = io.Copy(conn, buffers) }()
+	}, func(t *testing.T, g *rig, c *client) {
+		for _, ahead := range []string{"", "ahead "} {
+			c.send(getOwn + ahead)
+			require.Zero(t, g.holds())
+			time.Sleep(time.Hour)
+			c.send("later\n")
+			echoed, err := c.in.ReadString('\n')
+			require.NoError(t, err)
+			require.Equal(t, ahead+"later\n", echoed)
+			c = g.dial(t, fastpath.Streak)
+		}
+	})
+}
+
+func TestCloseEndsIdleConnectionsAndWaitsForAnswers(t *testing.T) {
+	taken(t, lingers, func(t *testing.T, g *rig, busy *client) {
+		idle := g.dial(t, fastpath.Streak)
+		busy.send(getOwn)
+		require.Equal(t, 2, g.holds())
+		g.Close()
+		require.Zero(t, idle.closesAfter())
+		g.dial(t, fastpath.Streak)
+		waited := make(chan error, 1)
+		go func() { waited <- g.Wait(t.Context()) }()
+		require.Equal(t, 1, g.holds(), "no more are taken")
+		require.Empty(t, waited)
+		res, body := busy.answer()
+		require.Equal(t, "late", body)
+		require.True(t, res.Close)
+		require.NoError(t, <-waited)
+		g.Close()
+	})
+}
+
+func TestWaitCutsWhatOutlastsIt(t *testing.T) {
+	taken(t, lingers, func(t *testing.T, g *rig, c *client) {
+		c.send(getOwn)
+		synctest.Wait()
+		g.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, g.Wait(ctx), context.DeadlineExceeded)
+		require.Zero(t, c.closesAfter())
+		require.Zero(t, g.holds())
+	})
+}

@@ -1,3 +1,0 @@
-// Package lanes remembers which queue a partition id belongs to, for requests
-// that carry only the id.
-package lanes

@@ -1,0 +1,130 @@
+package budget_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/broker/internal/limits/budget"
+)
+
+// size has a reserve of 400 bytes, and requests of up to 100 bytes are small.
+const size = 3200
+
+func take(t *testing.T, b *budget.Budget, n int64) *budget.Hold {
+	t.Helper()
+	h := b.Hold()
+	require.True(t, h.TryGrow(n), "%d bytes beside %d", n, b.Used())
+	return &h
+}
+
+func fits(b *budget.Budget, n int64) bool {
+	h := b.Hold()
+	defer h.Release()
+	return h.TryGrow(n)
+}
+
+// grow lets h wait for n bytes, and returns once it has them or waits.
+func grow(ctx context.Context, h *budget.Hold, n int64) <-chan error {
+	done := make(chan error, 1)
+	go func() { done <- h.Grow(ctx, n) }()
+	synctest.Wait()
+	return done
+}
+
+func TestLargeRequestsShareTheBudgetAndSmallOnesItsReserve(t *testing.T) {
+	t.Parallel()
+	b := budget.New(size)
+	first := take(t, b, 3000)
+	require.True(t, fits(b, 200))
+	require.False(t, fits(b, 201))
+	take(t, b, 200)
+	require.False(t, fits(b, 101))
+	for range 4 {
+		take(t, b, 100)
+	}
+	require.False(t, fits(b, 1))
+	first.Release()
+	require.EqualValues(t, 600, b.Used())
+}
+
+func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(size)
+		first, whole := take(t, b, 200), b.Hold()
+		done := grow(t.Context(), &whole, 10*size)
+		require.False(t, fits(b, 101), "large requests keep their order")
+		for range 4 {
+			take(t, b, 100)
+		}
+		require.False(t, fits(b, 1), "only the reserve is theirs meanwhile")
+		require.Empty(t, done)
+		first.Release()
+		require.NoError(t, <-done, "more than the budget runs alone")
+		require.EqualValues(t, 10*size+400, b.Used())
+	})
+}
+
+func TestHoldersThatAllNeedMoreDoNotWaitForEachOther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(size)
+		one, two := take(t, b, size/2), take(t, b, size/2)
+		first := grow(t.Context(), one, size)
+		require.Empty(t, first)
+		second := grow(t.Context(), two, size)
+		require.NoError(t, <-first)
+		require.Empty(t, second, "one at a time")
+		one.Release()
+		require.NoError(t, <-second)
+	})
+}
+
+func TestARequestThatGivesUpMakesWayForTheNext(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(size)
+		take(t, b, size/2)
+		one, two := b.Hold(), b.Hold()
+		ctx, cancel := context.WithCancel(t.Context())
+		first := grow(ctx, &one, size)
+		second := grow(t.Context(), &two, size/2)
+		require.Equal(t, 2, b.Waiting())
+		cancel()
+		require.ErrorIs(t, <-first, context.Canceled)
+		require.NoError(t, <-second)
+		require.EqualValues(t, size, b.Used())
+	})
+}
+
+func TestExtendLeavesSomethingForTheNext(t *testing.T) {
+	t.Parallel()
+	b := budget.New(size)
+	for _, want := range []int64{800, 600, 450} {
+		h := b.Hold()
+		require.Equal(t, want, h.Extend(size))
+	}
+	h := b.Hold()
+	require.EqualValues(t, 200, h.Extend(200))
+}
+
+func TestAnOverdraftIsAwaitedUntilItIsRepaid(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(size)
+		take(t, b, 1).Detach(size * 3 / 2)
+		require.NoError(t, b.AwaitRepayment(t.Context()))
+		take(t, b, 1).Detach(1)
+		done := make(chan error, 1)
+		go func() { done <- b.AwaitRepayment(t.Context()) }()
+		synctest.Wait()
+		require.Empty(t, done)
+		h := b.Adopt(size * 3 / 2)
+		h.Release()
+		require.NoError(t, <-done)
+		require.EqualValues(t, 1, b.Used())
+	})
+}
