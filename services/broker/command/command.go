@@ -16,7 +16,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/app"
 	"github.com/queenmq/queen/services/broker/internal/check"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/gcpace"
 )
 
 const usage = `usage: broker [migrate | check | version]
@@ -83,7 +82,7 @@ func work(migrate bool) error {
 	context.AfterFunc(ctx, stop) // from now on a signal has its default effect
 
 	if os.Getenv("GOGC") == "" {
-		defer gcpace.Keep(gcFloor, gcPercent)()
+		defer app.KeepHeapFloor(gcFloor, gcPercent)()
 	}
 	log := logging.New(os.Stderr, cfg.Logging)
 	telemetry.LogErrors(log)

@@ -18,7 +18,6 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
-	"github.com/queenmq/queen/services/broker/internal/gcpace"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -150,7 +149,7 @@ func (a *App) ready() error {
 // this order and stop in the reverse one.
 func (a *App) Run(ctx context.Context) error {
 	began := time.Now()
-	defer gcpace.Limit(a.cfg.MemoryBytes() - unmanagedBytes)()
+	defer LimitHeap(a.cfg.MemoryBytes() - unmanagedBytes)()
 	a.log.InfoContext(ctx, "broker is starting", slog.String(logging.KeyVersion, buildinfo.Version()),
 		slog.String(logging.KeyCommit, buildinfo.Commit()), slog.String(logging.KeyGo, runtime.Version()), slog.Int(logging.KeyPID, os.Getpid()))
 	g := lifecycle.NewGroup(lifecycle.Config{

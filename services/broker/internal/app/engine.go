@@ -17,13 +17,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/batches"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
@@ -36,16 +36,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
-	"github.com/queenmq/queen/services/broker/internal/mesh"
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
-	"github.com/queenmq/queen/services/broker/internal/replay"
-	"github.com/queenmq/queen/services/broker/internal/replies"
 )
 
 // engine is what stands between the HTTP surface and the store.
@@ -55,7 +51,7 @@ type engine struct {
 	store        *store.Store
 	modes        *modes.Modes
 	announcer    *announce.Announcer
-	mesh         *mesh.Mesh
+	mesh         *announce.Mesh
 	lookout      *timerpoll.Lookout
 	pushes       *push.Service
 	pops         *pop.Service
@@ -64,11 +60,11 @@ type engine struct {
 	collector    *collector.Collector
 	scrape       *scrape.Scrape
 	browser      *browse.Service
-	mover        *replay.Service
+	mover        *deadletter.Replayer
 
 	// What the log tells of.
 	counters *collector.Counters
-	batches  *batches.Recorder
+	batches  *dbcall.Recorder
 	marks    *dedup.Cache // nil when switched off
 	registry *leases.Registry
 }
@@ -86,20 +82,20 @@ type shared struct {
 	announcer *announce.Announcer
 	ids       *mint.Source
 	fuser     *pushfusion.Fuser // of pushes
-	late      *lateack.Resolver
+	late      *ack.LateResolver
 	letters   *deadletter.Filer
 	marks     *dedup.Cache     // nil when switched off
 	tails     *tails.Cache     // nil when switched off
 	registry  *leases.Registry // of the batches that pops have delivered under leases
 	counters  *collector.Counters
-	batches   *batches.Recorder
+	batches   *dbcall.Recorder
 	lookout   *timerpoll.Lookout
 }
 
 func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *slog.Logger) (*shared, error) {
 	s := &shared{store: store.New(db), hub: wake.NewHub(), ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault)}
 	var err error
-	if s.batches, err = batches.New(tel.Meters.Meter(serviceName + "/batches")); err != nil {
+	if s.batches, err = dbcall.NewRecorder(tel.Meters.Meter(serviceName + "/batches")); err != nil {
 		return nil, err
 	}
 	if s.packer, err = segment.NewPacker(cfg.Engine.ZstdLevel); err != nil {
@@ -125,7 +121,7 @@ func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *s
 		return nil, err
 	}
 	s.announcer.Timers = s.lookout
-	s.late = lateack.NewResolver(s.store, s.reader)
+	s.late = ack.NewLateResolver(s.store, s.reader)
 	s.letters = deadletter.NewFiler(s.store, s.reader, log)
 	s.registry = leases.New(leases.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
 	if err := s.heat(cfg, tel, log); err != nil {
@@ -195,7 +191,7 @@ func newEngine(cfg *config.Config, db *boot.Database, tel *telemetry.Telemetry, 
 		return nil, err
 	}
 	e.browser = browse.New(browse.Config{PreviewBytes: cfg.Browse.PreviewBytes}, browse.Deps{Store: s.store, Reader: s.reader, Logger: log})
-	e.mover = replay.New(cfg.Engine.PushDeadline, replay.Deps{
+	e.mover = deadletter.NewReplayer(cfg.Engine.PushDeadline, deadletter.ReplayDeps{
 		Store: s.store, Packer: s.packer, IDs: s.ids, Announcer: s.announcer, Counters: s.counters,
 	})
 	e.collector, err = collector.New(cfg.Metrics, collector.Deps{
@@ -217,7 +213,7 @@ func newEngine(cfg *config.Config, db *boot.Database, tel *telemetry.Telemetry, 
 
 // join makes the engine a member of the hint pool.
 func (e *engine) join(cfg *config.Config, db *boot.Database, tel *telemetry.Telemetry, log *slog.Logger) (err error) {
-	e.mesh, err = mesh.New(cfg.Mesh, mesh.Deps{
+	e.mesh, err = announce.NewMesh(cfg.Mesh, announce.MeshDeps{
 		ServerID: cfg.Server.ServerID, Local: &e.announcer.Local,
 		Maintenance: func() wire.Maintenance {
 			return wire.Maintenance{Push: e.modes.PushMaintenance(), Pop: e.modes.PopMaintenance()}
@@ -290,7 +286,7 @@ func newPop(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.L
 	}
 	return pop.New(popConfig(cfg), pop.Deps{
 		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Lanes: s.lanes, HotList: s.hot, Batches: s.batches, Fusion: fuser, Tails: s.tails, Registry: s.registry,
-		Following: s.fuser.Following, Replies: replies.NewPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
+		Following: s.fuser.Following, Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: s.ids, Counters: s.counters, OnPark: s.lookout.Kick, Suspended: s.modes.PopMaintenance,
 		Meter: tel.Meters.Meter(serviceName + "/pop"), Logger: log,
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/rates"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // newRates assembles what the log tells at intervals.
@@ -36,7 +36,7 @@ func (e *engine) traffic(s *rates.Sample) {
 	s.Total(logging.KeyPopEmptyRate, n.PopEmpty)
 	s.Total(logging.KeyAckRequestsRate, n.AckRequests)
 	s.Total(logging.KeyTransactionsRate, n.Transactions)
-	for _, op := range []batches.Op{batches.Push, batches.Pop, batches.Ack} {
+	for _, op := range []dbcall.Op{dbcall.Push, dbcall.Pop, dbcall.Ack} {
 		e.batches.EachMillis(op, func(quantile string, ms float64) {
 			key := op.String() + "_ms_" + percentiles[quantile]
 			s.State(slog.Float64(key, math.Round(ms*100)/100)) //nolint:sloglint // push, pop and ack, as all else is named

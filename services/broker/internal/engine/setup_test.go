@@ -35,7 +35,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
-	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
@@ -120,7 +119,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	memo, err := partitions.NewMemo(1024)
 	require.NoError(t, err)
 	hub, ids, letters := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
-	late := lateack.NewResolver(e.store, reader)
+	late := ack.NewLateResolver(e.store, reader)
 	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Lanes: memo}}
 	if !is.cold {
 		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Waker: hub, Meter: noop.Meter{}, Logger: logger})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/replay"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 )
 
 // DeadLetters is the part of the store behind the routes of dead letters.
@@ -25,7 +25,7 @@ type DeadLetters interface {
 
 // Mover moves dead letters back into lanes.
 type Mover interface {
-	Move(ctx context.Context, m replay.Move) (replay.Moved, error)
+	Move(ctx context.Context, m deadletter.Move) (deadletter.Moved, error)
 }
 
 const (
@@ -307,14 +307,14 @@ func (a *API) move(c echo.Context, l store.Letter, to wire.Destination, gone fun
 	if l.Group == store.TimerGroup {
 		return errTimerLetter
 	}
-	m := replay.Move{Tenant: a.tenant(c), ProducerSub: a.producer(c), Letter: l, Queue: l.Queue, Partition: l.Partition}
+	m := deadletter.Move{Tenant: a.tenant(c), ProducerSub: a.producer(c), Letter: l, Queue: l.Queue, Partition: l.Partition}
 	if to.Queue != "" {
 		m.Queue = to.Queue
 	}
 	if to.Partition != "" {
 		m.Partition = to.Partition
 	}
-	var out replay.Moved
+	var out deadletter.Moved
 	_, err := a.ask(c.Request().Context(), "dlq replay", func(ctx context.Context) (_ store.RawJSON, err error) {
 		out, err = a.deps.Mover.Move(ctx, m)
 		return nil, err

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
-	"github.com/queenmq/queen/services/broker/internal/replay"
 )
 
 var aLetter = store.Letter{
@@ -26,8 +26,8 @@ var aLetter = store.Letter{
 type graveyard struct {
 	httpapi.DeadLetters
 	lookup, move, purge error
-	outcome             replay.Moved
-	moves               []replay.Move
+	outcome             deadletter.Moved
+	moves               []deadletter.Move
 	letters             int64 // to be purged
 	steps               []int
 }
@@ -51,7 +51,7 @@ func (g *graveyard) DLQPurge(_ context.Context, _ store.DLQFilter, rows int) (in
 	return n, g.purge
 }
 
-func (g *graveyard) Move(_ context.Context, m replay.Move) (replay.Moved, error) {
+func (g *graveyard) Move(_ context.Context, m deadletter.Move) (deadletter.Moved, error) {
 	g.moves = append(g.moves, m)
 	return g.outcome, g.move
 }
@@ -59,7 +59,7 @@ func (g *graveyard) Move(_ context.Context, m replay.Move) (replay.Moved, error)
 // setupGraveyard answers the paths of the two ways to replay.
 func setupGraveyard(t *testing.T, held bool) (*bundle, *graveyard, []string) {
 	t.Helper()
-	g := &graveyard{outcome: replay.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
+	g := &graveyard{outcome: deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
 	b := setupWith(t, func(d *httpapi.Deps) {
 		d.DeadLetters, d.Mover = g, g
 	})
@@ -105,7 +105,7 @@ func TestFailedReplaysTellWhatIsKnown(t *testing.T) {
 func TestALetterThatIsTakenMeanwhileIsGone(t *testing.T) {
 	t.Parallel()
 	b, g, paths := setupGraveyard(t, false)
-	g.outcome = replay.Moved{Replayed: store.Replayed{Result: store.ReplayGone}}
+	g.outcome = deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayGone}}
 	for _, path := range paths {
 		res, body := b.call("POST", path, "")
 		require.Equal(t, http.StatusNotFound, res.StatusCode, body)

@@ -18,7 +18,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
-	"github.com/queenmq/queen/services/broker/internal/replies"
 )
 
 // Pusher stores messages. It must not read the items' payloads after it has
@@ -113,7 +112,7 @@ type Deps struct {
 	MeshStats func() any
 	// Replies is where the bodies of pops come from, and others may; nil: they are
 	// made.
-	Replies *replies.Pool
+	Replies *pop.BufferPool
 
 	Log        *slog.Logger
 	Meter      metric.Meter

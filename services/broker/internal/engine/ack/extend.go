@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // Extend renews every live lease of a worker. The registry knows where the leases
@@ -30,7 +30,7 @@ func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, secon
 		return res, err
 	}
 	defer release()
-	err = retry.Do(ctx, deadline, func(ctx context.Context) error {
+	err = dbcall.Retry(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		res.Renewed, res.ExpiresAt, err = s.Store.RenewLanes(ctx, leaseID, seconds, at)
 		return err
@@ -157,7 +157,7 @@ func (f *finder) search(ctx context.Context, workers []string, patience time.Dur
 		return nil, err
 	}
 	defer release()
-	err = retry.Read(ctx, deadline, func(ctx context.Context) error {
+	err = dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		found, err = f.store.FindLeases(ctx, workers)
 		return err

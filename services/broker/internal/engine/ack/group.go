@@ -15,10 +15,9 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
-	"github.com/queenmq/queen/services/broker/internal/lateack"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // The wire texts for items that could not act.
@@ -150,7 +149,7 @@ func (g *group) completed() bool {
 
 // runGroup makes the call of one group and fills in its results.
 func (s *Service) runGroup(
-	ctx context.Context, calls *retry.Series, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
+	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
 ) {
 	s.Registry.Forget(g.partition, g.group, g.lease)
 	out, err := s.submit(ctx, calls, deadline, g)
@@ -184,7 +183,7 @@ func (s *Service) runGroup(
 
 // submit sends a group to the database, and again with the ids of old messages if it asks
 // for them. It asks once more only if a purge or another lease came in between.
-func (s *Service) submit(ctx context.Context, calls *retry.Series, deadline time.Time, g *group) (out store.AckReport, err error) {
+func (s *Service) submit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, g *group) (out store.AckReport, err error) {
 	lease := g.lateLease()
 	acks := store.AckItems{
 		CursorKey: lease.CursorKey, Worker: g.lease, Hashes: g.hashes, Statuses: g.statuses, Offsets: g.offsets, Old: s.Late.Known(lease),
@@ -203,8 +202,8 @@ func (s *Service) submit(ctx context.Context, calls *retry.Series, deadline time
 	}
 }
 
-func (g *group) lateLease() lateack.Lease {
-	return lateack.Lease{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease}
+func (g *group) lateLease() Lease {
+	return Lease{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease}
 }
 
 // settled looks whether a refusal only says that the batch was committed before
@@ -213,7 +212,7 @@ func (g *group) lateLease() lateack.Lease {
 func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, refusal store.AckReport) (store.AckReport, error) {
 	var committed int64
 	var found bool
-	err := retry.Read(ctx, deadline, func(ctx context.Context) error {
+	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		committed, found, err = s.Store.Cursor(ctx, g.partition, g.group)
 		return err

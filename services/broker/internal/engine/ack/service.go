@@ -19,12 +19,11 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
-	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // ErrOverloaded refuses a request that changed nothing.
@@ -68,8 +67,8 @@ type Config struct {
 type Deps struct {
 	Store     Store
 	Batches   Batches
-	Registry  *leases.Registry  // nil remembers nothing
-	Late      *lateack.Resolver // nil leaves batches beyond the ack window to the registry
+	Registry  *leases.Registry // nil remembers nothing
+	Late      *LateResolver    // nil leaves batches beyond the ack window to the registry
 	Letters   *deadletter.Filer
 	Admission *admission.Gate
 	Announcer Announcer
@@ -146,7 +145,7 @@ func unavailable(results []wire.AckResult, groups []*group) error {
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	whole, rest := s.sort(groups)
 	deadline := time.Now().Add(s.deadline)
-	var calls retry.Series
+	var calls dbcall.RetrySeries
 	if err := s.byHash(ctx, &calls, deadline, tenant, items, results, rest); err != nil {
 		s.putBack(whole...)
 		return err
@@ -174,7 +173,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 
 // byHash works through groups one after another under one slot.
 func (s *Service) byHash(
-	ctx context.Context, calls *retry.Series, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
+	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
 ) error {
 	if len(groups) == 0 {
 		return nil

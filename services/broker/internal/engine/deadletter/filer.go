@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/retry"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // Rejected is the wire text for a hand-off whose message is gone.
@@ -67,7 +67,7 @@ func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (refusal
 func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store.DeadLetter, string, error) {
 	var seg store.Segment
 	var found bool
-	err := retry.Read(ctx, deadline, func(ctx context.Context) error {
+	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		seg, found, err = f.store.SegmentAt(ctx, p.PartitionID, p.Offset)
 		return err
@@ -103,13 +103,13 @@ func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadL
 			}
 			return "", nil
 		}
-		if !retry.Definite(err) {
+		if !dbcall.Definite(err) {
 			if !store.Ambiguous(err) || letter.Worker == "" {
 				return "", fmt.Errorf("file poison message: %w", err)
 			}
 			lost = true
 		}
-		if !retry.Pause(ctx, attempt, deadline) {
+		if !dbcall.Pause(ctx, attempt, deadline) {
 			return "", fmt.Errorf("file poison message: %w", errors.Join(err, ctx.Err()))
 		}
 	}

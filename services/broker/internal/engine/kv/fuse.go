@@ -20,7 +20,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/spans"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // Defaults of the flights of a Service, and the bounds of one.
@@ -81,7 +81,7 @@ func newFuser(st Store, flights int) *fuser {
 
 // do carries out ops, an array of the one operation that s is about.
 func (f *fuser) do(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, s single) (store.RawJSON, error) {
-	p := &passenger{tenant: tenant, op: elements(ops), writes: s.writes, span: spans.Of(ctx), ready: make(chan struct{})}
+	p := &passenger{tenant: tenant, op: elements(ops), writes: s.writes, span: dbcall.RecordedSpan(ctx), ready: make(chan struct{})}
 	if p.writes {
 		p.key = f.hash(tenant, s)
 	}
@@ -158,7 +158,7 @@ func (f *fuser) fly(ctx context.Context, all []*passenger, first json.RawMessage
 	ctx, span := startFlight(ctx, all)
 	defer span.End()
 	results, err := f.store.KVTogether(ctx, all[0].tenant, append(ops, ']'))
-	spans.Fail(ctx, err)
+	dbcall.FailSpan(ctx, err)
 	if err == nil {
 		err = distribute(results, all)
 	}
@@ -179,7 +179,7 @@ const opsKey = attribute.Key("queen.operations")
 
 // startFlight begins the span of a call that several operations share.
 func startFlight(ctx context.Context, all []*passenger) (context.Context, trace.Span) {
-	var requests spans.Set
+	var requests dbcall.SpanSet
 	for _, p := range all {
 		requests.Add(p.span)
 	}

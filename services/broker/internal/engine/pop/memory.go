@@ -165,7 +165,7 @@ func (p *poll) oversize(err error) bool {
 }
 
 // renderWithinBudget renders what was claimed, and leaves the response charged to the
-// budget until replies.Pool.Sent.
+// budget until replies.BufferPool.Sent.
 func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) error {
 	if len(claimed) == 0 {
 		return nil

@@ -11,10 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/batches"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // claimPatience bounds the repeats of an aborted claim.
@@ -102,7 +101,7 @@ func (p *poll) admit(ctx context.Context) (release func(), err error) {
 func (p *poll) take(ctx context.Context, call func(ctx context.Context, args store.Pop) ([]store.Popped, error)) error {
 	args := p.args()
 	var claimed []store.Popped
-	err := retry.Do(ctx, time.Now().Add(claimPatience), func(ctx context.Context) error {
+	err := dbcall.Retry(ctx, time.Now().Add(claimPatience), func(ctx context.Context) error {
 		// Nothing may be leased to a request whose client has already gone.
 		if err := ctx.Err(); err != nil {
 			return err
@@ -110,7 +109,7 @@ func (p *poll) take(ctx context.Context, call func(ctx context.Context, args sto
 		var err error
 		began := time.Now()
 		claimed, err = call(ctx, args)
-		p.Batches.Fired(ctx, batches.Pop, messagesOf(claimed), time.Since(began))
+		p.Batches.Fired(ctx, dbcall.Pop, messagesOf(claimed), time.Since(began))
 		return err
 	})
 	p.metrics.claimed(p.req.Route, len(claimed), err)

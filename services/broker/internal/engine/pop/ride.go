@@ -10,11 +10,11 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 const (
@@ -209,7 +209,7 @@ func (r *rides) add(n ride, row *store.AckRow) {
 func (r *rides) Next() store.Next { return r.next }
 
 // Requests adds those of the pops.
-func (r *rides) Requests(set *spans.Set) {
+func (r *rides) Requests(set *dbcall.SpanSet) {
 	for i := range r.list {
 		set.Add(r.list[i].parked.span)
 	}

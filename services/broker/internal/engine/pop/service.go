@@ -17,17 +17,16 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
-	"github.com/queenmq/queen/services/broker/internal/batches"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 	"github.com/queenmq/queen/services/broker/internal/cache/tails"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
-	"github.com/queenmq/queen/services/broker/internal/replies"
 )
 
 // The errors of Pop.
@@ -93,7 +92,7 @@ type Deps struct {
 	Lanes     *partitions.Memo
 	// HotList serves queue-wide pops from memory; nil: the database searches.
 	HotList *hotlist.List
-	Batches *batches.Recorder
+	Batches *dbcall.Recorder
 	// Fusion lets pops of one lane share transactions; nil: each has its own.
 	Fusion *popfusion.Fuser
 	// Tails knows what was written last; nil: nothing.
@@ -104,7 +103,7 @@ type Deps struct {
 	Registry Registry
 	// Replies lends the memory of responses, which the caller returns by Replies.Sent;
 	// nil: they are made.
-	Replies *replies.Pool
+	Replies *BufferPool
 	// Decoding bounds the large segments that are being fetched and decoded; nil: no bound.
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing

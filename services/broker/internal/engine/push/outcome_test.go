@@ -18,8 +18,8 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 func TestLostAnswers(t *testing.T) {
@@ -106,7 +106,7 @@ func TestDefiniteAbortsAreRepeatedUntilTheDeadline(t *testing.T) {
 				require.ErrorIs(t, failure, push.ErrUnavailable)
 				require.Equal(t, []string{"failed", "failed", "failed"}, statuses(rs))
 				require.NotEmpty(t, rs[2].Detail, "a repeated id shares the cause")
-				require.InDelta(t, push.DeadlineDefault, time.Since(start), float64(retry.LastPause))
+				require.InDelta(t, push.DeadlineDefault, time.Since(start), float64(dbcall.LastPause))
 				require.Greater(t, len(b.store.calls), 20)
 				require.NotContains(t, rs[0].Error, "SQLSTATE")
 				require.Empty(t, b.woken)

@@ -21,13 +21,13 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
-	"github.com/queenmq/queen/services/broker/internal/lateack"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // The errors of Run, beside *wire.Error for requests this broker cannot serve.
@@ -75,7 +75,7 @@ type Config struct {
 type Deps struct {
 	Store     Store
 	Packer    *segment.Packer
-	Late      *lateack.Resolver // nil leaves batches beyond the ack window to the registry
+	Late      *ack.LateResolver // nil leaves batches beyond the ack window to the registry
 	Letters   *deadletter.Filer
 	Admission *admission.Gate
 	Announcer Announcer
@@ -217,7 +217,7 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 	case errors.Is(err, ErrOverloaded):
 		b.putBack()
 		return resp, err
-	case retry.Definite(err):
+	case dbcall.Definite(err):
 		b.putBack()
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
 	case answered && !store.Ambiguous(err):
@@ -246,7 +246,7 @@ func (b *bundle) complain(ctx context.Context, err error) {
 }
 
 func (b *bundle) submit(ctx context.Context) (out store.TransactionResult, err error) {
-	err = retry.Do(ctx, b.until, func(ctx context.Context) error {
+	err = dbcall.Retry(ctx, b.until, func(ctx context.Context) error {
 		if b.submitted {
 			if err := b.mark(ctx); err != nil {
 				return err

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/lateack"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 )
 
 // recognise gives the positional form to the acks that are exactly a batch which
@@ -43,8 +43,8 @@ func cursorOf(a *store.TxAck) store.CursorKey {
 	return store.CursorKey{PartitionID: a.PartitionID, Group: a.Group}
 }
 
-func leaseOf(a *store.TxAck) lateack.Lease {
-	return lateack.Lease{CursorKey: cursorOf(a), Worker: a.Worker}
+func leaseOf(a *store.TxAck) ack.Lease {
+	return ack.Lease{CursorKey: cursorOf(a), Worker: a.Worker}
 }
 
 func completed(a *store.TxAck) bool {

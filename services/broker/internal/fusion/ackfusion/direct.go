@@ -6,9 +6,8 @@ import (
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
 // Direct is a Fuser that fuses nothing: one call for each batch, under one slot
@@ -16,7 +15,7 @@ import (
 type Direct struct {
 	Store     Store
 	Admission *admission.Gate
-	Batches   *batches.Recorder
+	Batches   *dbcall.Recorder
 	// Deadline is how long a request may start another attempt (default 10 s).
 	Deadline time.Duration
 }
@@ -31,20 +30,20 @@ func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Verdict, error
 	defer release()
 	ctx = context.WithoutCancel(ctx)
 	verdicts := make([]Verdict, len(rows))
-	var calls retry.Series
+	var calls dbcall.RetrySeries
 	for i := range rows {
 		verdicts[i] = d.commit(ctx, &calls, deadline, rows[i:i+1])
 	}
 	return verdicts, nil
 }
 
-func (d *Direct) commit(ctx context.Context, calls *retry.Series, deadline time.Time, batch []store.AckRow) Verdict {
+func (d *Direct) commit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, batch []store.AckRow) Verdict {
 	var out []store.AckOutcome
 	err := calls.Do(ctx, deadline, func(ctx context.Context) error {
 		var err error
 		began := time.Now()
 		out, err = d.Store.AckWhole(ctx, batch, true)
-		d.Batches.Fired(ctx, batches.Ack, len(batch), time.Since(began))
+		d.Batches.Fired(ctx, dbcall.Ack, len(batch), time.Since(began))
 		return err
 	})
 	switch {

@@ -13,9 +13,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 // State is what became of a row.
@@ -64,7 +63,7 @@ type Rides interface {
 	// Next are their claims.
 	Next() store.Next
 	// Requests adds theirs to those that share the transaction.
-	Requests(set *spans.Set)
+	Requests(set *dbcall.SpanSet)
 	// Land tells them what they got. It is called once, and returns the rows, by
 	// number, whose lanes are leased anew.
 	Land(served store.NextServed, err error) (handed []int)
@@ -100,7 +99,7 @@ const (
 type Deps struct {
 	Store     Store
 	Admission *admission.Gate
-	Batches   *batches.Recorder
+	Batches   *dbcall.Recorder
 	// Riders has waiting pops claim along; nil: they claim afterwards.
 	Riders Riders
 	Meter  metric.Meter
@@ -150,7 +149,7 @@ func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Verdict, err
 	}
 	defer leave()
 	ctx = context.WithoutCancel(ctx)
-	rows, leads := f.enqueue(batches, spans.Of(ctx))
+	rows, leads := f.enqueue(batches, dbcall.RecordedSpan(ctx))
 	for i, s := range leads {
 		if i < len(leads)-1 {
 			go s.lead(ctx)

@@ -21,9 +21,9 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -577,7 +577,7 @@ func (r *ride) Next() store.Next {
 	return store.Next{Pops: []store.MultiPop{{Queue: "q", Claims: make([]store.PopClaim, len(r.rows))}}}
 }
 
-func (r *ride) Requests(*spans.Set) {}
+func (r *ride) Requests(*dbcall.SpanSet) {}
 
 func (r *ride) Land(served store.NextServed, err error) (handed []int) {
 	r.landed = append(r.landed, err)

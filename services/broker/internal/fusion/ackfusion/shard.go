@@ -11,10 +11,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 type key struct {
@@ -185,7 +183,7 @@ func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, 
 	ctx, span := startFlush(ctx, rows, rides)
 	defer span.End()
 	var served store.NextServed
-	err = retry.Do(ctx, s.deadline(rows), func(ctx context.Context) error {
+	err = dbcall.Retry(ctx, s.deadline(rows), func(ctx context.Context) error {
 		var err error
 		began := time.Now()
 		if rides == nil {
@@ -193,13 +191,13 @@ func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, 
 		} else {
 			out, served, err = s.Store.AckAndPop(ctx, moves, len(rows) == 1, rides.Next())
 		}
-		s.Batches.Fired(ctx, batches.Ack, len(moves), time.Since(began))
+		s.Batches.Fired(ctx, dbcall.Ack, len(moves), time.Since(began))
 		return err
 	})
 	if rides != nil {
 		handed = rides.Land(served, err)
 	}
-	spans.Fail(ctx, err)
+	dbcall.FailSpan(ctx, err)
 	if err == nil {
 		s.Admission.Commit()
 		s.metrics.committed(ctx, len(rows))
@@ -230,7 +228,7 @@ const rowsKey = attribute.Key("queen.rows")
 
 // startFlush begins the span of a transaction.
 func startFlush(ctx context.Context, rows []*row, rides Rides) (context.Context, trace.Span) {
-	var requests spans.Set
+	var requests dbcall.SpanSet
 	for _, r := range rows {
 		for _, span := range r.spans {
 			requests.Add(span)

@@ -9,10 +9,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 // flight are the claims of one call.
@@ -82,15 +80,15 @@ func (f *flight) claim(ctx context.Context) {
 	m := store.MultiPop{Tenant: f.key.Tenant, Queue: f.key.Queue, Group: f.key.Group, AutoAck: f.key.AutoAck, Claims: f.claims, MaxStoredBytes: f.stored}
 	m.Bound(maxBytes)
 	var served []store.PopServed
-	err := retry.Do(ctx, started.Add(patience), func(ctx context.Context) error {
+	err := dbcall.Retry(ctx, started.Add(patience), func(ctx context.Context) error {
 		var err error
 		began := time.Now()
 		served, err = f.Store.PopMulti(ctx, m)
-		f.Batches.Fired(ctx, batches.Pop, taken(served), time.Since(began))
+		f.Batches.Fired(ctx, dbcall.Pop, taken(served), time.Since(began))
 		return err
 	})
 	lasted := time.Since(started)
-	spans.Fail(ctx, err)
+	dbcall.FailSpan(ctx, err)
 	switch {
 	case err == nil:
 		f.tell(ctx, served, lasted)
@@ -107,7 +105,7 @@ const claimsKey = attribute.Key("queen.claims")
 
 // startFlush begins the span of the call.
 func (f *flight) startFlush(ctx context.Context) (context.Context, trace.Span) {
-	var requests spans.Set
+	var requests dbcall.SpanSet
 	for _, t := range f.tickets {
 		requests.Add(t.span)
 	}

@@ -12,9 +12,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 // Key says which pops may share a transaction.
@@ -111,7 +110,7 @@ const (
 type Deps struct {
 	Store     Store
 	Admission *admission.Gate
-	Batches   *batches.Recorder
+	Batches   *dbcall.Recorder
 	Meter     metric.Meter
 }
 
@@ -171,7 +170,7 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer leave()
-	t := &ticket{claim: c, span: spans.Of(ctx), ready: make(chan struct{})}
+	t := &ticket{claim: c, span: dbcall.RecordedSpan(ctx), ready: make(chan struct{})}
 	s := f.shard(k)
 	s.add(t)
 	select {

@@ -20,11 +20,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/tails"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 // ErrOverloaded is the error of a part that waited too long to be begun. Nothing
@@ -111,7 +110,7 @@ type Deps struct {
 	Marks     Marks // nil vouches for nothing
 	// Tails is told of every segment; nil: nobody reads right behind the writers.
 	Tails   *tails.Cache
-	Batches *batches.Recorder
+	Batches *dbcall.Recorder
 	Meter   metric.Meter
 	Logger  *slog.Logger
 }
@@ -242,7 +241,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 	if len(parts) == 0 {
 		return false
 	}
-	b := &batch{ctx: context.WithoutCancel(ctx), span: spans.Of(ctx), done: make(chan struct{})}
+	b := &batch{ctx: context.WithoutCancel(ctx), span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
 	b.left.Store(int32(len(parts)))
 	for rest := parts; len(rest) > 0; {
 		rest = f.enqueue(b, rest)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/retry"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 
 	"github.com/queenmq/queen/pkg/logging"
 )
@@ -52,7 +52,7 @@ func (m *metrics) call(ctx context.Context, segments []store.PushSegment, err er
 	switch {
 	case err == nil:
 		label = m.committed
-	case retry.Definite(err):
+	case dbcall.Definite(err):
 		label = m.aborted
 	case store.Ambiguous(err):
 		label = m.ambiguous

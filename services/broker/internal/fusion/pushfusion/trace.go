@@ -6,7 +6,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/queenmq/queen/services/broker/internal/spans"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // Attributes of a flush. The lanes are named by the requests.
@@ -17,7 +17,7 @@ const (
 
 // startFlush begins the span of what some flights are written with.
 func startFlush(flights []*flight) (context.Context, trace.Span) {
-	var requests spans.Set
+	var requests dbcall.SpanSet
 	for _, fl := range flights {
 		for _, p := range fl.parts {
 			requests.Add(p.owner.span)

@@ -11,10 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
-	"github.com/queenmq/queen/services/broker/internal/retry"
-	"github.com/queenmq/queen/services/broker/internal/spans"
 )
 
 const (
@@ -39,7 +37,7 @@ type writer struct {
 	shared  bool // somebody else has written to one of the lanes
 	// splits are counted for the bundle together with the flights that have left it.
 	splits *atomic.Int32
-	reads  retry.Series
+	reads  dbcall.RetrySeries
 }
 
 // bundle writes flights of different lanes. It returns when all have landed but
@@ -129,7 +127,7 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 				fl.submitted = false // it ended before it wrote anything
 			}
 			return nil, flights
-		case retry.Definite(err):
+		case dbcall.Definite(err):
 		case store.Ambiguous(err):
 			// It may have committed. Only a probe can tell, and only an open window
 			// probes (design rule 6).
@@ -213,7 +211,7 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 	}
 	began := time.Now()
 	verdicts, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(flights)), segments, wait)
-	w.Batches.Fired(w.ctx, batches.Push, messages, time.Since(began))
+	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
 	if err == nil {
 		w.Admission.Commit()
 	}
@@ -223,7 +221,7 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 
 // pause waits before another attempt and returns the flights that are worth one.
 func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
-	more := len(flights) > 0 && retry.Pause(w.ctx, attempt, lastDeadline(flights))
+	more := len(flights) > 0 && dbcall.Pause(w.ctx, attempt, lastDeadline(flights))
 	now := time.Now()
 	kept := flights[:0:0]
 	for _, fl := range flights {
@@ -319,7 +317,7 @@ func (w *writer) refuse(fl *flight, err error) {
 		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, fl.lane.Queue),
 			slog.String(logging.KeyPartition, fl.lane.Partition), slog.Int(logging.KeyCount, len(fl.messages)), logging.Err(err))
 	})
-	spans.Fail(w.ctx, err)
+	dbcall.FailSpan(w.ctx, err)
 	fl.fail(err)
 }
 

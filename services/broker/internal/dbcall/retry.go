@@ -1,4 +1,4 @@
-package retry
+package dbcall
 
 import (
 	"context"
@@ -29,10 +29,10 @@ func Definite(err error) bool {
 	}
 }
 
-// Do calls op until it succeeds, fails in a way that repeating cannot mend, or
+// Retry calls op until it succeeds, fails in a way that repeating cannot mend, or
 // the deadline passes; it returns the last error. No attempt starts after the
 // deadline; one that has started is bounded by pgdb.Until and the statement deadline.
-func Do(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+func Retry(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
@@ -42,8 +42,8 @@ func Do(ctx context.Context, deadline time.Time, op func(context.Context) error)
 	}
 }
 
-// Read is Do for a call that changes nothing: a lost answer is no reason to stop.
-func Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+// RetryRead is Retry for a call that changes nothing: a lost answer is no reason to stop.
+func RetryRead(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
 		err := op(ctx)
@@ -53,26 +53,26 @@ func Read(ctx context.Context, deadline time.Time, op func(context.Context) erro
 	}
 }
 
-// Series are calls that one goroutine makes one after the other, for each lane of a
+// RetrySeries are calls that one goroutine makes one after the other, for each lane of a
 // request. Each has its first attempt, even behind its deadline, unless the one before has
 // found no connection: an outage must not take the time to notice it once for each lane.
-type Series struct{ outage error }
+type RetrySeries struct{ outage error }
 
-// Do is the function Do as a part of the series.
-func (s *Series) Do(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
-	return Do(ctx, deadline, s.guard(deadline, op))
+// Do is the function Retry as a part of the series.
+func (s *RetrySeries) Do(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	return Retry(ctx, deadline, s.guard(deadline, op))
 }
 
-// Read is the function Read as a part of the series.
-func (s *Series) Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
-	return Read(ctx, deadline, s.guard(deadline, op))
+// Read is the function RetryRead as a part of the series.
+func (s *RetrySeries) Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
+	return RetryRead(ctx, deadline, s.guard(deadline, op))
 }
 
 // Outage is the error of the last call, if that has found no connection for as long as it
 // could be repeated.
-func (s *Series) Outage() error { return s.outage }
+func (s *RetrySeries) Outage() error { return s.outage }
 
-func (s *Series) guard(deadline time.Time, op func(context.Context) error) func(context.Context) error {
+func (s *RetrySeries) guard(deadline time.Time, op func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if s.outage != nil && time.Until(deadline) <= 0 {
 			return s.outage

@@ -1,4 +1,4 @@
-package mesh_test
+package announce_test
 
 import (
 	"cmp"
@@ -20,20 +20,14 @@ import (
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
-	"github.com/queenmq/queen/services/broker/internal/mesh"
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
 
-var (
-	tenant = uuid.UUID{15: 1}
-	lane   = uuid.UUID{15: 2}
-)
-
 // broker is a mesh with the announcer it serves, and what was done in it.
 type broker struct {
-	*mesh.Mesh
+	*announce.Mesh
 	announcer announce.Announcer
 
 	mu    sync.Mutex
@@ -85,7 +79,7 @@ func start(t *testing.T, port int, peers string) *broker {
 	b := &broker{}
 	b.announcer.Local = announce.Local{HotList: b, Waker: b, Switches: []announce.Switches{b}}
 	var err error
-	b.Mesh, err = mesh.New(config(port, peers), mesh.Deps{
+	b.Mesh, err = announce.NewMesh(config(port, peers), announce.MeshDeps{
 		ServerID: fmt.Sprint("broker-", port), Local: &b.announcer.Local, Log: logtest.New(t), Meter: noop.Meter{}, Installation: installation,
 	})
 	require.NoError(t, err)

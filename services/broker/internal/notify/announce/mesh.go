@@ -1,4 +1,4 @@
-package mesh
+package announce
 
 import (
 	"context"
@@ -13,19 +13,24 @@ import (
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
-	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 )
+
+// The mesh sends this broker's announcements to its peers as hints. A hint from a peer has the
+// effect of a local announcement, but is not forwarded.
+//
+// A lost hint needs no repair: parked pops poll for messages, and cached queue settings expire
+// within 30 s.
 
 // transport is the name that readers of the statistics know.
 const transport = "tcp-mesh"
 
-// Deps are what a Mesh works with.
-type Deps struct {
+// MeshDeps are what a Mesh works with.
+type MeshDeps struct {
 	ServerID string
 	// Installation identifies the database.
 	Installation func(ctx context.Context) (uuid.UUID, error)
 	// Local is what hints of others set off.
-	Local *announce.Local
+	Local *Local
 	// Maintenance is what the statistics show of it; nil: none.
 	Maintenance func() wire.Maintenance
 	Log         *slog.Logger
@@ -35,12 +40,12 @@ type Deps struct {
 // Mesh is this broker's membership in the pool. It is safe for concurrent use.
 type Mesh struct {
 	cfg  hints.Config
-	deps Deps
+	deps MeshDeps
 	pool *hints.Pool
 }
 
-// New builds a Mesh. Nothing is bound before its component starts.
-func New(cfg hints.Config, deps Deps) (*Mesh, error) {
+// NewMesh builds a Mesh. Nothing is bound before its component starts.
+func NewMesh(cfg hints.Config, deps MeshDeps) (*Mesh, error) {
 	m := &Mesh{cfg: cfg, deps: deps}
 	var err error
 	m.pool, err = hints.New(cfg, hints.Deps{
@@ -56,7 +61,7 @@ func New(cfg hints.Config, deps Deps) (*Mesh, error) {
 func (m *Mesh) Component() lifecycle.Component { return m.pool.Component() }
 
 // Peers returns what announcements go to, nil while there is no pool.
-func (m *Mesh) Peers() announce.Peers {
+func (m *Mesh) Peers() Peers {
 	if !m.cfg.On() {
 		return nil
 	}
@@ -80,7 +85,7 @@ func (m *Mesh) receive(h hints.Hint) {
 	case hints.CursorMoved:
 		local.CursorMoved(h.Tenant, h.Queue, h.Partition, h.Group)
 	case hints.Released:
-		local.Released(announce.Release{
+		local.Released(Release{
 			Tenant: h.Tenant, PartitionID: h.PartitionID, Group: h.Group, Queue: h.Queue, Partition: h.Partition, Full: h.Full,
 		})
 	case hints.QueueChanged:
@@ -106,7 +111,7 @@ func (p peers) Taken(t hotlist.Taking) {
 	})
 }
 
-func (p peers) Released(r announce.Release) {
+func (p peers) Released(r Release) {
 	h := hints.Hint{
 		Kind: hints.Released, Tenant: r.Tenant, PartitionID: r.PartitionID, Group: r.Group, Full: r.Full,
 	}

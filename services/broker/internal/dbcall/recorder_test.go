@@ -1,4 +1,4 @@
-package batches_test
+package dbcall_test
 
 import (
 	"maps"
@@ -11,7 +11,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/queenmq/queen/services/broker/internal/batches"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 func collected(t *testing.T, reader sdk.Reader) map[string]float64 {
@@ -45,7 +45,7 @@ func TestCallsAreCountedByWhatTheyAreFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdk.NewManualReader()
-		r, err := batches.New(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
+		r, err := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		require.NoError(t, err)
 		want := map[string]float64{}
 		for _, op := range []string{"push", "pop", "ack"} {
@@ -56,9 +56,9 @@ func TestCallsAreCountedByWhatTheyAreFor(t *testing.T) {
 		}
 		require.Equal(t, want, collected(t, reader), "all are there before anything happens")
 
-		r.Fired(t.Context(), batches.Push, 10, 4*time.Millisecond)
-		r.Fired(t.Context(), batches.Push, 30, 4*time.Millisecond)
-		r.Fired(t.Context(), batches.Ack, 3, 2*time.Millisecond)
+		r.Fired(t.Context(), dbcall.Push, 10, 4*time.Millisecond)
+		r.Fired(t.Context(), dbcall.Push, 30, 4*time.Millisecond)
+		r.Fired(t.Context(), dbcall.Ack, 3, 2*time.Millisecond)
 		maps.Copy(want, map[string]float64{
 			"queen.batches_fired op=push": 2, "queen.batch_items_fired op=push": 40, "queen.fusion.items_per_batch op=push": 20,
 			"queen.batch_rtt op=push,quantile=0.5": 4, "queen.batch_rtt op=push,quantile=0.99": 4, "queen.commit.duration op=push": 2,
@@ -73,18 +73,18 @@ func TestTheSizeOfBatchesIsThatOfLately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdk.NewManualReader()
-		r, err := batches.New(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
+		r, err := dbcall.NewRecorder(sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		require.NoError(t, err)
 		size := func() float64 { return collected(t, reader)["queen.fusion.items_per_batch op=pop"] }
-		r.Fired(t.Context(), batches.Pop, 10, time.Millisecond)
+		r.Fired(t.Context(), dbcall.Pop, 10, time.Millisecond)
 		time.Sleep(time.Minute)
-		r.Fired(t.Context(), batches.Pop, 20, time.Millisecond)
+		r.Fired(t.Context(), dbcall.Pop, 20, time.Millisecond)
 		require.InDelta(t, 15, size(), 0)
 		time.Sleep(time.Minute)
 		require.InDelta(t, 20, size(), 0)
 		time.Sleep(time.Minute)
 		require.Zero(t, size())
-		r.Fired(t.Context(), batches.Pop, 7, time.Millisecond)
+		r.Fired(t.Context(), dbcall.Pop, 7, time.Millisecond)
 		time.Sleep(2 * time.Minute)
 		require.Zero(t, size())
 	})
@@ -92,6 +92,6 @@ func TestTheSizeOfBatchesIsThatOfLately(t *testing.T) {
 
 func TestNobodyNeedsToCount(t *testing.T) {
 	t.Parallel()
-	var r *batches.Recorder
-	r.Fired(t.Context(), batches.Push, 1, time.Second)
+	var r *dbcall.Recorder
+	r.Fired(t.Context(), dbcall.Push, 1, time.Second)
 }

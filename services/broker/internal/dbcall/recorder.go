@@ -1,7 +1,4 @@
-// Package batches counts the calls of the database by which messages are stored, claimed
-// and acknowledged: how many, for how much, and how long they take. A call is a
-// transaction, which ends with its commit.
-package batches
+package dbcall
 
 import (
 	"context"
@@ -15,6 +12,10 @@ import (
 
 	"github.com/queenmq/queen/pkg/telemetry"
 )
+
+// This file counts the calls of the database by which messages are stored, claimed
+// and acknowledged: how many, for how much, and how long they take. A call is a
+// transaction, which ends with its commit.
 
 // Op is what a call is for.
 type Op int
@@ -46,8 +47,8 @@ type kind struct {
 	size   recent
 }
 
-// New returns a Recorder that has counted nothing.
-func New(meter metric.Meter) (*Recorder, error) {
+// NewRecorder returns a Recorder that has counted nothing.
+func NewRecorder(meter metric.Meter) (*Recorder, error) {
 	r := &Recorder{}
 	var errs [4]error
 	r.fired, errs[0] = meter.Int64Counter("queen.batches_fired", metric.WithDescription("Calls of the database, by what they were for."))

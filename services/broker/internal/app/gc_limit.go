@@ -1,4 +1,4 @@
-package gcpace
+package app
 
 import (
 	"os"
@@ -18,11 +18,11 @@ type limit struct {
 	stopped bool
 }
 
-// Limit has the runtime collect garbage as needed to stay within target bytes, until
+// LimitHeap has the runtime collect garbage as needed to stay within target bytes, until
 // stop. Where what is live comes close to that, the limit gives way by a quarter of it
 // rather than have the collector run all the time. A lower GOMEMLIMIT still comes first,
 // and GOMEMLIMIT=off leaves the runtime without a limit.
-func Limit(target int64) (stop func()) {
+func LimitHeap(target int64) (stop func()) {
 	if os.Getenv("GOMEMLIMIT") == "off" {
 		return func() {}
 	}

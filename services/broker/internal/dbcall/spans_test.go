@@ -1,4 +1,4 @@
-package spans_test
+package dbcall_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/telemetry/telemetrytest"
-	"github.com/queenmq/queen/services/broker/internal/spans"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 // unrecorded is the context of a request that the sampler has left out.
@@ -23,13 +23,13 @@ func unrecorded() context.Context {
 func TestASharedSpanIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
 	r := telemetrytest.New(t)
-	var set spans.Set
-	set.Add(spans.Of(unrecorded()))
+	var set dbcall.SpanSet
+	set.Add(dbcall.RecordedSpan(unrecorded()))
 	set.Add(nil)
 	one, a := r.Request("a")
 	_, b := r.Request("b")
 	for range 2 {
-		set.Add(spans.Of(one))
+		set.Add(dbcall.RecordedSpan(one))
 		set.Add(b)
 	}
 	set.Add(trace.SpanFromContext(unrecorded()))
@@ -38,7 +38,7 @@ func TestASharedSpanIsLinkedWithItsRequests(t *testing.T) {
 	require.Equal(t, shared, trace.SpanFromContext(ctx))
 	shared.End()
 	r.RequireShared(r.Only("flush"), a, b)
-	require.Contains(t, r.Only("flush").Attributes(), spans.Requests.Int(2))
+	require.Contains(t, r.Only("flush").Attributes(), dbcall.RequestsKey.Int(2))
 }
 
 func TestWithoutARecordedRequestThereIsNoSpan(t *testing.T) {
@@ -48,11 +48,11 @@ func TestWithoutARecordedRequestThereIsNoSpan(t *testing.T) {
 	for name, ctx := range map[string]context.Context{
 		"nobody traces": context.Background(), "left out by the sampler": unrecorded(), "of another request": stranger,
 	} {
-		var none spans.Set
+		var none dbcall.SpanSet
 		ctx, span := none.Start(ctx, "flush")
 		require.False(t, span.IsRecording(), name)
 		require.False(t, trace.SpanFromContext(ctx).IsRecording(), name)
-		spans.Fail(ctx, errors.New("boom"))
+		dbcall.FailSpan(ctx, errors.New("boom"))
 		span.End()
 	}
 	require.Empty(t, r.Ended())
@@ -61,8 +61,8 @@ func TestWithoutARecordedRequestThereIsNoSpan(t *testing.T) {
 func TestRequestsThatNobodyRecordsCostNoMemory(t *testing.T) {
 	ctx := unrecorded()
 	require.Zero(t, testing.AllocsPerRun(100, func() {
-		var set spans.Set
-		set.Add(spans.Of(ctx))
+		var set dbcall.SpanSet
+		set.Add(dbcall.RecordedSpan(ctx))
 		_, span := set.Start(ctx, "flush")
 		span.End()
 	}))
@@ -72,8 +72,8 @@ func TestAFailureIsNoted(t *testing.T) {
 	t.Parallel()
 	r := telemetrytest.New(t)
 	ctx, span := r.Request("a")
-	spans.Fail(ctx, nil)
-	spans.Fail(ctx, errors.New("boom"))
+	dbcall.FailSpan(ctx, nil)
+	dbcall.FailSpan(ctx, errors.New("boom"))
 	span.End()
 	require.Equal(t, codes.Error, r.Only("a").Status().Code)
 	require.Equal(t, "boom", r.Only("a").Status().Description)

@@ -1,4 +1,4 @@
-package replay
+package deadletter
 
 import (
 	"cmp"
@@ -10,19 +10,19 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
-	"github.com/queenmq/queen/services/broker/internal/retry"
 )
 
-// Prefix is what the transaction id of a replayed message begins with; the id of its
+// ReplayPrefix is what the transaction id of a replayed message begins with; the id of its
 // dead letter follows. So a letter that is replayed twice is a duplicate.
-const Prefix = "dlq:"
+const ReplayPrefix = "dlq:"
 
-// DeadlineDefault is how long a move keeps trying.
-const DeadlineDefault = 10 * time.Second
+// ReplayDeadlineDefault is how long a move keeps trying.
+const ReplayDeadlineDefault = 10 * time.Second
 
-// Store is the part of the store that a move needs.
-type Store interface {
+// ReplayStore is the part of the store that a move needs.
+type ReplayStore interface {
 	DLQReplay(ctx context.Context, r store.Replay) (store.Replayed, error)
 }
 
@@ -31,25 +31,25 @@ type Announcer interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 }
 
-// Deps are what a Service works with.
-type Deps struct {
-	Store     Store
+// ReplayDeps are what a Replayer works with.
+type ReplayDeps struct {
+	Store     ReplayStore
 	Packer    *segment.Packer
 	IDs       *mint.Source
 	Announcer Announcer
 	Counters  *collector.Counters // nil counts nothing
 }
 
-// Service moves dead letters. It is safe for concurrent use.
-type Service struct {
+// Replayer moves dead letters. It is safe for concurrent use.
+type Replayer struct {
 	deadline time.Duration
-	Deps
+	ReplayDeps
 }
 
-// New returns a service whose moves keep trying until the deadline, the default when
+// NewReplayer returns a service whose moves keep trying until the deadline, the default when
 // that is zero.
-func New(deadline time.Duration, deps Deps) *Service {
-	return &Service{cmp.Or(deadline, DeadlineDefault), deps}
+func NewReplayer(deadline time.Duration, deps ReplayDeps) *Replayer {
+	return &Replayer{cmp.Or(deadline, ReplayDeadlineDefault), deps}
 }
 
 // Move is one letter on its way to a lane.
@@ -70,12 +70,12 @@ type Moved struct {
 // Move writes the letter as a new message at the end of a lane and deletes it, in one
 // transaction, and announces the message. After an error nothing was done, unless
 // store.Ambiguous says that the answer was lost.
-func (s *Service) Move(ctx context.Context, m Move) (Moved, error) {
+func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 	id, err := s.IDs.New()
 	if err != nil {
 		return Moved{}, err
 	}
-	txn := Prefix + m.Letter.ID.String()
+	txn := ReplayPrefix + m.Letter.ID.String()
 	blob, hash, err := s.Packer.Pack([]segment.Frame{{
 		MessageID: id, TransactionID: txn, ProducerSub: m.ProducerSub, Payload: m.Letter.Payload,
 	}})
@@ -83,7 +83,7 @@ func (s *Service) Move(ctx context.Context, m Move) (Moved, error) {
 		return Moved{}, err
 	}
 	var out store.Replayed
-	err = retry.Do(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
+	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
 		out, err = s.Store.DLQReplay(ctx, store.Replay{
 			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: hash, Blob: blob,
 		})

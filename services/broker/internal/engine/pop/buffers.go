@@ -1,4 +1,4 @@
-package replies
+package pop
 
 import (
 	"math/bits"
@@ -7,6 +7,9 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
+// Response bodies are large and short-lived. They are pooled because zeroing new memory and
+// collecting the old costs more than writing them.
+
 // Buffers are pooled by size, in powers of two, so that a small body never pins a
 // large buffer. Larger ones are left to the collector.
 const (
@@ -14,17 +17,17 @@ const (
 	largestBits  = 22
 )
 
-// Pool lends buffers. A nil one makes them. It is safe for concurrent use.
-type Pool struct {
+// BufferPool lends buffers. A nil one makes them. It is safe for concurrent use.
+type BufferPool struct {
 	classes [largestBits - smallestBits + 1]sync.Pool // of *[]byte
 	budget  *budget.Budget
 }
 
-// NewPool returns a pool with a budget for the responses of pops. The zero Pool has none.
-func NewPool(pops *budget.Budget) *Pool { return &Pool{budget: pops} }
+// NewBufferPool returns a pool with a budget for the responses of pops. The zero BufferPool has none.
+func NewBufferPool(pops *budget.Budget) *BufferPool { return &BufferPool{budget: pops} }
 
 // Budget is the budget that the capacity of every pop response is charged to, or nil.
-func (p *Pool) Budget() *budget.Budget {
+func (p *BufferPool) Budget() *budget.Budget {
 	if p == nil {
 		return nil
 	}
@@ -33,14 +36,14 @@ func (p *Pool) Budget() *budget.Budget {
 
 // Sent is Put for the response of a pop, and also gives its budget back. Call it exactly
 // once for every response, whether or not the client has received it.
-func (p *Pool) Sent(response []byte) {
+func (p *BufferPool) Sent(response []byte) {
 	charge := p.Budget().Adopt(int64(cap(response)))
 	charge.Release()
 	p.Put(response)
 }
 
 // Get returns an empty buffer with room for n bytes.
-func (p *Pool) Get(n int) []byte {
+func (p *BufferPool) Get(n int) []byte {
 	class := max(bits.Len(uint(max(n, 1)-1)), smallestBits)
 	if p == nil || class > largestBits {
 		return make([]byte, 0, n)
@@ -53,7 +56,7 @@ func (p *Pool) Get(n int) []byte {
 
 // Put takes a buffer back to which nothing refers any more. One that has grown, or
 // that is nil, is let go.
-func (p *Pool) Put(buf []byte) {
+func (p *BufferPool) Put(buf []byte) {
 	class := bits.Len(uint(cap(buf))) - 1
 	if p == nil || class < smallestBits || class > largestBits || cap(buf) != 1<<class {
 		return

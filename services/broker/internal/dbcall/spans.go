@@ -1,4 +1,4 @@
-package spans
+package dbcall
 
 import (
 	"context"
@@ -9,28 +9,33 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 )
 
+// The span of a shared transaction is a child of the first request that is recorded, so it is
+// recorded whenever one of its requests is, whatever the sampler says. It links to every
+// recorded request in it, and each of them links back. If no request is recorded there is no
+// span, and nothing is allocated.
+
 const scope = "github.com/queenmq/queen/services/broker"
 
-// Requests is how many recorded requests a transaction carries. A span keeps only so
+// RequestsKey is how many recorded requests a transaction carries. A span keeps only so
 // many links (OTEL_SPAN_LINK_COUNT_LIMIT).
-const Requests = attribute.Key("queen.requests")
+const RequestsKey = attribute.Key("queen.requests")
 
-// Of is the span of the request whose context it is, or nil when nobody records it.
-func Of(ctx context.Context) trace.Span {
+// RecordedSpan is the span of the request whose context it is, or nil when nobody records it.
+func RecordedSpan(ctx context.Context) trace.Span {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		return span
 	}
 	return nil
 }
 
-// Set are the recorded requests that share something. The zero one is empty.
-type Set struct {
+// SpanSet are the recorded requests that share something. The zero one is empty.
+type SpanSet struct {
 	list  []trace.Span
 	known map[trace.SpanID]struct{}
 }
 
 // Add takes in the request of a span, once. Nil, and one that nobody records, is none.
-func (s *Set) Add(span trace.Span) {
+func (s *SpanSet) Add(span trace.Span) {
 	if span == nil || !span.IsRecording() {
 		return
 	}
@@ -47,9 +52,9 @@ func (s *Set) Add(span trace.Span) {
 
 // Start begins the span of what the requests share. Whoever happens to do the work may
 // be none of them, so without any the context that is returned carries no span.
-func (s *Set) Start(ctx context.Context, name string) (context.Context, trace.Span) {
+func (s *SpanSet) Start(ctx context.Context, name string) (context.Context, trace.Span) {
 	if len(s.list) == 0 {
-		if Of(ctx) != nil {
+		if RecordedSpan(ctx) != nil {
 			ctx = trace.ContextWithSpan(ctx, noop.Span{})
 		}
 		return ctx, noop.Span{}
@@ -60,16 +65,16 @@ func (s *Set) Start(ctx context.Context, name string) (context.Context, trace.Sp
 	}
 	first := s.list[0]
 	ctx, shared := first.TracerProvider().Tracer(scope).Start(trace.ContextWithSpan(ctx, first), name,
-		trace.WithLinks(links...), trace.WithAttributes(Requests.Int(len(s.list))))
+		trace.WithLinks(links...), trace.WithAttributes(RequestsKey.Int(len(s.list))))
 	for _, span := range s.list {
 		span.AddLink(trace.Link{SpanContext: shared.SpanContext()})
 	}
 	return ctx, shared
 }
 
-// Fail notes on the span of a context that its work failed.
-func Fail(ctx context.Context, err error) {
-	if span := Of(ctx); span != nil && err != nil {
+// FailSpan notes on the span of a context that its work failed.
+func FailSpan(ctx context.Context, err error) {
+	if span := RecordedSpan(ctx); span != nil && err != nil {
 		span.SetStatus(codes.Error, err.Error())
 	}
 }

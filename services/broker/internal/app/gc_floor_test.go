@@ -1,4 +1,4 @@
-package gcpace_test
+package app
 
 import (
 	"runtime"
@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/broker/internal/gcpace"
 )
 
 const mib = 1 << 20
@@ -30,7 +28,7 @@ func TestPercent(t *testing.T) {
 		{8 * mib, 0, 200},
 		{8 * mib, 1 << 62, 1<<31 - 1},
 	} {
-		require.Equal(t, tt.want, gcpace.Percent(tt.live, tt.floor, 200), "%d of %d", tt.live, tt.floor)
+		require.Equal(t, tt.want, gcPercent(tt.live, tt.floor, 200), "%d of %d", tt.live, tt.floor)
 	}
 }
 
@@ -51,7 +49,7 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) { //nolint:paralleltest // th
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	runtime.GC()
 	often := collections(512 * mib)
-	stop := gcpace.Keep(128*mib, 100)
+	stop := KeepHeapFloor(128*mib, 100)
 	runtime.GC()
 	seldom := collections(512 * mib)
 	require.Less(t, seldom*4, often, "%d collections, and %d without", seldom, often)

@@ -1,4 +1,4 @@
-package retry_test
+package dbcall_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/pgdb"
-	"github.com/queenmq/queen/services/broker/internal/retry"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
 func sqlState(code string) error {
@@ -37,7 +37,7 @@ func TestDefinite(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.Equal(t, c.want, retry.Definite(c.err))
+			require.Equal(t, c.want, dbcall.Definite(c.err))
 		})
 	}
 }
@@ -54,7 +54,7 @@ func TestReadRepeatsAfterALostAnswer(t *testing.T) {
 			"refused by a procedure": {sqlState("P0001"), 1},
 		} {
 			calls := 0
-			err := retry.Read(t.Context(), time.Now().Add(time.Second), func(context.Context) error {
+			err := dbcall.RetryRead(t.Context(), time.Now().Add(time.Second), func(context.Context) error {
 				if calls++; calls == 1 {
 					return c.err
 				}
@@ -70,7 +70,7 @@ func TestDoRepeatsUntilItSucceeds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
-		err := retry.Do(t.Context(), time.Now().Add(10*time.Second), func(context.Context) error {
+		err := dbcall.Retry(t.Context(), time.Now().Add(10*time.Second), func(context.Context) error {
 			if calls++; calls < 8 {
 				return sqlState("40001")
 			}
@@ -98,7 +98,7 @@ func TestDoEnds(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				start := time.Now()
-				err := retry.Do(ctx, start.Add(2*time.Second), func(context.Context) error {
+				err := dbcall.Retry(ctx, start.Add(2*time.Second), func(context.Context) error {
 					if c.cancel {
 						cancel()
 					}
@@ -117,8 +117,8 @@ func TestPausesGrowToTheirBound(t *testing.T) {
 		never := time.Now().Add(time.Hour)
 		for attempt := range 70 {
 			start := time.Now()
-			require.True(t, retry.Pause(t.Context(), attempt, never))
-			want := min(retry.FirstPause<<min(attempt, 20), retry.LastPause)
+			require.True(t, dbcall.Pause(t.Context(), attempt, never))
+			want := min(dbcall.FirstPause<<min(attempt, 20), dbcall.LastPause)
 			require.GreaterOrEqual(t, time.Since(start), want/2)
 			require.LessOrEqual(t, time.Since(start), want)
 		}
@@ -129,7 +129,7 @@ func TestASeriesEndsBehindItsDeadlineOnlyByAnOutage(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]int{nil: 10, sqlState("57014"): 10, sqlState("22023"): 10, pgdb.ErrPool: 1} {
 		synctest.Test(t, func(t *testing.T) {
-			var series retry.Series
+			var series dbcall.RetrySeries
 			deadline, calls := time.Now().Add(time.Second), 0
 			slow := func(context.Context) error {
 				calls++

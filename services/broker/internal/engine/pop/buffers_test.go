@@ -1,17 +1,17 @@
-package replies_test
+package pop_test
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/broker/internal/replies"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
 func TestBuffersHaveRoomAndAreEmpty(t *testing.T) {
 	t.Parallel()
-	var none *replies.Pool
-	for _, p := range []*replies.Pool{none, {}} {
+	var none *pop.BufferPool
+	for _, p := range []*pop.BufferPool{none, {}} {
 		for range 3 {
 			for _, n := range []int{0, 1, 4095, 4096, 4097, 1 << 20, 4 << 20, 4<<20 + 1, 20 << 20} {
 				buf := p.Get(n)

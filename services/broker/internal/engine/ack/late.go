@@ -1,11 +1,4 @@
-// Package lateack supplies the transaction ids of leased messages that are older than the
-// sidecar, so that a group which lags or replays can acknowledge them like any others.
-//
-// The database resolves every ack, but cannot decode segments. When a part of a leased
-// batch lies below txns_start, it does nothing and names that part. The caller reads the
-// ids here and sends the ack again with them. They are cached for the next ack under the
-// same lease, so a batch that is acknowledged message by message is read once.
-package lateack
+package ack
 
 import (
 	"context"
@@ -20,18 +13,26 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/retry"
+	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
+
+// This file supplies the transaction ids of leased messages that are older than the
+// sidecar, so that a group which lags or replays can acknowledge them like any others.
+//
+// The database resolves every ack, but cannot decode segments. When a part of a leased
+// batch lies below txns_start, it does nothing and names that part. The caller reads the
+// ids here and sends the ack again with them. They are cached for the next ack under the
+// same lease, so a batch that is acknowledged message by message is read once.
 
 const (
-	// cacheBytes bounds the cache: it holds the ids of about 250,000 messages.
-	cacheBytes = 4 << 20
-	// entryBytes is what an entry costs beside its texts and hashes.
-	entryBytes = 256
+	// lateCacheBytes bounds the cache: it holds the ids of about 250,000 messages.
+	lateCacheBytes = 4 << 20
+	// lateEntryBytes is what an entry costs beside its texts and hashes.
+	lateEntryBytes = 256
 )
 
-// Store is the part of the store that a Resolver needs.
-type Store interface {
+// OldIDStore is the part of the store that a LateResolver needs.
+type OldIDStore interface {
 	PurgedSpan(ctx context.Context, partition uuid.UUID, first, last int64) (segments []store.Segment, purged bool, err error)
 }
 
@@ -41,10 +42,10 @@ type Lease struct {
 	Worker string
 }
 
-// Resolver reads and caches ids. It is safe for concurrent use; a nil one has no ids and
+// LateResolver reads and caches ids. It is safe for concurrent use; a nil one has no ids and
 // is never asked for any.
-type Resolver struct {
-	store  Store
+type LateResolver struct {
+	store  OldIDStore
 	reader *segment.Reader
 
 	mu sync.Mutex // protects cache and size
@@ -53,21 +54,21 @@ type Resolver struct {
 	size  int
 }
 
-// NewResolver returns a resolver over a store.
-func NewResolver(s Store, reader *segment.Reader) *Resolver {
-	r := &Resolver{store: s, reader: reader}
+// NewLateResolver returns a resolver over a store.
+func NewLateResolver(s OldIDStore, reader *segment.Reader) *LateResolver {
+	r := &LateResolver{store: s, reader: reader}
 	// It fails only for a size below 1.
 	r.cache, _ = simplelru.NewLRU(math.MaxInt, func(l Lease, ids *store.OldIDs) { r.size -= cost(l, ids) })
 	return r
 }
 
 func cost(l Lease, ids *store.OldIDs) int {
-	return entryBytes + len(l.Group) + len(l.Worker) + cap(ids.Hashes)
+	return lateEntryBytes + len(l.Group) + len(l.Worker) + cap(ids.Hashes)
 }
 
 // Known returns the ids to send with the first attempt of an ack. The caller must not
 // change them.
-func (r *Resolver) Known(l Lease) *store.OldIDs {
+func (r *LateResolver) Known(l Lease) *store.OldIDs {
 	if r == nil {
 		return nil
 	}
@@ -80,7 +81,7 @@ func (r *Resolver) Known(l Lease) *store.OldIDs {
 }
 
 // Forget drops the ids of a lease that has ended.
-func (r *Resolver) Forget(l Lease) {
+func (r *LateResolver) Forget(l Lease) {
 	if r == nil {
 		return
 	}
@@ -91,9 +92,9 @@ func (r *Resolver) Forget(l Lease) {
 
 // Read returns the ids of the offsets that the database has asked for. Attempts start
 // until the deadline.
-func (r *Resolver) Read(ctx context.Context, deadline time.Time, l Lease, purged store.OffsetRange) (*store.OldIDs, error) {
+func (r *LateResolver) Read(ctx context.Context, deadline time.Time, l Lease, purged store.OffsetRange) (*store.OldIDs, error) {
 	var segments []store.Segment
-	err := retry.Read(ctx, deadline, func(ctx context.Context) (err error) {
+	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) (err error) {
 		segments, _, err = r.store.PurgedSpan(ctx, l.PartitionID, purged.From, purged.To-1)
 		return err
 	})
@@ -109,7 +110,7 @@ func (r *Resolver) Read(ctx context.Context, deadline time.Time, l Lease, purged
 }
 
 // hashes returns the ids of the end of a range, as far back as its segments are stored.
-func (r *Resolver) hashes(segments []store.Segment, span store.OffsetRange) ([]byte, error) {
+func (r *LateResolver) hashes(segments []store.Segment, span store.OffsetRange) ([]byte, error) {
 	byEnd := make(map[int64]store.Segment, len(segments))
 	for _, s := range segments {
 		byEnd[min(s.End+1, span.To)] = s
@@ -131,14 +132,14 @@ func (r *Resolver) hashes(segments []store.Segment, span store.OffsetRange) ([]b
 	return hashes[(to-span.From)*segment.HashSize:], nil
 }
 
-func (r *Resolver) remember(l Lease, ids *store.OldIDs) {
+func (r *LateResolver) remember(l Lease, ids *store.OldIDs) {
 	// The names may point into the body of a request.
 	l.Group, l.Worker = strings.Clone(l.Group), strings.Clone(l.Worker)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cache.Remove(l)
 	r.cache.Add(l, ids)
-	for r.size += cost(l, ids); r.size > cacheBytes; {
+	for r.size += cost(l, ids); r.size > lateCacheBytes; {
 		r.cache.RemoveOldest()
 	}
 }

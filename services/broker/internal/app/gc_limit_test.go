@@ -1,4 +1,4 @@
-package gcpace_test
+package app
 
 import (
 	"runtime"
@@ -7,15 +7,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/queenmq/queen/services/broker/internal/gcpace"
 )
 
 func TestLimitGivesWayToLiveMemoryButNotBeyondGOMEMLIMIT(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
 	const target, most = 64 * mib, 100 * mib
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(most))
-	stop := gcpace.Limit(target)
+	stop := LimitHeap(target)
 	becomes := func(limit int64) {
 		t.Helper()
 		require.Eventually(t, func() bool {

@@ -1,12 +1,4 @@
-// Package gcpace keeps the garbage collector from running all the time while the
-// heap is small.
-//
-// The runtime collects when the heap has grown by a percentage. Where little is
-// live but much is allocated, as in a broker whose requests come and go, that is
-// many times a second. Here the percentage is set anew after every collection, so
-// that the heap may always grow to a floor at least. A memory limit (GOMEMLIMIT)
-// still comes first.
-package gcpace
+package app
 
 import (
 	"math"
@@ -15,6 +7,15 @@ import (
 	"runtime/metrics"
 	"sync/atomic"
 )
+
+// This file keeps the garbage collector from running all the time while the
+// heap is small.
+//
+// The runtime collects when the heap has grown by a percentage. Where little is
+// live but much is allocated, as in a broker whose requests come and go, that is
+// many times a second. Here the percentage is set anew after every collection, so
+// that the heap may always grow to a floor at least. A memory limit (GOMEMLIMIT)
+// still comes first.
 
 // live is what the last collection has left, in bytes.
 const live = "/gc/heap/live:bytes"
@@ -27,9 +28,9 @@ type pace struct {
 	stopped atomic.Bool
 }
 
-// Keep lets the heap grow to floor bytes, and by percent over what is live, before
+// KeepHeapFloor lets the heap grow to floor bytes, and by percent over what is live, before
 // it is collected; stop leaves percent in force. There may be one at a time.
-func Keep(floor uint64, percent int) (stop func()) {
+func KeepHeapFloor(floor uint64, percent int) (stop func()) {
 	p := &pace{floor: floor, percent: percent}
 	p.adjust()
 	p.watch()
@@ -56,7 +57,7 @@ func (p *pace) watch() {
 // adjust sets the percentage for what is live now. Small changes are not worth the
 // stop of the world that each one costs.
 func (p *pace) adjust() {
-	want := Percent(heapLive(), p.floor, p.percent)
+	want := gcPercent(heapLive(), p.floor, p.percent)
 	if d := want - p.set; d > p.set/10 || -d > p.set/10 {
 		p.set = want
 		debug.SetGCPercent(want)
@@ -69,9 +70,9 @@ func heapLive() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// Percent is how many percent a heap of live bytes has to grow to reach floor, and
+// gcPercent is how many percent a heap of live bytes has to grow to reach floor, and
 // at least percent.
-func Percent(live, floor uint64, percent int) int {
+func gcPercent(live, floor uint64, percent int) int {
 	// The runtime treats less than this as this, at 100 percent.
 	const least = 4 << 20
 	live = max(live, least)

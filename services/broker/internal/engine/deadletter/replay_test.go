@@ -1,4 +1,4 @@
-package replay_test
+package deadletter_test
 
 import (
 	"context"
@@ -13,17 +13,17 @@ import (
 
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
-	"github.com/queenmq/queen/services/broker/internal/replay"
 )
 
-// fakeStore answers from a list, and then that it moved the letter.
-type fakeStore struct {
+// fakeReplayStore answers from a list, and then that it moved the letter.
+type fakeReplayStore struct {
 	answers []any // error or store.Replayed
 	calls   []store.Replay
 }
 
-func (f *fakeStore) DLQReplay(_ context.Context, r store.Replay) (store.Replayed, error) {
+func (f *fakeReplayStore) DLQReplay(_ context.Context, r store.Replay) (store.Replayed, error) {
 	f.calls = append(f.calls, r)
 	if len(f.answers) == 0 {
 		return store.Replayed{Result: store.ReplayMoved, Offset: 7}, nil
@@ -40,23 +40,23 @@ type woken []string
 
 func (w *woken) Wake(_ uuid.UUID, queue, partition string) { *w = append(*w, queue+"/"+partition) }
 
-func setup(t *testing.T, answers ...any) (*replay.Service, *fakeStore, *woken) {
+func setupReplayer(t *testing.T, answers ...any) (*deadletter.Replayer, *fakeReplayStore, *woken) {
 	t.Helper()
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
-	f, w := &fakeStore{answers: answers}, &woken{}
-	return replay.New(0, replay.Deps{Store: f, Packer: packer, IDs: mint.NewSource(), Announcer: w}), f, w
+	f, w := &fakeReplayStore{answers: answers}, &woken{}
+	return deadletter.NewReplayer(0, deadletter.ReplayDeps{Store: f, Packer: packer, IDs: mint.NewSource(), Announcer: w}), f, w
 }
 
 var letter = store.Letter{ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Payload: []byte(`{"a":1}`)}
 
-func move() replay.Move {
-	return replay.Move{Tenant: store.DefaultTenant(), ProducerSub: "me", Letter: letter, Queue: "q", Partition: "p"}
+func move() deadletter.Move {
+	return deadletter.Move{Tenant: store.DefaultTenant(), ProducerSub: "me", Letter: letter, Queue: "q", Partition: "p"}
 }
 
 func TestAMoveIsAPushOfOneMessage(t *testing.T) {
 	t.Parallel()
-	s, f, w := setup(t)
+	s, f, w := setupReplayer(t)
 	out, err := s.Move(t.Context(), move())
 	require.NoError(t, err)
 	require.Equal(t, store.Replayed{Result: store.ReplayMoved, Offset: 7}, out.Replayed)
@@ -75,7 +75,7 @@ func TestAMoveIsAPushOfOneMessage(t *testing.T) {
 func TestNothingIsAnnouncedThatWasNotMoved(t *testing.T) {
 	t.Parallel()
 	for _, result := range []store.ReplayResult{store.ReplayDuplicate, store.ReplayGone} {
-		s, _, w := setup(t, store.Replayed{Result: result, Offset: 3})
+		s, _, w := setupReplayer(t, store.Replayed{Result: result, Offset: 3})
 		out, err := s.Move(t.Context(), move())
 		require.NoError(t, err)
 		require.Equal(t, store.Replayed{Result: result, Offset: 3}, out.Replayed)
@@ -88,7 +88,7 @@ func TestMovesThatSurelyFailedAreRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		aborted := fmt.Errorf("replay: %w", &pgconn.PgError{Severity: "ERROR", Code: "40P01"})
-		s, f, w := setup(t, aborted, aborted)
+		s, f, w := setupReplayer(t, aborted, aborted)
 		out, err := s.Move(t.Context(), move())
 		require.NoError(t, err)
 		require.Equal(t, store.ReplayMoved, out.Result)
@@ -104,7 +104,7 @@ func TestOtherFailuresAreNot(t *testing.T) {
 		"lost":    fmt.Errorf("replay: %w", context.DeadlineExceeded),
 		"refused": fmt.Errorf("replay: %w", &pgconn.PgError{Severity: "ERROR", Code: "P0001"}),
 	} {
-		s, f, w := setup(t, failure)
+		s, f, w := setupReplayer(t, failure)
 		_, err := s.Move(t.Context(), move())
 		require.ErrorIs(t, err, failure, name)
 		require.Equal(t, name == "lost", store.Ambiguous(err))

@@ -1,0 +1,9 @@
+// Package limits groups the decisions on which requests may run, and how many at once.
+//
+//	admission  how many requests use the database at once
+//	budget     how many bytes requests hold in memory
+//	quota      how many keys and timers a tenant may use
+//	modes      the operator's maintenance flags and switches
+//
+// These packages may import each other, and no other package of the broker.
+package limits

@@ -1,2 +1,0 @@
-// Package replay moves dead letters back into lanes.
-package replay

@@ -1,2 +1,0 @@
-// Package retry repeats database work that surely had no effect.
-package retry
