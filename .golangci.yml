@@ -94,6 +94,69 @@ linters:
             - {pkg: github.com/queenmq/queen/services/maintainer, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/sweeper, desc: "services meet only in the database"}
             - {pkg: github.com/queenmq/queen/services/tests, desc: "product code never imports tests"}
+        # The broker's layers: app -> httpapi -> engine -> fusion, notify -> cache, limits, dbcall.
+        # Each rule denies all of the broker and then allows its own folder and the layers below.
+        broker-httpapi:
+          list-mode: lax
+          files: ["**/broker/internal/httpapi/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "httpapi imports engine, cache and limits"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/httpapi
+            - github.com/queenmq/queen/services/broker/internal/engine
+            - github.com/queenmq/queen/services/broker/internal/cache
+            - github.com/queenmq/queen/services/broker/internal/limits
+        broker-engine:
+          list-mode: lax
+          files: ["**/broker/internal/engine/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "engine imports fusion, notify, cache, limits and dbcall"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/engine
+            - github.com/queenmq/queen/services/broker/internal/fusion
+            - github.com/queenmq/queen/services/broker/internal/notify
+            - github.com/queenmq/queen/services/broker/internal/cache
+            - github.com/queenmq/queen/services/broker/internal/limits
+            - github.com/queenmq/queen/services/broker/internal/dbcall
+        broker-fusion:
+          list-mode: lax
+          files: ["**/broker/internal/fusion/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "fusion imports cache, limits and dbcall"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/fusion
+            - github.com/queenmq/queen/services/broker/internal/cache
+            - github.com/queenmq/queen/services/broker/internal/limits
+            - github.com/queenmq/queen/services/broker/internal/dbcall
+        broker-notify:
+          list-mode: lax
+          files: ["**/broker/internal/notify/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "notify imports cache, limits and dbcall"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/notify
+            - github.com/queenmq/queen/services/broker/internal/cache
+            - github.com/queenmq/queen/services/broker/internal/limits
+            - github.com/queenmq/queen/services/broker/internal/dbcall
+        broker-cache:
+          list-mode: lax
+          files: ["**/broker/internal/cache/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "cache imports no other layer"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/cache
+        broker-limits:
+          list-mode: lax
+          files: ["**/broker/internal/limits/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "limits imports no other layer"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/limits
+        broker-leaves:
+          list-mode: lax
+          files: ["**/broker/internal/dbcall/**", "**/broker/internal/config/**", "**/broker/internal/check/**", "!$test"]
+          deny:
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "dbcall, config and check import nothing of the broker"}
         maintainer:
           list-mode: lax
           files: ["**/services/maintainer/**"]
