@@ -70,7 +70,7 @@ CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
     subscription_mode      TEXT NOT NULL,
     subscription_timestamp TIMESTAMPTZ NOT NULL,
     created_at             TIMESTAMPTZ NOT NULL DEFAULT now(),
-    -- The next page of lanes to make cursors in (log_seed_next_v1), and the subscription
+    -- The next page of partitions to make cursors in (log_seed_next_v1), and the subscription
     -- that all pages go by, should it be changed meanwhile; both NULL when none is left.
     seed_page              SMALLINT,
     seed_from              TIMESTAMPTZ,

@@ -88,7 +88,7 @@ func TestLimitsHaveTwoSides(t *testing.T) {
 			require.NoError(t, err)
 			_, err = helm.Rendering{Values: helm.Values{Set: append(beside, c.fails)}}.Template()
 			require.Error(t, err, c.fails)
-			require.NotContains(t, err.Error(), refusedBySchema)
+			require.NotContains(t, err.Error(), rejectedBySchema)
 			for _, advice := range c.advice {
 				require.ErrorContains(t, err, advice)
 			}
@@ -97,7 +97,7 @@ func TestLimitsHaveTwoSides(t *testing.T) {
 }
 
 // What contradicts itself is refused, with both names.
-func TestContradictionsAreRefused(t *testing.T) {
+func TestContradictionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		set    []string
@@ -122,7 +122,7 @@ func TestContradictionsAreRefused(t *testing.T) {
 			t.Parallel()
 			_, err := helm.Rendering{Values: helm.Values{Set: c.set}}.Template()
 			require.ErrorContains(t, err, c.advice)
-			require.NotContains(t, err.Error(), refusedBySchema)
+			require.NotContains(t, err.Error(), rejectedBySchema)
 		})
 	}
 }

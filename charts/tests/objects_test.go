@@ -24,7 +24,7 @@ func TestEveryObjectIsKnownToKubernetes(t *testing.T) {
 	})
 }
 
-func TestStrictReadingRefuses(t *testing.T) {
+func TestStrictReadingRejects(t *testing.T) {
 	t.Parallel()
 	const service = "apiVersion: v1\nkind: Service\nmetadata:\n  name: a\n"
 	for name, c := range map[string]struct{ text, message string }{
@@ -57,7 +57,7 @@ func TestTheOldestKubernetesIsNotAskedForWhatCameLater(t *testing.T) {
 	}
 }
 
-func TestOlderKubernetesIsRefused(t *testing.T) {
+func TestOlderKubernetesIsRejected(t *testing.T) {
 	t.Parallel()
 	chart := readMap(t, helm.ChartDir+"/Chart.yaml")
 	require.Equal(t, ">="+oldestKube+"-0", chart["kubeVersion"], "the matrix renders for another oldest version")

@@ -20,7 +20,7 @@ var open = []string{
 }
 
 // A misspelt key is refused wherever it stands, and named. Helm tells of all at once.
-func TestUnknownKeysAreRefusedAtEveryLevel(t *testing.T) {
+func TestUnknownKeysAreRejectedAtEveryLevel(t *testing.T) {
 	t.Parallel()
 	_, maps := readValues(t)
 	all := map[string]any{}
@@ -35,7 +35,7 @@ func TestUnknownKeysAreRefusedAtEveryLevel(t *testing.T) {
 		merge(all, values.Nested(append(slices.Clone(path), "mispelt"), 1))
 	}
 	require.Greater(t, len(closed), 40)
-	message := refused(t, all)
+	message := rejected(t, all)
 	for _, path := range closed {
 		if path == "/" {
 			path = ""
@@ -45,7 +45,7 @@ func TestUnknownKeysAreRefusedAtEveryLevel(t *testing.T) {
 }
 
 // A value of the wrong type is refused wherever it stands, and named.
-func TestWrongTypesAreRefusedForEveryValue(t *testing.T) {
+func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 	t.Parallel()
 	leaves, _ := readValues(t)
 	all := map[string]any{}
@@ -62,14 +62,14 @@ func TestWrongTypesAreRefusedForEveryValue(t *testing.T) {
 		wrong = append(wrong, "/"+strings.Join(leaf.Path, "/"))
 		merge(all, values.Nested(leaf.Path, value))
 	}
-	message := refused(t, all)
+	message := rejected(t, all)
 	for _, path := range wrong {
 		require.Regexp(t, `at '`+path+`(/0)?': `, message)
 	}
 }
 
 // What is refused besides, each with the words that it is refused with.
-func TestBadValuesAreRefused(t *testing.T) {
+func TestBadValuesAreRejected(t *testing.T) {
 	t.Parallel()
 	for pair, message := range map[string]string{
 		"broker.replicas=0":                            "at '/broker/replicas': minimum: got 0, want 1",
@@ -134,19 +134,19 @@ func TestBadValuesAreRefused(t *testing.T) {
 		t.Run(pair, func(t *testing.T) {
 			t.Parallel()
 			_, err := helm.Rendering{Values: helm.Values{Set: []string{"database.existingSecret=x", pair}}}.Template()
-			require.ErrorContains(t, err, refusedBySchema)
+			require.ErrorContains(t, err, rejectedBySchema)
 			require.ErrorContains(t, err, message)
 		})
 	}
 }
 
-// refused renders values that the schema has to refuse, and returns what it says.
-func refused(t *testing.T, bad map[string]any) string {
+// rejected renders values that the schema has to refuse, and returns what it says.
+func rejected(t *testing.T, bad map[string]any) string {
 	t.Helper()
 	text, err := yaml.Marshal(bad)
 	require.NoError(t, err)
 	_, err = helm.Rendering{Values: helm.Values{YAML: string(text)}}.Template()
-	require.ErrorContains(t, err, refusedBySchema)
+	require.ErrorContains(t, err, rejectedBySchema)
 	return err.Error()
 }
 

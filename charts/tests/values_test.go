@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/values"
 )
 
-const refusedBySchema = "values don't meet the specifications of the schema"
+const rejectedBySchema = "values don't meet the specifications of the schema"
 
 func readValues(t *testing.T) (leaves []values.Value, maps [][]string) {
 	t.Helper()
@@ -139,7 +139,7 @@ func shows(t *testing.T, context, overlay string) bool {
 	plain.YAML = overlay
 	after, err := helm.Rendering{Values: plain, Kube: newestKube, APIs: operators}.Template()
 	if err != nil {
-		require.NotContains(t, err.Error(), refusedBySchema, "the test needs another value for it")
+		require.NotContains(t, err.Error(), rejectedBySchema, "the test needs another value for it")
 		return true
 	}
 	return withoutKey(before) != withoutKey(after)

@@ -91,8 +91,8 @@ func TestAwaitSchemaEndsWhenAskedTo(t *testing.T) {
 	require.ErrorIs(t, <-waited, context.Canceled)
 }
 
-// TestDatabasesThatNeverFitAreRefusedAtOnce writes the record of a later build.
-func TestDatabasesThatNeverFitAreRefusedAtOnce(t *testing.T) {
+// TestDatabasesThatNeverFitAreRejectedAtOnce writes the record of a later build.
+func TestDatabasesThatNeverFitAreRejectedAtOnce(t *testing.T) {
 	t.Parallel()
 	d := open(t, pgtest.NewConfig(t), time.Minute)
 	require.NoError(t, d.Do(t.Context(), "age", func(ctx context.Context, conn *pgx.Conn) error {

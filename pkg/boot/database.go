@@ -38,11 +38,11 @@ func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemet
 // Connect waits until PostgreSQL answers, for as long as the operator allows,
 // and warns of its unsafe settings.
 func (d *Database) Connect(ctx context.Context) error {
-	err := d.persist(ctx, d.wait, componentServer, d.checkSettings, func(err error) bool { return !refused(err) })
+	err := d.persist(ctx, d.wait, componentServer, d.checkSettings, func(err error) bool { return !rejected(err) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	if refused(err) {
+	if rejected(err) {
 		return fmt.Errorf("PostgreSQL at %s cannot be used: %w", d.Config().Address(), err)
 	}
 	return fmt.Errorf("PostgreSQL at %s did not answer within %s (PG_URL, or PG_HOST and PG_PORT; QUEEN_BOOT_DB_WAIT_MS is how long to wait): %w",

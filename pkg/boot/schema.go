@@ -32,7 +32,7 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 		return d.grant(ctx, roles)
 	}
 	return d.persist(ctx, d.wait, componentSchema, apply, func(err error) bool {
-		return !refused(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
+		return !rejected(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
 			!errors.Is(err, schema.ErrDamaged) && store.Classify(err) == store.Transient
 	})
 }
@@ -78,7 +78,7 @@ func (d *Database) RequireSchema(ctx context.Context) error { return d.checkSche
 func (d *Database) AwaitSchema(ctx context.Context) error { return d.checkSchema(ctx, forever) }
 
 func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
-	return d.persist(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !refused(err) })
+	return d.persist(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !rejected(err) })
 }
 
 // Usable returns nil when the database answers and has a schema that this build
@@ -90,8 +90,8 @@ func (d *Database) Usable(ctx context.Context) error {
 	return d.checkSettings(ctx)
 }
 
-// refused tells that this build and this database will never fit.
-func refused(err error) bool {
+// rejected tells that this build and this database will never fit.
+func rejected(err error) bool {
 	return errors.Is(err, schema.ErrTooNew) || errors.Is(err, schema.ErrServerTooOld) || errors.Is(err, schema.ErrEncoding) ||
 		errors.Is(err, pgdb.ErrTransactionPooler) || errors.Is(err, pgdb.ErrReplicaRole)
 }

@@ -174,7 +174,7 @@ func rowOf(f store.MetricsFlush, queue string) int64 {
 	return 0
 }
 
-func TestARefusedFlushIsGivenUp(t *testing.T) {
+func TestARejectedFlushIsGivenUp(t *testing.T) {
 	fs := &fakeStore{fail: []error{&pgconn.PgError{Code: "22003"}}}
 	on(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
 		b.Counters.Add(Queue(tenant, "a"), &Counts{PushRequests: 1})

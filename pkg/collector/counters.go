@@ -24,7 +24,7 @@ type Counts = store.Counted
 
 // Key names a queue. The zero one names none: it only counts for the process.
 type Key struct {
-	scope uuid.UUID // the tenant, or the lane if there is no name
+	scope uuid.UUID // the tenant, or the partition if there is no name
 	queue string
 }
 
@@ -36,11 +36,11 @@ func Queue(tenant uuid.UUID, name string) Key {
 	return Key{tenant, name}
 }
 
-// Lane names the queue of a lane of which only the id is known. The database finds
+// Lane names the queue of a partition of which only the id is known. The database finds
 // out.
 func Lane(id uuid.UUID) Key { return Key{scope: id} }
 
-// Name is that of the queue, empty where only the id of a lane is known.
+// Name is that of the queue, empty where only the id of a partition is known.
 func (k Key) Name() string { return k.queue }
 
 // Tenant is whose queue it is, where it has a name.

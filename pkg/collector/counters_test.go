@@ -18,11 +18,11 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	tenant = uuid.UUID{15: 1}
-	lane   = uuid.UUID{0: 7, 15: 9}
+	tenant    = uuid.UUID{15: 1}
+	partition = uuid.UUID{0: 7, 15: 9}
 )
 
-// taken is a flush with its rows by name; those of a lane have none.
+// taken is a flush with its rows by name; those of a partition have none.
 func taken(c *Counters) (store.WorkerMetrics, map[string]store.QueueMetrics) {
 	var f store.MetricsFlush
 	c.take(&f)
@@ -44,7 +44,7 @@ func TestCountsAreTakenOnce(t *testing.T) {
 	c.Add(Queue(tenant, "a"), &Counts{PopRequests: 1, PopMessages: 3, LagMicros: 900, MaxLagMicros: 400})
 	c.Add(Queue(tenant, "a"), &Counts{PopRequests: 1, PopMessages: 1, LagMicros: 300, MaxLagMicros: 300})
 	c.Add(Queue(tenant, "b"), &Counts{PopRequests: 1, PopEmpty: 1})
-	c.Add(Lane(lane), &Counts{AckRequests: 1, AckSuccess: 4, AckFailed: 1})
+	c.Add(Lane(partition), &Counts{AckRequests: 1, AckSuccess: 4, AckFailed: 1})
 	c.Add(Key{}, &Counts{PopRequests: 1, PopEmpty: 1})
 	c.DeadLettered()
 	c.DatabaseFailed()
@@ -60,7 +60,7 @@ func TestCountsAreTakenOnce(t *testing.T) {
 	require.Len(t, rows, 3)
 	require.Equal(t, a, rows["a"].Counted)
 	require.Equal(t, store.QueueMetrics{Tenant: &tenant, Queue: &name, Counted: Counts{PopRequests: 1, PopEmpty: 1}}, rows["b"])
-	require.Equal(t, store.QueueMetrics{Partition: &lane, Counted: Counts{AckRequests: 1, AckSuccess: 4, AckFailed: 1}}, rows[""])
+	require.Equal(t, store.QueueMetrics{Partition: &partition, Counted: Counts{AckRequests: 1, AckSuccess: 4, AckFailed: 1}}, rows[""])
 
 	worker, rows = taken(c)
 	require.Zero(t, worker)
@@ -162,7 +162,7 @@ func TestOneRequestCountsOnceForTheProcess(t *testing.T) {
 	require.Empty(t, rows)
 }
 
-func TestTheLanesOfARequestAreTakenForThoseOfOneQueue(t *testing.T) {
+func TestThePartitionsOfARequestAreTakenForThoseOfOneQueue(t *testing.T) {
 	t.Parallel()
 	c := NewCounters(QueuesDefault)
 	var tally Tally

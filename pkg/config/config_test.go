@@ -114,7 +114,7 @@ func TestLoadReportsEveryProblemAtOnce(t *testing.T) {
   QT_PASSWORD="": any text but the empty one is allowed`, err.Error())
 }
 
-func TestLoadRefusesNumbersThatDoNotFit(t *testing.T) {
+func TestLoadRejectsNumbersThatDoNotFit(t *testing.T) {
 	for name, text := range map[string]string{
 		"beyond 64 bits": "99999999999999999999", "not whole": "1.5", "with a unit": "5s", "hexadecimal": "0x1",
 		"underscored": "1_000",

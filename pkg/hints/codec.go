@@ -89,7 +89,7 @@ func (e *encoder) record(code byte) {
 func (h *Hint) shorten() bool {
 	switch {
 	case h.Kind == Taken:
-		return false // it means one lane
+		return false // it means one partition
 	case h.Kind == Released && h.Queue+h.Partition != "":
 		h.Queue, h.Partition = "", "" // the id remains
 	case h.Partition != "":

@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	tenant = uuid.UUID{15: 1}
-	lane   = uuid.UUID{15: 7}
+	tenant    = uuid.UUID{15: 1}
+	partition = uuid.UUID{15: 7}
 )
 
 func all() []hints.Hint {
@@ -23,8 +23,8 @@ func all() []hints.Hint {
 		{Kind: hints.Pushed, Tenant: tenant, Queue: "q", Count: 1},
 		{Kind: hints.CursorMoved, Tenant: tenant, Queue: "q", Partition: "p", Group: "g"},
 		{Kind: hints.TimerDue, At: time.UnixMilli(1_700_000_000_123)},
-		{Kind: hints.Released, Tenant: tenant, Queue: "q", Partition: "ü", PartitionID: lane, Group: "g", Full: true},
-		{Kind: hints.Released, Tenant: tenant, PartitionID: lane, Group: "g"},
+		{Kind: hints.Released, Tenant: tenant, Queue: "q", Partition: "ü", PartitionID: partition, Group: "g", Full: true},
+		{Kind: hints.Released, Tenant: tenant, PartitionID: partition, Group: "g"},
 		{Kind: hints.QueueChanged, Tenant: uuid.UUID{9}, Queue: "q", Deleted: true},
 		{Kind: hints.QueueChanged, Tenant: uuid.UUID{9}, Queue: "q"},
 		{Kind: hints.FlagsChanged},
@@ -129,8 +129,8 @@ func TestLongNamesFitOrDegrade(t *testing.T) {
 			hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: wide, Count: 1},
 		},
 		"a lease keeps its id": {
-			hints.Hint{Kind: hints.Released, Tenant: tenant, Queue: wide, Partition: long, PartitionID: lane, Group: long, Full: true},
-			hints.Hint{Kind: hints.Released, Tenant: tenant, PartitionID: lane, Group: long, Full: true},
+			hints.Hint{Kind: hints.Released, Tenant: tenant, Queue: wide, Partition: long, PartitionID: partition, Group: long, Full: true},
+			hints.Hint{Kind: hints.Released, Tenant: tenant, PartitionID: partition, Group: long, Full: true},
 		},
 		"a changed queue fits": {
 			hints.Hint{Kind: hints.QueueChanged, Tenant: tenant, Queue: wide},

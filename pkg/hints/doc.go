@@ -15,7 +15,7 @@
 // FlushInterval. Word of a claim or of the end of a lease does not wait for that: it has as
 // many flushes of its own. A flush goes straight to every member that can use it, not
 // through the slow gossip queue, in datagrams that no network fragments. A hint
-// too long for one is sent with less in it: without the lane it means the queue.
+// too long for one is sent with less in it: without the partition it means the queue.
 //
 // # Receiving
 //

@@ -12,8 +12,8 @@ type Kind uint8
 
 // The kinds.
 const (
-	// Pushed: a lane has new messages (Tenant, Queue, Partition, Count). Without a
-	// partition the lane is not known.
+	// Pushed: a partition has new messages (Tenant, Queue, Partition, Count). Without a
+	// partition the partition is not known.
 	Pushed Kind = iota + 1
 	// CursorMoved: the cursor of a group went back (Tenant, Queue, Partition,
 	// Group). Without a partition it did in the whole queue.
@@ -27,7 +27,7 @@ const (
 	QueueChanged
 	// FlagsChanged: a switch in the database was flipped.
 	FlagsChanged
-	// Taken: a claim took messages from a lane (Tenant, Queue, Partition, Group,
+	// Taken: a claim took messages from a partition (Tenant, Queue, Partition, Group,
 	// Count, Emptied, Leased).
 	Taken
 	kinds
@@ -43,7 +43,7 @@ func (k Kind) String() string {
 }
 
 // urgent says that somebody may be waiting for the hint. A consumer that goes round the brokers
-// is at the next one at once: that must know by then which lanes are leased, and which no more.
+// is at the next one at once: that must know by then which partitions are leased, and which no more.
 func (k Kind) urgent() bool { return k == Taken || k == Released }
 
 // Role is what a member does in the installation.
@@ -81,7 +81,7 @@ type Hint struct {
 	At          time.Time
 	Full        bool // the whole batch of the lease was settled
 	Deleted     bool
-	Emptied     bool // the lane's last message was taken
+	Emptied     bool // the partition's last message was taken
 	Leased      bool // not yet acknowledged
 }
 

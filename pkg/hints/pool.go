@@ -144,11 +144,11 @@ func (p *Pool) Run(ctx context.Context) error {
 func (p *Pool) Stop(ctx context.Context) error {
 	p.stopping.Store(true)
 	p.flush(ctx)
-	patience := leaveTimeout
+	timeout := leaveTimeout
 	if until, ok := ctx.Deadline(); ok {
-		patience = min(patience, max(time.Until(until), time.Millisecond))
+		timeout = min(timeout, max(time.Until(until), time.Millisecond))
 	}
-	if err := p.list.Leave(patience); err != nil {
+	if err := p.list.Leave(timeout); err != nil {
 		// They find out by themselves.
 		p.deps.Log.DebugContext(ctx, "peers could not be told of the end", logging.Err(err))
 	}

@@ -33,7 +33,7 @@ var installation = uuid.UUID{15: 42}
 
 const (
 	heartbeat = 100 * time.Millisecond
-	patience  = 20 * time.Second
+	timeout   = 20 * time.Second
 	look      = 200 * time.Millisecond
 )
 
@@ -211,7 +211,7 @@ func together(t *testing.T, others int, nodes ...*node) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return n.Stats().Alive != others })
-	}, patience, 5*time.Millisecond)
+	}, timeout, 5*time.Millisecond)
 }
 
 func pushed(partition string, count int) hints.Hint {
@@ -230,12 +230,12 @@ func TestHintsReachEverybodyElse(t *testing.T) {
 			}
 			want := slices.DeleteFunc(all(), func(h hints.Hint) bool { return h.Kind == hints.TimerDue })
 			for _, n := range nodes[1:] {
-				require.Eventually(t, func() bool { return len(n.received()) == len(want) }, patience, time.Millisecond)
+				require.Eventually(t, func() bool { return len(n.received()) == len(want) }, timeout, time.Millisecond)
 				require.ElementsMatch(t, want, n.received())
 			}
 			require.Empty(t, nodes[0].received(), "nothing comes back")
 			// Hints are counted after they have left.
-			require.Eventually(t, func() bool { return nodes[0].Stats().Sent >= int64(len(want)) }, patience, time.Millisecond)
+			require.Eventually(t, func() bool { return nodes[0].Stats().Sent >= int64(len(want)) }, timeout, time.Millisecond)
 			s := nodes[0].Stats()
 			require.Equal(t, int64(len(want)), s.Sent)
 			require.Len(t, s.Peers, 3)
@@ -262,7 +262,7 @@ func TestRolesGetWhatTheyCanUse(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { // hints come in any order
 		return len(nodes[1].received()) >= 2 && len(nodes[2].received()) >= 3
-	}, patience, time.Millisecond)
+	}, timeout, time.Millisecond)
 	require.ElementsMatch(t, []hints.Hint{due, flags}, nodes[1].received())
 	require.Len(t, nodes[2].received(), 3, "what a later version needs is not known here")
 
@@ -302,10 +302,10 @@ func TestABurstIsMergedPacedAndBounded(t *testing.T) {
 	}
 	require.Equal(t, int64(20), nodes[0].Stats().Dropped)
 	close(release)
-	require.Eventually(t, func() bool { return nodes[0].Stats().Sent == most+1 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return nodes[0].Stats().Sent == most+1 }, timeout, time.Millisecond)
 	require.LessOrEqual(t, nodes[0].wire.most.Load(), int64(hints.MaxDatagram))
-	// What the kernel dropped is no matter; the rest has both marks of its lane.
-	require.Eventually(t, func() bool { return len(nodes[1].received()) > most/100 }, patience, 10*time.Millisecond)
+	// What the kernel dropped is no matter; the rest has both marks of its partition.
+	require.Eventually(t, func() bool { return len(nodes[1].received()) > most/100 }, timeout, 10*time.Millisecond)
 	for _, h := range nodes[1].received() {
 		require.True(t, h.Count == 2 || h.Partition == "first"+long)
 	}
@@ -316,7 +316,7 @@ func TestAFlushIsBounded(t *testing.T) {
 	nodes := pool(t, 2, func(_ int, o *options) { o.rest = true })
 	together(t, 1, nodes...)
 	nodes[0].Send(pushed("first", 1)) // goes at once; then the sender rests
-	require.Eventually(t, func() bool { return nodes[0].Sent() == 1 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return nodes[0].Sent() == 1 }, timeout, time.Millisecond)
 	const size = 700
 	for i := range 2 * hints.FlushBytes / size {
 		nodes[0].Send(pushed(fmt.Sprintf("%0*d", size, i), 1))
@@ -340,11 +340,11 @@ func TestWordOfALeaseHasTurnsOfItsOwnAndNoMore(t *testing.T) {
 		together(t, 1, nodes...)
 		sent := func(n int64) func() bool { return func() bool { return nodes[0].Stats().Sent == n } }
 		nodes[0].Send(pushed("first", 1)) // goes at once; then the sender rests
-		require.Eventually(t, sent(1), patience, time.Millisecond)
+		require.Eventually(t, sent(1), timeout, time.Millisecond)
 		nodes[0].Send(pushed("second", 1))
 		lease := hints.Hint{Kind: kind, Queue: "q", Partition: "p", Group: "g"}
 		nodes[0].Send(lease)
-		require.Eventually(t, sent(3), patience, time.Millisecond, "what has waited goes along")
+		require.Eventually(t, sent(3), timeout, time.Millisecond, "what has waited goes along")
 		nodes[0].Send(lease)
 		require.Never(t, sent(4), 50*time.Millisecond, time.Millisecond)
 	}
@@ -414,7 +414,7 @@ func TestABadNetworkOnlyCostsHints(t *testing.T) {
 			time.Sleep(hints.FlushInterval) // several flushes
 		}
 	}
-	require.Eventually(t, func() bool { return len(nodes[0].received()) > 20 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return len(nodes[0].received()) > 20 }, timeout, time.Millisecond)
 	for _, n := range nodes {
 		for _, h := range n.received() {
 			require.True(t, sent[h], "%+v was never sent", h)
@@ -433,7 +433,7 @@ func TestASplitPoolHeals(t *testing.T) {
 	together(t, 0, nodes[0])
 	together(t, 1, nodes[1:]...)
 	nodes[1].Send(pushed("within", 1))
-	require.Eventually(t, func() bool { return nodes[2].has(pushed("within", 1)) }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return nodes[2].has(pushed("within", 1)) }, timeout, time.Millisecond)
 	for _, p := range nodes[0].Stats().Peers {
 		require.Equal(t, p.Port == nodes[0].port, p.Connected)
 	}
@@ -444,7 +444,7 @@ func TestASplitPoolHeals(t *testing.T) {
 	together(t, 2, nodes...)
 	nodes[0].Send(pushed("across", 1))
 	for _, n := range nodes[1:] {
-		require.Eventually(t, func() bool { return n.has(pushed("across", 1)) }, patience, time.Millisecond)
+		require.Eventually(t, func() bool { return n.has(pushed("across", 1)) }, timeout, time.Millisecond)
 	}
 }
 
@@ -461,7 +461,7 @@ func TestAnotherSecretNeverJoins(t *testing.T) {
 			together(t, 1, nodes[:2]...)
 			require.Eventually(t, func() bool {
 				return nodes[0].Stats().Refused > 2 && nodes[1].Stats().Refused > 2
-			}, patience, 5*time.Millisecond)
+			}, timeout, 5*time.Millisecond)
 			together(t, 1, nodes[:2]...)
 			together(t, 0, nodes[2])
 		})
@@ -481,9 +481,9 @@ func TestRule19AnotherInstallationNeverJoins(t *testing.T) {
 				}
 			})
 			together(t, 1, nodes...)
-			require.Eventually(t, func() bool { return nodes[0].Stats().Refused > 2 }, patience, 5*time.Millisecond)
+			require.Eventually(t, func() bool { return nodes[0].Stats().Refused > 2 }, timeout, 5*time.Millisecond)
 			nodes[0].Send(pushed("mine", 1))
-			require.Eventually(t, func() bool { return nodes[1].has(pushed("mine", 1)) }, patience, time.Millisecond)
+			require.Eventually(t, func() bool { return nodes[1].has(pushed("mine", 1)) }, timeout, time.Millisecond)
 			together(t, 1, nodes...)
 			require.Empty(t, nodes[2].received())
 			require.Empty(t, nodes[3].received())
@@ -502,7 +502,7 @@ func TestRule19EveryLifeHasANameOfItsOwn(t *testing.T) {
 	require.NotEqual(t, nodes[1].Name(), again.Name())
 	together(t, 1, nodes[0], again)
 	nodes[0].Send(pushed("p", 1))
-	require.Eventually(t, func() bool { return again.has(pushed("p", 1)) }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return again.has(pushed("p", 1)) }, timeout, time.Millisecond)
 }
 
 func TestForgedPayloadsAreCountedAndForgotten(t *testing.T) {
@@ -513,7 +513,7 @@ func TestForgedPayloadsAreCountedAndForgotten(t *testing.T) {
 		n.Accept(payload)
 	}
 	n.Accept(good)
-	require.Eventually(t, func() bool { return n.has(pushed("p", 1)) }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return n.has(pushed("p", 1)) }, timeout, time.Millisecond)
 	require.Len(t, n.received(), 1)
 	require.Equal(t, int64(6), n.Stats().Refused)
 }
@@ -572,13 +572,13 @@ func BenchmarkSend(b *testing.B) {
 	p, err := hints.New(hints.Config{}, hints.Deps{Log: logtest.New(b), Meter: noop.Meter{}})
 	require.NoError(b, err)
 	p.Want(hints.Broker)
-	lanes := make([]string, 1024)
-	for i := range lanes {
-		lanes[i] = fmt.Sprint("lane-", i)
+	partitions := make([]string, 1024)
+	for i := range partitions {
+		partitions[i] = fmt.Sprint("lane-", i)
 	}
 	i := 0
 	for b.Loop() {
-		p.Send(pushed(lanes[i%len(lanes)], 1))
+		p.Send(pushed(partitions[i%len(partitions)], 1))
 		if i++; i%256 == 0 {
 			p.Flush(b.Context())
 		}
@@ -598,5 +598,5 @@ func TestPacketsOfAnySizeLeaveAPoolAtWork(t *testing.T) {
 	require.Eventually(t, func() bool {
 		nodes[0].Send(pushed("p", 1))
 		return nodes[1].has(pushed("p", 1))
-	}, patience, 10*time.Millisecond)
+	}, timeout, 10*time.Millisecond)
 }

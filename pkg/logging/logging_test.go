@@ -23,7 +23,7 @@ func TestLevelReadsTheNamesItPrints(t *testing.T) {
 	}
 }
 
-func TestConfigPrefersTheOlderNameAndRefusesFilters(t *testing.T) {
+func TestConfigPrefersTheOlderNameAndRejectsFilters(t *testing.T) {
 	t.Setenv("LOG_LEVEL", "error")
 	t.Setenv("RUST_LOG", "DEBUG")
 	var cfg logging.Config

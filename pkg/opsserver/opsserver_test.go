@@ -118,7 +118,7 @@ func TestEmptyAddressSwitchesTheListenerOff(t *testing.T) {
 	require.Nil(t, c.Run)
 }
 
-func TestAddressWithoutPortIsRefused(t *testing.T) {
+func TestAddressWithoutPortIsRejected(t *testing.T) {
 	t.Setenv("QUEEN_OPS_ADDR", "localhost")
 	require.ErrorContains(t, config.Load(&opsserver.Config{}), `QUEEN_OPS_ADDR="localhost": host:port, :port or nothing (off) is allowed`)
 }

@@ -31,9 +31,9 @@ type DB struct {
 	pool    *pgxpool.Pool
 	waiting atomic.Int64
 
-	resets   resets
-	refusals *refusals
-	pooler   pooler
+	resets     resets
+	rejections *rejections
+	pooler     pooler
 
 	errStatement, errAcquire, errConnect, errLate error // the causes of the deadlines
 }
@@ -62,7 +62,7 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	pc.PingTimeout = pingTimeout
 	limit, _ := cfg.limits()
 	db := &DB{
-		cfg: cfg, conn: cc, refusals: &refusals{},
+		cfg: cfg, conn: cc, rejections: &rejections{},
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
 		errLate:      fmt.Errorf("no connection in the time that was left: %w", context.DeadlineExceeded),
@@ -83,11 +83,11 @@ func (db *DB) beforeConnect(context.Context, *pgx.ConnConfig) error {
 	if limit := db.pooler.limit(); limit > 0 && db.open() >= limit {
 		return errPoolerFull
 	}
-	return db.refusals.admit(time.Now())
+	return db.rejections.admit(time.Now())
 }
 
 func (db *DB) afterConnect(ctx context.Context, conn *pgx.Conn) error {
-	db.refusals.over()
+	db.rejections.over()
 	if err := db.pooler.admit(ctx, conn.PgConn(), db.open); err != nil {
 		return err
 	}
@@ -214,9 +214,9 @@ func Until(ctx context.Context, deadline time.Time) context.Context {
 	return context.WithValue(ctx, untilKey{}, deadline)
 }
 
-// patience is how long a connection is waited for. A short limit is meant to turn callers
+// timeout is how long a connection is waited for. A short limit is meant to turn callers
 // away from a busy pool, not to fail the first ones of a server that is slow to let them in.
-func (db *DB) patience(ctx context.Context) (limit time.Duration, cause error) {
+func (db *DB) timeout(ctx context.Context) (limit time.Duration, cause error) {
 	if limit = db.cfg.acquireTimeout(); limit < connectTimeout {
 		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() {
 			return connectTimeout, db.errConnect
@@ -231,7 +231,7 @@ func (db *DB) patience(ctx context.Context) (limit time.Duration, cause error) {
 }
 
 func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
-	limit, cause := db.patience(ctx)
+	limit, cause := db.timeout(ctx)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, cause)
 	defer cancel()
 	waiting := db.waiting.Add(1)
@@ -260,7 +260,7 @@ func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 		if err == nil {
 			return conn, nil
 		}
-		db.refusals.note(err, time.Now())
+		db.rejections.note(err, time.Now())
 		full := sqlState(err) == codeTooMany || errors.Is(err, errPoolerFull)
 		if !full || db.open() == 0 || !lifecycle.Sleep(ctx, sharePause) {
 			return nil, err

@@ -17,8 +17,8 @@ const (
 	// Bounds of the pause between two connections that are asked of a server which has
 	// none left. Each question costs it a process; without pauses one broker under load
 	// was measured to ask five hundred times a second.
-	firstRefusalPause = 20 * time.Millisecond
-	lastRefusalPause  = time.Second
+	firstRejectionPause = 20 * time.Millisecond
+	lastRejectionPause  = time.Second
 
 	// sharePause is the time between two looks for an idle connection while the server
 	// refuses more: the pool itself knows no waiting below its size.
@@ -42,11 +42,11 @@ func (r *resets) due(now time.Time) bool {
 	return true
 }
 
-// refusals keeps a pool from asking a server that is out of connections again and
+// rejections keeps a pool from asking a server that is out of connections again and
 // again: once it has refused one, a single connection is tried at a time, after pauses
 // that grow and vary, until one succeeds. Whoever wants one in between has the refusal
 // for an answer. It is safe for concurrent use.
-type refusals struct {
+type rejections struct {
 	mu    sync.Mutex
 	last  error // nil while the server takes connections
 	pause time.Duration
@@ -54,7 +54,7 @@ type refusals struct {
 }
 
 // admit answers why no connection may be tried now; nil lets the caller try one.
-func (r *refusals) admit(now time.Time) error {
+func (r *rejections) admit(now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == nil {
@@ -63,19 +63,19 @@ func (r *refusals) admit(now time.Time) error {
 	if now.Before(r.next) {
 		return fmt.Errorf("the server has just refused a connection: %w", r.last)
 	}
-	r.wait(now, min(2*r.pause, lastRefusalPause))
+	r.wait(now, min(2*r.pause, lastRejectionPause))
 	return nil
 }
 
 // wait begins a pause, of which the upper half is random: processes that were refused
 // together do not come back together.
-func (r *refusals) wait(now time.Time, pause time.Duration) {
+func (r *rejections) wait(now time.Time, pause time.Duration) {
 	r.pause = pause
 	r.next = now.Add(pause/2 + rand.N(pause/2))
 }
 
 // note looks at an attempt that failed. Those that were made together begin one pause.
-func (r *refusals) note(err error, now time.Time) {
+func (r *rejections) note(err error, now time.Time) {
 	if sqlState(err) != codeTooMany {
 		return
 	}
@@ -83,12 +83,12 @@ func (r *refusals) note(err error, now time.Time) {
 	defer r.mu.Unlock()
 	if r.last == nil {
 		r.last = err
-		r.wait(now, firstRefusalPause)
+		r.wait(now, firstRejectionPause)
 	}
 }
 
 // over ends the pauses: the server has taken a connection.
-func (r *refusals) over() {
+func (r *rejections) over() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last = nil

@@ -28,9 +28,9 @@ func TestResetsKeepAPace(t *testing.T) {
 	require.False(t, r.due(now.Add(2*resetPause-1)), "from the last one on")
 }
 
-func TestRefusedConnectionsAreTriedAtAPace(t *testing.T) {
+func TestRejectedConnectionsAreTriedAtAPace(t *testing.T) {
 	t.Parallel()
-	var r refusals
+	var r rejections
 	now := time.Now()
 	full := fmt.Errorf("connect: %w", &pgconn.PgError{Code: codeTooMany})
 	r.note(errors.New("connection reset"), now)
@@ -38,26 +38,26 @@ func TestRefusedConnectionsAreTriedAtAPace(t *testing.T) {
 	require.NoError(t, r.admit(now), "only a server without connections is spared")
 
 	r.note(full, now)
-	r.note(full, now.Add(firstRefusalPause/4)) // tried together with the other
+	r.note(full, now.Add(firstRejectionPause/4)) // tried together with the other
 	require.ErrorIs(t, r.admit(now), full)
-	require.ErrorIs(t, r.admit(now.Add(firstRefusalPause/2-1)), full)
-	now = now.Add(firstRefusalPause)
+	require.ErrorIs(t, r.admit(now.Add(firstRejectionPause/2-1)), full)
+	now = now.Add(firstRejectionPause)
 	require.NoError(t, r.admit(now))
 	require.ErrorIs(t, r.admit(now), full, "one at a time")
 
 	r.note(r.admit(now), now)
 	require.Equal(t, full, r.last, "what is passed on is not wrapped again")
-	for pause := 2 * firstRefusalPause; pause < 4*lastRefusalPause; pause *= 2 {
+	for pause := 2 * firstRejectionPause; pause < 4*lastRejectionPause; pause *= 2 {
 		now = r.next
 		require.NoError(t, r.admit(now))
-		require.GreaterOrEqual(t, r.next.Sub(now), min(pause, lastRefusalPause)/2)
-		require.LessOrEqual(t, r.next.Sub(now), lastRefusalPause)
+		require.GreaterOrEqual(t, r.next.Sub(now), min(pause, lastRejectionPause)/2)
+		require.LessOrEqual(t, r.next.Sub(now), lastRejectionPause)
 	}
 
 	r.over()
 	require.NoError(t, r.admit(now))
 	r.note(full, now)
-	require.NoError(t, r.admit(now.Add(firstRefusalPause)), "pauses begin small again")
+	require.NoError(t, r.admit(now.Add(firstRejectionPause)), "pauses begin small again")
 }
 
 // little opens a pool of a role that the server gives so many connections, and counts
@@ -101,7 +101,7 @@ func TestAServerWithoutConnectionsIsSpared(t *testing.T) {
 		require.Equal(t, codeTooMany, sqlState(err), "the reason can be told apart")
 	}
 	// Pauses of 20, 40, ... 640 ms, of which half may be left out, and one a second then.
-	require.LessOrEqual(t, dials.Load(), 8+2*int64(time.Since(began)/lastRefusalPause))
+	require.LessOrEqual(t, dials.Load(), 8+2*int64(time.Since(began)/lastRejectionPause))
 	allow(10)
 	require.Eventually(t, func() bool { return db.Ping(t.Context()) == nil }, time.Minute, time.Millisecond)
 }
@@ -117,7 +117,7 @@ func TestFewConnectionsAreShared(t *testing.T) {
 		for dials.Load() == before {
 			runtime.Gosched()
 		}
-		for db.refusals.admit(time.Time{}) == nil { // until it has been refused
+		for db.rejections.admit(time.Time{}) == nil { // until it has been refused
 			runtime.Gosched()
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*sharePause)

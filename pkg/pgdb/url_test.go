@@ -81,7 +81,7 @@ func TestWhomAURLTrusts(t *testing.T) {
 	}
 }
 
-func TestAURLThatCannotBeUsedIsRefusedWithoutShowingIt(t *testing.T) {
+func TestAURLThatCannotBeUsedIsRejectedWithoutShowingIt(t *testing.T) {
 	t.Parallel()
 	for url, reason := range map[string]string{
 		"me:sesame@db/mine":                                               "begins with postgres:// or postgresql://",

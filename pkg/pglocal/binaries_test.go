@@ -140,10 +140,10 @@ func TestReasonIsTheLastFatalMessage(t *testing.T) {
 func TestAVersionMayBeChosen(t *testing.T) {
 	there, err := Provide(t.Context(), t.Logf)
 	require.NoError(t, err)
-	for chosen, refusal := range map[string]string{"999": "version 999 is needed", "14": "15 or newer", "latest": "QUEEN_TEST_PG_MAJOR=latest"} {
+	for chosen, rejection := range map[string]string{"999": "version 999 is needed", "14": "15 or newer", "latest": "QUEEN_TEST_PG_MAJOR=latest"} {
 		t.Setenv(majorVariable, chosen)
 		_, err = Provide(t.Context(), t.Logf)
-		require.ErrorContains(t, err, refusal)
+		require.ErrorContains(t, err, rejection)
 	}
 	got, err := provide(t.Context(), t.Logf, there.Major)
 	require.NoError(t, err, "data that exists keeps its version")

@@ -281,7 +281,7 @@ func TestATakenPortIsNamedWithItsHolder(t *testing.T) {
 	start(t, dir) // the failed start holds nothing
 }
 
-func TestASettingThatTheServerRefusesIsReported(t *testing.T) {
+func TestASettingThatTheServerRejectsIsReported(t *testing.T) {
 	t.Parallel()
 	_, err := pglocal.Start(t.Context(), pglocal.Options{
 		Dir: folder(t), Fast: true, Settings: map[string]string{"shared_buffers": "nonsense"},

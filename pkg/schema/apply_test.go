@@ -20,8 +20,8 @@ const catalogueState = `SELECT md5(string_agg(x, ',' ORDER BY x)) FROM (
 	SELECT 'p' || oid || ':' || xmin FROM pg_proc UNION ALL
 	SELECT 't' || oid || ':' || xmin FROM pg_trigger) AS s`
 
-// refuseDDL makes every DDL statement of the database an error.
-const refuseDDL = `
+// rejectDDL makes every DDL statement of the database an error.
+const rejectDDL = `
 CREATE FUNCTION public.refuse() RETURNS event_trigger LANGUAGE plpgsql AS
 	$$ BEGIN RAISE EXCEPTION 'no DDL: %', tg_tag; END $$;
 CREATE EVENT TRIGGER refuse ON ddl_command_start EXECUTE FUNCTION public.refuse()`
@@ -29,7 +29,7 @@ CREATE EVENT TRIGGER refuse ON ddl_command_start EXECUTE FUNCTION public.refuse(
 func TestASecondApplyRunsNoDDL(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
-	exec(t, db, refuseDDL)
+	exec(t, db, rejectDDL)
 	before := scan[string](t, db, catalogueState)
 	result, err := schema.Apply(t.Context(), db, schema.Options{})
 	require.NoError(t, err)

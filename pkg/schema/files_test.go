@@ -66,7 +66,7 @@ func TestFilesAreCreateOnly(t *testing.T) {
 	}
 }
 
-func TestOldServersAreRefusedByName(t *testing.T) {
+func TestOldServersAreRejectedByName(t *testing.T) {
 	t.Parallel()
 	err := admitServer(140011, "14.11")
 	require.ErrorIs(t, err, ErrServerTooOld)

@@ -34,7 +34,7 @@ func TestAnOlderBinaryAppliesNothing(t *testing.T) {
 	db := pgtest.New(t)
 	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'newer', generation = 1000 WHERE name = '001_log_schema.sql'`)
 	exec(t, db, `INSERT INTO queen.schema_files VALUES ('099_unheard_of.sql', 'newer', 1000, 1)`)
-	exec(t, db, refuseDDL)
+	exec(t, db, rejectDDL)
 	for _, force := range []bool{false, true} {
 		result, err := schema.Apply(t.Context(), db, schema.Options{Force: force})
 		require.NoError(t, err)
@@ -58,14 +58,14 @@ func TestADatabaseIsReadyWhenAllFilesHaveTheGeneration(t *testing.T) {
 	require.ErrorIs(t, schema.Check(t.Context(), db), schema.ErrNotReady)
 
 	// The content is the same, so that only the record changes.
-	exec(t, db, refuseDDL)
+	exec(t, db, rejectDDL)
 	result, err := schema.Apply(t.Context(), db, schema.Options{})
 	require.NoError(t, err)
 	require.Empty(t, result.Applied)
 	require.NoError(t, schema.Check(t.Context(), db))
 }
 
-func TestFilesOfAnotherBuildOfTheGenerationAreRefused(t *testing.T) {
+func TestFilesOfAnotherBuildOfTheGenerationAreRejected(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	exec(t, db, fmt.Sprintf(`INSERT INTO queen.schema_files VALUES ('099_unheard_of.sql', 'x', %d, 1)`, schema.Generation))

@@ -153,7 +153,7 @@ func TestARoleThatLacksNothingIsGrantedNothing(t *testing.T) {
 	_, err := schema.Grant(t.Context(), db, group)
 	require.NoError(t, err)
 	exec(t, db, `GRANT `+group+` TO `+member)
-	exec(t, db, refuseDDL)
+	exec(t, db, rejectDDL)
 	granted, err := schema.Grant(t.Context(), db, db.Config().User, group, member)
 	exec(t, db, `DROP EVENT TRIGGER refuse`)
 	require.NoError(t, err)

@@ -66,7 +66,7 @@ func TestDamageIsRepaired(t *testing.T) {
 		require.Contains(t, apply(t, db).Repaired, c.named)
 		require.Equal(t, whole, state(t, db), c.damage)
 	}
-	exec(t, db, refuseDDL)
+	exec(t, db, rejectDDL)
 	require.Empty(t, apply(t, db).Applied)
 }
 
@@ -122,6 +122,6 @@ func TestObjectsOfUsersAndOfNewerGenerationsAreLeftAlone(t *testing.T) {
 	require.NotEmpty(t, apply(t, db).Repaired)
 	require.Equal(t, theirs, state(t, db))
 
-	exec(t, db, `DROP FUNCTION queen.log_stats_lock_v1; UPDATE queen.schema_files SET generation = generation + 1;`+refuseDDL)
+	exec(t, db, `DROP FUNCTION queen.log_stats_lock_v1; UPDATE queen.schema_files SET generation = generation + 1;`+rejectDDL)
 	require.True(t, apply(t, db).Newer)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// generation2 is the schema before lanes had watermarks: the files it had, less the
+// generation2 is the schema before partitions had watermarks: the files it had, less the
 // lines and statements that name one.
 func generation2(t *testing.T) fstest.MapFS {
 	t.Helper()
@@ -47,7 +47,7 @@ func generation2(t *testing.T) fstest.MapFS {
 	return fsys
 }
 
-// old is a database of generation 2 with lanes that hold messages.
+// old is a database of generation 2 with partitions that hold messages.
 func old(t *testing.T) *pgdb.DB {
 	t.Helper()
 	db := open(t, pgtest.Empty(t))
@@ -62,7 +62,7 @@ func old(t *testing.T) *pgdb.DB {
 }
 
 // A database of generation 2 becomes one of today while clients push, and the walk
-// then finds the watermarks of the lanes it already had.
+// then finds the watermarks of the partitions it already had.
 func TestUpgradeOfADatabaseWithoutWatermarks(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]string{

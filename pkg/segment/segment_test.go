@@ -170,7 +170,7 @@ func TestSlicesComeBackInOrder(t *testing.T) {
 	require.ErrorIs(t, r.Unpack(blob, 0, 100, func(int, segment.Frame) error { return stop }), stop)
 }
 
-func TestFieldsThatDoNotFitAreRefused(t *testing.T) {
+func TestFieldsThatDoNotFitAreRejected(t *testing.T) {
 	t.Parallel()
 	p := newPacker(t)
 	fits, long := strings.Repeat("x", segment.MaxIDBytes), strings.Repeat("x", segment.MaxIDBytes+1)
@@ -184,7 +184,7 @@ func TestFieldsThatDoNotFitAreRefused(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestLevelsOutsideTheRangeAreRefused(t *testing.T) {
+func TestLevelsOutsideTheRangeAreRejected(t *testing.T) {
 	t.Parallel()
 	for _, level := range []int{1, 3, 22} {
 		_, err := segment.NewPacker(level)

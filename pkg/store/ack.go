@@ -23,8 +23,8 @@ type AckRow struct {
 	Hashes [][16]byte
 }
 
-// ackVerdict is the JSON of the ack procedures.
-type ackVerdict struct {
+// ackResult is the JSON of the ack procedures.
+type ackResult struct {
 	OK       bool        `json:"ok"`
 	Error    string      `json:"error"`
 	Acked    int64       `json:"acked"`
@@ -37,7 +37,7 @@ type ackVerdict struct {
 	Purged   OffsetRange `json:"purged"`
 }
 
-func (v ackVerdict) outcome() AckOutcome {
+func (v ackResult) outcome() AckOutcome {
 	return AckOutcome{
 		OK: v.OK, Error: v.Error, Acked: v.Acked, Offset: v.Off, Released: v.Released, Dropped: v.Dropped,
 		DLQ: v.DLQ, Worker: v.Worker,
@@ -45,8 +45,8 @@ func (v ackVerdict) outcome() AckOutcome {
 	}
 }
 
-func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackVerdict, error) {
-	var v ackVerdict
+func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackResult, error) {
+	var v ackResult
 	text, err := s.rawJSON(ctx, name, call, args...)
 	if err != nil {
 		return v, err
@@ -133,7 +133,7 @@ func (s *Store) Ack(ctx context.Context, tenant uuid.UUID, queue, partition, gro
 
 // released is the outcome of a positional ack, which ends the lease when it is
 // accepted.
-func released(v ackVerdict) AckOutcome {
+func released(v ackResult) AckOutcome {
 	out := v.outcome()
 	out.Released = v.OK
 	return out
@@ -193,14 +193,14 @@ func ackMulti(rows []AckRow, whole, wait bool) (call string, args []any) {
 // ackOutcomes reads the answer to n rows. That to one row stands by itself.
 func ackOutcomes(text RawJSON, n int) ([]AckOutcome, error) {
 	var answer struct {
-		Results []ackVerdict `json:"results"`
-		ackVerdict
+		Results []ackResult `json:"results"`
+		ackResult
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
 		return nil, fmt.Errorf("ack batch: %w: %w", errAnswer, err)
 	}
 	if n == 1 && answer.Results == nil {
-		answer.Results = []ackVerdict{answer.ackVerdict}
+		answer.Results = []ackResult{answer.ackResult}
 	}
 	if len(answer.Results) != n {
 		return nil, fmt.Errorf("ack batch: %w: %d verdicts for %d rows", errAnswer, len(answer.Results), n)

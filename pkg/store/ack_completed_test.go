@@ -50,7 +50,7 @@ func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(g
 func TestAckOfCompletedMessagesIsThatByHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	leased := func(committed, end int64) func(string) {
 		return func(g string) { b.leased(pid, g, "w", committed, end) }
 	}
@@ -104,7 +104,7 @@ func TestAckOfCompletedMessagesIsThatByHash(t *testing.T) {
 func TestAckOfWhatIsLeftOfABatchCompletesIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.sameAck(pid, "w", []uint64{3, 4}, func(g string) {
 		b.leased(pid, g, "w", 0, 4)
 		b.exec(`UPDATE queen.log_consumers SET committed = 2 WHERE consumer_group = $1`, g)
@@ -126,7 +126,7 @@ func TestAckOfABatchThatLostItsHashes(t *testing.T) {
 	t.Parallel()
 	for _, base := range []int64{0, 2, 3} {
 		b := setup(t)
-		pid := b.lane()
+		pid := b.partition()
 		b.exec(`DELETE FROM queen.log_txns WHERE base_offset = $1`, base)
 		b.sameAck(pid, "w", []uint64{1, 2, 3, 4}, func(g string) { b.leased(pid, g, "w", 0, 4) })
 		b.sameAck(pid, "w", []uint64{0, 1, 2, 3, 4, 5}, func(g string) { b.leased(pid, g, "w", -1, 5) })
@@ -137,7 +137,7 @@ func TestAckOfABatchThatLostItsHashes(t *testing.T) {
 func TestRandomAcksOfCompletedMessages(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	for range 60 {
 		from := rand.Int64N(8) - 1
 		end := from + 1 + rand.Int64N(7-from)
@@ -178,7 +178,7 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			pid := b.lane()
+			pid := b.partition()
 			b.leased(pid, group, "w", 0, 4)
 			held, changed, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 			go func() {
@@ -209,7 +209,7 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 	}
 }
 
-// Also with the plan that was made while the lane held one row, the batch alone
+// Also with the plan that was made while the partition held one row, the batch alone
 // is read.
 func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 	t.Parallel()

@@ -17,15 +17,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Transactions over crossing lanes and groups, acks, renewals and pushes beside
+// Transactions over crossing partitions and groups, acks, renewals and pushes beside
 // them, every one in an order of its own: no deadlock, and each bundle is there
 // or not as a whole.
 func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
-	const workers, rounds, lanes, groups = 8, 30, 5, 3
+	const workers, rounds, partitions, groups = 8, 30, 5, 3
 	b := setup(t)
-	pids := make([]uuid.UUID, lanes)
-	for l := range lanes {
+	pids := make([]uuid.UUID, partitions)
+	for l := range partitions {
 		pids[l] = b.queued(segment("q", fmt.Sprint("p", l), 1)).PartitionID
 		for g := range groups {
 			b.cursorAt(pids[l], fmt.Sprint("g", g), -1)
@@ -33,12 +33,12 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	}
 	bundle := func(id uint64) store.Transaction {
 		tx := store.Transaction{Tenant: store.DefaultTenant()}
-		for _, l := range rand.Perm(lanes)[:1+rand.IntN(lanes)] {
+		for _, l := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
 			// Lanes 3 and 4 lie in another queue, which the first one creates.
 			tx.Pushes = append(tx.Pushes, txPush([]string{"q", "q2"}[l/3], fmt.Sprint("p", l), id))
 		}
-		for range 1 + rand.IntN(lanes*groups) {
-			a := txAck(pids[rand.IntN(lanes)], fmt.Sprint("g", rand.IntN(groups)), "", 1)
+		for range 1 + rand.IntN(partitions*groups) {
+			a := txAck(pids[rand.IntN(partitions)], fmt.Sprint("g", rand.IntN(groups)), "", 1)
 			if !slices.ContainsFunc(tx.Acks, func(o store.TxAck) bool { return o.PartitionID == a.PartitionID && o.Group == a.Group }) {
 				tx.Acks = append(tx.Acks, a)
 			}
@@ -58,8 +58,8 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 				id := uint64(1000 + w*rounds + r)
 				tx := bundle(id)
 				_, err := b.store.Transaction(t.Context(), tx)
-				var refused *store.TxRefused
-				if err != nil && (!errors.As(err, &refused) || id%4 != 0) {
+				var rejected *store.TxRefused
+				if err != nil && (!errors.As(err, &rejected) || id%4 != 0) {
 					return err
 				}
 				mu.Lock()
@@ -70,10 +70,10 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 				switch w % 3 { // 40P01 can come from any of these
 				case 0:
 					_, err = b.store.AckMulti(t.Context(), []store.AckRow{
-						{PartitionID: pids[r%lanes], Group: "g1"}, {PartitionID: pids[(r+1)%lanes], Group: "g0"}, {PartitionID: pids[(r+3)%lanes], Group: "g2"},
+						{PartitionID: pids[r%partitions], Group: "g1"}, {PartitionID: pids[(r+1)%partitions], Group: "g0"}, {PartitionID: pids[(r+3)%partitions], Group: "g2"},
 					})
 				case 1:
-					_, err = b.store.AckByHash(t.Context(), pids[r%lanes], "g0", "", hashes(1), nil)
+					_, err = b.store.AckByHash(t.Context(), pids[r%partitions], "g0", "", hashes(1), nil)
 				default:
 					_, err = b.store.PushMulti(t.Context(), []store.PushSegment{fresh("q2", "p4", 1), fresh("q", "p0", 1), fresh("q2", "p3", 1)})
 				}
@@ -93,7 +93,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE committed NOT IN (-1, 0)`))
 }
 
-// Consumers of one lane pop and acknowledge, in whole batches, in parts and with
+// Consumers of one partition pop and acknowledge, in whole batches, in parts and with
 // nacks, while others push: every message is completed, in order, and by the
 // holder of its lease alone.
 func TestAcksRacePops(t *testing.T) {
@@ -173,8 +173,8 @@ func TestAcksRacePops(t *testing.T) {
 	require.Nil(t, row.Worker)
 }
 
-// A transaction waits for its lanes in id order, whatever order it names them in.
-func TestTransactionLocksLanesBeforeItPushes(t *testing.T) {
+// A transaction waits for its partitions in id order, whatever order it names them in.
+func TestTransactionLocksPartitionsBeforeItPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	p, r := b.queued(segment("q", "p", 1)).PartitionID, b.queued(segment("q", "r", 1)).PartitionID
@@ -198,7 +198,7 @@ func TestTransactionLocksLanesBeforeItPushes(t *testing.T) {
 			if err := waitUntilBlocked(ctx, tx, 1); err != nil {
 				return err
 			}
-			// It waits for the low lane and holds nothing yet: the high one is free.
+			// It waits for the low partition and holds nothing yet: the high one is free.
 			_, err := tx.Exec(ctx, `SELECT FROM queen.log_partitions WHERE id <> $1 FOR NO KEY UPDATE NOWAIT`, lowID)
 			return err
 		})

@@ -50,14 +50,14 @@ func (b *bench) expireLease(pid uuid.UUID, group string) {
 	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1 AND consumer_group = $2`, pid, group)
 }
 
-// lane stores the ids 0 to 7 at the offsets of the same numbers, in segments of
+// partition stores the ids 0 to 7 at the offsets of the same numbers, in segments of
 // different lengths, as partition p of queue q.
-func (b *bench) lane() uuid.UUID {
+func (b *bench) partition() uuid.UUID {
 	b.t.Helper()
-	return b.laneOf("q")
+	return b.partitionOf("q")
 }
 
-func (b *bench) laneOf(queue string) uuid.UUID {
+func (b *bench) partitionOf(queue string) uuid.UUID {
 	b.t.Helper()
 	v := b.queued(segment(queue, "p", 0, 1))
 	b.queued(segment(queue, "p", 2))

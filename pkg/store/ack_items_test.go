@@ -21,7 +21,7 @@ func oldIDs(from, to int64, ids ...uint64) *store.OldIDs {
 func TestAnAckAsksOnlyForThePurgedPartOfItsBatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	acks := store.AckItems{
 		CursorKey: store.CursorKey{PartitionID: pid, Group: group}, Worker: "w", Hashes: hashes(2), Statuses: statuses(ok),

@@ -34,7 +34,7 @@ func TestPositionalAck(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := shared.in(t)
-			pid := b.laneOf(name)
+			pid := b.partitionOf(name)
 			b.leased(pid, "by id", "w", 0, 4)
 			b.leased(pid, "by name", "w", 0, 4)
 			got, err := b.store.AckAt(t.Context(), pid, "by id", "w", c.upto, c.ok, c.count)
@@ -49,22 +49,22 @@ func TestPositionalAck(t *testing.T) {
 	}
 }
 
-func TestPositionalAckRefuses(t *testing.T) {
+func TestPositionalAckRejects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.cursorAt(pid, group, 0)
-	refused := func(want string, out store.AckOutcome, err error) {
+	rejected := func(want string, out store.AckOutcome, err error) {
 		t.Helper()
 		require.NoError(t, err)
 		require.Equal(t, store.AckOutcome{Error: want}, out)
 	}
 	out, err := b.store.AckAt(t.Context(), pid, group, "", 4, true, 1)
-	refused("no leased batch", out, err)
+	rejected("no leased batch", out, err)
 	out, err = b.store.Ack(t.Context(), store.DefaultTenant(), "q", "nope", group, "", 4, true, 1)
-	refused("partition not found", out, err)
+	rejected("partition not found", out, err)
 	out, err = b.store.Ack(t.Context(), uuid.New(), "q", "p", group, "", 4, true, 1)
-	refused("partition not found", out, err)
+	rejected("partition not found", out, err)
 	require.Equal(t, ackState{}, b.state(pid, group))
 }
 
@@ -72,7 +72,7 @@ func TestPositionalAckRefuses(t *testing.T) {
 func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, "a", "w", 0, 4)
 	b.leased(pid, "b", "w", 0, 4)
 	_, err := b.store.AckByHash(t.Context(), pid, "a", "w", hashes(4), statuses(ok))
@@ -85,7 +85,7 @@ func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 func TestAckMultiAnswersInInputOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.lane(), b.queued(segment("q", "r", 1, 2)).PartitionID
+	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID
 	b.leased(p, "b", "w1", 0, 4)
 	b.leased(p, "a", "w2", 0, 4)
 	b.leased(r, "a", "w3", -1, 1)
@@ -115,7 +115,7 @@ func TestAckMultiAnswersInInputOrder(t *testing.T) {
 	require.Empty(t, got)
 }
 
-func TestAckMultiRefusesMisalignedArrays(t *testing.T) {
+func TestAckMultiRejectsMisalignedArrays(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	err := b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -129,7 +129,7 @@ func TestAckMultiRefusesMisalignedArrays(t *testing.T) {
 func TestRenewLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.lane(), b.queued(segment("q", "r", 1, 2)).PartitionID
+	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID
 	b.leased(p, "near", "w", 0, 4)
 	b.leased(r, "far", "w", -1, 1)
 	b.leased(r, "gone", "w", -1, 1)

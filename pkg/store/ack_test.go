@@ -92,7 +92,7 @@ func TestAckByHashDecides(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := shared.in(t)
-			pid := b.laneOf(name)
+			pid := b.partitionOf(name)
 			if c.options != "" {
 				b.configure(name, c.options, true)
 			}
@@ -109,7 +109,7 @@ func TestRetryBudgetIsChargedBelowTheLimit(t *testing.T) {
 	t.Parallel()
 	for limit, name := range map[int]string{0: `{"retryLimit":0}`, 1: `{"retryLimit":1}`, 3: `{}`} {
 		b := setup(t)
-		pid := b.lane()
+		pid := b.partition()
 		b.configure("q", name, true)
 		for spent := range limit + 1 {
 			b.exec(`DELETE FROM queen.log_consumers`)
@@ -124,7 +124,7 @@ func TestRetryBudgetIsChargedBelowTheLimit(t *testing.T) {
 	}
 }
 
-func TestAckByHashRefuses(t *testing.T) {
+func TestAckByHashRejects(t *testing.T) {
 	t.Parallel()
 	const lost = "invalid or expired lease"
 	cases := map[string]struct {
@@ -146,7 +146,7 @@ func TestAckByHashRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			pid := b.lane()
+			pid := b.partition()
 			b.leased(pid, group, "w", 0, 4)
 			if c.prepare != nil {
 				c.prepare(b, pid)
@@ -163,10 +163,10 @@ func TestAckByHashRefuses(t *testing.T) {
 	}
 }
 
-func TestAckByHashRefusesMisalignedArrays(t *testing.T) {
+func TestAckByHashRejectsMisalignedArrays(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	_, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(1, 2), statuses(ok))
 	require.ErrorContains(t, err, "QACK misaligned arrays")
 	require.Equal(t, store.Permanent, store.Classify(err))
@@ -177,7 +177,7 @@ func TestAckWithoutALease(t *testing.T) {
 	t.Run("of a batch that another holds acts on it", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
-		pid := b.lane()
+		pid := b.partition()
 		b.leased(pid, group, "w", 0, 4)
 		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(5, 4), statuses(ok, ok))
 		require.NoError(t, err)
@@ -187,7 +187,7 @@ func TestAckWithoutALease(t *testing.T) {
 	t.Run("of a batch whose lease has expired", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
-		pid := b.lane()
+		pid := b.partition()
 		b.leased(pid, group, "w", 0, 4)
 		b.expireLease(pid, group)
 		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(4), statuses(ok))
@@ -198,7 +198,7 @@ func TestAckWithoutALease(t *testing.T) {
 	t.Run("without a batch is not bounded above, and signals only stop the cursor", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
-		pid := b.lane()
+		pid := b.partition()
 		b.cursorAt(pid, group, 0)
 		for _, status := range []store.AckStatus{failed, dlq, retry} {
 			out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(7, 3, 2), statuses(ok, status, ok))
@@ -214,7 +214,7 @@ func TestAckWithoutALease(t *testing.T) {
 	t.Run("hands a dead letter off under the holder, whose lease lasts that long", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
-		pid := b.lane()
+		pid := b.partition()
 		b.leased(pid, group, "w", 0, 4)
 		b.expireLease(pid, group)
 		out, err := b.store.AckByHash(t.Context(), pid, group, "", hashes(1), statuses(dlq))
@@ -232,7 +232,7 @@ func TestAckWithoutALease(t *testing.T) {
 func TestAckWindowStartsAtThePurgeMark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	b.exec(`UPDATE queen.log_partitions SET txns_start = 3`)
 	out, err := b.store.AckByHash(t.Context(), pid, group, "w", hashes(1, 2, 0, 3), statuses(ok, dlq, ok, ok))
@@ -283,7 +283,7 @@ func TestAckFindsIDsManyPagesAway(t *testing.T) {
 }
 
 // A thousand hashes over many segments are one hash join over the batch, also
-// with the plan that was made while the lane held one row.
+// with the plan that was made while the partition held one row.
 func TestAckOfABigBatchIsOneHashJoin(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -46,11 +46,11 @@ func wholeRow(pid uuid.UUID, group, worker string, end int64, count int) store.A
 	return store.AckRow{PartitionID: pid, Group: group, Worker: worker, End: end, Count: count}
 }
 
-func TestAWholeBatchOfWhichAPartIsCommittedIsRefused(t *testing.T) {
+func TestAWholeBatchOfWhichAPartIsCommittedIsRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
-	refused := []store.AckOutcome{{Error: "batch partly committed"}}
+	pid := b.partition()
+	rejected := []store.AckOutcome{{Error: "batch partly committed"}}
 	for _, g := range []string{"one", "two", "three"} {
 		b.leased(pid, g, "w", 0, 4)
 		_, err := b.store.AckByHash(t.Context(), pid, g, "w", hashes(2), statuses(ok))
@@ -58,10 +58,10 @@ func TestAWholeBatchOfWhichAPartIsCommittedIsRefused(t *testing.T) {
 	}
 	got, err := b.store.AckWhole(t.Context(), []store.AckRow{wholeRow(pid, "one", "w", 4, 4)}, true)
 	require.NoError(t, err)
-	require.Equal(t, refused, got)
+	require.Equal(t, rejected, got)
 	got, err = b.store.AckWhole(t.Context(), []store.AckRow{wholeRow(pid, "two", "w", 4, 4), wholeRow(pid, "three", "w", 4, 4)}, false)
 	require.NoError(t, err)
-	require.Equal(t, append(refused, refused...), got)
+	require.Equal(t, append(rejected, rejected...), got)
 	require.EqualValues(t, 2, b.state(pid, "one").Committed)
 
 	got, err = b.store.AckMulti(t.Context(), []store.AckRow{wholeRow(pid, "two", "w", 4, 2)})
@@ -80,7 +80,7 @@ func TestAWholeBatchOfWhichAPartIsCommittedIsRefused(t *testing.T) {
 func TestRule13ABundleOfAcksSkipsALockedCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	for _, g := range []string{"a", "b", "c"} {
 		b.leased(pid, g, "w", 0, 4)
 	}
@@ -112,7 +112,7 @@ func TestRule13ABundleOfAcksSkipsALockedCursor(t *testing.T) {
 func TestManyRowsOfOneBundle(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	var rows []store.AckRow
 	for i := range 300 {
 		g := fmt.Sprint("g", i)
@@ -135,7 +135,7 @@ func TestManyRowsOfOneBundle(t *testing.T) {
 func TestTheFirstGoodRowOfACursorIsTaken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, "g", "w", 0, 4)
 	got, err := b.store.AckWhole(t.Context(), []store.AckRow{
 		wholeRow(pid, "g", "x", 4, 1), wholeRow(pid, "g", "w", 3, 2), wholeRow(pid, "g", "w", 4, 3), wholeRow(pid, "g", "", 4, 3),
@@ -150,7 +150,7 @@ func TestTheFirstGoodRowOfACursorIsTaken(t *testing.T) {
 func TestCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.cursorAt(pid, "g", 5)
 	at, found, err := b.store.Cursor(t.Context(), pid, "g")
 	require.NoError(t, err)
@@ -164,7 +164,7 @@ func TestCursor(t *testing.T) {
 func TestLeasesAreFoundAndRenewedByTheirCursors(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.lane(), b.queued(segment("q", "r", 1, 2)).PartitionID
+	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID
 	b.leased(p, "a", "w", 0, 4)
 	b.leased(r, "a", "w", -1, 1)
 	b.leased(r, "b", "x", -1, 1)
@@ -280,7 +280,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			pid := b.lane()
+			pid := b.partition()
 			b.cursorAt(pid, group, 0)
 			b.exec(`UPDATE queen.log_consumers SET ` + c.seen)
 			var raw store.RawJSON
@@ -318,7 +318,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 func TestASearchHoldsNoCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 3, 6)
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -335,7 +335,7 @@ func TestASearchHoldsNoCursor(t *testing.T) {
 func TestATransactionAcksWholeBatches(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, "a", "w", 0, 4)
 	b.leased(pid, "b", "w", 0, 4)
 	tx := store.Transaction{Tenant: store.DefaultTenant(), Acks: []store.TxAck{
@@ -355,10 +355,10 @@ func TestATransactionAcksWholeBatches(t *testing.T) {
 	tx.Acks[0].Group = "c"
 	tx.Pushes = []store.TxPush{txPush("q", "p", 500)}
 	_, err = b.store.Transaction(t.Context(), tx)
-	var refused *store.TxRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, store.TxReasonAckRejected, refused.Reason)
-	require.Contains(t, refused.Text, "batch partly committed")
+	var rejected *store.TxRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, store.TxReasonAckRejected, rejected.Reason)
+	require.Contains(t, rejected.Text, "batch partly committed")
 	require.EqualValues(t, 1, b.state(pid, "c").Committed)
 }
 
@@ -366,7 +366,7 @@ func TestATransactionAcksWholeBatches(t *testing.T) {
 func TestATransactionAcksWhatItPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.cursorAt(pid, "g", 7)
 	_, err := b.store.Transaction(t.Context(), store.Transaction{
 		Tenant: store.DefaultTenant(), Pushes: []store.TxPush{txPush("q", "p", 500)}, Acks: []store.TxAck{txAck(pid, "g", "", 500)},
@@ -378,12 +378,12 @@ func TestATransactionAcksWhatItPushes(t *testing.T) {
 func TestABatchIsNamedByItsHashes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	const unlike = "not the leased batch"
 	cases := []struct {
 		name, worker string
 		hashes       [][16]byte
-		refusal      string
+		rejection    string
 	}{
 		{"a part", "w", hashes(1, 2, 3), unlike},
 		{"whole", "w", hashes(1, 2, 3, 4), ""},
@@ -407,8 +407,8 @@ func TestABatchIsNamedByItsHashes(t *testing.T) {
 		got, err := b.store.AckWhole(t.Context(), rows, wait)
 		require.NoError(t, err)
 		for i, c := range cases {
-			want, state := store.AckOutcome{Error: c.refusal}, before[i]
-			if c.refusal == "" {
+			want, state := store.AckOutcome{Error: c.rejection}, before[i]
+			if c.rejection == "" {
 				want, state = store.AckOutcome{OK: true, Acked: 4, Released: true}, finished(4, 14)
 			}
 			require.Equal(t, want, got[i], c.name)

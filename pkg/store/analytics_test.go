@@ -266,8 +266,8 @@ func TestMessageVolume(t *testing.T) {
 	require.Len(t, read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{}))["dataPoints"], 25, "the last day")
 }
 
-// laneAt makes a partition that was written at an instant.
-func (b *bench) laneAt(queue, name string, written time.Time) {
+// partitionAt makes a partition that was written at an instant.
+func (b *bench) partitionAt(queue, name string, written time.Time) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start, last_write_at)
 		SELECT q.id, $2, 7, 3, $3 FROM queen.queues AS q WHERE q.name = $1`, queue, name, written)
@@ -309,7 +309,7 @@ func TestChangedPartitionsAreSweptByNameOrByWrite(t *testing.T) {
 	b.configure("q", `{}`, false)
 	at := time.Date(2026, 5, 1, 12, 0, 0, 123456000, time.UTC)
 	for i, name := range []string{"é/2", "a", "c", "b", "d"} { // the last two at the same instant
-		b.laneAt("q", name, at.Add(time.Duration(min(i, 3))*time.Microsecond))
+		b.partitionAt("q", name, at.Add(time.Duration(min(i, 3))*time.Microsecond))
 	}
 	answers, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1000})
 	require.Equal(t, document{"name": "a", "lastOffset": 7.0, "logStart": 3.0, "lastWriteAt": "2026-05-01T12:00:00.123457Z"}, answers[0]["partitions"].([]any)[0])
@@ -326,7 +326,7 @@ func TestChangedPartitionsSayWhatIsWrongPerEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{}`, false)
-	b.laneAt("q", "p", time.Now())
+	b.partitionAt("q", "p", time.Now())
 	answers, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1})
 	byName := answers[0]["next"].(string)
 	since := time.Now().Add(-time.Hour)

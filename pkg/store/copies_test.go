@@ -19,14 +19,14 @@ func TestOperationsAreCopiedOnce(t *testing.T) {
 	b := setup(t)
 	long := strings.Repeat("AAAA", 2<<20)
 	schedule := json.RawMessage(`[{"op":"schedule","queue":"q","timerKey":"k","delayMs":60000,"txn":"t","payload":"` + long + `"}]`)
-	refused := json.RawMessage(`[{"op":"put","ns":"n","key":"k","value":"` + long + `","forever":true}]`)
+	rejected := json.RawMessage(`[{"op":"put","ns":"n","key":"k","value":"` + long + `","forever":true}]`)
 	for name, call := range map[string]func() error{
 		"timers": func() error {
 			_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", schedule)
 			return err
 		},
 		"keys": func() error {
-			_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), refused)
+			_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), rejected)
 			var tooLarge *store.KVRefused
 			require.ErrorAs(t, err, &tooLarge)
 			return nil

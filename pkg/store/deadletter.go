@@ -29,7 +29,7 @@ func (s *Store) DLQHead(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 		return s.dlqHead(ctx, d, rawForm(d.Payload))
 	}
 	out, err := s.dlqHead(ctx, d, d.Payload)
-	if refusedByJSONB(err) {
+	if rejectedByJSONB(err) {
 		return s.dlqHead(ctx, d, rawForm(d.Payload))
 	}
 	return out, err
@@ -48,10 +48,10 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 	return out, nil
 }
 
-// refusedByJSONB recognises what the jsonb type answers to content it cannot
+// rejectedByJSONB recognises what the jsonb type answers to content it cannot
 // hold: class 22 (no JSON, bad escapes, numbers out of range), a nesting beyond
 // the server's stack (54001), a string or document beyond its limits (54000).
-func refusedByJSONB(err error) bool {
+func rejectedByJSONB(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && (class(pg) == "22" || class(pg) == "54")
 }

@@ -14,7 +14,7 @@ import (
 func TestDeadLetterIsFiledAndSteppedOver(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 1, 4)
 	letter := store.DeadLetter{
 		PartitionID: pid, Group: group, Worker: "w", Offset: 2, MessageID: uuid.New(), TransactionID: "tx",
@@ -49,7 +49,7 @@ func TestDeadLetterIsFiledAndSteppedOver(t *testing.T) {
 func TestDeadLetterNeverMovesACursorBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 3, 4)
 	out, err := b.store.DLQHead(t.Context(), store.DeadLetter{PartitionID: pid, Group: group, Worker: "w", Offset: 1, Payload: []byte(`1`)})
 	require.NoError(t, err)
@@ -57,10 +57,10 @@ func TestDeadLetterNeverMovesACursorBack(t *testing.T) {
 	require.Equal(t, finished(3, 11), b.state(pid, group))
 }
 
-func TestDeadLetterRefuses(t *testing.T) {
+func TestDeadLetterRejects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	b.leased(pid, "late", "w", 0, 4)
 	b.expireLease(pid, "late")
@@ -85,7 +85,7 @@ func TestDeadLetterRefuses(t *testing.T) {
 func TestDeadLetterTakesEveryContent(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	const marked, plain = true, false
 	cases := map[string]struct {
 		payload string

@@ -80,7 +80,7 @@ func (s *Store) letter(ctx context.Context, args ...any) (Letter, bool, error) {
 	return l, err == nil, err
 }
 
-// Replay is a dead letter on its way back into a lane.
+// Replay is a dead letter on its way back into a partition.
 type Replay struct {
 	Tenant           uuid.UUID
 	ID               uuid.UUID // of the letter
@@ -94,7 +94,7 @@ type ReplayResult string
 // The results of a replay.
 const (
 	ReplayMoved     ReplayResult = "moved"
-	ReplayDuplicate ReplayResult = "duplicate" // the lane has the message: nothing was changed
+	ReplayDuplicate ReplayResult = "duplicate" // the partition has the message: nothing was changed
 	ReplayGone      ReplayResult = "gone"      // there is no such letter
 )
 
@@ -104,7 +104,7 @@ type Replayed struct {
 	Offset int64        `json:"offset"` // moved: of the message; duplicate: of the one that is there
 }
 
-// DLQReplay moves a dead letter to the end of a lane, in one transaction
+// DLQReplay moves a dead letter to the end of a partition, in one transaction
 // (log_dlq_replay_v1).
 func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
 	text, err := s.rawJSON(ctx, "replay dead letter", `SELECT queen.log_dlq_replay_v1($1, $2, $3, $4, $5, $6)`,

@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// buried is a lane with one dead letter of a group.
+// buried is a partition with one dead letter of a group.
 func (b *bench) buried(queue, group string) (pid, id uuid.UUID) {
 	b.t.Helper()
 	pid = b.queued(segment(queue, "p", 1)).PartitionID
@@ -50,7 +50,7 @@ func TestAReplayIsOneTransaction(t *testing.T) {
 	require.False(t, found)
 }
 
-func TestReplaysThatAreRefusedCreateNothing(t *testing.T) {
+func TestReplaysThatAreRejectedCreateNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, id := b.buried("q", "g")
@@ -77,9 +77,9 @@ func TestAReplayLooksForItsTwinInTheWindow(t *testing.T) {
 	require.Equal(t, store.Replayed{Result: store.ReplayMoved, Offset: 3}, b.replay(id, "q"), "older than the window")
 }
 
-// The lane is locked before the letter: a deletion of the queue has the lanes when it
+// The partition is locked before the letter: a deletion of the queue has the partitions when it
 // deletes the letters.
-func TestAReplayThatWaitsForItsLaneLeavesTheLetterFree(t *testing.T) {
+func TestAReplayThatWaitsForItsPartitionLeavesTheLetterFree(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid, id := b.buried("q", "g")

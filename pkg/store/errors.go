@@ -29,7 +29,7 @@ const (
 func Classify(err error) Class {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
-		if err == nil || errors.Is(err, errAnswer) || isRefused(err) {
+		if err == nil || errors.Is(err, errAnswer) || isRejected(err) {
 			return Permanent
 		}
 		return Transient
@@ -56,7 +56,7 @@ func Classify(err error) Class {
 // has rolled back, except when it was going away; a call that never got a
 // connection, or failed before its first byte left, did nothing.
 func Ambiguous(err error) bool {
-	if err == nil || isRefused(err) || errors.Is(err, pgdb.ErrPool) || pgconn.SafeToRetry(err) {
+	if err == nil || isRejected(err) || errors.Is(err, pgdb.ErrPool) || pgconn.SafeToRetry(err) {
 		return false
 	}
 	var pg *pgconn.PgError
@@ -69,10 +69,10 @@ func Ambiguous(err error) bool {
 	return true
 }
 
-// isRefused recognises a transaction that was rolled back for what it asked.
-func isRefused(err error) bool {
-	var refused *TxRefused
-	return errors.As(err, &refused)
+// isRejected recognises a transaction that was rolled back for what it asked.
+func isRejected(err error) bool {
+	var rejected *TxRefused
+	return errors.As(err, &rejected)
 }
 
 func class(pg *pgconn.PgError) string {

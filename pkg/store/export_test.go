@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// PushMulti is PushBundle that waits for its lanes.
+// PushMulti is PushBundle that waits for its partitions.
 func (s *Store) PushMulti(ctx context.Context, segs []PushSegment) ([]PushVerdict, error) {
 	return s.PushBundle(ctx, segs, WaitForLocks)
 }
 
 // RefreshStatsPaged is RefreshStats in pages of so many partitions and queues.
-func (s *Store) RefreshStatsPaged(ctx context.Context, every time.Duration, lanes, queues int) (StatsTurn, StatsSummary, error) {
-	return s.refreshStats(ctx, every, lanes, queues)
+func (s *Store) RefreshStatsPaged(ctx context.Context, every time.Duration, partitions, queues int) (StatsTurn, StatsSummary, error) {
+	return s.refreshStats(ctx, every, partitions, queues)
 }
 
 // BeginRetainedBytesPaged is BeginRetainedBytes in pages of so many segments.
@@ -35,6 +35,6 @@ func (m *MaintenanceSession) Setting(ctx context.Context, name string) (value st
 }
 
 // GroupLagsPaged is GroupLags in pages of so many partitions.
-func (s *Store) GroupLagsPaged(ctx context.Context, maxQueues, lanes int) ([]GroupLag, error) {
-	return s.groupLags(ctx, maxQueues, lanes)
+func (s *Store) GroupLagsPaged(ctx context.Context, maxQueues, partitions int) ([]GroupLag, error) {
+	return s.groupLags(ctx, maxQueues, partitions)
 }

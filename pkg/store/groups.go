@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// GroupStepLanes is how many lanes one step of a seek or of a deletion takes: its
+// GroupStepLanes is how many partitions one step of a seek or of a deletion takes: its
 // transaction holds their cursors for some hundred milliseconds at most.
 const GroupStepLanes = 5000
 
@@ -19,8 +19,8 @@ type GroupStep struct {
 	// More says that there is another one.
 	More bool
 
-	after uuid.UUID // the lane to go on behind
-	done  int64     // lanes so far
+	after uuid.UUID // the partition to go on behind
+	done  int64     // partitions so far
 }
 
 // SeekTo is where a seek moves cursors: to the end, or else to the first segment that
@@ -38,7 +38,7 @@ func (to SeekTo) args() (end bool, at *time.Time) {
 	return false, &to.At
 }
 
-// SeekStep moves the cursors of a group in the next lanes of a queue
+// SeekStep moves the cursors of a group in the next partitions of a queue
 // (log_seek_step_v1). What it moved stays moved when a later step fails.
 func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to SeekTo, step GroupStep) (GroupStep, error) {
 	end, at := to.args()
@@ -46,7 +46,7 @@ func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group str
 		group, queue, end, at, tenant, step.after, GroupStepLanes, step.done)
 }
 
-// SeekPartition moves the cursor of a group in one lane (log_seek_partition_v1).
+// SeekPartition moves the cursor of a group in one partition (log_seek_partition_v1).
 func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (RawJSON, error) {
 	end, at := to.args()
 	return s.rawJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6)`,
@@ -94,7 +94,7 @@ func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (
 	return next, nil
 }
 
-// Subscribe sets where a group starts in the lanes that it has not touched yet
+// Subscribe sets where a group starts in the partitions that it has not touched yet
 // (update_consumer_group_subscription_v1).
 func (s *Store) Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (RawJSON, error) {
 	return s.rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)

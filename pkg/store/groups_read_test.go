@@ -49,7 +49,7 @@ func TestGroupFiguresAreExact(t *testing.T) {
 func TestGroupReadersKeepToTheTenant(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.cursorAt(b.lane(), "g", -1)
+	b.cursorAt(b.partition(), "g", -1)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '2 hours'`)
 	foreign := uuid.New()
 	for tenant, want := range map[uuid.UUID]int{store.DefaultTenant(): 1, foreign: 0} {
@@ -75,7 +75,7 @@ func elementsOf(t *testing.T, doc []byte) []any {
 func TestGroupStates(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.exec(`UPDATE queen.log_segments SET created_at = now() - interval '301 seconds'`)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '301 seconds'`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, total_consumed) VALUES

@@ -50,7 +50,7 @@ func (b *bench) deleteGroup(group string, metadata bool) map[string]any {
 	return object(b.t, step.Answer)
 }
 
-// aged makes the segments of a lane as old as its offsets are far from the end, in minutes.
+// aged makes the segments of a partition as old as its offsets are far from the end, in minutes.
 func (b *bench) aged(pid uuid.UUID) {
 	b.t.Helper()
 	b.exec(`UPDATE queen.log_segments AS s SET created_at = now() - make_interval(mins => (p.last_offset - s.base_offset)::int)
@@ -66,7 +66,7 @@ func minutesAgo(n float64) store.SeekTo {
 func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane() // segments at 0, 2, 3 and 6, of 7, 5, 4 and 1 minutes
+	pid := b.partition() // segments at 0, 2, 3 and 6, of 7, 5, 4 and 1 minutes
 	b.aged(pid)
 	for name, c := range map[string]struct {
 		to   store.SeekTo
@@ -100,7 +100,7 @@ func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 func TestSeekAnswersItsShape(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.lane()
+	b.partition()
 	at := store.SeekTo{At: time.Date(2026, 3, 4, 5, 6, 7, 891_234_000, time.UTC)}
 	require.Equal(t, map[string]any{
 		"success": true, "consumerGroup": "g", "queueName": "q", "seekToEnd": false,
@@ -133,7 +133,7 @@ func TestSeekAnswersItsShape(t *testing.T) {
 func TestSeekClearsTheCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	for _, seek := range []func(){
 		func() { b.seek("q", "g", epoch) },
 		func() { b.seekPartition("q", "p", "g", epoch) },
@@ -154,7 +154,7 @@ func TestSeekClearsTheCursor(t *testing.T) {
 func TestSeekToTheEndNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.cursorAt(pid, "g", 7)
 	b.exec(`SELECT queen.log_seek_one_v1($1, 5, 0, 'g', TRUE, NULL)`, pid)
 	require.Equal(t, int64(7), b.state(pid, "g").Committed)
@@ -195,11 +195,11 @@ func TestSeeksAndDeletionsGoInSteps(t *testing.T) {
 	require.Equal(t, int64(n), b.count(`SELECT count(*) FROM queen.log_consumers`), "the other queue keeps its cursors")
 }
 
-// A page that is full to the last lane is followed by an empty one.
+// A page that is full to the last partition is followed by an empty one.
 func TestALastStepMayBeEmpty(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	var after *uuid.UUID
 	var done int64
 	var doc []byte
@@ -211,12 +211,12 @@ func TestALastStepMayBeEmpty(t *testing.T) {
 	require.Equal(t, 1.0, object(t, doc)["partitionsUpdated"])
 }
 
-func TestSeekMakesWaitForItsLanesOnlyWhoMust(t *testing.T) {
+func TestSeekMakesWaitForItsPartitionsOnlyWhoMust(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.cursorAt(pid, "g", 3)
-	// A transaction that has the lane and its cursor is waited for, and then overruled.
+	// A transaction that has the partition and its cursor is waited for, and then overruled.
 	done := make(chan error, 1)
 	b.whileRunning(fmt.Sprintf(`UPDATE queen.log_consumers SET committed = 5 WHERE partition_id = '%s'`, pid), func() {
 		go func() {
@@ -226,7 +226,7 @@ func TestSeekMakesWaitForItsLanesOnlyWhoMust(t *testing.T) {
 	})
 	require.NoError(t, <-done)
 	require.Equal(t, int64(-1), b.state(pid, "g").Committed)
-	// A pusher, which holds the lane, is not.
+	// A pusher, which holds the partition, is not.
 	b.inside(fmt.Sprintf(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = '%s'`, pid), func() {
 		b.seek("q", "g", toEnd)
 		b.seek("q", "new", toEnd)
@@ -340,7 +340,7 @@ func TestDeletedGroupsStartAnew(t *testing.T) {
 func TestDeletionOfNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.cursorAt(pid, "h", 3)
 	want := map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 0.0, "metadataDeleted": true}
 	require.Equal(t, want, b.deleteGroup("g", true))
@@ -398,8 +398,8 @@ func TestSubscriptionsMoveNoCursor(t *testing.T) {
 	require.Equal(t, before, b.cursor(pid, "g"))
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks`))
 
-	// It decides in lanes that the group has not touched, also those of a queue that its
-	// registration for a namespace covers, whose lanes are seeded all at once.
+	// It decides in partitions that the group has not touched, also those of a queue that its
+	// registration for a namespace covers, whose partitions are seeded all at once.
 	b.lay("q", "later", laid{0, 2, hour, nil}, laid{2, 2, time.Minute, nil})
 	require.Equal(t, []span{{"later", 2, 3}}, b.wildcard("q", popArgs("g", 9)))
 	b.lay("covered", "p", laid{0, 2, hour, nil}, laid{2, 2, time.Minute, nil})
@@ -416,9 +416,9 @@ func TestSubscriptionsMoveNoCursor(t *testing.T) {
 func TestGroupsChangeBesideEverythingElse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	const lanes = 24
+	const partitions = 24
 	push := func() error {
-		for i := range lanes {
+		for i := range partitions {
 			if _, err := b.store.PushMulti(t.Context(), []store.PushSegment{fresh("q", fmt.Sprint(i), 2)}); err != nil {
 				return err
 			}
@@ -442,7 +442,7 @@ func TestGroupsChangeBesideEverythingElse(t *testing.T) {
 			return err
 		},
 		func(i int) error {
-			_, err := b.store.SeekPartition(ctx, tenant, "q", fmt.Sprint(i%lanes), "g", epoch)
+			_, err := b.store.SeekPartition(ctx, tenant, "q", fmt.Sprint(i%partitions), "g", epoch)
 			return err
 		},
 		func(int) error {

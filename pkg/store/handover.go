@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// Handover leases a lane anew in the update that ends its lease, to somebody whose
+// Handover leases a partition anew in the update that ends its lease, to somebody whose
 // next messages are in the caller's memory.
 type Handover struct {
-	Row          int    // of the acks, the number of the one whose lane it is
+	Row          int    // of the acks, the number of the one whose partition it is
 	Worker       string // becomes the lease id
 	LeaseSeconds int    // <= 0: the queue's own lease time
 	Until        int64  // end of the new batch, which follows that of the row
@@ -30,7 +30,7 @@ type Next struct {
 
 // NextServed is what became of a Next.
 type NextServed struct {
-	// Handed are the newest offsets of the lanes of the handovers, Refused for one that
+	// Handed are the newest offsets of the partitions of the handovers, Refused for one that
 	// was not made.
 	Handed []int64
 	Pops   [][]PopServed
@@ -84,17 +84,17 @@ func newAckAndPop(rows []AckRow, wait bool, next Next) (*ackAndPop, error) {
 // leased to one.
 func (c *ackAndPop) part() error {
 	over := make([]bool, len(c.rows))
-	lanes := make(map[CursorKey]bool, len(c.next.Handovers))
+	partitions := make(map[CursorKey]bool, len(c.next.Handovers))
 	for i := range c.next.Handovers {
 		at := c.next.Handovers[i].Row
 		if at < 0 || at >= len(c.rows) {
 			return fmt.Errorf("ack and pop: handover of row %d of %d", at, len(c.rows))
 		}
-		lane := CursorKey{PartitionID: c.rows[at].PartitionID, Group: c.rows[at].Group}
-		if lanes[lane] {
-			return fmt.Errorf("ack and pop: two handovers of lane %s of group %q", lane.PartitionID, lane.Group)
+		partition := CursorKey{PartitionID: c.rows[at].PartitionID, Group: c.rows[at].Group}
+		if partitions[partition] {
+			return fmt.Errorf("ack and pop: two handovers of lane %s of group %q", partition.PartitionID, partition.Group)
 		}
-		over[at], lanes[lane] = true, true
+		over[at], partitions[partition] = true, true
 	}
 	for i := range c.rows {
 		if !over[i] {

@@ -15,16 +15,16 @@ import (
 )
 
 // BenchmarkHandover is what it costs a session of the server, which has to run on this
-// machine, to end the leases of some lanes and lease them to the next consumers: µs of
-// processor time, by lanes, one message each.
+// machine, to end the leases of some partitions and lease them to the next consumers: µs of
+// processor time, by partitions, one message each.
 func BenchmarkHandover(b *testing.B) {
-	for _, lanes := range []int{1, 4, 8, 32} {
-		b.Run(fmt.Sprintf("%d lanes", lanes), func(b *testing.B) { benchmarkHandover(b, lanes, false) })
-		b.Run(fmt.Sprintf("%d lanes known", lanes), func(b *testing.B) { benchmarkHandover(b, lanes, true) })
+	for _, partitions := range []int{1, 4, 8, 32} {
+		b.Run(fmt.Sprintf("%d lanes", partitions), func(b *testing.B) { benchmarkHandover(b, partitions, false) })
+		b.Run(fmt.Sprintf("%d lanes known", partitions), func(b *testing.B) { benchmarkHandover(b, partitions, true) })
 	}
 }
 
-func benchmarkHandover(b *testing.B, lanes int, known bool) {
+func benchmarkHandover(b *testing.B, partitions int, known bool) {
 	const messages = 20_000
 	db := pgtest.New(b)
 	st := store.New(db)
@@ -35,13 +35,13 @@ func benchmarkHandover(b *testing.B, lanes int, known bool) {
 		}))
 	}
 	m := store.MultiPop{Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}
-	for i := range lanes {
+	for i := range partitions {
 		name := fmt.Sprintf("lane-%04d", i)
 		_, err := st.PushMulti(b.Context(), []store.PushSegment{fresh("q", name, 1)})
 		require.NoError(b, err)
 		m.Claims = append(m.Claims, store.PopClaim{Partition: name, Budget: 1, Worker: "worker-of-lane-" + name, MaxBytes: 1 << 20})
 	}
-	p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Worker: "w", Budget: 20_000, MaxPartitions: max(lanes, 2), SubMode: "all", LeaseSeconds: 60}
+	p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Worker: "w", Budget: 20_000, MaxPartitions: max(partitions, 2), SubMode: "all", LeaseSeconds: 60}
 	_, err := st.PopWildcard(b.Context(), "q", p)
 	require.NoError(b, err)
 	do(`INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
@@ -52,7 +52,7 @@ func benchmarkHandover(b *testing.B, lanes int, known bool) {
 	claim, err := st.PopMulti(b.Context(), m)
 	require.NoError(b, err)
 	var pid uint32
-	rows := make([]store.AckRow, lanes)
+	rows := make([]store.AckRow, partitions)
 	var spent int64
 	n := 0
 	var wall time.Duration
@@ -93,7 +93,7 @@ func benchmarkHandover(b *testing.B, lanes int, known bool) {
 	}
 	b.ReportMetric(float64(spent)/float64(n)/1e3, "µs/call")
 	b.ReportMetric(float64(wall.Microseconds())/float64(n), "µs-wall/call")
-	b.ReportMetric(float64(spent)/float64(n)/1e3/float64(lanes), "µs/lane")
+	b.ReportMetric(float64(spent)/float64(n)/1e3/float64(partitions), "µs/lane")
 }
 
 // handovers lease the one message behind each row, in segments of four.

@@ -55,7 +55,7 @@ var busy = store.AckOutcome{Error: store.AckBusy}
 func TestAHandoverMovesTheCursor(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pid := b.lanes(7, "a")["a"]
+	pid := b.partitions(7, "a")["a"]
 	b.registered("q", "h")
 	for _, tt := range []struct {
 		name                string
@@ -82,7 +82,7 @@ func TestAHandoverMovesTheCursor(t *testing.T) {
 		require.InDelta(t, tt.leased, b.seconds(pid, "g"), 5, tt.name)
 	}
 
-	// And on: into the next segment, and to the end of the lane. No count is none.
+	// And on: into the next segment, and to the end of the partition. No count is none.
 	for _, step := range []struct {
 		end, base, until int64
 		count            int
@@ -102,18 +102,18 @@ func TestAHandoverMovesTheCursor(t *testing.T) {
 	require.Equal(t, 2, served[0].DeliveryAttempt)
 }
 
-func TestHandoversOfSeveralLanesAndGroups(t *testing.T) {
+func TestHandoversOfSeveralPartitionsAndGroups(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pids := b.lanes(7, "a", "b", "c")
+	pids := b.partitions(7, "a", "b", "c")
 	b.registered("q", "h")
 	b.exec(`DELETE FROM queen.log_consumers`)
 	b.lay("q", "b", laid{7, 2, hour, nil})
 	var rows []store.AckRow
 	var next store.Next
-	for i, at := range []struct{ lane, group string }{{"c", "h"}, {"b", "g"}, {"a", "h"}, {"a", "g"}} {
-		b.leased(pids[at.lane], at.group, "w"+at.lane, -1, 0)
-		rows = append(rows, wholeRow(pids[at.lane], at.group, "w"+at.lane, 0, 1))
+	for i, at := range []struct{ partition, group string }{{"c", "h"}, {"b", "g"}, {"a", "h"}, {"a", "g"}} {
+		b.leased(pids[at.partition], at.group, "w"+at.partition, -1, 0)
+		rows = append(rows, wholeRow(pids[at.partition], at.group, "w"+at.partition, 0, 1))
 		h := b.handover(i, rows[i], 0, 1+int64(i%2))
 		h.Worker = fmt.Sprint("next-", i)
 		next.Handovers = append([]store.Handover{h}, next.Handovers...)
@@ -132,7 +132,7 @@ func TestHandoversOfSeveralLanesAndGroups(t *testing.T) {
 }
 
 // What is refused is left as it is, byte for byte, and not even locked.
-func TestAHandoverLeavesAloneWhatItRefuses(t *testing.T) {
+func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 	t.Parallel()
 	asIs := func(*store.AckRow, *store.Handover) {}
 	for name, c := range map[string]struct {
@@ -169,7 +169,7 @@ func TestAHandoverLeavesAloneWhatItRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setupPop(t)
-			pid := b.lanes(7, "a")["a"]
+			pid := b.partitions(7, "a")["a"]
 			b.exec(`DELETE FROM queen.log_consumers`)
 			b.leased(pid, "g", "w", -1, 1)
 			row := wholeRow(pid, "g", "w", 1, 2)
@@ -188,7 +188,7 @@ func TestAHandoverLeavesAloneWhatItRefuses(t *testing.T) {
 	t.Run("a window that the ring has applied", func(t *testing.T) {
 		t.Parallel()
 		b := setupPop(t)
-		pid := b.lanes(7, "a")["a"]
+		pid := b.partitions(7, "a")["a"]
 		b.multi(claims(2, "a"))
 		b.option("q", "window_buffer", 1)
 		row := wholeRow(pid, "g", "w-a", 1, 2)
@@ -200,7 +200,7 @@ func TestAHandoverLeavesAloneWhatItRefuses(t *testing.T) {
 	t.Run("a locked cursor", func(t *testing.T) {
 		t.Parallel()
 		b := setupPop(t)
-		pids := b.lanes(7, "a", "b", "c")
+		pids := b.partitions(7, "a", "b", "c")
 		b.multi(claims(2, "a", "b", "c"))
 		rows := []store.AckRow{wholeRow(pids["a"], "g", "w-a", 1, 2), wholeRow(pids["b"], "g", "w-b", 1, 2), wholeRow(pids["c"], "g", "w-c", 1, 2)}
 		next := store.Next{Handovers: []store.Handover{b.handover(0, rows[0], 0, 2), b.handover(1, rows[1], 0, 2)}}
@@ -219,9 +219,9 @@ func TestAHandoverLeavesAloneWhatItRefuses(t *testing.T) {
 func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pids := b.lanes(7, "a", "b", "c", "d", "e")
+	pids := b.partitions(7, "a", "b", "c", "d", "e")
 	b.multi(claims(2, "a", "b", "c", "d"))
-	row := func(lane string) store.AckRow { return wholeRow(pids[lane], "g", "w-"+lane, 1, 2) }
+	row := func(partition string) store.AckRow { return wholeRow(pids[partition], "g", "w-"+partition, 1, 2) }
 	rows := []store.AckRow{row("d"), row("c"), row("b"), row("a")}
 	rows[0].Worker = "somebody"
 	next := store.Next{
@@ -234,15 +234,15 @@ func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
 	require.Equal(t, []int64{6, store.Refused}, served.Handed)
 	require.Equal(t, [][]span{nil, {{"b", 2, 4}}}, spansOf(served.Pops[0]), "what a plain row released")
 	require.Equal(t, [][]span{nil, {{"e", 0, 3}}, nil, nil}, spansOf(served.Pops[1]), "but not what was handed over")
-	for lane, committed := range map[string]int64{"a": 1, "b": 1, "c": -1, "d": -1, "e": -1} {
-		require.Equal(t, committed, b.cursor(pids[lane], "g").Committed, lane)
+	for partition, committed := range map[string]int64{"a": 1, "b": 1, "c": -1, "d": -1, "e": -1} {
+		require.Equal(t, committed, b.cursor(pids[partition], "g").Committed, partition)
 	}
 	var written int64
 	b.one([]any{&written}, `SELECT count(DISTINCT c.xmin::text) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
 		WHERE p.name IN ('a', 'b', 'e')`)
 	require.EqualValues(t, 1, written, "one transaction")
 
-	// A second row for a lane that is handed over finds the lease gone.
+	// A second row for a partition that is handed over finds the lease gone.
 	twice := wholeRow(pids["a"], "g", "next", 2, 1)
 	after := b.handover(1, twice, 3, 4)
 	after.Worker = "after"
@@ -250,7 +250,7 @@ func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
 	require.Equal(t, []store.AckOutcome{{Error: "invalid or expired lease"}, moved(1)}, out)
 	require.Equal(t, []int64{6}, served.Handed)
 
-	// Both or nothing: the pop is refused after the lane was handed over.
+	// Both or nothing: the pop is refused after the partition was handed over.
 	was := b.rows()
 	poison := claims(1, "e")
 	poison.Claims[0].Worker = "no\x00text"
@@ -264,10 +264,10 @@ func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
 	require.Equal(t, int64(-1), b.cursor(pids["c"], "g").Committed)
 }
 
-func TestHandoversThatCannotBeMeantAreRefused(t *testing.T) {
+func TestHandoversThatCannotBeMeantAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pids := b.lanes(7, "a", "b")
+	pids := b.partitions(7, "a", "b")
 	b.multi(claims(2, "a", "b"))
 	rows := []store.AckRow{wholeRow(pids["a"], "g", "w-a", 1, 2), wholeRow(pids["b"], "g", "w-b", 1, 2), wholeRow(pids["a"], "g", "w-a", 1, 2)}
 	hand := func(at ...int) (next store.Next) {
@@ -297,11 +297,11 @@ func TestOneOfSeveralHandoversWins(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	const messages = 31
-	pids := b.lanes(messages, "a", "b", "c")
+	pids := b.partitions(messages, "a", "b", "c")
 	b.multi(claims(1, "a", "b", "c"))
 	rows := make([]store.AckRow, 0, len(pids))
-	for lane, pid := range pids {
-		rows = append(rows, wholeRow(pid, "g", "w-"+lane, 0, 1))
+	for partition, pid := range pids {
+		rows = append(rows, wholeRow(pid, "g", "w-"+partition, 0, 1))
 	}
 	for end := int64(1); end < messages; end++ {
 		var hand []store.Handover
@@ -346,13 +346,13 @@ func TestOneOfSeveralHandoversWins(t *testing.T) {
 	}
 }
 
-// laneRace are consumers of lanes of segments of three messages, which take one after
+// partitionRace are consumers of partitions of segments of three messages, which take one after
 // the other in every way there is.
-type laneRace struct {
+type partitionRace struct {
 	*store.Store
 	names    []string
 	sought   map[uuid.UUID]bool // others move their cursors
-	told     sync.Map           // what has been acknowledged of the other lanes
+	told     sync.Map           // what has been acknowledged of the other partitions
 	handed   atomic.Int64
 	acked    atomic.Int64
 	messages atomic.Int64
@@ -362,10 +362,10 @@ const raceTime = "2026-01-01T00:00:00.000000Z"
 
 // consume claims what it gets, in an order of its own, and goes from message to message
 // for a while.
-func (r *laneRace) consume(ctx context.Context) error {
-	lanes := slices.Clone(r.names)
-	rand.Shuffle(len(lanes), func(i, j int) { lanes[i], lanes[j] = lanes[j], lanes[i] })
-	m := claims(1, lanes...)
+func (r *partitionRace) consume(ctx context.Context) error {
+	partitions := slices.Clone(r.names)
+	rand.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
+	m := claims(1, partitions...)
 	for i := range m.Claims {
 		m.Claims[i].Worker = uuid.NewString()
 	}
@@ -405,12 +405,12 @@ func leasedBy(m store.MultiPop, served []store.PopServed) (rows []store.AckRow) 
 
 // step acknowledges rows and hands most of them over, to itself. It returns what it
 // holds then.
-func (r *laneRace) step(ctx context.Context, rows []store.AckRow) (held []store.AckRow, err error) {
+func (r *partitionRace) step(ctx context.Context, rows []store.AckRow) (held []store.AckRow, err error) {
 	again := claims(1, r.names[rand.IntN(len(r.names))])
 	again.Claims[0].Worker = uuid.NewString()
 	next := store.Next{Pops: []store.MultiPop{again}}
 	after := make(map[int]store.AckRow)
-	over := make(map[uuid.UUID]bool) // a seek may have let it lease a lane twice
+	over := make(map[uuid.UUID]bool) // a seek may have let it lease a partition twice
 	for _, i := range rand.Perm(len(rows)) {
 		row := rows[i]
 		if over[row.PartitionID] || rand.IntN(4) == 0 {
@@ -451,7 +451,7 @@ func (r *laneRace) step(ctx context.Context, rows []store.AckRow) (held []store.
 
 // tell notes an answer. Where nobody seeks, a lease cannot be lost, and no message is
 // acknowledged twice.
-func (r *laneRace) tell(row store.AckRow, out store.AckOutcome) error {
+func (r *partitionRace) tell(row store.AckRow, out store.AckOutcome) error {
 	if r.sought[row.PartitionID] || out.Error == store.AckBusy {
 		return nil
 	}
@@ -465,21 +465,21 @@ func (r *laneRace) tell(row store.AckRow, out store.AckOutcome) error {
 	return nil
 }
 
-// Handovers meet everything else that moves a cursor, in any order of the lanes: no
+// Handovers meet everything else that moves a cursor, in any order of the partitions: no
 // deadlock, which whoever is broken up would tell.
 func TestHandoversRaceWhatElseMovesACursor(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	const lanes, messages = 6, 30_000
-	r := &laneRace{Store: b.store, sought: make(map[uuid.UUID]bool)}
-	for i := range lanes {
+	const partitions, messages = 6, 30_000
+	r := &partitionRace{Store: b.store, sought: make(map[uuid.UUID]bool)}
+	for i := range partitions {
 		name := fmt.Sprint("lane", i)
 		pid := b.lay("q", name)
 		b.exec(`INSERT INTO queen.log_segments SELECT $1, g * 3, g * 3 + 2, $3::text::timestamptz, '\x01' FROM generate_series(0, $2::bigint / 3 - 1) AS g`,
 			pid, messages, raceTime)
 		b.exec(`UPDATE queen.log_partitions SET last_offset = $2::bigint - 1, last_write_at = now() WHERE id = $1`, pid, messages)
 		b.start(pid, "g", -1)
-		r.names, r.sought[pid] = append(r.names, name), i < lanes/2
+		r.names, r.sought[pid] = append(r.names, name), i < partitions/2
 	}
 	b.registered("q", "g")
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Second)
@@ -497,7 +497,7 @@ func TestHandoversRaceWhatElseMovesACursor(t *testing.T) {
 	}
 	group.Go(func() error {
 		for i := 0; ctx.Err() == nil; i++ {
-			if _, err := b.store.SeekPartition(t.Context(), store.DefaultTenant(), "q", r.names[i%(lanes/2)], "g", epoch); err != nil {
+			if _, err := b.store.SeekPartition(t.Context(), store.DefaultTenant(), "q", r.names[i%(partitions/2)], "g", epoch); err != nil {
 				return err
 			}
 		}
@@ -509,6 +509,6 @@ func TestHandoversRaceWhatElseMovesACursor(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE (worker_id IS NULL) <> (batch_end IS NULL) OR batch_end <> committed + 1`))
 	for name, column := range map[string]string{"consumed": "total_consumed", "committed": "committed + 1"} {
 		require.Equal(t, r.messages.Load(), b.count(`SELECT sum(`+column+`)::bigint FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
-			ON p.id = c.partition_id WHERE p.name = ANY ($1)`, r.names[lanes/2:]), name)
+			ON p.id = c.partition_id WHERE p.name = ANY ($1)`, r.names[partitions/2:]), name)
 	}
 }

@@ -62,7 +62,7 @@ func TestADeletionWaitsForAnAckAndThePopThatSharesItsTransaction(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
-func TestADeletionWaitsForWhoeverWritesALaneTwice(t *testing.T) {
+func TestADeletionWaitsForWhoeverWritesAPartitionTwice(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(context.Context, *store.Store) error{
 		"bundle": func(ctx context.Context, s *store.Store) error {
@@ -194,7 +194,7 @@ func TestWhatMakesRowsDoesNotWaitForThoseThatExist(t *testing.T) {
 	}
 }
 
-func TestRule13ANewLaneMakesNoBundleWaitForItsOtherQueues(t *testing.T) {
+func TestRule13ANewPartitionMakesNoBundleWaitForItsOtherQueues(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.queued(segment("held", "p", 1))

@@ -106,23 +106,23 @@ func kvError(err error) error {
 		return kvPrecondition(pg, err)
 	case (pg.Code == "22023" || pg.Code == "22001") && strings.HasPrefix(pg.Message, "kv_"):
 		return &KVRefused{Reason: pg.Message, Detail: pg.Detail, TooLarge: pg.Code == "22001", cause: err}
-	case refusedByJSONB(err):
+	case rejectedByJSONB(err):
 		return &KVRefused{Reason: KVBadRequest, Detail: fmt.Sprintf("the operations cannot be stored as JSON: %s", pg.Message), cause: err}
 	}
 	return err
 }
 
 func kvPrecondition(pg *pgconn.PgError, cause error) *KVPrecondition {
-	var verdict struct {
+	var result struct {
 		Index   int             `json:"index"`
 		Reason  string          `json:"reason"`
 		Version int64           `json:"version"`
 		Value   json.RawMessage `json:"value"`
 	}
-	if json.Unmarshal([]byte(pg.Detail), &verdict) != nil {
+	if json.Unmarshal([]byte(pg.Detail), &result) != nil {
 		return &KVPrecondition{cause: cause}
 	}
 	return &KVPrecondition{
-		Known: true, Index: verdict.Index, Reason: verdict.Reason, Version: verdict.Version, Value: verdict.Value, cause: cause,
+		Known: true, Index: result.Index, Reason: result.Reason, Version: result.Version, Value: result.Value, cause: cause,
 	}
 }

@@ -68,7 +68,7 @@ func TestKVConcurrentCountersLoseNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	var group errgroup.Group
-	var refused atomic.Int64
+	var rejected atomic.Int64
 	for range 8 {
 		group.Go(func() error {
 			for range 40 {
@@ -77,7 +77,7 @@ func TestKVConcurrentCountersLoseNothing(t *testing.T) {
 					return err
 				}
 				if all[1]["applied"] == false {
-					refused.Add(1)
+					rejected.Add(1)
 				}
 			}
 			return nil
@@ -87,7 +87,7 @@ func TestKVConcurrentCountersLoseNothing(t *testing.T) {
 	got := b.kv(getOp("free"), getOp("bounded"))
 	require.Equal(t, 320., got[0]["value"])
 	require.Equal(t, 100., got[1]["value"])
-	require.EqualValues(t, 220, refused.Load())
+	require.EqualValues(t, 220, rejected.Load())
 }
 
 // Whatever order the keys of calls are in, they never deadlock.
@@ -227,7 +227,7 @@ func TestKVFusedWritesAreCheckedLikeSingleOnes(t *testing.T) {
 	require.Equal(t, []any{"condition", true, true}, []any{results[0]["reason"], results[1]["applied"], results[2]["applied"]})
 
 	_, err = b.store.KVTogether(t.Context(), store.DefaultTenant(), list([]string{put("d", create), put("e", digits("100"))}))
-	var refused *store.KVRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, "kv_value_too_large", refused.Reason)
+	var rejected *store.KVRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, "kv_value_too_large", rejected.Reason)
 }

@@ -196,7 +196,7 @@ func TestKVRequiredInARun(t *testing.T) {
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("a", `"delta":1e65535`), incr("c", `"delta":1e65535`)}))
 	require.NoError(t, err)
 	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("a", `"delta":0.5`), incr("c", `"delta":0.5`)}))
-	var refused *store.KVRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, "kv_value_too_large", refused.Reason)
+	var rejected *store.KVRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, "kv_value_too_large", rejected.Reason)
 }

@@ -374,9 +374,9 @@ func TestKVNumbersStayWithinTheSizeOfAValue(t *testing.T) {
 	require.Contains(t, string(out[len(out)-100:]), `"applied": true`)
 	before := b.count(`SELECT version FROM queen.kv`)
 	_, err = b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{incr("k", `"delta":0.5`)}))
-	var refused *store.KVRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, "kv_value_too_large", refused.Reason)
+	var rejected *store.KVRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, "kv_value_too_large", rejected.Reason)
 	require.Equal(t, before, b.count(`SELECT version FROM queen.kv`))
 }
 
@@ -417,21 +417,21 @@ func TestKVRequired(t *testing.T) {
 }
 
 // A verdict is cut at 4096 characters; one that was cut says nothing.
-func TestKVLongVerdictsAreCut(t *testing.T) {
+func TestKVLongResultsAreCut(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	verdict := func(length int) *store.KVPrecondition {
+	result := func(length int) *store.KVPrecondition {
 		b.kv(put("k", fmt.Sprintf(`"value":%q,"forever":true`, strings.Repeat("é", length))))
 		_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{`{"op":"putIfAbsent","ns":"n","key":"k","value":2,"forever":true,"required":true}`}))
 		var lost *store.KVPrecondition
 		require.ErrorAs(t, err, &lost)
 		return lost
 	}
-	short := verdict(10)
+	short := result(10)
 	detail := fmt.Sprintf(`{"index" : 0, "op" : "putIfAbsent", "ns" : "n", "key" : "k", "reason" : "exists", "version" : %d, "value" : ""}`, short.Version)
 	room := 4096 - len(detail)
-	require.True(t, verdict(room).Known)
-	require.Equal(t, store.KVPrecondition{}, bare(verdict(room+1)))
+	require.True(t, result(room).Known)
+	require.Equal(t, store.KVPrecondition{}, bare(result(room+1)))
 }
 
 // bare is a verdict without its cause.
@@ -492,9 +492,9 @@ func TestKVList(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `{"rows":[],"truncated":false,"nextAfter":null,"bytes":0}`, string(doc))
 	_, err = b.store.KVList(t.Context(), store.DefaultTenant(), store.KVPage{Namespace: "Bad"})
-	var refused *store.KVRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, "kv_bad_namespace", refused.Reason)
+	var rejected *store.KVRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, "kv_bad_namespace", rejected.Reason)
 
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'many', 'k' || g, '1', g FROM generate_series(1, 1001) AS g`)
 	doc, err = b.store.KVList(t.Context(), store.DefaultTenant(), store.KVPage{Namespace: "many", Limit: 5000})

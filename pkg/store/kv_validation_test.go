@@ -127,13 +127,13 @@ func TestKVOperationsAreValidated(t *testing.T) {
 				b.elements(out, len(ops))
 				continue
 			}
-			var refused *store.KVRefused
-			require.ErrorAs(t, err, &refused, c.name)
-			require.Equal(t, c.reason, refused.Reason, c.name)
+			var rejected *store.KVRefused
+			require.ErrorAs(t, err, &rejected, c.name)
+			require.Equal(t, c.reason, rejected.Reason, c.name)
 			large := strings.HasSuffix(c.reason, "_too_large")
-			require.Equal(t, large, refused.TooLarge, c.name)
+			require.Equal(t, large, rejected.TooLarge, c.name)
 			require.Equal(t, map[bool]string{false: "22023", true: "22001"}[large], sqlState(t, err), c.name)
-			require.Contains(t, refused.Detail, fmt.Sprintf("operation %d: ", len(ops)-1), c.name)
+			require.Contains(t, rejected.Detail, fmt.Sprintf("operation %d: ", len(ops)-1), c.name)
 			require.Equal(t, store.Permanent, store.Classify(err), c.name)
 		}
 	}
@@ -201,9 +201,9 @@ func TestKVCallsAreBounded(t *testing.T) {
 	require.Empty(t, b.kv(), "an empty array is answered by one")
 
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), []byte(`{}`))
-	var refused *store.KVRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, store.KVBadRequest, refused.Reason)
+	var rejected *store.KVRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, store.KVBadRequest, rejected.Reason)
 	for _, call := range []string{
 		`SELECT queen.kv_apply_v1('[]', NULL)`, `SELECT queen.kv_apply_v1('[{"op":"get","ns":"n","key":"k"}]', NULL)`,
 		`SELECT queen.kv_list_v1(NULL, 'n')`, `SELECT queen.kv_namespaces_v1(NULL)`,
@@ -213,14 +213,14 @@ func TestKVCallsAreBounded(t *testing.T) {
 }
 
 // What jsonb itself cannot hold is a bad request too.
-func TestKVOperationsThatJSONBRefuses(t *testing.T) {
+func TestKVOperationsThatJSONBRejects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, value := range []string{`"\u0000"`, `"\ud800"`, `1e200000`, strings.Repeat("[", 20000) + strings.Repeat("]", 20000), `{`} {
 		_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list([]string{put("k", `"forever":true,"value":`+value)}))
-		var refused *store.KVRefused
-		require.ErrorAs(t, err, &refused, "%.20s", value)
-		require.Equal(t, store.KVBadRequest, refused.Reason)
+		var rejected *store.KVRefused
+		require.ErrorAs(t, err, &rejected, "%.20s", value)
+		require.Equal(t, store.KVBadRequest, rejected.Reason)
 	}
 	require.Equal(t, "[]", b.kvDump())
 }

@@ -73,10 +73,10 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 
 // unexpected is err, with all that the server has said, unless a call may lose a race so.
 func unexpected(err error) error {
-	var refused *store.TxRefused
+	var rejected *store.TxRefused
 	var pg *pgconn.PgError
 	switch {
-	case aborted(err), errors.As(err, &refused) && refused.Reason == store.TxReasonAckRejected:
+	case aborted(err), errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected:
 		return nil
 	case errors.As(err, &pg):
 		return fmt.Errorf("%w\n%s\n%s", err, pg.Detail, pg.Where)
@@ -180,11 +180,11 @@ func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 	default:
 		popped, err = s.store.PopWildcard(ctx, s.queue(), p)
 	}
-	for _, lane := range popped {
-		last := lane.Segments[len(lane.Segments)-1]
+	for _, partition := range popped {
+		last := partition.Segments[len(partition.Segments)-1]
 		batches = append(batches, swarmBatch{
-			store.AckRow{PartitionID: lane.PartitionID, Group: p.Group, Worker: p.Worker, End: last.Base + int64(last.Start+last.Take) - 1, Count: 1},
-			store.KnownSegment{PartitionID: lane.PartitionID, Base: last.Base, CreatedAt: last.CreatedAt},
+			store.AckRow{PartitionID: partition.PartitionID, Group: p.Group, Worker: p.Worker, End: last.Base + int64(last.Start+last.Take) - 1, Count: 1},
+			store.KnownSegment{PartitionID: partition.PartitionID, Base: last.Base, CreatedAt: last.CreatedAt},
 		})
 	}
 	s.claimed.Add(int64(len(batches)))
@@ -227,7 +227,7 @@ func (s *swarm) consume(ctx context.Context) error {
 	return failure(s.store.AckWhole(ctx, rows, true))
 }
 
-// next pops from all lanes, so from those just acknowledged too. With a handover the acks
+// next pops from all partitions, so from those just acknowledged too. With a handover the acks
 // would wait for no cursor.
 func (s *swarm) next(first swarmBatch) (next store.Next) {
 	if rand.IntN(2) == 0 {
@@ -322,9 +322,9 @@ func (s *swarm) deadLetters(ctx context.Context) error {
 
 // retention makes every kind of step, with everything past its time.
 func (s *swarm) retention(ctx context.Context) error {
-	var lanes []uuid.UUID
+	var partitions []uuid.UUID
 	if err := s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM queen.log_partitions ORDER BY random() LIMIT 2)`).Scan(&lanes)
+		return conn.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM queen.log_partitions ORDER BY random() LIMIT 2)`).Scan(&partitions)
 	}); err != nil {
 		return err
 	}
@@ -334,16 +334,16 @@ func (s *swarm) retention(ctx context.Context) error {
 	}
 	defer m.Close(ctx)
 	now := time.Now()
-	for _, lane := range lanes {
+	for _, partition := range partitions {
 		if rand.IntN(2) == 0 {
-			_, err = m.RetentionStep(ctx, lane, &now, nil, 100)
+			_, err = m.RetentionStep(ctx, partition, &now, nil, 100)
 		} else {
-			_, err = m.EvictStep(ctx, lane, now, 100)
+			_, err = m.EvictStep(ctx, partition, now, 100)
 		}
 		if err != nil {
 			return err
 		}
-		if _, err := m.TxnsStep(ctx, lane, now, 100); err != nil {
+		if _, err := m.TxnsStep(ctx, partition, now, 100); err != nil {
 			return err
 		}
 	}

@@ -67,10 +67,10 @@ func (b *bench) count(sql string, args ...any) (n int64) {
 // push submits segments that must be accepted as a call.
 func (b *bench) push(segs ...store.PushSegment) []store.PushVerdict {
 	b.t.Helper()
-	verdicts, err := b.store.PushMulti(b.t.Context(), segs)
+	results, err := b.store.PushMulti(b.t.Context(), segs)
 	require.NoError(b.t, err)
-	require.Len(b.t, verdicts, len(segs))
-	return verdicts
+	require.Len(b.t, results, len(segs))
+	return results
 }
 
 // queued pushes one segment that must be stored, and returns its verdict.
@@ -112,7 +112,7 @@ func segment(queue, partition string, ids ...uint64) store.PushSegment {
 	return s
 }
 
-// marked is seg with a mark built for a lane id and a window.
+// marked is seg with a mark built for a partition id and a window.
 func marked(seg store.PushSegment, pid uuid.UUID, mark int64, window int) store.PushSegment {
 	seg.PartitionID, seg.Verified, seg.Window = pid, mark, window
 	return seg

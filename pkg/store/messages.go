@@ -56,8 +56,8 @@ type Place struct {
 	Floor  int64
 }
 
-// FindMessage looks for the newest message of a lane with that hash of its transaction
-// id (log_message_find_v1); false for a lane that the tenant does not have.
+// FindMessage looks for the newest message of a partition with that hash of its transaction
+// id (log_message_find_v1); false for a partition that the tenant does not have.
 func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (Place, bool, error) {
 	var p Place
 	var off *int64
@@ -73,7 +73,7 @@ func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, ha
 }
 
 // MessageState is what is known of a message beside its content
-// (log_message_state_v1), nothing for a lane that the tenant does not have.
+// (log_message_state_v1), nothing for a partition that the tenant does not have.
 func (s *Store) MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (RawJSON, error) {
 	doc, err := s.rawJSON(ctx, "read message state", `SELECT queen.log_message_state_v1($1, $2, $3)`, partition, offset, tenant)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -116,7 +116,7 @@ func (s *Store) SegmentsAt(ctx context.Context, keys []SegmentKey, maxBytes int6
 	return found, err
 }
 
-// SegmentsBelow reads the segments of a lane that begin below an offset, newest first
+// SegmentsBelow reads the segments of a partition that begin below an offset, newest first
 // (log_segments_below_v1): at most maxRows, and no more than maxBytes beyond the first.
 func (s *Store) SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) (segs []Segment, err error) {
 	err = s.db.Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {

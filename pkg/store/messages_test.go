@@ -97,7 +97,7 @@ func TestWhoConsumesGivesTheMode(t *testing.T) {
 }
 
 // Every order, filter and page of a listing against the plain reading of the tables:
-// lanes of several queues whose rows were written at few different instants.
+// partitions of several queues whose rows were written at few different instants.
 func TestListingsAgreeWithThePlainReading(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -130,7 +130,7 @@ func TestListingsAgreeWithThePlainReading(t *testing.T) {
 	}
 }
 
-// The newest lanes of more queues than a page looks at lanes, in most of which nothing
+// The newest partitions of more queues than a page looks at partitions, in most of which nothing
 // is listed any more.
 func TestListingsOfManyQueuesAgreeWithThePlainReading(t *testing.T) {
 	t.Parallel()
@@ -152,26 +152,26 @@ func TestListingsOfManyQueuesAgreeWithThePlainReading(t *testing.T) {
 	}
 }
 
-// fill writes lanes whose messages stand in all states.
+// fill writes partitions whose messages stand in all states.
 func (b *bench) fill(r *rand.Rand) {
 	b.t.Helper()
-	var lanes []uuid.UUID
-	for lane := range 12 {
-		q, ns := fmt.Sprintf("n%d.q%d", lane%2, lane%3), lane%4
+	var partitions []uuid.UUID
+	for partition := range 12 {
+		q, ns := fmt.Sprintf("n%d.q%d", partition%2, partition%3), partition%4
 		var pid uuid.UUID
 		for range 1 + r.IntN(20) {
 			pid = b.queued(fresh(q, fmt.Sprintf("p%d", ns), 1+r.IntN(4))).PartitionID
 		}
-		lanes = append(lanes, pid)
+		partitions = append(partitions, pid)
 	}
 	// A few instants, at most as many as rows, in the order of the offsets; the last
-	// write of a lane is known to the second.
+	// write of a partition is known to the second.
 	b.exec(`UPDATE queen.log_txns AS t SET created_at = date_trunc('minute', now()) - INTERVAL '30 minutes' + make_interval(secs => x.n / 3 * 0.4)
 		FROM (SELECT partition_id, base_offset, row_number() OVER (PARTITION BY partition_id ORDER BY base_offset) AS n FROM queen.log_txns) AS x
 		WHERE x.partition_id = t.partition_id AND x.base_offset = t.base_offset`)
 	b.exec(`UPDATE queen.log_partitions AS p SET last_write_at = (SELECT max(t.created_at) FROM queen.log_txns AS t WHERE t.partition_id = p.id)
 		- make_interval(secs => $1)`, r.Float64())
-	for _, pid := range lanes {
+	for _, pid := range partitions {
 		for _, g := range []string{store.QueueModeGroup, "a", "b"} {
 			if r.IntN(2) == 0 {
 				b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, lease_expires_at)
@@ -261,30 +261,30 @@ func TestPagesStandStillWhileMessagesArrive(t *testing.T) {
 }
 
 // Lanes that were all written later than what is asked for: each has to be looked at.
-func TestTheLanesOfAPageAreBounded(t *testing.T) {
+func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(fresh("q", "p", 1))
 	b.exec(`UPDATE queen.log_txns SET created_at = now() - INTERVAL '30 minutes'`)
-	lanes := func(n int) {
+	partitions := func(n int) {
 		b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset) SELECT q.id, 'l' || i, 0 FROM queen.queues AS q CROSS JOIN generate_series(1, $1::int) AS i
 			ON CONFLICT DO NOTHING`, n)
 	}
 	f := store.MessageFilter{Tenant: store.DefaultTenant(), To: time.Now().Add(-20 * time.Minute)}
-	lanes(16383)
+	partitions(16383)
 	require.Len(t, b.list(f).Messages, 1)
-	lanes(16384)
+	partitions(16384)
 	_, err := b.store.ListMessages(t.Context(), f)
-	var refused *store.BrowseRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, "more than 16384 partitions were written since the end of this time: name a queue or a partition", refused.Text)
+	var rejected *store.BrowseRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, "more than 16384 partitions were written since the end of this time: name a queue or a partition", rejected.Text)
 	require.Equal(t, store.Permanent, store.Classify(err))
 	f.Partition = "p"
 	require.Len(t, b.list(f).Messages, 1, "one lane")
 }
 
-// More lanes of one second than are merged exactly: a page of the newest all the same.
-func TestManyLanesOfOneSecondMakeAPage(t *testing.T) {
+// More partitions of one second than are merged exactly: a page of the newest all the same.
+func TestManyPartitionsOfOneSecondMakeAPage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(fresh("q", "p", 1))

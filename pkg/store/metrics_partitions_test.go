@@ -24,7 +24,7 @@ func (b *metricsBench) fold() {
 	}
 }
 
-func TestCreatedLanesAreCounted(t *testing.T) {
+func TestCreatedPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	b.push(fresh("a", "p", 1), fresh("a", "x", 1), fresh("b", "x", 1), fresh("a", "y", 1)) // a/p is there already
@@ -49,7 +49,7 @@ func TestEventsKeepTheirMinute(t *testing.T) {
 	require.Equal(t, int64(1), b.count(`SELECT partitions_created FROM queen.queue_lag_metrics WHERE bucket_time = '2026-05-01T12:34:00Z'`))
 }
 
-func TestDeletedLanesAreCounted(t *testing.T) {
+func TestDeletedPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	b.push(fresh("a", "x", 1), fresh("a", "y", 1))
@@ -60,7 +60,7 @@ func TestDeletedLanesAreCounted(t *testing.T) {
 	require.Equal(t, minute{Created: 2, Gone: 2, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }
 
-func TestLanesThatTheCleanupTakesAreCounted(t *testing.T) {
+func TestPartitionsThatTheCleanupTakesAreCounted(t *testing.T) {
 	t.Parallel()
 	k := setupKeep(t)
 	b := &metricsBench{bench: k.bench}
@@ -74,7 +74,7 @@ func TestLanesThatTheCleanupTakesAreCounted(t *testing.T) {
 	require.Equal(t, minute{Created: 4, Gone: 3, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }
 
-func TestTheLanesOfADeletedQueueAreCountedAndForgotten(t *testing.T) {
+func TestThePartitionsOfADeletedQueueAreCountedAndForgotten(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	b.push(fresh("a", "x", 1), fresh("a", "y", 1))
@@ -87,7 +87,7 @@ func TestTheLanesOfADeletedQueueAreCountedAndForgotten(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.partition_events`))
 }
 
-func TestALaneOfARolledBackPushIsNotCounted(t *testing.T) {
+func TestAPartitionOfARolledBackPushIsNotCounted(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	session, err := b.db.Session(t.Context())
@@ -127,10 +127,10 @@ func TestReapplyingKeepsTheTriggers(t *testing.T) {
 }
 
 // history writes what a retention step leaves.
-func (b *metricsBench) history(lane any, kind string, at time.Time, messages int) {
+func (b *metricsBench) history(partition any, kind string, at time.Time, messages int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.retention_history (partition_id, retention_type, executed_at, messages_deleted) VALUES ($1, $2, $3, $4)`,
-		lane, kind, at, messages)
+		partition, kind, at, messages)
 }
 
 func (b *metricsBench) series(f store.TimeseriesFilter) string {

@@ -14,10 +14,10 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// metricsBench is a bench with one lane of each of two queues.
+// metricsBench is a bench with one partition of each of two queues.
 type metricsBench struct {
 	*bench
-	a, b uuid.UUID // lanes of the queues "a" and "b"
+	a, b uuid.UUID // partitions of the queues "a" and "b"
 }
 
 func setupMetrics(t *testing.T) *metricsBench {
@@ -45,8 +45,8 @@ func named(queue string, c store.Counted) store.QueueMetrics {
 	return store.QueueMetrics{Tenant: &tenant, Queue: &queue, Counted: c}
 }
 
-// laneOf is a row about the queue of a lane.
-func laneOf(id uuid.UUID, c store.Counted) store.QueueMetrics {
+// partitionOf is a row about the queue of a partition.
+func partitionOf(id uuid.UUID, c store.Counted) store.QueueMetrics {
 	return store.QueueMetrics{Partition: &id, Counted: c}
 }
 
@@ -128,15 +128,15 @@ func TestAFlushCountsAsPartOfItsMinute(t *testing.T) {
 	}
 }
 
-func TestALaneStandsForItsQueue(t *testing.T) {
+func TestAPartitionStandsForItsQueue(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	second := b.queued(fresh("a", "second", 1)).PartitionID
 	n := b.flush("one",
-		laneOf(second, store.Counted{AckRequests: 1, AckSuccess: 1}),
+		partitionOf(second, store.Counted{AckRequests: 1, AckSuccess: 1}),
 		named("a", store.Counted{PushMessages: 2}),
-		laneOf(b.b, store.Counted{AckFailed: 4}),
-		laneOf(b.a, store.Counted{PopMessages: 3, LagMicros: 3000, MaxLagMicros: 1000}),
+		partitionOf(b.b, store.Counted{AckFailed: 4}),
+		partitionOf(b.a, store.Counted{PopMessages: 3, LagMicros: 3000, MaxLagMicros: 1000}),
 	)
 	require.Equal(t, 2, n)
 	require.Equal(t, minute{PushMessages: 2, PopMessages: 3, AckRequests: 1, AckSuccess: 1, AvgLag: 1, MaxLag: 1, Partitions: -1}, b.minute("a"))
@@ -160,7 +160,7 @@ func TestAQueueThatIsGoneIsSkipped(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, int64(1), b.count(`SELECT count(DISTINCT queue_id) FROM queen.queue_lag_metrics`), "the rows go with their queue")
 	n := b.flush("one",
-		named("a", store.Counted{PushMessages: 1}), laneOf(b.a, store.Counted{AckSuccess: 1}), laneOf(uuid.New(), store.Counted{AckSuccess: 1}),
+		named("a", store.Counted{PushMessages: 1}), partitionOf(b.a, store.Counted{AckSuccess: 1}), partitionOf(uuid.New(), store.Counted{AckSuccess: 1}),
 		named("b", store.Counted{PushMessages: 1}), named("never heard of", store.Counted{PopEmpty: 1}),
 	)
 	require.Equal(t, 1, n)

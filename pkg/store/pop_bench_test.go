@@ -16,22 +16,22 @@ import (
 )
 
 // BenchmarkPopList is what one claim with its commit costs on a session of the
-// server, which has to run on this machine: µs of processor time, by lanes, and
+// server, which has to run on this machine: µs of processor time, by partitions, and
 // segments of each.
 func BenchmarkPopList(b *testing.B) {
-	for _, lanes := range []int{1, 4, 16, 64} {
+	for _, partitions := range []int{1, 4, 16, 64} {
 		for _, s := range []struct{ segments, messages, bytes int }{{1, 1, 300}, {2, 100, 22_000}} {
-			b.Run(fmt.Sprintf("%d lanes of %d segments of %d", lanes, s.segments, s.messages), func(b *testing.B) {
-				benchmarkPopList(b, lanes, s.segments, s.messages, s.bytes)
+			b.Run(fmt.Sprintf("%d lanes of %d segments of %d", partitions, s.segments, s.messages), func(b *testing.B) {
+				benchmarkPopList(b, partitions, s.segments, s.messages, s.bytes)
 			})
 		}
 	}
 }
 
-func benchmarkPopList(b *testing.B, lanes, segments, messages, size int) {
+func benchmarkPopList(b *testing.B, partitions, segments, messages, size int) {
 	db := pgtest.New(b)
 	st := store.New(db)
-	names := make([]string, lanes)
+	names := make([]string, partitions)
 	do := func(sql string, args ...any) {
 		require.NoError(b, db.Do(b.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, sql, args...)
@@ -48,7 +48,7 @@ func benchmarkPopList(b *testing.B, lanes, segments, messages, size int) {
 			require.NoError(b, err)
 		}
 	}
-	p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Worker: "w", Budget: 20_000, MaxPartitions: max(lanes, 2), SubMode: "all", LeaseSeconds: 60}
+	p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Worker: "w", Budget: 20_000, MaxPartitions: max(partitions, 2), SubMode: "all", LeaseSeconds: 60}
 	_, err := st.PopWildcard(b.Context(), "q", p)
 	require.NoError(b, err)
 	p.MaxBytes = 16 << 20
@@ -68,7 +68,7 @@ func benchmarkPopList(b *testing.B, lanes, segments, messages, size int) {
 		before := processorTime(b, pid)
 		r, err := st.PopList(b.Context(), "q", names, false, p)
 		require.NoError(b, err)
-		require.Len(b, r.Claimed, lanes)
+		require.Len(b, r.Claimed, partitions)
 		d := processorTime(b, pid) - before
 		best = min(best, d)
 		spent += d
@@ -76,7 +76,7 @@ func benchmarkPopList(b *testing.B, lanes, segments, messages, size int) {
 	}
 	b.ReportMetric(float64(spent)/float64(pops)/1e3, "µs/call")
 	b.ReportMetric(float64(best)/1e3, "µs/best")
-	b.ReportMetric(float64(spent)/float64(pops)/1e3/float64(lanes), "µs/lane")
+	b.ReportMetric(float64(spent)/float64(pops)/1e3/float64(partitions), "µs/lane")
 }
 
 // processorTime is what a process has used, in nanoseconds.

@@ -195,7 +195,7 @@ func TestPopNeverWaits(t *testing.T) {
 	pid := b.lay("q", "p", laid{0, 1, hour, nil})
 	b.start(pid, "g", -1)
 	queueLock := `SELECT 1 FROM queen.queues WHERE name = 'q' FOR UPDATE`
-	laneLock := `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR UPDATE`
+	partitionLock := `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR UPDATE`
 
 	release := b.hold(`SELECT 1 FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`, pid)
 	require.Empty(t, b.specific("q", "p", popArgs("g", 1)), "cursor row held")
@@ -207,7 +207,7 @@ func TestPopNeverWaits(t *testing.T) {
 	require.Equal(t, int64(1), b.cursors(pid))
 	release()
 
-	release = b.hold(laneLock, pid)
+	release = b.hold(partitionLock, pid)
 	require.Empty(t, b.specific("q", "p", popArgs("fresh", 1)), "lane being deleted")
 	require.Empty(t, b.wildcard("q", popArgs("wild", 1)))
 	release()

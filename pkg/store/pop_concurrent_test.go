@@ -22,7 +22,7 @@ type ledger struct {
 	total  int64
 }
 
-// claim notes a batch. Two holders of one lane, a skipped offset or a repeated
+// claim notes a batch. Two holders of one partition, a skipped offset or a repeated
 // one is an error.
 func (l *ledger) claim(p store.Popped, worker string) (last int64, err error) {
 	l.mu.Lock()
@@ -54,13 +54,13 @@ func (l *ledger) done(want int64) bool {
 	return l.total >= want
 }
 
-// TestSixteenPoppersShareTenLanesInOrder mixes every kind of pop with pushes:
-// a lane has one live batch at a time, and its offsets come in order, once.
-func TestSixteenPoppersShareTenLanesInOrder(t *testing.T) {
+// TestSixteenPoppersShareTenPartitionsInOrder mixes every kind of pop with pushes:
+// a partition has one live batch at a time, and its offsets come in order, once.
+func TestSixteenPoppersShareTenPartitionsInOrder(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	const lanes, rounds, frames = 10, 12, 4
-	names := make([]string, lanes)
+	const partitions, rounds, frames = 10, 12, 4
+	names := make([]string, partitions)
 	for i := range names {
 		names[i] = fmt.Sprintf("lane%d", i)
 	}
@@ -68,7 +68,7 @@ func TestSixteenPoppersShareTenLanesInOrder(t *testing.T) {
 	group, ctx := errgroup.WithContext(t.Context())
 	group.Go(func() error {
 		for range rounds {
-			segs := make([]store.PushSegment, lanes)
+			segs := make([]store.PushSegment, partitions)
 			for i, n := range names {
 				segs[i] = fresh("q", n, frames)
 			}
@@ -82,7 +82,7 @@ func TestSixteenPoppersShareTenLanesInOrder(t *testing.T) {
 		worker := fmt.Sprintf("w%d", n)
 		p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Budget: 1 + n, Worker: worker, MaxPartitions: 1 + n%3, LeaseSeconds: 600}
 		group.Go(func() error {
-			for i := 0; !l.done(lanes * rounds * frames); i++ {
+			for i := 0; !l.done(partitions * rounds * frames); i++ {
 				popped, err := anyPop(ctx, b.store, i+n, names, p)
 				if err != nil {
 					return err
@@ -106,8 +106,8 @@ func TestSixteenPoppersShareTenLanesInOrder(t *testing.T) {
 		})
 	}
 	require.NoError(t, group.Wait())
-	require.Equal(t, int64(lanes*rounds*frames), l.total)
-	require.Equal(t, int64(lanes), b.count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
+	require.Equal(t, int64(partitions*rounds*frames), l.total)
+	require.Equal(t, int64(partitions), b.count(`SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
 		ON p.id = c.partition_id WHERE c.committed = p.last_offset AND c.worker_id IS NULL`))
 }
 
@@ -132,21 +132,21 @@ func TestPopThatRacesTheCreationOfItsPartitionNamesIt(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	for i := range 40 {
-		lane := fmt.Sprintf("lane%d", i)
+		partition := fmt.Sprintf("lane%d", i)
 		group, ctx := errgroup.WithContext(t.Context())
 		group.Go(func() error {
-			_, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", lane, 1)})
+			_, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", partition, 1)})
 			return err
 		})
 		for n := range 3 {
-			group.Go(func() error { return popUntilServed(ctx, b, lane, fmt.Sprintf("g%d", n), n == 0) })
+			group.Go(func() error { return popUntilServed(ctx, b, partition, fmt.Sprintf("g%d", n), n == 0) })
 		}
 		require.NoError(t, group.Wait())
 	}
 }
 
-// popUntilServed pops one lane, as JSON or as the store does, until it delivers.
-func popUntilServed(ctx context.Context, b *popBench, lane, group string, wire bool) error {
+// popUntilServed pops one partition, as JSON or as the store does, until it delivers.
+func popUntilServed(ctx context.Context, b *popBench, partition, group string, wire bool) error {
 	for ctx.Err() == nil {
 		var id string
 		var n int
@@ -154,11 +154,11 @@ func popUntilServed(ctx context.Context, b *popBench, lane, group string, wire b
 		if wire {
 			err = b.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {
 				return conn.QueryRow(ctx, `SELECT r ->> 'partitionId', jsonb_array_length(r -> 'segments')
-					FROM queen.log_pop_specific_v1('q', $1, $2, 10, 60, 'w', FALSE, 'all', '') AS r`, lane, group).Scan(&id, &n)
+					FROM queen.log_pop_specific_v1('q', $1, $2, 10, 60, 'w', FALSE, 'all', '') AS r`, partition, group).Scan(&id, &n)
 			})
 		} else {
 			var popped []store.Popped
-			popped, err = b.store.PopSpecific(ctx, "q", lane, popArgs(group, 10))
+			popped, err = b.store.PopSpecific(ctx, "q", partition, popArgs(group, 10))
 			if n = len(popped); n > 0 {
 				id = popped[0].PartitionID.String()
 			}
@@ -168,7 +168,7 @@ func popUntilServed(ctx context.Context, b *popBench, lane, group string, wire b
 		}
 		if n > 0 {
 			if id == "" || id == uuid.Nil.String() {
-				return fmt.Errorf("%s: delivered without a partition id", lane)
+				return fmt.Errorf("%s: delivered without a partition id", partition)
 			}
 			return nil
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestAnEstimateCountsTheFullestFreeLanes(t *testing.T) {
+func TestAnEstimateCountsTheFullestFreePartitions(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	blob, _ := packed(t, 10, 10)
@@ -25,7 +25,7 @@ func TestAnEstimateCountsTheFullestFreeLanes(t *testing.T) {
 	require.Equal(t, 7, estimate("q", "g", 0, 7))
 	require.Zero(t, estimate("nowhere", "g", 0, 1000))
 
-	b.specific("q", "b", popArgs("g", 15)) // a lease hides its lane
+	b.specific("q", "b", popArgs("g", 15)) // a lease hides its partition
 	require.Equal(t, 10, estimate("q", "g", 0, 1000))
 	require.Equal(t, 30, estimate("q", "other", 0, 1000))
 }

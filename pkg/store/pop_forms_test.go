@@ -12,11 +12,11 @@ import (
 
 // Whether one partition is asked for or more, row by row or as a set: equal queues
 // must give the same slices, verdicts and cursors.
-func TestOneLaneIsClaimedAsTheSetWouldClaimIt(t *testing.T) {
+func TestOnePartitionIsClaimedAsTheSetWouldClaimIt(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		pops   []store.Pop
-		before string // on the lane and cursor of a queue, by its name
+		before string // on the partition and cursor of a queue, by its name
 	}{
 		"whole segments":          {pops: []store.Pop{{Budget: 100}}},
 		"a part, twice the same":  {pops: []store.Pop{{Budget: 2, LeaseSeconds: -1}, {Budget: 2}}},
@@ -52,7 +52,7 @@ func TestOneLaneIsClaimedAsTheSetWouldClaimIt(t *testing.T) {
 	}
 }
 
-// twin makes a queue of three segments in one lane with a seeded cursor.
+// twin makes a queue of three segments in one partition with a seeded cursor.
 func (b *bench) twin(queue, before string) uuid.UUID {
 	b.t.Helper()
 	pid := b.queued(segment(queue, "p", 1, 2, 3)).PartitionID
@@ -70,7 +70,7 @@ func (b *bench) twin(queue, before string) uuid.UUID {
 	return pid
 }
 
-// neutral leaves out what two lanes cannot share: ids and points in time.
+// neutral leaves out what two partitions cannot share: ids and points in time.
 func neutral(r store.PopListResult) store.PopListResult {
 	for i := range r.Claimed {
 		r.Claimed[i].PartitionID = uuid.Nil

@@ -34,7 +34,7 @@ type laid struct {
 	blob    []byte // nil: one byte
 }
 
-// lay makes the queue and the lane when they are missing, and writes segments.
+// lay makes the queue and the partition when they are missing, and writes segments.
 // last_offset and last_write_at follow them.
 func (b *popBench) lay(queue, partition string, segs ...laid) uuid.UUID {
 	b.t.Helper()
@@ -90,7 +90,7 @@ func (b *popBench) cursors(pid uuid.UUID) int64 {
 	return b.count(`SELECT count(*) FROM queen.log_consumers WHERE partition_id = $1`, pid)
 }
 
-// expire ends the leases on a lane.
+// expire ends the leases on a partition.
 func (b *popBench) expire(pid uuid.UUID) {
 	b.t.Helper()
 	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1`, pid)
@@ -101,7 +101,7 @@ func popArgs(group string, budget int) store.Pop {
 	return store.Pop{Tenant: store.DefaultTenant(), Group: group, Budget: budget, Worker: "w-" + group}
 }
 
-// span is a delivered run of offsets of one lane.
+// span is a delivered run of offsets of one partition.
 type span struct {
 	partition   string
 	first, last int64

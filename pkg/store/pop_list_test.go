@@ -46,9 +46,9 @@ func TestBothListPopsClaimTheSame(t *testing.T) {
 	}
 }
 
-// mirrored lays the same lanes in two queues: with whole segments and parts of
+// mirrored lays the same partitions in two queues: with whole segments and parts of
 // them, gaps, leases, nothing pending, emptied by retention, new to the group and
-// lanes that are missing.
+// partitions that are missing.
 func (b *popBench) mirrored(rng *rand.Rand, queues [2]string) []string {
 	b.t.Helper()
 	names := []string{"missing"}
@@ -121,7 +121,7 @@ func ordered(r store.PopListResult) store.PopListResult {
 }
 
 // readings is what the cursors of a queue say that were read with. How far a claim
-// looks for lanes that are new to the group is its own business.
+// looks for partitions that are new to the group is its own business.
 func (b *popBench) readings(queue string) (text string) {
 	b.t.Helper()
 	b.one([]any{&text}, `SELECT COALESCE(string_agg(format('%s: %s %s %s %s %s %s %s', p.name, c.committed, c.batch_end, c.worker_id,
@@ -132,9 +132,9 @@ func (b *popBench) readings(queue string) (text string) {
 	return text
 }
 
-func listArgs(budget, lanes int) store.Pop {
+func listArgs(budget, partitions int) store.Pop {
 	p := popArgs("g", budget)
-	p.MaxPartitions, p.SubMode, p.LeaseSeconds = lanes, "all", 60
+	p.MaxPartitions, p.SubMode, p.LeaseSeconds = partitions, "all", 60
 	return p
 }
 
@@ -174,9 +174,9 @@ func TestListPopLocksNoMoreThanItClaims(t *testing.T) {
 	require.Equal(t, []span{{"a", 0, 9}}, spans(b.list("q", []string{"a", "b"}, listArgs(100, 1)).Claimed))
 }
 
-// A lane that is new to the group, or that retention has emptied, is not what the
+// A partition that is new to the group, or that retention has emptied, is not what the
 // quick claim is made for. It must come to its turn all the same.
-func TestListPopComesToNewAndEmptiedLanes(t *testing.T) {
+func TestListPopComesToNewAndEmptiedPartitions(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.start(b.lay("q", "old", laid{0, 5, hour, nil}), "g", -1)

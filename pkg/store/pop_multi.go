@@ -51,7 +51,7 @@ const popMulti = `SELECT lane_at, lane_pid, lane_try, lane_last, seg_at, seg_bas
 	queen.log_pop_fit_v1(blobs, $14)
 	FROM queen.log_pop_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`
 
-// args are the arguments of popMulti. A lane that is named twice would be delivered
+// args are the arguments of popMulti. A partition that is named twice would be delivered
 // to two consumers under one lease.
 func (m *MultiPop) args() ([]any, error) {
 	c := claimColumns(m.Claims)
@@ -106,18 +106,18 @@ func claimColumns(claims []PopClaim) columns {
 	return c
 }
 
-// multiAnswer is the row of log_pop_multi_v1: columns of the lanes that were served
+// multiAnswer is the row of log_pop_multi_v1: columns of the partitions that were served
 // and of the slices, each of which names its claim, counted from 1.
 type multiAnswer struct {
-	laneAt, tries, segAt, starts, takes, counts []int32
-	pids                                        []uuid.UUID
-	lasts, bases                                []int64
-	times                                       []string
-	blobs                                       [][]byte
+	partitionAt, tries, segAt, starts, takes, counts []int32
+	pids                                             []uuid.UUID
+	lasts, bases                                     []int64
+	times                                            []string
+	blobs                                            [][]byte
 }
 
 func (a *multiAnswer) dest() []any {
-	return []any{&a.laneAt, &a.pids, &a.tries, &a.lasts, &a.segAt, &a.bases, &a.starts, &a.takes, &a.counts, &a.times, &a.blobs}
+	return []any{&a.partitionAt, &a.pids, &a.tries, &a.lasts, &a.segAt, &a.bases, &a.starts, &a.takes, &a.counts, &a.times, &a.blobs}
 }
 
 // served puts the slices to their claims.
@@ -131,7 +131,7 @@ func (a *multiAnswer) served(claims []PopClaim) ([]PopServed, error) {
 
 func (a *multiAnswer) assign(claims []PopClaim) ([]PopServed, error) {
 	served := make([]PopServed, len(claims))
-	for i, at := range a.laneAt {
+	for i, at := range a.partitionAt {
 		if at < 1 || int(at) > len(claims) {
 			return nil, fmt.Errorf("%w: claim %d of %d", errAnswer, at, len(claims))
 		}

@@ -45,8 +45,8 @@ func spansOf(served []store.PopServed) [][]span {
 	return out
 }
 
-// lanes lays n messages into each lane, in segments of up to three, behind cursors.
-func (b *popBench) lanes(n int64, partitions ...string) map[string]uuid.UUID {
+// partitions lays n messages into each partition, in segments of up to three, behind cursors.
+func (b *popBench) partitions(n int64, partitions ...string) map[string]uuid.UUID {
 	b.t.Helper()
 	pids := make(map[string]uuid.UUID)
 	for _, p := range partitions {
@@ -62,7 +62,7 @@ func (b *popBench) lanes(n int64, partitions ...string) map[string]uuid.UUID {
 func TestClaimsShareATransaction(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pids := b.lanes(7, "a", "b", "c")
+	pids := b.partitions(7, "a", "b", "c")
 	m := claims(4, "b", "a", "c")
 	m.Claims[1].Budget, m.Claims[1].LeaseSeconds = 100, 7
 	m.Claims[2].Budget = 0 // one message, as everywhere
@@ -104,7 +104,7 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setupPop(t)
-			b.lanes(7, "a")
+			b.partitions(7, "a")
 			b.exec(before)
 			const row = `SELECT COALESCE(string_agg(c::text, ''), '') FROM queen.log_consumers AS c`
 			var was, is string
@@ -117,7 +117,7 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 	t.Run("a window that the ring has applied", func(t *testing.T) {
 		t.Parallel()
 		b := setupPop(t)
-		b.lanes(7, "a")
+		b.partitions(7, "a")
 		b.option("q", "window_buffer", 1)
 		m := claims(4, "a")
 		m.Claims[0].SkipWindow = true
@@ -126,7 +126,7 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 	t.Run("a locked cursor", func(t *testing.T) {
 		t.Parallel()
 		b := setupPop(t)
-		pids := b.lanes(7, "a", "b")
+		pids := b.partitions(7, "a", "b")
 		release := b.hold(`SELECT FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`, pids["a"])
 		require.Equal(t, [][]span{nil, {{"b", 0, 3}}}, spansOf(b.multi(claims(4, "a", "b"))))
 		release()
@@ -140,8 +140,8 @@ func TestASharedClaimKeepsItsBounds(t *testing.T) {
 	blob, decoded := packed(t, 3, 1000)
 	per := decoded / 3
 	pids := make(map[string]uuid.UUID)
-	for _, lane := range []string{"a", "b"} {
-		pids[lane] = b.lay("q", lane, laid{0, 3, hour, blob}, laid{3, 3, hour, blob}, laid{6, 3, hour, blob})
+	for _, partition := range []string{"a", "b"} {
+		pids[partition] = b.lay("q", partition, laid{0, 3, hour, blob}, laid{3, 3, hour, blob}, laid{6, 3, hour, blob})
 	}
 	b.registered("q", "g")
 	for _, tt := range []struct {
@@ -167,7 +167,7 @@ func TestASharedClaimKeepsItsBounds(t *testing.T) {
 func TestASharedClaimLeavesOutWhatIsKnown(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pids := b.lanes(6, "a", "b")
+	pids := b.partitions(6, "a", "b")
 	m := claims(6, "a", "b")
 	m.AutoAck = true
 	m.Claims[0].Budget = 4
@@ -183,15 +183,15 @@ func TestASharedClaimLeavesOutWhatIsKnown(t *testing.T) {
 	require.Equal(t, []int{1, 2, 3}, []int{got[0].Start, got[0].Take, got[0].Count})
 }
 
-func TestALaneMayBeNamedOnce(t *testing.T) {
+func TestAPartitionMayBeNamedOnce(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.lanes(6, "a")
+	b.partitions(6, "a")
 	_, err := b.store.PopMulti(t.Context(), claims(1, "a", "a"))
 	require.ErrorContains(t, err, `"a" is named twice`)
 }
 
-// A claim of one lane gives what the set's does, whatever has happened to the lane.
+// A claim of one partition gives what the set's does, whatever has happened to the partition.
 func TestASharedClaimGivesWhatTheSetGives(t *testing.T) {
 	t.Parallel()
 	for _, budget := range []int{1, 2, 5, 100} {
@@ -226,10 +226,10 @@ func TestASharedClaimGivesWhatTheSetGives(t *testing.T) {
 func TestAcksAndPopsShareATransaction(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pids := b.lanes(7, "a", "b", "c")
+	pids := b.partitions(7, "a", "b", "c")
 	b.multi(claims(2, "a", "b", "c"))
-	ack := func(lane, worker string) store.AckRow {
-		return store.AckRow{PartitionID: pids[lane], Group: "g", Worker: worker, End: 1, Count: 2}
+	ack := func(partition, worker string) store.AckRow {
+		return store.AckRow{PartitionID: pids[partition], Group: "g", Worker: worker, End: 1, Count: 2}
 	}
 	next := claims(3, "a", "b", "c")
 	for i := range next.Claims {

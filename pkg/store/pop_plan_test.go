@@ -23,7 +23,7 @@ func readsOf(ctx context.Context, tx pgx.Tx, table string) (r reads, err error) 
 	return r, err
 }
 
-// TestPopReadsLittleMoreThanItDelivers runs pops on a lane of thousands of
+// TestPopReadsLittleMoreThanItDelivers runs pops on a partition of thousands of
 // segments whose blobs are stored out of line, on a session that made its plans
 // while the tables were empty, and counts rows and TOAST chunks. Then again, with the
 // plans that statistics lead to.
@@ -54,8 +54,8 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	const push = `SELECT queen.log_push_multi_v1(ARRAY['names', 'names'], ARRAY['%s', '%s'], ARRAY[1, 1],
 		ARRAY[substr(sha256(''), 1, 16), substr(sha256(''), 1, 16)], ARRAY[-2, -2], ARRAY['1', '1']::bytea[])`
 	for _, queue := range []string{"q", "delayed"} {
-		for _, lane := range []string{"deep", "deeper"} {
-			b.lay(queue, lane)
+		for _, partition := range []string{"deep", "deeper"} {
+			b.lay(queue, partition)
 		}
 	}
 	b.option("delayed", "delayed_processing", 60)
@@ -108,7 +108,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	popAll("an empty table")
 	b.exec(`ANALYZE queen.log_segments`)
 	popAll("deep lanes")
-	run(fmt.Sprintf(push, "a", "b")) // its plans are made anew, too, while there are few lanes
+	run(fmt.Sprintf(push, "a", "b")) // its plans are made anew, too, while there are few partitions
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, 3000) AS g`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
@@ -118,7 +118,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 			require.Less(t, b.rowsRead(session, table, call), int64(20), "%s: rows of %s", call, table)
 		}
 	}
-	// With few segments to the usual lane, all of them seem cheap to fetch and sort.
+	// With few segments to the usual partition, all of them seem cheap to fetch and sort.
 	b.exec(`ANALYZE queen.log_partitions`)
 	b.exec(`UPDATE queen.log_partitions SET queue_id = (SELECT id FROM queen.queues WHERE name = 'names'), name = 'shallow-' || id
 		WHERE name LIKE 'idle-%' AND queue_id = (SELECT id FROM queen.queues WHERE name = 'q')`)

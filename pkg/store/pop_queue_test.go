@@ -14,8 +14,8 @@ import (
 func TestWildcardPopSharesItsBudgetOverPartitions(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	for _, lane := range []string{"a", "b", "c", "d"} {
-		b.lay("q", lane, laid{0, 3, hour, nil}, laid{3, 3, hour, nil})
+	for _, partition := range []string{"a", "b", "c", "d"} {
+		b.lay("q", partition, laid{0, 3, hour, nil}, laid{3, 3, hour, nil})
 	}
 	taken := func(group string, budget, partitions int) (lanes int, messages int64) {
 		p := popArgs(group, budget)
@@ -35,13 +35,13 @@ func TestWildcardPopSharesItsBudgetOverPartitions(t *testing.T) {
 	}{
 		{100, 1, 1, 6}, {100, 2, 2, 12}, {100, 0, 4, 24}, {100, -1, 4, 24}, {7, 0, 2, 7}, {6, 4, 1, 6}, {1, 4, 1, 1}, {13, 4, 3, 13}, {24, 4, 4, 24},
 	} {
-		lanes, messages := taken("g"+string(rune('a'+i)), tt.budget, tt.partitions)
-		require.Equal(t, tt.lanes, lanes, "%+v", tt)
+		partitions, messages := taken("g"+string(rune('a'+i)), tt.budget, tt.partitions)
+		require.Equal(t, tt.lanes, partitions, "%+v", tt)
 		require.Equal(t, tt.messages, messages, "%+v", tt)
 	}
 }
 
-func TestWildcardPopGoesOnPastLanesItCannotHave(t *testing.T) {
+func TestWildcardPopGoesOnPastPartitionsItCannotHave(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	free := b.lay("q", "free", laid{0, 2, hour, nil})
@@ -215,7 +215,7 @@ func TestListPopJudgesEachCandidateItComesTo(t *testing.T) {
 	const group = "g"
 	b.lay("q", "unused")
 	b.wildcard("q", popArgs(group, 1)) // registers
-	lane := func(name string, committed int64, segs ...laid) uuid.UUID {
+	partition := func(name string, committed int64, segs ...laid) uuid.UUID {
 		pid := b.lay("q", name, segs...)
 		if committed >= -1 {
 			b.start(pid, group, committed)
@@ -224,20 +224,20 @@ func TestListPopJudgesEachCandidateItComesTo(t *testing.T) {
 	}
 	const missing = -2
 	three := laid{0, 3, hour, nil}
-	leased := lane("leased", -1, three)
+	leased := partition("leased", -1, three)
 	b.exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, leased)
-	lane("fresh", missing, three)
-	lane("fresh and empty", missing)
-	lane("drained", 2, three)
-	lane("ready", -1, three)
-	locked := lane("locked", -1, three)
-	lane("held and drained", 2, three)
-	expired := lane("expired", -1, three)
+	partition("fresh", missing, three)
+	partition("fresh and empty", missing)
+	partition("drained", 2, three)
+	partition("ready", -1, three)
+	locked := partition("locked", -1, three)
+	partition("held and drained", 2, three)
+	expired := partition("expired", -1, three)
 	b.exec(`UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() - interval '1 s' WHERE partition_id = $1`, expired)
 	b.lay("q", "emptied")
 	b.exec(`UPDATE queen.log_partitions SET last_offset = 7, log_start = 8 WHERE name = 'emptied'`)
-	lane("emptied", 2)
-	lane("late", -1, three)
+	partition("emptied", 2)
+	partition("late", -1, three)
 	b.hold(`SELECT 1 FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
 		WHERE p.id = $1 OR p.name = 'held and drained' FOR UPDATE OF c`, locked)
 
@@ -305,11 +305,11 @@ func TestProbesErrOnlyTowardsTrue(t *testing.T) {
 	probe := func(group string) [3]bool {
 		queue, err := b.store.HasPending(ctx, tenant, "q", group)
 		require.NoError(t, err)
-		lane, err := b.store.PartitionHasPending(ctx, tenant, "q", "p", group)
+		partition, err := b.store.PartitionHasPending(ctx, tenant, "q", "p", group)
 		require.NoError(t, err)
 		labels, err := b.store.DiscoverHasPending(ctx, tenant, "", "", group)
 		require.NoError(t, err)
-		return [3]bool{queue, lane, labels}
+		return [3]bool{queue, partition, labels}
 	}
 	require.Equal(t, [3]bool{false, true, true}, probe("g"), "unknown queue")
 	pid := b.lay("q", "p", laid{0, 2, hour, nil})
@@ -327,7 +327,7 @@ func TestProbesErrOnlyTowardsTrue(t *testing.T) {
 	require.Equal(t, [3]bool{true, false, false}, probe("g"), "retention removed what is pending")
 }
 
-func TestReseedWalksPendingLanesInIDOrder(t *testing.T) {
+func TestReseedWalksPendingPartitionsInIDOrder(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	want := map[uuid.UUID]string{}
@@ -359,8 +359,8 @@ func TestReseedWalksPendingLanesInIDOrder(t *testing.T) {
 	require.Len(t, page, 1, "a limit below 1 counts as 1")
 }
 
-// TestRecentLanesOfSeveralRings checks what the hot list asks for every second.
-func TestRecentLanesOfSeveralRings(t *testing.T) {
+// TestRecentPartitionsOfSeveralRings checks what the hot list asks for every second.
+func TestRecentPartitionsOfSeveralRings(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	drained := b.lay("q", "drained", laid{0, 1, hour, nil})

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestLanesPendingAgreesWithTheProbeOfOne(t *testing.T) {
+func TestPartitionsPendingAgreesWithTheProbeOfOne(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.lay("q", "untouched", laid{0, 2, hour, nil})
@@ -19,18 +19,18 @@ func TestLanesPendingAgreesWithTheProbeOfOne(t *testing.T) {
 	emptied := b.lay("q", "emptied", laid{0, 2, hour, nil})
 	b.start(emptied, "g", 0)
 	b.exec(`UPDATE queen.log_partitions SET log_start = 2 WHERE id = $1`, emptied)
-	var lanes []store.LaneGroup
+	var partitions []store.LaneGroup
 	for _, queue := range []string{"q", "nowhere"} {
 		for _, partition := range []string{"untouched", "consumed", "pending", "emptied", "missing"} {
 			for _, group := range []string{"g", "h"} {
-				lanes = append(lanes, store.LaneGroup{Tenant: store.DefaultTenant(), Queue: queue, Partition: partition, Group: group})
+				partitions = append(partitions, store.LaneGroup{Tenant: store.DefaultTenant(), Queue: queue, Partition: partition, Group: group})
 			}
 		}
 	}
-	found, err := b.store.LanesPending(t.Context(), lanes)
+	found, err := b.store.LanesPending(t.Context(), partitions)
 	require.NoError(t, err)
 	var want []int
-	for i, l := range lanes {
+	for i, l := range partitions {
 		pending, err := b.store.PartitionHasPending(t.Context(), l.Tenant, l.Queue, l.Partition, l.Group)
 		require.NoError(t, err)
 		if pending && l.Queue != "nowhere" && l.Partition != "missing" { // no claim is worth it there
@@ -39,7 +39,7 @@ func TestLanesPendingAgreesWithTheProbeOfOne(t *testing.T) {
 	}
 	require.ElementsMatch(t, want, found)
 	require.NotEmpty(t, want)
-	require.Less(t, len(want), len(lanes))
+	require.Less(t, len(want), len(partitions))
 }
 
 func TestSegmentsTheCallerHoldsAreNotSentAgain(t *testing.T) {

@@ -9,19 +9,19 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// seededAtOnce is how many lanes get their cursors together with the record.
+// seededAtOnce is how many partitions get their cursors together with the record.
 const seededAtOnce = 10_000
 
-// subscribeAmong registers group g from now on with a queue of so many lanes that hold
+// subscribeAmong registers group g from now on with a queue of so many partitions that hold
 // nothing for it, and answers whether pages are owed. Lane "first" is of the first page.
-func (b *popBench) subscribeAmong(lanes int) (owed bool) {
+func (b *popBench) subscribeAmong(partitions int) (owed bool) {
 	b.t.Helper()
 	b.lay("q", "old", laid{0, 1, hour, nil})
 	b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name)
 		SELECT x.id::uuid, q.id, x.name FROM queen.queues AS q,
 		(VALUES (lpad('1', 32, '0'), 'first'), (repeat('f', 32), 'last')) AS x (id, name)`)
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
-		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(4, $1) AS g`, lanes)
+		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(4, $1) AS g`, partitions)
 	p := popArgs("g", 5)
 	p.SubMode, p.Seeding = "new", func() { owed = true }
 	require.Empty(b.t, b.wildcard("q", p))
@@ -44,17 +44,17 @@ func TestRule12TheRecordCommitsBeforeThePages(t *testing.T) {
 	t.Parallel()
 	const atTheEnd = `SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
 		ON p.id = c.partition_id WHERE c.committed = p.last_offset`
-	for _, c := range []struct{ lanes, cursors, pages int }{{seededAtOnce, seededAtOnce, 0}, {seededAtOnce + 1, 0, 256}} {
+	for _, c := range []struct{ partitions, cursors, pages int }{{seededAtOnce, seededAtOnce, 0}, {seededAtOnce + 1, 0, 256}} {
 		b := setupPop(t)
-		require.Equal(t, c.pages > 0, b.subscribeAmong(c.lanes))
+		require.Equal(t, c.pages > 0, b.subscribeAmong(c.partitions))
 		require.EqualValues(t, c.cursors, b.count(atTheEnd))
 		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.queues AS q, queen.log_queue_groups_v1(q.id)`), "retention waits for the group")
 		require.Equal(t, c.pages, b.seedRest())
-		require.EqualValues(t, c.lanes, b.count(atTheEnd))
+		require.EqualValues(t, c.partitions, b.count(atTheEnd))
 	}
 }
 
-func TestRule12LanesAreSeededLazilyBesideAPage(t *testing.T) {
+func TestRule12PartitionsAreSeededLazilyBesideAPage(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.subscribeAmong(seededAtOnce + 1)

@@ -126,11 +126,11 @@ func (s *Store) GroupLags(ctx context.Context, maxQueues int) ([]GroupLag, error
 	return s.groupLags(ctx, maxQueues, groupLagPage)
 }
 
-func (s *Store) groupLags(ctx context.Context, maxQueues, lanes int) ([]GroupLag, error) {
+func (s *Store) groupLags(ctx context.Context, maxQueues, partitions int) ([]GroupLag, error) {
 	type key struct{ queue, group string }
 	sums := map[key]int64{}
 	for next := new(uuid.UUID); next != nil; {
-		page, after, err := s.groupLagPage(ctx, *next, lanes, maxQueues)
+		page, after, err := s.groupLagPage(ctx, *next, partitions, maxQueues)
 		if err != nil {
 			return nil, err
 		}
@@ -148,10 +148,10 @@ func (s *Store) groupLags(ctx context.Context, maxQueues, lanes int) ([]GroupLag
 
 // groupLagPage is one page of partitions, and where the next one begins, nil behind the
 // last.
-func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, lanes, maxQueues int) (page []GroupLag, next *uuid.UUID, err error) {
+func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, maxQueues int) (page []GroupLag, next *uuid.UUID, err error) {
 	err = s.db.Do(ctx, "read the lag of groups", func(ctx context.Context, conn *pgx.Conn) error {
 		page, next = nil, nil
-		rows, err := conn.Query(ctx, `SELECT r_queue, r_group, r_lag, r_next FROM queen.group_lag_page_v1($1, $2, $3)`, first, lanes, maxQueues)
+		rows, err := conn.Query(ctx, `SELECT r_queue, r_group, r_lag, r_next FROM queen.group_lag_page_v1($1, $2, $3)`, first, partitions, maxQueues)
 		if err != nil {
 			return err
 		}

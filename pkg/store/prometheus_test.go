@@ -102,8 +102,8 @@ func TestTheFirstQueuesHaveFiguresOfTheirOwn(t *testing.T) {
 		named("z", store.Counted{PushRequests: 1, PopMessages: 1, LagMicros: 5_000_000, MaxLagMicros: 5_000_000}),
 		named("other", store.Counted{PushRequests: 100}), named("a", store.Counted{PushRequests: 1000}), named("y", store.Counted{PushRequests: 10_000}))
 	for _, q := range []string{"z", "a", "y"} {
-		lane := b.queued(segment(q, "p", 1)).PartitionID
-		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g', n FROM generate_series(1, 2) AS n`, lane)
+		partition := b.queued(segment(q, "p", 1)).PartitionID
+		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g', n FROM generate_series(1, 2) AS n`, partition)
 	}
 
 	rates, _ := b.ratesOf(3)
@@ -119,7 +119,7 @@ func TestTheFirstQueuesHaveFiguresOfTheirOwn(t *testing.T) {
 		m, err = b.store.PrometheusMetrics(t.Context(), 0)
 		require.NoError(t, err)
 		require.Equal(t, []store.QueueDeadLetters{{"other", 6}}, m.DeadLetters, how)
-		// Many rows that belong to no lane make the index large.
+		// Many rows that belong to no partition make the index large.
 		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
 	}
 	backlogs, err := b.store.QueueBacklogs(t.Context(), 3)
@@ -175,10 +175,10 @@ func TestTheLagOfGroups(t *testing.T) {
 		{"q", "late", 0},
 		{"other", "slow", 1}, {"other", "whole", 1}, {"other", "late", 0},
 	}
-	for _, lanes := range []int{1, 2, 100} {
-		got, err := b.store.GroupLagsPaged(t.Context(), 1, lanes)
+	for _, partitions := range []int{1, 2, 100} {
+		got, err := b.store.GroupLagsPaged(t.Context(), 1, partitions)
 		require.NoError(t, err)
-		require.ElementsMatch(t, want, got, "pages of %d", lanes)
+		require.ElementsMatch(t, want, got, "pages of %d", partitions)
 	}
 	got, err := b.store.GroupLags(t.Context(), 1)
 	require.NoError(t, err)

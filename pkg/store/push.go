@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// LockWait says what a push does about a lane that another transaction holds.
+// LockWait says what a push does about a partition that another transaction holds.
 type LockWait time.Duration
 
 // The special waits. Any other, rounded up to milliseconds, fails the whole call
@@ -20,7 +20,7 @@ type LockWait time.Duration
 const (
 	// WaitForLocks waits, until the statement deadline.
 	WaitForLocks LockWait = -1
-	// SkipLocked answers PushBusy for the lane and writes the others.
+	// SkipLocked answers PushBusy for the partition and writes the others.
 	SkipLocked LockWait = 0
 )
 
@@ -45,14 +45,14 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 	if err != nil {
 		return nil, err
 	}
-	verdicts, err := parseVerdicts(text, len(segs))
+	results, err := parseResults(text, len(segs))
 	if err != nil {
 		return nil, fmt.Errorf("push: %w: %w", errAnswer, err)
 	}
-	return verdicts, nil
+	return results, nil
 }
 
-// pushBundle makes one call. Without known, lanes are found by name, and marks count
+// pushBundle makes one call. Without known, partitions are found by name, and marks count
 // for none.
 func (s *Store) pushBundle(ctx context.Context, segs []PushSegment, wait LockWait, known bool) ([]byte, error) {
 	c := pushColumns{segs: segs, known: known}
@@ -66,12 +66,12 @@ func (s *Store) pushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 		column{&c, windowColumn}, suspectSegs, suspectBases, wait.millis())
 }
 
-// anyKnown tells that a segment names its lane by id.
+// anyKnown tells that a segment names its partition by id.
 func anyKnown(segs []PushSegment) bool {
 	return slices.ContainsFunc(segs, func(s PushSegment) bool { return s.PartitionID != uuid.Nil })
 }
 
-// vanished tells that a lane was deleted since its id was learnt, or while the
+// vanished tells that a partition was deleted since its id was learnt, or while the
 // call waited for it.
 func vanished(err error) bool {
 	var pg *pgconn.PgError

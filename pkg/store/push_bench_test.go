@@ -18,19 +18,19 @@ import (
 // a session of the server, which has to run on this machine, takes for a segment of a bundle.
 // The forms take turns.
 func BenchmarkPushBundle(b *testing.B) {
-	for _, lanes := range []int{1, 8, 32, 128} {
-		b.Run(fmt.Sprintf("%d lanes", lanes), func(b *testing.B) { benchmarkPushBundle(b, lanes) })
+	for _, partitions := range []int{1, 8, 32, 128} {
+		b.Run(fmt.Sprintf("%d lanes", partitions), func(b *testing.B) { benchmarkPushBundle(b, partitions) })
 	}
 }
 
-func benchmarkPushBundle(b *testing.B, lanes int) {
+func benchmarkPushBundle(b *testing.B, partitions int) {
 	db := pgtest.New(b)
 	var queues, names []string
 	var hashes, blobs [][]byte
 	var counts []int32
 	var marks []int64
 	var pids []uuid.UUID
-	for i := range lanes {
+	for i := range partitions {
 		s := fresh("q", strconv.Itoa(i), 10)
 		v, err := store.New(db).PushMulti(b.Context(), []store.PushSegment{s})
 		require.NoError(b, err)
@@ -62,7 +62,7 @@ func benchmarkPushBundle(b *testing.B, lanes int) {
 		return nil
 	}))
 	for _, f := range forms {
-		b.ReportMetric(float64(f.spent)/float64(b.N*benchCalls*lanes)/1e3, "µs/"+f.name)
+		b.ReportMetric(float64(f.spent)/float64(b.N*benchCalls*partitions)/1e3, "µs/"+f.name)
 	}
 }
 

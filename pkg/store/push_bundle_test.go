@@ -13,13 +13,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// known gives a segment the id of its lane.
+// known gives a segment the id of its partition.
 func known(seg store.PushSegment, pid uuid.UUID) store.PushSegment {
 	seg.PartitionID = pid
 	return seg
 }
 
-// whileHeld runs fn while another transaction holds a lane.
+// whileHeld runs fn while another transaction holds a partition.
 func (b *bench) whileHeld(pid uuid.UUID, fn func()) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "hold", func(ctx context.Context, conn *pgx.Conn) error {
@@ -33,7 +33,7 @@ func (b *bench) whileHeld(pid uuid.UUID, fn func()) {
 	}))
 }
 
-func TestRule13AHeldLaneDoesNotStopItsBundle(t *testing.T) {
+func TestRule13AHeldPartitionDoesNotStopItsBundle(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	held := b.queued(fresh("q", "held", 1)).PartitionID
@@ -43,20 +43,20 @@ func TestRule13AHeldLaneDoesNotStopItsBundle(t *testing.T) {
 			segs = append(segs, fresh("q", fmt.Sprint("free", i), 1))
 		}
 		b.whileHeld(held, func() {
-			verdicts, err := b.store.PushBundle(t.Context(), segs, store.SkipLocked)
+			results, err := b.store.PushBundle(t.Context(), segs, store.SkipLocked)
 			require.NoError(t, err)
-			require.Equal(t, store.PushBusy, verdicts[0].Status)
-			require.Equal(t, held, verdicts[0].PartitionID)
-			for _, v := range verdicts[1:] {
+			require.Equal(t, store.PushBusy, results[0].Status)
+			require.Equal(t, held, results[0].PartitionID)
+			for _, v := range results[1:] {
 				require.Equal(t, store.PushQueued, v.Status)
 			}
 			for i := 1; i < n; i++ {
-				segs[i].PartitionID = verdicts[i].PartitionID
+				segs[i].PartitionID = results[i].PartitionID
 			}
 			segs[0].PartitionID = held
-			verdicts, err = b.store.PushBundle(t.Context(), segs, store.SkipLocked)
+			results, err = b.store.PushBundle(t.Context(), segs, store.SkipLocked)
 			require.NoError(t, err, "by known ids")
-			require.Equal(t, store.PushBusy, verdicts[0].Status)
+			require.Equal(t, store.PushBusy, results[0].Status)
 		})
 		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, held), "a busy lane wrote nothing")
 	}
@@ -73,12 +73,12 @@ func TestALockWaitEndsTheWholeCall(t *testing.T) {
 		require.False(t, store.Ambiguous(err))
 	})
 	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments`))
-	verdicts, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", "held", 1)}, store.LockWait(time.Second))
+	results, err := b.store.PushBundle(t.Context(), []store.PushSegment{fresh("q", "held", 1)}, store.LockWait(time.Second))
 	require.NoError(t, err)
-	require.Equal(t, store.PushQueued, verdicts[0].Status)
+	require.Equal(t, store.PushQueued, results[0].Status)
 }
 
-func TestRule01AnIDThatIsNotTheLanesLeadsNowhereElse(t *testing.T) {
+func TestRule01AnIDThatIsNotThePartitionsLeadsNowhereElse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	other := b.queued(fresh("q", "other", 1)).PartitionID
@@ -116,9 +116,9 @@ func TestSuspectsAreReadBelowTheMark(t *testing.T) {
 	require.Equal(t, store.PushQueued, b.push(suspected(segment("q", "p", 9), 3, 0, 2, 3))[0].Status)
 }
 
-// Versions of a lane's row pile up behind an open transaction. A duplicate takes the lock
+// Versions of a partition's row pile up behind an open transaction. A duplicate takes the lock
 // and writes nothing, so that what it reads is what the lock costs.
-func TestRule13ALaneIsLockedWithoutReadingItsOldVersions(t *testing.T) {
+func TestRule13APartitionIsLockedWithoutReadingItsOldVersions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(segment("q", "a", 1))

@@ -11,7 +11,7 @@ import (
 // pushColumns are segments as the index-aligned arguments of log_push_multi_v1.
 type pushColumns struct {
 	segs  []PushSegment
-	known bool // lanes are named by their ids where those are known
+	known bool // partitions are named by their ids where those are known
 }
 
 func (c *pushColumns) suspects() (n int) {
@@ -62,7 +62,7 @@ func (c column) AppendArray(dst []byte) []byte {
 	case tenantColumn:
 		return c.append(dst, pgdb.OIDUUID, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendElement(dst, s.Tenant[:]) })
 	case pidColumn:
-		return c.append(dst, pgdb.OIDUUID, c.appendLane)
+		return c.append(dst, pgdb.OIDUUID, c.appendPartition)
 	case windowColumn:
 		return c.append(dst, pgdb.OIDInt4, func(dst []byte, s *PushSegment) []byte { return pgdb.AppendInt4(dst, s.Window) })
 	default:
@@ -89,7 +89,7 @@ func (c column) append(dst []byte, oid uint32, element func(dst []byte, s *PushS
 	return dst
 }
 
-func (c column) appendLane(dst []byte, s *PushSegment) []byte {
+func (c column) appendPartition(dst []byte, s *PushSegment) []byte {
 	if !c.known || s.PartitionID == uuid.Nil {
 		return pgdb.AppendNull(dst)
 	}

@@ -16,20 +16,20 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Overlapping bundles in random lane order, the lanes themselves being created
-// by whoever comes first: no deadlock, and every lane a sequence without holes.
-func TestConcurrentBundlesKeepEveryLaneInOrder(t *testing.T) {
+// Overlapping bundles in random partition order, the partitions themselves being created
+// by whoever comes first: no deadlock, and every partition a sequence without holes.
+func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 	t.Parallel()
-	const pushers, lanes, rounds = 16, 8, 25
+	const pushers, partitions, rounds = 16, 8, 25
 	b := setup(t)
 	var group errgroup.Group
 	for range pushers {
 		group.Go(func() error {
 			for range rounds {
 				var bundle []store.PushSegment
-				for _, lane := range rand.Perm(lanes)[:1+rand.IntN(lanes)] {
+				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
 					// Lanes over two queues: provisioning orders both kinds.
-					bundle = append(bundle, fresh(fmt.Sprintf("q%d", lane%2), fmt.Sprintf("p%d", lane), 1+rand.IntN(5)))
+					bundle = append(bundle, fresh(fmt.Sprintf("q%d", partition%2), fmt.Sprintf("p%d", partition), 1+rand.IntN(5)))
 				}
 				if _, err := b.store.PushMulti(t.Context(), bundle); err != nil {
 					return err
@@ -41,7 +41,7 @@ func TestConcurrentBundlesKeepEveryLaneInOrder(t *testing.T) {
 	require.NoError(t, group.Wait(), "40P01 here is a broken lock order")
 
 	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.queues`))
-	require.EqualValues(t, lanes, b.count(`SELECT count(*) FROM queen.log_partitions`))
+	require.EqualValues(t, partitions, b.count(`SELECT count(*) FROM queen.log_partitions`))
 	for _, table := range []string{"log_segments", "log_txns"} {
 		require.Zero(t, b.count(`SELECT count(*) FROM (
 			SELECT base_offset, created_at,
@@ -93,7 +93,7 @@ func TestProvisioningHoldsNothingBeyondWhatItWaitsFor(t *testing.T) {
 	}
 }
 
-// Many pushers race with the same id on a cold lane: one of them stores it.
+// Many pushers race with the same id on a cold partition: one of them stores it.
 func TestConcurrentTwinsAreStoredOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -122,8 +122,8 @@ func TestConcurrentTwinsAreStoredOnce(t *testing.T) {
 	require.EqualValues(t, 20, b.count(`SELECT count(*) FROM queen.log_segments`))
 }
 
-// A pusher waits for the lane while its queue is being deleted.
-func TestPushThatWaitsForADeletedLaneWritesNothing(t *testing.T) {
+// A pusher waits for the partition while its queue is being deleted.
+func TestPushThatWaitsForADeletedPartitionWritesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(segment("q", "p", 1))
@@ -225,7 +225,7 @@ func TestDeletionRacesPush(t *testing.T) {
 		WHERE last_offset <> (SELECT COALESCE(max(end_offset), -1) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
-// assertNoOrphans checks the tables that no foreign key ties to a lane.
+// assertNoOrphans checks the tables that no foreign key ties to a partition.
 func (b *bench) assertNoOrphans() {
 	b.t.Helper()
 	for _, table := range []string{"log_txns", "log_dlq"} {
@@ -237,8 +237,8 @@ func (b *bench) assertNoOrphans() {
 		WHERE s.end_offset IS DISTINCT FROM t.end_offset OR s.created_at IS DISTINCT FROM t.created_at`))
 }
 
-// A first-contact cursor and a push hold the lane at once: neither waits.
-func TestLaneLockLeavesKeyShareAlone(t *testing.T) {
+// A first-contact cursor and a push hold the partition at once: neither waits.
+func TestPartitionLockLeavesKeyShareAlone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID

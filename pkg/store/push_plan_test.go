@@ -62,9 +62,9 @@ func planWith(t *testing.T, plans []string, text string) string {
 	return ""
 }
 
-// A lane with 20000 sidecar rows is read once through its key, and its frames
+// A partition with 20000 sidecar rows is read once through its key, and its frames
 // meet the incoming ones in a hash table of the incoming ones: also with the
-// plan that was made, and kept, while the lane held a single row.
+// plan that was made, and kept, while the partition held a single row.
 func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

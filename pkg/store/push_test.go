@@ -133,12 +133,12 @@ func TestMintedSegmentSkipsTheProbe(t *testing.T) {
 		"minted hashes enter the sidecar: a client may send one back")
 }
 
-// The lane holds id 1 at offset 0 and id 2 at offset 1, its window is 3600 s.
+// The partition holds id 1 at offset 0 and id 2 at offset 1, its window is 3600 s.
 // A mark of 0 that counts hides id 1 from the probe.
-func TestMarkCountsOnlyForItsLaneAndWindow(t *testing.T) {
+func TestMarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	lane := func() uuid.UUID {
+	partition := func() uuid.UUID {
 		queue := uuid.NewString()
 		b.queued(segment(queue, "p", 1))
 		return b.queued(segment(queue, "p", 2)).PartitionID
@@ -160,7 +160,7 @@ func TestMarkCountsOnlyForItsLaneAndWindow(t *testing.T) {
 		"that makes no statement":           {own, store.VerifiedNone, 3600, store.PushDuplicate},
 	}
 	for name, c := range cases {
-		pid := lane()
+		pid := partition()
 		var queue string
 		b.one([]any{&queue}, `SELECT q.name FROM queen.queues q JOIN queen.log_partitions p ON p.queue_id = q.id WHERE p.id = $1`, pid)
 		v := b.push(marked(segment(queue, "p", 1), c.pid(pid), c.mark, c.window))[0]
@@ -171,7 +171,7 @@ func TestMarkCountsOnlyForItsLaneAndWindow(t *testing.T) {
 
 func own(pid uuid.UUID) uuid.UUID { return pid }
 
-func TestMarkOfADeletedLaneDoesNotCountForItsSuccessor(t *testing.T) {
+func TestMarkOfADeletedPartitionDoesNotCountForItsSuccessor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	old := b.queued(segment("q", "p", 1)).PartitionID
@@ -203,7 +203,7 @@ func TestProbeIgnoresWhatThePurgeMarkExcludes(t *testing.T) {
 	require.Equal(t, store.PushDuplicate, b.push(segment("q", "p", 2))[0].Status)
 }
 
-func TestOneLaneMayOccurSeveralTimesInACall(t *testing.T) {
+func TestOnePartitionMayOccurSeveralTimesInACall(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	v := b.push(segment("q", "p", 1, 2), segment("q", "r", 1), segment("q", "p", 2, 3), segment("q", "p", 3), segment("q", "r", 4))
@@ -281,9 +281,9 @@ func TestTenantsShareNamesAndNothingElse(t *testing.T) {
 	theirs.Tenant = uuid.New()
 	v := b.push(mine, theirs)
 	require.NotEqual(t, v[0].PartitionID, v[1].PartitionID)
-	for _, verdict := range v {
-		require.Equal(t, store.PushQueued, verdict.Status)
-		require.Zero(t, verdict.BaseOffset)
+	for _, result := range v {
+		require.Equal(t, store.PushQueued, result.Status)
+		require.Zero(t, result.BaseOffset)
 	}
 	_, err := b.store.DeleteQueue(t.Context(), theirs.Tenant, "q")
 	require.NoError(t, err)

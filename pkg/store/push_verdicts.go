@@ -10,10 +10,10 @@ import (
 	"github.com/google/uuid"
 )
 
-// parseVerdicts reads the answer of log_push_multi_v1 for n segments.
-func parseVerdicts(text []byte, n int) ([]PushVerdict, error) {
-	if verdicts, ok := parseQueued(text, n); ok {
-		return verdicts, nil
+// parseResults reads the answer of log_push_multi_v1 for n segments.
+func parseResults(text []byte, n int) ([]PushVerdict, error) {
+	if results, ok := parseQueued(text, n); ok {
+		return results, nil
 	}
 	var rows []struct {
 		Status      PushStatus `json:"status"`
@@ -28,19 +28,19 @@ func parseVerdicts(text []byte, n int) ([]PushVerdict, error) {
 	if len(rows) != n {
 		return nil, fmt.Errorf("%d verdicts for %d segments", len(rows), n)
 	}
-	verdicts := make([]PushVerdict, n)
+	results := make([]PushVerdict, n)
 	for i, r := range rows {
-		verdicts[i] = PushVerdict{Status: r.Status, PartitionID: r.PartitionID, BaseOffset: r.BaseOffset, CreatedAt: r.CreatedAt, Dups: r.Dups}
+		results[i] = PushVerdict{Status: r.Status, PartitionID: r.PartitionID, BaseOffset: r.BaseOffset, CreatedAt: r.CreatedAt, Dups: r.Dups}
 	}
-	return verdicts, nil
+	return results, nil
 }
 
 // parseQueued reads what nearly every answer is, segments that were stored, in the
 // one form in which PostgreSQL writes it. It reports false for anything else.
 func parseQueued(text []byte, n int) ([]PushVerdict, bool) {
 	text, ok := bytes.CutPrefix(text, []byte("["))
-	verdicts := make([]PushVerdict, n)
-	for i := range verdicts {
+	results := make([]PushVerdict, n)
+	for i := range results {
 		if i > 0 {
 			if text, ok = bytes.CutPrefix(text, []byte(", ")); !ok {
 				return nil, false
@@ -49,11 +49,11 @@ func parseQueued(text []byte, n int) ([]PushVerdict, bool) {
 		if !ok {
 			return nil, false
 		}
-		if text, ok = parseOneQueued(text, &verdicts[i]); !ok {
+		if text, ok = parseOneQueued(text, &results[i]); !ok {
 			return nil, false
 		}
 	}
-	return verdicts, string(text) == "]"
+	return results, string(text) == "]"
 }
 
 func parseOneQueued(text []byte, v *PushVerdict) (rest []byte, ok bool) {

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// pushes are the two ways into the allocator: one lane, and several.
+// pushes are the two ways into the allocator: one partition, and several.
 func pushes() map[string]func(queue string) []store.PushSegment {
 	return map[string]func(queue string) []store.PushSegment{
 		"one lane": func(queue string) []store.PushSegment { return []store.PushSegment{fresh(queue, "a", 3)} },
@@ -28,7 +28,7 @@ func watermarks(b *bench, pid uuid.UUID) (live, txn *time.Time) {
 	return live, txn
 }
 
-// wrong counts the lanes whose marks are not what their rows say.
+// wrong counts the partitions whose marks are not what their rows say.
 func (b *bench) wrong() int64 {
 	b.t.Helper()
 	return b.count(`SELECT count(*) FROM queen.log_partitions AS p
@@ -38,9 +38,9 @@ func (b *bench) wrong() int64 {
 		   OR p.txns_start <> coalesce(t.base_offset, p.last_offset + 1) OR p.oldest_txn_at IS DISTINCT FROM t.created_at`)
 }
 
-// The first push into an empty lane sets its watermarks, later ones leave them
-// alone, and an emptied lane gets new ones.
-func TestAPushSetsTheWatermarksOfEmptyLanes(t *testing.T) {
+// The first push into an empty partition sets its watermarks, later ones leave them
+// alone, and an emptied partition gets new ones.
+func TestAPushSetsTheWatermarksOfEmptyPartitions(t *testing.T) {
 	t.Parallel()
 	for name, segments := range pushes() {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestAPushSetsTheWatermarksOfEmptyLanes(t *testing.T) {
 	}
 }
 
-// A lane of before the watermarks holds older rows than the one a push adds: NULL
+// A partition of before the watermarks holds older rows than the one a push adds: NULL
 // has to stay for the walk, which knows what to look for.
 func TestAPushLeavesAWatermarkAloneThatIsNotKnown(t *testing.T) {
 	t.Parallel()
@@ -86,7 +86,7 @@ func TestAPushLeavesAWatermarkAloneThatIsNotKnown(t *testing.T) {
 	}
 }
 
-// No indexed column changes while a lane is pushed to within a second.
+// No indexed column changes while a partition is pushed to within a second.
 func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 	t.Parallel()
 	const n = 10 // versions of a row that fit into its page
@@ -94,7 +94,7 @@ func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			lanes := len(b.push(segments("q")...))
+			partitions := len(b.push(segments("q")...))
 			// A write in the future keeps the second from ending in mid-test.
 			b.exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour'`)
 			b.exec(`VACUUM queen.log_partitions`)
@@ -106,8 +106,8 @@ func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 						require.NoError(t, pushIn(ctx, tx, segments("q")))
 					}
 					after, err := updatesOf(ctx, tx)
-					require.Equal(t, int64(n*lanes), after.all-before.all)
-					require.Equal(t, int64(n*lanes), after.hot-before.hot)
+					require.Equal(t, int64(n*partitions), after.all-before.all)
+					require.Equal(t, int64(n*partitions), after.hot-before.hot)
 					return err
 				})
 			}))
@@ -115,7 +115,7 @@ func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 	}
 }
 
-// updates counts those of lanes, and how many of them were HOT.
+// updates counts those of partitions, and how many of them were HOT.
 type updates struct{ all, hot int64 }
 
 // updatesOf reads what the session has not yet reported of earlier transactions too.

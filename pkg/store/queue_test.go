@@ -129,7 +129,7 @@ func TestConfigureClampsAndConverts(t *testing.T) {
 	}
 }
 
-func TestConfigureRefusesWrongValuesAndWritesNothing(t *testing.T) {
+func TestConfigureRejectsWrongValuesAndWritesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("old", `{"leaseTime": 77}`, false)
@@ -260,7 +260,7 @@ func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 
 // The deletion waits for a cursor that an ack holds, and a pusher behind it is
 // told to try again.
-func TestDeleteQueueWaitsForWritersOfItsLanes(t *testing.T) {
+func TestDeleteQueueWaitsForWritersOfItsPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(segment("q", "p", 1))

@@ -25,7 +25,7 @@ const (
 	leaderGrace = 2 * time.Second
 )
 
-// StepLockWait is how long a step waits for the lock of its lane, which is then left for
+// StepLockWait is how long a step waits for the lock of its partition, which is then left for
 // a later cycle.
 const StepLockWait = time.Second
 
@@ -54,7 +54,7 @@ func (m *MaintenanceSession) Close(ctx context.Context) { _ = m.conn.Close(ctx) 
 // Closed tells that the connection is gone, and what it held with it.
 func (m *MaintenanceSession) Closed() bool { return m.conn.IsClosed() }
 
-// SetLockWait has steps wait for their lanes so long from now on, in whole
+// SetLockWait has steps wait for their partitions so long from now on, in whole
 // milliseconds; TryLock makes it StepLockWait again.
 func (m *MaintenanceSession) SetLockWait(ctx context.Context, wait time.Duration) error {
 	var ignored string

@@ -15,7 +15,7 @@ import (
 
 const day = 24 * time.Hour
 
-// dead is a lane that was emptied and then left alone for 40 days, with a group
+// dead is a partition that was emptied and then left alone for 40 days, with a group
 // that has read it.
 func (b *keepBench) dead(queue, name string) uuid.UUID {
 	b.t.Helper()

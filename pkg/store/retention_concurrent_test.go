@@ -25,9 +25,9 @@ func (b *keepBench) patient() {
 	require.NoError(b.t, b.m.Run(b.t.Context(), `SET lock_timeout = 0; SET statement_timeout = 0`))
 }
 
-// A lane that somebody holds costs the leader a second and neither its session nor
+// A partition that somebody holds costs the leader a second and neither its session nor
 // its lock.
-func TestAStepGivesUpOnALaneThatIsHeld(t *testing.T) {
+func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	pid := b.fill("q", "p", 10, time.Hour)
@@ -44,8 +44,8 @@ func TestAStepGivesUpOnALaneThatIsHeld(t *testing.T) {
 	require.Equal(t, int64(1), b.step(pid, ago(0), nil, 10).Deleted)
 }
 
-// A leader that has met one lane that is held may wait less for the others.
-func TestTheWaitForALaneCanBeShortened(t *testing.T) {
+// A leader that has met one partition that is held may wait less for the others.
+func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	pid := b.fill("q", "p", 10, time.Hour)
@@ -91,7 +91,7 @@ func TestAStepThatWaitedForAPush(t *testing.T) {
 	require.Zero(t, b.wrong())
 }
 
-// A push that waited for the step that emptied its lane sets the watermark anew.
+// A push that waited for the step that emptied its partition sets the watermark anew.
 func TestAPushThatWaitedForAStep(t *testing.T) {
 	t.Parallel()
 	for name, segs := range pushes() {
@@ -190,11 +190,11 @@ func TestAPushThatRacesACleanup(t *testing.T) {
 	}
 }
 
-// Everything at once on lanes that come and go: no deadlock, no lost write, and all
+// Everything at once on partitions that come and go: no deadlock, no lost write, and all
 // marks true in the end. The cleanup takes partitions as soon as they are empty.
 func TestMaintenanceAmongTraffic(t *testing.T) {
 	t.Parallel()
-	const lanes, rounds = 12, 80
+	const partitions, rounds = 12, 80
 	b := setupKeep(t)
 	b.patient()
 	var pushed atomic.Int64
@@ -206,8 +206,8 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 		traffic.Go(func() error {
 			for range rounds {
 				var segs []store.PushSegment
-				for _, lane := range rand.Perm(lanes)[:1+rand.IntN(3)] {
-					segs = append(segs, fresh("q", fmt.Sprint("lane", lane), 1+rand.IntN(3)))
+				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(3)] {
+					segs = append(segs, fresh("q", fmt.Sprint("lane", partition), 1+rand.IntN(3)))
 				}
 				if err := pushUntilStored(t.Context(), b.store, segs); err != nil {
 					return err
@@ -233,7 +233,7 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	traffic.Go(func() error {
 		for i := range rounds {
 			p := popArgs(fmt.Sprintf("g%d", i%3), 100)
-			p.AutoAck, p.MaxPartitions = true, lanes
+			p.AutoAck, p.MaxPartitions = true, partitions
 			if _, err := b.store.PopWildcard(t.Context(), "q", p); err != nil && !aborted(err) {
 				return fmt.Errorf("pop: %w", err)
 			}
@@ -245,7 +245,7 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 		group.Go(func() error { return keepHouse(ctx, b.bench, m) })
 	}
 	err := traffic.Wait()
-	// The pushes may have left no lane empty for as long as a round of steps takes.
+	// The pushes may have left no partition empty for as long as a round of steps takes.
 	assert.Eventually(t, func() bool {
 		return b.count(`SELECT count(*) FROM queen.retention_history WHERE retention_type = '__partition_deleted__'`) > 0
 	}, 30*time.Second, 5*time.Millisecond, "a lane was cleaned up")
@@ -281,21 +281,21 @@ func aborted(err error) bool {
 	return errors.As(err, &pg) && pg.Code != "40P01" && store.Classify(err) == store.Transient && !store.Ambiguous(err)
 }
 
-// keepHouse makes every kind of step, on all lanes of queue q, until ctx ends.
+// keepHouse makes every kind of step, on all partitions of queue q, until ctx ends.
 func keepHouse(ctx context.Context, b *bench, m *store.MaintenanceSession) error {
 	// The steps themselves are not cut off: a lost answer would be a failure.
 	work := context.WithoutCancel(ctx)
 	for ctx.Err() == nil {
-		var lanes []uuid.UUID
+		var partitions []uuid.UUID
 		err := b.db.Do(work, "test", func(ctx context.Context, conn *pgx.Conn) error {
 			return conn.QueryRow(ctx, `SELECT coalesce(array_agg(p.id), '{}') FROM queen.log_partitions AS p
-				JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'q'`).Scan(&lanes)
+				JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = 'q'`).Scan(&partitions)
 		})
 		if err != nil {
 			return err
 		}
 		now := time.Now().Add(-time.Millisecond)
-		for _, pid := range lanes {
+		for _, pid := range partitions {
 			if _, err := m.RetentionStep(work, pid, &now, nil, 1+rand.IntN(20)); err != nil {
 				return err
 			}

@@ -7,13 +7,13 @@ import (
 	"github.com/google/uuid"
 )
 
-// Forecast says what would go of a lane.
+// Forecast says what would go of a partition.
 type Forecast struct {
 	Segments, Messages, Bytes int64
 	Rule                      string // as the history names it; empty when nothing would go
 }
 
-// Forecast reads what retention steps would delete of a lane, without a lock
+// Forecast reads what retention steps would delete of a partition, without a lock
 // (log_retention_forecast_v1).
 func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
 	var f Forecast
@@ -29,7 +29,7 @@ func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, c
 	return f, nil
 }
 
-// ForecastTxns reads how many sidecar rows of a lane purge steps would delete
+// ForecastTxns reads how many sidecar rows of a partition purge steps would delete
 // (log_txns_forecast_v1).
 func (m *MaintenanceSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (rows int64, err error) {
 	err = m.row(ctx, "sidecar forecast", `SELECT queen.log_txns_forecast_v1($1, $2)`, []any{pid, cutoff}, &rows)
@@ -48,7 +48,7 @@ func (m *MaintenanceSession) ForecastCleanup(ctx context.Context, cutoff time.Ti
 	if err != nil {
 		return Cleanup{}, err
 	}
-	c.Last, c.Done = laneKey(at, id), c.Examined < rows
+	c.Last, c.Done = partitionKey(at, id), c.Examined < rows
 	return c, nil
 }
 

@@ -37,13 +37,13 @@ func (b *keepBench) session() *store.MaintenanceSession {
 	return m
 }
 
-// fill pushes segments of the given sizes into a lane and makes them ages[i] old,
-// with their sidecar rows and the lane's watermarks.
-func (b *keepBench) fill(queue, lane string, frames int, ages ...time.Duration) uuid.UUID {
+// fill pushes segments of the given sizes into a partition and makes them ages[i] old,
+// with their sidecar rows and the partition's watermarks.
+func (b *keepBench) fill(queue, partition string, frames int, ages ...time.Duration) uuid.UUID {
 	b.t.Helper()
 	var pid uuid.UUID
 	for _, age := range ages {
-		v := b.queued(fresh(queue, lane, frames))
+		v := b.queued(fresh(queue, partition, frames))
 		pid = v.PartitionID
 		for _, table := range []string{"log_segments", "log_txns"} {
 			b.exec(`UPDATE queen.`+table+` SET created_at = now() - $3::float8 * interval '1 s'
@@ -54,7 +54,7 @@ func (b *keepBench) fill(queue, lane string, frames int, ages ...time.Duration) 
 	return pid
 }
 
-// mark sets the watermarks of a lane to what its rows say.
+// mark sets the watermarks of a partition to what its rows say.
 func (b *keepBench) mark(pid uuid.UUID) {
 	b.t.Helper()
 	b.exec(`UPDATE queen.log_partitions AS p SET
@@ -62,7 +62,7 @@ func (b *keepBench) mark(pid uuid.UUID) {
 		oldest_txn_at = (SELECT min(t.created_at) FROM queen.log_txns AS t WHERE t.partition_id = p.id) WHERE p.id = $1`, pid)
 }
 
-// cursor gives a group a position on a lane.
+// cursor gives a group a position on a partition.
 func (b *keepBench) cursor(pid uuid.UUID, group string, committed int64) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
@@ -83,7 +83,7 @@ func (b *keepBench) step(pid uuid.UUID, all, completed *time.Time, rows int) sto
 	return s
 }
 
-// bases are the base offsets of the segments of a lane.
+// bases are the base offsets of the segments of a partition.
 func (b *keepBench) bases(pid uuid.UUID) []int64 {
 	b.t.Helper()
 	var bases []int64
@@ -91,20 +91,20 @@ func (b *keepBench) bases(pid uuid.UUID) []int64 {
 	return bases
 }
 
-// lane is what a lane's row says.
-type lane struct {
+// partition is what a partition's row says.
+type partition struct {
 	Last, Start, Txns int64
 	Live, Txn         *time.Time
 }
 
-func (b *keepBench) lane(pid uuid.UUID) (l lane) {
+func (b *keepBench) partition(pid uuid.UUID) (l partition) {
 	b.t.Helper()
 	b.one([]any{&l.Last, &l.Start, &l.Txns, &l.Live, &l.Txn},
 		`SELECT last_offset, log_start, txns_start, oldest_live_at, oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
 	return l
 }
 
-// events is the history of a lane: "type frames", in order.
+// events is the history of a partition: "type frames", in order.
 func (b *keepBench) events(pid uuid.UUID) []string {
 	b.t.Helper()
 	var events []string

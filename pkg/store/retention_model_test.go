@@ -16,8 +16,8 @@ type stretch struct {
 	at        time.Time
 }
 
-// laneModel is a lane in the simplest words. The zero value does not exist yet.
-type laneModel struct {
+// partitionModel is a partition in the simplest words. The zero value does not exist yet.
+type partitionModel struct {
 	id          uuid.UUID
 	last        int64
 	start, txns int64
@@ -27,19 +27,19 @@ type laneModel struct {
 	frames      int64 // that the history owes
 }
 
-func (l *laneModel) exists() bool { return l.id != uuid.Nil }
+func (l *partitionModel) exists() bool { return l.id != uuid.Nil }
 
 // pushed appends what a push has stored.
-func (l *laneModel) pushed(id uuid.UUID, frames int64, at time.Time) {
+func (l *partitionModel) pushed(id uuid.UUID, frames int64, at time.Time) {
 	if !l.exists() {
-		*l = laneModel{id: id, last: -1, cursors: map[string]int64{}}
+		*l = partitionModel{id: id, last: -1, cursors: map[string]int64{}}
 	}
 	s := stretch{l.last + 1, l.last + frames, at}
 	l.segments, l.sidecar, l.last = append(l.segments, s), append(l.sidecar, s), s.end
 }
 
 // after are the first n stored offsets behind one.
-func (l *laneModel) after(offset int64, n int) (offsets []int64) {
+func (l *partitionModel) after(offset int64, n int) (offsets []int64) {
 	for _, s := range l.segments {
 		for o := max(s.base, offset+1); o <= s.end && len(offsets) < n; o++ {
 			offsets = append(offsets, o)
@@ -49,7 +49,7 @@ func (l *laneModel) after(offset int64, n int) (offsets []int64) {
 }
 
 // slowest is the lowest cursor; false without any.
-func (l *laneModel) slowest() (int64, bool) {
+func (l *partitionModel) slowest() (int64, bool) {
 	if len(l.cursors) == 0 {
 		return 0, false
 	}
@@ -69,7 +69,7 @@ func stale(stretches []stretch, from int64, cutoff time.Time) int64 {
 }
 
 // bound is up to where both rules let go.
-func (l *laneModel) bound(all, completed *time.Time) int64 {
+func (l *partitionModel) bound(all, completed *time.Time) int64 {
 	bound := l.start
 	if all != nil {
 		bound = max(bound, stale(l.segments, l.start, *all))
@@ -93,8 +93,8 @@ func cut(stretches []stretch, bound int64, rows int) (gone, left []stretch, fram
 	return stretches[:n], stretches[n:], frames, n == due
 }
 
-// older makes all of a lane that much older.
-func (l *laneModel) older(by time.Duration) {
+// older makes all of a partition that much older.
+func (l *partitionModel) older(by time.Duration) {
 	for _, stretches := range [][]stretch{l.segments, l.sidecar} {
 		for i := range stretches {
 			stretches[i].at = stretches[i].at.Add(-by)
@@ -102,8 +102,8 @@ func (l *laneModel) older(by time.Duration) {
 	}
 }
 
-// String is the lane as laneState reads it from the database.
-func (l *laneModel) String() string {
+// String is the partition as partitionState reads it from the database.
+func (l *partitionModel) String() string {
 	return fmt.Sprintf("last %d start %d txns %d oldest %s %s segments %s sidecar %s deleted %d",
 		l.last, l.start, l.txns, oldest(l.segments), oldest(l.sidecar), stretchesText(l.segments), stretchesText(l.sidecar), l.frames)
 }
@@ -123,8 +123,8 @@ func stretchesText(stretches []stretch) string {
 	return "[" + strings.Join(texts, " ") + "]"
 }
 
-// laneState reads the lanes $1 as the model shows them.
-const laneState = `SELECT p.id, format('last %s start %s txns %s oldest %s %s segments [%s] sidecar [%s] deleted %s',
+// partitionState reads the partitions $1 as the model shows them.
+const partitionState = `SELECT p.id, format('last %s start %s txns %s oldest %s %s segments [%s] sidecar [%s] deleted %s',
 		p.last_offset, p.log_start, p.txns_start,
 		coalesce((extract(epoch FROM p.oldest_live_at) * 1000000)::bigint::text, 'none'),
 		coalesce((extract(epoch FROM p.oldest_txn_at) * 1000000)::bigint::text, 'none'),

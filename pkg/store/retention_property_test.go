@@ -20,16 +20,16 @@ import (
 // run is one random life of a queue, in the database and in the model.
 type run struct {
 	*rapid.T
-	b     *keepBench
-	queue string
-	lanes map[string]*laneModel
+	b          *keepBench
+	queue      string
+	partitions map[string]*partitionModel
 }
 
 func (r *run) ctx() context.Context { return r.b.t.Context() }
 
-// Pushes, readers, configurations and maintenance in any order leave a lane as the
+// Pushes, readers, configurations and maintenance in any order leave a partition as the
 // model has it: no rule deletes more than it may, nor less; marks and watermarks are
-// exact at every moment; offsets are used once in the life of a lane; the history
+// exact at every moment; offsets are used once in the life of a partition; the history
 // counts what went.
 func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
@@ -37,7 +37,7 @@ func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 	b.patient()
 	var runs atomic.Int64
 	rapid.Check(t, func(t *rapid.T) {
-		r := &run{T: t, b: b, queue: fmt.Sprint("q", runs.Add(1)), lanes: map[string]*laneModel{"a": {}, "b": {}, "c": {}}}
+		r := &run{T: t, b: b, queue: fmt.Sprint("q", runs.Add(1)), partitions: map[string]*partitionModel{"a": {}, "b": {}, "c": {}}}
 		r.push()
 		steps := map[string]func(){
 			"push": r.push, "push again": r.push, "pop": r.pop, "pop again": r.pop, "age": r.age, "configure": r.configure,
@@ -56,9 +56,9 @@ func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 	})
 }
 
-func (r *run) lane() (string, *laneModel) {
+func (r *run) partition() (string, *partitionModel) {
 	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(r.T, "lane")
-	return name, r.lanes[name]
+	return name, r.partitions[name]
 }
 
 func (r *run) push() {
@@ -68,10 +68,10 @@ func (r *run) push() {
 			segs = append(segs, fresh(r.queue, name, rapid.IntRange(1, 4).Draw(r.T, "frames")))
 		}
 	}
-	verdicts, err := r.b.store.PushMulti(r.ctx(), segs)
+	results, err := r.b.store.PushMulti(r.ctx(), segs)
 	require.NoError(r, err)
-	for i, v := range verdicts {
-		l := r.lanes[segs[i].Partition]
+	for i, v := range results {
+		l := r.partitions[segs[i].Partition]
 		want := int64(0)
 		if l.exists() {
 			require.Equal(r, l.id, v.PartitionID)
@@ -84,7 +84,7 @@ func (r *run) push() {
 
 // pop reads and acknowledges some messages: just the next ones that still exist.
 func (r *run) pop() {
-	name, l := r.lane()
+	name, l := r.partition()
 	group := rapid.SampledFrom([]string{"g", "h"}).Draw(r.T, "group")
 	p := popArgs(group, rapid.IntRange(1, 8).Draw(r.T, "budget"))
 	p.AutoAck = true
@@ -107,7 +107,7 @@ func (r *run) pop() {
 		}
 	}
 	require.Equal(r, l.after(before, p.Budget), got)
-	// Where an empty lane leaves a cursor is the pop's affair.
+	// Where an empty partition leaves a cursor is the pop's affair.
 	var committed *int64
 	r.one([]any{&committed}, `SELECT (SELECT committed FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2)`, l.id, group)
 	if committed != nil {
@@ -128,7 +128,7 @@ func (r *run) age() {
 	} {
 		r.exec(sql, r.ids(), by)
 	}
-	for _, l := range r.lanes {
+	for _, l := range r.partitions {
 		l.older(time.Duration(by) * time.Second)
 	}
 }
@@ -144,9 +144,9 @@ func (r *run) configure() {
 	require.NoError(r, err)
 }
 
-// cutoff is nil, or somewhere in the life of a lane: at a segment's birth it stays,
+// cutoff is nil, or somewhere in the life of a partition: at a segment's birth it stays,
 // a moment later it goes.
-func (r *run) cutoff(label string, l *laneModel) *time.Time {
+func (r *run) cutoff(label string, l *partitionModel) *time.Time {
 	instants := []time.Time{time.Now()}
 	for _, s := range append(slices.Clone(l.segments), l.sidecar...) {
 		instants = append(instants, s.at, s.at.Add(time.Microsecond))
@@ -160,13 +160,13 @@ func (r *run) cutoff(label string, l *laneModel) *time.Time {
 func (r *run) rows() int { return rapid.IntRange(1, 4).Draw(r.T, "rows") }
 
 func (r *run) retention() {
-	if _, l := r.lane(); l.exists() {
+	if _, l := r.partition(); l.exists() {
 		r.step(l, r.cutoff("all", l), r.cutoff("completed", l), r.rows())
 	}
 }
 
 // step makes one step of retention on both sides; true at its end.
-func (r *run) step(l *laneModel, all, completed *time.Time, rows int) bool {
+func (r *run) step(l *partitionModel, all, completed *time.Time, rows int) bool {
 	got, err := r.b.m.RetentionStep(r.ctx(), l.id, all, completed, rows)
 	require.NoError(r, err)
 	slowest, read := l.slowest()
@@ -179,7 +179,7 @@ func (r *run) step(l *laneModel, all, completed *time.Time, rows int) bool {
 }
 
 // took compares a step on segments with the model's, and makes that.
-func (r *run) took(l *laneModel, got store.Step, bound int64, rows int) []stretch {
+func (r *run) took(l *partitionModel, got store.Step, bound int64, rows int) []stretch {
 	gone, left, frames, done := cut(l.segments, bound, rows)
 	if len(gone) > 0 {
 		l.start = gone[len(gone)-1].end + 1
@@ -192,13 +192,13 @@ func (r *run) took(l *laneModel, got store.Step, bound int64, rows int) []stretc
 }
 
 func (r *run) evict() {
-	_, l := r.lane()
+	_, l := r.partition()
 	if cutoff := r.cutoff("cutoff", l); l.exists() && cutoff != nil {
 		r.evictStep(l, *cutoff, r.rows())
 	}
 }
 
-func (r *run) evictStep(l *laneModel, cutoff time.Time, rows int) bool {
+func (r *run) evictStep(l *partitionModel, cutoff time.Time, rows int) bool {
 	got, err := r.b.m.EvictStep(r.ctx(), l.id, cutoff, rows)
 	require.NoError(r, err)
 	r.took(l, got, l.bound(&cutoff, nil), rows)
@@ -206,13 +206,13 @@ func (r *run) evictStep(l *laneModel, cutoff time.Time, rows int) bool {
 }
 
 func (r *run) sidecar() {
-	_, l := r.lane()
+	_, l := r.partition()
 	if cutoff := r.cutoff("cutoff", l); l.exists() && cutoff != nil {
 		r.sidecarStep(l, *cutoff, r.rows())
 	}
 }
 
-func (r *run) sidecarStep(l *laneModel, cutoff time.Time, rows int) bool {
+func (r *run) sidecarStep(l *partitionModel, cutoff time.Time, rows int) bool {
 	got, err := r.b.m.TxnsStep(r.ctx(), l.id, cutoff, rows)
 	require.NoError(r, err)
 	gone, left, frames, done := cut(l.sidecar, stale(l.sidecar, l.txns, cutoff), rows)
@@ -227,7 +227,7 @@ func (r *run) sidecarStep(l *laneModel, cutoff time.Time, rows int) bool {
 }
 
 // cycle does what a leader does, by the queue's own policy: the plan and the pages
-// name the lanes that the model names.
+// name the partitions that the model names.
 func (r *run) cycle() {
 	plan, err := r.b.m.Plan(r.ctx())
 	require.NoError(r, err)
@@ -236,29 +236,29 @@ func (r *run) cycle() {
 		return
 	}
 	q := plan.Queues[at]
-	due := r.due(func(l *laneModel) bool {
+	due := r.due(func(l *partitionModel) bool {
 		slowest, read := l.slowest()
 		return past(l.segments, q.All) || past(l.segments, q.Completed) && read && slowest >= l.start
 	})
-	examined := r.due(func(l *laneModel) bool { return past(l.segments, q.All) || past(l.segments, q.Completed) })
+	examined := r.due(func(l *partitionModel) bool { return past(l.segments, q.All) || past(l.segments, q.Completed) })
 	require.Equal(r, len(examined) > 0, q.LiveDue)
 	require.Equal(r, due, r.pages(len(examined), func(after store.LaneKey) (store.Page, error) {
 		return r.b.m.RetentionPage(r.ctx(), q, after, store.LaneKey{}, 2)
 	}))
-	r.onEach(due, func(l *laneModel) bool { return r.step(l, q.All, q.Completed, 2) })
+	r.onEach(due, func(l *partitionModel) bool { return r.step(l, q.All, q.Completed, 2) })
 
-	due = r.due(func(l *laneModel) bool { return past(l.sidecar, q.Txns) })
+	due = r.due(func(l *partitionModel) bool { return past(l.sidecar, q.Txns) })
 	require.Equal(r, len(due) > 0, q.TxnsDue)
 	require.Equal(r, due, r.pages(len(due), func(after store.LaneKey) (store.Page, error) {
 		return r.b.m.TxnsPage(r.ctx(), q, after, 2)
 	}))
-	r.onEach(due, func(l *laneModel) bool { return r.sidecarStep(l, *q.Txns, 2) })
+	r.onEach(due, func(l *partitionModel) bool { return r.sidecarStep(l, *q.Txns, 2) })
 
-	due = r.due(func(l *laneModel) bool { return past(l.segments, q.MaxWait) })
+	due = r.due(func(l *partitionModel) bool { return past(l.segments, q.MaxWait) })
 	require.Equal(r, due, r.pages(len(due), func(after store.LaneKey) (store.Page, error) {
 		return r.b.m.EvictPage(r.ctx(), q, after, 2)
 	}))
-	r.onEach(due, func(l *laneModel) bool { return r.evictStep(l, *q.MaxWait, 2) })
+	r.onEach(due, func(l *partitionModel) bool { return r.evictStep(l, *q.MaxWait, 2) })
 }
 
 // past tells that the first of stretches is older than a cutoff.
@@ -266,10 +266,10 @@ func past(stretches []stretch, cutoff *time.Time) bool {
 	return cutoff != nil && len(stretches) > 0 && stretches[0].at.Before(*cutoff)
 }
 
-// due are the lanes of which ok is true, ascending.
-func (r *run) due(ok func(l *laneModel) bool) []uuid.UUID {
+// due are the partitions of which ok is true, ascending.
+func (r *run) due(ok func(l *partitionModel) bool) []uuid.UUID {
 	ids := []uuid.UUID{}
-	for _, l := range r.lanes {
+	for _, l := range r.partitions {
 		if l.exists() && ok(l) {
 			ids = append(ids, l.id)
 		}
@@ -292,9 +292,9 @@ func (r *run) pages(examined int, next func(after store.LaneKey) (store.Page, er
 	}
 }
 
-func (r *run) onEach(ids []uuid.UUID, step func(l *laneModel) bool) {
+func (r *run) onEach(ids []uuid.UUID, step func(l *partitionModel) bool) {
 	for _, id := range ids {
-		for _, l := range r.lanes {
+		for _, l := range r.partitions {
 			for done := l.id != id; !done; {
 				done = step(l)
 			}
@@ -302,16 +302,16 @@ func (r *run) onEach(ids []uuid.UUID, step func(l *laneModel) bool) {
 	}
 }
 
-// cleanup takes only lanes without a segment. What it took comes anew.
+// cleanup takes only partitions without a segment. What it took comes anew.
 func (r *run) cleanup() {
 	cutoff := time.Now().Add(-time.Duration(rapid.IntRange(0, 1000).Draw(r.T, "window")) * time.Second)
 	_, err := r.b.m.CleanupStep(r.ctx(), cutoff, store.LaneKey{}, 1000)
 	require.NoError(r, err)
 	left := r.states()
-	for name, l := range r.lanes {
+	for name, l := range r.partitions {
 		if _, ok := left[l.id]; l.exists() && !ok {
 			require.Empty(r, l.segments)
-			r.lanes[name] = &laneModel{}
+			r.partitions[name] = &partitionModel{}
 		}
 	}
 }
@@ -322,11 +322,11 @@ func (r *run) walk() {
 	require.Zero(r, w.Repaired, "every watermark is right at all times")
 }
 
-func (r *run) ids() []uuid.UUID { return r.due(func(*laneModel) bool { return true }) }
+func (r *run) ids() []uuid.UUID { return r.due(func(*partitionModel) bool { return true }) }
 
 func (r *run) compare() {
 	states := r.states()
-	for name, l := range r.lanes {
+	for name, l := range r.partitions {
 		if l.exists() {
 			require.Equal(r, l.String(), states[l.id], "lane %s", name)
 		}
@@ -336,7 +336,7 @@ func (r *run) compare() {
 func (r *run) states() map[uuid.UUID]string {
 	states := map[uuid.UUID]string{}
 	require.NoError(r, r.b.db.Do(r.ctx(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		rows, err := conn.Query(ctx, laneState, r.ids())
+		rows, err := conn.Query(ctx, partitionState, r.ids())
 		if err != nil {
 			return err
 		}

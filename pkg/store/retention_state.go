@@ -16,7 +16,7 @@ type Walk struct {
 	End      bool // the end was reached
 }
 
-// WalkStep compares the watermarks of the next lanes by id with their offsets, a
+// WalkStep compares the watermarks of the next partitions by id with their offsets, a
 // deep step also with their first rows, and repairs them (log_watermark_walk_step_v1).
 func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error) {
 	w := Walk{Last: after}

@@ -9,32 +9,32 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Step says what one bounded step has deleted of one lane.
+// Step says what one bounded step has deleted of one partition.
 type Step struct {
 	Deleted  int64  // rows
 	Messages int64  // frames in them
 	Bytes    int64  // of their blobs, or hashes
-	NewStart *int64 // the lane's mark; nil when the lane is gone
+	NewStart *int64 // the partition's mark; nil when the partition is gone
 	Done     bool   // nothing more is due; always so when Deleted is 0
 }
 
-// RetentionStep deletes segments of one lane by rule 1 (all) and rule 2
+// RetentionStep deletes segments of one partition by rule 1 (all) and rule 2
 // (completed), rows of them at most (log_retention_step_v1); nil switches a rule off.
-// A step that waited too long for its lane fails (Locked) and has deleted nothing.
+// A step that waited too long for its partition fails (Locked) and has deleted nothing.
 func (m *MaintenanceSession) RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error) {
 	return m.step(ctx, "retention step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
 		(r ->> 'new_log_start')::BIGINT, (r ->> 'done')::BOOLEAN
 		FROM queen.log_retention_step_v1($1, $2, $3, $4) AS r`, pid, all, completed, rows)
 }
 
-// TxnsStep deletes sidecar rows of one lane (log_txns_purge_step_v1).
+// TxnsStep deletes sidecar rows of one partition (log_txns_purge_step_v1).
 func (m *MaintenanceSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	return m.step(ctx, "sidecar purge step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
 		(r ->> 'new_txns_start')::BIGINT, (r ->> 'done')::BOOLEAN
 		FROM queen.log_txns_purge_step_v1($1, $2, $3) AS r`, pid, cutoff, rows)
 }
 
-// EvictStep deletes segments of one lane by age, whoever needs them
+// EvictStep deletes segments of one partition by age, whoever needs them
 // (log_evict_max_wait_step_v1).
 func (m *MaintenanceSession) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	return m.step(ctx, "eviction step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
@@ -71,7 +71,7 @@ func (m *MaintenanceSession) CleanupStep(ctx context.Context, cutoff time.Time, 
 	if err != nil {
 		return Cleanup{}, err
 	}
-	c.Last = laneKey(at, id)
+	c.Last = partitionKey(at, id)
 	return c, nil
 }
 

@@ -72,14 +72,14 @@ func TestWhatAStepDeletes(t *testing.T) {
 				want = append(want, tc.event)
 			}
 			require.Equal(t, want, b.events(pid))
-			if name != "a fresh one stops the walk" { // its stamps are no lane's
+			if name != "a fresh one stops the walk" { // its stamps are no partition's
 				require.Zero(t, b.wrong())
 			}
 		})
 	}
 }
 
-func TestAStepOnADeletedLaneIsDone(t *testing.T) {
+func TestAStepOnADeletedPartitionIsDone(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	gone := store.Step{Done: true}
@@ -122,8 +122,8 @@ func TestWhatASidecarStepDeletes(t *testing.T) {
 			require.Equal(t, store.Step{
 				Deleted: tc.start / 10, Messages: tc.start, Bytes: 16 * tc.start, NewStart: &tc.start, Done: tc.done,
 			}, s)
-			require.Equal(t, tc.start, b.lane(pid).Txns)
-			require.Zero(t, b.lane(pid).Start)
+			require.Equal(t, tc.start, b.partition(pid).Txns)
+			require.Zero(t, b.partition(pid).Start)
 			require.Equal(t, int64(len(tc.ages)), b.count(`SELECT count(*) FROM queen.log_segments`))
 			require.Empty(t, b.events(pid))
 			require.Zero(t, b.wrong())
@@ -136,12 +136,12 @@ func TestAStepIsBoundedByBytes(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	const mib = 1 << 20
-	large := func(lane string, sizes ...int) uuid.UUID {
+	large := func(partition string, sizes ...int) uuid.UUID {
 		ages := make([]time.Duration, len(sizes))
 		for i := range ages {
 			ages[i] = time.Hour
 		}
-		pid := b.fill("q", lane, 1, ages...)
+		pid := b.fill("q", partition, 1, ages...)
 		for i, size := range sizes {
 			b.exec(`UPDATE queen.log_segments SET blob = convert_to(repeat('x', $3), 'UTF8') WHERE partition_id = $1 AND base_offset = $2`, pid, i, size)
 		}
@@ -196,14 +196,14 @@ func TestAStepIsUndoneAsAWhole(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	pid := b.fill("q", "p", 10, time.Hour, time.Hour)
-	before := b.lane(pid)
+	before := b.partition(pid)
 	b.undone(func(ctx context.Context, tx pgx.Tx) {
 		var deleted int
 		const call = `SELECT (queen.log_retention_step_v1($1, now(), NULL, 10) ->> 'deleted')::int + (queen.log_txns_purge_step_v1($1, now(), 10) ->> 'deleted')::int`
 		require.NoError(t, tx.QueryRow(ctx, call, pid).Scan(&deleted))
 		require.Equal(t, 4, deleted)
 	})
-	require.Equal(t, before, b.lane(pid))
+	require.Equal(t, before, b.partition(pid))
 	require.Empty(t, b.events(pid))
 	require.Equal(t, []int64{0, 10}, b.bases(pid))
 }
@@ -216,11 +216,11 @@ func TestMarksOnlyMoveForward(t *testing.T) {
 	b.step(pid, ago(time.Minute), nil, 1000)
 	s := b.step(pid, ago(2*time.Hour), nil, 1000)
 	require.Equal(t, store.Step{NewStart: ptr(int64(30)), Done: true}, s)
-	require.Equal(t, int64(30), b.lane(pid).Start)
+	require.Equal(t, int64(30), b.partition(pid).Start)
 	require.Equal(t, int64(30), b.queued(fresh("q", "p", 1)).BaseOffset, "offsets are not used again")
 }
 
-// A watermark that was wrong sends steps to a lane for nothing, once.
+// A watermark that was wrong sends steps to a partition for nothing, once.
 func TestAStepSetsAWrongWatermarkRight(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)

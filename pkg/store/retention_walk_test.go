@@ -20,7 +20,7 @@ func (b *keepBench) walk(after uuid.UUID, limit int, deep bool) store.Walk {
 	return w
 }
 
-// What a lane's offsets contradict is seen without its rows; what they do not, only
+// What a partition's offsets contradict is seen without its rows; what they do not, only
 // by a deep step.
 func TestTheWalkRepairsWhatIsWrong(t *testing.T) {
 	t.Parallel()
@@ -62,14 +62,14 @@ func TestTheWalkRepairsWhatIsWrong(t *testing.T) {
 	}
 }
 
-// last is the highest id of all lanes.
+// last is the highest id of all partitions.
 func (b *keepBench) last() (id uuid.UUID) {
 	b.t.Helper()
 	b.one([]any{&id}, `SELECT id FROM queen.log_partitions ORDER BY id DESC LIMIT 1`)
 	return id
 }
 
-func TestAnEmptyLaneIsNotWrong(t *testing.T) {
+func TestAnEmptyPartitionIsNotWrong(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	require.Equal(t, store.Walk{Last: uuid.Nil, End: true}, b.walk(uuid.Nil, 10, true), "no lane at all")
@@ -78,17 +78,17 @@ func TestAnEmptyLaneIsNotWrong(t *testing.T) {
 	_, err := b.m.TxnsStep(t.Context(), pid, time.Now(), 10)
 	require.NoError(t, err)
 	require.Zero(t, b.walk(uuid.Nil, 10, true).Repaired)
-	require.Equal(t, lane{Last: 9, Start: 10, Txns: 10}, b.lane(pid))
+	require.Equal(t, partition{Last: 9, Start: 10, Txns: 10}, b.partition(pid))
 }
 
-// Steps follow each other by id. One repairs a hundred lanes at most, and the next
+// Steps follow each other by id. One repairs a hundred partitions at most, and the next
 // goes on behind them.
 func TestTheWalkIsBounded(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
-	const lanes, repairs = 150, 100
+	const partitions, repairs = 150, 100
 	var segs []store.PushSegment
-	for i := range lanes {
+	for i := range partitions {
 		segs = append(segs, fresh("q", fmt.Sprint("lane", i), 1))
 	}
 	b.push(segs...)
@@ -102,9 +102,9 @@ func TestTheWalkIsBounded(t *testing.T) {
 	require.Equal(t, []any{20, 20, true}, []any{w.Examined, w.Repaired, w.End})
 	require.Equal(t, b.last(), w.Last)
 	require.Zero(t, b.wrong())
-	w = b.walk(uuid.Nil, lanes, false)
+	w = b.walk(uuid.Nil, partitions, false)
 	require.False(t, w.End, "there might be another")
-	require.True(t, b.walk(w.Last, lanes, false).End)
+	require.True(t, b.walk(w.Last, partitions, false).End)
 
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
 	w = b.walk(uuid.Nil, repairs, false)
@@ -113,7 +113,7 @@ func TestTheWalkIsBounded(t *testing.T) {
 	require.Equal(t, 50, b.walk(w.Last, 1000, false).Repaired, "no lane was passed by")
 }
 
-// A lane that a pusher holds is left for the next round.
+// A partition that a pusher holds is left for the next round.
 func TestTheWalkWaitsForNobody(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
@@ -123,13 +123,13 @@ func TestTheWalkWaitsForNobody(t *testing.T) {
 		w := b.walk(uuid.Nil, 10, false)
 		require.Equal(t, []int{1, 1}, []int{w.Repaired, w.Skipped})
 	})
-	require.NotNil(t, b.lane(second).Live)
-	require.Nil(t, b.lane(first).Live)
+	require.NotNil(t, b.partition(second).Live)
+	require.Nil(t, b.partition(first).Live)
 	require.Equal(t, 1, b.walk(uuid.Nil, 10, false).Repaired)
 	require.Zero(t, b.wrong())
 }
 
-// holding runs fn while another transaction holds a lane as a pusher does; what fn
+// holding runs fn while another transaction holds a partition as a pusher does; what fn
 // does in it is committed.
 func (b *keepBench) holding(pid uuid.UUID, fn func(ctx context.Context, tx pgx.Tx)) {
 	b.t.Helper()

@@ -32,7 +32,7 @@ type QueuePlan struct {
 	OldestDue time.Duration
 }
 
-// Plan reads the work list (log_retention_plan_v1). It reads no lane and no segment.
+// Plan reads the work list (log_retention_plan_v1). It reads no partition and no segment.
 func (m *MaintenanceSession) Plan(ctx context.Context) (Plan, error) {
 	var p Plan
 	err := m.do(ctx, "plan retention", func(ctx context.Context) error {
@@ -85,21 +85,21 @@ func (r *planRow) plan() QueuePlan {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// LaneKey is a place in an order of lanes: by a time, then by id. The zero key is
+// LaneKey is a place in an order of partitions: by a time, then by id. The zero key is
 // before all.
 type LaneKey struct {
 	At time.Time
 	ID uuid.UUID
 }
 
-// Page is a stretch of the lanes of a queue that are past a cutoff, oldest first.
+// Page is a stretch of the partitions of a queue that are past a cutoff, oldest first.
 type Page struct {
 	Due      []uuid.UUID // those on which a step may find something, ascending
 	Examined int         // with the held ones; below the limit at the end
 	Last     LaneKey     // of the last one examined; zero when there was none
 }
 
-// RetentionPage reads the lanes behind one key, up to another (zero: to the
+// RetentionPage reads the partitions behind one key, up to another (zero: to the
 // cutoff), whose oldest segment is past a cutoff of rule 1 or 2. Examined but not
 // due are those that are held: no group, or a group that stands before the first
 // segment, and rule 1 does not apply.
@@ -107,7 +107,7 @@ func (m *MaintenanceSession) RetentionPage(ctx context.Context, q QueuePlan, aft
 	return m.livePage(ctx, "page of lanes", q.Queue, q.All, q.Completed, after, until, limit)
 }
 
-// EvictPage reads the lanes whose oldest segment has waited too long.
+// EvictPage reads the partitions whose oldest segment has waited too long.
 func (m *MaintenanceSession) EvictPage(ctx context.Context, q QueuePlan, after LaneKey, limit int) (Page, error) {
 	return m.livePage(ctx, "page of evictions", q.Queue, q.MaxWait, nil, after, LaneKey{}, limit)
 }
@@ -125,7 +125,7 @@ func (m *MaintenanceSession) livePage(
 		queue, all, completed, after.At, after.ID, untilAt, untilID, limit)
 }
 
-// TxnsPage reads the lanes whose oldest sidecar row is past its cutoff.
+// TxnsPage reads the partitions whose oldest sidecar row is past its cutoff.
 func (m *MaintenanceSession) TxnsPage(ctx context.Context, q QueuePlan, after LaneKey, limit int) (Page, error) {
 	return m.page(ctx, "page of sidecars", `SELECT r_due, r_examined, r_last_at, r_last_id
 		FROM queen.log_txns_page_v1($1, $2, $3, $4, $5)`, q.Queue, q.Txns, after.At, after.ID, limit)
@@ -138,12 +138,12 @@ func (m *MaintenanceSession) page(ctx context.Context, name, call string, args .
 	if err := m.row(ctx, name, call, args, &p.Due, &p.Examined, &at, &id); err != nil {
 		return Page{}, err
 	}
-	p.Last = laneKey(at, id)
+	p.Last = partitionKey(at, id)
 	return p, nil
 }
 
-// laneKey is the key of what a page ended with; zero for an empty page.
-func laneKey(at *time.Time, id *uuid.UUID) LaneKey {
+// partitionKey is the key of what a page ended with; zero for an empty page.
+func partitionKey(at *time.Time, id *uuid.UUID) LaneKey {
 	if at == nil || id == nil {
 		return LaneKey{}
 	}

@@ -96,7 +96,7 @@ func TestThePlanNamesWhatIsDue(t *testing.T) {
 	require.Zero(t, q[0].OldestDue, "sidecar rows are nobody's backlog")
 }
 
-// Two tenants may use one name: each lane has the cutoffs of its own queue.
+// Two tenants may use one name: each partition has the cutoffs of its own queue.
 func TestThePlanJoinsByIdAlone(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
@@ -123,19 +123,19 @@ func TestThePlanJoinsByIdAlone(t *testing.T) {
 	require.NotContains(t, text, "p.name")
 }
 
-// held is a queue of lanes whose ages in minutes are 10 * (i + 1).
-func (b *keepBench) held(lanes int) (store.QueuePlan, []uuid.UUID) {
+// held is a queue of partitions whose ages in minutes are 10 * (i + 1).
+func (b *keepBench) held(partitions int) (store.QueuePlan, []uuid.UUID) {
 	b.policy("q", true, 0, 60, 0, 3600)
-	ids := make([]uuid.UUID, lanes)
+	ids := make([]uuid.UUID, partitions)
 	for i := range ids {
 		ids[i] = b.fill("q", fmt.Sprint("lane", i), 10, time.Duration(i+1)*10*time.Minute)
 	}
 	return b.plan().Queues[0], ids
 }
 
-// A lane is held when rule 1 does not reach it and no group has read of its first
+// A partition is held when rule 1 does not reach it and no group has read of its first
 // segment, or not all have.
-func TestHeldLanesAreExaminedAndNotDue(t *testing.T) {
+func TestHeldPartitionsAreExaminedAndNotDue(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	q, ids := b.held(6)
@@ -167,7 +167,7 @@ func sorted(ids ...uuid.UUID) []uuid.UUID {
 	return ids
 }
 
-// Pages go from the oldest to the youngest, each lane once, up to a key if asked.
+// Pages go from the oldest to the youngest, each partition once, up to a key if asked.
 func TestPagesFollowEachOther(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
@@ -232,7 +232,7 @@ func TestTheNextEviction(t *testing.T) {
 	require.Zero(t, *next())
 }
 
-// Whatever tables looked like when the plans were made: the work list reads no lane
+// Whatever tables looked like when the plans were made: the work list reads no partition
 // that is not due and no segment, and a step little more than it deletes. A stale
 // backlog is so read once, not once for each step.
 func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
@@ -244,10 +244,10 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { _ = session.Close(context.WithoutCancel(t.Context())) }()
 	queue := `(SELECT id FROM queen.queues WHERE name = 'q')`
-	lane := "'" + pid.String() + "'"
+	partition := "'" + pid.String() + "'"
 	calls := []struct {
-		name, call                      string
-		lanes, segments, sidecar, toast int64
+		name, call                           string
+		partitions, segments, sidecar, toast int64
 	}{
 		{"plan", `SELECT count(*) FROM queen.log_retention_plan_v1()`, 2, 0, 0, 0}, // the first of each index
 		{"next eviction", `SELECT queen.log_next_eviction_v1()`, 1, 0, 0, 0},
@@ -257,12 +257,12 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 		{"deep walk", `SELECT queen.log_watermark_walk_step_v1('00000000-0000-0000-0000-000000000000', 100, TRUE)`, 110, 110, 110, 0},
 		{"cleanup", `SELECT queen.log_partition_cleanup_step_v1(now() - interval '1 day', 100, '-infinity')`, 10, 0, 0, 0},
 		// Its segments are read by the walk (twice), the pick and the delete.
-		{"step of rule 1", `SELECT queen.log_retention_step_v1(` + lane + `, now(), NULL, 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
-		{"step of rule 2", `SELECT queen.log_retention_step_v1(` + lane + `, NULL, now(), 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
-		{"step without anything due", `SELECT queen.log_retention_step_v1(` + lane + `, 'epoch', 'epoch', 10)`, 10, 5, 0, 0},
-		{"sidecar step", `SELECT queen.log_txns_purge_step_v1(` + lane + `, now(), 10)`, 10, 0, 4*11 + 5, 0},
-		{"sidecar step without anything due", `SELECT queen.log_txns_purge_step_v1(` + lane + `, 'epoch', 10)`, 10, 0, 5, 0},
-		{"forecast", `SELECT queen.log_retention_forecast_v1(` + lane + `, NULL, now() - interval '3000 s')`, 10, 3 * 1010, 0, 0},
+		{"step of rule 1", `SELECT queen.log_retention_step_v1(` + partition + `, now(), NULL, 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
+		{"step of rule 2", `SELECT queen.log_retention_step_v1(` + partition + `, NULL, now(), 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
+		{"step without anything due", `SELECT queen.log_retention_step_v1(` + partition + `, 'epoch', 'epoch', 10)`, 10, 5, 0, 0},
+		{"sidecar step", `SELECT queen.log_txns_purge_step_v1(` + partition + `, now(), 10)`, 10, 0, 4*11 + 5, 0},
+		{"sidecar step without anything due", `SELECT queen.log_txns_purge_step_v1(` + partition + `, 'epoch', 10)`, 10, 0, 5, 0},
+		{"forecast", `SELECT queen.log_retention_forecast_v1(` + partition + `, NULL, now() - interval '3000 s')`, 10, 3 * 1010, 0, 0},
 	}
 	b.exec(`ANALYZE`)
 	for _, c := range calls {
@@ -284,7 +284,7 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	b.cursor(pid, "g", 2999)
 	for _, c := range calls {
 		got := b.readsOfCall(session, c.call)
-		require.LessOrEqual(t, got["log_partitions"].rows, c.lanes, "%s: lanes", c.name)
+		require.LessOrEqual(t, got["log_partitions"].rows, c.partitions, "%s: lanes", c.name)
 		require.LessOrEqual(t, got["log_segments"].rows, c.segments, "%s: segments", c.name)
 		require.LessOrEqual(t, got["log_segments"].chunks, c.toast, "%s: chunks", c.name)
 		require.LessOrEqual(t, got["log_txns"].rows, c.sidecar, "%s: sidecar rows", c.name)
@@ -323,14 +323,14 @@ func (b *keepBench) readsOfCall(session *pgx.Conn, call string) map[string]reads
 	return after
 }
 
-// A group that reads the queue holds a lane from before it first saw it, as far as
+// A group that reads the queue holds a partition from before it first saw it, as far as
 // its subscription reaches back; one that left nothing but a record holds nothing.
 func TestAGroupThatWasNotHereYetHolds(t *testing.T) {
 	t.Parallel()
 	const record = `INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, namespace, subscription_mode, subscription_timestamp) `
 	cases := map[string]struct {
 		record string // of the group "away"; $1 is the queue
-		reads  bool   // it has a cursor on another lane
+		reads  bool   // it has a cursor on another partition
 		goes   int64  // segments
 	}{
 		"subscribed to everything":      {record + `SELECT tenant_id, 'away', id, '', 'all', 'epoch' FROM queen.queues WHERE name = $1`, true, 0},
@@ -372,7 +372,7 @@ func TestAGroupThatWasNotHereYetHolds(t *testing.T) {
 }
 
 // Reads without a group come first in nobody's view: they want everything.
-func TestReadersWithoutAGroupHoldNewLanes(t *testing.T) {
+func TestReadersWithoutAGroupHoldNewPartitions(t *testing.T) {
 	t.Parallel()
 	b := setupKeep(t)
 	pid := b.fill("q", "new", 10, 3*time.Hour)

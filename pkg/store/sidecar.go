@@ -16,17 +16,17 @@ const sidecarHash = 16
 // NoStart is the Start of a LaneState that was not asked for, or has none.
 const NoStart int64 = -1
 
-// LaneState is what a reader of a lane's dedup window starts from.
+// LaneState is what a reader of a partition's dedup window starts from.
 type LaneState struct {
 	Window      int       // dedup window of the queue in seconds, 0 = off
-	PartitionID uuid.UUID // uuid.Nil while the lane does not exist
+	PartitionID uuid.UUID // uuid.Nil while the partition does not exist
 	Last        int64     // last offset assigned; -1 for none
 	// Start is the first offset of the window and its slack, Last + 1 when the
 	// window is empty, NoStart when it was not looked for.
 	Start int64
 }
 
-// Sidecar is a run of sidecar rows of one lane, ascending.
+// Sidecar is a run of sidecar rows of one partition, ascending.
 type Sidecar struct {
 	Bases, Ends []int64 // inclusive offsets of each row
 	Newest      time.Time
@@ -59,9 +59,9 @@ func (p *Sidecar) valid() bool {
 	return frames*sidecarHash == int64(len(p.Hashes))
 }
 
-// Lane reads a lane by name, without a lock (log_lane_v1); false for an unknown
+// Lane reads a partition by name, without a lock (log_lane_v1); false for an unknown
 // queue. The start of the window, slack seconds earlier, is looked for unless
-// the lane is known and its window is at most window.
+// the partition is known and its window is at most window.
 func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (LaneState, bool, error) {
 	var l LaneState
 	var pid *uuid.UUID

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func (b *bench) laneState(queue, partition string, known uuid.UUID, window int) store.LaneState {
+func (b *bench) partitionState(queue, partition string, known uuid.UUID, window int) store.LaneState {
 	b.t.Helper()
 	l, ok, err := b.store.Lane(b.t.Context(), store.DefaultTenant(), queue, partition, 5, known, window)
 	require.NoError(b.t, err)
@@ -20,20 +20,20 @@ func (b *bench) laneState(queue, partition string, known uuid.UUID, window int) 
 	return l
 }
 
-func TestLaneOfNothing(t *testing.T) {
+func TestPartitionOfNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, ok, err := b.store.Lane(t.Context(), store.DefaultTenant(), "q", "p", 5, uuid.Nil, 0)
 	require.NoError(t, err)
 	require.False(t, ok, "an unknown queue")
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
-	require.Equal(t, store.LaneState{Window: 60, Last: -1, Start: store.NoStart}, b.laneState("q", "p", uuid.Nil, 0), "an unknown partition")
+	require.Equal(t, store.LaneState{Window: 60, Last: -1, Start: store.NoStart}, b.partitionState("q", "p", uuid.Nil, 0), "an unknown partition")
 	b.configure("off", `{"dedupWindowSeconds": 0}`, false)
 	pid := b.queued(segment("off", "p", 1)).PartitionID
-	require.Equal(t, store.LaneState{PartitionID: pid, Last: 0, Start: store.NoStart}, b.laneState("off", "p", uuid.Nil, 0), "no window, no start")
+	require.Equal(t, store.LaneState{PartitionID: pid, Last: 0, Start: store.NoStart}, b.partitionState("off", "p", uuid.Nil, 0), "no window, no start")
 }
 
-func TestLaneTellsWhereItsWindowBegins(t *testing.T) {
+func TestPartitionTellsWhereItsWindowBegins(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
@@ -45,23 +45,23 @@ func TestLaneTellsWhereItsWindowBegins(t *testing.T) {
 		b.exec(`UPDATE queen.log_txns SET created_at = clock_timestamp() - make_interval(secs => $3) WHERE partition_id = $1 AND base_offset < $2`,
 			pid, below, age.Seconds())
 	}
-	require.Equal(t, store.LaneState{Window: 60, PartitionID: pid, Last: 60, Start: 0}, b.laneState("q", "p", uuid.Nil, 0))
+	require.Equal(t, store.LaneState{Window: 60, PartitionID: pid, Last: 60, Start: 0}, b.partitionState("q", "p", uuid.Nil, 0))
 	age(22, 100*time.Second)
-	require.EqualValues(t, 22, b.laneState("q", "p", uuid.Nil, 0).Start)
+	require.EqualValues(t, 22, b.partitionState("q", "p", uuid.Nil, 0).Start)
 	age(5, 200*time.Second)
-	require.EqualValues(t, 22, b.laneState("q", "p", uuid.Nil, 0).Start)
+	require.EqualValues(t, 22, b.partitionState("q", "p", uuid.Nil, 0).Start)
 	b.exec(`DELETE FROM queen.log_txns WHERE partition_id = $1 AND base_offset < 10`, pid)
-	require.EqualValues(t, 22, b.laneState("q", "p", uuid.Nil, 0).Start, "with rows purged in front of it")
+	require.EqualValues(t, 22, b.partitionState("q", "p", uuid.Nil, 0).Start, "with rows purged in front of it")
 	b.exec(`UPDATE queen.log_partitions SET txns_start = 31 WHERE id = $1`, pid)
-	require.EqualValues(t, 31, b.laneState("q", "p", uuid.Nil, 0).Start, "not below the purge watermark")
+	require.EqualValues(t, 31, b.partitionState("q", "p", uuid.Nil, 0).Start, "not below the purge watermark")
 	age(61, 100*time.Second)
-	require.EqualValues(t, 61, b.laneState("q", "p", uuid.Nil, 0).Start, "an empty window begins behind the last offset")
+	require.EqualValues(t, 61, b.partitionState("q", "p", uuid.Nil, 0).Start, "an empty window begins behind the last offset")
 	age(61, 63*time.Second)
-	require.EqualValues(t, 31, b.laneState("q", "p", uuid.Nil, 0).Start, "the slack counts as window")
+	require.EqualValues(t, 31, b.partitionState("q", "p", uuid.Nil, 0).Start, "the slack counts as window")
 
-	require.Equal(t, store.NoStart, b.laneState("q", "p", pid, 60).Start, "a reader that knows the lane")
-	require.EqualValues(t, 31, b.laneState("q", "p", pid, 59).Start, "for a shorter window only")
-	require.EqualValues(t, 31, b.laneState("q", "p", uuid.New(), 60).Start, "under another id")
+	require.Equal(t, store.NoStart, b.partitionState("q", "p", pid, 60).Start, "a reader that knows the lane")
+	require.EqualValues(t, 31, b.partitionState("q", "p", pid, 59).Start, "for a shorter window only")
+	require.EqualValues(t, 31, b.partitionState("q", "p", uuid.New(), 60).Start, "under another id")
 }
 
 func TestSidecarPagesAreAscendingAndComplete(t *testing.T) {
@@ -140,7 +140,7 @@ func TestRule07DedupReadsTakeNoLock(t *testing.T) {
 		if _, err := tx.Exec(ctx, `SELECT FROM queen.log_txns WHERE partition_id = $1 FOR UPDATE`, pid); err != nil {
 			return err
 		}
-		require.Zero(t, b.laneState("q", "p", uuid.Nil, 0).Start)
+		require.Zero(t, b.partitionState("q", "p", uuid.Nil, 0).Start)
 		page, err := b.store.SidecarPage(ctx, pid, -1, 10)
 		require.NoError(t, err)
 		require.Equal(t, []int64{0}, page.Bases)

@@ -16,15 +16,15 @@ import (
 // How much one statement of the stats reconciler works on. Measured figures stand
 // in sql/procedures/011_log_stats.sql.
 const (
-	statsPageLanes    = 50_000 // partitions that are summed up
-	statsWriteQueues  = 500    // rows that are written
-	statsPageSegments = 10_000 // segments whose bytes are summed up
+	statsPagePartitions = 50_000 // partitions that are summed up
+	statsWriteQueues    = 500    // rows that are written
+	statsPageSegments   = 10_000 // segments whose bytes are summed up
 )
 
-// The lanes of the reconciler, as their clocks are called in system_state.
+// The partitions of the reconciler, as their clocks are called in system_state.
 const (
-	statsRefreshLane  = "stats_refresh"
-	statsRetainedLane = "stats_retained_bytes"
+	statsRefreshPartition  = "stats_refresh"
+	statsRetainedPartition = "stats_retained_bytes"
 )
 
 // StatsState says what became of a turn of the stats reconciler.
@@ -58,16 +58,16 @@ type StatsSummary struct {
 // replica, which began less than every ago or took more than a twentieth of the time
 // since, makes it too early. An every of 0 is always due.
 func (s *Store) RefreshStats(ctx context.Context, every time.Duration) (StatsTurn, StatsSummary, error) {
-	return s.refreshStats(ctx, every, statsPageLanes, statsWriteQueues)
+	return s.refreshStats(ctx, every, statsPagePartitions, statsWriteQueues)
 }
 
-func (s *Store) refreshStats(ctx context.Context, every time.Duration, lanes, queues int) (turn StatsTurn, sum StatsSummary, err error) {
+func (s *Store) refreshStats(ctx context.Context, every time.Duration, partitions, queues int) (turn StatsTurn, sum StatsSummary, err error) {
 	turn, err = s.statsTurn(ctx, "refresh stats", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
-		turn, err := statsDue(ctx, tx, statsRefreshLane, every)
+		turn, err := statsDue(ctx, tx, statsRefreshPartition, every)
 		if err != nil || turn.State != StatsDone {
 			return turn, err
 		}
-		sum, err = refreshStats(ctx, tx, lanes, queues)
+		sum, err = refreshStats(ctx, tx, partitions, queues)
 		return turn, err
 	})
 	return turn, sum, err
@@ -100,14 +100,14 @@ func (s *Store) statsTurn(ctx context.Context, name string, fn func(context.Cont
 	return turn, err
 }
 
-// statsDue asks the clock of a lane, in a statement of its own: the snapshot must
+// statsDue asks the clock of a partition, in a statement of its own: the snapshot must
 // be younger than the lock.
-func statsDue(ctx context.Context, tx pgx.Tx, lane string, every time.Duration) (StatsTurn, error) {
+func statsDue(ctx context.Context, tx pgx.Tx, partition string, every time.Duration) (StatsTurn, error) {
 	if every <= 0 {
 		return StatsTurn{State: StatsDone}, nil
 	}
 	var since, wait int64 // milliseconds
-	err := tx.QueryRow(ctx, `SELECT r_since, r_wait FROM queen.log_stats_clock_v1($1, $2)`, lane, every.Milliseconds()).Scan(&since, &wait)
+	err := tx.QueryRow(ctx, `SELECT r_since, r_wait FROM queen.log_stats_clock_v1($1, $2)`, partition, every.Milliseconds()).Scan(&since, &wait)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return StatsTurn{}, err
 	}
@@ -117,9 +117,9 @@ func statsDue(ctx context.Context, tx pgx.Tx, lane string, every time.Duration) 
 	return StatsTurn{State: StatsEarly, Since: time.Duration(since) * time.Millisecond, Wait: time.Duration(wait) * time.Millisecond}, nil
 }
 
-// statsBegan sets the clock of a lane to the start of this transaction.
-func statsBegan(ctx context.Context, tx pgx.Tx, lane string) error {
-	_, err := tx.Exec(ctx, `SELECT queen.log_stats_began_v1($1)`, lane)
+// statsBegan sets the clock of a partition to the start of this transaction.
+func statsBegan(ctx context.Context, tx pgx.Tx, partition string) error {
+	_, err := tx.Exec(ctx, `SELECT queen.log_stats_began_v1($1)`, partition)
 	return err
 }
 
@@ -156,11 +156,11 @@ func refreshStats(ctx context.Context, tx pgx.Tx, lanes, queues int) (StatsSumma
 	if err := json.Unmarshal(doc, &sum); err != nil {
 		return StatsSummary{}, fmt.Errorf("%w: %w", errAnswer, err)
 	}
-	return sum, statsBegan(ctx, tx, statsRefreshLane)
+	return sum, statsBegan(ctx, tx, statsRefreshPartition)
 }
 
 // statsFigures adds up all pages: every queue, ascending by id.
-func statsFigures(ctx context.Context, tx pgx.Tx, lanes int) ([]*queueFigures, error) {
+func statsFigures(ctx context.Context, tx pgx.Tx, partitions int) ([]*queueFigures, error) {
 	ids, err := statsQueues(ctx, tx)
 	if err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func statsFigures(ctx context.Context, tx pgx.Tx, lanes int) ([]*queueFigures, e
 		byQueue[id] = &queueFigures{queue: id}
 	}
 	for next := new(uuid.UUID); next != nil; {
-		if next, err = addPage(ctx, tx, *next, lanes, byQueue); err != nil {
+		if next, err = addPage(ctx, tx, *next, partitions, byQueue); err != nil {
 			return nil, err
 		}
 	}
@@ -188,9 +188,9 @@ func statsQueues(ctx context.Context, tx pgx.Tx) (ids []uuid.UUID, err error) {
 
 // addPage adds the figures of one page of partitions, and returns where the next
 // one begins, nil behind the last.
-func addPage(ctx context.Context, tx pgx.Tx, first uuid.UUID, lanes int, sums map[uuid.UUID]*queueFigures) (next *uuid.UUID, err error) {
+func addPage(ctx context.Context, tx pgx.Tx, first uuid.UUID, partitions int, sums map[uuid.UUID]*queueFigures) (next *uuid.UUID, err error) {
 	rows, err := tx.Query(ctx, `SELECT r_queue, r_partitions, r_total, r_pending, r_leased, r_dead_letter, r_oldest, r_next
-		FROM queen.log_stats_page_v1($1, $2)`, first, lanes)
+		FROM queen.log_stats_page_v1($1, $2)`, first, partitions)
 	if err != nil {
 		return nil, err
 	}

@@ -14,14 +14,14 @@ import (
 
 // layRandom makes partitions in random states over several queues: some consumed,
 // some in part, with holes at the head, with and without watermarks and groups.
-func (b *bench) layRandom(queues, lanes int) {
+func (b *bench) layRandom(queues, partitions int) {
 	b.t.Helper()
 	for q := range queues {
 		queue := "q" + strconv.Itoa(q)
 		b.configure(queue, `{}`, false)
 		b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
 			SELECT q.id, 'p' || n, 19, 2 * (random() * 5)::bigint FROM queen.queues AS q, generate_series(1, $2::int) AS n WHERE q.name = $1`,
-			queue, rand.IntN(lanes))
+			queue, rand.IntN(partitions))
 	}
 	b.exec(`INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
 		SELECT p.id, 2 * n, 2 * n + 1, now() - p.age - (10 - n) * interval '1 minute', '1'

@@ -37,7 +37,7 @@ func (s *Store) BeginRetainedBytes(ctx context.Context, every time.Duration) (*R
 
 func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, page int) (walk *RetainedBytes, turn StatsTurn, err error) {
 	turn, err = s.statsTurn(ctx, "begin to measure the retained bytes", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
-		turn, err := statsDue(ctx, tx, statsRetainedLane, every)
+		turn, err := statsDue(ctx, tx, statsRetainedPartition, every)
 		if err != nil || turn.State != StatsDone {
 			return turn, err
 		}
@@ -49,7 +49,7 @@ func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, pag
 		for _, id := range ids {
 			walk.sums[id] = &retained{}
 		}
-		return turn, statsBegan(ctx, tx, statsRetainedLane)
+		return turn, statsBegan(ctx, tx, statsRetainedPartition)
 	})
 	if err != nil || turn.State != StatsDone {
 		return nil, turn, err

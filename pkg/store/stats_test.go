@@ -137,7 +137,7 @@ func TestProcessingIsCappedAndCompletedFlooredPerQueue(t *testing.T) {
 func TestRefreshMeasuresTheLag(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.laneOf("q") // segments at 0, 2, 3 and 6
+	pid := b.partitionOf("q") // segments at 0, 2, 3 and 6
 	for base, age := range map[int64]string{0: "50 s", 2: "40.9 s", 3: "30 s", 6: "20 s"} {
 		b.exec(`UPDATE queen.log_segments SET created_at = now() - $3::text::interval WHERE partition_id = $1 AND base_offset = $2`, pid, base, age)
 	}
@@ -175,7 +175,7 @@ func TestRefreshMeasuresTheLag(t *testing.T) {
 func TestRefreshFindsTheOldestWithoutAWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.laneOf("q")
+	pid := b.partitionOf("q")
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
 	b.refresh()
 	var want time.Time

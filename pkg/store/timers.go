@@ -77,7 +77,7 @@ func timersError(err error) error {
 		return err
 	case pg.Code == "22023": // ours, and that of the base64 decoder
 		return &TimersRefused{Text: pg.Message, Hint: pg.Hint, cause: err}
-	case refusedByJSONB(err):
+	case rejectedByJSONB(err):
 		return &TimersRefused{Text: "QTIMER the operations cannot be read as JSON: " + pg.Message, cause: err}
 	}
 	return err

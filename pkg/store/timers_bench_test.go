@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkTimersDrain claims and fires a backlog of due timers, spread over a hundred
-// lanes, by claims of several lengths. The processor time is that of the session on the
+// partitions, by claims of several lengths. The processor time is that of the session on the
 // server, which has to run on this machine.
 func BenchmarkTimersDrain(b *testing.B) {
 	for _, claim := range []int{200, 1000} {
@@ -53,11 +53,11 @@ func benchmarkDrain(b *testing.B, timers, claim int) {
 				segs[i].Blob = make([]byte, 100*len(segs[i].Keys))
 			}
 			began, cpu = time.Now(), processorTime(b, pid)
-			verdicts, err := st.TimersFire(b.Context(), segs)
+			results, err := st.TimersFire(b.Context(), segs)
 			require.NoError(b, err)
 			firing += time.Since(began)
 			fireCPU += processorTime(b, pid) - cpu
-			for _, v := range verdicts {
+			for _, v := range results {
 				require.True(b, v.Fired)
 			}
 			left -= len(claimed)

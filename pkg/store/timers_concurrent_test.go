@@ -137,8 +137,8 @@ func TestTimersRescheduleMeetsFire(t *testing.T) {
 	b.timers(schedule("k", -1000), schedule("l", -1000, `,"partition":"p"`))
 	segs := bundled(b.claim(10))
 	b.inside(`SELECT FROM queen.log_timers WHERE timer_key = 'k' FOR UPDATE`, func() {
-		verdicts := b.fire(segs...)
-		require.Equal(t, []bool{false, true}, []bool{verdicts[0].Fired, verdicts[1].Fired})
+		results := b.fire(segs...)
+		require.Equal(t, []bool{false, true}, []bool{results[0].Fired, results[1].Fired})
 	})
 	require.Equal(t, []string{"l"}, b.delivered())
 
@@ -192,19 +192,19 @@ func TestTimersFailWaits(t *testing.T) {
 }
 
 // Sweepers that share a backlog, lose leases and steal them from each other, beside
-// requests that move and cancel timers and pushes into the same lanes: what was not
+// requests that move and cancel timers and pushes into the same partitions: what was not
 // cancelled is delivered, once.
 func TestTimersAreDeliveredOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	const timers, lanes = 600, 7
+	const timers, partitions = 600, 7
 	name := func(i int) string { return fmt.Sprintf("k%03d", i) }
 	for i := 0; i < timers; i += 50 {
 		var ops []string
 		for k := i; k < i+50; k++ {
-			ops = append(ops, schedule(name(k), -1000, fmt.Sprintf(`,"partition":"p%d"`, k%lanes)))
+			ops = append(ops, schedule(name(k), -1000, fmt.Sprintf(`,"partition":"p%d"`, k%partitions)))
 		}
 		b.timers(ops...)
 	}
@@ -228,7 +228,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	group.Go(func() error {
 		defer settled.Store(true)
 		for _, i := range rand.Perm(timers) {
-			op := schedule(name(i), -500, fmt.Sprintf(`,"partition":"p%d"`, rand.IntN(lanes)))
+			op := schedule(name(i), -500, fmt.Sprintf(`,"partition":"p%d"`, rand.IntN(partitions)))
 			if rand.IntN(3) == 0 {
 				op = cancel(name(i))
 			}
@@ -247,7 +247,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	})
 	group.Go(func() error {
 		for going() {
-			if _, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", fmt.Sprintf("p%d", rand.IntN(lanes)), 2), fresh("q", "p0", 1)}); err != nil {
+			if _, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", fmt.Sprintf("p%d", rand.IntN(partitions)), 2), fresh("q", "p0", 1)}); err != nil {
 				return err
 			}
 		}
@@ -274,9 +274,9 @@ func (b *bench) sweepOnce(ctx context.Context, first int) (fired int64, err erro
 		return 0, err
 	}
 	segs := bundled(claimed)
-	verdicts, err := b.store.TimersFire(ctx, segs)
+	results, err := b.store.TimersFire(ctx, segs)
 	var stale []store.ClaimedTimer
-	for i, v := range verdicts {
+	for i, v := range results {
 		if v.Fired {
 			fired += int64(len(segs[i].Keys))
 			continue

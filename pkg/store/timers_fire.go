@@ -156,11 +156,11 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 	if len(answer) != len(segs) {
 		return nil, fmt.Errorf("fire timers: %w: %d verdicts for %d segments", errAnswer, len(answer), len(segs))
 	}
-	verdicts := make([]FireVerdict, len(segs))
+	results := make([]FireVerdict, len(segs))
 	for i, a := range answer {
-		verdicts[i] = FireVerdict{Fired: a.Result == "fired", PartitionID: a.PartitionID, BaseOffset: a.BaseOffset, CreatedAt: a.CreatedAt}
+		results[i] = FireVerdict{Fired: a.Result == "fired", PartitionID: a.PartitionID, BaseOffset: a.BaseOffset, CreatedAt: a.CreatedAt}
 	}
-	return verdicts, nil
+	return results, nil
 }
 
 // fireColumns are segments as the arguments of log_timers_fire_v1.
@@ -247,7 +247,7 @@ func (s *Store) TimersDeadLetter(ctx context.Context, letters []TimerLetter, min
 	}
 	archived, skipped, err = s.timersDeadLetter(ctx, letters, payloads, minAttempts)
 	switch {
-	case !refusedByJSONB(err):
+	case !rejectedByJSONB(err):
 		return archived, skipped, err
 	case len(letters) == 1:
 		return s.timersDeadLetter(ctx, letters, []string{string(rawForm(letters[0].Payload))}, minAttempts)

@@ -248,17 +248,17 @@ func TestTimersFire(t *testing.T) {
 		`{"op":"schedule","queue":"born.here","timerKey":"d","delayMs":-500,"txn":"t","payload":""}`, schedule("later", 60_000))
 	segs := bundled(b.claim(10))
 	require.Len(t, segs, 3)
-	verdicts := b.fire(segs...)
-	for i, v := range verdicts {
+	results := b.fire(segs...)
+	for i, v := range results {
 		require.True(t, v.Fired)
-		var lane, queue string
-		b.one([]any{&lane, &queue}, `SELECT p.name, q.name FROM queen.log_partitions p JOIN queen.queues q ON q.id = p.queue_id WHERE p.id = $1`, v.PartitionID)
-		require.Equal(t, []string{segs[i].Partition, segs[i].Queue}, []string{lane, queue})
+		var partition, queue string
+		b.one([]any{&partition, &queue}, `SELECT p.name, q.name FROM queen.log_partitions p JOIN queen.queues q ON q.id = p.queue_id WHERE p.id = $1`, v.PartitionID)
+		require.Equal(t, []string{segs[i].Partition, segs[i].Queue}, []string{partition, queue})
 		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments s JOIN queen.log_txns x USING (partition_id, base_offset)
 			WHERE s.partition_id = $1 AND s.base_offset = $2 AND s.created_at = $3 AND s.blob = $4 AND x.hashes = $5 AND s.end_offset = s.base_offset + $6 - 1`,
 			v.PartitionID, v.BaseOffset, v.CreatedAt, segs[i].Blob, segs[i].Hashes, len(segs[i].Keys)))
 	}
-	require.Equal(t, int64(2), verdicts[0].BaseOffset, "behind what was pushed")
+	require.Equal(t, int64(2), results[0].BaseOffset, "behind what was pushed")
 	require.Equal(t, []byte("a;c;"), segs[0].Blob)
 	var namespace, task string
 	b.one([]any{&namespace, &task}, `SELECT namespace, task FROM queen.queues WHERE name = 'born.here'`)
@@ -297,13 +297,13 @@ func TestTimersFireStale(t *testing.T) {
 			b.timers(schedule("a", -3000, `,"partition":"x"`), schedule("b", -2000, `,"partition":"x"`), schedule("c", -1000, `,"partition":"y"`))
 			segs := bundled(b.claim(10))
 			b.exec(change)
-			verdicts := b.fire(segs...)
-			require.Equal(t, []bool{false, true}, []bool{verdicts[0].Fired, verdicts[1].Fired})
+			results := b.fire(segs...)
+			require.Equal(t, []bool{false, true}, []bool{results[0].Fired, results[1].Fired})
 			require.Equal(t, []string{"c"}, b.delivered())
 			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions WHERE name = 'x'`), "a stale segment provisions nothing")
 			require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_timers WHERE timer_key = 'a' AND claim_token IS NULL AND claimed_until <= now()`), "the rest is due at once")
 			require.Contains(t, timerKeys(b.claim(10)), "a")
-			require.Equal(t, store.FireVerdict{}, verdicts[0])
+			require.Equal(t, store.FireVerdict{}, results[0])
 		})
 	}
 }
@@ -427,11 +427,11 @@ func TestTimersDeadLetter(t *testing.T) {
 	archived, skipped, err := b.store.TimersDeadLetter(t.Context(), []store.TimerLetter{letter("d", `1`), letter("a", `{"x":1}`), letter("c", `1`), letter("none", `1`)}, 2)
 	require.NoError(t, err)
 	require.Equal(t, []int{1, 3}, []int{archived, skipped}, "held, too few attempts, not there")
-	var lane, group, text, txn, payload, id string
+	var partition, group, text, txn, payload, id string
 	var off, retries int64
-	b.one([]any{&lane, &group, &off, &id, &txn, &payload, &text, &retries}, `SELECT p.name, d.consumer_group, d."offset", d.message_id::text, d.transaction_id, d.payload::text, d.error, d.retry_count
+	b.one([]any{&partition, &group, &off, &id, &txn, &payload, &text, &retries}, `SELECT p.name, d.consumer_group, d."offset", d.message_id::text, d.transaction_id, d.payload::text, d.error, d.retry_count
 		FROM queen.log_dlq d JOIN queen.log_partitions p ON p.id = d.partition_id`)
-	require.Equal(t, []any{"p", store.TimerGroup, int64(-1), peeked["messageId"], "txn-a", `{"x": 1}`, "poison", int64(2)}, []any{lane, group, off, id, txn, payload, text, retries})
+	require.Equal(t, []any{"p", store.TimerGroup, int64(-1), peeked["messageId"], "txn-a", `{"x": 1}`, "poison", int64(2)}, []any{partition, group, off, id, txn, payload, text, retries})
 	require.EqualValues(t, 3, b.count(`SELECT count(*) FROM queen.log_timers`))
 
 	require.Equal(t, []any{"rescheduled"}, statusesOf(b.timers(schedule("b", 0))))

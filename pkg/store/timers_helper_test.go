@@ -67,16 +67,16 @@ func (b *bench) instants(from, to int) []string {
 	return strings.Fields(text)[from:to]
 }
 
-// packed groups claimed timers by lane, as a sweeper does. The blob names the keys.
+// packed groups claimed timers by partition, as a sweeper does. The blob names the keys.
 func bundled(claimed []store.ClaimedTimer) []store.FireSegment {
 	var segs []store.FireSegment
 	at := map[[3]string]int{}
 	for _, c := range claimed {
-		lane := [3]string{c.Tenant.String(), c.Queue, c.Partition}
-		i, ok := at[lane]
+		partition := [3]string{c.Tenant.String(), c.Queue, c.Partition}
+		i, ok := at[partition]
 		if !ok {
 			i = len(segs)
-			at[lane] = i
+			at[partition] = i
 			segs = append(segs, store.FireSegment{Tenant: c.Tenant, Queue: c.Queue, Partition: c.Partition})
 		}
 		s := &segs[i]
@@ -89,10 +89,10 @@ func bundled(claimed []store.ClaimedTimer) []store.FireSegment {
 
 func (b *bench) fire(segs ...store.FireSegment) []store.FireVerdict {
 	b.t.Helper()
-	verdicts, err := b.store.TimersFire(b.t.Context(), segs)
+	results, err := b.store.TimersFire(b.t.Context(), segs)
 	require.NoError(b.t, err)
-	require.Len(b.t, verdicts, len(segs))
-	return verdicts
+	require.Len(b.t, results, len(segs))
+	return results
 }
 
 // fail gives timers back.
@@ -111,7 +111,7 @@ func heldOf(claimed []store.ClaimedTimer) []store.HeldTimer {
 	return out
 }
 
-// delivered are the keys of the frames in the log, lane by lane.
+// delivered are the keys of the frames in the log, partition by partition.
 func (b *bench) delivered() []string {
 	b.t.Helper()
 	var text string

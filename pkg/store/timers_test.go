@@ -82,14 +82,14 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 			require.NoError(t, err, c.name)
 			continue
 		}
-		var refused *store.TimersRefused
-		require.ErrorAs(t, err, &refused, c.name)
-		require.Contains(t, refused.Text, c.text, c.name)
+		var rejected *store.TimersRefused
+		require.ErrorAs(t, err, &rejected, c.name)
+		require.Contains(t, rejected.Text, c.text, c.name)
 		require.Equal(t, "22023", sqlState(t, err), c.name)
 		require.Equal(t, store.Permanent, store.Classify(err), c.name)
 		if c.text != "base64" {
-			require.True(t, strings.HasPrefix(refused.Text, "QTIMER operation 1"), c.name)
-			require.Contains(t, refused.Hint, "delayMs", c.name)
+			require.True(t, strings.HasPrefix(rejected.Text, "QTIMER operation 1"), c.name)
+			require.Contains(t, rejected.Hint, "delayMs", c.name)
 		}
 		require.Equal(t, "[]", b.timerDump(), c.name)
 	}
@@ -101,9 +101,9 @@ func TestTimerOperationsAreValidated(t *testing.T) {
 		`[`: "cannot be read as JSON",
 	} {
 		_, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "", []byte(ops))
-		var refused *store.TimersRefused
-		require.ErrorAs(t, err, &refused, ops)
-		require.Contains(t, refused.Text, text)
+		var rejected *store.TimersRefused
+		require.ErrorAs(t, err, &rejected, ops)
+		require.Contains(t, rejected.Text, text)
 		require.Equal(t, "[]", b.timerDump(), ops)
 	}
 	require.Equal(t, []any{"absent", "absent"}, statusesOf(b.timers(

@@ -27,7 +27,7 @@ func (s *Store) RecordTrace(ctx context.Context, t Trace) (RawJSON, error) {
 		return s.recordTrace(ctx, t, rawForm(t.Data))
 	}
 	doc, err := s.recordTrace(ctx, t, t.Data)
-	if refusedByJSONB(err) && uuid.Validate(t.PartitionID) == nil {
+	if rejectedByJSONB(err) && uuid.Validate(t.PartitionID) == nil {
 		return s.recordTrace(ctx, t, rawForm(t.Data))
 	}
 	return doc, err

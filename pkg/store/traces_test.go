@@ -185,7 +185,7 @@ func TestTraceNames(t *testing.T) {
 	require.Equal(t, []string{"dotted.name", "often"}, some)
 }
 
-func TestTracesOfForeignPartitionsAreRefused(t *testing.T) {
+func TestTracesOfForeignPartitionsAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -212,7 +212,7 @@ func TestTracesTakeAnyData(t *testing.T) {
 	}
 }
 
-func TestMarksThatAreNoneAreRefused(t *testing.T) {
+func TestMarksThatAreNoneAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -225,9 +225,9 @@ func TestMarksThatAreNoneAreRefused(t *testing.T) {
 			"letters":  second(b.store.DLQMessages(t.Context(), store.DLQFilter{Tenant: store.DefaultTenant(), After: mark})),
 			"messages": second(b.store.ListMessages(t.Context(), store.MessageFilter{Tenant: store.DefaultTenant(), After: mark})),
 		} {
-			var refused *store.BrowseRefused
-			require.ErrorAs(t, err, &refused, "%s: %s", name, mark)
-			require.Equal(t, `after must be the "next" of an earlier page`, refused.Text)
+			var rejected *store.BrowseRefused
+			require.ErrorAs(t, err, &rejected, "%s: %s", name, mark)
+			require.Equal(t, `after must be the "next" of an earlier page`, rejected.Text)
 		}
 	}
 	require.Error(t, second(b.store.TraceNames(t.Context(), store.DefaultTenant(), store.PageArgs{Limit: 1, After: "nodot"})))

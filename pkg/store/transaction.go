@@ -51,35 +51,35 @@ const (
 	rolledBack = "transaction rolled back"
 )
 
-// refusal reads out of an error that the database has answered no, and would
+// rejection reads out of an error that the database has answered no, and would
 // again; nil when it is something else.
-func (t *Transaction) refusal(err error) *TxRefused {
+func (t *Transaction) rejection(err error) *TxRefused {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) || Classify(err) != Permanent || Ambiguous(err) {
 		return nil
 	}
-	refused := t.riderRefusal(pg)
+	rejected := t.riderRejection(pg)
 	switch {
-	case refused != nil:
+	case rejected != nil:
 	case pg.Code == "23505" && pg.ConstraintName == "": // raised by the procedure, not by an index
-		refused = &TxRefused{Reason: TxReasonDuplicate, Text: pg.Message}
+		rejected = &TxRefused{Reason: TxReasonDuplicate, Text: pg.Message}
 	case pg.Code == sqlstateAckRejected:
-		refused = &TxRefused{Reason: TxReasonAckRejected, Text: pg.Message}
+		rejected = &TxRefused{Reason: TxReasonAckRejected, Text: pg.Message}
 	case pg.Code == "22023":
-		refused = &TxRefused{Reason: TxReasonMisaligned, Text: pg.Message}
+		rejected = &TxRefused{Reason: TxReasonMisaligned, Text: pg.Message}
 	default:
-		refused = &TxRefused{Reason: TxReasonDBError, Text: pg.Message}
+		rejected = &TxRefused{Reason: TxReasonDBError, Text: pg.Message}
 	}
-	refused.cause = err
-	if !strings.HasSuffix(refused.Text, rolledBack) {
-		refused.Text += "; " + rolledBack
+	rejected.cause = err
+	if !strings.HasSuffix(rejected.Text, rolledBack) {
+		rejected.Text += "; " + rolledBack
 	}
-	return refused
+	return rejected
 }
 
-// riderRefusal is the refusal of riders; nil when they are not the reason, or not
+// riderRejection is the refusal of riders; nil when they are not the reason, or not
 // there.
-func (t *Transaction) riderRefusal(pg *pgconn.PgError) *TxRefused {
+func (t *Transaction) riderRejection(pg *pgconn.PgError) *TxRefused {
 	if len(t.KV) == 0 && len(t.Timers) == 0 {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (t *Transaction) riderRefusal(pg *pgconn.PgError) *TxRefused {
 		return &TxRefused{Reason: TxReasonTooLarge, Text: kv.Error()}
 	case kv != nil && kv.Reason == pg.Message:
 		return &TxRefused{Reason: TxReasonBadRequest, Text: kv.Error()}
-	case pg.Code == "22023" || refusedByJSONB(pg):
+	case pg.Code == "22023" || rejectedByJSONB(pg):
 		return &TxRefused{Reason: TxReasonBadRequest, Text: pg.Message}
 	}
 	return nil
@@ -198,8 +198,8 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 		if errors.As(kvError(err), &lost) {
 			return TransactionResult{}, lost
 		}
-		if refused := t.refusal(err); refused != nil {
-			return TransactionResult{}, refused
+		if rejected := t.rejection(err); rejected != nil {
+			return TransactionResult{}, rejected
 		}
 		return TransactionResult{}, err
 	}
@@ -214,7 +214,7 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 			PartitionID uuid.UUID `json:"partitionId"`
 		} `json:"pushes"`
 		Acks []struct {
-			ackVerdict
+			ackResult
 			Index int `json:"index"`
 		} `json:"acks"`
 		KV     RawJSON       `json:"kv"`

@@ -20,7 +20,7 @@ import (
 func TestTransactionWithRiders(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	b.kv(put("count", `"value":5,"forever":true`))
 	before := time.Now().Add(-time.Hour)
@@ -54,7 +54,7 @@ func TestTransactionWithRiders(t *testing.T) {
 
 // A bundle that fails, in whatever place and for whatever reason, leaves no trace: not
 // in keys, timers, offsets or cursors.
-func TestTransactionWithRidersRefusedChangesNothing(t *testing.T) {
+func TestTransactionWithRidersRejectedChangesNothing(t *testing.T) {
 	t.Parallel()
 	const required = `{"op":"putIfAbsent","ns":"n","key":"taken","value":1,"forever":true,"required":true}`
 	good := func(b *bench, pid uuid.UUID) store.Transaction {
@@ -115,7 +115,7 @@ func TestTransactionWithRidersRefusedChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			pid := b.lane()
+			pid := b.partition()
 			b.leased(pid, group, "w", 0, 4)
 			taken := b.kv(put("taken", `"value":{"by":"x"},"forever":true`), put("old", `"value":1,"forever":true`), put("count", `"value":1,"forever":true`))[0]
 			b.timers(schedule("old", 60_000), schedule("moved", 1000))
@@ -132,13 +132,13 @@ func TestTransactionWithRidersRefusedChangesNothing(t *testing.T) {
 				require.Equal(t, store.KVPrecondition{Known: true, Index: 1, Reason: "exists", Version: taken.version(t), Value: json.RawMessage(`{"by": "x"}`)}, bare(lost))
 				return
 			}
-			var refused *store.TxRefused
-			require.ErrorAs(t, err, &refused)
-			require.Equal(t, c.reason, refused.Reason, refused.Text)
+			var rejected *store.TxRefused
+			require.ErrorAs(t, err, &rejected)
+			require.Equal(t, c.reason, rejected.Reason, rejected.Text)
 			if c.text != "" {
-				require.Equal(t, c.text, refused.Text)
+				require.Equal(t, c.text, rejected.Text)
 			}
-			require.True(t, strings.HasSuffix(refused.Text, "; transaction rolled back"), refused.Text)
+			require.True(t, strings.HasSuffix(rejected.Text, "; transaction rolled back"), rejected.Text)
 			require.Len(t, b.commit(good(b, pid)).Pushes, 2, "and without the fault it commits")
 		})
 	}
@@ -149,7 +149,7 @@ func TestTransactionWithRidersRefusedChangesNothing(t *testing.T) {
 func TestTransactionLockOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.kv(put("k", `"value":1,"forever":true`))
 	b.timers(schedule("t", 60_000))
 	tx := func() store.Transaction {
@@ -200,7 +200,7 @@ func TestTransactionLockOrder(t *testing.T) {
 func TestTransactionsWithRidersDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pids := []uuid.UUID{b.laneOf("q0"), b.laneOf("q1"), b.laneOf("q2")}
+	pids := []uuid.UUID{b.partitionOf("q0"), b.partitionOf("q1"), b.partitionOf("q2")}
 	for _, pid := range pids {
 		b.cursorAt(pid, group, -1)
 	}

@@ -72,7 +72,7 @@ func (b *bench) dump() (text string) {
 func TestTransactionPushesAndAcks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p := b.lane()
+	p := b.partition()
 	r := b.queued(segment("q", "r", 10, 11)).PartitionID
 	b.leased(p, "b", "w1", 0, 4)
 	b.leased(p, "a", "w2", 0, 4)
@@ -117,7 +117,7 @@ func TestTransactionOfNothing(t *testing.T) {
 func TestTransactionSignalsKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.configure("q", `{"retryLimit":2}`, true)
 	for _, g := range []string{"retry", "failed", "dlq"} {
 		b.leased(pid, g, "w", 0, 4)
@@ -141,7 +141,7 @@ func TestTransactionSignalsKeepTheirMeaning(t *testing.T) {
 
 // Every refusal leaves the database as it was, in whatever place of the bundle
 // it happens, and says so.
-func TestTransactionRefusedChangesNothing(t *testing.T) {
+func TestTransactionRejectedChangesNothing(t *testing.T) {
 	t.Parallel()
 	const (
 		lost    = "QTXN ack failed: invalid or expired lease; transaction rolled back"
@@ -225,7 +225,7 @@ func TestTransactionRefusedChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			pid := b.lane()
+			pid := b.partition()
 			first := b.queued(segment("q", "first", 1)).PartitionID
 			b.leased(pid, group, "w", 0, 4)
 			b.leased(first, group, "w", -1, 0)
@@ -236,13 +236,13 @@ func TestTransactionRefusedChangesNothing(t *testing.T) {
 			c.bad(b, pid, &tx)
 			before := b.dump()
 			_, err := b.transact(tx)
-			var refused *store.TxRefused
-			require.ErrorAs(t, err, &refused)
-			require.Equal(t, c.reason, refused.Reason)
+			var rejected *store.TxRefused
+			require.ErrorAs(t, err, &rejected)
+			require.Equal(t, c.reason, rejected.Reason)
 			if c.text != "" {
-				require.Equal(t, c.text, refused.Text)
+				require.Equal(t, c.text, rejected.Text)
 			}
-			require.Regexp(t, "; transaction rolled back$", refused.Text)
+			require.Regexp(t, "; transaction rolled back$", rejected.Text)
 			require.Equal(t, store.Permanent, store.Classify(err))
 			require.False(t, store.Ambiguous(err))
 			require.Equal(t, before, b.dump())
@@ -253,7 +253,7 @@ func TestTransactionRefusedChangesNothing(t *testing.T) {
 func TestTransactionAcceptsAnyOfTheListedHolders(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	p, r := b.lane(), b.queued(segment("q", "r", 1)).PartitionID
+	p, r := b.partition(), b.queued(segment("q", "r", 1)).PartitionID
 	b.leased(p, group, "w1", 0, 4)
 	b.leased(r, group, "w2", -1, 0)
 	tx := store.Transaction{Acks: []store.TxAck{txAck(p, group, "", 4), txAck(r, group, "", 1)}}
@@ -269,7 +269,7 @@ func TestTransactionAcceptsAnyOfTheListedHolders(t *testing.T) {
 func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	b.leased(pid, group, "w", 0, 4)
 	b.expireLease(pid, group)
 	require.True(t, b.commit(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}}).Acks[0].Released)
@@ -283,19 +283,19 @@ func TestRule07ATransactionReadsTheSuspectRowsAndNoOthers(t *testing.T) {
 	pid := b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].PartitionID
 	again.Verified, again.PartitionID, again.Window, again.Suspects = 1, pid, 3600, []int64{0, 1}
 	_, err := b.transact(store.Transaction{Pushes: []store.TxPush{again}})
-	var refused *store.TxRefused
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, "duplicate", refused.Reason)
+	var rejected *store.TxRefused
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, "duplicate", rejected.Reason)
 
 	again.Suspects = []int64{0} // a lie, which only a search of the window would find out
 	require.EqualValues(t, 2, b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].BaseOffset)
 }
 
-// A mark belongs to a lane id and a window; minted ids need no probe at all.
+// A mark belongs to a partition id and a window; minted ids need no probe at all.
 func TestTransactionMarks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	cases := map[string]struct {
 		verified  int64
 		pid       uuid.UUID
@@ -316,13 +316,13 @@ func TestTransactionMarks(t *testing.T) {
 		push := txPush("q", "p", 3)
 		push.Verified, push.PartitionID, push.Window = c.verified, c.pid, c.window
 		_, err := b.transact(store.Transaction{Pushes: []store.TxPush{push}, Acks: []store.TxAck{txAck(pid, "none", "", 1)}})
-		var refused *store.TxRefused
-		require.ErrorAs(t, err, &refused, name)
+		var rejected *store.TxRefused
+		require.ErrorAs(t, err, &rejected, name)
 		want := "ack_rejected" // got beyond the pushes
 		if c.duplicate {
 			want = "duplicate"
 		}
-		require.Equal(t, want, refused.Reason, name)
+		require.Equal(t, want, rejected.Reason, name)
 	}
 }
 
@@ -330,7 +330,7 @@ func TestTransactionWithoutDedupStoresAgain(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)
-	b.lane()
+	b.partition()
 	out := b.commit(store.Transaction{Pushes: []store.TxPush{txPush("q", "p", 3)}})
 	require.Equal(t, int64(8), out.Pushes[0].BaseOffset)
 }
@@ -340,7 +340,7 @@ func TestTransactionWithoutDedupStoresAgain(t *testing.T) {
 func TestTransactionWireForms(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	ack := func(rest string) string {
 		return fmt.Sprintf(`{"acks":[{"partitionId":%q,"group":"g",%s}]}`, pid, rest)
 	}
@@ -384,7 +384,7 @@ func TestTransactionWireForms(t *testing.T) {
 func TestTransactionExecutesAcksInLockOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.lane()
+	pid := b.partition()
 	for _, g := range []string{"a", "B", "é"} {
 		b.leased(pid, g, "w", 0, 4)
 	}

@@ -55,7 +55,7 @@ type PushStatus string
 const (
 	PushQueued    PushStatus = "queued"
 	PushDuplicate PushStatus = "duplicate"
-	// PushBusy says that another transaction held the lane (SkipLocked only).
+	// PushBusy says that another transaction held the partition (SkipLocked only).
 	PushBusy PushStatus = "busy"
 )
 

@@ -3,7 +3,7 @@ package wire
 // Notify is the body of POST /internal/api/notify.
 type Notify struct {
 	Queue     string
-	Partition string // empty when the lane is not known
+	Partition string // empty when the partition is not known
 }
 
 var (

@@ -29,7 +29,7 @@ func TestBodyOfOneKeyIsPassedOn(t *testing.T) {
 	require.Equal(t, `,"expect":7,"required":false`, string(remove))
 }
 
-func TestBodyOfOneKeyThatIsRefused(t *testing.T) {
+func TestBodyOfOneKeyThatIsRejected(t *testing.T) {
 	t.Parallel()
 	for body, text := range map[string]string{
 		`7`: "bad body: ", `[]`: "bad body: ", `{"value":}`: "bad body: ", `{} {}`: "bad body: ", "\xff": "not valid UTF-8",

@@ -25,7 +25,7 @@ func TestOperationsAreFoundInBothForms(t *testing.T) {
 	}
 }
 
-func TestBodiesWithoutOperationsAreRefused(t *testing.T) {
+func TestBodiesWithoutOperationsAreRejected(t *testing.T) {
 	t.Parallel()
 	for body, text := range map[string]string{
 		``:                                  "bad body: empty",

@@ -111,7 +111,7 @@ func badBodies() map[string]string {
 	}
 }
 
-func TestBadPushBodiesAreRefused(t *testing.T) {
+func TestBadPushBodiesAreRejected(t *testing.T) {
 	t.Parallel()
 	require.GreaterOrEqual(t, len(badBodies()), 60)
 	for name, body := range badBodies() {

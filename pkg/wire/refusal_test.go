@@ -11,10 +11,10 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-func TestRefusalIsAnsweredWithWhatItHas(t *testing.T) {
+func TestRejectionIsAnsweredWithWhatItHas(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		refusal    wire.Refusal
+		rejection  wire.Refusal
 		body, text string
 	}{
 		"a code alone": {
@@ -32,8 +32,8 @@ func TestRefusalIsAnsweredWithWhatItHas(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			require.JSONEq(t, tc.body, string(wire.AppendRefusal(nil, &tc.refusal)))
-			require.EqualError(t, &tc.refusal, tc.text)
+			require.JSONEq(t, tc.body, string(wire.AppendRefusal(nil, &tc.rejection)))
+			require.EqualError(t, &tc.rejection, tc.text)
 		})
 	}
 }

@@ -83,7 +83,7 @@ func TestTheGroupOfAnItemCounts(t *testing.T) {
 	require.Empty(t, req.Items)
 }
 
-func TestBadAcksAreRefused(t *testing.T) {
+func TestBadAcksAreRejected(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{
 		``, `[]`, `null`, `{"transactionId":true}`, `{"partitionId":[]}`, `{"status":1}`, `{"leaseId":{}}`, `{"error":false}`, `{"consumerGroup":1}`,
@@ -213,7 +213,7 @@ func TestErrorsOfATransactionNameThePlace(t *testing.T) {
 	}
 }
 
-func TestBadTransactionsAreRefused(t *testing.T) {
+func TestBadTransactionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{
 		``, `{}`, `{"operations":null}`, `{"operations":{}}`, `{"operations":[]}`, `{"operations":[1]}`, `{"operations":[null]}`,
@@ -278,7 +278,7 @@ func TestConfigureFoldsLabelsAndOptions(t *testing.T) {
 	}
 }
 
-func TestBadConfigurationsAreRefused(t *testing.T) {
+func TestBadConfigurationsAreRejected(t *testing.T) {
 	t.Parallel()
 	for _, body := range []string{
 		``, `[]`, `{}`, `{"queue":null}`, `{"queue":5}`, `{"queue":"a\u0000"}`, `{"queue":"` + strings.Repeat("q", 256) + `"}`,
@@ -349,7 +349,7 @@ func TestPopQueries(t *testing.T) {
 	}
 }
 
-func TestUntypablePopQueriesAreRefused(t *testing.T) {
+func TestUntypablePopQueriesAreRejected(t *testing.T) {
 	t.Parallel()
 	for _, query := range []string{
 		"batch=abc", "batch=", "batch=1.5", "batch=2147483648", "partitions=x", "leaseSeconds=%20", "timeout=-1", "timeout=1s",

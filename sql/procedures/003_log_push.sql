@@ -1,11 +1,11 @@
 -- Push: provisioning, the allocator, and the segment lookup.
 --
 -- queen.log_push_lanes_v1 is the only place where an offset is assigned. It
--- works on a set of distinct lanes (partitions); log_push_one_v1 calls it with
+-- works on a set of distinct partitions; log_push_one_v1 calls it with
 -- one, log_push_multi_v1 with a bundle.
 --
 -- Locks, in this order: queue rows KEY SHARE and provisioning inserts, each
--- ordered by its unique key, and only when something is missing or a lane occurs twice; then all
+-- ordered by its unique key, and only when something is missing or a partition occurs twice; then all
 -- partition rows FOR NO KEY UPDATE, in one statement, ascending by id where it waits. A plain
 -- FOR UPDATE would block the key-share lock of a first-contact cursor.
 -- Segments and sidecar rows are leaves.
@@ -19,23 +19,23 @@
 -- than the work), and a generic plan made while the tables are small would
 -- scan them until the next ANALYZE.
 --
--- A bundle works on all its lanes at once: one lock statement, one update, two
+-- A bundle works on all its partitions at once: one lock statement, one update, two
 -- inserts. Measured against one allocator call per segment (PostgreSQL 15, two
 -- cores, fsync off, segments of 10 frames and 1000 bytes, one caller, the forms in turn,
 -- mean processor microseconds of the server per segment, commit included; "known": the
--- caller names the lane ids, so that names are not resolved), by BenchmarkPushBundle:
+-- caller names the partition ids, so that names are not resolved), by BenchmarkPushBundle:
 --
---   lanes   one call each   the same, known   set-based   set-based, known
+--   partitions   one call each   the same, known   set-based   set-based, known
 --       1             676               621         661                503
 --       8             338               294         167                146
 --      32             232               206          84                 78
 --     128             234               202          80                 77
 --
--- Starting the set-based statements costs more than the work for one lane does; a single
--- lane therefore takes plain ones in either form. Rows that are locked are updated by
+-- Starting the set-based statements costs more than the work for one partition does; a single
+-- partition therefore takes plain ones in either form. Rows that are locked are updated by
 -- their ctid, which stays while the lock is held.
 --
--- A lane is locked by a backward scan of its key, which comes to the newest versions of the
+-- A partition is locked by a backward scan of its key, which comes to the newest versions of the
 -- row first. While any transaction stays open PostgreSQL keeps all of them, thousands in ten
 -- seconds, and a lookup by equality reads them from the oldest: a third of a bundle's time
 -- then. As much again goes to the foreign key of log_segments, whose check cannot be told.
@@ -111,9 +111,9 @@ BEGIN
 END
 $$;
 
--- Locks the queues of some lanes, for a caller that is going to write to one of them twice
+-- Locks the queues of some partitions, for a caller that is going to write to one of them twice
 -- and holds none yet. The second update of a row in a transaction checks its foreign key
--- again: that would lock the queue after the lane, against the order of its deletion.
+-- again: that would lock the queue after the partition, against the order of its deletion.
 CREATE OR REPLACE FUNCTION queen.log_hold_queues_v1(p_pids UUID[])
 RETURNS VOID
 LANGUAGE plpgsql
@@ -131,10 +131,10 @@ $$;
 -- The functions below call each other by their new signatures: one transaction.
 BEGIN;
 
--- The dedup probe of the lanes whose p_from is not NULL: which incoming frames
+-- The dedup probe of the partitions whose p_from is not NULL: which incoming frames
 -- have a stored twin above p_from and not older than p_since, and the smallest
--- offset of each. One row per lane with twins, its verdict as JSON text. Below p_from only the sidecar rows
--- that p_suspect_ords (position of the lane) and p_suspect_bases name are read.
+-- offset of each. One row per partition with twins, its verdict as JSON text. Below p_from only the sidecar rows
+-- that p_suspect_ords (position of the partition) and p_suspect_bases name are read.
 --
 -- The frames of the window meet the incoming ones in a hash table of the
 -- incoming ones, at most a bundle. Two things keep it so, whatever the planner
@@ -232,27 +232,27 @@ BEGIN
 END
 $$;
 
--- The allocator. Arrays are aligned by position; the lanes must be distinct.
+-- The allocator. Arrays are aligned by position; the partitions must be distinct.
 -- p_windows overrides the queue's dedup window where it is not NULL.
 --
--- A mark (p_verified >= 0) counts only for the lane id it was made for
+-- A mark (p_verified >= 0) counts only for the partition id it was made for
 -- (p_mark_pids); otherwise it is -1, which makes no statement and is always
 -- right. -2 says that every transaction id was minted for this request and skips
 -- the probe. Where a mark counts, rows below it that may hold a twin all the same
 -- are named by p_suspect_ords and p_suspect_bases.
 --
--- p_wait_ms says what becomes of a lane that another transaction holds: NULL
--- waits for it, 0 answers 'busy' for that lane and writes the others, more waits
+-- p_wait_ms says what becomes of a partition that another transaction holds: NULL
+-- waits for it, 0 answers 'busy' for that partition and writes the others, more waits
 -- that long and then raises lock_not_available. p_queues, p_partitions and
--- p_tenants, where given, have to be the names of the lanes: an id from a
--- caller's memory must not lead to another lane.
+-- p_tenants, where given, have to be the names of the partitions: an id from a
+-- caller's memory must not lead to another partition.
 --
--- The stamp is taken when all locks are held and never lies before the lane's
+-- The stamp is taken when all locks are held and never lies before the partition's
 -- last_write_at or its newest sidecar row, so a clock that steps back cannot
 -- make created_at decrease. last_write_at is up to a second late, and no more: of a
--- lane that has rested for longer the sidecar is not read.
+-- partition that has rested for longer the sidecar is not read.
 --
--- A lane without segments, or without sidecar rows, gets the stamp as watermark of its
+-- A partition without segments, or without sidecar rows, gets the stamp as watermark of its
 -- oldest. Elsewhere the watermark is left alone: as an indexed column it would cost
 -- the update its HOT, and NULL beside older rows is for the walk of 006 to set right.
 DROP FUNCTION IF EXISTS queen.log_push_lanes_v1(UUID[], INT[], BYTEA[], BIGINT[], BYTEA[], INT[], UUID[], INT[]);
@@ -280,7 +280,7 @@ SET jit = off
 AS $$
 DECLARE
     v_n        INT := cardinality(p_pids);
-    -- The lanes that are held: v_ords are their places.
+    -- The partitions that are held: v_ords are their places.
     v_ords     INT[];
     v_rows     TID[];
     v_last     BIGINT[];
@@ -310,7 +310,7 @@ BEGIN
         PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
     END IF;
 
-    -- One lane, the most frequent bundle: plain statements cost less than the set-based
+    -- One partition, the most frequent bundle: plain statements cost less than the set-based
     -- ones cost to start.
     IF v_n = 1 THEN
         IF p_wait_ms = 0 THEN
@@ -367,7 +367,7 @@ BEGIN
             'baseOffset', v_lane.last_offset + 1, 'createdAt', queen.iso_us_v1(v_now)));
     END IF;
 
-    -- What the lock returns is the newest version of each row. Lanes that are not
+    -- What the lock returns is the newest version of each row. Partitions that are not
     -- held, or not there, are missing. SKIP LOCKED can still wait while it follows the
     -- updates of a row, so both forms lock in the order of the ids.
     IF p_wait_ms = 0 THEN
@@ -406,7 +406,7 @@ BEGIN
             ON p.id = u.pid
             AND (p_partitions IS NULL OR (p.name = p_partitions[u.ord::INT] AND q.name = p_queues[u.ord::INT] AND q.tenant_id = p_tenants[u.ord::INT]))
         WHERE v_ords IS NULL OR u.ord <> ALL (v_ords);
-        -- 40001: nothing was written, and a second attempt provisions the lane anew.
+        -- 40001: nothing was written, and a second attempt provisions the partition anew.
         IF v_there < v_n - v_found OR p_wait_ms IS DISTINCT FROM 0 THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', (
                 SELECT u.pid FROM unnest(p_pids) AS u (pid)
@@ -537,17 +537,17 @@ $$;
 -- duplicate or busy verdict concerns its own segment only, a raise ends the
 -- bundle.
 --
--- p_pids are the lane ids as far as the caller knows them, NULL where it does
+-- p_pids are the partition ids as far as the caller knows them, NULL where it does
 -- not, and p_windows the dedup windows for which the marks were built. When all
--- are known the names are not resolved, only checked; a lane that was deleted (and
+-- are known the names are not resolved, only checked; a partition that was deleted (and
 -- perhaps made anew) since then raises serialization_failure, and the caller
 -- repeats without ids: resolving and provisioning come before the locks, never
 -- after. A mark without its id, or of another id, is -1.
 -- p_suspect_segs (position of the segment, from 1) and p_suspect_bases name
 -- sidecar rows to read beside the range above the mark. p_wait_ms: what to do
--- about a lane that is held, as in log_push_lanes_v1.
+-- about a partition that is held, as in log_push_lanes_v1.
 --
--- The same lane may occur several times: its segments are allocated in input
+-- The same partition may occur several times: its segments are allocated in input
 -- order, and the later ones are probed against the earlier ones (unless -2
 -- says that their ids were minted). Such a bundle waits for its locks.
 DROP FUNCTION IF EXISTS queen.log_push_multi_v1(TEXT[], TEXT[], INT[], BYTEA[], BIGINT[], BYTEA[], UUID[], UUID[], INT[]);
@@ -578,7 +578,7 @@ DECLARE
     v_lanes   INT;
     v_seg     INT := 0;
     v_hashes  BYTEA;
-    v_known   BOOLEAN := TRUE; -- every segment has the id of a lane of its own
+    v_known   BOOLEAN := TRUE; -- every segment has the id of a partition of its own
     v_at      INT[];
     v_part    JSONB;
     v_out     JSONB[];
@@ -638,7 +638,7 @@ BEGIN
             p_suspect_segs, p_suspect_bases, p_wait_ms);
     END IF;
 
-    -- Lanes that occur again go in rounds. The first round holds every lane
+    -- Partitions that occur again go in rounds. The first round holds every partition
     -- once, so it takes all the locks, in order. Suspects are named by position,
     -- which a round changes: with any, no mark counts.
     PERFORM queen.log_hold_queues_v1(v_pids);
@@ -689,15 +689,15 @@ $$;
 
 -- Dedup reads
 --
--- What a broker reads to remember the dedup window of a lane. No lock is taken:
--- the rows of a lane become visible in offset order, because every writer holds
--- the lane from its allocation to its commit, so a reader that saw a row has
+-- What a broker reads to remember the dedup window of a partition. No lock is taken:
+-- the rows of a partition become visible in offset order, because every writer holds
+-- the partition from its allocation to its commit, so a reader that saw a row has
 -- seen, or could have seen, all rows before it. Rows never change, and are only
 -- ever removed from the front.
 
 -- The first offset at or above p_floor whose sidecar row is not older than
 -- p_since, p_last + 1 when there is none. created_at does not decrease with the
--- offset, so it is bisected for: a lane may keep a day of rows for its acks
+-- offset, so it is bisected for: a partition may keep a day of rows for its acks
 -- beside a window of a minute, and reading those through took seconds.
 CREATE OR REPLACE FUNCTION queen.log_sidecar_start_v1(
     p_pid   UUID,
@@ -735,10 +735,10 @@ BEGIN
 END
 $$;
 
--- A lane by name: the window of its queue, its id, its last offset, and where
+-- A partition by name: the window of its queue, its id, its last offset, and where
 -- the window and p_slack seconds more begin in its sidecar. No row for an unknown
--- queue; the lane's columns are NULL while it does not exist. A caller that
--- knows the lane by the id p_known, and for a window of p_window seconds or
+-- queue; the partition's columns are NULL while it does not exist. A caller that
+-- knows the partition by the id p_known, and for a window of p_window seconds or
 -- more, is not told the start again, nor is anyone with a window of 0.
 CREATE OR REPLACE FUNCTION queen.log_lane_v1(
     p_tenant    UUID,
@@ -765,7 +765,7 @@ AS $$
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;
 
--- One page of a lane's sidecar: the rows behind p_after, ascending, that begin
+-- One page of a partition's sidecar: the rows behind p_after, ascending, that begin
 -- within p_max offsets from the first of them. An offset is a frame, so p_max
 -- bounds the bytes too, up to the length of the last row. The hashes of all rows
 -- come as one value, and are compared by the caller: 2.4 million frames in rows of
@@ -793,7 +793,7 @@ AS $$
     ) AS s
 $$;
 
--- The sidecar rows of a lane that begin at the given offsets, in that form. What
+-- The sidecar rows of a partition that begin at the given offsets, in that form. What
 -- does not exist is left out.
 CREATE OR REPLACE FUNCTION queen.log_sidecar_rows_v1(p_pid UUID, p_bases BIGINT[])
 RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)

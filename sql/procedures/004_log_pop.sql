@@ -1,14 +1,14 @@
--- Pop: claim batches of partitions (lanes) for a consumer group.
+-- Pop: claim batches of partitions for a consumer group.
 --
 -- Sections: 1 helpers, 2 subscriptions, 3 the claim, 4 one partition,
 -- 5 wildcard and discovery, 6 probes, 7 the hot list.
 --
 -- queen.log_pop_lanes_v1 is where a batch is claimed. It works on an ordered set of
--- lanes; log_pop_v1 calls it with one. queen.log_pop_span_v1 and
--- queen.log_pop_multi_v1 do the same for lanes that hold nothing back; a rule that
+-- partitions; log_pop_v1 calls it with one. queen.log_pop_span_v1 and
+-- queen.log_pop_multi_v1 do the same for partitions that hold nothing back; a rule that
 -- changes there changes here too, and tests hold them to the same answers.
 --
--- Locks. A pop never waits for another transaction, so that it can visit lanes
+-- Locks. A pop never waits for another transaction, so that it can visit partitions
 -- in any order:
 --   log_consumers rows                FOR UPDATE SKIP LOCKED
 --   log_partitions, queues rows       FOR KEY SHARE SKIP LOCKED, ascending by id,
@@ -52,7 +52,7 @@
 --
 -- Scalar functions that read tables are plpgsql, which keeps their plans: one in
 -- SQL that cannot be inlined is planned again by every statement that calls it
--- (measured: a pop of one lane 0.5 ms with two of them, 0.25 ms without).
+-- (measured: a pop of one partition 0.5 ms with two of them, 0.25 ms without).
 --
 -- A join may not rest on statistics: plans are made while tables are nearly empty,
 -- and live until the first ANALYZE of a table that grows. Names are found by
@@ -167,7 +167,7 @@ BEGIN
 END
 $$;
 
--- The cursor of a group in a lane, for lateral joins: found by its key under any statistics,
+-- The cursor of a group in a partition, for lateral joins: found by its key under any statistics,
 -- where a plain join may read all cursors of the group.
 CREATE OR REPLACE FUNCTION queen.log_consumer_of_v1(p_pid UUID, p_group TEXT)
 RETURNS SETOF queen.log_consumers
@@ -415,9 +415,9 @@ BEGIN
 END
 $$;
 
--- Where a group starts in a lane it has no cursor for: the durable record first,
+-- Where a group starts in a partition it has no cursor for: the durable record first,
 -- then what the pop carries, then the whole backlog. A timestamp that cannot be
--- read is ignored here; the mode decides. STABLE, so that the lane and its
+-- read is ignored here; the mode decides. STABLE, so that the partition and its
 -- segments are read under the snapshot of the calling statement.
 CREATE OR REPLACE FUNCTION queen.log_pop_seed_v1(
     p_pid UUID, p_queue_id UUID, p_group TEXT, p_log_start BIGINT, p_last BIGINT, p_sub_mode TEXT, p_sub_from TEXT)
@@ -441,8 +441,8 @@ BEGIN
 END
 $$;
 
--- Seeds the cursors of a group that starts at p_at in some lanes, in one statement. Lanes
--- that are being deleted are passed over; a lane left out for any reason is
+-- Seeds the cursors of a group that starts at p_at in some partitions, in one statement. Partitions
+-- that are being deleted are passed over; a partition left out for any reason is
 -- seeded from the record at its first contact, with the same result. p_tail: the
 -- registration of mode new happens now, so its cursors stand at the ends.
 CREATE OR REPLACE FUNCTION queen.log_seed_lanes_v1(p_pids UUID[], p_group TEXT, p_at TIMESTAMPTZ, p_tail BOOLEAN)
@@ -467,13 +467,13 @@ AS $$
     ON CONFLICT DO NOTHING
 $$;
 
--- Registers a group on a queue at its first contact. Up to 10000 lanes get their cursors
+-- Registers a group on a queue at its first contact. Up to 10000 partitions get their cursors
 -- with the record. Of more, none does: the record says that they are owed, and once it has
 -- committed log_seed_next_v1 makes them (design rule 12). Answers whether the queue is
 -- there; while it is being deleted nothing can be claimed from it.
 --
 -- Exactly one concurrent caller registers. The others do not wait: they go on
--- with the lanes that have cursors, and cannot make any before it has committed,
+-- with the partitions that have cursors, and cannot make any before it has committed,
 -- so nothing is delivered from a position that the record does not give. The
 -- record is looked up after the lock, in a statement that sees the commit of the
 -- previous holder.
@@ -518,7 +518,7 @@ BEGIN
 END
 $$;
 
--- A queue has 256 pages of lanes: ids are random, and their first byte is the page. All pages
+-- A queue has 256 pages of partitions: ids are random, and their first byte is the page. All pages
 -- of a group share four keys, which bounds what a pop over any number of them locks.
 CREATE OR REPLACE FUNCTION queen.log_page_key_v1(p_queue_id UUID, p_group TEXT, p_page INTEGER)
 RETURNS BIGINT
@@ -538,7 +538,7 @@ BEGIN
 END
 $$;
 
--- Whether a lane without a cursor is worth a first contact. While pages are owed (p_from is
+-- Whether a partition without a cursor is worth a first contact. While pages are owed (p_from is
 -- what log_seeding_from_v1 says) those that hold nothing for the group are left to them, or
 -- a million would stand before the one that has a message. last_write_at is up to a second
 -- late. A single expression, so that the planner inlines it.
@@ -655,7 +655,7 @@ BEGIN
 END
 $$;
 
--- First contact of a group with some lanes: makes the cursors it can without
+-- First contact of a group with some partitions: makes the cursors it can without
 -- waiting. The seed is computed in a statement after the locks, so it knows a
 -- record, and the cursors, of a transaction that held them.
 CREATE OR REPLACE FUNCTION queen.log_first_contact_v1(p_pids UUID[], p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT)
@@ -713,16 +713,16 @@ AS $$
 $$;
 COMMIT;
 
--- Claims from lanes in the given order until the message budget, the byte budget
--- or the number of lanes is spent. Locks only what the budget can pay for; a lane
+-- Claims from partitions in the given order until the message budget, the byte budget
+-- or the number of partitions is spent. Locks only what the budget can pay for; a partition
 -- somebody else holds is replaced by the next one.
 --
 -- r_kind: 'slice' is a part of a segment to deliver, ascending by (r_ord, r_base);
--- 'took' says once per served lane what its last_offset was when it was leased.
--- With p_judge, every other lane that was come to gets 'locked' (ready, but held
--- by another transaction) or 'idle'; lanes after the end of a budget get nothing.
+-- 'took' says once per served partition what its last_offset was when it was leased.
+-- With p_judge, every other partition that was come to gets 'locked' (ready, but held
+-- by another transaction) or 'idle'; partitions after the end of a budget get nothing.
 --
--- A delay hides a suffix: a lane's scan ends at its first hidden segment. Frames
+-- A delay hides a suffix: a partition's scan ends at its first hidden segment. Frames
 -- of one segment count as equally large, since SQL does not look inside. The
 -- first message of a reply is delivered whatever its size.
 --
@@ -758,7 +758,7 @@ DECLARE
     v_bytes  BIGINT := queen.log_pop_max_bytes();
     v_max    INTEGER := CASE WHEN p_max > 0 THEN p_max ELSE 2147483647 END;
     v_served UUID[] := '{}';
-    v_held   UUID[] := '{}'; -- lanes whose cursor this call locked
+    v_held   UUID[] := '{}'; -- partitions whose cursor this call locked
     v_judged INTEGER := COALESCE(cardinality(p_pids), 0);
     -- The ready candidates; v_at is the next one to come to.
     c_ord INTEGER[]; c_pid UUID[]; c_name TEXT[]; c_last BIGINT[]; c_pending BIGINT[]; c_visible TIMESTAMPTZ[];
@@ -769,7 +769,7 @@ DECLARE
     v_sum    BIGINT;
     v_new    UUID[];
     v_unripe UUID[] := '{}'; -- new to the group, and not ready now that they have a cursor
-    -- The lanes locked in this round: l_at is the position among the candidates.
+    -- The partitions locked in this round: l_at is the position among the candidates.
     l_at INTEGER[]; l_pid UUID[]; l_wanted BIGINT[]; l_from BIGINT[]; l_attempt INTEGER[]; l_first BIGINT[]; l_end BIGINT[]; l_took INTEGER[];
     v_locked INTEGER;
     v_lane   INTEGER;
@@ -788,7 +788,7 @@ BEGIN
     FROM queen.log_pop_ready_v1(p_pids, p_group, v_now, COALESCE(p_skip_window, FALSE)) AS x;
 
     WHILE v_at <= COALESCE(cardinality(c_pid), 0) AND v_left > 0 AND v_bytes > 0 AND cardinality(v_served) < v_max LOOP
-        -- As many lanes as the budget needs, if all of them can be locked ...
+        -- As many partitions as the budget needs, if all of them can be locked ...
         v_want := 0;
         v_sum := 0;
         WHILE v_at + v_want <= cardinality(c_pid) AND v_sum < v_left AND v_want < LEAST(v_max - cardinality(v_served), v_left) LOOP
@@ -829,7 +829,7 @@ BEGIN
         l_first := array_fill(NULL::bigint, ARRAY[v_locked]);
         l_end := l_first;
         l_took := array_fill(0, ARRAY[v_locked]);
-        -- A nested loop over lanes (in order as they are, WITH ORDINALITY), then a
+        -- A nested loop over partitions (in order as they are, WITH ORDINALITY), then a
         -- range of the primary key: nothing is sorted, and reading stops with the
         -- budget.
         FOR v_k, r_base, v_end, r_created_at, r_blob IN
@@ -923,8 +923,8 @@ BEGIN
         END IF;
         v_served := v_served || ARRAY(SELECT t.pid FROM unnest(l_pid, l_took) AS t (pid, took) WHERE t.took > 0);
 
-        -- Lanes that retention emptied: the cursor goes where the log is. Not for
-        -- lanes the scan did not come to, nor for those whose segments are hidden.
+        -- Partitions that retention emptied: the cursor goes where the log is. Not for
+        -- partitions the scan did not come to, nor for those whose segments are hidden.
         v_to := CASE WHEN v_cut THEN v_lane ELSE v_locked END;
         IF cardinality(v_seen) < v_to THEN
             UPDATE queen.log_consumers AS c
@@ -1214,7 +1214,7 @@ BEGIN
 END
 $$;
 
--- A pop over all lanes of some queues. Candidates are lanes written since the
+-- A pop over all partitions of some queues. Candidates are partitions written since the
 -- watermark, less two minutes for the coarse last_write_at and for pushes that
 -- commit late; random, so that competing consumers spread; hints only, the claim
 -- decides. p_create goes to the watermark. While pages of the group's cursors are owed, meta
@@ -1438,7 +1438,7 @@ $$;
 
 -- 6. Probes for parked pops ---------------------------------------------------
 --
--- They may say TRUE too often, never too rarely. Lanes below the watermark have
+-- They may say TRUE too often, never too rarely. Partitions below the watermark have
 -- nothing pending by its definition, and the pop would not look at them either.
 
 CREATE OR REPLACE FUNCTION queen.log_has_pending_v1(
@@ -1458,8 +1458,8 @@ BEGIN
 END
 $$;
 
--- How many messages, up to p_limit, one pop over at most p_max_partitions lanes
--- (0 or less: all) could take now: the fullest lanes that nobody leases. An
+-- How many messages, up to p_limit, one pop over at most p_max_partitions partitions
+-- (0 or less: all) could take now: the fullest partitions that nobody leases. An
 -- estimate, for a pop that waits until its batch is worth claiming: neither
 -- delays nor gaps of retention are looked at.
 CREATE OR REPLACE FUNCTION queen.log_pop_estimate_v1(
@@ -1506,8 +1506,8 @@ BEGIN
 END
 $$;
 
--- log_partition_has_pending_v1 for many lanes and groups: the positions for which
--- it is true, but for lanes that do not exist, in which a pop could do nothing.
+-- log_partition_has_pending_v1 for many partitions and groups: the positions for which
+-- it is true, but for partitions that do not exist, in which a pop could do nothing.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
 CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
@@ -1558,12 +1558,12 @@ $$;
 
 -- 7. The hot list -------------------------------------------------------------
 
--- Claims from one lane for each of several pops of a group, which share a
--- transaction: the claims are parallel arrays, and no lane is named twice. It does
--- what queen.log_pop_lanes_v1 does for lanes that hold nothing back and whose
+-- Claims from one partition for each of several pops of a group, which share a
+-- transaction: the claims are parallel arrays, and no partition is named twice. It does
+-- what queen.log_pop_lanes_v1 does for partitions that hold nothing back and whose
 -- cursors exist and are free; the others are left alone and get no row. lane_at and
 -- seg_at are positions among the claims, the slices of a claim ascend, and blobs
--- holds NULL for what the caller says it holds, one segment of each lane.
+-- holds NULL for what the caller says it holds, one segment of each partition.
 --
 -- Starting its statements is most of what a small pop costs: so there is one that reads
 -- and one that writes, both plain, and the budgets are counted down in between. Offsets
@@ -1608,7 +1608,7 @@ AS $$
 DECLARE
     v_now    TIMESTAMPTZ := clock_timestamp();
     v_seg    RECORD;
-    v_n      INTEGER := 0; -- lanes that gave something
+    v_n      INTEGER := 0; -- partitions that gave something
     v_take   INTEGER;
     v_bytes  BIGINT;       -- that the claim at hand has left
     v_moved  INTEGER;
@@ -1700,8 +1700,8 @@ END
 $$;
 COMMIT;
 
--- Whether a caller says that it holds the segment of a lane and a time. The segments of a
--- bundle share their time; without p_pids it counts in every lane.
+-- Whether a caller says that it holds the segment of a partition and a time. The segments of a
+-- bundle share their time; without p_pids it counts in every partition.
 CREATE OR REPLACE FUNCTION queen.log_pop_known_v1(p_pid UUID, p_at TIMESTAMPTZ, p_pids UUID[], p_times TIMESTAMPTZ[])
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -1712,10 +1712,10 @@ $$;
 -- The claim of queen.log_pop_list_v1, in rows. p_partitions names
 -- no candidate twice. Kinds of rows:
 --   slice     a part of a segment to deliver, in serve order. r_ord is the place of
---             the lane among the candidates. In the place of a blob that
+--             the partition among the candidates. In the place of a blob that
 --             log_pop_known_v1 names there is NULL: the caller holds such a segment,
 --             and looks whether it is this one
---   took      the last offset of a lane, where its slices do not say it
+--   took      the last offset of a partition, where its slices do not say it
 --   empty, leased (until a time), locked (leased, but by no lease that is known)
 --             the other candidates that were come to. r_base of a leased one that only
 --             the delay or the window of its queue hides is how many microseconds that goes on
@@ -1806,10 +1806,10 @@ $$;
 COMMIT;
 
 -- The same, quick where a queue holds nothing back. It is one statement that is read
--- row by row, so that it locks no lane and reads no segment beyond the budgets; a
--- test holds it to the answers of the set. That it is chosen for any number of lanes
+-- row by row, so that it locks no partition and reads no segment beyond the budgets; a
+-- test holds it to the answers of the set. That it is chosen for any number of partitions
 -- rests on a loop on one session, with the commit, in us of processor time:
---   lanes and segments of each    the set, as JSON   this
+--   partitions and segments of each    the set, as JSON   this
 --    1, 1 of one message                        610    140
 --    4, 1 of one message                        700    210
 --   16, 1 of one message                       1120    350
@@ -1863,7 +1863,7 @@ DECLARE
     v_plain BOOLEAN;
     v_known BOOLEAN;
     c_next  REFCURSOR;
-    v_room  INTEGER;      -- lanes that the open statement may still lock
+    v_room  INTEGER;      -- partitions that the open statement may still lock
     v_lane  INTEGER := 0; -- the last candidate that was come to
     v_asked INTEGER := 0; -- up to which one those without a cursor were sought
     v_fresh UUID[];
@@ -1873,7 +1873,7 @@ DECLARE
     v_tries INTEGER;
     v_size  BIGINT;
     v_cost  BIGINT;
-    -- The lanes that gave something.
+    -- The partitions that gave something.
     v_n     INTEGER := 0;
     l_ords INTEGER[] := '{}'; l_rows TID[]; l_firsts BIGINT[]; l_ends BIGINT[]; l_took INTEGER[];
 BEGIN
@@ -1902,7 +1902,7 @@ BEGIN
     <<claim>>
     WHILE v_lane < v_count AND v_n < v_max AND v_left > 0 AND v_bytes > 0 LOOP
         v_room := v_max - v_n;
-        -- A fetch locks a lane when the one before it has been read to its end. Segments have
+        -- A fetch locks a partition when the one before it has been read to its end. Segments have
         -- to come in the order of the index: a bitmap scan would fetch and sort the whole backlog.
         OPEN c_next NO SCROLL FOR
             SELECT l.ord::int, l.id, l.last_offset, l.cursor_row, l.attempt_offset, l.attempt_count, s.base_offset,
@@ -1955,7 +1955,7 @@ BEGIN
             END IF;
             EXIT WHEN r_ord IS NULL;
             IF r_base IS NULL THEN
-                -- Retention emptied the lane: the cursor goes where the log is.
+                -- Retention emptied the partition: the cursor goes where the log is.
                 UPDATE queen.log_consumers AS c SET committed = r_last_offset
                 WHERE c.partition_id = r_pid AND c.consumer_group = p_group AND c.committed < r_last_offset
                   AND NOT EXISTS (SELECT 1 FROM queen.log_segments AS s WHERE s.partition_id = r_pid);
@@ -1993,7 +1993,7 @@ BEGIN
             EXIT WHEN v_left <= 0 OR v_bytes <= 0;
         END LOOP;
         CLOSE c_next;
-        EXIT WHEN r_ord IS NULL AND v_room > 0; -- else lanes that gave nothing took the room of others
+        EXIT WHEN r_ord IS NULL AND v_room > 0; -- else partitions that gave nothing took the room of others
     END LOOP;
 
     IF v_n = 0 THEN
@@ -2199,7 +2199,7 @@ COMMIT;
 --   r_age              of the group's record for the queue; NULL without one
 --   r_moved_at         when its cursors were moved, if within p_seconds
 --   r_delay, r_window  what the queue holds messages back by, in seconds
---   r_ids, r_names     the lanes of log_hotlist_recent_v1, and those of p_doubt_names that are
+--   r_ids, r_names     the partitions of log_hotlist_recent_v1, and those of p_doubt_names that are
 --                      probably pending; p_doubt_rings are their rings, from 0
 CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v1(
     p_tenants     UUID[],

@@ -7,7 +7,7 @@
 -- which takes that row FOR KEY SHARE: who has it FOR UPDATE must not wait for a cursor.)
 -- The transaction takes, in order: rows of queen.kv, rows of
 -- queen.log_timers (024 and 025 say in which order), queue rows and provisioning inserts,
--- log_partitions rows ascending by id FOR NO KEY UPDATE, then consumers. No lane is
+-- log_partitions rows ascending by id FOR NO KEY UPDATE, then consumers. No partition is
 -- searched while a row of it is locked, see log_ack_seek_v2.
 --
 -- Measured on PostgreSQL 15, one message in a transaction of its own: the lease of
@@ -316,7 +316,7 @@ END
 $$;
 COMMIT;
 
--- Ends leased batches and leases each lane anew in the same update, to a consumer whose
+-- Ends leased batches and leases each partition anew in the same update, to a consumer whose
 -- next messages the caller has in memory: p_next is that consumer's lease id, p_until
 -- the end of his batch, which lies in the one segment that p_bases and p_times name.
 -- A row whose lease is not as the caller thinks, or whose next messages may not be
@@ -324,7 +324,7 @@ COMMIT;
 -- next, the queue holds messages back), is left as it is; so is one that somebody has
 -- locked. No cursor is named twice.
 --
--- handed are the places of the rows, lasts the newest offsets of their lanes. What is
+-- handed are the places of the rows, lasts the newest offsets of their partitions. What is
 -- left is for log_ack_multi_v1 and log_pop_multi_v1, which do the same in two statements.
 -- Whether the group has its record for the queue is not asked, since nothing is seeded
 -- here: a handover serves a pop that waits, for which log_hotlist_watch_v1 looks at that.
@@ -1375,7 +1375,7 @@ BEGIN
         v_riders := v_riders || jsonb_build_object('timers', queen.log_timers_apply_v1(p -> 'timers', v_tenant, p ->> '_producerSub', now()));
     END IF;
 
-    -- Lanes: created where missing, then locked together.
+    -- Partitions: created where missing, then locked together.
     IF EXISTS (
         SELECT FROM jsonb_array_elements(v_pushes) AS u (push)
         WHERE queen.log_partition_id_v1(v_tenant, u.push ->> 'queue', u.push ->> 'partition') IS NULL
@@ -1394,7 +1394,7 @@ BEGIN
     PERFORM FROM queen.log_partitions AS l WHERE l.id = ANY (v_lanes) ORDER BY l.id FOR NO KEY UPDATE;
     GET DIAGNOSTICS v_locked = ROW_COUNT;
     IF v_locked < cardinality(v_lanes) THEN
-        -- A lane was deleted meanwhile: the next try finds or creates another one.
+        -- A partition was deleted meanwhile: the next try finds or creates another one.
         RAISE EXCEPTION 'QTXN locked % of % lanes; transaction rolled back', v_locked, cardinality(v_lanes)
             USING ERRCODE = '40001';
     END IF;
@@ -1404,7 +1404,7 @@ BEGIN
                l.id, q.dedup_window_seconds AS secs, COALESCE((u.push ->> 'verified')::BIGINT, -1) AS verified
         FROM jsonb_array_elements(v_pushes) WITH ORDINALITY AS u (push, ord)
         JOIN queen.queues AS q ON q.tenant_id = v_tenant AND q.name = u.push ->> 'queue'
-        -- Only what is locked: a lane that appears now would be locked out of order.
+        -- Only what is locked: a partition that appears now would be locked out of order.
         JOIN queen.log_partitions AS l ON l.queue_id = q.id AND l.name = u.push ->> 'partition' AND l.id = ANY (v_lanes)
         ORDER BY u.ord
     LOOP
@@ -1511,7 +1511,7 @@ BEGIN
         INTO v_verdict
         FROM queen.log_transaction_items_v1(p_ack) AS a;
     ELSE
-        -- The tenant owns the lane: that was seen above, and ids are not used again.
+        -- The tenant owns the partition: that was seen above, and ids are not used again.
         v_verdict := queen.log_ack_at_v1(p_pid, p_group, v_worker, (p_ack ->> 'uptoOff')::BIGINT,
             COALESCE((p_ack ->> 'ok')::BOOLEAN, TRUE), COALESCE((p_ack ->> 'count')::INT, 0),
             COALESCE((p_ack ->> 'whole')::BOOLEAN, FALSE));

@@ -4,7 +4,7 @@
 -- Policy lives with the caller: a step is given cutoffs, and one that is NULL
 -- switches its rule off.
 --
--- Locks. A step takes exactly one lane (partition) row, FOR NO KEY UPDATE, so that
+-- Locks. A step takes exactly one partition row, FOR NO KEY UPDATE, so that
 -- it cannot deadlock with those who lock several. The cleanup and the watermark walk
 -- take many: ascending by id, in one statement, SKIP LOCKED, before everything
 -- else; the cleanup FOR UPDATE, because the rows go, and then their cursors
@@ -15,20 +15,20 @@
 --
 -- Watermarks. log_partitions.oldest_live_at and oldest_txn_at are the created_at of
 -- the first segment and of the first sidecar row, NULL where there is none. A push
--- sets one when it fills an empty lane, a step when it deletes, both under the
--- lane's lock. The work is found by them alone: what is not due costs one index
+-- sets one when it fills an empty partition, a step when it deletes, both under the
+-- partition's lock. The work is found by them alone: what is not due costs one index
 -- probe per queue and kind, whatever it holds.
 --
 -- Plans. The plpgsql functions pin theirs to index scans in key order: made on a
--- small table, a plan would scan or sort, and keep doing so on a lane of a million
+-- small table, a plan would scan or sort, and keep doing so on a partition of a million
 -- segments. log_retention_reach_v1 and log_retention_decide_v1 are pinned by the
 -- functions that call them: settings of their own cost a step of one segment 100 us.
 --
 -- Measured (PostgreSQL 15, two busy cores, fsync off, segments of 6 kB, processor
 -- time of the server): a step of 1000 segments 8.4 us a segment, against 7.8 us for a
 -- plain ranged DELETE of the same rows, 285 bytes of WAL each; of 100 segments 11 us;
--- of one 165 us. The plan over 1,000,000 lanes with segments and nothing due: 1.4 ms
--- for 200 queues, no lane and no segment read. A page of 1000 held lanes: 8 ms. A
+-- of one 165 us. The plan over 1,000,000 partitions with segments and nothing due: 1.4 ms
+-- for 200 queues, no partition and no segment read. A page of 1000 held partitions: 8 ms. A
 -- cleanup step without a candidate: 0.2 ms; with 1000 vetoed ones: 18 ms.
 
 -- What the analytics and the age purge read.
@@ -115,7 +115,7 @@ $$;
 
 -- The groups that read a queue, by a record of their own or else by one for labels
 -- that cover it, and from when on they want its messages. A record alone makes no
--- reader: the group has to have a cursor on one of the hundred lanes that were left
+-- reader: the group has to have a cursor on one of the hundred partitions that were left
 -- alone for longest, which every group knows that ever read the queue. So a group
 -- whose cursors were deleted holds nothing, whatever became of its record. One whose
 -- cursors are still being seeded is a reader.
@@ -153,9 +153,9 @@ BEGIN
 END
 $$;
 
--- Up to which offset the groups of a lane have read: one above the lowest cursor.
+-- Up to which offset the groups of a partition have read: one above the lowest cursor.
 -- NULL where no group ever read. A group that reads the queue and has no cursor here,
--- because it was away since the lane appeared, has read nothing of what its
+-- because it was away since the partition appeared, has read nothing of what its
 -- subscription covers.
 CREATE OR REPLACE FUNCTION queen.log_consumed_v1(p_pid UUID, p_from BIGINT)
 RETURNS BIGINT
@@ -177,7 +177,7 @@ BEGIN
 END
 $$;
 
--- Up to where the two rules let go of a lane, and which of them moved it there:
+-- Up to where the two rules let go of a partition, and which of them moved it there:
 -- the further one wins. Rule 1 is age alone; rule 2 is age, but never beyond what
 -- the slowest group has committed (r_cap), and nothing where no group ever read.
 -- p_rows bounds the walk for a step; NULL does not.
@@ -219,9 +219,9 @@ BEGIN
 END
 $$;
 
--- One bounded step of retention on one lane: the rules 1 and 2, whole segments
+-- One bounded step of retention on one partition: the rules 1 and 2, whole segments
 -- only, p_max_rows of them at most and 32 MiB of blobs (one segment at least, so
--- that a push waits about as long for a lane of large segments as of small ones).
+-- that a push waits about as long for a partition of large segments as of small ones).
 --
 -- The segments to go are picked from the bottom and deleted as one range: bases and
 -- ends of disjoint ranges have the same order, so the range holds just those. The
@@ -313,7 +313,7 @@ END
 $$;
 
 -- The same step over the sidecar: one cutoff, no cap, no history. The push probe
--- reads txns_start under the lane's lock, so it moves under that lock.
+-- reads txns_start under the partition's lock, so it moves under that lock.
 CREATE OR REPLACE FUNCTION queen.log_txns_purge_step_v1(
     p_pid      UUID,
     p_cutoff   TIMESTAMPTZ,
@@ -557,7 +557,7 @@ END
 $$;
 
 -- The work list: a row for each queue that has something due, with the cutoffs of
--- its policy from one now(). Two index probes per queue; no lane and no segment is
+-- its policy from one now(). Two index probes per queue; no partition and no segment is
 -- read beyond those. The sidecar always has a cutoff: the dedup probe and a late ack
 -- need its rows for 15 minutes at least. r_overdue is by how many seconds the oldest
 -- segment has outlived the first rule that lets it go, NULL when none does.
@@ -619,7 +619,7 @@ AS $$
     ORDER BY d.id
 $$;
 
--- A page of the lanes of a queue whose oldest segment is past a cutoff, behind one
+-- A page of the partitions of a queue whose oldest segment is past a cutoff, behind one
 -- place in the order of (oldest_live_at, id) and up to another (NULL: to the
 -- cutoff). r_due are those on which a step may find something, ascending by id; the
 -- others are held: rule 1 does not reach them, and no group has read, or one stands
@@ -746,7 +746,7 @@ AS $$
     HAVING count(*) > 0
 $$;
 
--- What a retention step would delete of a lane if it were not bounded. No lock: by
+-- What a retention step would delete of a partition if it were not bounded. No lock: by
 -- the time it is read it may be more or less.
 CREATE OR REPLACE FUNCTION queen.log_retention_forecast_v1(
     p_pid              UUID,
@@ -779,7 +779,7 @@ BEGIN
 END
 $$;
 
--- How many sidecar rows of a lane a purge would delete if it were not bounded. The
+-- How many sidecar rows of a partition a purge would delete if it were not bounded. The
 -- cutoff is bisected for, and the rows before it are counted in the index.
 CREATE OR REPLACE FUNCTION queen.log_txns_forecast_v1(p_pid UUID, p_cutoff TIMESTAMPTZ)
 RETURNS BIGINT
@@ -792,13 +792,13 @@ AS $$
     WHERE p.id = p_pid
 $$;
 
--- One step of the safety walk: the next p_limit lanes by id are compared with what
--- their offsets say (a lane is empty exactly when its mark stands above
+-- One step of the safety walk: the next p_limit partitions by id are compared with what
+-- their offsets say (a partition is empty exactly when its mark stands above
 -- last_offset), a deep one also with their first segment and first sidecar row.
--- What is wrong is set right under the locks, 100 lanes a call (7 ms), behind which
--- the next call goes on; a lane that somebody holds is left for the next round. The
+-- What is wrong is set right under the locks, 100 partitions a call (7 ms), behind which
+-- the next call goes on; a partition that somebody holds is left for the next round. The
 -- marks move too, only forward, over rows that no longer exist.
--- Databases of before the watermarks get theirs here: until then a lane is NULL
+-- Databases of before the watermarks get theirs here: until then a partition is NULL
 -- beside offsets that say it is not empty.
 CREATE OR REPLACE FUNCTION queen.log_watermark_walk_step_v1(
     p_after UUID,

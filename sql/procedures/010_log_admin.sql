@@ -16,8 +16,8 @@
 --                                     advisory lock before it looked, is waited for
 --                                     and then undone
 -- Only the functions that take a whole queue in one transaction hold many rows for
--- long; the broker goes by steps of some thousand lanes, each a transaction of its
--- own. A lane is moved or not, whatever happens to the others.
+-- long; the broker goes by steps of some thousand partitions, each a transaction of its
+-- own. A partition is moved or not, whatever happens to the others.
 --
 -- Re-applying is safe: CREATE OR REPLACE, and pairs of DROP and CREATE in one
 -- transaction.
@@ -25,7 +25,7 @@
 -- 1. Consumer groups ----------------------------------------------------------
 
 -- Begins a change of the cursors of a group in a queue: takes the locks that stand
--- before those of the lanes. NULL for an unknown queue.
+-- before those of the partitions. NULL for an unknown queue.
 CREATE OR REPLACE FUNCTION queen.log_group_hold_v1(p_group TEXT, p_queue TEXT, p_tenant UUID)
 RETURNS UUID
 LANGUAGE plpgsql VOLATILE
@@ -43,7 +43,7 @@ BEGIN
 END
 $$;
 
--- Ends a change of the cursors of a group in a queue. Lanes may be pending now that were not
+-- Ends a change of the cursors of a group in a queue. Partitions may be pending now that were not
 -- written lately: the watch of the hot list learns that from the record, and the candidate
 -- scan from the loss of its watermark. The stamp comes after all waiting: the watch looks
 -- back for seconds only.
@@ -86,7 +86,7 @@ BEGIN
 END
 $$;
 
--- Moves the cursors of a group in some lanes, whose rows the caller holds, given
+-- Moves the cursors of a group in some partitions, whose rows the caller holds, given
 -- ascending by id with what they say: to the end, or just before the first segment
 -- not older than p_timestamp. The lease ends, and the next delivery is a first one.
 -- A seek to the end never takes back what was committed meanwhile.
@@ -107,7 +107,7 @@ AS $$
         batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0
 $$;
 
--- The same for one lane.
+-- The same for one partition.
 CREATE OR REPLACE FUNCTION queen.log_seek_one_v1(
     p_partition_id UUID,
     p_last_offset  BIGINT,
@@ -131,8 +131,8 @@ AS $$
                 THEN '{"success": false, "error": "Must specify either toEnd=true or a timestamp"}'::JSONB END
 $$;
 
--- One step of a seek over a queue: at most p_limit lanes with ids above p_after. r_after
--- is where the next step goes on, NULL after the last one; r_done counts the lanes of
+-- One step of a seek over a queue: at most p_limit partitions with ids above p_after. r_after
+-- is where the next step goes on, NULL after the last one; r_done counts the partitions of
 -- all steps, of which p_done were moved by those before; r_answer is what is to be
 -- answered if this was the last one.
 BEGIN;
@@ -246,7 +246,7 @@ $$;
 -- One step of the deletion of a group, in one queue or, with p_queue NULL, of its
 -- registrations for namespaces and tasks. The registration goes with the first cursors,
 -- and only in that step: whoever registers the group anew meanwhile keeps that
--- record, and by it the lanes whose new cursors go are seeded again, with the same
+-- record, and by it the partitions whose new cursors go are seeded again, with the same
 -- result. r_after, r_done and r_answer are as in a seek.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_delete_group_step_v1(TEXT, TEXT, BOOLEAN, UUID, UUID, INTEGER, BIGINT);

@@ -373,7 +373,7 @@ BEGIN
 END
 $$;
 
--- The clock of one lane of the reconciler, in system_state: the milliseconds since its
+-- The clock of one partition of the reconciler, in system_state: the milliseconds since its
 -- last turn began, and until the next one is due, 0 or less when it is; no row before
 -- the first, and none when the clock was set back behind it. A turn is due p_every
 -- after the start of the last one, and not before twenty times its duration after its
@@ -390,7 +390,7 @@ AS $$
     WHERE c.key = p_lane AND a.since >= 0
 $$;
 
--- Notes that a turn of the lane began with this transaction.
+-- Notes that a turn of the partition began with this transaction.
 CREATE OR REPLACE FUNCTION queen.log_stats_began_v1(p_lane TEXT)
 RETURNS VOID
 LANGUAGE sql

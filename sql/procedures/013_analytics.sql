@@ -3,25 +3,25 @@
 --
 -- Locks: the readers take none beyond those of a SELECT. The deletion takes, in this
 -- order, each set in one statement:
---   the queue row          FOR UPDATE: no lane is added any more, and no group seeded or moved
+--   the queue row          FOR UPDATE: no partition is added any more, and no group seeded or moved
 --   log_deletion_key_v1    nor does a pop make a cursor
---   its lanes              ascending by id, FOR NO KEY UPDATE: no pusher writes
+--   its partitions              ascending by id, FOR NO KEY UPDATE: no pusher writes
 --   their cursors          ascending by (partition_id, consumer_group), FOR UPDATE
---   its lanes again        FOR UPDATE: no dead letter of a timer is added
+--   its partitions again        FOR UPDATE: no dead letter of a timer is added
 --   their dead letters     ascending by id, FOR UPDATE
 --   its groups' records    ascending by id, FOR UPDATE, and
 --   their watermarks       ascending by group: a new subscription takes both across queues
--- Before the cursors, the second lock on the lanes would close a cycle with an ack and a pop
+-- Before the cursors, the second lock on the partitions would close a cycle with an ack and a pop
 -- that share a transaction: the second update of a cursor checks its foreign key again, and so
--- locks the lane FOR KEY SHARE.
+-- locks the partition FOR KEY SHARE.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Deletes a queue and everything that belongs to it. The sidecar and the dead
--- letters have no foreign key, so they go explicitly; the cascade takes lanes,
+-- letters have no foreign key, so they go explicitly; the cascade takes partitions,
 -- segments, cursors, watermarks, subscriptions, metrics and stats. Traces and
 -- the retention history stay.
 --
--- A push that was waiting for one of the lanes finds it gone and raises 40001,
+-- A push that was waiting for one of the partitions finds it gone and raises 40001,
 -- having written nothing; its next attempt creates the queue anew.
 CREATE OR REPLACE FUNCTION queen.delete_queue_v1(
     p_queue  TEXT,

@@ -5,21 +5,21 @@
 -- about a message but its content.
 --
 -- Locks: the readers take none beyond those of a SELECT. log_dlq_replay_v1 takes, in
--- this order, provisioning inserts, the destination lane FOR NO KEY UPDATE, and the
+-- this order, provisioning inserts, the destination partition FOR NO KEY UPDATE, and the
 -- dead letter, a leaf. The other way round it would deadlock with delete_queue_v1,
--- which has the lanes when it deletes the letters. The deletions of dead letters take
+-- which has the partitions when it deletes the letters. The deletions of dead letters take
 -- nothing but these, ascending by id.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- 1. The listing ---------------------------------------------------------------
 --
--- No index has the messages of all lanes in the order of time: it would cost every
--- push. What there is: the lanes in the order of their last writes, and the rows of
--- a lane in the order of its offsets, which is that of time. A page is a merge of
--- the lanes, of which no more are opened than can have something on it: created_at
--- of a row is at most a second after last_write_at of its lane.
+-- No index has the messages of all partitions in the order of time: it would cost every
+-- push. What there is: the partitions in the order of their last writes, and the rows of
+-- a partition in the order of its offsets, which is that of time. A page is a merge of
+-- the partitions, of which no more are opened than can have something on it: created_at
+-- of a row is at most a second after last_write_at of its partition.
 
--- How far the groups of a lane are: the offset up to which its messages are completed
+-- How far the groups of a partition are: the offset up to which its messages are completed
 -- (all named groups have passed it, or the queue mode where no group is named),
 -- whether a lease is live, and the cursors there are.
 CREATE OR REPLACE FUNCTION queen.log_lane_progress_v1(p_pid UUID)
@@ -35,7 +35,7 @@ AS $$
     WHERE c.partition_id = p_pid
 $$;
 
--- The offsets of a lane between which a message of p_status may be, any for NULL; no row
+-- The offsets of a partition between which a message of p_status may be, any for NULL; no row
 -- when there is none.
 CREATE OR REPLACE FUNCTION queen.log_browse_span_v1(p_pid UUID, p_floor BIGINT, p_last BIGINT, p_status TEXT)
 RETURNS TABLE (r_high BIGINT, r_low BIGINT)
@@ -52,11 +52,11 @@ AS $$
         ELSE p_last >= p_floor END
 $$;
 
--- The p_lanes lanes of some queues that were written last, if at p_since or later, and
--- their spans; r_floor is where the rows of a lane begin.
+-- The p_lanes partitions of some queues that were written last, if at p_since or later, and
+-- their spans; r_floor is where the rows of a partition begin.
 --
--- A few lanes of each queue tell first since when there certainly are enough of them:
--- not all lanes of hundreds of queues are read. Where a status is so rare that no queue
+-- A few partitions of each queue tell first since when there certainly are enough of them:
+-- not all partitions of hundreds of queues are read. Where a status is so rare that no queue
 -- has those few, they are all there are.
 CREATE OR REPLACE FUNCTION queen.log_browse_lanes_v1(
     p_queues    UUID[],
@@ -73,7 +73,7 @@ SET enable_seqscan = off
 AS $$
 DECLARE
     v_since   TIMESTAMPTZ := p_since - INTERVAL '1 second';
-    -- The first lanes of each queue, v_few at most, and how many the most that one has.
+    -- The first partitions of each queue, v_few at most, and how many the most that one has.
     v_few     BIGINT := 4 * p_lanes / greatest(cardinality(p_queues), 1) + 1;
     v_most    BIGINT;
     v_pids    UUID[];
@@ -134,9 +134,9 @@ BEGIN
 END
 $$;
 
--- The newest sidecar rows of some lanes, as many as the first p_want messages in the
+-- The newest sidecar rows of some partitions, as many as the first p_want messages in the
 -- order of (created_at, offset), newest first, can be in: read in rounds, of which
--- each goes on only in lanes that can still have one of them. r_low and r_high are the
+-- each goes on only in partitions that can still have one of them. r_low and r_high are the
 -- offsets of the row that are asked for.
 CREATE OR REPLACE FUNCTION queen.log_browse_rows_v1(
     p_pids   UUID[],
@@ -153,7 +153,7 @@ SET jit = off
 SET enable_seqscan = off
 AS $$
 DECLARE
-    -- The lanes that are read on, each from v_next downwards.
+    -- The partitions that are read on, each from v_next downwards.
     v_lanes  UUID[] := p_pids;
     v_next   BIGINT[] := p_highs;
     v_lows   BIGINT[] := p_lows;
@@ -264,7 +264,7 @@ AS $$
     WHERE t.end_offset >= d.off AND t.created_at >= p_since AND t.created_at < p_until
 $$;
 
--- The last offset of a lane before p_until, and after a mark (p_at, p_off, p_pid) in the
+-- The last offset of a partition before p_until, and after a mark (p_at, p_off, p_pid) in the
 -- order of a listing.
 CREATE OR REPLACE FUNCTION queen.log_browse_high_v1(
     p_pid   UUID,
@@ -314,7 +314,7 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    -- No more lanes are looked at. Where more of them were written in the same second,
+    -- No more partitions are looked at. Where more of them were written in the same second,
     -- they come in the order of their last writes, which are known to the second.
     c_most    CONSTANT BIGINT := 16384;
     v_refusal CONSTANT TEXT := format('more than %s partitions were written since the end of this time: name a queue or a partition', c_most);
@@ -375,7 +375,7 @@ BEGIN
         LIMIT 1;
         v_oldest := (SELECT min(u.at) FROM unnest(v_written) AS u (at));
         EXIT WHEN v_kth > v_oldest + INTERVAL '1 second';
-        -- The lanes that can have something on the page, as far as is known now.
+        -- The partitions that can have something on the page, as far as is known now.
         v_need := (
             SELECT count(*)
             FROM (
@@ -406,7 +406,7 @@ AS $$
     SELECT CASE WHEN p_dead THEN 'dead_letter' WHEN p_done >= p_off THEN 'completed' WHEN p_leased THEN 'processing' ELSE 'pending' END
 $$;
 
--- Who consumes some lanes: groups, or consumers that name none.
+-- Who consumes some partitions: groups, or consumers that name none.
 CREATE OR REPLACE FUNCTION queen.log_mode_v1(p_pids UUID[])
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -421,7 +421,7 @@ AS $$
     ) AS m
 $$;
 
--- The highest offset of a lane, from p_low to p_high, of a message whose transaction
+-- The highest offset of a partition, from p_low to p_high, of a message whose transaction
 -- id has that hash; NULL when the sidecar has none. Read downwards in growing pages:
 -- what is asked for was mostly pushed lately. "position" finds the few rows to slice;
 -- a match across two hashes is sliced for nothing.
@@ -467,9 +467,9 @@ BEGIN
 END
 $$;
 
--- Where the newest message with a hash is in a lane of a tenant; r_off is NULL when
+-- Where the newest message with a hash is in a partition of a tenant; r_off is NULL when
 -- the sidecar does not know it. Segments that begin below r_floor have no sidecar
--- rows any more. No row for a lane that the tenant does not have.
+-- rows any more. No row for a partition that the tenant does not have.
 CREATE OR REPLACE FUNCTION queen.log_message_find_v1(
     p_pid    UUID,
     p_hash   BYTEA,
@@ -484,7 +484,7 @@ AS $$
     WHERE p.id = p_pid AND q.tenant_id = p_tenant
 $$;
 
--- Segments of a lane that begin below an offset, newest first: at most p_rows, and no
+-- Segments of a partition that begin below an offset, newest first: at most p_rows, and no
 -- more bytes than p_bytes beyond the first.
 CREATE OR REPLACE FUNCTION queen.log_segments_below_v1(p_pid UUID, p_below BIGINT, p_rows INT, p_bytes BIGINT)
 RETURNS TABLE (r_base BIGINT, r_end BIGINT, r_created TIMESTAMPTZ, r_blob BYTEA)
@@ -528,7 +528,7 @@ AS $$
 $$;
 
 -- What is known of a message beside its content; the error of the newest dead letter,
--- where there is one. NULL for a lane that the tenant does not have.
+-- where there is one. NULL for a partition that the tenant does not have.
 CREATE OR REPLACE FUNCTION queen.log_message_state_v1(
     p_pid    UUID,
     p_off    BIGINT,
@@ -594,13 +594,13 @@ BEGIN
 END
 $$;
 
--- Moves a dead letter to the end of a lane, which is created where it is missing, as
+-- Moves a dead letter to the end of a partition, which is created where it is missing, as
 -- the one message of a segment. result is moved, with the offset; duplicate, when the
--- dedup window of the lane holds that transaction id already: nothing is written then,
+-- dedup window of the partition holds that transaction id already: nothing is written then,
 -- and the letter stays; or gone.
 --
--- The window is searched before the lane is locked, so that the lock is held only for
--- what was written meanwhile. The lane comes before the letter, see above.
+-- The window is searched before the partition is locked, so that the lock is held only for
+-- what was written meanwhile. The partition comes before the letter, see above.
 CREATE OR REPLACE FUNCTION queen.log_dlq_replay_v1(
     p_id        UUID,
     p_queue     TEXT,

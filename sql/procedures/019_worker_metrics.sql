@@ -121,7 +121,7 @@ CREATE TABLE IF NOT EXISTS queen.queue_parked_replica (
 
 CREATE INDEX IF NOT EXISTS idx_queue_parked_replica_queue ON queen.queue_parked_replica (queue_id, bucket_time);
 
--- Partitions created and deleted, as they happen: whoever creates a lane must not
+-- Partitions created and deleted, as they happen: whoever creates a partition must not
 -- wait for whoever creates another one of the queue. metrics_fold_partitions_v1
 -- moves the rows on. No foreign key, which would lock the queue; no index, as every
 -- reader takes all.
@@ -137,7 +137,7 @@ CREATE TABLE IF NOT EXISTS queen.partition_events (
 );
 
 -- The trigger functions of 020. Statement triggers: a statement that creates many
--- lanes of a queue writes one row.
+-- partitions of a queue writes one row.
 CREATE OR REPLACE FUNCTION queen.count_partitions_created_v1()
 RETURNS TRIGGER
 LANGUAGE plpgsql

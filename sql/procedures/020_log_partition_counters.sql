@@ -9,10 +9,10 @@
 --
 -- Statement triggers with transition tables, which count a cascade and the cleanup
 -- like any other deletion. Measured (PostgreSQL 15, two cores, fsync off), least of
--- several runs, microseconds per created lane without and with the trigger:
+-- several runs, microseconds per created partition without and with the trigger:
 --
---   100,000 lanes by one statement   10.8   12.1
---   20,000 lanes, one statement each 16.6   28.8
+--   100,000 partitions by one statement   10.8   12.1
+--   20,000 partitions, one statement each 16.6   28.8
 
 DO $$
 BEGIN

@@ -15,7 +15,7 @@
 -- tests, and NULL is the start of the transaction.
 --
 -- Measured on 2026-11-30 (PostgreSQL 15, 2 cores, one session that claims and fires,
--- payloads of 200 bytes, 100 lanes, BenchmarkTimersDrain of pkg/store; timers per second
+-- payloads of 200 bytes, 100 partitions, BenchmarkTimersDrain of pkg/store; timers per second
 -- of the clock, and microseconds of the server's processor for a timer):
 --
 --   claims of    fsync off   on the disk   claim   fire
@@ -24,11 +24,11 @@
 --
 -- Other work had a part of that machine; in the same hour claims that did not look for the
 -- earliest of all shards cost 17 to 21 us and 15 to 17, fires of theirs 30 to 37 and 14 to
--- 15.5. What a fire costs is lanes: the earliest 200 meet all of the 100, and claims of
+-- 15.5. What a fire costs is partitions: the earliest 200 meet all of the 100, and claims of
 -- 1,000 come back with about 530. A sweeper gathers five claims for a fire.
 --
--- Lanes of 100,000 timers, claims of 200 in batches of five: not one timer behind a later
--- one; 9,925 in 100 lanes, by up to 12,100 places, when shards were taken one by one.
+-- Partitions of 100,000 timers, claims of 200 in batches of five: not one timer behind a later
+-- one; 9,925 in 100 partitions, by up to 12,100 places, when shards were taken one by one.
 --
 -- The probe at 5,000,000 timers none of which is due, 64 shards: 0.42 ms of processor,
 -- 0.48 ms elapsed; a claim that finds nothing 0.18 ms.
@@ -532,7 +532,7 @@ COMMIT;
 -- timer is not held any more is stale, writes nothing and provisions nothing; the rest
 -- of its timers can be claimed again at once.
 --
--- The lanes are locked, and offsets given, by the allocator of every push. Its probe is
+-- The partitions are locked, and offsets given, by the allocator of every push. Its probe is
 -- skipped: what makes a timer fire once is the deletion of its row.
 CREATE OR REPLACE FUNCTION queen.log_timers_fire_v1(
     p_tenants    UUID[],
@@ -672,7 +672,7 @@ BEGIN
 END
 $$;
 
--- The lanes of names, created where they are missing.
+-- The partitions of names, created where they are missing.
 CREATE OR REPLACE FUNCTION queen.log_timers_lanes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
 RETURNS UUID[]
 LANGUAGE plpgsql

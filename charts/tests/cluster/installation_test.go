@@ -127,7 +127,7 @@ func testRollback(t *testing.T, r *release) {
 // testUninstall requires that nothing stays but the pod of the last `helm test`, whose
 // report could still be wanted.
 func testUninstall(t *testing.T, r *release) {
-	r.at(t, "uninstall", r.name, "--wait", "--timeout", patience.String())
+	r.at(t, "uninstall", r.name, "--wait", "--timeout", timeout.String())
 	r.eventually(t, time.Minute, "nothing is left of "+r.name+" but the pod of helm test", func() string {
 		left := r.leftovers(t)
 		if left == fmt.Sprintf("pod/%s\n", r.full("check")) {

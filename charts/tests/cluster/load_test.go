@@ -23,8 +23,8 @@ type load struct {
 	pod string
 }
 
-// verdict is the part of the soak's that is looked at here.
-type verdict struct {
+// result is the part of the soak's that is looked at here.
+type result struct {
 	OK                                                   bool
 	Seconds                                              float64
 	Pushed, Delivered, Acknowledged                      int64
@@ -90,7 +90,7 @@ func (l *load) logs(t *testing.T) string {
 
 // finish tells the clients to end, and requires that nothing was lost, out of order,
 // delivered twice, or answered as no client expects.
-func (l *load) finish(t *testing.T) verdict {
+func (l *load) finish(t *testing.T) result {
 	t.Helper()
 	// A deadline ends the process as a deletion does, and leaves what it said and its
 	// exit code behind.
@@ -107,7 +107,7 @@ func (l *load) finish(t *testing.T) verdict {
 		return string(pod.Status.Phase)
 	})
 	text := l.logs(t)
-	v := readVerdict(t, text)
+	v := readResult(t, text)
 	l.say(t, "%s: %d messages pushed in %.0f s, %d delivered, %d lost, %d out of order, %d duplicates; %d of %d timers; redelivered %d, errors %v, deferred %v",
 		l.pod, v.Pushed, v.Seconds, v.Delivered, v.Lost, v.OutOfOrder, v.Duplicates, v.Timers.Delivered, v.Timers.Scheduled, v.Redelivered, v.Errors, v.Deferred)
 	require.True(t, v.OK, text)
@@ -121,18 +121,18 @@ func (l *load) finish(t *testing.T) verdict {
 	return v
 }
 
-// readVerdict finds the verdict behind the lines of progress.
-func readVerdict(t *testing.T, text string) verdict {
+// readResult finds the verdict behind the lines of progress.
+func readResult(t *testing.T, text string) result {
 	t.Helper()
-	var v verdict
+	var v result
 	at := strings.Index("\n"+text, "\n{\n")
 	require.GreaterOrEqual(t, at, 0, "no verdict in:\n%s", text)
 	require.NoError(t, json.Unmarshal([]byte(text[at:]), &v))
 	return v
 }
 
-func TestVerdictIsFoundBehindProgress(t *testing.T) {
+func TestResultIsFoundBehindProgress(t *testing.T) {
 	t.Parallel()
-	require.EqualValues(t, 3, readVerdict(t, "  5.0s pushed 1\n{\n  \"pushed\": 3\n}\n").Pushed)
-	require.EqualValues(t, 3, readVerdict(t, "{\n  \"pushed\": 3\n}\n").Pushed)
+	require.EqualValues(t, 3, readResult(t, "  5.0s pushed 1\n{\n  \"pushed\": 3\n}\n").Pushed)
+	require.EqualValues(t, 3, readResult(t, "{\n  \"pushed\": 3\n}\n").Pushed)
 }

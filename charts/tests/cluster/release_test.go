@@ -12,8 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// patience is what an installation, an upgrade or a rollback may take.
-const patience = 5 * time.Minute
+// timeout is what an installation, an upgrade or a rollback may take.
+const timeout = 5 * time.Minute
 
 // Services, as the label app.kubernetes.io/component calls them, and their ports.
 const (
@@ -40,7 +40,7 @@ func (r *release) at(t *testing.T, args ...string) string {
 
 // values are the arguments of an installation or upgrade.
 func (r *release) values(set []string) []string {
-	args := []string{"--values", "testdata/values.yaml", "--wait", "--timeout", patience.String(), "--set", "image.tag=" + r.tag}
+	args := []string{"--values", "testdata/values.yaml", "--wait", "--timeout", timeout.String(), "--set", "image.tag=" + r.tag}
 	if r.registry != "" {
 		args = append(args, "--set", "image.registry="+r.registry)
 	}
@@ -66,7 +66,7 @@ func (r *release) upgrade(t *testing.T, set ...string) {
 // rollback goes back to a former revision.
 func (r *release) rollback(t *testing.T, revision int) {
 	t.Helper()
-	r.at(t, "rollback", r.name, strconv.Itoa(revision), "--wait", "--timeout", patience.String())
+	r.at(t, "rollback", r.name, strconv.Itoa(revision), "--wait", "--timeout", timeout.String())
 	r.requireHealthy(t)
 }
 
@@ -109,7 +109,7 @@ func (r *release) pods(t *testing.T, service string) []corev1.Pod {
 func (r *release) requireHealthy(t *testing.T) {
 	t.Helper()
 	for _, service := range []string{broker, maintainer, sweeper} {
-		r.kube(t, "rollout", "status", "deployment/"+r.full(service), "--timeout="+patience.String())
+		r.kube(t, "rollout", "status", "deployment/"+r.full(service), "--timeout="+timeout.String())
 		r.eventually(t, 2*time.Minute, r.name+": all pods of the "+service+" are ready, and those of before are gone", func() string {
 			pods := r.pods(t, service)
 			require.NotEmpty(t, pods)

@@ -49,8 +49,8 @@ func testSecondInstallation(t *testing.T, first *release) {
 	r.requireOneMesh(t)
 	first.requireOneMesh(t)
 	r.test(t)
-	lanes := r.sql(t, mainDatabase, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE datname = '%s'", freshDatabase))
-	require.NotEqual(t, "0", lanes)
+	partitions := r.sql(t, mainDatabase, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE datname = '%s'", freshDatabase))
+	require.NotEqual(t, "0", partitions)
 	testUninstall(t, r)
 	first.requireHealthy(t)
 }

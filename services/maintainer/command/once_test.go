@@ -18,21 +18,21 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
-// refuse has every deletion from a table fail; due gives the purge of the metrics
+// reject has every deletion from a table fail; due gives the purge of the metrics
 // something to delete, and the retention of two queues.
 const (
-	refuse = `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`
+	reject = `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`
 	due    = `INSERT INTO queen.queues (name, retention_enabled, retention_seconds) VALUES ('bad', TRUE, 60), ('good', TRUE, 60);
 		INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at)
 			SELECT id, 'p', 0, now() - interval '1 hour' FROM queen.queues;
 		INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
 			SELECT id, 0, 0, now() - interval '1 hour', '1' FROM queen.log_partitions;
 		INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES ('s', 'h', now() - interval '100 days', '{}')`
-	refuseBad = refuse + `; CREATE TRIGGER refuse BEFORE DELETE ON queen.log_segments FOR EACH ROW
+	rejectBad = reject + `; CREATE TRIGGER refuse BEFORE DELETE ON queen.log_segments FOR EACH ROW
 		WHEN (OLD.blob = 'bad') EXECUTE FUNCTION public.refuse();
 		UPDATE queen.log_segments AS s SET blob = 'bad' FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
 			WHERE p.id = s.partition_id AND q.name = 'bad'`
-	refusePurge = refuse + `; CREATE TRIGGER refuse BEFORE DELETE ON queen.system_metrics FOR EACH ROW EXECUTE FUNCTION public.refuse()`
+	rejectPurge = reject + `; CREATE TRIGGER refuse BEFORE DELETE ON queen.system_metrics FOR EACH ROW EXECUTE FUNCTION public.refuse()`
 )
 
 // prepare makes a database the one that the environment names.
@@ -58,7 +58,7 @@ func prepare(t *testing.T, statements ...string) {
 }
 
 func TestReportIsPrintedBesideAFailure(t *testing.T) {
-	prepare(t, due, refuseBad)
+	prepare(t, due, rejectBad)
 	var stdout, stderr bytes.Buffer
 	require.Equal(t, worker.ExitFailed, Run([]string{"run-once", "--json"}, &stdout, &stderr))
 	var report struct {
@@ -82,7 +82,7 @@ func TestReportIsPrintedBesideAFailure(t *testing.T) {
 }
 
 func TestFailedPurgeOfMetricsIsNoFailure(t *testing.T) {
-	prepare(t, due, refusePurge)
+	prepare(t, due, rejectPurge)
 	var stdout, stderr bytes.Buffer
 	require.Equal(t, worker.ExitOK, Run([]string{"run-once"}, &stdout, &stderr))
 	require.Contains(t, stdout.String(), "Deleted 2 segments with 2 messages")

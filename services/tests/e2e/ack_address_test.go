@@ -15,7 +15,7 @@ func TestGhostIDChargesNothing(t *testing.T) {
 	for _, status := range []string{"completed", "failed", "retry", "dlq"} {
 		ghost := p.Messages[0].Ack(status)
 		ghost.TransactionID = "ghost"
-		require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", ghost)), status)
+		require.Equal(t, []result{{err: unresolvedText}}, results(b.Ack(t, "", ghost)), status)
 	}
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
 	require.Equal(t, []any{int64(-1), 0, true}, []any{row.Committed, row.RetryCount, row.Worker != nil})
@@ -42,11 +42,11 @@ func TestAckAboveTheLeasedBatchIsUnresolvable(t *testing.T) {
 	p := b.Pop(t, q, "batch=2")
 	above := p.Messages[0].Ack("completed")
 	above.TransactionID = ids[2]
-	require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", above)))
+	require.Equal(t, []result{{err: unresolvedText}}, results(b.Ack(t, "", above)))
 	above.LeaseID = ""
-	require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", above)), "also without naming the lease")
+	require.Equal(t, []result{{err: unresolvedText}}, results(b.Ack(t, "", above)), "also without naming the lease")
 	b.DB.ExpireLeases(t, q)
-	require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", above)), "also while the lease is over but not taken")
+	require.Equal(t, []result{{err: unresolvedText}}, results(b.Ack(t, "", above)), "also while the lease is over but not taken")
 	require.Equal(t, int64(-1), b.DB.Committed(t, q, "p", harness.QueueMode))
 }
 
@@ -65,8 +65,8 @@ func TestHashesLostAboveThePurgeMarkAreUnresolvable(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 2, "")
 	b.DB.Exec(t, `DELETE FROM queen.log_txns WHERE partition_id = $1`, p.PartitionID)
-	require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", p.Messages[0].Ack("completed"))))
-	require.Equal(t, []verdict{{err: unresolvedText}}, verdicts(b.Ack(t, "", p.Messages[0].Ack("failed"))))
+	require.Equal(t, []result{{err: unresolvedText}}, results(b.Ack(t, "", p.Messages[0].Ack("completed"))))
+	require.Equal(t, []result{{err: unresolvedText}}, results(b.Ack(t, "", p.Messages[0].Ack("failed"))))
 	require.Equal(t, int64(-1), b.DB.Committed(t, q, "p", harness.QueueMode))
 	b.DB.ExpireLeases(t, q)
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "").Payloads(), "they are delivered again")
@@ -82,7 +82,7 @@ func TestAckNamesALease(t *testing.T) {
 			for i := range acks {
 				acks[i].LeaseID = lease
 			}
-			require.Equal(t, all(2, verdict{err: leaseText}), verdicts(b.Ack(t, "", acks...)))
+			require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", acks...)))
 		}
 		require.Equal(t, int64(-1), b.DB.Committed(t, q, "p", harness.QueueMode))
 		b.AckOK(t, "", p.Acks("completed")...)
@@ -92,7 +92,7 @@ func TestAckNamesALease(t *testing.T) {
 		b, q, p := leased(t, 2, "")
 		b.DB.ExpireLeases(t, q)
 		for _, status := range []string{"completed", "failed", "retry", "dlq"} {
-			require.Equal(t, all(2, verdict{err: leaseText}), verdicts(b.Ack(t, "", p.Acks(status)...)), status)
+			require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", p.Acks(status)...)), status)
 		}
 		for _, m := range p.Messages {
 			ack := m.Ack("completed")
@@ -107,8 +107,8 @@ func TestAckNamesALease(t *testing.T) {
 		b, q, p := leased(t, 2, "")
 		b.DB.ExpireLeases(t, q)
 		again := b.Pop(t, q, "")
-		require.Equal(t, all(2, verdict{err: leaseText}), verdicts(b.Ack(t, "", p.Acks("completed")...)))
-		require.Equal(t, all(2, verdict{err: leaseText}), verdicts(b.Ack(t, "", p.Acks("failed")...)), "a late nack cannot wedge the partition")
+		require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", p.Acks("completed")...)))
+		require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", p.Acks("failed")...)), "a late nack cannot wedge the partition")
 		b.AckOK(t, "", again.Acks("completed")...)
 	})
 	t.Run("without one the holder is overruled", func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestAckNamesALease(t *testing.T) {
 		b, q, p := leased(t, 3, "")
 		ack := p.Messages[1].Ack("completed")
 		ack.LeaseID = ""
-		require.Equal(t, []verdict{{success: true}}, verdicts(b.Ack(t, "", ack)))
+		require.Equal(t, []result{{success: true}}, results(b.Ack(t, "", ack)))
 		require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
 		b.AckOK(t, "", p.Messages[2].Ack("completed"))
 	})
@@ -146,8 +146,8 @@ func TestMixedLeasesAreIndependentGroups(t *testing.T) {
 func TestAckOfManyPartitionsInOneCall(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(3) {
-		b.PushTogether(t, q, lane, 2)
+	for _, partition := range partitions(3) {
+		b.PushTogether(t, q, partition, 2)
 	}
 	p := b.Pop(t, q, "batch=100&partitions=3&consumerGroup=g")
 	require.Len(t, p.Messages, 6)
@@ -155,10 +155,10 @@ func TestAckOfManyPartitionsInOneCall(t *testing.T) {
 	acks := p.Acks("completed")
 	acks[1].Status = "failed" // the first partition only
 	got := b.AckOK(t, "g", acks...)
-	require.Equal(t, all(6, verdict{success: true, released: true}), verdicts(got))
+	require.Equal(t, all(6, result{success: true, released: true}), results(got))
 	require.Equal(t, int64(0), b.DB.Committed(t, q, p.Messages[0].Partition, "g"))
-	for _, lane := range p.Partitions()[1:] {
-		require.Equal(t, int64(1), b.DB.Committed(t, q, lane, "g"))
+	for _, partition := range p.Partitions()[1:] {
+		require.Equal(t, int64(1), b.DB.Committed(t, q, partition, "g"))
 	}
 	require.Equal(t, []string{"1"}, b.Pop(t, q, "batch=100&partitions=3&consumerGroup=g").Payloads())
 }
@@ -166,11 +166,11 @@ func TestAckOfManyPartitionsInOneCall(t *testing.T) {
 func TestAckOfTheWholeMultiPartitionBatch(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(3) {
-		b.PushTogether(t, q, lane, 2)
+	for _, partition := range partitions(3) {
+		b.PushTogether(t, q, partition, 2)
 	}
 	p := b.Pop(t, q, "batch=100&partitions=3")
-	require.Equal(t, all(6, verdict{success: true, released: true}), verdicts(b.Ack(t, "", p.Acks("completed")...)))
+	require.Equal(t, all(6, result{success: true, released: true}), results(b.Ack(t, "", p.Acks("completed")...)))
 	b.RequireNone(t, harness.PopPath(q, "partitions=0"))
 }
 

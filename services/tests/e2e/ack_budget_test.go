@@ -11,14 +11,14 @@ import (
 
 func TestRetryBudget(t *testing.T) {
 	t.Parallel()
-	nack := func(t *testing.T, b *harness.Broker, q, status string) []verdict {
+	nack := func(t *testing.T, b *harness.Broker, q, status string) []result {
 		t.Helper()
 		p := b.Pop(t, q, "batch=1")
 		require.Len(t, p.Messages, 1)
-		return verdicts(b.Ack(t, "", p.Acks(status)...))
+		return results(b.Ack(t, "", p.Acks(status)...))
 	}
-	released := []verdict{{success: true, released: true}}
-	dead := []verdict{{success: true, released: true, dlq: true}}
+	released := []result{{success: true, released: true}}
+	dead := []result{{success: true, released: true, dlq: true}}
 
 	for _, limit := range []int{0, 1, 2, 3, 5} {
 		t.Run(fmt.Sprintf("limit %d dead-letters at failure %d", limit, limit+1), func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		p := b.Pop(t, q, "batch=3")
 		b.AckOK(t, "", p.Messages[0].Ack("completed"))
-		require.Equal(t, released, verdicts(b.Ack(t, "", p.Messages[1].Ack("failed"))))
+		require.Equal(t, released, results(b.Ack(t, "", p.Messages[1].Ack("failed"))))
 		require.Equal(t, dead, nack(t, b, q, "failed"))
 		letter := b.DLQ(t, q, "")[0]
 		require.Equal(t, []any{"1", 1}, []any{string(letter.Data), letter.RetryCount})
@@ -112,10 +112,10 @@ func TestRetryBudget(t *testing.T) {
 		b, q := shared(t)
 		b.Configure(t, q, `{"retryLimit":2}`)
 		b.PushTogether(t, q, "p", 2)
-		for round, want := range [][]verdict{released, released, released, released, dead} {
+		for round, want := range [][]result{released, released, released, released, dead} {
 			p := b.Pop(t, q, "batch=2")
 			require.Equal(t, round+1, p.Messages[0].DeliveryAttempt)
-			require.Equal(t, want, verdicts(b.Ack(t, "", p.Messages[round%2].Ack("failed"))))
+			require.Equal(t, want, results(b.Ack(t, "", p.Messages[round%2].Ack("failed"))))
 		}
 		require.Equal(t, 2, b.DLQ(t, q, "")[0].RetryCount)
 	})
@@ -193,13 +193,13 @@ func TestAckSurvivesTheBrokerThatPopped(t *testing.T) {
 	q := queueName(t)
 	b.PushTogether(t, q, "p", 4)
 	p := b.Pop(t, q, "batch=4")
-	require.Equal(t, all(4, verdict{success: true, released: true}), verdicts(peer.Ack(t, "", p.Acks("completed")...)),
+	require.Equal(t, all(4, result{success: true, released: true}), results(peer.Ack(t, "", p.Acks("completed")...)),
 		"the other broker never saw this batch")
 	b.PushTogether(t, q, "p", 4)
 	p = peer.Pop(t, q, "batch=4")
 	b.DB.ExpireLeases(t, q)
 	again := b.Pop(t, q, "batch=2")
 	require.Len(t, again.Messages, 2)
-	require.Equal(t, all(4, verdict{err: leaseText}), verdicts(peer.Ack(t, "", p.Acks("completed")...)), "a remembered batch is checked again")
+	require.Equal(t, all(4, result{err: leaseText}), results(peer.Ack(t, "", p.Acks("completed")...)), "a remembered batch is checked again")
 	require.Equal(t, int64(3), b.DB.Committed(t, q, "p", harness.QueueMode))
 }

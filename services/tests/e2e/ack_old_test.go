@@ -112,13 +112,13 @@ func TestOldMessagesResolveWhileTheirLeaseIsLive(t *testing.T) {
 	}
 	ghost := harness.Ack{TransactionID: "ghost", PartitionID: p.PartitionID, LeaseID: p.LeaseID}
 	require.True(t, b.AckOne(t, p.Messages[0].Ack("completed")).Success)
-	require.Equal(t, []verdict{{success: true, noop: true}, {err: committedText}, {err: unresolvedText}},
-		verdicts(b.Ack(t, "", p.Messages[0].Ack("completed"), p.Messages[0].Ack("failed"), ghost)))
+	require.Equal(t, []result{{success: true, noop: true}, {err: committedText}, {err: unresolvedText}},
+		results(b.Ack(t, "", p.Messages[0].Ack("completed"), p.Messages[0].Ack("failed"), ghost)))
 	require.True(t, b.AckOne(t, unleased(1)).Success, "the ack need not name the lease")
 
 	b.DB.ExpireLeases(t, q)
 	require.Equal(t, unresolvedText, b.AckOne(t, unleased(2)).ErrorText())
 	require.Equal(t, unresolvedText, b.AckOne(t, at(unleased(2), 2)).ErrorText())
-	b.Refuse(t, "ack_rejected", tx(ack(unleased(2))))
+	b.Reject(t, "ack_rejected", tx(ack(unleased(2))))
 	require.Equal(t, numbers(2, 4), b.Pop(t, q, "batch=4").Payloads())
 }

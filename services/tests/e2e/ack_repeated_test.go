@@ -62,15 +62,15 @@ func TestAnOffsetHasToFitItsID(t *testing.T) {
 			b, q, p := leasedIDs(t, "3", "a", "b", "c", "a")
 			purge(t, b, p.PartitionID, purged)
 			m := p.Acks("completed")
-			require.Equal(t, []verdict{{err: fmt.Sprintf(other, 1)}, {err: fmt.Sprintf(other, 2)}, {err: outside}},
-				verdicts(b.Ack(t, "", at(m[0], 1), at(m[1], 2), at(m[2], 3))))
-			require.Contains(t, b.Refuse(t, "ack_rejected", tx(ack(at(m[0], 0)), ack(at(m[1], 2)))).Error, fmt.Sprintf(other, 2))
-			require.Contains(t, b.Refuse(t, "ack_rejected", tx(ack(at(m[0], 3)))).Error, outside)
+			require.Equal(t, []result{{err: fmt.Sprintf(other, 1)}, {err: fmt.Sprintf(other, 2)}, {err: outside}},
+				results(b.Ack(t, "", at(m[0], 1), at(m[1], 2), at(m[2], 3))))
+			require.Contains(t, b.Reject(t, "ack_rejected", tx(ack(at(m[0], 0)), ack(at(m[1], 2)))).Error, fmt.Sprintf(other, 2))
+			require.Contains(t, b.Reject(t, "ack_rejected", tx(ack(at(m[0], 3)))).Error, outside)
 			require.EqualValues(t, -1, b.DB.Committed(t, q, "p", harness.QueueMode))
 
-			require.Equal(t, []verdict{{success: true}}, verdicts(b.Ack(t, "", at(m[0], 0))))
-			require.Equal(t, []verdict{{success: true, released: true, noop: true}, {success: true, released: true}},
-				verdicts(b.Ack(t, "", at(m[0], 0), at(m[2], 2))))
+			require.Equal(t, []result{{success: true}}, results(b.Ack(t, "", at(m[0], 0))))
+			require.Equal(t, []result{{success: true, released: true, noop: true}, {success: true, released: true}},
+				results(b.Ack(t, "", at(m[0], 0), at(m[2], 2))))
 		})
 	}
 }
@@ -90,10 +90,10 @@ func TestItemsWithoutALeaseStopAtAFailedItemToo(t *testing.T) {
 	b, q, p := leased(t, 2, "")
 	acks := statusesOf(p, "failed", "completed")
 	acks[1].LeaseID = ""
-	require.Equal(t, []verdict{{success: true, released: true}, {success: true, released: true, unapplied: true}},
-		verdicts(b.Ack(t, "", acks...)))
+	require.Equal(t, []result{{success: true, released: true}, {success: true, released: true, unapplied: true}},
+		results(b.Ack(t, "", acks...)))
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "batch=2").Payloads())
 
 	// The lease of the first item has ended, which does not concern the second.
-	require.Equal(t, []verdict{{err: leaseText}, {success: true, released: true}}, verdicts(b.Ack(t, "", acks...)))
+	require.Equal(t, []result{{err: leaseText}, {success: true, released: true}}, results(b.Ack(t, "", acks...)))
 }

@@ -23,17 +23,17 @@ func leased(t *testing.T, n int, options string) (*harness.Broker, string, harne
 	return b, q, p
 }
 
-// verdict is what an ack item reports, without its identity.
-type verdict struct {
+// result is what an ack item reports, without its identity.
+type result struct {
 	success, released, dlq, noop bool
 	unapplied                    bool
 	err                          string
 }
 
-func verdicts(results []harness.AckResult) []verdict {
-	out := make([]verdict, len(results))
+func results(results []harness.AckResult) []result {
+	out := make([]result, len(results))
 	for i, r := range results {
-		out[i] = verdict{r.Success, r.LeaseReleased, r.DLQ, r.Noop, r.Applied != nil && !*r.Applied, r.ErrorText()}
+		out[i] = result{r.Success, r.LeaseReleased, r.DLQ, r.Noop, r.Applied != nil && !*r.Applied, r.ErrorText()}
 	}
 	return out
 }
@@ -49,8 +49,8 @@ func statusesOf(p harness.Popped, statuses ...string) []harness.Ack {
 	return acks
 }
 
-func all(n int, v verdict) []verdict {
-	out := make([]verdict, n)
+func all(n int, v result) []result {
+	out := make([]result, n)
 	for i := range out {
 		out[i] = v
 	}
@@ -78,16 +78,16 @@ func TestAckAnswersTheDocumentedShape(t *testing.T) {
 // what is delivered next.
 func TestAckBranches(t *testing.T) {
 	t.Parallel()
-	ok := verdict{success: true}
-	released := verdict{success: true, released: true}
-	dead := verdict{success: true, released: true, dlq: true}
-	behind := verdict{success: true, released: true, unapplied: true}
+	ok := result{success: true}
+	released := result{success: true, released: true}
+	dead := result{success: true, released: true, dlq: true}
+	behind := result{success: true, released: true, unapplied: true}
 	// Messages that a dead-lettered one above them took along were not consumed.
 	skipped := map[string]int64{"dlq alone passes those below it": 2, "dlq last": 3}
 	cases := map[string]struct {
 		options   string
 		statuses  []string
-		want      []verdict
+		want      []result
 		committed int64
 		held      bool // the lease survives
 		retries   int
@@ -99,34 +99,34 @@ func TestAckBranches(t *testing.T) {
 		"only the middle":                 {"", []string{"", "", "completed"}, all(1, ok), 2, true, 0, []string{"3", "4"}, nil},
 		"only the first":                  {"", []string{"completed"}, all(1, ok), 0, true, 0, numbers(1, 5), nil},
 		"first and last":                  {"", []string{"completed", "", "", "", "completed"}, all(2, released), 4, false, 0, nil, nil},
-		"retry of all":                    {"", []string{"retry", "retry", "retry", "retry", "retry"}, []verdict{released, behind, behind, behind, behind}, -1, false, 0, numbers(0, 5), nil},
-		"failed for all charges one":      {"", []string{"failed", "failed", "failed", "failed", "failed"}, []verdict{released, behind, behind, behind, behind}, -1, false, 1, numbers(0, 5), nil},
-		"ok failed ok ok ok":              {"", []string{"completed", "failed", "completed", "completed", "completed"}, []verdict{released, released, behind, behind, behind}, 0, false, 1, numbers(1, 5), nil},
-		"ok retry ok ok ok":               {"", []string{"completed", "retry", "completed", "completed", "completed"}, []verdict{released, released, behind, behind, behind}, 0, false, 0, numbers(1, 5), nil},
+		"retry of all":                    {"", []string{"retry", "retry", "retry", "retry", "retry"}, []result{released, behind, behind, behind, behind}, -1, false, 0, numbers(0, 5), nil},
+		"failed for all charges one":      {"", []string{"failed", "failed", "failed", "failed", "failed"}, []result{released, behind, behind, behind, behind}, -1, false, 1, numbers(0, 5), nil},
+		"ok failed ok ok ok":              {"", []string{"completed", "failed", "completed", "completed", "completed"}, []result{released, released, behind, behind, behind}, 0, false, 1, numbers(1, 5), nil},
+		"ok retry ok ok ok":               {"", []string{"completed", "retry", "completed", "completed", "completed"}, []result{released, released, behind, behind, behind}, 0, false, 0, numbers(1, 5), nil},
 		"ok - - failed":                   {"", []string{"completed", "", "", "failed"}, all(2, released), 0, false, 1, numbers(1, 5), nil},
 		"- - ok failed implies a done":    {"", []string{"", "", "completed", "failed"}, all(2, released), 2, false, 1, numbers(3, 5), nil},
-		"failed below a retry":            {"", []string{"", "failed", "retry"}, []verdict{released, behind}, -1, false, 1, numbers(0, 5), nil},
-		"retry below a failed":            {"", []string{"", "retry", "failed"}, []verdict{released, behind}, -1, false, 0, numbers(0, 5), nil},
+		"failed below a retry":            {"", []string{"", "failed", "retry"}, []result{released, behind}, -1, false, 1, numbers(0, 5), nil},
+		"retry below a failed":            {"", []string{"", "retry", "failed"}, []result{released, behind}, -1, false, 0, numbers(0, 5), nil},
 		"failed last":                     {"", []string{"completed", "completed", "completed", "completed", "failed"}, all(5, released), 3, false, 1, numbers(4, 5), nil},
 		"dlq first":                       {"", []string{"dlq"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"dlq in the middle":               {"", []string{"completed", "completed", "dlq", "completed", "completed"}, []verdict{released, released, dead, behind, behind}, 2, false, 0, numbers(3, 5), []string{"2"}},
+		"dlq in the middle":               {"", []string{"completed", "completed", "dlq", "completed", "completed"}, []result{released, released, dead, behind, behind}, 2, false, 0, numbers(3, 5), []string{"2"}},
 		"dlq alone passes those below it": {"", []string{"", "", "dlq"}, all(1, dead), 2, false, 0, numbers(3, 5), []string{"2"}},
-		"dlq last":                        {"", []string{"completed", "", "", "", "dlq"}, []verdict{released, dead}, 4, false, 0, nil, []string{"4"}},
-		"dlq of all files the head":       {"", []string{"dlq", "dlq", "dlq", "dlq", "dlq"}, []verdict{dead, behind, behind, behind, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
-		"failed below a dlq":              {"", []string{"failed", "dlq"}, []verdict{released, behind}, -1, false, 1, numbers(0, 5), nil},
-		"dlq below a failed":              {"", []string{"dlq", "failed"}, []verdict{dead, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
-		"exhausted":                       {`{"retryLimit":0}`, []string{"completed", "failed", "completed"}, []verdict{released, dead, behind}, 1, false, 0, numbers(2, 5), []string{"1"}},
+		"dlq last":                        {"", []string{"completed", "", "", "", "dlq"}, []result{released, dead}, 4, false, 0, nil, []string{"4"}},
+		"dlq of all files the head":       {"", []string{"dlq", "dlq", "dlq", "dlq", "dlq"}, []result{dead, behind, behind, behind, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
+		"failed below a dlq":              {"", []string{"failed", "dlq"}, []result{released, behind}, -1, false, 1, numbers(0, 5), nil},
+		"dlq below a failed":              {"", []string{"dlq", "failed"}, []result{dead, behind}, 0, false, 0, numbers(1, 5), []string{"0"}},
+		"exhausted":                       {`{"retryLimit":0}`, []string{"completed", "failed", "completed"}, []result{released, dead, behind}, 1, false, 0, numbers(2, 5), []string{"1"}},
 		"exhausted, retry is free":        {`{"retryLimit":0}`, []string{"completed", "retry"}, all(2, released), 0, false, 0, numbers(1, 5), nil},
 		"exhausted, one flag is on":       {`{"retryLimit":0,"deadLetterQueue":false}`, []string{"failed"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
 		"exhausted, the other is on":      {`{"retryLimit":0,"dlqAfterMaxRetries":false}`, []string{"failed"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
-		"exhausted, both off":             {`{"retryLimit":0,"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"completed", "failed", "completed"}, []verdict{released, released, behind}, 1, false, 0, numbers(2, 5), nil},
+		"exhausted, both off":             {`{"retryLimit":0,"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"completed", "failed", "completed"}, []result{released, released, behind}, 1, false, 0, numbers(2, 5), nil},
 		"dlq with both off":               {`{"dlqAfterMaxRetries":false,"deadLetterQueue":false}`, []string{"dlq"}, all(1, dead), 0, false, 0, numbers(1, 5), []string{"0"}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, q, p := leased(t, 5, c.options)
-			require.Equal(t, c.want, verdicts(b.Ack(t, "", statusesOf(p, c.statuses...)...)))
+			require.Equal(t, c.want, results(b.Ack(t, "", statusesOf(p, c.statuses...)...)))
 			row := b.DB.Cursor(t, q, "p", harness.QueueMode)
 			require.Equal(t, c.committed, row.Committed)
 			require.Equal(t, c.committed+1-skipped[name], row.TotalConsumed)
@@ -209,11 +209,11 @@ func TestAckBelowTheCursor(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 3, "")
 	b.AckOK(t, "", p.Messages[1].Ack("completed"))
-	require.Equal(t, []verdict{{success: true, noop: true}}, verdicts(b.Ack(t, "", p.Messages[0].Ack("completed"))))
+	require.Equal(t, []result{{success: true, noop: true}}, results(b.Ack(t, "", p.Messages[0].Ack("completed"))))
 	for _, status := range []string{"failed", "retry", "dlq"} {
-		require.Equal(t, []verdict{{err: committedText}}, verdicts(b.Ack(t, "", p.Messages[0].Ack(status))), status)
+		require.Equal(t, []result{{err: committedText}}, results(b.Ack(t, "", p.Messages[0].Ack(status))), status)
 	}
-	require.Equal(t, []verdict{{success: true, noop: true}}, verdicts(b.Ack(t, "", p.Messages[1].Ack("completed"))), "a repeat")
+	require.Equal(t, []result{{success: true, noop: true}}, results(b.Ack(t, "", p.Messages[1].Ack("completed"))), "a repeat")
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
 	require.Equal(t, []any{int64(1), 0, true}, []any{row.Committed, row.RetryCount, row.Worker != nil})
 	require.Empty(t, b.DLQ(t, q, ""))
@@ -232,7 +232,7 @@ func TestRepeatedFullAckIsANoop(t *testing.T) {
 	for i := range lease {
 		lease[i].LeaseID = ""
 	}
-	require.Equal(t, all(3, verdict{success: true, noop: true}), verdicts(b.Ack(t, "", lease...)))
+	require.Equal(t, all(3, result{success: true, noop: true}), results(b.Ack(t, "", lease...)))
 	require.Equal(t, int64(2), b.DB.Committed(t, q, "p", harness.QueueMode))
 }
 

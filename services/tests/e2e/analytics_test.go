@@ -55,7 +55,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	checkLiveness(t, b, q)
 	checkVolume(t, b, q)
 	checkPostgres(t, b)
-	checkRefusals(t, b)
+	checkRejections(t, b)
 }
 
 // requireNothingYet asks for series that have no points.
@@ -317,7 +317,7 @@ func checkPostgres(t *testing.T, b *harness.Broker) {
 	require.Equal(t, []any{}, d["bufferUsage"], "it would need an extension")
 }
 
-func checkRefusals(t *testing.T, b *harness.Broker) {
+func checkRejections(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	for path, text := range map[string]string{
 		"analytics/retention?groupBy=x":                     "bad groupBy",

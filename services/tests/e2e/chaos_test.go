@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// stuckAfter is how long a lane may offer something to readers that are parked.
+	// stuckAfter is how long a partition may offer something to readers that are parked.
 	stuckAfter = 5 * time.Second
 
 	// chaosRounds of all faults are run when there is time.
@@ -28,7 +28,7 @@ const (
 // TestChaos kills three brokers and restarts their PostgreSQL, again and again, under
 // the load W1 of the benchmark with nacks: 64 pushers send single messages as fast as
 // they are answered, which takes the whole machine. Every acknowledged push reaches every
-// group, each lane in order; after the last fault no lane is stuck and nothing is left behind.
+// group, each partition in order; after the last fault no partition is stuck and nothing is left behind.
 func TestChaos(t *testing.T) {
 	rng, seed := seeded(t)
 	t.Logf("seed %d", seed)
@@ -41,7 +41,7 @@ func TestChaos(t *testing.T) {
 	x := startLoad(t, stage.Broker, queueName(t), rng, loadOptions{
 		pushers: 64, readers: 16, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100, steady: true}, limit: limit,
 	})
-	x.advance(chaosStride, progressLimit) // lanes and connections are new
+	x.advance(chaosStride, progressLimit) // partitions and connections are new
 	t.Logf("%.0f pushes a second before the first fault", 4*chaosStride/x.advance(4*chaosStride, progressLimit).Seconds())
 	c := &chaos{t: t, stage: stage, rng: rng, load: x}
 	for range rounds {
@@ -135,10 +135,10 @@ func (r *restarts) wait() error {
 	return r.err
 }
 
-// offer is what a lane has for a group, and since which event.
-type offer struct{ lane, group, since string }
+// offer is what a partition has for a group, and since which event.
+type offer struct{ partition, group, since string }
 
-// offers are the lanes with something to deliver and no live lease.
+// offers are the partitions with something to deliver and no live lease.
 func (x *load) offers() map[offer]bool {
 	x.t.Helper()
 	rows, err := x.b.DB.Pool.Query(x.t.Context(), `
@@ -153,7 +153,7 @@ func (x *load) offers() map[offer]bool {
 	out := map[offer]bool{}
 	for rows.Next() {
 		var o offer
-		require.NoError(x.t, rows.Scan(&o.lane, &o.group, &o.since))
+		require.NoError(x.t, rows.Scan(&o.partition, &o.group, &o.since))
 		out[o] = true
 	}
 	require.NoError(x.t, rows.Err())
@@ -161,7 +161,7 @@ func (x *load) offers() map[offer]bool {
 }
 
 // requireNothingStuck waits until every group has committed everything, while
-// readers of every group are parked all the time, and requires that no lane
+// readers of every group are parked all the time, and requires that no partition
 // offers the same thing for long.
 func (x *load) requireNothingStuck(within time.Duration) {
 	x.t.Helper()
@@ -177,7 +177,7 @@ func (x *load) requireNothingStuck(within time.Duration) {
 			if first[o].IsZero() {
 				first[o] = now
 			}
-			require.Less(x.t, now.Sub(first[o]), stuckAfter, "lane %s is stuck for %s at %s", o.lane, o.group, o.since)
+			require.Less(x.t, now.Sub(first[o]), stuckAfter, "lane %s is stuck for %s at %s", o.partition, o.group, o.since)
 		}
 		return len(open) == 0 && caughtUp(x.t, x.b, x.queue, x.groups...)
 	})

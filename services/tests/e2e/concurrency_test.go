@@ -17,14 +17,14 @@ import (
 // worker is one client of a load: what it does is random, what it saw goes
 // into the ledger.
 type worker struct {
-	t        *testing.T
-	b        *harness.Client
-	l        *ledger
-	queue    string
-	group    string
-	rng      *rand.Rand
-	patience bool // failed requests are repeated: the broker is being killed
-	habits   habits
+	t       *testing.T
+	b       *harness.Client
+	l       *ledger
+	queue   string
+	group   string
+	rng     *rand.Rand
+	timeout bool // failed requests are repeated: the broker is being killed
+	habits  habits
 }
 
 // habits are how a worker pops.
@@ -32,9 +32,9 @@ type habits struct {
 	lease int // seconds
 	wait  int // milliseconds that a poll is parked at most
 	batch int // at most
-	// steady workers ask the queue for a whole batch of one lane every time, and settle it.
+	// steady workers ask the queue for a whole batch of one partition every time, and settle it.
 	steady bool
-	// careful is closed when no lease is to be left to expire any more: each costs its lane
+	// careful is closed when no lease is to be left to expire any more: each costs its partition
 	// seconds, and a backlog would take minutes. nil: never.
 	careful <-chan struct{}
 }
@@ -50,13 +50,13 @@ func (h habits) careless() bool {
 
 func defaultHabits() habits { return habits{lease: 1, wait: 300, batch: 40} }
 
-func newWorker(t *testing.T, b *harness.Client, l *ledger, queue, group string, seed uint64, patience bool) *worker {
-	return &worker{t: t, b: b, l: l, queue: queue, group: group, rng: rand.New(rand.NewPCG(seed, 7)), patience: patience, habits: defaultHabits()}
+func newWorker(t *testing.T, b *harness.Client, l *ledger, queue, group string, seed uint64, timeout bool) *worker {
+	return &worker{t: t, b: b, l: l, queue: queue, group: group, rng: rand.New(rand.NewPCG(seed, 7)), timeout: timeout, habits: defaultHabits()}
 }
 
-// push sends a batch to random lanes until it is acknowledged. Some items
+// push sends a batch to random partitions until it is acknowledged. Some items
 // repeat earlier ones.
-func (w *worker) push(ctx context.Context, name string, lanes []string, size int) bool {
+func (w *worker) push(ctx context.Context, name string, partitions []string, size int) bool {
 	items := make([]harness.Item, size)
 	for i := range items {
 		id := fmt.Sprintf("%s-%d", name, i)
@@ -64,7 +64,7 @@ func (w *worker) push(ctx context.Context, name string, lanes []string, size int
 			items[i] = items[w.rng.IntN(i)]
 			continue
 		}
-		items[i] = harness.Item{Queue: w.queue, Partition: lanes[w.rng.IntN(len(lanes))], TransactionID: id, Payload: "payload of " + id}
+		items[i] = harness.Item{Queue: w.queue, Partition: partitions[w.rng.IntN(len(partitions))], TransactionID: id, Payload: "payload of " + id}
 	}
 	w.l.pushing(items)
 	for {
@@ -76,7 +76,7 @@ func (w *worker) push(ctx context.Context, name string, lanes []string, size int
 		if ctx.Err() != nil {
 			return false
 		}
-		if !w.patience {
+		if !w.timeout {
 			w.t.Errorf("push: %v %+v", err, results)
 			return false
 		}
@@ -93,25 +93,25 @@ func pause(ctx context.Context) {
 }
 
 // nextPop is the path of a pop.
-func (w *worker) nextPop(lanes []string) string {
+func (w *worker) nextPop(partitions []string) string {
 	query := fmt.Sprintf("leaseSeconds=%d&wait=true&timeout=%d&consumerGroup=%s", w.habits.lease, w.habits.wait, w.group)
 	if w.habits.steady {
 		return harness.PopPath(w.queue, fmt.Sprintf("%s&batch=%d", query, w.habits.batch))
 	}
 	query += fmt.Sprintf("&batch=%d&partitions=%d", 1+w.rng.IntN(w.habits.batch), 1+w.rng.IntN(4))
 	if w.rng.IntN(5) == 0 {
-		return harness.PopPartitionPath(w.queue, lanes[w.rng.IntN(len(lanes))], query)
+		return harness.PopPartitionPath(w.queue, partitions[w.rng.IntN(len(partitions))], query)
 	}
 	return harness.PopPath(w.queue, query)
 }
 
 // consume pops and settles until ctx ends.
-func (w *worker) consume(ctx context.Context, lanes []string) {
+func (w *worker) consume(ctx context.Context, partitions []string) {
 	for ctx.Err() == nil {
 		asked := w.l.tick()
-		p, err := w.b.TryPop(ctx, w.nextPop(lanes))
+		p, err := w.b.TryPop(ctx, w.nextPop(partitions))
 		if err != nil {
-			if ctx.Err() == nil && !w.patience {
+			if ctx.Err() == nil && !w.timeout {
 				w.t.Errorf("pop: %v", err)
 				return
 			}
@@ -125,11 +125,11 @@ func (w *worker) consume(ctx context.Context, lanes []string) {
 	}
 }
 
-// settle acknowledges all lanes of a pop in one request, in a random way each.
+// settle acknowledges all partitions of a pop in one request, in a random way each.
 func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 	var acks []harness.Ack
-	type claim struct{ lane, id string }
-	var claims []claim // the highest completed message of each lane
+	type claim struct{ partition, id string }
+	var claims []claim // the highest completed message of each partition
 	for _, d := range deliveries {
 		upTo, signal := len(d.messages), ""
 		switch w.rng.IntN(10) {
@@ -149,34 +149,34 @@ func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 			acks = append(acks, d.messages[upTo].Ack(signal))
 		}
 		if upTo > 0 {
-			claims = append(claims, claim{d.lane, d.messages[upTo-1].TransactionID})
+			claims = append(claims, claim{d.partition, d.messages[upTo-1].TransactionID})
 		}
 	}
 	sent := w.l.tick()
 	results, err := w.b.TryAck(ctx, w.group, acks...)
-	if err != nil && ctx.Err() == nil && !w.patience {
+	if err != nil && ctx.Err() == nil && !w.timeout {
 		w.t.Errorf("ack: %v", err)
 	}
 	won := map[string]bool{}
 	for i, r := range results {
 		won[acks[i].TransactionID] = r.Success
-		if !r.Success && r.ErrorText() != leaseText && !w.patience {
+		if !r.Success && r.ErrorText() != leaseText && !w.timeout {
 			w.t.Errorf("ack: %s", r.ErrorText())
 		}
 	}
 	for _, c := range claims {
-		w.l.acked(w.group, c.lane, c.id, sent, err == nil && won[c.id])
+		w.l.acked(w.group, c.partition, c.id, sent, err == nil && won[c.id])
 	}
 }
 
 // TestGroupsSeeEverythingInOrderUnderTurmoil runs 32 pushers and 32 consumers
-// in three groups over 50 lanes, with nacks, partial acks, leases that run out
+// in three groups over 50 partitions, with nacks, partial acks, leases that run out
 // and consumers that die.
 func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.Configure(t, q, `{"retryLimit":1000000}`)
-	l, names, groups := newLedger(), lanes(50), []string{"g0", "g1", "g2"}
+	l, names, groups := newLedger(), partitions(50), []string{"g0", "g1", "g2"}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
 	defer cancel()
 
@@ -202,8 +202,8 @@ func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
 	l.verify(t, l.offsets(t, b, q), groups...)
 	require.Empty(t, b.DLQ(t, q, ""))
 	for _, group := range groups {
-		for _, lane := range sortedLanes(l.pushed) {
-			c := b.DB.Cursor(t, q, lane, group)
+		for _, partition := range sortedPartitions(l.pushed) {
+			c := b.DB.Cursor(t, q, partition, group)
 			require.Equal(t, c.Committed+1, c.TotalConsumed, "every message was counted once")
 		}
 	}
@@ -214,7 +214,7 @@ func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
 func TestAutoAckUnderTurmoilDeliversOnce(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	names := lanes(10)
+	names := partitions(10)
 	var mu sync.Mutex
 	got := map[string]int{}
 	var pushers, consumers sync.WaitGroup

@@ -126,7 +126,7 @@ func TestLeaselessDeadLetterUsesTheHolder(t *testing.T) {
 			b, q, p := leased(t, 2, `{"retryLimit":0}`)
 			ack := p.Messages[0].Ack(status)
 			ack.LeaseID = ""
-			require.Equal(t, verdict{success: true, released: true, dlq: true}, verdicts(b.Ack(t, "", ack))[0])
+			require.Equal(t, result{success: true, released: true, dlq: true}, results(b.Ack(t, "", ack))[0])
 			require.Len(t, b.DLQ(t, q, ""), 1)
 			require.Equal(t, numbers(1, 2), b.Pop(t, q, "").Payloads())
 		})
@@ -189,10 +189,10 @@ func TestDLQListing(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	for _, group := range []string{"a", "b"} {
-		for _, lane := range []string{"p1", "p2"} {
-			b.PushTogether(t, q, lane, 2)
+		for _, partition := range []string{"p1", "p2"} {
+			b.PushTogether(t, q, partition, 2)
 			for range 2 {
-				p := b.PopPartition(t, q, lane, "batch=1&consumerGroup="+group)
+				p := b.PopPartition(t, q, partition, "batch=1&consumerGroup="+group)
 				b.AckOK(t, group, p.Acks("dlq")...)
 			}
 		}

@@ -26,12 +26,12 @@ type flood struct {
 	requests [][]byte
 }
 
-// newFlood prepares pushes of one item each, spread over some lanes. The ids are
+// newFlood prepares pushes of one item each, spread over some partitions. The ids are
 // left to the broker, so that each is a message of its own.
-func newFlood(b *harness.Broker, queue string, lanes, payload int) *flood {
+func newFlood(b *harness.Broker, queue string, partitions, payload int) *flood {
 	f := &flood{address: strings.TrimPrefix(b.URL, "http://")}
-	for lane := range lanes {
-		body := fmt.Sprintf(`{"items":[{"queue":%q,"partition":"lane-%d","payload":%q}]}`, queue, lane, repeat(payload))
+	for partition := range partitions {
+		body := fmt.Sprintf(`{"items":[{"queue":%q,"partition":"lane-%d","payload":%q}]}`, queue, partition, repeat(payload))
 		f.requests = append(f.requests, fmt.Appendf(nil,
 			"POST /api/v1/push HTTP/1.1\r\nHost: queen\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
 	}
@@ -40,15 +40,15 @@ func newFlood(b *harness.Broker, queue string, lanes, payload int) *flood {
 
 // tally is what the answers said.
 type tally struct {
-	sent, accepted, refused int
-	unexpected              []string // other answers, and refusals without Retry-After
-	slowest                 time.Duration
+	sent, accepted, rejected int
+	unexpected               []string // other answers, and refusals without Retry-After
+	slowest                  time.Duration
 }
 
 func (t *tally) add(other tally) {
 	t.sent += other.sent
 	t.accepted += other.accepted
-	t.refused += other.refused
+	t.rejected += other.rejected
 	t.unexpected = append(t.unexpected, other.unexpected...)
 	t.slowest = max(t.slowest, other.slowest)
 }
@@ -144,7 +144,7 @@ func (t *tally) answer(r *bufio.Reader) error {
 	case res.StatusCode == http.StatusCreated && strings.Contains(string(text), `"status":"queued"`):
 		t.accepted++
 	case res.StatusCode == http.StatusTooManyRequests && after > 0:
-		t.refused++
+		t.rejected++
 	default:
 		t.unexpected = append(t.unexpected, fmt.Sprintf("%d %q %s", res.StatusCode, res.Header.Get("Retry-After"), text))
 	}

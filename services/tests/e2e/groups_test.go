@@ -26,7 +26,7 @@ func groupPath(group string, more ...string) string {
 
 func seekPath(group, queue string) string { return groupPath(group, "queues", queue, "seek") }
 
-func seekLanePath(group, queue, partition string) string {
+func seekPartitionPath(group, queue, partition string) string {
 	return groupPath(group, "queues", queue, "partitions", partition, "seek")
 }
 
@@ -43,7 +43,7 @@ func groupsOf(t *testing.T, b *harness.Broker, queue string) (found []object) {
 	return found
 }
 
-// ageSegments makes all segments of a lane older, with the watermark that says so.
+// ageSegments makes all segments of a partition older, with the watermark that says so.
 func ageSegments(t *testing.T, b *harness.Broker, pid string, by time.Duration) {
 	t.Helper()
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - make_interval(secs => $2) WHERE partition_id = $1`, pid, by.Seconds())
@@ -96,16 +96,16 @@ func without(o object, keys ...string) object {
 func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(3) {
-		b.PushEach(t, q, lane, 4)
+	for _, partition := range partitions(3) {
+		b.PushEach(t, q, partition, 4)
 	}
 	b.AckOK(t, "g", b.PopPartition(t, q, "lane-00", "consumerGroup=g&batch=2").Acks("completed")...)
 	b.PopPartition(t, q, "lane-01", "consumerGroup=g&batch=1")
 	b.AckOK(t, "g", b.PopPartition(t, q, "lane-02", "consumerGroup=g&batch=4").Acks("completed")...)
 	for i, age := range []time.Duration{2 * time.Hour, time.Hour, 9 * time.Hour} {
-		ageSegments(t, b, b.DB.PartitionID(t, q, lanes(3)[i]), age)
+		ageSegments(t, b, b.DB.PartitionID(t, q, partitions(3)[i]), age)
 	}
-	// Of the first lane two are consumed, which are older still.
+	// Of the first partition two are consumed, which are older still.
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '5 hours' WHERE partition_id = $1 AND base_offset < 2`,
 		b.DB.PartitionID(t, q, "lane-00"))
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = now() - interval '7 hours' WHERE id = $1`, b.DB.PartitionID(t, q, "lane-00"))
@@ -141,8 +141,8 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 func TestGroupDetailsArePaged(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(3) {
-		b.PushEach(t, q, lane, 1)
+	for _, partition := range partitions(3) {
+		b.PushEach(t, q, partition, 1)
 	}
 	other := q + "-other"
 	b.PushEach(t, other, "x", 1)
@@ -163,9 +163,9 @@ func TestGroupDetailsArePaged(t *testing.T) {
 		return found
 	}
 	path := groupPath(q)
-	require.Equal(t, append(lanes(3), "x"), names(path))
-	require.Equal(t, lanes(3)[:2], names(path+"?limit=2"))
-	require.Equal(t, lanes(3)[1:], names(path+"?queue="+q+"&after=lane-00"))
+	require.Equal(t, append(partitions(3), "x"), names(path))
+	require.Equal(t, partitions(3)[:2], names(path+"?limit=2"))
+	require.Equal(t, partitions(3)[1:], names(path+"?queue="+q+"&after=lane-00"))
 	require.Equal(t, []string{"x"}, names(path+"?queue="+other))
 	require.JSONEq(t, `{}`, string(b.Get(t, groupPath(q+"-none")).Body), "an unknown group is empty")
 	for query, text := range map[string]string{
@@ -182,16 +182,16 @@ func TestLaggingPartitions(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	q := queueName(t)
-	for _, lane := range lanes(4) {
-		b.PushEach(t, q, lane, 3)
-		b.PopPartition(t, q, lane, "consumerGroup=g&batch=1")
+	for _, partition := range partitions(4) {
+		b.PushEach(t, q, partition, 3)
+		b.PopPartition(t, q, partition, "consumerGroup=g&batch=1")
 	}
 	ids := make([]string, 4)
 	for i, age := range []time.Duration{90 * time.Minute, 3 * time.Hour, 10 * time.Minute, 5 * time.Hour} {
-		ids[i] = b.DB.PartitionID(t, q, lanes(4)[i])
+		ids[i] = b.DB.PartitionID(t, q, partitions(4)[i])
 		ageSegments(t, b, ids[i], age)
 	}
-	// The last lane is evicted as a whole.
+	// The last partition is evicted as a whole.
 	b.DB.Exec(t, `DELETE FROM queen.log_segments WHERE partition_id = $1`, ids[3])
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET log_start = last_offset + 1, oldest_live_at = NULL WHERE id = $1`, ids[3])
 
@@ -283,7 +283,7 @@ func TestSeekAnswers(t *testing.T) {
 		require.Equal(t, http.StatusOK, a.Status, "%s: %s", body, a)
 		require.Equal(t, plus(object{"success": true, "consumerGroup": "g", "queueName": q, "partitionsUpdated": 2.0},
 			"seekToEnd", want["seekToEnd"], "targetTimestamp", want["targetTimestamp"]), a.Object(t), body)
-		for _, path := range []string{seekLanePath("g", q, "p/1"), groupPath("g", "queues", q, "partitions") + "/p/1/seek"} {
+		for _, path := range []string{seekPartitionPath("g", q, "p/1"), groupPath("g", "queues", q, "partitions") + "/p/1/seek"} {
 			a = b.Post(t, path, body)
 			require.Equal(t, http.StatusOK, a.Status, "%s: %s", body, a)
 			require.Equal(t, plus(object{"success": true, "consumerGroup": "g", "queueName": q, "partitionName": "p/1", "updated": true},
@@ -293,7 +293,7 @@ func TestSeekAnswers(t *testing.T) {
 	// Whoever says nothing about one partition means its end.
 	for i, body := range []string{``, `{}`, " \n"} {
 		g := fmt.Sprintf("silent-%d", i)
-		a := send(t, b, nil, http.MethodPost, seekLanePath(g, q, "p/1"), body)
+		a := send(t, b, nil, http.MethodPost, seekPartitionPath(g, q, "p/1"), body)
 		require.Equal(t, http.StatusOK, a.Status, a)
 		require.Equal(t, true, a.Object(t)["seekToEnd"])
 		require.Equal(t, int64(2), b.DB.Committed(t, q, "p/1", g))
@@ -302,12 +302,12 @@ func TestSeekAnswers(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, b.Post(t, groupPath("g", "queues", q, "partitions", "p"), `{}`).Status)
 }
 
-func TestSeekRefusals(t *testing.T) {
+func TestSeekRejections(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "p", 1)
 	const neither = "Must specify toEnd=true or a timestamp"
-	paths := []string{seekPath("g", q), seekLanePath("g", q, "p")}
+	paths := []string{seekPath("g", q), seekPartitionPath("g", q, "p")}
 	for body, text := range map[string]string{
 		`{"toEnd":false}`:    neither,
 		`{"timestamp":""}`:   `bad body: member "timestamp" is empty: give it a value or leave it out; the known ones are toEnd, timestamp`,
@@ -338,7 +338,7 @@ func TestSeekRefusals(t *testing.T) {
 	}, a.Object(t))
 	b.Configure(t, none, `{}`)
 	require.Equal(t, http.StatusNotFound, b.Post(t, seekPath("g", none), `{"toEnd":true}`).Status, "a queue without partitions")
-	for _, path := range []string{seekLanePath("g", q, "none"), seekLanePath("g", none, "p")} {
+	for _, path := range []string{seekPartitionPath("g", q, "none"), seekPartitionPath("g", none, "p")} {
 		a = b.Post(t, path, `{"toEnd":true}`)
 		require.Equal(t, http.StatusNotFound, a.Status, a)
 		require.Equal(t, object{"success": false, "error": "Partition not found"}, a.Object(t))
@@ -354,8 +354,8 @@ func TestSeekRefusals(t *testing.T) {
 func TestSeekBackDeliversAgain(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(10) {
-		b.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: lane})
+	for _, partition := range partitions(10) {
+		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
 	}
 	consume := func() {
 		t.Helper()
@@ -400,7 +400,7 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 		b.PushEach(t, q, "p", 3)
 		b.PushEach(t, q, "other", 1)
 		const query = "consumerGroup=g&batch=10&subscriptionMode=all&partitions=10"
-		for path, want := range map[string][]string{seekPath("g", q): {"0", "0", "1", "2"}, seekLanePath("g", q, "p"): numbers(0, 3)} {
+		for path, want := range map[string][]string{seekPath("g", q): {"0", "0", "1", "2"}, seekPartitionPath("g", q, "p"): numbers(0, 3)} {
 			for len(next(t, q, query).Messages) > 0 {
 				continue // all are leased
 			}
@@ -419,7 +419,7 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 		q := queueName(t)
 		b.PushEach(t, q, "p", 3)
 		drain(t, b, harness.PopPath(q, "consumerGroup=g"))
-		for _, path := range []string{seekPath("g", q), seekLanePath("g", q, "p")} {
+		for _, path := range []string{seekPath("g", q), seekPartitionPath("g", q, "p")} {
 			for _, wait := range []string{harness.PopPath(q, ""), harness.PopPartitionPath(q, "p", "")} {
 				w := park(t.Context(), b, wait+"consumerGroup=g&batch=3&autoAck=true&wait=true&timeout=45000")
 				w.requireParked(t, 150*time.Millisecond)
@@ -476,7 +476,7 @@ func TestMeshSeekWakesAPopBehindAnotherBroker(t *testing.T) {
 			return b.Post(t, seekPath("g", q), `{"timestamp":"1970-01-01T00:00:00Z"}`)
 		},
 		func(b *harness.Broker) harness.Answer {
-			return b.Post(t, seekLanePath("g", q, "p"), `{"timestamp":"1970-01-01T00:00:00Z"}`)
+			return b.Post(t, seekPartitionPath("g", q, "p"), `{"timestamp":"1970-01-01T00:00:00Z"}`)
 		},
 		func(b *harness.Broker) harness.Answer { return b.Delete(t, groupPath("g", "queues", q)) },
 		func(b *harness.Broker) harness.Answer { return b.Delete(t, groupPath("g")) },
@@ -520,8 +520,8 @@ func TestGroupsAreDeleted(t *testing.T) {
 
 	fill := func() {
 		for _, queue := range []string{q, other} {
-			for _, lane := range lanes(5) {
-				b.PushQueued(t, harness.Item{Queue: queue, Partition: lane, Payload: lane})
+			for _, partition := range partitions(5) {
+				b.PushQueued(t, harness.Item{Queue: queue, Partition: partition, Payload: partition})
 			}
 			for range 5 {
 				require.NotEmpty(t, b.Pop(t, queue, soonPop(g, 1)).Messages)

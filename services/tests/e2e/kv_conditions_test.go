@@ -93,7 +93,7 @@ func TestKVConditionalHeaders(t *testing.T) {
 			if c.reason != "" {
 				for method, body := range map[string]string{http.MethodPut: `{"value":1,"forever":true,"required":true}`, http.MethodDelete: ""} {
 					a := k.call(t, method, body, c.header...)
-					requireRefusal(t, a, http.StatusPreconditionFailed, "kv_precondition_failed", c.reason)
+					requireRejection(t, a, http.StatusPreconditionFailed, "kv_precondition_failed", c.reason)
 					require.Equal(t, tag, a.Header.Get("ETag"))
 				}
 				require.Equal(t, old, k.value(t))
@@ -112,7 +112,7 @@ func TestKVConditionsThatCannotBeHonouredAreRejected(t *testing.T) {
 	k := newConditionalKey(t, "live")
 	for _, malformed := range []string{`TAG`, `"TAG`, `"TAG" "2"`, `*, "TAG"`, `w/"TAG"`, `"T G"`, ``, `,`} {
 		for _, header := range []string{"If-Match", "If-None-Match"} {
-			requireRefusal(t, k.call(t, http.MethodDelete, "", header, malformed), 400, "kv_bad_request", "kv_bad_condition")
+			requireRejection(t, k.call(t, http.MethodDelete, "", header, malformed), 400, "kv_bad_request", "kv_bad_condition")
 		}
 	}
 	for _, c := range [][3]string{
@@ -120,7 +120,7 @@ func TestKVConditionsThatCannotBeHonouredAreRejected(t *testing.T) {
 		{"If-Unmodified-Since", "Sat, 01 Jan 2000 00:00:00 GMT", "TAG"},
 	} {
 		a := k.call(t, http.MethodPut, `{"value":1,"forever":true,"expect":`+c[2]+`}`, c[0], c[1])
-		requireRefusal(t, a, 400, "kv_bad_request", "kv_bad_condition")
+		requireRejection(t, a, 400, "kv_bad_request", "kv_bad_condition")
 	}
 	for _, route := range [][3]string{
 		{"POST", kvPath, `[]`}, {"POST", "/api/v1/timers", `[]`}, {"DELETE", "/api/v1/timers/q/k", ""}, {"POST", "/api/v1/system/kv-timers", `{"kv":true}`},
@@ -191,13 +191,13 @@ func TestKVValueLimitCountsCompactJSON(t *testing.T) {
 				require.Contains(t, string(txn.Body[:100]), `"success":true`, name)
 				continue
 			}
-			requireRefusal(t, one, 413, "payload_too_large", "kv_value_too_large")
-			requireRefusal(t, batch, 413, "payload_too_large", "kv_value_too_large")
+			requireRejection(t, one, 413, "payload_too_large", "kv_value_too_large")
+			requireRejection(t, batch, 413, "payload_too_large", "kv_value_too_large")
 			require.Equal(t, "payload_too_large", txn.Object(t)["reason"], name)
 		}
 	}
 	for _, huge := range []string{"1e100000", "1e-100000", "1e99999999999999999999"} {
 		a := send(t, b, asGo(), http.MethodPut, kvPath+"/"+ns+"/k", `{"forever":true,"value":`+huge+`}`)
-		requireRefusal(t, a, 413, "payload_too_large", "kv_value_too_large")
+		requireRejection(t, a, 413, "payload_too_large", "kv_value_too_large")
 	}
 }

@@ -400,7 +400,7 @@ func TestKVClientBatchIsOneTransactionInOrder(t *testing.T) {
 		require.Equal(t, false, r[5]["found"])
 
 		a := k.send(t, put("left", 1.0), put("right", 1.0, "forever", false))
-		requireRefusal(t, a, http.StatusBadRequest, "kv_bad_request", "kv_expiry_not_specified")
+		requireRejection(t, a, http.StatusBadRequest, "kv_bad_request", "kv_expiry_not_specified")
 		require.Equal(t, false, k.do(t, fetch("left"))["found"], "all of it or nothing")
 	})
 }
@@ -451,7 +451,7 @@ func TestKVClientPathBodies(t *testing.T) {
 	for _, body := range []string{"", "null", "{}", ` {"expect":null} `} {
 		a := call("DELETE", "never", body)
 		if strings.Contains(body, "expect") {
-			requireRefusal(t, a, http.StatusBadRequest, "kv_bad_request", "kv_bad_expect")
+			requireRejection(t, a, http.StatusBadRequest, "kv_bad_request", "kv_bad_expect")
 			continue
 		}
 		require.Equal(t, "absent", a.Object(t)["reason"], "%s: %s", body, a)
@@ -459,21 +459,21 @@ func TestKVClientPathBodies(t *testing.T) {
 	for _, body := range []string{
 		`{"value":1,"forever":true,"op":"put"}`, `{"value":1,"forever":true,"ns":"x"}`, `{"value":1,"forever":true,"namespace":null}`, `{"key":"k"}`,
 	} {
-		requireRefusal(t, call("PUT", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_field_in_path")
-		requireRefusal(t, call("DELETE", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_field_in_path")
+		requireRejection(t, call("PUT", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_field_in_path")
+		requireRejection(t, call("DELETE", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_field_in_path")
 	}
 	for _, body := range []string{`[]`, `{`, `1`, `"x"`, `{} {}`} {
-		requireRefusal(t, call("PUT", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_bad_body")
-		requireRefusal(t, call("DELETE", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_bad_body")
+		requireRejection(t, call("PUT", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_bad_body")
+		requireRejection(t, call("DELETE", "k", body), http.StatusBadRequest, "kv_bad_request", "kv_bad_body")
 	}
-	requireRefusal(t, call("PUT", "k", `{"forever":true}`), http.StatusBadRequest, "kv_bad_request", "kv_bad_request")
+	requireRejection(t, call("PUT", "k", `{"forever":true}`), http.StatusBadRequest, "kv_bad_request", "kv_bad_request")
 	for method, body := range map[string]string{"GET": "", "PUT": `{"value":2,"forever":true}`, "DELETE": ""} {
-		requireRefusal(t, call(method, "k?consistency=strong", body), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
+		requireRejection(t, call(method, "k?consistency=strong", body), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
 	}
 }
 
-// requireRefusal requires the envelope of the families of keys and timers.
-func requireRefusal(t *testing.T, a harness.Answer, status int, code, reason string) {
+// requireRejection requires the envelope of the families of keys and timers.
+func requireRejection(t *testing.T, a harness.Answer, status int, code, reason string) {
 	t.Helper()
 	require.Equal(t, status, a.Status, a)
 	require.True(t, strings.HasPrefix(a.Header.Get("Content-Type"), "application/json"), a)
@@ -486,7 +486,7 @@ func requireRefusal(t *testing.T, a harness.Answer, status int, code, reason str
 	requireKeys(t, o, "error", "reason")
 }
 
-func TestKVRefusals(t *testing.T) {
+func TestKVRejections(t *testing.T) {
 	t.Parallel()
 	b, ns := harness.Shared(t), namespace()
 	op := func(members string) string { return `{"operations":[{` + strings.ReplaceAll(members, "NS", ns) + `}]}` }
@@ -543,7 +543,7 @@ func TestKVRefusals(t *testing.T) {
 			continue
 		}
 		require.Equal(t, c.status, a.Status, "%.200s: %s", c.body, a)
-		requireRefusal(t, a, c.status, code, c.reason)
+		requireRejection(t, a, c.status, code, c.reason)
 	}
 	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.kv WHERE namespace = $1`, ns))
 
@@ -606,9 +606,9 @@ func TestKVConsole(t *testing.T) {
 	}
 	require.Empty(t, rowsOf(t, list(`{"namespace":"nobody-has-this"}`)))
 	a := b.Post(t, "/api/v1/resources/kv/list", `{"namespace":"Not Good"}`)
-	requireRefusal(t, a, http.StatusBadRequest, "kv_bad_request", "kv_bad_namespace")
-	requireRefusal(t, b.Post(t, "/api/v1/resources/kv/list?limit=1", `{"namespace":"x"}`), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
-	requireRefusal(t, b.Get(t, "/api/v1/resources/kv/namespaces?limit=1"), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
+	requireRejection(t, a, http.StatusBadRequest, "kv_bad_request", "kv_bad_namespace")
+	requireRejection(t, b.Post(t, "/api/v1/resources/kv/list?limit=1", `{"namespace":"x"}`), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
+	requireRejection(t, b.Get(t, "/api/v1/resources/kv/namespaces?limit=1"), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
 
 	var answer struct {
 		Namespaces []object `json:"namespaces"`

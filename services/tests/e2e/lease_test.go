@@ -39,7 +39,7 @@ func TestExtendAnswersTheDocumentedShape(t *testing.T) {
 	require.JSONEq(t, `{"leaseId":"unknown lease","success":false,"renewed":0,"newExpiresAt":null,"expiresAt":null,"lease_expires_at":null}`, string(a.Body))
 }
 
-func TestExtendNeverRefusesABody(t *testing.T) {
+func TestExtendNeverRejectsABody(t *testing.T) {
 	t.Parallel()
 	cases := map[string]time.Duration{ // body -> how far from now
 		`{}`: 60 * time.Second, ``: 60 * time.Second, `not json`: 60 * time.Second, `{"seconds":`: 60 * time.Second, `null`: 60 * time.Second,
@@ -114,23 +114,23 @@ func TestExtendOfALeaseThatIsOver(t *testing.T) {
 func TestExtendCoversEveryPartitionOfThePop(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(3) {
-		b.PushTogether(t, q, lane, 2)
+	for _, partition := range partitions(3) {
+		b.PushTogether(t, q, partition, 2)
 	}
 	p := b.Pop(t, q, "batch=100&partitions=3&leaseSeconds=20")
 	require.Equal(t, 3, p.PartitionsClaimed)
 	e := b.Extend(t, p.LeaseID, `{"seconds":300}`)
 	require.Equal(t, 3, e.Renewed)
-	for _, lane := range lanes(3) {
-		require.Greater(t, time.Until(*b.DB.Cursor(t, q, lane, harness.QueueMode).ExpiresAt), 200*time.Second)
+	for _, partition := range partitions(3) {
+		require.Greater(t, time.Until(*b.DB.Cursor(t, q, partition, harness.QueueMode).ExpiresAt), 200*time.Second)
 	}
 
 	// The answer names the earliest expiry, and rows that are over do not count.
-	b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, b.DB.PartitionID(t, q, lanes(3)[0]))
-	b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 hour' WHERE partition_id = $1`, b.DB.PartitionID(t, q, lanes(3)[1]))
+	b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, b.DB.PartitionID(t, q, partitions(3)[0]))
+	b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 hour' WHERE partition_id = $1`, b.DB.PartitionID(t, q, partitions(3)[1]))
 	e = b.Extend(t, p.LeaseID, `{"seconds":600}`)
 	require.Equal(t, 2, e.Renewed)
-	require.Equal(t, b.DB.Cursor(t, q, lanes(3)[2], harness.QueueMode).ExpiresAt.UTC().Format("2006-01-02T15:04:05.000000Z"), *e.ExpiresAt)
+	require.Equal(t, b.DB.Cursor(t, q, partitions(3)[2], harness.QueueMode).ExpiresAt.UTC().Format("2006-01-02T15:04:05.000000Z"), *e.ExpiresAt)
 
 	b.AckOK(t, "", p.Acks("completed")[:0]...)
 	requireGone(t, b.Extend(t, "", `{}`))

@@ -16,34 +16,34 @@ import (
 // whether the broker kept its promises. Time is a counter that every event
 // takes a number from, so it needs no clock and no assumption about speed:
 //
-//   - A delivery is one unbroken run of the lane's log.
+//   - A delivery is one unbroken run of the partition's log.
 //   - It starts above everything whose ack was answered with success before
 //     the pop was sent: a committed ack is never undone.
 //   - It starts at most one above the highest message for which an ack was
 //     sent before the delivery arrived: nothing is skipped, so that the first
-//     deliveries of a lane are in order, and whatever follows a redelivery
+//     deliveries of a partition are in order, and whatever follows a redelivery
 //     continues from there.
 type ledger struct {
 	clock atomic.Int64
 
 	mu         sync.Mutex
-	pushed     map[string]map[string]string // lane -> transaction id -> payload, of acknowledged pushes
-	attempted  map[string]map[string]bool   // lane -> transaction id, of every push ever sent
+	pushed     map[string]map[string]string // partition -> transaction id -> payload, of acknowledged pushes
+	attempted  map[string]map[string]bool   // partition -> transaction id, of every push ever sent
 	deliveries []delivery
 	acks       []ackEvent
 }
 
 type delivery struct {
-	group, lane    string
-	asked, arrived int64 // when the pop was sent and answered
-	auto           bool  // committed by the delivery itself
-	messages       []harness.Message
+	group, partition string
+	asked, arrived   int64 // when the pop was sent and answered
+	auto             bool  // committed by the delivery itself
+	messages         []harness.Message
 }
 
 // ackEvent is an attempt to complete everything up to a message.
 type ackEvent struct {
-	group, lane, id string
-	sent, done      int64 // done 0: never answered with success
+	group, partition, id string
+	sent, done           int64 // done 0: never answered with success
 }
 
 func newLedger() *ledger {
@@ -73,13 +73,13 @@ func (l *ledger) stored(items []harness.Item) {
 	}
 }
 
-// delivered notes a pop's answer, lane by lane.
+// delivered notes a pop's answer, partition by partition.
 func (l *ledger) delivered(group string, asked int64, auto bool, p harness.Popped) []delivery {
 	arrived := l.tick()
 	var out []delivery
 	for _, m := range p.Messages {
-		if len(out) == 0 || out[len(out)-1].lane != m.Partition {
-			out = append(out, delivery{group: group, lane: m.Partition, asked: asked, arrived: arrived, auto: auto})
+		if len(out) == 0 || out[len(out)-1].partition != m.Partition {
+			out = append(out, delivery{group: group, partition: m.Partition, asked: asked, arrived: arrived, auto: auto})
 		}
 		out[len(out)-1].messages = append(out[len(out)-1].messages, m)
 	}
@@ -90,8 +90,8 @@ func (l *ledger) delivered(group string, asked int64, auto bool, p harness.Poppe
 }
 
 // acked notes that everything up to a message was completed, or may have been.
-func (l *ledger) acked(group, lane, id string, sent int64, success bool) {
-	event := ackEvent{group: group, lane: lane, id: id, sent: sent}
+func (l *ledger) acked(group, partition, id string, sent int64, success bool) {
+	event := ackEvent{group: group, partition: partition, id: id, sent: sent}
 	if success {
 		event.done = l.tick()
 	}
@@ -104,37 +104,37 @@ func (l *ledger) pushedCount() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := 0
-	for _, lane := range l.pushed {
-		n += len(lane)
+	for _, partition := range l.pushed {
+		n += len(partition)
 	}
 	return n
 }
 
-// offsets reads the logs of all lanes with a group of its own, checks that they
+// offsets reads the logs of all partitions with a group of its own, checks that they
 // hold what was pushed exactly once, and answers the place of every message.
 func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[string]map[string]int {
 	t.Helper()
 	places := map[string]map[string]int{}
-	for lane, pushed := range l.pushed {
-		places[lane] = map[string]int{}
+	for partition, pushed := range l.pushed {
+		places[partition] = map[string]int{}
 		for {
-			p := b.PopPartition(t, queue, lane, "consumerGroup=auditor&batch=5000&autoAck=true")
+			p := b.PopPartition(t, queue, partition, "consumerGroup=auditor&batch=5000&autoAck=true")
 			if len(p.Messages) == 0 {
 				break
 			}
 			for _, m := range p.Messages {
-				_, twice := places[lane][m.TransactionID]
-				require.False(t, twice, "stored twice in %s", lane)
-				require.True(t, l.attempted[lane][m.TransactionID], "invented in %s: %s", lane, m.TransactionID)
+				_, twice := places[partition][m.TransactionID]
+				require.False(t, twice, "stored twice in %s", partition)
+				require.True(t, l.attempted[partition][m.TransactionID], "invented in %s: %s", partition, m.TransactionID)
 				if payload, ok := pushed[m.TransactionID]; ok {
 					require.Equal(t, `"`+payload+`"`, string(m.Data))
 				}
-				places[lane][m.TransactionID] = len(places[lane])
+				places[partition][m.TransactionID] = len(places[partition])
 			}
 		}
 		for id := range pushed {
-			_, stored := places[lane][id]
-			require.True(t, stored, "an acknowledged push is missing from %s: %s", lane, id)
+			_, stored := places[partition][id]
+			require.True(t, stored, "an acknowledged push is missing from %s: %s", partition, id)
 		}
 	}
 	return places
@@ -143,25 +143,25 @@ func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[stri
 // verify decides. Every group must have had every message at least once.
 func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups ...string) {
 	t.Helper()
-	type reader struct{ group, lane string }
+	type reader struct{ group, partition string }
 	type placed struct {
 		ackEvent
 		place int
 	}
 	acks := map[reader][]placed{}
 	for _, a := range l.acks {
-		acks[reader{a.group, a.lane}] = append(acks[reader{a.group, a.lane}], placed{a, places[a.lane][a.id]})
+		acks[reader{a.group, a.partition}] = append(acks[reader{a.group, a.partition}], placed{a, places[a.partition][a.id]})
 	}
 	seen := map[reader]map[int]bool{}
 	for _, d := range l.deliveries {
-		r := reader{d.group, d.lane}
+		r := reader{d.group, d.partition}
 		if seen[r] == nil {
 			seen[r] = map[int]bool{}
 		}
-		first, ok := places[d.lane][d.messages[0].TransactionID]
+		first, ok := places[d.partition][d.messages[0].TransactionID]
 		require.True(t, ok, "%v got a message that is not in the log: %s", r, d.messages[0].TransactionID)
 		for i, m := range d.messages {
-			place, ok := places[d.lane][m.TransactionID]
+			place, ok := places[d.partition][m.TransactionID]
 			require.True(t, ok && place == first+i, "%v got a broken run: message %d of a delivery from %d is %d", r, i, first, place)
 			seen[r][place] = true
 		}
@@ -178,8 +178,8 @@ func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups .
 		require.LessOrEqual(t, first, possible+1, "%v skipped messages", r)
 	}
 	for _, group := range groups {
-		for lane, log := range places {
-			require.Len(t, seen[reader{group, lane}], len(log), "group %s, lane %s", group, lane)
+		for partition, log := range places {
+			require.Len(t, seen[reader{group, partition}], len(log), "group %s, lane %s", group, partition)
 		}
 	}
 }
@@ -193,11 +193,11 @@ func caughtUp(t *testing.T, b *harness.Broker, queue string, groups ...string) b
 		WHERE q.name = $1 AND coalesce(c.committed, -1) < p.last_offset`, queue, groups) == 0
 }
 
-// sortedLanes orders the lanes of a map, so that failures read the same twice.
-func sortedLanes[V any](m map[string]V) []string {
+// sortedPartitions orders the partitions of a map, so that failures read the same twice.
+func sortedPartitions[V any](m map[string]V) []string {
 	out := make([]string, 0, len(m))
-	for lane := range m {
-		out = append(out, lane)
+	for partition := range m {
+		out = append(out, partition)
 	}
 	slices.SortFunc(out, cmp.Compare[string])
 	return out

@@ -16,16 +16,16 @@ import (
 // load is pushers and consumers of one queue that go on through whatever
 // happens to the brokers and to PostgreSQL.
 type load struct {
-	t       *testing.T
-	b       *harness.Broker
-	l       *ledger
-	queue   string
-	groups  []string
-	lanes   []string
-	cancel  context.CancelFunc
-	enough  context.CancelFunc // ends the pushing
-	pushers sync.WaitGroup
-	readers sync.WaitGroup
+	t          *testing.T
+	b          *harness.Broker
+	l          *ledger
+	queue      string
+	groups     []string
+	partitions []string
+	cancel     context.CancelFunc
+	enough     context.CancelFunc // ends the pushing
+	pushers    sync.WaitGroup
+	readers    sync.WaitGroup
 }
 
 // loadOptions size a load.
@@ -51,7 +51,7 @@ const progressLimit = 60 * time.Second
 func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o loadOptions) *load {
 	t.Helper()
 	b.Configure(t, queue, `{"retryLimit":1000000}`)
-	x := &load{t: t, b: b, l: newLedger(), queue: queue, groups: []string{"g0", "g1"}, lanes: lanes(8)}
+	x := &load{t: t, b: b, l: newLedger(), queue: queue, groups: []string{"g0", "g1"}, partitions: partitions(8)}
 	var ctx, pushing context.Context
 	ctx, x.cancel = context.WithTimeout(t.Context(), o.limit)
 	pushing, x.enough = context.WithCancel(ctx)
@@ -60,7 +60,7 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 		w := newWorker(t, o.client(b), x.l, queue, "", rng.Uint64(), true)
 		x.pushers.Go(func() {
 			for n := 0; pushing.Err() == nil; n++ {
-				w.push(ctx, fmt.Sprintf("%d-%d", i, n), x.lanes, 1+w.rng.IntN(o.pushSize))
+				w.push(ctx, fmt.Sprintf("%d-%d", i, n), x.partitions, 1+w.rng.IntN(o.pushSize))
 				if !o.habits.steady {
 					pause(pushing) // consumers that let leases expire have to keep up
 				}
@@ -71,7 +71,7 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 		w := newWorker(t, o.client(b), x.l, queue, x.groups[i%len(x.groups)], rng.Uint64(), true)
 		w.habits = o.habits
 		w.habits.careful = pushing.Done()
-		x.readers.Go(func() { w.consume(ctx, x.lanes) })
+		x.readers.Go(func() { w.consume(ctx, x.partitions) })
 	}
 	return x
 }

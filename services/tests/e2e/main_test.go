@@ -72,8 +72,8 @@ func numbers(from, to int) []string {
 	return out
 }
 
-// lanes are n partition names.
-func lanes(n int) []string {
+// partitions are n partition names.
+func partitions(n int) []string {
 	out := make([]string, n)
 	for i := range out {
 		out[i] = fmt.Sprintf("lane-%02d", i)

@@ -45,12 +45,12 @@ func totalMessages(t *testing.T, b *harness.Broker, q string) int {
 // the oldest of them.
 func backdate(t *testing.T, db *harness.Database, q string, by time.Duration) {
 	t.Helper()
-	const lanes = `SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`
+	const partitions = `SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`
 	for _, sql := range []string{
-		`UPDATE queen.log_segments SET created_at = created_at - $2::interval WHERE partition_id IN (` + lanes + `)`,
-		`UPDATE queen.log_txns SET created_at = created_at - $2::interval WHERE partition_id IN (` + lanes + `)`,
+		`UPDATE queen.log_segments SET created_at = created_at - $2::interval WHERE partition_id IN (` + partitions + `)`,
+		`UPDATE queen.log_txns SET created_at = created_at - $2::interval WHERE partition_id IN (` + partitions + `)`,
 		`UPDATE queen.log_partitions SET oldest_live_at = oldest_live_at - $2::interval,
-			oldest_txn_at = oldest_txn_at - $2::interval WHERE id IN (` + lanes + `)`,
+			oldest_txn_at = oldest_txn_at - $2::interval WHERE id IN (` + partitions + `)`,
 	} {
 		db.Exec(t, sql, q, by)
 	}
@@ -154,7 +154,7 @@ func TestMaintainerIsUnreadyWithoutItsDatabase(t *testing.T) {
 	})
 }
 
-func TestMaintainerRefusesBadConfiguration(t *testing.T) {
+func TestMaintainerRejectsBadConfiguration(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)
 	for _, args := range [][]string{nil, {"run-once"}} {
@@ -324,8 +324,8 @@ func TestMaintainerStaysSmall(t *testing.T) {
 	}
 	q := queueName(t)
 	b.Configure(t, q, keepsOneSecond)
-	for _, lane := range lanes(100) {
-		b.PushTogether(t, q, lane, 10)
+	for _, partition := range partitions(100) {
+		b.PushTogether(t, q, partition, 10)
 	}
 	harness.Eventually(t, maintenance, "the messages are deleted", func() bool {
 		m.Get(t, "/metrics")

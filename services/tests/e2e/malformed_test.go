@@ -22,19 +22,19 @@ type odd struct {
 }
 
 const (
-	noRoute    = `{"error":"Not Found","code":"no_such_route"}`
-	noLabels   = `{"success":false,"error":"namespace or task is required","messages":[]}`
-	unknownOp  = "segments transaction supports only push and ack operations"
-	badBody    = "bad body: "
-	pushPath   = "/api/v1/push"
-	ackPath    = "/api/v1/ack"
-	batchPath  = "/api/v1/ack/batch"
-	txPath     = "/api/v1/transaction"
-	confPath   = "/api/v1/configure"
-	popQueue   = "/api/v1/pop/queue/QUEUE"
-	popLane    = "/api/v1/pop/queue/QUEUE/partition/p"
-	popLabel   = "/api/v1/pop"
-	queuesPath = "/api/v1/resources/queues"
+	noRoute      = `{"error":"Not Found","code":"no_such_route"}`
+	noLabels     = `{"success":false,"error":"namespace or task is required","messages":[]}`
+	unknownOp    = "segments transaction supports only push and ack operations"
+	badBody      = "bad body: "
+	pushPath     = "/api/v1/push"
+	ackPath      = "/api/v1/ack"
+	batchPath    = "/api/v1/ack/batch"
+	txPath       = "/api/v1/transaction"
+	confPath     = "/api/v1/configure"
+	popQueue     = "/api/v1/pop/queue/QUEUE"
+	popPartition = "/api/v1/pop/queue/QUEUE/partition/p"
+	popLabel     = "/api/v1/pop"
+	queuesPath   = "/api/v1/resources/queues"
 )
 
 // TestMalformedRequests checks that every route answers what the contract says
@@ -87,8 +87,8 @@ func bad(path, body string) odd {
 	return odd{method: http.MethodPost, path: path, body: body, status: http.StatusBadRequest, prefix: badBody}
 }
 
-// refused is a refused request with an error text of any kind.
-func refused(path, body string) odd {
+// rejected is a refused request with an error text of any kind.
+func rejected(path, body string) odd {
 	return odd{method: http.MethodPost, path: path, body: body, status: http.StatusBadRequest}
 }
 
@@ -112,7 +112,7 @@ func notJSON() []odd {
 		}
 	}
 	for _, text := range texts {
-		out = append(out, refused(txPath, text))
+		out = append(out, rejected(txPath, text))
 	}
 	return out
 }
@@ -142,7 +142,7 @@ func badPushes() []odd {
 		item(`"queue":"QUEUE","payload":1,"transactionId":"` + strings.Repeat("t", 1025) + `"`),
 		item(`"queue":"QUEUE","payload":1,"transactionId":"a\u0001"`), item(`"queue":"QUEUE","payload":1,"transactionId":"\u0000"`),
 	} {
-		out = append(out, refused(pushPath, body))
+		out = append(out, rejected(pushPath, body))
 	}
 	return out
 }
@@ -155,7 +155,7 @@ func badPops() []odd {
 		"autoAck=", "wait=on", "group=g", "partition=p", "autopilot=2", "conflation=x", "conflation=true",
 		"conflation=true&consumerGroup=g", "consumerGroup=" + strings.Repeat("g", 1025), "consumerGroup=a%00b", "consumerGroup=a%0Ab", "consumerGroup=%FF",
 	} {
-		out = append(out, get(popQueue+"?"+query, 400), get(popLane+"?"+query, 400), get(popLabel+"?namespace=QUEUE&"+query, 400))
+		out = append(out, get(popQueue+"?"+query, 400), get(popPartition+"?"+query, 400), get(popLabel+"?namespace=QUEUE&"+query, 400))
 	}
 	for _, path := range []string{
 		"/api/v1/pop/queue/" + strings.Repeat("q", 256), "/api/v1/pop/queue/QUEUE%00", "/api/v1/pop/queue/QUEUE%0A", "/api/v1/pop/queue/QUEUE%FF",
@@ -167,10 +167,10 @@ func badPops() []odd {
 		odd{method: "GET", path: popLabel, status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?namespace=&task=", status: 400, want: noLabels},
 		odd{method: "GET", path: popLabel + "?ns=x", status: 400, want: noLabels},
-		get(popLane+"?subscriptionMode=%F0%9F%90%9D&consumerGroup=g", 204),
-		get(popLane+"?batch=-1&partitions=-1&leaseSeconds=-1", 204),
-		get(popLane+"?unknown=1&batch=1&autopilot=true&maxPartitions=abc", 204),
-		get(popLane+"?wait=true&timeout=0", 204),
+		get(popPartition+"?subscriptionMode=%F0%9F%90%9D&consumerGroup=g", 204),
+		get(popPartition+"?batch=-1&partitions=-1&leaseSeconds=-1", 204),
+		get(popPartition+"?unknown=1&batch=1&autopilot=true&maxPartitions=abc", 204),
+		get(popPartition+"?wait=true&timeout=0", 204),
 	)
 	return out
 }
@@ -195,7 +195,7 @@ func badAcks() []odd {
 	for _, body := range []string{ // names out of bounds
 		`{` + ghost + `,"consumerGroup":"` + strings.Repeat("g", 1025) + `"}`, `{` + ghost + `,"consumerGroup":"a\u0000"}`,
 	} {
-		out = append(out, refused(ackPath, body))
+		out = append(out, rejected(ackPath, body))
 	}
 	// Well-formed but hopeless acknowledgements are answered item by item.
 	for _, members := range []string{
@@ -223,10 +223,10 @@ func badTransactions() []odd {
 		op(`"type":"push","queue":"QUEUE` + strings.Repeat("x", 256) + `"`), op(`"type":"push","queue":"QUEUE","partition":"` + strings.Repeat("x", 1025) + `"`),
 		op(`"type":"push","queue":"QUEUE","transactionId":"a\u0000"`), `{"operations":[]}`, `{"operations":[],"requiredLeases":"x"}`, `{"operations":[],"requiredLeases":[7]}`,
 	} {
-		out = append(out, refused(txPath, body))
+		out = append(out, rejected(txPath, body))
 	}
 	for _, members := range []string{``, `"type":"pop"`, `"type":""`, `"type":null`, `"type":7`} {
-		c := refused(txPath, op(members))
+		c := rejected(txPath, op(members))
 		c.prefix = unknownOp
 		out = append(out, c)
 	}
@@ -247,19 +247,19 @@ func badConfigures() []odd {
 		`{}`, `{"queue":null}`, `{"queue":7}`, `{"queue":["QUEUE"]}`, `{"name":"QUEUE"}`, `{"queue":"QUEUE","options":7}`, `{"queue":"QUEUE","options":[]}`,
 		`{"queue":"QUEUE","options":"x"}`,
 	} {
-		out = append(out, refused(confPath, body))
+		out = append(out, rejected(confPath, body))
 	}
 	for _, option := range []string{
 		`"leaseTime":"60s"`, `"retryLimit":-1`, `"leaseTime":1.5`, `"leaseTime":true`, `"leaseTime":[]`, `"leaseTime":99999999999`, `"retryLimit":{}`, `"deadLetterQueue":"on"`,
 		`"deadLetterQueue":1`, `"namespace":7`, `"task":{}`, `"priority":"high"`, `"encryptionEnabled":"yes"`, `"dedupWindowSeconds":"x"`,
 	} {
-		out = append(out, refused(confPath, `{"queue":"QUEUE","options":{`+option+`}}`))
+		out = append(out, rejected(confPath, `{"queue":"QUEUE","options":{`+option+`}}`))
 	}
 	for _, body := range []string{
 		`{"queue":"QUEUE` + strings.Repeat("x", 256) + `"}`, `{"queue":"QUEUE\u0000"}`, `{"queue":"QUEUE\n"}`,
 		`{"queue":"QUEUE","options":{"namespace":"` + strings.Repeat("n", 256) + `"}}`, `{"queue":"QUEUE","namespace":"a\u0000"}`,
 	} {
-		out = append(out, refused(confPath, body))
+		out = append(out, rejected(confPath, body))
 	}
 	return out
 }
@@ -291,7 +291,7 @@ func badRouting() []odd {
 		lost("POST", "/api/v1/lease/x"), lost("POST", "/api/v1/lease/x/renew"), lost("GET", "/api/v1/pop/queue/a/b/c"),
 		lost("GET", "/api/v1/pop/queue/QUEUE/unknown/x"), lost("PATCH", "/api/v1/nothing"), lost("OPTIONS", "/api/v1/nothing"),
 		wrong("GET", pushPath), wrong("PUT", pushPath), wrong("DELETE", pushPath), wrong("PATCH", pushPath),
-		wrong("POST", popQueue), wrong("DELETE", popQueue), wrong("POST", popLane), wrong("POST", popLabel+"?namespace=QUEUE"),
+		wrong("POST", popQueue), wrong("DELETE", popQueue), wrong("POST", popPartition), wrong("POST", popLabel+"?namespace=QUEUE"),
 		wrong("GET", ackPath), wrong("PUT", batchPath), wrong("GET", "/api/v1/lease/x/extend"), wrong("GET", txPath), wrong("GET", confPath),
 		wrong("POST", queuesPath), wrong("POST", queuesPath+"/QUEUE"), wrong("PUT", queuesPath+"/QUEUE"), wrong("POST", "/api/v1/dlq"),
 		wrong("POST", "/health"), wrong("PUT", "/status"), wrong("POST", "/metrics"), wrong("POST", "/metrics/prometheus"), wrong("POST", "/openapi.yaml"),

@@ -57,7 +57,7 @@ func TestMeshPushWakesAPopBehindAnotherBroker(t *testing.T) {
 	require.Less(t, took[len(took)/2], 500*time.Millisecond)
 }
 
-func TestMeshAckFreesTheLaneBehindAnotherBroker(t *testing.T) {
+func TestMeshAckFreesThePartitionBehindAnotherBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 3, deafWait...)
 	q := queueName(t)
@@ -258,20 +258,20 @@ func TestMeshSplitsAndHeals(t *testing.T) {
 	require.Len(t, s.arrived, s.next)
 }
 
-// TestMeshLosesRepeatsAndReordersHints has each lane written, leased and acknowledged behind
+// TestMeshLosesRepeatsAndReordersHints has each partition written, leased and acknowledged behind
 // all brokers, while what they tell each other of it arrives anyhow.
 func TestMeshLosesRepeatsAndReordersHints(t *testing.T) {
 	t.Parallel()
 	m, q := startMeshed(t, 3), queueName(t)
 	m.net.garbled.Store(true)
-	const lanes, rounds = 3, 12
+	const partitions, rounds = 3, 12
 	for round := range rounds {
-		want := numbers(round*lanes, (round+1)*lanes)
-		for lane := range lanes {
-			m.brokers[(round+lane)%3].PushQueued(t, harness.Item{Queue: q, Partition: strconv.Itoa(lane), Payload: round*lanes + lane})
+		want := numbers(round*partitions, (round+1)*partitions)
+		for partition := range partitions {
+			m.brokers[(round+partition)%3].PushQueued(t, harness.Item{Queue: q, Partition: strconv.Itoa(partition), Payload: round*partitions + partition})
 		}
 		var got []string
-		for n := round; len(got) < lanes; n++ {
+		for n := round; len(got) < partitions; n++ {
 			p := m.brokers[n%3].Pop(t, q, fmt.Sprintf("consumerGroup=g&wait=true&timeout=%d", stuck.Milliseconds()))
 			require.NotEmpty(t, p.Messages, "stuck with %v of %v", got, want)
 			got = append(got, p.Payloads()...)

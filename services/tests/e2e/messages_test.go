@@ -154,7 +154,7 @@ func TestMessageFilters(t *testing.T) {
 	require.Equal(t, 3, list("queue="+q+"&from="+stamp(-2*time.Hour)))
 }
 
-func TestBadMessageParametersAreRefused(t *testing.T) {
+func TestBadMessageParametersAreRejected(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	for query, want := range map[string]string{

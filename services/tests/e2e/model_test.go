@@ -8,18 +8,18 @@ import (
 )
 
 // model is what one queue should look like: logs as lists of transaction ids
-// (the offset is the index) and one cursor per lane and group.
+// (the offset is the index) and one cursor per partition and group.
 type model struct {
-	lanes      map[string][]string
+	partitions map[string][]string
 	cursors    map[reader]*cursor
 	registered map[string]bool        // groups with a durable record
-	dead       []string               // group, lane and id of every dead letter
+	dead       []string               // group, partition and id of every dead letter
 	spent      map[reader]map[int]int // retries, by offset
 	retryLimit int
 	deadOn     bool
 }
 
-type reader struct{ lane, group string }
+type reader struct{ partition, group string }
 
 // cursor is the expected row of queen.log_consumers.
 type cursor struct {
@@ -35,7 +35,7 @@ type cursor struct {
 
 func newModel() *model {
 	return &model{
-		lanes: map[string][]string{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
+		partitions: map[string][]string{}, cursors: map[reader]*cursor{}, registered: map[string]bool{},
 		spent: map[reader]map[int]int{}, retryLimit: 3, deadOn: true,
 	}
 }
@@ -47,58 +47,58 @@ func newCursor(committed int) *cursor {
 func (c *cursor) String() string { return fmt.Sprintf("%+v", *c) }
 
 // push answers which ids are new, and appends them.
-func (m *model) push(lane string, ids []string) []bool {
+func (m *model) push(partition string, ids []string) []bool {
 	fresh := make([]bool, len(ids))
 	for i, id := range ids {
-		if fresh[i] = !slices.Contains(m.lanes[lane], id); fresh[i] {
-			m.lanes[lane] = append(m.lanes[lane], id)
+		if fresh[i] = !slices.Contains(m.partitions[partition], id); fresh[i] {
+			m.partitions[partition] = append(m.partitions[partition], id)
 		}
 	}
 	return fresh
 }
 
-// seed makes the cursor of a group on its first contact with a lane. Groups
-// with a record have had all lanes of that moment seeded, so whatever comes
+// seed makes the cursor of a group on its first contact with a partition. Groups
+// with a record have had all partitions of that moment seeded, so whatever comes
 // later is new to them in full.
 func (m *model) seed(r reader, tail bool) *cursor {
 	if m.cursors[r] == nil {
 		committed := -1
 		if tail && r.group != harness.QueueMode && !m.registered[r.group] {
-			committed = len(m.lanes[r.lane]) - 1
+			committed = len(m.partitions[r.partition]) - 1
 		}
 		m.cursors[r] = newCursor(committed)
 	}
 	return m.cursors[r]
 }
 
-// register seeds every lane on the first wildcard pop of a group.
+// register seeds every partition on the first wildcard pop of a group.
 func (m *model) register(group string, tail bool) {
 	if m.registered[group] {
 		return
 	}
-	for lane := range m.lanes {
-		m.seed(reader{lane, group}, tail)
+	for partition := range m.partitions {
+		m.seed(reader{partition, group}, tail)
 	}
 	m.registered[group] = true
 }
 
-// pending is what a pop of a lane could deliver now.
+// pending is what a pop of a partition could deliver now.
 func (m *model) pending(r reader) int {
 	c := m.cursors[r]
 	switch {
 	case c == nil:
-		return len(m.lanes[r.lane])
+		return len(m.partitions[r.partition])
 	case c.live:
 		return 0
 	}
-	return len(m.lanes[r.lane]) - 1 - c.committed
+	return len(m.partitions[r.partition]) - 1 - c.committed
 }
 
 // deliver moves a cursor as a pop of n messages does.
 func (m *model) deliver(r reader, n int, worker string, auto bool) (ids []string, attempt int) {
 	c := m.seed(r, false)
 	first := c.committed + 1
-	ids = m.lanes[r.lane][first : first+n]
+	ids = m.partitions[r.partition][first : first+n]
 	if auto {
 		c.committed, c.batchEnd, c.worker, c.live = c.committed+n, -1, "", false
 		c.consumed += n
@@ -122,16 +122,16 @@ type item struct {
 	err            string
 }
 
-// ack settles the items of one lane, lease and group, and answers whether the
+// ack settles the items of one partition, lease and group, and answers whether the
 // lease has ended.
 func (m *model) ack(r reader, lease string, items []item) (released bool) {
 	c := m.cursors[r]
 	switch {
 	case c == nil:
-		refuse(items, "consumer not found")
+		reject(items, "consumer not found")
 		return false
 	case lease != "" && (c.worker != lease || !c.live):
-		refuse(items, leaseText)
+		reject(items, leaseText)
 		return false
 	}
 	before := c.committed
@@ -146,7 +146,7 @@ func (m *model) ack(r reader, lease string, items []item) (released bool) {
 		}
 	}
 	for i := range items {
-		at := slices.Index(m.lanes[r.lane], items[i].id)
+		at := slices.Index(m.partitions[r.partition], items[i].id)
 		switch it := &items[i]; {
 		case !it.success || it.noop:
 		case it.status == "completed" && (signalAt < 0 || at < signalAt):
@@ -179,7 +179,7 @@ func (m *model) ack(r reader, lease string, items []item) (released bool) {
 	return released
 }
 
-func refuse(items []item, text string) {
+func reject(items []item, text string) {
 	for i := range items {
 		items[i].err = text
 	}
@@ -189,7 +189,7 @@ func rank(status string) int { return slices.Index([]string{"", "retry", "failed
 
 // resolve finds an item's offset if it can act, and sets its verdict.
 func (m *model) resolve(r reader, c *cursor, it *item) int {
-	at := slices.Index(m.lanes[r.lane], it.id)
+	at := slices.Index(m.partitions[r.partition], it.id)
 	switch {
 	case at >= 0 && at <= c.committed && it.status == "completed":
 		it.success, it.noop = true, true
@@ -211,7 +211,7 @@ func (m *model) settle(r reader, c *cursor, signal string, at int) (released boo
 	}
 	switch {
 	case signal == "dlq", signal == "failed" && m.spent[r][at] >= m.retryLimit && m.deadOn:
-		m.dead = append(m.dead, r.group+" "+r.lane+" "+m.lanes[r.lane][at])
+		m.dead = append(m.dead, r.group+" "+r.partition+" "+m.partitions[r.partition][at])
 		c.committed = max(c.committed, at)
 		c.consumed++
 		c.reset()

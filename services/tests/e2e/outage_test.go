@@ -245,7 +245,7 @@ func TestMigrateAppliesAndExits(t *testing.T) {
 	require.Equal(t, before, harness.Value[time.Time](t, b.DB, `SELECT max(applied_at) FROM queen.schema_files`), "an identical boot runs nothing")
 }
 
-func TestBadConfigurationIsRefusedAtOnce(t *testing.T) {
+func TestBadConfigurationIsRejectedAtOnce(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	out, err := b.Run(t, []string{"PORT=seventy", "DB_POOL_SIZE=-1", "QUEEN_STMT_TIMEOUT_MS=100001", "DEFAULT_TIMEOUT=soon"})

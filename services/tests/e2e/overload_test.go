@@ -35,8 +35,8 @@ func TestBodiesInFlightAreBounded(t *testing.T) {
 	slow.send(t, fmt.Sprintf("POST /api/v1/push HTTP/1.1\nHost: queen\nContent-Length: %d\nExpect: 100-continue\n\n", len(body)))
 	require.True(t, strings.HasPrefix(slow.head(t), "HTTP/1.1 100"), "its bytes are reserved now")
 
-	refused := fmt.Appendf(nil, `{"items":[{"queue":%q,"payload":"%s"}]}`, q+"-2", strings.Repeat("y", 200000))
-	a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/push", refused)
+	rejected := fmt.Appendf(nil, `{"items":[{"queue":%q,"payload":"%s"}]}`, q+"-2", strings.Repeat("y", 200000))
+	a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/push", rejected)
 	require.NoError(t, err)
 	requireOverloaded(t, a)
 	require.False(t, b.DB.HasQueue(t, q+"-2"), "nothing stored")
@@ -44,7 +44,7 @@ func TestBodiesInFlightAreBounded(t *testing.T) {
 	_, err = io.WriteString(slow, body)
 	require.NoError(t, err)
 	require.True(t, strings.HasPrefix(slow.head(t), "HTTP/1.1 201"), "the slow one is served")
-	a, err = b.Call(t.Context(), http.MethodPost, "/api/v1/push", refused)
+	a, err = b.Call(t.Context(), http.MethodPost, "/api/v1/push", rejected)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusCreated, a.Status, a)
 }
@@ -143,7 +143,7 @@ func (t *tally) consumeOnce(ctx context.Context, b *harness.Broker, queue string
 // minute with QUEEN_TEST_LONG=1. Each push transaction is made to last at least
 // 100 ms, so that it is the database that sets the pace and not the processor,
 // which the load, the broker and PostgreSQL share here.
-func TestTwentyTimesTheCapacityIsRefusedInBounds(t *testing.T) {
+func TestTwentyTimesTheCapacityIsRejectedInBounds(t *testing.T) {
 	duration := 15 * time.Second
 	if harness.Long() {
 		duration = time.Minute
@@ -157,7 +157,7 @@ func TestTwentyTimesTheCapacityIsRefusedInBounds(t *testing.T) {
 	f := newFlood(b, q, 16, 1500)
 
 	consumed := consume(t, b, q)
-	first := f.closed(t, 24, time.Second) // makes the lanes
+	first := f.closed(t, 24, time.Second) // makes the partitions
 	const measured = 5 * time.Second
 	before := f.closed(t, 24, measured)
 	require.Empty(t, before.unexpected)
@@ -181,13 +181,13 @@ func TestTwentyTimesTheCapacityIsRefusedInBounds(t *testing.T) {
 	require.Empty(t, over.unexpected)
 	require.GreaterOrEqual(t, offered, 20*most, "the load kept up with its plan")
 	require.GreaterOrEqual(t, accepted, 0.8*most)
-	require.Positive(t, over.refused)
+	require.Positive(t, over.rejected)
 	require.Less(t, over.slowest, 20*time.Second, "10 s in a queue and the deadline of a push")
 	require.Less(t, served.slowest, 20*time.Second)
 	if !harness.Race() { // most of the memory is the detector's then
 		require.Less(t, grown, memory/4+16<<20, "memory stays flat")
 	}
-	require.Equal(t, over.sent, over.accepted+over.refused)
+	require.Equal(t, over.sent, over.accepted+over.rejected)
 
 	total := first.accepted + before.accepted + warm.accepted + over.accepted
 	stored := harness.Value[int](t, b.DB, `SELECT coalesce(sum(s.end_offset - s.base_offset + 1), 0)::int FROM queen.log_segments s`)

@@ -91,7 +91,7 @@ func TestDiscoveryIgnoresQueryLabelsElsewhere(t *testing.T) {
 	require.Len(t, b.Pop(t, q, "namespace=other&task=other").Messages, 1)
 }
 
-func TestDiscoveryWithoutALabelIsRefused(t *testing.T) {
+func TestDiscoveryWithoutALabelIsRejected(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	for _, query := range []string{"", "?batch=1", "?namespace=&task=", "?consumerGroup=g&wait=true"} {
@@ -122,7 +122,7 @@ func TestEncodedPathsAddressOneSegmentEach(t *testing.T) {
 	require.Equal(t, "gruppe ä+/", p.ConsumerGroup)
 }
 
-func TestConflationIsRefusedByName(t *testing.T) {
+func TestConflationIsRejectedByName(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	for _, query := range []string{"conflation=true&consumerGroup=g", "conflation=true", "conflation=true&consumerGroup=g&autoAck=true"} {

@@ -61,10 +61,10 @@ func TestPopWithoutAGroupIsQueueMode(t *testing.T) {
 func TestBatchIsTheWholeBudget(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
-		lanes, each int
-		query       string
-		want        int
-		claimed     int // 0: not said
+		partitions, each int
+		query            string
+		want             int
+		claimed          int // 0: not said
 	}{
 		"default is 200":                       {1, 250, "", 200, 1},
 		"absent when zero":                     {1, 250, "batch=0", 200, 1},
@@ -88,9 +88,9 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
 			var items []harness.Item
-			for _, lane := range lanes(c.lanes) {
+			for _, partition := range partitions(c.partitions) {
 				for i := range c.each {
-					items = append(items, harness.Item{Queue: q, Partition: lane, Payload: i})
+					items = append(items, harness.Item{Queue: q, Partition: partition, Payload: i})
 				}
 			}
 			b.PushQueued(t, items...)
@@ -353,11 +353,11 @@ func TestEmptyPollsBesideALeaseDoNotHideTheBacklog(t *testing.T) {
 	require.Equal(t, numbers(0, 3), b.Pop(t, q, "consumerGroup=g").Payloads())
 }
 
-func TestDrainedQueueShowsOldLanesToANewWrite(t *testing.T) {
+func TestDrainedQueueShowsOldPartitionsToANewWrite(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(5) {
-		b.PushEach(t, q, lane, 1)
+	for _, partition := range partitions(5) {
+		b.PushEach(t, q, partition, 1)
 	}
 	require.Len(t, b.Pop(t, q, "partitions=0&autoAck=true").Messages, 5)
 	for range 3 {
@@ -366,7 +366,7 @@ func TestDrainedQueueShowsOldLanesToANewWrite(t *testing.T) {
 	b.DB.Exec(t, `UPDATE queen.log_partitions p SET last_write_at = now() - interval '1 hour'
 		FROM queen.queues q WHERE q.id = p.queue_id AND q.name = $1`, q)
 	b.RequireNone(t, harness.PopPath(q, ""))
-	b.PushQueued(t, harness.Item{Queue: q, Partition: lanes(5)[3], Payload: "late"})
+	b.PushQueued(t, harness.Item{Queue: q, Partition: partitions(5)[3], Payload: "late"})
 	require.Equal(t, []string{`"late"`}, b.Pop(t, q, "").Payloads())
 }
 

@@ -21,9 +21,9 @@ const (
 	// longPropertyBudget wants more sequences than rapid's default: -rapid.checks.
 	longPropertyBudget = 3 * time.Minute
 
-	// modelPatience is how long a broker may take to find a lane whose lease the
+	// modelTimeout is how long a broker may take to find a partition whose lease the
 	// test ended in the database, or which another broker wrote to.
-	modelPatience = 20 * time.Second
+	modelTimeout = 20 * time.Second
 )
 
 // TestLogBehavesLikeTheModel drives random sequences of pushes, pops, acks,
@@ -121,15 +121,15 @@ func (s *machine) number(name string, low, high int) int {
 	return rapid.IntRange(low, high).Draw(s.rt, name)
 }
 
-func (s *machine) lane() string { return s.pick("lane", "p0", "p1", "p2") }
+func (s *machine) partition() string { return s.pick("lane", "p0", "p1", "p2") }
 
 func (s *machine) group() string { return s.pick("group", harness.QueueMode, "g1", "g2", "g3") }
 
 // ids are new ones, now and then an old one or a repeat.
-func (s *machine) ids(lane string, n int) []string {
+func (s *machine) ids(partition string, n int) []string {
 	out := make([]string, n)
 	for i := range out {
-		known := append(slices.Clone(s.m.lanes[lane]), out[:i]...)
+		known := append(slices.Clone(s.m.partitions[partition]), out[:i]...)
 		if len(known) > 0 && s.number("repeat", 0, 9) == 0 {
 			out[i] = rapid.SampledFrom(known).Draw(s.rt, "repeated")
 			continue
@@ -141,16 +141,16 @@ func (s *machine) ids(lane string, n int) []string {
 }
 
 func (s *machine) push() {
-	lane := s.lane()
-	ids := s.ids(lane, s.number("count", 1, 6))
+	partition := s.partition()
+	ids := s.ids(partition, s.number("count", 1, 6))
 	items := make([]harness.Item, len(ids))
 	for i, id := range ids {
-		items[i] = harness.Item{Queue: s.queue, Partition: lane, TransactionID: id, Payload: id}
+		items[i] = harness.Item{Queue: s.queue, Partition: partition, TransactionID: id, Payload: id}
 	}
 	results, err := s.b.TryPush(s.ctx, items...)
 	require.NoError(s.rt, err)
-	for i, fresh := range s.m.push(lane, ids) {
-		require.Equal(s.rt, map[bool]string{true: "queued", false: "duplicate"}[fresh], results[i].Status, "%s in %s", ids[i], lane)
+	for i, fresh := range s.m.push(partition, ids) {
+		require.Equal(s.rt, map[bool]string{true: "queued", false: "duplicate"}[fresh], results[i].Status, "%s in %s", ids[i], partition)
 	}
 }
 
@@ -164,15 +164,15 @@ func (s *machine) pop() {
 		query += "&consumerGroup=" + group
 	}
 	if s.number("route", 0, 1) == 0 {
-		lane := s.lane()
-		p, err := s.b.TryPop(s.ctx, harness.PopPartitionPath(s.queue, lane, fmt.Sprintf("batch=%d", batch)+query))
+		partition := s.partition()
+		p, err := s.b.TryPop(s.ctx, harness.PopPartitionPath(s.queue, partition, fmt.Sprintf("batch=%d", batch)+query))
 		require.NoError(s.rt, err)
 		want := 0
-		if len(s.m.lanes[lane]) > 0 {
-			s.m.seed(reader{lane, group}, tail)
-			want = min(batch, s.m.pending(reader{lane, group}))
+		if len(s.m.partitions[partition]) > 0 {
+			s.m.seed(reader{partition, group}, tail)
+			want = min(batch, s.m.pending(reader{partition, group}))
 		}
-		require.Len(s.rt, p.Messages, want, "lane %s, group %s", lane, group)
+		require.Len(s.rt, p.Messages, want, "lane %s, group %s", partition, group)
 		s.delivered(p, group, auto)
 		return
 	}
@@ -180,16 +180,16 @@ func (s *machine) pop() {
 	s.popWide(group, query, batch, s.number("partitions", 1, 4), auto)
 }
 
-// popWide pops from whichever lanes the broker chooses. It may not know all that
+// popWide pops from whichever partitions the broker chooses. It may not know all that
 // are ready, and is then asked for the rest, which it has to find.
 func (s *machine) popWide(group, query string, batch, width int, auto bool) {
 	ready := 0
-	for lane := range s.m.lanes {
-		if s.m.pending(reader{lane, group}) > 0 {
+	for partition := range s.m.partitions {
+		if s.m.pending(reader{partition, group}) > 0 {
 			ready++
 		}
 	}
-	for deadline := time.Now().Add(modelPatience); ; pause(s.ctx) {
+	for deadline := time.Now().Add(modelTimeout); ; pause(s.ctx) {
 		p, err := s.b.TryPop(s.ctx, harness.PopPath(s.queue, fmt.Sprintf("batch=%d&partitions=%d", batch, width)+query))
 		require.NoError(s.rt, err)
 		s.delivered(p, group, auto)
@@ -197,8 +197,8 @@ func (s *machine) popWide(group, query string, batch, width int, auto bool) {
 		if len(p.Messages) == batch {
 			return
 		}
-		for _, lane := range p.Partitions() {
-			require.Zero(s.rt, s.left(reader{lane, group}), "lane %s was not emptied", lane)
+		for _, partition := range p.Partitions() {
+			require.Zero(s.rt, s.left(reader{partition, group}), "lane %s was not emptied", partition)
 		}
 		batch, width, ready = batch-len(p.Messages), width-p.PartitionsClaimed, ready-p.PartitionsClaimed
 		if width == 0 || ready == 0 {
@@ -208,28 +208,28 @@ func (s *machine) popWide(group, query string, batch, width int, auto bool) {
 	}
 }
 
-// left is what a lane holds above the last delivery.
+// left is what a partition holds above the last delivery.
 func (s *machine) left(r reader) int {
 	c := s.m.cursors[r]
-	return len(s.m.lanes[r.lane]) - 1 - max(c.batchEnd, c.committed)
+	return len(s.m.partitions[r.partition]) - 1 - max(c.batchEnd, c.committed)
 }
 
-// delivered checks a pop's answer lane by lane.
+// delivered checks a pop's answer partition by partition.
 func (s *machine) delivered(p harness.Popped, group string, auto bool) {
-	for _, lane := range p.Partitions() {
+	for _, partition := range p.Partitions() {
 		var got []harness.Message
 		for _, m := range p.Messages {
-			if m.Partition == lane {
+			if m.Partition == partition {
 				got = append(got, m)
 			}
 		}
-		r := reader{lane, group}
-		require.LessOrEqual(s.rt, len(got), s.m.pending(r), "lane %s, group %s", lane, group)
+		r := reader{partition, group}
+		require.LessOrEqual(s.rt, len(got), s.m.pending(r), "lane %s, group %s", partition, group)
 		ids, attempt := s.m.deliver(r, len(got), p.LeaseID, auto)
 		for i, m := range got {
-			require.Equal(s.rt, ids[i], m.TransactionID, "message %d of lane %s for %s", i, lane, group)
+			require.Equal(s.rt, ids[i], m.TransactionID, "message %d of lane %s for %s", i, partition, group)
 			require.Equal(s.rt, `"`+ids[i]+`"`, string(m.Data))
-			require.Equal(s.rt, attempt, m.DeliveryAttempt, "attempt of lane %s for %s", lane, group)
+			require.Equal(s.rt, attempt, m.DeliveryAttempt, "attempt of lane %s for %s", partition, group)
 		}
 		if !auto {
 			s.held = append(s.held, lease{r, p.LeaseID, got[0].PartitionID, ids})
@@ -251,7 +251,7 @@ func (s *machine) ack() {
 	if !ok {
 		return
 	}
-	from := append(slices.Clone(l.ids), s.m.lanes[l.lane]...)
+	from := append(slices.Clone(l.ids), s.m.partitions[l.partition]...)
 	items := make([]item, s.number("items", 1, 6))
 	for i := range items {
 		items[i].status = s.pick("status", "completed", "completed", "completed", "failed", "retry", "dlq")
@@ -310,12 +310,12 @@ func (s *machine) transact() {
 	if !ok {
 		return
 	}
-	lane := s.lane()
-	ids := s.ids(lane, s.number("count", 1, 3))
+	partition := s.partition()
+	ids := s.ids(partition, s.number("count", 1, 3))
 	acked := rapid.SampledFrom(l.ids).Draw(s.rt, "acked")
 	ops := make([]any, 0, len(ids)+1)
 	for _, id := range ids {
-		ops = append(ops, push(harness.Item{Queue: s.queue, Partition: lane, TransactionID: id, Payload: id}))
+		ops = append(ops, push(harness.Item{Queue: s.queue, Partition: partition, TransactionID: id, Payload: id}))
 	}
 	ops = append(ops, ack(harness.Ack{TransactionID: acked, PartitionID: l.partitionID, LeaseID: l.id, ConsumerGroup: l.group}))
 	answer, err := s.b.TryTransact(s.ctx, tx(ops...))
@@ -323,13 +323,13 @@ func (s *machine) transact() {
 
 	c := s.m.cursors[l.reader]
 	switch {
-	case slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.m.lanes[lane], id) }):
+	case slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.m.partitions[partition], id) }):
 		require.Equal(s.rt, "duplicate", answer.Reason, "%s", answer.Answer)
 	case c.worker != l.id || !c.live:
 		require.Equal(s.rt, "ack_rejected", answer.Reason, "%s", answer.Answer)
 	default:
 		require.True(s.rt, answer.Success, "%s", answer.Answer)
-		s.m.push(lane, ids)
+		s.m.push(partition, ids)
 		s.m.ack(l.reader, l.id, []item{{id: acked, status: "completed"}})
 	}
 }
@@ -367,14 +367,14 @@ func (s *machine) compare() {
 	for rows.Next() {
 		var r reader
 		var c cursor
-		require.NoError(s.rt, rows.Scan(&r.lane, &r.group, &c.committed, &c.batchEnd, &c.worker, &c.live, &c.retries, &c.attemptOffset, &c.attempts, &c.consumed))
+		require.NoError(s.rt, rows.Scan(&r.partition, &r.group, &c.committed, &c.batchEnd, &c.worker, &c.live, &c.retries, &c.attemptOffset, &c.attempts, &c.consumed))
 		got[r] = true
 		want := s.m.seed(r, false) // a scan may have made a row the model does not know yet
-		require.Equal(s.rt, want.String(), c.String(), "cursor of %s on %s", r.group, r.lane)
+		require.Equal(s.rt, want.String(), c.String(), "cursor of %s on %s", r.group, r.partition)
 	}
 	require.NoError(s.rt, rows.Err())
 	for r, c := range s.m.cursors {
-		require.True(s.rt, got[r] || c.committed == -1 && c.consumed == 0, "cursor of %s on %s is missing: %s", r.group, r.lane, c)
+		require.True(s.rt, got[r] || c.committed == -1 && c.consumed == 0, "cursor of %s on %s is missing: %s", r.group, r.partition, c)
 	}
 	s.compareDead()
 }

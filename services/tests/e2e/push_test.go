@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestPushAnswersOneVerdictPerItem(t *testing.T) {
+func TestPushAnswersOneResultPerItem(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	other := q + "-other"
@@ -149,13 +149,13 @@ func TestPushKeepsTheOrderOfOneRequest(t *testing.T) {
 	b, q := shared(t)
 	var items []harness.Item
 	for i := range 300 {
-		items = append(items, harness.Item{Queue: q, Partition: lanes(3)[i%3], Payload: i})
+		items = append(items, harness.Item{Queue: q, Partition: partitions(3)[i%3], Payload: i})
 	}
 	b.PushQueued(t, items...)
-	for lane := range 3 {
-		p := b.PopPartition(t, q, lanes(3)[lane], "batch=1000")
+	for partition := range 3 {
+		p := b.PopPartition(t, q, partitions(3)[partition], "batch=1000")
 		var want []string
-		for i := lane; i < 300; i += 3 {
+		for i := partition; i < 300; i += 3 {
 			want = append(want, fmt.Sprint(i))
 		}
 		require.Equal(t, want, p.Payloads())
@@ -178,7 +178,7 @@ func TestPushTakesThousandsOfItemsAtOnce(t *testing.T) {
 	require.Equal(t, numbers(0, 2000), b.Pop(t, q, "batch=5000").Payloads())
 }
 
-func TestRule15ALargePushToOneLaneIsStoredInPiecesAndInOrder(t *testing.T) {
+func TestRule15ALargePushToOnePartitionIsStoredInPiecesAndInOrder(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	items, want := make([]harness.Item, 20), make([]string, 20)
@@ -353,12 +353,12 @@ func TestHashesAreXXH3BigEndian(t *testing.T) {
 	require.Equal(t, hashes("inv-7", "a"), got)
 }
 
-func TestPushResultsStayAlignedAcrossLanes(t *testing.T) {
+func TestPushResultsStayAlignedAcrossPartitions(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	var items []harness.Item
 	for i := range 200 {
-		items = append(items, harness.Item{Queue: fmt.Sprintf("%s-%d", q, i%7), Partition: lanes(11)[i%11],
+		items = append(items, harness.Item{Queue: fmt.Sprintf("%s-%d", q, i%7), Partition: partitions(11)[i%11],
 			TransactionID: fmt.Sprintf("t-%d", i), Payload: i})
 	}
 	first := b.Push(t, items...)

@@ -116,7 +116,7 @@ func TestConfigureMergeKeepsWhatItOmits(t *testing.T) {
 	require.Equal(t, []any{"n", "t"}, []any{body["namespace"], body["task"]})
 }
 
-func TestRefusedConfigureWritesNothing(t *testing.T) {
+func TestRejectedConfigureWritesNothing(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{`"merged"`, `""`, `true`, `1`, `{}`} {
 		t.Run(mode, func(t *testing.T) {
@@ -194,8 +194,8 @@ func TestDeletedQueueComesBackEmpty(t *testing.T) {
 	b, q := shared(t)
 	for round := range 5 {
 		b.Configure(t, q, `{"retryLimit":9,"dedupWindowSeconds":100}`)
-		for _, lane := range lanes(3) {
-			b.PushQueued(t, harness.Item{Queue: q, Partition: lane, TransactionID: "same", Payload: round})
+		for _, partition := range partitions(3) {
+			b.PushQueued(t, harness.Item{Queue: q, Partition: partition, TransactionID: "same", Payload: round})
 		}
 		b.RequireNone(t, harness.PopPath(q, "partitions=3&consumerGroup=g&subscriptionMode=new"))
 		p := b.Pop(t, q, "partitions=3")

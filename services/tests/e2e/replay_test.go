@@ -91,7 +91,7 @@ func TestReplayRestoresTheBytes(t *testing.T) {
 	}
 }
 
-func TestReplayToAnotherLane(t *testing.T) {
+func TestReplayToAnotherPartition(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ body, queue, partition string }{
 		"none":            {``, "", "p"},

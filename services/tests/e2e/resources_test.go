@@ -67,12 +67,12 @@ func TestQueueDepth(t *testing.T) {
 	b, q := shared(t)
 	layQueue(t, b, q)
 	path := "/api/v1/resources/queues/" + q + "/depth"
-	lane := func(name string, pending, processing float64) object {
+	partition := func(name string, pending, processing float64) object {
 		return object{"partition": name, "pending": pending, "processing": processing, "ready": pending - processing}
 	}
 	want := object{
 		"queue": q, "group": nil, "pending": 5.0, "processing": 2.0, "ready": 3.0, "partitionsPending": 2.0, "partitionsReady": 2.0,
-		"conflation": false, "effectivePending": 5.0, "effectiveReady": 3.0, "partitions": []any{lane("p1", 3, 2), lane("p2", 2, 0)},
+		"conflation": false, "effectivePending": 5.0, "effectiveReady": 3.0, "partitions": []any{partition("p1", 3, 2), partition("p2", 2, 0)},
 	}
 	require.Equal(t, want, shown(t, b, path))
 	want["group"] = "g"
@@ -98,9 +98,9 @@ func TestQueueStatusDetail(t *testing.T) {
 		"config": object{"leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 1000.0, "ttl": 77.0, "maxQueueSize": 0.0, "deadLetterQueue": true},
 	}, queue)
 	require.Equal(t, object{"messages": sixFigures(7, 5, 2, 1, 1)}, d["totals"])
-	lanes := d["partitions"].([]any)
-	require.Len(t, lanes, 2)
-	p1, p2 := lanes[0].(object), lanes[1].(object)
+	partitions := d["partitions"].([]any)
+	require.Len(t, partitions, 2)
+	p1, p2 := partitions[0].(object), partitions[1].(object)
 	requireKeys(t, p1, "id", "name", "createdAt", "messages", "stats", "cursor", "lastActivity", "oldestMessage", "newestMessage")
 	require.Equal(t, []any{"p1", sixFigures(5, 3, 2, 1, 1), p1["messages"]}, []any{p1["name"], p1["stats"], p1["stats"]})
 	require.Equal(t, 0.0, p1["cursor"].(object)["batchesConsumed"])
@@ -180,8 +180,8 @@ func TestReconciledFiguresOfQueues(t *testing.T) {
 func TestChangedPartitions(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range []string{"b", "a", "c"} {
-		b.PushEach(t, q, lane, 2)
+	for _, partition := range []string{"b", "a", "c"} {
+		b.PushEach(t, q, partition, 2)
 	}
 	ask := func(entries string) object {
 		a := b.Post(t, "/api/v1/partitions/changed", `{"entries":`+entries+`}`)
@@ -202,9 +202,9 @@ func TestChangedPartitions(t *testing.T) {
 	all := ask(fmt.Sprintf(`[{"queue":%q},{"queue":%q,"since":"2000-01-01T00:00:00Z"},{"queue":"%s-unknown"},{"queue":%q,"after":"?"}]`, q, q, q, q))["entries"].([]any)
 	require.Equal(t, []string{"a", "b", "c"}, names(all[0]))
 	require.Nil(t, all[0].(object)["next"])
-	lane := all[0].(object)["partitions"].([]any)[0].(object)
-	requireKeys(t, lane, "name", "lastOffset", "logStart", "lastWriteAt")
-	require.Equal(t, []any{1.0, 0.0}, []any{lane["lastOffset"], lane["logStart"]})
+	partition := all[0].(object)["partitions"].([]any)[0].(object)
+	requireKeys(t, partition, "name", "lastOffset", "logStart", "lastWriteAt")
+	require.Equal(t, []any{1.0, 0.0}, []any{partition["lastOffset"], partition["logStart"]})
 	require.Equal(t, []string{"b", "a", "c"}, names(all[1]), "in the order of their last write")
 	require.Equal(t, object{"queue": q + "-unknown", "error": "UNKNOWN_TOPIC_OR_PARTITION"}, all[2])
 	require.Equal(t, object{"queue": q, "error": "BAD_CURSOR"}, all[3])

@@ -188,7 +188,7 @@ func TestRiderClientHandlerStateAndTimer(t *testing.T) {
 	b.RequireNone(t, harness.PopPath(q, ""))
 }
 
-func TestRiderRefusals(t *testing.T) {
+func TestRiderRejections(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ns := namespace()
@@ -345,7 +345,7 @@ func TestRidersThatFailLeaveNoTrace(t *testing.T) {
 }
 
 // TestRidersInOppositeOrdersDoNotDeadlock runs transactions that touch the same
-// keys, timers, lanes and cursors, each in an order of its own, beside batches on
+// keys, timers, partitions and cursors, each in an order of its own, beside batches on
 // the routes. The server's own count of deadlocks judges, since a broker repeats
 // what lost one.
 func TestRidersInOppositeOrdersDoNotDeadlock(t *testing.T) {
@@ -369,7 +369,7 @@ func TestRidersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 		}
 		body := object{"operations": op, "kv": kv, "timers": ts}
 		switch i % 4 {
-		case 2: // the same keys without the lanes
+		case 2: // the same keys without the partitions
 			body["operations"] = []any{}
 		case 3: // rolled back at its end
 			body["kv"] = append(kv, in(ns, del("never", "expect", 1, "required", true)))

@@ -24,7 +24,7 @@ func answerLost(t *testing.T, lost <-chan struct{}) {
 	}
 }
 
-// storedMessages counts what the lanes of a queue hold.
+// storedMessages counts what the partitions of a queue hold.
 func storedMessages(t *testing.T, b *harness.Broker, queue string) int {
 	t.Helper()
 	return harness.Value[int](t, b.DB, `SELECT coalesce(sum(p.last_offset + 1), 0)::int
@@ -179,10 +179,10 @@ func TestRule11ALostHintCostsTwoSeconds(t *testing.T) {
 	writer, readerSide := s.Each[0], s.Each[1]
 	q := queueName(t)
 	for i := range 6 {
-		lane := fmt.Sprint(i % 2) // the first two are new to the ring, the others known
+		partition := fmt.Sprint(i % 2) // the first two are new to the ring, the others known
 		w := park(t.Context(), readerSide, harness.PopPath(q, "wait=true&timeout=30000&autoAck=true&consumerGroup=g"))
 		w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
-		writer.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: i})
+		writer.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
 		pushed := time.Now()
 		require.Equal(t, numbers(i, i+1), w.answer(t).Payloads())
 		require.Less(t, w.began.Add(w.took).Sub(pushed), 2*time.Second+slack)
@@ -201,7 +201,7 @@ func TestRule11ALostHintOfAnOperatorCostsTwoSeconds(t *testing.T) {
 		change  func(q string)
 	}{
 		"seek":      {`{}`, func(q string) { operator.Post(t, groupPath("g", "queues", q, "seek"), start) }},
-		"seek-lane": {`{}`, func(q string) { operator.Post(t, seekLanePath("g", q, "p"), start) }},
+		"seek-lane": {`{}`, func(q string) { operator.Post(t, seekPartitionPath("g", q, "p"), start) }},
 		"delete":    {`{}`, func(q string) { operator.Delete(t, groupPath("g", "queues", q)+"?deleteMetadata=false") }},
 		"configure": {`{"delayedProcessing":3600}`, func(q string) { operator.Configure(t, q, `{"delayedProcessing":0}`) }},
 	} {
@@ -218,19 +218,19 @@ func TestRule11ALostHintOfAnOperatorCostsTwoSeconds(t *testing.T) {
 	}
 }
 
-// pushLoop pushes to lanes of its own, one after the other, and answers how long
+// pushLoop pushes to partitions of its own, one after the other, and answers how long
 // each push took, until the context ends. A pusher rests after each answer.
 func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string, n int, rest time.Duration) []time.Duration {
 	var mu sync.Mutex
 	var took []time.Duration
 	var wg sync.WaitGroup
-	for _, lane := range lanes(n) {
+	for _, partition := range partitions(n) {
 		wg.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
 				began := time.Now()
-				r, err := b.TryPush(context.WithoutCancel(ctx), harness.Item{Queue: queue, Partition: lane, Payload: i})
+				r, err := b.TryPush(context.WithoutCancel(ctx), harness.Item{Queue: queue, Partition: partition, Payload: i})
 				if err != nil || r[0].Status != "queued" {
-					t.Errorf("push to %s: %v %+v", lane, err, r)
+					t.Errorf("push to %s: %v %+v", partition, err, r)
 					return
 				}
 				mu.Lock()
@@ -252,7 +252,7 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 // A group that subscribes from now on is answered before it has all its cursors, and
 // served what is new, and only that, while they are being made: by the next broker when
 // the first is killed.
-func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
+func TestRule12AGroupSubscribesToAMillionPartitions(t *testing.T) {
 	if !harness.Long() {
 		t.Skip("takes a minute; QUEEN_TEST_LONG=1 runs it")
 	}
@@ -267,10 +267,10 @@ func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
 	began := time.Now()
 	b.RequireNone(t, harness.PopPath(q, group))
 	t.Logf("first contact after %s", time.Since(began))
-	for i, lane := range []string{"first", "l500000", "last", "new"} {
-		b.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: i})
-		require.Equal(t, []string{fmt.Sprint(i)}, b.Pop(t, q, group+"&wait=true&timeout=60000").Payloads(), lane)
-		t.Logf("lane %s after %s", lane, time.Since(began))
+	for i, partition := range []string{"first", "l500000", "last", "new"} {
+		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
+		require.Equal(t, []string{fmt.Sprint(i)}, b.Pop(t, q, group+"&wait=true&timeout=60000").Payloads(), partition)
+		t.Logf("lane %s after %s", partition, time.Since(began))
 	}
 	owed := func() bool {
 		return harness.Value[bool](t, b.DB, `SELECT seed_page IS NOT NULL FROM queen.consumer_groups_metadata`)
@@ -284,23 +284,23 @@ func TestRule12AGroupSubscribesToAMillionLanes(t *testing.T) {
 	require.True(t, caughtUp(t, b, q, "g"))
 }
 
-// TestRule13NoBundleWaitsForOneLane locks one lane and pushes to it and to
+// TestRule13NoBundleWaitsForOnePartition locks one partition and pushes to it and to
 // others, which must not notice. With QUEEN_TEST_LONG=1 it has the machine to itself,
 // and allows nothing for the noise of other tests.
-func TestRule13NoBundleWaitsForOneLane(t *testing.T) {
+func TestRule13NoBundleWaitsForOnePartition(t *testing.T) {
 	if !harness.Long() {
 		t.Parallel()
 	}
-	t.Run("below capacity", func(t *testing.T) { holdOneLane(t, 25*time.Millisecond) })
+	t.Run("below capacity", func(t *testing.T) { holdOnePartition(t, 25*time.Millisecond) })
 	if harness.Long() {
-		t.Run("at full speed", func(t *testing.T) { holdOneLane(t, 0) })
+		t.Run("at full speed", func(t *testing.T) { holdOnePartition(t, 0) })
 	}
 }
 
-// holdOneLane compares pushers that rest for a time with and without the lock. Those that
-// do not rest leave thousands of versions of their lanes' rows, which any open transaction
+// holdOnePartition compares pushers that rest for a time with and without the lock. Those that
+// do not rest leave thousands of versions of their partitions' rows, which any open transaction
 // makes PostgreSQL keep and read: they are compared with one that locks nothing.
-func holdOneLane(t *testing.T, rest time.Duration) {
+func holdOnePartition(t *testing.T, rest time.Duration) {
 	const free = 8
 	// More pushes than one would be refused after ten seconds behind it.
 	period, waiting, noise := 10*time.Second, 1, time.Duration(0)
@@ -319,7 +319,7 @@ func holdOneLane(t *testing.T, rest time.Duration) {
 	}
 	warm, cancel := context.WithTimeout(t.Context(), period/4)
 	defer cancel()
-	pushLoop(warm, t, b, q, free, rest) // lanes and caches are new: the first pushes may take all of it
+	pushLoop(warm, t, b, q, free, rest) // partitions and caches are new: the first pushes may take all of it
 	before := measure(period)
 	if rest == 0 {
 		t.Logf("p99 %s without any open transaction", percentile(before, 99))

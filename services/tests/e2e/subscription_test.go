@@ -153,12 +153,12 @@ func TestGroupNewSeesEverythingAfterItRegistered(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
-			for _, lane := range lanes(3) {
-				b.PushEach(t, q, lane, 2)
+			for _, partition := range partitions(3) {
+				b.PushEach(t, q, partition, 2)
 			}
 			b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&partitions=0&"+intent))
-			for _, lane := range lanes(5) { // two of them are born only now
-				b.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: lane})
+			for _, partition := range partitions(5) { // two of them are born only now
+				b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
 			}
 			got := drain(t, b, harness.PopPath(q, "consumerGroup=g&partitions=0"))
 			require.ElementsMatch(t, []string{`"lane-00"`, `"lane-01"`, `"lane-02"`, `"lane-03"`, `"lane-04"`}, got)
@@ -251,20 +251,20 @@ func TestSinglePartitionFirstContactWritesNoRecord(t *testing.T) {
 func TestFirstWildcardPopSeedsEveryPartition(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(30) {
-		b.PushEach(t, q, lane, 1)
+	for _, partition := range partitions(30) {
+		b.PushEach(t, q, partition, 1)
 	}
 	b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&subscriptionMode=new"))
-	for _, lane := range lanes(30) {
-		require.Equal(t, int64(0), b.DB.Committed(t, q, lane, "g"))
+	for _, partition := range partitions(30) {
+		require.Equal(t, int64(0), b.DB.Committed(t, q, partition, "g"))
 	}
 }
 
 func TestManyFirstContactsAtOnceAgree(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, lane := range lanes(20) {
-		b.PushEach(t, q, lane, 1)
+	for _, partition := range partitions(20) {
+		b.PushEach(t, q, partition, 1)
 	}
 	var wg sync.WaitGroup
 	counts := make([]int, 12)
@@ -279,8 +279,8 @@ func TestManyFirstContactsAtOnceAgree(t *testing.T) {
 	}
 	wg.Wait()
 	require.Equal(t, make([]int, 12), counts)
-	for _, lane := range lanes(20) {
-		b.PushQueued(t, harness.Item{Queue: q, Partition: lane, Payload: lane})
+	for _, partition := range partitions(20) {
+		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
 	}
 	require.Len(t, drain(t, b, harness.PopPath(q, "consumerGroup=g&partitions=0")), 20)
 }
@@ -333,12 +333,12 @@ func TestDefaultSubscriptionModeOfTheBroker(t *testing.T) {
 	require.Equal(t, numbers(2, 3), drain(t, b, harness.PopPath(q, "consumerGroup=g")))
 }
 
-func TestSubscriptionOfManyLanesToManyWorkers(t *testing.T) {
+func TestSubscriptionOfManyPartitionsToManyWorkers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const lanesN, workers = 400, 10
+	const partitionsN, workers = 400, 10
 	push := func(payload string) {
-		items := make([]harness.Item, lanesN)
+		items := make([]harness.Item, partitionsN)
 		for i := range items {
 			items[i] = harness.Item{Queue: q, Partition: fmt.Sprintf("p%03d", i), Payload: payload}
 		}
@@ -371,7 +371,7 @@ func TestSubscriptionOfManyLanesToManyWorkers(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.Len(t, seen, lanesN)
+	require.Len(t, seen, partitionsN)
 	for key, n := range seen {
 		require.Equal(t, 1, n, key)
 		require.Contains(t, key, `"new"`)

@@ -52,14 +52,14 @@ func scenarios() map[string]scenario {
 
 func fullAckScenario(t *testing.T, b *harness.Broker, q string) {
 	ids := map[string][]string{}
-	for _, lane := range lanes(4) {
-		ids[lane] = b.PushEach(t, q, lane, 3)
+	for _, partition := range partitions(4) {
+		ids[partition] = b.PushEach(t, q, partition, 3)
 	}
 	p := b.Pop(t, q, "partitions=4&batch=100")
 	require.Len(t, p.Messages, 12)
 	require.Equal(t, 4, p.PartitionsClaimed)
-	for _, lane := range lanes(4) {
-		require.Equal(t, ids[lane], inLane(p, lane))
+	for _, partition := range partitions(4) {
+		require.Equal(t, ids[partition], inPartition(p, partition))
 	}
 	for _, r := range b.AckOK(t, "", p.Acks("completed")...) {
 		require.True(t, r.LeaseReleased)
@@ -72,11 +72,11 @@ func fullAckScenario(t *testing.T, b *harness.Broker, q string) {
 	}
 }
 
-// inLane are the transaction ids that a pop delivered of one lane.
-func inLane(p harness.Popped, lane string) []string {
+// inPartition are the transaction ids that a pop delivered of one partition.
+func inPartition(p harness.Popped, partition string) []string {
 	var out []string
 	for _, m := range p.Messages {
-		if m.Partition == lane {
+		if m.Partition == partition {
 			out = append(out, m.TransactionID)
 		}
 	}
@@ -156,8 +156,8 @@ func transactionScenario(t *testing.T, b *harness.Broker, q string) {
 	b.Commit(t, tx(push(next), ack(p.Messages[0].Ack("completed")), ack(p.Messages[1].Ack("completed"))))
 	require.Equal(t, []string{"next"}, b.Pop(t, q+"-next", "").IDs())
 	b.RequireNone(t, harness.PopPath(q, ""))
-	b.Refuse(t, "duplicate", tx(push(next)))
-	b.Refuse(t, "ack_rejected", tx(push(harness.Item{Queue: q + "-next", Payload: 2}), ack(p.Messages[0].Ack("completed"))))
+	b.Reject(t, "duplicate", tx(push(next)))
+	b.Reject(t, "ack_rejected", tx(push(harness.Item{Queue: q + "-next", Payload: 2}), ack(p.Messages[0].Ack("completed"))))
 }
 
 func longPollScenario(t *testing.T, b *harness.Broker, q string) {

@@ -187,7 +187,7 @@ func TestTimersClientRawRequests(t *testing.T) {
 	}
 }
 
-func TestTimersRefusals(t *testing.T) {
+func TestTimersRejections(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	change := func(more ...any) string { return mustJSON(t, []object{schedule(q, "k", later, 1, more...)}) }
@@ -228,7 +228,7 @@ func TestTimersRefusals(t *testing.T) {
 		a := b.Post(t, timersPath, c.body)
 		if c.reason != "" {
 			require.Equal(t, c.status, a.Status, "%.200s: %s", c.body, a)
-			requireRefusal(t, a, c.status, c.code, c.reason)
+			requireRejection(t, a, c.status, c.code, c.reason)
 			continue
 		}
 		require.Equal(t, []any{c.status, c.code}, []any{a.Status, a.Object(t)["error"]}, "%.200s: %s", c.body, a)
@@ -374,8 +374,8 @@ func messageIDs(messages []harness.Message) []any {
 	return out
 }
 
-// lastOffsets sums up how many messages the lanes of a queue have, less one for each
-// lane.
+// lastOffsets sums up how many messages the partitions of a queue have, less one for each
+// partition.
 func lastOffsets(t *testing.T, b *harness.Broker, q string) int64 {
 	t.Helper()
 	return harness.Value[int64](t, b.DB, `SELECT COALESCE(sum(p.last_offset), -1)::bigint FROM queen.log_partitions AS p

@@ -100,7 +100,7 @@ func TestTraceNamesAreListedByWhenTheyWereSeen(t *testing.T) {
 	require.Equal(t, "often", b.Get(t, tracesPath+"/names?offset=1").Object(t)["trace_names"].([]any)[0].(map[string]any)["trace_name"])
 }
 
-func TestBadTracesAreRefused(t *testing.T) {
+func TestBadTracesAreRejected(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	const required = "transactionId and partitionId are required"

@@ -114,7 +114,7 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 	})
 }
 
-func TestConcurrentTransactionsOverTheSameLanesDoNotDeadlock(t *testing.T) {
+func TestConcurrentTransactionsOverTheSamePartitionsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	const workers, rounds, width = 8, 10, 6
@@ -124,8 +124,8 @@ func TestConcurrentTransactionsOverTheSameLanesDoNotDeadlock(t *testing.T) {
 			for r := range rounds {
 				items := make([]harness.Item, width)
 				for i := range items { // every worker another order
-					lane := (i*(1+2*(w%2)) + w + r) % width
-					items[i] = harness.Item{Queue: q, Partition: lanes(width)[lane], Payload: w}
+					partition := (i*(1+2*(w%2)) + w + r) % width
+					items[i] = harness.Item{Queue: q, Partition: partitions(width)[partition], Payload: w}
 				}
 				answer, err := b.TryTransact(t.Context(), tx(push(items...)))
 				if err != nil || !answer.Success {
@@ -136,8 +136,8 @@ func TestConcurrentTransactionsOverTheSameLanesDoNotDeadlock(t *testing.T) {
 	}
 	wg.Wait()
 	total := 0
-	for _, lane := range lanes(width) {
-		n := len(drain(t, b, harness.PopPartitionPath(q, lane, "batch=1000")))
+	for _, partition := range partitions(width) {
+		n := len(drain(t, b, harness.PopPartitionPath(q, partition, "batch=1000")))
 		total += n
 	}
 	require.Equal(t, workers*rounds*width, total)

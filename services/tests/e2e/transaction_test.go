@@ -232,7 +232,7 @@ func TestTransactionRollsBack(t *testing.T) {
 			w := world{b, q, p}
 			bad, leases := c.bad(t, w)
 			good := []any{push(harness.Item{Queue: q + "-to", Payload: 1}), ack(p.Messages[0].Ack("completed"))}
-			answer := b.Refuse(t, c.reason, harness.Transaction{Operations: append(good, bad), RequiredLeases: leases})
+			answer := b.Reject(t, c.reason, harness.Transaction{Operations: append(good, bad), RequiredLeases: leases})
 			require.Contains(t, answer.Error, "rolled back")
 			if c.text != nil {
 				require.Equal(t, c.text(w), answer.Error)
@@ -253,9 +253,9 @@ func TestTransactionOfAnExpiredLease(t *testing.T) {
 		t.Parallel()
 		b, q, p := leased(t, 1, "")
 		b.DB.ExpireLeases(t, q)
-		b.Refuse(t, "ack_rejected", tx(ack(p.Messages[0].Ack("completed"))))
+		b.Reject(t, "ack_rejected", tx(ack(p.Messages[0].Ack("completed"))))
 		again := b.Pop(t, q, "")
-		b.Refuse(t, "ack_rejected", tx(ack(p.Messages[0].Ack("completed"))))
+		b.Reject(t, "ack_rejected", tx(ack(p.Messages[0].Ack("completed"))))
 		require.Equal(t, again.LeaseID, *b.DB.Cursor(t, q, "p", harness.QueueMode).Worker)
 		b.Commit(t, tx(ack(again.Messages[0].Ack("completed"))))
 	})
@@ -304,6 +304,6 @@ func TestTransactionRetryOfACommittedBundleIsADuplicate(t *testing.T) {
 	b, q, p := leased(t, 1, "")
 	bundle := tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", TransactionID: "once", Payload: 1}))
 	b.Commit(t, bundle)
-	b.Refuse(t, "duplicate", bundle)
+	b.Reject(t, "duplicate", bundle)
 	require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)
 }

@@ -71,25 +71,25 @@ type engine struct {
 
 // shared are the parts that several services of the engine use.
 type shared struct {
-	store     *store.Store
-	packer    *segment.Packer
-	reader    *segment.Reader
-	gate      *admission.Gate
-	hub       *wake.Hub
-	modes     *modes.Modes
-	hot       *hotlist.List // nil when it is switched off
-	lanes     *partitions.Memo
-	announcer *announce.Announcer
-	ids       *mint.Source
-	fuser     *pushfusion.Fuser // of pushes
-	late      *ack.LateResolver
-	letters   *deadletter.Filer
-	marks     *dedup.Cache     // nil when switched off
-	tails     *tails.Cache     // nil when switched off
-	registry  *leases.Registry // of the batches that pops have delivered under leases
-	counters  *collector.Counters
-	batches   *dbcall.Recorder
-	lookout   *timerpoll.Lookout
+	store      *store.Store
+	packer     *segment.Packer
+	reader     *segment.Reader
+	gate       *admission.Gate
+	hub        *wake.Hub
+	modes      *modes.Modes
+	hot        *hotlist.List // nil when it is switched off
+	partitions *partitions.Memo
+	announcer  *announce.Announcer
+	ids        *mint.Source
+	fuser      *pushfusion.Fuser // of pushes
+	late       *ack.LateResolver
+	letters    *deadletter.Filer
+	marks      *dedup.Cache     // nil when switched off
+	tails      *tails.Cache     // nil when switched off
+	registry   *leases.Registry // of the batches that pops have delivered under leases
+	counters   *collector.Counters
+	batches    *dbcall.Recorder
+	lookout    *timerpoll.Lookout
 }
 
 func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *slog.Logger) (*shared, error) {
@@ -104,14 +104,14 @@ func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *s
 	if s.reader, err = segment.NewReader(0); err != nil {
 		return nil, err
 	}
-	if s.lanes, err = partitions.NewMemo(partitions.SizeDefault); err != nil {
+	if s.partitions, err = partitions.NewMemo(partitions.SizeDefault); err != nil {
 		return nil, err
 	}
 	s.modes, err = modes.New(modes.Deps{Store: s.store, Meter: tel.Meters.Meter(serviceName + "/modes"), Logger: log, PopsHeld: s.hub.Rouse})
 	if err != nil {
 		return nil, err
 	}
-	s.announcer = &announce.Announcer{Local: announce.Local{Waker: s.hub, Lanes: s.lanes, Switches: []announce.Switches{s.modes}}}
+	s.announcer = &announce.Announcer{Local: announce.Local{Waker: s.hub, Partitions: s.partitions, Switches: []announce.Switches{s.modes}}}
 	s.gate, err = admission.New(s.admissionConfig(cfg, log), tel.Meters.Meter(serviceName+"/admission"))
 	if err != nil {
 		return nil, err
@@ -185,7 +185,7 @@ func newEngine(cfg *config.Config, db *boot.Database, tel *telemetry.Telemetry, 
 	}
 	e.transactions, err = transact.New(transact.Config{KV: kvLimits(cfg)}, transact.Deps{
 		Store: s.store, Packer: s.packer, Letters: s.letters, Late: s.late, Admission: s.gate, Announcer: s.announcer, Registry: s.registry, Marks: s.marks, IDs: s.ids,
-		Counters: s.counters, Lanes: s.lanes, Meter: tel.Meters.Meter(serviceName + "/transact"), Logger: log,
+		Counters: s.counters, Partitions: s.partitions, Meter: tel.Meters.Meter(serviceName + "/transact"), Logger: log,
 	})
 	if err != nil {
 		return nil, err
@@ -285,7 +285,7 @@ func newPop(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.L
 		}
 	}
 	return pop.New(popConfig(cfg), pop.Deps{
-		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Lanes: s.lanes, HotList: s.hot, Batches: s.batches, Fusion: fuser, Tails: s.tails, Registry: s.registry,
+		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Partitions: s.partitions, HotList: s.hot, Batches: s.batches, Fusion: fuser, Tails: s.tails, Registry: s.registry,
 		Following: s.fuser.Following, Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: s.ids, Counters: s.counters, OnPark: s.lookout.Kick, Suspended: s.modes.PopMaintenance,
 		Meter: tel.Meters.Meter(serviceName + "/pop"), Logger: log,
@@ -306,7 +306,7 @@ func newAck(cfg *config.Config, s *shared, pops *pop.Service, tel *telemetry.Tel
 	}
 	return ack.New(ack.Config{}, ack.Deps{
 		Store: s.store, Batches: batches, Registry: s.registry, Letters: s.letters, Late: s.late, Admission: s.gate, Announcer: s.announcer,
-		Counters: s.counters, Lanes: s.lanes, Meter: tel.Meters.Meter(serviceName + "/ack"), Logger: log,
+		Counters: s.counters, Partitions: s.partitions, Meter: tel.Meters.Meter(serviceName + "/ack"), Logger: log,
 	})
 }
 

@@ -136,11 +136,11 @@ func (a answer) decode(into any, want []int) error {
 		}
 		return nil
 	}
-	return a.refusal()
+	return a.rejection()
 }
 
-// refusal tells of an answer that was not wanted.
-func (a answer) refusal() error {
+// rejection tells of an answer that was not wanted.
+func (a answer) rejection() error {
 	if a.status >= 300 && a.status < 400 {
 		return fmt.Errorf("was sent elsewhere (%d, to %s): give the URL of the broker itself", a.status, a.header.Get("Location"))
 	}
@@ -156,14 +156,14 @@ func (a answer) refusal() error {
 
 // errorText is what a broker says of a refusal: in an object, or of an item.
 func (a answer) errorText() string {
-	type refusal struct {
+	type rejection struct {
 		Error string `json:"error"`
 	}
-	var one refusal
+	var one rejection
 	if json.Unmarshal(a.body, &one) == nil && one.Error != "" {
 		return shorten(one.Error)
 	}
-	var many []refusal
+	var many []rejection
 	if json.Unmarshal(a.body, &many) == nil {
 		for _, item := range many {
 			if item.Error != "" {

@@ -22,11 +22,11 @@ const (
 )
 
 const (
-	lane     = "messages"
-	timed    = "timers" // lane of the timer
-	timerKey = "timer"
-	keyName  = "key"
-	count    = 3 // messages
+	partition = "messages"
+	timed     = "timers" // partition of the timer
+	timerKey  = "timer"
+	keyName   = "key"
+	count     = 3 // messages
 
 	timerDelay = 300 * time.Millisecond
 	// popWait is how long one pop waits; waits of proxies are often a minute.
@@ -97,7 +97,7 @@ func (c *check) push(ctx context.Context) (string, error) {
 	items := make([]map[string]any, count)
 	for i := range items {
 		items[i] = map[string]any{
-			"queue": c.queue, "partition": lane, "transactionId": fmt.Sprintf("%s-%d", c.queue, i), "payload": c.payload(i),
+			"queue": c.queue, "partition": partition, "transactionId": fmt.Sprintf("%s-%d", c.queue, i), "payload": c.payload(i),
 		}
 	}
 	var results []struct {
@@ -120,8 +120,8 @@ func (c *check) push(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d messages", count), nil
 }
 
-// popLane takes what a lane holds, and waits for it where wait is above 0.
-func (c *check) popLane(ctx context.Context, partition, query string, wait time.Duration) ([]message, error) {
+// popPartition takes what a partition holds, and waits for it where wait is above 0.
+func (c *check) popPartition(ctx context.Context, partition, query string, wait time.Duration) ([]message, error) {
 	path := fmt.Sprintf("/api/v1/pop/queue/%s/partition/%s?batch=%d%s", c.queue, partition, count+1, query)
 	if wait > 0 {
 		path += fmt.Sprintf("&wait=true&timeout=%d", wait.Milliseconds())
@@ -134,7 +134,7 @@ func (c *check) popLane(ctx context.Context, partition, query string, wait time.
 }
 
 func (c *check) pop(ctx context.Context) (string, error) {
-	got, err := c.popLane(ctx, lane, "", min(popWait, c.timeout/2))
+	got, err := c.popPartition(ctx, partition, "", min(popWait, c.timeout/2))
 	switch {
 	case err != nil:
 		return "", err
@@ -178,7 +178,7 @@ func (c *check) ack(ctx context.Context) (string, error) {
 	if len(results) != len(acks) {
 		return "", fmt.Errorf("%d acknowledgements were answered with %d results", len(acks), len(results))
 	}
-	left, err := c.popLane(ctx, lane, "", 0)
+	left, err := c.popPartition(ctx, partition, "", 0)
 	if err == nil && len(left) > 0 {
 		err = fmt.Errorf("%d messages came again", len(left))
 	}
@@ -192,7 +192,7 @@ func (c *check) timer(ctx context.Context) (string, error) {
 	}
 	due := time.Now().Add(timerDelay)
 	for {
-		got, err := c.popLane(ctx, timed, "&autoAck=true", popWait)
+		got, err := c.popPartition(ctx, timed, "&autoAck=true", popWait)
 		if ctx.Err() != nil {
 			return "", fmt.Errorf("no message %s after the time of its timer: does a sweeper run on this database, and is it ready?",
 				time.Since(due).Round(time.Second))

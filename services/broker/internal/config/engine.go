@@ -13,7 +13,7 @@ import (
 type Fusion struct {
 	// Shards divides the queues, so that their bookkeeping does not meet in one lock.
 	Shards int `envconfig:"QUEEN_V2_FUSION_SHARDS" default:"8"`
-	// BundleMax is the most lanes of one transaction.
+	// BundleMax is the most partitions of one transaction.
 	BundleMax int `envconfig:"QUEEN_V2_BUNDLE_MAX" default:"128"`
 	// MaxInflight is the most transactions of one shard at once; 0 is as many as
 	// processors.
@@ -31,7 +31,7 @@ type Dedup struct {
 	CacheMB int `envconfig:"QUEEN_DEDUP_CACHE_MB" default:"512"`
 }
 
-// Hotlist is the memory of lanes that may have work.
+// Hotlist is the memory of partitions that may have work.
 type Hotlist struct {
 	// Enabled serves queue-wide pops from memory; off, the database searches.
 	Enabled bool `envconfig:"QUEEN_HOTLIST" default:"true"`
@@ -41,13 +41,13 @@ type Hotlist struct {
 	Reseed time.Duration `envconfig:"QUEEN_HOTLIST_RESEED_MS" default:"30000"`
 	// IdleSweep is how long a queue nobody touches is remembered; 0 is for ever.
 	IdleSweep time.Duration `envconfig:"QUEEN_HOTLIST_IDLE_SWEEP_MS" default:"300000"`
-	// WindowBatch is how many messages release a lane of a windowBuffer queue early.
+	// WindowBatch is how many messages release a partition of a windowBuffer queue early.
 	WindowBatch int `envconfig:"QUEEN_HOTLIST_WINDOW_BATCH" default:"100"`
 }
 
 // PopFusion is how pops of one group share transactions.
 type PopFusion struct {
-	// Enabled has pops of one lane each claim together, and keeps the pace.
+	// Enabled has pops of one partition each claim together, and keeps the pace.
 	Enabled bool `envconfig:"QUEEN_POP_FUSION" default:"true"`
 	// MaxClaims is the most pops of one transaction.
 	MaxClaims int `envconfig:"QUEEN_POP_FUSION_MAX_JOBS" default:"64"`
@@ -64,8 +64,8 @@ type Acks struct {
 	RegistryMB int `envconfig:"QUEEN_ACK_REGISTRY_MB" default:"64"`
 	// Fusion lets full acks share transactions.
 	Fusion bool `envconfig:"QUEEN_ACK_FUSION" default:"true"`
-	// FusionShards divides the lanes, each part with one transaction at a time. More
-	// only split what could share a commit: with single messages over 8 lanes on 2
+	// FusionShards divides the partitions, each part with one transaction at a time. More
+	// only split what could share a commit: with single messages over 8 partitions on 2
 	// processors, 1, 2 and 4 shards acknowledged 1,730, 1,360 and 1,170 a second.
 	FusionShards int           `envconfig:"QUEEN_ACK_FUSION_SHARDS" default:"1"`
 	FusionHold   time.Duration `envconfig:"QUEEN_ACK_FUSION_HOLD_MS" default:"3"`
@@ -95,17 +95,17 @@ type Budget struct {
 }
 
 const (
-	maxShards = 1024
-	maxLanes  = 1024
-	maxMB     = 1 << 20
+	maxShards     = 1024
+	maxPartitions = 1024
+	maxMB         = 1 << 20
 )
 
 // Validate checks the bounds of push fusion.
 func (f Fusion) Validate() error {
 	return errors.Join(
 		env.Between("QUEEN_V2_FUSION_SHARDS", f.Shards, 1, maxShards),
-		env.Between("QUEEN_V2_BUNDLE_MAX", f.BundleMax, 1, maxLanes),
-		env.Between("QUEEN_V2_FUSION_MAX_INFLIGHT", f.MaxInflight, 0, maxLanes),
+		env.Between("QUEEN_V2_BUNDLE_MAX", f.BundleMax, 1, maxPartitions),
+		env.Between("QUEEN_V2_FUSION_MAX_INFLIGHT", f.MaxInflight, 0, maxPartitions),
 		env.MillisBetween("QUEEN_V2_FUSION_GATHER_MS", f.MaxGather, 0, time.Second),
 	)
 }
@@ -128,7 +128,7 @@ func (h Hotlist) Validate() error {
 // Validate checks the bounds of pop fusion.
 func (p PopFusion) Validate() error {
 	return errors.Join(
-		env.Between("QUEEN_POP_FUSION_MAX_JOBS", p.MaxClaims, 1, maxLanes),
+		env.Between("QUEEN_POP_FUSION_MAX_JOBS", p.MaxClaims, 1, maxPartitions),
 		env.MillisBetween("QUEEN_POP_FUSION_PACE_MS", p.MaxPace, 0, time.Second),
 	)
 }

@@ -53,9 +53,9 @@ func RetryRead(ctx context.Context, deadline time.Time, op func(context.Context)
 	}
 }
 
-// RetrySeries are calls that one goroutine makes one after the other, for each lane of a
+// RetrySeries are calls that one goroutine makes one after the other, for each partition of a
 // request. Each has its first attempt, even behind its deadline, unless the one before has
-// found no connection: an outage must not take the time to notice it once for each lane.
+// found no connection: an outage must not take the time to notice it once for each partition.
 type RetrySeries struct{ outage error }
 
 // Do is the function Retry as a part of the series.

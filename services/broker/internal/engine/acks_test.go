@@ -290,7 +290,7 @@ func TestAWholeAckEndsTheLeaseItsBrokerRemembers(t *testing.T) {
 	ms := e.popped("q", of("a"))
 	e.settle(wire.AckCompleted, ms...)
 	require.EqualValues(t, 1, e.whole.Load())
-	_, known := e.registry.Lanes(ms[0].LeaseID)
+	_, known := e.registry.Partitions(ms[0].LeaseID)
 	require.False(t, known)
 	e.queued(items("q", "a", "n", 1)...)
 	require.Equal(t, []string{"n0"}, ids(e.popped("q", of("a"))))

@@ -129,13 +129,13 @@ type losing struct {
 }
 
 func (l *losing) PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
-	verdicts, err := l.Store.PushBundle(ctx, segments, wait)
+	results, err := l.Store.PushBundle(ctx, segments, wait)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.calls++; l.calls%2 == 1 && err == nil {
 		return nil, fmt.Errorf("push: %w", context.DeadlineExceeded)
 	}
-	return verdicts, err
+	return results, err
 }
 
 func TestALostAnswerStoresNothingTwice(t *testing.T) {
@@ -237,7 +237,7 @@ func (e *engine) expired(m message) bool {
 	return e.acked(ghost)[0].Error == "invalid or expired lease"
 }
 
-func TestAckVerdicts(t *testing.T) {
+func TestAckResults(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(items("q", "a", "m", 4)...)
@@ -332,11 +332,11 @@ func TestParkedPopsAreWoken(t *testing.T) {
 	})
 }
 
-// Consumers with long polls and producers on a few lanes: everything arrives, in
-// order within a lane, nothing twice since nobody fails.
+// Consumers with long polls and producers on a few partitions: everything arrives, in
+// order within a partition, nothing twice since nobody fails.
 func TestConsumersReceiveEveryMessageInOrder(t *testing.T) {
 	t.Parallel()
-	const lanes, rounds, consumers = 4, 25, 4
+	const partitions, rounds, consumers = 4, 25, 4
 	e := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -359,7 +359,7 @@ func TestConsumersReceiveEveryMessageInOrder(t *testing.T) {
 					got[m.Partition] = append(got[m.Partition], m.TransactionID)
 				}
 				total += len(ms)
-				if total == lanes*rounds*2 {
+				if total == partitions*rounds*2 {
 					cancel()
 				}
 				mu.Unlock()
@@ -377,11 +377,11 @@ func TestConsumersReceiveEveryMessageInOrder(t *testing.T) {
 	}
 	want := make(map[string][]string)
 	for r := range rounds {
-		all := make([]wire.PushItem, 0, 2*lanes)
-		for l := range lanes {
-			lane := fmt.Sprint("lane", l)
-			all = append(all, items("q", lane, fmt.Sprint("r", r, "-"), 2)...)
-			want[lane] = append(want[lane], fmt.Sprint("r", r, "-0"), fmt.Sprint("r", r, "-1"))
+		all := make([]wire.PushItem, 0, 2*partitions)
+		for l := range partitions {
+			partition := fmt.Sprint("lane", l)
+			all = append(all, items("q", partition, fmt.Sprint("r", r, "-"), 2)...)
+			want[partition] = append(want[partition], fmt.Sprint("r", r, "-0"), fmt.Sprint("r", r, "-1"))
 		}
 		e.queued(all...)
 	}

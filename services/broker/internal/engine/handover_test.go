@@ -19,10 +19,10 @@ import (
 // relay is consumers of one group that take messages one by one, and what they got.
 type relay struct {
 	*engine
-	refuse func(n int) bool // nack the n-th delivery
+	reject func(n int) bool // nack the n-th delivery
 
 	mu   sync.Mutex
-	got  map[string][]string // by lane, what was acknowledged as completed
+	got  map[string][]string // by partition, what was acknowledged as completed
 	left int
 	n    int
 	done context.CancelFunc
@@ -48,13 +48,13 @@ func (r *relay) run(ctx context.Context, consumers int) {
 	wg.Wait()
 }
 
-// settle notes a message and then acknowledges it: the next one of its lane cannot be
+// settle notes a message and then acknowledges it: the next one of its partition cannot be
 // delivered before.
 func (r *relay) settle(m message) {
 	r.mu.Lock()
 	r.n++
 	status := wire.AckCompleted
-	if r.refuse != nil && r.refuse(r.n) {
+	if r.reject != nil && r.reject(r.n) {
 		status = wire.AckFailed
 	}
 	if status == wire.AckCompleted {
@@ -76,18 +76,18 @@ func (r *relay) settle(m message) {
 	}
 }
 
-// TestMessagesTakenOneByOneGoFromHandToHand lets more consumers than lanes take single
+// TestMessagesTakenOneByOneGoFromHandToHand lets more consumers than partitions take single
 // messages, with and without what was pushed in memory, and with failures in between.
 func TestMessagesTakenOneByOneGoFromHandToHand(t *testing.T) {
 	t.Parallel()
-	const lanes, rounds = 3, 40
+	const partitions, rounds = 3, 40
 	for name, c := range map[string]struct {
 		shape
 		least  int64 // handovers
-		refuse func(n int) bool
+		reject func(n int) bool
 	}{
-		"accelerated":         {shape{}, lanes * rounds / 4, nil},
-		"with failures":       {shape{}, lanes * rounds / 8, func(n int) bool { return n%7 == 0 }},
+		"accelerated":         {shape{}, partitions * rounds / 4, nil},
+		"with failures":       {shape{}, partitions * rounds / 8, func(n int) bool { return n%7 == 0 }},
 		"no segment cache":    {shape{pops: pop.Config{SegmentCache: -1}}, 0, nil},
 		"no accelerators":     {shape{plain: true}, 0, nil},
 		"no hot list, either": {shape{plain: true, cold: true}, 0, nil},
@@ -98,38 +98,38 @@ func TestMessagesTakenOneByOneGoFromHandToHand(t *testing.T) {
 			e.configure("q", `{"retryLimit":100}`)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			r := &relay{engine: e, refuse: c.refuse, got: make(map[string][]string), left: lanes * rounds, done: cancel}
+			r := &relay{engine: e, reject: c.reject, got: make(map[string][]string), left: partitions * rounds, done: cancel}
 			want := make(map[string][]string)
 			var pushing sync.WaitGroup
 			pushing.Go(func() {
 				for n := 0; n < rounds; {
 					some := min(1+rand.IntN(4), rounds-n)
 					var all []wire.PushItem
-					for l := range lanes {
-						lane := fmt.Sprint("lane", l)
+					for l := range partitions {
+						partition := fmt.Sprint("lane", l)
 						for i := range some {
-							all = append(all, item("q", lane, fmt.Sprint(n+i)))
-							want[lane] = append(want[lane], fmt.Sprint(n+i))
+							all = append(all, item("q", partition, fmt.Sprint(n+i)))
+							want[partition] = append(want[partition], fmt.Sprint(n+i))
 						}
 					}
 					e.queued(all...)
 					n += some
 				}
 			})
-			r.run(ctx, 3*lanes)
+			r.run(ctx, 3*partitions)
 			pushing.Wait()
 			require.Equal(t, want, r.got)
 			require.GreaterOrEqual(t, e.handed.Load(), c.least)
 			if c.least == 0 {
 				require.Zero(t, e.handed.Load())
 			}
-			t.Logf("%d of %d messages were handed over", e.handed.Load(), lanes*rounds)
+			t.Logf("%d of %d messages were handed over", e.handed.Load(), partitions*rounds)
 		})
 	}
 }
 
 // A handover does not ask for the record of its group. That the record has gone is found out
-// all the same, and the lanes go on in their order meanwhile.
+// all the same, and the partitions go on in their order meanwhile.
 func TestRule12HandoversDoNotStandInForTheRecord(t *testing.T) {
 	t.Parallel()
 	const messages = 200
@@ -143,7 +143,7 @@ func TestRule12HandoversDoNotStandInForTheRecord(t *testing.T) {
 	}
 	e.queued(all...)
 	flowing, deleted := make(chan struct{}), make(chan struct{})
-	r := &relay{engine: e, got: make(map[string][]string), left: messages + 1, done: cancel, refuse: func(n int) bool {
+	r := &relay{engine: e, got: make(map[string][]string), left: messages + 1, done: cancel, reject: func(n int) bool {
 		if n == messages/2 {
 			close(flowing)
 			<-deleted

@@ -68,9 +68,9 @@ func (e *engine) fire(n int) {
 		require.NoError(e.t, err)
 		segments = append(segments, s)
 	}
-	verdicts, err := e.store.TimersFire(e.t.Context(), segments)
+	results, err := e.store.TimersFire(e.t.Context(), segments)
 	require.NoError(e.t, err)
-	for _, v := range verdicts {
+	for _, v := range results {
 		require.True(e.t, v.Fired)
 	}
 }

@@ -137,12 +137,12 @@ func TestANewGroupGetsWhatMakesThePartitionItWaitsFor(t *testing.T) {
 	require.Contains(t, string(body), "awaited")
 }
 
-// A shared claim misses a lane in which the group has no cursor yet.
-func TestANewLaneHasItsTurnAmongLanesWithABacklog(t *testing.T) {
+// A shared claim misses a partition in which the group has no cursor yet.
+func TestANewPartitionHasItsTurnAmongPartitionsWithABacklog(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	const lanes = 16
-	for i := range lanes {
+	const partitions = 16
+	for i := range partitions {
 		e.queued(items("q", fmt.Sprint(i), "m", 50)...)
 	}
 	one := []option{group("g"), batch(1), partitionsOf(1), autoAck}
@@ -150,13 +150,13 @@ func TestANewLaneHasItsTurnAmongLanesWithABacklog(t *testing.T) {
 	e.registered("q", "g")
 	e.queued(item("q", "new", "awaited"))
 	var got []string
-	for range 4 * lanes {
+	for range 4 * partitions {
 		got = append(got, ids(e.popped("q", one...))...)
 	}
 	require.Contains(t, got, "awaited")
 }
 
-func TestDelayedLanesAreLeftAloneAndHideNoOther(t *testing.T) {
+func TestDelayedPartitionsAreLeftAloneAndHideNoOther(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.configure("q", `{"delayedProcessing":3600}`)
@@ -178,7 +178,7 @@ func TestDelayedLanesAreLeftAloneAndHideNoOther(t *testing.T) {
 	}, 1500*time.Millisecond, 50*time.Millisecond)
 }
 
-func TestRule14ALaneWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
+func TestRule14APartitionWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(items("q", "a", "a", 1)...)

@@ -274,9 +274,9 @@ func statusOf(t *testing.T, err error) int {
 	if errors.As(err, &malformed) {
 		return malformed.Status
 	}
-	var refusal *wire.Refusal
-	require.ErrorAs(t, err, &refusal)
-	return refusal.Status
+	var rejection *wire.Refusal
+	require.ErrorAs(t, err, &rejection)
+	return rejection.Status
 }
 
 // A bundle that is interrupted while it waits for any of its locks leaves no trace.

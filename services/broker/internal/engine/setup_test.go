@@ -69,7 +69,7 @@ type engine struct {
 	tails    *tails.Cache
 	registry *leases.Registry
 	whole    atomic.Int64 // acks that took the fast path
-	handed   atomic.Int64 // lanes that went from an ack to a waiting pop in one update
+	handed   atomic.Int64 // partitions that went from an ack to a waiting pop in one update
 }
 
 // counting counts the batches that are committed without a look at their hashes.
@@ -78,7 +78,7 @@ type counting struct {
 	n *atomic.Int64
 }
 
-func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Verdict, error) {
+func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error) {
 	c.n.Add(int64(len(batches)))
 	return c.Batches.Ack(ctx, batches)
 }
@@ -120,7 +120,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	require.NoError(t, err)
 	hub, ids, letters := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
 	late := ack.NewLateResolver(e.store, reader)
-	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Lanes: memo}}
+	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Partitions: memo}}
 	if !is.cold {
 		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Waker: hub, Meter: noop.Meter{}, Logger: logger})
 		require.NoError(t, err)
@@ -150,13 +150,13 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 		require.NoError(t, err)
 	}
 	e.pop, err = pop.New(is.pops, pop.Deps{
-		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Lanes: memo, HotList: e.hot, Fusion: together, Tails: e.tails, Registry: e.registry, IDs: ids,
+		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Tails: e.tails, Registry: e.registry, IDs: ids,
 		Following: fuser.Following, Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{
 		Store: e.store, Batches: counting{e.batches(gate, plain), &e.whole}, Registry: e.registry, Letters: letters, Late: late, Admission: gate, Announcer: announcer,
-		Counters: counters, Lanes: memo, Meter: noop.Meter{}, Logger: logger,
+		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.quota, err = quota.New(quota.Config{}, quota.Deps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
@@ -164,7 +164,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	e.tx, err = transact.New(transact.Config{}, transact.Deps{
 		Store: e.store, Packer: packer, Letters: letters, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
 		Quota: e.quota, Timers: timers.NewEdge(timers.Config{}, e.quota, ids),
-		Counters: counters, Lanes: memo, Meter: noop.Meter{}, Logger: logger,
+		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	t.Cleanup(e.pop.Close)
@@ -173,7 +173,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	return e
 }
 
-// riding counts the handovers of lanes.
+// riding counts the handovers of partitions.
 type riding struct {
 	ackfusion.Store
 	handed *atomic.Int64
@@ -225,7 +225,7 @@ func item(queue, partition, id string) wire.PushItem {
 	return wire.PushItem{Queue: queue, Partition: partition, TransactionID: id, Payload: []byte(`{"id":"` + id + `"}`)}
 }
 
-// items are messages of one lane whose ids are a prefix and a number.
+// items are messages of one partition whose ids are a prefix and a number.
 func items(queue, partition, prefix string, n int) []wire.PushItem {
 	out := make([]wire.PushItem, n)
 	for i := range out {

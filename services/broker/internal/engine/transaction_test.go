@@ -43,7 +43,7 @@ func TestABundleMovesMessagesAtomically(t *testing.T) {
 	require.Len(t, dst, 2)
 }
 
-func TestRefusedBundlesLeaveNoTrace(t *testing.T) {
+func TestRejectedBundlesLeaveNoTrace(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		reason, text string

@@ -11,9 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// large is a segment of one lane that compression leaves above 8 KiB.
-func large(lane string, round int) []wire.PushItem {
-	all := items("q", lane, fmt.Sprint(lane, round, "-"), 500)
+// large is a segment of one partition that compression leaves above 8 KiB.
+func large(partition string, round int) []wire.PushItem {
+	all := items("q", partition, fmt.Sprint(partition, round, "-"), 500)
 	for i := range all {
 		all[i].Payload = fmt.Appendf(nil, "%q", rand.Text())
 	}

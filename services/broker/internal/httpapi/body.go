@@ -48,9 +48,9 @@ const (
 // bodies reads request bodies into pooled buffers within byte budgets. A request takes
 // them in the order of the fields.
 type bodies struct {
-	max      int64
-	wait     time.Duration
-	patience time.Duration
+	max     int64
+	wait    time.Duration
+	timeout time.Duration
 
 	begin  *budget.Budget // of large bodies that have only begun to arrive
 	budget *budget.Budget // of bodies
@@ -65,7 +65,7 @@ type bodies struct {
 func newBodies(cfg Config) *bodies {
 	return &bodies{
 		max: cfg.MaxBodyBytes, wait: cmp.Or(cfg.InflightWait, InflightWaitDefault),
-		patience:   cmp.Or(cfg.BodyPatience, BodyPatienceDefault),
+		timeout:    cmp.Or(cfg.BodyTimeout, BodyTimeoutDefault),
 		begin:      budget.New(cfg.MaxInflightBytes / beginShare),
 		budget:     budget.New(cfg.MaxInflightBytes),
 		items:      budget.New(cmp.Or(cfg.MaxItemBytes, cfg.MaxInflightBytes)),
@@ -151,7 +151,7 @@ func (bs *bodies) fill(b *body, w http.ResponseWriter, r *http.Request) error {
 		first, most = min(firstChunk, bs.max), bs.max
 	}
 	src := &arrival{
-		src: r.Body, conn: http.NewResponseController(w), patience: bs.patience, stride: min(stride, most),
+		src: r.Body, conn: http.NewResponseController(w), timeout: bs.timeout, stride: min(stride, most),
 		expect: r.Header.Get("Expect") != "",
 	}
 	if err := b.listen(r.Context(), src, first); err != nil {
@@ -171,18 +171,18 @@ func (bs *bodies) fill(b *body, w http.ResponseWriter, r *http.Request) error {
 // arrival reads a body from a connection, under a deadline that moves on as the body
 // does: without one, a few clients that trickle could hold the whole budget.
 type arrival struct {
-	src      io.Reader
-	conn     *http.ResponseController
-	patience time.Duration
-	stride   int64
-	left     int64 // of the stride
-	expect   bool  // the client waits to be told to send
+	src     io.Reader
+	conn    *http.ResponseController
+	timeout time.Duration
+	stride  int64
+	left    int64 // of the stride
+	expect  bool  // the client waits to be told to send
 }
 
 func (a *arrival) Read(p []byte) (int, error) {
 	if a.left <= 0 {
 		a.left = a.stride
-		until := time.Now().Add(a.patience + transferTime(a.stride))
+		until := time.Now().Add(a.timeout + transferTime(a.stride))
 		_ = a.conn.SetReadDeadline(until)
 		if a.expect {
 			// Reading answers "100 Continue", and the deadline of the connection's

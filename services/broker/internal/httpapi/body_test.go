@@ -70,7 +70,7 @@ func (b *bundle) send(body string, chunked bool) sent {
 	return sent{res.StatusCode, string(got), res.Header.Get("Content-Type"), res.Header.Get("Retry-After")}
 }
 
-func TestAnnouncedLengthIsRefusedBeforeTheBodyIsSent(t *testing.T) {
+func TestAnnouncedLengthIsRejectedBeforeTheBodyIsSent(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	conn, r := b.dial()
@@ -81,7 +81,7 @@ func TestAnnouncedLengthIsRefusedBeforeTheBodyIsSent(t *testing.T) {
 
 func TestBodyThatDoesNotArriveIsGivenUp(t *testing.T) {
 	t.Parallel()
-	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.BodyPatience = 1000, 20*time.Millisecond })
+	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.BodyTimeout = 1000, 20*time.Millisecond })
 	for _, framing := range []string{"Content-Length: 100\r\n\r\n{", "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n"} {
 		conn, r := b.dial()
 		_, err := io.WriteString(conn, "POST /api/v1/push HTTP/1.1\r\nHost: x\r\n"+framing)
@@ -132,10 +132,10 @@ func TestLargeBodiesArriveInEverySizeOfTheirBeginnings(t *testing.T) {
 	group.Wait()
 }
 
-func TestLargeBodyThatStopsIsGivenUpOrRefused(t *testing.T) {
+func TestLargeBodyThatStopsIsGivenUpOrRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
-		c.MaxBodyBytes, c.MaxInflightBytes, c.BodyPatience = 100<<10, 8*large, 20*time.Millisecond
+		c.MaxBodyBytes, c.MaxInflightBytes, c.BodyTimeout = 100<<10, 8*large, 20*time.Millisecond
 	})
 	for _, sent := range []int{0, 1000, 64 << 10, 90 << 10} {
 		conn, r := b.dial()
@@ -152,14 +152,14 @@ func TestLargeBodyThatStopsIsGivenUpOrRefused(t *testing.T) {
 
 func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
 	t.Parallel()
-	const patience = 20 * time.Millisecond
-	b := setup(t, func(c *httpapi.Config) { c.BodyPatience = patience })
+	const timeout = 20 * time.Millisecond
+	b := setup(t, func(c *httpapi.Config) { c.BodyTimeout = timeout })
 	b.push = func(ctx context.Context, _ []wire.PushItem) ([]wire.PushResult, error) {
 		// Longer than the body was allowed to take; the client is still there.
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(3 * patience):
+		case <-time.After(3 * timeout):
 			return nil, nil
 		}
 	}
@@ -302,7 +302,7 @@ func TestRequestsThatWaitForBytesAreBounded(t *testing.T) {
 	<-acked
 }
 
-func TestRoutesOfKeysAndTimersRefuseBodiesInTheirOwnWords(t *testing.T) {
+func TestRoutesOfKeysAndTimersRejectBodiesInTheirOwnWords(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Millisecond
@@ -317,7 +317,7 @@ func TestRoutesOfKeysAndTimersRefuseBodiesInTheirOwnWords(t *testing.T) {
 	finish()
 }
 
-func TestRefusedBodiesGiveTheirBytesBack(t *testing.T) {
+func TestRejectedBodiesGiveTheirBytesBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Second

@@ -23,7 +23,7 @@ type DeadLetters interface {
 	DLQPurge(ctx context.Context, filter store.DLQFilter, rows int) (int64, error)
 }
 
-// Mover moves dead letters back into lanes.
+// Mover moves dead letters back into partitions.
 type Mover interface {
 	Move(ctx context.Context, m deadletter.Move) (deadletter.Moved, error)
 }

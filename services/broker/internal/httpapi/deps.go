@@ -138,9 +138,9 @@ type Config struct {
 	// InflightWait is how long a request waits for its share of MaxInflightBytes
 	// (default 10 s).
 	InflightWait time.Duration
-	// BodyPatience is how long a client may pause while it sends a body, beyond
+	// BodyTimeout is how long a client may pause while it sends a body, beyond
 	// what a slow line needs (default 30 s).
-	BodyPatience time.Duration
+	BodyTimeout time.Duration
 	// FetchSafeFloor is how old a change of a partition must be to be told as settled
 	// where sessions hide since when they write (default 30 s).
 	FetchSafeFloor time.Duration
@@ -152,7 +152,7 @@ type Config struct {
 const (
 	MaxWaitingDefault   = 4096
 	InflightWaitDefault = 10 * time.Second
-	BodyPatienceDefault = 30 * time.Second
+	BodyTimeoutDefault  = 30 * time.Second
 
 	FetchSafeFloorDefault = 30 * time.Second
 )

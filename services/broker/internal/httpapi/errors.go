@@ -45,8 +45,8 @@ type failure struct {
 	text   string // goes into {"error": text}
 	code   string // goes into "code", mostly empty
 	detail string // goes into "detail", mostly empty
-	// refusal is what the families of keys, timers and switches answer instead.
-	refusal *wire.Refusal
+	// rejection is what the families of keys, timers and switches answer instead.
+	rejection *wire.Refusal
 }
 
 // retryLater reports whether the response carries Retry-After.
@@ -65,13 +65,13 @@ func databaseFailure(text string, err error) failure {
 // failureOf is the one table from errors to statuses.
 func failureOf(ctx context.Context, err error) failure {
 	var wireErr *wire.Error
-	var refusal *wire.Refusal
+	var rejection *wire.Refusal
 	var call *callError
 	var damaged *pop.DamagedError
 	var asked *store.BrowseRefused
 	switch {
-	case errors.As(err, &refusal) && (ctx.Err() == nil || refusal.Status < http.StatusInternalServerError):
-		return failure{status: refusal.Status, refusal: refusal}
+	case errors.As(err, &rejection) && (ctx.Err() == nil || rejection.Status < http.StatusInternalServerError):
+		return failure{status: rejection.Status, rejection: rejection}
 	case errors.As(err, &asked):
 		return failure{status: http.StatusBadRequest, text: asked.Text}
 	case errors.As(err, &wireErr):

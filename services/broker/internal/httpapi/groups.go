@@ -17,7 +17,7 @@ import (
 )
 
 // Groups is the part of the store behind the routes of consumer groups. What it does
-// to many lanes it does in steps, so that nobody waits for all of them.
+// to many partitions it does in steps, so that nobody waits for all of them.
 type Groups interface {
 	Groups(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	LaggingLanes(ctx context.Context, tenant uuid.UUID, seconds, limit int) (store.RawJSON, error)
@@ -32,7 +32,7 @@ type Groups interface {
 
 // GroupNews hears of cursors that were moved or removed, after the commit.
 type GroupNews interface {
-	// CursorMoved is for one lane, CursorsMoved for all of a queue. After an error of
+	// CursorMoved is for one partition, CursorsMoved for all of a queue. After an error of
 	// the latter pops of this broker may notice late.
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
 	CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, group string) error
@@ -40,11 +40,11 @@ type GroupNews interface {
 }
 
 const (
-	// lagDefault is the age in seconds from which on a lane is listed as lagging.
+	// lagDefault is the age in seconds from which on a partition is listed as lagging.
 	lagDefault = 3600
 	lagMax     = 1<<31 - 1
-	// groupLanesMax bounds the lanes of one answer about a group.
-	groupLanesMax = 10_000
+	// groupPartitionsMax bounds the partitions of one answer about a group.
+	groupPartitionsMax = 10_000
 	// repairTimeout bounds the look over a queue for which the answer of a seek waits.
 	repairTimeout = 10 * time.Second
 )
@@ -56,7 +56,7 @@ const repairWarning = "the cursors are moved, but the list of ready partitions c
 func (a *API) addGroupRoutes() {
 	const root = "/api/v1/consumer-groups"
 	a.read(root, ReadOnly, a.listGroups)
-	a.readWith(root+"/lagging", ReadOnly, wire.NewNames("minLagSeconds", "limit"), a.laggingLanes)
+	a.readWith(root+"/lagging", ReadOnly, wire.NewNames("minLagSeconds", "limit"), a.laggingPartitions)
 	a.readWith(root+"/:group", ReadOnly, wire.NewNames("queue", "after", "limit"), a.groupDetails)
 	deletion := wire.NewNames("deleteMetadata").Strict()
 	a.add(http.MethodDelete, root+"/:group", Admin, a.rejectingBody(a.withQuery(deletion, a.deleteGroup)))
@@ -74,8 +74,8 @@ func (a *API) listGroups(c echo.Context) error {
 	})
 }
 
-// laggingLanes handles GET /api/v1/consumer-groups/lagging.
-func (a *API) laggingLanes(c echo.Context, p *wire.Fields) error {
+// laggingPartitions handles GET /api/v1/consumer-groups/lagging.
+func (a *API) laggingPartitions(c echo.Context, p *wire.Fields) error {
 	seconds := p.Int("minLagSeconds", lagDefault, 0, lagMax)
 	limit := wholeLimit(p, pageLimitMax, "only the longest lags are listed")
 	if err := p.Err(); err != nil {
@@ -94,7 +94,7 @@ func (a *API) groupDetails(c echo.Context, p *wire.Fields) error {
 	}
 	page := store.GroupPage{
 		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Name("after", wire.KindPartition),
-		Limit: wholeLimit(p, groupLanesMax, "go on with queue, and the last partition as after"),
+		Limit: wholeLimit(p, groupPartitionsMax, "go on with queue, and the last partition as after"),
 	}
 	if page.After != "" && page.Queue == "" {
 		p.Reject("after", "needs a queue: it is the partition to go on behind")

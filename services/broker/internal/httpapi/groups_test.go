@@ -93,7 +93,7 @@ func TestSeekGoesOnToItsLastStep(t *testing.T) {
 	require.Equal(t, []string{"repair q of g"}, f.news)
 }
 
-// The lanes of earlier steps have moved, whatever becomes of the others.
+// The partitions of earlier steps have moved, whatever becomes of the others.
 func TestASeekThatFailsOnItsWayIsAnnounced(t *testing.T) {
 	t.Parallel()
 	f := &groupsFake{failAt: 2}

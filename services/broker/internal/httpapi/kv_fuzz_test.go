@@ -48,9 +48,9 @@ func FuzzBatch(f *testing.F) {
 		if res.StatusCode == http.StatusOK {
 			return
 		}
-		var refusal struct{ Error, Reason string }
-		require.NoError(t, json.Unmarshal(got, &refusal))
-		require.True(t, slices.Contains(codes[res.StatusCode], refusal.Error), "%d %s", res.StatusCode, got)
-		require.NotEmpty(t, refusal.Reason)
+		var rejection struct{ Error, Reason string }
+		require.NoError(t, json.Unmarshal(got, &rejection))
+		require.True(t, slices.Contains(codes[res.StatusCode], rejection.Error), "%d %s", res.StatusCode, got)
+		require.NotEmpty(t, rejection.Reason)
 	})
 }

@@ -80,8 +80,8 @@ func (b *keysBundle) answer(method, path, body string, status int) map[string]an
 	return members
 }
 
-// refused requires the envelope of a refusal.
-func (b *keysBundle) refused(method, path, body string, status int, code, reason string) {
+// rejected requires the envelope of a refusal.
+func (b *keysBundle) rejected(method, path, body string, status int, code, reason string) {
 	b.t.Helper()
 	got := b.answer(method, path, body, status)
 	require.Equal(b.t, code, got["error"], "%s %s: %v", method, path, got)
@@ -223,12 +223,12 @@ func TestRequestsOnKeysThatAreNotUnderstood(t *testing.T) {
 		{"POST", "/api/v1/resources/kv/list", `{"namespace":"n","limit":1.5}`, "kv_bad_body"},
 		{"POST", "/api/v1/resources/kv/list", `{"namespace":"n","prefix":"\u0000"}`, "kv_bad_body"},
 	} {
-		b.refused(tc.method, tc.path, tc.body, http.StatusBadRequest, bad, tc.reason)
+		b.rejected(tc.method, tc.path, tc.body, http.StatusBadRequest, bad, tc.reason)
 	}
 	long := strings.Repeat("k", 513)
-	b.refused("GET", "/api/v1/kv/n/"+long, "", 413, "payload_too_large", "kv_key_too_large")
-	b.refused("PUT", one, `{"value":"`+strings.Repeat("v", 65535)+`","forever":true}`, 413, "payload_too_large", "kv_value_too_large")
-	b.refused("POST", batch, strings.Repeat(" ", 1<<20)+"[]", 413, "payload_too_large", "kv_body_too_large")
+	b.rejected("GET", "/api/v1/kv/n/"+long, "", 413, "payload_too_large", "kv_key_too_large")
+	b.rejected("PUT", one, `{"value":"`+strings.Repeat("v", 65535)+`","forever":true}`, 413, "payload_too_large", "kv_value_too_large")
+	b.rejected("POST", batch, strings.Repeat(" ", 1<<20)+"[]", 413, "payload_too_large", "kv_body_too_large")
 	b.want("GET", "/api/v1/kv", "", http.StatusMethodNotAllowed, `{"error":"method not allowed"}`)
 	b.want("GET", "/api/v1/kv/n", "", http.StatusNotFound, `{"error":"Not Found","code":"no_such_route"}`)
 }
@@ -279,13 +279,13 @@ func TestSwitchesStopKeysAndBringThemBack(t *testing.T) {
 		{"POST", batch, `[]`}, {"POST", batch, `[{"op":"get","ns":"n","key":"k"}]`}, {"GET", "/api/v1/kv/n/k", ""}, {"PUT", "/api/v1/kv/n/k", `{"value":1}`},
 		{"DELETE", "/api/v1/kv/n/k", ""}, {"GET", "/api/v1/resources/kv/namespaces", ""}, {"POST", "/api/v1/resources/kv/list", `{"namespace":"n"}`},
 	} {
-		b.refused(route[0], route[1], route[2], 503, "kv_disabled", "")
+		b.rejected(route[0], route[1], route[2], 503, "kv_disabled", "")
 		res, _ := b.call(route[0], route[1], route[2])
 		require.Equal(t, "5", res.Header.Get("Retry-After"))
 	}
 	require.Zero(t, faults.calls)
 	require.NotContains(t, b.log.String(), "request failed", "an operator's will is no failure")
-	b.refused("POST", batch, `7`, 400, "kv_bad_request", "kv_bad_body")
+	b.rejected("POST", batch, `7`, 400, "kv_bad_request", "kv_bad_body")
 	got = b.answer("POST", path, `{"kv":true,"timersFire":false,"x":1}`, 200)
 	require.Equal(t, true, got["kvEnabled"])
 	require.Equal(t, false, got["timersFireEnabled"])
@@ -296,10 +296,10 @@ func TestSwitchesStopKeysAndBringThemBack(t *testing.T) {
 	require.Equal(t, 2, b.flags)
 }
 
-func TestRefusedTenantsGetTheirStatus(t *testing.T) {
+func TestRejectedTenantsGetTheirStatus(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, quota.Config{RequireGrant: true})
-	b.refused("GET", "/api/v1/kv/n/k", "", 403, "feature_gated", "")
+	b.rejected("GET", "/api/v1/kv/n/k", "", 403, "feature_gated", "")
 	limited, faults := setupKeys(t, quota.Config{WriteRate: 1, WriteBurst: 1})
 	put := `[{"op":"put","ns":"n","key":"k","value":1,"forever":true}]`
 	var puts []string
@@ -307,7 +307,7 @@ func TestRefusedTenantsGetTheirStatus(t *testing.T) {
 		puts = append(puts, fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","value":1,"forever":true}`, i))
 	}
 	limited.answer("POST", batch, "["+strings.Join(puts, ",")+"]", 200)
-	limited.refused("POST", batch, put, 429, "rate_limited", "")
+	limited.rejected("POST", batch, put, 429, "rate_limited", "")
 	res, _ := limited.call("POST", batch, put)
 	require.Regexp(t, `^([345]\d|60)$`, res.Header.Get("Retry-After"))
 	require.Equal(t, 1, faults.calls, "a refused call takes no connection")
@@ -344,7 +344,7 @@ func TestWhatTheDatabaseDoesHasItsStatus(t *testing.T) {
 		for _, route := range [][3]string{
 			{"POST", batch, `[{"op":"get","ns":"n","key":"k"}]`}, {"GET", "/api/v1/kv/n/k", ""}, {"GET", "/api/v1/resources/kv/namespaces", ""},
 		} {
-			b.refused(route[0], route[1], route[2], tc.status, tc.code, tc.reason)
+			b.rejected(route[0], route[1], route[2], tc.status, tc.code, tc.reason)
 			res, _ := b.call(route[0], route[1], route[2])
 			require.Equal(t, tc.status == 503, res.Header.Get("Retry-After") == "1", tc.err)
 		}
@@ -358,7 +358,7 @@ func TestAnswersThatCannotBeReadAreFailures(t *testing.T) {
 		keys, err := kv.New(kv.Config{}, kv.Deps{Store: fixed(answer), Gate: openGate{}, Meter: noop.Meter{}})
 		require.NoError(t, err)
 		b := &keysBundle{bundle: setupWith(t, func(d *httpapi.Deps) { d.Keys = keys })}
-		b.refused("GET", "/api/v1/kv/n/k", "", 500, "kv_error", reason)
+		b.rejected("GET", "/api/v1/kv/n/k", "", 500, "kv_error", reason)
 	}
 }
 
@@ -382,4 +382,4 @@ func (f fixed) KVNamespaces(context.Context, uuid.UUID) (store.RawJSON, error) {
 type openGate struct{}
 
 func (openGate) KV(uuid.UUID, quota.KVDemand) (*quota.Charge, error) { return nil, nil } //nolint:nilnil // nothing is charged
-func (openGate) KVPoolRefused(bool, bool)                            {}
+func (openGate) KVPoolRejected(bool, bool)                           {}

@@ -71,7 +71,7 @@ func setupParking(t *testing.T) *parking {
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
 	p.svc, err = pop.New(pop.Config{}, pop.Deps{
-		Store: p.store, Reader: reader, Admission: gate, Hub: p.hub, Lanes: memo, IDs: mint.NewSource(),
+		Store: p.store, Reader: reader, Admission: gate, Hub: p.hub, Partitions: memo, IDs: mint.NewSource(),
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)

@@ -32,17 +32,17 @@ func passThroughStatus(doc []byte) int {
 	if !bytes.Contains(doc, []byte(`"error"`)) {
 		return http.StatusOK // without parsing what may be megabytes
 	}
-	var verdict struct {
+	var result struct {
 		Error   json.RawMessage `json:"error"`
 		Invalid json.RawMessage `json:"invalid"` // names the option that was refused
 	}
-	if err := json.Unmarshal(doc, &verdict); err != nil || verdict.Error == nil || string(verdict.Error) == "null" {
+	if err := json.Unmarshal(doc, &result); err != nil || result.Error == nil || string(result.Error) == "null" {
 		return http.StatusOK
 	}
 	switch {
-	case verdict.Invalid != nil:
+	case result.Invalid != nil:
 		return http.StatusBadRequest
-	case strings.Contains(strings.ToLower(string(verdict.Error)), "not found"):
+	case strings.Contains(strings.ToLower(string(result.Error)), "not found"):
 		return http.StatusNotFound
 	}
 	return http.StatusInternalServerError

@@ -67,15 +67,15 @@ func unavailable(c echo.Context) int {
 	return http.StatusServiceUnavailable
 }
 
-// answerPatience is how long a client may pause while it takes an answer, beyond
+// answerTimeout is how long a client may pause while it takes an answer, beyond
 // what a slow line needs.
-const answerPatience = 30 * time.Second
+const answerTimeout = 30 * time.Second
 
 // expectWrite gives a client as long to take the answer as it has to send one.
 // Every answer sets the deadline: the connection may still have that of an
 // earlier one.
 func expectWrite(c echo.Context, size int) {
-	_ = http.NewResponseController(c.Response()).SetWriteDeadline(time.Now().Add(answerPatience + transferTime(int64(size))))
+	_ = http.NewResponseController(c.Response()).SetWriteDeadline(time.Now().Add(answerTimeout + transferTime(int64(size))))
 }
 
 type errorBody struct {
@@ -93,8 +93,8 @@ func (a *API) fail(c echo.Context, err error) {
 		return
 	}
 	switch {
-	case f.refusal != nil:
-		refuse(c, f.refusal)
+	case f.rejection != nil:
+		reject(c, f.rejection)
 		return
 	case f.status == http.StatusMethodNotAllowed:
 		allow, _ := c.Get(echo.ContextKeyHeaderAllow).(string)
@@ -107,8 +107,8 @@ func (a *API) fail(c echo.Context, err error) {
 	_ = respond(c, f.status, errorJSON(f))
 }
 
-// refuse answers a refusal.
-func refuse(c echo.Context, r *wire.Refusal) {
+// reject answers a refusal.
+func reject(c echo.Context, r *wire.Refusal) {
 	setRetryAfter(c, r)
 	if r.Hint != "" {
 		c.Response().Header().Set(headerTimersHint, r.Hint)
@@ -137,7 +137,7 @@ func errorJSON(f failure) []byte {
 	return body
 }
 
-// placeOf is the queue, the lane and the group that the address of a request names. Of
+// placeOf is the queue, the partition and the group that the address of a request names. Of
 // what bodies name, those who work on it log their failures.
 func placeOf(c echo.Context) []slog.Attr {
 	var place []slog.Attr
@@ -175,8 +175,8 @@ func (a *API) logFailure(ctx context.Context, method, route string, place func()
 		attrs := []slog.Attr{slog.String(logging.KeyMethod, method), slog.String(logging.KeyRoute, route), slog.Int(logging.KeyStatus, f.status)}
 		a.deps.Log.LogAttrs(ctx, slog.LevelError, "request failed", append(append(attrs, place()...), logging.Err(err))...)
 	}
-	if f.refusal != nil && f.status == http.StatusServiceUnavailable {
-		if f.refusal.Cause != nil { // else somebody has switched it off
+	if f.rejection != nil && f.status == http.StatusServiceUnavailable {
+		if f.rejection.Cause != nil { // else somebody has switched it off
 			a.outage.Do(line)
 		}
 		return

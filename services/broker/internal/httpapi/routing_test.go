@@ -86,7 +86,7 @@ func routes(t *testing.T) []httpapi.Route {
 }
 
 // What is true of every route needs no list of them.
-func TestMethodsThatAPathDoesNotHaveAreRefused(t *testing.T) {
+func TestMethodsThatAPathDoesNotHaveAreRejected(t *testing.T) {
 	t.Parallel()
 	b, all := setup(t), routes(t)
 	for _, r := range all {
@@ -175,7 +175,7 @@ func TestNamesInPathsAreDecodedOnceAfterRouting(t *testing.T) {
 	}
 }
 
-func TestBadNamesInPathsAreRefused(t *testing.T) {
+func TestBadNamesInPathsAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	long := strings.Repeat("x", 1025)

@@ -93,7 +93,7 @@ func (s *spot) reply() bool {
 	}
 	stays := !s.lot.api.leaving.Load()
 	_ = s.conn.SetReadDeadline(time.Time{})
-	_ = s.conn.SetWriteDeadline(time.Now().Add(answerPatience + transferTime(int64(len(body)))))
+	_ = s.conn.SetWriteDeadline(time.Now().Add(answerTimeout + transferTime(int64(len(body)))))
 	parts := net.Buffers{appendHead(nil, status, len(body), stays, extra), body}
 	_, err := parts.WriteTo(s.conn)
 	_ = s.conn.SetWriteDeadline(time.Time{})

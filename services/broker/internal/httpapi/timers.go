@@ -63,8 +63,8 @@ const (
 	reasonCountPage      = "timers_count_not_paged"
 )
 
-// refuseTimers is a 400 of the timer routes.
-func refuseTimers(reason, format string, args ...any) error {
+// rejectTimers is a 400 of the timer routes.
+func rejectTimers(reason, format string, args ...any) error {
 	return &wire.Refusal{
 		Status: http.StatusBadRequest, Code: timers.CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...),
 	}
@@ -73,7 +73,7 @@ func refuseTimers(reason, format string, args ...any) error {
 // applyTimers handles POST /api/v1/timers.
 func (a *API) applyTimers(c echo.Context) error {
 	if problem := unsupportedCondition(c); problem != "" {
-		return refuseTimers(reasonTimerCondition, "%s", problem)
+		return rejectTimers(reasonTimerCondition, "%s", problem)
 	}
 	b, err := a.bodies.read(c.Response(), c.Request(), intake)
 	if err != nil {
@@ -85,7 +85,7 @@ func (a *API) applyTimers(c echo.Context) error {
 		return timersBodyError(err)
 	}
 	if problem := unwantedQuery(c); problem != "" && ops.Deletes {
-		return refuseTimers(reasonBadQuery, "%s", problem)
+		return rejectTimers(reasonBadQuery, "%s", problem)
 	}
 	a.warn(c, warnings)
 	results, err := a.deps.Timers.Apply(c.Request().Context(), a.tenant(c), a.producer(c), ops.Array)
@@ -104,7 +104,7 @@ func timersBodyError(err error) error {
 	case errors.As(err, &bad):
 		return &wire.Refusal{Status: bad.Status, Code: timers.CodeBadRequest, Reason: timers.ReasonBadBody, Detail: bad.Text}
 	case errors.Is(err, errCutOff), errors.Is(err, errFraming):
-		return refuseTimers(timers.ReasonBadBody, "bad body: %v", err)
+		return rejectTimers(timers.ReasonBadBody, "bad body: %v", err)
 	case errors.Is(err, errTooLarge):
 		return &wire.Refusal{
 			Status: http.StatusRequestEntityTooLarge, Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error(),
@@ -120,7 +120,7 @@ func timersBodyError(err error) error {
 // cancelTimer handles DELETE /api/v1/timers/:queue/*.
 func (a *API) cancelTimer(c echo.Context) error {
 	if problem := unsupportedCondition(c); problem != "" {
-		return refuseTimers(reasonTimerCondition, "%s", problem)
+		return rejectTimers(reasonTimerCondition, "%s", problem)
 	}
 	queue, key, err := timerNames(c)
 	if err != nil {
@@ -172,7 +172,7 @@ func (a *API) listTimers(c echo.Context) error {
 	a.warnOfCondition(c)
 	switch mode := q.Word("mode", "list", "count"); {
 	case q.Err() != nil:
-		return refuseTimers(reasonModeUnknown, "mode must be list or count")
+		return rejectTimers(reasonModeUnknown, "mode must be list or count")
 	case mode == "count":
 		return a.countTimers(c, queue, q)
 	case q.Given("prefix"):
@@ -184,7 +184,7 @@ func (a *API) listTimers(c echo.Context) error {
 	}
 	after := q.Text("after")
 	if fault := textFault(after); fault != "" {
-		return refuseTimers(reasonBadQuery, "after: %s", fault)
+		return rejectTimers(reasonBadQuery, "after: %s", fault)
 	}
 	doc, err := a.deps.Timers.List(c.Request().Context(), a.tenant(c), queue, after, limit)
 	if err != nil {
@@ -197,14 +197,14 @@ func (a *API) countTimers(c echo.Context, queue string, q *wire.Fields) error {
 	prefix := q.Text("prefix")
 	switch {
 	case q.Has("after"), q.Has("limit"):
-		return refuseTimers(reasonCountPage, "a count takes neither after nor limit")
+		return rejectTimers(reasonCountPage, "a count takes neither after nor limit")
 	case prefix == "":
-		return refuseTimers(reasonPrefixRequired, "a count needs a prefix of 1 to %d bytes", maxTimerPrefixBytes)
+		return rejectTimers(reasonPrefixRequired, "a count needs a prefix of 1 to %d bytes", maxTimerPrefixBytes)
 	case len(prefix) > maxTimerPrefixBytes:
-		return refuseTimers(reasonPrefixTooLong, "prefix: longer than %d bytes", maxTimerPrefixBytes)
+		return rejectTimers(reasonPrefixTooLong, "prefix: longer than %d bytes", maxTimerPrefixBytes)
 	}
 	if fault := textFault(prefix); fault != "" {
-		return refuseTimers(reasonPrefixInvalid, "prefix: %s", fault)
+		return rejectTimers(reasonPrefixInvalid, "prefix: %s", fault)
 	}
 	n, err := a.deps.Timers.Count(c.Request().Context(), a.tenant(c), queue, prefix)
 	if err != nil {
@@ -222,7 +222,7 @@ func timerNames(c echo.Context) (queue, key string, err error) {
 	}
 	key, err = url.PathUnescape(c.Param("*"))
 	if err != nil {
-		return "", "", refuseTimers(reasonBadName, "bad timerKey in the path: %v", err)
+		return "", "", rejectTimers(reasonBadName, "bad timerKey in the path: %v", err)
 	}
 	fault := textFault(key)
 	switch {
@@ -232,7 +232,7 @@ func timerNames(c echo.Context) (queue, key string, err error) {
 		fault = fmt.Sprintf("longer than %d bytes", maxTimerKeyBytes)
 	}
 	if fault != "" {
-		return "", "", refuseTimers(reasonBadName, "timerKey: %s", fault)
+		return "", "", rejectTimers(reasonBadName, "timerKey: %s", fault)
 	}
 	return queue, key, nil
 }
@@ -241,9 +241,9 @@ func timersQueue(c echo.Context) (string, error) {
 	queue, err := url.PathUnescape(c.Param("queue"))
 	switch {
 	case err != nil:
-		return "", refuseTimers(reasonBadName, "bad queue in the path: %v", err)
+		return "", rejectTimers(reasonBadName, "bad queue in the path: %v", err)
 	case queue == "":
-		return "", refuseTimers(timers.ReasonQueueRequired, "queue: missing in the path")
+		return "", rejectTimers(timers.ReasonQueueRequired, "queue: missing in the path")
 	}
 	return queue, timerName(wire.KindQueue, wire.KindQueue, queue)
 }
@@ -251,7 +251,7 @@ func timersQueue(c echo.Context) (string, error) {
 // timerName checks a name that the wire limits, under the name that it has here.
 func timerName(kind, called, value string) error {
 	if err := wire.CheckName(kind, value); err != nil {
-		return refuseTimers(reasonBadName, "%s: %s", called, strings.TrimPrefix(err.Error(), kind+": "))
+		return rejectTimers(reasonBadName, "%s: %s", called, strings.TrimPrefix(err.Error(), kind+": "))
 	}
 	return nil
 }
@@ -276,5 +276,5 @@ func timersQuery(c echo.Context, names *wire.Names) (*wire.Fields, error) {
 			return q, nil
 		}
 	}
-	return nil, refuseTimers(reasonBadQuery, "%v", err)
+	return nil, rejectTimers(reasonBadQuery, "%v", err)
 }

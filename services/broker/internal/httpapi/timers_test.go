@@ -28,18 +28,18 @@ import (
 )
 
 // timersFake notes the calls and answers with them.
-type timersFake struct{ refusal error }
+type timersFake struct{ rejection error }
 
 func (f *timersFake) answer(format string, args ...any) (store.RawJSON, error) {
-	if f.refusal != nil {
-		return nil, f.refusal
+	if f.rejection != nil {
+		return nil, f.rejection
 	}
 	return json.Marshal(fmt.Sprintf(format, args...))
 }
 
 func (f *timersFake) Apply(_ context.Context, _ uuid.UUID, sub string, ops json.RawMessage) (store.RawJSON, error) {
-	if f.refusal != nil {
-		return nil, f.refusal
+	if f.rejection != nil {
+		return nil, f.rejection
 	}
 	return slices.Clone(ops), nil
 }
@@ -57,7 +57,7 @@ func (f *timersFake) List(_ context.Context, _ uuid.UUID, queue, after string, l
 }
 
 func (f *timersFake) Count(_ context.Context, _ uuid.UUID, queue, prefix string) (int64, error) {
-	return int64(len(queue + prefix)), f.refusal
+	return int64(len(queue + prefix)), f.rejection
 }
 
 func setupTimers(t *testing.T) (*bundle, *timersFake) {
@@ -100,7 +100,7 @@ func TestTimersInPathsAreDecodedOnce(t *testing.T) {
 	b.want("DELETE", "/api/v1/timers/q/k", "", http.StatusOK, `"cancel q|k|"`)
 }
 
-func TestBadTimerPathsAreRefused(t *testing.T) {
+func TestBadTimerPathsAreRejected(t *testing.T) {
 	t.Parallel()
 	b, _ := setupTimers(t)
 	for path, reason := range map[string]string{
@@ -109,15 +109,15 @@ func TestBadTimerPathsAreRefused(t *testing.T) {
 		"//k": "timers_queue_required", "/q/k?txn=%": "timers_bad_query", "/q/k?txn=%00": "timers_bad_name",
 		"/q/k?txn=" + strings.Repeat("t", 1025): "timers_bad_name",
 	} {
-		b.refused("DELETE", "/api/v1/timers"+path, "", http.StatusBadRequest, "timers_bad_request", reason)
+		b.rejected("DELETE", "/api/v1/timers"+path, "", http.StatusBadRequest, "timers_bad_request", reason)
 		if !strings.Contains(path, "?") {
-			b.refused("GET", "/api/v1/timers"+path, "", http.StatusBadRequest, "timers_bad_request", reason)
+			b.rejected("GET", "/api/v1/timers"+path, "", http.StatusBadRequest, "timers_bad_request", reason)
 		}
 	}
 }
 
-// refused expects the envelope of the family.
-func (b *bundle) refused(method, path, body string, status int, code, reason string) http.Header {
+// rejected expects the envelope of the family.
+func (b *bundle) rejected(method, path, body string, status int, code, reason string) http.Header {
 	b.t.Helper()
 	res, got := b.call(method, path, body)
 	require.Equal(b.t, status, res.StatusCode, "%s %s: %s", method, path, got)
@@ -142,9 +142,9 @@ func TestTimersAreListedByPages(t *testing.T) {
 		"?mode=counts": "timers_read_mode_unknown",
 		"?after=%00":   "timers_bad_query", "?after=%FF": "timers_bad_query", "?after=%": "timers_bad_query", "?a;b": "timers_bad_query",
 	} {
-		b.refused("GET", "/api/v1/timers/q"+query, "", http.StatusBadRequest, "timers_bad_request", reason)
+		b.rejected("GET", "/api/v1/timers/q"+query, "", http.StatusBadRequest, "timers_bad_request", reason)
 	}
-	b.refused("GET", "/api/v1/timers/%FF", "", http.StatusBadRequest, "timers_bad_request", "timers_bad_name")
+	b.rejected("GET", "/api/v1/timers/%FF", "", http.StatusBadRequest, "timers_bad_request", "timers_bad_name")
 }
 
 func TestTimersAreCountedByPrefix(t *testing.T) {
@@ -162,7 +162,7 @@ func TestTimersAreCountedByPrefix(t *testing.T) {
 		"&prefix=a&after=":   "timers_count_not_paged",
 		"&prefix=a&limit=10": "timers_count_not_paged",
 	} {
-		b.refused("GET", "/api/v1/timers/q?mode=count"+query, "", http.StatusBadRequest, "timers_bad_request", reason)
+		b.rejected("GET", "/api/v1/timers/q?mode=count"+query, "", http.StatusBadRequest, "timers_bad_request", reason)
 	}
 }
 
@@ -185,21 +185,21 @@ func TestBadTimerBodiesHaveTheEnvelopeOfTheFamily(t *testing.T) {
 	t.Parallel()
 	b, _ := setupTimers(t)
 	for _, body := range []string{"", "{", "7", "null", `{"operations":7}`, `{}`, "[]x", "\xff"} {
-		b.refused("POST", "/api/v1/timers", body, http.StatusBadRequest, "timers_bad_request", "timers_bad_body")
+		b.rejected("POST", "/api/v1/timers", body, http.StatusBadRequest, "timers_bad_request", "timers_bad_body")
 	}
-	b.refused("POST", "/api/v1/timers", strings.Repeat(" ", 1<<20+1), http.StatusRequestEntityTooLarge, "payload_too_large", "timers_body_too_large")
+	b.rejected("POST", "/api/v1/timers", strings.Repeat(" ", 1<<20+1), http.StatusRequestEntityTooLarge, "payload_too_large", "timers_body_too_large")
 }
 
-func TestRefusedTimersCarryTheirHeaders(t *testing.T) {
+func TestRejectedTimersCarryTheirHeaders(t *testing.T) {
 	t.Parallel()
 	b, fake := setupTimers(t)
-	fake.refusal = &wire.Refusal{
+	fake.rejection = &wire.Refusal{
 		Status: http.StatusServiceUnavailable, Code: "timers_disabled", Reason: "paused", RetryAfter: 1500 * time.Millisecond, Hint: "DELETE",
 	}
-	header := b.refused("POST", "/api/v1/timers", "[{}]", http.StatusServiceUnavailable, "timers_disabled", "paused")
+	header := b.rejected("POST", "/api/v1/timers", "[{}]", http.StatusServiceUnavailable, "timers_disabled", "paused")
 	require.Equal(t, []string{"2", "DELETE"}, []string{header.Get("Retry-After"), header.Get("x-queen-timers-hint")})
 	for _, call := range [][2]string{{"GET", "/q"}, {"GET", "/q/k"}, {"DELETE", "/q/k"}, {"GET", "/q?mode=count&prefix=p"}} {
-		b.refused(call[0], "/api/v1/timers"+call[1], "", http.StatusServiceUnavailable, "timers_disabled", "paused")
+		b.rejected(call[0], "/api/v1/timers"+call[1], "", http.StatusServiceUnavailable, "timers_disabled", "paused")
 	}
 }
 

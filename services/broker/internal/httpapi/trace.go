@@ -67,7 +67,7 @@ func nameRequest(span trace.Span, c echo.Context) {
 }
 
 // describePush says on the span of a request what it pushes, and where if that is one
-// lane.
+// partition.
 func describePush(ctx context.Context, items []wire.PushItem) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() || len(items) == 0 {
@@ -87,7 +87,7 @@ func describePush(ctx context.Context, items []wire.PushItem) {
 	}
 }
 
-// partition is the attribute of a lane's name.
+// partition is the attribute of a partition's name.
 func partition(name string) attribute.KeyValue {
 	return semconv.MessagingDestinationPartitionID(name)
 }

@@ -14,7 +14,7 @@ import (
 // envelope of its answers.
 func (a *API) transaction(c echo.Context) error {
 	if problem := unsupportedCondition(c); problem != "" {
-		return refuseTransaction(c, badRequest(problem))
+		return rejectTransaction(c, badRequest(problem))
 	}
 	return a.withItems(c, intake, func(b *body) error {
 		req, w, err := wire.ReadTransaction(b.bytes())
@@ -22,31 +22,31 @@ func (a *API) transaction(c echo.Context) error {
 			err = req.Check()
 		}
 		if err != nil {
-			return refuseTransaction(c, err)
+			return rejectTransaction(c, err)
 		}
 		a.warn(c, w)
 		b.haveItems(len(req.Ops))
 		result, err := a.deps.Transaction.Run(c.Request().Context(), a.tenant(c), a.producer(c), req)
 		if err != nil {
-			return refuseTransaction(c, err)
+			return rejectTransaction(c, err)
 		}
 		return respond(c, http.StatusOK, wire.AppendTxResponse(nil, result))
 	})
 }
 
-// refuseTransaction answers a request that cannot be served, or whose riders may not
+// rejectTransaction answers a request that cannot be served, or whose riders may not
 // be carried out now. Any other error is answered as on every route.
-func refuseTransaction(c echo.Context, err error) error {
+func rejectTransaction(c echo.Context, err error) error {
 	var malformed *wire.Error
-	var refusal *wire.Refusal
+	var rejection *wire.Refusal
 	var status int
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &malformed):
 		status, resp.Reason, resp.Error = malformed.Status, wire.ReasonBadRequest, malformed.Text
-	case errors.As(err, &refusal):
-		status, resp.Reason, resp.Error, resp.Detail = refusal.Status, refusal.Code, refusal.Code, refusal.Detail
-		setRetryAfter(c, refusal)
+	case errors.As(err, &rejection):
+		status, resp.Reason, resp.Error, resp.Detail = rejection.Status, rejection.Code, rejection.Code, rejection.Detail
+		setRetryAfter(c, rejection)
 	default:
 		return err
 	}

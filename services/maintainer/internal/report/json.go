@@ -54,7 +54,7 @@ func JSON(w io.Writer, r retention.Report, led, dry bool) error {
 	}
 	for _, p := range r.Phases {
 		out.Phases = append(out.Phases, phase{
-			Name: p.Name, ElapsedMS: p.Elapsed.Milliseconds(), Queues: p.Queues, Partitions: p.Lanes, Segments: p.Segments,
+			Name: p.Name, ElapsedMS: p.Elapsed.Milliseconds(), Queues: p.Queues, Partitions: p.Partitions, Segments: p.Segments,
 			Messages: p.Messages, Bytes: p.Bytes, Rows: p.Rows, Held: p.Held, TimedOut: p.TimedOut, Failed: p.Failed, Unfinished: p.Unfinished,
 		})
 	}

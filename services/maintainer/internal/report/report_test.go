@@ -18,9 +18,9 @@ func busy() retention.Report {
 	return retention.Report{
 		Began: time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC), Elapsed: 34567 * time.Microsecond,
 		Phases: []retention.Phase{
-			{Name: retention.PhaseRetention, Elapsed: 12 * time.Millisecond, Queues: 2, Lanes: 4, Segments: 100, Messages: 5000, Bytes: 600000, Held: 3, Unfinished: true},
-			{Name: retention.PhaseTxns, Elapsed: 2 * time.Millisecond, Queues: 1, Lanes: 1, Rows: 70, TimedOut: 1, Failed: 2},
-			{Name: retention.PhaseEviction, Elapsed: time.Millisecond, Queues: 1, Lanes: 2, Segments: 1, Messages: 9, Bytes: 10},
+			{Name: retention.PhaseRetention, Elapsed: 12 * time.Millisecond, Queues: 2, Partitions: 4, Segments: 100, Messages: 5000, Bytes: 600000, Held: 3, Unfinished: true},
+			{Name: retention.PhaseTxns, Elapsed: 2 * time.Millisecond, Queues: 1, Partitions: 1, Rows: 70, TimedOut: 1, Failed: 2},
+			{Name: retention.PhaseEviction, Elapsed: time.Millisecond, Queues: 1, Partitions: 2, Segments: 1, Messages: 9, Bytes: 10},
 			{Name: retention.PhaseCleanup, Rows: 6, Failed: 1},
 			{Name: retention.PhaseMetrics, Rows: 8, Failed: 1},
 		},

@@ -48,7 +48,7 @@ func phaseRow(p retention.Phase) string {
 	if deletes(p.Name) {
 		segments, messages, bytes, rows = number(p.Segments), number(p.Messages), number(p.Bytes), blank
 	}
-	return row(p.Name, all, number(p.Lanes), segments, messages, bytes, rows, number(p.Held), number(p.TimedOut), p.Elapsed.Round(time.Millisecond).String())
+	return row(p.Name, all, number(p.Partitions), segments, messages, bytes, rows, number(p.Held), number(p.TimedOut), p.Elapsed.Round(time.Millisecond).String())
 }
 
 // queueRow is the part of a queue in a phase, or nothing.

@@ -18,7 +18,7 @@ func (b budget) over(deleting bool) bool {
 	return time.Since(b.began) >= limit
 }
 
-// pace is how many rows a step may delete. Pushes of the lane wait for a step, and
+// pace is how many rows a step may delete. Pushes of the partition wait for a step, and
 // one that takes too long is undone: so slow ones are followed by smaller ones.
 type pace struct{ rows, most int }
 

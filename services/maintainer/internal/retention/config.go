@@ -32,23 +32,23 @@ const (
 	// ClockPeriod is how often partitions are cleaned up and watermarks are
 	// tested, whatever the interval of the cycle.
 	ClockPeriod = time.Minute
-	// WalkTime is how long, in each ClockPeriod, the lanes' watermarks are compared
-	// with their first rows: about 6000 lanes, a million in three hours.
+	// WalkTime is how long, in each ClockPeriod, the partitions' watermarks are compared
+	// with their first rows: about 6000 partitions, a million in three hours.
 	WalkTime = 50 * time.Millisecond
-	// HeldMin and HeldMax bound how long a lane is left alone that is due and held
+	// HeldMin and HeldMax bound how long a partition is left alone that is due and held
 	// by a slow group.
 	HeldMin = 5 * time.Second
 	HeldMax = 10 * time.Minute
-	// StepTime is what a step should take at most, since pushes of its lane wait
+	// StepTime is what a step should take at most, since pushes of its partition wait
 	// for it: slower ones are followed by smaller ones.
 	StepTime = 200 * time.Millisecond
-	// EvictHeldMax is the same as HeldMax of a lane whose eviction did not succeed:
+	// EvictHeldMax is the same as HeldMax of a partition whose eviction did not succeed:
 	// those have a promise to keep.
 	EvictHeldMax = 5 * time.Second
-	// AsideLanes is how many lanes a phase remembers that were locked or failed,
+	// AsidePartitions is how many partitions a phase remembers that were locked or failed,
 	// about 100 bytes each.
-	AsideLanes = 10_000
-	// HastyWait is how long a step waits for its lane once another has waited in
+	AsidePartitions = 10_000
+	// HastyWait is how long a step waits for its partition once another has waited in
 	// vain in the same run of its phase: who holds one may hold a thousand.
 	HastyWait = 50 * time.Millisecond
 	// RestAfter, RestFactor and RestMost say how steps give way to others: after so
@@ -65,11 +65,11 @@ const (
 	ErrorQuiet = 30 * time.Second
 	PurgeQuiet = time.Minute
 
-	pageLanes     = 1000 // lanes of one look, and of one held range
-	walkLanes     = 1000 // lanes of one step of the safety walk
-	laneErrors    = 10   // failures in a row that may concern all lanes before a phase is given up
-	releaseTime   = 2 * time.Second
-	evictionSlack = 10 * time.Millisecond // past the instant, so that its lanes are due for certain
+	pagePartitions  = 1000 // partitions of one look, and of one held range
+	walkPartitions  = 1000 // partitions of one step of the safety walk
+	partitionErrors = 10   // failures in a row that may concern all partitions before a phase is given up
+	releaseTime     = 2 * time.Second
+	evictionSlack   = 10 * time.Millisecond // past the instant, so that its partitions are due for certain
 )
 
 // Names of the clocks and of the walk's places in queen.system_state.

@@ -9,17 +9,17 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// span is a part of the order of a queue's lanes: from behind after to until.
+// span is a part of the order of a queue's partitions: from behind after to until.
 // Zero keys are the beginning and the cutoff.
 type span struct{ after, until store.LaneKey }
 
-// course is the way through the lanes of one queue in one cycle.
+// course is the way through the partitions of one queue in one cycle.
 type course interface {
 	// next is the span to look at next, of which a page is read; false at the end.
 	// It does not move.
 	next() (span, bool)
 	// seen says that all of a page of that span has been worked on, and how many
-	// of its lanes are still there, due and held.
+	// of its partitions are still there, due and held.
 	seen(page store.Page, held int)
 	// touched says that something was deleted in the span.
 	touched()
@@ -35,31 +35,31 @@ func (s *straight) next() (span, bool) { return span{after: s.at}, !s.done }
 
 func (s *straight) seen(page store.Page, _ int) {
 	s.at = page.Last
-	s.done = page.Examined < pageLanes
+	s.done = page.Examined < pagePartitions
 }
 
 func (s *straight) touched() {}
 
 // The stages of a heldCourse.
 const (
-	aged   = iota // lanes that rule 1 lets go: none of them is held
-	fresh         // lanes that became due since the last cycle
+	aged   = iota // partitions that rule 1 lets go: none of them is held
+	fresh         // partitions that became due since the last cycle
 	ranges        // held ranges whose time has come, the longest overdue one first
 	done
 )
 
-// heldCourse goes through the lanes of a queue for the two retention rules, and
+// heldCourse goes through the partitions of a queue for the two retention rules, and
 // keeps the held ranges.
 type heldCourse struct {
-	held    *heldLanes
+	held    *heldPartitions
 	stage   int
 	rest    int           // the stage after aged
 	at      store.LaneKey // seen up to here, in this stage
 	i       int           // the range in hand, none below 0
-	holding int           // its held lanes so far
+	holding int           // its held partitions so far
 }
 
-func newHeldCourse(held *heldLanes, q store.QueuePlan) *heldCourse {
+func newHeldCourse(held *heldPartitions, q store.QueuePlan) *heldCourse {
 	c := &heldCourse{held: held, rest: fresh, i: -1}
 	if !consumes(q) {
 		held.ranges, c.rest = nil, done
@@ -78,7 +78,7 @@ func consumes(q store.QueuePlan) bool {
 	return q.Completed != nil && (q.All == nil || q.Completed.After(*q.All))
 }
 
-// lastKeyAt is behind every lane whose oldest segment is of that instant.
+// lastKeyAt is behind every partition whose oldest segment is of that instant.
 func lastKeyAt(at time.Time) store.LaneKey { return store.LaneKey{At: at, ID: uuid.Max} }
 
 func (c *heldCourse) next() (span, bool) {
@@ -100,7 +100,7 @@ func (c *heldCourse) next() (span, bool) {
 
 func (c *heldCourse) seen(page store.Page, held int) {
 	c.at = page.Last
-	end := page.Examined < pageLanes
+	end := page.Examined < pagePartitions
 	switch c.stage {
 	case aged:
 		c.leave(end, c.rest)
@@ -130,7 +130,7 @@ func (c *heldCourse) touched() {
 	}
 }
 
-// before is the order of lanes: PostgreSQL, too, compares the bytes of a UUID.
+// before is the order of partitions: PostgreSQL, too, compares the bytes of a UUID.
 func before(a, b store.LaneKey) bool {
 	if !a.At.Equal(b.At) {
 		return a.At.Before(b.At)

@@ -121,12 +121,12 @@ func (c *cycle) phase(ctx context.Context, name string, run func(*cycle, context
 	return c.bear(ctx, err)
 }
 
-// sweep is a phase that goes through lanes.
-func (c *cycle) sweep(ctx context.Context, lanes *lanePhase, out *Phase, b budget) error {
-	s := &sweep{lanePhase: lanes, budget: b, out: out, parts: c.parts}
+// sweep is a phase that goes through partitions.
+func (c *cycle) sweep(ctx context.Context, partitions *partitionPhase, out *Phase, b budget) error {
+	s := &sweep{partitionPhase: partitions, budget: b, out: out, parts: c.parts}
 	err := s.run(ctx, c.plan.Queues)
 	if s.failed != nil {
-		c.failed = append(c.failed, fmt.Errorf("%s: %w", lanes.name, s.failed))
+		c.failed = append(c.failed, fmt.Errorf("%s: %w", partitions.name, s.failed))
 	}
 	return err
 }
@@ -138,7 +138,7 @@ func (c *cycle) sweepTxns(ctx context.Context, out *Phase, b budget) error {
 func (c *cycle) sweepRetention(ctx context.Context, out *Phase, b budget) error {
 	c.forget(c.plan)
 	err := c.sweep(ctx, &c.retention, out, b)
-	out.Held = c.heldLanes()
+	out.Held = c.heldPartitions()
 	for id, h := range c.held {
 		if part, ok := c.parts[id]; ok {
 			part.Held = h.lanes()

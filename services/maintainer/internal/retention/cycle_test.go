@@ -15,14 +15,14 @@ import (
 )
 
 // busy gives every phase something to do.
-func (b *bench) busy() (*fakeQueue, []*fakeLane) {
+func (b *bench) busy() (*fakeQueue, []*fakePartition) {
 	q := b.queue(fakeQueue{completed: time.Hour, maxWait: 6 * time.Hour})
-	lanes := b.lanes(q, 3, 5, 2*time.Hour)
-	lanes[0].consumed = 4
-	lanes[1].segments[0] = time.Now().Add(-7 * time.Hour)
-	lanes[2].txns = slices.Clone(lanes[2].segments)
+	partitions := b.lanes(q, 3, 5, 2*time.Hour)
+	partitions[0].consumed = 4
+	partitions[1].segments[0] = time.Now().Add(-7 * time.Hour)
+	partitions[2].txns = slices.Clone(partitions[2].segments)
 	b.db.dead, b.db.wrong, b.db.metrics = 7, 3, 11
-	return q, lanes
+	return q, partitions
 }
 
 func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
@@ -45,9 +45,9 @@ func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
 			"ClockDue", "Position", "WalkStep deep", "SetPosition", "Position", "WalkStep", "WalkStep", "SetPosition",
 			"Unlock",
 		}, names)
-		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Lanes: 1, Segments: 4, Messages: 40, Bytes: 400, Held: 2}, report.Phase(PhaseRetention))
-		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Lanes: 1, Rows: 5}, report.Phase(PhaseTxns))
-		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Lanes: 1, Segments: 1, Messages: 10, Bytes: 100}, report.Phase(PhaseEviction))
+		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 1, Segments: 4, Messages: 40, Bytes: 400, Held: 2}, report.Phase(PhaseRetention))
+		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Partitions: 1, Rows: 5}, report.Phase(PhaseTxns))
+		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Partitions: 1, Segments: 1, Messages: 10, Bytes: 100}, report.Phase(PhaseEviction))
 		require.EqualValues(t, 7, report.Phase(PhaseCleanup).Rows)
 		require.EqualValues(t, 11, report.Phase(PhaseMetrics).Rows)
 		require.EqualValues(t, 3, report.Phase(PhaseWalk).Rows)
@@ -56,7 +56,7 @@ func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
 	})
 }
 
-func TestCycleWithNothingDueLooksAtNoLane(t *testing.T) {
+func TestCycleWithNothingDueLooksAtNoPartition(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
 		b.lanes(b.queue(fakeQueue{}), 10, 10, 30*24*time.Hour) // no policy
 		b.run(90 * time.Second)
@@ -194,7 +194,7 @@ func TestLockIsGivenBackAfterAnErrorAnywhere(t *testing.T) {
 	for _, name := range everyCall(t) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
-				_, lanes := b.busy()
+				_, partitions := b.busy()
 				b.db.hook = func(call string) error {
 					if call == name && time.Since(b.began) < time.Second {
 						return errLost
@@ -220,9 +220,9 @@ func TestLockIsGivenBackAfterAnErrorAnywhere(t *testing.T) {
 					require.Contains(t, log, "level=ERROR")
 				}
 				b.run(4 * time.Second) // and the next cycle works
-				require.Len(t, lanes[0].segments, 1)
-				require.Len(t, lanes[1].segments, 4)
-				require.Empty(t, lanes[2].txns)
+				require.Len(t, partitions[0].segments, 1)
+				require.Len(t, partitions[1].segments, 4)
+				require.Empty(t, partitions[2].txns)
 			})
 		})
 	}
@@ -339,7 +339,7 @@ func TestCleanupAndWalkHaveTheirOwnClocks(t *testing.T) {
 		require.Equal(t, minutes, since(b.began.Add(WalkTime), b.db.named("WalkStep")), "one look, as nothing is wrong")
 		require.Len(t, b.db.named("PurgeMetrics"), 36, "in every cycle")
 		deep := b.db.named("WalkStep deep")
-		require.Equal(t, []int{0, walkLanes, 2 * walkLanes}, []int{laneNumber(deep[0].lane), laneNumber(deep[1].lane), laneNumber(deep[2].lane)})
+		require.Equal(t, []int{0, walkPartitions, 2 * walkPartitions}, []int{partitionNumber(deep[0].partition), partitionNumber(deep[1].partition), partitionNumber(deep[2].partition)})
 	})
 }
 
@@ -378,7 +378,7 @@ func TestCleanupAndWalkGoOnInTheNextCycle(t *testing.T) {
 		b.run(30 * time.Second)
 		require.Zero(t, b.db.dead)
 		steps := b.db.named("CleanupStep")
-		require.Equal(t, numbered(10), steps[1].lane, "each behind the last")
+		require.Equal(t, numbered(10), steps[1].partition, "each behind the last")
 		require.Zero(t, b.db.wrong)
 		require.Len(t, b.db.named("WalkStep deep"), 2, "once a minute, however long the other goes on")
 		require.Contains(t, b.lines.String(), "watermarks of partitions were wrong and have been repaired")
@@ -397,14 +397,14 @@ func TestDeepWalkGoesOnForItsTimeInEveryMinute(t *testing.T) {
 		steps := b.db.named("WalkStep deep")
 		require.GreaterOrEqual(t, len(steps), 100, "five thousand lanes a minute")
 		for i, c := range steps[:100] {
-			require.Equal(t, i*walkLanes, laneNumber(c.lane), "each behind the last")
+			require.Equal(t, i*walkPartitions, partitionNumber(c.partition), "each behind the last")
 		}
 	})
 }
 
 func TestDeepWalkEndsAtTheEnd(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
-		b.db.width = 2*walkLanes + 1
+		b.db.width = 2*walkPartitions + 1
 		_, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.Len(t, b.db.named("WalkStep deep"), 3)
@@ -417,8 +417,8 @@ func TestWalkThatCannotGoOnStartsAnew(t *testing.T) {
 	for _, name := range []string{"Position", "WalkStep deep"} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, Config{}, func(t *testing.T, b *bench) {
-				b.db.width, b.db.wrong = 5*walkLanes, 2
-				bad := numbered(3 * walkLanes)
+				b.db.width, b.db.wrong = 5*walkPartitions, 2
+				bad := numbered(3 * walkPartitions)
 				b.db.places[deepPlace] = bad
 				b.db.hook = func(call string) error {
 					b.db.mu.Lock()

@@ -23,8 +23,8 @@ import (
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
-// patience is how long a test waits for what has to happen.
-const patience = 90 * time.Second
+// timeout is how long a test waits for what has to happen.
+const timeout = 90 * time.Second
 
 // bench is a database of its own, whose statements are traced.
 type bench struct {
@@ -98,19 +98,19 @@ func (b *bench) configure(queue, options string) {
 	require.NoError(b.t, err)
 }
 
-// push stores segments of ten messages in a lane.
-func (b *bench) push(queue, lane string, segments int) (pid uuid.UUID) {
+// push stores segments of ten messages in a partition.
+func (b *bench) push(queue, partition string, segments int) (pid uuid.UUID) {
 	b.t.Helper()
 	for range segments {
 		s := store.PushSegment{
-			Tenant: store.DefaultTenant(), Queue: queue, Partition: lane,
+			Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,
 			Count: 10, Hashes: make([]byte, 160), Blob: make([]byte, 100), Verified: store.VerifiedMinted,
 		}
 		_, _ = rand.Read(s.Hashes) // never fails
-		verdicts, err := b.store.PushBundle(b.t.Context(), []store.PushSegment{s}, store.WaitForLocks)
+		results, err := b.store.PushBundle(b.t.Context(), []store.PushSegment{s}, store.WaitForLocks)
 		require.NoError(b.t, err)
-		require.Equal(b.t, store.PushQueued, verdicts[0].Status)
-		pid = verdicts[0].PartitionID
+		require.Equal(b.t, store.PushQueued, results[0].Status)
+		pid = results[0].PartitionID
 	}
 	return pid
 }
@@ -118,18 +118,18 @@ func (b *bench) push(queue, lane string, segments int) (pid uuid.UUID) {
 // age makes everything that a queue holds older.
 func (b *bench) age(queue string, by time.Duration) {
 	b.t.Helper()
-	const lanes = `(SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1)`
+	const partitions = `(SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1)`
 	for _, set := range []string{
-		`UPDATE queen.log_segments SET created_at = created_at - $2 * interval '1 s' WHERE partition_id IN ` + lanes,
-		`UPDATE queen.log_txns SET created_at = created_at - $2 * interval '1 s' WHERE partition_id IN ` + lanes,
+		`UPDATE queen.log_segments SET created_at = created_at - $2 * interval '1 s' WHERE partition_id IN ` + partitions,
+		`UPDATE queen.log_txns SET created_at = created_at - $2 * interval '1 s' WHERE partition_id IN ` + partitions,
 		`UPDATE queen.log_partitions SET created_at = created_at - $2 * interval '1 s', last_write_at = last_write_at - $2 * interval '1 s',
-			oldest_live_at = oldest_live_at - $2 * interval '1 s', oldest_txn_at = oldest_txn_at - $2 * interval '1 s' WHERE id IN ` + lanes,
+			oldest_live_at = oldest_live_at - $2 * interval '1 s', oldest_txn_at = oldest_txn_at - $2 * interval '1 s' WHERE id IN ` + partitions,
 	} {
 		b.exec(set, queue, by.Seconds())
 	}
 }
 
-// consume puts the cursor of a group behind so many segments of a lane.
+// consume puts the cursor of a group behind so many segments of a partition.
 func (b *bench) consume(pid uuid.UUID, group string, segments int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
@@ -191,14 +191,14 @@ func TestPhasesOnADatabase(t *testing.T) {
 	b.configure("aged", `{"retentionEnabled": true, "retentionSeconds": 3600}`)
 	b.configure("consumed", `{"retentionEnabled": true, "completedRetentionSeconds": 3600}`)
 	b.configure("evicted", `{"maxWaitTimeSeconds": 3600}`)
-	lanes := map[string]uuid.UUID{}
+	partitions := map[string]uuid.UUID{}
 	for _, queue := range []string{"aged", "consumed", "evicted", "kept"} {
-		lanes[queue] = b.push(queue, "p", 5)
+		partitions[queue] = b.push(queue, "p", 5)
 		b.age(queue, 2*time.Hour)
 		b.push(queue, "p", 2)
 	}
-	b.consume(lanes["consumed"], "fast", 7)
-	b.consume(lanes["consumed"], "slow", 3)
+	b.consume(partitions["consumed"], "fast", 7)
+	b.consume(partitions["consumed"], "slow", 3)
 	unread := b.push("consumed", "unread", 4)
 	b.age("consumed", 2*time.Hour)
 
@@ -206,11 +206,11 @@ func TestPhasesOnADatabase(t *testing.T) {
 	require.NoError(t, err)
 	report := b.once(retention.Config{BatchSize: 2})
 	for queue, left := range map[string]int64{"aged": 2, "consumed": 4, "evicted": 2, "kept": 7} {
-		require.Equal(t, left, b.segments(lanes[queue]), queue)
+		require.Equal(t, left, b.segments(partitions[queue]), queue)
 	}
 	require.EqualValues(t, 4, b.segments(unread))
 	for queue, left := range map[string]int64{"aged": 2, "consumed": 0, "evicted": 2, "kept": 2} {
-		require.Equal(t, left, b.sidecar(lanes[queue]), queue)
+		require.Equal(t, left, b.sidecar(partitions[queue]), queue)
 	}
 	kept := report.Phase(retention.PhaseRetention)
 	require.EqualValues(t, 8, kept.Segments)
@@ -257,10 +257,10 @@ func TestCleanupPurgeAndWalkOnADatabase(t *testing.T) {
 	b.age("q", time.Hour)
 	report = b.once(retention.Config{Cleanup: true})
 	require.Zero(t, b.segments(wrong), "repaired, and so found")
-	require.Empty(t, report.Phase(retention.PhaseCleanup).Lanes, "within the minute")
+	require.Empty(t, report.Phase(retention.PhaseCleanup).Partitions, "within the minute")
 }
 
-func TestLockedLaneOnADatabase(t *testing.T) {
+func TestLockedPartitionOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
@@ -282,9 +282,9 @@ func TestLockedLaneOnADatabase(t *testing.T) {
 	require.Zero(t, b.segments(locked))
 }
 
-// TestCycleOnADatabaseThatRefuses has lanes that fail, a walk that cannot go on, and
+// TestCycleOnADatabaseThatRejects has partitions that fail, a walk that cannot go on, and
 // a leader that is not bothered.
-func TestCycleOnADatabaseThatRefuses(t *testing.T) {
+func TestCycleOnADatabaseThatRejects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
@@ -315,7 +315,7 @@ func TestCycleOnADatabaseThatRefuses(t *testing.T) {
 	b.exec(`DELETE FROM queen.system_state WHERE key LIKE 'maintenance_clock:%'`)
 	report = b.once(retention.Config{})
 	require.EqualValues(t, bad, report.Phase(retention.PhaseRetention).Segments)
-	require.NotZero(t, report.Phase(retention.PhaseWalk).Lanes)
+	require.NotZero(t, report.Phase(retention.PhaseWalk).Partitions)
 }
 
 func TestStandbyAndDryRunBesideALeader(t *testing.T) {
@@ -349,8 +349,8 @@ func TestReplicasNeverOverlap(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-			const lanes, segments = 20, 10
-			for i := range lanes {
+			const partitions, segments = 20, 10
+			for i := range partitions {
 				b.push("q", fmt.Sprint(i), segments)
 			}
 			b.age("q", time.Hour)
@@ -358,15 +358,15 @@ func TestReplicasNeverOverlap(t *testing.T) {
 			stop := b.run(replicas, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1, Cleanup: true})
 			// The end may cut cycles off, so leaders are looked at before it.
 			for began := time.Now(); len(b.trace.of("pg_advisory_unlock")) <= 40 || len(b.trace.leaders(t)) < 2; time.Sleep(10 * time.Millisecond) {
-				require.Less(t, time.Since(began), patience, "too few cycles, or only one replica ever led")
+				require.Less(t, time.Since(began), timeout, "too few cycles, or only one replica ever led")
 			}
 			stop()
 			require.Zero(t, b.count(`SELECT count(*) FROM queen.log_segments`))
-			require.EqualValues(t, 10*lanes*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
+			require.EqualValues(t, 10*partitions*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 			require.Eventually(t, func() bool {
 				return b.count(`SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND database =
 					(SELECT oid FROM pg_database WHERE datname = current_database())`) == 0
-			}, patience, 10*time.Millisecond, "a lock was kept")
+			}, timeout, 10*time.Millisecond, "a lock was kept")
 		})
 	}
 }
@@ -419,8 +419,8 @@ func TestLeadersThatAreCutOff(t *testing.T) {
 	b := setup(t)
 	b.exec(guard)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-	const lanes, segments = 20, 50
-	for i := range lanes {
+	const partitions, segments = 20, 50
+	for i := range partitions {
 		b.push("q", fmt.Sprint(i), segments)
 	}
 	b.age("q", time.Hour)
@@ -428,14 +428,14 @@ func TestLeadersThatAreCutOff(t *testing.T) {
 	defer stop()
 	for terminated := int64(0); terminated < 8; {
 		before := b.count(`SELECT count(*) FROM public.deletions`)
-		require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM public.deletions`) > before }, patience, time.Millisecond)
+		require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM public.deletions`) > before }, timeout, time.Millisecond)
 		terminated += b.count(terminateLeader)
 	}
-	require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM queen.log_segments`) == 0 }, patience, 200*time.Millisecond)
+	require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM queen.log_segments`) == 0 }, timeout, 200*time.Millisecond)
 	stop()
 	require.Zero(t, b.count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "somebody deleted without the lock")
-	require.EqualValues(t, lanes*segments, b.count(`SELECT count(*) FROM public.deletions`))
-	require.EqualValues(t, 10*lanes*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
+	require.EqualValues(t, partitions*segments, b.count(`SELECT count(*) FROM public.deletions`))
+	require.EqualValues(t, 10*partitions*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 }
 
 // TestFailoverWithinAnInterval cuts the connection of a leader in the middle of its
@@ -452,11 +452,11 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 	require.True(t, got)
 	stop := b.run(1, retention.Config{Interval: interval})
 	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("pg_try_advisory_lock")) >= 3 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.trace.of("pg_try_advisory_lock")) >= 3 }, timeout, 10*time.Millisecond)
 	require.Empty(t, b.trace.of("log_retention_plan_v1"))
 	cut := time.Now()
 	require.EqualValues(t, 1, b.count(terminateLeader))
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, timeout, 10*time.Millisecond)
 	took := b.trace.of("log_retention_plan_v1")[0].at.Sub(cut)
 	require.Less(t, took, interval+time.Second, "a second for a busy machine")
 	_, err = leader.Plan(t.Context())
@@ -485,9 +485,9 @@ func TestEvictionAtItsInstantOnADatabase(t *testing.T) {
 	b.configure("q", `{"maxWaitTimeSeconds": 1}`)
 	stop := b.run(1, retention.Config{Interval: 2 * time.Second})
 	defer stop()
-	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, timeout, 10*time.Millisecond)
 	pushed := time.Now()
 	pid := b.push("q", "p", 1)
-	require.Eventually(t, func() bool { return b.segments(pid) == 0 }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return b.segments(pid) == 0 }, timeout, 10*time.Millisecond)
 	require.GreaterOrEqual(t, time.Since(pushed), time.Second)
 }

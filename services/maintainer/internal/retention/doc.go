@@ -24,7 +24,7 @@
 //	           lanes' first rows, then against their offsets while some are wrong
 //
 // There is no transaction around a cycle. Every statement commits alone, holds the
-// lock of one lane at most (cleanup apart), and runs on the connection that holds
+// lock of one partition at most (cleanup apart), and runs on the connection that holds
 // the leader's lock. Whoever loses the connection has lost the lock, and can do
 // nothing more: so two leaders never overlap. The server ends the session of a
 // leader that is silent for ten seconds.
@@ -33,13 +33,13 @@
 // the queues that have something due and reads no segment; the clocks of cleanup
 // and walk are rows of the database, since the lock moves.
 //
-// # Lanes, pages, steps
+// # Partitions, pages, steps
 //
-// The first three phases go through the lanes of the queues that the plan names, in
-// the order of the lanes' oldest rows, a page of 1000 at a time; a page says which
-// of its lanes are deletable without reading a segment. Each of those gets steps of
+// The first three phases go through the partitions of the queues that the plan names, in
+// the order of the partitions' oldest rows, a page of 1000 at a time; a page says which
+// of its partitions are deletable without reading a segment. Each of those gets steps of
 // BatchSize rows, ascending by id, until one says that it is done. A step that takes
-// longer than StepTime is followed by smaller ones, because pushes of its lane wait
+// longer than StepTime is followed by smaller ones, because pushes of its partition wait
 // for it.
 //
 // Queues take turns of TurnTime while others wait. A phase that deletes yields after
@@ -63,22 +63,22 @@
 // A page that cannot be read counts as an error, and leaves its queue to the next
 // cycle.
 //
-// # Lanes put aside
+// # Partitions put aside
 //
-// Each phase remembers up to AsideLanes lanes that were locked or failed. They are
+// Each phase remembers up to AsidePartitions partitions that were locked or failed. They are
 // passed over for HeldMin, then twice as long, up to HeldMax; those of the eviction,
 // which has a promise to keep, for EvictPause up to EvictHeldMax. Then they are tried
-// again, behind all other lanes of their queue, so that however many there are no
-// other lane waits for them for long. A step waits a second for its lane; once one
+// again, behind all other partitions of their queue, so that however many there are no
+// other partition waits for them for long. A step waits a second for its partition; once one
 // has waited in vain, the others of that run wait HastyWait. What finds no room in
 // this memory is met again in every cycle.
 //
-// # Held lanes
+// # Held partitions
 //
-// A lane that is due by rule 2 alone is held while the slowest group has not
+// A partition that is due by rule 2 alone is held while the slowest group has not
 // consumed its first segment, or no group was ever there. There may be a million of
 // them for as long as an abandoned group exists, so they are not looked at in every
-// cycle. The leader cuts the order of a queue's lanes into ranges:
+// cycle. The leader cuts the order of a queue's partitions into ranges:
 //
 //	            aged               held ranges               fresh
 //	|------------------------|------|-------|-----|------------------------| cutoff of rule 2
@@ -91,10 +91,10 @@
 //	        without held lanes goes to its neighbour, small ones of the same
 //	        age become one
 //
-// Ranges leave no gap, so that a lane whose watermark was repaired lands in one. So
-// does a lane whose head was deleted, and waits there for that range's look. A
-// range is about 1000 lanes and 80 bytes: 0.08 bytes a lane, measured over 1,000,000
-// lanes (TestMemoryOfHeldLanes, which fails above 0.13). All of it is in memory; a
+// Ranges leave no gap, so that a partition whose watermark was repaired lands in one. So
+// does a partition whose head was deleted, and waits there for that range's look. A
+// range is about 1000 partitions and 80 bytes: 0.08 bytes a partition, measured over 1,000,000
+// partitions (TestMemoryOfHeldPartitions, which fails above 0.13). All of it is in memory; a
 // new leader starts over.
 //
 // # Evictions

@@ -105,12 +105,12 @@ func TestFailedCycleKeepsTheEvictionsTurn(t *testing.T) {
 		}
 		b.run(9 * time.Second)
 		require.Len(t, b.logged("level=ERROR"), 1)
-		require.Empty(t, q.lanes[0].segments)
+		require.Empty(t, q.partitions[0].segments)
 	})
 }
 
 // TestEvictionBesideABacklog has a queue with a max wait of ten seconds beside one
-// with a backlog of many minutes, of both kinds, and one with a million lanes held.
+// with a backlog of many minutes, of both kinds, and one with a million partitions held.
 func TestEvictionBesideABacklog(t *testing.T) {
 	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *bench) {
 		for name, cost := range map[string]time.Duration{
@@ -124,7 +124,7 @@ func TestEvictionBesideABacklog(t *testing.T) {
 			l.txns = l.segments
 		}
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
-		pushed := map[*fakeLane]time.Time{}
+		pushed := map[*fakePartition]time.Time{}
 		latest := time.Duration(0)
 		done := make(chan struct{})
 		go func() {

@@ -32,8 +32,8 @@ var (
 	errBroken = &pgconn.PgError{Code: "XX001", Message: "invalid page in block"}
 )
 
-// fakeLane is a partition. Its segments and sidecar rows are their instants.
-type fakeLane struct {
+// fakePartition is a partition. Its segments and sidecar rows are their instants.
+type fakePartition struct {
 	id       uuid.UUID
 	segments []time.Time
 	txns     []time.Time
@@ -46,9 +46,9 @@ type fakeLane struct {
 }
 
 type fakeQueue struct {
-	id    uuid.UUID
-	name  string
-	lanes []*fakeLane
+	id         uuid.UUID
+	name       string
+	partitions []*fakePartition
 
 	all, completed, maxWait time.Duration // 0: off
 	txns                    time.Duration // 0: 15 minutes
@@ -70,15 +70,15 @@ type database struct {
 	dead    int64                    // partitions to clean up
 	wrong   int                      // watermarks to repair
 	metrics int64                    // rows to purge
-	width   int                      // lanes that a deep walk goes through
+	width   int                      // partitions that a deep walk goes through
 	others  func(now time.Time) bool // whether other sessions are at work; nil: never
 }
 
 type call struct {
-	name    string
-	at      time.Time
-	session *fakeSession
-	lane    uuid.UUID
+	name      string
+	at        time.Time
+	session   *fakeSession
+	partition uuid.UUID
 }
 
 func newDatabase() *database {
@@ -125,14 +125,14 @@ func (d *database) locked() bool {
 type fakeSession struct {
 	db     *database
 	closed bool
-	waits  time.Duration // for the lock of a lane
+	waits  time.Duration // for the lock of a partition
 }
 
 // enter notes a call and lets its time pass.
-func (s *fakeSession) enter(ctx context.Context, name string, lane uuid.UUID) error {
+func (s *fakeSession) enter(ctx context.Context, name string, partition uuid.UUID) error {
 	d := s.db
 	d.mu.Lock()
-	d.calls = append(d.calls, call{name: name, at: time.Now(), session: s, lane: lane})
+	d.calls = append(d.calls, call{name: name, at: time.Now(), session: s, partition: partition})
 	hook, cost := d.hook, d.cost[name]
 	closed := s.closed
 	d.mu.Unlock()
@@ -228,7 +228,7 @@ func (s *fakeSession) Plan(ctx context.Context) (store.Plan, error) {
 			Queue: q.id, Name: q.name, All: cutoff(q.all), Completed: cutoff(q.completed),
 			Txns: cutoff(max(q.txns, 15*time.Minute)), MaxWait: cutoff(q.maxWait),
 		}
-		for _, l := range q.lanes {
+		for _, l := range q.partitions {
 			if live := oldest(l.segments); !live.IsZero() {
 				p.LiveDue = p.LiveDue || live.Before(liveCutoff(p))
 				p.EvictDue = p.EvictDue || p.MaxWait != nil && live.Before(*p.MaxWait)
@@ -263,19 +263,19 @@ func liveCutoff(q store.QueuePlan) (at time.Time) {
 	return at
 }
 
-// page reads the lanes of a span by the instant of at.
+// page reads the partitions of a span by the instant of at.
 func (s *fakeSession) page(q store.QueuePlan, after, until store.LaneKey, limit int, cutoff time.Time,
-	at func(*fakeLane) time.Time, due func(*fakeLane) bool,
+	at func(*fakePartition) time.Time, due func(*fakePartition) bool,
 ) (p store.Page) {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	type keyed struct {
-		key  store.LaneKey
-		lane *fakeLane
+		key       store.LaneKey
+		partition *fakePartition
 	}
-	var lanes []keyed
+	var partitions []keyed
 	for _, fq := range s.db.queues {
-		for _, l := range fq.lanes {
+		for _, l := range fq.partitions {
 			key := store.LaneKey{At: at(l), ID: l.id}
 			if fq.id != q.Queue || key.At.IsZero() || !key.At.Before(cutoff) || !before(after, key) {
 				continue
@@ -283,36 +283,36 @@ func (s *fakeSession) page(q store.QueuePlan, after, until store.LaneKey, limit 
 			if until != (store.LaneKey{}) && before(until, key) {
 				continue
 			}
-			lanes = append(lanes, keyed{key, l})
+			partitions = append(partitions, keyed{key, l})
 		}
 	}
-	slices.SortFunc(lanes, func(a, b keyed) int {
+	slices.SortFunc(partitions, func(a, b keyed) int {
 		if before(a.key, b.key) {
 			return -1
 		}
 		return 1
 	})
-	lanes = lanes[:min(limit, len(lanes))]
-	for _, l := range lanes {
+	partitions = partitions[:min(limit, len(partitions))]
+	for _, l := range partitions {
 		p.Examined++
 		p.Last = l.key
-		if due(l.lane) {
-			p.Due = append(p.Due, l.lane.id)
+		if due(l.partition) {
+			p.Due = append(p.Due, l.partition.id)
 		}
 	}
 	slices.SortFunc(p.Due, func(a, b uuid.UUID) int { return bytes.Compare(a[:], b[:]) })
 	return p
 }
 
-func live(l *fakeLane) time.Time    { return oldest(l.segments) }
-func sidecar(l *fakeLane) time.Time { return oldest(l.txns) }
-func always(*fakeLane) bool         { return true }
+func live(l *fakePartition) time.Time    { return oldest(l.segments) }
+func sidecar(l *fakePartition) time.Time { return oldest(l.txns) }
+func always(*fakePartition) bool         { return true }
 
 func (s *fakeSession) RetentionPage(ctx context.Context, q store.QueuePlan, after, until store.LaneKey, limit int) (store.Page, error) {
 	if err := s.enter(ctx, "RetentionPage", uuid.Nil); err != nil {
 		return store.Page{}, err
 	}
-	return s.page(q, after, until, limit, liveCutoff(q), live, func(l *fakeLane) bool {
+	return s.page(q, after, until, limit, liveCutoff(q), live, func(l *fakePartition) bool {
 		return q.All != nil && live(l).Before(*q.All) || q.Completed != nil && (l.consumed > 0 || l.half)
 	}), nil
 }
@@ -331,32 +331,32 @@ func (s *fakeSession) EvictPage(ctx context.Context, q store.QueuePlan, after st
 	return s.page(q, after, store.LaneKey{}, limit, *q.MaxWait, live, always), nil
 }
 
-// lockLane begins a step: it finds the lane and waits for its lock.
-func (s *fakeSession) lockLane(ctx context.Context, name string, pid uuid.UUID) (*fakeLane, error) {
+// lockPartition begins a step: it finds the partition and waits for its lock.
+func (s *fakeSession) lockPartition(ctx context.Context, name string, pid uuid.UUID) (*fakePartition, error) {
 	if err := s.enter(ctx, name, pid); err != nil {
 		return nil, err
 	}
 	s.db.mu.Lock()
-	lane := s.db.lane(pid)
-	locked, broken := lane.locked, lane.broken
+	partition := s.db.partition(pid)
+	locked, broken := partition.locked, partition.broken
 	s.db.mu.Unlock()
 	if locked {
 		time.Sleep(s.waits)
 		return nil, errLocked
 	}
-	return lane, broken
+	return partition, broken
 }
 
-// lane finds a lane; one without segments when there is none.
-func (d *database) lane(pid uuid.UUID) *fakeLane {
+// partition finds a partition; one without segments when there is none.
+func (d *database) partition(pid uuid.UUID) *fakePartition {
 	for _, q := range d.queues {
-		for _, l := range q.lanes {
+		for _, l := range q.partitions {
 			if l.id == pid {
 				return l
 			}
 		}
 	}
-	return &fakeLane{}
+	return &fakePartition{}
 }
 
 // cut takes rows off the head, at most rows, while they may go.
@@ -376,7 +376,7 @@ func (s *fakeSession) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.
 }
 
 func (s *fakeSession) cutSegments(ctx context.Context, name string, pid uuid.UUID, all, completed *time.Time, rows int) (store.Step, error) {
-	l, err := s.lockLane(ctx, name, pid)
+	l, err := s.lockPartition(ctx, name, pid)
 	if err != nil {
 		return store.Step{}, err
 	}
@@ -391,7 +391,7 @@ func (s *fakeSession) cutSegments(ctx context.Context, name string, pid uuid.UUI
 }
 
 func (s *fakeSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (store.Step, error) {
-	l, err := s.lockLane(ctx, "TxnsStep", pid)
+	l, err := s.lockPartition(ctx, "TxnsStep", pid)
 	if err != nil {
 		return store.Step{}, err
 	}
@@ -409,7 +409,7 @@ func (s *fakeSession) NextEviction(ctx context.Context) (next *time.Duration, er
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	for _, q := range s.db.queues {
-		for _, l := range q.lanes {
+		for _, l := range q.partitions {
 			if q.maxWait == 0 || len(l.segments) == 0 {
 				continue
 			}
@@ -427,7 +427,7 @@ func (s *fakeSession) Forecast(ctx context.Context, pid uuid.UUID, all, complete
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	l := s.db.lane(pid)
+	l := s.db.partition(pid)
 	n := cut(l.segments, len(l.segments), func(i int, at time.Time) bool {
 		return all != nil && at.Before(*all) || completed != nil && at.Before(*completed) && i < l.consumed
 	})
@@ -440,7 +440,7 @@ func (s *fakeSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff ti
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	l := s.db.lane(pid)
+	l := s.db.partition(pid)
 	return int64(cut(l.txns, len(l.txns), func(_ int, at time.Time) bool { return at.Before(cutoff) })), nil
 }
 
@@ -450,8 +450,8 @@ func (s *fakeSession) ForecastCleanup(ctx context.Context, _ time.Time, after st
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	n := min(s.db.dead-int64(laneNumber(after.ID)), int64(rows))
-	last := store.LaneKey{ID: numbered(laneNumber(after.ID) + int(n))}
+	n := min(s.db.dead-int64(partitionNumber(after.ID)), int64(rows))
+	last := store.LaneKey{ID: numbered(partitionNumber(after.ID) + int(n))}
 	return store.Cleanup{Deleted: n, Examined: int(n), Last: last, Done: n < int64(rows)}, nil
 }
 
@@ -472,7 +472,7 @@ func (s *fakeSession) CleanupStep(ctx context.Context, _ time.Time, after store.
 	defer s.db.mu.Unlock()
 	n := min(s.db.dead, int64(rows))
 	s.db.dead -= n
-	last := store.LaneKey{ID: numbered(laneNumber(after.ID) + int(n))}
+	last := store.LaneKey{ID: numbered(partitionNumber(after.ID) + int(n))}
 	return store.Cleanup{Deleted: n, Examined: int(n), Last: last, Done: n < int64(rows)}, nil
 }
 
@@ -497,12 +497,12 @@ func (s *fakeSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, 
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	n, end := 0, deep && laneNumber(after)+limit >= s.db.width
+	n, end := 0, deep && partitionNumber(after)+limit >= s.db.width
 	if !deep {
 		n = min(limit, s.db.wrong)
 		s.db.wrong -= n
 	}
-	return store.Walk{Last: numbered(laneNumber(after) + limit), Examined: limit, Repaired: n, End: end}, nil
+	return store.Walk{Last: numbered(partitionNumber(after) + limit), Examined: limit, Repaired: n, End: end}, nil
 }
 
 func (s *fakeSession) ClockDue(ctx context.Context, name string, every time.Duration) (bool, error) {
@@ -543,7 +543,7 @@ func numbered(n int) (id uuid.UUID) {
 	return id
 }
 
-func laneNumber(id uuid.UUID) int { return int(binary.BigEndian.Uint64(id[8:])) }
+func partitionNumber(id uuid.UUID) int { return int(binary.BigEndian.Uint64(id[8:])) }
 
 // bench is one replica over a database of its own, in a bubble of time.
 type bench struct {
@@ -552,7 +552,7 @@ type bench struct {
 	db    *database
 	lines *logtest.Recorder
 	began time.Time
-	next  int // number of the next lane or queue
+	next  int // number of the next partition or queue
 }
 
 // bubble runs a test in a bubble of time.
@@ -594,20 +594,20 @@ func (b *bench) queue(q fakeQueue) *fakeQueue {
 	return &q
 }
 
-// lanes adds n lanes of so many segments each, the oldest of that age and the
+// partitions adds n partitions of so many segments each, the oldest of that age and the
 // others a microsecond younger each. Nobody has consumed anything of them.
-func (b *bench) lanes(q *fakeQueue, n, segments int, age time.Duration) (out []*fakeLane) {
+func (b *bench) lanes(q *fakeQueue, n, segments int, age time.Duration) (out []*fakePartition) {
 	b.db.mu.Lock()
 	defer b.db.mu.Unlock()
 	for range n {
 		b.next++
-		l := &fakeLane{id: numbered(b.next), consumed: -1}
+		l := &fakePartition{id: numbered(b.next), consumed: -1}
 		for i := range segments {
 			l.segments = append(l.segments, time.Now().Add(-age+time.Duration(i)*time.Microsecond))
 		}
 		out = append(out, l)
 	}
-	q.lanes = append(q.lanes, out...)
+	q.partitions = append(q.partitions, out...)
 	return out
 }
 
@@ -621,7 +621,7 @@ func ago(n int, age time.Duration) (out []time.Time) {
 
 // left counts the segments that are still there.
 func (q *fakeQueue) left() (n int) {
-	for _, l := range q.lanes {
+	for _, l := range q.partitions {
 		n += len(l.segments)
 	}
 	return n

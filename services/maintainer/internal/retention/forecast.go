@@ -28,7 +28,7 @@ func (r *Retention) DryRun(ctx context.Context) (Report, error) {
 // phaseFunc is the look at one phase.
 type phaseFunc func(ctx context.Context, out *Phase) error
 
-// forecast looks at the lanes as the phases would.
+// forecast looks at the partitions as the phases would.
 type forecast struct {
 	*leader
 	parts tally
@@ -63,18 +63,18 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 	return nil
 }
 
-// laneForecast says what steps would do to one lane.
-type laneForecast func(ctx context.Context, q store.QueuePlan, lane uuid.UUID) (store.Step, error)
+// partitionForecast says what steps would do to one partition.
+type partitionForecast func(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error)
 
-// lanes looks at a phase that goes through lanes.
-func (f *forecast) lanes(plan store.Plan, lanes *lanePhase, of laneForecast) phaseFunc {
+// partitions looks at a phase that goes through partitions.
+func (f *forecast) lanes(plan store.Plan, partitions *partitionPhase, of partitionForecast) phaseFunc {
 	return func(ctx context.Context, out *Phase) error {
 		for _, q := range plan.Queues {
-			if !lanes.due(q) {
+			if !partitions.due(q) {
 				continue
 			}
 			out.Queues++
-			if err := f.queue(ctx, lanes, q, of, out); err != nil {
+			if err := f.queue(ctx, partitions, q, of, out); err != nil {
 				return fmt.Errorf("queue %q: %w", q.Name, err)
 			}
 		}
@@ -91,7 +91,7 @@ func (f *forecast) partitions(cutoff time.Time) phaseFunc {
 			if err != nil {
 				return err
 			}
-			out.Lanes += int64(page.Examined)
+			out.Partitions += int64(page.Examined)
 			out.Rows += page.Deleted
 			after, more = page.Last, !page.Done
 		}
@@ -107,8 +107,8 @@ func (f *forecast) metricRows(cutoff time.Time) phaseFunc {
 	}
 }
 
-// queue goes through the lanes of one queue and adds up what would go.
-func (f *forecast) queue(ctx context.Context, lanes *lanePhase, q store.QueuePlan, of laneForecast, out *Phase) error {
+// queue goes through the partitions of one queue and adds up what would go.
+func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q store.QueuePlan, of partitionForecast, out *Phase) error {
 	// Straight on, whatever the phase does: a look that takes long meets no range again.
 	way, part := &straight{}, f.parts.of(q)
 	for {
@@ -116,20 +116,20 @@ func (f *forecast) queue(ctx context.Context, lanes *lanePhase, q store.QueuePla
 		if !ok {
 			return nil
 		}
-		page, err := lanes.page(ctx, q, s)
+		page, err := partitions.page(ctx, q, s)
 		if err != nil {
 			return err
 		}
-		for _, lane := range page.Due {
-			step, err := of(ctx, q, lane)
+		for _, partition := range page.Due {
+			step, err := of(ctx, q, partition)
 			if err != nil {
 				return err
 			}
-			out.Lanes++
-			lanes.book(out, part, step)
+			out.Partitions++
+			partitions.book(out, part, step)
 		}
 		held := page.Examined - len(page.Due)
-		if lanes == &f.retention {
+		if partitions == &f.retention {
 			out.Held += int64(held)
 			part.Held += int64(held)
 		}
@@ -137,23 +137,23 @@ func (f *forecast) queue(ctx context.Context, lanes *lanePhase, q store.QueuePla
 	}
 }
 
-func (f *forecast) retained(ctx context.Context, q store.QueuePlan, lane uuid.UUID) (store.Step, error) {
-	return f.ask(ctx, lane, q.All, q.Completed)
+func (f *forecast) retained(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
+	return f.ask(ctx, partition, q.All, q.Completed)
 }
 
-func (f *forecast) purged(ctx context.Context, q store.QueuePlan, lane uuid.UUID) (store.Step, error) {
-	rows, err := f.session.ForecastTxns(ctx, lane, *q.Txns)
+func (f *forecast) purged(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
+	rows, err := f.session.ForecastTxns(ctx, partition, *q.Txns)
 	return store.Step{Deleted: rows}, err
 }
 
 // evicted is what is left for the eviction of what the rules before it take: both
-// take from the head of the lane.
-func (f *forecast) evicted(ctx context.Context, q store.QueuePlan, lane uuid.UUID) (store.Step, error) {
-	all, err := f.ask(ctx, lane, q.MaxWait, nil)
+// take from the head of the partition.
+func (f *forecast) evicted(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
+	all, err := f.ask(ctx, partition, q.MaxWait, nil)
 	if err != nil || q.All == nil && q.Completed == nil {
 		return all, err
 	}
-	before, err := f.ask(ctx, lane, q.All, q.Completed)
+	before, err := f.ask(ctx, partition, q.All, q.Completed)
 	return store.Step{
 		Deleted:  max(0, all.Deleted-before.Deleted),
 		Messages: max(0, all.Messages-before.Messages),
@@ -161,7 +161,7 @@ func (f *forecast) evicted(ctx context.Context, q store.QueuePlan, lane uuid.UUI
 	}, err
 }
 
-func (f *forecast) ask(ctx context.Context, lane uuid.UUID, all, completed *time.Time) (store.Step, error) {
-	c, err := f.session.Forecast(ctx, lane, all, completed)
+func (f *forecast) ask(ctx context.Context, partition uuid.UUID, all, completed *time.Time) (store.Step, error) {
+	c, err := f.session.Forecast(ctx, partition, all, completed)
 	return store.Step{Deleted: c.Segments, Messages: c.Messages, Bytes: c.Bytes}, err
 }

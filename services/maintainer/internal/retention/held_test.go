@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestRule18HeldLanesAreLookedAtLessAndLess(t *testing.T) {
+func TestRule18HeldPartitionsAreLookedAtLessAndLess(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
@@ -32,7 +32,7 @@ func TestRule18HeldLanesAreLookedAtLessAndLess(t *testing.T) {
 	})
 }
 
-func TestLaneNobodyHasReadIsHeldWithoutAStep(t *testing.T) {
+func TestPartitionNobodyHasReadIsHeldWithoutAStep(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		b.lanes(q, 1500, 1, 2*time.Hour)
@@ -46,30 +46,30 @@ func TestLaneNobodyHasReadIsHeldWithoutAStep(t *testing.T) {
 func TestDeletionMakesARangeLookedAtSoonAgain(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		lanes := b.lanes(q, 2, 5, 2*time.Hour)
-		for _, l := range lanes {
+		partitions := b.lanes(q, 2, 5, 2*time.Hour)
+		for _, l := range partitions {
 			l.consumed, l.half = 0, true
 		}
 		go func() {
 			time.Sleep(11 * time.Minute) // after the look at 635 s; the next is at 1235 s
 			b.db.mu.Lock()
-			lanes[0].consumed = 2
+			partitions[0].consumed = 2
 			b.db.mu.Unlock()
 		}()
 		b.run(21 * time.Minute)
 		looks := map[uuid.UUID][]time.Duration{}
 		for _, c := range b.db.named("RetentionStep") {
 			if at := c.at.Sub(b.began); at > 1200*time.Second {
-				looks[c.lane] = append(looks[c.lane], at)
+				looks[c.partition] = append(looks[c.partition], at)
 			}
 		}
-		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1250 * time.Second}, looks[lanes[1].id], "its neighbour")
-		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1245 * time.Second, 1250 * time.Second}, looks[lanes[0].id], "fresh at 1240, one range with its neighbour from 1245 on")
-		require.Len(t, lanes[0].segments, 3)
+		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1250 * time.Second}, looks[partitions[1].id], "its neighbour")
+		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1245 * time.Second, 1250 * time.Second}, looks[partitions[0].id], "fresh at 1240, one range with its neighbour from 1245 on")
+		require.Len(t, partitions[0].segments, 3)
 	})
 }
 
-func TestFreshLanesDoNotWaitForHeldOnes(t *testing.T) {
+func TestFreshPartitionsDoNotWaitForHeldOnes(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		b.lanes(q, 2500, 1, 2*time.Hour) // held
@@ -108,14 +108,14 @@ func TestRuleOneDoesNotWaitForHeldRanges(t *testing.T) {
 	})
 }
 
-func TestReleasedLanesAreFoundWithinTenMinutes(t *testing.T) {
+func TestReleasedPartitionsAreFoundWithinTenMinutes(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		lanes := b.lanes(q, 2200, 2, 2*time.Hour)
+		partitions := b.lanes(q, 2200, 2, 2*time.Hour)
 		go func() {
 			time.Sleep(33 * time.Minute) // the abandoned group is deleted
 			b.db.mu.Lock()
-			for _, l := range lanes {
+			for _, l := range partitions {
 				l.consumed = 2
 			}
 			b.db.mu.Unlock()
@@ -158,7 +158,7 @@ func TestRangesOfQueuesWithNothingDueAreForgotten(t *testing.T) {
 		_, err = l.cycle(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, q.left())
-		require.Zero(t, l.heldLanes())
+		require.Zero(t, l.heldPartitions())
 		_, err = l.cycle(t.Context())
 		require.NoError(t, err)
 		require.Empty(t, l.held)
@@ -182,9 +182,9 @@ func key(n int) store.LaneKey {
 	return store.LaneKey{At: time.Unix(int64(n), 0), ID: numbered(n)}
 }
 
-// TestEveryDueLaneIsLookedAtInTime has lanes come and go at random, and checks that
+// TestEveryDuePartitionIsLookedAtInTime has partitions come and go at random, and checks that
 // none that is due is left alone for much longer than HeldMax.
-func TestEveryDueLaneIsLookedAtInTime(t *testing.T) {
+func TestEveryDuePartitionIsLookedAtInTime(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		// The bubble has a clock of its own, but a test cannot fail from within.
@@ -197,41 +197,41 @@ func TestEveryDueLaneIsLookedAtInTime(t *testing.T) {
 	})
 }
 
-// heldCycle is what happens before one look: so many more lanes may be due, a lane
+// heldCycle is what happens before one look: so many more partitions may be due, a partition
 // comes or goes, and time passes.
 type heldCycle struct {
-	more, lane int
-	arrives    bool
-	pause      time.Duration
+	more, partition int
+	arrives         bool
+	pause           time.Duration
 }
 
 func drawCycles(t *rapid.T) []heldCycle {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) heldCycle {
 		return heldCycle{
-			more:    rapid.IntRange(0, 300).Draw(t, "more"),
-			lane:    rapid.IntRange(0, 1<<20).Draw(t, "lane"),
-			arrives: rapid.IntRange(0, 3).Draw(t, "arrives") > 0,
-			pause:   time.Duration(rapid.IntRange(1, 60).Draw(t, "seconds")) * time.Second,
+			more:      rapid.IntRange(0, 300).Draw(t, "more"),
+			partition: rapid.IntRange(0, 1<<20).Draw(t, "lane"),
+			arrives:   rapid.IntRange(0, 3).Draw(t, "arrives") > 0,
+			pause:     time.Duration(rapid.IntRange(1, 60).Draw(t, "seconds")) * time.Second,
 		}
 	}), 1, 200).Draw(t, "cycles")
 }
 
 func walkHeld(cycles []heldCycle) (problem string) {
-	held := &heldLanes{}
-	seen := map[int]time.Time{} // the due lanes, and when they were looked at
+	held := &heldPartitions{}
+	seen := map[int]time.Time{} // the due partitions, and when they were looked at
 	cutoff := 1
 	for _, c := range cycles {
 		cutoff += c.more
 		// Anywhere: a repaired watermark may be of any age.
-		if lane := c.lane % cutoff; !c.arrives {
-			delete(seen, lane)
-		} else if _, ok := seen[lane]; !ok {
-			seen[lane] = time.Now()
+		if partition := c.partition % cutoff; !c.arrives {
+			delete(seen, partition)
+		} else if _, ok := seen[partition]; !ok {
+			seen[partition] = time.Now()
 		}
 		lookAtHeld(held, seen, cutoff)
-		for lane, at := range seen {
+		for partition, at := range seen {
 			if time.Since(at) > HeldMax+time.Minute {
-				return fmt.Sprintf("lane %d was left alone for %s", lane, time.Since(at))
+				return fmt.Sprintf("lane %d was left alone for %s", partition, time.Since(at))
 			}
 		}
 		for i := range held.ranges {
@@ -244,8 +244,8 @@ func walkHeld(cycles []heldCycle) (problem string) {
 	return ""
 }
 
-// lookAtHeld plays one cycle over lanes that are all held.
-func lookAtHeld(held *heldLanes, seen map[int]time.Time, cutoff int) {
+// lookAtHeld plays one cycle over partitions that are all held.
+func lookAtHeld(held *heldPartitions, seen map[int]time.Time, cutoff int) {
 	now := time.Unix(int64(cutoff), 0)
 	way := newHeldCourse(held, store.QueuePlan{Completed: &now})
 	for {
@@ -254,7 +254,7 @@ func lookAtHeld(held *heldLanes, seen map[int]time.Time, cutoff int) {
 			return
 		}
 		var page store.Page
-		for n := 0; n < cutoff && page.Examined < pageLanes; n++ {
+		for n := 0; n < cutoff && page.Examined < pagePartitions; n++ {
 			if _, due := seen[n]; !due || !before(s.after, key(n)) || s.until != (store.LaneKey{}) && before(s.until, key(n)) {
 				continue
 			}
@@ -273,48 +273,48 @@ func TestNoRangeIsLeftOut(t *testing.T) {
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond // five ranges a cycle
 		b.run(19 * time.Second)
 		require.Contains(t, b.logged("msg=swept")[2], "backed_off=12000", "all are found before any is looked at again")
-		q.lanes[11999].consumed = 1 // in the range that was found last
+		q.partitions[11999].consumed = 1 // in the range that was found last
 		b.run(30 * time.Second)
 		require.Equal(t, 11999, q.left())
 	})
 }
 
-// hold makes the ranges of so many held lanes.
-func hold(lanes int) *heldLanes {
-	h := &heldLanes{}
-	cutoff := time.Unix(int64(lanes), 0)
+// hold makes the ranges of so many held partitions.
+func hold(partitions int) *heldPartitions {
+	h := &heldPartitions{}
+	cutoff := time.Unix(int64(partitions), 0)
 	way := newHeldCourse(h, store.QueuePlan{Completed: &cutoff})
 	for at := 0; ; {
 		if _, ok := way.next(); !ok {
 			return h
 		}
-		n := min(pageLanes, lanes-at)
+		n := min(pagePartitions, partitions-at)
 		at += n
 		way.seen(store.Page{Examined: n, Last: key(at)}, n)
 	}
 }
 
-// TestMemoryOfHeldLanes holds a leader to about 0.1 bytes for each held lane.
-func TestMemoryOfHeldLanes(t *testing.T) {
+// TestMemoryOfHeldPartitions holds a leader to about 0.1 bytes for each held partition.
+func TestMemoryOfHeldPartitions(t *testing.T) {
 	t.Parallel()
-	const lanes = 1_000_000
-	h := hold(lanes)
-	perLane := float64(cap(h.ranges)) * float64(unsafe.Sizeof(heldRange{})) / lanes
-	t.Logf("%d ranges, %.3f bytes a lane", len(h.ranges), perLane)
-	require.EqualValues(t, lanes, h.lanes())
-	require.Less(t, perLane, 0.13)
+	const partitions = 1_000_000
+	h := hold(partitions)
+	perPartition := float64(cap(h.ranges)) * float64(unsafe.Sizeof(heldRange{})) / partitions
+	t.Logf("%d ranges, %.3f bytes a lane", len(h.ranges), perPartition)
+	require.EqualValues(t, partitions, h.lanes())
+	require.Less(t, perPartition, 0.13)
 }
 
-// TestRangesOfATrickleStayFew adds a few held lanes in every cycle for a day.
+// TestRangesOfATrickleStayFew adds a few held partitions in every cycle for a day.
 func TestRangesOfATrickleStayFew(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		h := &heldLanes{}
+		h := &heldPartitions{}
 		total := 0
 		for range 24 * 60 * 12 {
 			now := time.Now()
 			for i := h.due(now); i >= 0; i = h.due(now) {
-				h.settle(i, h.ranges[i].lanes, now)
+				h.settle(i, h.ranges[i].partitions, now)
 			}
 			total += 3
 			h.add(store.LaneKey{At: now, ID: uuid.Nil}, 3, now)
@@ -322,11 +322,11 @@ func TestRangesOfATrickleStayFew(t *testing.T) {
 		}
 		require.EqualValues(t, total, h.lanes())
 		t.Logf("%d ranges of %d lanes", len(h.ranges), total)
-		require.Less(t, len(h.ranges), 2*total/pageLanes+40)
+		require.Less(t, len(h.ranges), 2*total/pagePartitions+40)
 	})
 }
 
-func BenchmarkHeldLanes(b *testing.B) {
+func BenchmarkHeldPartitions(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		hold(1_000_000)

@@ -54,7 +54,7 @@ func (j *journal) cycle(ctx context.Context, r Report, err error) {
 		slog.Int64(logging.KeyMaxWaitEvicted, evicted.Segments),
 		slog.Int64(logging.KeyPartitionsDeleted, r.Phase(PhaseCleanup).Rows),
 		slog.Int64(logging.KeyMetricsPurged, r.Phase(PhaseMetrics).Rows),
-		slog.Int64(logging.KeyDue, retention.Lanes+txns.Lanes+evicted.Lanes),
+		slog.Int64(logging.KeyDue, retention.Partitions+txns.Partitions+evicted.Partitions),
 		slog.Int64(logging.KeyBackedOff, retention.Held),
 		slog.Int64(logging.KeyTimedOut, timedOut),
 		slog.Int64(logging.KeyElapsedMs, r.Elapsed.Milliseconds()))

@@ -15,14 +15,14 @@ import (
 )
 
 // leader is what a replica keeps from cycle to cycle: its connection, and what it
-// remembers of the lanes. All of it may be lost.
+// remembers of the partitions. All of it may be lost.
 type leader struct {
 	*Retention
 	session session // nil: not connected
 
-	retention, txns, eviction lanePhase
+	retention, txns, eviction partitionPhase
 	cleanup                   pace
-	held                      map[uuid.UUID]*heldLanes // by queue
+	held                      map[uuid.UUID]*heldPartitions // by queue
 
 	// single says that no cycle follows: what yields to an eviction would be left undone.
 	single  bool
@@ -38,7 +38,7 @@ type leader struct {
 
 func (r *Retention) newLeader() *leader {
 	l := &leader{
-		Retention: r, held: map[uuid.UUID]*heldLanes{}, cleanup: newPace(r.cfg.BatchSize),
+		Retention: r, held: map[uuid.UUID]*heldPartitions{}, cleanup: newPace(r.cfg.BatchSize),
 		purgeErrors: logging.Quiet{Every: PurgeQuiet}, releaseErrors: logging.Quiet{Every: ErrorQuiet},
 	}
 	l.retention, l.txns, l.eviction = l.retentionPhase(), l.txnsPhase(), l.evictionPhase()
@@ -168,10 +168,10 @@ func (l *leader) lookAhead(ctx context.Context) error {
 }
 
 // heldOf returns the held ranges of a queue.
-func (l *leader) heldOf(q store.QueuePlan) *heldLanes {
+func (l *leader) heldOf(q store.QueuePlan) *heldPartitions {
 	h, ok := l.held[q.Queue]
 	if !ok {
-		h = &heldLanes{}
+		h = &heldPartitions{}
 		l.held[q.Queue] = h
 	}
 	return h
@@ -185,13 +185,13 @@ func (l *leader) forget(plan store.Plan) {
 			due[q.Queue] = struct{}{}
 		}
 	}
-	maps.DeleteFunc(l.held, func(id uuid.UUID, _ *heldLanes) bool {
+	maps.DeleteFunc(l.held, func(id uuid.UUID, _ *heldPartitions) bool {
 		_, ok := due[id]
 		return !ok
 	})
 }
 
-func (l *leader) heldLanes() (n int64) {
+func (l *leader) heldPartitions() (n int64) {
 	for _, h := range l.held {
 		n += h.lanes()
 	}

@@ -139,7 +139,7 @@ func (m *metrics) plan(p store.Plan) {
 	m.oldest.Store(oldest)
 }
 
-func (m *metrics) holds(lanes int64) { m.held.Store(lanes) }
+func (m *metrics) holds(partitions int64) { m.held.Store(partitions) }
 
 func (m *metrics) cycle(ctx context.Context, r Report, outcome string) {
 	m.cycles.Add(ctx, 1, metric.WithAttributes(attribute.String("outcome", outcome)))

@@ -25,23 +25,23 @@ type Report struct {
 	Began   time.Time
 	Elapsed time.Duration
 	Phases  []Phase // those that ran, in their order
-	Queues  []Queue // those whose lanes were looked at, ascending by name
+	Queues  []Queue // those whose partitions were looked at, ascending by name
 }
 
 // Phase is what one phase of a cycle did.
 type Phase struct {
-	Name    string
-	Elapsed time.Duration
-	Queues  int64 // with something due
-	Lanes   int64 // that a step was made on
+	Name       string
+	Elapsed    time.Duration
+	Queues     int64 // with something due
+	Partitions int64 // that a step was made on
 	// Segments, Messages and Bytes are what retention and eviction deleted.
 	Segments, Messages, Bytes int64
 	// Rows are the sidecar rows of txns, the partitions of cleanup, the rows of
 	// metrics and the watermarks that walk repaired.
 	Rows     int64
-	Held     int64 // lanes that are due and held by a slow group
+	Held     int64 // partitions that are due and held by a slow group
 	TimedOut int64 // steps that did not get their lock, or took too long
-	Failed   int64 // lanes whose step failed, and 1 for a phase that was given up
+	Failed   int64 // partitions whose step failed, and 1 for a phase that was given up
 	// Unfinished says that the rest was left to the next cycle.
 	Unfinished bool
 }
@@ -53,7 +53,7 @@ type Queue struct {
 	Segments, Messages, Bytes int64 // deleted by the two retention rules
 	Evicted                   int64 // messages that waited too long
 	SidecarRows               int64
-	Held                      int64 // lanes
+	Held                      int64 // partitions
 }
 
 // Phase returns what the phase of that name did; nothing when it did not run.
@@ -79,7 +79,7 @@ func (p Phase) deleted() bool { return p.Segments > 0 || p.Rows > 0 }
 
 // add counts what a phase of the same name did at another time.
 func (p *Phase) add(other Phase) {
-	p.Lanes += other.Lanes
+	p.Partitions += other.Partitions
 	p.Segments += other.Segments
 	p.Messages += other.Messages
 	p.Bytes += other.Bytes

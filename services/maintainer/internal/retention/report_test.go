@@ -18,19 +18,19 @@ import (
 func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour, maxWait: 3 * time.Hour})
-		lanes := b.lanes(q, 3, 10, 4*time.Hour) // all too old
-		lanes[0].consumed = 4                   // of which rule 2 takes four before
-		lanes[1].txns = ago(3, time.Hour)
+		partitions := b.lanes(q, 3, 10, 4*time.Hour) // all too old
+		partitions[0].consumed = 4                   // of which rule 2 takes four before
+		partitions[1].txns = ago(3, time.Hour)
 		b.db.dead, b.db.metrics = 1500, 2500
 		young := b.lanes(q, 1, 5, 2*time.Hour)[0]
 		young.consumed = 5
 		b.db.holder = &fakeSession{db: b.db} // a leader at work
 		report, err := b.DryRun(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Lanes: 2, Segments: 9, Messages: 90, Bytes: 900, Held: 2}, report.Phase(PhaseRetention))
-		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Lanes: 1, Rows: 3}, report.Phase(PhaseTxns))
-		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Lanes: 3, Segments: 26, Messages: 260, Bytes: 2600}, report.Phase(PhaseEviction))
-		require.Equal(t, Phase{Name: PhaseCleanup, Lanes: 1500, Rows: 1500}, report.Phase(PhaseCleanup))
+		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 2, Segments: 9, Messages: 90, Bytes: 900, Held: 2}, report.Phase(PhaseRetention))
+		require.Equal(t, Phase{Name: PhaseTxns, Queues: 1, Partitions: 1, Rows: 3}, report.Phase(PhaseTxns))
+		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Partitions: 3, Segments: 26, Messages: 260, Bytes: 2600}, report.Phase(PhaseEviction))
+		require.Equal(t, Phase{Name: PhaseCleanup, Partitions: 1500, Rows: 1500}, report.Phase(PhaseCleanup))
 		require.Equal(t, Phase{Name: PhaseMetrics, Rows: 2500}, report.Phase(PhaseMetrics))
 		require.Equal(t, []Queue{{ID: q.id, Name: "q", Segments: 9, Messages: 90, Bytes: 900, SidecarRows: 3, Evicted: 260, Held: 2}}, report.Queues)
 		require.Equal(t, 35, q.left())
@@ -81,7 +81,7 @@ func TestDryRunThatTakesLongCountsNothingTwice(t *testing.T) {
 		report, err := b.DryRun(t.Context())
 		require.NoError(t, err)
 		p := report.Phase(PhaseRetention)
-		require.EqualValues(t, 500, p.Lanes)
+		require.EqualValues(t, 500, p.Partitions)
 		require.EqualValues(t, 1000, p.Segments)
 		require.EqualValues(t, 2000, p.Held)
 		require.Len(t, b.db.named("RetentionPage"), 3)
@@ -159,7 +159,7 @@ func TestMetricsOfACycle(t *testing.T) {
 		log, _ := logtest.NewRecorder()
 		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open)
 		require.NoError(t, err)
-		_, lanes := b.busy()
+		_, partitions := b.busy()
 		l := r.newLeader()
 		_, err = l.cycle(t.Context())
 		require.NoError(t, err)
@@ -185,7 +185,7 @@ func TestMetricsOfACycle(t *testing.T) {
 			require.InDelta(t, want, got[name], 0.01, name)
 		}
 
-		lanes[1].locked = true
+		partitions[1].locked = true
 		b.db.queues[0].all = time.Hour
 		_, err = l.cycle(t.Context())
 		require.NoError(t, err)
@@ -278,9 +278,9 @@ func TestSpansOfACycle(t *testing.T) {
 	})
 }
 
-func TestAStepIsASpanThatNamesItsLane(t *testing.T) {
+func TestAStepIsASpanThatNamesItsPartition(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
-		_, lanes := b.busy()
+		_, partitions := b.busy()
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
@@ -296,7 +296,7 @@ func TestAStepIsASpanThatNamesItsLane(t *testing.T) {
 		require.Equal(t, phase.SpanContext().SpanID(), step.Parent().SpanID())
 		require.Equal(t, byName["retention cycle"].SpanContext().SpanID(), phase.Parent().SpanID())
 		require.Subset(t, step.Attributes(), []attribute.KeyValue{
-			attribute.String("messaging.destination.name", "q"), attribute.String("queen.partition_id", lanes[0].id.String()), attribute.Int("queen.rows", 4),
+			attribute.String("messaging.destination.name", "q"), attribute.String("queen.partition_id", partitions[0].id.String()), attribute.Int("queen.rows", 4),
 		})
 		require.Subset(t, phase.Attributes(), []attribute.KeyValue{attribute.Int("queen.segments", 4), attribute.Int("queen.messages", 40), attribute.Int("queen.lanes.held", 2)})
 		require.Contains(t, byName, "txns lane step")

@@ -13,13 +13,13 @@ import (
 	"github.com/queenmq/queen/pkg/worker/giveway"
 )
 
-// lanePhase is one of the phases that go through the lanes of queues.
-type lanePhase struct {
+// partitionPhase is one of the phases that go through the partitions of queues.
+type partitionPhase struct {
 	name string
 	due  func(q store.QueuePlan) bool
 	way  func(q store.QueuePlan) course
 	page func(ctx context.Context, q store.QueuePlan, s span) (store.Page, error)
-	step func(ctx context.Context, q store.QueuePlan, lane uuid.UUID, rows int) (store.Step, error)
+	step func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error)
 	// book adds a step to the parts of the phase and of the queue.
 	book func(p *Phase, q *Queue, s store.Step)
 
@@ -27,10 +27,10 @@ type lanePhase struct {
 	// last is the queue at which the phase yielded; the next cycle begins behind
 	// it. Nil when it came to its end.
 	last uuid.UUID
-	// aside are lanes that gave trouble. They are tried again behind all others of
+	// aside are partitions that gave trouble. They are tried again behind all others of
 	// their queue.
 	aside aside
-	// lockWait says how long steps wait for their lanes.
+	// lockWait says how long steps wait for their partitions.
 	lockWait func(ctx context.Context, wait time.Duration) error
 	// rest gives way to others; nil does not.
 	rest *giveway.Rest
@@ -38,28 +38,28 @@ type lanePhase struct {
 	lost func() bool
 }
 
-// sweep is one run of a lane phase. Queues take turns, so that the backlog of one
+// sweep is one run of a partition phase. Queues take turns, so that the backlog of one
 // does not hold up the others.
 type sweep struct {
-	*lanePhase
+	*partitionPhase
 	budget budget
 	out    *Phase
 	parts  tally
 	failed error // the first error that did not end the run
-	doubts int   // failures in a row that may concern all lanes
-	hasty  bool  // steps do not wait long for their lanes
+	doubts int   // failures in a row that may concern all partitions
+	hasty  bool  // steps do not wait long for their partitions
 }
 
 // visit is the state of one queue in a sweep.
 type visit struct {
 	plan store.QueuePlan
 	way  course
-	skip map[uuid.UUID]struct{} // lanes of the page in hand that were tried in vain
-	late []uuid.UUID            // lanes that were put aside, and whose time has come
+	skip map[uuid.UUID]struct{} // partitions of the page in hand that were tried in vain
+	late []uuid.UUID            // partitions that were put aside, and whose time has come
 }
 
 // run goes through the queues until all is done or the time is up. Errors that
-// concern one lane or one queue end up in failed; any other one ends the run.
+// concern one partition or one queue end up in failed; any other one ends the run.
 func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
 	defer s.calm(ctx)
 	waiting := s.visits(queues)
@@ -140,19 +140,19 @@ func (s *sweep) turn(ctx context.Context, v *visit, others bool) (more bool, err
 	}
 }
 
-// again tries the lanes that were put aside earlier, behind all others of their
+// again tries the partitions that were put aside earlier, behind all others of their
 // queue: none of these has to wait for them.
 func (s *sweep) again(ctx context.Context, v *visit, up func() bool) (more bool, err error) {
 	stop := func() bool { return up() || s.budget.over(true) }
 	for len(v.late) > 0 {
-		lane := v.late[0]
+		partition := v.late[0]
 		v.late = v.late[1:]
-		_, unfinished, err := s.lane(ctx, v, lane, stop)
+		_, unfinished, err := s.partition(ctx, v, partition, stop)
 		if err != nil {
 			return true, err
 		}
 		if unfinished {
-			v.late = append([]uuid.UUID{lane}, v.late...)
+			v.late = append([]uuid.UUID{partition}, v.late...)
 		}
 		if stop() {
 			break
@@ -161,23 +161,23 @@ func (s *sweep) again(ctx context.Context, v *visit, up func() bool) (more bool,
 	return len(v.late) > 0, nil
 }
 
-// lanes works on the lanes of a page. It counts those from which nothing could be
-// deleted; whole is false when time was up before the end. A page with lanes to
+// partitions works on the partitions of a page. It counts those from which nothing could be
+// deleted; whole is false when time was up before the end. A page with partitions to
 // work on always gets on by one at least.
 func (s *sweep) lanes(ctx context.Context, v *visit, due []uuid.UUID, up func() bool) (held int, whole bool, err error) {
 	stop := func() bool { return up() || s.budget.over(true) }
-	for i, lane := range due {
-		if _, tried := v.skip[lane]; tried || s.aside.has(v.plan.Queue, lane) {
+	for i, partition := range due {
+		if _, tried := v.skip[partition]; tried || s.aside.has(v.plan.Queue, partition) {
 			held++
 			continue
 		}
-		deleted, more, err := s.lane(ctx, v, lane, stop)
+		deleted, more, err := s.partition(ctx, v, partition, stop)
 		if err != nil {
 			return held, false, err
 		}
 		if !deleted {
 			held++
-			v.skip[lane] = struct{}{}
+			v.skip[partition] = struct{}{}
 		}
 		if more || i+1 < len(due) && stop() {
 			return held, false, nil
@@ -186,17 +186,17 @@ func (s *sweep) lanes(ctx context.Context, v *visit, due []uuid.UUID, up func() 
 	return held, true, nil
 }
 
-// lane makes the steps of one lane until nothing is left to delete or the time is
+// partition makes the steps of one partition until nothing is left to delete or the time is
 // up, in which case there may be more.
-func (s *sweep) lane(ctx context.Context, v *visit, lane uuid.UUID, stop func() bool) (deleted, more bool, err error) {
-	s.out.Lanes++
+func (s *sweep) partition(ctx context.Context, v *visit, partition uuid.UUID, stop func() bool) (deleted, more bool, err error) {
+	s.out.Partitions++
 	for {
 		began := time.Now()
-		step, err := traced(ctx, s.name, v.plan, lane, func(ctx context.Context) (store.Step, error) {
-			return s.step(ctx, v.plan, lane, s.pace.rows)
+		step, err := traced(ctx, s.name, v.plan, partition, func(ctx context.Context) (store.Step, error) {
+			return s.step(ctx, v.plan, partition, s.pace.rows)
 		})
 		if err != nil {
-			return deleted, false, s.refused(ctx, v, lane, err)
+			return deleted, false, s.rejected(ctx, v, partition, err)
 		}
 		s.doubts = 0
 		took := time.Since(began)
@@ -209,7 +209,7 @@ func (s *sweep) lane(ctx context.Context, v *visit, lane uuid.UUID, stop func() 
 		}
 		// The contract says done when nothing was deleted; nobody relies on it.
 		if step.Done || step.Deleted == 0 {
-			s.aside.drop(v.plan.Queue, lane)
+			s.aside.drop(v.plan.Queue, partition)
 			return deleted, false, nil
 		}
 		if stop() {
@@ -226,10 +226,10 @@ func (s *sweep) giveWay(ctx context.Context, took time.Duration) {
 	}
 }
 
-// refused deals with the error of a step. Where the other lanes may fare better it
-// is counted, and the lane put aside; otherwise it is returned.
-func (s *sweep) refused(ctx context.Context, v *visit, lane uuid.UUID, err error) error {
-	err = fmt.Errorf("partition %s of queue %q: %w", lane, v.plan.Name, err)
+// rejected deals with the error of a step. Where the other partitions may fare better it
+// is counted, and the partition put aside; otherwise it is returned.
+func (s *sweep) rejected(ctx context.Context, v *visit, partition uuid.UUID, err error) error {
+	err = fmt.Errorf("partition %s of queue %q: %w", partition, v.plan.Name, err)
 	if gaveUp(err) && ctx.Err() == nil {
 		s.out.TimedOut++
 		if store.TimedOut(err) {
@@ -240,19 +240,19 @@ func (s *sweep) refused(ctx context.Context, v *visit, lane uuid.UUID, err error
 	} else if err := s.judge(ctx, err); err != nil {
 		return err
 	}
-	s.aside.put(v.plan.Queue, lane, time.Now())
+	s.aside.put(v.plan.Queue, partition, time.Now())
 	return nil
 }
 
-// judge counts an error of one lane or of one queue. It returns one that ends the
+// judge counts an error of one partition or of one queue. It returns one that ends the
 // run: without the session nothing can be done, and errors in a row that may come
-// from the database as a whole are not worth a statement for each lane.
+// from the database as a whole are not worth a statement for each partition.
 func (s *sweep) judge(ctx context.Context, err error) error {
 	if ctx.Err() != nil || s.lost() {
 		return err
 	}
 	if store.Classify(err) != store.Permanent {
-		if s.doubts++; s.doubts >= laneErrors {
+		if s.doubts++; s.doubts >= partitionErrors {
 			return err
 		}
 	}
@@ -263,7 +263,7 @@ func (s *sweep) judge(ctx context.Context, err error) error {
 	return nil
 }
 
-// hurry has the steps that follow wait less for their lanes, so that many locked
+// hurry has the steps that follow wait less for their partitions, so that many locked
 // ones do not use up the time of the others. Where it cannot be set they wait.
 func (s *sweep) hurry(ctx context.Context) {
 	if !s.hasty {
@@ -282,8 +282,8 @@ func (s *sweep) calm(ctx context.Context) {
 // run begins those pages anew.
 func (s *sweep) yield(waiting []*visit) {
 	for _, v := range waiting {
-		for lane := range v.skip {
-			s.aside.put(v.plan.Queue, lane, time.Now())
+		for partition := range v.skip {
+			s.aside.put(v.plan.Queue, partition, time.Now())
 		}
 	}
 }

@@ -11,28 +11,28 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestStepsGoOnUntilTheLaneIsDone(t *testing.T) {
+func TestStepsGoOnUntilThePartitionIsDone(t *testing.T) {
 	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		lanes := b.lanes(q, 3, 25, 2*time.Hour)
-		lanes[1].txns = ago(15, time.Hour)
+		partitions := b.lanes(q, 3, 25, 2*time.Hour)
+		partitions[1].txns = ago(15, time.Hour)
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, q.left())
-		require.Empty(t, lanes[1].txns)
+		require.Empty(t, partitions[1].txns)
 		var order []uuid.UUID
 		for _, c := range b.db.named("RetentionStep") {
-			order = append(order, c.lane)
+			order = append(order, c.partition)
 		}
 		require.Equal(t, []uuid.UUID{
-			lanes[0].id, lanes[0].id, lanes[0].id, lanes[1].id, lanes[1].id, lanes[1].id, lanes[2].id, lanes[2].id, lanes[2].id,
+			partitions[0].id, partitions[0].id, partitions[0].id, partitions[1].id, partitions[1].id, partitions[1].id, partitions[2].id, partitions[2].id, partitions[2].id,
 		}, order, "ascending, each until it is done")
 		require.EqualValues(t, 75, report.Phase(PhaseRetention).Segments)
 		require.False(t, report.Phase(PhaseRetention).Unfinished)
 	})
 }
 
-func TestStepThatDeletesNothingEndsItsLane(t *testing.T) {
+func TestStepThatDeletesNothingEndsItsPartition(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
@@ -46,8 +46,8 @@ func TestStepThatDeletesNothingEndsItsLane(t *testing.T) {
 func TestRule18PhasesYieldAndGoOn(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		lanes := b.lanes(q, 100, 1, 2*time.Hour)
-		for _, l := range lanes {
+		partitions := b.lanes(q, 100, 1, 2*time.Hour)
+		for _, l := range partitions {
 			l.txns = ago(1, time.Hour)
 		}
 		b.db.cost["RetentionStep"], b.db.cost["TxnsStep"] = 100*time.Millisecond, 100*time.Millisecond
@@ -56,7 +56,7 @@ func TestRule18PhasesYieldAndGoOn(t *testing.T) {
 		for _, name := range []string{PhaseRetention, PhaseTxns} {
 			p := report.Phase(name)
 			require.True(t, p.Unfinished, name)
-			require.EqualValues(t, 20, p.Lanes, name)
+			require.EqualValues(t, 20, p.Partitions, name)
 			require.Equal(t, PhaseTime, p.Elapsed, name)
 		}
 		b.run(18 * time.Second) // four more cycles, each at once after the other
@@ -107,34 +107,34 @@ func TestNextCycleBeginsBehindTheQueueThatWasCutShort(t *testing.T) {
 		b.run(7 * time.Second)
 		served := map[uuid.UUID]int{}
 		for _, c := range b.db.named("RetentionStep") {
-			served[c.lane]++
+			served[c.partition]++
 		}
 		require.Len(t, served, 6, "%v", served)
 	})
 }
 
-func TestLockedLaneIsCountedAndLeftToTheNextCycle(t *testing.T) {
+func TestLockedPartitionIsCountedAndLeftToTheNextCycle(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		lanes := b.lanes(q, 3, 5, 2*time.Hour)
-		lanes[0].locked = true
+		partitions := b.lanes(q, 3, 5, 2*time.Hour)
+		partitions[0].locked = true
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 1, report.Phase(PhaseRetention).TimedOut)
 		require.Equal(t, 5, q.left())
 		require.Len(t, b.db.named("RetentionStep"), 3, "not tried twice in one cycle")
-		lanes[0].locked = false
+		partitions[0].locked = false
 		_, err = b.Once(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, q.left())
 	})
 }
 
-func TestLockedLanesDoNotUseUpTheTimeOfTheOthers(t *testing.T) {
+func TestLockedPartitionsDoNotUseUpTheTimeOfTheOthers(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		lanes := b.lanes(q, 20, 5, 2*time.Hour)
-		for _, l := range lanes[:4] { // each costs a second
+		partitions := b.lanes(q, 20, 5, 2*time.Hour)
+		for _, l := range partitions[:4] { // each costs a second
 			l.locked = true
 		}
 		b.run(14 * time.Second) // three cycles
@@ -142,7 +142,7 @@ func TestLockedLanesDoNotUseUpTheTimeOfTheOthers(t *testing.T) {
 	})
 }
 
-func TestHeldLaneThatWasLockedIsTriedAgain(t *testing.T) {
+func TestHeldPartitionThatWasLockedIsTriedAgain(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{completed: time.Hour})
 		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
@@ -161,14 +161,14 @@ func TestHeldLaneThatWasLockedIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestBrokenLaneDoesNotHoldUpTheOthers(t *testing.T) {
+func TestBrokenPartitionDoesNotHoldUpTheOthers(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour, maxWait: 3 * time.Hour})
-		lanes := b.lanes(q, 5, 5, 4*time.Hour)
-		lanes[0].broken = errBroken
+		partitions := b.lanes(q, 5, 5, 4*time.Hour)
+		partitions[0].broken = errBroken
 		report, err := b.Once(t.Context())
 		require.ErrorIs(t, err, errBroken)
-		require.ErrorContains(t, err, "partition "+lanes[0].id.String()+` of queue "q"`)
+		require.ErrorContains(t, err, "partition "+partitions[0].id.String()+` of queue "q"`)
 		require.Equal(t, 5, q.left())
 		require.EqualValues(t, 1, report.Phase(PhaseRetention).Failed)
 		require.EqualValues(t, 1, report.Phase(PhaseEviction).Failed)
@@ -176,24 +176,24 @@ func TestBrokenLaneDoesNotHoldUpTheOthers(t *testing.T) {
 	})
 }
 
-// errFull may concern every lane.
+// errFull may concern every partition.
 var errFull = &pgconn.PgError{Code: "53100", Message: "disk full"}
 
 func TestPhaseIsGivenUpWhenTheDatabaseMayBeTheReason(t *testing.T) {
 	t.Parallel()
-	for lanes, gone := range map[int]bool{laneErrors - 1: true, laneErrors: false} {
+	for partitions, gone := range map[int]bool{partitionErrors - 1: true, partitionErrors: false} {
 		t.Run("", func(t *testing.T) {
 			bubble(t, Config{}, func(t *testing.T, b *bench) {
 				q := b.queue(fakeQueue{all: time.Hour})
-				for _, l := range b.lanes(q, lanes, 5, 4*time.Hour) {
+				for _, l := range b.lanes(q, partitions, 5, 4*time.Hour) {
 					l.broken = errFull
 				}
 				b.lanes(q, 1, 5, 4*time.Hour)
 				b.db.metrics = 1
 				report, err := b.Once(t.Context())
 				require.ErrorIs(t, err, errFull)
-				require.Equal(t, gone, q.left() == 5*lanes)
-				require.EqualValues(t, lanes, report.Phase(PhaseRetention).Failed)
+				require.Equal(t, gone, q.left() == 5*partitions)
+				require.EqualValues(t, partitions, report.Phase(PhaseRetention).Failed)
 				require.Zero(t, b.db.metrics, "the other phases run")
 			})
 		})
@@ -203,21 +203,21 @@ func TestPhaseIsGivenUpWhenTheDatabaseMayBeTheReason(t *testing.T) {
 func TestErrorsThatAreNotInARowDoNotEndAPhase(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		for i, l := range b.lanes(q, 4*laneErrors, 5, 4*time.Hour) {
+		for i, l := range b.lanes(q, 4*partitionErrors, 5, 4*time.Hour) {
 			if i%2 == 0 {
 				l.broken = errFull
 			}
 		}
 		_, err := b.Once(t.Context())
 		require.ErrorIs(t, err, errFull)
-		require.Equal(t, 2*laneErrors*5, q.left())
+		require.Equal(t, 2*partitionErrors*5, q.left())
 	})
 }
 
-func TestManyBrokenLanesHoldUpNobody(t *testing.T) {
+func TestManyBrokenPartitionsHoldUpNobody(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		for _, l := range b.lanes(q, pageLanes+100, 1, 4*time.Hour) {
+		for _, l := range b.lanes(q, pagePartitions+100, 1, 4*time.Hour) {
 			l.broken = errBroken
 		}
 		free := b.lanes(q, 1, 5, 2*time.Hour)[0] // behind them all
@@ -229,14 +229,14 @@ func TestManyBrokenLanesHoldUpNobody(t *testing.T) {
 		require.Empty(t, free.segments)
 		require.Zero(t, next.left())
 		require.Zero(t, b.db.dead+b.db.metrics)
-		require.EqualValues(t, pageLanes+100, report.Phase(PhaseRetention).Failed)
+		require.EqualValues(t, pagePartitions+100, report.Phase(PhaseRetention).Failed)
 	})
 }
 
-func TestManyLockedLanesDoNotStarveTheOneBehind(t *testing.T) {
+func TestManyLockedPartitionsDoNotStarveTheOneBehind(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		locked := b.lanes(q, pageLanes+100, 1, 4*time.Hour)
+		locked := b.lanes(q, pagePartitions+100, 1, 4*time.Hour)
 		for _, l := range locked {
 			l.locked = true
 		}
@@ -251,7 +251,7 @@ func TestManyLockedLanesDoNotStarveTheOneBehind(t *testing.T) {
 	})
 }
 
-func TestQueueOfLockedLanesLeavesRunOnceToTheNext(t *testing.T) {
+func TestQueueOfLockedPartitionsLeavesRunOnceToTheNext(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		for _, l := range b.lanes(b.queue(fakeQueue{all: time.Hour}), 20, 1, 2*time.Hour) {
 			l.locked = true
@@ -265,7 +265,7 @@ func TestQueueOfLockedLanesLeavesRunOnceToTheNext(t *testing.T) {
 	})
 }
 
-func TestLaneThatFailsIsLeftAloneForLongerAndLonger(t *testing.T) {
+func TestPartitionThatFailsIsLeftAloneForLongerAndLonger(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
@@ -283,7 +283,7 @@ func TestLaneThatFailsIsLeftAloneForLongerAndLonger(t *testing.T) {
 	})
 }
 
-func TestStepsWaitLessBehindALockedLane(t *testing.T) {
+func TestStepsWaitLessBehindALockedPartition(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *bench) {
 		q := b.queue(fakeQueue{all: time.Hour})
 		for _, l := range b.lanes(q, 3, 1, 2*time.Hour) {
@@ -298,24 +298,24 @@ func TestStepsWaitLessBehindALockedLane(t *testing.T) {
 	})
 }
 
-func TestLanesPutAsideAreBounded(t *testing.T) {
+func TestPartitionsPutAsideAreBounded(t *testing.T) {
 	t.Parallel()
 	a, now := newAside(HeldMin, HeldMax), time.Now()
-	for i := range AsideLanes {
+	for i := range AsidePartitions {
 		a.put(numbered(i%3), numbered(i), now)
 	}
-	require.Equal(t, AsideLanes, a.n)
-	a.put(numbered(0), numbered(AsideLanes), now)
-	require.False(t, a.has(numbered(0), numbered(AsideLanes)), "no room")
+	require.Equal(t, AsidePartitions, a.n)
+	a.put(numbered(0), numbered(AsidePartitions), now)
+	require.False(t, a.has(numbered(0), numbered(AsidePartitions)), "no room")
 	a.put(numbered(0), numbered(0), now)
 	require.Empty(t, a.due(numbered(0), now.Add(HeldMin-1)))
-	require.Len(t, a.due(numbered(0), now.Add(HeldMin)), AsideLanes/3, "but the one that failed twice")
-	require.Equal(t, numbered(0), a.due(numbered(0), now.Add(2*HeldMin))[AsideLanes/3], "the longest overdue first")
+	require.Len(t, a.due(numbered(0), now.Add(HeldMin)), AsidePartitions/3, "but the one that failed twice")
+	require.Equal(t, numbered(0), a.due(numbered(0), now.Add(2*HeldMin))[AsidePartitions/3], "the longest overdue first")
 	a.drop(numbered(0), numbered(0))
 	a.drop(numbered(0), numbered(0))
-	require.Equal(t, AsideLanes-1, a.n)
-	a.put(numbered(0), numbered(AsideLanes), now)
-	require.True(t, a.has(numbered(0), numbered(AsideLanes)))
+	require.Equal(t, AsidePartitions-1, a.n)
+	a.put(numbered(0), numbered(AsidePartitions), now)
+	require.True(t, a.has(numbered(0), numbered(AsidePartitions)))
 	a.keep(func(queue uuid.UUID) bool { return queue == numbered(1) })
 	require.Len(t, a.queues[numbered(1)], a.n)
 	require.Len(t, a.queues, 1)

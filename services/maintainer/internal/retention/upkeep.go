@@ -39,7 +39,7 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 			return err
 		}
 		c.cleanup.took(time.Since(began))
-		out.Lanes += int64(step.Examined)
+		out.Partitions += int64(step.Examined)
 		out.Rows += step.Deleted
 		if c.cleaning, c.cleaned = !step.Done, step.Last; step.Done {
 			c.cleaned = store.LaneKey{}
@@ -83,7 +83,7 @@ func (c *cycle) notPurged(ctx context.Context, out *Phase, err error) error {
 	return nil
 }
 
-// walk looks for lanes whose watermark is wrong, so that no phase sees them.
+// walk looks for partitions whose watermark is wrong, so that no phase sees them.
 func (c *cycle) walk(ctx context.Context, out *Phase, b budget) error {
 	due, err := c.session.ClockDue(ctx, walkClock, ClockPeriod)
 	if err != nil {
@@ -122,7 +122,7 @@ func (c *cycle) walkFrom(ctx context.Context, place string, steps func(at uuid.U
 	return err
 }
 
-// walkDeep reads a segment of every lane, once around, for WalkTime at most.
+// walkDeep reads a segment of every partition, once around, for WalkTime at most.
 func (c *cycle) walkDeep(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
 	for {
 		w, ok, err := c.walkStep(ctx, out, at, true)
@@ -138,7 +138,7 @@ func (c *cycle) walkDeep(ctx context.Context, out *Phase, b budget, at uuid.UUID
 	}
 }
 
-// walkShallow reads the lanes alone, and goes on while it finds something.
+// walkShallow reads the partitions alone, and goes on while it finds something.
 func (c *cycle) walkShallow(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
 	for {
 		w, ok, err := c.walkStep(ctx, out, at, false)
@@ -160,12 +160,12 @@ func (c *cycle) walkShallow(ctx context.Context, out *Phase, b budget, at uuid.U
 
 // walkStep makes one step; ok is false when the server gave it up.
 func (c *cycle) walkStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w store.Walk, ok bool, err error) {
-	w, err = c.session.WalkStep(ctx, at, walkLanes, deep)
+	w, err = c.session.WalkStep(ctx, at, walkPartitions, deep)
 	if gaveUp(err) && ctx.Err() == nil {
 		out.TimedOut++
 		return w, false, nil
 	}
-	out.Lanes += int64(w.Examined)
+	out.Partitions += int64(w.Examined)
 	out.Rows += int64(w.Repaired)
 	return w, err == nil, err
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// The lanes, as metrics and logs name them.
+// The partitions, as metrics and logs name them.
 const (
-	refreshLane  = "refresh"
-	retainedLane = "retained_bytes"
+	refreshPartition  = "refresh"
+	retainedPartition = "retained_bytes"
 )
 
 const (
-	laneKey    = attribute.Key("lane")
-	outcomeKey = attribute.Key("outcome")
+	partitionKey = attribute.Key("lane")
+	outcomeKey   = attribute.Key("outcome")
 
 	outcomeFailed = "failed" // beside the states of a turn
 )
@@ -28,13 +28,13 @@ const (
 type metrics struct {
 	turns    metric.Int64Counter
 	duration metric.Float64Histogram
-	// When a lane was last done, by whichever replica, in nanoseconds since 1970.
+	// When a partition was last done, by whichever replica, in nanoseconds since 1970.
 	refreshed, measured atomic.Int64
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
 	m := &metrics{}
-	now := time.Now().UnixNano() // an age from the start on, so that a lane that never works shows
+	now := time.Now().UnixNano() // an age from the start on, so that a partition that never works shows
 	m.refreshed.Store(now)
 	m.measured.Store(now)
 	var err1, err2, err3 error
@@ -46,8 +46,8 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	_, err3 = meter.Float64ObservableGauge("queen.stats.age", metric.WithUnit("s"),
 		metric.WithDescription("Time since the lane was last done, by any replica as far as this one knows."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
-			o.Observe(age(&m.refreshed), metric.WithAttributes(laneKey.String(refreshLane)))
-			o.Observe(age(&m.measured), metric.WithAttributes(laneKey.String(retainedLane)))
+			o.Observe(age(&m.refreshed), metric.WithAttributes(partitionKey.String(refreshPartition)))
+			o.Observe(age(&m.measured), metric.WithAttributes(partitionKey.String(retainedPartition)))
 			return nil
 		}))
 	if err := errors.Join(err1, err2, err3); err != nil {
@@ -60,36 +60,36 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 // zero makes every series exist from the start: what appears with its first
 // increment has no rate.
 func (m *metrics) zero(ctx context.Context) {
-	for _, lane := range []string{refreshLane, retainedLane} {
+	for _, partition := range []string{refreshPartition, retainedPartition} {
 		for _, outcome := range []string{string(store.StatsDone), string(store.StatsBusy), string(store.StatsEarly), outcomeFailed} {
-			m.turns.Add(ctx, 0, metric.WithAttributes(laneKey.String(lane), outcomeKey.String(outcome)))
+			m.turns.Add(ctx, 0, metric.WithAttributes(partitionKey.String(partition), outcomeKey.String(outcome)))
 		}
 	}
 }
 
 func age(done *atomic.Int64) float64 { return time.Since(time.Unix(0, done.Load())).Seconds() }
 
-// took notes a turn of a lane.
-func (m *metrics) took(ctx context.Context, lane string, turn store.StatsTurn, elapsed time.Duration, err error) {
+// took notes a turn of a partition.
+func (m *metrics) took(ctx context.Context, partition string, turn store.StatsTurn, elapsed time.Duration, err error) {
 	outcome := string(turn.State)
 	if err != nil {
 		outcome = outcomeFailed
 	}
-	m.turns.Add(ctx, 1, metric.WithAttributes(laneKey.String(lane), outcomeKey.String(outcome)))
+	m.turns.Add(ctx, 1, metric.WithAttributes(partitionKey.String(partition), outcomeKey.String(outcome)))
 	switch outcome {
 	case string(store.StatsDone):
-		m.duration.Record(ctx, elapsed.Seconds(), metric.WithAttributes(laneKey.String(lane)))
-		m.done(lane, time.Now())
+		m.duration.Record(ctx, elapsed.Seconds(), metric.WithAttributes(partitionKey.String(partition)))
+		m.done(partition, time.Now())
 	case string(store.StatsEarly):
-		m.done(lane, time.Now().Add(-turn.Since))
+		m.done(partition, time.Now().Add(-turn.Since))
 	}
 }
 
-// done notes when a lane was done; what another replica did may be older than what
+// done notes when a partition was done; what another replica did may be older than what
 // this one knows.
-func (m *metrics) done(lane string, at time.Time) {
+func (m *metrics) done(partition string, at time.Time) {
 	last := &m.refreshed
-	if lane == retainedLane {
+	if partition == retainedPartition {
 		last = &m.measured
 	}
 	last.Store(max(last.Load(), at.UnixNano()))

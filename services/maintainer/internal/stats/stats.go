@@ -70,14 +70,14 @@ type Reconciler struct {
 	refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, Summary, error)
 	begin   func(ctx context.Context, every time.Duration) (walk, store.StatsTurn, error)
 
-	refreshing, measuring lane
+	refreshing, measuring partition
 	walk                  walk      // in progress
 	walkBegan             time.Time // of it
 	errors                logging.Quiet
 }
 
-// lane is one of the two things a Reconciler does.
-type lane struct {
+// partition is one of the two things a Reconciler does.
+type partition struct {
 	name     string
 	next     time.Time // when to look again
 	failures int       // in a row
@@ -101,7 +101,7 @@ func New(cfg Config, deps Deps) (*Reconciler, error) {
 			}
 			return w, turn, err
 		},
-		errors: logging.Quiet{Every: errorQuiet}, refreshing: lane{name: refreshLane}, measuring: lane{name: retainedLane},
+		errors: logging.Quiet{Every: errorQuiet}, refreshing: partition{name: refreshPartition}, measuring: partition{name: retainedPartition},
 	}, nil
 }
 
@@ -110,7 +110,7 @@ func New(cfg Config, deps Deps) (*Reconciler, error) {
 func (r *Reconciler) Once(ctx context.Context) (Summary, bool, error) {
 	began := time.Now()
 	turn, sum, err := r.refresh(ctx, 0)
-	r.metrics.took(ctx, refreshLane, turn, time.Since(began), err)
+	r.metrics.took(ctx, refreshPartition, turn, time.Since(began), err)
 	return sum, err == nil && turn.State == store.StatsDone, err
 }
 
@@ -141,7 +141,7 @@ func (r *Reconciler) refreshTurn(ctx context.Context) time.Duration {
 	began := time.Now()
 	turn, sum, err := r.refresh(ctx, r.cfg.Interval)
 	elapsed := time.Since(began)
-	r.metrics.took(ctx, refreshLane, turn, elapsed, err)
+	r.metrics.took(ctx, refreshPartition, turn, elapsed, err)
 	if err != nil {
 		return r.failed(ctx, &r.refreshing, elapsed, err)
 	}
@@ -161,7 +161,7 @@ func (r *Reconciler) measureTurn(ctx context.Context) time.Duration {
 	if r.walk == nil {
 		w, turn, err := r.begin(ctx, r.cfg.RetainedBytesInterval)
 		if err != nil || turn.State != store.StatsDone {
-			r.metrics.took(ctx, retainedLane, turn, time.Since(began), err)
+			r.metrics.took(ctx, retainedPartition, turn, time.Since(began), err)
 			if err != nil {
 				return r.failed(ctx, &r.measuring, time.Since(began), err)
 			}
@@ -172,7 +172,7 @@ func (r *Reconciler) measureTurn(ctx context.Context) time.Duration {
 	turn, err := r.walk.Step(ctx)
 	elapsed := time.Since(began)
 	if err != nil {
-		r.metrics.took(ctx, retainedLane, turn, elapsed, err)
+		r.metrics.took(ctx, retainedPartition, turn, elapsed, err)
 		return r.failed(ctx, &r.measuring, elapsed, err)
 	}
 	r.measuring.failures = 0
@@ -189,7 +189,7 @@ func (r *Reconciler) measureTurn(ctx context.Context) time.Duration {
 func (r *Reconciler) measured(ctx context.Context, turn store.StatsTurn) time.Duration {
 	elapsed := time.Since(r.walkBegan)
 	r.walk = nil
-	r.metrics.took(ctx, retainedLane, turn, elapsed, nil)
+	r.metrics.took(ctx, retainedPartition, turn, elapsed, nil)
 	r.log.DebugContext(ctx, "retained bytes measured", slog.Duration(logging.KeyElapsed, elapsed))
 	return max(r.cfg.RetainedBytesInterval-elapsed, 0)
 }
@@ -204,7 +204,7 @@ func (r *Reconciler) skipped(turn store.StatsTurn, interval time.Duration) time.
 
 // failed logs a failure and returns the pause before another attempt: a growing
 // one, and the rest that the work of the database calls for.
-func (r *Reconciler) failed(ctx context.Context, l *lane, elapsed time.Duration, err error) time.Duration {
+func (r *Reconciler) failed(ctx context.Context, l *partition, elapsed time.Duration, err error) time.Duration {
 	pause := lifecycle.Backoff(l.failures, lifecycle.LoopBackoffMin, lifecycle.LoopBackoffMax)
 	if !errors.Is(err, pgdb.ErrPool) { // otherwise it did nothing
 		pause = max(pause, restAfterRefresh*elapsed)

@@ -214,14 +214,14 @@ func TestMetricsTellWhatWasDone(t *testing.T) {
 			switch data := m.Data.(type) {
 			case metricdata.Sum[int64]:
 				for _, p := range data.DataPoints {
-					lane, _ := p.Attributes.Value("lane")
+					partition, _ := p.Attributes.Value("lane")
 					outcome, _ := p.Attributes.Value("outcome")
-					turns[lane.AsString()+" "+outcome.AsString()] = p.Value
+					turns[partition.AsString()+" "+outcome.AsString()] = p.Value
 				}
 			case metricdata.Gauge[float64]:
 				for _, p := range data.DataPoints {
-					lane, _ := p.Attributes.Value("lane")
-					ages[lane.AsString()] = p.Value
+					partition, _ := p.Attributes.Value("lane")
+					ages[partition.AsString()] = p.Value
 				}
 			case metricdata.Histogram[float64]:
 				duration = data.DataPoints[0]

@@ -137,7 +137,7 @@ func TestEveryKnobIsRaisedToItsFloorAndSaidSo(t *testing.T) {
 	}
 }
 
-func TestEveryKnobBeyondItsBoundIsRefused(t *testing.T) {
+func TestEveryKnobBeyondItsBoundIsRejected(t *testing.T) {
 	_, err := load(t, func(k knob) int { return k.high + 1 })
 	for _, k := range knobs() {
 		require.ErrorContains(t, err, fmt.Sprintf("%s=\"%d\": a ", k.name, k.high+1))
@@ -163,7 +163,7 @@ func TestTheRestIsReadToo(t *testing.T) {
 	require.Equal(t, time.Second, got.Metrics.Flush)
 }
 
-func TestWhatDoesNotGoTogetherIsRefused(t *testing.T) {
+func TestWhatDoesNotGoTogetherIsRejected(t *testing.T) {
 	for name, tc := range map[string]struct {
 		env  []string
 		want string // empty: it goes

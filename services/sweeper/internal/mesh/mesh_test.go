@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
 
-const patience = 20 * time.Second
+const timeout = 20 * time.Second
 
 // cycle notes what it is told.
 type cycle struct {
@@ -45,7 +45,7 @@ func await[T any](t *testing.T, from <-chan T) (v T) {
 	t.Helper()
 	select {
 	case v = <-from:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("nothing came")
 	}
 	return v
@@ -71,7 +71,7 @@ func TestBrokerAndSweeperTellEachOther(t *testing.T) {
 	hintstest.Start(t, m.Component())
 	require.Eventually(t, func() bool {
 		return broker.Stats().Alive == 1 && strings.Contains(said.String(), "peer joined")
-	}, patience, time.Millisecond, "each knows the other")
+	}, timeout, time.Millisecond, "each knows the other")
 
 	at := time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
 	broker.Send(hints.Hint{Kind: hints.TimerDue, At: at})

@@ -21,7 +21,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkDrain drains a backlog that lies in a hundred lanes, once by the cycle and
+// BenchmarkDrain drains a backlog that lies in a hundred partitions, once by the cycle and
 // once by its peer, which claims, packs and fires by turns with claims of the same
 // size. QUEEN_TEST_PG_URL names the server to use: the tests' own writes nothing
 // through to the disk.
@@ -117,13 +117,13 @@ func quietSweeper(tb testing.TB, cfg Config, db *pgdb.DB) *Sweeper {
 	return s
 }
 
-// backlog lays timers that are due, spread over lanes.
-func backlog(tb testing.TB, db *pgdb.DB, timers, lanes int) {
+// backlog lays timers that are due, spread over partitions.
+func backlog(tb testing.TB, db *pgdb.DB, timers, partitions int) {
 	tb.Helper()
 	for _, sql := range []string{
 		fmt.Sprintf(`INSERT INTO queen.log_timers (queue, timer_key, "partition", deliver_at, txn, message_id, payload)
 			SELECT 'q', 'order-' || g, 'lane-' || g %% %d, now() - INTERVAL '10 second' + g * INTERVAL '1 us', 'txn-' || g, gen_random_uuid(),
-				convert_to('{"n":' || g || ',"text":"' || repeat('x', 180) || '"}', 'UTF8') FROM generate_series(1, %d) AS g`, lanes, timers),
+				convert_to('{"n":' || g || ',"text":"' || repeat('x', 180) || '"}', 'UTF8') FROM generate_series(1, %d) AS g`, partitions, timers),
 		`VACUUM ANALYZE queen.log_timers`,
 	} {
 		require.NoError(tb, db.Do(tb.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {

@@ -23,7 +23,7 @@ const (
 const (
 	waitMax = 24 * time.Hour
 	// ParallelismMax bounds the fires at the same time: each is a connection that
-	// writes, and holds the lanes of its segments against pushes.
+	// writes, and holds the partitions of its segments against pushes.
 	ParallelismMax = 16
 	rowsMax        = 100_000
 	attemptsMax    = 1000

@@ -165,15 +165,15 @@ func (s *site) schedule(sub string, plans ...plan) map[string]uuid.UUID {
 }
 
 // lay inserts timers without a look at them, due since so many milliseconds.
-func (s *site) lay(n, lanes int) { s.Helper(); backlog(s, s.db, n, lanes) }
+func (s *site) lay(n, partitions int) { s.Helper(); backlog(s, s.db, n, partitions) }
 
-// log is what every lane of the queue holds.
+// log is what every partition of the queue holds.
 func (s *site) log() map[string][]segment.Frame {
 	s.Helper()
 	type row struct {
-		lane string
-		n    int
-		blob []byte
+		partition string
+		n         int
+		blob      []byte
 	}
 	var rows []row
 	require.NoError(s, s.db.Do(s.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -183,13 +183,13 @@ func (s *site) log() map[string][]segment.Frame {
 			return err
 		}
 		rows, err = pgx.CollectRows(found, func(r pgx.CollectableRow) (out row, err error) {
-			return out, r.Scan(&out.lane, &out.n, &out.blob)
+			return out, r.Scan(&out.partition, &out.n, &out.blob)
 		})
 		return err
 	}))
 	out := map[string][]segment.Frame{}
 	for _, r := range rows {
-		out[r.lane] = append(out[r.lane], frames(s.T, r.blob, r.n)...)
+		out[r.partition] = append(out[r.partition], frames(s.T, r.blob, r.n)...)
 	}
 	return out
 }
@@ -232,7 +232,7 @@ func TestTimersBecomeMessages(t *testing.T) {
 	require.Equal(t, 1, s.pending(), "the one that is due later")
 }
 
-func TestALaneIsInTheOrderOfItsInstants(t *testing.T) {
+func TestAPartitionIsInTheOrderOfItsInstants(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ parallelism, claim, bytes, fires int }{
 		{1, 200, 8 << 20, 6}, // many claims
@@ -249,7 +249,7 @@ func TestALaneIsInTheOrderOfItsInstants(t *testing.T) {
 		sweeper, h := s.sweeper(cfg)
 		require.Equal(t, timers, s.once(sweeper).Fired)
 		require.GreaterOrEqual(t, len(h.fires), c.fires)
-		for lane, frames := range s.log() {
+		for partition, frames := range s.log() {
 			var numbers []int
 			for _, txn := range txns(frames) {
 				var n int
@@ -257,13 +257,13 @@ func TestALaneIsInTheOrderOfItsInstants(t *testing.T) {
 				require.NoError(t, err)
 				numbers = append(numbers, n)
 			}
-			require.True(t, slices.IsSorted(numbers), "%+v: lane %s", c, lane)
+			require.True(t, slices.IsSorted(numbers), "%+v: lane %s", c, partition)
 		}
 	}
 }
 
-// With one lane, all workers but one have nothing to do.
-func TestWorkersWithoutALane(t *testing.T) {
+// With one partition, all workers but one have nothing to do.
+func TestWorkersWithoutAPartition(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.lay(20, 1)
@@ -342,7 +342,7 @@ func TestADeadLetterHoldsWhatAConsumerWouldHaveGot(t *testing.T) {
 }
 
 // A queue with such a name can neither be born nor hold a dead letter.
-func TestAQueueThatTheLogRefusesHoldsUpNobody(t *testing.T) {
+func TestAQueueThatTheLogRejectsHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.lay(10, 2)

@@ -20,18 +20,18 @@
 // # A drain
 //
 // While more is due than they take, claims are gathered, up to FireClaims of them or
-// MaxFireBytes, packed into one segment for each lane, and fired in calls of FireLanes
+// MaxFireBytes, packed into one segment for each partition, and fired in calls of FirePartitions
 // segments, or fewer where the bytes are too many. The next batch is claimed while the
 // last is fired. Nothing more is claimed after CycleMaxRows, or half of the lease, or when
 // the fire is switched off.
 //
-// What a fire costs is lanes: gathering five claims of 200 makes it cheaper by half.
+// What a fire costs is partitions: gathering five claims of 200 makes it cheaper by half.
 //
 // # Beside others
 //
 // A backlog has time, and a push has not. A drain that has worked for RestLook asks whether
 // sessions other than those of sweepers execute something. While they do, it makes one call
-// at a time, of one lane or of a quarter of a claim, and rests after each for RestFactor
+// at a time, of one partition or of a quarter of a claim, and rests after each for RestFactor
 // times as long. An empty machine is used as it is; nothing rests before the first fire of
 // a drain, nor after half of its lease, nor once timers have been late for RestTime: then
 // they are fired as if nobody else was there, until they are hardly late.
@@ -56,14 +56,14 @@
 //
 // # Order
 //
-// While one sweeper drains, a lane gets its timers in the order of their instants, however
+// While one sweeper drains, a partition gets its timers in the order of their instants, however
 // long the backlog and whatever Parallelism: a claim takes the earliest that are due, the
-// next one what follows, and a lane stays with one worker. It holds for timers that were
+// next one what follows, and a partition stays with one worker. It holds for timers that were
 // scheduled before the drain reached their instants, and not for these:
 //
 //   - timers that were given back, after a failure or because their batch took long to
 //     pack, or whose lease lapsed;
-//   - those of two sweepers at the same lane, which fire their claims side by side;
+//   - those of two sweepers at the same partition, which fire their claims side by side;
 //   - all, from one claim to the next, while a shard holds more than its share of the
 //     earliest quarter of a claim: keys that many queues have in common do that;
 //   - and where FireRatePerTenant is below that share, which is 8 for claims of up to 512,

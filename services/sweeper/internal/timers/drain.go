@@ -10,7 +10,7 @@ import (
 
 const (
 	// FireClaims is how many claims are gathered for one fire at most, while more is due
-	// than they take. What a fire costs is lanes: a claim of 200 out of 100 lanes meets nearly
+	// than they take. What a fire costs is partitions: a claim of 200 out of 100 partitions meets nearly
 	// all of them, and so do 1000.
 	FireClaims = 5
 	// GatherTime is how long they are gathered, rests apart: the first of them are late
@@ -211,12 +211,12 @@ func (d *drain) claim(ctx context.Context, rows int) ([]*held, error) {
 // one before.
 func (d *drain) hand(ctx context.Context, hands []chan []volley, batch []*held) {
 	for i, timers := range d.loader.spread(batch, len(hands)) {
-		if len(timers) == 0 { // no lane of this worker is in the batch
+		if len(timers) == 0 { // no partition of this worker is in the batch
 			continue
 		}
 		volleys, misfits, left := d.loader.load(timers)
 		for _, m := range misfits {
-			d.refused(ctx, []*held{m.timer}, m.err)
+			d.rejected(ctx, []*held{m.timer}, m.err)
 		}
 		if len(volleys) > 0 {
 			select {

@@ -62,8 +62,8 @@ func (d *drain) misconfigured(ctx context.Context, timers []*held, err error) {
 	d.blame(ctx, timers, err)
 }
 
-// refused deals with timers that cannot be fired as they are.
-func (d *drain) refused(ctx context.Context, timers []*held, err error) {
+// rejected deals with timers that cannot be fired as they are.
+func (d *drain) rejected(ctx context.Context, timers []*held, err error) {
 	d.complain(ctx, "timers cannot be fired", timers, err)
 	d.countFailed(ctx, classPermanent, len(timers))
 	if exhausted := d.blame(ctx, timers, err); len(exhausted) > 0 {
@@ -176,7 +176,7 @@ func (s *Sweeper) complain(ctx context.Context, what string, timers []*held, err
 	s.quiet.Unlock()
 	if speak {
 		attrs := []slog.Attr{slog.String(logging.KeyReason, what), slog.Int(logging.KeyCount, len(timers)), slog.Int(logging.KeyNotLogged, left)}
-		if len(timers) > 0 && timers[0] != nil { // those of a fire are of one lane, or of a few: the first stands for them
+		if len(timers) > 0 && timers[0] != nil { // those of a fire are of one partition, or of a few: the first stands for them
 			attrs = append(attrs, slog.String(logging.KeyQueue, timers[0].Queue), slog.String(logging.KeyPartition, timers[0].Partition))
 		}
 		s.log.LogAttrs(ctx, slog.LevelWarn, "work on timers failed", append(attrs, logging.Err(err))...)

@@ -94,12 +94,12 @@ func TestAPermanentFailureEndsAmongTheDeadLetters(t *testing.T) {
 			require.Len(b, b.failures(), attempts)
 			for n, f := range b.failures() {
 				require.False(b, f.Transient)
-				require.Equal(b, errRefused.Error(), f.Error)
+				require.Equal(b, errRejected.Error(), f.Error)
 				require.GreaterOrEqual(b, f.Backoff, time.Second)
 				require.LessOrEqual(b, f.Backoff, min(time.Second<<(n+1), time.Minute))
 			}
 			require.Equal(b, []store.TimerLetter{{
-				TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: "t0000"}, Payload: []byte(`{}`), Error: errRefused.Error(),
+				TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: "t0000"}, Payload: []byte(`{}`), Error: errRejected.Error(),
 			}}, b.db.letters)
 			require.Zero(b, b.db.left())
 			require.Empty(b, b.announced)
@@ -109,7 +109,7 @@ func TestAPermanentFailureEndsAmongTheDeadLetters(t *testing.T) {
 
 func TestADeadLetterThatFailsIsTriedAgain(t *testing.T) {
 	t.Parallel()
-	for _, err := range []error{errDeadlock, errRefused} {
+	for _, err := range []error{errDeadlock, errRejected} {
 		cfg := Defaults()
 		cfg.MaxAttempts = 1
 		inBubble(t, cfg, func(b *bubble) {

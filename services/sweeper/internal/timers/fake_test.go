@@ -25,7 +25,7 @@ var (
 	errGone     = errors.New("connection lost")
 	errDeadlock = &pgconn.PgError{Code: "40P01", Message: "deadlock detected"}
 	errMissing  = &pgconn.PgError{Code: "42883", Message: "function does not exist"}
-	errRefused  = &pgconn.PgError{Code: "22001", Message: "value too long"}
+	errRejected = &pgconn.PgError{Code: "22001", Message: "value too long"}
 )
 
 // Names of the calls.
@@ -115,7 +115,7 @@ func (f *fakeDB) end(name string) error {
 	return nil
 }
 
-// add schedules timers that are due in a while, all of one lane.
+// add schedules timers that are due in a while, all of one partition.
 func (f *fakeDB) add(n int, in time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -174,7 +174,7 @@ func (f *fakeDB) TimersFire(ctx context.Context, segs []store.FireSegment) (out 
 	defer f.mu.Unlock()
 	for _, s := range segs {
 		if f.poison != "" && slices.Contains(s.Keys, f.poison) {
-			return nil, errRefused
+			return nil, errRejected
 		}
 	}
 	for _, s := range segs {

@@ -20,7 +20,7 @@ func (d *drain) fireAll(ctx context.Context, volleys []volley) bool {
 			return false
 		}
 		var v volley
-		if v, volleys = next(volleys, d.lanes()); !d.fire(ctx, v) {
+		if v, volleys = next(volleys, d.partitions()); !d.fire(ctx, v) {
 			if left := timersOf(volleys); len(left) > 0 {
 				d.giveBack(ctx, left, giveBackReason{text: "the database was in trouble", backoff: d.cfg.TransientBackoff})
 			}
@@ -31,22 +31,22 @@ func (d *drain) fireAll(ctx context.Context, volleys []volley) bool {
 }
 
 // next splits what one call is to fire off volleys.
-func next(volleys []volley, lanes int) (v volley, left []volley) {
-	if v = volleys[0]; len(v) <= lanes {
+func next(volleys []volley, partitions int) (v volley, left []volley) {
+	if v = volleys[0]; len(v) <= partitions {
 		return v, volleys[1:]
 	}
-	return v[:lanes], append([]volley{v[lanes:]}, volleys[1:]...)
+	return v[:partitions], append([]volley{v[partitions:]}, volleys[1:]...)
 }
 
 // fire fires one volley, and reports false when nothing else should be tried now.
 func (d *drain) fire(ctx context.Context, v volley) bool {
 	ctx, span := d.startFire(ctx, v)
 	defer span.End()
-	var verdicts []store.FireVerdict
+	var results []store.FireVerdict
 	var err error
-	d.metrics.took(ctx, d.call(true, func() { verdicts, err = d.db.TimersFire(ctx, v.segments()) }))
+	d.metrics.took(ctx, d.call(true, func() { results, err = d.db.TimersFire(ctx, v.segments()) }))
 	if err == nil {
-		d.fired(ctx, v, verdicts)
+		d.fired(ctx, v, results)
 		return true
 	}
 	span.SetStatus(codes.Error, err.Error())
@@ -64,18 +64,18 @@ func (d *drain) fire(ctx context.Context, v volley) bool {
 	case d.cfg.IsolateOnPermanent && (len(v) > 1 || len(v[0].timers) > 1):
 		return d.isolate(ctx, v)
 	}
-	d.refused(ctx, v.timers(), err)
+	d.rejected(ctx, v.timers(), err)
 	return true
 }
 
 // fired notes what a volley has delivered. A segment is stale when one of its timers
 // is not this sweeper's any more, or was locked just then. The others of it are.
-func (d *drain) fired(ctx context.Context, v volley, verdicts []store.FireVerdict) {
+func (d *drain) fired(ctx context.Context, v volley, results []store.FireVerdict) {
 	now := time.Now()
 	var stale []*held
 	for i := range v {
 		s := &v[i]
-		if !verdicts[i].Fired {
+		if !results[i].Fired {
 			stale = append(stale, s.timers...)
 			continue
 		}
@@ -141,7 +141,7 @@ func (d *drain) isolate(ctx context.Context, v volley) bool {
 	for _, h := range v[0].timers {
 		single, misfits, _ := d.loader.load([]*held{h})
 		for _, m := range misfits {
-			d.refused(ctx, []*held{m.timer}, m.err)
+			d.rejected(ctx, []*held{m.timer}, m.err)
 		}
 		parts = append(parts, single...)
 	}

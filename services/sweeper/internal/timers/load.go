@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// FireLanes is into how many lanes one call fires at most. Pushes wait for the lanes
-	// of a call until its commit, and what a call costs is lanes: five calls into 20 each
-	// take as long as one into 100, but hold a lane for a fifth of the time.
-	FireLanes = 20
+	// FirePartitions is into how many partitions one call fires at most. Pushes wait for the partitions
+	// of a call until its commit, and what a call costs is partitions: five calls into 20 each
+	// take as long as one into 100, but hold a partition for a fifth of the time.
+	FirePartitions = 20
 	// PayloadMax is up to where a compressed payload is decompressed.
 	PayloadMax = 64 << 20
 	// LoadTime is after how long no compressed timer of a batch is packed any more, or a
@@ -41,8 +41,8 @@ type shot struct {
 	timers []*held
 }
 
-// volley is what one call fires, in one transaction: at most one shot for each lane,
-// and at most FireLanes of them.
+// volley is what one call fires, in one transaction: at most one shot for each partition,
+// and at most FirePartitions of them.
 type volley []shot
 
 func (v volley) timers() []*held {
@@ -71,13 +71,13 @@ func (v volley) segments() []store.FireSegment {
 	return segs
 }
 
-// lane is where a timer is delivered.
-type lane struct {
+// partition is where a timer is delivered.
+type partition struct {
 	tenant           uuid.UUID
 	queue, partition string
 }
 
-func laneOf(h *held) lane { return lane{h.Tenant, h.Queue, h.Partition} }
+func partitionOf(h *held) partition { return partition{h.Tenant, h.Queue, h.Partition} }
 
 // misfit is a timer that no segment can hold.
 type misfit struct {
@@ -94,7 +94,7 @@ type loader struct {
 	seed   maphash.Seed
 }
 
-// spread deals timers out to n workers. A lane is always with the same one: so its
+// spread deals timers out to n workers. A partition is always with the same one: so its
 // frames keep their order, and no two fires of this process want its lock.
 func (l *loader) spread(timers []*held, n int) [][]*held {
 	if n == 1 {
@@ -102,20 +102,20 @@ func (l *loader) spread(timers []*held, n int) [][]*held {
 	}
 	out := make([][]*held, n)
 	for _, h := range timers {
-		i := maphash.Comparable(l.seed, laneOf(h)) % uint64(n)
+		i := maphash.Comparable(l.seed, partitionOf(h)) % uint64(n)
 		out[i] = append(out[i], h)
 	}
 	return out
 }
 
 // load packs timers into volleys, in their order. Compressed ones that its time is too
-// short for, of which the first timer is none, are left with what follows in their lanes.
+// short for, of which the first timer is none, are left with what follows in their partitions.
 func (l *loader) load(timers []*held) (volleys []volley, misfits []misfit, left []*held) {
 	began, c := time.Now(), newCharge()
-	late := map[lane]bool{}
+	late := map[partition]bool{}
 	for i, h := range timers {
-		if late[laneOf(h)] || i > 0 && h.PayloadZstd && time.Since(began) >= l.time {
-			late[laneOf(h)] = true
+		if late[partitionOf(h)] || i > 0 && h.PayloadZstd && time.Since(began) >= l.time {
+			late[partitionOf(h)] = true
 			left = append(left, h)
 			continue
 		}
@@ -159,48 +159,48 @@ func (l *loader) payload(h *held) ([]byte, error) {
 
 // charge is a volley before it is packed.
 type charge struct {
-	bytes int64
-	lanes []*laneLoad
-	at    map[lane]*laneLoad
+	bytes      int64
+	partitions []*partitionLoad
+	at         map[partition]*partitionLoad
 }
 
-// laneLoad is what a volley holds for one lane.
-type laneLoad struct {
-	lane
+// partitionLoad is what a volley holds for one partition.
+type partitionLoad struct {
+	partition
 	timers []*held
 	frames []segment.Frame
 }
 
-func newCharge() *charge { return &charge{at: map[lane]*laneLoad{}} }
+func newCharge() *charge { return &charge{at: map[partition]*partitionLoad{}} }
 
 func (c *charge) add(h *held, f segment.Frame) {
-	where := laneOf(h)
+	where := partitionOf(h)
 	l, ok := c.at[where]
 	if !ok {
-		l = &laneLoad{lane: where}
+		l = &partitionLoad{partition: where}
 		c.at[where] = l
-		c.lanes = append(c.lanes, l)
+		c.partitions = append(c.partitions, l)
 	}
 	l.timers, l.frames = append(l.timers, h), append(l.frames, f)
 	c.bytes += int64(f.Size())
 }
 
-// seal packs a charge and adds it to the volleys, so many lanes in each.
+// seal packs a charge and adds it to the volleys, so many partitions in each.
 func (l *loader) seal(c *charge, volleys []volley, misfits []misfit) ([]volley, []misfit) {
-	v := make(volley, 0, len(c.lanes))
-	for _, lane := range c.lanes {
-		s, bad := l.pack(lane)
+	v := make(volley, 0, len(c.partitions))
+	for _, partition := range c.partitions {
+		s, bad := l.pack(partition)
 		misfits = append(misfits, bad...)
 		if len(s.timers) > 0 {
 			v = append(v, s)
 		}
 	}
-	return slices.AppendSeq(volleys, slices.Chunk(v, FireLanes)), misfits
+	return slices.AppendSeq(volleys, slices.Chunk(v, FirePartitions)), misfits
 }
 
-// pack makes a segment of the timers of a lane. When that cannot be, those with which
+// pack makes a segment of the timers of a partition. When that cannot be, those with which
 // it cannot are left out.
-func (l *loader) pack(in *laneLoad) (s shot, misfits []misfit) {
+func (l *loader) pack(in *partitionLoad) (s shot, misfits []misfit) {
 	blob, hashes, err := l.packer.Pack(in.frames)
 	if err != nil {
 		in, misfits = l.sieve(in)
@@ -215,7 +215,7 @@ func (l *loader) pack(in *laneLoad) (s shot, misfits []misfit) {
 		}
 	}
 	s.FireSegment = store.FireSegment{
-		Tenant: in.tenant, Queue: in.queue, Partition: in.partition, Hashes: hashes, Blob: blob,
+		Tenant: in.tenant, Queue: in.queue, Partition: in.partition.partition, Hashes: hashes, Blob: blob,
 		Keys: make([]string, len(in.timers)), Tokens: make([]uuid.UUID, len(in.timers)),
 	}
 	for i, h := range in.timers {
@@ -225,9 +225,9 @@ func (l *loader) pack(in *laneLoad) (s shot, misfits []misfit) {
 	return s, misfits
 }
 
-// sieve tries each frame of a lane alone.
-func (l *loader) sieve(in *laneLoad) (good *laneLoad, misfits []misfit) {
-	good = &laneLoad{lane: in.lane}
+// sieve tries each frame of a partition alone.
+func (l *loader) sieve(in *partitionLoad) (good *partitionLoad, misfits []misfit) {
+	good = &partitionLoad{partition: in.partition}
 	for i := range in.frames {
 		if _, _, err := l.packer.Pack(in.frames[i : i+1]); err != nil {
 			misfits = append(misfits, misfit{in.timers[i], fmt.Errorf("pack: %w", err)})

@@ -46,16 +46,16 @@ func frames(t *testing.T, blob []byte, n int) (out []segment.Frame) {
 
 func keysOf(volleys []volley) (out []string) {
 	for _, v := range volleys {
-		var lanes []string
+		var partitions []string
 		for _, s := range v {
-			lanes = append(lanes, s.Partition+":"+strings.Join(s.Keys, ","))
+			partitions = append(partitions, s.Partition+":"+strings.Join(s.Keys, ","))
 		}
-		out = append(out, strings.Join(lanes, " "))
+		out = append(out, strings.Join(partitions, " "))
 	}
 	return out
 }
 
-func TestTimersArePackedByLane(t *testing.T) {
+func TestTimersArePackedByPartition(t *testing.T) {
 	t.Parallel()
 	l := newLoader(t, 1<<20)
 	a, b, c := timer("a", "x", `1`), timer("b", "y", `2`), timer("c", "x", `3`)
@@ -122,12 +122,12 @@ func squeezed(t *testing.T, parts ...string) (out []byte) {
 	return out
 }
 
-func TestAVolleyIsCappedInLanes(t *testing.T) {
+func TestAVolleyIsCappedInPartitions(t *testing.T) {
 	t.Parallel()
-	for lanes, want := range map[int][]int{FireLanes: {FireLanes}, FireLanes + 1: {FireLanes, 1}, 2*FireLanes + 3: {FireLanes, FireLanes, 3}} {
+	for partitions, want := range map[int][]int{FirePartitions: {FirePartitions}, FirePartitions + 1: {FirePartitions, 1}, 2*FirePartitions + 3: {FirePartitions, FirePartitions, 3}} {
 		var timers []*held
-		for i := range 2 * lanes {
-			timers = append(timers, timer(fmt.Sprint(i), fmt.Sprint("lane-", i%lanes), `{}`))
+		for i := range 2 * partitions {
+			timers = append(timers, timer(fmt.Sprint(i), fmt.Sprint("lane-", i%partitions), `{}`))
 		}
 		volleys, misfits, left := newLoader(t, 1<<20).load(timers)
 		require.Empty(t, misfits)
@@ -203,7 +203,7 @@ func TestWhatCannotBePackedIsLeftOut(t *testing.T) {
 	require.Len(t, misfits, 1)
 }
 
-func TestALaneIsWithOneWorker(t *testing.T) {
+func TestAPartitionIsWithOneWorker(t *testing.T) {
 	t.Parallel()
 	l := newLoader(t, 1<<20)
 	var timers []*held

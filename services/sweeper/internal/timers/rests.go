@@ -16,9 +16,9 @@ const (
 	RestFactor = 2
 	// RestMost bounds a rest.
 	RestMost = 100 * time.Millisecond
-	// RestLanes is FireLanes while others are at work. A call waits for lanes that pushes
+	// RestPartitions is FirePartitions while others are at work. A call waits for partitions that pushes
 	// hold: one that has others already makes pushes of those wait as long.
-	RestLanes = 1
+	RestPartitions = 1
 	// RestClaims is into how many each claim is divided then: what a push meets is the
 	// length of a call, more than how often one is made.
 	RestClaims = 4
@@ -75,12 +75,12 @@ func (s *Sweeper) turns(ctx context.Context) (*turns, context.CancelFunc) {
 // giving tells that the drain gives way.
 func (t *turns) giving() bool { return t.ctx.Err() == nil && t.way.Taken() }
 
-// lanes is how many lanes a call fires at most.
-func (t *turns) lanes() int {
+// partitions is how many partitions a call fires at most.
+func (t *turns) partitions() int {
 	if t.giving() {
-		return RestLanes
+		return RestPartitions
 	}
-	return FireLanes
+	return FirePartitions
 }
 
 // claims is into how many each claim is divided.

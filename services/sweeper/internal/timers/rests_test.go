@@ -11,15 +11,15 @@ import (
 // callTime is how long a call takes in these tests.
 const callTime = 2 * ms
 
-// besideOthers is a sweeper over a backlog in so many lanes.
-func besideOthers(t *testing.T, cfg Config, timers, lanes int, run func(b *bubble)) {
+// besideOthers is a sweeper over a backlog in so many partitions.
+func besideOthers(t *testing.T, cfg Config, timers, partitions int, run func(b *bubble)) {
 	t.Helper()
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.others = true
 		b.db.cost[callClaim], b.db.cost[callFire] = callTime, callTime
 		b.db.add(timers, 0)
 		for i, timer := range b.db.timers {
-			timer.Partition = fmt.Sprint("lane-", i%lanes)
+			timer.Partition = fmt.Sprint("lane-", i%partitions)
 		}
 		run(b)
 	})
@@ -36,14 +36,14 @@ func TestABacklogGivesWayToOthers(t *testing.T) {
 			require.Zero(b, report.Stale)
 			fires := b.calls(callFire)
 			require.Equal(b, FireClaims*callTime, fires[0], "the first volley never waits")
-			require.Equal(b, FireLanes, b.db.sizes(callFire)[0])
+			require.Equal(b, FirePartitions, b.db.sizes(callFire)[0])
 			require.NotEmpty(b, b.calls(callOthers))
 			last, size := len(fires)-1, b.db.sizes(callFire)[len(fires)-1]
 			if others {
-				require.Equal(b, RestLanes, size)
+				require.Equal(b, RestPartitions, size)
 				require.Equal(b, callTime*(1+RestFactor), fires[last]-fires[last-1], "each call is followed by a rest")
 			} else {
-				require.Equal(b, FireLanes, size)
+				require.Equal(b, FirePartitions, size)
 				require.Equal(b, callTime, fires[last]-fires[last-1])
 				require.NotContains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/RestClaims)
 			}
@@ -74,9 +74,9 @@ func TestCallsDoNotOverlapBesideOthers(t *testing.T) {
 // A few timers are delivered as fast as ever.
 func TestAFewTimersDoNotLookForOthers(t *testing.T) {
 	t.Parallel()
-	besideOthers(t, Defaults(), FireLanes, FireLanes, func(b *bubble) {
+	besideOthers(t, Defaults(), FirePartitions, FirePartitions, func(b *bubble) {
 		report, _ := b.s.cycle(b.Context())
-		require.Equal(b, FireLanes, report.Fired)
+		require.Equal(b, FirePartitions, report.Fired)
 		require.Len(b, b.calls(callFire), 1)
 		require.Empty(b, b.calls(callOthers))
 		require.Equal(b, 2*callTime, report.Elapsed, "a claim, and a fire")
@@ -169,7 +169,7 @@ func TestDrainsGiveWayForALimitedTime(t *testing.T) {
 		fires := b.calls(callFire)
 		last := len(fires) - 1
 		require.Equal(b, callTime, fires[last]-fires[last-1])
-		require.Equal(b, FireLanes, b.db.sizes(callFire)[last])
+		require.Equal(b, FirePartitions, b.db.sizes(callFire)[last])
 		require.Empty(b, b.calls(callOthers))
 	})
 }

@@ -31,7 +31,7 @@ const (
 type Deps struct {
 	Store  *store.Store
 	Packer *segment.Packer
-	// Announce is told what has been stored in a lane, after its commit. It never
+	// Announce is told what has been stored in a partition, after its commit. It never
 	// blocks, and is called from several goroutines.
 	Announce func(tenant uuid.UUID, queue, partition string, count int)
 	Log      *slog.Logger

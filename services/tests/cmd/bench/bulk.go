@@ -13,20 +13,20 @@ import (
 )
 
 // bulk says what to write past the broker, as many as fast as possible: new
-// lanes with segments, hashes and cursors, as brokers would have left them.
+// partitions with segments, hashes and cursors, as brokers would have left them.
 type bulk struct {
-	queue    string
-	queues   int           // that many, numbered, with labels; 0: one of exactly that name
-	lanes    int           // per queue
-	segments int           // per lane
-	messages int           // per segment
-	age      time.Duration // of the first segment; the others are spread up to the age until
-	until    time.Duration
-	// spread is by how much more the last write of the oldest lane dates back than that
-	// of the youngest, by whose age the hashes are kept; 0: time runs alike in all lanes.
+	queue      string
+	queues     int           // that many, numbered, with labels; 0: one of exactly that name
+	partitions int           // per queue
+	segments   int           // per partition
+	messages   int           // per segment
+	age        time.Duration // of the first segment; the others are spread up to the age until
+	until      time.Duration
+	// spread is by how much more the last write of the oldest partition dates back than that
+	// of the youngest, by whose age the hashes are kept; 0: time runs alike in all partitions.
 	spread time.Duration
-	groups int // how many groups have a cursor in every lane
-	// unread is the share of a lane that the last group has not read; the others
+	groups int // how many groups have a cursor in every partition
+	// unread is the share of a partition that the last group has not read; the others
 	// have everything.
 	unread float64
 }
@@ -35,11 +35,11 @@ type bulk struct {
 // those of older segments are gone.
 const hashesKept = time.Hour
 
-// The age of segment g is until + span * (1 - g / segments), and what its lane is older.
+// The age of segment g is until + span * (1 - g / segments), and what its partition is older.
 const (
 	bulkQueue = `SELECT queen.log_provision_v1(array_fill($2::uuid, ARRAY[cardinality(n)]), n, array_fill(NULL::text, ARRAY[cardinality(n)]))
 		FROM (SELECT $1::text[] AS n) AS names`
-	bulkLanes = `INSERT INTO queen.log_partitions
+	bulkPartitions = `INSERT INTO queen.log_partitions
 			(queue_id, name, last_offset, txns_start, created_at, last_write_at, oldest_live_at, oldest_txn_at)
 		SELECT l.id, @prefix || lpad(l.i::text, @digits, '0'), @segments::bigint * @messages - 1, @hashed::bigint * @messages,
 			l.now - make_interval(secs => @until::float8 + @span),
@@ -52,7 +52,7 @@ const (
 			FROM queen.queues AS q, generate_series(0, @lanes::int - 1) AS i
 			WHERE q.name = ANY (@queues)
 		) AS l`
-	// The segments of the lanes lie among each other, as they came.
+	// The segments of the partitions lie among each other, as they came.
 	bulkSegments = `INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
 		SELECT s.id, s.g * @messages::bigint, (s.g + 1) * @messages::bigint - 1,
 			s.created_at + make_interval(secs => @span::float8 * s.g / @segments),
@@ -103,7 +103,7 @@ func (k bulk) names() []string {
 // defaultTenant is the owner of everything without a tenancy header.
 var defaultTenant = uuid.MustParse("00000000-0000-0000-0000-000000000001")
 
-// write stores the lanes. Their transaction ids are nobody's: no message can be
+// write stores the partitions. Their transaction ids are nobody's: no message can be
 // a duplicate of one of them.
 func (k bulk) write(ctx context.Context, db *pgxpool.Pool, payload func() ([]byte, error)) error {
 	blobs, err := k.blobs(payload)
@@ -119,13 +119,13 @@ func (k bulk) write(ctx context.Context, db *pgxpool.Pool, payload func() ([]byt
 		return fmt.Errorf("create %s: %w", k.queue, err)
 	}
 	args := pgx.NamedArgs{
-		"queues": k.names(), "lanes": k.lanes, "segments": k.segments, "messages": k.messages,
+		"queues": k.names(), "lanes": k.partitions, "segments": k.segments, "messages": k.messages,
 		"until": k.until.Seconds(), "span": (k.age - k.until).Seconds(), "spread": k.spread.Seconds(),
 		"hashed": k.withoutHashes(),
 		"groups": k.groups, "unread": k.unread, "blobs": blobs,
-		"prefix": lanePrefix, "digits": laneDigits, "group": groupPrefix,
+		"prefix": partitionPrefix, "digits": partitionDigits, "group": groupPrefix,
 	}
-	for _, step := range []string{bulkLanes, bulkSegments, bulkHashes, bulkCursors} {
+	for _, step := range []string{bulkPartitions, bulkSegments, bulkHashes, bulkCursors} {
 		if _, err := tx.Exec(ctx, step, args); err != nil {
 			return fmt.Errorf("write %s: %w", k.queue, err)
 		}
@@ -133,7 +133,7 @@ func (k bulk) write(ctx context.Context, db *pgxpool.Pool, payload func() ([]byt
 	return tx.Commit(ctx)
 }
 
-// withoutHashes is how many segments at the start of a lane are too old to have
+// withoutHashes is how many segments at the start of a partition are too old to have
 // their hashes.
 func (k bulk) withoutHashes() int {
 	g := 0

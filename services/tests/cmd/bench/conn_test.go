@@ -55,7 +55,7 @@ func TestConnSpeaksToARealServer(t *testing.T) {
 	require.Len(t, opened, 2, "a closed connection is opened again")
 }
 
-func TestConnRefusesWhatItCannotRead(t *testing.T) {
+func TestConnRejectsWhatItCannotRead(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"no HTTP":          "hello\r\n\r\n",

@@ -39,10 +39,10 @@ const (
 //	B  allocator UPDATE, segment INSERT and sidecar INSERT in one round trip
 //	R  one INSERT per transaction of one message as it is
 type floors struct {
-	load   *workload
-	packed packed
-	db     *pgxpool.Pool
-	lanes  []uuid.UUID
+	load       *workload
+	packed     packed
+	db         *pgxpool.Pool
+	partitions []uuid.UUID
 }
 
 func newFloors(ctx context.Context, w *workload, db *pgxpool.Pool) (*floors, error) {
@@ -54,10 +54,10 @@ func newFloors(ctx context.Context, w *workload, db *pgxpool.Pool) (*floors, err
 	if _, err := db.Exec(ctx, floorSchema); err != nil {
 		return nil, fmt.Errorf("create the floors' tables: %w", err)
 	}
-	for range w.shape.Lanes {
-		f.lanes = append(f.lanes, uuid.New())
+	for range w.shape.Partitions {
+		f.partitions = append(f.partitions, uuid.New())
 	}
-	if _, err := db.Exec(ctx, `INSERT INTO bench.lanes (id) SELECT unnest($1::uuid[])`, f.lanes); err != nil {
+	if _, err := db.Exec(ctx, `INSERT INTO bench.lanes (id) SELECT unnest($1::uuid[])`, f.partitions); err != nil {
 		return nil, fmt.Errorf("create the floors' lanes: %w", err)
 	}
 	return f, nil
@@ -72,7 +72,7 @@ func (f *floors) plain(ctx context.Context, n int, _ time.Time) (int, error) {
 // log is floor B.
 func (f *floors) log(ctx context.Context, n int, _ time.Time) (int, error) {
 	i := n % len(f.packed.blobs)
-	_, err := f.db.Exec(ctx, logInsert, f.lanes[n%len(f.lanes)], f.load.shape.Batch, f.packed.blobs[i], f.packed.hashes[i])
+	_, err := f.db.Exec(ctx, logInsert, f.partitions[n%len(f.partitions)], f.load.shape.Batch, f.packed.blobs[i], f.packed.hashes[i])
 	return f.load.shape.Batch, err
 }
 

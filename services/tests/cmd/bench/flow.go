@@ -35,11 +35,11 @@ type flow struct {
 	// otherwise each worker goes round them by itself.
 	balanced bool
 
-	groups    int // 0: push only
-	consumers int // per group
-	popBatch  int
-	popLanes  int
-	singleAck bool // /ack in place of /ack/batch
+	groups        int // 0: push only
+	consumers     int // per group
+	popBatch      int
+	popPartitions int
+	singleAck     bool // /ack in place of /ack/batch
 }
 
 // flowRun is one run of a flow.
@@ -176,8 +176,8 @@ const groupPrefix = "group-"
 func groupName(g int) string { return groupPrefix + strconv.Itoa(g) }
 
 // popRequest asks for messages of a queue and waits for them.
-func popRequest(queue, group string, batch, lanes int, wait time.Duration, more string) []byte {
-	path := fmt.Sprintf("/api/v1/pop/queue/%s?consumerGroup=%s&batch=%d&partitions=%d%s", queue, group, batch, lanes, more)
+func popRequest(queue, group string, batch, partitions int, wait time.Duration, more string) []byte {
+	path := fmt.Sprintf("/api/v1/pop/queue/%s?consumerGroup=%s&batch=%d&partitions=%d%s", queue, group, batch, partitions, more)
 	if wait > 0 {
 		path += fmt.Sprintf("&wait=true&timeout=%d", wait.Milliseconds())
 	}
@@ -194,7 +194,7 @@ func (r *flowRun) consume(ctx context.Context, w *window) *sync.WaitGroup {
 					run: r, client: r.client(i), group: groupName(g), window: w,
 					ends: newHistogram(), pops: newHistogram(),
 				}
-				c.pop = popRequest(r.shape.Queue, c.group, r.popBatch, r.popLanes, r.scale.Poll, "")
+				c.pop = popRequest(r.shape.Queue, c.group, r.popBatch, r.popPartitions, r.scale.Poll, "")
 				c.loop(ctx)
 			})
 		}

@@ -22,7 +22,7 @@ type fakeBroker struct {
 	status   string // of pushed messages
 	loses    int    // every n-th message vanishes
 	repeats  int    // every n-th message comes twice
-	refuses  int    // every n-th acknowledgement fails
+	rejects  int    // every n-th acknowledgement fails
 	acked    int
 	busy     int // so many requests are refused first
 }
@@ -84,7 +84,7 @@ func (f *fakeBroker) ack(body []byte) string {
 	var answer []string
 	for range strings.Count(string(body), `"transactionId"`) {
 		f.acked++
-		answer = append(answer, fmt.Sprintf(`{"success":%t}`, f.refuses == 0 || f.acked%f.refuses != 0))
+		answer = append(answer, fmt.Sprintf(`{"success":%t}`, f.rejects == 0 || f.acked%f.rejects != 0))
 	}
 	return "[" + strings.Join(answer, ",") + "]"
 }
@@ -101,8 +101,8 @@ func runFake(t *testing.T, f *fakeBroker, more func(*flow)) block {
 	short.Quiet = 2 * time.Second
 	s := &stack{lab: &lab{scale: short}, brokers: []*service{{addr: server.Listener.Addr().String()}}}
 	fl := flow{
-		shape: shape{Queue: "q", Batch: 5, Lanes: 4}, pushers: 2, requests: 20,
-		groups: 1, consumers: 1, popBatch: 10, popLanes: 2,
+		shape: shape{Queue: "q", Batch: 5, Partitions: 4}, pushers: 2, requests: 20,
+		groups: 1, consumers: 1, popBatch: 10, popPartitions: 2,
 	}
 	if more != nil {
 		more(&fl)
@@ -162,13 +162,13 @@ func TestWrongAnswersAreFailures(t *testing.T) {
 	}
 	t.Run("refused acknowledgements", func(t *testing.T) {
 		t.Parallel()
-		b := runFake(t, &fakeBroker{refuses: 10}, nil)
+		b := runFake(t, &fakeBroker{rejects: 10}, nil)
 		require.ErrorContains(t, b.err, "ack/batch answered 200")
 		require.Equal(t, int64(90), b.acked)
 	})
 }
 
-func TestOnlyAPatientLoadRepeatsWhatWasRefused(t *testing.T) {
+func TestOnlyAPatientLoadRepeatsWhatWasRejected(t *testing.T) {
 	t.Parallel()
 	b := runFake(t, &fakeBroker{busy: 3}, func(f *flow) { f.patient = true })
 	require.NoError(t, b.err)

@@ -39,8 +39,8 @@ func (h *hopper) close() {
 
 // settle waits for the services to find each other. If they do not, the figures
 // will show it.
-func (h *hopper) settle(ctx context.Context, patience time.Duration) error {
-	deadline := time.Now().Add(patience)
+func (h *hopper) settle(ctx context.Context, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
 	for quick := 0; quick < hopsInARow && time.Now().Before(deadline); quick++ {
 		d, err := h.hop(ctx)
 		if err != nil {

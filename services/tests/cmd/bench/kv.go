@@ -120,15 +120,15 @@ func (c kvCounts) answers(asked kvCounts) bool {
 
 // The results are as PostgreSQL writes them, with a blank behind a colon.
 var (
-	foundMark   = []byte(`"found": true`)
-	appliedMark = []byte(`"applied": true`)
-	refusedMark = []byte(`"reason": "exists"`)
+	foundMark    = []byte(`"found": true`)
+	appliedMark  = []byte(`"applied": true`)
+	rejectedMark = []byte(`"reason": "exists"`)
 )
 
 // countResults counts applied puts among the increments: they look alike.
 func countResults(body []byte) kvCounts {
 	return kvCounts{
-		gets: bytes.Count(body, foundMark), incrs: bytes.Count(body, appliedMark), puts: bytes.Count(body, refusedMark),
+		gets: bytes.Count(body, foundMark), incrs: bytes.Count(body, appliedMark), puts: bytes.Count(body, rejectedMark),
 	}
 }
 

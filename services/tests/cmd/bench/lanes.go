@@ -51,26 +51,26 @@ func (s *stack) runOnce(ctx context.Context, f flow) error {
 	return ctx.Err()
 }
 
-// Preparing many lanes takes large requests: the clock does not run yet. One
+// Preparing many partitions takes large requests: the clock does not run yet. One
 // push is still few enough transactions to meet its deadline on a busy machine.
 const (
-	prepareBatch = 250
-	prepareLanes = 256 // of one pop
+	prepareBatch      = 250
+	preparePartitions = 256 // of one pop
 )
 
-// makeLanes creates lanes the way they come to be: the group is registered,
-// then every lane gets a message, which the group reads.
-func (s *stack) makeLanes(ctx context.Context, queue string, lanes int) error {
-	progress("  making %d lanes in %s", lanes, queue)
+// makePartitions creates partitions the way they come to be: the group is registered,
+// then every partition gets a message, which the group reads.
+func (s *stack) makePartitions(ctx context.Context, queue string, partitions int) error {
+	progress("  making %d lanes in %s", partitions, queue)
 	began := time.Now()
 	if err := s.register(ctx, queue); err != nil {
 		return err
 	}
-	batch := min(prepareBatch, lanes)
+	batch := min(prepareBatch, partitions)
 	err := s.runOnce(ctx, flow{
-		shape:   shape{Queue: queue, Batch: batch, Lanes: lanes, Spread: true},
-		pushers: 4, requests: int64((lanes + batch - 1) / batch), patient: true,
-		groups: 1, consumers: 4, popBatch: 4 * prepareBatch, popLanes: prepareLanes,
+		shape:   shape{Queue: queue, Batch: batch, Partitions: partitions, Spread: true},
+		pushers: 4, requests: int64((partitions + batch - 1) / batch), patient: true,
+		groups: 1, consumers: 4, popBatch: 4 * prepareBatch, popPartitions: preparePartitions,
 	})
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 // tinyScale only shows that the rows work.
 var tinyScale = scale{
-	Block: 300 * time.Millisecond, Warmup: 100 * time.Millisecond, Rounds: 1, Blocks: 1, Lanes: 300,
+	Block: 300 * time.Millisecond, Warmup: 100 * time.Millisecond, Rounds: 1, Blocks: 1, Partitions: 300,
 	Parked: 50, History: 6400, Hops: 5, Segment: 200, Slower: 5,
 	Poll: 200 * time.Millisecond, Look: 50 * time.Millisecond, Quiet: 15 * time.Second,
 	Many: 300, Stale: 8000, Step: 5, Sweep: 500 * time.Millisecond, Cycles: 2, Waiting: 2, MaxWait: time.Second,

@@ -50,9 +50,9 @@ func TestHashesOfOldSegmentsAreGone(t *testing.T) {
 func TestStaleBacklogHasTheWantedSize(t *testing.T) {
 	t.Parallel()
 	all := staleBulk("q", 100_000)
-	require.Equal(t, []int{100, 1000, 100_000}, []int{all.lanes, all.segments, all.total()})
+	require.Equal(t, []int{100, 1000, 100_000}, []int{all.partitions, all.segments, all.total()})
 	few := staleBulk("q", 400)
-	require.Equal(t, []int{1, 400, 400}, []int{few.lanes, few.segments, few.total()})
+	require.Equal(t, []int{1, 400, 400}, []int{few.partitions, few.segments, few.total()})
 }
 
 func TestPausesOfRefreshes(t *testing.T) {

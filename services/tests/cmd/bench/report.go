@@ -31,15 +31,15 @@ func newReport(b *bench) *report {
 func (r *report) add(o *outcome) { r.Rows = append(r.Rows, o) }
 
 const (
-	verdictOK   = "OK"
-	verdictMiss = "MISS"
+	resultOK   = "OK"
+	resultMiss = "MISS"
 )
 
-func verdict(ok bool) string {
+func result(ok bool) string {
 	if ok {
-		return verdictOK
+		return resultOK
 	}
-	return verdictMiss
+	return resultMiss
 }
 
 // print writes the table for a person.
@@ -100,11 +100,11 @@ func (o *outcome) lines() []string {
 		lines = append(lines, f.line())
 	}
 	if o.Failures > 0 {
-		lines = append(lines, fmt.Sprintf("failed requests or messages\t%d\t\tnone\t%s", o.Failures, verdictMiss))
+		lines = append(lines, fmt.Sprintf("failed requests or messages\t%d\t\tnone\t%s", o.Failures, resultMiss))
 	}
 	if o.Error != "" {
 		text, _, _ := strings.Cut(o.Error, "\n")
-		lines = append(lines, fmt.Sprintf("error: %.40s\t\t\t\t%s", text, verdictMiss))
+		lines = append(lines, fmt.Sprintf("error: %.40s\t\t\t\t%s", text, resultMiss))
 	}
 	return lines
 }
@@ -115,7 +115,7 @@ func (f figure) line() string {
 		spread = short(slices.Min(f.Values)) + ".." + short(slices.Max(f.Values))
 	}
 	if f.Want.Sense != "" {
-		target, ok = f.Want.Sense+" "+short(f.Want.Limit), verdict(f.ok())
+		target, ok = f.Want.Sense+" "+short(f.Want.Limit), result(f.ok())
 	}
 	measured := "-"
 	if len(f.Values) > 0 {

@@ -24,8 +24,8 @@ type bench struct {
 	opts  options
 	scale scale
 	lab   *lab
-	// afterLanes is the resident memory that the row w4 left its broker with.
-	afterLanes []float64
+	// afterPartitions is the resident memory that the row w4 left its broker with.
+	afterPartitions []float64
 	// peaks is the most resident memory of every maintainer, in bytes.
 	peaks []float64
 }

@@ -9,18 +9,18 @@ import (
 
 const (
 	adminQueue    = "queue" // and a number
-	adminSegments = 5       // of a lane
+	adminSegments = 5       // of a partition
 	adminMessages = 10      // of a segment
 	adminBytes    = 128     // of a message
 	adminGroups   = 3
-	adminUnread   = 0.1 // of each lane, by the slowest group
+	adminUnread   = 0.1 // of each partition, by the slowest group
 	// All messages are of the last hour, which is what the page of messages is made from
 	// unless it is told another time: the oldest is of adminAge + adminSpread.
 	adminAge    = 25 * time.Minute
 	adminUntil  = 10 * time.Second
 	adminSpread = 25 * time.Minute
-	// adminLanesPerLetter lanes have one dead letter.
-	adminLanesPerLetter = 10
+	// adminPartitionsPerLetter partitions have one dead letter.
+	adminPartitionsPerLetter = 10
 	// adminMinutes have figures of every queue.
 	adminMinutes = 60
 
@@ -35,7 +35,7 @@ const (
 // adminBulk is what is shown.
 func adminBulk(sc scale) bulk {
 	return bulk{
-		queue: adminQueue, queues: sc.Queues, lanes: sc.Shown / sc.Queues, segments: adminSegments, messages: adminMessages,
+		queue: adminQueue, queues: sc.Queues, partitions: sc.Shown / sc.Queues, segments: adminSegments, messages: adminMessages,
 		age: adminAge, until: adminUntil, spread: adminSpread, groups: adminGroups, unread: adminUnread,
 	}
 }
@@ -56,7 +56,7 @@ func runAdmin(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		k := adminBulk(b.scale)
 		out.tell("messages"+adminShare(b.scale), "", []float64{float64(k.total() * k.messages)})
-		out.tell("lanes", "", []float64{float64(k.queues * k.lanes)})
+		out.tell("lanes", "", []float64{float64(k.queues * k.partitions)})
 		if err := s.makeShown(ctx, k); err != nil {
 			return err
 		}
@@ -82,11 +82,11 @@ func adminAsks(s *stack, k bulk) []*ask {
 	broker, maintainer := s.brokers[0].addr, s.maintainer.addr
 	always := func(path string) func(int) string { return func(int) string { return path } }
 	messages := min(200, k.total()*k.messages)
-	letters := min(100, k.queues*k.lanes/adminLanesPerLetter)
+	letters := min(100, k.queues*k.partitions/adminPartitionsPerLetter)
 	return []*ask{
 		{name: "queue list", addr: broker, path: always("/api/v1/resources/queues"), under: listTime, mark: `"retainedBytes"`, marks: k.queues},
 		{
-			name: "queue detail", addr: broker, under: pageTime, mark: `"oldestMessage"`, marks: k.lanes,
+			name: "queue detail", addr: broker, under: pageTime, mark: `"oldestMessage"`, marks: k.partitions,
 			path: func(i int) string { return "/api/v1/resources/queues/" + queues[i*len(queues)/7%len(queues)] },
 		},
 		{name: "overview", addr: broker, path: always("/api/v1/resources/overview"), under: pageTime, mark: `"statsAge"`, marks: 1},
@@ -106,7 +106,7 @@ func adminAsks(s *stack, k bulk) []*ask {
 	}
 }
 
-// The letters lie at the first message of their lanes, which the slowest group has read.
+// The letters lie at the first message of their partitions, which the slowest group has read.
 const (
 	shownGroups = `INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 		SELECT $2 || g, q.id, 'all', now() FROM queen.queues AS q, generate_series(0, $3::int - 1) AS g WHERE q.name = ANY ($1)`
@@ -125,9 +125,9 @@ const (
 		ON CONFLICT DO NOTHING`
 )
 
-// makeShown writes the lanes, dead letters, and what brokers count of the queues.
+// makeShown writes the partitions, dead letters, and what brokers count of the queues.
 func (s *stack) makeShown(ctx context.Context, k bulk) error {
-	progress("  making %d messages in %d lanes of %d queues", k.total()*k.messages, k.queues*k.lanes, k.queues)
+	progress("  making %d messages in %d lanes of %d queues", k.total()*k.messages, k.queues*k.partitions, k.queues)
 	began := time.Now()
 	if err := k.write(ctx, s.db, func() ([]byte, error) { return newPayload(adminBytes) }); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (s *stack) makeShown(ctx context.Context, k bulk) error {
 		args []any
 	}{
 		{shownGroups, []any{k.names(), groupPrefix, k.groups}},
-		{shownLetters, []any{k.names(), groupName(0), adminLanesPerLetter, adminBytes}},
+		{shownLetters, []any{k.names(), groupName(0), adminPartitionsPerLetter, adminBytes}},
 		{shownMinutes, []any{k.names(), adminMinutes}},
 	} {
 		if _, err := s.db.Exec(ctx, step.sql, step.args...); err != nil {
@@ -182,10 +182,10 @@ func (s *stack) awaitShown(ctx context.Context, k bulk) error {
 	if err != nil {
 		return err
 	}
-	lanes := k.queues * k.lanes
+	partitions := k.queues * k.partitions
 	all := k.total() * k.messages
-	unread := lanes * int(k.unread*float64(k.segments*k.messages))
-	if dead := lanes / adminLanesPerLetter; total != all || pending != unread || letters != dead {
+	unread := partitions * int(k.unread*float64(k.segments*k.messages))
+	if dead := partitions / adminPartitionsPerLetter; total != all || pending != unread || letters != dead {
 		return fmt.Errorf("the statistics say %d messages, %d pending, %d dead letters, not %d, %d and %d", total, pending, letters, all, unread, dead)
 	}
 	return nil

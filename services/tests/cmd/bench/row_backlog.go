@@ -19,7 +19,7 @@ const (
 
 // runBacklog measures how fast one sweeper fires timers that are due at the same
 // instant, with its usual settings and nothing else to do: their number over the time
-// from that instant to the time stamp of the last message. The queue and its lanes come
+// from that instant to the time stamp of the last message. The queue and its partitions come
 // to be by the fire. The log is read afterwards: every timer must have one message.
 func runBacklog(ctx context.Context, b *bench, out *outcome) error {
 	return b.lab.staff(ctx, hinted, func(s *stack) error {
@@ -148,7 +148,7 @@ const (
 
 // runBesideFire compares pushes of w2 while a backlog is fired with the same pushes
 // alone. Half of what 8 pushers reach in a closed loop is offered. The fires go to the
-// lanes of the pushes, and to others: only there can a push meet a lock of a fire. A
+// partitions of the pushes, and to others: only there can a push meet a lock of a fire. A
 // block beside the fires ends with the last of them, if it is not over before.
 func runBesideFire(ctx context.Context, b *bench, out *outcome) error {
 	return b.lab.staff(ctx, hinted, func(s *stack) error {

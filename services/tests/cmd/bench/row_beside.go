@@ -20,7 +20,7 @@ const (
 	besideLead  = 500 * time.Millisecond
 )
 
-// runBeside compares pushes beside a sweep with pushes alone. They go to lanes
+// runBeside compares pushes beside a sweep with pushes alone. They go to partitions
 // that are swept, too: only there can a push meet a lock of retention.
 func runBeside(ctx context.Context, b *bench, out *outcome) error {
 	f := flow{shape: w2Shape(), pushers: w2Pushers}
@@ -87,8 +87,8 @@ func (r *besideRow) round(ctx context.Context, i, n int) error {
 		if err != nil {
 			return err
 		}
-		lanes, err := r.stack.dueLanes(ctx, besideQueue)
-		if err == nil && lanes == 0 {
+		partitions, err := r.stack.duePartitions(ctx, besideQueue)
+		if err == nil && partitions == 0 {
 			err = errors.New("the sweep was over before the block was")
 		}
 		r.without, r.with = append(r.without, alone), append(r.with, beside)
@@ -145,8 +145,8 @@ func (s *stack) deletions(ctx context.Context) (segments, steps int64, err error
 	return segments / staleMessages, steps, err
 }
 
-// dueLanes counts the lanes of a queue whose backlog is still there.
-func (s *stack) dueLanes(ctx context.Context, queue string) (int, error) {
+// duePartitions counts the partitions of a queue whose backlog is still there.
+func (s *stack) duePartitions(ctx context.Context, queue string) (int, error) {
 	const q = `SELECT count(*) FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		WHERE q.name = $1 AND p.log_start = 0`
 	var n int

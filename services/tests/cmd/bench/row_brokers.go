@@ -87,7 +87,7 @@ func runHop(ctx context.Context, b *bench, out *outcome) error {
 
 // newPushHopper pushes messages to the first broker, for pops at the second one.
 func newPushHopper(ctx context.Context, s *stack) (*hopper, error) {
-	load, err := newWorkload(shape{Queue: hopQueue, Batch: 1, Lanes: 1})
+	load, err := newWorkload(shape{Queue: hopQueue, Batch: 1, Partitions: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ const (
 	historyAge     = 10 * time.Minute
 	historySegment = 100
 	// repeated requests come again and again as duplicates.
-	repeated = 10 * w2Lanes
+	repeated = 10 * w2Partitions
 )
 
 // runDedup compares pushes with client ids on a queue with a window of an hour
@@ -79,7 +79,7 @@ func (b *bench) makeHistory(ctx context.Context, s *stack) error {
 	}
 	for _, queue := range []string{dedupOn, dedupOff} {
 		history := bulk{
-			queue: queue, lanes: w2Lanes, segments: b.scale.History / w2Lanes / historySegment,
+			queue: queue, partitions: w2Partitions, segments: b.scale.History / w2Partitions / historySegment,
 			messages: historySegment, age: historyAge,
 		}
 		if err := history.write(ctx, s.db, func() ([]byte, error) { return []byte("{}"), nil }); err != nil {
@@ -90,7 +90,7 @@ func (b *bench) makeHistory(ctx context.Context, s *stack) error {
 }
 
 // restarts measures pushes right after a restart, when nothing in memory knows
-// the lanes.
+// the partitions.
 func (b *bench) restarts(ctx context.Context, s *stack, out *outcome, f flow) error {
 	load, err := newWorkload(f.shape)
 	if err != nil {

@@ -17,16 +17,16 @@ const (
 	heldAge    = 50 * time.Minute
 	heldCycles = 2 // from this cycle on the target holds
 
-	// idleOn has every rule look at the lanes, and none find anything.
+	// idleOn has every rule look at the partitions, and none find anything.
 	idleOn = `{"retentionEnabled":true,"retentionSeconds":86400,"completedRetentionSeconds":43200,"maxWaitTimeSeconds":86400}`
 	heldOn = `{"retentionEnabled":true,"completedRetentionSeconds":60}`
 )
 
 // runIdle measures cycles that have nothing to do. The first one in a minute walks
-// over some lanes to make sure of their watermarks, so it is shown by itself.
+// over some partitions to make sure of their watermarks, so it is shown by itself.
 func runIdle(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
-		many := bulk{queue: idleQueue, lanes: b.scale.Many, segments: 1, messages: 1, age: idleAge, until: idleUntil, groups: 1}
+		many := bulk{queue: idleQueue, partitions: b.scale.Many, segments: 1, messages: 1, age: idleAge, until: idleUntil, groups: 1}
 		if err := s.makeMany(ctx, many, idleOn); err != nil {
 			return err
 		}
@@ -51,9 +51,9 @@ func runIdle(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// makeMany writes lanes with small segments, and the groups that read them.
+// makeMany writes partitions with small segments, and the groups that read them.
 func (s *stack) makeMany(ctx context.Context, k bulk, options string) error {
-	progress("  making %d lanes of %s", k.lanes, k.queue)
+	progress("  making %d lanes of %s", k.partitions, k.queue)
 	if err := s.configure(ctx, k.queue, options); err != nil {
 		return err
 	}
@@ -116,11 +116,11 @@ type cycleLine struct {
 }
 
 // runHeld measures cycles while nothing may go because a group that has read
-// nothing holds every lane.
+// nothing holds every partition.
 func runHeld(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		many := bulk{
-			queue: heldQueue, lanes: b.scale.Many, segments: 1, messages: 1, age: heldAge, until: heldAge / 2,
+			queue: heldQueue, partitions: b.scale.Many, segments: 1, messages: 1, age: heldAge, until: heldAge / 2,
 			groups: 2, unread: 1,
 		}
 		if err := s.makeMany(ctx, many, heldOn); err != nil {

@@ -16,8 +16,8 @@ const (
 	evictSlack = 5 * time.Second
 	// evictLead is how long before the first message is due the maintainer starts,
 	// and with it the sweep of the backlog.
-	evictLead     = 500 * time.Millisecond
-	evictPatience = 2 * time.Minute
+	evictLead    = 500 * time.Millisecond
+	evictTimeout = 2 * time.Minute
 )
 
 // runEvict measures how long messages live that may wait for a few seconds only,
@@ -45,14 +45,14 @@ func runEvict(ctx context.Context, b *bench, out *outcome) error {
 		if err := e.run(ctx, s, b.scale.MaxWait-evictLead); err != nil {
 			return err
 		}
-		err = b.maintained(ctx, s, nil, func() error { return e.run(ctx, s, evictPatience) })
+		err = b.maintained(ctx, s, nil, func() error { return e.run(ctx, s, evictTimeout) })
 		if err != nil {
 			return err
 		}
 		if !e.over() {
-			return fmt.Errorf("%d of %d messages were not evicted within %s", len(e.pushed), e.total, evictPatience)
+			return fmt.Errorf("%d of %d messages were not evicted within %s", len(e.pushed), e.total, evictTimeout)
 		}
-		if e.leftLast, err = s.dueLanes(ctx, staleQueue); err != nil {
+		if e.leftLast, err = s.duePartitions(ctx, staleQueue); err != nil {
 			return err
 		}
 		limit := (b.scale.MaxWait + evictSlack).Seconds()
@@ -64,21 +64,21 @@ func runEvict(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// evictions pushes messages, each to a lane of its own, and sees them go.
+// evictions pushes messages, each to a partition of its own, and sees them go.
 type evictions struct {
 	conn   *conn
 	load   *workload
 	total  int
 	began  time.Time
 	sent   int
-	pushed map[string]time.Time // by lane, while it is there
+	pushed map[string]time.Time // by partition, while it is there
 
 	longest, shortest   time.Duration
-	leftFirst, leftLast int // lanes of the backlog
+	leftFirst, leftLast int // partitions of the backlog
 }
 
 func newEvictions(sc scale, addr string) (*evictions, error) {
-	load, err := newWorkload(shape{Queue: evictQueue, Batch: 1, Lanes: sc.Waiting})
+	load, err := newWorkload(shape{Queue: evictQueue, Batch: 1, Partitions: sc.Waiting})
 	return &evictions{
 		conn: &conn{addr: addr}, load: load, total: sc.Waiting, began: time.Now(), pushed: map[string]time.Time{},
 	}, err
@@ -113,12 +113,12 @@ func (e *evictions) push(ctx context.Context) error {
 	if err == nil && bytes.Count(a.body, queuedMark) != 1 {
 		err = unexpected(request, a)
 	}
-	e.pushed[laneName(e.sent)] = time.Now()
+	e.pushed[partitionName(e.sent)] = time.Now()
 	e.sent++
 	return err
 }
 
-// look finds the lanes whose message is gone.
+// look finds the partitions whose message is gone.
 func (e *evictions) look(ctx context.Context, s *stack) error {
 	const q = `SELECT COALESCE(array_agg(p.name), '{}') FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		WHERE q.name = $1 AND p.log_start > p.last_offset AND p.last_offset >= 0`
@@ -127,20 +127,20 @@ func (e *evictions) look(ctx context.Context, s *stack) error {
 		return err
 	}
 	now := time.Now()
-	for _, lane := range gone {
-		at, waiting := e.pushed[lane]
+	for _, partition := range gone {
+		at, waiting := e.pushed[partition]
 		if !waiting {
 			continue
 		}
 		if e.longest == 0 {
 			e.shortest = now.Sub(at)
 			var err error
-			if e.leftFirst, err = s.dueLanes(ctx, staleQueue); err != nil {
+			if e.leftFirst, err = s.duePartitions(ctx, staleQueue); err != nil {
 				return err
 			}
 		}
 		e.longest, e.shortest = max(e.longest, now.Sub(at)), min(e.shortest, now.Sub(at))
-		delete(e.pushed, lane)
+		delete(e.pushed, partition)
 	}
 	return nil
 }

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	bigQueue     = "big"
-	smallQueue   = "small"
-	segmentLanes = 8
-	segmentPops  = 8 // consumers
+	bigQueue          = "big"
+	smallQueue        = "small"
+	segmentPartitions = 8
+	segmentPops       = 8 // consumers
 )
 
 // runBigSegments compares pops of one message out of large segments with pops
@@ -26,7 +26,7 @@ func runBigSegments(ctx context.Context, b *bench, out *outcome) error {
 		if err := b.makeSegments(ctx, s, out); err != nil {
 			return err
 		}
-		total := int64(segmentLanes * b.scale.Segment)
+		total := int64(segmentPartitions * b.scale.Segment)
 		big, small := &backlog{queue: bigQueue, total: total}, &backlog{queue: smallQueue, total: total}
 		got, err := b.alternate(ctx,
 			contender{"large segments", s, func() runner { return big.next(s.addrs()) }},
@@ -49,10 +49,10 @@ func runBigSegments(ctx context.Context, b *bench, out *outcome) error {
 // makeSegments pushes the large ones; the small ones go past the broker, which
 // would fuse them.
 func (b *bench) makeSegments(ctx context.Context, s *stack, out *outcome) error {
-	progress("  making %d lanes of %d messages, twice", segmentLanes, b.scale.Segment)
+	progress("  making %d lanes of %d messages, twice", segmentPartitions, b.scale.Segment)
 	err := s.runOnce(ctx, flow{
-		shape:   shape{Queue: bigQueue, Batch: b.scale.Segment, Lanes: segmentLanes},
-		pushers: 2, requests: segmentLanes,
+		shape:   shape{Queue: bigQueue, Batch: b.scale.Segment, Partitions: segmentPartitions},
+		pushers: 2, requests: segmentPartitions,
 	})
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (b *bench) makeSegments(ctx context.Context, s *stack, out *outcome) error 
 		return err
 	}
 	out.tell("messages of a large segment", "", []float64{size})
-	small := bulk{queue: smallQueue, lanes: segmentLanes, segments: b.scale.Segment, messages: 1}
+	small := bulk{queue: smallQueue, partitions: segmentPartitions, segments: b.scale.Segment, messages: 1}
 	if err := small.write(ctx, s.db, func() ([]byte, error) { return newPayload(payloadBytes) }); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (r *popRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
 	wg.Wait()
 }
 
-// once is one pop. A pop finds nothing when all lanes are at work.
+// once is one pop. A pop finds nothing when all partitions are at work.
 func (r *popRun) once(ctx context.Context, c *client, request []byte, w *window, own *hdrhistogram.Histogram) {
 	began := time.Now()
 	a, err := c.do(context.WithoutCancel(ctx), request)

@@ -11,7 +11,7 @@ import (
 const (
 	statsQueue    = "stats"
 	statsGroups   = 3
-	statsSegments = 2 // of a lane
+	statsSegments = 2 // of a partition
 	statsMessages = 10
 	statsTouched  = 0.05 // of all segments, in one refresh: single looks, no scan
 	statsRefresh  = 500  // milliseconds
@@ -26,12 +26,12 @@ const (
 )
 
 // runStats measures the refreshes of a maintainer that has made the first one:
-// while all is read, and while the slowest group is in the middle of every lane, so
+// while all is read, and while the slowest group is in the middle of every partition, so
 // that the age of what is pending is not at its start.
 func runStats(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		many := bulk{
-			queue: statsQueue, lanes: b.scale.Lanes, segments: statsSegments, messages: statsMessages,
+			queue: statsQueue, partitions: b.scale.Partitions, segments: statsSegments, messages: statsMessages,
 			age: idleAge, groups: statsGroups,
 		}
 		if err := s.makeMany(ctx, many, staleOff); err != nil {
@@ -51,7 +51,7 @@ func runStats(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// statsOf adds the figures of the lanes as they are, and makes sure that what was so
+// statsOf adds the figures of the partitions as they are, and makes sure that what was so
 // quick was right, too.
 func (b *bench) statsOf(ctx context.Context, s *stack, out *outcome, k bulk, which string) error {
 	before, err := s.touched(ctx)

@@ -121,15 +121,15 @@ func (s *stack) costOf(ctx context.Context, part bulk, deletion func() (time.Dur
 	return got, err
 }
 
-// laneRange is a piece of one lane.
-type laneRange struct {
+// partitionRange is a piece of one partition.
+type partitionRange struct {
 	ID       uuid.UUID
 	From, To int64
 }
 
 // copyPart copies the segments of a part into the floor's table, and answers in
 // what pieces they are to be deleted.
-func (s *stack) copyPart(ctx context.Context, part bulk) ([]laneRange, error) {
+func (s *stack) copyPart(ctx context.Context, part bulk) ([]partitionRange, error) {
 	const rows = `INSERT INTO bench.segments
 		SELECT s.* FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		JOIN queen.log_segments AS s ON s.partition_id = p.id
@@ -152,12 +152,12 @@ func (s *stack) copyPart(ctx context.Context, part bulk) ([]laneRange, error) {
 	if err != nil {
 		return nil, err
 	}
-	return pgx.CollectRows(found, pgx.RowToStructByPos[laneRange])
+	return pgx.CollectRows(found, pgx.RowToStructByPos[partitionRange])
 }
 
 // deletePlainly deletes what the maintainer deletes, on one connection and with
 // its commit settings, and does nothing else.
-func (s *stack) deletePlainly(ctx context.Context, pieces []laneRange) (time.Duration, error) {
+func (s *stack) deletePlainly(ctx context.Context, pieces []partitionRange) (time.Duration, error) {
 	conn, err := s.db.Acquire(ctx)
 	if err != nil {
 		return 0, err

@@ -23,7 +23,7 @@ var hinted = crew{brokers: 1, sweepers: 1}
 // runDelay0 measures the way of a timer that is due at once: from the start of its
 // schedule request to the arrival of its message at a queue-wide pop that has been
 // parked for 20 to 40 ms, on the same broker. One timer is under way at a time, each in
-// another of 100 lanes; nothing else runs.
+// another of 100 partitions; nothing else runs.
 func runDelay0(ctx context.Context, b *bench, out *outcome) error {
 	return b.lab.staff(ctx, hinted, func(s *stack) error {
 		h, err := newTimerHopper(ctx, s, delay0Limit*time.Millisecond, hopParks)

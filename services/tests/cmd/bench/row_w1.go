@@ -4,7 +4,7 @@ import "context"
 
 const (
 	w1Queue       = "w1"
-	w1Lanes       = 8
+	w1Partitions  = 8
 	w1Pushers     = 64
 	w1Consumers   = 8
 	w1PopBatch    = 100
@@ -14,13 +14,13 @@ const (
 	w1P99         = 250 // milliseconds
 )
 
-func w1Shape() shape { return shape{Queue: w1Queue, Batch: 1, Lanes: w1Lanes} }
+func w1Shape() shape { return shape{Queue: w1Queue, Batch: 1, Partitions: w1Partitions} }
 
 // w1Flow is one message per request, read in batches.
 func w1Flow() flow {
 	return flow{
 		shape: w1Shape(), pushers: w1Pushers,
-		groups: 1, consumers: w1Consumers, popBatch: w1PopBatch, popLanes: 1,
+		groups: 1, consumers: w1Consumers, popBatch: w1PopBatch, popPartitions: 1,
 	}
 }
 
@@ -45,10 +45,10 @@ func runW1(ctx context.Context, b *bench, out *outcome) error {
 }
 
 // w1single takes everything one by one.
-func w1single(lanes int) func(context.Context, *bench, *outcome) error {
+func w1single(partitions int) func(context.Context, *bench, *outcome) error {
 	return func(ctx context.Context, b *bench, out *outcome) error {
 		f := w1Flow()
-		f.shape.Lanes, f.consumers, f.popBatch, f.singleAck = lanes, max(2*w1Lanes, lanes), 1, true
+		f.shape.Partitions, f.consumers, f.popBatch, f.singleAck = partitions, max(2*w1Partitions, partitions), 1, true
 		f.rate = b.rate(w1SingleRate)
 		return b.single(ctx, func(s *stack) error {
 			got, err := b.endToEnd(ctx, s, f)

@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	w2Queue   = "w2"
-	w2Lanes   = 64
-	w2Batch   = 100
-	w2Pushers = 8
-	w2Rate    = 40_000 // messages per second, end to end
+	w2Queue      = "w2"
+	w2Partitions = 64
+	w2Batch      = 100
+	w2Pushers    = 8
+	w2Rate       = 40_000 // messages per second, end to end
 )
 
-func w2Shape() shape { return shape{Queue: w2Queue, Batch: w2Batch, Lanes: w2Lanes} }
+func w2Shape() shape { return shape{Queue: w2Queue, Batch: w2Batch, Partitions: w2Partitions} }
 
 func runW2(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
@@ -63,7 +63,7 @@ func (b *bench) againstFloors(ctx context.Context, s *stack, out *outcome, f flo
 func runW2E(ctx context.Context, b *bench, out *outcome) error {
 	f := flow{
 		shape: w2Shape(), pushers: w2Pushers, rate: b.rate(w2Rate),
-		groups: 1, consumers: 4, popBatch: 1000, popLanes: 16,
+		groups: 1, consumers: 4, popBatch: 1000, popPartitions: 16,
 	}
 	return b.single(ctx, func(s *stack) error {
 		got, err := b.endToEnd(ctx, s, f)
@@ -116,9 +116,9 @@ func (b *bench) closedLoop(ctx context.Context, s *stack, out *outcome, f flow, 
 // runCustom is the load that the command line describes.
 func runCustom(c custom) func(context.Context, *bench, *outcome) error {
 	f := flow{
-		shape:   shape{Queue: "custom", Batch: c.Batch, Bytes: c.Bytes, Lanes: c.Lanes, ClientIDs: c.ClientIDs},
+		shape:   shape{Queue: "custom", Batch: c.Batch, Bytes: c.Bytes, Partitions: c.Partitions, ClientIDs: c.ClientIDs},
 		pushers: c.Pushers, rate: float64(c.Rate),
-		groups: c.Groups, consumers: c.Consumers, popBatch: c.PopBatch, popLanes: c.PopLanes,
+		groups: c.Groups, consumers: c.Consumers, popBatch: c.PopBatch, popPartitions: c.PopPartitions,
 	}
 	return func(ctx context.Context, b *bench, out *outcome) error {
 		return b.single(ctx, func(s *stack) error { return b.againstFloors(ctx, s, out, f, want{}) })

@@ -7,23 +7,23 @@ const (
 	w4Batch   = 100
 	w4Pushers = 8
 	w4Rate    = 4000
-	w4PopsOf  = 64 // lanes per pop
+	w4PopsOf  = 64 // partitions per pop
 
 	residentLimit = 150 // MB
 )
 
 func (b *bench) w4Flow() flow {
 	return flow{
-		shape:   shape{Queue: w4Queue, Batch: w4Batch, Lanes: b.scale.Lanes, Spread: true, Random: true},
+		shape:   shape{Queue: w4Queue, Batch: w4Batch, Partitions: b.scale.Partitions, Spread: true, Random: true},
 		pushers: w4Pushers, rate: b.rate(w4Rate),
-		groups: 1, consumers: 4, popBatch: 1000, popLanes: w4PopsOf,
+		groups: 1, consumers: 4, popBatch: 1000, popPartitions: w4PopsOf,
 	}
 }
 
 func runW4(ctx context.Context, b *bench, out *outcome) error {
 	f := b.w4Flow()
 	return b.single(ctx, func(s *stack) error {
-		got, err := b.manyLanes(ctx, s, f)
+		got, err := b.manyPartitions(ctx, s, f)
 		if err != nil {
 			return err
 		}
@@ -35,14 +35,14 @@ func runW4(ctx context.Context, b *bench, out *outcome) error {
 		out.tell("server CPU", "µs/msg", each(got, block.serverCPU))
 		out.tell("commits per message", "", each(got, block.commits))
 		out.costs(got)
-		out.tell("broker resident", "MB", b.afterLanes)
+		out.tell("broker resident", "MB", b.afterPartitions)
 		return b.closedLoop(ctx, s, out, f, 20_000)
 	})
 }
 
-// manyLanes runs w4 and notes the broker's memory after it.
-func (b *bench) manyLanes(ctx context.Context, s *stack, f flow) ([]block, error) {
-	if err := s.makeLanes(ctx, f.shape.Queue, f.shape.Lanes); err != nil {
+// manyPartitions runs w4 and notes the broker's memory after it.
+func (b *bench) manyPartitions(ctx context.Context, s *stack, f flow) ([]block, error) {
+	if err := s.makePartitions(ctx, f.shape.Queue, f.shape.Partitions); err != nil {
 		return nil, err
 	}
 	got, err := b.endToEnd(ctx, s, f)
@@ -50,15 +50,15 @@ func (b *bench) manyLanes(ctx context.Context, s *stack, f flow) ([]block, error
 		return nil, err
 	}
 	bytes, err := resident(s.brokers[0].proc.PID())
-	b.afterLanes = []float64{bytes / 1e6}
+	b.afterPartitions = []float64{bytes / 1e6}
 	return got, err
 }
 
 // runResident uses what w4 has left behind, or runs it.
 func runResident(ctx context.Context, b *bench, out *outcome) error {
-	if b.afterLanes == nil {
+	if b.afterPartitions == nil {
 		err := b.single(ctx, func(s *stack) error {
-			got, err := b.manyLanes(ctx, s, b.w4Flow())
+			got, err := b.manyPartitions(ctx, s, b.w4Flow())
 			out.took(got)
 			return err
 		})
@@ -66,28 +66,28 @@ func runResident(ctx context.Context, b *bench, out *outcome) error {
 			return err
 		}
 	}
-	out.add("broker resident after w4", "MB", b.afterLanes, atMost(residentLimit))
+	out.add("broker resident after w4", "MB", b.afterPartitions, atMost(residentLimit))
 	return nil
 }
 
-const idleActive = 100 // lanes with traffic
+const idleActive = 100 // partitions with traffic
 
-// runIdleLanes compares a queue most of whose lanes are idle with one that has
-// no more lanes than are active.
-func runIdleLanes(ctx context.Context, b *bench, out *outcome) error {
-	active := min(idleActive, b.scale.Lanes)
+// runIdlePartitions compares a queue most of whose partitions are idle with one that has
+// no more partitions than are active.
+func runIdlePartitions(ctx context.Context, b *bench, out *outcome) error {
+	active := min(idleActive, b.scale.Partitions)
 	many := flow{
-		shape:   shape{Queue: "many", Batch: 10, Lanes: active, Stride: b.scale.Lanes / active},
+		shape:   shape{Queue: "many", Batch: 10, Partitions: active, Stride: b.scale.Partitions / active},
 		pushers: 16, outstanding: 10_000,
-		groups: 1, consumers: 8, popBatch: 100, popLanes: 10,
+		groups: 1, consumers: 8, popBatch: 100, popPartitions: 10,
 	}
 	few := many
 	few.shape.Queue, few.shape.Stride = "few", 1
 	return b.single(ctx, func(s *stack) error {
-		if err := s.makeLanes(ctx, many.shape.Queue, b.scale.Lanes); err != nil {
+		if err := s.makePartitions(ctx, many.shape.Queue, b.scale.Partitions); err != nil {
 			return err
 		}
-		if err := s.makeLanes(ctx, few.shape.Queue, active); err != nil {
+		if err := s.makePartitions(ctx, few.shape.Queue, active); err != nil {
 			return err
 		}
 		got, err := b.compare(ctx, side{"among idle lanes", s, many}, side{"no idle lanes", s, few})

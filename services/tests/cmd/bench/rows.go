@@ -48,12 +48,12 @@ func brokerRows(o options) []row {
 		{name: "w2", what: "100 messages per request, 64 lanes, 8 pushers, push only, against floors A and B", run: runW2},
 		{name: "w2e", what: "w2 end to end, pops of up to 1000, ack/batch", run: runW2E},
 		{name: "w1", what: "one message per request, 64 pushers, 8 lanes, pops of up to 100, ack/batch", run: runW1},
-		{name: "w1s", what: "push 1, pop 1, ack 1 on the lanes of w1", run: w1single(w1Lanes)},
+		{name: "w1s", what: "push 1, pop 1, ack 1 on the lanes of w1", run: w1single(w1Partitions)},
 		{name: "w1s-64", what: "w1s on 64 lanes", run: w1single(64), extra: true},
 		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (floor R)", run: runR},
 		{name: "w4", what: "100 messages over 100 of 100,000 lanes per request, random, pops over 64 lanes", run: runW4},
 		{name: "rss", what: "resident memory of the broker after w4", run: runResident},
-		{name: "idle-lanes", what: "100 active among 100,000 lanes against 100 lanes", run: runIdleLanes},
+		{name: "idle-lanes", what: "100 active among 100,000 lanes against 100 lanes", run: runIdlePartitions},
 		{name: "dedup", what: fmt.Sprintf("client ids, a window of 1 h with %d ids of the last ten minutes against no window; restarts", o.scale.History), run: runDedup},
 		{name: "three", what: "w1 on three brokers behind a round-robin of URLs against one", run: runThree},
 		{name: "three-balanced", what: "three behind a balancer that deals out single requests", run: runThreeBalanced, extra: true},
@@ -65,14 +65,14 @@ func brokerRows(o options) []row {
 }
 
 func retentionRows(o options) []row {
-	stale, many, lanes := o.scale.Stale, o.scale.Many, o.scale.Lanes
+	stale, many, partitions := o.scale.Stale, o.scale.Many, o.scale.Partitions
 	return []row{
 		{name: "sweep", what: fmt.Sprintf("delete %d segments of 6 kB, against a plain ranged DELETE of the same rows", stale), run: runSweep},
 		{name: "beside", what: "pushes of w2 to lanes that such a sweep empties, against the same without it", run: runBeside},
 		{name: "evict", what: fmt.Sprintf("eviction of messages while %d segments of another queue can go", stale), run: runEvict},
 		{name: "idle", what: fmt.Sprintf("a cycle with nothing due in %d lanes", many), run: runIdle},
 		{name: "held", what: fmt.Sprintf("cycles with %d lanes due and held by one abandoned group", many), run: runHeld},
-		{name: "stats", what: fmt.Sprintf("refresh of the statistics of %d lanes with 3 groups", lanes), run: runStats},
+		{name: "stats", what: fmt.Sprintf("refresh of the statistics of %d lanes with 3 groups", partitions), run: runStats},
 		{name: "memory", what: "resident memory of the maintainer in the rows before", run: runMemory},
 	}
 }
@@ -83,7 +83,7 @@ func timersRows(o options) []row {
 		{name: "delay0", what: "timer without delay, from its schedule to a parked pop, idle", run: runDelay0},
 		{name: "rested", what: fmt.Sprintf("the same after %s without any timer, on %d installations", sc.Rest, sc.Rested), run: runRested},
 		{name: "unhinted", what: "the same as delay0 with hints switched off", run: runUnhinted},
-		{name: "backlog", what: fmt.Sprintf("%d timers due at once over %d lanes, one sweeper", sc.Timers, timerLanes), run: runBacklog},
+		{name: "backlog", what: fmt.Sprintf("%d timers due at once over %d lanes, one sweeper", sc.Timers, timerPartitions), run: runBacklog},
 		{name: "beside", what: "pushes of w2 at half their maximum to lanes into which such a backlog is fired, against the same without it", run: runBesideFire},
 		{name: "two", what: "two sweepers on such a backlog against one", run: runTwo},
 		{name: "later", what: fmt.Sprintf("cycles while %d timers are for later", sc.Later), run: runLater},
@@ -101,7 +101,7 @@ func adminRows(o options) []row {
 	k := adminBulk(o.scale)
 	return []row{
 		{name: "routes", what: fmt.Sprintf("management routes and scrapes with %d messages in %d lanes of %d queues%s",
-			k.total()*k.messages, k.queues*k.lanes, k.queues, adminShare(o.scale)), run: runAdmin},
+			k.total()*k.messages, k.queues*k.partitions, k.queues, adminShare(o.scale)), run: runAdmin},
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // A backlog that retention has to delete.
 const (
 	staleQueue    = "stale"
-	staleSegments = 1000 // of a lane
+	staleSegments = 1000 // of a partition
 	staleMessages = 19   // of a segment, which makes it about 6 kB
 	staleAge      = 4 * time.Hour
 	staleUntil    = 2 * time.Hour
@@ -20,23 +20,23 @@ const (
 	staleOff = `{"retentionEnabled":false}`
 
 	awaitLook = 50 * time.Millisecond
-	patience  = 10 * time.Minute
+	timeout   = 10 * time.Minute
 )
 
 // staleBulk is a backlog of about so many segments in a queue of its own.
 func staleBulk(queue string, segments int) bulk {
-	perLane := min(staleSegments, segments)
+	perPartition := min(staleSegments, segments)
 	return bulk{
-		queue: queue, lanes: segments / perLane, segments: perLane, messages: staleMessages,
+		queue: queue, partitions: segments / perPartition, segments: perPartition, messages: staleMessages,
 		age: staleAge, until: staleUntil,
 	}
 }
 
-func (k bulk) total() int { return len(k.names()) * k.lanes * k.segments }
+func (k bulk) total() int { return len(k.names()) * k.partitions * k.segments }
 
 // makeStale writes a backlog that is kept until retention is switched on.
 func (s *stack) makeStale(ctx context.Context, k bulk) error {
-	progress("  making %d segments in %d lanes of %s", k.total(), k.lanes, k.queue)
+	progress("  making %d segments in %d lanes of %s", k.total(), k.partitions, k.queue)
 	if err := s.configure(ctx, k.queue, staleOff); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (s *stack) left(ctx context.Context, queue string) (int, error) {
 	return n, err
 }
 
-// awaitSweep waits until retention has emptied every lane of a queue. The answer
+// awaitSweep waits until retention has emptied every partition of a queue. The answer
 // is the time from the start of its first step to the end of the last one.
 func (s *stack) awaitSweep(ctx context.Context, queue string) (time.Duration, error) {
 	// The history names no queue: partitions do.
@@ -73,11 +73,11 @@ func (s *stack) awaitSweep(ctx context.Context, queue string) (time.Duration, er
 		LEFT JOIN (SELECT partition_id, min(executed_at) AS began FROM queen.retention_history GROUP BY partition_id) AS h
 			ON h.partition_id = p.id
 		WHERE q.name = $1`
-	var lanes int
+	var partitions int
 	var elapsed *time.Duration
 	err := s.await(ctx, "the sweep of "+queue, func() (bool, error) {
-		err := s.db.QueryRow(ctx, q, queue).Scan(&lanes, &elapsed)
-		return lanes == 0 && elapsed != nil, err
+		err := s.db.QueryRow(ctx, q, queue).Scan(&partitions, &elapsed)
+		return partitions == 0 && elapsed != nil, err
 	})
 	if err != nil {
 		return 0, err
@@ -87,13 +87,13 @@ func (s *stack) awaitSweep(ctx context.Context, queue string) (time.Duration, er
 
 // await asks again and again until something is done.
 func (s *stack) await(ctx context.Context, what string, done func() (bool, error)) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for {
 		switch ok, err := done(); {
 		case ok || err != nil:
 			return err
 		case time.Now().After(deadline):
-			return fmt.Errorf("%s: not done after %s", what, patience)
+			return fmt.Errorf("%s: not done after %s", what, timeout)
 		case !waitUntil(ctx, time.Now().Add(awaitLook)):
 			return ctx.Err()
 		}

@@ -122,7 +122,7 @@ const firedLook = 100 * time.Millisecond
 
 // awaitFired waits until the sweepers have fired n timers since before.
 func (s *stack) awaitFired(ctx context.Context, before []series, n int) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for {
 		now, err := s.sweeperMetrics(ctx)
 		if err != nil {
@@ -136,7 +136,7 @@ func (s *stack) awaitFired(ctx context.Context, before []series, n int) error {
 		case total >= float64(n):
 			return nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("%.0f of %d timers were fired after %s", total, n, patience)
+			return fmt.Errorf("%.0f of %d timers were fired after %s", total, n, timeout)
 		case !waitUntil(ctx, time.Now().Add(firedLook)):
 			return ctx.Err()
 		}

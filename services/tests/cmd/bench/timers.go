@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	timerLanes = 100
-	timerTxn   = "txn-"
+	timerPartitions = 100
+	timerTxn        = "txn-"
 )
 
 // timerBulk says which timers to write past the broker.
@@ -45,8 +45,8 @@ func (s *stack) makeTimers(ctx context.Context, k timerBulk) error {
 		}
 	}
 	args := pgx.NamedArgs{
-		"queue": k.queue, "timers": k.timers, "lanes": timerLanes, "at": k.at, "step": k.step.Seconds(),
-		"payloads": payloads, "prefix": lanePrefix, "digits": laneDigits, "txn": timerTxn,
+		"queue": k.queue, "timers": k.timers, "lanes": timerPartitions, "at": k.at, "step": k.step.Seconds(),
+		"payloads": payloads, "prefix": partitionPrefix, "digits": partitionDigits, "txn": timerTxn,
 	}
 	if _, err := s.db.Exec(ctx, bulkTimers, args); err != nil {
 		return fmt.Errorf("write timers: %w", err)
@@ -218,6 +218,6 @@ func scheduleRequest(queue string, n int, at time.Time, payload []byte) []byte {
 	stamp := strconv.AppendInt(nil, at.UnixMicro(), 10)
 	copy(payload[len(`{"t":`):], stamp)
 	body := fmt.Sprintf(`{"operations":[{"op":"schedule","queue":%q,"partition":%q,"timerKey":"timer-%d","delayMs":0,"txn":"%s%d","payload":%q}]}`,
-		queue, laneName(n%timerLanes), n, timerTxn, n, base64.StdEncoding.EncodeToString(payload))
+		queue, partitionName(n%timerPartitions), n, timerTxn, n, base64.StdEncoding.EncodeToString(payload))
 	return newRequest(http.MethodPost, "/api/v1/timers", body)
 }

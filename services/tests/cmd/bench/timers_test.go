@@ -72,7 +72,7 @@ func TestScheduleRequest(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(body), &request))
 	require.Len(t, request.Operations, 1)
 	op := request.Operations[0]
-	require.Equal(t, []string{"schedule", "q", laneName(3), "timer-103", "txn-103"}, []string{op.Op, op.Queue, op.Partition, op.TimerKey, op.Txn})
+	require.Equal(t, []string{"schedule", "q", partitionName(3), "timer-103", "txn-103"}, []string{op.Op, op.Queue, op.Partition, op.TimerKey, op.Txn})
 	require.Zero(t, *op.DelayMs)
 	text, err := base64.StdEncoding.DecodeString(op.Payload)
 	require.NoError(t, err)

@@ -20,11 +20,11 @@ const (
 	// making load costs the driver little and repeats do not help compression.
 	distinctBodies = 64
 	// timeDigits holds a time in microseconds, patched in place.
-	timeDigits = 16
-	idDigits   = 32
-	laneDigits = 7
-	maxLanes   = 10_000_000
-	minPayload = 64
+	timeDigits      = 16
+	idDigits        = 32
+	partitionDigits = 7
+	maxPartitions   = 10_000_000
+	minPayload      = 64
 
 	payloadBytes = 256 // of a message in every row of the table
 	zstdLevel    = 3   // the broker's default
@@ -32,15 +32,15 @@ const (
 
 // shape is what push requests look like.
 type shape struct {
-	Queue     string
-	Batch     int // messages per request
-	Bytes     int // per payload; 0 means payloadBytes
-	Lanes     int
-	Stride    int  // numbers between two lanes; 0 means 1
-	Spread    bool // every message of a request goes to a lane of its own, in order
-	Random    bool // with Spread: to a random lane
-	ClientIDs bool // every message has a transactionId
-	Repeat    int  // the transactionIds come again after so many requests; 0: never
+	Queue      string
+	Batch      int // messages per request
+	Bytes      int // per payload; 0 means payloadBytes
+	Partitions int
+	Stride     int  // numbers between two partitions; 0 means 1
+	Spread     bool // every message of a request goes to a partition of its own, in order
+	Random     bool // with Spread: to a random partition
+	ClientIDs  bool // every message has a transactionId
+	Repeat     int  // the transactionIds come again after so many requests; 0: never
 }
 
 // workload holds push requests made before the clock starts.
@@ -52,10 +52,10 @@ type workload struct {
 
 // template is a push request whose variable fields sit at known places.
 type template struct {
-	text  []byte
-	lanes []int // offsets of the lane numbers
-	times []int // offsets of the send times
-	ids   []int // offsets of the transaction ids; empty without client ids
+	text       []byte
+	partitions []int // offsets of the partition numbers
+	times      []int // offsets of the send times
+	ids        []int // offsets of the transaction ids; empty without client ids
 }
 
 func newWorkload(s shape) (*workload, error) {
@@ -98,9 +98,9 @@ func newTemplate(s shape, payloads [][]byte) template {
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		b.WriteString(`{"queue":"` + s.Queue + `","partition":"` + lanePrefix)
-		t.lanes = append(t.lanes, b.Len())
-		b.WriteString(string(appendLane(nil, 0)) + `",`)
+		b.WriteString(`{"queue":"` + s.Queue + `","partition":"` + partitionPrefix)
+		t.partitions = append(t.partitions, b.Len())
+		b.WriteString(string(appendPartition(nil, 0)) + `",`)
 		if s.ClientIDs {
 			b.WriteString(`"transactionId":"`)
 			t.ids = append(t.ids, b.Len())
@@ -113,7 +113,7 @@ func newTemplate(s shape, payloads [][]byte) template {
 	}
 	b.WriteString(`]}`)
 	t.text = appendHead(nil, http.MethodPost, "/api/v1/push", b.Len())
-	for _, offsets := range [][]int{t.lanes, t.times, t.ids} {
+	for _, offsets := range [][]int{t.partitions, t.times, t.ids} {
 		for i := range offsets {
 			offsets[i] += len(t.text)
 		}
@@ -122,22 +122,24 @@ func newTemplate(s shape, payloads [][]byte) template {
 	return t
 }
 
-const lanePrefix = "lane-"
+const partitionPrefix = "lane-"
 
-// appendLane has a fixed width so that it can be patched in place.
-func appendLane(dst []byte, lane int) []byte {
+// appendPartition has a fixed width so that it can be patched in place.
+func appendPartition(dst []byte, partition int) []byte {
 	at := len(dst)
 	dst = append(dst, "0000000"...)
-	for i := at + laneDigits - 1; lane > 0; i-- {
-		dst[i] = byte('0' + lane%10)
-		lane /= 10
+	for i := at + partitionDigits - 1; partition > 0; i-- {
+		dst[i] = byte('0' + partition%10)
+		partition /= 10
 	}
 	return dst
 }
 
-func laneName(lane int) string { return lanePrefix + string(appendLane(nil, lane)) }
+func partitionName(partition int) string {
+	return partitionPrefix + string(appendPartition(nil, partition))
+}
 
-// fill copies the n-th request into dst and patches lanes, times and ids.
+// fill copies the n-th request into dst and patches partitions, times and ids.
 func (w *workload) fill(dst []byte, n int, rng *mathrand.Rand, sent time.Time) []byte {
 	t := &w.requests[n%len(w.requests)]
 	dst = append(dst[:0], t.text...)
@@ -145,22 +147,22 @@ func (w *workload) fill(dst []byte, n int, rng *mathrand.Rand, sent time.Time) [
 	stamp := strconv.AppendInt(buf[:0], sent.UnixMicro(), 10)
 	for i, at := range t.times {
 		copy(dst[at:at+timeDigits], stamp)
-		appendLane(dst[:t.lanes[i]], w.shape.lane(n, i, rng))
+		appendPartition(dst[:t.partitions[i]], w.shape.partition(n, i, rng))
 	}
 	w.shape.fillIDs(dst, t.ids, n, rng)
 	return dst
 }
 
-// lane is where the i-th message of the n-th request goes.
-func (s shape) lane(n, i int, rng *mathrand.Rand) int {
-	lane := n % s.Lanes
+// partition is where the i-th message of the n-th request goes.
+func (s shape) partition(n, i int, rng *mathrand.Rand) int {
+	partition := n % s.Partitions
 	switch {
 	case s.Random:
-		lane = rng.IntN(s.Lanes)
+		partition = rng.IntN(s.Partitions)
 	case s.Spread:
-		lane = (n*s.Batch + i) % s.Lanes
+		partition = (n*s.Batch + i) % s.Partitions
 	}
-	return lane * max(s.Stride, 1)
+	return partition * max(s.Stride, 1)
 }
 
 func (s shape) fillIDs(dst []byte, at []int, n int, rng *mathrand.Rand) {

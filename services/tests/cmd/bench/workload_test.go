@@ -39,9 +39,9 @@ func filled(t *testing.T, w *workload, n int) pushed {
 	return p
 }
 
-func TestRequestsOfOneLane(t *testing.T) {
+func TestRequestsOfOnePartition(t *testing.T) {
 	t.Parallel()
-	w, err := newWorkload(shape{Queue: "q", Batch: 3, Lanes: 10, Stride: 1000})
+	w, err := newWorkload(shape{Queue: "q", Batch: 3, Partitions: 10, Stride: 1000})
 	require.NoError(t, err)
 	for _, item := range filled(t, w, 27).Items {
 		require.Equal(t, "lane-0007000", item.Partition)
@@ -50,17 +50,17 @@ func TestRequestsOfOneLane(t *testing.T) {
 	require.NotEqual(t, filled(t, w, 0).Items[0].Payload, filled(t, w, 1).Items[0].Payload)
 }
 
-func TestRequestsOverManyLanes(t *testing.T) {
+func TestRequestsOverManyPartitions(t *testing.T) {
 	t.Parallel()
-	w, err := newWorkload(shape{Queue: "q", Batch: 4, Lanes: 10, Spread: true})
+	w, err := newWorkload(shape{Queue: "q", Batch: 4, Partitions: 10, Spread: true})
 	require.NoError(t, err)
-	var lanes []string
+	var partitions []string
 	for _, item := range filled(t, w, 2).Items {
-		lanes = append(lanes, item.Partition)
+		partitions = append(partitions, item.Partition)
 	}
-	require.Equal(t, []string{"lane-0000008", "lane-0000009", "lane-0000000", "lane-0000001"}, lanes)
+	require.Equal(t, []string{"lane-0000008", "lane-0000009", "lane-0000000", "lane-0000001"}, partitions)
 
-	w, err = newWorkload(shape{Queue: "q", Batch: 100, Lanes: 1000, Spread: true, Random: true})
+	w, err = newWorkload(shape{Queue: "q", Batch: 100, Partitions: 1000, Spread: true, Random: true})
 	require.NoError(t, err)
 	distinct := map[string]bool{}
 	for _, item := range filled(t, w, 2).Items {
@@ -71,7 +71,7 @@ func TestRequestsOverManyLanes(t *testing.T) {
 
 func TestTransactionIDs(t *testing.T) {
 	t.Parallel()
-	w, err := newWorkload(shape{Queue: "q", Batch: 50, Lanes: 2, ClientIDs: true})
+	w, err := newWorkload(shape{Queue: "q", Batch: 50, Partitions: 2, ClientIDs: true})
 	require.NoError(t, err)
 	distinct := map[string]bool{}
 	for _, item := range filled(t, w, 0).Items {
@@ -80,7 +80,7 @@ func TestTransactionIDs(t *testing.T) {
 	}
 	require.Len(t, distinct, 50)
 
-	w, err = newWorkload(shape{Queue: "q", Batch: 5, Lanes: 2, ClientIDs: true, Repeat: 4})
+	w, err = newWorkload(shape{Queue: "q", Batch: 5, Partitions: 2, ClientIDs: true, Repeat: 4})
 	require.NoError(t, err)
 	require.Equal(t, filled(t, w, 1).Items[3].TransactionID, filled(t, w, 5).Items[3].TransactionID)
 	require.NotEqual(t, filled(t, w, 1).Items[3].TransactionID, filled(t, w, 2).Items[3].TransactionID)
@@ -88,7 +88,7 @@ func TestTransactionIDs(t *testing.T) {
 
 func TestTheFloorsWriteTheSameMessages(t *testing.T) {
 	t.Parallel()
-	w, err := newWorkload(shape{Queue: "q", Batch: 7, Lanes: 2})
+	w, err := newWorkload(shape{Queue: "q", Batch: 7, Partitions: 2})
 	require.NoError(t, err)
 	p, err := w.pack()
 	require.NoError(t, err)

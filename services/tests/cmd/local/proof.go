@@ -46,14 +46,14 @@ type ackResult struct {
 	Error   *string `json:"error"`
 }
 
-// proveStack pushes, pops and acknowledges one message, in a lane of its own
+// proveStack pushes, pops and acknowledges one message, in a partition of its own
 // so that what earlier runs left behind cannot disturb it.
 func proveStack(ctx context.Context, base string, c *console) error {
-	lane := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
+	partition := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
 
 	var pushed []pushResult
 	body := map[string]any{"items": []any{map[string]any{
-		"queue": proofQueue, "partition": lane, "payload": map[string]string{"hello": "queen"},
+		"queue": proofQueue, "partition": partition, "payload": map[string]string{"hello": "queen"},
 	}}}
 	if err := call(ctx, http.MethodPost, base+"/api/v1/push", body, http.StatusCreated, &pushed); err != nil {
 		return fmt.Errorf("push: %w", err)
@@ -63,7 +63,7 @@ func proveStack(ctx context.Context, base string, c *console) error {
 	}
 
 	var popped popResult
-	popURL := base + "/api/v1/pop/queue/" + proofQueue + "/partition/" + url.PathEscape(lane) + "?batch=1"
+	popURL := base + "/api/v1/pop/queue/" + proofQueue + "/partition/" + url.PathEscape(partition) + "?batch=1"
 	if err := call(ctx, http.MethodGet, popURL, nil, http.StatusOK, &popped); err != nil {
 		return fmt.Errorf("pop: %w", err)
 	}

@@ -33,9 +33,9 @@ type timerResults struct {
 func proveTimer(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, sweepTimeout, fmt.Errorf("no message after %s", sweepTimeout))
 	defer cancel()
-	lane := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
+	partition := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
 	body := map[string]any{"operations": []any{map[string]any{
-		"op": "schedule", "queue": timerQueue, "partition": lane, "timerKey": lane, "txn": lane,
+		"op": "schedule", "queue": timerQueue, "partition": partition, "timerKey": partition, "txn": partition,
 		"delayMs": timerDelay.Milliseconds(), "payload": []byte(`"in its time"`), // base64 in JSON
 	}}}
 	var scheduled timerResults
@@ -48,7 +48,7 @@ func proveTimer(ctx context.Context, base string, c *console) error {
 	}
 	var popped popResult
 	target := fmt.Sprintf("%s/api/v1/pop/queue/%s/partition/%s?autoAck=true&wait=true&timeout=%d",
-		base, timerQueue, url.PathEscape(lane), sweepTimeout.Milliseconds())
+		base, timerQueue, url.PathEscape(partition), sweepTimeout.Milliseconds())
 	if err := call(ctx, http.MethodGet, target, nil, http.StatusOK, &popped); err != nil {
 		return fmt.Errorf("pop: %w", err)
 	}

@@ -1,5 +1,5 @@
 // Command soak loads an installation of Queen over HTTP, checks that it loses nothing,
-// keeps the order of every lane and delivers nothing twice beyond the rules of leases, and
+// keeps the order of every partition and delivers nothing twice beyond the rules of leases, and
 // prints a verdict as JSON:
 //
 //	soak -urls http://queen:6632 -for 60s
@@ -44,7 +44,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "soak: "+err.Error())
 		return exitUsage
 	}
-	cfg.Progress = func(v soak.Verdict) { fmt.Fprintln(stderr, line(&v)) }
+	cfg.Progress = func(v soak.Result) { fmt.Fprintln(stderr, line(&v)) }
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // the second signal ends it at once
@@ -72,7 +72,7 @@ func parse(args []string, stderr io.Writer) (soak.Config, error) {
 	urls := flags.String("urls", "http://localhost:6632", "base addresses, comma separated; after an error the next one is tried")
 	flags.StringVar(&cfg.Queue, "queue", "soak-"+strconv.FormatInt(time.Now().UnixNano(), 36), "name of the queue, which must be new")
 	flags.DurationVar(&cfg.For, "for", cfg.For, "how long to push")
-	flags.IntVar(&cfg.Lanes, "lanes", cfg.Lanes, "partitions")
+	flags.IntVar(&cfg.Partitions, "lanes", cfg.Partitions, "partitions")
 	flags.Float64Var(&cfg.Rate, "rate", cfg.Rate, "messages per second, 0: as many as are answered")
 	flags.IntVar(&cfg.Pushers, "pushers", cfg.Pushers, "clients that push")
 	flags.IntVar(&cfg.Groups, "groups", cfg.Groups, "consumer groups, each of which reads everything")
@@ -84,7 +84,7 @@ func parse(args []string, stderr io.Writer) (soak.Config, error) {
 	flags.BoolVar(&cfg.Timers, "timers", cfg.Timers, "schedule a message for each partition; this needs a sweeper")
 	flags.IntVar(&cfg.Counters, "counters", cfg.Counters, "clients that increment a key, 0: none")
 	flags.BoolVar(&cfg.Keep, "keep", cfg.Keep, "leave queues and key behind also when all is well")
-	flags.DurationVar(&cfg.Patience, "patience", cfg.Patience, "how long a request is repeated, and how long nothing may move at the end")
+	flags.DurationVar(&cfg.Timeout, "patience", cfg.Timeout, "how long a request is repeated, and how long nothing may move at the end")
 	flags.DurationVar(&cfg.Renew, "renew", cfg.Renew, "how often idle connections are given up for new ones, 0: never")
 	if err := flags.Parse(args); err != nil {
 		return cfg, err
@@ -97,7 +97,7 @@ func parse(args []string, stderr io.Writer) (soak.Config, error) {
 }
 
 // line is how far it is.
-func line(v *soak.Verdict) string {
+func line(v *soak.Result) string {
 	errs := int64(0)
 	for _, kinds := range v.Errors {
 		for _, n := range kinds {

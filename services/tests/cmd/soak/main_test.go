@@ -39,8 +39,8 @@ func TestArguments(t *testing.T) {
 	require.NotEmpty(t, cfg.Queue)
 }
 
-// TestABadVerdictIsTold runs against a server that stores nothing.
-func TestABadVerdictIsTold(t *testing.T) {
+// TestABadResultIsTold runs against a server that stores nothing.
+func TestABadResultIsTold(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
@@ -56,7 +56,7 @@ func TestABadVerdictIsTold(t *testing.T) {
 		"-lease", "1s", "-patience", "1100ms", "-poll", "10ms",
 	}, &stdout, &stderr)
 	require.Equal(t, exitBad, code)
-	var v soak.Verdict
+	var v soak.Result
 	require.NoError(t, json.Unmarshal(stdout.Bytes(), &v))
 	require.False(t, v.OK)
 	require.Positive(t, v.Unexpected["push 500"])

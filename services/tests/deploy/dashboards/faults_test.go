@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// push stores messages, each in a lane of its own.
+// push stores messages, each in a partition of its own.
 func (i *installation) push(t *testing.T, queue string, n int) {
 	t.Helper()
 	items := make([]harness.Item, n)
@@ -63,7 +63,7 @@ func TestAPoisonMessageIsTold(t *testing.T) {
 }
 
 // A server that is out of disk, or a standby, refuses writes and answers everything else.
-func TestAServerThatRefusesWritesIsTold(t *testing.T) {
+func TestAServerThatRejectsWritesIsTold(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.push(t, "orders", 1)

@@ -56,7 +56,7 @@ func TestBackupAndRestore(t *testing.T) {
 }
 
 // prepare puts something of everything into an installation. It answers the ids of the
-// messages of one lane, of which a group has consumed the first ten.
+// messages of one partition, of which a group has consumed the first ten.
 func prepare(t *testing.T, b *harness.Broker) []string {
 	t.Helper()
 	ids := make([]string, 30)

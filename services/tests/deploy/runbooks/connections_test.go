@@ -18,7 +18,7 @@ const (
 	poolSize  = 4  // connections of the broker
 )
 
-// crowd are producers of a lane each.
+// crowd are producers of a partition each.
 type crowd []*producer
 
 func gather(t *testing.T, b *harness.Broker) crowd {
@@ -30,12 +30,12 @@ func gather(t *testing.T, b *harness.Broker) crowd {
 	return c
 }
 
-// refused waits until a push of each has been refused so many more times with a text.
-func (c crowd) refused(t *testing.T, text string, times int) {
+// rejected waits until a push of each has been refused so many more times with a text.
+func (c crowd) rejected(t *testing.T, text string, times int) {
 	t.Helper()
 	for _, p := range c {
 		for range times {
-			p.refused(t, text)
+			p.rejected(t, text)
 		}
 	}
 }
@@ -63,10 +63,10 @@ func TestAReadOnlyServerIsNotReconnectedForEveryPush(t *testing.T) {
 	producers := gather(t, stage.Broker)
 	producers.goesOn(t)
 	readOnly(t, stage.DB, true)
-	producers.refused(t, "read-only", 1)
+	producers.rejected(t, "read-only", 1)
 
 	began, before := time.Now(), stage.Proxy.Taken()
-	producers.refused(t, "read-only", 5)
+	producers.rejected(t, "read-only", 5)
 	most := poolSize * (2 + int(time.Since(began)/time.Second))
 	require.LessOrEqual(t, stage.Proxy.Taken()-before, most, "within %s", time.Since(began))
 
@@ -85,10 +85,10 @@ func TestAServerWithoutConnectionsIsNotStormed(t *testing.T) {
 	release := occupy(t, stage)
 	stage.Proxy.Heal()
 	producers := gather(t, stage.Broker)
-	producers.refused(t, "too many clients already", 1)
+	producers.rejected(t, "too many clients already", 1)
 
 	began, before := time.Now(), stage.Proxy.Taken()
-	producers.refused(t, "too many clients already", 5)
+	producers.rejected(t, "too many clients already", 5)
 	a, err := stage.Call(t.Context(), http.MethodGet, harness.PopPath("crowd", "consumerGroup=g"), nil)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)

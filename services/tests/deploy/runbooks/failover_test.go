@@ -21,23 +21,23 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-const patience = 30 * time.Second
+const timeout = 30 * time.Second
 
-// producer pushes numbered messages into one lane, each until it is answered 201.
+// producer pushes numbered messages into one partition, each until it is answered 201.
 type producer struct {
-	queue, lane string
+	queue, partition string
 
-	mu       sync.Mutex
-	answered int      // messages 0 to answered-1 are stored
-	refusals []string // what the others were told, until somebody has read it
-	cancel   context.CancelFunc
-	done     chan struct{}
+	mu         sync.Mutex
+	answered   int      // messages 0 to answered-1 are stored
+	rejections []string // what the others were told, until somebody has read it
+	cancel     context.CancelFunc
+	done       chan struct{}
 }
 
-func produce(t *testing.T, b *harness.Broker, queue, lane string) *producer {
+func produce(t *testing.T, b *harness.Broker, queue, partition string) *producer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	p := &producer{queue: queue, lane: lane, cancel: cancel, done: make(chan struct{})}
+	p := &producer{queue: queue, partition: partition, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		for ctx.Err() == nil {
@@ -50,17 +50,17 @@ func produce(t *testing.T, b *harness.Broker, queue, lane string) *producer {
 
 func (p *producer) push(ctx context.Context, b *harness.Broker) {
 	n := p.count()
-	body := fmt.Appendf(nil, `{"items":[{"queue":%q,"partition":%q,"transactionId":"%d","payload":%d}]}`, p.queue, p.lane, n, n)
+	body := fmt.Appendf(nil, `{"items":[{"queue":%q,"partition":%q,"transactionId":"%d","payload":%d}]}`, p.queue, p.partition, n, n)
 	a, err := b.Call(ctx, http.MethodPost, "/api/v1/push", body)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case err != nil:
-		p.refusals = append(p.refusals, err.Error())
+		p.rejections = append(p.rejections, err.Error())
 	case a.Status == http.StatusCreated && !strings.Contains(a.String(), `"failed"`):
 		p.answered++
 	default:
-		p.refusals = append(p.refusals, a.String())
+		p.rejections = append(p.rejections, a.String())
 	}
 }
 
@@ -74,25 +74,25 @@ func (p *producer) count() int {
 func (p *producer) goesOn(t *testing.T, more int) {
 	t.Helper()
 	from := p.count()
-	require.Eventually(t, func() bool { return p.count() >= from+more }, patience, 10*time.Millisecond, "pushes do not go on")
+	require.Eventually(t, func() bool { return p.count() >= from+more }, timeout, 10*time.Millisecond, "pushes do not go on")
 }
 
-// refused waits until a push is refused with a text, which no earlier call has seen.
-func (p *producer) refused(t *testing.T, text string) {
+// rejected waits until a push is refused with a text, which no earlier call has seen.
+func (p *producer) rejected(t *testing.T, text string) {
 	t.Helper()
 	var told []string
 	require.Eventually(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		for i, r := range p.refusals {
+		for i, r := range p.rejections {
 			if strings.Contains(r, text) {
-				p.refusals = p.refusals[i+1:]
+				p.rejections = p.rejections[i+1:]
 				return true
 			}
 		}
-		told = p.refusals
+		told = p.rejections
 		return false
-	}, patience, 10*time.Millisecond, "no push was refused with %q, but with %v", text, told)
+	}, timeout, 10*time.Millisecond, "no push was refused with %q, but with %v", text, told)
 }
 
 func (p *producer) stop() {
@@ -127,7 +127,7 @@ func standby(t *testing.T, stage *harness.Stage) *pglocal.Server {
 	stage.DB.Exec(t, "SELECT pg_reload_conf()")
 	require.Eventually(t, func() bool {
 		return harness.Value[bool](t, stage.DB, "SELECT EXISTS (SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync')")
-	}, patience, 20*time.Millisecond, "the standby does not follow")
+	}, timeout, 20*time.Millisecond, "the standby does not follow")
 	return server
 }
 
@@ -162,7 +162,7 @@ func (w workers) leads(t *testing.T) {
 			w.maintainer.Metric(t, `queen_retention_cycles_total{outcome="swept"}`)
 	}
 	from := cycles()
-	harness.Eventually(t, patience, "somebody leads", func() bool { return cycles() >= from+2 })
+	harness.Eventually(t, timeout, "somebody leads", func() bool { return cycles() >= from+2 })
 }
 
 // goOn requires that both are ready and at work, the same processes as before.
@@ -172,7 +172,7 @@ func (w workers) goOn(t *testing.T, b *harness.Broker) {
 	require.EqualValues(t, 1, w.maintainer.Metric(t, "queen_retention_leader"))
 	fired := b.Pop(t, "reminders", "batch=1&wait=true&timeout=20000")
 	require.Equal(t, []string{"k"}, fired.IDs())
-	harness.Eventually(t, patience, "maintainer and sweeper are ready", func() bool {
+	harness.Eventually(t, timeout, "maintainer and sweeper are ready", func() bool {
 		maintainer, _ := w.maintainer.Ready(t)
 		sweeper, _ := w.sweeper.Ready(t)
 		return maintainer && sweeper
@@ -195,7 +195,7 @@ func TestFailover(t *testing.T) {
 	w := work(t, stage)
 
 	readOnly(t, stage.DB, true)
-	p.refused(t, "read-only")
+	p.rejected(t, "read-only")
 	readOnly(t, stage.DB, false)
 	p.goesOn(t, 20)
 	w.leads(t)

@@ -39,7 +39,7 @@ func rows(t *testing.T, db *harness.Database, statement string) []map[string]any
 // gauge is a metric without labels as the first look of a new maintainer has it.
 func gauge(t *testing.T, m *harness.Maintainer, name string) (value float64) {
 	t.Helper()
-	harness.Eventually(t, patience, name+" is there", func() bool {
+	harness.Eventually(t, timeout, name+" is there", func() bool {
 		series := harness.Families(t, m.Client)[name].GetMetric()
 		if len(series) == 1 {
 			value = series[0].GetGauge().GetValue()
@@ -52,7 +52,7 @@ func gauge(t *testing.T, m *harness.Maintainer, name string) (value float64) {
 // vacuumed waits until vacuum, as the runbook has it, leaves dead rows of cursors, or none.
 func vacuumed(t *testing.T, db *harness.Database, statement string, dead bool) {
 	t.Helper()
-	harness.Eventually(t, patience, fmt.Sprintf("vacuum leaves dead rows: %t", dead), func() bool {
+	harness.Eventually(t, timeout, fmt.Sprintf("vacuum leaves dead rows: %t", dead), func() bool {
 		db.Exec(t, statement)
 		left := harness.Value[int64](t, db, "SELECT n_dead_tup FROM pg_stat_user_tables WHERE relid = 'queen.log_consumers'::regclass")
 		return left > 0 == dead
@@ -96,7 +96,7 @@ func TestAnOldSnapshotIsFoundAndEnded(t *testing.T) {
 	m.Terminate(t)
 	m.Restart(t)
 	// A look may meet a slow statement that is older than the session was.
-	harness.Eventually(t, patience, "the metrics fall", func() bool {
+	harness.Eventually(t, timeout, "the metrics fall", func() bool {
 		return gauge(t, m, "queen_postgres_oldest_snapshot_seconds") < held && gauge(t, m, "queen_postgres_longest_idle_transaction_seconds") < idle
 	})
 }

@@ -59,7 +59,7 @@ func TestClientSuites(t *testing.T) {
 		x.push(t, 3)
 		x.consume(t, "g", 1)
 		x.requireGone(t, 3, byMaxWait)
-		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: lane, Payload: "after"})
+		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: partition, Payload: "after"})
 		require.Equal(t, []string{`"after"`}, x.Pop(t, x.queue, "consumerGroup=g&batch=10&wait=true&timeout=5000").Payloads())
 	})
 	t.Run("acks across the sweep", func(t *testing.T) {
@@ -67,13 +67,13 @@ func TestClientSuites(t *testing.T) {
 		x := start(t, `{"dedupWindowSeconds":60}`)
 		x.push(t, 4)
 		p := x.lease(t, "g", 4)
-		ageLanes(t, b.DB, []string{p.PartitionID}, 1, 20*time.Minute, sidecar)
-		ageLanes(t, b.DB, []string{p.PartitionID}, 3, 10*time.Minute, sidecar)
+		agePartitions(t, b.DB, []string{p.PartitionID}, 1, 20*time.Minute, sidecar)
+		agePartitions(t, b.DB, []string{p.PartitionID}, 3, 10*time.Minute, sidecar)
 		harness.Eventually(t, suiteWait, "the window has passed", func() bool { return x.marks(t).txns == 2 })
 		x.AckOK(t, "g", p.Messages[1].Ack("completed"))
-		require.EqualValues(t, 1, b.DB.Committed(t, x.queue, lane, "g"))
+		require.EqualValues(t, 1, b.DB.Committed(t, x.queue, partition, "g"))
 		x.AckOK(t, "g", p.Messages[3].Ack("completed"))
-		require.EqualValues(t, 3, b.DB.Committed(t, x.queue, lane, "g"), "one that is younger settles all before it")
+		require.EqualValues(t, 3, b.DB.Committed(t, x.queue, partition, "g"), "one that is younger settles all before it")
 	})
 	t.Run("a group's mark of the last empty look does not hide messages", func(t *testing.T) {
 		t.Parallel()
@@ -85,7 +85,7 @@ func TestClientSuites(t *testing.T) {
 			SELECT id, 'g', now() FROM queen.queues WHERE name = $1
 			ON CONFLICT (queue_id, consumer_group) DO UPDATE SET last_empty_scan_at = now(), updated_at = now()`, x.queue)
 		x.requireGone(t, 2, byMaxWait)
-		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: lane, Payload: 2})
+		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: partition, Payload: 2})
 		require.Equal(t, numbers(2, 3), x.Pop(t, x.queue, "consumerGroup=g&batch=10").Payloads())
 	})
 }
@@ -94,7 +94,7 @@ func TestClientSuites(t *testing.T) {
 // rule with a window of ten seconds, none of them before it had passed.
 func (c *cell) requireGone(t *testing.T, n int64, rule string) {
 	t.Helper()
-	pid := c.pid(t, lane)
+	pid := c.pid(t, partition)
 	last := harness.Value[time.Time](t, c.DB, `SELECT max(created_at) FROM queen.log_segments WHERE partition_id = $1`, pid)
 	first := harness.Value[time.Time](t, c.DB, `SELECT min(created_at) FROM queen.log_segments WHERE partition_id = $1`, pid)
 	harness.Eventually(t, suiteWait+5*time.Second, "they are gone", func() bool { return c.marks(t).start == n })
@@ -103,7 +103,7 @@ func (c *cell) requireGone(t *testing.T, n int64, rule string) {
 	require.Less(t, ended.Sub(last), suiteWait)
 	require.GreaterOrEqual(t, began.Sub(first), 10*time.Second)
 	require.Equal(t, map[string]int64{rule: n}, c.removed(t))
-	c.PopPartition(t, c.queue, lane, "batch=100&consumerGroup="+queueName(t)).RequireEmpty(t)
+	c.PopPartition(t, c.queue, partition, "batch=100&consumerGroup="+queueName(t)).RequireEmpty(t)
 	requireSound(t, c.DB)
 }
 
@@ -150,8 +150,8 @@ func TestEvictionIsPunctualBesideABacklog(t *testing.T) {
 	require.Positive(t, left, "the backlog was there all the time")
 }
 
-// makeBacklog writes old segments to n lanes of a queue, past the broker: one push
-// each makes the lane and the first segment.
+// makeBacklog writes old segments to n partitions of a queue, past the broker: one push
+// each makes the partition and the first segment.
 func makeBacklog(t *testing.T, x *cell, n, rows int) {
 	t.Helper()
 	items := make([]harness.Item, n)

@@ -21,14 +21,14 @@ const (
 
 // TestMaintainerMayEndAtAnyMoment kills a maintainer under load again and again,
 // and sometimes its PostgreSQL instead. After each time, and at the end, the
-// lanes' notes, their rows and the history agree.
+// partitions' notes, their rows and the history agree.
 func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
 	x := &cell{Broker: stage.Broker, queue: "aged", sweep: new(sync.Mutex)}
-	l := &ledger{queue: x.queue, lanes: 8}
-	fleeting := &ledger{queue: "fleeting", lanes: 8}
-	followLanes(t, x.DB)
+	l := &ledger{queue: x.queue, partitions: 8}
+	fleeting := &ledger{queue: "fleeting", partitions: 8}
+	followPartitions(t, x.DB)
 	x.Configure(t, l.queue, `{"retentionEnabled":true,"retentionSeconds":2,"completedRetentionSeconds":1}`)
 	x.Configure(t, fleeting.queue, `{"maxWaitTimeSeconds":1}`)
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=20", "RETENTION_BATCH_SIZE=4")
@@ -40,13 +40,13 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		})
 	}
 	load.loop(ctx, "consume", 10*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
-		if lane := l.lane(rng); lane < "lane-04" { // the others age
-			_, _ = x.TryPop(ctx, harness.PopPartitionPath(l.queue, lane, "batch=50&autoAck=true&consumerGroup=g")) // the server may be away
+		if partition := l.partition(rng); partition < "lane-04" { // the others age
+			_, _ = x.TryPop(ctx, harness.PopPartitionPath(l.queue, partition, "batch=50&autoAck=true&consumerGroup=g")) // the server may be away
 		}
 		return nil
 	})
 	load.loop(ctx, "let hashes get old", 50*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
-		letHashesGetOld(ctx, x.DB, l.lane(rng))
+		letHashesGetOld(ctx, x.DB, l.partition(rng))
 		return nil
 	})
 	rounds := crashRounds
@@ -95,8 +95,10 @@ func requireSweeping(t *testing.T, db *harness.Database) {
 	harness.Eventually(t, 20*time.Second, "sweeping goes on", func() bool { return swept() > before })
 }
 
-// lane is one of the ledger's lanes.
-func (l *ledger) lane(rng *rand.Rand) string { return fmt.Sprintf("lane-%02d", rng.IntN(l.lanes)) }
+// partition is one of the ledger's partitions.
+func (l *ledger) partition(rng *rand.Rand) string {
+	return fmt.Sprintf("lane-%02d", rng.IntN(l.partitions))
+}
 
 // pushThrough repeats a push, whatever happens to the server, until it is
 // acknowledged: the ids keep it from being stored twice.
@@ -113,9 +115,9 @@ func pushThrough(ctx context.Context, b *harness.Broker, l *ledger, rng *rand.Ra
 	return fmt.Errorf("%d messages are not stored for a minute", len(items))
 }
 
-// letHashesGetOld moves what a lane has of its sidecar for some time behind its
+// letHashesGetOld moves what a partition has of its sidecar for some time behind its
 // window. A push that is tried again is younger: its hashes are still needed.
-func letHashesGetOld(ctx context.Context, db *harness.Database, lane string) {
+func letHashesGetOld(ctx context.Context, db *harness.Database, partition string) {
 	// One statement, so that a crash leaves all of it or nothing.
 	_, _ = db.Pool.Exec(ctx, `
 		WITH mine AS (
@@ -127,5 +129,5 @@ func letHashesGetOld(ctx context.Context, db *harness.Database, lane string) {
 		)
 		UPDATE queen.log_partitions AS p SET oldest_txn_at = o.created_at
 		FROM (SELECT DISTINCT ON (partition_id) partition_id, created_at FROM old ORDER BY partition_id, base_offset) AS o
-		WHERE p.id = o.partition_id`, lane)
+		WHERE p.id = o.partition_id`, partition)
 }

@@ -26,7 +26,7 @@ func TestPhasesFollowTheirOrder(t *testing.T) {
 		for i := range 3 {
 			c.PushEach(t, c.queue, fmt.Sprintf("lane-%d", i), 2)
 		}
-		abandonLanes(t, c.DB, c.queue)
+		abandonPartitions(t, c.DB, c.queue)
 	}
 	x.DB.Exec(t, `INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '91 days')`)
 	traceChanges(t, x.DB)
@@ -129,7 +129,7 @@ func slowSteps(t *testing.T, db *harness.Database, pause time.Duration) {
 	db.Exec(t, `CREATE TRIGGER slow AFTER INSERT ON queen.retention_history FOR EACH STATEMENT EXECUTE FUNCTION public.slow()`)
 }
 
-// TestCadenceIsMeasuredFromTheStart has one lane fall due in each interval and
+// TestCadenceIsMeasuredFromTheStart has one partition fall due in each interval and
 // makes its step take half of it, or more than all of it. A pause after each
 // cycle would add up.
 func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
@@ -186,7 +186,7 @@ func loggedCycles(t *testing.T, m *harness.Maintainer) []loggedCycle {
 	return all
 }
 
-// dueInTurn pushes one message to each of n lanes, of which the retention of an
+// dueInTurn pushes one message to each of n partitions, of which the retention of an
 // hour lets one go after every step of time, the first one in 2 s.
 func dueInTurn(t *testing.T, x *cell, n int, every time.Duration) {
 	t.Helper()
@@ -197,7 +197,7 @@ func dueInTurn(t *testing.T, x *cell, n int, every time.Duration) {
 		pid := x.DB.PartitionID(t, x.queue, fmt.Sprintf("lane-%02d", i))
 		due := 2*time.Second + time.Duration(i)*every
 		age := harness.Value[time.Duration](t, x.DB, `SELECT now() - created_at FROM queen.log_segments WHERE partition_id = $1`, pid)
-		ageLanes(t, x.DB, []string{pid}, 0, time.Hour-due-age, segments)
+		agePartitions(t, x.DB, []string{pid}, 0, time.Hour-due-age, segments)
 	}
 }
 
@@ -253,7 +253,7 @@ func TestLogSpeaksOfCyclesThatDeleted(t *testing.T) {
 	x.push(t, 3)
 	waiting.push(t, 2)
 	for _, c := range []*cell{x, waiting} {
-		abandonLanes(t, c.DB, c.queue)
+		abandonPartitions(t, c.DB, c.queue)
 	}
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
 	harness.Eventually(t, 20*time.Second, "many idle cycles", func() bool { return len(logged(t, m)["DEBUG"]) >= 10 })
@@ -370,9 +370,9 @@ func TestRunOnceTellsWhatItDid(t *testing.T) {
 	require.NotContains(t, x.cycle(t), x.queue, "nothing was left")
 }
 
-// TestHeldLaneGoesSoonAfterItsGroupMovesOn keeps the data of a lane due for some
+// TestHeldPartitionGoesSoonAfterItsGroupMovesOn keeps the data of a partition due for some
 // cycles, so that it is not looked at in each, and then releases it.
-func TestHeldLaneGoesSoonAfterItsGroupMovesOn(t *testing.T) {
+func TestHeldPartitionGoesSoonAfterItsGroupMovesOn(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"completedRetentionSeconds":3600}`)
@@ -385,9 +385,9 @@ func TestHeldLaneGoesSoonAfterItsGroupMovesOn(t *testing.T) {
 	harness.Eventually(t, 7*time.Second, "so is the rest", func() bool { return x.marks(t).start == 4 })
 }
 
-// TestLaneThatIsLockedWaitsForALaterCycle keeps the row of one of two lanes locked
+// TestPartitionThatIsLockedWaitsForALaterCycle keeps the row of one of two partitions locked
 // for some cycles.
-func TestLaneThatIsLockedWaitsForALaterCycle(t *testing.T) {
+func TestPartitionThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -400,7 +400,7 @@ func TestLaneThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	tx, err := x.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
-	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, x.pid(t, lane))
+	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, x.pid(t, partition))
 	require.NoError(t, err)
 	m := harness.StartMaintainer(t, x.DB, "QUEEN_LOG_JSON=true")
 	harness.Eventually(t, 15*time.Second, "the other lane is swept", func() bool { return other.marks(t) == marks{start: 3, last: 2, txns: 3} })
@@ -410,7 +410,7 @@ func TestLaneThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	require.Empty(t, logged(t, m)["ERROR"], "that is no failure")
 }
 
-// TestWrongNotesAreRepaired spoils what lane rows note of their oldest rows, as
+// TestWrongNotesAreRepaired spoils what partition rows note of their oldest rows, as
 // an older binary does that does not know of them.
 func TestWrongNotesAreRepaired(t *testing.T) {
 	t.Parallel()
@@ -425,7 +425,7 @@ func TestWrongNotesAreRepaired(t *testing.T) {
 		cells = append(cells, c)
 	}
 	for i, c := range cells {
-		x.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = `+wrong[i]+`, oldest_txn_at = `+wrong[i]+` WHERE id = $1`, c.pid(t, lane))
+		x.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = `+wrong[i]+`, oldest_txn_at = `+wrong[i]+` WHERE id = $1`, c.pid(t, partition))
 	}
 	for range 2 { // the walk comes at the end of a cycle
 		forgetClocks(t, x.DB)

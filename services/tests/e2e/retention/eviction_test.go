@@ -22,7 +22,7 @@ func TestMaxWaitTakesWhatIsLeased(t *testing.T) {
 	require.Equal(t, map[string]int64{byMaxWait: 4}, x.removed(t))
 	require.Empty(t, x.DLQ(t, x.queue, ""), "nothing is dead-lettered")
 
-	cursor := x.DB.Cursor(t, x.queue, lane, "working")
+	cursor := x.DB.Cursor(t, x.queue, partition, "working")
 	require.EqualValues(t, -1, cursor.Committed, "the cursor stays below the watermark")
 	require.EqualValues(t, 2, *cursor.BatchEnd, "and so does the lease")
 	x.DB.ExpireLeases(t, x.queue)
@@ -38,7 +38,7 @@ func TestLeaseOnEvictedMessagesCanStillBeSettled(t *testing.T) {
 	x.Configure(t, x.queue, `{"maxWaitTimeSeconds":3600}`)
 	x.push(t, 3)
 	p := x.lease(t, "g", 2)
-	ageLanes(t, x.DB, []string{p.PartitionID}, 1, longAgo, segments)
+	agePartitions(t, x.DB, []string{p.PartitionID}, 1, longAgo, segments)
 	x.cycle(t)
 	x.requireStart(t, 2)
 	x.AckOK(t, "g", p.Acks("completed")...)
@@ -59,13 +59,13 @@ func TestEvictedMessageCannotBeDeadLettered(t *testing.T) {
 			x.Configure(t, x.queue, options)
 			x.push(t, 3)
 			p := x.lease(t, "g", 2)
-			ageLanes(t, x.DB, []string{p.PartitionID}, 1, longAgo, segments)
+			agePartitions(t, x.DB, []string{p.PartitionID}, 1, longAgo, segments)
 			x.cycle(t)
 			x.requireStart(t, 2)
 			r := x.Ack(t, "g", p.Messages[0].Ack("dlq"))[0]
 			require.False(t, r.Success)
 			require.Equal(t, "dlq rejected", r.ErrorText())
-			require.EqualValues(t, -1, x.DB.Committed(t, x.queue, lane, "g"), "the cursor does not move")
+			require.EqualValues(t, -1, x.DB.Committed(t, x.queue, partition, "g"), "the cursor does not move")
 			require.Empty(t, x.DLQ(t, x.queue, ""))
 		})
 	}
@@ -81,25 +81,25 @@ func TestDeadLettersOutliveEveryRule(t *testing.T) {
 	p := x.lease(t, "g", 1)
 	require.True(t, x.AckOK(t, "g", p.Acks("dlq")...)[0].DLQ)
 	x.DB.Exec(t, `UPDATE queen.log_dlq SET failed_at = failed_at - interval '1000 days'`)
-	abandonLanes(t, x.DB, x.queue)
+	abandonPartitions(t, x.DB, x.queue)
 	x.cycle(t)
 	x.requireStart(t, 2)
 	letters := x.DLQ(t, x.queue, "")
 	require.Len(t, letters, 1)
 	require.Equal(t, "0", string(letters[0].Data), "with its payload")
-	require.Equal(t, p.PartitionID, x.pid(t, lane), "and its partition is kept for it")
+	require.Equal(t, p.PartitionID, x.pid(t, partition), "and its partition is kept for it")
 
 	x.DeleteQueue(t, x.queue)
 	require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_dlq`))
 }
 
-// TestQueuesAreNeverRemoved sweeps a queue whose only lane goes.
+// TestQueuesAreNeverRemoved sweeps a queue whose only partition goes.
 func TestQueuesAreNeverRemoved(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	x.push(t, 1)
-	abandonLanes(t, x.DB, x.queue)
+	abandonPartitions(t, x.DB, x.queue)
 	x.DB.Exec(t, `UPDATE queen.queues SET created_at = created_at - interval '1000 days'`)
 	x.cycle(t)
 	require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_partitions`))

@@ -20,23 +20,23 @@ const (
 	longHuntTime = 2 * time.Minute
 )
 
-// TestNoDeadlockAndNoLostWrite lets everything that locks lanes meet on the same
+// TestNoDeadlockAndNoLostWrite lets everything that locks partitions meet on the same
 // ones: bundled pushes, transactions, consumers, seeks, the sweep, evictions, the
-// removal of empty lanes, the deletion of queues, and the statistics.
+// removal of empty partitions, the deletion of queues, and the statistics.
 //
 // One queue loses messages by the two rules, one by eviction and with that its
-// lanes, and one is deleted again and again. Of the first two every message is
+// partitions, and one is deleted again and again. Of the first two every message is
 // accounted for at the end.
 func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
 	h := &hunt{
 		cell:     &cell{Broker: stage.Broker, queue: queueName(t), sweep: new(sync.Mutex)},
-		aged:     &ledger{queue: "aged", lanes: 20},
-		fleeting: &ledger{queue: "fleeting", lanes: 400},
-		doomed:   &ledger{queue: "doomed", lanes: 10},
+		aged:     &ledger{queue: "aged", partitions: 20},
+		fleeting: &ledger{queue: "fleeting", partitions: 400},
+		doomed:   &ledger{queue: "doomed", partitions: 10},
 	}
-	followLanes(t, h.DB)
+	followPartitions(t, h.DB)
 	h.Configure(t, h.aged.queue, `{"retentionEnabled":true,"retentionSeconds":5,"completedRetentionSeconds":1,"retryLimit":1000000}`)
 	h.Configure(t, h.fleeting.queue, `{"maxWaitTimeSeconds":1,"retryLimit":1000000}`)
 	for range 2 {
@@ -76,12 +76,12 @@ func (h *hunt) start(ctx context.Context, x *turmoil) {
 	}
 	x.loop(ctx, "seek", 50*time.Millisecond, h.seek)
 	x.loop(ctx, "delete a queue", 200*time.Millisecond, h.deleteQueue)
-	x.loop(ctx, "remove empty lanes", 50*time.Millisecond, h.removeLanes)
+	x.loop(ctx, "remove empty lanes", 50*time.Millisecond, h.removePartitions)
 	x.loop(ctx, "refresh the statistics", 100*time.Millisecond, h.refresh)
 	x.loop(ctx, "read a queue", 100*time.Millisecond, h.readQueue)
 }
 
-// push sends one request for lanes of all queues.
+// push sends one request for partitions of all queues.
 func (h *hunt) push(ctx context.Context, rng *rand.Rand) error {
 	for _, l := range h.ledgers() {
 		if rng.IntN(2) == 0 {
@@ -142,7 +142,7 @@ func (h *hunt) consumeSome(ctx context.Context, rng *rand.Rand) error {
 	return err
 }
 
-// seek moves the cursors of a group as the administrative call does: lanes first,
+// seek moves the cursors of a group as the administrative call does: partitions first,
 // ascending, then the cursors.
 func (h *hunt) seek(ctx context.Context, rng *rand.Rand) error {
 	tx, err := h.DB.Pool.Begin(ctx)
@@ -178,8 +178,8 @@ func (h *hunt) deleteQueue(ctx context.Context, _ *rand.Rand) error {
 	return err
 }
 
-// removeLanes is the step of the cleanup with a window of a second.
-func (h *hunt) removeLanes(ctx context.Context, rng *rand.Rand) error {
+// removePartitions is the step of the cleanup with a window of a second.
+func (h *hunt) removePartitions(ctx context.Context, rng *rand.Rand) error {
 	_, err := h.DB.Pool.Exec(ctx, `SELECT queen.log_partition_cleanup_step_v1(clock_timestamp() - interval '1 second', $1)`, 1+rng.IntN(10))
 	return err
 }
@@ -211,7 +211,7 @@ func (h *hunt) judge(t *testing.T) {
 	}
 }
 
-// madeAgain counts the lanes that were made after one of their name was removed.
+// madeAgain counts the partitions that were made after one of their name was removed.
 func (h *hunt) madeAgain(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, h.DB, `SELECT count(*) - count(DISTINCT x.name) FROM public.lanes AS x JOIN queen.queues AS q ON q.id = x.queue_id
@@ -238,13 +238,13 @@ func (h *hunt) kinds(t *testing.T) map[string]int {
 }
 
 // TestPushThatMeetsACleanupIsStoredUnderANewID holds a push between the look-up of
-// its lane and the lock on it while the lane is removed.
+// its partition and the lock on it while the partition is removed.
 func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.emptied(t, untouched)
 	x.cycle(t, "QUEEN_PARTITION_CLEANUP_ENABLED=false")
-	old := x.pid(t, lane)
+	old := x.pid(t, partition)
 	tx, err := x.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
@@ -254,7 +254,7 @@ func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 	require.Equal(t, 1, removed)
 	pushed := make(chan error, 1)
 	go func() {
-		results, err := x.TryPush(t.Context(), harness.Item{Queue: x.queue, Partition: lane, Payload: 7})
+		results, err := x.TryPush(t.Context(), harness.Item{Queue: x.queue, Partition: partition, Payload: 7})
 		if err == nil && results[0].Status != "queued" {
 			err = fmt.Errorf("%+v", results[0])
 		}
@@ -266,14 +266,14 @@ func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 	})
 	require.NoError(t, tx.Commit(t.Context()))
 	require.NoError(t, <-pushed)
-	require.NotEqual(t, old, x.pid(t, lane))
+	require.NotEqual(t, old, x.pid(t, partition))
 	require.Equal(t, numbers(7, 8), x.all(t, "g"))
 	requireSound(t, x.DB)
 }
 
-// TestPushesGoOnWhileTheirLaneIsSwept pushes to a lane all the time while a
+// TestPushesGoOnWhileTheirPartitionIsSwept pushes to a partition all the time while a
 // backlog of it is deleted.
-func TestPushesGoOnWhileTheirLaneIsSwept(t *testing.T) {
+func TestPushesGoOnWhileTheirPartitionIsSwept(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)

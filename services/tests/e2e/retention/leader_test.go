@@ -64,7 +64,7 @@ func startTrio(t *testing.T) *trio {
 	return x
 }
 
-// feed pushes to many lanes until stop, so that every cycle has many steps.
+// feed pushes to many partitions until stop, so that every cycle has many steps.
 func (x *trio) feed(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -227,7 +227,7 @@ func TestRule17ALeaderIsReplaced(t *testing.T) {
 	}
 }
 
-// advance waits until n more segments are gone from each lane.
+// advance waits until n more segments are gone from each partition.
 func (x *trio) advance(t *testing.T, n int) {
 	t.Helper()
 	least := func() int64 {

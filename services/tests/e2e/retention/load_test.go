@@ -91,17 +91,17 @@ func (x *turmoil) requireTurns() {
 
 // ledger counts the messages of one queue whose push was acknowledged.
 type ledger struct {
-	queue string
-	lanes int
-	kept  atomic.Int64 // acknowledged
-	again atomic.Int64 // refused and tried again
+	queue      string
+	partitions int
+	kept       atomic.Int64 // acknowledged
+	again      atomic.Int64 // refused and tried again
 }
 
-// items are up to n messages for random lanes, with ids to try again with.
+// items are up to n messages for random partitions, with ids to try again with.
 func (l *ledger) items(rng *rand.Rand, n int) []harness.Item {
 	items := make([]harness.Item, 1+rng.IntN(n))
 	for i := range items {
-		items[i] = harness.Item{Queue: l.queue, Partition: fmt.Sprintf("lane-%02d", rng.IntN(l.lanes)),
+		items[i] = harness.Item{Queue: l.queue, Partition: fmt.Sprintf("lane-%02d", rng.IntN(l.partitions)),
 			TransactionID: fmt.Sprintf("%016x", rng.Uint64()), Payload: i}
 	}
 	return items
@@ -116,26 +116,26 @@ func (l *ledger) push(ctx context.Context, b *harness.Broker, items []harness.It
 		if err != nil {
 			return err
 		}
-		var refused []harness.Item
+		var rejected []harness.Item
 		for i, r := range results {
 			switch r.Status {
 			case "queued", "duplicate":
 				l.kept.Add(1)
 			default:
-				refused = append(refused, items[i])
+				rejected = append(rejected, items[i])
 			}
 		}
-		if len(refused) == 0 {
+		if len(rejected) == 0 {
 			return nil
 		}
-		l.again.Add(int64(len(refused)))
-		items = refused
+		l.again.Add(int64(len(rejected)))
+		items = rejected
 	}
 	return fmt.Errorf("%d messages are refused for good", len(items))
 }
 
-// followLanes notes every lane that is ever made, of which queue it was.
-func followLanes(t *testing.T, db *harness.Database) {
+// followPartitions notes every partition that is ever made, of which queue it was.
+func followPartitions(t *testing.T, db *harness.Database) {
 	t.Helper()
 	db.Exec(t, `CREATE TABLE public.lanes (id UUID, queue_id UUID, name TEXT)`)
 	db.Exec(t, `GRANT INSERT ON public.lanes TO PUBLIC`)

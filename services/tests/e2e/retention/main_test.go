@@ -25,8 +25,8 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-// lane is the partition that a test uses where one is enough.
-const lane = "lane"
+// partition is the partition that a test uses where one is enough.
+const partition = "lane"
 
 // ages that are far beyond and far within every window that a test sets.
 const (
@@ -106,27 +106,27 @@ func runOnce(t *testing.T, db *harness.Database, env ...string) harness.Ended {
 // push stores n messages, each a segment of its own.
 func (c *cell) push(t *testing.T, n int) []string {
 	t.Helper()
-	return c.PushEach(t, c.queue, lane, n)
+	return c.PushEach(t, c.queue, partition, n)
 }
 
 // together stores n messages as one segment.
 func (c *cell) together(t *testing.T, n int) []string {
 	t.Helper()
-	ids := c.PushTogether(t, c.queue, lane, n)
+	ids := c.PushTogether(t, c.queue, partition, n)
 	return ids
 }
 
 // consume lets a group read n messages and commit them.
 func (c *cell) consume(t *testing.T, group string, n int) {
 	t.Helper()
-	p := c.PopPartition(t, c.queue, lane, "autoAck=true&batch="+strconv.Itoa(n)+"&consumerGroup="+group)
+	p := c.PopPartition(t, c.queue, partition, "autoAck=true&batch="+strconv.Itoa(n)+"&consumerGroup="+group)
 	require.Len(t, p.Messages, n)
 }
 
 // lease lets a group take up to n messages and keep them.
 func (c *cell) lease(t *testing.T, group string, n int) harness.Popped {
 	t.Helper()
-	p := c.PopPartition(t, c.queue, lane, "batch="+strconv.Itoa(n)+"&consumerGroup="+group)
+	p := c.PopPartition(t, c.queue, partition, "batch="+strconv.Itoa(n)+"&consumerGroup="+group)
 	require.Len(t, p.Messages, n)
 	return p
 }
@@ -136,7 +136,7 @@ func (c *cell) all(t *testing.T, group string) []string {
 	t.Helper()
 	got := []string{}
 	for {
-		p := c.PopPartition(t, c.queue, lane, "autoAck=true&batch=1000&consumerGroup="+group)
+		p := c.PopPartition(t, c.queue, partition, "autoAck=true&batch=1000&consumerGroup="+group)
 		if len(p.Messages) == 0 {
 			return got
 		}

@@ -24,7 +24,7 @@ const (
 	tick = 400
 )
 
-// model is what one queue of one lane should hold, at ages in seconds.
+// model is what one queue of one partition should hold, at ages in seconds.
 type model struct {
 	start, last, txns int
 	live, hashes      []segment
@@ -77,7 +77,7 @@ func (m *model) firstYoung(list []segment, window int) int {
 	return m.last + 1
 }
 
-// cycle is what a cycle does to the lane.
+// cycle is what a cycle does to the partition.
 func (m *model) cycle() {
 	boundary, rule := m.start, byAge
 	if m.enabled && m.age > 0 {
@@ -162,7 +162,7 @@ func (c *cell) act(t *testing.T, rng *rand.Rand, m *model) {
 		c.together(t, n)
 		m.push(n)
 	case 3, 4:
-		p := c.PopPartition(t, c.queue, lane, fmt.Sprintf("autoAck=true&batch=%d&consumerGroup=%s", n, group))
+		p := c.PopPartition(t, c.queue, partition, fmt.Sprintf("autoAck=true&batch=%d&consumerGroup=%s", n, group))
 		require.Len(t, p.Messages, m.consume(group, n))
 	case 5, 6, 7:
 		c.age(t, m.last, time.Duration(n)*tick*time.Second)
@@ -172,7 +172,7 @@ func (c *cell) act(t *testing.T, rng *rand.Rand, m *model) {
 			c.Configure(t, c.queue, m.configure(rng))
 			return
 		}
-		c.DB.Exec(t, `DELETE FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2`, c.pid(t, lane), group)
+		c.DB.Exec(t, `DELETE FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2`, c.pid(t, partition), group)
 		delete(m.cursors, group)
 	}
 }
@@ -193,7 +193,7 @@ func (c *cell) requireModel(t *testing.T, m *model, round int) {
 	require.Equal(t, m.removed[byMaxWait], removed[byMaxWait], "round %d, %s: %+v", round, c.queue, m)
 	for group, committed := range m.cursors {
 		// A pop that finds nothing may move a cursor over what is gone.
-		require.EqualValues(t, max(committed+1, m.start), max(c.DB.Committed(t, c.queue, lane, group)+1, int64(m.start)),
+		require.EqualValues(t, max(committed+1, m.start), max(c.DB.Committed(t, c.queue, partition, group)+1, int64(m.start)),
 			"round %d, %s, %s: %+v", round, c.queue, group, m)
 	}
 }

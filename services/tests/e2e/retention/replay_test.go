@@ -34,7 +34,7 @@ func TestInstantBeforeTheRetainedWindowStartsAtItsBegin(t *testing.T) {
 		"after the old ones":       {10 * time.Minute, numbers(5, 6)},
 	} {
 		for route, path := range map[string]string{
-			"partition": harness.PopPartitionPath(x.queue, lane, ""),
+			"partition": harness.PopPartitionPath(x.queue, partition, ""),
 			"queue":     harness.PopPath(x.queue, ""),
 		} {
 			group := queueName(t)
@@ -46,9 +46,9 @@ func TestInstantBeforeTheRetainedWindowStartsAtItsBegin(t *testing.T) {
 	}
 }
 
-// TestEmptiedLaneIsEmptyToEveryGroup subscribes to a lane of which nothing is
+// TestEmptiedPartitionIsEmptyToEveryGroup subscribes to a partition of which nothing is
 // left, from the begin and from an instant, and then pushes.
-func TestEmptiedLaneIsEmptyToEveryGroup(t *testing.T) {
+func TestEmptiedPartitionIsEmptyToEveryGroup(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"maxWaitTimeSeconds":3600}`)
@@ -58,11 +58,11 @@ func TestEmptiedLaneIsEmptyToEveryGroup(t *testing.T) {
 	x.requireStart(t, 3)
 	queries := []string{"consumerGroup=a&", "consumerGroup=b&subscriptionFrom=2001-01-01T00:00:00Z&", "consumerGroup=c&subscriptionMode=new&", ""}
 	for _, query := range queries {
-		x.PopPartition(t, x.queue, lane, query).RequireEmpty(t)
+		x.PopPartition(t, x.queue, partition, query).RequireEmpty(t)
 	}
-	x.PushQueued(t, harness.Item{Queue: x.queue, Partition: lane, Payload: 3})
+	x.PushQueued(t, harness.Item{Queue: x.queue, Partition: partition, Payload: 3})
 	for _, query := range queries {
-		require.Equal(t, numbers(3, 4), x.PopPartition(t, x.queue, lane, query+"autoAck=true").Payloads(), query)
+		require.Equal(t, numbers(3, 4), x.PopPartition(t, x.queue, partition, query+"autoAck=true").Payloads(), query)
 	}
 	x.requireStart(t, 3)
 }

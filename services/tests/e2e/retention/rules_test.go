@@ -82,7 +82,7 @@ func TestSurvivorsAreNotRewritten(t *testing.T) {
 	x.age(t, 1, longAgo)
 	versions := func() string {
 		return harness.Value[string](t, x.DB, `SELECT string_agg(format('%s %s %s %s', base_offset, ctid, xmin, md5(blob)), ', ' ORDER BY base_offset)
-			FROM queen.log_segments WHERE partition_id = $1 AND base_offset > 1`, x.pid(t, lane))
+			FROM queen.log_segments WHERE partition_id = $1 AND base_offset > 1`, x.pid(t, partition))
 	}
 	before := versions()
 	x.cycle(t)
@@ -103,12 +103,12 @@ func TestCapInsideASegmentKeepsIt(t *testing.T) {
 	x.cycle(t)
 	x.requireStart(t, 2)
 	require.Equal(t, numbers(0, 4), x.all(t, "auditor")[:4], "the covering segment is whole")
-	require.Equal(t, []event{{byConsumed, 2}}, history(t, x.DB, x.pid(t, lane)))
+	require.Equal(t, []event{{byConsumed, 2}}, history(t, x.DB, x.pid(t, partition)))
 
 	x.consume(t, "g", 2) // and the auditor has read everything
 	x.cycle(t)
 	x.requireStart(t, 6)
-	require.Equal(t, []event{{byConsumed, 2}, {byConsumed, 4}}, history(t, x.DB, x.pid(t, lane)), "frames are counted, not rows")
+	require.Equal(t, []event{{byConsumed, 2}, {byConsumed, 4}}, history(t, x.DB, x.pid(t, partition)), "frames are counted, not rows")
 }
 
 // TestSegmentLeavesWhenItsWindowHasEnded waits for real: a segment has one
@@ -118,7 +118,7 @@ func TestSegmentLeavesWhenItsWindowHasEnded(t *testing.T) {
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3}`)
 	x.together(t, 5)
-	pid := x.pid(t, lane)
+	pid := x.pid(t, partition)
 	stored := harness.Value[time.Time](t, x.DB, `SELECT created_at FROM queen.log_segments WHERE partition_id = $1`, pid)
 	harness.Eventually(t, 20*time.Second, "the segment is gone", func() bool {
 		x.cycle(t)
@@ -150,9 +150,9 @@ func TestAbandonedGroupHoldsTheData(t *testing.T) {
 	x.requireStart(t, 4)
 }
 
-// TestGroupThatHasNotSeenALaneYetLosesNothing lets a group be away when a lane
+// TestGroupThatHasNotSeenAPartitionYetLosesNothing lets a group be away when a partition
 // appears that another group then consumes.
-func TestGroupThatHasNotSeenALaneYetLosesNothing(t *testing.T) {
+func TestGroupThatHasNotSeenAPartitionYetLosesNothing(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"completedRetentionSeconds":3600}`)
@@ -188,29 +188,29 @@ func TestGroupThatWasAwayReadsOn(t *testing.T) {
 			x.age(t, 2, longAgo)
 			x.cycle(t)
 			x.requireStart(t, 3)
-			require.EqualValues(t, 0, x.DB.Committed(t, x.queue, lane, "away"), "no cursor is moved")
+			require.EqualValues(t, 0, x.DB.Committed(t, x.queue, partition, "away"), "no cursor is moved")
 			p := x.Pop(t, x.queue, "consumerGroup=away&batch=10")
 			require.Equal(t, numbers(3, 5), p.Payloads(), "it resumes at the next message that exists")
 			x.AckOK(t, "away", p.Acks("completed")...)
-			require.EqualValues(t, 4, x.DB.Committed(t, x.queue, lane, "away"))
+			require.EqualValues(t, 4, x.DB.Committed(t, x.queue, partition, "away"))
 		})
 	}
 }
 
-// TestOffsetsGoOnAfterEverythingIsGone pushes into a lane that retention has
+// TestOffsetsGoOnAfterEverythingIsGone pushes into a partition that retention has
 // emptied.
 func TestOffsetsGoOnAfterEverythingIsGone(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	x.push(t, 3)
-	pid := x.pid(t, lane)
+	pid := x.pid(t, partition)
 	x.age(t, 2, longAgo)
 	x.cycle(t)
 	x.requireStart(t, 3)
-	x.PopPartition(t, x.queue, lane, "consumerGroup=g").RequireEmpty(t)
+	x.PopPartition(t, x.queue, partition, "consumerGroup=g").RequireEmpty(t)
 	x.push(t, 2)
-	require.Equal(t, pid, x.pid(t, lane), "the partition is still the same")
+	require.Equal(t, pid, x.pid(t, partition), "the partition is still the same")
 	require.EqualValues(t, 4, x.marks(t).last)
 	x.requireStart(t, 3)
 	require.Equal(t, numbers(0, 2), x.all(t, "g"))
@@ -228,7 +228,7 @@ func TestBacklogIsSweptInBatches(t *testing.T) {
 	x.cycle(t, "RETENTION_BATCH_SIZE=4")
 	x.requireStart(t, 21)
 	var swept int64
-	gone := history(t, x.DB, x.pid(t, lane))
+	gone := history(t, x.DB, x.pid(t, partition))
 	for _, e := range gone {
 		require.Equal(t, byAge, e.Type)
 		require.LessOrEqual(t, e.Messages, int64(4), "a slow step makes the next ones smaller, and none is larger")
@@ -265,7 +265,7 @@ func TestHistoryIsOfTheSameTransaction(t *testing.T) {
 }
 
 // TestFailedStepLeavesNeitherDeletionNorHistory refuses the history row of one
-// lane: its deletion is undone with it, and the other lanes go.
+// partition: its deletion is undone with it, and the other partitions go.
 func TestFailedStepLeavesNeitherDeletionNorHistory(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -276,7 +276,7 @@ func TestFailedStepLeavesNeitherDeletionNorHistory(t *testing.T) {
 	x.DB.Exec(t, `CREATE TRIGGER refuse BEFORE INSERT ON queen.retention_history FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
 	require.NotZero(t, runOnce(t, x.DB).Code, "a cycle that failed says so")
 	x.requireStart(t, 0)
-	require.Empty(t, history(t, x.DB, x.pid(t, lane)))
+	require.Empty(t, history(t, x.DB, x.pid(t, partition)))
 	x.DB.Exec(t, `DROP TRIGGER refuse ON queen.retention_history`)
 	x.cycle(t)
 	x.requireStart(t, 3)
@@ -290,14 +290,14 @@ func TestIdleCycleLeavesNoTrace(t *testing.T) {
 	x.push(t, 3)
 	x.age(t, 1, longAgo)
 	x.cycle(t)
-	require.Equal(t, []event{{byAge, 2}}, history(t, x.DB, x.pid(t, lane)))
+	require.Equal(t, []event{{byAge, 2}}, history(t, x.DB, x.pid(t, partition)))
 	x.cycle(t)
 	x.requireStart(t, 2)
-	require.Equal(t, []event{{byAge, 2}}, history(t, x.DB, x.pid(t, lane)))
+	require.Equal(t, []event{{byAge, 2}}, history(t, x.DB, x.pid(t, partition)))
 }
 
-// TestLanesAreSweptAscendingById looks at the order of the history.
-func TestLanesAreSweptAscendingById(t *testing.T) {
+// TestPartitionsAreSweptAscendingById looks at the order of the history.
+func TestPartitionsAreSweptAscendingById(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -313,7 +313,7 @@ func TestLanesAreSweptAscendingById(t *testing.T) {
 }
 
 // TestTwoTenantsWithOneQueueNameKeepTheirOwnWindows gives another tenant a queue
-// of the same name with no retention, and of it an old lane.
+// of the same name with no retention, and of it an old partition.
 func TestTwoTenantsWithOneQueueNameKeepTheirOwnWindows(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -326,7 +326,7 @@ func TestTwoTenantsWithOneQueueNameKeepTheirOwnWindows(t *testing.T) {
 			INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at, txns_start)
 			VALUES ($1, $2, 0, now() - interval '100 days', 1) RETURNING id, oldest_live_at)
 		INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
-		SELECT id, 0, 0, oldest_live_at, '\x00' FROM made RETURNING partition_id::text`, other, lane)
+		SELECT id, 0, 0, oldest_live_at, '\x00' FROM made RETURNING partition_id::text`, other, partition)
 	x.cycle(t)
 	require.EqualValues(t, 3, harness.Value[int64](t, x.DB, `SELECT p.log_start FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
 		WHERE q.name = $1 AND q.tenant_id = '00000000-0000-0000-0000-000000000001'`, x.queue))

@@ -13,10 +13,10 @@ import (
 
 const unresolvedText = "unresolvable: transaction not in the ack window (hash purged or never pushed); if leased, the message redelivers"
 
-// hashes counts the sidecar rows of the test's lane.
+// hashes counts the sidecar rows of the test's partition.
 func (c *cell) hashes(t *testing.T) int {
 	t.Helper()
-	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, c.pid(t, lane))
+	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, c.pid(t, partition))
 }
 
 // TestSidecarWindow is the greatest of the dedup window, the window of consumed
@@ -41,10 +41,10 @@ func TestSidecarWindow(t *testing.T) {
 			x := shared(t)
 			x.Configure(t, x.queue, c.options)
 			x.push(t, 5)
-			pid := []string{x.pid(t, lane)}
+			pid := []string{x.pid(t, partition)}
 			// A minute is what the test may take.
-			ageLanes(t, x.DB, pid, 4, time.Duration(c.seconds-60)*time.Second, sidecar)
-			ageLanes(t, x.DB, pid, 2, time.Minute, sidecar)
+			agePartitions(t, x.DB, pid, 4, time.Duration(c.seconds-60)*time.Second, sidecar)
+			agePartitions(t, x.DB, pid, 2, time.Minute, sidecar)
 			x.cycle(t)
 			require.Equal(t, marks{start: 0, last: 4, txns: 3}, x.marks(t), "the watermark stands on the boundary")
 			require.Equal(t, 2, x.hashes(t))
@@ -140,7 +140,7 @@ func TestLateAckInsideTheWindowResolves(t *testing.T) {
 	x.cycle(t)
 	require.Equal(t, 3, x.hashes(t))
 	x.AckOK(t, "g", p.Messages[0].Ack("completed"))
-	require.EqualValues(t, 0, x.DB.Committed(t, x.queue, lane, "g"))
+	require.EqualValues(t, 0, x.DB.Committed(t, x.queue, partition, "g"))
 }
 
 // TestHashThatOutlivesItsMessageIsHarmless evicts messages whose hashes stay.
@@ -148,7 +148,7 @@ func TestHashThatOutlivesItsMessageIsHarmless(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600,"dedupWindowSeconds":360000}`)
-	id := x.PushQueued(t, harness.Item{Queue: x.queue, Partition: lane, TransactionID: "first", Payload: 0})[0]
+	id := x.PushQueued(t, harness.Item{Queue: x.queue, Partition: partition, TransactionID: "first", Payload: 0})[0]
 	x.push(t, 2)
 	p := x.lease(t, "g", 2)
 	x.age(t, 1, 2*hour*time.Second)
@@ -156,10 +156,10 @@ func TestHashThatOutlivesItsMessageIsHarmless(t *testing.T) {
 	require.Equal(t, marks{start: 2, last: 2, txns: 0}, x.marks(t))
 	requireSound(t, x.DB)
 
-	r := x.Push(t, harness.Item{Queue: x.queue, Partition: lane, TransactionID: id, Payload: 9})[0]
+	r := x.Push(t, harness.Item{Queue: x.queue, Partition: partition, TransactionID: id, Payload: 9})[0]
 	require.Equal(t, "duplicate", r.Status, "it is remembered as long as its hash")
 	x.AckOK(t, "g", p.Messages[0].Ack("completed"))
-	require.EqualValues(t, 0, x.DB.Committed(t, x.queue, lane, "g"))
+	require.EqualValues(t, 0, x.DB.Committed(t, x.queue, partition, "g"))
 	x.AckOK(t, "g", p.Messages[1].Ack("completed"))
 	require.Equal(t, numbers(1, 2), x.Pop(t, x.queue, "consumerGroup=g").Payloads())
 }
@@ -168,7 +168,7 @@ func TestHashThatOutlivesItsMessageIsHarmless(t *testing.T) {
 func TestPurgedIdMayComeAgain(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
-	item := harness.Item{Queue: x.queue, Partition: lane, TransactionID: "a", Payload: 0}
+	item := harness.Item{Queue: x.queue, Partition: partition, TransactionID: "a", Payload: 0}
 	x.PushQueued(t, item)
 	x.age(t, 0, 3500*time.Second)
 	x.cycle(t)
@@ -181,8 +181,8 @@ func TestPurgedIdMayComeAgain(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// TestSidecarIsPurgedOfEveryLane includes lanes of queues that nobody configured.
-func TestSidecarIsPurgedOfEveryLane(t *testing.T) {
+// TestSidecarIsPurgedOfEveryPartition includes partitions of queues that nobody configured.
+func TestSidecarIsPurgedOfEveryPartition(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	for i := range 12 {

@@ -17,17 +17,17 @@ func (c *cell) pid(t *testing.T, partition string) string {
 	return c.DB.PartitionID(t, c.queue, partition)
 }
 
-// sides are the tables that a lane keeps messages in, and where its row notes the
+// sides are the tables that a partition keeps messages in, and where its row notes the
 // oldest of each.
 var segments, sidecar = side{"queen.log_segments", "oldest_live_at"}, side{"queen.log_txns", "oldest_txn_at"}
 
 type side struct{ table, note string }
 
-// age moves the segments and sidecar rows of the test's lane up to an offset
+// age moves the segments and sidecar rows of the test's partition up to an offset
 // into the past.
 func (c *cell) age(t *testing.T, upTo int, by time.Duration) {
 	t.Helper()
-	ageLanes(t, c.DB, []string{c.pid(t, lane)}, upTo, by, segments, sidecar)
+	agePartitions(t, c.DB, []string{c.pid(t, partition)}, upTo, by, segments, sidecar)
 }
 
 // ageAll moves everything that a queue holds into the past.
@@ -35,12 +35,12 @@ func ageAll(t *testing.T, db *harness.Database, queue string) {
 	t.Helper()
 	pids := harness.Value[[]string](t, db, `SELECT array_agg(p.id::text) FROM queen.log_partitions AS p
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, queue)
-	ageLanes(t, db, pids, math.MaxInt32, longAgo, segments, sidecar)
+	agePartitions(t, db, pids, math.MaxInt32, longAgo, segments, sidecar)
 }
 
-// ageLanes holds the lanes as every writer does: nobody sees the rows moved and
+// agePartitions holds the partitions as every writer does: nobody sees the rows moved and
 // the note of the oldest not.
-func ageLanes(t *testing.T, db *harness.Database, pids []string, upTo int, by time.Duration, sides ...side) {
+func agePartitions(t *testing.T, db *harness.Database, pids []string, upTo int, by time.Duration, sides ...side) {
 	t.Helper()
 	tx, err := db.Pool.Begin(t.Context())
 	require.NoError(t, err)
@@ -60,14 +60,14 @@ func ageLanes(t *testing.T, db *harness.Database, pids []string, upTo int, by ti
 	require.NoError(t, tx.Commit(t.Context()))
 }
 
-// marks are the two ends of a lane's log and the start of its sidecar.
+// marks are the two ends of a partition's log and the start of its sidecar.
 type marks struct{ start, last, txns int64 }
 
 func (c *cell) marks(t *testing.T) marks {
 	t.Helper()
 	var m marks
 	c.DB.Row(t, `SELECT log_start, last_offset, txns_start FROM queen.log_partitions WHERE id = $1`,
-		[]any{c.pid(t, lane)}, []any{&m.start, &m.last, &m.txns})
+		[]any{c.pid(t, partition)}, []any{&m.start, &m.last, &m.txns})
 	return m
 }
 
@@ -102,17 +102,17 @@ func history(t *testing.T, db *harness.Database, pid string) []event {
 	return events
 }
 
-// removed sums up what each rule took from the test's lane.
+// removed sums up what each rule took from the test's partition.
 func (c *cell) removed(t *testing.T) map[string]int64 {
 	t.Helper()
 	sum := map[string]int64{}
-	for _, e := range history(t, c.DB, c.pid(t, lane)) {
+	for _, e := range history(t, c.DB, c.pid(t, partition)) {
 		sum[e.Type] += e.Messages
 	}
 	return sum
 }
 
-// unsound lists the lanes whose notes and rows contradict each other. One
+// unsound lists the partitions whose notes and rows contradict each other. One
 // statement, one snapshot: it may look while everything is at work.
 const unsound = `
 WITH lane AS (
@@ -149,7 +149,7 @@ FROM (SELECT DISTINCT partition_id FROM queen.log_txns) AS t
 WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = t.partition_id)
 LIMIT 10`
 
-// requireSound requires of every lane of a database that its notes are exact,
+// requireSound requires of every partition of a database that its notes are exact,
 // that its rows have no hole, and that the history tells what is missing.
 func requireSound(t *testing.T, db *harness.Database) {
 	t.Helper()

@@ -32,8 +32,8 @@ const (
 	// hitting a request that is sent at that moment.
 	idle = delay / 8
 
-	// patience bounds what has to happen sooner or later.
-	patience = 30 * time.Second
+	// timeout bounds what has to happen sooner or later.
+	timeout = 30 * time.Second
 
 	brokers = 3
 	// rounds of replacing everything are made when there is time.
@@ -48,13 +48,13 @@ type installation struct {
 	service     *endpoints
 	maintainers []*harness.Maintainer
 
-	stop    context.CancelFunc // of the load
-	verdict chan soak.Verdict
+	stop   context.CancelFunc // of the load
+	result chan soak.Result
 }
 
 func install(t *testing.T, shutdownDelay time.Duration) *installation {
 	t.Helper()
-	i := &installation{t: t, service: &endpoints{}, verdict: make(chan soak.Verdict, 1)}
+	i := &installation{t: t, service: &endpoints{}, result: make(chan soak.Result, 1)}
 	i.Stage = harness.StartSetup(t, harness.Setup{
 		Brokers: brokers, Sweepers: 2, Ops: true,
 		Env: []string{fmt.Sprintf("QUEEN_SHUTDOWN_DELAY_MS=%d", shutdownDelay.Milliseconds())},
@@ -70,7 +70,7 @@ func install(t *testing.T, shutdownDelay time.Duration) *installation {
 	})
 	for _, b := range i.Each {
 		followers.Go(func() { i.service.follow(ctx, b) })
-		harness.Eventually(t, patience, "the broker is an endpoint", func() bool { return i.service.has(b) })
+		harness.Eventually(t, timeout, "the broker is an endpoint", func() bool { return i.service.has(b) })
 	}
 	i.load()
 	return i
@@ -80,7 +80,7 @@ func install(t *testing.T, shutdownDelay time.Duration) *installation {
 func (i *installation) load() {
 	cfg := soak.Default()
 	cfg.URLs, cfg.Queue, cfg.Dial = []string{"http://queen"}, "soak", i.service.DialContext
-	cfg.For, cfg.Lanes, cfg.Rate, cfg.Lease, cfg.Renew = time.Hour, 200, 400, 20*time.Second, idle
+	cfg.For, cfg.Partitions, cfg.Rate, cfg.Lease, cfg.Renew = time.Hour, 200, 400, 20*time.Second, idle
 	var ctx context.Context
 	ctx, i.stop = context.WithCancel(context.WithoutCancel(i.t.Context()))
 	var running sync.WaitGroup
@@ -89,7 +89,7 @@ func (i *installation) load() {
 		if err != nil {
 			i.t.Errorf("run the load: %v", err)
 		}
-		i.verdict <- v
+		i.result <- v
 	})
 	i.t.Cleanup(func() {
 		i.stop()
@@ -98,10 +98,10 @@ func (i *installation) load() {
 }
 
 // finish ends the load and answers what came of it.
-func (i *installation) finish() soak.Verdict {
+func (i *installation) finish() soak.Result {
 	i.t.Helper()
 	i.stop()
-	v := <-i.verdict
+	v := <-i.result
 	text, err := json.Marshal(v)
 	require.NoError(i.t, err)
 	i.t.Logf("%s", text)
@@ -114,9 +114,9 @@ func (i *installation) replaceBroker(b *harness.Broker) {
 	began := time.Now()
 	b.Terminate(i.t)
 	ended := time.Since(began)
-	harness.Eventually(i.t, patience, "the broker is no endpoint", func() bool { return !i.service.has(b) })
+	harness.Eventually(i.t, timeout, "the broker is no endpoint", func() bool { return !i.service.has(b) })
 	b.Restart(i.t)
-	harness.Eventually(i.t, patience, "the broker is an endpoint", func() bool { return i.service.has(b) })
+	harness.Eventually(i.t, timeout, "the broker is an endpoint", func() bool { return i.service.has(b) })
 	i.t.Logf("%s: %s ended after %v, and another took its place after %v", began.Format(time.StampMilli), b.URL, ended.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }
 
@@ -135,7 +135,7 @@ func (i *installation) replaceAll() {
 }
 
 // requireNothingLost requires what holds however a process ends.
-func requireNothingLost(t *testing.T, v soak.Verdict) {
+func requireNothingLost(t *testing.T, v soak.Result) {
 	t.Helper()
 	require.True(t, v.OK)
 	require.Greater(t, v.Pushed, int64(100))
@@ -195,7 +195,7 @@ func TestTheSecondSignalEndsADelayedStop(t *testing.T) {
 	t.Parallel()
 	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Ops: true, Env: []string{"QUEEN_SHUTDOWN_DELAY_MS=300000"}}).Broker
 	b.Signal(t, syscall.SIGTERM)
-	harness.Eventually(t, patience, "the broker is unready", func() bool {
+	harness.Eventually(t, timeout, "the broker is unready", func() bool {
 		is, why := b.Ready(t.Context())
 		return !is && why == `{"reason":"stopping","status":"not ready"}`+"\n"
 	})
@@ -204,7 +204,7 @@ func TestTheSecondSignalEndsADelayedStop(t *testing.T) {
 	b.Signal(t, syscall.SIGTERM)
 	select {
 	case <-b.Ended():
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		require.Fail(t, "it goes on")
 	}
 	require.ErrorContains(t, b.Err(), "terminated")

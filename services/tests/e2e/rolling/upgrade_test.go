@@ -48,21 +48,21 @@ func TestAnOlderVersionBesideANewerSchema(t *testing.T) {
 	require.Equal(t, before, harness.Value[string](t, b.DB, record), "nothing was applied")
 
 	admit(t, b.DB, own+1)
-	refusal := fmt.Sprintf("it is of generation %d and admits binaries from %d, this one is %d", newer, own+1, own)
+	rejection := fmt.Sprintf("it is of generation %d and admits binaries from %d, this one is %d", newer, own+1, own)
 	for name, ready := range map[string]func() (bool, string){
 		"broker":     func() (bool, string) { return b.Ready(t.Context()) },
 		"maintainer": func() (bool, string) { return m.Ready(t) },
 		"sweeper":    func() (bool, string) { return s.Ready(t) },
 	} {
 		var why string
-		harness.Eventually(t, patience, "the "+name+" is unready", func() bool {
+		harness.Eventually(t, timeout, "the "+name+" is unready", func() bool {
 			var is bool
 			is, why = ready()
 			return !is
 		})
-		require.Contains(t, why, refusal, name)
+		require.Contains(t, why, rejection, name)
 	}
-	harness.Eventually(t, patience, "the broker logs why", func() bool { return strings.Contains(b.Log(), refusal) })
+	harness.Eventually(t, timeout, "the broker logs why", func() bool { return strings.Contains(b.Log(), rejection) })
 
 	b.Terminate(t)
 	m.Terminate(t)
@@ -70,11 +70,11 @@ func TestAnOlderVersionBesideANewerSchema(t *testing.T) {
 	for name, run := range map[string]func(testing.TB, []string, ...string) (string, error){"broker": b.Run, "maintainer": m.Run, "sweeper": s.Run} {
 		out, err := run(t, nil)
 		require.ErrorContains(t, err, "exit code 1", name)
-		require.Contains(t, out, refusal, name)
+		require.Contains(t, out, rejection, name)
 	}
 	out, err := b.Run(t, nil, "migrate")
 	require.ErrorContains(t, err, "exit code 1")
-	require.Contains(t, out, refusal)
+	require.Contains(t, out, rejection)
 }
 
 // TestANewerVersionWaitsForItsSchema: sweepers and maintainers may be replaced before
@@ -88,14 +88,14 @@ func TestANewerVersionWaitsForItsSchema(t *testing.T) {
 	m, s := harness.LaunchMaintainer(t, db), harness.LaunchSweeper(t, db)
 	why := fmt.Sprintf("generation %d is needed, the database has %d", own, own-1)
 	for name, ready := range map[string]func(testing.TB) (bool, string){"maintainer": m.Ready, "sweeper": s.Ready} {
-		harness.Eventually(t, patience, "the "+name+" says why it is unready", func() bool {
+		harness.Eventually(t, timeout, "the "+name+" says why it is unready", func() bool {
 			_, said := ready(t)
 			return strings.Contains(said, why)
 		})
 	}
 	harness.Migrate(t, db)
 	for name, ready := range map[string]func(testing.TB) (bool, string){"maintainer": m.Ready, "sweeper": s.Ready} {
-		harness.Eventually(t, patience, "the "+name+" is ready", func() bool {
+		harness.Eventually(t, timeout, "the "+name+" is ready", func() bool {
 			is, _ := ready(t)
 			return is
 		})

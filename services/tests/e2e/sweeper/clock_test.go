@@ -53,7 +53,7 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			require.NoError(t, err)
 			require.WithinDuration(t, time.Now().Add(by), at, time.Minute, "an instant of the database")
 			c.promise(t, c.backlog(t, 100, 5)...)
-			harness.Eventually(t, patience, "what is due is fired", func() bool { return c.stored(t) >= 100 })
+			harness.Eventually(t, timeout, "what is due is fired", func() bool { return c.stored(t) >= 100 })
 			peek := c.Get(t, timerPath(c.queue, "future")).Object(t)
 			now := harness.Value[time.Time](t, c.DB, `SELECT clock_timestamp()`)
 			require.True(t, peek["found"] == true || !now.Before(at), "not before its instant")
@@ -79,7 +79,7 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			a, err := c.Call(t.Context(), http.MethodPut, "/api/v1/kv/clock/k", []byte(`{"value":1,"ttlSeconds":1}`), "Content-Type", "application/json")
 			require.NoError(t, err)
 			require.Equal(t, http.StatusOK, a.Status, a)
-			harness.Eventually(t, patience, "the key expires and is pruned", func() bool {
+			harness.Eventually(t, timeout, "the key expires and is pruned", func() bool {
 				return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.kv`) == 0
 			})
 		})

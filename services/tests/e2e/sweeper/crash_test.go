@@ -67,7 +67,7 @@ func TestSweeperLosesTheAnswerOfAFire(t *testing.T) {
 		c.fired(t)
 	}
 	c.requireOnce(t)
-	harness.Eventually(t, patience, "what was delivered is counted", func() bool {
+	harness.Eventually(t, timeout, "what was delivered is counted", func() bool {
 		return metricOf(t, s, `queen_timers_fired_total{result="fired"}`) == 120
 	})
 }
@@ -85,14 +85,14 @@ func TestSweeperLosesItsConnectionInAFire(t *testing.T) {
 	claims := c.claimed(t)
 	require.Positive(t, claims)
 	require.Zero(t, c.stored(t))
-	harness.Eventually(t, patience, "it notices", func() bool { return strings.Contains(s.Log(), "answer of a fire was lost") })
+	harness.Eventually(t, timeout, "it notices", func() bool { return strings.Contains(s.Log(), "answer of a fire was lost") })
 	began := time.Now()
 	proxy.Heal()
 	c.requireOnce(t)
 	require.Less(t, time.Since(began), 20*time.Second, "long before the lease ends")
 }
 
-// PostgreSQL goes down while a fire waits in it for a lane, and comes back.
+// PostgreSQL goes down while a fire waits in it for a partition, and comes back.
 func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{pglocal.ModeFast, pglocal.ModeImmediate} {
@@ -103,7 +103,7 @@ func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 			c.promise(t, c.backlog(t, 20, 4)...)
 			harness.StartSweeper(t, c.DB, shortLease, "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")
 			c.fired(t)
-			release := holdLanes(t, c)
+			release := holdPartitions(t, c)
 			c.promise(t, renamed("again-", c.backlog(t, 60, 4))...)
 			awaitWaiting(t, c, 1)
 			require.NoError(t, stage.Server.Restart(t.Context(), mode))
@@ -114,8 +114,8 @@ func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 	}
 }
 
-// holdLanes locks every lane of the test's queue until the function is called.
-func holdLanes(t *testing.T, c *cell) func() {
+// holdPartitions locks every partition of the test's queue until the function is called.
+func holdPartitions(t *testing.T, c *cell) func() {
 	t.Helper()
 	tx, err := c.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
@@ -129,7 +129,7 @@ func holdLanes(t *testing.T, c *cell) func() {
 // awaitWaiting waits until so many fires wait for a lock.
 func awaitWaiting(t *testing.T, c *cell, fires int) {
 	t.Helper()
-	harness.Eventually(t, patience, "fires wait for a lock", func() bool {
+	harness.Eventually(t, timeout, "fires wait for a lock", func() bool {
 		return harness.Value[int](t, c.DB, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
 			AND wait_event_type = 'Lock' AND query LIKE '%log_timers_fire_v1%'`) >= fires
 	})

@@ -17,12 +17,12 @@ var quickAttempts = []string{
 	"QUEEN_SWEEPER_MAX_ATTEMPTS=2", "QUEEN_SWEEPER_BACKOFF_MIN_MS=10", "QUEEN_SWEEPER_BACKOFF_MAX_MS=50", "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10",
 }
 
-// breakLane has every message for one lane raise an SQLSTATE.
-func breakLane(t *testing.T, db *harness.Database, lane, state string) (repair func()) {
+// breakPartition has every message for one partition raise an SQLSTATE.
+func breakPartition(t *testing.T, db *harness.Database, partition, state string) (repair func()) {
 	t.Helper()
 	db.Exec(t, `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $f$
 		BEGIN
-			IF EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = NEW.partition_id AND p.name = '`+lane+`') THEN
+			IF EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = NEW.partition_id AND p.name = '`+partition+`') THEN
 				RAISE EXCEPTION 'the lane is broken' USING ERRCODE = '`+state+`';
 			END IF;
 			RETURN NEW;
@@ -31,19 +31,19 @@ func breakLane(t *testing.T, db *harness.Database, lane, state string) (repair f
 	return func() { db.Exec(t, `DROP TRIGGER refuse ON queen.log_segments`) }
 }
 
-// One lane that refuses its messages for good costs the others nothing, and each of
+// One partition that refuses its messages for good costs the others nothing, and each of
 // its timers ends among the dead letters once its attempts are used up.
-func TestPoisonedLaneIsIsolated(t *testing.T) {
+func TestPoisonedPartitionIsIsolated(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	breakLane(t, c.DB, "poison", "22000")
+	breakPartition(t, c.DB, "poison", "22000")
 	c.promise(t, c.backlog(t, 60, 6)...)
 	poisoned := &cell{Broker: c.Broker, queue: c.queue}
 	results := poisoned.promise(t, schedule(c.queue, "p1", "poison", -1000), schedule(c.queue, "p2", "poison", -900))
 	s := harness.StartSweeper(t, c.DB, quickAttempts...)
 	c.fired(t)
 	c.requireOnce(t)
-	harness.Eventually(t, patience, "both are dead", func() bool { return s.Metric(t, "queen_timers_dlq_total") == 2 })
+	harness.Eventually(t, timeout, "both are dead", func() bool { return s.Metric(t, "queen_timers_dlq_total") == 2 })
 	require.Positive(t, s.Metric(t, "queen_timers_isolations_total"))
 	require.GreaterOrEqual(t, s.Metric(t, `queen_timers_fire_failures_total{class="permanent"}`), 4.0, "two attempts each")
 
@@ -66,12 +66,12 @@ func TestPoisonedLaneIsIsolated(t *testing.T) {
 	require.Len(t, c.DLQ(t, c.queue, ""), 2)
 }
 
-// One timer that cannot be read fails alone: the others of its lane are delivered.
+// One timer that cannot be read fails alone: the others of its partition are delivered.
 func TestPoisonedTimerFailsAlone(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	c.promise(t, c.backlog(t, 30, 1)...)
-	bad := schedule(c.queue, "bad", "lane-00", -500_000) // the first in its lane
+	bad := schedule(c.queue, "bad", "lane-00", -500_000) // the first in its partition
 	bad["payloadZstd"], bad["payload"] = true, base64.StdEncoding.EncodeToString([]byte("not compressed at all"))
 	(&cell{Broker: c.Broker, queue: c.queue}).promise(t, bad)
 	harness.StartSweeper(t, c.DB, quickAttempts...)
@@ -103,10 +103,10 @@ func TestCompressedPayloads(t *testing.T) {
 func TestTransientFailuresSpendNoAttempt(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	repair := breakLane(t, c.DB, "lane-00", "40001")
+	repair := breakPartition(t, c.DB, "lane-00", "40001")
 	c.promise(t, c.backlog(t, 40, 4)...)
 	s := harness.StartSweeper(t, c.DB, quickAttempts...)
-	harness.Eventually(t, patience, "it fails again and again", func() bool {
+	harness.Eventually(t, timeout, "it fails again and again", func() bool {
 		return s.Metric(t, `queen_timers_fire_failures_total{class="transient"}`) > 200
 	})
 	require.Zero(t, harness.Value[int](t, c.DB, `SELECT max(attempts) FROM queen.log_timers`))
@@ -123,7 +123,7 @@ func TestMissingFireProcedureOnlyDelays(t *testing.T) {
 	c.DB.Exec(t, `ALTER FUNCTION queen.log_timers_fire_v1 `+args+` RENAME TO log_timers_gone`)
 	c.promise(t, c.backlog(t, 20, 4)...)
 	s := harness.StartSweeper(t, c.DB, quickAttempts...)
-	harness.Eventually(t, patience, "more fail than the attempts of all", func() bool {
+	harness.Eventually(t, timeout, "more fail than the attempts of all", func() bool {
 		return s.Metric(t, `queen_timers_fire_failures_total{class="configuration"}`) > 60
 	})
 	require.Equal(t, 20, c.pending(t))

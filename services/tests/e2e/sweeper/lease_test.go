@@ -28,7 +28,7 @@ func TestLateFireIsStale(t *testing.T) {
 	harness.StartSweeper(t, c.DB, shortLease)
 	c.fired(t)
 	held.Release()
-	harness.Eventually(t, patience, "the late fire is told", func() bool {
+	harness.Eventually(t, timeout, "the late fire is told", func() bool {
 		return metricOf(t, late, `queen_timers_fired_total{result="stale"}`) == float64(claims)
 	})
 	require.Zero(t, metricOf(t, late, `queen_timers_fired_total{result="fired"}`))
@@ -45,7 +45,7 @@ func TestLateFireWithoutARivalClaimsAgain(t *testing.T) {
 	held := proxy.HoldStatement(fireCall)
 	c.promise(t, c.backlog(t, 60, 6)...)
 	await(t, held.Caught, "the fire")
-	harness.Eventually(t, patience, "the lease ends", func() bool { return c.claimed(t) == 0 })
+	harness.Eventually(t, timeout, "the lease ends", func() bool { return c.claimed(t) == 0 })
 	held.Release()
 	c.requireOnce(t)
 }
@@ -157,9 +157,9 @@ func (f *feeder) feed(ctx context.Context) error {
 			if known {
 				f.delivered = append(f.delivered, last)
 			}
-			f.word[key] = promise{id: r.MessageID, lane: ops[i]["partition"].(string)}
+			f.word[key] = promise{id: r.MessageID, partition: ops[i]["partition"].(string)}
 		case "rescheduled":
-			f.word[key] = promise{id: r.MessageID, lane: ops[i]["partition"].(string)}
+			f.word[key] = promise{id: r.MessageID, partition: ops[i]["partition"].(string)}
 		case "cancelled":
 			delete(f.word, key)
 		case "absent", "too_late":

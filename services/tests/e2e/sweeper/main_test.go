@@ -33,8 +33,8 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	// patience bounds what has to happen sooner or later.
-	patience = 30 * time.Second
+	// timeout bounds what has to happen sooner or later.
+	timeout = 30 * time.Second
 	// later is so far away, in milliseconds, that no test sees it.
 	later = 3_600_000
 	// shortLease lets a test see the end of a lease that nobody fires under.
@@ -66,8 +66,8 @@ type cell struct {
 
 // promise is a timer that a broker has taken.
 type promise struct {
-	id, lane string
-	deliver  time.Time
+	id, partition string
+	deliver       time.Time
 }
 
 func newCell(b *harness.Broker) *cell {
@@ -87,9 +87,9 @@ func through(p *harness.Proxy) []string {
 }
 
 // schedule is one operation.
-func schedule(queue, key, lane string, delayMs int) object {
+func schedule(queue, key, partition string, delayMs int) object {
 	return object{
-		"op": "schedule", "queue": queue, "timerKey": key, "partition": lane, "delayMs": delayMs, "txn": "txn-" + key,
+		"op": "schedule", "queue": queue, "timerKey": key, "partition": partition, "delayMs": delayMs, "txn": "txn-" + key,
 		"payload": base64.StdEncoding.EncodeToString([]byte(`"` + key + `"`)),
 	}
 }
@@ -125,25 +125,25 @@ func (c *cell) promise(t *testing.T, ops ...object) []object {
 	return all
 }
 
-func (c *cell) note(t *testing.T, result object, lane string) {
+func (c *cell) note(t *testing.T, result object, partition string) {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339Nano, result["deliverAt"].(string))
 	require.NoError(t, err)
-	c.promises = append(c.promises, promise{id: result["messageId"].(string), lane: lane, deliver: at})
+	c.promises = append(c.promises, promise{id: result["messageId"].(string), partition: partition, deliver: at})
 }
 
-// backlog is n timers that are due, in an order of their own, spread over lanes.
-func (c *cell) backlog(t *testing.T, n, lanes int) []object {
+// backlog is n timers that are due, in an order of their own, spread over partitions.
+func (c *cell) backlog(t *testing.T, n, partitions int) []object {
 	t.Helper()
-	return c.late(evenKeys(t, c.DB, n), lanes)
+	return c.late(evenKeys(t, c.DB, n), partitions)
 }
 
 // late are timers of these keys, due 10 ms one after the other, in a random order.
-func (c *cell) late(keys []string, lanes int) []object {
+func (c *cell) late(keys []string, partitions int) []object {
 	n := len(keys)
 	ops := make([]object, n)
 	for i, key := range keys {
-		ops[i] = schedule(c.queue, key, fmt.Sprintf("lane-%02d", i%lanes), -10*(n-i))
+		ops[i] = schedule(c.queue, key, fmt.Sprintf("lane-%02d", i%partitions), -10*(n-i))
 	}
 	rand.Shuffle(n, func(i, j int) { ops[i], ops[j] = ops[j], ops[i] })
 	return ops
@@ -178,7 +178,7 @@ func (c *cell) endLeases(t *testing.T) {
 	c.DB.Exec(t, `UPDATE queen.log_timers SET claimed_until = now() WHERE claim_token IS NOT NULL`)
 }
 
-// stored counts the messages that the lanes of the test's queue have been given.
+// stored counts the messages that the partitions of the test's queue have been given.
 func (c *cell) stored(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT COALESCE(sum(p.last_offset + 1), 0)::int FROM queen.log_partitions AS p
@@ -188,35 +188,35 @@ func (c *cell) stored(t *testing.T) int {
 // fired waits until no timer of the test's queue is left.
 func (c *cell) fired(t *testing.T) {
 	t.Helper()
-	harness.Eventually(t, patience, "every timer is fired", func() bool { return c.pending(t) == 0 })
+	harness.Eventually(t, timeout, "every timer is fired", func() bool { return c.pending(t) == 0 })
 }
 
-// messages reads all lanes of the test's queue, each from its beginning. A broker
+// messages reads all partitions of the test's queue, each from its beginning. A broker
 // whose server was away may refuse at first: then all is read once more.
 func (c *cell) messages(t *testing.T) map[string][]string {
 	t.Helper()
-	lanes := harness.Value[[]string](t, c.DB, `SELECT COALESCE(array_agg(p.name), '{}') FROM queen.log_partitions AS p
+	partitions := harness.Value[[]string](t, c.DB, `SELECT COALESCE(array_agg(p.name), '{}') FROM queen.log_partitions AS p
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, c.queue)
 	var out map[string][]string
-	harness.Eventually(t, patience, "the messages can be read", func() bool {
+	harness.Eventually(t, timeout, "the messages can be read", func() bool {
 		group := "reader-" + cryptorand.Text()[:8]
 		out = map[string][]string{}
-		for _, lane := range lanes {
-			ids, err := c.read(t.Context(), lane, group)
+		for _, partition := range partitions {
+			ids, err := c.read(t.Context(), partition, group)
 			if err != nil {
 				return false
 			}
-			out[lane] = ids
+			out[partition] = ids
 		}
 		return true
 	})
 	return out
 }
 
-// read is one lane by a group that has read nothing yet.
-func (c *cell) read(ctx context.Context, lane, group string) (ids []string, err error) {
+// read is one partition by a group that has read nothing yet.
+func (c *cell) read(ctx context.Context, partition, group string) (ids []string, err error) {
 	for {
-		p, err := c.TryPop(ctx, harness.PopPartitionPath(c.queue, lane, "autoAck=true&batch=1000&subscriptionMode=all&consumerGroup="+group))
+		p, err := c.TryPop(ctx, harness.PopPartitionPath(c.queue, partition, "autoAck=true&batch=1000&subscriptionMode=all&consumerGroup="+group))
 		if err != nil || len(p.Messages) == 0 {
 			return ids, err
 		}
@@ -227,17 +227,17 @@ func (c *cell) read(ctx context.Context, lane, group string) (ids []string, err 
 }
 
 // requireOnce requires that no timer is left and that each became exactly one message,
-// in its lane.
+// in its partition.
 func (c *cell) requireOnce(t *testing.T) {
 	t.Helper()
 	c.fired(t)
 	var want, got []string
 	for _, p := range c.promises {
-		want = append(want, p.lane+" "+p.id)
+		want = append(want, p.partition+" "+p.id)
 	}
-	for lane, ids := range c.messages(t) {
+	for partition, ids := range c.messages(t) {
 		for _, id := range ids {
-			got = append(got, lane+" "+id)
+			got = append(got, partition+" "+id)
 		}
 	}
 	slices.Sort(want)
@@ -246,7 +246,7 @@ func (c *cell) requireOnce(t *testing.T) {
 	require.Equal(t, len(want), c.stored(t), "no offset without a message")
 }
 
-// requireOrder requires of every lane that its messages came in the order of their
+// requireOrder requires of every partition that its messages came in the order of their
 // instants.
 func (c *cell) requireOrder(t *testing.T) {
 	t.Helper()
@@ -254,8 +254,8 @@ func (c *cell) requireOrder(t *testing.T) {
 	for _, p := range c.promises {
 		at[p.id] = p.deliver
 	}
-	for lane, ids := range c.messages(t) {
-		require.True(t, slices.IsSortedFunc(ids, func(a, b string) int { return at[a].Compare(at[b]) }), lane)
+	for partition, ids := range c.messages(t) {
+		require.True(t, slices.IsSortedFunc(ids, func(a, b string) int { return at[a].Compare(at[b]) }), partition)
 	}
 }
 
@@ -287,8 +287,8 @@ func await(t *testing.T, caught <-chan struct{}, what string) {
 	t.Helper()
 	select {
 	case <-caught:
-	case <-time.After(patience):
-		require.Fail(t, "not within "+patience.String(), what)
+	case <-time.After(timeout):
+		require.Fail(t, "not within "+timeout.String(), what)
 	}
 }
 

@@ -40,7 +40,7 @@ func TestPayloadsThatAreNotJSON(t *testing.T) {
 func TestPayloadsThatAPushWouldReject(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	breakLane(t, c.DB, "broken", "22000")
+	breakPartition(t, c.DB, "broken", "22000")
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 	var delivered, dead []object
 	var want []string

@@ -21,7 +21,7 @@ func TestStatementsOfASweeper(t *testing.T) {
 	c.DB.Exec(t, `ALTER ROLE sweeper SET log_statement = 'all'`)
 	c.DB.Exec(t, `ALTER SYSTEM SET log_line_prefix = '%u|'`)
 	c.DB.Exec(t, `SELECT pg_reload_conf()`)
-	breakLane(t, c.DB, "poison", "22000")
+	breakPartition(t, c.DB, "poison", "22000")
 	c.put(t, "k", 3)
 	c.expire(t, "")
 	c.put(t, "alive", 1) // the timers may be gone before the first rollup
@@ -29,7 +29,7 @@ func TestStatementsOfASweeper(t *testing.T) {
 	(&cell{Broker: c.Broker, queue: c.queue}).promise(t, schedule(c.queue, "p", "poison", 0))
 	s := harness.StartSweeper(t, c.DB, append(quickAttempts, "PG_USER=sweeper", "QUEEN_KV_USAGE_EVERY_MS=1000")...)
 	c.requireOnce(t)
-	harness.Eventually(t, patience, "everything was done once", func() bool {
+	harness.Eventually(t, timeout, "everything was done once", func() bool {
 		return c.keys(t) == 1 && s.Metric(t, "queen_timers_dlq_total") == 1 &&
 			harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.kv_usage`) == 1
 	})

@@ -31,15 +31,15 @@ func TestFireSwitchBesideABacklog(t *testing.T) {
 		pick(c.flip(t, `{"timersFire":false}`), "kvEnabled", "timersScheduleEnabled", "timersFireEnabled"))
 	probes := map[*harness.Sweeper]float64{}
 	for _, s := range sweepers {
-		harness.Eventually(t, patience, "the sweeper is told", func() bool { return s.Metric(t, "queen_timers_fire_enabled") == 0 })
+		harness.Eventually(t, timeout, "the sweeper is told", func() bool { return s.Metric(t, "queen_timers_fire_enabled") == 0 })
 	}
 	c.promise(t, c.backlog(t, 200, 8)...)
 	for _, s := range sweepers {
-		harness.Eventually(t, patience, "the sweeper sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") == 200 })
+		harness.Eventually(t, timeout, "the sweeper sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") == 200 })
 		probes[s] = s.Metric(t, "queen_sweeper_probes_total")
 	}
 	for _, s := range sweepers {
-		harness.Eventually(t, patience, "probes go on", func() bool { return s.Metric(t, "queen_sweeper_probes_total") >= probes[s]+2 })
+		harness.Eventually(t, timeout, "probes go on", func() bool { return s.Metric(t, "queen_sweeper_probes_total") >= probes[s]+2 })
 		require.Zero(t, metricOf(t, s, "queen_timers_claimed_total"))
 		require.Positive(t, s.Metric(t, "queen_timers_oldest_late_seconds"))
 	}
@@ -53,20 +53,20 @@ func TestFireSwitchBesideABacklog(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// A lane gets the timers of a backlog in the order of their instants, from the first
+// A partition gets the timers of a backlog in the order of their instants, from the first
 // claim to the last: this one takes eight claims and more.
 func TestBacklogIsFiredInOrder(t *testing.T) {
 	t.Parallel()
-	const timers, lanes = 1600, 8
+	const timers, partitions = 1600, 8
 	c := own(t)
 	c.flip(t, `{"timersFire":false}`)
 	keys := make([]string, timers)
 	for i := range keys {
 		keys[i] = fmt.Sprintf("order-%d", i)
 	}
-	c.promise(t, c.late(keys, lanes)...)
+	c.promise(t, c.late(keys, partitions)...)
 	s := harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, patience, "the sweeper sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") == timers })
+	harness.Eventually(t, timeout, "the sweeper sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") == timers })
 	require.Zero(t, c.stored(t))
 	c.flip(t, `{"timersFire":true}`)
 	c.requireOnce(t)
@@ -82,7 +82,7 @@ func TestScheduleSwitch(t *testing.T) {
 	c.flip(t, `{"timersSchedule":false}`)
 	for _, b := range stage.Each { // each of them, one of which was not asked
 		one := &cell{Broker: b, queue: c.queue}
-		harness.Eventually(t, patience, "the broker is told", func() bool {
+		harness.Eventually(t, timeout, "the broker is told", func() bool {
 			a, err := one.operate(t.Context(), schedule(c.queue, "probe", "lane", later))
 			require.NoError(t, err)
 			return a.Status == http.StatusServiceUnavailable
@@ -105,7 +105,7 @@ func TestScheduleSwitch(t *testing.T) {
 	c.promises = c.promises[:1]
 	c.requireOnce(t)
 	c.flip(t, `{"timersSchedule":true}`)
-	harness.Eventually(t, patience, "both brokers schedule again", func() bool {
+	harness.Eventually(t, timeout, "both brokers schedule again", func() bool {
 		for _, b := range stage.Each {
 			a, err := (&cell{Broker: b}).operate(t.Context(), schedule("other", "k", "lane", later))
 			require.NoError(t, err)
@@ -143,7 +143,7 @@ func TestKVSwitch(t *testing.T) {
 
 	c.DB.Exec(t, `UPDATE queen.kv SET expires_at = now() - interval '1 second'`)
 	harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, patience, "the prune goes on", func() bool {
+	harness.Eventually(t, timeout, "the prune goes on", func() bool {
 		return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.kv`) == 0
 	})
 	c.flip(t, `{"kv":true}`)

@@ -49,9 +49,9 @@ func TestPruneFollowsWhatReadersSee(t *testing.T) {
 	require.False(t, c.found(t, "dead-1"), "before any prune")
 	require.Equal(t, 60, c.keys(t))
 	s := harness.StartSweeper(t, c.DB, "QUEEN_KV_EXPIRE_BATCH=7")
-	harness.Eventually(t, patience, "the rows go", func() bool { return c.keys(t) == 10 })
+	harness.Eventually(t, timeout, "the rows go", func() bool { return c.keys(t) == 10 })
 	require.True(t, c.found(t, "alive-1"))
-	harness.Eventually(t, patience, "it is told", func() bool {
+	harness.Eventually(t, timeout, "it is told", func() bool {
 		return s.Metric(t, "queen_kv_pruned_total") == 50 && s.Metric(t, "queen_kv_expired_not_pruned") == 0
 	})
 }
@@ -71,13 +71,13 @@ func TestUnprunedKeysRaiseAnAlarm(t *testing.T) {
 	require.NoError(t, err)
 	s := harness.StartSweeper(t, c.DB, "QUEEN_KV_EXPIRE_EVERY_MS=50")
 	runs := func() float64 { return metricOf(t, s, `queen_sweeper_upkeep_total{outcome="done",phase="prune"}`) }
-	harness.Eventually(t, patience, "the free ones go", func() bool { return c.keys(t) == 20 })
+	harness.Eventually(t, timeout, "the free ones go", func() bool { return c.keys(t) == 20 })
 	before := runs()
-	harness.Eventually(t, patience, "prunes that delete nothing go on", func() bool { return runs() >= before+2 })
+	harness.Eventually(t, timeout, "prunes that delete nothing go on", func() bool { return runs() >= before+2 })
 	require.Equal(t, 20.0, s.Metric(t, "queen_kv_expired_not_pruned"))
 	require.GreaterOrEqual(t, s.Metric(t, "queen_kv_expiry_lag_seconds"), 5.0)
 	require.NoError(t, tx.Rollback(t.Context()))
-	harness.Eventually(t, patience, "the rest goes", func() bool { return c.keys(t) == 0 })
+	harness.Eventually(t, timeout, "the rest goes", func() bool { return c.keys(t) == 0 })
 }
 
 // What tenants use is measured by sweepers and enforced by brokers: a tenant at its
@@ -94,14 +94,14 @@ func TestQuotaFollowsWhatIsMeasured(t *testing.T) {
 			return harness.Value[bool](t, c.DB, `SELECT EXISTS (SELECT FROM queen.kv_usage WHERE kv_rows = $1 AND timer_rows = $2)`, rows, timers)
 		}
 	}
-	harness.Eventually(t, patience, "the rollup counts", usage(10, 2))
+	harness.Eventually(t, timeout, "the rollup counts", usage(10, 2))
 	write := func() harness.Answer {
 		return c.Post(t, "/api/v1/kv", `[{"op":"put","ns":"ns","key":"one-more","value":1,"forever":true}]`)
 	}
-	harness.Eventually(t, patience, "the tenant is at its limits", func() bool { return write().Status == http.StatusForbidden })
+	harness.Eventually(t, timeout, "the tenant is at its limits", func() bool { return write().Status == http.StatusForbidden })
 	a := write()
 	require.Equal(t, "kv_quota_exceeded", a.Object(t)["error"], a)
-	harness.Eventually(t, patience, "of timers too", func() bool {
+	harness.Eventually(t, timeout, "of timers too", func() bool {
 		a, err := c.operate(t.Context(), schedule(c.queue, "c", "lane", later))
 		require.NoError(t, err)
 		return a.Status == http.StatusForbidden && a.Object(t)["error"] == "timers_quota_exceeded"
@@ -114,8 +114,8 @@ func TestQuotaFollowsWhatIsMeasured(t *testing.T) {
 		require.Equal(t, http.StatusOK, c.Delete(t, fmt.Sprintf("/api/v1/kv/ns/k%d", i)).Status, "deletes pass")
 	}
 	c.Delete(t, "/api/v1/kv/ns/one-more")
-	harness.Eventually(t, patience, "an empty tenant is measured too", usage(0, 0))
-	harness.Eventually(t, patience, "and may write again", func() bool { return write().Status == http.StatusOK })
+	harness.Eventually(t, timeout, "an empty tenant is measured too", usage(0, 0))
+	harness.Eventually(t, timeout, "and may write again", func() bool { return write().Status == http.StatusOK })
 }
 
 // Both of them may be missing: keys and timers work without.
@@ -129,7 +129,7 @@ func TestUpkeepWithoutItsProceduresSwitchesItselfOff(t *testing.T) {
 	}
 	s := harness.StartSweeper(t, c.DB, "QUEEN_KV_USAGE_EVERY_MS=1000", "QUEEN_KV_EXPIRE_EVERY_MS=20")
 	for _, phase := range []string{"prune", "rollup"} {
-		harness.Eventually(t, patience, "it is off", func() bool { return metricOf(t, s, `queen_sweeper_upkeep_off{phase="`+phase+`"}`) == 1 })
+		harness.Eventually(t, timeout, "it is off", func() bool { return metricOf(t, s, `queen_sweeper_upkeep_off{phase="`+phase+`"}`) == 1 })
 	}
 	c.promise(t, c.backlog(t, 40, 4)...)
 	c.requireOnce(t)

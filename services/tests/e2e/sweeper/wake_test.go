@@ -23,7 +23,7 @@ func TestScheduleWakesASleepingSweeper(t *testing.T) {
 	c := newCell(stage.Broker)
 	for i, b := range stage.Each {
 		// The sweeper may know of a broker before the broker knows of it.
-		harness.Eventually(t, patience, "the broker knows the sweeper", func() bool { return b.Metric(t, `queen_mesh_members{role="sweeper"}`) == 1 })
+		harness.Eventually(t, timeout, "the broker knows the sweeper", func() bool { return b.Metric(t, `queen_mesh_members{role="sweeper"}`) == 1 })
 		one := &cell{Broker: b, queue: fmt.Sprintf("%s-%d", c.queue, i)}
 		popped := park(t, stage.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true&batch=2"))
 		r := one.promise(t, schedule(one.queue, "route", "lane", 0))
@@ -57,7 +57,7 @@ func TestTimersNeedNoHints(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, Apart: true, SweeperEnv: []string{"QUEEN_SWEEPER_IDLE_AFTER_CYCLES=1"}})
 	s := stage.Sweepers[0]
-	harness.Eventually(t, patience, "it has nothing to do", func() bool { return metricOf(t, s, `queen_sweeper_sleeps_total{band="idle"}`) >= 3 })
+	harness.Eventually(t, timeout, "it has nothing to do", func() bool { return metricOf(t, s, `queen_sweeper_sleeps_total{band="idle"}`) >= 3 })
 	for i, b := range stage.Each {
 		one := &cell{Broker: b, queue: fmt.Sprintf("apart-%d", i)}
 		popped := park(t, stage.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true"))
@@ -77,7 +77,7 @@ func TestIdleSweeperKeepsProbing(t *testing.T) {
 	s := harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_MAX_SLEEP_MS=50", "QUEEN_SWEEPER_IDLE_AFTER_CYCLES=1",
 		"QUEEN_KV_EXPIRE_EVERY_MS=3600000", "QUEEN_KV_USAGE_EVERY_MS=3600000", "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=3600000")
 	began, before := time.Now(), s.Metric(t, "queen_sweeper_probes_total")
-	harness.Eventually(t, patience, "probes go on", func() bool { return s.Metric(t, "queen_sweeper_probes_total") >= before+20 })
+	harness.Eventually(t, timeout, "probes go on", func() bool { return s.Metric(t, "queen_sweeper_probes_total") >= before+20 })
 	require.Greater(t, time.Since(began), 800*time.Millisecond, "and are no spin")
 	require.Zero(t, metricOf(t, s, `queen_sweeper_sleeps_total{band="work"}`))
 }
@@ -92,9 +92,9 @@ func TestEmptyClaimsAreNoSpin(t *testing.T) {
 	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_timers FOR UPDATE`)
 	require.NoError(t, err)
 	s := harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, patience, "it finds nothing to claim", func() bool { return s.Metric(t, "queen_sweeper_empty_claims_total") >= 1 })
+	harness.Eventually(t, timeout, "it finds nothing to claim", func() bool { return s.Metric(t, "queen_sweeper_empty_claims_total") >= 1 })
 	began, before := time.Now(), s.Metric(t, "queen_sweeper_empty_claims_total")
-	harness.Eventually(t, patience, "again and again", func() bool { return s.Metric(t, "queen_sweeper_empty_claims_total") >= before+20 })
+	harness.Eventually(t, timeout, "again and again", func() bool { return s.Metric(t, "queen_sweeper_empty_claims_total") >= before+20 })
 	require.Greater(t, time.Since(began), 19*25*time.Millisecond, "at least 25 ms apart")
 	require.Equal(t, 30.0, s.Metric(t, "queen_timers_due"))
 	require.NoError(t, tx.Rollback(t.Context()))
@@ -110,7 +110,7 @@ func TestSweepersShareABacklog(t *testing.T) {
 	var all []*harness.Sweeper
 	for range 3 {
 		s := harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_CLAIM_BATCH=20", "QUEEN_SWEEPER_MAX_FIRE_BYTES=200", shortLease)
-		harness.Eventually(t, patience, "it sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") >= 1500 })
+		harness.Eventually(t, timeout, "it sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") >= 1500 })
 		all = append(all, s)
 	}
 	// Each reads the switch at a moment of its own: the first must not be done by then.
@@ -122,7 +122,7 @@ func TestSweepersShareABacklog(t *testing.T) {
 	c.flip(t, `{"timersFire":true}`)
 	awaitWaiting(t, c, len(all))
 	require.NoError(t, tx.Rollback(t.Context()))
-	harness.Eventually(t, patience, "all of them fire", func() bool {
+	harness.Eventually(t, timeout, "all of them fire", func() bool {
 		for _, s := range all {
 			if metricOf(t, s, `queen_timers_fired_total{result="fired"}`) == 0 && c.pending(t) > 0 {
 				return false
@@ -142,7 +142,7 @@ func TestMetricsAreThereWhenIdle(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	s := harness.StartSweeper(t, c.DB)
-	harness.Eventually(t, patience, "a prune has run", func() bool {
+	harness.Eventually(t, timeout, "a prune has run", func() bool {
 		return metricOf(t, s, `queen_sweeper_upkeep_total{outcome="done",phase="prune"}`) > 0
 	})
 	text := string(s.Get(t, "/metrics/prometheus").Body)
@@ -157,7 +157,7 @@ func TestMetricsAreThereWhenIdle(t *testing.T) {
 	}
 	c.promise(t, schedule(c.queue, "k", "lane", -1500))
 	c.requireOnce(t)
-	harness.Eventually(t, patience, "the lag of a fire is noted", func() bool {
+	harness.Eventually(t, timeout, "the lag of a fire is noted", func() bool {
 		return metricOf(t, s, `queen_timers_lateness_seconds_count`) == 1 && metricOf(t, s, `queen_timers_lateness_seconds_sum`) >= 1.5
 	})
 	a, err := c.Call(t.Context(), http.MethodGet, "/metrics/prometheus", nil)

@@ -141,7 +141,7 @@ func TestAnswersAreComparedWithTheDescription(t *testing.T) {
 	}
 }
 
-func TestTextsThatDescribeNothingAreRefused(t *testing.T) {
+func TestTextsThatDescribeNothingAreRejected(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"no YAML":       "a: [",

@@ -77,10 +77,10 @@ func (c *Client) pop(t testing.TB, path string) Popped {
 	return p
 }
 
-// popPatience is how long Pop is repeated while nothing is delivered: a broker
+// popTimeout is how long Pop is repeated while nothing is delivered: a broker
 // picks partitions from memory, and may not have heard yet what another broker
 // stored or what the test changed in the database.
-const popPatience = 5 * time.Second
+const popTimeout = 5 * time.Second
 
 // hintTime is what brokers get to hear of each other's writes before a pop of
 // theirs is compared with all that was written.
@@ -93,7 +93,7 @@ func (c *Client) Pop(t testing.TB, queue, query string) Popped {
 	if len(c.urls) > 1 {
 		time.Sleep(hintTime)
 	}
-	for deadline := time.Now().Add(popPatience); ; time.Sleep(pollEvery) {
+	for deadline := time.Now().Add(popTimeout); ; time.Sleep(pollEvery) {
 		p := c.pop(t, PopPath(queue, query))
 		if p.Status != http.StatusNoContent || strings.Contains(query, "wait=true") || time.Now().After(deadline) {
 			return p

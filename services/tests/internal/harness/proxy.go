@@ -33,7 +33,7 @@ type proxyState int
 const (
 	forwarding proxyState = iota
 	stalled               // bytes stay where they are, as when packets are dropped
-	refusing              // connections are reset
+	rejecting             // connections are reset
 	closed
 )
 
@@ -95,7 +95,7 @@ func (p *Proxy) Stall() { p.become(stalled) }
 
 // Cut resets every connection, and each new one, until Heal.
 func (p *Proxy) Cut() {
-	p.become(refusing)
+	p.become(rejecting)
 	p.reset()
 }
 
@@ -234,7 +234,7 @@ func (p *Proxy) serve(client net.Conn) {
 func (p *Proxy) enter(l *link) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.state == closed || p.state == refusing {
+	if p.state == closed || p.state == rejecting {
 		return false
 	}
 	p.links[l] = true

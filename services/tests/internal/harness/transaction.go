@@ -91,8 +91,8 @@ func (c *Client) Commit(t testing.TB, tx Transaction) TxAnswer {
 	return answer
 }
 
-// Refuse runs a bundle and requires that it was rolled back for a reason.
-func (c *Client) Refuse(t testing.TB, reason string, tx Transaction) TxAnswer {
+// Reject runs a bundle and requires that it was rolled back for a reason.
+func (c *Client) Reject(t testing.TB, reason string, tx Transaction) TxAnswer {
 	t.Helper()
 	answer := c.Transact(t, tx)
 	require.False(t, answer.Success, "%s", answer.Answer)

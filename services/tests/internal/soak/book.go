@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// book is what one group may and did receive of a queue, lane by lane. Messages of a
-// lane are numbered from 1.
+// book is what one group may and did receive of a queue, partition by partition. Messages of a
+// partition are numbered from 1.
 type book struct {
-	name  string // in the words of a problem
-	lease time.Duration
-	lanes []lane
-	tally *tally
+	name       string // in the words of a problem
+	lease      time.Duration
+	partitions []partition
+	tally      *tally
 	// delivered counts messages once.
 	delivered, acknowledged *atomic.Int64
 }
 
-// lane is the state of one of them.
-type lane struct {
+// partition is the state of one of them.
+type partition struct {
 	mu        sync.Mutex
 	stored    int // the highest number whose push was answered
 	delivered int // the highest number that was delivered
@@ -34,34 +34,34 @@ type commit struct {
 	at   time.Time
 }
 
-// delivery is the part of a pop's answer that concerns one lane.
+// delivery is the part of a pop's answer that concerns one partition.
 type delivery struct {
-	lane    int
-	first   int
-	upTo    int
-	size    int
-	asked   time.Time // when the pop was sent: its lease began later
-	unknown bool      // an acknowledgement of it was sent and not answered
+	partition int
+	first     int
+	upTo      int
+	size      int
+	asked     time.Time // when the pop was sent: its lease began later
+	unknown   bool      // an acknowledgement of it was sent and not answered
 }
 
 // memory is for how long commits are told apart: longer than any pop is under way.
 const memory = 2 * time.Minute
 
 func newBook(name string, cfg *Config, t *tally) *book {
-	return &book{name: name, lease: cfg.Lease, lanes: make([]lane, cfg.Lanes), tally: t, delivered: &t.delivered, acknowledged: &t.acknowledged}
+	return &book{name: name, lease: cfg.Lease, partitions: make([]partition, cfg.Partitions), tally: t, delivered: &t.delivered, acknowledged: &t.acknowledged}
 }
 
 // store notes that everything up to a number is there.
 func (b *book) store(l, upTo int) {
-	b.lanes[l].mu.Lock()
-	defer b.lanes[l].mu.Unlock()
-	b.lanes[l].stored = upTo
+	b.partitions[l].mu.Lock()
+	defer b.partitions[l].mu.Unlock()
+	b.partitions[l].stored = upTo
 }
 
 // deliver judges a delivery, in the order of the messages.
 func (b *book) deliver(l int, numbers []int, asked, arrived time.Time) *delivery {
-	d := &delivery{lane: l, first: numbers[0], upTo: slices.Max(numbers), size: len(numbers), asked: asked}
-	s := &b.lanes[l]
+	d := &delivery{partition: l, first: numbers[0], upTo: slices.Max(numbers), size: len(numbers), asked: asked}
+	s := &b.partitions[l]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, n := range numbers {
@@ -83,21 +83,21 @@ func (b *book) deliver(l int, numbers []int, asked, arrived time.Time) *delivery
 }
 
 // judgeRepeat decides whether the first n messages might come again.
-func (b *book) judgeRepeat(s *lane, d *delivery, n int, arrived time.Time) {
+func (b *book) judgeRepeat(s *partition, d *delivery, n int, arrived time.Time) {
 	before := s.committed(d.asked)
 	held := arrived.Sub(s.last.asked)
 	switch {
 	case d.first <= before:
-		b.tally.duplicated(n, "%s: lane %d delivers %d again, although %d was acknowledged before", b.name, d.lane, d.first, before)
+		b.tally.duplicated(n, "%s: lane %d delivers %d again, although %d was acknowledged before", b.name, d.partition, d.first, before)
 	case held < b.lease && !s.last.unknown:
-		b.tally.duplicated(n, "%s: lane %d delivers %d again after %v, within the lease of %v", b.name, d.lane, d.first, held, b.lease)
+		b.tally.duplicated(n, "%s: lane %d delivers %d again after %v, within the lease of %v", b.name, d.partition, d.first, held, b.lease)
 	default:
 		b.tally.redelivered.Add(int64(n))
 	}
 }
 
 // committed is what was acknowledged, and answered, before a time.
-func (s *lane) committed(before time.Time) int {
+func (s *partition) committed(before time.Time) int {
 	for i := len(s.commits) - 1; i >= 0; i-- {
 		if s.commits[i].at.Before(before) {
 			return s.commits[i].upTo
@@ -107,7 +107,7 @@ func (s *lane) committed(before time.Time) int {
 }
 
 // done is what was acknowledged, and answered.
-func (s *lane) done() int {
+func (s *partition) done() int {
 	if n := len(s.commits); n > 0 {
 		return s.commits[n-1].upTo
 	}
@@ -116,14 +116,14 @@ func (s *lane) done() int {
 
 // lose notes that an acknowledgement of a delivery may have happened or not.
 func (b *book) lose(d *delivery) {
-	b.lanes[d.lane].mu.Lock()
-	defer b.lanes[d.lane].mu.Unlock()
+	b.partitions[d.partition].mu.Lock()
+	defer b.partitions[d.partition].mu.Unlock()
 	d.unknown = true
 }
 
 // acknowledge notes that everything up to the end of a delivery is done with.
 func (b *book) acknowledge(d *delivery) {
-	s := &b.lanes[d.lane]
+	s := &b.partitions[d.partition]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -140,8 +140,8 @@ func (b *book) acknowledge(d *delivery) {
 
 // rest is what is not done with yet.
 func (b *book) rest() (messages int) {
-	for i := range b.lanes {
-		s := &b.lanes[i]
+	for i := range b.partitions {
+		s := &b.partitions[i]
 		s.mu.Lock()
 		messages += max(s.stored-s.done(), 0)
 		s.mu.Unlock()
@@ -151,9 +151,9 @@ func (b *book) rest() (messages int) {
 
 // close judges the end: what was stored and never delivered is lost, and what was
 // delivered must have been stored. A number that is still being sent may be either.
-func (b *book) close(attempted func(lane int) int) {
-	for i := range b.lanes {
-		s := &b.lanes[i]
+func (b *book) close(attempted func(partition int) int) {
+	for i := range b.partitions {
+		s := &b.partitions[i]
 		s.mu.Lock()
 		if n := s.stored - s.delivered; n > 0 {
 			b.tally.missed(n, "%s: lane %d ends with %d, although %d was stored", b.name, i, s.delivered, s.stored)
@@ -165,6 +165,6 @@ func (b *book) close(attempted func(lane int) int) {
 	}
 }
 
-const lanePrefix = "lane-"
+const partitionPrefix = "lane-"
 
-func laneName(l int) string { return lanePrefix + strconv.Itoa(l) }
+func partitionName(l int) string { return partitionPrefix + strconv.Itoa(l) }

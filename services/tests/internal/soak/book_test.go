@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reader is a book of one lane and a clock that a test moves.
+// reader is a book of one partition and a clock that a test moves.
 type reader struct {
 	*book
 	t   *testing.T
@@ -16,7 +16,7 @@ type reader struct {
 
 func newReader(t *testing.T) *reader {
 	r := &reader{t: t, now: time.Now()}
-	r.book = newBook("g", &Config{Lanes: 1, Lease: 10 * time.Second}, newTally())
+	r.book = newBook("g", &Config{Partitions: 1, Lease: 10 * time.Second}, newTally())
 	r.store(0, 100)
 	return r
 }
@@ -30,7 +30,7 @@ func (r *reader) get(numbers ...int) *delivery {
 // ack acknowledges by the clock of the test.
 func (r *reader) ack(d *delivery) {
 	r.acknowledge(d)
-	s := &r.lanes[0]
+	s := &r.partitions[0]
 	s.commits[len(s.commits)-1].at = r.now
 }
 
@@ -112,7 +112,7 @@ func TestBookEndsWithWhatWasStored(t *testing.T) {
 func TestBookForgetsCommitsThatNoPopNeeds(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
-	s := &r.lanes[0]
+	s := &r.partitions[0]
 	for n := 1; n <= 5; n++ {
 		r.acknowledge(r.get(n))
 		s.commits[len(s.commits)-1].at = time.Now().Add(-memory - time.Second)

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	answerPatience = 30 * time.Second // beyond what a pop waits
-	maxReply       = 64 << 20
+	answerTimeout = 30 * time.Second // beyond what a pop waits
+	maxReply      = 64 << 20
 
 	pauseMin = 10 * time.Millisecond
 	pauseMax = 500 * time.Millisecond
@@ -28,11 +28,11 @@ const (
 
 // The kinds of errors.
 const (
-	kindRefused = "refused" // nobody listens: nothing has happened
-	kindReset   = "reset"
-	kindClosed  = "closed" // the connection ended without an answer
-	kindTimeout = "timeout"
-	kindOther   = "other"
+	kindRejected = "refused" // nobody listens: nothing has happened
+	kindReset    = "reset"
+	kindClosed   = "closed" // the connection ended without an answer
+	kindTimeout  = "timeout"
+	kindOther    = "other"
 )
 
 // closedIdle is what the transport says of a kept connection that the server closed. It
@@ -53,7 +53,7 @@ type client struct {
 
 func newClient(cfg *Config, t *tally) *client {
 	return &client{cfg: cfg, tally: t, http: &http.Client{
-		Timeout: cfg.Poll + answerPatience,
+		Timeout: cfg.Poll + answerTimeout,
 		Transport: &http.Transport{
 			MaxIdleConnsPerHost: maxClients, DialContext: cfg.Dial, DisableCompression: true, Proxy: nil,
 		},
@@ -88,7 +88,7 @@ func (c *client) ask(ctx context.Context, r request) (reply, error) {
 			return reply{lost: lost + 1}, ctx.Err()
 		case kind != "":
 			c.tally.failed(r.what, kind, "%v", err)
-			if kind != kindRefused {
+			if kind != kindRejected {
 				lost++
 			}
 			if kind == kindTimeout || kind == kindOther {
@@ -104,7 +104,7 @@ func (c *client) ask(ctx context.Context, r request) (reply, error) {
 		default:
 			c.tally.deferred(fmt.Sprintf("%s %d %s", r.what, got.status, reasonOf(got.body)))
 		}
-		if time.Since(began) > c.cfg.Patience {
+		if time.Since(began) > c.cfg.Timeout {
 			c.tally.unanswered.Add(1)
 			c.tally.problem("%s was given up after %v", r.what, time.Since(began).Round(time.Millisecond))
 			return reply{lost: lost}, errGivenUp
@@ -163,7 +163,7 @@ func kindOf(err error) string {
 	case err == nil:
 		return ""
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return kindRefused
+		return kindRejected
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return kindReset
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),

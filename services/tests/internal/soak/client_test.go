@@ -29,14 +29,14 @@ func plan(t *testing.T, statuses ...int) (*httptest.Server, *atomic.Int64) {
 	return srv, &n
 }
 
-func ask(t *testing.T, patience time.Duration, urls ...string) (reply, Verdict, error) {
+func ask(t *testing.T, timeout time.Duration, urls ...string) (reply, Result, error) {
 	t.Helper()
-	cfg := Config{URLs: urls, Patience: patience}
+	cfg := Config{URLs: urls, Timeout: timeout}
 	tally := newTally()
 	c := newClient(&cfg, tally)
 	defer c.http.CloseIdleConnections()
 	got, err := c.ask(t.Context(), request{"push", http.MethodPost, "/", []byte("{}"), http.StatusCreated})
-	return got, tally.verdict(), err
+	return got, tally.result(), err
 }
 
 func TestClientRepeatsWhatClientsRepeat(t *testing.T) {
@@ -67,7 +67,7 @@ func TestClientGoesToTheNextAddress(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, got.lost)
 	require.True(t, v.OK)
-	require.Equal(t, map[string]map[string]int64{"push": {kindRefused: 1}}, v.Errors)
+	require.Equal(t, map[string]map[string]int64{"push": {kindRejected: 1}}, v.Errors)
 }
 
 func TestClientTellsOfAnswersThatNobodyExpects(t *testing.T) {
@@ -99,7 +99,7 @@ func TestClientSeesRepetitionsOfTheTransport(t *testing.T) {
 		w.WriteHeader(http.StatusOK)
 	}))
 	t.Cleanup(srv.Close)
-	cfg := Config{URLs: []string{srv.URL}, Patience: time.Minute}
+	cfg := Config{URLs: []string{srv.URL}, Timeout: time.Minute}
 	tally := newTally()
 	c := newClient(&cfg, tally)
 	defer c.http.CloseIdleConnections()
@@ -108,7 +108,7 @@ func TestClientSeesRepetitionsOfTheTransport(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got.lost)
 	}
-	require.Equal(t, map[string]map[string]int64{"pop": {kindClosed: 1}}, tally.verdict().Errors)
+	require.Equal(t, map[string]map[string]int64{"pop": {kindClosed: 1}}, tally.result().Errors)
 }
 
 func TestConfigHasBounds(t *testing.T) {
@@ -118,13 +118,13 @@ func TestConfigHasBounds(t *testing.T) {
 	require.NoError(t, good.Validate())
 	require.Equal(t, "http://localhost:6632", good.URLs[0])
 	for want, spoil := range map[string]func(c *Config){
-		"lanes=0: 1 to 100000 is allowed":                     func(c *Config) { c.Lanes = 0 },
+		"lanes=0: 1 to 100000 is allowed":                     func(c *Config) { c.Partitions = 0 },
 		"rate=-1: 0 to 1e+06 is allowed":                      func(c *Config) { c.Rate = -1 },
 		"lease=999ms: 1s to 1h0m0s is allowed":                func(c *Config) { c.Lease = 999 * time.Millisecond },
 		"urls: at least one is needed":                        func(c *Config) { c.URLs = nil },
 		`urls: "localhost:6632": http://host:port is allowed`: func(c *Config) { c.URLs = []string{"localhost:6632"} },
 		"queue: a name is needed":                             func(c *Config) { c.Queue = "" },
-		"patience=10s: more than the lease (10s)":             func(c *Config) { c.Patience = c.Lease },
+		"patience=10s: more than the lease (10s)":             func(c *Config) { c.Timeout = c.Lease },
 	} {
 		bad := good
 		spoil(&bad)

@@ -78,7 +78,7 @@ func (c *consumer) run(ctx context.Context) {
 	}
 }
 
-// note has the book judge every lane of an answer.
+// note has the book judge every partition of an answer.
 func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delivery, error) {
 	var out []*delivery
 	for from := 0; from < len(messages); {
@@ -89,11 +89,11 @@ func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delive
 				c.tally.reclaimed.Add(1)
 			}
 		}
-		lane, err := strconv.Atoi(strings.TrimPrefix(messages[from].Partition, lanePrefix))
-		if err != nil || lane < 0 || lane >= len(c.book.lanes) {
+		partition, err := strconv.Atoi(strings.TrimPrefix(messages[from].Partition, partitionPrefix))
+		if err != nil || partition < 0 || partition >= len(c.book.partitions) {
 			return nil, fmt.Errorf("%s: a lane that nobody pushed to: %q", c.book.name, messages[from].Partition)
 		}
-		out = append(out, c.book.deliver(lane, numbers, asked, arrived))
+		out = append(out, c.book.deliver(partition, numbers, asked, arrived))
 		from = to
 	}
 	return out, nil
@@ -141,7 +141,7 @@ func (c *consumer) conclude(d *delivery, results []ackResult, unsure bool) {
 			continue
 		}
 		if held := time.Since(d.asked); held < c.book.lease && !unsure {
-			c.tally.surprised("ack refused", "%s: lane %d from %d after %v: %s", c.book.name, d.lane, d.first, held, text(r.Error))
+			c.tally.surprised("ack refused", "%s: lane %d from %d after %v: %s", c.book.name, d.partition, d.first, held, text(r.Error))
 		}
 		return
 	}

@@ -32,26 +32,26 @@ type item struct {
 	Payload       payload `json:"payload"`
 }
 
-// pushers push to the lanes, each to its own.
+// pushers push to the partitions, each to its own.
 type pushers struct {
 	cfg       *Config
 	client    *client
 	tally     *tally
 	books     []*book
-	attempted []atomic.Int64 // the highest number of each lane that was ever sent
+	attempted []atomic.Int64 // the highest number of each partition that was ever sent
 	turn      atomic.Int64
 	began     time.Time
 }
 
 func newPushers(cfg *Config, c *client, t *tally, books []*book) *pushers {
-	return &pushers{cfg: cfg, client: c, tally: t, books: books, attempted: make([]atomic.Int64, cfg.Lanes), began: time.Now()}
+	return &pushers{cfg: cfg, client: c, tally: t, books: books, attempted: make([]atomic.Int64, cfg.Partitions), began: time.Now()}
 }
 
-// run pushes to every n-th lane, one message to each in turn, until ctx ends.
+// run pushes to every n-th partition, one message to each in turn, until ctx ends.
 func (p *pushers) run(ctx context.Context, worker int) {
 	for n := 1; ; n++ {
-		for lane := worker; lane < p.cfg.Lanes; lane += p.cfg.Pushers {
-			if !p.pace(ctx) || !p.push(context.WithoutCancel(ctx), lane, n) {
+		for partition := worker; partition < p.cfg.Partitions; partition += p.cfg.Pushers {
+			if !p.pace(ctx) || !p.push(context.WithoutCancel(ctx), partition, n) {
 				return
 			}
 		}
@@ -75,18 +75,18 @@ func (p *pushers) pace(ctx context.Context) bool {
 }
 
 // push sends one message until it is stored. It reports false where it gave up, and the
-// lane cannot go on.
-func (p *pushers) push(ctx context.Context, lane, n int) bool {
-	p.attempted[lane].Store(int64(n))
+// partition cannot go on.
+func (p *pushers) push(ctx context.Context, partition, n int) bool {
+	p.attempted[partition].Store(int64(n))
 	body, err := json.Marshal(map[string][]item{"items": {{
-		Queue: p.cfg.Queue, Partition: laneName(lane), TransactionID: fmt.Sprintf("%d-%d", lane, n),
+		Queue: p.cfg.Queue, Partition: partitionName(partition), TransactionID: fmt.Sprintf("%d-%d", partition, n),
 		Payload: payload{N: n, D: strings.Repeat("x", padding)},
 	}}})
 	if err != nil {
 		p.tally.surprised("push", "encode: %v", err)
 		return false
 	}
-	for lost, until := 0, time.Now().Add(p.cfg.Patience); ; {
+	for lost, until := 0, time.Now().Add(p.cfg.Timeout); ; {
 		got, err := p.client.ask(ctx, request{"push", http.MethodPost, "/api/v1/push", body, http.StatusCreated})
 		if err != nil {
 			return false
@@ -96,11 +96,11 @@ func (p *pushers) push(ctx context.Context, lane, n int) bool {
 		if status == statusQueued || status == statusDuplicate && lost > 0 {
 			p.tally.pushed.Add(1)
 			for _, b := range p.books {
-				b.store(lane, n)
+				b.store(partition, n)
 			}
 			return true
 		}
-		p.tally.surprised("push "+status, "lane %d, %d: %.200s", lane, n, got.body)
+		p.tally.surprised("push "+status, "lane %d, %d: %.200s", partition, n, got.body)
 		if status == statusDuplicate || time.Now().After(until) {
 			return false
 		}

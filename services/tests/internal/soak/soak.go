@@ -27,9 +27,9 @@ type run struct {
 
 // Run loads an installation, waits until everything is delivered and acknowledged, and
 // judges. When ctx ends, nothing more is pushed, and the rest goes on as always.
-func Run(ctx context.Context, cfg Config) (Verdict, error) {
+func Run(ctx context.Context, cfg Config) (Result, error) {
 	if err := cfg.Validate(); err != nil {
-		return Verdict{}, err
+		return Result{}, err
 	}
 	r := &run{cfg: &cfg, tally: newTally(), began: time.Now()}
 	r.client = newClient(&cfg, r.tally)
@@ -52,10 +52,10 @@ func Run(ctx context.Context, cfg Config) (Verdict, error) {
 	leave()
 	attendants.Wait()
 	r.judge(context.WithoutCancel(ctx))
-	if !cfg.Keep && r.verdict().OK {
+	if !cfg.Keep && r.result().OK {
 		r.remove(context.WithoutCancel(ctx))
 	}
-	return r.verdict(), nil
+	return r.result(), nil
 }
 
 func groupName(g int) string { return "group-" + strconv.Itoa(g) }
@@ -114,8 +114,8 @@ func (r *run) drain() {
 			return
 		case rest < least:
 			least, since = rest, time.Now()
-		case time.Since(since) > r.cfg.Patience:
-			r.tally.problem("%d messages are not acknowledged after %v without progress", rest, r.cfg.Patience)
+		case time.Since(since) > r.cfg.Timeout:
+			r.tally.problem("%d messages are not acknowledged after %v without progress", rest, r.cfg.Timeout)
 			return
 		}
 		time.Sleep(restEvery)
@@ -124,7 +124,7 @@ func (r *run) drain() {
 
 func (r *run) judge(ctx context.Context) {
 	for _, b := range r.books {
-		b.close(func(lane int) int { return int(r.pushers.attempted[lane].Load()) })
+		b.close(func(partition int) int { return int(r.pushers.attempted[partition].Load()) })
 	}
 	if r.timers != nil {
 		r.timers.book.close(func(int) int { return r.timers.rounds })
@@ -148,8 +148,8 @@ func (r *run) remove(ctx context.Context) {
 	}
 }
 
-func (r *run) verdict() Verdict {
-	v := r.tally.verdict()
+func (r *run) result() Result {
+	v := r.tally.result()
 	v.Seconds = float64(time.Since(r.began).Milliseconds()) / 1000
 	v.Rest = int64(r.rest())
 	v.OK = v.OK && v.Rest == 0 && v.Pushed > 0
@@ -168,7 +168,7 @@ func (r *run) progress(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-			r.cfg.Progress(r.verdict())
+			r.cfg.Progress(r.result())
 		}
 	}
 }

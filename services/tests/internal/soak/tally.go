@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Verdict is what came of a run.
-type Verdict struct {
+// Result is what came of a run.
+type Result struct {
 	OK      bool    `json:"ok"`
 	Seconds float64 `json:"seconds"`
 
@@ -152,9 +152,9 @@ func (t *tally) problem(format string, args ...any) {
 	}
 }
 
-// verdict is what the counters say.
-func (t *tally) verdict() Verdict {
-	v := Verdict{
+// result is what the counters say.
+func (t *tally) result() Result {
+	v := Result{
 		Pushed: t.pushed.Load(), Delivered: t.delivered.Load(), Acknowledged: t.acknowledged.Load(),
 		Lost: t.lost.Load(), OutOfOrder: t.outOfOrder.Load(), Duplicates: t.duplicates.Load(),
 		Redelivered: t.redelivered.Load(), Reclaimed: t.reclaimed.Load(), Unanswered: t.unanswered.Load(),

@@ -32,7 +32,7 @@ type timer struct {
 	Payload   []byte `json:"payload"`
 }
 
-// scheduler schedules a message for each lane, and the next ones when all have come.
+// scheduler schedules a message for each partition, and the next ones when all have come.
 type scheduler struct {
 	cfg    *Config
 	client *client
@@ -44,8 +44,8 @@ type scheduler struct {
 func (s *scheduler) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.rounds++
-		for from := 0; from < s.cfg.Lanes; from += timersAtOnce {
-			if !s.schedule(context.WithoutCancel(ctx), from, min(from+timersAtOnce, s.cfg.Lanes)) {
+		for from := 0; from < s.cfg.Partitions; from += timersAtOnce {
+			if !s.schedule(context.WithoutCancel(ctx), from, min(from+timersAtOnce, s.cfg.Partitions)) {
 				return
 			}
 		}
@@ -55,7 +55,7 @@ func (s *scheduler) run(ctx context.Context) {
 	}
 }
 
-// schedule reports false where the lanes cannot go on.
+// schedule reports false where the partitions cannot go on.
 func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
 	message, err := json.Marshal(payload{N: s.rounds})
 	if err != nil {
@@ -64,9 +64,9 @@ func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
 	}
 	var timers []timer
 	for l := from; l < to; l++ {
-		due := timersAfter + timersOver*time.Duration(l)/time.Duration(s.cfg.Lanes)
+		due := timersAfter + timersOver*time.Duration(l)/time.Duration(s.cfg.Partitions)
 		name := fmt.Sprintf("%d-%d", l, s.rounds)
-		timers = append(timers, timer{"schedule", timerQueue(s.cfg), laneName(l), name, name, due.Milliseconds(), message})
+		timers = append(timers, timer{"schedule", timerQueue(s.cfg), partitionName(l), name, name, due.Milliseconds(), message})
 	}
 	body, err := json.Marshal(map[string]any{"operations": timers})
 	if err != nil {

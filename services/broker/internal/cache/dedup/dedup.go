@@ -21,7 +21,7 @@ const (
 	// either number in about 5 ms.
 	MaxSuspectFrames = 16384
 
-	// WaitDefault is how long a mark waits for its lane to be read.
+	// WaitDefault is how long a mark waits for its partition to be read.
 	WaitDefault = 5 * time.Second
 	// ReadersDefault is the number of reads at once: each takes a connection.
 	ReadersDefault = 4
@@ -29,9 +29,9 @@ const (
 	slack       = 5 // seconds of the window's start that are kept beyond it
 	pageOffsets = 32768
 	memoTTL     = 30 * time.Second // of id and window
-	busyTTL     = 3 * time.Second  // of the tip while others write to the lane
+	busyTTL     = 3 * time.Second  // of the tip while others write to the partition
 	absentTTL   = time.Second
-	cooldown    = 30 * time.Second // of a barred lane
+	cooldown    = 30 * time.Second // of a barred partition
 
 	gapAtOnce    = 256   // SQL searches these in 0.2 ms at worst: rows of one frame
 	gapImpatient = 16384 // 10 ms at worst
@@ -40,8 +40,8 @@ const (
 	windowMemo = 4096 // queues
 )
 
-// Lane names one partition.
-type Lane struct {
+// Partition names one partition.
+type Partition struct {
 	Tenant           uuid.UUID
 	Queue, Partition string
 }
@@ -84,7 +84,7 @@ type Deps struct {
 	Now    func() time.Time // nil: time.Now
 }
 
-// Cache remembers the dedup windows of lanes. It is safe for concurrent use. A
+// Cache remembers the dedup windows of partitions. It is safe for concurrent use. A
 // nil *Cache vouches for nothing.
 type Cache struct {
 	cfg     Config
@@ -93,7 +93,7 @@ type Cache struct {
 	now     func() time.Time
 	metrics *metrics
 	readers chan struct{}
-	// windowless is when a queue was last seen without a window. Its lanes need
+	// windowless is when a queue was last seen without a window. Its partitions need
 	// no entries.
 	windowless *lru.Cache[queueKey, time.Time]
 	queries    queries
@@ -136,41 +136,41 @@ func New(cfg Config, deps Deps) (*Cache, error) {
 }
 
 // Mark answers for the hashes of one segment, 16 bytes each. It hydrates a cold
-// lane and catches up with other writers by lock-free reads, so it may take
+// partition and catches up with other writers by lock-free reads, so it may take
 // database time, up to Config.Wait; it needs no admission slot. It never fails:
 // what it cannot vouch for it leaves to SQL.
-func (c *Cache) Mark(ctx context.Context, lane Lane, hashes []byte) Mark {
+func (c *Cache) Mark(ctx context.Context, partition Partition, hashes []byte) Mark {
 	if c == nil || len(hashes) < hashSize {
 		return unmarked()
 	}
 	q := c.queries.get(hashes)
 	defer c.queries.put(q)
 	now := c.now()
-	if e := c.peek(lane, now); e != nil {
+	if e := c.peek(partition, now); e != nil {
 		if m, ok := e.recall(q, now); ok {
 			return c.narrow(ctx, m, q)
 		}
 	}
-	if seen, ok := c.windowless.Get(queueKey{lane.Tenant, lane.Queue}); ok && now.Sub(seen) < memoTTL {
+	if seen, ok := c.windowless.Get(queueKey{partition.Tenant, partition.Queue}); ok && now.Sub(seen) < memoTTL {
 		return unmarked()
 	}
-	return c.learn(ctx, lane, q, now)
+	return c.learn(ctx, partition, q, now)
 }
 
 // TryMark is Mark where that needs no reading.
-func (c *Cache) TryMark(lane Lane, hashes []byte) (m Mark, ok bool) {
+func (c *Cache) TryMark(partition Partition, hashes []byte) (m Mark, ok bool) {
 	if c == nil || len(hashes) < hashSize {
 		return unmarked(), true
 	}
 	q := c.queries.get(hashes)
 	defer c.queries.put(q)
 	now := c.now()
-	if e := c.peek(lane, now); e != nil {
+	if e := c.peek(partition, now); e != nil {
 		if m, ok = e.recall(q, now); ok {
 			return c.name(m, q)
 		}
 	}
-	seen, known := c.windowless.Get(queueKey{lane.Tenant, lane.Queue})
+	seen, known := c.windowless.Get(queueKey{partition.Tenant, partition.Queue})
 	return unmarked(), known && now.Sub(seen) < memoTTL
 }
 
@@ -191,8 +191,8 @@ func (c *Cache) name(m Mark, q *query) (Mark, bool) {
 }
 
 // Wrote records a committed segment of this broker: base offset and hashes as
-// stored. Segments of lanes that are not remembered are ignored.
-func (c *Cache) Wrote(lane Lane, partition uuid.UUID, base int64, createdAt time.Time, hashes []byte) {
+// stored. Segments of partitions that are not remembered are ignored.
+func (c *Cache) Wrote(lane Partition, partition uuid.UUID, base int64, createdAt time.Time, hashes []byte) {
 	if c == nil || len(hashes) < hashSize {
 		return
 	}
@@ -202,27 +202,27 @@ func (c *Cache) Wrote(lane Lane, partition uuid.UUID, base int64, createdAt time
 	}
 }
 
-// Forget drops a lane.
-func (c *Cache) Forget(lane Lane) {
+// Forget drops a partition.
+func (c *Cache) Forget(partition Partition) {
 	if c == nil {
 		return
 	}
-	c.windowless.Remove(queueKey{lane.Tenant, lane.Queue})
-	c.remove(lane)
+	c.windowless.Remove(queueKey{partition.Tenant, partition.Queue})
+	c.remove(partition)
 }
 
 // QueueChanged is ForgetQueue for announcements.
 func (c *Cache) QueueChanged(tenant uuid.UUID, queue string, _ bool) { c.ForgetQueue(tenant, queue) }
 
-// ForgetQueue drops all lanes of a queue, and what is known of its window: it
+// ForgetQueue drops all partitions of a queue, and what is known of its window: it
 // was deleted or configured.
 func (c *Cache) ForgetQueue(tenant uuid.UUID, queue string) {
 	if c == nil {
 		return
 	}
 	c.windowless.Remove(queueKey{tenant, queue})
-	for _, lane := range c.known(func(l Lane) bool { return l.Tenant == tenant && l.Queue == queue }) {
-		c.remove(lane)
+	for _, partition := range c.known(func(l Partition) bool { return l.Tenant == tenant && l.Queue == queue }) {
+		c.remove(partition)
 	}
 }
 

@@ -10,25 +10,25 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// entryOverhead is what a lane costs without its memory and its names.
+// entryOverhead is what a partition costs without its memory and its names.
 const entryOverhead = 512
 
-// step is what a lane needs next before it can answer.
+// step is what a partition needs next before it can answer.
 type step int
 
 const (
-	stepAnswer   step = iota
-	stepNothing       // there is nothing to verify
-	stepScan          // it is barred
-	stepReadLane      // id, window and tip are not known, or too old
-	stepReadPage      // verified is too far behind the tip
+	stepAnswer        step = iota
+	stepNothing            // there is nothing to verify
+	stepScan               // it is barred
+	stepReadPartition      // id, window and tip are not known, or too old
+	stepReadPage           // verified is too far behind the tip
 )
 
-// entry is one lane.
+// entry is one partition.
 type entry struct {
-	lane  Lane
-	used  atomic.Int64  // when a mark was last asked for, in nanoseconds
-	token chan struct{} // held by whoever reads for the lane
+	partition Partition
+	used      atomic.Int64  // when a mark was last asked for, in nanoseconds
+	token     chan struct{} // held by whoever reads for the partition
 
 	mu     sync.Mutex
 	dead   bool // evicted: what is left of it must not be used
@@ -40,23 +40,25 @@ type entry struct {
 	window int
 	seen   time.Time // when id and window were read; zero: unknown
 	tipAt  time.Time // when tip was last confirmed by a read
-	// foreign: others have written to the lane since the last read but one.
+	// foreign: others have written to the partition since the last read but one.
 	foreign bool
 	// cold: its window is not read to the end yet. asked: a mark was given.
 	cold, asked   bool
 	verified, tip int64
 	memory        memory
-	reserved      int64 // bytes set aside while the lane is hydrated
+	reserved      int64 // bytes set aside while the partition is hydrated
 	charged       int64 // bytes the budget counts for it
 }
 
-func newEntry(lane Lane) *entry { return &entry{lane: lane, token: make(chan struct{}, 1)} }
-
-func (e *entry) overhead() int64 {
-	return entryOverhead + int64(len(e.lane.Queue)+len(e.lane.Partition))
+func newEntry(partition Partition) *entry {
+	return &entry{partition: partition, token: make(chan struct{}, 1)}
 }
 
-// next says what the lane needs to answer with a gap.
+func (e *entry) overhead() int64 {
+	return entryOverhead + int64(len(e.partition.Queue)+len(e.partition.Partition))
+}
+
+// next says what the partition needs to answer with a gap.
 func (e *entry) next(now time.Time, gap int64) step {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -68,13 +70,13 @@ func (e *entry) nextLocked(now time.Time, gap int64) step {
 	case now.Before(e.barred):
 		return stepScan
 	case e.seen.IsZero() || age >= memoTTL || e.absent && age >= absentTTL:
-		return stepReadLane
+		return stepReadPartition
 	case e.absent || e.window <= 0:
 		return stepNothing
 	case !e.ready || e.foreign && now.Sub(e.tipAt) >= busyTTL:
-		return stepReadLane
+		return stepReadPartition
 	case e.tip-e.verified > gap, e.cold && e.asked && gap <= gapAtOnce && e.tip > e.verified:
-		// What few ids a cold lane has are read when it is pushed to again.
+		// What few ids a cold partition has are read when it is pushed to again.
 		return stepReadPage
 	}
 	return stepAnswer
@@ -113,7 +115,7 @@ func (e *entry) wrote(p *builders, id uuid.UUID, base, at int64, hashes []byte) 
 	defer e.mu.Unlock()
 	end := base + int64(len(hashes)/hashSize) - 1
 	if e.absent && base == 0 && e.window > 0 {
-		// The first segment of a lane that was not there: its whole window.
+		// The first segment of a partition that was not there: its whole window.
 		e.absent, e.ready, e.id, e.verified, e.tip = false, true, id, -1, -1
 		e.tipAt = e.seen
 	}
@@ -148,7 +150,7 @@ func (e *entry) voidLocked() {
 	e.memory, e.reserved = memory{}, 0
 }
 
-// chargeLocked returns by how much the lane has grown since it was last charged.
+// chargeLocked returns by how much the partition has grown since it was last charged.
 func (e *entry) chargeLocked() int64 {
 	want := e.overhead() + max(e.memory.bytes(), e.reserved)
 	if e.dead {
@@ -159,7 +161,7 @@ func (e *entry) chargeLocked() int64 {
 	return grown
 }
 
-// known is where a lane stands before it is read, with the id and the window that the
+// known is where a partition stands before it is read, with the id and the window that the
 // read need not look for.
 func (e *entry) known() (from position, window int) {
 	e.mu.Lock()
@@ -170,7 +172,7 @@ func (e *entry) known() (from position, window int) {
 	return position{gen: e.gen, id: e.id, verified: e.verified}, e.window
 }
 
-// learnt applies a read of the lane that was sent at a time. cold tells that its
+// learnt applies a read of the partition that was sent at a time. cold tells that its
 // window has to be read from the start, by the generation that follows.
 func (e *entry) learnt(from position, l store.LaneState, found bool, sent, got time.Time) (cold bool, next int, grown int64) {
 	e.mu.Lock()
@@ -196,7 +198,7 @@ func (e *entry) learnt(from position, l store.LaneState, found bool, sent, got t
 	return cold, e.gen, e.chargeLocked()
 }
 
-// hydrate makes a lane ready from the start of its window on.
+// hydrate makes a partition ready from the start of its window on.
 func (e *entry) hydrate(gen int, l store.LaneState, sent time.Time, reserve int64) (grown int64, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -208,7 +210,7 @@ func (e *entry) hydrate(gen int, l store.LaneState, sent time.Time, reserve int6
 	return e.chargeLocked(), true
 }
 
-// bar gives up on a lane for a while.
+// bar gives up on a partition for a while.
 func (e *entry) bar(until time.Time) (grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

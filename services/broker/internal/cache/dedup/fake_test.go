@@ -45,7 +45,7 @@ type fakeRow struct {
 	hashes    []byte
 }
 
-type fakeLane struct {
+type fakePartition struct {
 	id   uuid.UUID
 	last int64
 	rows []fakeRow
@@ -55,13 +55,13 @@ type fakeLane struct {
 type fakeStore struct {
 	clock *clock
 
-	mu      sync.Mutex
-	windows map[string]int
-	lanes   map[Lane]*fakeLane
-	reads   []string // "lane", "page", "rows"
-	pages   []int64  // where each page began
-	named   int      // rows asked for by name
-	err     error
+	mu         sync.Mutex
+	windows    map[string]int
+	partitions map[Partition]*fakePartition
+	reads      []string // "lane", "page", "rows"
+	pages      []int64  // where each page began
+	named      int      // rows asked for by name
+	err        error
 	// onRead runs outside of any lock, before each read, with its kind.
 	onRead func(kind string)
 }
@@ -87,7 +87,7 @@ func (f *fakeStore) Lane(_ context.Context, tenant uuid.UUID, queue, partition s
 	if !ok {
 		return store.LaneState{}, false, nil
 	}
-	l := f.lanes[Lane{tenant, queue, partition}]
+	l := f.partitions[Partition{tenant, queue, partition}]
 	if l == nil {
 		return store.LaneState{Window: secs, Last: -1, Start: store.NoStart}, true, nil
 	}
@@ -104,13 +104,13 @@ func (f *fakeStore) Lane(_ context.Context, tenant uuid.UUID, queue, partition s
 	return s, true, nil
 }
 
-func (f *fakeStore) lane(id uuid.UUID) *fakeLane {
-	for _, l := range f.lanes {
+func (f *fakeStore) partition(id uuid.UUID) *fakePartition {
+	for _, l := range f.partitions {
 		if l.id == id {
 			return l
 		}
 	}
-	return &fakeLane{}
+	return &fakePartition{}
 }
 
 func (f *fakeStore) SidecarPage(ctx context.Context, id uuid.UUID, after int64, maxOffsets int) (store.Sidecar, error) {
@@ -121,7 +121,7 @@ func (f *fakeStore) SidecarPage(ctx context.Context, id uuid.UUID, after int64, 
 	defer f.mu.Unlock()
 	f.pages = append(f.pages, after)
 	var p store.Sidecar
-	for _, r := range f.lane(id).rows {
+	for _, r := range f.partition(id).rows {
 		if r.base > after && (len(p.Bases) == 0 || r.base < p.Bases[0]+int64(maxOffsets)) {
 			p.Bases, p.Ends, p.Newest = append(p.Bases, r.base), append(p.Ends, r.end), r.at
 			p.Hashes = append(p.Hashes, r.hashes...)
@@ -142,7 +142,7 @@ func (f *fakeStore) SidecarRows(ctx context.Context, id uuid.UUID, bases []int64
 		asked[base] = true
 	}
 	var p store.Sidecar
-	for _, r := range f.lane(id).rows {
+	for _, r := range f.partition(id).rows {
 		if asked[r.base] {
 			p.Bases, p.Ends = append(p.Bases, r.base), append(p.Ends, r.end)
 			p.Hashes = append(p.Hashes, r.hashes...)
@@ -152,15 +152,15 @@ func (f *fakeStore) SidecarRows(ctx context.Context, id uuid.UUID, bases []int64
 }
 
 // write stores a segment, as anybody would.
-func (f *fakeStore) write(lane Lane, hashes []byte) fakeRow {
+func (f *fakeStore) write(partition Partition, hashes []byte) fakeRow {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	l := f.lanes[lane]
+	l := f.partitions[partition]
 	if l == nil {
-		l = &fakeLane{id: uuid.New(), last: -1}
-		f.lanes[lane] = l
-		if _, ok := f.windows[lane.Queue]; !ok {
-			f.windows[lane.Queue] = 3600
+		l = &fakePartition{id: uuid.New(), last: -1}
+		f.partitions[partition] = l
+		if _, ok := f.windows[partition.Queue]; !ok {
+			f.windows[partition.Queue] = 3600
 		}
 	}
 	r := fakeRow{base: l.last + 1, end: l.last + int64(len(hashes)/hashSize), at: f.clock.Now(), hashes: bytes.Clone(hashes)}
@@ -168,10 +168,10 @@ func (f *fakeStore) write(lane Lane, hashes []byte) fakeRow {
 	return r
 }
 
-func (f *fakeStore) id(lane Lane) uuid.UUID {
+func (f *fakeStore) id(partition Partition) uuid.UUID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.lanes[lane].id
+	return f.partitions[partition].id
 }
 
 func (f *fakeStore) set(change func()) {
@@ -198,12 +198,12 @@ type bench struct {
 	log    *bytes.Buffer
 }
 
-var lane = Lane{Tenant: store.DefaultTenant(), Queue: "orders", Partition: "a"}
+var partition = Partition{Tenant: store.DefaultTenant(), Queue: "orders", Partition: "a"}
 
 func setup(t testing.TB, cfg Config) *bench {
 	t.Helper()
 	b := &bench{clock: &clock{now: time.Unix(1_700_000_000, 0)}, reader: sdk.NewManualReader(), log: &bytes.Buffer{}}
-	b.store = &fakeStore{clock: b.clock, windows: make(map[string]int), lanes: make(map[Lane]*fakeLane)}
+	b.store = &fakeStore{clock: b.clock, windows: make(map[string]int), partitions: make(map[Partition]*fakePartition)}
 	if cfg.Bytes == 0 {
 		cfg.Bytes = 64 << 20
 	}
@@ -218,14 +218,14 @@ func setup(t testing.TB, cfg Config) *bench {
 }
 
 // push stores a segment and tells the cache, as the broker does.
-func (b *bench) push(l Lane, hashes []byte) fakeRow {
+func (b *bench) push(l Partition, hashes []byte) fakeRow {
 	r := b.store.write(l, hashes)
 	b.Wrote(l, b.store.id(l), r.base, r.at, hashes)
 	return r
 }
 
-// warm makes a lane of n ids ready.
-func (b *bench) warm(t testing.TB, l Lane, n int) {
+// warm makes a partition of n ids ready.
+func (b *bench) warm(t testing.TB, l Partition, n int) {
 	t.Helper()
 	b.store.write(l, random(n))
 	b.Mark(t.Context(), l, random(1))
@@ -253,9 +253,9 @@ func (b *bench) metric(t *testing.T, name string) int64 {
 	return 0
 }
 
-// charged is what the lanes are charged for, one by one.
+// charged is what the partitions are charged for, one by one.
 func (b *bench) charged() (sum int64) {
-	for _, l := range b.known(func(Lane) bool { return true }) {
+	for _, l := range b.known(func(Partition) bool { return true }) {
 		e := b.find(l)
 		e.mu.Lock()
 		sum += e.charged

@@ -51,7 +51,7 @@ func (p *builders) build(each func(yield func([]uint32)), n int) *filter {
 }
 
 // collect gathers the keys, each once: copies cost the library a sort at best, and
-// a set in which one id occurs a hundred times, as a lane may hold that had no
+// a set in which one id occurs a hundred times, as a partition may hold that had no
 // window until now, keeps it trying for seconds. A bitmap tells nearly all keys
 // that are new; the few others are sorted.
 func (b *builder) collect(each func(yield func([]uint32)), n int) {

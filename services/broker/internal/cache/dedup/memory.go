@@ -2,7 +2,7 @@ package dedup
 
 import "slices"
 
-// memory is what is remembered of one lane: all ids of a run of offsets, the
+// memory is what is remembered of one partition: all ids of a run of offsets, the
 // newest in the open block, the others in groups of sealed ones.
 type memory struct {
 	groups []*group

@@ -32,7 +32,7 @@ func newMetrics(meter metric.Meter, b *budget) (*metrics, error) {
 	if err != nil {
 		return nil, err
 	}
-	lanes, err := meter.Int64ObservableGauge("queen.dedup.lanes", metric.WithDescription("Lanes that the dedup cache knows."))
+	partitions, err := meter.Int64ObservableGauge("queen.dedup.lanes", metric.WithDescription("Lanes that the dedup cache knows."))
 	if err != nil {
 		return nil, err
 	}
@@ -42,9 +42,9 @@ func newMetrics(meter metric.Meter, b *budget) (*metrics, error) {
 	}
 	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		o.ObserveInt64(bytes, b.used.Load())
-		o.ObserveInt64(lanes, b.lanes())
+		o.ObserveInt64(partitions, b.partitions())
 		o.ObserveInt64(evicted, b.evicted.Load())
 		return nil
-	}, bytes, lanes, evicted)
+	}, bytes, partitions, evicted)
 	return m, err
 }

@@ -93,7 +93,7 @@ func hashOf(id uint64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.Uint64()), r.Uint64())
 }
 
-func segmentOf(l dedup.Lane, ids []uint64) store.PushSegment {
+func segmentOf(l dedup.Partition, ids []uint64) store.PushSegment {
 	s := store.PushSegment{Tenant: l.Tenant, Queue: l.Queue, Partition: l.Partition, Count: len(ids), Blob: []byte{1}, Verified: store.VerifiedNone}
 	for _, id := range ids {
 		s.Hashes = append(s.Hashes, hashOf(id)...)
@@ -107,7 +107,7 @@ func marked(s store.PushSegment, m dedup.Mark) store.PushSegment {
 }
 
 // push submits a segment with a mark, and tells the cache of it.
-func (w *world) push(t require.TestingT, c *dedup.Cache, l dedup.Lane, s store.PushSegment) store.PushVerdict {
+func (w *world) push(t require.TestingT, c *dedup.Cache, l dedup.Partition, s store.PushSegment) store.PushVerdict {
 	v, err := w.store.PushBundle(context.Background(), []store.PushSegment{s}, store.WaitForLocks)
 	require.NoError(t, err)
 	if v[0].Status == store.PushQueued {
@@ -116,7 +116,7 @@ func (w *world) push(t require.TestingT, c *dedup.Cache, l dedup.Lane, s store.P
 	return v[0]
 }
 
-// model is what a lane ought to accept: all rows of its partition, with their age.
+// model is what a partition ought to accept: all rows of its partition, with their age.
 type model struct {
 	rows   []modelRow
 	purged int64 // offsets below are gone
@@ -187,16 +187,16 @@ func (m *model) id(offset int64) (id uint64, ok bool) {
 }
 
 // Two brokers with caches, one that has room for nothing, and a writer without a
-// cache share a lane whose window changes, whose rows age and are purged, and
+// cache share a partition whose window changes, whose rows age and are purged, and
 // which is deleted and made anew. Every verdict is the one of the model: no
 // duplicate inside the window is stored, and no fresh id is refused.
-func TestCachesNeverChangeAVerdict(t *testing.T) {
+func TestCachesNeverChangeAResult(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	number := 0
 	rapid.Check(t, func(t *rapid.T) {
 		number++
-		l := dedup.Lane{Tenant: store.DefaultTenant(), Queue: fmt.Sprint("q", number), Partition: "p"}
+		l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: fmt.Sprint("q", number), Partition: "p"}
 		caches := []*dedup.Cache{w.cache(t, 64<<20), w.cache(t, 64<<20), w.cache(t, 1), nil}
 		type waiting struct {
 			cache *dedup.Cache
@@ -293,11 +293,11 @@ func TestCachesNeverChangeAVerdict(t *testing.T) {
 	})
 }
 
-// Brokers race for one lane with ids of a small pool: each is stored once.
+// Brokers race for one partition with ids of a small pool: each is stored once.
 func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	l := dedup.Lane{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
+	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
 	caches := []*dedup.Cache{w.cache(t, 1<<20), w.cache(t, 1<<20), w.cache(t, 1), nil}
 	const ids = 400
 	var drawn sync.Map
@@ -341,7 +341,7 @@ func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 }
 
 // history writes rows of a long window by hand.
-func (w *world) history(t require.TestingT, l dedup.Lane, rows, frames int) uuid.UUID {
+func (w *world) history(t require.TestingT, l dedup.Partition, rows, frames int) uuid.UUID {
 	v := w.push(t, nil, l, segmentOf(l, []uint64{1}))
 	const chunk = 20_000 // rows of one statement
 	for from := 0; from < rows; from += chunk {
@@ -356,13 +356,13 @@ func (w *world) history(t require.TestingT, l dedup.Lane, rows, frames int) uuid
 	return v.PartitionID
 }
 
-// A lane with a long window is marked while another transaction holds it, and
+// A partition with a long window is marked while another transaction holds it, and
 // what is left for SQL to do under the lock is next to nothing, with a budget
 // and without.
 func TestRule07NoWindowIsScannedUnderTheLock(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	l := dedup.Lane{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
+	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
 	const rows, frames = 2000, 100
 	pid := w.history(t, l, rows, frames)
 	for name, bytes := range map[string]int64{"warm": 64 << 20, "barred": 1} {
@@ -388,12 +388,12 @@ func TestRule07NoWindowIsScannedUnderTheLock(t *testing.T) {
 	}
 }
 
-// A push holds its lane for no longer than its call takes. The quickest of several tells
+// A push holds its partition for no longer than its call takes. The quickest of several tells
 // what the call has to do, whatever else the machine does.
-func TestRule08FarUnderBudgetALaneIsHeldForLessThanFiftyMilliseconds(t *testing.T) {
+func TestRule08FarUnderBudgetAPartitionIsHeldForLessThanFiftyMilliseconds(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	l := dedup.Lane{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
+	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
 	w.history(t, l, 5000, 100)
 	c := w.cache(t, 1)
 	const limit = 50 * time.Millisecond
@@ -417,7 +417,7 @@ func BenchmarkHydrate(b *testing.B) {
 	for _, frames := range []int{8, 100} {
 		b.Run(fmt.Sprint("rows of ", frames), func(b *testing.B) {
 			w := newWorld(b)
-			l := dedup.Lane{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
+			l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
 			w.history(b, l, 2_400_000/frames, frames)
 			for b.Loop() {
 				c := w.cache(b, 64<<20)

@@ -12,13 +12,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// learn reads for a lane until it can answer.
-func (c *Cache) learn(parent context.Context, lane Lane, q *query, began time.Time) Mark {
+// learn reads for a partition until it can answer.
+func (c *Cache) learn(parent context.Context, partition Partition, q *query, began time.Time) Mark {
 	ctx, cancel := context.WithTimeout(parent, c.cfg.Wait)
 	defer cancel()
 	for {
 		now := c.now()
-		e := c.entry(lane, now)
+		e := c.entry(partition, now)
 		gap := int64(gapAtOnce)
 		if now.Sub(began) >= impatience {
 			gap = gapImpatient
@@ -29,16 +29,16 @@ func (c *Cache) learn(parent context.Context, lane Lane, q *query, began time.Ti
 		case stepNothing:
 			return unmarked()
 		case stepScan:
-			return c.scan(ctx, lane, q)
+			return c.scan(ctx, partition, q)
 		}
 		if err := c.advance(ctx, e, gap); err != nil {
-			c.failed(ctx, err, placeOf(lane)...)
+			c.failed(ctx, err, placeOf(partition)...)
 			return c.narrow(parent, e.answer(q), q)
 		}
 	}
 }
 
-// failed notes a read that failed; place says of what lane.
+// failed notes a read that failed; place says of what partition.
 func (c *Cache) failed(ctx context.Context, err error, place ...slog.Attr) {
 	c.metrics.failures.Add(ctx, 1)
 	if ctx.Err() == nil && c.warnings.due(c.now()) {
@@ -46,11 +46,11 @@ func (c *Cache) failed(ctx context.Context, err error, place ...slog.Attr) {
 	}
 }
 
-func placeOf(lane Lane) []slog.Attr {
-	return []slog.Attr{slog.String(logging.KeyQueue, lane.Queue), slog.String(logging.KeyPartition, lane.Partition)}
+func placeOf(partition Partition) []slog.Attr {
+	return []slog.Attr{slog.String(logging.KeyQueue, partition.Queue), slog.String(logging.KeyPartition, partition.Partition)}
 }
 
-// advance takes the lane one step further, unless somebody else did meanwhile.
+// advance takes the partition one step further, unless somebody else did meanwhile.
 func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 	select {
 	case e.token <- struct{}{}:
@@ -59,8 +59,8 @@ func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 		return ctx.Err()
 	}
 	switch e.next(c.now(), gap) {
-	case stepReadLane:
-		return c.readLane(ctx, e)
+	case stepReadPartition:
+		return c.readPartition(ctx, e)
 	case stepReadPage:
 		return c.readPage(ctx, e)
 	}
@@ -68,7 +68,7 @@ func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 }
 
 // reading bounds the reads at once. A slot is taken for one page, so a long
-// lane does not keep the short ones waiting.
+// partition does not keep the short ones waiting.
 func (c *Cache) reading(ctx context.Context) (done func(), err error) {
 	select {
 	case c.readers <- struct{}{}:
@@ -78,10 +78,10 @@ func (c *Cache) reading(ctx context.Context) (done func(), err error) {
 	}
 }
 
-func (c *Cache) readLane(ctx context.Context, e *entry) error {
+func (c *Cache) readPartition(ctx context.Context, e *entry) error {
 	from, window := e.known()
 	sent := c.now()
-	l, found, err := c.laneState(ctx, e.lane, from.id, window)
+	l, found, err := c.partitionState(ctx, e.partition, from.id, window)
 	if err != nil {
 		return err
 	}
@@ -103,16 +103,16 @@ func (c *Cache) readLane(ctx context.Context, e *entry) error {
 	return nil
 }
 
-func (c *Cache) laneState(ctx context.Context, lane Lane, known uuid.UUID, window int) (store.LaneState, bool, error) {
+func (c *Cache) partitionState(ctx context.Context, partition Partition, known uuid.UUID, window int) (store.LaneState, bool, error) {
 	done, err := c.reading(ctx)
 	if err != nil {
 		return store.LaneState{}, false, err
 	}
 	defer done()
 	sent := c.now()
-	l, found, err := c.store.Lane(ctx, lane.Tenant, lane.Queue, lane.Partition, slack, known, window)
+	l, found, err := c.store.Lane(ctx, partition.Tenant, partition.Queue, partition.Partition, slack, known, window)
 	if err == nil && found && l.Window <= 0 {
-		c.windowless.Add(queueKey{lane.Tenant, lane.Queue}, sent)
+		c.windowless.Add(queueKey{partition.Tenant, partition.Queue}, sent)
 	}
 	return l, found, err
 }
@@ -139,13 +139,13 @@ func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Side
 	return c.store.SidecarPage(ctx, id, after, pageOffsets)
 }
 
-// scan answers for a barred lane: its window is read and compared, and nothing
+// scan answers for a barred partition: its window is read and compared, and nothing
 // of it is kept.
-func (c *Cache) scan(ctx context.Context, lane Lane, q *query) Mark {
-	l, found, err := c.laneState(ctx, lane, uuid.Nil, 0)
+func (c *Cache) scan(ctx context.Context, partition Partition, q *query) Mark {
+	l, found, err := c.partitionState(ctx, partition, uuid.Nil, 0)
 	switch {
 	case err != nil:
-		c.failed(ctx, err, placeOf(lane)...)
+		c.failed(ctx, err, placeOf(partition)...)
 		return unmarked()
 	case !found || l.PartitionID == uuid.Nil || l.Window <= 0:
 		return unmarked()
@@ -155,7 +155,7 @@ func (c *Cache) scan(ctx context.Context, lane Lane, q *query) Mark {
 	for l.Last-m.Verified > gapAtOnce {
 		page, err := c.page(ctx, m.PartitionID, m.Verified)
 		if err != nil {
-			c.failed(ctx, err, placeOf(lane)...)
+			c.failed(ctx, err, placeOf(partition)...)
 			break
 		}
 		if len(page.Bases) == 0 {

@@ -9,7 +9,7 @@ import (
 
 const atlasShards = 64
 
-// atlas finds lanes of all queues by their partition id. It stores no ids: what it
+// atlas finds partitions of all queues by their partition id. It stores no ids: what it
 // finds is a guess that the caller compares with the queue's table. So its locks
 // are never held together with any other.
 type atlas struct {
@@ -22,12 +22,12 @@ type atlasShard struct {
 	used  int
 }
 
-// spot is where a lane is: the serial number of its queue (0: an empty cell) and
+// spot is where a partition is: the serial number of its queue (0: an empty cell) and
 // its own.
 type spot struct {
-	hash  uint32
-	queue uint32
-	lane  int32
+	hash      uint32
+	queue     uint32
+	partition int32
 }
 
 // locate picks the shard and the hash of an id from its random part.
@@ -49,8 +49,8 @@ func (s *atlasShard) next(i int) int {
 	return i
 }
 
-// add enters a lane. It must not be there yet.
-func (a *atlas) add(id uuid.UUID, queue uint32, lane int32) {
+// add enters a partition. It must not be there yet.
+func (a *atlas) add(id uuid.UUID, queue uint32, partition int32) {
 	s, hash := a.locate(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,7 @@ func (a *atlas) add(id uuid.UUID, queue uint32, lane int32) {
 			}
 		}
 	}
-	s.put(spot{hash, queue, lane})
+	s.put(spot{hash, queue, partition})
 	s.used++
 }
 
@@ -75,15 +75,15 @@ func (s *atlasShard) put(p spot) {
 	s.spots[i] = p
 }
 
-// remove takes a lane out, if it is there.
-func (a *atlas) remove(id uuid.UUID, queue uint32, lane int32) {
+// remove takes a partition out, if it is there.
+func (a *atlas) remove(id uuid.UUID, queue uint32, partition int32) {
 	s, hash := a.locate(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.used == 0 {
 		return
 	}
-	want := spot{hash, queue, lane}
+	want := spot{hash, queue, partition}
 	i := s.home(hash)
 	for s.spots[i] != want {
 		if s.spots[i].queue == 0 {
@@ -103,7 +103,7 @@ func (a *atlas) remove(id uuid.UUID, queue uint32, lane int32) {
 	s.used--
 }
 
-// find appends the lanes that may have an id; nearly always that is one or none.
+// find appends the partitions that may have an id; nearly always that is one or none.
 func (a *atlas) find(id uuid.UUID, into []spot) []spot {
 	s, hash := a.locate(id)
 	s.mu.Lock()

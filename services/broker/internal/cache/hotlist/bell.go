@@ -14,26 +14,26 @@ const (
 // bell folds the wakes of one queue: the first after a pause is given at once,
 // those within a tick of one share the next.
 type bell struct {
-	mu     sync.Mutex
-	last   int64
-	lanes  []string
-	many   bool // more lanes than are remembered
-	queued bool
+	mu         sync.Mutex
+	last       int64
+	partitions []string
+	many       bool // more partitions than are remembered
+	queued     bool
 }
 
-func (b *bell) ring(lane string, now int64) chime {
+func (b *bell) ring(partition string, now int64) chime {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.queued && (b.last == 0 || now-b.last >= int64(WakeTick)) {
 		b.last = now
 		return atOnce
 	}
-	switch n := len(b.lanes); {
-	case n > 0 && b.lanes[n-1] == lane: // the hub folds what is left of these
+	switch n := len(b.partitions); {
+	case n > 0 && b.partitions[n-1] == partition: // the hub folds what is left of these
 	case n == foldMax:
 		b.many = true
 	default:
-		b.lanes = append(b.lanes, lane)
+		b.partitions = append(b.partitions, partition)
 	}
 	if b.queued {
 		return folded
@@ -43,12 +43,12 @@ func (b *bell) ring(lane string, now int64) chime {
 }
 
 // take returns what was folded, in a slice that is the caller's.
-func (b *bell) take(now int64) (lanes []string, many bool) {
+func (b *bell) take(now int64) (partitions []string, many bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	lanes, many = b.lanes, b.many
-	b.lanes, b.many, b.queued, b.last = nil, false, false, now
-	return lanes, many
+	partitions, many = b.partitions, b.many
+	b.partitions, b.many, b.queued, b.last = nil, false, false, now
+	return partitions, many
 }
 
 // fold has the pulse give the wakes of a queue.
@@ -66,13 +66,13 @@ func (l *List) flush(now int64) {
 	l.dirty = nil
 	l.soon.Unlock()
 	for _, q := range dirty {
-		lanes, many := q.bell.take(now)
+		partitions, many := q.bell.take(now)
 		if many {
 			l.deps.Waker.Wake(q.tenant, q.queue, "")
 			continue
 		}
-		for _, lane := range lanes {
-			l.deps.Waker.Wake(q.tenant, q.queue, lane)
+		for _, partition := range partitions {
+			l.deps.Waker.Wake(q.tenant, q.queue, partition)
 		}
 	}
 }

@@ -30,7 +30,7 @@ type bench struct {
 }
 
 func setup(t testing.TB, cfg Config) *bench {
-	b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, lanes: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
+	b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	l, err := New(cfg, Deps{
 		Store: b.store, Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
@@ -70,7 +70,7 @@ func (b *bench) queueOf() *queue { return b.queue(tenant, "q") }
 
 func (b *bench) ringOf() *ring { return b.queueOf().find("g") }
 
-// slotOf is a copy of what the ring knows of a lane.
+// slotOf is a copy of what the ring knows of a partition.
 func (b *bench) slotOf(partition string) slot {
 	b.t.Helper()
 	q := b.queueOf()
@@ -88,7 +88,7 @@ func (b *bench) slotOf(partition string) slot {
 
 func (b *bench) stateOf(partition string) state { return b.slotOf(partition).state }
 
-// due is how long a lane on the wheel has to wait.
+// due is how long a partition on the wheel has to wait.
 func (b *bench) due(partition string) time.Duration {
 	b.t.Helper()
 	x := b.slotOf(partition)
@@ -96,7 +96,7 @@ func (b *bench) due(partition string) time.Duration {
 	return time.Duration(x.at - b.List.now())
 }
 
-// take checks out k lanes.
+// take checks out k partitions.
 func (b *bench) take(k int) *Checkout {
 	b.t.Helper()
 	c, state := b.Checkout(tenant, "q", "g", k, 1<<20)
@@ -104,12 +104,12 @@ func (b *bench) take(k int) *Checkout {
 	return c
 }
 
-// verdict returns one lane with a verdict.
-func (b *bench) verdict(v Verdict) {
+// result returns one partition with a verdict.
+func (b *bench) result(v Result) {
 	b.t.Helper()
 	c := b.take(1)
 	require.Equal(b.t, []string{v.Partition}, c.Partitions())
-	c.Return([]Verdict{v})
+	c.Return([]Result{v})
 }
 
 // check verifies that lists, heaps and counters agree with the slots.
@@ -150,16 +150,16 @@ func (b *bench) check() {
 
 // fakeWaker notes the wakes.
 type fakeWaker struct {
-	mu    sync.Mutex
-	lanes []string
-	heard chan struct{} // when set, told of every wake
+	mu         sync.Mutex
+	partitions []string
+	heard      chan struct{} // when set, told of every wake
 }
 
 func (w *fakeWaker) Free(tenant uuid.UUID, queue, _ string) { w.Wake(tenant, queue, "freed") }
 
 func (w *fakeWaker) Wake(_ uuid.UUID, _, partition string) {
 	w.mu.Lock()
-	w.lanes = append(w.lanes, partition)
+	w.partitions = append(w.partitions, partition)
 	w.mu.Unlock()
 	if w.heard != nil {
 		select {
@@ -169,19 +169,19 @@ func (w *fakeWaker) Wake(_ uuid.UUID, _, partition string) {
 	}
 }
 
-// fakeStore lists prepared lanes.
+// fakeStore lists prepared partitions.
 type fakeStore struct {
-	mu       sync.Mutex
-	settings map[string]store.QueueSettings
-	lanes    map[string][]store.PartitionRef // by queue and group
-	recent   map[string][]store.PartitionRef
-	age      time.Duration // of the record
-	moved    time.Time
-	err      error
-	pages    int
-	watches  []time.Duration
-	reads    int // of settings
-	onPage   func(after uuid.UUID)
+	mu         sync.Mutex
+	settings   map[string]store.QueueSettings
+	partitions map[string][]store.PartitionRef // by queue and group
+	recent     map[string][]store.PartitionRef
+	age        time.Duration // of the record
+	moved      time.Time
+	err        error
+	pages      int
+	watches    []time.Duration
+	reads      int // of settings
+	onPage     func(after uuid.UUID)
 }
 
 func (f *fakeStore) QueueSettings(_ context.Context, _ uuid.UUID, queue string) (store.QueueSettings, bool, error) {
@@ -205,7 +205,7 @@ func (f *fakeStore) HotlistReseed(ctx context.Context, _ uuid.UUID, queue, group
 	if f.err != nil || ctx.Err() != nil {
 		return nil, cmpOr(f.err, ctx.Err())
 	}
-	all := f.lanes[queue+"/"+group]
+	all := f.partitions[queue+"/"+group]
 	i, _ := slices.BinarySearchFunc(all, after, func(r store.PartitionRef, id uuid.UUID) int { return bytes.Compare(r.ID[:], id[:]) })
 	if i < len(all) && all[i].ID == after {
 		i++
@@ -228,7 +228,7 @@ func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, d
 	for i, r := range rings {
 		refs, o := f.recent[r.Queue+"/"+r.Group], f.settings[r.Queue]
 		refs = slices.Clone(refs[:min(limit, len(refs))])
-		for _, ref := range f.lanes[r.Queue+"/"+r.Group] {
+		for _, ref := range f.partitions[r.Queue+"/"+r.Group] {
 			if slices.Contains(doubts[i], ref.Name) {
 				refs = append(refs, ref)
 			}
@@ -238,7 +238,7 @@ func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, d
 	return sights, f.err
 }
 
-// list sets the pending lanes of queue q and group g.
+// list sets the pending partitions of queue q and group g.
 func (f *fakeStore) list(names ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -247,7 +247,7 @@ func (f *fakeStore) list(names ...string) {
 		refs[i] = store.PartitionRef{ID: idOf(name), Name: name}
 	}
 	slices.SortFunc(refs, func(a, b store.PartitionRef) int { return bytes.Compare(a.ID[:], b.ID[:]) })
-	f.lanes["q/g"] = refs
+	f.partitions["q/g"] = refs
 }
 
 func idOf(name string) uuid.UUID { return uuid.NewSHA1(uuid.NameSpaceOID, []byte(name)) }
@@ -255,7 +255,7 @@ func idOf(name string) uuid.UUID { return uuid.NewSHA1(uuid.NameSpaceOID, []byte
 func (w *fakeWaker) take() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	lanes := w.lanes
-	w.lanes = nil
-	return lanes
+	partitions := w.partitions
+	w.partitions = nil
+	return partitions
 }

@@ -44,19 +44,19 @@ const (
 	Delayed
 )
 
-// Verdict is what a claim says of one candidate.
-type Verdict struct {
+// Result is what a claim says of one candidate.
+type Result struct {
 	Partition   string
 	PartitionID uuid.UUID // uuid.Nil when it is not known
 	Kind        Kind
 	Until       time.Time // Took, Leased, Delayed
 	// BatchEnd is the last offset served and LastOffset the last one there was
-	// (Took and TookAutoAck). They decide whether the lane has more: both matter.
+	// (Took and TookAutoAck). They decide whether the partition has more: both matter.
 	BatchEnd, LastOffset int64
 	Count                int // of messages taken
 }
 
-// Checkout are the lanes that one pop has in hand. It belongs to one goroutine.
+// Checkout are the partitions that one pop has in hand. It belongs to one goroutine.
 // Its drop guard is Abandon, which does nothing after Return.
 type Checkout struct {
 	ring  *ring
@@ -67,16 +67,16 @@ type Checkout struct {
 
 // taken is what a slot was when it was checked out.
 type taken struct {
-	since int64
-	first int64
-	lane  int32
-	marks uint32
-	epoch uint16
-	fresh flags // fresh and listed, or nothing
-	judge int16 // number of its verdict, none
+	since     int64
+	first     int64
+	partition int32
+	marks     uint32
+	epoch     uint16
+	fresh     flags // fresh and listed, or nothing
+	judge     int16 // number of its verdict, none
 }
 
-// Checkout takes up to k ready lanes, stopping early once their marks cover batch.
+// Checkout takes up to k ready partitions, stopping early once their marks cover batch.
 // There is a Checkout only when the state is Served.
 func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*Checkout, State) {
 	if l == nil {
@@ -113,7 +113,7 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*C
 		return nil, Unknown
 	}
 	for i := range *c.taken {
-		c.names[i] = q.table.name((*c.taken)[i].lane)
+		c.names[i] = q.table.name((*c.taken)[i].partition)
 	}
 	return c, Served
 }
@@ -127,7 +127,7 @@ func (r *ring) fruitless(now int64, cold bool) State {
 	return Empty
 }
 
-// collect takes lanes from the shards in turn, a few of each in every round.
+// collect takes partitions from the shards in turn, a few of each in every round.
 func (c *Checkout) collect(k, batch int, now int64) {
 	r := c.ring
 	n := len(r.subs)
@@ -157,8 +157,8 @@ func (c *Checkout) collect(k, batch int, now int64) {
 	}
 }
 
-// take checks out the oldest ready lane of a shard, unless its window is somebody
-// else's business than that of the lanes already taken. It returns its marks.
+// take checks out the oldest ready partition of a shard, unless its window is somebody
+// else's business than that of the partitions already taken. It returns its marks.
 func (s *sub) take(c *Checkout, now int64, o *settings) (marks int, ok bool) {
 	i := s.head
 	if i == none {
@@ -172,10 +172,10 @@ func (s *sub) take(c *Checkout, now int64, o *settings) (marks int, ok bool) {
 	return int(min(s.checkOut(c, i, now, o), 1<<30)), true
 }
 
-// checkOut moves a lane to those in hand. It returns its marks.
+// checkOut moves a partition to those in hand. It returns its marks.
 func (s *sub) checkOut(c *Checkout, i int32, now int64, o *settings) (marks uint32) {
 	x := s.slots.at(i)
-	t := taken{since: x.at, lane: s.lane(i), marks: x.marks, fresh: x.flags & (fresh | listed), judge: none}
+	t := taken{since: x.at, partition: s.partition(i), marks: x.marks, fresh: x.flags & (fresh | listed), judge: none}
 	s.leave(x)
 	s.enter(x, inflight, now)
 	x.epoch++
@@ -211,7 +211,7 @@ func (c *Checkout) IDs() []uuid.UUID {
 	}
 	ids := make([]uuid.UUID, len(*c.taken))
 	for i := range ids {
-		ids[i] = q.table.id((*c.taken)[i].lane)
+		ids[i] = q.table.id((*c.taken)[i].partition)
 	}
 	return ids
 }
@@ -221,17 +221,17 @@ func (c *Checkout) SkipWindow() bool { return c != nil && c.skip }
 
 // Return checks the candidates in. What no verdict names becomes ready again.
 // Only the first call counts.
-func (c *Checkout) Return(verdicts []Verdict) {
+func (c *Checkout) Return(results []Result) {
 	if c == nil || c.taken == nil {
 		return
 	}
 	defer c.settle()
-	c.judge(verdicts)
-	c.learn(verdicts)
-	c.announce(verdicts)
+	c.judge(results)
+	c.learn(results)
+	c.announce(results)
 	served := false
-	for i := range verdicts {
-		served = served || verdicts[i].Kind <= TookAutoAck
+	for i := range results {
+		served = served || results[i].Kind <= TookAutoAck
 	}
 	if !served {
 		c.ring.hungry.Store(c.ring.queue.list.now())
@@ -239,9 +239,9 @@ func (c *Checkout) Return(verdicts []Verdict) {
 	}
 	ts := *c.taken
 	for i := len(ts) - 1; i >= 0; i-- { // backwards: restored ones keep their order
-		var v *Verdict
+		var v *Result
 		if ts[i].judge != none {
-			v = &verdicts[ts[i].judge]
+			v = &results[ts[i].judge]
 		}
 		c.checkIn(&ts[i], i, v, false)
 	}
@@ -267,15 +267,15 @@ func (c *Checkout) settle() {
 }
 
 // judge finds the verdict of every candidate. They mostly come in order.
-func (c *Checkout) judge(verdicts []Verdict) {
+func (c *Checkout) judge(results []Result) {
 	at := 0
-	for v := range verdicts {
+	for v := range results {
 		for range c.names {
 			i := at
 			if at++; at == len(c.names) {
 				at = 0
 			}
-			if c.names[i] == verdicts[v].Partition {
+			if c.names[i] == results[v].Partition {
 				(*c.taken)[i].judge = int16(v)
 				break
 			}
@@ -284,13 +284,13 @@ func (c *Checkout) judge(verdicts []Verdict) {
 }
 
 // learn notes the partition ids that the verdicts bring.
-func (c *Checkout) learn(verdicts []Verdict) {
+func (c *Checkout) learn(results []Result) {
 	var few [8]lesson
 	lessons := few[:0]
 	for i := range *c.taken {
 		t := &(*c.taken)[i]
-		if t.judge != none && verdicts[t.judge].PartitionID != uuid.Nil {
-			lessons = append(lessons, lesson{t.lane, c.names[i], verdicts[t.judge].PartitionID})
+		if t.judge != none && results[t.judge].PartitionID != uuid.Nil {
+			lessons = append(lessons, lesson{t.partition, c.names[i], results[t.judge].PartitionID})
 		}
 	}
 	if len(lessons) > 0 && !c.ring.dropped.Load() {
@@ -298,15 +298,15 @@ func (c *Checkout) learn(verdicts []Verdict) {
 	}
 }
 
-// checkIn applies a verdict, or none, and wakes when the lane is ready again.
-func (c *Checkout) checkIn(t *taken, n int, v *Verdict, abandoned bool) {
+// checkIn applies a verdict, or none, and wakes when the partition is ready again.
+func (c *Checkout) checkIn(t *taken, n int, v *Result, abandoned bool) {
 	r := c.ring
 	if r.dropped.Load() {
 		return
 	}
 	l, o := r.queue.list, r.queue.options()
 	now := l.now()
-	s, i := r.sub(t.lane)
+	s, i := r.sub(t.partition)
 	s.mu.Lock()
 	x := s.slots.at(i)
 	if x.state != inflight || x.epoch != t.epoch {
@@ -321,7 +321,7 @@ func (c *Checkout) checkIn(t *taken, n int, v *Verdict, abandoned bool) {
 		s.back(i, t, o)
 		s.restore(i, t.since)
 	default:
-		s.apply(i, t, v, verdictContext{now: now, o: o, skipped: c.skip, until: v.Until.Sub(l.deps.Now())})
+		s.apply(i, t, v, resultContext{now: now, o: o, skipped: c.skip, until: v.Until.Sub(l.deps.Now())})
 	}
 	again := x.state == ready
 	s.mu.Unlock()
@@ -330,8 +330,8 @@ func (c *Checkout) checkIn(t *taken, n int, v *Verdict, abandoned bool) {
 	}
 }
 
-// verdictContext is what a verdict is applied under.
-type verdictContext struct {
+// resultContext is what a verdict is applied under.
+type resultContext struct {
 	now     int64
 	o       *settings
 	skipped bool          // the ring had applied the window
@@ -349,7 +349,7 @@ func (s *sub) back(i int32, t *taken, o *settings) {
 }
 
 // apply moves a checked-out slot where its verdict wants it.
-func (s *sub) apply(i int32, t *taken, v *Verdict, vc verdictContext) {
+func (s *sub) apply(i int32, t *taken, v *Result, vc resultContext) {
 	switch v.Kind {
 	case Took, TookAutoAck:
 		s.took(i, v, vc)
@@ -367,8 +367,8 @@ func (s *sub) apply(i int32, t *taken, v *Verdict, vc verdictContext) {
 	}
 }
 
-// took is the check-in of a lane that gave messages.
-func (s *sub) took(i int32, v *Verdict, vc verdictContext) {
+// took is the check-in of a partition that gave messages.
+func (s *sub) took(i int32, v *Result, vc resultContext) {
 	x := s.slots.at(i)
 	again := x.is(promoted)
 	x.flags &^= emptied | held | promoted
@@ -379,7 +379,7 @@ func (s *sub) took(i int32, v *Verdict, vc verdictContext) {
 	}
 	if v.Kind == Took {
 		// A lease that ended meanwhile need not be this one, so even then an
-		// emptied lane is looked at again.
+		// emptied partition is looked at again.
 		if again && (!x.is(emptied) || x.is(fresh)) {
 			s.append(i, vc.now)
 			return
@@ -401,10 +401,10 @@ func (s *sub) took(i int32, v *Verdict, vc verdictContext) {
 	}
 }
 
-// nothing is the check-in of a lane that had nothing. The marks it was taken with
+// nothing is the check-in of a partition that had nothing. The marks it was taken with
 // are answered by that; only newer ones count. While a deferral may hide something
 // it is looked at again.
-func (s *sub) nothing(i int32, t *taken, vc verdictContext) {
+func (s *sub) nothing(i int32, t *taken, vc resultContext) {
 	x := s.slots.at(i)
 	x.flags &^= emptied | held | promoted
 	if x.is(fresh) {
@@ -422,8 +422,8 @@ func (s *sub) nothing(i int32, t *taken, vc verdictContext) {
 	s.clear(i)
 }
 
-// kept is the check-in of a lane that is not to be had for a while.
-func (s *sub) kept(i int32, t *taken, vc verdictContext, pause time.Duration, why flags) {
+// kept is the check-in of a partition that is not to be had for a while.
+func (s *sub) kept(i int32, t *taken, vc resultContext, pause time.Duration, why flags) {
 	x := s.slots.at(i)
 	s.back(i, t, vc.o)
 	if x.is(promoted) {

@@ -28,24 +28,24 @@ const (
 	// WakeTick is how long the wakes of a busy queue are folded into one; the
 	// first one after a pause is given at once.
 	WakeTick = 5 * time.Millisecond
-	// WheelTick is how often due lanes are looked for at least.
+	// WheelTick is how often due partitions are looked for at least.
 	WheelTick = 50 * time.Millisecond
 	// FloorTick is how often rings that are due for a walk are looked for.
 	FloorTick = 2 * time.Second
-	// WatchTick is how often the lanes written lately are read for those who wait.
+	// WatchTick is how often the partitions written lately are read for those who wait.
 	WatchTick = time.Second
 	// WatchSpan is how far back the watch looks: a tick, the second by which
 	// last_write_at may be late, and one to spare.
 	WatchSpan = 3 * time.Second
-	// LeaseParkMax bounds how long a leased lane is left alone.
+	// LeaseParkMax bounds how long a leased partition is left alone.
 	LeaseParkMax = time.Second
-	// Elsewhere is how long a lane is left alone that another broker has leased. It
+	// Elsewhere is how long a partition is left alone that another broker has leased. It
 	// is short, since the word that the lease has ended may have come before; a claim
 	// finds a longer lease, and learns its end.
 	Elsewhere = 20 * time.Millisecond
 	// SharedFor is how long a claim of another broker shows that it serves the group too.
 	SharedFor = 80 * time.Millisecond
-	// LockPark is how long a lane is left alone whose row was merely locked;
+	// LockPark is how long a partition is left alone whose row was merely locked;
 	// LockJitter is added at random.
 	LockPark   = 20 * time.Millisecond
 	LockJitter = 10 * time.Millisecond
@@ -54,31 +54,31 @@ const (
 	// Stranded is when a check-out is given up. It is beyond every statement's
 	// deadline.
 	Stranded = 2 * time.Minute
-	// PageSize and MaxPages bound one walk, MaxLanes the table of one queue.
-	PageSize = 10_000
-	MaxPages = 200
-	MaxLanes = PageSize * MaxPages
+	// PageSize and MaxPages bound one walk, MaxPartitions the table of one queue.
+	PageSize      = 10_000
+	MaxPages      = 200
+	MaxPartitions = PageSize * MaxPages
 
-	revisitMin   = 50 * time.Millisecond // of a lane that may hide something
+	revisitMin   = 50 * time.Millisecond // of a partition that may hide something
 	ambiguity    = 2*Grace + time.Second // after which it hides nothing any more
 	phaseSpread  = 15 * time.Second      // least spread of the walks
 	walkPause    = 50 * time.Millisecond // least pause between two walks of a ring
 	walkShare    = 4                     // a ring that owes one pauses that many times its last walk
 	walkers      = 2                     // walks at once
 	watchBatch   = 256                   // rings of one statement of the watch
-	watchLimit   = 5000                  // lanes of one ring in one statement
-	doubtsMax    = 20_000                // lanes of one ring that it asks about by name; more are walked
+	watchLimit   = 5000                  // partitions of one ring in one statement
+	doubtsMax    = 20_000                // partitions of one ring that it asks about by name; more are walked
 	watchSpanMax = time.Minute
-	wakeMax      = 64   // pops woken for the lanes of one tick of the wheel, or of one page
-	foldMax      = 4096 // lanes a queue folds into one wake; beyond, everybody looks
+	wakeMax      = 64   // pops woken for the partitions of one tick of the wheel, or of one page
+	foldMax      = 4096 // partitions a queue folds into one wake; beyond, everybody looks
 	internChunk  = 512  // names taken in under one lock
-	collectChunk = 8192 // lanes looked at under one lock
-	collectMin   = 1024 // lanes a table may always have
+	collectChunk = 8192 // partitions looked at under one lock
+	collectMin   = 1024 // partitions a table may always have
 	reportEvery  = 30 * time.Second
 )
 
 // limits are the bounds of walks and tables; tests take smaller ones.
-type limits struct{ page, pages, lanes int }
+type limits struct{ page, pages, partitions int }
 
 // Config tunes a List. Zero values take the defaults.
 type Config struct {
@@ -87,7 +87,7 @@ type Config struct {
 	// IdleSweep is how long a queue nobody touches is remembered, and a ring
 	// nobody pops; 0 is for ever.
 	IdleSweep   time.Duration
-	WindowBatch int // marks that end the window of a lane early
+	WindowBatch int // marks that end the window of a partition early
 	// Attention is how long after a fruitless check-out somebody is taken to wait
 	// for the group. Keep it above the longest pause between two looks of a
 	// parked pop.
@@ -114,7 +114,7 @@ type Store interface {
 	HotlistWatch(ctx context.Context, rings []store.HotlistRing, doubts [][]string, within time.Duration, limit int) ([]store.HotlistSight, error)
 }
 
-// Waker wakes the pops that wait for a lane; an empty partition is any lane.
+// Waker wakes the pops that wait for a partition; an empty partition is any partition.
 type Waker interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 	// Free wakes one pop of a group.

@@ -2,23 +2,23 @@ package hotlist
 
 import "github.com/google/uuid"
 
-// Taking is what a claim took from a lane of a group.
+// Taking is what a claim took from a partition of a group.
 type Taking struct {
 	Tenant                  uuid.UUID
 	Queue, Partition, Group string
 	Count                   int  // of messages
-	Emptied                 bool // it reached the lane's last offset
-	Leased                  bool // the lane is leased now
+	Emptied                 bool // it reached the partition's last offset
+	Leased                  bool // the partition is leased now
 }
 
 // announce tells the other brokers what a claim took.
-func (c *Checkout) announce(verdicts []Verdict) {
+func (c *Checkout) announce(results []Result) {
 	q := c.ring.queue
 	if q.list.deps.Peers == nil {
 		return
 	}
-	for i := range verdicts {
-		v := &verdicts[i]
+	for i := range results {
+		v := &results[i]
 		if v.Kind > TookAutoAck || v.Count <= 0 {
 			continue
 		}
@@ -43,12 +43,12 @@ func (l *List) Taken(t Taking) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	r := q.findLocked(t.Group)
-	lane, ok := q.table.lookup(t.Partition)
+	partition, ok := q.table.lookup(t.Partition)
 	if r == nil || !ok {
 		return
 	}
 	r.rival.Store(l.now())
-	s, i := r.sub(lane)
+	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.elsewhere(i, &t, l.now(), q.options())
@@ -67,7 +67,7 @@ func (l *List) Shared(tenant uuid.UUID, queue, group string) bool {
 // elsewhere is Taken for one slot. Every message is announced once and taken once,
 // so when all of the marks were taken none of them means anything any more; rows
 // and moved cursors count nothing, and stay. With a deferral marks mean more than
-// that, and a lane that is checked out hears from its own claim.
+// that, and a partition that is checked out hears from its own claim.
 func (s *sub) elsewhere(i int32, t *Taking, now int64, o *settings) {
 	x := s.slot(i)
 	if o.defers() || x.state == idle || x.state == inflight {

@@ -111,12 +111,12 @@ func TestClaimsAreToldToThePeers(t *testing.T) {
 	b.push(1)
 	v := leasedTo(b, 9)
 	v.Count = 4
-	b.verdict(v)
+	b.result(v)
 	b.acked()
 	b.push(1)
 	v = autoAckedTo(8)
 	v.Count = 2
-	b.verdict(v)
+	b.result(v)
 	b.is(Nothing)
 	require.Equal(t, []Taking{taking(4, true, true), taking(2, false, false)}, peers.taken)
 }

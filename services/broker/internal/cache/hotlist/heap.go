@@ -1,9 +1,9 @@
 package hotlist
 
-// visit is a lane that is to be looked at when it is due.
+// visit is a partition that is to be looked at when it is due.
 type visit struct {
-	due  int64
-	lane int32
+	due       int64
+	partition int32
 }
 
 // heap has the earliest visit at its root. container/heap would allocate for

@@ -53,7 +53,7 @@ func New(cfg Config, deps Deps) (*List, error) {
 		deps.Now = time.Now
 	}
 	l := &List{
-		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxLanes}, start: deps.Now(), seed: maphash.MakeSeed(),
+		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),
 		pulse: make(chan struct{}, 1), floor: make(chan struct{}, 1),
 	}
@@ -94,7 +94,7 @@ func (l *List) rings() []*ring {
 	return rs
 }
 
-// Pushed marks a lane in every group after a push of this broker. The first one
+// Pushed marks a partition in every group after a push of this broker. The first one
 // after a pause wakes at once, those that follow share a wake per WakeTick.
 func (l *List) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	if l == nil {
@@ -108,8 +108,8 @@ func (l *List) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	q.ring(partition)
 }
 
-// Mark marks a lane in every group and wakes at once. An empty partition says that
-// the lane is not known: the rings of the queue are due for a walk.
+// Mark marks a partition in every group and wakes at once. An empty partition says that
+// the partition is not known: the rings of the queue are due for a walk.
 func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int) {
 	if l == nil {
 		return
@@ -124,7 +124,7 @@ func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int) {
 	l.deps.Waker.Wake(tenant, queue, partition)
 }
 
-// MarkGroup marks a lane in one group whose cursor moved back, or whose lease
+// MarkGroup marks a partition in one group whose cursor moved back, or whose lease
 // ended with something left. With an empty partition all cursors of the group have
 // moved: its ring is due for a walk.
 func (l *List) MarkGroup(tenant uuid.UUID, queue, partition, group string) {
@@ -153,12 +153,12 @@ func (l *List) Promote(partition uuid.UUID, group string, heard bool) {
 		q := l.serial[p.queue]
 		l.mu.RUnlock()
 		if q != nil {
-			q.promote(p.lane, partition, group, heard)
+			q.promote(p.partition, partition, group, heard)
 		}
 	}
 }
 
-// Age returns how long the oldest ready lane of a group has been waiting, and how
+// Age returns how long the oldest ready partition of a group has been waiting, and how
 // many are ready.
 func (l *List) Age(tenant uuid.UUID, queue, group string) (oldestReady time.Duration, ready int) {
 	if l == nil {
@@ -252,9 +252,9 @@ func (l *List) drop(k key, may func(q *queue) bool) {
 	delete(l.serial, q.serial)
 	l.mu.Unlock()
 	ids := q.drop()
-	for lane := range ids.n {
-		if id := *ids.at(lane); id != uuid.Nil {
-			l.atlas.remove(id, q.serial, lane)
+	for partition := range ids.n {
+		if id := *ids.at(partition); id != uuid.Nil {
+			l.atlas.remove(id, q.serial, partition)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 func live(t *testing.T, cfg Config, test func(t *testing.T, b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, lanes: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{heard: make(chan struct{}, 1)}}
+		b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{heard: make(chan struct{}, 1)}}
 		l, err := New(cfg, Deps{Store: b.store, Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		require.NoError(t, err)
 		b.List = l
@@ -148,7 +148,7 @@ func TestRule11WatchGoesFurtherBackAfterAFailure(t *testing.T) {
 	})
 }
 
-func TestRule14LockedLaneIsTriedAgainSoon(t *testing.T) {
+func TestRule14LockedPartitionIsTriedAgainSoon(t *testing.T) {
 	t.Parallel()
 	live(t, Config{}, func(t *testing.T, b *bench) {
 		for range 20 {
@@ -165,7 +165,7 @@ func TestRule14LockedLaneIsTriedAgainSoon(t *testing.T) {
 	})
 }
 
-func TestRule14AckFreesALaneAtOnce(t *testing.T) {
+func TestRule14AckFreesAPartitionAtOnce(t *testing.T) {
 	t.Parallel()
 	live(t, Config{}, func(t *testing.T, b *bench) {
 		b.push(1)
@@ -204,8 +204,8 @@ func TestIdleQueueWakesAtOnceAndABusyOneOncePerTick(t *testing.T) {
 		require.LessOrEqual(t, len(b.waker.take()), int(time.Second/WakeTick)+2)
 		time.Sleep(time.Second)
 		b.waker.take()
-		for _, lane := range names(foldMax + 2) {
-			b.Pushed(tenant, "q", lane, 1)
+		for _, partition := range names(foldMax + 2) {
+			b.Pushed(tenant, "q", partition, 1)
 		}
 		time.Sleep(2 * WakeTick)
 		require.Equal(t, []string{"lane-000000", ""}, b.waker.take(), "too many to name: everybody looks")
@@ -225,12 +225,12 @@ func TestMarkWakesAtOnce(t *testing.T) {
 	require.Equal(t, []string{"p"}, b.waker.take(), "pops of one partition wait there without a ring")
 }
 
-func TestReturnedLanesWakeAnotherPop(t *testing.T) {
+func TestReturnedPartitionsWakeAnotherPop(t *testing.T) {
 	t.Parallel()
 	for name, give := range map[string]func(b *bench, c *Checkout){
 		"not come to": func(_ *bench, c *Checkout) { c.Return(nil) },
 		"abandoned":   func(_ *bench, c *Checkout) { c.Abandon() },
-		"more left":   func(_ *bench, c *Checkout) { c.Return([]Verdict{autoAckedTo(3)}) },
+		"more left":   func(_ *bench, c *Checkout) { c.Return([]Result{autoAckedTo(3)}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -241,7 +241,7 @@ func TestReturnedLanesWakeAnotherPop(t *testing.T) {
 			b.waker.take()
 			give(b, c)
 			require.Equal(t, []string{"p"}, b.waker.take())
-			c.Return([]Verdict{verdictOf(b, Nothing)})
+			c.Return([]Result{resultOf(b, Nothing)})
 			c.Abandon()
 			require.Equal(t, ready, b.stateOf("p"), "only the first call counts")
 		})
@@ -252,18 +252,18 @@ func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{Shards: 1})
 	b.reseed()
-	for _, lane := range []string{"a", "b", "c", "d"} {
-		b.Pushed(tenant, "q", lane, 10)
+	for _, partition := range []string{"a", "b", "c", "d"} {
+		b.Pushed(tenant, "q", partition, 10)
 		b.advance(time.Millisecond)
 	}
 	c, _ := b.Checkout(tenant, "q", "g", 64, 20)
 	require.Equal(t, []string{"a", "b"}, c.Partitions())
-	c.Return([]Verdict{{Partition: "a", Kind: TookAutoAck, BatchEnd: 1, LastOffset: 2}})
+	c.Return([]Result{{Partition: "a", Kind: TookAutoAck, BatchEnd: 1, LastOffset: 2}})
 	c, _ = b.Checkout(tenant, "q", "g", 3, 1<<20)
 	require.Equal(t, []string{"b", "c", "d"}, c.Partitions(), "what was not come to keeps its place, what was served is last")
 	c.Abandon()
-	lanes, _ := b.ask()
-	require.Equal(t, []string{"a", "b", "c", "d"}, lanes, "what was abandoned is behind the others")
+	partitions, _ := b.ask()
+	require.Equal(t, []string{"a", "b", "c", "d"}, partitions, "what was abandoned is behind the others")
 	age, n := b.Age(tenant, "q", "g")
 	require.Zero(t, age)
 	require.Equal(t, 4, n)
@@ -321,7 +321,7 @@ func waitFor(hub *wake.Hub, l *List) (*Checkout, State) {
 // real hub, with sweeps, walks and lost check-ins going on.
 func TestPushersAndPoppersInParallel(t *testing.T) {
 	t.Parallel()
-	const pushers, poppers, perPusher, lanes = 4, 4, 500, 40
+	const pushers, poppers, perPusher, partitions = 4, 4, 500, 40
 	hub := wake.NewHub()
 	defer hub.Close()
 	db := &sharedDatabase{left: map[string]int{}}
@@ -358,16 +358,16 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	for i := range pushers {
 		work.Go(func() {
 			for n := range perPusher {
-				lane := fmt.Sprint((n*7 + i) % lanes)
-				db.push(lane)
+				partition := fmt.Sprint((n*7 + i) % partitions)
+				db.push(partition)
 				switch n % 3 {
 				case 0:
-					l.Pushed(tenant, "q", lane, 1)
+					l.Pushed(tenant, "q", partition, 1)
 				case 1:
-					l.Mark(tenant, "q", lane, 1)
+					l.Mark(tenant, "q", partition, 1)
 				default:
-					l.Pushed(tenant, "q", lane, 1)
-					l.Promote(idOf(lane), "g", false)
+					l.Pushed(tenant, "q", partition, 1)
+					l.Promote(idOf(partition), "g", false)
 					l.Changed(tenant, "q")
 				}
 			}
@@ -379,27 +379,27 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	require.EqualValues(t, pushers*perPusher, taken.Load())
 }
 
-// sharedDatabase counts what is left in each lane of one queue.
+// sharedDatabase counts what is left in each partition of one queue.
 type sharedDatabase struct {
 	mu   sync.Mutex
 	left map[string]int
 }
 
-func (d *sharedDatabase) push(lane string) {
+func (d *sharedDatabase) push(partition string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.left[lane]++
+	d.left[partition]++
 }
 
-// claim takes up to three messages of each lane.
-func (d *sharedDatabase) claim(lanes []string) (vs []Verdict) {
+// claim takes up to three messages of each partition.
+func (d *sharedDatabase) claim(partitions []string) (vs []Result) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, lane := range lanes {
-		v := Verdict{Partition: lane, PartitionID: idOf(lane), Kind: Nothing}
-		if n := min(3, d.left[lane]); n > 0 {
-			v.Kind, v.BatchEnd, v.LastOffset = TookAutoAck, int64(n), int64(d.left[lane])
-			d.left[lane] -= n
+	for _, partition := range partitions {
+		v := Result{Partition: partition, PartitionID: idOf(partition), Kind: Nothing}
+		if n := min(3, d.left[partition]); n > 0 {
+			v.Kind, v.BatchEnd, v.LastOffset = TookAutoAck, int64(n), int64(d.left[partition])
+			d.left[partition] -= n
 		}
 		vs = append(vs, v)
 	}
@@ -409,9 +409,9 @@ func (d *sharedDatabase) claim(lanes []string) (vs []Verdict) {
 func (d *sharedDatabase) pending() (refs []store.PartitionRef) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for lane, n := range d.left {
+	for partition, n := range d.left {
 		if n > 0 {
-			refs = append(refs, store.PartitionRef{ID: idOf(lane), Name: lane})
+			refs = append(refs, store.PartitionRef{ID: idOf(partition), Name: partition})
 		}
 	}
 	return refs

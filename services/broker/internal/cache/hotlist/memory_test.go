@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-const manyLanes = 100_000
+const manyPartitions = 100_000
 
 // heapAlive is what the heap holds after a collection.
 func heapAlive() int64 {
@@ -24,7 +24,7 @@ func heapAlive() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// manyRefs are lanes with random ids, ascending as a walk lists them.
+// manyRefs are partitions with random ids, ascending as a walk lists them.
 func manyRefs(n int) []store.PartitionRef {
 	refs := make([]store.PartitionRef, n)
 	for i := range refs {
@@ -35,28 +35,28 @@ func manyRefs(n int) []store.PartitionRef {
 	return refs
 }
 
-// TestMemoryPerLane measures what 100,000 lanes take whose ids are known, in the
+// TestMemoryPerPartition measures what 100,000 partitions take whose ids are known, in the
 // rings of one group and of two. It does not run beside others, which would allocate
 // meanwhile.
-func TestMemoryPerLane(t *testing.T) {
+func TestMemoryPerPartition(t *testing.T) {
 	b := setup(t, Config{})
-	b.store.lanes["q/g"] = manyRefs(manyLanes)
-	b.store.lanes["q/h"] = b.store.lanes["q/g"]
+	b.store.partitions["q/g"] = manyRefs(manyPartitions)
+	b.store.partitions["q/h"] = b.store.partitions["q/g"]
 
-	names := namesAlone(b.store.lanes["q/g"])
+	names := namesAlone(b.store.partitions["q/g"])
 	before := heapAlive()
 	b.reseed()
 	one := heapAlive() - before
 	require.NoError(t, b.Reseed(t.Context(), tenant, "q", "h"))
 	two := heapAlive() - before
-	require.Equal(t, manyLanes, b.census().lanes)
-	per := func(n int64) float64 { return float64(n) / manyLanes }
+	require.Equal(t, manyPartitions, b.census().partitions)
+	per := func(n int64) float64 { return float64(n) / manyPartitions }
 	t.Logf("bytes per lane: %.1f in all, %.1f of it for the names; the second group %.1f", per(one), per(names), per(two-one))
 	require.LessOrEqual(t, per(one-names), 64.0)
 	require.LessOrEqual(t, per(two-one), 32.0)
 }
 
-// namesAlone is what the names of the lanes take by themselves.
+// namesAlone is what the names of the partitions take by themselves.
 func namesAlone(refs []store.PartitionRef) int64 {
 	before := heapAlive()
 	headers := make([]string, 0, len(refs))
@@ -71,14 +71,14 @@ func namesAlone(refs []store.PartitionRef) int64 {
 func TestCheckoutAndReturnAllocateTwice(t *testing.T) {
 	b := setupQueue(t, plain)
 	b.deps.Waker = quiet{}
-	for _, lane := range names(100) {
-		b.Pushed(tenant, "q", lane, 1)
+	for _, partition := range names(100) {
+		b.Pushed(tenant, "q", partition, 1)
 	}
-	var vs [64]Verdict
+	var vs [64]Result
 	allocs := testing.AllocsPerRun(1000, func() {
 		c, _ := b.Checkout(tenant, "q", "g", 2, 1000)
 		for i, p := range c.Partitions() {
-			vs[i] = Verdict{Partition: p, PartitionID: uuid.UUID{15: 1, 14: byte(i)}, Kind: TookAutoAck, LastOffset: 1}
+			vs[i] = Result{Partition: p, PartitionID: uuid.UUID{15: 1, 14: byte(i)}, Kind: TookAutoAck, LastOffset: 1}
 		}
 		c.Return(vs[:len(c.Partitions())])
 		c.Abandon()
@@ -101,26 +101,26 @@ func cpu(b *testing.B) (stop func()) {
 	return func() { b.ReportMetric(float64(used()-began)/float64(b.N), "cpu-ns/op") }
 }
 
-// BenchmarkCheckoutReturn claims from 100 active lanes among few or many.
+// BenchmarkCheckoutReturn claims from 100 active partitions among few or many.
 func BenchmarkCheckoutReturn(b *testing.B) {
-	for _, lanes := range []int{100, manyLanes} {
-		b.Run(fmt.Sprint(lanes), func(b *testing.B) {
+	for _, partitions := range []int{100, manyPartitions} {
+		b.Run(fmt.Sprint(partitions), func(b *testing.B) {
 			l := setup(b, Config{})
-			refs := manyRefs(lanes)
-			l.store.lanes["q/g"] = refs
+			refs := manyRefs(partitions)
+			l.store.partitions["q/g"] = refs
 			l.reseed()
 			l.drainIDs(refs)
 			l.deps.Waker = quiet{}
 			for i := range 100 {
-				l.Pushed(tenant, "q", refs[i*(lanes/100)].Name, 1)
+				l.Pushed(tenant, "q", refs[i*(partitions/100)].Name, 1)
 			}
-			var vs [64]Verdict
+			var vs [64]Result
 			b.ReportAllocs()
 			defer cpu(b)()
 			for b.Loop() {
 				c, _ := l.Checkout(tenant, "q", "g", 2, 1000)
 				for i, p := range c.Partitions() {
-					vs[i] = Verdict{Partition: p, Kind: TookAutoAck, LastOffset: 1}
+					vs[i] = Result{Partition: p, Kind: TookAutoAck, LastOffset: 1}
 				}
 				c.Return(vs[:len(c.Partitions())])
 				c.Abandon()
@@ -129,13 +129,13 @@ func BenchmarkCheckoutReturn(b *testing.B) {
 	}
 }
 
-// drainIDs empties the lanes of a walk.
+// drainIDs empties the partitions of a walk.
 func (b *bench) drainIDs(refs []store.PartitionRef) {
 	for taken := 0; taken < len(refs); {
 		c := b.take(64)
-		vs := make([]Verdict, len(c.Partitions()))
+		vs := make([]Result, len(c.Partitions()))
 		for i, p := range c.Partitions() {
-			vs[i] = Verdict{Partition: p, Kind: Nothing}
+			vs[i] = Result{Partition: p, Kind: Nothing}
 		}
 		taken += len(vs)
 		c.Return(vs)
@@ -144,8 +144,8 @@ func (b *bench) drainIDs(refs []store.PartitionRef) {
 
 func BenchmarkPushed(b *testing.B) {
 	l := setup(b, Config{})
-	refs := manyRefs(manyLanes)
-	l.store.lanes["q/g"] = refs
+	refs := manyRefs(manyPartitions)
+	l.store.partitions["q/g"] = refs
 	l.reseed()
 	l.deps.Waker = quiet{}
 	b.ReportAllocs()
@@ -153,8 +153,8 @@ func BenchmarkPushed(b *testing.B) {
 	i := 0
 	for b.Loop() {
 		l.Pushed(tenant, "q", refs[i].Name, 1)
-		if i += 7919; i >= manyLanes {
-			i -= manyLanes
+		if i += 7919; i >= manyPartitions {
+			i -= manyPartitions
 		}
 	}
 }
@@ -166,16 +166,16 @@ func (quiet) Wake(uuid.UUID, string, string) {}
 
 func (quiet) Free(uuid.UUID, string, string) {}
 
-// BenchmarkPromote leases a lane and frees it.
+// BenchmarkPromote leases a partition and frees it.
 func BenchmarkPromote(b *testing.B) {
 	l := setup(b, Config{})
-	refs := manyRefs(manyLanes)
-	l.store.lanes["q/g"] = refs
+	refs := manyRefs(manyPartitions)
+	l.store.partitions["q/g"] = refs
 	l.reseed()
 	l.drainIDs(refs)
 	l.Pushed(tenant, "q", refs[0].Name, 1)
 	l.deps.Waker = quiet{}
-	v := []Verdict{{Partition: refs[0].Name, PartitionID: refs[0].ID, Kind: Took, LastOffset: 1}}
+	v := []Result{{Partition: refs[0].Name, PartitionID: refs[0].ID, Kind: Took, LastOffset: 1}}
 	b.ReportAllocs()
 	defer cpu(b)()
 	for b.Loop() {
@@ -185,14 +185,14 @@ func BenchmarkPromote(b *testing.B) {
 	}
 }
 
-// BenchmarkReseed takes in lanes that are not known yet.
+// BenchmarkReseed takes in partitions that are not known yet.
 func BenchmarkReseed(b *testing.B) {
-	refs := manyRefs(manyLanes)
+	refs := manyRefs(manyPartitions)
 	b.ReportAllocs()
 	defer cpu(b)()
 	for b.Loop() {
 		l := setup(b, Config{})
-		l.store.lanes["q/g"] = refs
+		l.store.partitions["q/g"] = refs
 		l.reseed()
 	}
 }

@@ -41,7 +41,7 @@ func newMetrics(meter metric.Meter, l *List) (*metrics, error) {
 	}
 	_, errs[8] = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		c := l.census()
-		for i, n := range [...]int{c.rings, c.lanes, c.slots[ready], c.slots[wheel], c.slots[inflight]} {
+		for i, n := range [...]int{c.rings, c.partitions, c.slots[ready], c.slots[wheel], c.slots[inflight]} {
 			o.ObserveInt64(sizes[i], int64(n))
 		}
 		age, _ := l.Oldest()

@@ -12,8 +12,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// lane is a partition as the database has it, with one group's cursor.
-type lane struct {
+// partition is a partition as the database has it, with one group's cursor.
+type partition struct {
 	written   []time.Time // by offset
 	committed int64
 	until     time.Time // of the lease
@@ -21,20 +21,20 @@ type lane struct {
 	leased    bool
 }
 
-func (l *lane) last() int64 { return int64(len(l.written)) - 1 }
+func (l *partition) last() int64 { return int64(len(l.written)) - 1 }
 
-func (l *lane) pending() bool { return l.last() > l.committed }
+func (l *partition) pending() bool { return l.last() > l.committed }
 
 // database is what the list is a memory of.
 type database struct {
 	*bench
-	settings store.QueueSettings
-	lanes    map[string]*lane
+	settings   store.QueueSettings
+	partitions map[string]*partition
 }
 
 func (d *database) names() []string {
-	names := make([]string, 0, len(d.lanes))
-	for name := range d.lanes {
+	names := make([]string, 0, len(d.partitions))
+	for name := range d.partitions {
 		names = append(names, name)
 	}
 	sort.Strings(names)
@@ -42,10 +42,10 @@ func (d *database) names() []string {
 }
 
 func (d *database) write(name string, n int) {
-	l := d.lanes[name]
+	l := d.partitions[name]
 	if l == nil {
-		l = &lane{committed: -1}
-		d.lanes[name] = l
+		l = &partition{committed: -1}
+		d.partitions[name] = l
 	}
 	for range n {
 		l.written = append(l.written, d.now())
@@ -55,7 +55,7 @@ func (d *database) write(name string, n int) {
 func (d *database) seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
 // visible is the last offset that a pop may see.
-func (d *database) visible(l *lane, skipWindow bool) int64 {
+func (d *database) visible(l *partition, skipWindow bool) int64 {
 	if w := d.seconds(d.settings.WindowBuffer); w > 0 && !skipWindow && l.last() >= 0 && l.written[l.last()].After(d.now().Add(-w)) {
 		return -1
 	}
@@ -67,13 +67,13 @@ func (d *database) visible(l *lane, skipWindow bool) int64 {
 }
 
 // claim is what log_pop_list_v1 does with candidates.
-func (d *database) claim(c *Checkout, budget, width int, autoAck bool, locked func() bool) (verdicts []Verdict) {
+func (d *database) claim(c *Checkout, budget, width int, autoAck bool, locked func() bool) (results []Result) {
 	for _, name := range c.Partitions() {
 		if budget == 0 || width == 0 {
 			break
 		}
-		v := Verdict{Partition: name, PartitionID: idOf(name), Kind: Nothing}
-		l := d.lanes[name]
+		v := Result{Partition: name, PartitionID: idOf(name), Kind: Nothing}
+		l := d.partitions[name]
 		switch {
 		case l == nil:
 		case l.leased && !l.until.Before(d.now()):
@@ -97,16 +97,16 @@ func (d *database) claim(c *Checkout, budget, width int, autoAck bool, locked fu
 				v.Kind, v.Until = Leased, d.now().Add(250*time.Millisecond)
 			}
 		}
-		verdicts = append(verdicts, v)
+		results = append(results, v)
 	}
-	return verdicts
+	return results
 }
 
 // offer makes the store list what is pending.
 func (d *database) offer() {
 	var names []string
 	for _, name := range d.names() {
-		if d.lanes[name].pending() {
+		if d.partitions[name].pending() {
 			names = append(names, name)
 		}
 	}
@@ -116,7 +116,7 @@ func (d *database) offer() {
 // claimed is a check-out whose claim has been made.
 type claimed struct {
 	*Checkout
-	verdicts []Verdict
+	results []Result
 }
 
 // machine makes random steps.
@@ -151,7 +151,7 @@ func (m *machine) step(t *rapid.T) {
 		m.offer()
 		require.NoError(t, m.Reseed(m.t.Context(), tenant, "q", "g"))
 	case 10:
-		if l := m.lanes[name]; l != nil && l.committed >= 0 { // a seek back
+		if l := m.partitions[name]; l != nil && l.committed >= 0 { // a seek back
 			l.committed, l.leased = rapid.Int64Range(-1, l.committed).Draw(t, "to"), false
 			if heard {
 				m.MarkGroup(tenant, "q", name, "g")
@@ -181,7 +181,7 @@ func (m *machine) pop(t *rapid.T) {
 
 // elsewhere is a claim of another broker.
 func (m *machine) elsewhere(t *rapid.T, name string, heard bool) {
-	l := m.lanes[name]
+	l := m.partitions[name]
 	if l == nil || !l.pending() || l.leased && !l.until.Before(m.now()) {
 		return
 	}
@@ -210,14 +210,14 @@ func (m *machine) checkIn(t *rapid.T) {
 	case 1:
 		c.Abandon()
 	default:
-		c.Return(c.verdicts)
+		c.Return(c.results)
 		c.Abandon()
 	}
 }
 
 // ack ends a lease: all of it, or nothing of it.
 func (m *machine) ack(t *rapid.T, name string, heard bool) {
-	l := m.lanes[name]
+	l := m.partitions[name]
 	if l == nil || !l.leased {
 		return
 	}
@@ -245,7 +245,7 @@ func TestNothingIsStrandedOnceAReseedRan(t *testing.T) {
 				b.store.settings["q"] = settings
 				b.deps.Peers = &fakePeers{}
 				b.reseed()
-				m := &machine{database: &database{bench: b, settings: settings, lanes: map[string]*lane{}}}
+				m := &machine{database: &database{bench: b, settings: settings, partitions: map[string]*partition{}}}
 				for range rapid.IntRange(1, 120).Draw(rt, "steps") {
 					m.step(rt)
 				}
@@ -263,14 +263,14 @@ func (m *machine) finish(t *rapid.T) {
 	require.NoError(t, m.Reseed(m.t.Context(), tenant, "q", "g"))
 	m.check()
 	for _, name := range m.names() {
-		if m.lanes[name].pending() {
+		if m.partitions[name].pending() {
 			require.Contains(t, []state{ready, wheel}, m.stateOf(name), "%s is pending", name)
 		}
 	}
 	m.store.list()
 	for round := 0; ; round++ {
 		left := 0
-		for _, l := range m.lanes {
+		for _, l := range m.partitions {
 			if l.pending() {
 				left++
 			}

@@ -19,7 +19,7 @@ func (r *ring) arm(due int64) {
 	l.hasten(l.beatFor(due))
 }
 
-// beatFor says when to look for a lane that is due: soon for one that is due soon,
+// beatFor says when to look for a partition that is due: soon for one that is due soon,
 // else together with others in steps of WheelTick.
 func (l *List) beatFor(due int64) int64 {
 	if now := l.now(); due-now < 2*int64(WheelTick) {
@@ -60,12 +60,12 @@ func (l *List) turnWheels(now int64) (next int64) {
 	l.soon.Unlock()
 	next = never
 	keep := rings[:0]
-	var lanes [wakeMax]int32
+	var partitions [wakeMax]int32
 	for _, r := range rings {
 		if r.dropped.Load() {
 			continue
 		}
-		due, woken := r.turnWheel(now, lanes[:0])
+		due, woken := r.turnWheel(now, partitions[:0])
 		r.queue.wakeAll(woken)
 		if due == never {
 			r.armed.Store(false)
@@ -84,15 +84,15 @@ func (l *List) turnWheels(now int64) (next int64) {
 	return next
 }
 
-// wakeAll wakes one pop for each of some lanes.
-func (q *queue) wakeAll(lanes []int32) {
-	if len(lanes) == 0 {
+// wakeAll wakes one pop for each of some partitions.
+func (q *queue) wakeAll(partitions []int32) {
+	if len(partitions) == 0 {
 		return
 	}
-	names := make([]string, 0, len(lanes))
+	names := make([]string, 0, len(partitions))
 	q.mu.RLock()
-	for _, lane := range lanes {
-		if name := q.table.name(lane); name != "" {
+	for _, partition := range partitions {
+		if name := q.table.name(partition); name != "" {
 			names = append(names, name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// queue is what its groups share: the table of lanes, the settings and the folded
+// queue is what its groups share: the table of partitions, the settings and the folded
 // wakes. Its lock is taken before those of the shards.
 type queue struct {
 	key
@@ -65,7 +65,7 @@ func (q *queue) appendRings(rs []*ring) []*ring {
 	return append(rs, q.rings...)
 }
 
-// mark marks a lane in every ring. Without any ring, or without room for the lane,
+// mark marks a partition in every ring. Without any ring, or without room for the partition,
 // it reports false.
 func (q *queue) mark(partition string, m mark) bool {
 	q.used.Store(true)
@@ -94,7 +94,7 @@ func (q *queue) mark(partition string, m mark) bool {
 	return true
 }
 
-// markGroup marks a lane in the ring of one group, if it has one.
+// markGroup marks a partition in the ring of one group, if it has one.
 func (q *queue) markGroup(partition, group string, m mark) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -102,17 +102,17 @@ func (q *queue) markGroup(partition, group string, m mark) {
 	if r == nil {
 		return
 	}
-	if lane, ok := q.intern(partition); ok {
-		r.mark(lane, m)
+	if partition, ok := q.intern(partition); ok {
+		r.mark(partition, m)
 	} else {
 		r.walk.owe()
 	}
 }
 
-// intern numbers a lane; false when the table is full. The lock is held.
+// intern numbers a partition; false when the table is full. The lock is held.
 func (q *queue) intern(partition string) (int32, bool) {
 	lane, ok := q.table.lookup(partition)
-	if !ok && q.table.used < q.list.limits.lanes {
+	if !ok && q.table.used < q.list.limits.partitions {
 		lane, ok = q.table.insert(strings.Clone(partition)), true
 	}
 	return lane, ok
@@ -136,30 +136,30 @@ func (q *queue) turned(group string) {
 	}
 }
 
-// promote acts on the end of a lease, if the lane has the id. The lock keeps the
-// number with the lane.
-func (q *queue) promote(lane int32, id uuid.UUID, group string, heard bool) {
+// promote acts on the end of a lease, if the partition has the id. The lock keeps the
+// number with the partition.
+func (q *queue) promote(partition int32, id uuid.UUID, group string, heard bool) {
 	q.mu.RLock()
-	if q.table.id(lane) != id {
+	if q.table.id(partition) != id {
 		q.mu.RUnlock()
 		return
 	}
 	r := q.findLocked(group)
-	ready := r != nil && r.promote(lane, q.list.now(), q.options(), heard)
+	ready := r != nil && r.promote(partition, q.list.now(), q.options(), heard)
 	q.mu.RUnlock()
 	if ready {
 		q.list.deps.Waker.Free(q.tenant, q.queue, group)
 	}
 }
 
-// lesson is the partition id of a lane.
+// lesson is the partition id of a partition.
 type lesson struct {
-	lane int32
-	name string
-	id   uuid.UUID
+	partition int32
+	name      string
+	id        uuid.UUID
 }
 
-// learn notes the ids of lanes. The name tells whether the number is still theirs.
+// learn notes the ids of partitions. The name tells whether the number is still theirs.
 // It changes the lessons.
 func (q *queue) learn(lessons []lesson) {
 	if q.knows(lessons) {
@@ -169,12 +169,12 @@ func (q *queue) learn(lessons []lesson) {
 	q.mu.Lock()
 	for i := range lessons {
 		n := &lessons[i]
-		if q.table.name(n.lane) != n.name || q.table.id(n.lane) == n.id {
+		if q.table.name(n.partition) != n.name || q.table.id(n.partition) == n.id {
 			n.id = uuid.Nil
 			continue
 		}
-		old[i] = q.table.id(n.lane)
-		q.table.setID(n.lane, n.id)
+		old[i] = q.table.id(n.partition)
+		q.table.setID(n.partition, n.id)
 	}
 	q.mu.Unlock()
 	for i, n := range lessons {
@@ -182,9 +182,9 @@ func (q *queue) learn(lessons []lesson) {
 			continue
 		}
 		if old[i] != uuid.Nil {
-			q.list.atlas.remove(old[i], q.serial, n.lane)
+			q.list.atlas.remove(old[i], q.serial, n.partition)
 		}
-		q.list.atlas.add(n.id, q.serial, n.lane)
+		q.list.atlas.add(n.id, q.serial, n.partition)
 	}
 }
 
@@ -192,14 +192,14 @@ func (q *queue) knows(lessons []lesson) bool {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	for _, n := range lessons {
-		if q.table.id(n.lane) != n.id {
+		if q.table.id(n.partition) != n.id {
 			return false
 		}
 	}
 	return true
 }
 
-// drop makes every ring discard what still comes, and returns the ids by lane.
+// drop makes every ring discard what still comes, and returns the ids by partition.
 func (q *queue) drop() vector[uuid.UUID] {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -224,7 +224,7 @@ func (q *queue) dropGroup(group string) {
 	})
 }
 
-// ring wakes a pop for a lane: at once after a pause, else with the next tick.
+// ring wakes a pop for a partition: at once after a pause, else with the next tick.
 func (q *queue) ring(partition string) {
 	switch q.bell.ring(partition, q.list.now()) {
 	case atOnce:

@@ -46,7 +46,7 @@ func (l *List) report(ctx context.Context) {
 	c := l.census()
 	l.deps.Logger.InfoContext(ctx, "reseed floor", slog.String(logging.KeyComponent, component),
 		slog.Int(logging.KeyPasses, passes), slog.Int(logging.KeyFailures, failures), slog.Int(logging.KeyRows, rows),
-		slog.Int(logging.KeyRings, c.rings), slog.Int(logging.KeyLanes, c.lanes),
+		slog.Int(logging.KeyRings, c.rings), slog.Int(logging.KeyLanes, c.partitions),
 		slog.Int(logging.KeyReady, c.slots[ready]), slog.Int(logging.KeyWheel, c.slots[wheel]), slog.Int(logging.KeyInflight, c.slots[inflight]))
 	if !l.deps.Logger.Enabled(ctx, slog.LevelDebug) {
 		return
@@ -64,15 +64,15 @@ func (l *List) report(ctx context.Context) {
 
 // census is the size of everything.
 type census struct {
-	queues, rings, lanes int
-	slots                [states]int
+	queues, rings, partitions int
+	slots                     [states]int
 }
 
 func (l *List) census() (c census) {
 	for _, q := range l.all() {
 		c.queues++
 		q.mu.RLock()
-		c.lanes += q.table.used
+		c.partitions += q.table.used
 		q.mu.RUnlock()
 		for _, r := range q.appendRings(nil) {
 			c.rings++

@@ -2,8 +2,8 @@ package hotlist
 
 import "github.com/google/uuid"
 
-// Retake checks out the lane whose lease is about to end, for a claim in the very
-// transaction that ends it. There is none unless the lane waits here for that lease
+// Retake checks out the partition whose lease is about to end, for a claim in the very
+// transaction that ends it. There is none unless the partition waits here for that lease
 // and is known to have batch messages, or has kept a pop from taking everything. A
 // verdict Leased takes it back; what follows is up to Promote.
 func (l *List) Retake(partition uuid.UUID, group string, batch int) *Checkout {
@@ -18,31 +18,31 @@ func (l *List) Retake(partition uuid.UUID, group string, batch int) *Checkout {
 		if q == nil {
 			continue
 		}
-		if c := q.retake(p.lane, partition, group, batch); c != nil {
+		if c := q.retake(p.partition, partition, group, batch); c != nil {
 			return c
 		}
 	}
 	return nil
 }
 
-// retake is Retake, if the lane has the id.
-func (q *queue) retake(lane int32, id uuid.UUID, group string, batch int) *Checkout {
+// retake is Retake, if the partition has the id.
+func (q *queue) retake(partition int32, id uuid.UUID, group string, batch int) *Checkout {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	r := q.findLocked(group)
-	if r == nil || q.table.id(lane) != id || q.options().defers() {
+	if r == nil || q.table.id(partition) != id || q.options().defers() {
 		return nil
 	}
-	c := &Checkout{ring: r, names: []string{q.table.name(lane)}, taken: q.list.buffers.Get().(*[]taken)}
-	if !r.retake(c, lane, batch) {
+	c := &Checkout{ring: r, names: []string{q.table.name(partition)}, taken: q.list.buffers.Get().(*[]taken)}
+	if !r.retake(c, partition, batch) {
 		c.settle()
 		return nil
 	}
 	return c
 }
 
-func (r *ring) retake(c *Checkout, lane int32, batch int) bool {
-	s, i := r.sub(lane)
+func (r *ring) retake(c *Checkout, partition int32, batch int) bool {
+	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x := s.slot(i)

@@ -52,18 +52,18 @@ func TestRetake(t *testing.T) {
 	}
 }
 
-func TestRetakenLanesGoWhereTheirVerdictsWantThem(t *testing.T) {
+func TestRetakenPartitionsGoWhereTheirResultsWantThem(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		settle func(b *bench, c *Checkout)
 		want   state
 	}{
-		"leased anew, with something left": {func(b *bench, c *Checkout) { c.Return([]Verdict{leasedTo(b, 8)}) }, wheel},
-		"leased anew, until its own end":   {func(b *bench, c *Checkout) { c.Return([]Verdict{leasedTo(b, 9)}); b.acked() }, idle},
+		"leased anew, with something left": {func(b *bench, c *Checkout) { c.Return([]Result{leasedTo(b, 8)}) }, wheel},
+		"leased anew, until its own end":   {func(b *bench, c *Checkout) { c.Return([]Result{leasedTo(b, 9)}); b.acked() }, idle},
 		"nothing was claimed":              {func(_ *bench, c *Checkout) { c.Return(nil) }, ready},
-		"not tried, the lease still runs":  {func(b *bench, c *Checkout) { c.Return([]Verdict{verdictOf(b, Leased)}) }, wheel},
-		"not tried, and then it ends":      {func(b *bench, c *Checkout) { c.Return([]Verdict{verdictOf(b, Leased)}); b.acked() }, ready},
-		"not tried, it has ended":          {func(b *bench, c *Checkout) { b.acked(); c.Return([]Verdict{verdictOf(b, Leased)}) }, ready},
+		"not tried, the lease still runs":  {func(b *bench, c *Checkout) { c.Return([]Result{resultOf(b, Leased)}) }, wheel},
+		"not tried, and then it ends":      {func(b *bench, c *Checkout) { c.Return([]Result{resultOf(b, Leased)}); b.acked() }, ready},
+		"not tried, it has ended":          {func(b *bench, c *Checkout) { b.acked(); c.Return([]Result{resultOf(b, Leased)}) }, ready},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -92,7 +92,7 @@ func TestRetakeOfTheUnknown(t *testing.T) {
 	require.Nil(t, none.Retake(idOf("p"), "g", 1))
 }
 
-func TestAFreedLaneWakesAtOnceAndOneGroup(t *testing.T) {
+func TestAFreedPartitionWakesAtOnceAndOneGroup(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
 	b.push(1)

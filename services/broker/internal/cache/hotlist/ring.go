@@ -24,7 +24,7 @@ type ring struct {
 	locked  atomic.Int64  // until when a partition whose row was locked may be on the wheel
 	watched atomic.Int64  // last look of the watch
 	moved   atomic.Int64  // the last move of cursors that it has seen, in microseconds of the database
-	unnamed atomic.Bool   // a doubted lane has lost its number
+	unnamed atomic.Bool   // a doubted partition has lost its number
 	armed   atomic.Bool   // in the list of rings with something on the wheel
 	used    atomic.Bool   // second chance of the idle sweep
 	dropped atomic.Bool   // forgotten: nothing done to it counts
@@ -46,21 +46,21 @@ func newRing(q *queue, group string) *ring {
 	return r
 }
 
-// sub returns the shard of a lane and its place there.
-func (r *ring) sub(lane int32) (*sub, int32) {
+// sub returns the shard of a partition and its place there.
+func (r *ring) sub(partition int32) (*sub, int32) {
 	n := int32(len(r.subs))
-	return &r.subs[lane%n], lane / n
+	return &r.subs[partition%n], partition / n
 }
 
-// lane is the reverse of ring.sub.
-func (s *sub) lane(i int32) int32 { return i*int32(len(s.ring.subs)) + s.shard }
+// partition is the reverse of ring.sub.
+func (s *sub) partition(i int32) int32 { return i*int32(len(s.ring.subs)) + s.shard }
 
-// mark marks a lane and reports whether that made it ready.
-func (r *ring) mark(lane int32, m mark) bool {
+// mark marks a partition and reports whether that made it ready.
+func (r *ring) mark(partition int32, m mark) bool {
 	if m.kind == news {
 		r.news.Add(int64(m.count))
 	}
-	s, i := r.sub(lane)
+	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
@@ -68,9 +68,9 @@ func (r *ring) mark(lane int32, m mark) bool {
 	return was != ready && s.slots.at(i).state == ready
 }
 
-// promote is sub.promote under the lock; it reports whether the lane became ready.
-func (r *ring) promote(lane int32, now int64, o *settings, heard bool) bool {
-	s, i := r.sub(lane)
+// promote is sub.promote under the lock; it reports whether the partition became ready.
+func (r *ring) promote(partition int32, now int64, o *settings, heard bool) bool {
+	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.slot(i).state
@@ -93,7 +93,7 @@ func (r *ring) awaited(now int64) bool {
 	return at != 0 && now-at <= int64(r.queue.list.cfg.Attention)
 }
 
-// age is the wait of the oldest ready lane.
+// age is the wait of the oldest ready partition.
 func (r *ring) age(now int64) time.Duration {
 	oldest := now
 	for i := range r.subs {
@@ -127,15 +127,15 @@ func (r *ring) busy() bool {
 }
 
 // turnWheel makes ready what is due and returns when the wheel is due next
-// (never: it is empty), noting up to wakeMax lanes.
-func (r *ring) turnWheel(now int64, lanes []int32) (next int64, due []int32) {
+// (never: it is empty), noting up to wakeMax partitions.
+func (r *ring) turnWheel(now int64, partitions []int32) (next int64, due []int32) {
 	next = never
 	for shard := range r.subs {
 		s := &r.subs[shard]
 		s.mu.Lock()
 		s.drain(now, func(i int32) {
-			if len(lanes) < wakeMax {
-				lanes = append(lanes, s.lane(i))
+			if len(partitions) < wakeMax {
+				partitions = append(partitions, s.partition(i))
 			}
 		})
 		if len(s.heap) > 0 {
@@ -143,5 +143,5 @@ func (r *ring) turnWheel(now int64, lanes []int32) (next int64, due []int32) {
 		}
 		s.mu.Unlock()
 	}
-	return next, lanes
+	return next, partitions
 }

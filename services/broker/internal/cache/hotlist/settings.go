@@ -17,7 +17,7 @@ type settings struct {
 
 func nanoseconds(seconds int) int64 { return int64(seconds) * int64(time.Second) }
 
-// defers says whether lanes may hold messages that are not to be seen yet.
+// defers says whether partitions may hold messages that are not to be seen yet.
 func (o *settings) defers() bool { return o.window > 0 || o.delay > 0 }
 
 // windowed says whether the ring applies the window. Under a delay SQL does.
@@ -28,7 +28,7 @@ func (o *settings) trusted(now int64) bool {
 	return o.read != 0 && now-o.read < 3*int64(SettingsAgeDefault)
 }
 
-// clear is when a lane marked last at a time hides nothing any more.
+// clear is when a partition marked last at a time hides nothing any more.
 func (o *settings) clear(last int64) int64 {
 	return max(last, o.since) + max(o.window, o.delay) + int64(ambiguity)
 }

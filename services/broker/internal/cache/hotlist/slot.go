@@ -23,7 +23,7 @@ type flags uint8
 const (
 	// fresh: marked since the check-out, or since the claim that last took.
 	fresh flags = 1 << iota
-	// emptied: the last claim that took reached the lane's last offset.
+	// emptied: the last claim that took reached the partition's last offset.
 	emptied
 	// held: what that claim left has waited out its window.
 	held
@@ -42,7 +42,7 @@ const (
 
 const none = -1 // no slot
 
-// slot is what a ring knows of one lane. It is kept at 24 bytes.
+// slot is what a ring knows of one partition. It is kept at 24 bytes.
 type slot struct {
 	at         int64 // ready: since; wheel: due; inflight: since
 	prev, next int32 // in the ready list
@@ -54,7 +54,7 @@ type slot struct {
 
 func (x *slot) is(f flags) bool { return x.flags&f != 0 }
 
-// seen is what only queues with a deferral need to know of a lane.
+// seen is what only queues with a deferral need to know of a partition.
 type seen struct {
 	first int64 // first mark since the last check-out that took; 0 none
 	last  int64 // last mark or row
@@ -78,7 +78,7 @@ func (s *sub) slot(i int32) *slot {
 	return s.slots.at(i)
 }
 
-// times returns the deferral times of a lane, nil when its queue has no deferral.
+// times returns the deferral times of a partition, nil when its queue has no deferral.
 func (s *sub) times(i int32, o *settings) *seen {
 	if !o.defers() {
 		return nil
@@ -161,7 +161,7 @@ func (s *sub) park(i int32, due int64, why flags) {
 
 // parked says whether an entry of the heap is still meant.
 func (s *sub) parked(v visit) bool {
-	x := s.slots.at(v.lane)
+	x := s.slots.at(v.partition)
 	return x.state == wheel && x.at == v.due
 }
 
@@ -176,7 +176,7 @@ func (s *sub) clear(i int32) {
 	}
 }
 
-// mark is one sign of work in a lane.
+// mark is one sign of work in a partition.
 type mark struct {
 	kind  kind
 	count uint32
@@ -188,7 +188,7 @@ type kind uint8
 
 const (
 	news  kind = iota // something was written
-	row               // the database lists the lane
+	row               // the database lists the partition
 	moved             // the cursor went back, or a lease ended with something left
 )
 
@@ -221,7 +221,7 @@ func (s *sub) mark(i int32, m mark) {
 	}
 }
 
-// free makes a lane ready whatever keeps it.
+// free makes a partition ready whatever keeps it.
 func (s *sub) free(i int32, now int64) {
 	x := s.slots.at(i)
 	x.flags &^= emptied | held
@@ -233,7 +233,7 @@ func (s *sub) free(i int32, now int64) {
 	}
 }
 
-// place puts a lane that has nothing but fresh marks where the queue's deferral
+// place puts a partition that has nothing but fresh marks where the queue's deferral
 // wants it. Without a first mark nobody knows how long it has been waiting, so it
 // is ready and SQL decides.
 func (s *sub) place(i int32, now int64, o *settings) {
@@ -254,7 +254,7 @@ func (s *sub) place(i int32, now int64, o *settings) {
 	s.park(i, due, holding)
 }
 
-// released says whether the ring has applied the window of a lane.
+// released says whether the ring has applied the window of a partition.
 func (s *sub) released(i int32, now int64, o *settings) bool {
 	if !o.windowed() || !o.trusted(now) {
 		return false
@@ -281,16 +281,16 @@ func (s *sub) promote(i int32, now int64, o *settings) {
 	}
 }
 
-// drain makes ready what is due on the wheel, and hands each lane to note.
+// drain makes ready what is due on the wheel, and hands each partition to note.
 func (s *sub) drain(now int64, note func(i int32)) {
 	for len(s.heap) > 0 && (s.heap[0].due <= now || !s.parked(s.heap[0])) {
 		v := s.heap.pop()
 		if !s.parked(v) {
 			continue
 		}
-		s.append(v.lane, now)
+		s.append(v.partition, now)
 		if note != nil {
-			note(v.lane)
+			note(v.partition)
 		}
 	}
 }

@@ -33,11 +33,11 @@ func (b *bench) push(n int)    { b.Pushed(tenant, "q", "p", n) }
 func (b *bench) back()         { b.MarkGroup(tenant, "q", "p", "g") }
 func (b *bench) acked()        { b.Promote(idOf("p"), "g", false) }
 func (b *bench) rows()         { b.store.list("p"); b.reseed(); b.store.list() }
-func (b *bench) is(k Kind)     { b.verdict(verdictOf(b, k)) }
-func (b *bench) taken(end int) { b.verdict(leasedTo(b, int64(end))) }
+func (b *bench) is(k Kind)     { b.result(resultOf(b, k)) }
+func (b *bench) taken(end int) { b.result(leasedTo(b, int64(end))) }
 
-func verdictOf(b *bench, k Kind) Verdict {
-	v := Verdict{Partition: "p", PartitionID: idOf("p"), Kind: k}
+func resultOf(b *bench, k Kind) Result {
+	v := Result{Partition: "p", PartitionID: idOf("p"), Kind: k}
 	if k == Leased {
 		v.Until = b.now().Add(250 * time.Millisecond)
 	}
@@ -45,12 +45,12 @@ func verdictOf(b *bench, k Kind) Verdict {
 }
 
 // leasedTo serves offsets to end out of 0 to 9, for a minute.
-func leasedTo(b *bench, end int64) Verdict {
-	return Verdict{Partition: "p", PartitionID: idOf("p"), Kind: Took, Until: b.now().Add(time.Minute), BatchEnd: end, LastOffset: 9}
+func leasedTo(b *bench, end int64) Result {
+	return Result{Partition: "p", PartitionID: idOf("p"), Kind: Took, Until: b.now().Add(time.Minute), BatchEnd: end, LastOffset: 9}
 }
 
-func autoAckedTo(end int64) Verdict {
-	return Verdict{Partition: "p", PartitionID: idOf("p"), Kind: TookAutoAck, BatchEnd: end, LastOffset: 9}
+func autoAckedTo(end int64) Result {
+	return Result{Partition: "p", PartitionID: idOf("p"), Kind: TookAutoAck, BatchEnd: end, LastOffset: 9}
 }
 
 type want struct {
@@ -93,21 +93,21 @@ func TestTransitions(t *testing.T) {
 			b.push(1)
 			v := leasedTo(b, 9)
 			v.Until = b.now().Add(400 * time.Millisecond)
-			b.verdict(v)
+			b.result(v)
 		}, want{state: wheel, due: 400 * time.Millisecond}},
 		{"a lease without an end is bounded", plain, func(b *bench) {
 			b.push(1)
 			v := leasedTo(b, 9)
 			v.Until = time.Time{}
-			b.verdict(v)
+			b.result(v)
 		}, want{state: wheel, due: LeaseParkMax}},
-		{"auto-ack with something left goes on", plain, func(b *bench) { b.push(1); b.verdict(autoAckedTo(8)) }, want{state: ready}},
-		{"auto-ack of everything is done", plain, func(b *bench) { b.push(1); b.verdict(autoAckedTo(9)) }, want{state: idle}},
+		{"auto-ack with something left goes on", plain, func(b *bench) { b.push(1); b.result(autoAckedTo(8)) }, want{state: ready}},
+		{"auto-ack of everything is done", plain, func(b *bench) { b.push(1); b.result(autoAckedTo(9)) }, want{state: idle}},
 		{"auto-ack of everything, with a new mark", plain, func(b *bench) {
 			b.push(1)
 			c := b.take(1)
 			b.push(1)
-			c.Return([]Verdict{autoAckedTo(9)})
+			c.Return([]Result{autoAckedTo(9)})
 		}, want{state: ready}},
 		{"auto-ack of a window waits for the next", windowed, func(b *bench) {
 			b.push(100)
@@ -115,7 +115,7 @@ func TestTransitions(t *testing.T) {
 			b.pass(time.Second)
 			b.push(1)
 			b.pass(time.Second)
-			c.Return([]Verdict{autoAckedTo(9)})
+			c.Return([]Result{autoAckedTo(9)})
 		}, want{state: wheel, due: window - time.Second}},
 
 		// Other verdicts.
@@ -124,13 +124,13 @@ func TestTransitions(t *testing.T) {
 			b.push(1)
 			c := b.take(1)
 			b.push(1)
-			c.Return([]Verdict{verdictOf(b, Nothing)})
+			c.Return([]Result{resultOf(b, Nothing)})
 		}, want{state: ready}},
 		{"nothing there, but a row meanwhile", plain, func(b *bench) {
 			b.push(1)
 			c := b.take(1)
 			b.rows()
-			c.Return([]Verdict{verdictOf(b, Nothing)})
+			c.Return([]Result{resultOf(b, Nothing)})
 		}, want{state: ready}},
 		{"nothing there may be hidden", windowed, func(b *bench) { b.push(100); b.is(Nothing) }, want{state: wheel, due: LeaseParkMax}},
 		{"for a little longer", delayed, func(b *bench) {
@@ -146,11 +146,11 @@ func TestTransitions(t *testing.T) {
 		{"leased by another", plain, func(b *bench) { b.push(1); b.is(Leased) }, want{state: wheel, due: 550 * time.Millisecond}},
 		{"leased for long", plain, func(b *bench) {
 			b.push(1)
-			b.verdict(Verdict{Partition: "p", Kind: Leased, Until: b.now().Add(time.Hour)})
+			b.result(Result{Partition: "p", Kind: Leased, Until: b.now().Add(time.Hour)})
 		}, want{state: wheel, due: LeaseParkMax}},
 		{"leased by a clock that is behind", plain, func(b *bench) {
 			b.push(1)
-			b.verdict(Verdict{Partition: "p", Kind: Leased, Until: b.now().Add(-time.Hour)})
+			b.result(Result{Partition: "p", Kind: Leased, Until: b.now().Add(-time.Hour)})
 		}, want{state: wheel, due: Grace}},
 		{"locked", plain, func(b *bench) { b.push(1); b.is(Locked) }, want{state: wheel, until: LockPark + LockJitter}},
 		{"no verdict", plain, func(b *bench) { b.push(1); b.take(1).Return(nil) }, want{state: ready}},
@@ -164,7 +164,7 @@ func TestTransitions(t *testing.T) {
 			b.push(1)
 			c := b.take(1)
 			b.push(1)
-			c.Return([]Verdict{leasedTo(b, 9)})
+			c.Return([]Result{leasedTo(b, 9)})
 			b.acked()
 		}, want{state: ready}},
 		{"acked, marked since, within the window", windowed, func(b *bench) {
@@ -196,14 +196,14 @@ func TestTransitions(t *testing.T) {
 			b.pass(LeaseParkMax + 2*WheelTick)
 			c := b.take(1)
 			b.acked()
-			c.Return([]Verdict{verdictOf(b, Leased)})
+			c.Return([]Result{resultOf(b, Leased)})
 		}, want{state: ready}},
 		{"acked before the check-in, something left", plain, func(b *bench) {
 			b.push(1)
 			c := b.take(1)
 			b.rows() // teaches the id
 			b.acked()
-			c.Return([]Verdict{leasedTo(b, 8)})
+			c.Return([]Result{leasedTo(b, 8)})
 		}, want{state: ready}},
 		{"an ack does not end a deferral", delayed, func(b *bench) {
 			b.rows()
@@ -257,8 +257,8 @@ func TestSkipWindowOnlyAfterTheRingHasAppliedIt(t *testing.T) {
 			require.NoError(b.t, b.queueOf().refresh(b.t.Context()))
 		}, true},
 		{"settings of long ago", windowed, func(b *bench) { b.push(100); b.pass(3 * SettingsAgeDefault) }, false},
-		{"what a released batch left", windowed, func(b *bench) { b.push(100); b.verdict(autoAckedTo(5)) }, true},
-		{"what a batch left that SQL judged", windowed, func(b *bench) { b.rows(); b.verdict(autoAckedTo(5)) }, false},
+		{"what a released batch left", windowed, func(b *bench) { b.push(100); b.result(autoAckedTo(5)) }, true},
+		{"what a batch left that SQL judged", windowed, func(b *bench) { b.rows(); b.result(autoAckedTo(5)) }, false},
 		{"marks after a look in vain", windowed, func(b *bench) {
 			b.push(60)
 			b.pass(window + 2*WheelTick)

@@ -20,7 +20,7 @@ func (l *List) sweeps(ctx context.Context) {
 }
 
 // sweep forgets what nobody has touched since the last one: rings that nobody
-// pops, queues with nothing in them, and the numbers of lanes that have no work.
+// pops, queues with nothing in them, and the numbers of partitions that have no work.
 // All of it comes back when it is needed.
 func (l *List) sweep() {
 	for _, q := range l.all() {
@@ -58,19 +58,19 @@ func (q *queue) deserted() bool {
 	return !q.used.Load() && !slices.ContainsFunc(q.rings, func(r *ring) bool { return r.walk.walking() || r.busy() })
 }
 
-// crowded says whether there is little room left for lanes.
+// crowded says whether there is little room left for partitions.
 func (q *queue) crowded() bool {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
-	return q.table.used >= q.list.limits.lanes*3/4
+	return q.table.used >= q.list.limits.partitions*3/4
 }
 
-// collect gives back the numbers of lanes that are idle in every ring.
+// collect gives back the numbers of partitions that are idle in every ring.
 func (q *queue) collect() {
 	for from := int32(0); ; from += collectChunk {
 		gone, more := q.collectSome(from)
 		for _, g := range gone {
-			q.list.atlas.remove(g.id, q.serial, g.lane)
+			q.list.atlas.remove(g.id, q.serial, g.partition)
 		}
 		if !more {
 			return
@@ -78,38 +78,38 @@ func (q *queue) collect() {
 	}
 }
 
-// forgotten is a lane whose number was given back while its id was known.
+// forgotten is a partition whose number was given back while its id was known.
 type forgotten struct {
-	lane int32
-	id   uuid.UUID
+	partition int32
+	id        uuid.UUID
 }
 
 // collectSome does so for a stretch of the table, under its lock.
 func (q *queue) collectSome(from int32) (gone []forgotten, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.table.used <= min(collectMin, q.list.limits.lanes/2) {
+	if q.table.used <= min(collectMin, q.list.limits.partitions/2) {
 		return nil, false
 	}
 	to := min(from+collectChunk, q.table.names.n)
-	for lane := from; lane < to; lane++ {
-		if q.table.name(lane) == "" || slices.ContainsFunc(q.rings, func(r *ring) bool { return !r.idle(lane) }) {
+	for partition := from; partition < to; partition++ {
+		if q.table.name(partition) == "" || slices.ContainsFunc(q.rings, func(r *ring) bool { return !r.idle(partition) }) {
 			continue
 		}
-		if id := q.table.id(lane); id != uuid.Nil {
-			gone = append(gone, forgotten{lane, id})
+		if id := q.table.id(partition); id != uuid.Nil {
+			gone = append(gone, forgotten{partition, id})
 		}
 		for _, r := range q.rings {
-			r.unname(lane)
+			r.unname(partition)
 		}
-		q.table.remove(lane)
+		q.table.remove(partition)
 	}
 	return gone, to < q.table.names.n
 }
 
-// idle says whether a lane has no work in a ring.
-func (r *ring) idle(lane int32) bool {
-	s, i := r.sub(lane)
+// idle says whether a partition has no work in a ring.
+func (r *ring) idle(partition int32) bool {
+	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return i >= s.slots.n || s.slots.at(i).state == idle

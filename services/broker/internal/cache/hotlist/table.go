@@ -24,7 +24,7 @@ func cell(hash uint64, n int) int {
 	return int(hi)
 }
 
-// table numbers the lanes of one queue. Numbers are dense, and stay while anybody
+// table numbers the partitions of one queue. Numbers are dense, and stay while anybody
 // uses them.
 type table struct {
 	seed  maphash.Seed
@@ -46,13 +46,13 @@ func (t *table) next(i int) int {
 	return i
 }
 
-func (t *table) lookup(name string) (lane int32, ok bool) {
+func (t *table) lookup(name string) (partition int32, ok bool) {
 	if t.used == 0 {
 		return none, false
 	}
 	for i := t.home(name); t.cells[i] != 0; i = t.next(i) {
-		if lane = t.cells[i] - 1; *t.names.at(lane) == name {
-			return lane, true
+		if partition = t.cells[i] - 1; *t.names.at(partition) == name {
+			return partition, true
 		}
 	}
 	return none, false
@@ -63,25 +63,25 @@ func (t *table) insert(name string) int32 {
 	if crowded(t.used+1, len(t.cells)) {
 		t.rehash(larger(len(t.cells)))
 	}
-	var lane int32
+	var partition int32
 	if n := len(t.free); n > 0 {
-		lane, t.free = t.free[n-1], t.free[:n-1]
+		partition, t.free = t.free[n-1], t.free[:n-1]
 	} else {
-		lane = t.names.n
-		t.names.extend(lane + 1)
+		partition = t.names.n
+		t.names.extend(partition + 1)
 	}
-	*t.names.at(lane) = name
+	*t.names.at(partition) = name
 	t.used++
-	t.put(lane)
-	return lane
+	t.put(partition)
+	return partition
 }
 
-func (t *table) put(lane int32) {
-	i := t.home(*t.names.at(lane))
+func (t *table) put(partition int32) {
+	i := t.home(*t.names.at(partition))
 	for t.cells[i] != 0 {
 		i = t.next(i)
 	}
-	t.cells[i] = lane + 1
+	t.cells[i] = partition + 1
 }
 
 func (t *table) rehash(n int) {
@@ -95,9 +95,9 @@ func (t *table) rehash(n int) {
 }
 
 // remove gives a number back.
-func (t *table) remove(lane int32) {
-	i := t.home(*t.names.at(lane))
-	for t.cells[i] != lane+1 {
+func (t *table) remove(partition int32) {
+	i := t.home(*t.names.at(partition))
+	for t.cells[i] != partition+1 {
 		i = t.next(i)
 	}
 	// Close the gap: whatever probed across it moves into it.
@@ -111,11 +111,11 @@ func (t *table) remove(lane int32) {
 		gap = j
 	}
 	t.cells[gap] = 0
-	*t.names.at(lane) = ""
-	if lane < t.ids.n {
-		*t.ids.at(lane) = uuid.Nil
+	*t.names.at(partition) = ""
+	if partition < t.ids.n {
+		*t.ids.at(partition) = uuid.Nil
 	}
-	t.free = append(t.free, lane)
+	t.free = append(t.free, partition)
 	t.used--
 }
 
@@ -128,21 +128,21 @@ func between(gap, home, at int) bool {
 }
 
 // name is empty for a number that is free, or none yet.
-func (t *table) name(lane int32) string {
-	if lane < t.names.n {
-		return *t.names.at(lane)
+func (t *table) name(partition int32) string {
+	if partition < t.names.n {
+		return *t.names.at(partition)
 	}
 	return ""
 }
 
-func (t *table) id(lane int32) uuid.UUID {
-	if lane < t.ids.n {
-		return *t.ids.at(lane)
+func (t *table) id(partition int32) uuid.UUID {
+	if partition < t.ids.n {
+		return *t.ids.at(partition)
 	}
 	return uuid.Nil
 }
 
-func (t *table) setID(lane int32, id uuid.UUID) {
-	t.ids.extend(lane + 1)
-	*t.ids.at(lane) = id
+func (t *table) setID(partition int32, id uuid.UUID) {
+	t.ids.extend(partition + 1)
+	*t.ids.at(partition) = id
 }

@@ -18,14 +18,14 @@ func TestTableFindsWhatItNumbers(t *testing.T) {
 		want := map[string]int32{}
 		for range rapid.IntRange(1, 300).Draw(t, "steps") {
 			name := fmt.Sprint(rapid.IntRange(0, 60).Draw(t, "name"))
-			lane, known := table.lookup(name)
+			partition, known := table.lookup(name)
 			old, ok := want[name]
 			require.Equal(t, ok, known)
 			switch {
 			case known:
-				require.Equal(t, old, lane)
+				require.Equal(t, old, partition)
 				if rapid.Bool().Draw(t, "remove") {
-					table.remove(lane)
+					table.remove(partition)
 					delete(want, name)
 				}
 			default:
@@ -33,10 +33,10 @@ func TestTableFindsWhatItNumbers(t *testing.T) {
 			}
 		}
 		require.Equal(t, len(want), table.used)
-		for name, lane := range want {
+		for name, partition := range want {
 			got, ok := table.lookup(name)
 			require.True(t, ok)
-			require.Equal(t, lane, got)
+			require.Equal(t, partition, got)
 		}
 	})
 }
@@ -46,28 +46,28 @@ func TestAtlasFindsWhatItWasGiven(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := &atlas{}
 		type place struct {
-			queue uint32
-			lane  int32
+			queue     uint32
+			partition int32
 		}
 		want := map[uuid.UUID][]place{}
 		for range rapid.IntRange(1, 400).Draw(t, "steps") {
 			id := uuid.UUID{15: byte(rapid.IntRange(0, 80).Draw(t, "id"))}
 			p := place{uint32(rapid.IntRange(1, 3).Draw(t, "queue")), int32(rapid.IntRange(0, 2).Draw(t, "lane"))}
 			if i := slices.Index(want[id], p); i >= 0 {
-				a.remove(id, p.queue, p.lane)
+				a.remove(id, p.queue, p.partition)
 				want[id] = slices.Delete(want[id], i, i+1)
 				continue
 			}
 			if rapid.IntRange(0, 9).Draw(t, "vain") == 0 {
-				a.remove(id, p.queue, p.lane)
+				a.remove(id, p.queue, p.partition)
 			}
-			a.add(id, p.queue, p.lane)
+			a.add(id, p.queue, p.partition)
 			want[id] = append(want[id], p)
 		}
 		for id, places := range want {
 			var got []place
 			for _, s := range a.find(id, nil) {
-				got = append(got, place{s.queue, s.lane})
+				got = append(got, place{s.queue, s.partition})
 			}
 			require.ElementsMatch(t, places, got)
 		}

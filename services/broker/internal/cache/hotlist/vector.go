@@ -4,7 +4,7 @@ const pageBits = 9
 
 // vector is a slice in pages: it grows without copying what it holds and without
 // much to spare, and a full page stays where it is. The first page starts small,
-// since most queues have few lanes.
+// since most queues have few partitions.
 type vector[T any] struct {
 	pages [][]T
 	n     int32

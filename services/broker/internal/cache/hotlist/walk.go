@@ -24,7 +24,7 @@ type walk struct {
 	phase int64 // of the walks, so that those of many rings do not meet
 
 	mu      sync.Mutex
-	after   uuid.UUID // the lane the next pass goes on behind
+	after   uuid.UUID // the partition the next pass goes on behind
 	seeded  bool      // a pass has ended well
 	owed    bool      // a pass is due although its time has not come
 	moved   bool      // cursors went back: the next pass frees what it lists
@@ -32,7 +32,7 @@ type walk struct {
 	ended   int64
 	retryAt int64 // after a failure
 	failed  int   // passes that failed in a row
-	rows    int   // lanes that the last pass listed
+	rows    int   // partitions that the last pass listed
 
 	// Passes are numbered, so that whoever asked before one began shares it.
 	begun, done uint64
@@ -103,7 +103,7 @@ func (l *List) Reseed(ctx context.Context, tenant uuid.UUID, queue, group string
 }
 
 // Repair is for a group whose cursors have moved in all of a queue: it derives the ring
-// anew, now and in full, and frees the lanes that waited for a lease, since no lease
+// anew, now and in full, and frees the partitions that waited for a lease, since no lease
 // has outlived that. Without a ring there is nothing to repair. After an error the ring
 // stays due for it.
 func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error {
@@ -180,7 +180,7 @@ func (r *ring) endPass(ctx context.Context, rows int, err error) {
 }
 
 // pass reads pages until it has come round to where it began, or to a bound. k is the
-// kind of mark that lanes get.
+// kind of mark that partitions get.
 func (r *ring) pass(ctx context.Context, k kind) (rows int, err error) {
 	q := r.queue
 	// Without settings nothing is deferred here, which is no reason not to walk.
@@ -242,14 +242,14 @@ func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef,
 	return deps.Store.HotlistReseed(ctx, q.tenant, q.queue, r.group, after, q.list.limits.page)
 }
 
-// absorb marks the lanes of a page and returns how many there was room for. It
+// absorb marks the partitions of a page and returns how many there was room for. It
 // wakes for some of those that became ready.
 func (r *ring) absorb(refs []store.PartitionRef, k kind) (taken int) {
 	var woken []int32
 	for taken < len(refs) {
 		chunk := refs[taken:min(taken+internChunk, len(refs))]
-		n, lanes := r.absorbSome(chunk, k, woken)
-		woken, taken = lanes, taken+n
+		n, partitions := r.absorbSome(chunk, k, woken)
+		woken, taken = partitions, taken+n
 		if n < len(chunk) {
 			break
 		}
@@ -258,8 +258,8 @@ func (r *ring) absorb(refs []store.PartitionRef, k kind) (taken int) {
 	return taken
 }
 
-// absorbSome does so under one lock, which keeps the numbers with the lanes.
-func (r *ring) absorbSome(refs []store.PartitionRef, k kind, woken []int32) (taken int, lanes []int32) {
+// absorbSome does so under one lock, which keeps the numbers with the partitions.
+func (r *ring) absorbSome(refs []store.PartitionRef, k kind, woken []int32) (taken int, partitions []int32) {
 	q := r.queue
 	m := mark{kind: k, now: q.list.now(), o: q.options()}
 	lessons := make([]lesson, 0, len(refs))
@@ -268,14 +268,14 @@ func (r *ring) absorbSome(refs []store.PartitionRef, k kind, woken []int32) (tak
 		if r.dropped.Load() {
 			break
 		}
-		lane, ok := q.intern(refs[i].Name)
+		partition, ok := q.intern(refs[i].Name)
 		if !ok {
 			break
 		}
-		if r.mark(lane, m) && len(woken) < wakeMax {
-			woken = append(woken, lane)
+		if r.mark(partition, m) && len(woken) < wakeMax {
+			woken = append(woken, partition)
 		}
-		lessons = append(lessons, lesson{lane, q.table.name(lane), refs[i].ID})
+		lessons = append(lessons, lesson{partition, q.table.name(partition), refs[i].ID})
 	}
 	q.mu.Unlock()
 	taken = len(lessons)

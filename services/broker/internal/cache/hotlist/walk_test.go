@@ -27,31 +27,31 @@ func names(n int) []string {
 }
 
 // state asks for candidates and gives them back.
-func (b *bench) ask() (lanes []string, state State) {
+func (b *bench) ask() (partitions []string, state State) {
 	c, state := b.Checkout(tenant, "q", "g", 64, 1<<20)
-	lanes = c.Partitions()
+	partitions = c.Partitions()
 	c.Abandon()
-	return lanes, state
+	return partitions, state
 }
 
 // drainAll takes everything that is ready for good.
-func (b *bench) drainAll() (lanes []string) {
+func (b *bench) drainAll() (partitions []string) {
 	for {
 		c, state := b.Checkout(tenant, "q", "g", 64, 1<<20)
 		if state != Served {
-			return lanes
+			return partitions
 		}
-		lanes = append(lanes, c.Partitions()...)
-		vs := make([]Verdict, len(c.Partitions()))
+		partitions = append(partitions, c.Partitions()...)
+		vs := make([]Result, len(c.Partitions()))
 		for i, p := range c.Partitions() {
-			vs[i] = Verdict{Partition: p, PartitionID: idOf(p), Kind: TookAutoAck}
+			vs[i] = Result{Partition: p, PartitionID: idOf(p), Kind: TookAutoAck}
 		}
 		c.Return(vs)
 	}
 }
 
 // TestRule12OnlyAReseedMakesARing: no memo of the broker decides that a group is
-// seeded. A group that the list does not know goes to SQL, and a million lanes are
+// seeded. A group that the list does not know goes to SQL, and a million partitions are
 // read in pages.
 func TestRule12OnlyAReseedMakesARing(t *testing.T) {
 	t.Parallel()
@@ -59,7 +59,7 @@ func TestRule12OnlyAReseedMakesARing(t *testing.T) {
 	b.push(1)
 	_, state := b.ask()
 	require.Equal(t, Unknown, state)
-	b.limits = limits{page: 10, pages: 200, lanes: 1000}
+	b.limits = limits{page: 10, pages: 200, partitions: 1000}
 	b.store.list(names(95)...)
 	b.reseed()
 	require.Equal(t, 10, b.store.pages)
@@ -71,9 +71,9 @@ func TestRule12OnlyAReseedMakesARing(t *testing.T) {
 func TestPassGoesOnWhereABoundStoppedIt(t *testing.T) {
 	t.Parallel()
 	for name, limits := range map[string]limits{
-		"pages": {page: 10, pages: 3, lanes: 1000},
-		"lanes": {page: 10, pages: 200, lanes: 30},
-		"both":  {page: 7, pages: 4, lanes: 25},
+		"pages": {page: 10, pages: 3, partitions: 1000},
+		"lanes": {page: 10, pages: 200, partitions: 30},
+		"both":  {page: 7, pages: 4, partitions: 25},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -84,9 +84,9 @@ func TestPassGoesOnWhereABoundStoppedIt(t *testing.T) {
 			for range 8 {
 				before := len(served)
 				b.reseed()
-				require.LessOrEqual(t, b.census().lanes, limits.lanes, "memory stays bounded")
-				for _, lane := range b.drainAll() {
-					served[lane] = true
+				require.LessOrEqual(t, b.census().partitions, limits.partitions, "memory stays bounded")
+				for _, partition := range b.drainAll() {
+					served[partition] = true
 				}
 				if before < 100 {
 					require.Greater(t, len(served), before, "every pass reaches lanes that none did before")
@@ -97,13 +97,13 @@ func TestPassGoesOnWhereABoundStoppedIt(t *testing.T) {
 	}
 }
 
-func TestFullTableTakesNoMoreLanesAndOwesAWalk(t *testing.T) {
+func TestFullTableTakesNoMorePartitionsAndOwesAWalk(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.limits = limits{page: 10, pages: 200, lanes: 4}
+	b.limits = limits{page: 10, pages: 200, partitions: 4}
 	b.reseed()
-	for _, lane := range names(4) {
-		b.Pushed(tenant, "q", lane, 1)
+	for _, partition := range names(4) {
+		b.Pushed(tenant, "q", partition, 1)
 	}
 	require.False(t, b.ringOf().walk.owed)
 	b.Pushed(tenant, "q", "one more", 1)
@@ -119,9 +119,9 @@ func TestMarksDuringAWalkAreNotLost(t *testing.T) {
 	b := setup(t, Config{})
 	b.store.onPage = func(uuid.UUID) { b.push(1) } // after the ring is there, before the page is read
 	b.reseed()
-	lanes, state := b.ask()
+	partitions, state := b.ask()
 	require.Equal(t, Served, state)
-	require.Equal(t, []string{"p"}, lanes)
+	require.Equal(t, []string{"p"}, partitions)
 }
 
 func TestAFirstWalkThatEndsDuringACheckoutDoesNotLetAFullRingSeemEmpty(t *testing.T) {
@@ -141,7 +141,7 @@ func TestAFirstWalkThatEndsDuringACheckoutDoesNotLetAFullRingSeemEmpty(t *testin
 	require.Equal(t, Served, <-state)
 }
 
-func TestColdUntilTheFirstWalkAndWhenALaneIsNotKnown(t *testing.T) {
+func TestColdUntilTheFirstWalkAndWhenAPartitionIsNotKnown(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	state := func() State { _, s := b.ask(); return s }
@@ -301,7 +301,7 @@ func TestDroppedRingDiscardsWhatStillComes(t *testing.T) {
 			_, state := b.ask()
 			require.Equal(t, Unknown, state)
 			b.reseed()
-			old.Return([]Verdict{verdictOf(b, Took)})
+			old.Return([]Result{resultOf(b, Took)})
 			old.Abandon()
 			b.acked()
 			require.Equal(t, idle, b.stateOf("p"))
@@ -340,7 +340,7 @@ func TestSweepDropsWhatNobodyTouches(t *testing.T) {
 	b.sweep()
 	b.sweep()
 	require.NotNil(t, b.ringOf(), "a pop has a lane of it in hand")
-	c.Return([]Verdict{verdictOf(b, Took)})
+	c.Return([]Result{resultOf(b, Took)})
 	b.sweep()
 	require.Nil(t, b.queueOf(), "pushed to, but popped by nobody")
 
@@ -352,7 +352,7 @@ func TestSweepDropsWhatNobodyTouches(t *testing.T) {
 	require.NotNil(t, b.ringOf(), "popped all the while")
 }
 
-func TestSweepGivesBackTheNumbersOfIdleLanes(t *testing.T) {
+func TestSweepGivesBackTheNumbersOfIdlePartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.list(names(5000)...)
@@ -361,8 +361,8 @@ func TestSweepGivesBackTheNumbersOfIdleLanes(t *testing.T) {
 	b.push(1)
 	c := b.take(1)
 	b.sweep()
-	require.Equal(t, 1, b.census().lanes)
-	c.Return([]Verdict{leasedTo(b, 9)})
+	require.Equal(t, 1, b.census().partitions)
+	c.Return([]Result{leasedTo(b, 9)})
 	b.acked()
 	require.Equal(t, idle, b.stateOf("p"), "what is in use keeps its number, and its id")
 	b.reseed()
@@ -378,7 +378,7 @@ func TestRecreatedPartitionIsFoundByItsNewID(t *testing.T) {
 	id := uuid.New()
 	b.push(1)
 	b.advance(2 * time.Second)
-	b.verdict(Verdict{Partition: "p", PartitionID: id, Kind: Took, BatchEnd: 8, LastOffset: 9})
+	b.result(Result{Partition: "p", PartitionID: id, Kind: Took, BatchEnd: 8, LastOffset: 9})
 	b.acked()
 	require.Equal(t, wheel, b.stateOf("p"))
 	b.Promote(id, "g", false)
@@ -435,7 +435,7 @@ func TestWatchMarksWhatWasWrittenLately(t *testing.T) {
 	require.Len(t, b.store.watches, 1, "nobody waits any more")
 }
 
-// A group whose cursors have all moved has no lease any more: its walk frees the lanes
+// A group whose cursors have all moved has no lease any more: its walk frees the partitions
 // that waited for one.
 func TestRepairFreesWhatWaitsForALease(t *testing.T) {
 	t.Parallel()
@@ -461,7 +461,7 @@ func TestRepairFreesWhatWaitsForALease(t *testing.T) {
 			repair(b)
 			c := b.take(1)
 			require.Equal(t, []string{"p"}, c.Partitions())
-			c.Return([]Verdict{leasedTo(b, 9)})
+			c.Return([]Result{leasedTo(b, 9)})
 			b.reseed()
 			_, state = b.ask()
 			require.Equal(t, Empty, state, "the walk after it is like any other")

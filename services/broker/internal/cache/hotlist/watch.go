@@ -22,7 +22,7 @@ func (l *List) watches(ctx context.Context) {
 	})
 }
 
-// Look marks the lanes written lately of the rings that somebody waits for. The watch does
+// Look marks the partitions written lately of the rings that somebody waits for. The watch does
 // so at intervals; others call it when they know that it is worth it. For rings that have
 // missed a look, since it failed or nobody waited, it goes back as far as their last one.
 func (l *List) Look(ctx context.Context) error {
@@ -43,7 +43,7 @@ func (l *List) Look(ctx context.Context) error {
 	return errors.Join(l.watch(ctx, steady, WatchSpan), l.watch(ctx, behind, min(longest+WatchSpan-WatchTick, watchSpanMax)))
 }
 
-// watch marks the lanes of some rings that were written within a span.
+// watch marks the partitions of some rings that were written within a span.
 func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) error {
 	var problems []error
 	for some := range slices.Chunk(rings, watchBatch) {
@@ -111,7 +111,7 @@ func (s *sub) doubt(i int32) {
 	}
 }
 
-// takeDoubts names the lanes that were doubted since the last call, and are idle still.
+// takeDoubts names the partitions that were doubted since the last call, and are idle still.
 func (r *ring) takeDoubts() (names []string) {
 	r.queue.mu.RLock()
 	defer r.queue.mu.RUnlock()
@@ -125,7 +125,7 @@ func (r *ring) takeDoubts() (names []string) {
 			x := s.slots.at(i)
 			x.flags &^= doubted
 			if x.state == idle && len(names) <= doubtsMax {
-				names = append(names, r.queue.table.name(s.lane(i)))
+				names = append(names, r.queue.table.name(s.partition(i)))
 			}
 		}
 		s.doubts = nil
@@ -138,10 +138,10 @@ func (r *ring) takeDoubts() (names []string) {
 	return names
 }
 
-// unname notes that the number of a lane is given back: should the lane be doubted, the
+// unname notes that the number of a partition is given back: should the partition be doubted, the
 // watch cannot ask for it any more.
-func (r *ring) unname(lane int32) {
-	s, i := r.sub(lane)
+func (r *ring) unname(partition int32) {
+	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i < s.slots.n && s.slots.at(i).is(doubted) {

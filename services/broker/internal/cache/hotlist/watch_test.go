@@ -8,16 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// dismissed leases all of a lane and hears that a lease of it has ended.
+// dismissed leases all of a partition and hears that a lease of it has ended.
 func (b *bench) dismissed(partition string) {
 	b.t.Helper()
 	b.Mark(tenant, "q", partition, 1)
-	b.verdict(Verdict{Partition: partition, PartitionID: idOf(partition), Kind: Took})
+	b.result(Result{Partition: partition, PartitionID: idOf(partition), Kind: Took})
 	b.Promote(idOf(partition), "g", true)
 	require.Equal(b.t, idle, b.stateOf(partition))
 }
 
-func TestRule11ALateReleaseStrandsNoLane(t *testing.T) {
+func TestRule11ALateReleaseStrandsNoPartition(t *testing.T) {
 	t.Parallel()
 	others := func(n int) func(*bench) {
 		return func(b *bench) {

@@ -1,12 +1,12 @@
 // Package leases remembers what this broker has delivered under leases: the
 // set of each leased batch, so that an ack of exactly that set is one cursor move
-// instead of a search for its hashes, and the lanes that each lease covers, so
+// instead of a search for its hashes, and the partitions that each lease covers, so
 // that its renewal need not search for them.
 //
-// A batch is born with a leasing pop (Delivered), replaces what its lane and
+// A batch is born with a leasing pop (Delivered), replaces what its partition and
 // group had before, and dies when an ack matches it (Match, Take), before anything
 // else is done under its lease (Forget, Drop), some time after its lease, or by
-// eviction. The lanes of a lease live as long as the lease may (Released, Keep).
+// eviction. The partitions of a lease live as long as the lease may (Released, Keep).
 //
 // Nothing here decides. The database checks the lease, and that nothing of the
 // batch was committed meanwhile, under the lock of the cursor; what it cannot

@@ -23,9 +23,9 @@ const (
 	shardCount = 16
 
 	// What an entry costs beside its texts, with its share of map and list.
-	batchBytes = 288
-	leaseBytes = 240
-	laneBytes  = 24
+	batchBytes     = 288
+	leaseBytes     = 240
+	partitionBytes = 24
 )
 
 // Config holds the settings of a Registry. Zero values take the defaults.
@@ -38,8 +38,8 @@ type Config struct {
 	Now func() time.Time
 }
 
-// Lane is one cursor that a lease covers.
-type Lane struct {
+// Partition is one cursor that a lease covers.
+type Partition struct {
 	Partition uuid.UUID
 	Group     string
 }
@@ -49,7 +49,7 @@ type key struct {
 	group     unique.Handle[string]
 }
 
-// batch is what a lease delivered of one lane.
+// batch is what a lease delivered of one partition.
 type batch struct {
 	worker string
 	end    int64
@@ -165,7 +165,7 @@ func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][has
 }
 
 // PutBack remembers a batch again of which surely nothing was committed, unless
-// the lane was delivered anew.
+// the partition was delivered anew.
 func (r *Registry) PutBack(t Taken) {
 	if r == nil {
 		return
@@ -183,7 +183,7 @@ func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 	r.batchesOf(k).take(k, func(held batch) bool { return worker == "" || held.worker == worker })
 }
 
-// Drop forgets the batch of a lane and group, whose cursor was moved, or may have
+// Drop forgets the batch of a partition and group, whose cursor was moved, or may have
 // been, in another way.
 func (r *Registry) Drop(partition uuid.UUID, group string) {
 	if r == nil {
@@ -193,53 +193,53 @@ func (r *Registry) Drop(partition uuid.UUID, group string) {
 	r.batchesOf(k).drop(k)
 }
 
-// cover adds a lane to those of a lease. A lease is delivered by one pop in one
+// cover adds a partition to those of a lease. A lease is delivered by one pop in one
 // go; that it is evicted half way would take as many leases at once as the
 // smallest memory holds, thousands.
 func (r *Registry) cover(worker string, k key, now, expires time.Time) {
 	m := r.leasesOf(worker)
-	m.change(worker, now, expires, func(lanes []key) ([]key, int64) {
-		if !slices.Contains(lanes, k) {
-			lanes = append(lanes, k)
+	m.change(worker, now, expires, func(partitions []key) ([]key, int64) {
+		if !slices.Contains(partitions, k) {
+			partitions = append(partitions, k)
 		}
-		return lanes, leaseCost(worker, lanes)
+		return partitions, leaseCost(worker, partitions)
 	})
 }
 
-func leaseCost(worker string, lanes []key) int64 {
-	return int64(leaseBytes + len(worker) + cap(lanes)*laneBytes)
+func leaseCost(worker string, partitions []key) int64 {
+	return int64(leaseBytes + len(worker) + cap(partitions)*partitionBytes)
 }
 
-// Released notes that a lease has ended on one of its lanes.
+// Released notes that a lease has ended on one of its partitions.
 func (r *Registry) Released(partition uuid.UUID, group, worker string) {
 	if r == nil || worker == "" {
 		return
 	}
 	k := key{partition, unique.Make(group)}
-	r.leasesOf(worker).change(worker, time.Time{}, time.Time{}, func(lanes []key) ([]key, int64) {
-		if i := slices.Index(lanes, k); i >= 0 {
-			lanes = slices.Delete(lanes, i, i+1)
+	r.leasesOf(worker).change(worker, time.Time{}, time.Time{}, func(partitions []key) ([]key, int64) {
+		if i := slices.Index(partitions, k); i >= 0 {
+			partitions = slices.Delete(partitions, i, i+1)
 		}
-		if len(lanes) == 0 {
+		if len(partitions) == 0 {
 			return nil, 0
 		}
-		return lanes, leaseCost(worker, lanes)
+		return partitions, leaseCost(worker, partitions)
 	})
 }
 
-// Lanes returns all lanes on which a lease may be live. Not ok means that the
+// Partitions returns all partitions on which a lease may be live. Not ok means that the
 // registry does not know the lease.
-func (r *Registry) Lanes(worker string) (lanes []Lane, ok bool) {
+func (r *Registry) Partitions(worker string) (partitions []Partition, ok bool) {
 	if r == nil {
 		return nil, false
 	}
 	r.leasesOf(worker).view(worker, r.now(), func(keys []key) {
-		lanes, ok = make([]Lane, len(keys)), true
+		partitions, ok = make([]Partition, len(keys)), true
 		for i, k := range keys {
-			lanes[i] = Lane{k.partition, k.group.Value()}
+			partitions[i] = Partition{k.partition, k.group.Value()}
 		}
 	})
-	return lanes, ok
+	return partitions, ok
 }
 
 // Foreign says that a registry which remembers batches knows nothing of a lease: most
@@ -252,14 +252,14 @@ func (r *Registry) Foreign(worker string) bool {
 	return !known
 }
 
-// Keep remembers a lease that runs for another while: all lanes on which it may
+// Keep remembers a lease that runs for another while: all partitions on which it may
 // be live.
-func (r *Registry) Keep(worker string, lanes []Lane, lease time.Duration) {
-	if r == nil || worker == "" || len(lanes) == 0 {
+func (r *Registry) Keep(worker string, partitions []Partition, lease time.Duration) {
+	if r == nil || worker == "" || len(partitions) == 0 {
 		return
 	}
-	keys := make([]key, len(lanes))
-	for i, l := range lanes {
+	keys := make([]key, len(partitions))
+	for i, l := range partitions {
 		keys[i] = key{l.Partition, unique.Make(l.Group)}
 	}
 	now := r.now()

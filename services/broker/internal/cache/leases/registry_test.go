@@ -95,7 +95,7 @@ func TestWhatIsNotTheBatchDoesNotMatch(t *testing.T) {
 	}
 }
 
-func TestABatchBelongsToItsLaneGroupAndLease(t *testing.T) {
+func TestABatchBelongsToItsPartitionGroupAndLease(t *testing.T) {
 	t.Parallel()
 	r, _ := setup(t, 0)
 	r.Delivered(pid, group, worker, 41, flat(ids(1)), minute)
@@ -126,9 +126,9 @@ func TestRule16ABatchWithARepeatedIDIsNotRemembered(t *testing.T) {
 	require.False(t, ok)
 	_, ok = r.Match(pid, group, "before", ids(1, 2))
 	require.False(t, ok, "nor is the one before it")
-	lanes, ok := r.Lanes(worker)
+	partitions, ok := r.Partitions(worker)
 	require.True(t, ok)
-	require.Equal(t, []leases.Lane{{Partition: pid, Group: group}}, lanes)
+	require.Equal(t, []leases.Partition{{Partition: pid, Group: group}}, partitions)
 }
 
 func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
@@ -137,7 +137,7 @@ func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
 	deliver := func() { r.Delivered(pid, group, worker, 41, flat(ids(1)), minute) }
 	deliver()
 	c.advance(minute + leases.Slack - 1)
-	_, ok := r.Lanes(worker)
+	_, ok := r.Partitions(worker)
 	require.True(t, ok)
 	_, ok = r.Match(pid, group, worker, ids(1))
 	require.True(t, ok)
@@ -145,7 +145,7 @@ func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
 	c.advance(minute + leases.Slack)
 	_, ok = r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)
-	_, ok = r.Lanes(worker)
+	_, ok = r.Partitions(worker)
 	require.False(t, ok)
 }
 
@@ -155,23 +155,23 @@ func TestTheOldestGoesWhenTheMemoryIsUsedUp(t *testing.T) {
 	r, _ := setup(t, bytes)
 	n := 2 * bytes / 256
 	for i := range n {
-		r.Delivered(lane(i), group, strconv.Itoa(i), 1, flat(ids(1)), minute)
+		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), minute)
 	}
 	kept := 0
 	for i := range n {
-		if _, ok := r.Match(lane(i), group, strconv.Itoa(i), ids(1)); ok {
+		if _, ok := r.Match(partition(i), group, strconv.Itoa(i), ids(1)); ok {
 			kept++
 		}
 	}
 	require.Greater(t, kept, n/10)
 	require.Less(t, kept, n/2)
-	_, ok := r.Lanes("0")
+	_, ok := r.Partitions("0")
 	require.False(t, ok)
-	_, ok = r.Lanes(strconv.Itoa(n - 1))
+	_, ok = r.Partitions(strconv.Itoa(n - 1))
 	require.True(t, ok)
 }
 
-func lane(i int) (id uuid.UUID) {
+func partition(i int) (id uuid.UUID) {
 	binary.BigEndian.PutUint64(id[8:], uint64(i))
 	return id
 }
@@ -184,14 +184,14 @@ func TestEntriesCostAtMostWhatTheyAreCountedFor(t *testing.T) { //nolint:paralle
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	for i := range n {
-		r.Delivered(lane(i), group, uuid.NewString(), 1, flat(ids(1)), minute)
+		r.Delivered(partition(i), group, uuid.NewString(), 1, flat(ids(1)), minute)
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	used := int64(after.HeapAlloc-before.HeapAlloc) / n
 	t.Logf("%d bytes for a batch and its lease", used)
 	require.Less(t, used, int64(counted))
-	_, ok := r.Match(lane(0), group, "", ids(1))
+	_, ok := r.Match(partition(0), group, "", ids(1))
 	require.False(t, ok)
 }
 
@@ -200,46 +200,46 @@ func TestTheSweepFreesWhatHasExpired(t *testing.T) {
 	r, c := setup(t, 1<<20)
 	// Long leases first: they are the next to be evicted.
 	for i := range 300 {
-		r.Delivered(lane(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Hour)
+		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Hour)
 	}
 	for i := 300; i < 900; i++ {
-		r.Delivered(lane(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Second)
+		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Second)
 	}
 	c.advance(minute)
 	for i := 900; i < 1500; i++ {
-		r.Delivered(lane(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Second)
+		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Second)
 	}
-	_, ok := r.Match(lane(0), group, "0", ids(1))
+	_, ok := r.Match(partition(0), group, "0", ids(1))
 	require.True(t, ok)
 }
 
-func TestTheLanesOfALease(t *testing.T) {
+func TestThePartitionsOfALease(t *testing.T) {
 	t.Parallel()
 	r, c := setup(t, 0)
-	other := leases.Lane{Partition: uuid.New(), Group: group}
-	mine := leases.Lane{Partition: pid, Group: group}
+	other := leases.Partition{Partition: uuid.New(), Group: group}
+	mine := leases.Partition{Partition: pid, Group: group}
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
 	r.Delivered(other.Partition, group, worker, 1, flat(ids(1)), minute)
 	r.Drop(pid, group)
-	lanes, ok := r.Lanes(worker)
+	partitions, ok := r.Partitions(worker)
 	require.True(t, ok)
-	require.Equal(t, []leases.Lane{mine, other}, lanes)
+	require.Equal(t, []leases.Partition{mine, other}, partitions)
 
 	r.Released(pid, group, worker)
 	r.Released(pid, group, worker)
-	lanes, _ = r.Lanes(worker)
-	require.Equal(t, []leases.Lane{other}, lanes)
+	partitions, _ = r.Partitions(worker)
+	require.Equal(t, []leases.Partition{other}, partitions)
 	r.Released(other.Partition, group, worker)
-	_, ok = r.Lanes(worker)
+	_, ok = r.Partitions(worker)
 	require.False(t, ok)
 	r.Released(pid, group, worker)
 
-	r.Keep(worker, []leases.Lane{mine}, time.Second)
-	r.Keep(worker, []leases.Lane{mine}, minute)
+	r.Keep(worker, []leases.Partition{mine}, time.Second)
+	r.Keep(worker, []leases.Partition{mine}, minute)
 	c.advance(minute)
-	lanes, ok = r.Lanes(worker)
+	partitions, ok = r.Partitions(worker)
 	require.True(t, ok)
-	require.Equal(t, []leases.Lane{mine}, lanes)
+	require.Equal(t, []leases.Partition{mine}, partitions)
 }
 
 func TestABatchOfWhichNothingCameIsPutBack(t *testing.T) {
@@ -281,7 +281,7 @@ func TestLeasesAreRememberedWithoutBatches(t *testing.T) {
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
 	_, ok := r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)
-	_, ok = r.Lanes(worker)
+	_, ok = r.Partitions(worker)
 	require.True(t, ok)
 }
 
@@ -289,14 +289,14 @@ func TestNoRegistryRemembersNothing(t *testing.T) {
 	t.Parallel()
 	var r *leases.Registry
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
-	r.Keep(worker, []leases.Lane{{}}, minute)
+	r.Keep(worker, []leases.Partition{{}}, minute)
 	r.Drop(pid, group)
 	r.Released(pid, group, worker)
 	r.Forget(pid, group, worker)
 	r.PutBack(leases.Taken{})
 	_, ok := r.Match(pid, group, worker, ids(1))
 	require.False(t, ok)
-	_, ok = r.Lanes(worker)
+	_, ok = r.Partitions(worker)
 	require.False(t, ok)
 }
 

@@ -14,32 +14,32 @@ func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
 	m, err := partitions.NewMemo(2)
 	require.NoError(t, err)
 	a, b, c := uuid.New(), uuid.New(), uuid.New()
-	m.Put(a, partitions.Lane{Queue: "q", Partition: "a"})
-	m.Put(b, partitions.Lane{Queue: "q", Partition: "b"})
+	m.Put(a, partitions.Partition{Queue: "q", Partition: "a"})
+	m.Put(b, partitions.Partition{Queue: "q", Partition: "b"})
 	_, ok := m.Get(a)
 	require.True(t, ok)
-	m.Put(c, partitions.Lane{Queue: "q", Partition: "c"})
+	m.Put(c, partitions.Partition{Queue: "q", Partition: "c"})
 	_, ok = m.Get(b)
 	require.False(t, ok)
-	lane, ok := m.Get(a)
+	partition, ok := m.Get(a)
 	require.True(t, ok)
-	require.Equal(t, "a", lane.Partition)
+	require.Equal(t, "a", partition.Partition)
 }
 
-func TestMemoKeepsAKnownQueueAgainstADiscoveredLane(t *testing.T) {
+func TestMemoKeepsAKnownQueueAgainstADiscoveredPartition(t *testing.T) {
 	t.Parallel()
 	m, err := partitions.NewMemo(2)
 	require.NoError(t, err)
 	id := uuid.New()
-	m.Put(id, partitions.Lane{Partition: "a"})
-	m.Put(id, partitions.Lane{Queue: "q", Partition: "a"})
-	m.Put(id, partitions.Lane{Partition: "a"})
-	lane, ok := m.Get(id)
+	m.Put(id, partitions.Partition{Partition: "a"})
+	m.Put(id, partitions.Partition{Queue: "q", Partition: "a"})
+	m.Put(id, partitions.Partition{Partition: "a"})
+	partition, ok := m.Get(id)
 	require.True(t, ok)
-	require.Equal(t, "q", lane.Queue)
+	require.Equal(t, "q", partition.Queue)
 }
 
-func TestMemoRefusesAnImpossibleSize(t *testing.T) {
+func TestMemoRejectsAnImpossibleSize(t *testing.T) {
 	t.Parallel()
 	_, err := partitions.NewMemo(0)
 	require.Error(t, err)

@@ -1,10 +1,10 @@
-// Package tails remembers the segments that this broker has written last, for lanes
+// Package tails remembers the segments that this broker has written last, for partitions
 // whose consumers read right behind the producers. A consumer that
 // acknowledges one message and wants the next one can then be given it by an update
 // of its cursor alone: what it reads is here already. One that reads large segments is
 // spared their way back from the database.
 //
-// Only lanes that somebody has looked for are followed, and only as long as somebody
+// Only partitions that somebody has looked for are followed, and only as long as somebody
 // does:
 //
 //	unknown --Find, Passed--> followed --Wrote: kept--> followed ...
@@ -27,15 +27,15 @@ import (
 )
 
 const (
-	// maxLanes bounds the lanes that are followed.
-	maxLanes = 16384
-	// maxUnread is after how many segments a lane is no longer followed that nobody
-	// has read from, and how many of one lane are kept.
+	// maxPartitions bounds the partitions that are followed.
+	maxPartitions = 16384
+	// maxUnread is after how many segments a partition is no longer followed that nobody
+	// has read from, and how many of one partition are kept.
 	maxUnread = 1024
-	// segmentBytes and laneBytes are about what a segment costs beside its blob, and a
-	// lane beside its segments.
-	segmentBytes = 64
-	laneBytes    = 200
+	// segmentBytes and partitionBytes are about what a segment costs beside its blob, and a
+	// partition beside its segments.
+	segmentBytes   = 64
+	partitionBytes = 200
 )
 
 // Segment is one stored segment.
@@ -51,17 +51,17 @@ func (s *Segment) End() int64 { return s.Base + int64(s.Count) - 1 }
 
 func (s *Segment) cost() int64 { return int64(len(s.Blob)) + segmentBytes }
 
-// Cache holds the tails of lanes. A nil one follows none. It is safe for concurrent
+// Cache holds the tails of partitions. A nil one follows none. It is safe for concurrent
 // use.
 type Cache struct {
 	limit int64
 
-	mu    sync.Mutex
-	lanes *lru.LRU[uuid.UUID, *tail]
-	bytes int64
+	mu         sync.Mutex
+	partitions *lru.LRU[uuid.UUID, *tail]
+	bytes      int64
 }
 
-// tail are the newest segments of one lane, ascending.
+// tail are the newest segments of one partition, ascending.
 type tail struct {
 	segments []Segment
 	bytes    int64
@@ -72,7 +72,7 @@ type tail struct {
 func New(limit int64) (*Cache, error) {
 	c := &Cache{limit: limit}
 	var err error
-	if c.lanes, err = lru.NewLRU(maxLanes, func(_ uuid.UUID, t *tail) { c.bytes -= t.bytes }); err != nil {
+	if c.partitions, err = lru.NewLRU(maxPartitions, func(_ uuid.UUID, t *tail) { c.bytes -= t.bytes }); err != nil {
 		return nil, fmt.Errorf("create the tails of lanes: %w", err)
 	}
 	return c, nil
@@ -89,18 +89,18 @@ func (c *Cache) Bytes() int64 {
 }
 
 // Wrote tells of a segment that is committed.
-func (c *Cache) Wrote(lane uuid.UUID, s Segment) {
+func (c *Cache) Wrote(partition uuid.UUID, s Segment) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, ok := c.lanes.Peek(lane)
+	t, ok := c.partitions.Peek(partition)
 	if !ok {
 		return
 	}
 	if t.unread++; t.unread > maxUnread || s.cost() > c.limit {
-		c.lanes.Remove(lane)
+		c.partitions.Remove(partition)
 		return
 	}
 	for len(t.segments) > 0 && t.segments[len(t.segments)-1].End() >= s.Base {
@@ -115,14 +115,14 @@ func (c *Cache) Wrote(lane uuid.UUID, s Segment) {
 	c.shrink()
 }
 
-// Find returns the segment with an offset, and has the lane followed from now on.
-func (c *Cache) Find(lane uuid.UUID, offset int64) (Segment, bool) {
+// Find returns the segment with an offset, and has the partition followed from now on.
+func (c *Cache) Find(partition uuid.UUID, offset int64) (Segment, bool) {
 	if c == nil {
 		return Segment{}, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t := c.follow(lane)
+	t := c.follow(partition)
 	i, found := slices.BinarySearchFunc(t.segments, offset, func(s Segment, at int64) int {
 		switch {
 		case s.End() < at:
@@ -138,40 +138,40 @@ func (c *Cache) Find(lane uuid.UUID, offset int64) (Segment, bool) {
 	return t.segments[i], true
 }
 
-// Passed says that a lane is read by whole segments, and has been up to an offset. It is
+// Passed says that a partition is read by whole segments, and has been up to an offset. It is
 // followed from now on; of what lies behind, one segment stays, for other groups.
-func (c *Cache) Passed(lane uuid.UUID, offset int64) {
+func (c *Cache) Passed(partition uuid.UUID, offset int64) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for t := c.follow(lane); len(t.segments) > 1 && t.segments[1].End() <= offset; {
+	for t := c.follow(partition); len(t.segments) > 1 && t.segments[1].End() <= offset; {
 		c.drop(t)
 	}
 }
 
-// Newest returns the last segments of a lane that is followed, n at most.
-func (c *Cache) Newest(lane uuid.UUID, n int) []Segment {
+// Newest returns the last segments of a partition that is followed, n at most.
+func (c *Cache) Newest(partition uuid.UUID, n int) []Segment {
 	if c == nil {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, ok := c.lanes.Peek(lane)
+	t, ok := c.partitions.Peek(partition)
 	if !ok {
 		return nil
 	}
 	return slices.Clone(t.segments[max(len(t.segments)-n, 0):])
 }
 
-// follow returns the tail of a lane that somebody reads.
-func (c *Cache) follow(lane uuid.UUID) *tail {
-	t, ok := c.lanes.Get(lane)
+// follow returns the tail of a partition that somebody reads.
+func (c *Cache) follow(partition uuid.UUID) *tail {
+	t, ok := c.partitions.Get(partition)
 	if !ok {
-		t = &tail{bytes: laneBytes}
-		c.bytes += laneBytes
-		c.lanes.Add(lane, t)
+		t = &tail{bytes: partitionBytes}
+		c.bytes += partitionBytes
+		c.partitions.Add(partition, t)
 		c.shrink()
 	}
 	t.unread = 0
@@ -183,10 +183,10 @@ func (c *Cache) grow(t *tail, n int64) {
 	c.bytes += n
 }
 
-// shrink lets go of the lanes that nobody has looked for the longest.
+// shrink lets go of the partitions that nobody has looked for the longest.
 func (c *Cache) shrink() {
 	for c.bytes > c.limit {
-		c.lanes.RemoveOldest()
+		c.partitions.RemoveOldest()
 	}
 }
 

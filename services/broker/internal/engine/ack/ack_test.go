@@ -77,7 +77,7 @@ type fakeStore struct {
 	// The whole batches: calls, and what each answers before all are carried out.
 	whole    [][]store.AckRow
 	wholeErr []error
-	refused  map[uuid.UUID]string
+	rejected map[uuid.UUID]string
 }
 
 func (f *fakeStore) AckAndPop(
@@ -98,7 +98,7 @@ func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, _ bool) ([]
 	out := make([]store.AckOutcome, len(rows))
 	for i, r := range rows {
 		out[i] = store.AckOutcome{OK: true, Released: true}
-		if text := f.refused[r.PartitionID]; text != "" {
+		if text := f.rejected[r.PartitionID]; text != "" {
 			out[i] = store.AckOutcome{Error: text}
 		}
 	}
@@ -334,7 +334,7 @@ func TestAFailingGroupLeavesTheOthersAlone(t *testing.T) {
 		return errs
 	}
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
-	refused := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
+	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	for name, c := range map[string]struct {
 		errs  []error
 		text  string
@@ -344,7 +344,7 @@ func TestAFailingGroupLeavesTheOthersAlone(t *testing.T) {
 		"aborted for good":   {many(aborted), "could not serialize", 0},
 		"aborted in passing": {[]error{aborted, aborted}, "", 3},
 		"lost answer":        {many(fmt.Errorf("ack: %w", context.DeadlineExceeded)), "the database did not answer in time", 1},
-		"refused":            {many(refused), "data exception", 1},
+		"refused":            {many(rejected), "data exception", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -399,7 +399,7 @@ func TestARejectedHandOffFailsTheItemThatAskedForIt(t *testing.T) {
 	require.Empty(t, b.ended)
 }
 
-func TestOnlyAReleasedLaneIsAnnounced(t *testing.T) {
+func TestOnlyAReleasedPartitionIsAnnounced(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.ack(t, item("a", pid1, wire.AckCompleted, "w"))

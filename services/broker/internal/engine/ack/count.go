@@ -20,7 +20,7 @@ func (s *Service) count(results []wire.AckResult, groups []*group) {
 			}
 		}
 		nameless -= len(g.items)
-		t.Add(s.Lanes.Queue(g.partition), &n)
+		t.Add(s.Partitions.Queue(g.partition), &n)
 	}
 	if nameless > 0 {
 		t.Add(collector.Key{}, &collector.Counts{AckFailed: int64(nameless)})

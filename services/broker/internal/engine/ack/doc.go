@@ -1,6 +1,6 @@
 // Package ack carries out acknowledgements and lease renewals.
 //
-// The items of a request are sorted into groups of one lane, lease and consumer group.
+// The items of a request are sorted into groups of one partition, lease and consumer group.
 // Each takes one of three ways, which differ in nothing but speed:
 //
 //	whole    the registry knows it as a batch that was delivered here: the cursor moves

@@ -3,7 +3,7 @@ package ack
 import "github.com/queenmq/queen/pkg/wire"
 
 // Groups are the positions of items by group, and those that belong to none.
-func Groups(items []wire.AckItem) (groups [][]int, refused []int) {
+func Groups(items []wire.AckItem) (groups [][]int, rejected []int) {
 	results := make([]wire.AckResult, len(items))
 	for _, g := range split(items, results) {
 		groups = append(groups, g.items)
@@ -16,8 +16,8 @@ func Groups(items []wire.AckItem) (groups [][]int, refused []int) {
 	}
 	for i := range results {
 		if results[i].Error != "" {
-			refused = append(refused, i)
+			rejected = append(rejected, i)
 		}
 	}
-	return groups, refused
+	return groups, rejected
 }

@@ -37,7 +37,7 @@ func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, secon
 	})
 	if err == nil && res.Renewed > 0 {
 		s.Admission.Commit()
-		s.Registry.Keep(leaseID, lanesOf(at), time.Duration(min(seconds, maxKeep))*time.Second)
+		s.Registry.Keep(leaseID, partitionsOf(at), time.Duration(min(seconds, maxKeep))*time.Second)
 	}
 	return res, err
 }
@@ -48,7 +48,7 @@ const maxKeep = 24 * 60 * 60
 
 // cursors are all cursors at which a lease can be live.
 func (s *Service) cursors(ctx context.Context, leaseID string) ([]store.CursorKey, error) {
-	known, ok := s.Registry.Lanes(leaseID)
+	known, ok := s.Registry.Partitions(leaseID)
 	if !ok {
 		return s.finder.find(ctx, leaseID, s.deadline)
 	}
@@ -59,10 +59,10 @@ func (s *Service) cursors(ctx context.Context, leaseID string) ([]store.CursorKe
 	return at, nil
 }
 
-func lanesOf(at []store.CursorKey) []leases.Lane {
-	out := make([]leases.Lane, len(at))
+func partitionsOf(at []store.CursorKey) []leases.Partition {
+	out := make([]leases.Partition, len(at))
 	for i, k := range at {
-		out[i] = leases.Lane{Partition: k.PartitionID, Group: k.Group}
+		out[i] = leases.Partition{Partition: k.PartitionID, Group: k.Group}
 	}
 	return out
 }
@@ -92,8 +92,8 @@ type search struct {
 }
 
 // find returns the cursors at which a worker holds live leases.
-func (f *finder) find(ctx context.Context, worker string, patience time.Duration) ([]store.CursorKey, error) {
-	s := f.join(ctx, worker, patience)
+func (f *finder) find(ctx context.Context, worker string, timeout time.Duration) ([]store.CursorKey, error) {
+	s := f.join(ctx, worker, timeout)
 	for queued := f.admission.Patience(); ; queued = nil {
 		select {
 		case <-s.done:
@@ -116,7 +116,7 @@ func (f *finder) begun(s *search) bool {
 }
 
 // join adds a worker to the next search, which begins after it was asked for.
-func (f *finder) join(ctx context.Context, worker string, patience time.Duration) *search {
+func (f *finder) join(ctx context.Context, worker string, timeout time.Duration) *search {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.next == nil {
@@ -127,13 +127,13 @@ func (f *finder) join(ctx context.Context, worker string, patience time.Duration
 	}
 	if !f.running {
 		f.running = true
-		go f.run(context.WithoutCancel(ctx), patience)
+		go f.run(context.WithoutCancel(ctx), timeout)
 	}
 	return f.next
 }
 
 // run searches until nobody asks any more.
-func (f *finder) run(ctx context.Context, patience time.Duration) {
+func (f *finder) run(ctx context.Context, timeout time.Duration) {
 	for {
 		f.mu.Lock()
 		s := f.next
@@ -144,14 +144,14 @@ func (f *finder) run(ctx context.Context, patience time.Duration) {
 			return
 		}
 		began := time.Now()
-		s.found, s.err = f.search(ctx, s.workers, patience)
+		s.found, s.err = f.search(ctx, s.workers, timeout)
 		close(s.done)
 		time.Sleep(min(2*time.Since(began), searchPause))
 	}
 }
 
-func (f *finder) search(ctx context.Context, workers []string, patience time.Duration) (found map[string][]store.CursorKey, err error) {
-	deadline := time.Now().Add(patience)
+func (f *finder) search(ctx context.Context, workers []string, timeout time.Duration) (found map[string][]store.CursorKey, err error) {
+	deadline := time.Now().Add(timeout)
 	release, err := f.admission.Acquire(ctx, admission.Ack)
 	if err != nil {
 		return nil, err

@@ -162,7 +162,7 @@ func (s *Service) runGroup(
 		return
 	}
 	if !out.OK {
-		g.refuse(results, out.Error)
+		g.reject(results, out.Error)
 		if g.unleased != nil { // a lease that is not valid does not concern them
 			s.runGroup(ctx, calls, deadline, tenant, items, results, g.unleased)
 			g.err = g.unleased.err
@@ -176,7 +176,7 @@ func (s *Service) runGroup(
 	}
 	if out.Released {
 		s.Late.Forget(g.lateLease())
-		// After a lost answer the lane may long be leased anew: it has to be looked at, not cleared.
+		// After a lost answer the partition may long be leased anew: it has to be looked at, not cleared.
 		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed() && !g.unsure)
 	}
 }
@@ -209,7 +209,7 @@ func (g *group) lateLease() Lease {
 // settled looks whether a refusal only says that the batch was committed before
 // its answer was lost. A cursor at the end of the batch proves that all of it is
 // done.
-func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, refusal store.AckReport) (store.AckReport, error) {
+func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, rejection store.AckReport) (store.AckReport, error) {
 	var committed int64
 	var found bool
 	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
@@ -220,14 +220,14 @@ func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, ref
 	if err == nil && found && committed >= g.batch.End {
 		return wholeBatch, nil
 	}
-	return refusal, err
+	return rejection, err
 }
 
 // handOff completes a dead-letter request and adjusts the results: the lease
 // ends with it, or the item that asked for it is rejected.
 func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
 	head := out.Effects.Head()
-	refusal, err := s.Letters.File(ctx, deadline, deadletter.Poison{
+	rejection, err := s.Letters.File(ctx, deadline, deadletter.Poison{
 		PartitionID: g.partition, Group: g.group, Worker: out.Worker, Offset: out.Offset,
 		Reason: deadletter.Reason(len(g.items), head, func(n int) *wire.AckItem { return &items[g.items[n]] }),
 	})
@@ -235,8 +235,8 @@ func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.
 	case err != nil:
 		s.logFailure(ctx, "dead-letter", g, err)
 		g.err, r.Success, r.Error, r.Detail = err, false, errtext.Of(err), errtext.Detail(err)
-	case refusal != "":
-		r.Success, r.Error = false, refusal
+	case rejection != "":
+		r.Success, r.Error = false, rejection
 	default:
 		s.Counters.DeadLettered()
 		r.DLQ, out.Released = true, true
@@ -249,15 +249,15 @@ func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.
 // abort reports that the call of a group has failed.
 func (g *group) abort(results []wire.AckResult, err error) {
 	g.err = err
-	g.refuse(results, errtext.Of(err))
+	g.reject(results, errtext.Of(err))
 	detail := errtext.Detail(err)
 	for _, i := range g.items {
 		results[i].Detail = detail
 	}
 }
 
-// refuse gives every item of the group the same error.
-func (g *group) refuse(results []wire.AckResult, text string) {
+// reject gives every item of the group the same error.
+func (g *group) reject(results []wire.AckResult, text string) {
 	for _, i := range g.items {
 		results[i].Success, results[i].Error = false, text
 	}
@@ -297,9 +297,9 @@ func (s *Service) released(tenant uuid.UUID, g *group, full bool) {
 func (s *Service) logFailure(ctx context.Context, step string, g *group, err error) {
 	s.Counters.DatabaseFailed()
 	s.failures.Do(func() {
-		lane, _ := s.Lanes.Get(g.partition)
-		s.Logger.ErrorContext(ctx, "ack failed", slog.String(logging.KeyStep, step), slog.String(logging.KeyQueue, lane.Queue),
-			slog.String(logging.KeyPartition, lane.Partition), slog.String(logging.KeyPartitionID, g.partition.String()),
+		partition, _ := s.Partitions.Get(g.partition)
+		s.Logger.ErrorContext(ctx, "ack failed", slog.String(logging.KeyStep, step), slog.String(logging.KeyQueue, partition.Queue),
+			slog.String(logging.KeyPartition, partition.Partition), slog.String(logging.KeyPartitionID, g.partition.String()),
 			slog.String(logging.KeyGroup, g.group), logging.Err(err))
 	})
 }

@@ -21,7 +21,7 @@ func TestItemsAreGroupedWhereverTheyStand(t *testing.T) {
 		rng := rand.New(rand.NewPCG(1, seed))
 		items := make([]wire.AckItem, rng.IntN(40))
 		var want [][]int
-		var refused []int
+		var rejected []int
 		at := map[wire.AckItem]int{}
 		for i := range items {
 			if i == 0 || rng.IntN(3) == 0 {
@@ -31,7 +31,7 @@ func TestItemsAreGroupedWhereverTheyStand(t *testing.T) {
 			}
 			items[i].TransactionID = ""
 			if items[i].PartitionID == "none" {
-				refused = append(refused, i)
+				rejected = append(rejected, i)
 				continue
 			}
 			n, ok := at[items[i]]
@@ -44,6 +44,6 @@ func TestItemsAreGroupedWhereverTheyStand(t *testing.T) {
 		}
 		groups, lost := ack.Groups(items)
 		require.Equal(t, want, groups)
-		require.Equal(t, refused, lost)
+		require.Equal(t, rejected, lost)
 	}
 }

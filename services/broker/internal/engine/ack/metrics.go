@@ -24,7 +24,7 @@ const (
 const (
 	accepted = iota
 	noop
-	refused
+	rejected
 	outcomes
 )
 
@@ -51,7 +51,7 @@ func (m *metrics) acknowledged(items []wire.AckItem, results []wire.AckResult) {
 		case wire.AckDLQ:
 			status = deadLettered
 		}
-		outcome := refused
+		outcome := rejected
 		switch {
 		case results[i].Noop:
 			outcome = noop

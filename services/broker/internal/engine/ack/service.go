@@ -49,7 +49,7 @@ type Store interface {
 
 // Batches commits whole batches: an ackfusion.Fuser, or a Direct.
 type Batches interface {
-	Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Verdict, error)
+	Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error)
 }
 
 // Announcer hears of leases that have ended.
@@ -65,17 +65,17 @@ type Config struct {
 
 // Deps are what a Service works with.
 type Deps struct {
-	Store     Store
-	Batches   Batches
-	Registry  *leases.Registry // nil remembers nothing
-	Late      *LateResolver    // nil leaves batches beyond the ack window to the registry
-	Letters   *deadletter.Filer
-	Admission *admission.Gate
-	Announcer Announcer
-	Counters  *collector.Counters // nil counts nothing
-	Lanes     *partitions.Memo    // names the queues for them
-	Meter     metric.Meter
-	Logger    *slog.Logger
+	Store      Store
+	Batches    Batches
+	Registry   *leases.Registry // nil remembers nothing
+	Late       *LateResolver    // nil leaves batches beyond the ack window to the registry
+	Letters    *deadletter.Filer
+	Admission  *admission.Gate
+	Announcer  Announcer
+	Counters   *collector.Counters // nil counts nothing
+	Partitions *partitions.Memo    // names the queues for them
+	Meter      metric.Meter
+	Logger     *slog.Logger
 }
 
 // Service carries out acknowledgements. It is safe for concurrent use.

@@ -63,7 +63,7 @@ func TestAWholeBatchIsOneMoveOfTheCursor(t *testing.T) {
 		{{PartitionID: pid2, Group: "g", Worker: "w", End: 9, Count: 1}},
 	}, b.store.whole)
 	require.Equal(t, []ended{{tenant, pid1, "g", true}, {tenant, pid2, "g", true}}, b.ended)
-	_, ok := b.registry.Lanes("w")
+	_, ok := b.registry.Partitions("w")
 	require.False(t, ok)
 }
 
@@ -91,7 +91,7 @@ func TestAStrangersAckForgetsNoBatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a", "b")
-	b.store.refused = map[uuid.UUID]string{pid1: "invalid or expired lease"}
+	b.store.rejected = map[uuid.UUID]string{pid1: "invalid or expired lease"}
 	b.ack(t, item("a", pid1, wire.AckCompleted, "x"), item("b", pid1, wire.AckCompleted, "x"))
 	require.Len(t, b.store.calls, 1, "refused, it goes by its hashes")
 	b.ack(t, item("c", pid1, wire.AckCompleted, "x"), item("d", pid1, wire.AckCompleted, "x"))
@@ -151,12 +151,12 @@ func TestAWholeBatchMayCarryItsOffsets(t *testing.T) {
 	}
 }
 
-func TestARefusedBatchGoesByItsHashes(t *testing.T) {
+func TestARejectedBatchGoesByItsHashes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
-	b.store.refused = map[uuid.UUID]string{pid1: "batch partly committed"}
+	b.store.rejected = map[uuid.UUID]string{pid1: "batch partly committed"}
 	b.store.effects = store.AckEffects{store.EffectNoop}
 	rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 	require.Equal(t, wire.AckResult{Index: 0, TransactionID: "a", Success: true, Noop: true}, rs[0])
@@ -269,7 +269,7 @@ func TestOverloadAfterAPartWasDone(t *testing.T) {
 	b = setup(t)
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
-	b.store.refused = map[uuid.UUID]string{pid2: "invalid or expired lease"}
+	b.store.rejected = map[uuid.UUID]string{pid2: "invalid or expired lease"}
 	b.svc.Batches = thenFull{b.svc.Batches, func() { b.fill(t) }}
 	rs = b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 	require.True(t, done(rs[:1]))
@@ -278,7 +278,7 @@ func TestOverloadAfterAPartWasDone(t *testing.T) {
 
 type overloaded struct{}
 
-func (overloaded) Ack(context.Context, []store.AckRow) ([]ackfusion.Verdict, error) {
+func (overloaded) Ack(context.Context, []store.AckRow) ([]ackfusion.Result, error) {
 	return nil, ack.ErrOverloaded
 }
 
@@ -288,10 +288,10 @@ type thenFull struct {
 	fill func()
 }
 
-func (f thenFull) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Verdict, error) {
-	verdicts, err := f.Batches.Ack(ctx, batches)
+func (f thenFull) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error) {
+	results, err := f.Batches.Ack(ctx, batches)
 	f.fill()
-	return verdicts, err
+	return results, err
 }
 
 func TestWithoutARegistryAcksGoByTheirHashes(t *testing.T) {
@@ -304,8 +304,8 @@ func TestWithoutARegistryAcksGoByTheirHashes(t *testing.T) {
 
 type committing struct{}
 
-func (committing) Ack(_ context.Context, batches []store.AckRow) ([]ackfusion.Verdict, error) {
-	return make([]ackfusion.Verdict, len(batches)), nil
+func (committing) Ack(_ context.Context, batches []store.AckRow) ([]ackfusion.Result, error) {
+	return make([]ackfusion.Result, len(batches)), nil
 }
 
 // What an ack costs beside its transaction.

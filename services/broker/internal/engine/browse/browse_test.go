@@ -19,16 +19,16 @@ import (
 )
 
 var (
-	lane    = uuid.MustParse("0190b7a4-0000-7000-8000-000000000001")
-	errLost = errors.New("connection lost")
+	partition = uuid.MustParse("0190b7a4-0000-7000-8000-000000000001")
+	errLost   = errors.New("connection lost")
 )
 
-// fakeStore has one lane. What was read of it is noted.
+// fakeStore has one partition. What was read of it is noted.
 type fakeStore struct {
 	listing  string
 	segments []store.Segment
 	place    store.Place
-	missing  bool // the lane
+	missing  bool // the partition
 	state    store.RawJSON
 	err      error
 
@@ -117,7 +117,7 @@ func (b *bench) stored(payloads ...string) {
 func (b *bench) listed(places ...[2]int) {
 	var rows []string
 	for _, p := range places {
-		rows = append(rows, fmt.Sprintf(`{"partitionId":%q,"segment":{"seq":%d,"frameIdx":%d},"busStatus":{}}`, lane, p[0], p[1]))
+		rows = append(rows, fmt.Sprintf(`{"partitionId":%q,"segment":{"seq":%d,"frameIdx":%d},"busStatus":{}}`, partition, p[0], p[1]))
 	}
 	b.listing = fmt.Sprintf(`{"messages":[%s],"mode":{"type":"none"},"total":%d,"next":"mark"}`, strings.Join(rows, ","), len(rows))
 }
@@ -159,7 +159,7 @@ func TestAPageReadsEachOfItsSegmentsOnce(t *testing.T) {
 		require.Equal(t, want, string(rows[i].Payload))
 		require.True(t, rows[i].PayloadAvailable)
 	}
-	require.Equal(t, [][]store.SegmentKey{{{PartitionID: lane, Base: 5}, {PartitionID: lane, Base: 0}}}, b.asked, "two segments for four messages")
+	require.Equal(t, [][]store.SegmentKey{{{PartitionID: partition, Base: 5}, {PartitionID: partition, Base: 0}}}, b.asked, "two segments for four messages")
 	require.Equal(t, int64(77), b.bytes)
 }
 
@@ -193,7 +193,7 @@ func TestPreviews(t *testing.T) {
 
 func (b *bench) message(txn string) (map[string]any, error) {
 	b.t.Helper()
-	doc, err := b.Message(b.t.Context(), store.DefaultTenant(), lane, txn)
+	doc, err := b.Message(b.t.Context(), store.DefaultTenant(), partition, txn)
 	if err != nil {
 		return nil, err
 	}

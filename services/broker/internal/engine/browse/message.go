@@ -24,7 +24,7 @@ type found struct {
 	frame  segment.Frame
 }
 
-// Message shows one message whole: the newest one of a lane with that transaction id.
+// Message shows one message whole: the newest one of a partition with that transaction id.
 // The error is ErrNotFound, ErrDecode, or that of the database.
 func (s *Service) Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error) {
 	m, err := s.find(ctx, tenant, partition, txn)
@@ -80,7 +80,7 @@ func (s *Service) find(ctx context.Context, tenant, partition uuid.UUID, txn str
 	return found{place.Offset, seg.CreatedAt, frame}, nil
 }
 
-// search reads the segments of a lane below an offset, newest first.
+// search reads the segments of a partition below an offset, newest first.
 func (s *Service) search(ctx context.Context, partition uuid.UUID, below int64, txn string) (found, error) {
 	for left := s.cfg.ScanSegments; left > 0; {
 		segs, err := s.Store.SegmentsBelow(ctx, partition, below, min(left, scanPage), scanBytes)

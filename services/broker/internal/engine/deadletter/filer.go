@@ -55,10 +55,10 @@ func NewFiler(s Store, r *segment.Reader, l *slog.Logger) *Filer {
 // File files one message and moves its cursor past it. It returns a wire text
 // when that was refused, and an error when the database failed. Attempts start
 // until the deadline.
-func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (refusal string, err error) {
-	letter, refusal, err := f.letter(ctx, deadline, p)
-	if refusal != "" || err != nil {
-		return refusal, err
+func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejection string, err error) {
+	letter, rejection, err := f.letter(ctx, deadline, p)
+	if rejection != "" || err != nil {
+		return rejection, err
 	}
 	return f.head(ctx, deadline, letter)
 }
@@ -93,7 +93,7 @@ func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store
 
 // head files the letter. After a lost answer it asks again; being told then that
 // the lease is gone means that the first time did it.
-func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadLetter) (refusal string, err error) {
+func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadLetter) (rejection string, err error) {
 	ctx, lost := pgdb.Until(ctx, deadline), false
 	for attempt := 0; ; attempt++ {
 		out, err := f.store.DLQHead(ctx, letter)

@@ -19,9 +19,9 @@ import (
 )
 
 var (
-	errAborted error = &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
-	errRefused error = &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
-	errLost          = fmt.Errorf("dlq head: %w", context.DeadlineExceeded)
+	errAborted  error = &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
+	errRejected error = &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
+	errLost           = fmt.Errorf("dlq head: %w", context.DeadlineExceeded)
 )
 
 const leaseGone = "invalid or expired lease"
@@ -79,9 +79,9 @@ func TestTheMessageIsFiledAsItWasSent(t *testing.T) {
 	t.Parallel()
 	f, filer, p := setup(t)
 	p.Reason = "boom"
-	refusal, err := filer.File(t.Context(), soon(), p)
+	rejection, err := filer.File(t.Context(), soon(), p)
 	require.NoError(t, err)
-	require.Empty(t, refusal)
+	require.Empty(t, rejection)
 	require.Equal(t, []store.DeadLetter{{
 		PartitionID: uuid.UUID{1}, Group: "g", Worker: "w", Offset: 41, MessageID: uuid.UUID{9},
 		TransactionID: "poison", Payload: []byte(`{"a":"\u0000"}`), Error: "boom",
@@ -116,10 +116,10 @@ func TestOutcomes(t *testing.T) {
 	t.Parallel()
 	ok, gone := store.DLQOutcome{OK: true}, store.DLQOutcome{Error: leaseGone}
 	for name, c := range map[string]struct {
-		prepare func(*fakeStore, *deadletter.Poison)
-		refusal string
-		err     error
-		letters int
+		prepare   func(*fakeStore, *deadletter.Poison)
+		rejection string
+		err       error
+		letters   int
 	}{
 		"segment gone":    {func(f *fakeStore, _ *deadletter.Poison) { f.found = false }, "dlq rejected", nil, 0},
 		"segment corrupt": {func(f *fakeStore, _ *deadletter.Poison) { f.segment.Blob = f.segment.Blob[:9] }, "dlq rejected", nil, 0},
@@ -129,17 +129,17 @@ func TestOutcomes(t *testing.T) {
 		}, "", nil, 2},
 		"lease gone":                        {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{gone} }, leaseGone, nil, 1},
 		"lost answer, filed the first time": {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{errLost, gone} }, "", nil, 2},
-		"refused":                           {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{errRefused} }, "", errRefused, 1},
-		"segment unreadable":                {func(f *fakeStore, _ *deadletter.Poison) { f.segErrs = []error{errRefused} }, "", errRefused, 0},
+		"refused":                           {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{errRejected} }, "", errRejected, 1},
+		"segment unreadable":                {func(f *fakeStore, _ *deadletter.Poison) { f.segErrs = []error{errRejected} }, "", errRejected, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				f, filer, p := setup(t)
 				c.prepare(f, &p)
-				refusal, err := filer.File(t.Context(), soon(), p)
+				rejection, err := filer.File(t.Context(), soon(), p)
 				require.ErrorIs(t, err, c.err)
-				require.Equal(t, c.refusal, refusal)
+				require.Equal(t, c.rejection, rejection)
 				require.Len(t, f.letters, c.letters)
 			})
 		})

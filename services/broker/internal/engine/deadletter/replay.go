@@ -52,7 +52,7 @@ func NewReplayer(deadline time.Duration, deps ReplayDeps) *Replayer {
 	return &Replayer{cmp.Or(deadline, ReplayDeadlineDefault), deps}
 }
 
-// Move is one letter on its way to a lane.
+// Move is one letter on its way to a partition.
 type Move struct {
 	Tenant           uuid.UUID
 	ProducerSub      string // who asks, "" for nobody
@@ -67,7 +67,7 @@ type Moved struct {
 	TransactionID string
 }
 
-// Move writes the letter as a new message at the end of a lane and deletes it, in one
+// Move writes the letter as a new message at the end of a partition and deletes it, in one
 // transaction, and announces the message. After an error nothing was done, unless
 // store.Ambiguous says that the answer was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {

@@ -29,8 +29,8 @@ const (
 
 	flightOps   = 32
 	flightBytes = 256 << 10
-	// flightPatience is how long an operation waits for a flight before it goes alone.
-	flightPatience = time.Second
+	// flightTimeout is how long an operation waits for a flight before it goes alone.
+	flightTimeout = time.Second
 	// flightStuck is after how long a flight, which then waits for a row or for
 	// a connection, does not count as one of those under way.
 	flightStuck = 100 * time.Millisecond
@@ -113,7 +113,7 @@ func (f *fuser) board(p *passenger) bool {
 
 // wait returns when the passenger is answered, leads, or has to go alone.
 func (f *fuser) wait(p *passenger) {
-	limit := time.NewTimer(flightPatience)
+	limit := time.NewTimer(flightTimeout)
 	defer limit.Stop()
 	select {
 	case <-p.ready:
@@ -193,8 +193,8 @@ func startFlight(ctx context.Context, all []*passenger) (context.Context, trace.
 // repeatable says that nothing was carried out, for a reason that need not concern
 // every operation of the flight.
 func repeatable(err error) bool {
-	var refused *store.KVRefused
-	return errors.As(err, &refused) || !store.Ambiguous(err) && !errors.Is(err, pgdb.ErrPool)
+	var rejected *store.KVRefused
+	return errors.As(err, &rejected) || !store.Ambiguous(err) && !errors.Is(err, pgdb.ErrPool)
 }
 
 // land answers the passengers.

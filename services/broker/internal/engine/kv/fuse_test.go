@@ -207,7 +207,7 @@ func TestAFlightTakesAQuarterOfAMebibyte(t *testing.T) {
 
 // Whatever a call is refused for concerns one of its operations: each is repeated alone.
 // What may have been carried out is not, and what had no connection would have none.
-func TestARefusedFlightIsRepeatedOneByOne(t *testing.T) {
+func TestARejectedFlightIsRepeatedOneByOne(t *testing.T) {
 	t.Parallel()
 	for name, of := range map[string]struct {
 		err    error

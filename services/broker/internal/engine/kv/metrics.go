@@ -34,10 +34,10 @@ type kinds [operations]int
 
 // What becomes of a call, and of each of its operations.
 const (
-	applied = iota // carried out, conditional writes that were not applied included
-	lost           // a required write was not applied
-	refused        // for what it asked
-	broken         // by the database
+	applied  = iota // carried out, conditional writes that were not applied included
+	lost            // a required write was not applied
+	rejected        // for what it asked
+	broken          // by the database
 	outcomes
 )
 
@@ -53,7 +53,7 @@ func outcomeOf(a Answer, err error) int {
 	case err == nil:
 		return applied
 	case errors.As(err, &r) && r.Status < 500:
-		return refused
+		return rejected
 	}
 	return broken
 }

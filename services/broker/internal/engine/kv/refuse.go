@@ -30,18 +30,18 @@ func paused() error {
 	return unavailable("kv_standalone_paused", "writes outside of transactions are paused while the connections for keys are used up")
 }
 
-// refusal is what the wire says about a call of the store that failed.
-func refusal(err error) error {
+// rejection is what the wire says about a call of the store that failed.
+func rejection(err error) error {
 	var asked *store.KVRefused
 	r := failure(err)
 	if errors.As(err, &asked) {
-		r = refusedFor(asked)
+		r = rejectedFor(asked)
 	}
 	r.Cause = err
 	return r
 }
 
-func refusedFor(r *store.KVRefused) *wire.Refusal {
+func rejectedFor(r *store.KVRefused) *wire.Refusal {
 	out := &wire.Refusal{Status: http.StatusBadRequest, Code: CodeBadRequest, Reason: r.Reason, Detail: r.Detail}
 	if r.TooLarge {
 		out.Status, out.Code = http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge

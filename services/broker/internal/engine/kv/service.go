@@ -27,7 +27,7 @@ type Store interface {
 // Gate decides what tenants may do.
 type Gate interface {
 	KV(tenant uuid.UUID, d quota.KVDemand) (*quota.Charge, error)
-	KVPoolRefused(reads, writes bool)
+	KVPoolRejected(reads, writes bool)
 }
 
 // Config holds the bounds of the service.
@@ -112,7 +112,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	}
 	if d.Writes > 0 && s.shed.on() {
 		charge.Refund()
-		s.gate.KVPoolRefused(d.Reads > 0, true)
+		s.gate.KVPoolRejected(d.Reads > 0, true)
 		return Answer{}, paused()
 	}
 	began := time.Now()
@@ -157,7 +157,7 @@ func (s *Service) settle(d Demand, results store.RawJSON, err error) (Answer, er
 	case errors.As(err, &lost):
 		return Answer{Lost: &wire.KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
 	case err != nil:
-		return Answer{}, refusal(err)
+		return Answer{}, rejection(err)
 	case len(results) == 0 || string(results) == "null":
 		return Answer{}, misread("kv_result_missing", "the database answered nothing")
 	case results[0] != '[':
@@ -188,7 +188,7 @@ func (s *Service) console(tenant uuid.UUID, read func() (store.RawJSON, error)) 
 	s.pool(d, err)
 	switch {
 	case err != nil:
-		return nil, refusal(err)
+		return nil, rejection(err)
 	case len(out) == 0 || string(out) == "null":
 		return nil, misread("kv_result_missing", "the database answered nothing")
 	}

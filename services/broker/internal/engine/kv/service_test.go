@@ -236,7 +236,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 	require.Empty(t, apply(t, s, aPut))
 }
 
-func TestExhaustedPoolIsARefusal(t *testing.T) {
+func TestExhaustedPoolIsARejection(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	cfg.PoolSize, cfg.AcquireTimeout = 2, 200*time.Millisecond

@@ -19,25 +19,25 @@ const shedFor = time.Second
 // has one, or a second after the last that had none; if writes then find none again,
 // it goes on at once.
 type shed struct {
-	after   int64
-	refused atomic.Int64 // calls in a row
-	last    atomic.Int64 // Unix nanoseconds of the last of them
+	after    int64
+	rejected atomic.Int64 // calls in a row
+	last     atomic.Int64 // Unix nanoseconds of the last of them
 }
 
 func (s *shed) on() bool {
-	return s.refused.Load() >= s.after && time.Since(time.Unix(0, s.last.Load())) < shedFor
+	return s.rejected.Load() >= s.after && time.Since(time.Unix(0, s.last.Load())) < shedFor
 }
 
 // noConnection notes a call that found none.
 func (s *shed) noConnection() {
 	s.last.Store(time.Now().UnixNano())
-	s.refused.Add(1)
+	s.rejected.Add(1)
 }
 
 // connected notes a call that had a connection, whatever became of it.
 func (s *shed) connected() {
-	if s.refused.Load() != 0 {
-		s.refused.Store(0)
+	if s.rejected.Load() != 0 {
+		s.rejected.Store(0)
 	}
 }
 
@@ -46,7 +46,7 @@ func (s *Service) pool(d Demand, err error) {
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
 		s.shed.noConnection()
-		s.gate.KVPoolRefused(d.Reads > 0, d.Writes > 0)
+		s.gate.KVPoolRejected(d.Reads > 0, d.Writes > 0)
 	case !errors.Is(err, pgdb.ErrPool):
 		s.shed.connected()
 	}

@@ -67,7 +67,7 @@ const (
 	earlyReply = 250 * time.Millisecond
 )
 
-func (c Config) patience(timeout time.Duration) time.Duration {
+func (c Config) timeout(timeout time.Duration) time.Duration {
 	if timeout >= longPoll {
 		return timeout - earlyReply
 	}

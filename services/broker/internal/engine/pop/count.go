@@ -17,7 +17,7 @@ func (p *poll) queue() collector.Key {
 }
 
 // tally counts what was claimed. What a discovery pop claimed counts for the queue of
-// each lane.
+// each partition.
 func (p *poll) tally(claimed []store.Popped) {
 	now := time.Now()
 	for i := range claimed {
@@ -33,7 +33,7 @@ func (p *poll) tally(claimed []store.Popped) {
 	}
 }
 
-// deliveryOf counts the messages of a lane and how old they are. A clock of this
+// deliveryOf counts the messages of a partition and how old they are. A clock of this
 // machine that is behind the one of the database makes them no younger than new.
 func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 	for i := range c.Segments {

@@ -12,7 +12,7 @@ import (
 const seedResume = time.Minute
 
 // seedSoon has the cursors that a first contact has left made in the background: for a
-// million lanes that takes longer than a client's patience (design rule 12).
+// million partitions that takes longer than a client's patience (design rule 12).
 func (s *Service) seedSoon() {
 	select {
 	case s.unseeded <- struct{}{}:

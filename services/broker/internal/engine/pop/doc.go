@@ -15,15 +15,15 @@
 // database, which registers the group; then the ring is derived in the background.
 // A pop that does not wait has the database confirm, at most once a second for
 // each group of a queue, that there is nothing. It looks again when it has merely lost
-// a race, for a lock in the database or for lanes that other pops have checked out.
+// a race, for a lock in the database or for partitions that other pops have checked out.
 //
 // Every candidate is given back to the ring with what became of it, or as it was
 // when the claim did not come to it, failed or its client left.
 //
-// Where the ring has lanes, a pop of one lane claims together with others of its
+// Where the ring has partitions, a pop of one partition claims together with others of its
 // group, in a transaction that they share, and under a lease of its own (package
-// popfusion). What such a claim does not serve, a lane that is not as the ring
-// thinks or one that holds messages back, it asks for alone. A pop of several lanes
+// popfusion). What such a claim does not serve, a partition that is not as the ring
+// thinks or one that holds messages back, it asks for alone. A pop of several partitions
 // goes alone, in the pace of its group.
 //
 // # Waiting
@@ -39,8 +39,8 @@
 // one look. An announcement during a look leads to another look. A wake that was
 // not answered is handed to the next waiter.
 //
-// A resting pop of one lane may also be seized by the acks of a batch: it rides in
-// their transaction, which ends the lease of a lane and leases it anew. It is
+// A resting pop of one partition may also be seized by the acks of a batch: it rides in
+// their transaction, which ends the lease of a partition and leases it anew. It is
 // answered, or looks for itself when it rode in vain:
 //
 //	resting --seized--> riding --served--> answered
@@ -59,8 +59,8 @@
 // # Rendering
 //
 // Segments are decoded into pooled buffers and spliced into the reply. One of
-// which only a part was delivered is kept decoded for the next pop of the lane,
+// which only a part was delivered is kept decoded for the next pop of the partition,
 // which then tells the database that it need not be sent; a small one only where that
-// spares the next pop its claim. Nor are large segments sent to a pop of several lanes
+// spares the next pop its claim. Nor are large segments sent to a pop of several partitions
 // that this broker has just written itself (package tails).
 package pop

@@ -159,9 +159,9 @@ func (f *fakeStore) PartitionHasPending(_ context.Context, _ uuid.UUID, queue, p
 	return f.probe("pending", queue, partition)
 }
 
-// LanesPending asks about every lane as PartitionHasPending does.
-func (f *fakeStore) LanesPending(_ context.Context, lanes []store.LaneGroup) (found []int, err error) {
-	for i, l := range lanes {
+// LanesPending asks about every partition as PartitionHasPending does.
+func (f *fakeStore) LanesPending(_ context.Context, partitions []store.LaneGroup) (found []int, err error) {
+	for i, l := range partitions {
 		if pending, _ := f.probe("pending", l.Queue, l.Partition); pending {
 			found = append(found, i)
 		}
@@ -234,7 +234,7 @@ func (f *fakeStore) SegmentAt(_ context.Context, partition uuid.UUID, offset int
 	return s, ok && s.Base == offset, nil
 }
 
-// HotlistReseed lists the lanes that a walk finds.
+// HotlistReseed lists the partitions that a walk finds.
 func (f *fakeStore) HotlistReseed(_ context.Context, _ uuid.UUID, _, _ string, after uuid.UUID, _ int) ([]store.PartitionRef, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -14,10 +14,10 @@ import (
 const (
 	// glanceSpan is how far back a glance looks: as the watch of the hot list does.
 	glanceSpan = 3 * time.Second
-	// glanceBatch and glanceLanes bound one statement: groups of queues, and lanes of
+	// glanceBatch and glancePartitions bound one statement: groups of queues, and partitions of
 	// each.
-	glanceBatch = 256
-	glanceLanes = 1000
+	glanceBatch      = 256
+	glancePartitions = 1000
 	// glanceMemory is how long a glance is remembered.
 	glanceMemory = time.Second
 	// glanceWakes bounds the pops of one topic that a glance wakes.
@@ -54,41 +54,41 @@ func (s *Service) Look(ctx context.Context) error {
 	return nil
 }
 
-// glance asks for the lanes written lately of some rings.
+// glance asks for the partitions written lately of some rings.
 func (s *Service) glance(ctx context.Context, rings []ring) error {
 	asked := make([]store.HotlistRing, len(rings))
 	for i := range rings {
 		asked[i] = rings[i].HotlistRing
 	}
-	rows, err := s.Store.HotlistRecent(ctx, asked, glanceSpan, glanceLanes)
+	rows, err := s.Store.HotlistRecent(ctx, asked, glanceSpan, glancePartitions)
 	if err != nil {
 		return fmt.Errorf("look for messages written lately: %w", err)
 	}
-	lanes := make([][]store.PartitionRef, len(rings))
+	partitions := make([][]store.PartitionRef, len(rings))
 	for _, r := range rows {
-		lanes[r.Ring] = append(lanes[r.Ring], r.PartitionRef)
+		partitions[r.Ring] = append(partitions[r.Ring], r.PartitionRef)
 	}
 	for i := range rings {
 		for _, w := range rings[i].watches {
-			s.sight(w, w.among(lanes[i]))
+			s.sight(w, w.among(partitions[i]))
 		}
 	}
 	return nil
 }
 
-// sight wakes a pop for every lane that the last glance did not see.
+// sight wakes a pop for every partition that the last glance did not see.
 func (s *Service) sight(w *watch, seen map[uuid.UUID]struct{}) {
 	for range min(s.rechecks.news(w, seen), glanceWakes) {
 		s.Hub.Found(w.topic)
 	}
 }
 
-// among picks the lanes that a topic is about.
-func (w *watch) among(lanes []store.PartitionRef) map[uuid.UUID]struct{} {
+// among picks the partitions that a topic is about.
+func (w *watch) among(partitions []store.PartitionRef) map[uuid.UUID]struct{} {
 	ids := make(map[uuid.UUID]struct{})
-	for i := range lanes {
-		if w.route == Wildcard || lanes[i].Name == w.topic.Partition {
-			ids[lanes[i].ID] = struct{}{}
+	for i := range partitions {
+		if w.route == Wildcard || partitions[i].Name == w.topic.Partition {
+			ids[partitions[i].ID] = struct{}{}
 		}
 	}
 	return ids
@@ -125,7 +125,7 @@ func (r *rechecks) rings() (rings []ring, discoveries []*watch) {
 	return rings, discoveries
 }
 
-// news counts the lanes that the glance before did not see. Messages that stay are
+// news counts the partitions that the glance before did not see. Messages that stay are
 // leased or delayed, and not worth a claim at every glance.
 func (r *rechecks) news(w *watch, seen map[uuid.UUID]struct{}) (n int) {
 	r.mu.Lock()

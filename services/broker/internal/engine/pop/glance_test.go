@@ -53,7 +53,7 @@ func TestALookFindsWhatNobodyAnnounced(t *testing.T) {
 	}
 }
 
-func TestALookConcernsOnlyTheLanesOfItsTopic(t *testing.T) {
+func TestALookConcernsOnlyThePartitionsOfItsTopic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
@@ -95,8 +95,8 @@ func TestALookClaimsWhatStaysOnlyOnce(t *testing.T) {
 	})
 }
 
-// A lane that was served may have got the next message before the next look.
-func TestALookFindsTheNextMessageOfALaneThatWasServed(t *testing.T) {
+// A partition that was served may have got the next message before the next look.
+func TestALookFindsTheNextMessageOfAPartitionThatWasServed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
@@ -112,7 +112,7 @@ func TestALookFindsTheNextMessageOfALaneThatWasServed(t *testing.T) {
 	})
 }
 
-func TestALookWakesAPopForEachLane(t *testing.T) {
+func TestALookWakesAPopForEachPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)

@@ -10,7 +10,7 @@ import (
 // together then are no more than maxRideBytes.
 const maxHandover = maxRideBytes / maxRides
 
-// handover is the claim of the request on the lane that is checked out, in the very
+// handover is the claim of the request on the partition that is checked out, in the very
 // update that commits the batch of a row, if the whole batch that follows is in memory:
 // frames of a segment of which a part was delivered, or a segment that this broker has
 // written lately.

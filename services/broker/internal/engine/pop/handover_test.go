@@ -22,7 +22,7 @@ func oneByOne(timeout time.Duration) pop.Request {
 	return wildcard(q)
 }
 
-// reading has a consumer lease the first message of lane "a", and returns the whole
+// reading has a consumer lease the first message of partition "a", and returns the whole
 // segment and the ack that ends the lease.
 func (b *bundle) reading(t *testing.T, payloads ...string) (store.Popped, store.AckRow) {
 	t.Helper()
@@ -48,7 +48,7 @@ func (b *bundle) boarding(t *testing.T, req pop.Request, row store.AckRow) (<-ch
 	return out, rides
 }
 
-func TestALaneIsHandedOverWhereItsNextMessagesAreInMemory(t *testing.T) {
+func TestAPartitionIsHandedOverWhereItsNextMessagesAreInMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
@@ -89,7 +89,7 @@ func TestALaneIsHandedOverWhereItsNextMessagesAreInMemory(t *testing.T) {
 	})
 }
 
-// writtenBehind tells of a segment that was written right behind a row, of a lane that
+// writtenBehind tells of a segment that was written right behind a row, of a partition that
 // somebody has looked for before.
 func (b *bundle) writtenBehind(t *testing.T, row store.AckRow, payloads ...string) store.PoppedSegment {
 	t.Helper()
@@ -102,7 +102,7 @@ func (b *bundle) writtenBehind(t *testing.T, row store.AckRow, payloads ...strin
 	return s
 }
 
-func TestALaneIsHandedOverRightBehindItsProducers(t *testing.T) {
+func TestAPartitionIsHandedOverRightBehindItsProducers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
@@ -141,7 +141,7 @@ func TestLargeSegmentsAreLeftToClaims(t *testing.T) {
 	}
 }
 
-func TestAHandoverThatIsRefusedLeavesThePopToItself(t *testing.T) {
+func TestAHandoverThatIsRejectedLeavesThePopToItself(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})

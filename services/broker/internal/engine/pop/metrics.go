@@ -20,7 +20,7 @@ type outcome int
 const (
 	delivered outcome = iota
 	empty
-	refused // overloaded
+	rejected // overloaded
 	failed
 	gone // the client left
 	outcomes
@@ -121,7 +121,7 @@ func (m *metrics) answered(ctx context.Context, r Route, messages int, err error
 		o = delivered
 		m.messages[r].Add(int64(messages))
 	case errors.Is(err, ErrOverloaded):
-		o = refused
+		o = rejected
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 		o = gone
 	case err != nil:
@@ -140,7 +140,7 @@ func (m *metrics) claimed(r Route, partitions int, err error) {
 	o := empty
 	switch _, oversize := store.OversizeClaim(err); {
 	case oversize:
-		o = refused
+		o = rejected
 	case err != nil:
 		o = failed
 	case partitions > 0:

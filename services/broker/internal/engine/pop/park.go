@@ -82,7 +82,7 @@ func (p *Parked) park(ctx context.Context) error {
 		p.OnPark()
 	}
 	p.noted = p.Counters.Park(p.queue())
-	left := p.cfg.patience(p.req.Query.Timeout)
+	left := p.cfg.timeout(p.req.Query.Timeout)
 	p.deadline = time.Now().Add(left)
 	p.span = trace.SpanFromContext(ctx)
 	t := p.topic()
@@ -283,15 +283,15 @@ func (p *Parked) over() bool {
 	return p.state == answered
 }
 
-// onWake says how to look. A lane of the topic is worth a claim; discovery hears
-// of every queue of its tenant, and an announcement without a lane means little
+// onWake says how to look. A partition of the topic is worth a claim; discovery hears
+// of every queue of its tenant, and an announcement without a partition means little
 // to those that wait for one.
 func (p *Parked) onWake(r wake.Reason) mode {
 	if r&wake.Found != 0 {
 		return claim
 	}
 	p.rechecks.stir(p.watch)
-	if p.req.Route == Discover || p.req.Route == Specific && r&wake.Lane == 0 {
+	if p.req.Route == Discover || p.req.Route == Specific && r&wake.Partition == 0 {
 		return probe
 	}
 	return claim

@@ -16,8 +16,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// claimPatience bounds the repeats of an aborted claim.
-const claimPatience = 2 * time.Second
+// claimTimeout bounds the repeats of an aborted claim.
+const claimTimeout = 2 * time.Second
 
 // poll is the state of one request. One goroutine at a time owns it.
 type poll struct {
@@ -31,10 +31,10 @@ type poll struct {
 	race   race
 	memory memory
 
-	held  []ahead // segments that need not be sent
-	body  []byte  // the reply, once something was claimed
-	count int     // messages in it
-	lanes int     // partitions in it
+	held       []ahead // segments that need not be sent
+	body       []byte  // the reply, once something was claimed
+	count      int     // messages in it
+	partitions int     // partitions in it
 	// delivered is what the queue is going to count of the request.
 	delivered collector.Counts
 }
@@ -101,7 +101,7 @@ func (p *poll) admit(ctx context.Context) (release func(), err error) {
 func (p *poll) take(ctx context.Context, call func(ctx context.Context, args store.Pop) ([]store.Popped, error)) error {
 	args := p.args()
 	var claimed []store.Popped
-	err := dbcall.Retry(ctx, time.Now().Add(claimPatience), func(ctx context.Context) error {
+	err := dbcall.Retry(ctx, time.Now().Add(claimTimeout), func(ctx context.Context) error {
 		// Nothing may be leased to a request whose client has already gone.
 		if err := ctx.Err(); err != nil {
 			return err
@@ -202,10 +202,10 @@ func (p *poll) pending(ctx context.Context) (bool, error) {
 }
 
 // remember lets a later ack, which names only the partition id, wake the waiters
-// of the lane that it frees.
+// of the partition that it frees.
 func (p *poll) remember(claimed []store.Popped) {
 	for i := range claimed {
-		p.Lanes.Put(claimed[i].PartitionID, partitions.Lane{
+		p.Partitions.Put(claimed[i].PartitionID, partitions.Partition{
 			Tenant: p.req.Tenant, Queue: strings.Clone(p.req.Queue), Partition: claimed[i].Partition,
 		})
 	}

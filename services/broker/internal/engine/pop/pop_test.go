@@ -36,15 +36,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var tenant = store.DefaultTenant()
 
 type bundle struct {
-	svc    *pop.Service
-	store  *fakeStore
-	hub    *wake.Hub
-	gate   *admission.Gate
-	lanes  *partitions.Memo
-	packer *segment.Packer
-	log    *bytes.Buffer
-	tails  *tails.Cache
-	list   *hotlist.List
+	svc        *pop.Service
+	store      *fakeStore
+	hub        *wake.Hub
+	gate       *admission.Gate
+	partitions *partitions.Memo
+	packer     *segment.Packer
+	log        *bytes.Buffer
+	tails      *tails.Cache
+	list       *hotlist.List
 
 	mu     sync.Mutex // pops that are served together tell of their batches at once
 	told   []batch
@@ -104,7 +104,7 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
 	require.NoError(t, err)
 	b.gate, err = admission.New(admission.Config{Slots: 2}, noop.Meter{})
 	require.NoError(t, err)
-	b.lanes, err = partitions.NewMemo(16)
+	b.partitions, err = partitions.NewMemo(16)
 	require.NoError(t, err)
 	if kind >= ringed {
 		b.list, err = hotlist.New(hotlist.Config{}, hotlist.Deps{
@@ -121,7 +121,7 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
 		require.NoError(t, err)
 	}
 	b.svc, err = pop.New(cfg, pop.Deps{
-		Store: b.store, Reader: reader, Admission: b.gate, Hub: b.hub, Lanes: b.lanes, HotList: b.list, Fusion: fuser, Tails: b.tails, Registry: b,
+		Store: b.store, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: fuser, Tails: b.tails, Registry: b,
 		IDs: mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	require.NoError(t, err)
@@ -237,9 +237,9 @@ func TestReplySplicesPayloadsOfEveryClaimedPartition(t *testing.T) {
 	require.Equal(t, uuid.Version(7), worker.Version())
 	require.Equal(t, r.LeaseID, b.store.calls[0].args.Worker)
 
-	lane, ok := b.lanes.Get(two.PartitionID)
+	partition, ok := b.partitions.Get(two.PartitionID)
 	require.True(t, ok, "an ack can wake this lane")
-	require.Equal(t, partitions.Lane{Tenant: tenant, Queue: "q", Partition: "b"}, lane)
+	require.Equal(t, partitions.Partition{Tenant: tenant, Queue: "q", Partition: "b"}, partition)
 }
 
 func TestAutoAckHasNoLease(t *testing.T) {

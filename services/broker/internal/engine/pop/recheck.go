@@ -18,10 +18,10 @@ const (
 	// recheckMax is the longest pause between two re-checks of a topic that the
 	// hot list serves: they cost nothing but memory (design rule 11).
 	recheckMax = time.Second
-	// recheckBatch is how many lanes one statement asks about.
+	// recheckBatch is how many partitions one statement asks about.
 	recheckBatch = 1024
-	// recheckPatience bounds one statement of a re-check.
-	recheckPatience = 5 * time.Second
+	// recheckTimeout bounds one statement of a re-check.
+	recheckTimeout = 5 * time.Second
 )
 
 // watch is what the waiting pops of one topic share: the re-check for what
@@ -34,7 +34,7 @@ type watch struct {
 	users     int
 	due       time.Time
 	fruitless int // re-checks since the topic was last announced
-	// seen are the lanes of the last glance, if nobody was served since.
+	// seen are the partitions of the last glance, if nobody was served since.
 	seen map[uuid.UUID]struct{}
 }
 
@@ -172,37 +172,37 @@ func (s *Service) recheck(ctx context.Context) {
 			s.Hub.Found(w.topic)
 		}
 	}
-	for lanes := due[Specific]; len(lanes) > 0; {
-		n := min(len(lanes), recheckBatch)
-		s.recheckLanes(ctx, lanes[:n])
-		lanes = lanes[n:]
+	for partitions := due[Specific]; len(partitions) > 0; {
+		n := min(len(partitions), recheckBatch)
+		s.recheckPartitions(ctx, partitions[:n])
+		partitions = partitions[n:]
 	}
 }
 
 // asked is the answer of a probe. What cannot be learnt now is asked again.
 func (s *Service) asked(ctx context.Context, probe func(context.Context) (bool, error)) bool {
-	ctx, cancel := context.WithTimeout(ctx, recheckPatience)
+	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	pending, err := probe(ctx)
 	s.rechecked(ctx, err)
 	return pending && err == nil
 }
 
-func (s *Service) recheckLanes(ctx context.Context, watches []watch) {
+func (s *Service) recheckPartitions(ctx context.Context, watches []watch) {
 	if !s.cfg.PendingGate {
 		for i := range watches {
 			s.Hub.Found(watches[i].topic)
 		}
 		return
 	}
-	lanes := make([]store.LaneGroup, len(watches))
+	partitions := make([]store.LaneGroup, len(watches))
 	for i := range watches {
 		t := &watches[i].topic
-		lanes[i] = store.LaneGroup{Tenant: t.Tenant, Queue: t.Queue, Partition: t.Partition, Group: watches[i].query[0]}
+		partitions[i] = store.LaneGroup{Tenant: t.Tenant, Queue: t.Queue, Partition: t.Partition, Group: watches[i].query[0]}
 	}
-	ctx, cancel := context.WithTimeout(ctx, recheckPatience)
+	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	found, err := s.Store.LanesPending(ctx, lanes)
+	found, err := s.Store.LanesPending(ctx, partitions)
 	s.rechecked(ctx, err)
 	for _, i := range found {
 		s.Hub.Found(watches[i].topic)

@@ -107,7 +107,7 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	if h.PartitionsClaimed == 0 {
 		return failure
 	}
-	p.body, p.count, p.lanes = wire.AppendPopEndDamaged(r.dst, h, damaged), r.count, h.PartitionsClaimed
+	p.body, p.count, p.partitions = wire.AppendPopEndDamaged(r.dst, h, damaged), r.count, h.PartitionsClaimed
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 		tail.CreatedAt, r.base = s.CreatedAt, s.Base
 		r.tail = wire.AppendPopTail(r.tail[:0], h, &tail)
 		if err := p.unpack(ctx, r, c, s); err != nil {
-			// The lane cannot move past this segment: say where it is.
+			// The partition cannot move past this segment: say where it is.
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyQueue, p.req.Queue),
 				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, tail.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))

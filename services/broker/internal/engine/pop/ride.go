@@ -24,12 +24,12 @@ const (
 	maxRides     = 32
 	maxRideBatch = 100
 	maxRideBytes = 16 << 20
-	// undone is how long a lane that was taken for a ride which does not happen
+	// undone is how long a partition that was taken for a ride which does not happen
 	// stays away. The end of its lease brings it back.
 	undone = time.Second
 )
 
-// rides are parked pops that claim lanes in the transaction that ends the leases
+// rides are parked pops that claim partitions in the transaction that ends the leases
 // they wait for.
 type rides struct {
 	list []ride
@@ -49,7 +49,7 @@ type ride struct {
 	served       *store.PopServed // by a handover
 }
 
-// Board finds a parked pop for every lane that the rows release, has something to
+// Board finds a parked pop for every partition that the rows release, has something to
 // deliver, and is waited for. A pop that reads in batches rides only when its batch
 // is there, as otherwise it would claim crumbs.
 func (s *Service) Board(rows []store.AckRow) ackfusion.Rides {
@@ -80,7 +80,7 @@ func (s *Service) Coming(row *store.AckRow) <-chan struct{} {
 	if !ok {
 		return nil
 	}
-	written := s.Following(pushfusion.Lane{Tenant: t.Tenant, Queue: t.Queue, Partition: partition}, row.End)
+	written := s.Following(pushfusion.Key{Tenant: t.Tenant, Queue: t.Queue, Partition: partition}, row.End)
 	if written == nil || s.nextBatch(t) != 1 {
 		return nil
 	}
@@ -96,16 +96,16 @@ func (s *Service) Muster(rows []store.AckRow, limit time.Duration) bool {
 	}
 	n := 0
 	for i := range rows[:min(len(rows), maxRides)] {
-		if lane, _ := s.Lanes.Get(rows[i].PartitionID); lane.Tenant == t.Tenant && lane.Queue == t.Queue && rows[i].Group == t.Class {
+		if partition, _ := s.Partitions.Get(rows[i].PartitionID); partition.Tenant == t.Tenant && partition.Queue == t.Queue && rows[i].Group == t.Class {
 			n++
 		}
 	}
 	return s.Hub.Muster(t, n, limit)
 }
 
-// stop is where pops wait that could ride with a row, and the name of its lane.
+// stop is where pops wait that could ride with a row, and the name of its partition.
 func (s *Service) stop(row *store.AckRow) (t wake.Topic, partition string, ok bool) {
-	lane, ok := s.Lanes.Get(row.PartitionID)
+	lane, ok := s.Partitions.Get(row.PartitionID)
 	ok = ok && s.HotList != nil && lane.Queue != "" && s.Fusion.Fuses(popfusion.Key{Tenant: lane.Tenant, Queue: lane.Queue, Group: row.Group})
 	return wake.Topic{Tenant: lane.Tenant, Queue: lane.Queue, Class: row.Group}, lane.Partition, ok
 }
@@ -116,7 +116,7 @@ func (s *Service) nextBatch(t wake.Topic) (batch int) {
 		if p, ok := o.(*Parked); ok && p.rides() {
 			batch = p.budget()
 		}
-		return false // nobody is taken before there is a lane
+		return false // nobody is taken before there is a partition
 	})
 	return batch
 }
@@ -145,7 +145,7 @@ func (s *Service) board(r *rides, i int, row *store.AckRow) {
 			return
 		}
 	}
-	c.Return([]hotlist.Verdict{{Partition: partition, Kind: hotlist.Leased, Until: time.Now().Add(undone)}})
+	c.Return([]hotlist.Result{{Partition: partition, Kind: hotlist.Leased, Until: time.Now().Add(undone)}})
 }
 
 // rides says whether the request may be served by somebody else's transaction.
@@ -240,7 +240,7 @@ func (r *rides) Land(served store.NextServed, err error) (handed []int) {
 	return handed
 }
 
-// handOut answers the pops that were handed their lanes, one after the other: their messages
+// handOut answers the pops that were handed their partitions, one after the other: their messages
 // are decoded already, and a goroutine for each would cost more than rendering them.
 func (r *rides) handOut() {
 	for i := range r.list {
@@ -274,7 +274,7 @@ func (n *ride) arrive(s *store.PopServed) {
 	p.finish(n.ctx, err)
 }
 
-// inVain has the pop look for itself. A transaction that failed may have leased the lane
+// inVain has the pop look for itself. A transaction that failed may have leased the partition
 // all the same: under a name that nobody is told, so that no renewal keeps it from
 // those that wait for it. An outage that the transaction has waited out is the pop's answer.
 func (n *ride) inVain(err error) {

@@ -15,14 +15,14 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-func TestPopsOfOneLaneShareACall(t *testing.T) {
+func TestPopsOfOnePartitionShareACall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
 		b.known(t, "a", "b", "c")
 		var outs []<-chan answer
-		for _, lane := range []string{"a", "b", "c"} {
-			b.store.add([]store.Popped{b.claimOf(t, lane, 0, "1")})
+		for _, partition := range []string{"a", "b", "c"} {
+			b.store.add([]store.Popped{b.claimOf(t, partition, 0, "1")})
 		}
 		releases := b.exhaust(t) // so that all wait for a slot
 		q := query(true, time.Second)
@@ -50,7 +50,7 @@ func TestPopsOfOneLaneShareACall(t *testing.T) {
 	})
 }
 
-func TestALaneThatASharedClaimMissesIsAskedForAlone(t *testing.T) {
+func TestAPartitionThatASharedClaimMissesIsAskedForAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
@@ -65,7 +65,7 @@ func TestALaneThatASharedClaimMissesIsAskedForAlone(t *testing.T) {
 	})
 }
 
-func TestPopsOfSeveralLanesGoAlone(t *testing.T) {
+func TestPopsOfSeveralPartitionsGoAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
@@ -81,7 +81,7 @@ func TestPopsOfSeveralLanesGoAlone(t *testing.T) {
 	})
 }
 
-func TestAFailedSharedClaimGivesTheLaneBack(t *testing.T) {
+func TestAFailedSharedClaimGivesThePartitionBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
@@ -93,7 +93,7 @@ func TestAFailedSharedClaimGivesTheLaneBack(t *testing.T) {
 	})
 }
 
-// leased has the list know lane "a" as leased, with a message more to come, and
+// leased has the list know partition "a" as leased, with a message more to come, and
 // returns its id and the ack that ends the lease.
 func (b *bundle) leased(t *testing.T) store.AckRow {
 	t.Helper()
@@ -113,7 +113,7 @@ func servedOne(p store.Popped, last int64) store.NextServed {
 	return store.NextServed{Pops: [][]store.PopServed{{{Popped: p, LastOffset: last}}}}
 }
 
-func TestAParkedPopRidesWithTheAckOfItsLane(t *testing.T) {
+func TestAParkedPopRidesWithTheAckOfItsPartition(t *testing.T) {
 	t.Parallel()
 	for name, served := range map[string]bool{"served": true, "in vain": false} {
 		t.Run(name, func(t *testing.T) {
@@ -214,7 +214,7 @@ func TestWhoMayNotRide(t *testing.T) {
 			b := setupFused(t, pop.Config{})
 			row := b.leased(t)
 			row.PartitionID = uuid.New()
-			b.lanes.Put(row.PartitionID, partitions.Lane{Tenant: tenant, Partition: "a"})
+			b.partitions.Put(row.PartitionID, partitions.Partition{Tenant: tenant, Partition: "a"})
 			out := b.start(t.Context(), wildcard(query(true, 100*time.Millisecond)))
 			synctest.Wait()
 			require.Nil(t, b.svc.Board([]store.AckRow{row}))

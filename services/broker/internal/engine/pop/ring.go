@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// minCandidates and maxCandidates bound the lanes that one claim names, twice
+	// minCandidates and maxCandidates bound the partitions that one claim names, twice
 	// as many as it may serve.
 	minCandidates = 2
 	maxCandidates = 64
@@ -30,11 +30,11 @@ const (
 	assurance = time.Second
 	// contactGroups bounds the groups of which it is known when they were searched.
 	contactGroups = 16384
-	// seedPatience bounds one walk over a queue, seeders the walks at once and
+	// seedTimeout bounds one walk over a queue, seeders the walks at once and
 	// maxSeeding those that wait for their turn.
-	seedPatience = 2 * time.Minute
-	seeders      = 2
-	maxSeeding   = 4096
+	seedTimeout = 2 * time.Minute
+	seeders     = 2
+	maxSeeding  = 4096
 )
 
 // inRing says whether the hot list serves the request.
@@ -44,8 +44,8 @@ func (p *poll) fusionKey() popfusion.Key {
 	return popfusion.Key{Tenant: p.req.Tenant, Queue: p.req.Queue, Group: p.req.Query.Group, AutoAck: p.req.Query.AutoAck}
 }
 
-// lookTogether claims from one lane in a transaction that other pops of the group
-// share. A lane that is not as the ring thinks, which only the database can tell, is
+// lookTogether claims from one partition in a transaction that other pops of the group
+// share. A partition that is not as the ring thinks, which only the database can tell, is
 // asked for alone, and at once: the request has had its departure.
 func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	var c *hotlist.Checkout
@@ -73,17 +73,17 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	return p.got(ctx, c, &out.Served)
 }
 
-// got delivers what a shared claim has brought of the lane that is checked out.
+// got delivers what a shared claim has brought of the partition that is checked out.
 func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed) error {
 	p.metrics.claimed(p.req.Route, 1, nil)
 	claimed := []store.Popped{s.Popped}
-	v := hotlist.Verdict{Partition: s.Partition, LastOffset: s.LastOffset}
+	v := hotlist.Result{Partition: s.Partition, LastOffset: s.LastOffset}
 	p.took(&v, claimed)
-	c.Return([]hotlist.Verdict{v})
+	c.Return([]hotlist.Result{v})
 	return p.deliver(ctx, claimed)
 }
 
-// board is the claim on the one lane that was checked out. It reports false when there is
+// board is the claim on the one partition that was checked out. It reports false when there is
 // none, or no memory for the claim.
 func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
 	names := c.Partitions()
@@ -103,15 +103,15 @@ func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
 }
 
 // fullness is how much of what it asked for the request has got. A reply with as
-// many lanes as it may name is full.
+// many partitions as it may name is full.
 func (p *poll) fullness() (took, want int) {
-	if p.count == 0 || p.lanes == p.req.Query.Partitions || p.lanes >= maxCandidates {
+	if p.count == 0 || p.partitions == p.req.Query.Partitions || p.partitions >= maxCandidates {
 		return p.count, p.count
 	}
 	return p.count, p.budget()
 }
 
-// anyReady says whether the ring has lanes to claim from.
+// anyReady says whether the ring has partitions to claim from.
 func (p *poll) anyReady() bool {
 	_, ready := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	return ready > 0
@@ -123,7 +123,7 @@ func (p *poll) ringEmpty() bool {
 		return false
 	}
 	c, state := p.checkout(0)
-	c.Abandon() // should a lane have come up just now
+	c.Abandon() // should a partition have come up just now
 	return state == hotlist.Empty
 }
 
@@ -144,7 +144,7 @@ func (p *poll) checkout(inVain int) (*hotlist.Checkout, hotlist.State) {
 	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget()<<(2*inVain))
 }
 
-// lookInRing claims from the lanes that the hot list names. An empty ring costs
+// lookInRing claims from the partitions that the hot list names. An empty ring costs
 // neither slot nor connection. Candidates are taken after the slot, so that those
 // of requests in the admission queue stay ready for others.
 func (p *poll) lookInRing(ctx context.Context, how mode) error {
@@ -234,7 +234,7 @@ func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, e
 		}
 		// Without any verdict the queue is not there.
 		unseeded = result.Unseeded || len(result.States) == 0
-		c.Return(p.verdicts(&result))
+		c.Return(p.results(&result))
 		for i := range result.Claimed {
 			p.complete(&result.Claimed[i], &own)
 		}
@@ -247,12 +247,12 @@ func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, e
 	return unseeded, err
 }
 
-// verdicts translates what the database says of the candidates.
-func (p *poll) verdicts(r *store.PopListResult) []hotlist.Verdict {
-	vs := make([]hotlist.Verdict, 0, len(r.States))
+// results translates what the database says of the candidates.
+func (p *poll) results(r *store.PopListResult) []hotlist.Result {
+	vs := make([]hotlist.Result, 0, len(r.States))
 	for i := range r.States {
 		s := &r.States[i]
-		v := hotlist.Verdict{Partition: s.Partition, Kind: hotlist.Nothing, Until: s.Until, LastOffset: s.LastOffset}
+		v := hotlist.Result{Partition: s.Partition, Kind: hotlist.Nothing, Until: s.Until, LastOffset: s.LastOffset}
 		switch {
 		case s.State == store.StateTook:
 			p.took(&v, r.Claimed)
@@ -268,8 +268,8 @@ func (p *poll) verdicts(r *store.PopListResult) []hotlist.Verdict {
 	return vs
 }
 
-// took completes the verdict on a lane that was served.
-func (p *poll) took(v *hotlist.Verdict, claimed []store.Popped) {
+// took completes the verdict on a partition that was served.
+func (p *poll) took(v *hotlist.Result, claimed []store.Popped) {
 	v.Kind = hotlist.Took
 	if p.req.Query.AutoAck {
 		v.Kind = hotlist.TookAutoAck
@@ -386,7 +386,7 @@ func (s *Service) runSeeds(ctx context.Context) {
 
 func (s *Service) reseed(ctx context.Context, k groupKey) {
 	defer s.contacts.seeded(k)
-	limited, cancel := context.WithTimeout(ctx, seedPatience)
+	limited, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	if err := s.HotList.Reseed(limited, k.tenant, k.queue, k.group); err != nil && ctx.Err() == nil {
 		s.Logger.WarnContext(ctx, "hot list not seeded", slog.String(logging.KeyQueue, k.queue),

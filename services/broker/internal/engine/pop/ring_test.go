@@ -54,7 +54,7 @@ func TestFirstContactSearchesAndDerivesTheRing(t *testing.T) {
 	})
 }
 
-func TestCandidatesGoBackWithTheirVerdicts(t *testing.T) {
+func TestCandidatesGoBackWithTheirResults(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
@@ -275,7 +275,7 @@ func TestCandidatesAreNotHeldInTheAdmissionQueue(t *testing.T) {
 	})
 }
 
-func TestAMarkWakesAsManyAsThereAreLanes(t *testing.T) {
+func TestAMarkWakesAsManyAsThereArePartitions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
@@ -285,9 +285,9 @@ func TestAMarkWakesAsManyAsThereAreLanes(t *testing.T) {
 			outs[i] = b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		}
 		time.Sleep(3500 * time.Millisecond)
-		for _, lane := range []string{"a", "b", "c"} {
-			b.store.add([]store.Popped{b.claimOf(t, lane, 0, "1")})
-			b.list.Pushed(tenant, "q", lane, 1)
+		for _, partition := range []string{"a", "b", "c"} {
+			b.store.add([]store.Popped{b.claimOf(t, partition, 0, "1")})
+			b.list.Pushed(tenant, "q", partition, 1)
 		}
 		time.Sleep(2 * hotlist.WakeTick)
 		synctest.Wait()

@@ -24,13 +24,13 @@ const (
 	// messages again costs 5 ms, which a few hundred pops of one share.
 	keptPops  = 8
 	leastKept = 256 << 10
-	// keptShare is the part of the memory that the frames of one lane may take.
+	// keptShare is the part of the memory that the frames of one partition may take.
 	keptShare = 4
 	// entryBytes is about what an entry costs beside its frames and names.
 	entryBytes = 400
 )
 
-// segments remembers, for each group that reads a lane in small parts of a large
+// segments remembers, for each group that reads a partition in small parts of a large
 // segment, the frames that it is going to read, so that its next pops neither
 // fetch nor decode the segment again. Stored segments never change. A nil one
 // remembers nothing.
@@ -191,7 +191,7 @@ func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 	return min(max(taken*keptPops, leastKept), limit)
 }
 
-// keep remembers what the group is going to read of a lane.
+// keep remembers what the group is going to read of a partition.
 func (p *poll) keep(c *store.Popped, a ahead) {
 	a.place.tenant = p.req.Tenant
 	a.place.queue, a.place.partition, a.place.group = p.own(c.Partition)

@@ -138,22 +138,22 @@ func TestTheSegmentCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		limit int64
-		kept  int // of the last ten lanes
+		kept  int // of the last ten partitions
 	}{
 		"off": {-1, 0}, "too small for one": {400, 0}, "some": {50_000, 7}, "all": {10 << 20, 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t, pop.Config{SegmentCache: c.limit})
-			lanes := make([]store.Popped, 10)
-			for i := range lanes {
-				lanes[i] = b.large(t, fmt.Sprint("p", i), strings.Repeat("x", 50))
-				_, _, err := b.one(t, lanes[i], 0, true)
+			partitions := make([]store.Popped, 10)
+			for i := range partitions {
+				partitions[i] = b.large(t, fmt.Sprint("p", i), strings.Repeat("x", 50))
+				_, _, err := b.one(t, partitions[i], 0, true)
 				require.NoError(t, err)
 			}
 			kept := 0
-			for i := len(lanes) - 1; i >= 0; i-- {
-				_, known, err := b.one(t, lanes[i], 1, true)
+			for i := len(partitions) - 1; i >= 0; i-- {
+				_, known, err := b.one(t, partitions[i], 1, true)
 				require.NoError(t, err)
 				kept += len(known)
 			}

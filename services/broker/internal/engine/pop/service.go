@@ -75,7 +75,7 @@ type Store interface {
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	UndoAutoAck(ctx context.Context, partition uuid.UUID, group, worker string, first, last int64) (bool, error)
 	HasPending(ctx context.Context, tenant uuid.UUID, queue, group string) (bool, error)
-	LanesPending(ctx context.Context, lanes []store.LaneGroup) ([]int, error)
+	LanesPending(ctx context.Context, partitions []store.LaneGroup) ([]int, error)
 	PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (int, error)
 	PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (bool, error)
 	DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (bool, error)
@@ -85,20 +85,20 @@ type Store interface {
 
 // Deps are what a Service works with.
 type Deps struct {
-	Store     Store
-	Reader    *segment.Reader
-	Admission *admission.Gate
-	Hub       *wake.Hub
-	Lanes     *partitions.Memo
+	Store      Store
+	Reader     *segment.Reader
+	Admission  *admission.Gate
+	Hub        *wake.Hub
+	Partitions *partitions.Memo
 	// HotList serves queue-wide pops from memory; nil: the database searches.
 	HotList *hotlist.List
 	Batches *dbcall.Recorder
-	// Fusion lets pops of one lane share transactions; nil: each has its own.
+	// Fusion lets pops of one partition share transactions; nil: each has its own.
 	Fusion *popfusion.Fuser
 	// Tails knows what was written last; nil: nothing.
 	Tails *tails.Cache
 	// Following knows what is about to be written: pushfusion.Fuser.Following. nil: nothing.
-	Following func(lane pushfusion.Lane, offset int64) <-chan struct{}
+	Following func(partition pushfusion.Key, offset int64) <-chan struct{}
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
 	// Replies lends the memory of responses, which the caller returns by Replies.Sent;

@@ -12,7 +12,7 @@ import (
 const (
 	// largeBlob is from how many bytes on a segment is sooner named than sent.
 	largeBlob = 8 << 10
-	// namedSegments is how many of the newest segments of a lane a claim names.
+	// namedSegments is how many of the newest segments of a partition a claim names.
 	namedSegments = 4
 )
 
@@ -23,24 +23,24 @@ type written struct {
 	blobs [][]byte
 }
 
-// writtenTo collects them for some lanes.
-func (p *poll) writtenTo(lanes []uuid.UUID) (w written) {
-	for _, lane := range lanes {
-		for _, s := range p.Tails.Newest(lane, namedSegments) {
+// writtenTo collects them for some partitions.
+func (p *poll) writtenTo(partitions []uuid.UUID) (w written) {
+	for _, partition := range partitions {
+		for _, s := range p.Tails.Newest(partition, namedSegments) {
 			if len(s.Blob) >= largeBlob {
-				w.keys, w.blobs = append(w.keys, keyOf(lane, &s)), append(w.blobs, s.Blob)
+				w.keys, w.blobs = append(w.keys, keyOf(partition, &s)), append(w.blobs, s.Blob)
 			}
 		}
 	}
 	return w
 }
 
-func keyOf(lane uuid.UUID, s *tails.Segment) store.KnownSegment {
-	return store.KnownSegment{PartitionID: lane, Base: s.Base, CreatedAt: s.CreatedAt.UTC().Format(createdAt)}
+func keyOf(partition uuid.UUID, s *tails.Segment) store.KnownSegment {
+	return store.KnownSegment{PartitionID: partition, Base: s.Base, CreatedAt: s.CreatedAt.UTC().Format(createdAt)}
 }
 
-// complete puts the blobs into what was claimed of a lane, but for one that is at hand
-// decoded, and has the lane followed when a large segment was read to its end.
+// complete puts the blobs into what was claimed of a partition, but for one that is at hand
+// decoded, and has the partition followed when a large segment was read to its end.
 func (p *poll) complete(c *store.Popped, w *written) {
 	for i := range c.Segments {
 		s := &c.Segments[i]

@@ -20,11 +20,11 @@ import (
 type nullStore struct{}
 
 func (nullStore) PushBundle(_ context.Context, segments []store.PushSegment, _ store.LockWait) ([]store.PushVerdict, error) {
-	verdicts := make([]store.PushVerdict, len(segments))
-	for i := range verdicts {
-		verdicts[i].Status = store.PushQueued
+	results := make([]store.PushVerdict, len(segments))
+	for i := range results {
+		results[i].Status = store.PushQueued
 	}
-	return verdicts, nil
+	return results, nil
 }
 
 func (nullStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
@@ -37,9 +37,9 @@ func (s nullStore) QueueSettings(context.Context, uuid.UUID, string) (store.Queu
 
 func BenchmarkPush(b *testing.B) {
 	const messages = 100
-	for _, lanes := range []int{1, 64} {
+	for _, partitions := range []int{1, 64} {
 		for _, ids := range []string{"minted", "given"} {
-			b.Run(fmt.Sprintf("lanes=%d/ids=%s", lanes, ids), func(b *testing.B) {
+			b.Run(fmt.Sprintf("lanes=%d/ids=%s", partitions, ids), func(b *testing.B) {
 				s := setupWith(b, push.Config{}, noop.Meter{}, nullStore{}, time.Minute)
 				rng := rand.New(rand.NewPCG(1, 2))
 				items := make([]wire.PushItem, messages)
@@ -48,7 +48,7 @@ func BenchmarkPush(b *testing.B) {
 					for len(payload) < 254 {
 						payload = append(payload, 'a'+byte(rng.IntN(26)))
 					}
-					items[i] = item("orders.eu", fmt.Sprint("account-", i%lanes), "", string(payload)+`"}`)
+					items[i] = item("orders.eu", fmt.Sprint("account-", i%partitions), "", string(payload)+`"}`)
 					if ids == "given" {
 						items[i].TransactionID = uuid.NewString()
 					}

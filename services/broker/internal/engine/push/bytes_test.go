@@ -34,8 +34,8 @@ func noises(sizes ...int) (payloads []string) {
 	return payloads
 }
 
-// laneOf makes the items of one lane; the transaction id of each is its index.
-func laneOf(payloads []string) (items []wire.PushItem) {
+// partitionOf makes the items of one partition; the transaction id of each is its index.
+func partitionOf(payloads []string) (items []wire.PushItem) {
 	for i, payload := range payloads {
 		items = append(items, item("q", "a", fmt.Sprint(i), payload))
 	}
@@ -56,7 +56,7 @@ func (b *bundle) counts(t *testing.T) (counts []int) {
 	return counts
 }
 
-// requireStored compares the lane with the items, in order.
+// requireStored compares the partition with the items, in order.
 func (b *bundle) requireStored(t *testing.T, items []wire.PushItem) {
 	t.Helper()
 	frames := b.stored(t, "q", "a")
@@ -73,11 +73,11 @@ func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
 	rs := b.push(t, item("q", "a", "", noise(3*mib)), item("q", "b", "", noise(3*mib)),
 		item("q", "c", "", noise(3*mib)), item("q", "huge", "", noise(9*mib)), item("q", "d", "", "1"))
 	require.Equal(t, slices.Repeat([]string{"queued"}, 5), statuses(rs))
-	// Bundles of different lanes have no order: beside a slow one the next is begun.
+	// Bundles of different partitions have no order: beside a slow one the next is begun.
 	require.ElementsMatch(t, []int{2, 1, 1, 1}, b.counts(t), "a and b; c; huge; d")
 }
 
-func TestRule15ALaneIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
+func TestRule15APartitionIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
 	t.Parallel()
 	const framing = 1024 // is more than the frames and the blob add to two payloads
 	same := strings.Repeat("a", 3*mib)
@@ -94,7 +94,7 @@ func TestRule15ALaneIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, items := setup(t, push.Config{Deadline: time.Hour}), laneOf(c.payloads)
+			b, items := setup(t, push.Config{Deadline: time.Hour}), partitionOf(c.payloads)
 			require.Equal(t, slices.Repeat([]string{"queued"}, len(items)), statuses(b.push(t, items...)))
 			require.Equal(t, c.counts, b.counts(t))
 			b.requireStored(t, items)
@@ -105,7 +105,7 @@ func TestRule15ALaneIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
 func TestRule15NoPieceOvertakesOneThatAnOutageHasFailed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, items := setup(t, push.Config{}), laneOf(noises(5*mib, 5*mib, 5*mib))
+		b, items := setup(t, push.Config{}), partitionOf(noises(5*mib, 5*mib, 5*mib))
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call > 1 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes) {
 				return false, pgdb.ErrPool // for as long as the second is tried
@@ -124,7 +124,7 @@ func TestRule15NoPieceOvertakesOneThatAnOutageHasFailed(t *testing.T) {
 func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, items := setup(t, push.Config{}), laneOf(noises(5*mib, 1, 5*mib))
+		b, items := setup(t, push.Config{}), partitionOf(noises(5*mib, 1, 5*mib))
 		b.push(t, items[1])
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call > 2 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes[:16]) {
@@ -136,11 +136,11 @@ func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
 	})
 }
 
-func TestRule15ARefusedPieceFailsNoOther(t *testing.T) {
+func TestRule15ARejectedPieceFailsNoOther(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{Deadline: time.Hour})
-	b.store.fail = failFirst(errRefused)
-	items := laneOf(noises(5*mib, 5*mib))
+	b.store.fail = failFirst(errRejected)
+	items := partitionOf(noises(5*mib, 5*mib))
 	require.Equal(t, []string{"failed", "queued"}, statuses(b.push(t, items...)))
 	b.requireStored(t, items[1:])
 }

@@ -17,14 +17,14 @@ import (
 var (
 	errAborted   error = &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
 	errUndefined error = &pgconn.PgError{Severity: "ERROR", Code: "42883", Message: "function does not exist"}
-	errRefused   error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "QMULTI resolved 1 of 2"}
+	errRejected  error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "QMULTI resolved 1 of 2"}
 	errLost            = fmt.Errorf("push multi: %w", context.DeadlineExceeded)
 )
 
-type laneName struct{ queue, partition string }
+type partitionName struct{ queue, partition string }
 
-// fakeLane is one partition: its segments and the ids of its frames.
-type fakeLane struct {
+// fakePartition is one partition: its segments and the ids of its frames.
+type fakePartition struct {
 	id       uuid.UUID
 	segments []store.Segment
 	hashes   map[string]int64 // to offset
@@ -34,10 +34,10 @@ type fakeLane struct {
 // fakeStore is a small model of the log: one transaction per call, a probe over
 // all that is stored, all or nothing per segment.
 type fakeStore struct {
-	mu      sync.Mutex
-	lanes   map[laneName]*fakeLane
-	windows map[string]int // by queue; absent means 3600
-	calls   [][]store.PushSegment
+	mu         sync.Mutex
+	partitions map[partitionName]*fakePartition
+	windows    map[string]int // by queue; absent means 3600
+	calls      [][]store.PushSegment
 	// fail is asked on every call, from 1. The call takes effect before the
 	// error is returned when committed is true.
 	fail func(call int, segments []store.PushSegment) (committed bool, err error)
@@ -50,7 +50,7 @@ type fakeStore struct {
 }
 
 func newFake() *fakeStore {
-	return &fakeStore{lanes: make(map[laneName]*fakeLane), windows: make(map[string]int)}
+	return &fakeStore{partitions: make(map[partitionName]*fakePartition), windows: make(map[string]int)}
 }
 
 func (f *fakeStore) PushBundle(_ context.Context, segments []store.PushSegment, _ store.LockWait) ([]store.PushVerdict, error) {
@@ -64,24 +64,24 @@ func (f *fakeStore) PushBundle(_ context.Context, segments []store.PushSegment, 
 	if err != nil && !committed {
 		return nil, err
 	}
-	seen := make(map[laneName]bool)
-	verdicts := make([]store.PushVerdict, len(segments))
+	seen := make(map[partitionName]bool)
+	results := make([]store.PushVerdict, len(segments))
 	for i := range segments {
-		name := laneName{segments[i].Queue, segments[i].Partition}
+		name := partitionName{segments[i].Queue, segments[i].Partition}
 		if seen[name] {
 			return nil, errors.New("a bundle names a lane twice")
 		}
 		seen[name] = true
-		verdicts[i] = f.push(name, &segments[i])
+		results[i] = f.push(name, &segments[i])
 	}
-	return verdicts, err
+	return results, err
 }
 
-func (f *fakeStore) push(name laneName, s *store.PushSegment) store.PushVerdict {
-	l := f.lanes[name]
+func (f *fakeStore) push(name partitionName, s *store.PushSegment) store.PushVerdict {
+	l := f.partitions[name]
 	if l == nil {
-		l = &fakeLane{id: uuid.New(), hashes: make(map[string]int64), last: -1}
-		f.lanes[name] = l
+		l = &fakePartition{id: uuid.New(), hashes: make(map[string]int64), last: -1}
+		f.partitions[name] = l
 	}
 	v := store.PushVerdict{PartitionID: l.id, Status: store.PushQueued, BaseOffset: l.last + 1}
 	window, set := f.windows[s.Queue]
@@ -106,7 +106,7 @@ func (f *fakeStore) push(name laneName, s *store.PushSegment) store.PushVerdict 
 func (f *fakeStore) SegmentAt(_ context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, l := range f.lanes {
+	for _, l := range f.partitions {
 		if l.id != partition || f.gone {
 			continue
 		}

@@ -35,7 +35,7 @@ func TestLostAnswers(t *testing.T) {
 		require.Len(t, b.stored(t, "q", "a"), 3)
 		require.Len(t, b.stored(t, "q", "b"), 1)
 		require.Equal(t, rs[1].MessageID, b.stored(t, "q", "a")[2].MessageID)
-		require.Contains(t, b.woken, laneName{"q", "b"})
+		require.Contains(t, b.woken, partitionName{"q", "b"})
 	})
 	t.Run("nothing had been committed", func(t *testing.T) {
 		t.Parallel()
@@ -50,7 +50,7 @@ func TestLostAnswers(t *testing.T) {
 		b := setup(t, push.Config{})
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call == 2 {
-				delete(b.store.lanes[laneName{"q", "a"}].hashes, string(segments[0].Hashes[:segment.HashSize]))
+				delete(b.store.partitions[partitionName{"q", "a"}].hashes, string(segments[0].Hashes[:segment.HashSize]))
 			}
 			return loseFirst(call, segments)
 		}
@@ -86,7 +86,7 @@ func TestLostAnswers(t *testing.T) {
 	t.Run("an unknown window counts as none", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
-		b.store.fail, b.store.settingsErr = loseFirst, errRefused
+		b.store.fail, b.store.settingsErr = loseFirst, errRejected
 		rs := b.push(t, item("q", "a", "", "1"))
 		require.Equal(t, []string{"failed"}, statuses(rs))
 		require.Len(t, b.store.calls, 1)
@@ -115,12 +115,12 @@ func TestDefiniteAbortsAreRepeatedUntilTheDeadline(t *testing.T) {
 	}
 }
 
-func TestARefusedBundleFailsOnlyTheGroupAtFault(t *testing.T) {
+func TestARejectedBundleFailsOnlyTheGroupAtFault(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	b.store.fail = func(_ int, segments []store.PushSegment) (bool, error) {
 		if slices.ContainsFunc(segments, func(s store.PushSegment) bool { return s.Partition == "bad" }) {
-			return false, errRefused
+			return false, errRejected
 		}
 		return true, nil
 	}
@@ -132,7 +132,7 @@ func TestARefusedBundleFailsOnlyTheGroupAtFault(t *testing.T) {
 
 func TestMisshapenAnswersFailTheirItems(t *testing.T) {
 	t.Parallel()
-	for name, verdicts := range map[string][]store.PushVerdict{
+	for name, results := range map[string][]store.PushVerdict{
 		"none":                        nil,
 		"duplicate without a list":    {{Status: store.PushDuplicate}},
 		"duplicate out of range":      {{Status: store.PushDuplicate, Dups: []store.Dup{{Index: 7}, {Index: -1}}}},
@@ -140,7 +140,7 @@ func TestMisshapenAnswersFailTheirItems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupWith(t, push.Config{}, noop.Meter{}, scripted{newFake(), verdicts}, time.Minute)
+			b := setupWith(t, push.Config{}, noop.Meter{}, scripted{newFake(), results}, time.Minute)
 			rs := b.push(t, item("q", "a", "", "1"))
 			require.Equal(t, []string{"failed"}, statuses(rs))
 			require.NotEmpty(t, rs[0].Error)
@@ -150,11 +150,11 @@ func TestMisshapenAnswersFailTheirItems(t *testing.T) {
 
 type scripted struct {
 	*fakeStore
-	verdicts []store.PushVerdict
+	results []store.PushVerdict
 }
 
 func (s scripted) PushBundle(context.Context, []store.PushSegment, store.LockWait) ([]store.PushVerdict, error) {
-	return s.verdicts, nil
+	return s.results, nil
 }
 
 // Many requests race with random failures; every message answered queued is
@@ -206,7 +206,7 @@ func TestEveryQueuedMessageIsStoredExactlyOnce(t *testing.T) {
 	}
 	wg.Wait()
 	got := make(map[uuid.UUID]bool)
-	for name := range b.store.lanes {
+	for name := range b.store.partitions {
 		ids := make(map[string]bool)
 		for _, f := range b.stored(t, name.queue, name.partition) {
 			require.False(t, got[f.MessageID], "stored twice")

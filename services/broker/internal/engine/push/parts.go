@@ -25,15 +25,15 @@ func (r *request) parts(deadline time.Time) []pushfusion.Part {
 			}})
 		}
 		parts[i] = pushfusion.Part{
-			Lane:     pushfusion.Lane{Tenant: r.tenant, Queue: g.queue, Partition: g.partition},
+			Key:      pushfusion.Key{Tenant: r.tenant, Queue: g.queue, Partition: g.partition},
 			Messages: messages[from:len(messages):len(messages)], Minted: g.minted, Deadline: deadline,
 		}
 	}
 	return parts
 }
 
-// refused tells that no part was begun.
-func refused(parts []pushfusion.Part) bool {
+// rejected tells that no part was begun.
+func rejected(parts []pushfusion.Part) bool {
 	for i := range parts {
 		for m := range parts[i].Messages {
 			if !errors.Is(parts[i].Messages[m].Err, pushfusion.ErrOverloaded) {

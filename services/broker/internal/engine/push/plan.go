@@ -18,29 +18,29 @@ type request struct {
 	sub     string
 	items   []wire.PushItem
 	results []wire.PushResult
-	follows []int32 // index of the first item with the same id in the same lane, or leader
+	follows []int32 // index of the first item with the same id in the same partition, or leader
 	groups  []group
 	broken  bool // the database failed some of it
 	stored  bool // some item is in the log, by this request or an earlier one
 	outage  bool // some item failed because the database was unavailable
 }
 
-// group is the part of a request that goes to one lane.
+// group is the part of a request that goes to one partition.
 type group struct {
 	queue, partition string
 	items            []int32 // that are stored themselves, in request order
 	minted           bool    // every transaction id was minted for this request
 }
 
-type laneKey struct{ queue, partition string }
+type partitionKey struct{ queue, partition string }
 
 type idKey struct {
 	group int32
 	id    string
 }
 
-// plan mints ids, finds repeats within the request and sorts the rest by lane,
-// keeping request order within a lane.
+// plan mints ids, finds repeats within the request and sorts the rest by partition,
+// keeping request order within a partition.
 func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*request, error) {
 	r := &request{
 		Service: s, tenant: tenant, sub: sub, items: items,
@@ -50,7 +50,7 @@ func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*re
 	if err := r.mint(); err != nil {
 		return nil, err
 	}
-	r.assign(r.lanes())
+	r.assign(r.partitions())
 	return r, nil
 }
 
@@ -87,47 +87,47 @@ func (r *request) mint() error {
 	return nil
 }
 
-// lanes numbers the lanes of the request in order of appearance, creates a group
-// for each, and returns the lane number of every item.
-func (r *request) lanes() []int32 {
-	laneOf := make([]int32, len(r.items))
-	var byName map[laneKey]int32
+// partitions numbers the partitions of the request in order of appearance, creates a group
+// for each, and returns the partition number of every item.
+func (r *request) partitions() []int32 {
+	partitionOf := make([]int32, len(r.items))
+	var byName map[partitionKey]int32
 	last := int32(-1)
 	for i := range r.items {
 		it := &r.items[i]
 		if last >= 0 && r.groups[last].queue == it.Queue && r.groups[last].partition == it.Partition {
-			laneOf[i] = last // runs of one lane are the rule
+			partitionOf[i] = last // runs of one partition are the rule
 			continue
 		}
-		key := laneKey{it.Queue, it.Partition}
+		key := partitionKey{it.Queue, it.Partition}
 		n, ok := byName[key]
 		if !ok {
 			switch n = int32(len(r.groups)); n {
-			case 0: // most requests have one lane
+			case 0: // most requests have one partition
 				r.groups = make([]group, 0, 1)
 			case 1:
-				byName = map[laneKey]int32{{r.groups[0].queue, r.groups[0].partition}: 0}
+				byName = map[partitionKey]int32{{r.groups[0].queue, r.groups[0].partition}: 0}
 			}
 			if byName != nil {
 				byName[key] = n
 			}
 			r.groups = append(r.groups, group{queue: it.Queue, partition: it.Partition, minted: true})
 		}
-		laneOf[i], last = n, n
+		partitionOf[i], last = n, n
 	}
-	return laneOf
+	return partitionOf
 }
 
 // assign hands every first item of its id to its group; a repeat follows it.
-func (r *request) assign(laneOf []int32) {
+func (r *request) assign(partitionOf []int32) {
 	var seen map[idKey]int32
 	sizes := make([]int32, len(r.groups))
 	for i := range r.items {
 		r.follows[i] = leader
-		lane := laneOf[i]
+		partition := partitionOf[i]
 		if id := r.items[i].TransactionID; id != "" {
-			r.groups[lane].minted = false
-			first, repeated := seen[idKey{lane, id}]
+			r.groups[partition].minted = false
+			first, repeated := seen[idKey{partition, id}]
 			if repeated {
 				r.follows[i] = first
 				continue
@@ -136,10 +136,10 @@ func (r *request) assign(laneOf []int32) {
 				if seen == nil {
 					seen = make(map[idKey]int32, len(r.items))
 				}
-				seen[idKey{lane, id}] = int32(i)
+				seen[idKey{partition, id}] = int32(i)
 			}
 		}
-		sizes[lane]++
+		sizes[partition]++
 	}
 	backing := make([]int32, 0, len(r.items))
 	for g := range r.groups {
@@ -149,7 +149,7 @@ func (r *request) assign(laneOf []int32) {
 	}
 	for i := range r.items {
 		if r.follows[i] == leader {
-			g := &r.groups[laneOf[i]]
+			g := &r.groups[partitionOf[i]]
 			g.items = append(g.items, int32(i))
 		}
 	}

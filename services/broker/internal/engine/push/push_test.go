@@ -36,13 +36,13 @@ type bundle struct {
 	gate   *admission.Gate
 
 	mu    sync.Mutex
-	woken []laneName
+	woken []partitionName
 }
 
 func (b *bundle) Pushed(_ uuid.UUID, queue, partition string, _ int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.woken = append(b.woken, laneName{queue, partition})
+	b.woken = append(b.woken, partitionName{queue, partition})
 }
 
 func setup(t testing.TB, cfg push.Config) *bundle {
@@ -84,10 +84,10 @@ func (b *bundle) push(t testing.TB, items ...wire.PushItem) []wire.PushResult {
 	return rs
 }
 
-// stored returns the frames of a lane in offset order.
+// stored returns the frames of a partition in offset order.
 func (b *bundle) stored(t testing.TB, queue, partition string) (frames []segment.Frame) {
 	t.Helper()
-	l := b.store.lanes[laneName{queue, partition}]
+	l := b.store.partitions[partitionName{queue, partition}]
 	if l == nil {
 		return nil
 	}
@@ -140,7 +140,7 @@ func TestHeldItemsFailOneByOne(t *testing.T) {
 	require.Equal(t, []string{"queued", "queued", "duplicate"}, statuses(b.push(t, items...)))
 }
 
-func TestItemsAreStoredPerLaneInRequestOrder(t *testing.T) {
+func TestItemsAreStoredPerPartitionInRequestOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	rs := b.push(t, item("q", "a", "1", `{"n":1}`), item("q", "b", "2", `null`), item("q", "a", "", ` [3]`), item("q", "c", "4", `"x"`))
@@ -156,7 +156,7 @@ func TestItemsAreStoredPerLaneInRequestOrder(t *testing.T) {
 	require.Equal(t, rs[2].MessageID.String(), rs[2].TransactionID, "the message id is the default")
 	require.Equal(t, rs[2].TransactionID, a[1].TransactionID)
 	require.Equal(t, uuid.Version(7), rs[2].MessageID.Version())
-	require.ElementsMatch(t, []laneName{{"q", "a"}, {"q", "b"}, {"q", "c"}}, b.woken)
+	require.ElementsMatch(t, []partitionName{{"q", "a"}, {"q", "b"}, {"q", "c"}}, b.woken)
 }
 
 func TestOnlyFirstSubmissionsOfMintedIDsSkipTheProbe(t *testing.T) {
@@ -194,7 +194,7 @@ func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
 		b := setup(t, push.Config{})
 		old := b.push(t, item("q", "a", "1", "1"), item("q", "a", "2", "1"))
 		more := b.push(t, item("q", "a", "3", "1"))
-		synctest.Wait() // a bundle that is just ending could take one lane without the other
+		synctest.Wait() // a bundle that is just ending could take one partition without the other
 		rs := b.push(t, item("q", "a", "n1", "1"), item("q", "a", "3", "1"), item("q", "a", "1", "1"),
 			item("q", "b", "1", "1"), item("q", "a", "n2", "1"), item("q", "a", "2", "1"))
 		require.Equal(t, []string{"queued", "duplicate", "duplicate", "queued", "queued", "duplicate"}, statuses(rs))
@@ -220,7 +220,7 @@ func TestAnUnreadableOriginalIsTheZeroID(t *testing.T) {
 	require.Equal(t, uuid.Nil, rs[0].MessageID)
 }
 
-func TestRule15BundlesStayWithinTheLaneBound(t *testing.T) {
+func TestRule15BundlesStayWithinThePartitionBound(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	items := make([]wire.PushItem, pushfusion.BundleMaxDefault+1)

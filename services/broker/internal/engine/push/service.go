@@ -91,7 +91,7 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	}
 	parts := r.parts(time.Now().Add(s.deadline))
 	s.Fuser.Push(ctx, parts)
-	if refused(parts) {
+	if rejected(parts) {
 		return nil, ErrOverloaded
 	}
 	r.collect(parts)

@@ -17,9 +17,9 @@ import (
 const (
 	// Fresh is how long an answer of the database serves, also that there is none.
 	Fresh = 3 * time.Second
-	// Patience is how long a scrape waits for another answer while it has one that is not
+	// Timeout is how long a scrape waits for another answer while it has one that is not
 	// old. The new one is for the next scrape then.
-	Patience = 20 * time.Millisecond
+	Timeout = 20 * time.Millisecond
 	// Old is the age from which an answer has to be waited for.
 	Old = 30 * time.Second
 	// ReadTimeout bounds the call, with the wait for a connection.
@@ -128,8 +128,8 @@ func (s *Scrape) observe(ctx context.Context, in *instruments, o metric.Observer
 // learn is what the database says, nil where it does not answer, and the queues with series
 // of their own as far as they were ever known. Those who ask at once share a look.
 func (s *Scrape) learn(ctx context.Context) (known *snapshot, shown map[string]bool) {
-	if next, patience := s.ask(); next != nil {
-		limit := time.NewTimer(patience)
+	if next, timeout := s.ask(); next != nil {
+		limit := time.NewTimer(timeout)
 		defer limit.Stop()
 		select {
 		case <-next:
@@ -143,7 +143,7 @@ func (s *Scrape) learn(ctx context.Context) (known *snapshot, shown map[string]b
 }
 
 // ask wants a look unless what is known is fresh, and tells how long to wait for it.
-func (s *Scrape) ask() (next <-chan struct{}, patience time.Duration) {
+func (s *Scrape) ask() (next <-chan struct{}, timeout time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	age := time.Since(s.at)
@@ -158,7 +158,7 @@ func (s *Scrape) ask() (next <-chan struct{}, patience time.Duration) {
 		}
 	}
 	if s.known != nil && age < Old {
-		return s.next, Patience
+		return s.next, Timeout
 	}
 	return s.next, ReadTimeout
 }

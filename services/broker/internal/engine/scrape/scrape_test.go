@@ -202,7 +202,7 @@ func TestASlowAnswerIsForTheNextScrape(t *testing.T) {
 		time.Sleep(scrape.Fresh)
 		stored, took = collect()
 		require.InDelta(t, 7, stored, 0)
-		require.Equal(t, scrape.Patience, took)
+		require.Equal(t, scrape.Timeout, took)
 		time.Sleep(time.Second)
 		stored, took = collect()
 		require.InDelta(t, 8, stored, 0)

@@ -43,12 +43,12 @@ func schedule(changes map[string]any) string {
 	return string(text)
 }
 
-func requireRefused(t *testing.T, err error, status int, code, reason, detail string) {
+func requireRejected(t *testing.T, err error, status int, code, reason, detail string) {
 	t.Helper()
-	var refused *wire.Refusal
-	require.ErrorAs(t, err, &refused)
-	require.Equal(t, []any{status, code, reason}, []any{refused.Status, refused.Code, refused.Reason}, refused.Detail)
-	require.Contains(t, refused.Detail, detail)
+	var rejected *wire.Refusal
+	require.ErrorAs(t, err, &rejected)
+	require.Equal(t, []any{status, code, reason}, []any{rejected.Status, rejected.Code, rejected.Reason}, rejected.Detail)
+	require.Contains(t, rejected.Detail, detail)
 }
 
 func TestSchedulesGetAMessageID(t *testing.T) {
@@ -113,7 +113,7 @@ func TestTheSoonestScheduleCounts(t *testing.T) {
 	}
 }
 
-func TestBadOperationsAreRefused(t *testing.T) {
+func TestBadOperationsAreRejected(t *testing.T) {
 	t.Parallel()
 	const bad, code = http.StatusBadRequest, timers.CodeBadRequest
 	edge := newEdge(timers.Config{})
@@ -151,7 +151,7 @@ func TestBadOperationsAreRefused(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			_, err := edge.Prepare(tenant, json.RawMessage(c.ops), false)
-			requireRefused(t, err, bad, code, c.reason, c.detail)
+			requireRejected(t, err, bad, code, c.reason, c.detail)
 		})
 	}
 }
@@ -168,7 +168,7 @@ func TestNamesUpToTheirLimitsPass(t *testing.T) {
 func TestARiderIsCalledByItsName(t *testing.T) {
 	t.Parallel()
 	_, err := newEdge(timers.Config{}).Prepare(tenant, json.RawMessage(`[1]`), true)
-	requireRefused(t, err, http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonBadOp, "timers[0]: ")
+	requireRejected(t, err, http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonBadOp, "timers[0]: ")
 }
 
 func TestTheOperationsOfACallAreBounded(t *testing.T) {
@@ -185,7 +185,7 @@ func TestTheOperationsOfACallAreBounded(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, c.limit, p.Count)
 		_, err = edge.Prepare(tenant, ops(c.limit+1), false)
-		requireRefused(t, err, http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonTooManyOps, fmt.Sprintf("more than %d", c.limit))
+		requireRejected(t, err, http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonTooManyOps, fmt.Sprintf("more than %d", c.limit))
 	}
 }
 
@@ -200,7 +200,7 @@ func TestTheHorizonIsTheTenants(t *testing.T) {
 			require.NoError(t, err, delay)
 			continue
 		}
-		requireRefused(t, err, http.StatusForbidden, timers.CodeHorizonExceeded, timers.ReasonHorizon, "3600000 milliseconds")
+		requireRejected(t, err, http.StatusForbidden, timers.CodeHorizonExceeded, timers.ReasonHorizon, "3600000 milliseconds")
 	}
 }
 
@@ -216,7 +216,7 @@ func TestPayloadsAreMeasuredDecoded(t *testing.T) {
 			require.NoError(t, err, payload)
 			continue
 		}
-		requireRefused(t, err, http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "4 are allowed")
+		requireRejected(t, err, http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "4 are allowed")
 	}
 }
 
@@ -231,7 +231,7 @@ func TestTheUsualPayloadLimitIsAMebibyte(t *testing.T) {
 			require.NoError(t, err)
 			continue
 		}
-		requireRefused(t, err, http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "1048576 are allowed")
+		requireRejected(t, err, http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "1048576 are allowed")
 	}
 }
 

@@ -64,8 +64,8 @@ func outcomes() []operation {
 
 // metrics counts by prepared attribute sets, so that counting allocates nothing.
 type metrics struct {
-	operations, refused, payload metric.Int64Counter
-	duration                     metric.Float64Histogram
+	operations, rejected, payload metric.Int64Counter
+	duration                      metric.Float64Histogram
 
 	outcomes map[operation]metric.MeasurementOption
 	reasons  map[string]metric.MeasurementOption
@@ -77,7 +77,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	var errs [4]error
 	m.operations, errs[0] = meter.Int64Counter("queen.timers.operations",
 		metric.WithDescription("Operations on timers that were carried out, by kind and by what became of them."))
-	m.refused, errs[1] = meter.Int64Counter("queen.timers.refused", metric.WithDescription("Calls of the timer routes that were refused, by reason."))
+	m.rejected, errs[1] = meter.Int64Counter("queen.timers.refused", metric.WithDescription("Calls of the timer routes that were refused, by reason."))
 	m.payload, errs[2] = meter.Int64Counter("queen.timers.payload", metric.WithUnit("By"), metric.WithDescription("Payload bytes of scheduled timers."))
 	m.duration, errs[3] = meter.Float64Histogram("queen.timers.call.duration", metric.WithUnit("s"),
 		metric.WithDescription("Duration of calls of the database for timers, the wait for a connection included."),
@@ -99,7 +99,7 @@ func (m *metrics) prepare(ctx context.Context) {
 	}
 	for _, r := range countedReasons() {
 		m.reasons[r] = metric.WithAttributeSet(attribute.NewSet(reasonKey.String(r)))
-		m.refused.Add(ctx, 0, m.reasons[r])
+		m.rejected.Add(ctx, 0, m.reasons[r])
 	}
 	for c, name := range [calls]string{"apply", "peek", "list", "count"} {
 		m.calls[c] = metric.WithAttributeSet(attribute.NewSet(callKey.String(name)))
@@ -116,8 +116,8 @@ func (m *metrics) applied(ctx context.Context, kinds []Kind, statuses []string, 
 	m.payload.Add(ctx, payloadBytes)
 }
 
-// refusal counts a refused call.
-func (m *metrics) refusal(ctx context.Context, r *wire.Refusal) {
+// rejection counts a refused call.
+func (m *metrics) rejection(ctx context.Context, r *wire.Refusal) {
 	label := r.Code
 	switch _, known := m.reasons[r.Reason]; {
 	case known:
@@ -129,7 +129,7 @@ func (m *metrics) refusal(ctx context.Context, r *wire.Refusal) {
 	if !ok {
 		option = m.reasons[otherReason]
 	}
-	m.refused.Add(ctx, 1, option)
+	m.rejected.Add(ctx, 1, option)
 }
 
 func (m *metrics) took(ctx context.Context, call int, began time.Time) {

@@ -57,18 +57,18 @@ const retryAfter = time.Second
 // procedurePrefix begins what the procedures refuse calls with.
 const procedurePrefix = "QTIMER"
 
-// refusalOf is what a failed call of the store is answered with.
-func refusalOf(err error) *wire.Refusal {
+// rejectionOf is what a failed call of the store is answered with.
+func rejectionOf(err error) *wire.Refusal {
 	var asked *store.TimersRefused
 	r := failure(err)
 	if errors.As(err, &asked) {
-		r = refusedFor(asked)
+		r = rejectedFor(asked)
 	}
 	r.Cause = err
 	return r
 }
 
-func refusedFor(r *store.TimersRefused) *wire.Refusal {
+func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 	if strings.HasPrefix(r.Text, procedurePrefix) {
 		return &wire.Refusal{Status: http.StatusBadRequest, Code: CodeBadRequest, Reason: r.Text, Detail: r.Hint}
 	}

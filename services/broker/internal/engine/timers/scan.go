@@ -151,8 +151,8 @@ func (s *scan) unreadable(text string, err error) error {
 	return badRequest(ReasonBadBody, "%s: %s", s.array, text)
 }
 
-// refuse is a refusal of the operation at hand.
-func (s *scan) refuse(reason, format string, args ...any) *wire.Refusal {
+// reject is a refusal of the operation at hand.
+func (s *scan) reject(reason, format string, args ...any) *wire.Refusal {
 	at := s.array + "[" + strconv.Itoa(len(s.kinds)) + "]"
 	r := badRequest(reason, format, args...)
 	r.Detail = at + ": " + r.Detail
@@ -165,7 +165,7 @@ func (s *scan) operation() error {
 		if err := s.dec.SkipValue(); err != nil {
 			return s.unreadable("", err)
 		}
-		return s.refuse(ReasonBadOp, "must be an object")
+		return s.reject(ReasonBadOp, "must be an object")
 	}
 	if _, err := s.dec.ReadToken(); err != nil {
 		return s.unreadable("", err)
@@ -195,7 +195,7 @@ func (s *scan) members() error {
 		}
 		key, _ := s.text(quoted) // a mangled surrogate is part of no name that matters
 		if len(key) > 0 && key[0] == '_' {
-			return s.refuse(ReasonServerOwned, "names that begin with an underscore are the server's")
+			return s.reject(ReasonServerOwned, "names that begin with an underscore are the server's")
 		}
 		field := fieldOf(key)
 		if field == fields {
@@ -209,7 +209,7 @@ func (s *scan) members() error {
 			return s.unreadable("", err)
 		}
 		if s.values[field] != nil {
-			return s.refuse(ReasonBadOp, "%q is given twice", key)
+			return s.reject(ReasonBadOp, "%q is given twice", key)
 		}
 		// The decoder's bytes are valid until its next step only.
 		end := int(s.dec.InputOffset())
@@ -248,13 +248,13 @@ func (s *scan) kind() Kind {
 // check looks at what only a schedule has.
 func (s *scan) check() error {
 	if queue, _ := s.text(s.values[fieldQueue]); len(queue) == 0 {
-		return s.refuse(ReasonQueueRequired, "queue must be a text that is not empty")
+		return s.reject(ReasonQueueRequired, "queue must be a text that is not empty")
 	}
 	if delay := s.values[fieldDelay]; !isNumber(delay) {
-		return s.refuse(ReasonDelayRequired, "delayMs must be a number of milliseconds from now")
+		return s.reject(ReasonDelayRequired, "delayMs must be a number of milliseconds from now")
 	}
 	if payload := s.values[fieldPayload]; len(payload) == 0 || payload[0] != '"' {
-		return s.refuse(ReasonPayloadRequired, "payload must be a base64 text")
+		return s.reject(ReasonPayloadRequired, "payload must be a base64 text")
 	}
 	if err := s.checkNames(); err != nil {
 		return err
@@ -280,12 +280,12 @@ func (s *scan) checkNames() error {
 		text, ok := s.text(s.values[n.field])
 		switch {
 		case !ok && text != nil:
-			return s.refuse(ReasonBadOp, "%s: holds an unpaired surrogate", n.name)
+			return s.reject(ReasonBadOp, "%s: holds an unpaired surrogate", n.name)
 		case isPlain(text):
 			continue
 		}
 		if err := wire.CheckName(n.kind, string(text)); err != nil {
-			return s.refuse(ReasonBadOp, "%s: %s", n.name, strings.TrimPrefix(err.Error(), n.kind+": "))
+			return s.reject(ReasonBadOp, "%s: %s", n.name, strings.TrimPrefix(err.Error(), n.kind+": "))
 		}
 	}
 	return nil
@@ -309,7 +309,7 @@ func (s *scan) checkDelay() error {
 	// An error would say that the number is out of range, and then it is infinite.
 	millis, _ := strconv.ParseFloat(string(s.values[fieldDelay]), 64)
 	if allowed := s.horizon.Milliseconds(); millis > float64(allowed) {
-		r := s.refuse(ReasonHorizon, "delayMs is beyond the horizon of %d milliseconds", allowed)
+		r := s.reject(ReasonHorizon, "delayMs is beyond the horizon of %d milliseconds", allowed)
 		r.Status, r.Code = http.StatusForbidden, CodeHorizonExceeded
 		return r
 	}
@@ -328,9 +328,9 @@ func (s *scan) checkPayload() error {
 	}
 	switch {
 	case !ok:
-		return s.refuse(ReasonPayloadNotBase64, "payload must be base64 with its padding; blanks and line breaks are allowed in it")
+		return s.reject(ReasonPayloadNotBase64, "payload must be base64 with its padding; blanks and line breaks are allowed in it")
 	case size > s.edge.maxPayload:
-		r := s.refuse(ReasonPayloadTooLarge, "payload has %d bytes, %d are allowed", size, s.edge.maxPayload)
+		r := s.reject(ReasonPayloadTooLarge, "payload has %d bytes, %d are allowed", size, s.edge.maxPayload)
 		r.Status, r.Code = http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge
 		return r
 	}

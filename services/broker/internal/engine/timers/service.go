@@ -27,8 +27,8 @@ type Store interface {
 // Quota tells what a tenant may schedule.
 type Quota interface {
 	Timers(tenant uuid.UUID, d quota.TimersDemand) (*quota.Charge, error)
-	// TimersPoolRefused hears of a call with schedules that got no connection.
-	TimersPoolRefused()
+	// TimersPoolRejected hears of a call with schedules that got no connection.
+	TimersPoolRejected()
 }
 
 // Announcer hears of timers that were scheduled: the nearest is due at an instant of
@@ -68,14 +68,14 @@ func New(deps Deps) (*Service, error) {
 func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.RawJSON, error) {
 	p, err := s.Edge.Prepare(tenant, ops, false)
 	if err != nil {
-		return nil, s.refuse(ctx, err)
+		return nil, s.reject(ctx, err)
 	}
 	if p.Count == 0 {
 		return store.RawJSON("[]"), nil
 	}
 	charge, err := s.Quota.Timers(tenant, quota.TimersDemand{Schedules: p.Schedules, Others: p.Others})
 	if err != nil {
-		return nil, s.refuse(ctx, err)
+		return nil, s.reject(ctx, err)
 	}
 	out, err := s.apply(context.WithoutCancel(ctx), tenant, producerSub, &p)
 	if err != nil && !store.Ambiguous(err) {
@@ -83,9 +83,9 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 	}
 	if err != nil {
 		if p.Schedules > 0 && errors.Is(err, pgdb.ErrExhausted) {
-			s.Quota.TimersPoolRefused()
+			s.Quota.TimersPoolRejected()
 		}
-		return nil, s.refuse(ctx, err)
+		return nil, s.reject(ctx, err)
 	}
 	return out, nil
 }
@@ -124,11 +124,11 @@ func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn 
 	}
 	results, err := s.apply(context.WithoutCancel(ctx), tenant, "", &Prepared{Ops: ops, Count: 1, kinds: []Kind{Cancel}})
 	if err != nil {
-		return nil, s.refuse(ctx, err)
+		return nil, s.reject(ctx, err)
 	}
 	var result [1]json.RawMessage // apply has counted it
 	if err := json.Unmarshal(results, &result); err != nil {
-		return nil, s.refuse(ctx, broken(CodeError, reasonUnreadable, err.Error()))
+		return nil, s.reject(ctx, broken(CodeError, reasonUnreadable, err.Error()))
 	}
 	return result[0], nil
 }
@@ -137,25 +137,25 @@ func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn 
 func (s *Service) Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
 	defer s.metrics.took(ctx, callPeek, time.Now())
 	out, err := s.Store.TimerPeek(ctx, tenant, queue, key)
-	return out, s.refuse(ctx, err)
+	return out, s.reject(ctx, err)
 }
 
 // List returns a page of the timers of a queue, in the order of their keys.
 func (s *Service) List(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (store.RawJSON, error) {
 	defer s.metrics.took(ctx, callList, time.Now())
 	out, err := s.Store.TimersList(ctx, tenant, queue, after, limit)
-	return out, s.refuse(ctx, err)
+	return out, s.reject(ctx, err)
 }
 
 // Count tells how many timers of a queue have a key that begins with prefix.
 func (s *Service) Count(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error) {
 	defer s.metrics.took(ctx, callCount, time.Now())
 	n, err := s.Store.TimersCount(ctx, tenant, queue, prefix)
-	return n, s.refuse(ctx, err)
+	return n, s.reject(ctx, err)
 }
 
-// refuse gives an error its form, and counts it.
-func (s *Service) refuse(ctx context.Context, err error) error {
+// reject gives an error its form, and counts it.
+func (s *Service) reject(ctx context.Context, err error) error {
 	var r *wire.Refusal
 	switch {
 	case err == nil:
@@ -164,8 +164,8 @@ func (s *Service) refuse(ctx context.Context, err error) error {
 	case ctx.Err() != nil: // the client has left, and nothing is wrong
 		return err
 	default:
-		r = refusalOf(err)
+		r = rejectionOf(err)
 	}
-	s.metrics.refusal(ctx, r)
+	s.metrics.rejection(ctx, r)
 	return r
 }

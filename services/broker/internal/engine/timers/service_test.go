@@ -180,8 +180,8 @@ func TestTimersAreListedAndCounted(t *testing.T) {
 	require.Equal(t, int64(2), n)
 }
 
-// refusal is the error of a call.
-func (b *bundle) refusal(s *timers.Service, ops string) error {
+// rejection is the error of a call.
+func (b *bundle) rejection(s *timers.Service, ops string) error {
 	b.t.Helper()
 	out, err := s.Apply(b.t.Context(), tenant, "", json.RawMessage(ops))
 	require.Nil(b.t, out)
@@ -200,11 +200,11 @@ func TestOnlySchedulesMeetTheSwitch(t *testing.T) {
 		"[" + schedule(nil) + "]":                  false,
 		"[" + cancelOp + "," + schedule(nil) + "]": true,
 	} {
-		var refused *wire.Refusal
-		require.ErrorAs(t, b.refusal(b.Service, ops), &refused)
-		require.Equal(t, []any{http.StatusServiceUnavailable, quota.CodeTimersDisabled}, []any{refused.Status, refused.Code})
-		require.Positive(t, refused.RetryAfter)
-		require.Equal(t, hinted, refused.Hint != "")
+		var rejected *wire.Refusal
+		require.ErrorAs(t, b.rejection(b.Service, ops), &rejected)
+		require.Equal(t, []any{http.StatusServiceUnavailable, quota.CodeTimersDisabled}, []any{rejected.Status, rejected.Code})
+		require.Positive(t, rejected.RetryAfter)
+		require.Equal(t, hinted, rejected.Hint != "")
 	}
 	require.Equal(t, true, b.peek("q", "c")["found"])
 	_, err := b.List(t.Context(), tenant, "q", "", 1)
@@ -219,7 +219,7 @@ func TestTheEdgeComesBeforeTheGate(t *testing.T) {
 	b := setup(t)
 	off := false
 	b.keeper.SetSwitches(t.Context(), store.KVSwitchChange{TimersSchedule: &off})
-	requireRefused(t, b.refusal(b.Service, "["+schedule(map[string]any{"payload": "?"})+"]"),
+	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"payload": "?"})+"]"),
 		http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonPayloadNotBase64, "")
 }
 
@@ -227,22 +227,22 @@ func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit("max_timers, max_timer_horizon_s", "3, 60")
-	requireRefused(t, b.refusal(b.Service, "["+schedule(map[string]any{"delayMs": 60001})+"]"),
+	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"delayMs": 60001})+"]"),
 		http.StatusForbidden, timers.CodeHorizonExceeded, timers.ReasonHorizon, "60000 milliseconds")
 
 	// Each of these is refused by the procedure, and given back.
 	for range 4 {
-		var refused *wire.Refusal
-		require.ErrorAs(t, b.refusal(b.Service, "["+schedule(nil)+","+schedule(nil)+"]"), &refused)
-		require.Equal(t, "QTIMER operation 1: an earlier one names the same queue and timerKey", refused.Reason)
+		var rejected *wire.Refusal
+		require.ErrorAs(t, b.rejection(b.Service, "["+schedule(nil)+","+schedule(nil)+"]"), &rejected)
+		require.Equal(t, "QTIMER operation 1: an earlier one names the same queue and timerKey", rejected.Reason)
 	}
 	b.apply(schedule(map[string]any{"timerKey": "1"}), schedule(map[string]any{"timerKey": "2"}), schedule(map[string]any{"delayMs": 60000}))
-	requireRefused(t, b.refusal(b.Service, "["+schedule(nil)+"]"),
+	requireRejected(t, b.rejection(b.Service, "["+schedule(nil)+"]"),
 		http.StatusForbidden, quota.CodeTimersQuota, quota.CodeTimersQuota, "")
 	b.apply(cancelOp)
 }
 
-func TestWhatTheProcedureRefusesIsTheReason(t *testing.T) {
+func TestWhatTheProcedureRejectsIsTheReason(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for ops, reason := range map[string]string{
@@ -257,12 +257,12 @@ func TestWhatTheProcedureRefusesIsTheReason(t *testing.T) {
 		`[{"op":"cancel","queue":"q","timerKey":"\ud800"}]`:                        "QTIMER the operations cannot be read as JSON: invalid input syntax for type json",
 		`[` + schedule(map[string]any{"other": json.RawMessage("1e999999")}) + `]`: "QTIMER the operations cannot be read as JSON: value overflows numeric format",
 	} {
-		err := b.refusal(b.Service, ops)
-		requireRefused(t, err, http.StatusBadRequest, timers.CodeBadRequest, reason, "")
+		err := b.rejection(b.Service, ops)
+		requireRejected(t, err, http.StatusBadRequest, timers.CodeBadRequest, reason, "")
 	}
-	var refused *wire.Refusal
-	require.ErrorAs(t, b.refusal(b.Service, `[{}]`), &refused)
-	require.Contains(t, refused.Detail, "A schedule is ", "the hint teaches")
+	var rejected *wire.Refusal
+	require.ErrorAs(t, b.rejection(b.Service, `[{}]`), &rejected)
+	require.Contains(t, rejected.Detail, "A schedule is ", "the hint teaches")
 }
 
 func TestNoOperationsNeedNoDatabase(t *testing.T) {
@@ -339,39 +339,39 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 		want := []any{c.status, c.code, c.reason}
 		_, peeked := s.Peek(t.Context(), tenant, "q", "k")
 		_, cancelled := s.Cancel(t.Context(), tenant, "q", "k", "")
-		for _, err := range []error{b.refusal(s, `[`+schedule(nil)+`]`), peeked, cancelled} {
-			var refused *wire.Refusal
-			require.ErrorAs(t, err, &refused)
-			require.Equal(t, want, []any{refused.Status, refused.Code, refused.Reason})
-			require.Equal(t, c.status == 503, refused.RetryAfter == time.Second)
+		for _, err := range []error{b.rejection(s, `[`+schedule(nil)+`]`), peeked, cancelled} {
+			var rejected *wire.Refusal
+			require.ErrorAs(t, err, &rejected)
+			require.Equal(t, want, []any{rejected.Status, rejected.Code, rejected.Reason})
+			require.Equal(t, c.status == 503, rejected.RetryAfter == time.Second)
 			require.ErrorIs(t, err, c.err, "it is for the log")
 		}
 	}
 	require.Empty(t, b.hints)
 }
 
-// refusals counts the calls with schedules that got no connection.
-type refusals struct {
+// rejections counts the calls with schedules that got no connection.
+type rejections struct {
 	*quota.Keeper
 	pool int
 }
 
-func (r *refusals) TimersPoolRefused() { r.pool++ }
+func (r *rejections) TimersPoolRejected() { r.pool++ }
 
 func TestSchedulesWithoutAConnectionAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	seen := &refusals{Keeper: b.keeper}
+	seen := &rejections{Keeper: b.keeper}
 	s := b.over(&broken{err: pgdb.ErrExhausted})
 	s.Quota = seen
-	require.Error(t, b.refusal(s, `[`+schedule(nil)+`]`))
+	require.Error(t, b.rejection(s, `[`+schedule(nil)+`]`))
 	require.Equal(t, 1, seen.pool)
 	_, err := s.Cancel(t.Context(), tenant, "q", "k", "")
 	require.Error(t, err)
 	require.Equal(t, 1, seen.pool, "a cancel is no schedule")
 	s = b.over(&broken{err: &pgconn.PgError{Code: "40001"}})
 	s.Quota = seen
-	require.Error(t, b.refusal(s, `[`+schedule(nil)+`]`))
+	require.Error(t, b.rejection(s, `[`+schedule(nil)+`]`))
 	require.Equal(t, 1, seen.pool, "that one had a connection")
 }
 
@@ -391,7 +391,7 @@ func TestAChargeIsKeptOnlyWhenNobodyKnows(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			b.limit("max_timers", "1")
-			require.Error(t, b.refusal(b.over(&broken{err: c.err}), `[`+schedule(nil)+`]`))
+			require.Error(t, b.rejection(b.over(&broken{err: c.err}), `[`+schedule(nil)+`]`))
 			_, err := b.Apply(t.Context(), tenant, "", json.RawMessage(`[`+schedule(nil)+`]`))
 			require.Equal(t, c.kept, err != nil)
 		})
@@ -402,13 +402,13 @@ func TestAnswersThatAreShortAreNoSuccess(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	s := b.over(&broken{applied: store.TimersApplied{Results: store.RawJSON(`[]`), Next: time.Now()}})
-	requireRefused(t, b.refusal(s, `[`+schedule(nil)+`]`), http.StatusInternalServerError, timers.CodeError, "timers_result_missing", "0 results for 1")
+	requireRejected(t, b.rejection(s, `[`+schedule(nil)+`]`), http.StatusInternalServerError, timers.CodeError, "timers_result_missing", "0 results for 1")
 	_, err := s.Cancel(t.Context(), tenant, "q", "k", "")
-	requireRefused(t, err, http.StatusInternalServerError, timers.CodeError, "timers_result_missing", "")
+	requireRejected(t, err, http.StatusInternalServerError, timers.CodeError, "timers_result_missing", "")
 	require.Len(t, b.hints, 2, "what was committed is announced")
 }
 
-func TestAReaderWhoLeavesIsNotRefused(t *testing.T) {
+func TestAReaderWhoLeavesIsNotRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -474,9 +474,9 @@ func TestMetricsAreThereBeforeTheFirstTimer(t *testing.T) {
 	}
 	b.Service = s
 	b.apply(schedule(nil), schedule(map[string]any{"op": "reschedule", "timerKey": "2", "payload": "QUJDRA=="}), cancelOp)
-	_ = b.refusal(s, `[{}]`)
-	_ = b.refusal(s, `{}`)
-	_ = b.refusal(b.with(s, &broken{err: &pgconn.PgError{Code: "40001", Message: "whatever"}}), `[{}]`)
+	_ = b.rejection(s, `[{}]`)
+	_ = b.rejection(s, `{}`)
+	_ = b.rejection(b.with(s, &broken{err: &pgconn.PgError{Code: "40001", Message: "whatever"}}), `[{}]`)
 	_, err = s.List(t.Context(), tenant, "q", "", 1)
 	require.NoError(t, err)
 	for _, line := range []string{

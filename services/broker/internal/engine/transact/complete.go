@@ -18,7 +18,7 @@ func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 	if next := out.Timers.Next; !next.IsZero() {
 		b.Announcer.TimerDue(next, b.riders.soonest())
 	}
-	acks, deadline := out.Acks, time.Now().Add(letterPatience)
+	acks, deadline := out.Acks, time.Now().Add(letterTimeout)
 	for n := range acks {
 		released := acks[n].Released
 		for k, i := range b.acks[n] {
@@ -50,7 +50,7 @@ func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out 
 		PartitionID: a.PartitionID, Group: a.Group, Worker: out.Worker, Offset: out.Offset,
 		Reason: deadletter.Reason(len(b.acks[n]), head, func(k int) *wire.AckItem { return &b.req.Ops[b.acks[n][k]].Ack }),
 	}
-	refusal, err := b.Letters.File(ctx, deadline, p)
+	rejection, err := b.Letters.File(ctx, deadline, p)
 	place := []any{
 		slog.String(logging.KeyPartitionID, a.PartitionID.String()),
 		slog.String(logging.KeyGroup, a.Group), slog.Int64(logging.KeyOffset, out.Offset),
@@ -58,10 +58,10 @@ func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out 
 	switch {
 	case err != nil:
 		b.Logger.ErrorContext(ctx, "dead-letter hand-off failed", append(place, logging.Err(err))...)
-	case refusal != "": // the lane or the lease went away meanwhile: the message redelivers
-		b.Logger.WarnContext(ctx, "dead-letter hand-off was refused", append(place, slog.String(logging.KeyReason, refusal))...)
+	case rejection != "": // the partition or the lease went away meanwhile: the message redelivers
+		b.Logger.WarnContext(ctx, "dead-letter hand-off was refused", append(place, slog.String(logging.KeyReason, rejection))...)
 	}
-	if refusal == "" && err == nil {
+	if rejection == "" && err == nil {
 		b.Counters.DeadLettered()
 		return true
 	}
@@ -76,6 +76,6 @@ func (b *bundle) committed(out *store.TransactionResult) (wire.TxResponse, error
 	return wire.TxResponse{TransactionID: b.id, Success: true, Results: b.results, Riders: riders}, nil
 }
 
-func (b *bundle) refused(reason, text string) wire.TxResponse {
+func (b *bundle) rejected(reason, text string) wire.TxResponse {
 	return wire.TxResponse{TransactionID: b.id, Reason: reason, Error: text}
 }

@@ -11,7 +11,7 @@ func (b *bundle) count() {
 	}
 	for i := range b.tx.Acks {
 		a := &b.tx.Acks[i]
-		t.Add(b.Lanes.Queue(a.PartitionID), &collector.Counts{AckSuccess: int64(len(a.Hashes))})
+		t.Add(b.Partitions.Queue(a.PartitionID), &collector.Counts{AckSuccess: int64(len(a.Hashes))})
 	}
 	b.Counters.AddTally(&t, &collector.Counts{Transactions: 1})
 }

@@ -19,23 +19,23 @@ import (
 // bundle is the state of one transaction. One goroutine owns it.
 type bundle struct {
 	*Service
-	id      string // of this call; no message id
-	req     wire.TxRequest
-	tx      store.Transaction
-	results []wire.TxResult
-	acks    [][]int // by position in tx.Acks: its operations
-	taken   []leases.Taken
-	riders  *riders   // nil without any
-	refusal string    // why it cannot be submitted at all
-	until   time.Time // when no attempt is repeated any more
+	id        string // of this call; no message id
+	req       wire.TxRequest
+	tx        store.Transaction
+	results   []wire.TxResult
+	acks      [][]int // by position in tx.Acks: its operations
+	taken     []leases.Taken
+	riders    *riders   // nil without any
+	rejection string    // why it cannot be submitted at all
+	until     time.Time // when no attempt is repeated any more
 	// submitted: the database may have seen it.
 	submitted bool
 }
 
-type laneKey struct{ queue, partition string }
+type partitionKey struct{ queue, partition string }
 
 type idKey struct {
-	laneKey
+	partitionKey
 	id string
 }
 
@@ -44,9 +44,9 @@ type ackKey struct {
 	group, lease string
 }
 
-// lane gathers the frames of one segment.
-type lane struct {
-	laneKey
+// partition gathers the frames of one segment.
+type partition struct {
+	partitionKey
 	frames []segment.Frame
 	given  bool // the client named one of its transaction ids
 }
@@ -70,11 +70,11 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *ride
 	return b, nil
 }
 
-// planPushes packs one segment per lane. A repeat of a transaction id in its lane
+// planPushes packs one segment per partition. A repeat of a transaction id in its partition
 // is answered with the first one's message id and stored once.
 func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
-	var segments []*lane
-	byName := make(map[laneKey]*lane)
+	var segments []*partition
+	byName := make(map[partitionKey]*partition)
 	first := make(map[idKey]int)
 	for i := range b.req.Ops {
 		op := &b.req.Ops[i]
@@ -86,7 +86,7 @@ func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 		if r.TransactionID == "" {
 			r.TransactionID = ids[i].String()
 		}
-		key := laneKey{op.Push.Queue, op.Push.Partition}
+		key := partitionKey{op.Push.Queue, op.Push.Partition}
 		if f, repeated := first[idKey{key, r.TransactionID}]; repeated {
 			r.MessageID, r.Duplicate = b.results[f].MessageID, true
 			continue
@@ -94,7 +94,7 @@ func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 		first[idKey{key, r.TransactionID}] = i
 		l := byName[key]
 		if l == nil {
-			l = &lane{laneKey: key}
+			l = &partition{partitionKey: key}
 			byName[key] = l
 			segments = append(segments, l)
 		}
@@ -134,7 +134,7 @@ func (b *bundle) planAcks() {
 		b.results[i] = wire.TxResult{Op: wire.TxAck, TransactionID: op.Ack.TransactionID}
 		id, err := partitions.ParseID(op.Ack.PartitionID)
 		if err != nil {
-			b.refusal = fmt.Sprintf("QTXN ack references partition %q: %s; transaction rolled back", op.Ack.PartitionID, err)
+			b.rejection = fmt.Sprintf("QTXN ack references partition %q: %s; transaction rolled back", op.Ack.PartitionID, err)
 			return
 		}
 		key := ackKey{id, op.Ack.Group, op.Ack.LeaseID}
@@ -190,12 +190,12 @@ func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 	return a
 }
 
-// mark says for every push what is known of its lane's window, so that no lane is
+// mark says for every push what is known of its partition's window, so that no partition is
 // locked while a window is searched (design rule 7). That ids were minted for this
 // request holds for one submission only (rule 5).
 //
 // A read that is given up behind the deadline ends the request with ErrOverloaded: a silent
-// database is not waited for lane by lane.
+// database is not waited for partition by partition.
 func (b *bundle) mark(ctx context.Context) error {
 	pushes := slices.Clone(b.tx.Pushes) // the submitted ones are not ours any more
 	for i := range pushes {
@@ -204,7 +204,7 @@ func (b *bundle) mark(ctx context.Context) error {
 			continue
 		}
 		began := time.Now()
-		m := b.Marks.Mark(ctx, b.laneOf(p), p.Hashes)
+		m := b.Marks.Mark(ctx, b.partitionOf(p), p.Hashes)
 		if time.Since(began) >= dedup.WaitDefault && time.Until(b.until) <= 0 {
 			return ErrOverloaded
 		}
@@ -214,14 +214,14 @@ func (b *bundle) mark(ctx context.Context) error {
 	return nil
 }
 
-func (b *bundle) laneOf(p *store.TxPush) dedup.Lane {
-	return dedup.Lane{Tenant: b.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
+func (b *bundle) partitionOf(p *store.TxPush) dedup.Partition {
+	return dedup.Partition{Tenant: b.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
 }
 
 // remember tells the cache what was written.
-func (b *bundle) remember(verdicts []store.PushVerdict) {
+func (b *bundle) remember(results []store.PushVerdict) {
 	for i := range b.tx.Pushes {
-		p, v := &b.tx.Pushes[i], &verdicts[i]
-		b.Marks.Wrote(b.laneOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
+		p, v := &b.tx.Pushes[i], &results[i]
+		b.Marks.Wrote(b.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
 	}
 }

@@ -144,26 +144,26 @@ const rolledBack = "; transaction rolled back"
 // in an answer that is final. What is malformed is a bad request, as in any other
 // part of the body. The rest is up to switches, quotas and rates.
 func (s *Service) decline(err error) (wire.TxResponse, error) {
-	var refusal *wire.Refusal
-	if !errors.As(err, &refusal) {
+	var rejection *wire.Refusal
+	if !errors.As(err, &rejection) {
 		return wire.TxResponse{}, err
 	}
-	text := refusal.Detail
-	if refusal.Reason != "" {
-		text = refusal.Reason + ": " + text
+	text := rejection.Detail
+	if rejection.Reason != "" {
+		text = rejection.Reason + ": " + text
 	}
 	switch {
-	case refusal.Code == wire.CodePayloadTooLarge:
-		return s.refusal(wire.ReasonTooLarge, text)
-	case refusal.Code == timers.CodeHorizonExceeded:
-		return s.refusal(wire.ReasonTimerHorizon, text)
-	case refusal.Status == http.StatusBadRequest:
-		return wire.TxResponse{}, &wire.Error{Status: refusal.Status, Text: text}
+	case rejection.Code == wire.CodePayloadTooLarge:
+		return s.rejection(wire.ReasonTooLarge, text)
+	case rejection.Code == timers.CodeHorizonExceeded:
+		return s.rejection(wire.ReasonTimerHorizon, text)
+	case rejection.Status == http.StatusBadRequest:
+		return wire.TxResponse{}, &wire.Error{Status: rejection.Status, Text: text}
 	}
-	return wire.TxResponse{}, refusal
+	return wire.TxResponse{}, rejection
 }
 
-func (s *Service) refusal(reason, text string) (wire.TxResponse, error) {
+func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 	var id [1]uuid.UUID
 	if err := s.IDs.Fill(id[:]); err != nil {
 		return wire.TxResponse{}, err
@@ -173,7 +173,7 @@ func (s *Service) refusal(reason, text string) (wire.TxResponse, error) {
 
 // lost is the verdict on a bundle of which a required write was not applied.
 func (b *bundle) lost(p *store.KVPrecondition) wire.TxResponse {
-	resp := b.refused(wire.ReasonKVPrecondition, "a required kv operation was not applied"+rolledBack)
+	resp := b.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+rolledBack)
 	resp.Lost = &wire.TxLost{Known: p.Known, Reason: p.Reason, Version: p.Version, Value: p.Value}
 	if p.Known {
 		resp.Lost.Index = len(b.req.Ops) + p.Index

@@ -178,7 +178,7 @@ func TestRidersAlone(t *testing.T) {
 	}
 }
 
-func TestALostPreconditionIsAVerdict(t *testing.T) {
+func TestALostPreconditionIsAResult(t *testing.T) {
 	t.Parallel()
 	r := ride(t)
 	r.delivered(pid1, "l", 7, "a")
@@ -369,12 +369,12 @@ func TestSwitchesAndQuotasHoldRidersBack(t *testing.T) {
 				require.True(t, resp.Success)
 				return
 			}
-			var refusal *wire.Refusal
-			require.ErrorAs(t, err, &refusal)
-			require.Equal(t, c.status, refusal.Status)
-			require.Equal(t, c.code, refusal.Code)
-			require.Equal(t, c.status == http.StatusTooManyRequests, refusal.RetryAfter > 0, "what is final is not to be repeated")
-			require.NotEmpty(t, refusal.Detail)
+			var rejection *wire.Refusal
+			require.ErrorAs(t, err, &rejection)
+			require.Equal(t, c.status, rejection.Status)
+			require.Equal(t, c.code, rejection.Code)
+			require.Equal(t, c.status == http.StatusTooManyRequests, rejection.RetryAfter > 0, "what is final is not to be repeated")
+			require.NotEmpty(t, rejection.Detail)
 			require.Empty(t, r.store.calls)
 			if c.code == "timers_disabled" || c.code == "timers_quota_exceeded" {
 				keys, _ := r.charged(t)

@@ -46,9 +46,9 @@ var (
 const (
 	// DeadlineDefault is how long a request keeps trying.
 	DeadlineDefault = 10 * time.Second
-	// letterPatience is how long the dead letters of a committed bundle are
+	// letterTimeout is how long the dead letters of a committed bundle are
 	// tried before the lease is left to expire.
-	letterPatience = 3 * time.Second
+	letterTimeout = 3 * time.Second
 )
 
 // Store is the part of the store that transactions need.
@@ -73,19 +73,19 @@ type Config struct {
 
 // Deps are what a Service works with.
 type Deps struct {
-	Store     Store
-	Packer    *segment.Packer
-	Late      *ack.LateResolver // nil leaves batches beyond the ack window to the registry
-	Letters   *deadletter.Filer
-	Admission *admission.Gate
-	Announcer Announcer
-	Registry  *leases.Registry // nil remembers nothing
-	Marks     *dedup.Cache     // nil vouches for nothing
-	IDs       *mint.Source
-	Counters  *collector.Counters // nil counts nothing
-	Lanes     *partitions.Memo    // names the queues for them
-	Quota     Quota
-	Timers    Timers
+	Store      Store
+	Packer     *segment.Packer
+	Late       *ack.LateResolver // nil leaves batches beyond the ack window to the registry
+	Letters    *deadletter.Filer
+	Admission  *admission.Gate
+	Announcer  Announcer
+	Registry   *leases.Registry // nil remembers nothing
+	Marks      *dedup.Cache     // nil vouches for nothing
+	IDs        *mint.Source
+	Counters   *collector.Counters // nil counts nothing
+	Partitions *partitions.Memo    // names the queues for them
+	Quota      Quota
+	Timers     Timers
 	// KeysCarried hears how many operations on keys a bundle has committed. It may be nil.
 	KeysCarried func(ops int)
 	Meter       metric.Meter
@@ -144,8 +144,8 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 	if err != nil {
 		return wire.TxResponse{}, err
 	}
-	if b.refusal != "" {
-		return b.refused(wire.ReasonAckRejected, b.refusal), nil
+	if b.rejection != "" {
+		return b.rejected(wire.ReasonAckRejected, b.rejection), nil
 	}
 	if err := b.mark(ctx); err != nil {
 		return wire.TxResponse{}, err
@@ -199,21 +199,21 @@ func (b *bundle) readOldIDs(ctx context.Context, purged []store.OffsetRange) (er
 }
 
 func ackRejected(err error) bool {
-	var refused *store.TxRefused
-	return errors.As(err, &refused) && refused.Reason == store.TxReasonAckRejected
+	var rejected *store.TxRefused
+	return errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected
 }
 
 // failed answers for a bundle that has not committed, or of which nobody knows.
 func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error) {
-	var refused *store.TxRefused
+	var rejected *store.TxRefused
 	var lost *store.KVPrecondition
 	text, answered := errtext.Database(err)
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &lost):
 		resp = b.lost(lost)
-	case errors.As(err, &refused):
-		resp = b.refused(refused.Reason, refused.Text)
+	case errors.As(err, &rejected):
+		resp = b.rejected(rejected.Reason, rejected.Text)
 	case errors.Is(err, ErrOverloaded):
 		b.putBack()
 		return resp, err
@@ -221,7 +221,7 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 		b.putBack()
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
 	case answered && !store.Ambiguous(err):
-		resp = b.refused(wire.ReasonDBError, text)
+		resp = b.rejected(wire.ReasonDBError, text)
 	default: // no answer, or none that can be read
 		return resp, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
@@ -233,7 +233,7 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 }
 
 // complain logs what the database refused: the client has it in an answer with status
-// 200, so that nothing else tells the operator. The first lane stands for all of them.
+// 200, so that nothing else tells the operator. The first partition stands for all of them.
 func (b *bundle) complain(ctx context.Context, err error) {
 	b.failures.Do(func() {
 		attrs := []slog.Attr{slog.Int(logging.KeyCount, len(b.req.Ops))}

@@ -100,26 +100,26 @@ type due struct {
 }
 
 type bundle struct {
-	svc    *transact.Service
-	store  *fakeStore
-	gate   *admission.Gate
-	lanes  *partitions.Memo
-	reader *segment.Reader
-	woken  []partitions.Lane
-	full   []bool // by released lease
-	due    []due
+	svc        *transact.Service
+	store      *fakeStore
+	gate       *admission.Gate
+	partitions *partitions.Memo
+	reader     *segment.Reader
+	woken      []partitions.Partition
+	full       []bool // by released lease
+	due        []due
 
 	registry *leases.Registry
 }
 
 func (b *bundle) Wake(t uuid.UUID, queue, partition string) {
-	b.woken = append(b.woken, partitions.Lane{Tenant: t, Queue: queue, Partition: partition})
+	b.woken = append(b.woken, partitions.Partition{Tenant: t, Queue: queue, Partition: partition})
 }
 
 func (b *bundle) Released(t, partition uuid.UUID, _, _, _ string, full bool) {
 	b.full = append(b.full, full)
-	if lane, ok := b.lanes.Get(partition); ok {
-		b.Wake(t, lane.Queue, lane.Partition)
+	if partition, ok := b.partitions.Get(partition); ok {
+		b.Wake(t, partition.Queue, partition.Partition)
 	}
 }
 
@@ -137,7 +137,7 @@ func setup(t testing.TB) *bundle {
 	require.NoError(t, err)
 	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: time.Millisecond}, noop.Meter{})
 	require.NoError(t, err)
-	b.lanes, err = partitions.NewMemo(4)
+	b.partitions, err = partitions.NewMemo(4)
 	require.NoError(t, err)
 	logger := slog.New(slog.DiscardHandler)
 	b.svc, err = transact.New(transact.Config{}, transact.Deps{
@@ -165,7 +165,7 @@ func (b *bundle) run(t *testing.T, leases []string, ops ...wire.TxOp) wire.TxRes
 	return resp
 }
 
-func TestPushesBecomeOneSegmentPerLane(t *testing.T) {
+func TestPushesBecomeOneSegmentPerPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	traced := pushOp("q", "a", "", "4")
@@ -194,7 +194,7 @@ func TestPushesBecomeOneSegmentPerLane(t *testing.T) {
 	require.Equal(t, wire.TxResult{Op: wire.TxPush, TransactionID: "x", MessageID: r[0].MessageID, QueueName: "q", Duplicate: true}, r[2])
 	require.False(t, r[1].Duplicate, "another lane")
 	require.Equal(t, r[3].MessageID.String(), r[3].TransactionID)
-	require.ElementsMatch(t, []partitions.Lane{{Tenant: tenant, Queue: "q", Partition: "a"}, {Tenant: tenant, Queue: "r", Partition: "a"}}, b.woken)
+	require.ElementsMatch(t, []partitions.Partition{{Tenant: tenant, Queue: "q", Partition: "a"}, {Tenant: tenant, Queue: "r", Partition: "a"}}, b.woken)
 
 	id, err := uuid.Parse(resp.TransactionID)
 	require.NoError(t, err)
@@ -250,7 +250,7 @@ func TestAcksAreGroupedAndCarryTheirLease(t *testing.T) {
 	}
 }
 
-func TestRefusedBundles(t *testing.T) {
+func TestRejectedBundles(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{wire.ReasonDuplicate, wire.ReasonAckRejected, wire.ReasonMisaligned, wire.ReasonDBError} {
 		t.Run(reason, func(t *testing.T) {
@@ -331,7 +331,7 @@ func TestFailures(t *testing.T) {
 func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
 	t.Parallel()
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
-	refused := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
+	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	for name, c := range map[string]struct {
 		filed   []error
 		letters int
@@ -339,7 +339,7 @@ func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
 	}{
 		"at once":            {nil, 1, 2},
 		"on another attempt": {[]error{aborted}, 2, 2},
-		"not at all":         {[]error{refused}, 1, 1},
+		"not at all":         {[]error{rejected}, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -347,7 +347,7 @@ func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
 			b.store.filed = c.filed
 			b.store.acks = []store.AckOutcome{{OK: true, DLQ: true, Offset: 7, Worker: "w"}, {OK: true}}
 			b.store.effects = map[int]store.AckEffects{0: {store.EffectHead}}
-			b.lanes.Put(pid1, partitions.Lane{Tenant: tenant, Queue: "src", Partition: "p"})
+			b.partitions.Put(pid1, partitions.Partition{Tenant: tenant, Queue: "src", Partition: "p"})
 			poison := ackOp("poison", pid1, wire.AckDLQ, "w")
 			poison.Ack.Error = "boom"
 			resp := b.run(t, nil, poison, ackOp("b", pid2, wire.AckCompleted, "w"), pushOp("q", "a", "x", "1"))
@@ -362,13 +362,13 @@ func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
 	}
 }
 
-func TestReleasedLanesAreAnnounced(t *testing.T) {
+func TestReleasedPartitionsAreAnnounced(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.acks = []store.AckOutcome{{OK: true, Released: true}}
-	b.lanes.Put(pid1, partitions.Lane{Tenant: tenant, Queue: "src", Partition: "p"})
+	b.partitions.Put(pid1, partitions.Partition{Tenant: tenant, Queue: "src", Partition: "p"})
 	b.run(t, nil, ackOp("a", pid1, wire.AckCompleted, "w"))
-	require.Equal(t, []partitions.Lane{{Tenant: tenant, Queue: "src", Partition: "p"}}, b.woken)
+	require.Equal(t, []partitions.Partition{{Tenant: tenant, Queue: "src", Partition: "p"}}, b.woken)
 }
 
 func TestAClientThatLeavesDoesNotStopItsBundle(t *testing.T) {
@@ -395,7 +395,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 	require.Empty(t, b.store.calls)
 }
 
-func TestAnythingElseTheDatabaseAnswersIsARefusal(t *testing.T) {
+func TestAnythingElseTheDatabaseAnswersIsARejection(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.errs = []error{fmt.Errorf("transaction: %w", &pgconn.PgError{Severity: "ERROR", Code: "22001", Message: "too long"})}
@@ -403,13 +403,13 @@ func TestAnythingElseTheDatabaseAnswersIsARefusal(t *testing.T) {
 	require.Equal(t, wire.TxResponse{TransactionID: resp.TransactionID, Reason: wire.ReasonDBError, Error: "too long"}, resp)
 }
 
-func TestWhatTheDatabaseRefusesIsInTheLog(t *testing.T) {
+func TestWhatTheDatabaseRejectsIsInTheLog(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	logger, lines := logtest.NewRecorder()
 	b.svc.Logger = logger
-	refusal := fmt.Errorf("transaction: %w", &pgconn.PgError{Severity: "ERROR", Code: "23514", Message: "no such luck"})
-	b.store.errs = []error{refusal, refusal}
+	rejection := fmt.Errorf("transaction: %w", &pgconn.PgError{Severity: "ERROR", Code: "23514", Message: "no such luck"})
+	b.store.errs = []error{rejection, rejection}
 	for range 2 {
 		require.Equal(t, wire.ReasonDBError, b.run(t, nil, pushOp("q", "a", "x", `"confidential"`)).Reason)
 	}
@@ -485,7 +485,7 @@ func TestWhatIsNotAWholeBatchGoesByItsHashes(t *testing.T) {
 	}
 }
 
-func TestARefusedPositionGoesByItsHashes(t *testing.T) {
+func TestARejectedPositionGoesByItsHashes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w1", 7, "a")
@@ -499,11 +499,11 @@ func TestARefusedPositionGoesByItsHashes(t *testing.T) {
 	require.Equal(t, store.VerifiedNone, b.store.calls[1].Pushes[0].Verified, "a minted id is new once")
 
 	b.delivered(pid1, "w1", 7, "a")
-	refusal := &store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: invalid or expired lease"}
-	b.store.errs = []error{refusal, refusal}
+	rejection := &store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: invalid or expired lease"}
+	b.store.errs = []error{rejection, rejection}
 	resp, err = b.try(t, ackOp("a", pid1, wire.AckCompleted, "w1"))
 	require.NoError(t, err)
-	require.Equal(t, refusal.Text, resp.Error)
+	require.Equal(t, rejection.Text, resp.Error)
 }
 
 func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
@@ -532,12 +532,12 @@ func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
 // silentWindows is a database that answers no read of a dedup window.
 type silentWindows struct{ dedup.Store }
 
-func (silentWindows) Lane(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {
+func (silentWindows) Partition(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {
 	<-ctx.Done()
 	return store.LaneState{}, false, ctx.Err()
 }
 
-func TestColdLanesAreWaitedForUntilOneDeadline(t *testing.T) {
+func TestColdPartitionsAreWaitedForUntilOneDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)

@@ -21,7 +21,7 @@ type Direct struct {
 }
 
 // Ack is Fuser.Ack.
-func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Verdict, error) {
+func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Result, error) {
 	deadline := time.Now().Add(cmp.Or(d.Deadline, DeadlineDefault))
 	release, err := d.Admission.Acquire(ctx, admission.Ack)
 	if err != nil {
@@ -29,15 +29,15 @@ func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Verdict, error
 	}
 	defer release()
 	ctx = context.WithoutCancel(ctx)
-	verdicts := make([]Verdict, len(rows))
+	results := make([]Result, len(rows))
 	var calls dbcall.RetrySeries
 	for i := range rows {
-		verdicts[i] = d.commit(ctx, &calls, deadline, rows[i:i+1])
+		results[i] = d.commit(ctx, &calls, deadline, rows[i:i+1])
 	}
-	return verdicts, nil
+	return results, nil
 }
 
-func (d *Direct) commit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, batch []store.AckRow) Verdict {
+func (d *Direct) commit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, batch []store.AckRow) Result {
 	var out []store.AckOutcome
 	err := calls.Do(ctx, deadline, func(ctx context.Context) error {
 		var err error
@@ -49,12 +49,12 @@ func (d *Direct) commit(ctx context.Context, calls *dbcall.RetrySeries, deadline
 	switch {
 	case err == nil && out[0].OK:
 		d.Admission.Commit()
-		return Verdict{State: Committed}
+		return Result{State: Committed}
 	case err == nil:
-		return Verdict{State: Rejected}
+		return Result{State: Rejected}
 	case store.Ambiguous(err):
-		return Verdict{State: Unknown, Err: err}
+		return Result{State: Unknown, Err: err}
 	default:
-		return Verdict{State: Failed, Err: err}
+		return Result{State: Failed, Err: err}
 	}
 }

@@ -1,7 +1,7 @@
 // Package ackfusion commits full-batch acks, whose whole effect is to move one
 // cursor to the end of its leased batch, many to a transaction.
 //
-// Lanes are divided among shards by partition id. A shard has rows that wait and
+// Partitions are divided among shards by partition id. A shard has rows that wait and
 // at most one flight that gathers:
 //
 //	idle ── first row: the caller leads ──▶ taking a slot ── slot ──▶ flying
@@ -12,17 +12,17 @@
 // brought it, unless others are about to come (below). What comes during a flight waits
 // and flies together afterwards, so that bundles grow with the time a commit takes. Rows
 // are taken when the slot is had, not before: those that came in the meantime fly too.
-// Rows of one lane, group and lease are one row, up to the larger end. A row that names
+// Rows of one partition, group and lease are one row, up to the larger end. A row that names
 // its batch by hashes, since another broker has delivered it, is folded with none.
 //
-// Pops that wait for the lanes of the rows may ride along (Riders): they claim in
-// the same transaction, after the rows have released their leases. A lane is handed
-// to the next consumer with one commit that way. A row whose lane was handed on is
+// Pops that wait for the partitions of the rows may ride along (Riders): they claim in
+// the same transaction, after the rows have released their leases. A partition is handed
+// to the next consumer with one commit that way. A row whose partition was handed on is
 // told so, since nobody else need look there. Where the broker has the next messages
 // in memory, one update ends the lease and makes the new one (a handover). A row whose
 // handover is refused flies again by itself, without riders.
 //
-// A flight of eight lanes costs little more than one of a single lane, so a busy shard
+// A flight of eight partitions costs little more than one of a single partition, so a busy shard
 // waits, briefly, for three things:
 //
 //	gather    for acks. Consumers that were served together acknowledge together: the

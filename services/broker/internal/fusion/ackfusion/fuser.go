@@ -28,12 +28,12 @@ const (
 	Failed                 // nothing was changed, for a reason that lies not in the row
 )
 
-// Verdict is the outcome of one row. Err is nil for Committed and Rejected, and
+// Result is the outcome of one row. Err is nil for Committed and Rejected, and
 // ErrOverloaded for a row that nobody had time for.
-type Verdict struct {
+type Result struct {
 	State State
 	Err   error
-	// Handed says that a waiting pop has leased the lane anew.
+	// Handed says that a waiting pop has leased the partition anew.
 	Handed bool
 }
 
@@ -46,7 +46,7 @@ type Store interface {
 	AckAndPop(ctx context.Context, rows []store.AckRow, wait bool, next store.Next) ([]store.AckOutcome, store.NextServed, error)
 }
 
-// Riders knows pops that wait for the lanes of acks.
+// Riders knows pops that wait for the partitions of acks.
 type Riders interface {
 	// Board returns the pops that may ride with these rows, nil for none.
 	Board(rows []store.AckRow) Rides
@@ -65,13 +65,13 @@ type Rides interface {
 	// Requests adds theirs to those that share the transaction.
 	Requests(set *dbcall.SpanSet)
 	// Land tells them what they got. It is called once, and returns the rows, by
-	// number, whose lanes are leased anew.
+	// number, whose partitions are leased anew.
 	Land(served store.NextServed, err error) (handed []int)
 }
 
 // Config holds the settings of a Fuser. Zero values take the defaults.
 type Config struct {
-	// Shards divides the lanes (default 1).
+	// Shards divides the partitions (default 1).
 	Shards int
 	// Hold is the tick in which flights are measured (default 3 ms). It delays
 	// nothing.
@@ -139,7 +139,7 @@ func (f *Fuser) shardOf(partition uuid.UUID) *shard {
 // Ack commits the batches of one request and returns a verdict for each. An error
 // (ErrOverloaded, or the context's) means that nothing was changed. A client that
 // leaves after that does not stop its acks.
-func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Verdict, error) {
+func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -187,17 +187,17 @@ func (f *Fuser) enqueue(batches []store.AckRow, span trace.Span) (rows []*row, l
 }
 
 // await collects the verdicts, and withdraws rows that nobody takes in time.
-func (f *Fuser) await(rows []*row) []Verdict {
-	verdicts := make([]Verdict, len(rows))
-	patience := f.Admission.Patience()
+func (f *Fuser) await(rows []*row) []Result {
+	results := make([]Result, len(rows))
+	timeout := f.Admission.Patience()
 	for i, r := range rows {
 		select {
 		case <-r.done:
-		case <-patience:
+		case <-timeout:
 			f.shardOf(r.batch.PartitionID).withdraw(r)
 			<-r.done
 		}
-		verdicts[i] = r.verdict
+		results[i] = r.result
 	}
-	return verdicts
+	return results
 }

@@ -37,16 +37,16 @@ type call struct {
 }
 
 type answer struct {
-	errors map[byte]string // by lane
+	errors map[byte]string // by partition
 	served [][]store.PopServed
 	err    error
 }
 
-func (c *call) lanes() (lanes []byte) {
+func (c *call) partitions() (partitions []byte) {
 	for _, r := range c.rows {
-		lanes = append(lanes, r.PartitionID[0])
+		partitions = append(partitions, r.PartitionID[0])
 	}
-	return lanes
+	return partitions
 }
 
 // fakeStore shows every call to the test.
@@ -113,23 +113,23 @@ func on(t *testing.T, cfg ackfusion.Config, test func(t *testing.T, b *bundle)) 
 	})
 }
 
-// row is the ack of a lane by a worker of the same number.
-func row(lane byte) store.AckRow {
-	return store.AckRow{PartitionID: uuid.UUID{lane}, Group: "g", Worker: fmt.Sprint("w", lane), End: 7, Count: 3}
+// row is the ack of a partition by a worker of the same number.
+func row(partition byte) store.AckRow {
+	return store.AckRow{PartitionID: uuid.UUID{partition}, Group: "g", Worker: fmt.Sprint("w", partition), End: 7, Count: 3}
 }
 
 // request is an Ack under way.
 type request struct {
-	verdicts []ackfusion.Verdict
-	err      error
-	done     bool
+	results []ackfusion.Result
+	err     error
+	done    bool
 }
 
 func (b *bundle) ack(rows ...store.AckRow) *request {
 	b.t.Helper()
 	r := &request{}
 	b.wg.Go(func() {
-		r.verdicts, r.err = b.fuser.Ack(context.Background(), rows)
+		r.results, r.err = b.fuser.Ack(context.Background(), rows)
 		r.done = true
 	})
 	synctest.Wait()
@@ -159,7 +159,7 @@ func (c *call) answer(a answer) {
 	synctest.Wait()
 }
 
-func committed(n int) []ackfusion.Verdict { return make([]ackfusion.Verdict, n) }
+func committed(n int) []ackfusion.Result { return make([]ackfusion.Result, n) }
 
 func TestAnIdleShardFliesAtOnce(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
@@ -171,7 +171,7 @@ func TestAnIdleShardFliesAtOnce(t *testing.T) {
 		require.False(t, r.done, "nothing is answered before the commit")
 		c.answer(answer{})
 		require.True(t, r.done)
-		require.Equal(t, committed(1), r.verdicts)
+		require.Equal(t, committed(1), r.results)
 		require.Zero(t, time.Since(start))
 	})
 }
@@ -185,11 +185,11 @@ func TestWhatComesDuringAFlightFliesTogether(t *testing.T) {
 		c.answer(answer{})
 		require.True(t, first.done)
 		c = b.next()
-		require.Equal(t, []byte{2, 3, 4}, c.lanes())
+		require.Equal(t, []byte{2, 3, 4}, c.partitions())
 		require.False(t, c.wait)
 		c.answer(answer{})
-		require.Equal(t, committed(1), later[0].verdicts)
-		require.Equal(t, committed(2), later[1].verdicts)
+		require.Equal(t, committed(1), later[0].results)
+		require.Equal(t, committed(2), later[1].results)
 	})
 }
 
@@ -205,7 +205,7 @@ func TestRowsOfOneLeaseAreOneRowUpToTheLargerEnd(t *testing.T) {
 		require.Equal(t, []store.AckRow{longer, stranger}, c.rows, "different workers never fold")
 		c.answer(answer{})
 		for _, r := range rs {
-			require.Equal(t, committed(1), r.verdicts)
+			require.Equal(t, committed(1), r.results)
 		}
 	})
 }
@@ -215,7 +215,7 @@ func TestABundleHasBounds(t *testing.T) {
 		b.ack(row(1), row(2), row(3), row(4), row(5))
 		for _, want := range [][]byte{{1, 2}, {3, 4}, {5}} {
 			c := b.next()
-			require.Equal(t, want, c.lanes())
+			require.Equal(t, want, c.partitions())
 			c.answer(answer{})
 		}
 	})
@@ -231,15 +231,15 @@ func TestShardsFlyBesideEachOther(t *testing.T) {
 		b.next().answer(answer{})
 		require.False(t, r.done)
 		b.next().answer(answer{})
-		require.Equal(t, committed(2), r.verdicts)
+		require.Equal(t, committed(2), r.results)
 	})
 }
 
-func TestARefusalConcernsItsRowAlone(t *testing.T) {
+func TestARejectionConcernsItsRowAlone(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		r := b.ack(row(1), row(2))
 		b.next().answer(answer{errors: map[byte]string{1: "invalid or expired lease"}})
-		require.Equal(t, []ackfusion.Verdict{{State: ackfusion.Rejected}, {State: ackfusion.Committed}}, r.verdicts)
+		require.Equal(t, []ackfusion.Result{{State: ackfusion.Rejected}, {State: ackfusion.Committed}}, r.results)
 	})
 }
 
@@ -248,22 +248,22 @@ func TestRule13NoBundleWaitsForOneCursor(t *testing.T) {
 		held, free := b.ack(row(1), row(2)), b.ack(row(3))
 		b.next().answer(answer{errors: map[byte]string{1: store.AckBusy}})
 		bundle, alone := b.next(), b.next()
-		if len(bundle.lanes()) != 1 || bundle.lanes()[0] != 3 {
+		if len(bundle.partitions()) != 1 || bundle.partitions()[0] != 3 {
 			bundle, alone = alone, bundle
 		}
-		require.Equal(t, []byte{1}, alone.lanes())
+		require.Equal(t, []byte{1}, alone.partitions())
 		require.True(t, alone.wait)
 		bundle.answer(answer{})
 		require.True(t, free.done)
 		// The held one keeps nothing from flying.
-		for lane := range byte(5) {
-			r := b.ack(row(10 + lane))
+		for partition := range byte(5) {
+			r := b.ack(row(10 + partition))
 			b.next().answer(answer{})
 			require.True(t, r.done)
 		}
 		require.False(t, held.done)
 		alone.answer(answer{})
-		require.Equal(t, committed(2), held.verdicts)
+		require.Equal(t, committed(2), held.results)
 	})
 }
 
@@ -276,7 +276,7 @@ func TestAStuckFlightIsLeftToItself(t *testing.T) {
 		require.True(t, b.idle())
 		time.Sleep(time.Millisecond)
 		c := b.next()
-		require.Equal(t, []byte{2}, c.lanes())
+		require.Equal(t, []byte{2}, c.partitions())
 		gathered := b.ack(row(3))
 		first.answer(answer{})
 		require.True(t, stuck.done)
@@ -301,7 +301,7 @@ func TestAStuckFlightIsLeftToItself(t *testing.T) {
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
-	refused := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
+	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	lost := context.DeadlineExceeded
 	t.Run("an abort is tried again", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
@@ -311,7 +311,7 @@ func TestErrors(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			b.next().answer(answer{})
-			require.Equal(t, committed(2), r.verdicts)
+			require.Equal(t, committed(2), r.results)
 		})
 	})
 	t.Run("until the deadline", func(t *testing.T) {
@@ -326,7 +326,7 @@ func TestErrors(t *testing.T) {
 					time.Sleep(time.Millisecond)
 				}
 			}
-			require.Equal(t, []ackfusion.Verdict{{State: ackfusion.Failed, Err: aborted}, {State: ackfusion.Failed, Err: aborted}}, r.verdicts)
+			require.Equal(t, []ackfusion.Result{{State: ackfusion.Failed, Err: aborted}, {State: ackfusion.Failed, Err: aborted}}, r.results)
 			require.LessOrEqual(t, time.Since(start), time.Second+time.Millisecond)
 		})
 	})
@@ -334,31 +334,31 @@ func TestErrors(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ack(row(1), row(2))
 			b.next().answer(answer{err: lost})
-			require.Equal(t, []ackfusion.Verdict{{State: ackfusion.Unknown, Err: lost}, {State: ackfusion.Unknown, Err: lost}}, r.verdicts)
+			require.Equal(t, []ackfusion.Result{{State: ackfusion.Unknown, Err: lost}, {State: ackfusion.Unknown, Err: lost}}, r.results)
 		})
 	})
 	t.Run("a row that fails for good fails by itself", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ack(row(1), row(2), row(3))
-			b.next().answer(answer{err: refused})
+			b.next().answer(answer{err: rejected})
 			for range 3 {
 				c := b.next()
 				require.Len(t, c.rows, 1)
-				if c.lanes()[0] == 2 {
-					c.answer(answer{err: refused})
+				if c.partitions()[0] == 2 {
+					c.answer(answer{err: rejected})
 				} else {
 					c.answer(answer{})
 				}
 			}
-			require.Equal(t, []ackfusion.Verdict{{}, {State: ackfusion.Failed, Err: refused}, {}}, r.verdicts)
+			require.Equal(t, []ackfusion.Result{{}, {State: ackfusion.Failed, Err: rejected}, {}}, r.results)
 		})
 	})
 }
 
-func TestTooManyWaitingRequestsAreRefused(t *testing.T) {
+func TestTooManyWaitingRequestsAreRejected(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-		for lane := range byte(maxWaiting) {
-			b.ack(row(1 + lane))
+		for partition := range byte(maxWaiting) {
+			b.ack(row(1 + partition))
 		}
 		r := b.ack(row(9))
 		require.ErrorIs(t, r.err, ackfusion.ErrOverloaded)
@@ -366,12 +366,12 @@ func TestTooManyWaitingRequestsAreRefused(t *testing.T) {
 		b.next().answer(answer{})
 		r = b.ack(row(9))
 		b.next().answer(answer{})
-		require.Equal(t, committed(1), r.verdicts)
+		require.Equal(t, committed(1), r.results)
 	})
 }
 
 func TestNobodyWaitsLongerThanAdmissionAllows(t *testing.T) {
-	overloaded := []ackfusion.Verdict{{State: ackfusion.Failed, Err: ackfusion.ErrOverloaded}}
+	overloaded := []ackfusion.Result{{State: ackfusion.Failed, Err: ackfusion.ErrOverloaded}}
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		var held []func()
 		for {
@@ -386,16 +386,16 @@ func TestNobodyWaitsLongerThanAdmissionAllows(t *testing.T) {
 		late := b.ack(row(2), row(3))
 		time.Sleep(time.Second)
 		synctest.Wait()
-		require.Equal(t, overloaded, lead.verdicts, "no slot")
+		require.Equal(t, overloaded, lead.results, "no slot")
 		require.True(t, late.done, "what came meanwhile is refused with it")
-		require.Equal(t, overloaded[0], late.verdicts[0])
+		require.Equal(t, overloaded[0], late.results[0])
 
 		for _, release := range held {
 			release()
 		}
 		r := b.ack(row(1))
 		b.next().answer(answer{})
-		require.Equal(t, committed(1), r.verdicts, "the shard goes on")
+		require.Equal(t, committed(1), r.results, "the shard goes on")
 	})
 }
 
@@ -407,9 +407,9 @@ func TestRowsThatNoFlightTakesAreWithdrawn(t *testing.T) {
 		r := b.ack(row(2), row(3))
 		time.Sleep(maxWait)
 		synctest.Wait()
-		require.Equal(t, []ackfusion.Verdict{
+		require.Equal(t, []ackfusion.Result{
 			{State: ackfusion.Failed, Err: ackfusion.ErrOverloaded}, {State: ackfusion.Failed, Err: ackfusion.ErrOverloaded},
-		}, r.verdicts)
+		}, r.results)
 		first.answer(answer{})
 	})
 }
@@ -418,11 +418,11 @@ func TestAClientThatLeaves(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var r request
-		b.wg.Go(func() { r.verdicts, r.err = b.fuser.Ack(ctx, []store.AckRow{row(1)}) })
+		b.wg.Go(func() { r.results, r.err = b.fuser.Ack(ctx, []store.AckRow{row(1)}) })
 		c := b.next()
 		cancel()
 		c.answer(answer{})
-		require.Equal(t, committed(1), r.verdicts)
+		require.Equal(t, committed(1), r.results)
 		_, err := b.fuser.Ack(ctx, []store.AckRow{row(1)})
 		require.ErrorIs(t, err, context.Canceled)
 	})
@@ -457,7 +457,7 @@ func (c *counting) AckWhole(_ context.Context, rows []store.AckRow, wait bool) (
 	return out, nil
 }
 
-func TestEveryRowGetsOneVerdict(t *testing.T) {
+func TestEveryRowGetsOneResult(t *testing.T) {
 	t.Parallel()
 	c := &counting{}
 	gate, err := admission.New(admission.Config{Slots: 8}, noop.Meter{})
@@ -475,11 +475,11 @@ func TestEveryRowGetsOneVerdict(t *testing.T) {
 					rows[k] = store.AckRow{Group: "g", Worker: fmt.Sprint(w, " ", i), End: 1}
 					binary.BigEndian.PutUint64(rows[k].PartitionID[8:], rand.Uint64N(50))
 				}
-				verdicts, err := f.Ack(context.Background(), rows)
-				if err != nil || len(verdicts) != len(rows) {
-					t.Error(err, verdicts)
+				results, err := f.Ack(context.Background(), rows)
+				if err != nil || len(results) != len(rows) {
+					t.Error(err, results)
 				}
-				for _, v := range verdicts {
+				for _, v := range results {
 					if v.State != ackfusion.Committed {
 						t.Error(v)
 					}
@@ -498,13 +498,13 @@ func TestDirect(t *testing.T) {
 		b := setup(t, ackfusion.Config{}, 8)
 		d := &ackfusion.Direct{Store: b.store, Admission: b.gate}
 		lost := context.DeadlineExceeded
-		refused := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
+		rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 		aborted := &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "again"}
-		var verdicts []ackfusion.Verdict
+		var results []ackfusion.Result
 		b.wg.Go(func() {
-			verdicts, _ = d.Ack(context.Background(), []store.AckRow{row(1), row(2), row(3), row(4)})
+			results, _ = d.Ack(context.Background(), []store.AckRow{row(1), row(2), row(3), row(4)})
 		})
-		for _, a := range []answer{{err: aborted}, {}, {errors: map[byte]string{2: "no leased batch"}}, {err: lost}, {err: refused}} {
+		for _, a := range []answer{{err: aborted}, {}, {errors: map[byte]string{2: "no leased batch"}}, {err: lost}, {err: rejected}} {
 			c := b.next()
 			require.Len(t, c.rows, 1)
 			require.True(t, c.wait)
@@ -512,9 +512,9 @@ func TestDirect(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		b.wg.Wait()
-		require.Equal(t, []ackfusion.Verdict{
-			{}, {State: ackfusion.Rejected}, {State: ackfusion.Unknown, Err: lost}, {State: ackfusion.Failed, Err: refused},
-		}, verdicts)
+		require.Equal(t, []ackfusion.Result{
+			{}, {State: ackfusion.Rejected}, {State: ackfusion.Unknown, Err: lost}, {State: ackfusion.Failed, Err: rejected},
+		}, results)
 
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -539,12 +539,12 @@ func BenchmarkAckOfOneBatch(b *testing.B) {
 	}
 }
 
-// riders are pops that wait for the lanes they are given.
+// riders are pops that wait for the partitions they are given.
 type riders struct {
-	lanes  []byte
-	landed []error
-	coming map[byte]chan struct{} // pushes under way, by lane
-	late   time.Duration          // how long they take to come back
+	partitions []byte
+	landed     []error
+	coming     map[byte]chan struct{} // pushes under way, by partition
+	late       time.Duration          // how long they take to come back
 }
 
 func (r *riders) Coming(row *store.AckRow) <-chan struct{} { return r.coming[row.PartitionID[0]] }
@@ -557,7 +557,7 @@ func (r *riders) Muster(_ []store.AckRow, limit time.Duration) bool {
 func (r *riders) Board(rows []store.AckRow) ackfusion.Rides {
 	var rides ride
 	for i := range rows {
-		if slices.Contains(r.lanes, rows[i].PartitionID[0]) {
+		if slices.Contains(r.partitions, rows[i].PartitionID[0]) {
 			rides.rows = append(rides.rows, i)
 		}
 	}
@@ -593,7 +593,7 @@ func (r *ride) Land(served store.NextServed, err error) (handed []int) {
 }
 
 func TestWaitingPopsRideWithTheAcks(t *testing.T) {
-	ready := &riders{lanes: []byte{2, 3}}
+	ready := &riders{partitions: []byte{2, 3}}
 	got := store.PopServed{Popped: store.Popped{Segments: make([]store.PoppedSegment, 1)}}
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.fuser.Riders = ready
@@ -602,17 +602,17 @@ func TestWaitingPopsRideWithTheAcks(t *testing.T) {
 		require.Nil(t, c.pops, "nobody waits for this lane")
 		rest := b.ack(row(1), row(2), row(3))
 		c.answer(answer{})
-		require.Equal(t, committed(1), first.verdicts)
+		require.Equal(t, committed(1), first.results)
 
 		c = b.next()
 		require.Len(t, c.pops[0].Claims, 2)
 		c.answer(answer{served: [][]store.PopServed{{got, {}}}})
-		require.Equal(t, []ackfusion.Verdict{{}, {Handed: true}, {}}, rest.verdicts, "the third lane had nothing")
+		require.Equal(t, []ackfusion.Result{{}, {Handed: true}, {}}, rest.results, "the third lane had nothing")
 		require.Equal(t, []error{nil}, ready.landed)
 
 		failed := b.ack(row(2))
 		b.next().answer(answer{err: context.DeadlineExceeded})
-		require.Equal(t, []ackfusion.Verdict{{State: ackfusion.Unknown, Err: context.DeadlineExceeded}}, failed.verdicts)
+		require.Equal(t, []ackfusion.Result{{State: ackfusion.Unknown, Err: context.DeadlineExceeded}}, failed.results)
 		require.Equal(t, context.DeadlineExceeded, ready.landed[1])
 
 		// An abort is tried again with the same riders, who land once.
@@ -622,7 +622,7 @@ func TestWaitingPopsRideWithTheAcks(t *testing.T) {
 		c = b.next()
 		require.Len(t, c.pops[0].Claims, 1)
 		c.answer(answer{served: [][]store.PopServed{{got}}})
-		require.Equal(t, []ackfusion.Verdict{{Handed: true}}, again.verdicts)
+		require.Equal(t, []ackfusion.Result{{Handed: true}}, again.results)
 		require.Len(t, ready.landed, 3)
 	})
 }
@@ -633,8 +633,8 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	t.Parallel()
 	const took = 3 * time.Millisecond
 	got := store.PopServed{Popped: store.Popped{Segments: make([]store.PoppedSegment, 1)}}
-	ready := func() *riders { return &riders{lanes: []byte{1, 2, 3}} } // they note their landings
-	// hand makes a flight that hands three lanes on.
+	ready := func() *riders { return &riders{partitions: []byte{1, 2, 3}} } // they note their landings
+	// hand makes a flight that hands three partitions on.
 	hand := func(b *bundle) {
 		b.ack(row(1), row(2), row(3))
 		c := b.next()
@@ -652,11 +652,11 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			third := b.ack(row(3))
 			c := b.next()
-			require.Equal(t, []byte{1, 2, 3}, c.lanes())
+			require.Equal(t, []byte{1, 2, 3}, c.partitions())
 			require.Equal(t, time.Millisecond, time.Since(began))
 			c.answer(answer{})
 			for _, r := range []*request{first, second, third} {
-				require.Equal(t, committed(1), r.verdicts)
+				require.Equal(t, committed(1), r.results)
 			}
 			time.Sleep(time.Second)
 			b.ack(row(4))
@@ -672,11 +672,11 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 			require.True(t, b.idle())
 			time.Sleep(time.Nanosecond)
 			c := b.next()
-			require.Equal(t, []byte{1}, c.lanes(), "no longer than a flight takes")
+			require.Equal(t, []byte{1}, c.partitions(), "no longer than a flight takes")
 			c.answer(answer{served: [][]store.PopServed{{got}}})
 			require.True(t, first.done)
 			// From now on it waits ever less often: not for 1, 2, 4, 8, 16 and 16 flights
-			// after one in vain. Every other flight hands two lanes on.
+			// after one in vain. Every other flight hands two partitions on.
 			var between []int
 			for flights := 0; len(between) < 6; flights += 2 {
 				b.ack(row(1), row(2))
@@ -718,10 +718,10 @@ func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
 	})
 }
 
-// A row that a bundle left alone, because it was locked or its lane could not be
+// A row that a bundle left alone, because it was locked or its partition could not be
 // handed over, flies again without riders: they would meet the same.
 func TestARowThatWasLeftAloneFliesWithoutRiders(t *testing.T) {
-	ready := &riders{lanes: []byte{1, 2}}
+	ready := &riders{partitions: []byte{1, 2}}
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.fuser.Riders = ready
 		r := b.ack(row(1), row(2))
@@ -729,10 +729,10 @@ func TestARowThatWasLeftAloneFliesWithoutRiders(t *testing.T) {
 		require.Len(t, c.pops[0].Claims, 2)
 		c.answer(answer{errors: map[byte]string{1: store.AckBusy}, served: [][]store.PopServed{{{}, {}}}})
 		c = b.next()
-		require.Equal(t, []byte{1}, c.lanes())
+		require.Equal(t, []byte{1}, c.partitions())
 		require.Nil(t, c.pops)
 		c.answer(answer{})
-		require.Equal(t, committed(2), r.verdicts)
+		require.Equal(t, committed(2), r.results)
 	})
 }
 
@@ -764,6 +764,6 @@ func TestTheWaitForASlotCountsTowardsTheDeadline(t *testing.T) {
 		time.Sleep(time.Second) // in which it is repeated all the same
 		b.next().reply <- answer{err: pgdb.ErrPool}
 		b.wg.Wait()
-		require.ErrorIs(t, r.verdicts[0].Err, pgdb.ErrPool)
+		require.ErrorIs(t, r.results[0].Err, pgdb.ErrPool)
 	})
 }

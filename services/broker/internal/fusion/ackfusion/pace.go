@@ -10,10 +10,10 @@ type pace struct {
 	burst   int           // requests since the shard was last idle
 	over    time.Time     // the last flight
 	took    time.Duration // by a flight, smoothed
-	handing bool          // the last flight has handed lanes on
+	handing bool          // the last flight has handed partitions on
 	all     chan struct{} // closed when nothing is owed any more; nil: nobody asks
-	acks    patience
-	pops    patience
+	acks    timeout
+	pops    timeout
 }
 
 const (
@@ -25,14 +25,14 @@ const (
 	impatience = 16
 )
 
-// patience has flights wait ever less often for those who do not come.
-type patience struct {
+// timeout has flights wait ever less often for those who do not come.
+type timeout struct {
 	rest int // flights that do not wait
 	vain int // as many did not wait after the last wait in vain; 0: it was not
 }
 
 // left says whether the flight at hand may wait.
-func (p *patience) left() bool {
+func (p *timeout) left() bool {
 	if p.rest == 0 {
 		return true
 	}
@@ -41,7 +41,7 @@ func (p *patience) left() bool {
 }
 
 // spent learns from a wait.
-func (p *patience) spent(paid bool) {
+func (p *timeout) spent(paid bool) {
 	p.vain = min(max(2*p.vain, 1), impatience)
 	if paid {
 		p.vain = 0
@@ -77,7 +77,7 @@ func (s *shard) gather() {
 }
 
 // muster waits for the pops that are about to come, no longer than a flight takes: the
-// consumers whose acks the last flight has answered take the lanes of this one.
+// consumers whose acks the last flight has answered take the partitions of this one.
 func (s *shard) muster() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +93,7 @@ func (s *shard) muster() {
 }
 
 // came counts a request. One that finds the shard idle begins a burst, which is expected
-// to be like the last one unless that has handed lanes on: then it is known who comes.
+// to be like the last one unless that has handed partitions on: then it is known who comes.
 func (p *pace) came(idle bool) {
 	if idle {
 		if !p.handing && time.Since(p.over) < burstMemory {

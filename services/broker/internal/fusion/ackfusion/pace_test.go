@@ -13,8 +13,8 @@ import (
 // flight is how long the calls of these tests take.
 const flight = 2 * time.Millisecond
 
-// flies wants a call of some lanes after exactly so long, and hands all on that have riders.
-func (b *bundle) flies(after time.Duration, lanes ...byte) {
+// flies wants a call of some partitions after exactly so long, and hands all on that have riders.
+func (b *bundle) flies(after time.Duration, partitions ...byte) {
 	b.t.Helper()
 	if after > 0 {
 		time.Sleep(after - 1)
@@ -22,9 +22,9 @@ func (b *bundle) flies(after time.Duration, lanes ...byte) {
 		time.Sleep(time.Nanosecond)
 	}
 	c := b.next()
-	require.Equal(b.t, lanes, c.lanes())
+	require.Equal(b.t, partitions, c.partitions())
 	time.Sleep(flight)
-	served := make([]store.PopServed, len(lanes))
+	served := make([]store.PopServed, len(partitions))
 	for i := range served {
 		served[i].Segments = make([]store.PoppedSegment, 1)
 	}
@@ -35,8 +35,8 @@ func TestABurstOfAcksIsExpectedToBeLikeTheLastOne(t *testing.T) {
 	on(t, ackfusion.Config{}, func(_ *testing.T, b *bundle) {
 		burst := func(n byte) {
 			time.Sleep(20 * time.Millisecond)
-			for lane := range n {
-				b.ack(row(lane))
+			for partition := range n {
+				b.ack(row(partition))
 			}
 		}
 		burst(3)
@@ -46,7 +46,7 @@ func TestABurstOfAcksIsExpectedToBeLikeTheLastOne(t *testing.T) {
 		b.flies(0, 0, 1, 2)
 		burst(1)
 		b.flies(flight, 0)
-		for range 3 { // one consumer is left, however many lanes it has
+		for range 3 { // one consumer is left, however many partitions it has
 			b.ack(row(0), row(1))
 			b.flies(0, 0, 1)
 		}
@@ -55,7 +55,7 @@ func TestABurstOfAcksIsExpectedToBeLikeTheLastOne(t *testing.T) {
 
 func TestAFlightWaitsForThePopsOfThoseWhoWereAnswered(t *testing.T) {
 	on(t, ackfusion.Config{}, func(_ *testing.T, b *bundle) {
-		pops := &riders{lanes: []byte{1}, late: flight / 2}
+		pops := &riders{partitions: []byte{1}, late: flight / 2}
 		b.fuser.Riders = pops
 		waits := func(waits ...time.Duration) {
 			for _, wait := range waits {
@@ -80,10 +80,10 @@ func TestAnAckStandsByForThePushBehindIt(t *testing.T) {
 		b.flies(0, 1, 2)
 		b.flies(20*time.Millisecond-2*flight, 3)
 		for _, r := range standing {
-			require.Equal(t, committed(1), r.verdicts)
+			require.Equal(t, committed(1), r.results)
 		}
 		b.ack(row(3), row(4))
-		b.flies(0, 3, 4) // a request of several lanes stands by for none
+		b.flies(0, 3, 4) // a request of several partitions stands by for none
 	})
 }
 

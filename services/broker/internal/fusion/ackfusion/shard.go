@@ -23,30 +23,30 @@ type key struct {
 // row is one cursor move that requests wait for. verdict is set before done is
 // closed.
 type row struct {
-	batch   store.AckRow
-	since   time.Time
-	plain   bool            // nobody rides with it
-	coming  <-chan struct{} // closed when what follows the batch is written; mostly nil
-	spans   []trace.Span    // of the recorded requests that wait for it
-	done    chan struct{}
-	verdict Verdict
+	batch  store.AckRow
+	since  time.Time
+	plain  bool            // nobody rides with it
+	coming <-chan struct{} // closed when what follows the batch is written; mostly nil
+	spans  []trace.Span    // of the recorded requests that wait for it
+	done   chan struct{}
+	result Result
 }
 
 func (r *row) key() key { return key{r.batch.PartitionID, r.batch.Group, r.batch.Worker} }
 
-func (r *row) settle(v Verdict) {
-	r.verdict = v
+func (r *row) settle(v Result) {
+	r.result = v
 	close(r.done)
 }
 
-// shard is the state of some lanes.
+// shard is the state of some partitions.
 type shard struct {
 	*Fuser
 
 	mu       sync.Mutex
 	queue    []*row       // in order of arrival
 	waiting  map[key]*row // those of them that others may be folded into
-	standing []*row       // that stand by until more is written to their lanes
+	standing []*row       // that stand by until more is written to their partitions
 	flying   bool         // a flight gathers rows, or is under way and not stuck
 	flight   uint64       // which one
 	pace     pace
@@ -71,7 +71,7 @@ func (s *shard) add(r *row, first bool) (_ *row, lead bool) {
 	s.queue = append(s.queue, r)
 	if first {
 		s.pace.came(!s.flying)
-	} else if s.pace.handing { // lanes are expected then, not requests
+	} else if s.pace.handing { // partitions are expected then, not requests
 		s.pace.excuse()
 	}
 	lead, s.flying = !s.flying, true
@@ -88,7 +88,7 @@ func (s *shard) withdraw(r *row) {
 	}
 	delete(s.waiting, r.key())
 	s.queue = slices.Delete(s.queue, i, i+1)
-	r.settle(Verdict{State: Failed, Err: ErrOverloaded})
+	r.settle(Result{State: Failed, Err: ErrOverloaded})
 }
 
 // take starts a flight with the rows that have waited longest.
@@ -134,7 +134,7 @@ func (s *shard) fly(ctx context.Context) (more bool) {
 	release, err := s.Admission.AcquireShared(ctx, admission.Ack)
 	rows, flight := s.take()
 	if err != nil {
-		settle(rows, Verdict{State: Failed, Err: err})
+		settle(rows, Result{State: Failed, Err: err})
 		return s.land(flight)
 	}
 	defer release()
@@ -163,17 +163,17 @@ func (s *shard) commit(ctx context.Context, rows []*row) {
 			s.conclude(ctx, r, &out[i], slices.Contains(handed, i))
 		}
 	case store.Ambiguous(err):
-		settle(rows, Verdict{State: Unknown, Err: err})
+		settle(rows, Result{State: Unknown, Err: err})
 	case len(rows) > 1 && store.Classify(err) == store.Permanent:
 		for _, r := range rows {
 			go s.alone(ctx, r)
 		}
 	default:
-		settle(rows, Verdict{State: Failed, Err: err})
+		settle(rows, Result{State: Failed, Err: err})
 	}
 }
 
-// call moves the cursors. Pops that wait for the lanes ride along.
+// call moves the cursors. Pops that wait for the partitions ride along.
 func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, handed []int, err error) {
 	moves := movesOf(rows)
 	var rides Rides
@@ -247,12 +247,12 @@ func startFlush(ctx context.Context, rows []*row, rides Rides) (context.Context,
 func (s *shard) conclude(ctx context.Context, r *row, out *store.AckOutcome, handed bool) {
 	switch {
 	case out.OK:
-		r.settle(Verdict{State: Committed, Handed: handed})
+		r.settle(Result{State: Committed, Handed: handed})
 	case out.Error == store.AckBusy:
 		r.plain = true
 		go s.alone(ctx, r)
 	default:
-		r.settle(Verdict{State: Rejected})
+		r.settle(Result{State: Rejected})
 	}
 }
 
@@ -260,14 +260,14 @@ func (s *shard) conclude(ctx context.Context, r *row, out *store.AckOutcome, han
 func (s *shard) alone(ctx context.Context, r *row) {
 	release, err := s.Admission.AcquireShared(ctx, admission.Ack)
 	if err != nil {
-		r.settle(Verdict{State: Failed, Err: err})
+		r.settle(Result{State: Failed, Err: err})
 		return
 	}
 	defer release()
 	s.commit(ctx, []*row{r})
 }
 
-func settle(rows []*row, v Verdict) {
+func settle(rows []*row, v Result) {
 	for _, r := range rows {
 		r.settle(v)
 	}

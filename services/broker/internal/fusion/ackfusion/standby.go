@@ -9,7 +9,7 @@ import (
 const maxStandBy = 20 * time.Millisecond
 
 // standBy keeps a row out of the flights until what follows its batch is written: then one
-// update hands the lane over, where an ack now and a claim later would be two transactions.
+// update hands the partition over, where an ack now and a claim later would be two transactions.
 // It tells whether the caller has to lead a flight.
 func (s *shard) standBy(r *row) (lead bool) {
 	s.mu.Lock()
@@ -24,7 +24,7 @@ func (s *shard) standBy(r *row) (lead bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// The first to wake brings all whose lanes the same bundle has written.
+	// The first to wake brings all whose partitions the same bundle has written.
 	s.standing = slices.DeleteFunc(s.standing, func(other *row) bool {
 		if other != r && !other.written() {
 			return false

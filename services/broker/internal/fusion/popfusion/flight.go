@@ -44,13 +44,13 @@ func (s *shard) fly(number uint64) {
 	s.land(number)
 }
 
-// board has a ticket name its lane. A lane that another one has named would be
+// board has a ticket name its partition. A partition that another one has named would be
 // delivered twice.
 func (f *flight) board(t *ticket) {
 	c, ok := t.claim.Board()
 	switch {
 	case !ok:
-		t.settle(Outcome{State: NoLane}, nil)
+		t.settle(Outcome{State: NoPartition}, nil)
 		return
 	case f.names(c.Partition):
 		t.settle(Outcome{State: Missed}, nil)
@@ -80,7 +80,7 @@ func (f *flight) claim(ctx context.Context) {
 	m := store.MultiPop{Tenant: f.key.Tenant, Queue: f.key.Queue, Group: f.key.Group, AutoAck: f.key.AutoAck, Claims: f.claims, MaxStoredBytes: f.stored}
 	m.Bound(maxBytes)
 	var served []store.PopServed
-	err := dbcall.Retry(ctx, started.Add(patience), func(ctx context.Context) error {
+	err := dbcall.Retry(ctx, started.Add(timeout), func(ctx context.Context) error {
 		var err error
 		began := time.Now()
 		served, err = f.Store.PopMulti(ctx, m)
@@ -118,23 +118,23 @@ func (f *flight) startFlush(ctx context.Context) (context.Context, trace.Span) {
 
 // tell gives everybody what was claimed for him.
 func (f *flight) tell(ctx context.Context, served []store.PopServed, lasted time.Duration) {
-	lanes, full := 0, false
+	partitions, full := 0, false
 	for i, t := range f.tickets {
 		s := &served[i]
 		if len(s.Segments) == 0 {
 			t.settle(Outcome{State: Missed}, nil)
 			continue
 		}
-		lanes++
+		partitions++
 		full = full || s.Messages() >= t.claim.Want
 		t.settle(Outcome{State: Served, Served: *s}, nil)
 	}
-	if lanes > 0 {
+	if partitions > 0 {
 		f.Admission.Commit()
 		f.keepPace(lasted, full)
 	}
-	f.flew(lanes > 0)
-	f.metrics.landed(ctx, lanes, len(f.tickets)-lanes)
+	f.flew(partitions > 0)
+	f.metrics.landed(ctx, partitions, len(f.tickets)-partitions)
 }
 
 // taken is how many messages were claimed.

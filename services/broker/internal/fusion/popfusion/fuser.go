@@ -23,17 +23,17 @@ type Key struct {
 	AutoAck      bool
 }
 
-// Claim is one pop of one lane.
+// Claim is one pop of one partition.
 type Claim struct {
 	// Want is how many messages it asks for.
 	Want int
-	// Age is how long the oldest lane of the group has been ready.
+	// Age is how long the oldest partition of the group has been ready.
 	Age time.Duration
 	// Shared says that other brokers claim for the group, too.
 	Shared bool
 	// Waited is how long the request has been at this broker.
 	Waited time.Duration
-	// Board names the lane, or reports false when there is none left. It is called
+	// Board names the partition, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
 	Board func() (store.PopClaim, bool)
 	// MaxStoredBytes is read after Board. The claims of one call add theirs up to its
@@ -46,8 +46,8 @@ type State int
 
 // The states.
 const (
-	NoLane State = iota // Board knew none
-	Missed              // the shared claim had nothing to say about the lane
+	NoPartition State = iota // Board knew none
+	Missed                   // the shared claim had nothing to say about the partition
 	Served
 )
 
@@ -81,19 +81,19 @@ const (
 
 	// paceFactor is the interval between departures in durations of a call: a group
 	// that reads crumbs has a call under way for a tenth of the time at most. Measured
-	// at 8,000 single messages a second over 8 lanes, 4 cost 9 us more of processor
+	// at 8,000 single messages a second over 8 partitions, 4 cost 9 us more of processor
 	// time for each message, for a median latency of 14 in place of 16 ms.
 	paceFactor = 10
 	// settled is after how many calls without a full batch a single one does not end the
 	// pace: it has mostly left a crumb.
 	settled = 2
-	// behindPaces is how many of the longest intervals a lane has to have been ready for its
+	// behindPaces is how many of the longest intervals a partition has to have been ready for its
 	// group to be behind: what it reads are crumbs, but there are many.
 	behindPaces = 4
 	// stuckAfter is several times the slowest ordinary commit.
 	stuckAfter = 100 * time.Millisecond
-	// patience bounds the repeats of an aborted claim.
-	patience = 2 * time.Second
+	// timeout bounds the repeats of an aborted claim.
+	timeout = 2 * time.Second
 	// maxBytes bounds the decoded bytes of one flight, which are in memory at once
 	// (design rule 15).
 	maxBytes = 32 << 20
@@ -162,7 +162,7 @@ func (f *Fuser) Fuses(k Key) bool {
 	return !time.Now().Before(s.shunned)
 }
 
-// Do claims one lane together with others. An error means that nothing was claimed,
+// Do claims one partition together with others. An error means that nothing was claimed,
 // unless it is ambiguous.
 func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 	leave, err := f.Admission.Enter(ctx, admission.Pop)

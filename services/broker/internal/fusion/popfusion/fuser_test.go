@@ -37,7 +37,7 @@ func (c *call) answer(a answer) {
 	synctest.Wait()
 }
 
-func (c *call) lanes() (names []string) {
+func (c *call) partitions() (names []string) {
 	for i := range c.Claims {
 		names = append(names, c.Claims[i].Partition)
 	}
@@ -114,14 +114,14 @@ type request struct {
 	at   time.Time
 }
 
-// pop claims a lane; without a name it finds none left.
-func (b *bundle) pop(ctx context.Context, group, lane string, want int) *request {
+// pop claims a partition; without a name it finds none left.
+func (b *bundle) pop(ctx context.Context, group, partition string, want int) *request {
 	b.t.Helper()
 	r := &request{}
 	b.wg.Go(func() {
 		claim := popfusion.Claim{Want: want, Age: b.age, Shared: b.shared, Waited: b.waited}
 		claim.Board = func() (store.PopClaim, bool) {
-			return store.PopClaim{Partition: lane, Budget: want, MaxBytes: 20 << 20}, lane != ""
+			return store.PopClaim{Partition: partition, Budget: want, MaxBytes: 20 << 20}, partition != ""
 		}
 		r.out, r.err = b.fuser.Do(ctx, keyOf(group), claim)
 		r.done, r.at = true, time.Now()
@@ -130,8 +130,8 @@ func (b *bundle) pop(ctx context.Context, group, lane string, want int) *request
 	return r
 }
 
-func (b *bundle) ask(lane string, want int) *request {
-	return b.pop(context.Background(), "g", lane, want)
+func (b *bundle) ask(partition string, want int) *request {
+	return b.pop(context.Background(), "g", partition, want)
 }
 
 // next is the call that has come in.
@@ -152,12 +152,12 @@ func (b *bundle) idle() bool {
 	return len(b.store.calls) == 0
 }
 
-func (b *bundle) served(r *request, lane string, take int) {
+func (b *bundle) served(r *request, partition string, take int) {
 	b.t.Helper()
 	require.True(b.t, r.done)
 	require.NoError(b.t, r.err)
 	require.Equal(b.t, popfusion.Served, r.out.State)
-	require.Equal(b.t, lane, r.out.Served.Partition)
+	require.Equal(b.t, partition, r.out.Served.Partition)
 	require.Equal(b.t, take, r.out.Served.Segments[0].Take)
 }
 
@@ -165,7 +165,7 @@ func TestThoseWhoComeDuringAFlightGoTogether(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		first := b.ask("a", 1)
 		c := b.next()
-		require.Equal(t, []string{"a"}, c.lanes(), "the first goes at once")
+		require.Equal(t, []string{"a"}, c.partitions(), "the first goes at once")
 		more := []*request{b.ask("b", 1), b.ask("c", 2)}
 		other := b.pop(context.Background(), "h", "a", 1)
 		b.next().answer(answer{})
@@ -174,7 +174,7 @@ func TestThoseWhoComeDuringAFlightGoTogether(t *testing.T) {
 		c.answer(answer{})
 		b.served(first, "a", 1)
 		c = b.next()
-		require.Equal(t, []string{"b", "c"}, c.lanes())
+		require.Equal(t, []string{"b", "c"}, c.partitions())
 		c.answer(answer{takes: []int{1, 0}})
 		b.served(more[0], "b", 1)
 		require.Equal(t, popfusion.Missed, more[1].out.State)
@@ -185,13 +185,13 @@ func TestAFlightHasBounds(t *testing.T) {
 	on(t, popfusion.Config{MaxClaims: 2}, func(t *testing.T, b *bundle) {
 		b.ask("a", 1)
 		c := b.next()
-		for _, lane := range []string{"b", "c", "d"} {
-			b.ask(lane, 1)
+		for _, partition := range []string{"b", "c", "d"} {
+			b.ask(partition, 1)
 		}
 		for _, want := range [][]string{{"b", "c"}, {"d"}} {
 			c.answer(answer{})
 			c = b.next()
-			require.Equal(t, want, c.lanes())
+			require.Equal(t, want, c.partitions())
 		}
 		c.answer(answer{})
 	})
@@ -216,17 +216,17 @@ func TestTheClaimsOfAFlightShareABoundOnBytes(t *testing.T) {
 	})
 }
 
-func TestALaneIsClaimedOnceInAFlight(t *testing.T) {
+func TestAPartitionIsClaimedOnceInAFlight(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.ask("a", 1)
 		c := b.next()
 		one, two, none := b.ask("b", 1), b.ask("b", 1), b.ask("", 1)
 		c.answer(answer{})
 		c = b.next()
-		require.Equal(t, []string{"b"}, c.lanes())
+		require.Equal(t, []string{"b"}, c.partitions())
 		require.Equal(t, popfusion.Missed, two.out.State)
 		require.True(t, none.done)
-		require.Equal(t, popfusion.NoLane, none.out.State)
+		require.Equal(t, popfusion.NoPartition, none.out.State)
 		c.answer(answer{})
 		b.served(one, "b", 1)
 		none = b.ask("", 1)
@@ -236,12 +236,12 @@ func TestALaneIsClaimedOnceInAFlight(t *testing.T) {
 
 func TestErrors(t *testing.T) {
 	t.Parallel()
-	refused := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
+	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
 	t.Run("a poisoned lane sends everybody alone", func(t *testing.T) {
 		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ask("a", 1)
-			b.next().answer(answer{err: refused})
+			b.next().answer(answer{err: rejected})
 			require.NoError(t, r.err)
 			require.Equal(t, popfusion.Missed, r.out.State)
 			require.False(t, b.fuser.Fuses(keyOf("g")))
@@ -325,8 +325,8 @@ func TestCrumbsKeepThePace(t *testing.T) {
 func TestOneFullBatchEndsThePace(t *testing.T) {
 	on(t, popfusion.Config{}, func(_ *testing.T, b *bundle) {
 		b.fly(time.Millisecond, 100, 1)
-		for _, lane := range []string{"a", "b", "c"} {
-			b.ask(lane, 100)
+		for _, partition := range []string{"a", "b", "c"} {
+			b.ask(partition, 100)
 		}
 		time.Sleep(9 * time.Millisecond)
 		b.next().answer(answer{takes: []int{1, 100, 1}})
@@ -383,7 +383,7 @@ func TestAmongBrokersFewPopsWaitLongerThanMany(t *testing.T) {
 	})
 }
 
-func TestAmongBrokersTheWaitForALaneCountsButThePaceIsKept(t *testing.T) {
+func TestAmongBrokersTheWaitForAPartitionCountsButThePaceIsKept(t *testing.T) {
 	t.Parallel()
 	const took, pace = time.Millisecond, 10 * time.Millisecond
 	for name, c := range map[string]struct{ rest, waited, want time.Duration }{

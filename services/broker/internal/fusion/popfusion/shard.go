@@ -187,7 +187,7 @@ func (s *shard) flew(served bool) {
 	}
 }
 
-// shun has the group go alone for a while, longer each time: lanes that are new to a group
+// shun has the group go alone for a while, longer each time: partitions that are new to a group
 // are missed too, but only once.
 func (s *shard) shun() {
 	s.mu.Lock()

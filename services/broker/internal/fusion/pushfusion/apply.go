@@ -17,18 +17,18 @@ import (
 )
 
 // apply gives the flights of an answered bundle their verdicts. It returns those
-// to be submitted again without their duplicates, and those whose lane is held.
-func (w *writer) apply(flights []*flight, verdicts []store.PushVerdict) (again, held []*flight) {
+// to be submitted again without their duplicates, and those whose partition is held.
+func (w *writer) apply(flights []*flight, results []store.PushVerdict) (again, held []*flight) {
 	over := flights[:0:0]
-	if len(verdicts) != len(flights) {
+	if len(results) != len(flights) {
 		for _, fl := range flights {
-			w.refuse(fl, fmt.Errorf("unexpected answer of the database: %d verdicts for %d segments", len(verdicts), len(flights)))
+			w.reject(fl, fmt.Errorf("unexpected answer of the database: %d verdicts for %d segments", len(results), len(flights)))
 		}
 		w.land(flights...)
 		return nil, nil
 	}
 	for i, fl := range flights {
-		v := &verdicts[i]
+		v := &results[i]
 		switch {
 		case v.Status == store.PushQueued:
 			w.stored(fl, v)
@@ -40,30 +40,30 @@ func (w *writer) apply(flights []*flight, verdicts []store.PushVerdict) (again, 
 			again = append(again, fl)
 		default:
 			if len(fl.messages) > 0 {
-				w.refuse(fl, fmt.Errorf("unexpected answer of the database: status %q", v.Status))
+				w.reject(fl, fmt.Errorf("unexpected answer of the database: status %q", v.Status))
 			}
 			over = append(over, fl)
 		}
 		w.sighted(fl, v)
 	}
 	w.land(over...)
-	w.remember(flights, verdicts)
+	w.remember(flights, results)
 	return again, held
 }
 
 // remember tells the dedup cache of the stored segments. Sealing its blocks takes time, in
 // which producers can read their answers; a bundle that is quicker merely gets an older mark.
-func (w *writer) remember(flights []*flight, verdicts []store.PushVerdict) {
+func (w *writer) remember(flights []*flight, results []store.PushVerdict) {
 	for i, fl := range flights {
-		if v := &verdicts[i]; v.Status == store.PushQueued {
-			w.Marks.Wrote(fl.lane.Lane, v.PartitionID, v.BaseOffset, v.CreatedAt, fl.segment.Hashes)
+		if v := &results[i]; v.Status == store.PushQueued {
+			w.Marks.Wrote(fl.partition.Key, v.PartitionID, v.BaseOffset, v.CreatedAt, fl.segment.Hashes)
 		}
 	}
 }
 
-// sighted remembers what a verdict says of its lane.
+// sighted remembers what a verdict says of its partition.
 func (w *writer) sighted(fl *flight, v *store.PushVerdict) {
-	key, seen := w.hash(fl.lane.Lane), sighting{id: v.PartitionID, at: time.Now()}
+	key, seen := w.hash(fl.partition.Key), sighting{id: v.PartitionID, at: time.Now()}
 	before, _ := w.seen.Peek(key)
 	if seen.next = before.next; v.Status == store.PushQueued {
 		seen.next = v.BaseOffset + int64(fl.segment.Count)
@@ -78,7 +78,7 @@ func (w *writer) stored(fl *flight, v *store.PushVerdict) {
 		m.Outcome = Queued
 	}
 	w.Tails.Wrote(v.PartitionID, tails.Segment{Base: v.BaseOffset, Count: fl.segment.Count, CreatedAt: v.CreatedAt, Blob: fl.segment.Blob})
-	w.Announcer.Pushed(fl.lane.Tenant, fl.lane.Queue, fl.lane.Partition, len(fl.messages))
+	w.Announcer.Pushed(fl.partition.Tenant, fl.partition.Queue, fl.partition.Partition, len(fl.messages))
 	fl.messages = nil
 }
 
@@ -103,13 +103,13 @@ func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
 		}
 	}
 	if mine > 0 {
-		w.Announcer.Pushed(fl.lane.Tenant, fl.lane.Queue, fl.lane.Partition, mine)
+		w.Announcer.Pushed(fl.partition.Tenant, fl.partition.Queue, fl.partition.Partition, mine)
 	}
 	before := len(fl.messages)
 	fl.messages = slices.DeleteFunc(fl.messages, func(m *Message) bool { return m.Outcome != Pending })
 	fl.packed, fl.marked = false, false
 	if len(fl.messages) == before {
-		w.refuse(fl, fmt.Errorf("unexpected answer of the database: %q without usable duplicates", v.Status))
+		w.reject(fl, fmt.Errorf("unexpected answer of the database: %q without usable duplicates", v.Status))
 	}
 	return len(fl.messages) > 0
 }
@@ -135,8 +135,8 @@ func (w *writer) originals(fl *flight, v *store.PushVerdict) (ids []uuid.UUID, u
 		}
 		if err != nil {
 			unread = true
-			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable", slog.String(logging.KeyQueue, fl.lane.Queue),
-				slog.String(logging.KeyPartition, fl.lane.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
+			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable", slog.String(logging.KeyQueue, fl.partition.Queue),
+				slog.String(logging.KeyPartition, fl.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
 		}
 		order = order[n:]
 	}

@@ -2,24 +2,24 @@
 // transactions, so that the database's work grows with commits and not with
 // requests.
 //
-// A part is what one request adds to one lane. Every lane is in one of three
+// A part is what one request adds to one partition. Every partition is in one of three
 // states:
 //
 //	idle       nothing waits, nothing is being written; the lane is not in memory
 //	ready      parts wait, nothing is being written; it stands in its shard's queue
 //	in flight  a flight of its parts is being written; later parts accumulate
 //
-// A part that arrives at an idle lane makes it ready. When the shard writes no
+// A part that arrives at an idle partition makes it ready. When the shard writes no
 // bundle, the arrival starts one at once, unless the shard is busy and gathers
 // (below). Beside others a bundle starts only when enough waits for it
-// (parallelBytes, parallelLanes). A bundle takes an admission slot first and looks at
+// (parallelBytes, parallelPartitions). A bundle takes an admission slot first and looks at
 // the queue second, so that whatever gathered while it waited for the slot goes along:
-// all ready lanes up to BundleMax and MaxBundleBytes, each with the parts it has by
+// all ready partitions up to BundleMax and MaxBundleBytes, each with the parts it has by
 // then, packed as one segment. When a flight is over, after its commit and never
-// before, its lane becomes ready again or idle. So offsets follow the order of arrival,
+// before, its partition becomes ready again or idle. So offsets follow the order of arrival,
 // and under load segments and bundles grow by themselves.
 //
-// A shard holds the lanes of its queues, so that one request's lanes meet in one
+// A shard holds the partitions of its queues, so that one request's partitions meet in one
 // bundle. A bundle that ends looks at the queue again before it stops; nothing can
 // be stranded and no tick is needed.
 //
@@ -42,7 +42,7 @@
 //
 // Only the first submission of minted ids goes without a mark (rule 5); every
 // other one carries what the dedup cache can vouch for. The database decides. A
-// lane whose window the cache has to read first leaves the bundle when that takes
+// partition whose window the cache has to read first leaves the bundle when that takes
 // longer than readWait, and is written alone.
 //
 // # Gathering
@@ -53,13 +53,13 @@
 //
 //	as many have come again   so a producer that is alone never waits
 //	a lane was idle           nothing was written to it for a second: it never lingers
-//	enough waits              parallelLanes, or parallelBytes that came as fast as they are written
+//	enough waits              parallelPartitions, or parallelBytes that came as fast as they are written
 //	a lull                    most have come, and the rest does not follow
 //	the limit                 MaxGather after the last bundle, less for a small crowd
 //
-// A gap in the offsets shows that other brokers write to the same lanes. Producers may then
+// A gap in the offsets shows that other brokers write to the same partitions. Producers may then
 // be going round the brokers: the crowd is remembered for a few bundles, a minority waits
 // twice the limit from its arrival, and a majority half of it. So they find together, and
-// brokers take turns at the lanes instead of meeting at their locks. A crowd that has left
+// brokers take turns at the partitions instead of meeting at their locks. A crowd that has left
 // as one is remembered for longer, and through one wait in vain.
 package pushfusion

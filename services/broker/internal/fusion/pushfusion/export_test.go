@@ -1,11 +1,11 @@
 package pushfusion
 
-// Waiting counts the messages that wait for a lane in flight or for a bundle.
+// Waiting counts the messages that wait for a partition in flight or for a bundle.
 func Waiting(f *Fuser) (n int) {
 	for i := range f.shards {
 		s := &f.shards[i]
 		s.mu.Lock()
-		for _, l := range s.lanes {
+		for _, l := range s.partitions {
 			for _, p := range l.waiting {
 				n += len(p.Messages)
 			}
@@ -15,12 +15,12 @@ func Waiting(f *Fuser) (n int) {
 	return n
 }
 
-// Lanes counts the lanes in memory.
-func Lanes(f *Fuser) (n int) {
+// Partitions counts the partitions in memory.
+func Partitions(f *Fuser) (n int) {
 	for i := range f.shards {
 		s := &f.shards[i]
 		s.mu.Lock()
-		n += len(s.lanes)
+		n += len(s.partitions)
 		s.mu.Unlock()
 	}
 	return n

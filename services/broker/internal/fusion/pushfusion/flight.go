@@ -11,11 +11,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 )
 
-// flight is what is being written to one lane: one segment. One goroutine owns it.
+// flight is what is being written to one partition: one segment. One goroutine owns it.
 type flight struct {
-	lane  *lane
-	parts []*Part
-	bytes int
+	partition *partition
+	parts     []*Part
+	bytes     int
 	// A refused or oversize flight is split; its pieces keep their root, which is over
 	// when all of them are.
 	root *flight
@@ -116,7 +116,7 @@ func (fl *flight) fold(open bool) {
 // does not exist yet will have the default one.
 func (w *writer) windowOpen(fl *flight) (open bool, err error) {
 	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
-		settings, found, err := w.Store.QueueSettings(ctx, fl.lane.Tenant, fl.lane.Queue)
+		settings, found, err := w.Store.QueueSettings(ctx, fl.partition.Tenant, fl.partition.Queue)
 		open = !found || settings.DedupWindow > 0
 		return err
 	})
@@ -141,7 +141,7 @@ func (w *writer) pack(fl *flight) error {
 		return err
 	}
 	fl.segment = store.PushSegment{
-		Tenant: fl.lane.Tenant, Queue: fl.lane.Queue, Partition: fl.lane.Partition,
+		Tenant: fl.partition.Tenant, Queue: fl.partition.Queue, Partition: fl.partition.Partition,
 		Count: len(fl.messages), Hashes: hashes, Blob: blob,
 	}
 	fl.packed = true
@@ -155,10 +155,10 @@ func (f *Fuser) tryMark(fl *flight) bool {
 		return true
 	}
 	if fl.minted && !fl.submitted {
-		fl.carry(dedup.Mark{PartitionID: f.known(fl.lane.Lane), Verified: store.VerifiedMinted})
+		fl.carry(dedup.Mark{PartitionID: f.known(fl.partition.Key), Verified: store.VerifiedMinted})
 		return true
 	}
-	m, ok := f.Marks.TryMark(fl.lane.Lane, fl.segment.Hashes)
+	m, ok := f.Marks.TryMark(fl.partition.Key, fl.segment.Hashes)
 	if ok {
 		f.carry(fl, m)
 	}
@@ -167,12 +167,12 @@ func (f *Fuser) tryMark(fl *flight) bool {
 
 // mark reads what tryMark does not know.
 func (f *Fuser) mark(ctx context.Context, fl *flight) {
-	f.carry(fl, f.Marks.Mark(ctx, fl.lane.Lane, fl.segment.Hashes))
+	f.carry(fl, f.Marks.Mark(ctx, fl.partition.Key, fl.segment.Hashes))
 }
 
 func (f *Fuser) carry(fl *flight, m dedup.Mark) {
 	if m.PartitionID == uuid.Nil {
-		m.PartitionID = f.known(fl.lane.Lane)
+		m.PartitionID = f.known(fl.partition.Key)
 	}
 	fl.carry(m)
 }

@@ -47,7 +47,7 @@ const (
 	AloneDefault     = 8
 )
 
-// slowBundle is how long the lanes that are ready wait for a bundle to be over: one
+// slowBundle is how long the partitions that are ready wait for a bundle to be over: one
 // that is repeated, or searched for what was refused, must not hold them up.
 const slowBundle = 50 * time.Millisecond
 
@@ -55,8 +55,8 @@ const slowBundle = 50 * time.Millisecond
 // partitions in order of arrival, so other requests wait for that many at most.
 const partsAtOnce = 1024
 
-// rememberedLanes bounds the lane ids that are remembered: about 5 MB.
-const rememberedLanes = 32 << 10
+// rememberedPartitions bounds the partition ids that are remembered: about 5 MB.
+const rememberedPartitions = 32 << 10
 
 // Store is the part of the store that fusion needs.
 type Store interface {
@@ -70,18 +70,18 @@ type Announcer interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
 }
 
-// Marks knows what the dedup windows of lanes hold: dedup.Cache.
+// Marks knows what the dedup windows of partitions hold: dedup.Cache.
 type Marks interface {
 	// TryMark answers for the hashes of one segment from memory, if it can.
-	TryMark(lane Lane, hashes []byte) (dedup.Mark, bool)
+	TryMark(partition Key, hashes []byte) (dedup.Mark, bool)
 	// Mark reads what it does not know; that can take seconds.
-	Mark(ctx context.Context, lane Lane, hashes []byte) dedup.Mark
+	Mark(ctx context.Context, partition Key, hashes []byte) dedup.Mark
 	// Wrote records a committed segment.
-	Wrote(lane Lane, partition uuid.UUID, base int64, createdAt time.Time, hashes []byte)
+	Wrote(lane Key, partition uuid.UUID, base int64, createdAt time.Time, hashes []byte)
 }
 
-// Lane names one partition.
-type Lane = dedup.Lane
+// Key names one partition.
+type Key = dedup.Partition
 
 // Config holds the settings of a Fuser. Zero values take the defaults.
 type Config struct {
@@ -90,9 +90,9 @@ type Config struct {
 	// MaxInflight is the most bundles of one shard at once (default: as many as
 	// processors, QUEEN_V2_FUSION_MAX_INFLIGHT).
 	MaxInflight int
-	// BundleMax is the most lanes of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
+	// BundleMax is the most partitions of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
 	BundleMax int
-	// Alone is the most lanes that are waited for outside bundles (default 8). As many
+	// Alone is the most partitions that are waited for outside bundles (default 8). As many
 	// may be written there for other reasons.
 	Alone int
 	// MaxGather is how long after one bundle of a busy shard the next one may wait for
@@ -121,9 +121,9 @@ type Fuser struct {
 	cfg     Config
 	seed    maphash.Seed
 	shards  []shard
-	held    chan struct{} // a token per lane that is written alone since somebody holds it
+	held    chan struct{} // a token per partition that is written alone since somebody holds it
 	apart   chan struct{} // or since it was cold or refused: those do not wait for the held ones
-	seen    *lru.Cache[laneHash, sighting]
+	seen    *lru.Cache[partitionHash, sighting]
 	metrics *metrics
 	frames  framePool
 	// failures keeps an outage from filling the log; the metrics count them all.
@@ -147,10 +147,10 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 		f.Marks = (*dedup.Cache)(nil)
 	}
 	for i := range f.shards {
-		f.shards[i].lanes = make(map[Lane]*lane)
+		f.shards[i].partitions = make(map[Key]*partition)
 	}
 	var err error
-	if f.seen, err = lru.New[laneHash, sighting](rememberedLanes); err != nil {
+	if f.seen, err = lru.New[partitionHash, sighting](rememberedPartitions); err != nil {
 		return nil, fmt.Errorf("create lane id memory: %w", err)
 	}
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
@@ -159,9 +159,9 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	return f, nil
 }
 
-// Part is what one request adds to one lane, in order.
+// Part is what one request adds to one partition, in order.
 type Part struct {
-	Lane
+	Key
 	Messages []Message
 	// Minted says that every transaction id was minted for this request.
 	Minted bool
@@ -214,7 +214,7 @@ func (b *batch) finish(s *shard) {
 }
 
 // Push stores the parts of one request and returns when every message has its
-// outcome. The lanes of parts are distinct. The end of ctx stops nothing.
+// outcome. The partitions of parts are distinct. The end of ctx stops nothing.
 func (f *Fuser) Push(ctx context.Context, parts []Part) {
 	if len(parts) <= partsAtOnce {
 		f.pushTogether(ctx, parts)
@@ -262,7 +262,7 @@ func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 			p.bytes += p.Messages[m].Frame.Size()
 		}
 		if s.add(p) && !idle {
-			idle = f.idle(p.Lane)
+			idle = f.idle(p.Key)
 		}
 	}
 	s.came(idle)
@@ -300,7 +300,7 @@ func (f *Fuser) withdraw(b *batch, parts []Part) {
 	}
 }
 
-// shardOf keeps the lanes of a queue together, so that one request's lanes share
+// shardOf keeps the partitions of a queue together, so that one request's partitions share
 // a transaction.
 func (f *Fuser) shardOf(queue string) *shard {
 	return &f.shards[maphash.String(f.seed, queue)%uint64(len(f.shards))]
@@ -320,7 +320,7 @@ func (f *Fuser) startBeside(s *shard) {
 	}
 }
 
-// drain writes bundles until the shard has no ready lane.
+// drain writes bundles until the shard has no ready partition.
 func (f *Fuser) drain(s *shard) {
 	for s.gather(f.cfg.MaxGather) {
 		release, err := f.Admission.AcquireShared(context.Background(), admission.Push)

@@ -22,51 +22,51 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-func TestAnIdleLaneIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
+func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 	t.Parallel()
 	r := setup(t, true, pushfusion.Config{MaxInflight: 4}, admission.Config{})
 	r.push(part("a", "1"))
 	first := r.next() // nobody had to come along
-	require.Equal(t, []string{"a*1"}, first.lanes())
+	require.Equal(t, []string{"a*1"}, first.partitions())
 	for i := range 5 {
 		r.push(part("a", fmt.Sprint("a", i)))
 		r.accumulated(i + 1)
 	}
 	r.push(part("b", "1"))
-	other := r.next() // a lane in flight stops no other lane
-	require.Equal(t, []string{"b*1"}, other.lanes())
+	other := r.next() // a partition in flight stops no other partition
+	require.Equal(t, []string{"b*1"}, other.partitions())
 	first.commit()
 	second := r.next()
-	require.Equal(t, []string{"a*5"}, second.lanes(), "one segment for five requests")
+	require.Equal(t, []string{"a*5"}, second.partitions(), "one segment for five requests")
 	second.commit()
 	other.commit()
 	r.pending.Wait()
-	require.Equal(t, []string{"1", "a0", "a1", "a2", "a3", "a4"}, r.db.lanes["a"], "commit order is arrival order")
-	require.Zero(t, pushfusion.Lanes(r.fuser), "idle lanes are forgotten")
+	require.Equal(t, []string{"1", "a0", "a1", "a2", "a3", "a4"}, r.db.partitions["a"], "commit order is arrival order")
+	require.Zero(t, pushfusion.Partitions(r.fuser), "idle lanes are forgotten")
 }
 
-func TestReadyLanesShareABundle(t *testing.T) {
+func TestReadyPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{MaxInflight: 1, BundleMax: 3}, admission.Config{})
 		r.push(part("a", "1"))
 		first := r.next()
-		for i, lane := range []string{"b", "c", "d", "e"} {
-			r.push(part(lane, "1"))
+		for i, partition := range []string{"b", "c", "d", "e"} {
+			r.push(part(partition, "1"))
 			r.accumulated(i + 1)
 		}
 		first.commit()
 		second := r.next()
-		require.Equal(t, []string{"b*1", "c*1", "d*1"}, second.lanes())
+		require.Equal(t, []string{"b*1", "c*1", "d*1"}, second.partitions())
 		second.commit()
 		third := r.next()
-		require.Equal(t, []string{"e*1"}, third.lanes())
+		require.Equal(t, []string{"e*1"}, third.partitions())
 		third.commit()
 		r.pending.Wait()
 	})
 }
 
-func TestOneRequestsLanesShareABundle(t *testing.T) {
+func TestOneRequestsPartitionsShareABundle(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
 	parts := make([]pushfusion.Part, 100)
@@ -84,13 +84,13 @@ func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 	r := setup(t, true, pushfusion.Config{MaxInflight: 8}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1})
 	release, err := r.gate.Acquire(t.Context(), admission.Pop)
 	require.NoError(t, err)
-	for i, lane := range []string{"a", "b", "c"} {
-		r.push(part(lane, "1"))
+	for i, partition := range []string{"a", "b", "c"} {
+		r.push(part(partition, "1"))
 		r.accumulated(i + 1)
 	}
 	release()
 	all := r.next()
-	require.Equal(t, []string{"a*1", "b*1", "c*1"}, all.lanes())
+	require.Equal(t, []string{"a*1", "b*1", "c*1"}, all.partitions())
 	all.commit()
 	r.pending.Wait()
 }
@@ -103,13 +103,13 @@ func TestWhatWaitsTooLongIsTakenBack(t *testing.T) {
 		held := r.next()
 		parts := []pushfusion.Part{part("a", "2")}
 		began := time.Now()
-		r.fuser.Push(t.Context(), parts) // returns although the lane stays in flight
+		r.fuser.Push(t.Context(), parts) // returns although the partition stays in flight
 		require.Equal(t, 3*time.Second, time.Since(began))
 		require.ErrorIs(t, parts[0].Messages[0].Err, pushfusion.ErrOverloaded)
 		held.commit()
 		r.pending.Wait()
 		require.Equal(t, []pushfusion.Outcome{pushfusion.Queued}, outcomes(first), "what was begun is waited for")
-		require.Equal(t, []string{"1"}, r.db.lanes["a"])
+		require.Equal(t, []string{"1"}, r.db.partitions["a"])
 	})
 }
 
@@ -149,21 +149,21 @@ func TestRepeatsAcrossRequestsShareTheFateOfTheFirst(t *testing.T) {
 		r.next().commit()
 		r.pending.Wait()
 		if window == 0 {
-			require.Equal(t, []string{"0", "x", "y", "z", "x"}, r.db.lanes["a"], name)
+			require.Equal(t, []string{"0", "x", "y", "z", "x"}, r.db.partitions["a"], name)
 			require.Equal(t, []pushfusion.Outcome{pushfusion.Queued, pushfusion.Queued}, outcomes(two), name)
 			continue
 		}
-		require.Equal(t, []string{"0", "x", "y", "z"}, r.db.lanes["a"], name)
+		require.Equal(t, []string{"0", "x", "y", "z"}, r.db.partitions["a"], name)
 		require.Equal(t, []pushfusion.Outcome{pushfusion.Queued, pushfusion.Duplicate}, outcomes(two), name)
 		require.Equal(t, one[0].Messages[0].Frame.MessageID, two[0].Messages[1].Original, name)
 	}
 }
 
-func TestRule13ABusyLaneIsWaitedForAlone(t *testing.T) {
+func TestRule13ABusyPartitionIsWaitedForAlone(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
-	r.db.verdict = holdLane
-	r.db.refuse = func(segments []store.PushSegment, wait store.LockWait) error {
+	r.db.result = holdPartition
+	r.db.reject = func(segments []store.PushSegment, wait store.LockWait) error {
 		if wait != store.SkipLocked && wait < store.LockWait(time.Second) && segments[0].Partition == "held" {
 			return errLocked
 		}
@@ -175,13 +175,13 @@ func TestRule13ABusyLaneIsWaitedForAlone(t *testing.T) {
 	require.True(t, slices.ContainsFunc(r.db.seen, func(c call) bool {
 		return len(c.segments) == 1 && c.segments[0].Partition == "held" && c.wait > store.LockWait(5*time.Second)
 	}), "alone, until the deadline")
-	require.Zero(t, pushfusion.Lanes(r.fuser))
+	require.Zero(t, pushfusion.Partitions(r.fuser))
 }
 
-func TestRule13AHeldLaneDelaysNoOther(t *testing.T) {
+func TestRule13AHeldPartitionDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
-	r.pushToHeldLane()
+	r.pushToHeldPartition()
 	alone := r.next() // stays in the database
 	require.Greater(t, alone.wait, store.LockWait(time.Second))
 	for i := range 3 {
@@ -195,20 +195,20 @@ func TestRule13AHeldLaneDelaysNoOther(t *testing.T) {
 	require.Equal(t, store.LockWait(20*time.Millisecond), again.wait, "waits shortly from the start")
 	again.commit()
 	r.pending.Wait()
-	require.Equal(t, []string{"1", "2"}, r.db.lanes["held"])
+	require.Equal(t, []string{"1", "2"}, r.db.partitions["held"])
 }
 
-func TestRule13HalvesOfARefusedBundleWaitForNoLane(t *testing.T) {
+func TestRule13HalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
-		r.db.verdict = holdLane
-		r.db.refuse = r.db.refusePoison
+		r.db.result = holdPartition
+		r.db.reject = r.db.rejectPoison
 		parts := r.push(part("held", "1"), part("a", "1"), part("b", "poison"), part("c", "1"))
 		r.pending.Wait()
 		require.Equal(t, []pushfusion.Outcome{pushfusion.Queued, pushfusion.Queued, pushfusion.Failed, pushfusion.Queued}, outcomes(parts))
 		last := len(r.db.seen) - 1
-		require.Equal(t, []string{"held*1"}, r.db.seen[last].lanes())
+		require.Equal(t, []string{"held*1"}, r.db.seen[last].partitions())
 		for _, c := range r.db.seen[:last] {
-			require.Equal(t, store.SkipLocked, c.wait, c.lanes())
+			require.Equal(t, store.SkipLocked, c.wait, c.partitions())
 		}
 	})
 }
@@ -219,10 +219,10 @@ func TestRule13WhatComesLateDoesNotWaitForASlowBundle(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
 		r.push(part("slow", "1"))
 		slow := r.next()
-		for _, lane := range []string{"a", "b"} {
+		for _, partition := range []string{"a", "b"} {
 			time.Sleep(time.Second)
 			began := time.Now()
-			r.push(part(lane, "1"))
+			r.push(part(partition, "1"))
 			r.next().commit()
 			require.Zero(t, time.Since(began))
 		}
@@ -231,11 +231,11 @@ func TestRule13WhatComesLateDoesNotWaitForASlowBundle(t *testing.T) {
 	})
 }
 
-func TestRule13HeldLanesKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
+func TestRule13HeldPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{Alone: 1}, admission.Config{})
-		r.pushToHeldLane()
+		r.pushToHeldPartition()
 		held := r.next()
 		r.fuser.Marks = new(coldMarks)
 		cold := r.push(part("cold", "1"))
@@ -246,24 +246,24 @@ func TestRule13HeldLanesKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	})
 }
 
-// pushToHeldLane has a push turned away twice: its next call is alone.
-func (r *rig) pushToHeldLane() {
-	r.db.verdict = holdLane
+// pushToHeldPartition has a push turned away twice: its next call is alone.
+func (r *rig) pushToHeldPartition() {
+	r.db.result = holdPartition
 	r.push(part("held", "1"))
 	r.next().commit()
 	r.next().answer <- errLocked
 }
 
-// holdLane answers as if somebody held the partition "held".
-func holdLane(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
+// holdPartition answers as if somebody held the partition "held".
+func holdPartition(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
 	return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
 }
 
-func TestRule06WhatMayBeStoredIsNeverRefusedAsOverload(t *testing.T) {
+func TestRule06WhatMayBeStoredIsNeverRejectedAsOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Second})
-		r.db.verdict = holdLane
+		r.db.result = holdPartition
 		parts := r.push(part("held", "1"))
 		r.next().answer <- context.DeadlineExceeded
 		r.next().commit()
@@ -299,29 +299,31 @@ type coldMarks struct {
 	read atomic.Bool
 }
 
-func (*coldMarks) TryMark(pushfusion.Lane, []byte) (dedup.Mark, bool) { return dedup.Mark{}, false }
+func (*coldMarks) TryMark(pushfusion.Key, []byte) (dedup.Mark, bool) {
+	return dedup.Mark{}, false
+}
 
-func (m *coldMarks) Mark(context.Context, pushfusion.Lane, []byte) dedup.Mark {
+func (m *coldMarks) Mark(context.Context, pushfusion.Key, []byte) dedup.Mark {
 	if !m.read.Swap(true) {
 		time.Sleep(time.Second)
 	}
 	return dedup.Mark{Verified: -1}
 }
 
-func TestPiecesOfARefusedSegmentKeepTheirOrderInAColdLane(t *testing.T) {
+func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
-		r.fuser.Marks, r.db.refuse = new(coldMarks), r.db.refusePoison
+		r.fuser.Marks, r.db.reject = new(coldMarks), r.db.rejectPoison
 		p := part("a", "1", "2", "poison", "3")
 		p.Minted = true
 		r.push(p)
 		r.pending.Wait()
-		require.Equal(t, []string{"1", "2", "3"}, r.db.lanes["a"])
+		require.Equal(t, []string{"1", "2", "3"}, r.db.partitions["a"])
 	})
 }
 
 func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { // lane b waits only while the first bundle is not slow
+	synctest.Test(t, func(t *testing.T) { // partition b waits only while the first bundle is not slow
 		r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
 		r.push(part("a", "0"))
 		held := r.next()
@@ -334,7 +336,7 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 		r.accumulated(101)
 		neighbour := r.push(part("a", "n"))
 		r.accumulated(102)
-		r.db.refuse = r.db.refusePoison
+		r.db.reject = r.db.rejectPoison
 		held.commit()
 		done := make(chan struct{})
 		go func() { r.pending.Wait(); close(done) }()
@@ -348,9 +350,9 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 		}
 		want := append([]string{"0"}, ids...)
 		want = append(slices.DeleteFunc(want, func(id string) bool { return id == "poison" }), "n")
-		require.Equal(t, want, r.db.lanes["a"], "all others, in order")
+		require.Equal(t, want, r.db.partitions["a"], "all others, in order")
 		require.Equal(t, pushfusion.Failed, mixed[0].Messages[37].Outcome)
-		require.ErrorIs(t, mixed[0].Messages[37].Err, errRefused)
+		require.ErrorIs(t, mixed[0].Messages[37].Err, errRejected)
 		require.Equal(t, pushfusion.Queued, mixed[1].Messages[0].Outcome)
 		require.Equal(t, pushfusion.Queued, neighbour[0].Messages[0].Outcome)
 		require.Less(t, len(r.db.seen), 24, "by halves")
@@ -359,7 +361,7 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 
 func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
-		r.db.window, r.db.refuse = 0, r.db.refusePoison
+		r.db.window, r.db.reject = 0, r.db.rejectPoison
 		poison := slices.Repeat([]string{"poison"}, 4*pushfusion.MaxSplits)
 		var good []pushfusion.Part
 		for _, p := range []pushfusion.Part{
@@ -373,18 +375,18 @@ func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 		}
 		r.pending.Wait()
 		require.Equal(t, slices.Repeat([]pushfusion.Outcome{pushfusion.Queued}, len(good)), outcomes(good))
-		require.Equal(t, []string{"ahead", "before", "between", "behind"}, r.db.lanes["a"])
+		require.Equal(t, []string{"ahead", "before", "between", "behind"}, r.db.partitions["a"])
 		require.Less(t, len(r.db.seen), 3*pushfusion.MaxSplits)
 	})
 }
 
 func TestRule06WhatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
-		r.db.unread = errRefused
-		r.db.verdict = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
+		r.db.unread = errRejected
+		r.db.result = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
 			return store.PushVerdict{Status: store.PushDuplicate, Dups: []store.Dup{{}}}, true
 		}
-		r.db.refuse = func([]store.PushSegment, store.LockWait) error {
+		r.db.reject = func([]store.PushSegment, store.LockWait) error {
 			return map[int]error{1: context.DeadlineExceeded}[len(r.db.seen)]
 		}
 		lost := r.push(part("a", "1"))
@@ -396,10 +398,10 @@ func TestRule06WhatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
 	})
 }
 
-func TestARefusalOfEverythingIsNotRepeatedForEach(t *testing.T) {
+func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
-	r.db.refuse = func([]store.PushSegment, store.LockWait) error { return errRefused }
+	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRejected }
 	ids := make([]string, 1000)
 	for i := range ids {
 		ids[i] = strconv.Itoa(i)
@@ -416,7 +418,7 @@ func TestRule05OnlyTheFirstSubmissionOfMintedIDsGoesWithoutAMark(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
 	var verified []int64
-	r.db.refuse = func(segments []store.PushSegment, _ store.LockWait) error {
+	r.db.reject = func(segments []store.PushSegment, _ store.LockWait) error {
 		verified = append(verified, segments[0].Verified)
 		if len(verified) == 1 {
 			return errLocked // a definite abort
@@ -430,16 +432,16 @@ func TestRule05OnlyTheFirstSubmissionOfMintedIDsGoesWithoutAMark(t *testing.T) {
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone}, verified)
 }
 
-// The lane may be held by the very transaction whose answer was lost.
-func TestRule06MintedIDsThatMayBeStoredAreProbedAlsoAfterAHeldLane(t *testing.T) {
+// The partition may be held by the very transaction whose answer was lost.
+func TestRule06MintedIDsThatMayBeStoredAreProbedAlsoAfterAHeldPartition(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
 	var verified []int64
-	r.db.refuse = func(segments []store.PushSegment, _ store.LockWait) error {
+	r.db.reject = func(segments []store.PushSegment, _ store.LockWait) error {
 		verified = append(verified, segments[0].Verified)
 		return map[int]error{1: context.DeadlineExceeded, 3: errLocked}[len(verified)]
 	}
-	r.db.verdict = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
+	r.db.result = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
 		return store.PushVerdict{Status: store.PushBusy}, len(verified) == 2
 	}
 	p := part("a", uuid.NewString())
@@ -449,31 +451,31 @@ func TestRule06MintedIDsThatMayBeStoredAreProbedAlsoAfterAHeldLane(t *testing.T)
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone, store.VerifiedNone, store.VerifiedNone}, verified)
 }
 
-// Many requests on few lanes, with everything that can happen to a bundle: all
+// Many requests on few partitions, with everything that can happen to a bundle: all
 // messages that were answered as queued are stored once, in order per client.
 func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{MaxInflight: 3, BundleMax: 4}, admission.Config{Slots: 4})
-	r.db.verdict = func(_ store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
+	r.db.result = func(_ store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
 		return store.PushVerdict{Status: store.PushBusy}, wait == store.SkipLocked && rand.IntN(4) == 0
 	}
-	r.db.refuse = func(segments []store.PushSegment, _ store.LockWait) error {
+	r.db.reject = func(segments []store.PushSegment, _ store.LockWait) error {
 		switch {
 		case rand.IntN(10) == 0:
 			return errLocked
 		case len(segments) > 1 && rand.IntN(10) == 0:
-			return errRefused
+			return errRejected
 		}
 		return nil
 	}
-	const clients, rounds, lanes = 24, 40, 5
+	const clients, rounds, partitions = 24, 40, 5
 	var wg sync.WaitGroup
 	for c := range clients {
 		wg.Go(func() {
 			for n := range rounds {
 				var parts []pushfusion.Part
-				for _, lane := range rand.Perm(lanes)[:1+rand.IntN(lanes)] {
-					parts = append(parts, part(strconv.Itoa(lane), fmt.Sprintf("%d/%d", c, n)))
+				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
+					parts = append(parts, part(strconv.Itoa(partition), fmt.Sprintf("%d/%d", c, n)))
 				}
 				r.fuser.Push(context.Background(), parts)
 				for _, o := range outcomes(parts) {
@@ -485,31 +487,31 @@ func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	for lane, ids := range r.db.lanes {
+	for partition, ids := range r.db.partitions {
 		last := make(map[string]int)
 		for _, id := range ids {
 			client, text, _ := strings.Cut(id, "/")
 			n, err := strconv.Atoi(text)
 			require.NoError(t, err)
 			before, seen := last[client]
-			require.True(t, !seen || n > before, "lane %s: %s after %d", lane, id, before)
+			require.True(t, !seen || n > before, "lane %s: %s after %d", partition, id, before)
 			last[client] = n
 		}
 	}
-	require.Eventually(t, func() bool { return pushfusion.Lanes(r.fuser) == 0 }, 10*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return pushfusion.Partitions(r.fuser) == 0 }, 10*time.Second, time.Millisecond)
 }
 
-// notedMarks lists what it is told, by lane and base offset.
+// notedMarks lists what it is told, by partition and base offset.
 type notedMarks struct {
 	*dedup.Cache
 	mu      sync.Mutex
 	written []string
 }
 
-func (m *notedMarks) Wrote(lane pushfusion.Lane, _ uuid.UUID, base int64, _ time.Time, hashes []byte) {
+func (m *notedMarks) Wrote(partition pushfusion.Key, _ uuid.UUID, base int64, _ time.Time, hashes []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.written = append(m.written, fmt.Sprintf("%s@%d*%d", lane.Partition, base, len(hashes)/16))
+	m.written = append(m.written, fmt.Sprintf("%s@%d*%d", partition.Partition, base, len(hashes)/16))
 }
 
 func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
@@ -517,7 +519,7 @@ func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{})
 		marks := new(notedMarks)
-		r.fuser.Marks, r.db.verdict = marks, holdLane
+		r.fuser.Marks, r.db.result = marks, holdPartition
 		r.push(part("a", "1", "2"), part("held", "1"))
 		r.next().commit()
 		alone := r.next()
@@ -530,11 +532,11 @@ func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
 	})
 }
 
-func TestALaneThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
+func TestAPartitionThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Minute})
-		r.db.verdict = holdLane
+		r.db.result = holdPartition
 		parts := r.push(part("held", "1"))
 		r.next().commit()
 		last := r.next()

@@ -3,9 +3,9 @@ package pushfusion
 import "time"
 
 const (
-	// idleAfter is how long nothing has to be written to a lane for it to count as idle.
+	// idleAfter is how long nothing has to be written to a partition for it to count as idle.
 	idleAfter = time.Second
-	// sharedFor is how long a write of another broker to one of its lanes lets a shard
+	// sharedFor is how long a write of another broker to one of its partitions lets a shard
 	// expect producers that have been there meanwhile.
 	sharedFor = 80 * time.Millisecond
 	// shortBundles is after how many bundles without all of them they are counted anew.
@@ -39,11 +39,11 @@ type gathering struct {
 	last    time.Time     // request
 	over    time.Time     // the last bundle
 	shared  time.Time     // until then
-	urgent  bool          // an idle lane is ready
+	urgent  bool          // an idle partition is ready
 	enough  chan struct{} // ends the wait of the bundle that gathers; nil: none does
 }
 
-// came counts a request whose parts were added. idle says that one of its lanes was.
+// came counts a request whose parts were added. idle says that one of its partitions was.
 func (s *shard) came(idle bool) {
 	now := time.Now()
 	s.mu.Lock()
@@ -68,7 +68,7 @@ func (s *shard) answering() {
 	s.crowd = max(s.crowd, s.counted)
 }
 
-// ended notes that a bundle is over; shared, that others have written to its lanes.
+// ended notes that a bundle is over; shared, that others have written to its partitions.
 func (s *shard) ended(took time.Duration, shared bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +115,7 @@ func (s *shard) gathered() bool { return s.arrived >= s.crowd || s.urgent || s.p
 // pressed says that enough waits for a bundle of its own, unless that is bytes which have
 // taken twice as long to come as they will take to be written: nothing needs to overlap then.
 func (s *shard) pressed() bool {
-	return len(s.ready) >= parallelLanes || s.much() && (s.bundles > 1 || time.Duration(s.arrived)*s.gap <= 2*s.took)
+	return len(s.ready) >= parallelPartitions || s.much() && (s.bundles > 1 || time.Duration(s.arrived)*s.gap <= 2*s.took)
 }
 
 // gather waits until a bundle is worth writing: for the majority of the crowd, then for the

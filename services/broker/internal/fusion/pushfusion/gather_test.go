@@ -29,11 +29,11 @@ func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)
 		r.db.takes = commit
 		test(t, r)
 		r.pending.Wait()
-		require.Zero(t, pushfusion.Lanes(r.fuser))
+		require.Zero(t, pushfusion.Partitions(r.fuser))
 	})
 }
 
-// produce has producers push to lane "a" for some rounds, each thinking a little longer
+// produce has producers push to partition "a" for some rounds, each thinking a little longer
 // than the one before. It returns the sizes of the bundles.
 func (r *rig) produce(producers, rounds int) (sizes []int) {
 	for p := range producers {
@@ -51,7 +51,7 @@ func (r *rig) produce(producers, rounds int) (sizes []int) {
 	return sizes
 }
 
-// crowded has a bundle answer so many requests for lane "a".
+// crowded has a bundle answer so many requests for partition "a".
 func (r *rig) crowded(requests int) {
 	for range 1 + requests {
 		r.push(part("a", uuid.NewString()))
@@ -98,7 +98,7 @@ func TestProducersThatWereAnsweredTogetherAreWrittenTogether(t *testing.T) {
 func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		r.lingers(part("a", "ours"))
-		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs")
+		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
 		r.crowded(30)
 		time.Sleep(2 * maxGather) // after which a broker that is alone waits for nobody
 		r.push(part("a", "ahead"))
@@ -106,7 +106,7 @@ func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
 		r.lingers(several(30)...)
 		require.Equal(t, 31, r.db.seen[len(r.db.seen)-1].segments[0].Count)
 		time.Sleep(2 * commit) // all of them have gone on
-		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs again")
+		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs again")
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain again")))
 		require.Zero(t, r.lingers(part("a", "alone")))
@@ -117,7 +117,7 @@ func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
 func TestACrowdOfWhichSomeAreBackAtOnceIsWaitedForOnce(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		r.lingers(part("a", "ours"))
-		r.db.lanes["a"] = append(r.db.lanes["a"], "theirs")
+		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
 		r.crowded(30)
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
 		require.Zero(t, r.lingers(part("a", "alone")))
@@ -166,7 +166,7 @@ func TestEnoughBytesThatComeSlowlyAreGatheredAllTheSame(t *testing.T) {
 	})
 }
 
-func TestALaneIsIdleAfterASecond(t *testing.T) {
+func TestAPartitionIsIdleAfterASecond(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {
 			r.lingers(part("b", "1"))
@@ -179,15 +179,15 @@ func TestALaneIsIdleAfterASecond(t *testing.T) {
 
 func TestWhatFollowsAnOffsetIsKnownWhileItIsWritten(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
-		lane := part("a").Lane
+		partition := part("a").Key
 		r.lingers(part("a", "0", "1"))
-		require.Nil(t, r.fuser.Following(lane, 1), "nothing is under way")
+		require.Nil(t, r.fuser.Following(partition, 1), "nothing is under way")
 		r.push(part("a", "2"))
 		synctest.Wait()
-		require.Nil(t, r.fuser.Following(lane, 0), "what follows is there already")
-		written := r.fuser.Following(lane, 1)
+		require.Nil(t, r.fuser.Following(partition, 0), "what follows is there already")
+		written := r.fuser.Following(partition, 1)
 		require.NotNil(t, written)
 		<-written
-		require.Len(t, r.db.lanes["a"], 3)
+		require.Len(t, r.db.partitions["a"], 3)
 	})
 }

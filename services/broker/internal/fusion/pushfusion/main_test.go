@@ -25,16 +25,16 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for what must come, looking each tick.
+// timeout is how long a test waits for what must come, looking each tick.
 const (
-	patience = 10 * time.Second
-	tick     = time.Millisecond
+	timeout = 10 * time.Second
+	tick    = time.Millisecond
 )
 
 var (
-	tenant           = store.DefaultTenant()
-	errRefused error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "refused"}
-	errLocked  error = &pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "canceling statement due to lock timeout"}
+	tenant            = store.DefaultTenant()
+	errRejected error = &pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "refused"}
+	errLocked   error = &pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "canceling statement due to lock timeout"}
 )
 
 // call is one bundle that reached the database, and waits there for its answer.
@@ -53,13 +53,13 @@ type database struct {
 	unread error         // of reading a segment; nil: it is gone
 	silent time.Duration // until a read of settings has found no connection; 0: it has one
 
-	mu      sync.Mutex
-	lanes   map[string][]string // committed transaction ids by partition
-	verdict func(store.PushSegment, store.LockWait) (store.PushVerdict, bool)
-	refuse  func([]store.PushSegment, store.LockWait) error
-	window  int
-	seen    []call
-	reader  *segment.Reader
+	mu         sync.Mutex
+	partitions map[string][]string // committed transaction ids by partition
+	result     func(store.PushSegment, store.LockWait) (store.PushVerdict, bool)
+	reject     func([]store.PushSegment, store.LockWait) error
+	window     int
+	seen       []call
+	reader     *segment.Reader
 }
 
 func (d *database) PushBundle(_ context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
@@ -74,34 +74,34 @@ func (d *database) PushBundle(_ context.Context, segments []store.PushSegment, w
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.seen = append(d.seen, call{segments: segments, wait: wait})
-	if d.refuse != nil {
-		if err := d.refuse(segments, wait); err != nil {
+	if d.reject != nil {
+		if err := d.reject(segments, wait); err != nil {
 			return nil, err
 		}
 	}
-	verdicts := make([]store.PushVerdict, len(segments))
+	results := make([]store.PushVerdict, len(segments))
 	for i, s := range segments {
-		verdicts[i] = d.write(s, wait)
+		results[i] = d.write(s, wait)
 	}
-	return verdicts, nil
+	return results, nil
 }
 
 func (d *database) write(s store.PushSegment, wait store.LockWait) store.PushVerdict {
-	if d.verdict != nil {
-		if v, ok := d.verdict(s, wait); ok {
+	if d.result != nil {
+		if v, ok := d.result(s, wait); ok {
 			return v
 		}
 	}
-	v := store.PushVerdict{Status: store.PushQueued, PartitionID: uuid.NewSHA1(uuid.Nil, []byte(s.Partition)), BaseOffset: int64(len(d.lanes[s.Partition]))}
-	d.lanes[s.Partition] = append(d.lanes[s.Partition], d.ids(s)...)
+	v := store.PushVerdict{Status: store.PushQueued, PartitionID: uuid.NewSHA1(uuid.Nil, []byte(s.Partition)), BaseOffset: int64(len(d.partitions[s.Partition]))}
+	d.partitions[s.Partition] = append(d.partitions[s.Partition], d.ids(s)...)
 	return v
 }
 
-// refusePoison refuses every bundle with a message of the transaction id "poison".
-func (d *database) refusePoison(segments []store.PushSegment, _ store.LockWait) error {
+// rejectPoison refuses every bundle with a message of the transaction id "poison".
+func (d *database) rejectPoison(segments []store.PushSegment, _ store.LockWait) error {
 	for _, s := range segments {
 		if slices.Contains(d.ids(s), "poison") {
-			return errRefused
+			return errRejected
 		}
 	}
 	return nil
@@ -141,7 +141,7 @@ func (r *rig) Pushed(uuid.UUID, string, string, int) {}
 
 func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Config) *rig {
 	t.Helper()
-	r := &rig{t: t, db: &database{t: t, lanes: make(map[string][]string), window: 3600}}
+	r := &rig{t: t, db: &database{t: t, partitions: make(map[string][]string), window: 3600}}
 	if gated {
 		r.db.calls = make(chan *call)
 	}
@@ -159,10 +159,10 @@ func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Confi
 	return r
 }
 
-// part is messages of one lane; their transaction ids are given by the client.
+// part is messages of one partition; their transaction ids are given by the client.
 func part(partition string, ids ...string) pushfusion.Part {
 	p := pushfusion.Part{
-		Lane: pushfusion.Lane{Tenant: tenant, Queue: "q", Partition: partition}, Deadline: time.Now().Add(10 * time.Second),
+		Key: pushfusion.Key{Tenant: tenant, Queue: "q", Partition: partition}, Deadline: time.Now().Add(10 * time.Second),
 	}
 	for _, id := range ids {
 		p.Messages = append(p.Messages, pushfusion.Message{Frame: segment.Frame{
@@ -184,7 +184,7 @@ func (r *rig) next() *call {
 	select {
 	case c := <-r.db.calls:
 		return c
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		require.FailNow(r.t, "no bundle came")
 		return nil
 	}
@@ -193,7 +193,7 @@ func (r *rig) next() *call {
 // commit answers a bundle.
 func (c *call) commit() { c.answer <- nil }
 
-func (c *call) lanes() (names []string) {
+func (c *call) partitions() (names []string) {
 	for _, s := range c.segments {
 		names = append(names, fmt.Sprint(s.Partition, "*", s.Count))
 	}
@@ -203,7 +203,7 @@ func (c *call) lanes() (names []string) {
 // accumulated waits until so many messages wait behind those in flight.
 func (r *rig) accumulated(n int) {
 	r.t.Helper()
-	require.Eventually(r.t, func() bool { return pushfusion.Waiting(r.fuser) == n }, patience, tick)
+	require.Eventually(r.t, func() bool { return pushfusion.Waiting(r.fuser) == n }, timeout, tick)
 }
 
 func outcomes(parts []pushfusion.Part) (all []pushfusion.Outcome) {
@@ -215,10 +215,10 @@ func outcomes(parts []pushfusion.Part) (all []pushfusion.Outcome) {
 	return all
 }
 
-func TestABundleNoticesAnOutageOnceForAllItsLanes(t *testing.T) {
+func TestABundleNoticesAnOutageOnceForAllItsPartitions(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
 		r.db.silent = 10 * time.Second
-		r.db.refuse = func([]store.PushSegment, store.LockWait) error { return context.DeadlineExceeded }
+		r.db.reject = func([]store.PushSegment, store.LockWait) error { return context.DeadlineExceeded }
 		began := time.Now()
 		parts := r.push(part("a", "1"), part("b", "1"), part("c", "1"))
 		r.pending.Wait()
@@ -233,7 +233,7 @@ func TestAWideRequestDoesNotWaitOutAnOutageForEachBundle(t *testing.T) {
 		const maxWait = 10 * time.Second
 		r := setup(t, false, pushfusion.Config{MaxInflight: 1, BundleMax: 1}, admission.Config{MaxWait: maxWait})
 		r.db.takes = 3 * time.Second
-		r.db.refuse = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
+		r.db.reject = func([]store.PushSegment, store.LockWait) error { return pgdb.ErrPool }
 		var parts []pushfusion.Part
 		for i := range 100 {
 			parts = append(parts, part(fmt.Sprint(i), "x"))

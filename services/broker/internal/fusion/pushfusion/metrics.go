@@ -18,14 +18,14 @@ import (
 
 // metrics counts by prepared attribute sets, so that counting allocates nothing.
 type metrics struct {
-	calls                                  metric.Int64Counter
-	perSegment, perBundle                  metric.Int64Histogram
-	committed, aborted, ambiguous, refused []metric.AddOption
+	calls                                   metric.Int64Counter
+	perSegment, perBundle                   metric.Int64Histogram
+	committed, aborted, ambiguous, rejected []metric.AddOption
 }
 
 func newMetrics(meter metric.Meter) (m *metrics, err error) {
 	m = &metrics{
-		committed: outcome("committed"), aborted: outcome("aborted"), ambiguous: outcome("ambiguous"), refused: outcome("refused"),
+		committed: outcome("committed"), aborted: outcome("aborted"), ambiguous: outcome("ambiguous"), rejected: outcome("refused"),
 	}
 	if m.calls, err = meter.Int64Counter("queen.push.calls",
 		metric.WithDescription("Database calls of pushes by outcome.")); err != nil {
@@ -48,7 +48,7 @@ func outcome(value string) []metric.AddOption {
 
 // call counts one submitted bundle.
 func (m *metrics) call(ctx context.Context, segments []store.PushSegment, err error) {
-	label := m.refused
+	label := m.rejected
 	switch {
 	case err == nil:
 		label = m.committed

@@ -9,24 +9,24 @@ import (
 	"github.com/google/uuid"
 )
 
-// lane is a lane that parts wait for, or that is in flight.
-type lane struct {
-	Lane
+// partition is a partition that parts wait for, or that is in flight.
+type partition struct {
+	Key
 	waiting  []*Part
 	bytes    int // of them
 	inFlight bool
 	landed   chan struct{} // closed when its next flight is over; nil: nobody asks
 }
 
-// shard holds the lanes of some queues. Its lock is held for bookkeeping only.
+// shard holds the partitions of some queues. Its lock is held for bookkeeping only.
 type shard struct {
-	mu      sync.Mutex
-	lanes   map[Lane]*lane
-	ready   []*lane // lanes with parts, not in flight, in order of arrival
-	bytes   int     // that wait in them
-	bundles int     // being written, or about to be
-	slow    int     // of them, those that have taken longer than slowBundle
-	// meetings is how many more bundles wait for their lanes from the start, since
+	mu         sync.Mutex
+	partitions map[Key]*partition
+	ready      []*partition // partitions with parts, not in flight, in order of arrival
+	bytes      int          // that wait in them
+	bundles    int          // being written, or about to be
+	slow       int          // of them, those that have taken longer than slowBundle
+	// meetings is how many more bundles wait for their partitions from the start, since
 	// one was turned away.
 	meetings int
 	gathering
@@ -35,7 +35,7 @@ type shard struct {
 // contendedFor is how many bundles a meeting with another broker is remembered.
 const contendedFor = 32
 
-// met notes whether another transaction held a lane of a bundle.
+// met notes whether another transaction held a partition of a bundle.
 func (s *shard) met(held bool) {
 	if !held {
 		return
@@ -45,7 +45,7 @@ func (s *shard) met(held bool) {
 	s.meetings = contendedFor
 }
 
-// contended says that others write to these lanes, and counts down.
+// contended says that others write to these partitions, and counts down.
 func (s *shard) contended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,15 +56,15 @@ func (s *shard) contended() bool {
 	return true
 }
 
-// add puts a part behind those that wait for its lane, and reports whether the lane
+// add puts a part behind those that wait for its partition, and reports whether the partition
 // has become ready by it.
 func (s *shard) add(p *Part) (first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lanes[p.Lane]
+	l := s.partitions[p.Key]
 	if l == nil {
-		l = &lane{Lane: p.Lane}
-		s.lanes[p.Lane] = l
+		l = &partition{Key: p.Key}
+		s.partitions[p.Key] = l
 	}
 	l.waiting = append(l.waiting, p)
 	l.bytes += p.bytes
@@ -82,7 +82,7 @@ func (s *shard) add(p *Part) (first bool) {
 func (s *shard) withdraw(p *Part) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lanes[p.Lane]
+	l := s.partitions[p.Key]
 	if l == nil {
 		return false
 	}
@@ -96,24 +96,24 @@ func (s *shard) withdraw(p *Part) bool {
 		s.bytes -= p.bytes
 	}
 	if len(l.waiting) == 0 && !l.inFlight {
-		s.ready = slices.DeleteFunc(s.ready, func(r *lane) bool { return r == l })
-		delete(s.lanes, l.Lane)
+		s.ready = slices.DeleteFunc(s.ready, func(r *partition) bool { return r == l })
+		delete(s.partitions, l.Key)
 	}
 	return true
 }
 
-// parallelBytes or parallelLanes have to wait before a shard writes one more bundle
+// parallelBytes or parallelPartitions have to wait before a shard writes one more bundle
 // beside others. Below them the processor time of a bundle is its fixed cost, and
 // what waits is better off in the next one (measured, messages of 256 bytes, one
 // per request, 64 clients: 34 us of the server's time per message against 47 with
 // two bundles at once); above them packing and writing should overlap.
 const (
-	parallelBytes = 96 << 10
-	parallelLanes = 32
+	parallelBytes      = 96 << 10
+	parallelPartitions = 32
 )
 
 // much says that enough waits for a bundle of its own.
-func (s *shard) much() bool { return s.bytes >= parallelBytes || len(s.ready) >= parallelLanes }
+func (s *shard) much() bool { return s.bytes >= parallelBytes || len(s.ready) >= parallelPartitions }
 
 // countSlow counts bundles that have become slow, or off again.
 func (s *shard) countSlow(n int) {
@@ -152,7 +152,7 @@ func (s *shard) retry() bool {
 	return true
 }
 
-// take moves ready lanes into a bundle. No lane means that the bundle is over.
+// take moves ready partitions into a bundle. No partition means that the bundle is over.
 func (s *shard) take(most int) []*flight {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,8 +179,8 @@ func (s *shard) take(most int) []*flight {
 }
 
 // depart takes parts in order while they fit, at least one.
-func (l *lane) depart(room int) *flight {
-	fl := &flight{lane: l, minted: true, open: 1}
+func (l *partition) depart(room int) *flight {
+	fl := &flight{partition: l, minted: true, open: 1}
 	fl.root = fl
 	n, messages := 0, 0
 	for n < len(l.waiting) {
@@ -200,19 +200,19 @@ func (l *lane) depart(room int) *flight {
 	return fl
 }
 
-// land ends flights: their lanes are ready again, or idle and forgotten.
+// land ends flights: their partitions are ready again, or idle and forgotten.
 func (s *shard) land(flights []*flight) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, fl := range flights {
-		l := fl.lane
+		l := fl.partition
 		l.inFlight = false
 		if l.landed != nil {
 			close(l.landed)
 			l.landed = nil
 		}
 		if len(l.waiting) == 0 {
-			delete(s.lanes, l.Lane)
+			delete(s.partitions, l.Key)
 			continue
 		}
 		s.ready = append(s.ready, l)
@@ -220,27 +220,27 @@ func (s *shard) land(flights []*flight) {
 	}
 }
 
-// laneHash stands for the names of a lane. Two lanes of one hash would only be
+// partitionHash stands for the names of a partition. Two partitions of one hash would only be
 // sent with the wrong id, which the database notices.
-type laneHash uint64
+type partitionHash uint64
 
-func (f *Fuser) hash(l Lane) laneHash { return laneHash(maphash.Comparable(f.seed, l)) }
+func (f *Fuser) hash(l Key) partitionHash { return partitionHash(maphash.Comparable(f.seed, l)) }
 
-// sighting is the last answer of the database about a lane.
+// sighting is the last answer of the database about a partition.
 type sighting struct {
 	id   uuid.UUID
 	at   time.Time
 	next int64 // the offset behind what this broker wrote last; 0: it wrote nothing
 }
 
-// known is the id of a lane as far as this broker has seen it, else uuid.Nil.
-func (f *Fuser) known(l Lane) uuid.UUID {
+// known is the id of a partition as far as this broker has seen it, else uuid.Nil.
+func (f *Fuser) known(l Key) uuid.UUID {
 	seen, _ := f.seen.Get(f.hash(l))
 	return seen.id
 }
 
-// idle says that this broker has not written to a lane lately.
-func (f *Fuser) idle(l Lane) bool {
+// idle says that this broker has not written to a partition lately.
+func (f *Fuser) idle(l Key) bool {
 	seen, ok := f.seen.Peek(f.hash(l))
 	return !ok || time.Since(seen.at) >= idleAfter
 }
@@ -248,11 +248,11 @@ func (f *Fuser) idle(l Lane) bool {
 // Following tells of messages that are about to be written right behind an offset: the
 // channel is closed once they are announced, or have failed. It is nil when there are
 // none. Nobody may wait for it without a limit, as parts can be withdrawn.
-func (f *Fuser) Following(name Lane, offset int64) <-chan struct{} {
+func (f *Fuser) Following(name Key, offset int64) <-chan struct{} {
 	s := f.shardOf(name.Queue)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lanes[name]
+	l := s.partitions[name]
 	if l == nil {
 		return nil
 	}

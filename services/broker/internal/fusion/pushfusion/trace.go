@@ -9,10 +9,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// Attributes of a flush. The lanes are named by the requests.
+// Attributes of a flush. The partitions are named by the requests.
 const (
-	lanesKey    = attribute.Key("queen.lanes")
-	messagesKey = attribute.Key("queen.messages")
+	partitionsKey = attribute.Key("queen.lanes")
+	messagesKey   = attribute.Key("queen.messages")
 )
 
 // startFlush begins the span of what some flights are written with.
@@ -31,7 +31,7 @@ func startFlush(flights []*flight) (context.Context, trace.Span) {
 				messages += len(p.Messages)
 			}
 		}
-		span.SetAttributes(lanesKey.Int(len(flights)), messagesKey.Int(messages))
+		span.SetAttributes(partitionsKey.Int(len(flights)), messagesKey.Int(messages))
 	}
 	return ctx, span
 }

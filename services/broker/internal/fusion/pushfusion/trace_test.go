@@ -34,7 +34,7 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	r.next().commit()
 	r.pending.Wait()
 
-	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, patience, tick)
+	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, timeout, tick)
 	flush := rec.Only("push flush")
 	rec.RequireShared(flush, a, b)
 	require.Subset(t, flush.Attributes(), []attribute.KeyValue{attribute.Int("queen.lanes", 1), attribute.Int("queen.messages", 4)})
@@ -43,9 +43,9 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 func TestAFailedFlushSaysSo(t *testing.T) {
 	t.Parallel()
 	r, rec := setup(t, false, pushfusion.Config{}, admission.Config{}), telemetrytest.New(t)
-	r.db.refuse = func([]store.PushSegment, store.LockWait) error { return errRefused }
+	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRejected }
 	ctx, _ := rec.Request("one")
 	r.fuser.Push(ctx, []pushfusion.Part{part("a", "1")})
-	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, patience, tick)
+	require.Eventually(t, func() bool { return len(rec.Ended()) == 1 }, timeout, tick)
 	require.Equal(t, codes.Error, rec.Only("push flush").Status().Code)
 }

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// busyWait is how long a bundle of lanes that were found held waits for each of
+	// busyWait is how long a bundle of partitions that were found held waits for each of
 	// them. Another broker's bundle is over by then; a longer hold is waited for
 	// alone.
 	busyWait = 20 * time.Millisecond
-	// readWait is how long a bundle waits for the windows of cold lanes.
+	// readWait is how long a bundle waits for the windows of cold partitions.
 	readWait = 25 * time.Millisecond
 	// maxSplits bounds the search for what a refusal concerns within requests: a fault
 	// of one message in the largest segment is found, a fault of all is not repeated for
-	// each. Requests are always told apart, for at most two calls each and lane.
+	// each. Requests are always told apart, for at most two calls each and partition.
 	maxSplits = 64
 )
 
@@ -34,19 +34,19 @@ type writer struct {
 	shard   *shard
 	ctx     context.Context
 	patient bool // nobody else waits for what this one waits for
-	shared  bool // somebody else has written to one of the lanes
+	shared  bool // somebody else has written to one of the partitions
 	// splits are counted for the bundle together with the flights that have left it.
 	splits *atomic.Int32
 	reads  dbcall.RetrySeries
 }
 
-// bundle writes flights of different lanes. It returns when all have landed but
+// bundle writes flights of different partitions. It returns when all have landed but
 // those that are waited for alone.
 func (w *writer) bundle(flights []*flight) {
 	w.summary.bundle(len(flights))
 	w.summary.log(w.ctx, w.Logger)
 	if w.shard.contended() {
-		// Another broker writes to the same lanes: its bundle is short, and waiting
+		// Another broker writes to the same partitions: its bundle is short, and waiting
 		// for it costs less than being turned away first.
 		flights = w.run(flights, store.LockWait(busyWait))
 	}
@@ -58,8 +58,8 @@ func (w *writer) bundle(flights []*flight) {
 	}
 }
 
-// writeAlone takes a flight out of its bundle, to wait for its lane in the way of
-// nobody but the lane itself.
+// writeAlone takes a flight out of its bundle, to wait for its partition in the way of
+// nobody but the partition itself.
 func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	ctx, span := startFlush([]*flight{fl})
 	defer span.End()
@@ -68,16 +68,16 @@ func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	defer cancel()
 	release, err := w.turn(ctx, places)
 	if err != nil {
-		alone.refuse(fl, ErrOverloaded) // also where its deadline came before that of the queue
+		alone.reject(fl, ErrOverloaded) // also where its deadline came before that of the queue
 		alone.land(fl)
 	} else {
-		alone.run([]*flight{fl}, fl.patience())
+		alone.run([]*flight{fl}, fl.timeout())
 		release()
 	}
 	w.start(w.shard)
 }
 
-// turn takes one of the places for lanes that are written alone, and a slot.
+// turn takes one of the places for partitions that are written alone, and a slot.
 func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(), err error) {
 	select {
 	case places <- struct{}{}:
@@ -92,13 +92,13 @@ func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(),
 	return func() { slot(); <-places }, nil
 }
 
-// patience is how long a flight can wait for its lane. It is never busyWait, the
+// timeout is how long a flight can wait for its partition. It is never busyWait, the
 // end of which is no end of the flight.
-func (fl *flight) patience() store.LockWait {
+func (fl *flight) timeout() store.LockWait {
 	return store.LockWait(max(time.Until(fl.deadline()), busyWait+time.Millisecond))
 }
 
-// run submits flights until all have landed, but those whose lane is held for
+// run submits flights until all have landed, but those whose partition is held for
 // longer than wait.
 func (w *writer) run(flights []*flight, wait store.LockWait) (held []*flight) {
 	for len(flights) > 0 {
@@ -112,16 +112,16 @@ func (w *writer) run(flights []*flight, wait store.LockWait) (held []*flight) {
 }
 
 // submit repeats one bundle until it has an answer that stands. It returns the
-// flights to be submitted in another form, and those whose lane is held.
+// flights to be submitted in another form, and those whose partition is held.
 func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*flight) {
 	for attempt := 0; ; attempt++ {
 		if flights = w.prepare(flights); len(flights) == 0 {
 			return nil, nil
 		}
-		verdicts, err := w.call(flights, wait)
+		results, err := w.call(flights, wait)
 		switch {
 		case err == nil:
-			return w.apply(flights, verdicts)
+			return w.apply(flights, results)
 		case wait == store.LockWait(busyWait) && store.Locked(err):
 			for _, fl := range flights {
 				fl.submitted = false // it ended before it wrote anything
@@ -141,7 +141,7 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 	}
 }
 
-// prepare packs and marks flights. What cannot be packed has landed; a lane whose
+// prepare packs and marks flights. What cannot be packed has landed; a partition whose
 // window has to be read first leaves the bundle if that takes long, and one whose segment
 // is oversize at once.
 func (w *writer) prepare(flights []*flight) []*flight {
@@ -149,7 +149,7 @@ func (w *writer) prepare(flights []*flight) []*flight {
 	for _, fl := range flights {
 		switch err := w.pack(fl); {
 		case err != nil:
-			w.refuse(fl, err)
+			w.reject(fl, err)
 			w.land(fl)
 		case fl.oversize() && w.patient:
 			w.inOrder(fl.split(fl.bounds()...))
@@ -170,7 +170,7 @@ func (w *writer) prepare(flights []*flight) []*flight {
 	return append(kept, w.read(cold)...)
 }
 
-// read marks cold lanes, several at once. It returns those that were read within
+// read marks cold partitions, several at once. It returns those that were read within
 // readWait; the others are written alone when they are.
 func (w *writer) read(cold []*flight) (marked []*flight) {
 	if len(cold) == 0 {
@@ -210,13 +210,13 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 		messages += fl.segment.Count
 	}
 	began := time.Now()
-	verdicts, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(flights)), segments, wait)
+	results, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(flights)), segments, wait)
 	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
 	if err == nil {
 		w.Admission.Commit()
 	}
 	w.metrics.call(w.ctx, segments, err)
-	return verdicts, err
+	return results, err
 }
 
 // pause waits before another attempt and returns the flights that are worth one.
@@ -229,7 +229,7 @@ func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
 			kept = append(kept, fl)
 			continue
 		}
-		w.refuse(fl, cause)
+		w.reject(fl, cause)
 		w.land(fl)
 	}
 	return kept
@@ -248,16 +248,16 @@ func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 		if err == nil {
 			err = cause
 		}
-		w.refuse(fl, err)
+		w.reject(fl, err)
 		w.land(fl)
 	}
 	return kept
 }
 
 // isolate handles a refusal that repeating cannot mend: the fault of one must not
-// fail its neighbours. It returns the flights whose lane is held for longer than wait.
+// fail its neighbours. It returns the flights whose partition is held for longer than wait.
 //
-// A segment is only divided outside its bundle: there no piece is put off, for a held lane
+// A segment is only divided outside its bundle: there no piece is put off, for a held partition
 // or a cold one, and so none is overtaken by the next.
 func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (held []*flight) {
 	for _, fl := range flights {
@@ -267,7 +267,7 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 	switch {
 	case half == 0 && len(one.messages) == 1, oneRequest(flights) && w.splits.Add(1) > maxSplits:
 		for _, fl := range flights {
-			w.refuse(fl, cause)
+			w.reject(fl, cause)
 		}
 		w.land(flights...)
 	case half > 0:
@@ -288,13 +288,13 @@ func (w *writer) inOrder(pieces []*flight) {
 	for len(pieces) > 0 {
 		fl := pieces[0]
 		messages := slices.Clone(fl.messages) // the flight forgets those that are settled
-		w.run([]*flight{fl}, fl.patience())
+		w.run([]*flight{fl}, fl.timeout())
 		if pieces = pieces[1:]; len(pieces) == 0 || !together {
 			continue
 		}
 		if i := slices.IndexFunc(messages, (*Message).mayPass); i >= 0 {
 			for _, rest := range pieces {
-				w.refuse(rest, messages[i].Err)
+				w.reject(rest, messages[i].Err)
 			}
 			w.land(pieces...)
 			return
@@ -307,21 +307,21 @@ func (m *Message) mayPass() bool {
 	return m.Outcome == Failed && store.Classify(m.Err) != store.Permanent
 }
 
-// refuse ends what a flight has left without storing it, or without knowing that
+// reject ends what a flight has left without storing it, or without knowing that
 // it is stored.
-func (w *writer) refuse(fl *flight, err error) {
+func (w *writer) reject(fl *flight, err error) {
 	if fl.unsure != nil && errors.Is(err, ErrOverloaded) {
 		err = fl.unsure // the other one promises that nothing was stored
 	}
 	w.failures.Do(func() {
-		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, fl.lane.Queue),
-			slog.String(logging.KeyPartition, fl.lane.Partition), slog.Int(logging.KeyCount, len(fl.messages)), logging.Err(err))
+		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, fl.partition.Queue),
+			slog.String(logging.KeyPartition, fl.partition.Partition), slog.Int(logging.KeyCount, len(fl.messages)), logging.Err(err))
 	})
 	dbcall.FailSpan(w.ctx, err)
 	fl.fail(err)
 }
 
-// land ends flights: lanes first, so that what follows goes on, then the requests.
+// land ends flights: partitions first, so that what follows goes on, then the requests.
 func (w *writer) land(flights ...*flight) {
 	over := flights[:0:0]
 	for _, fl := range flights {

@@ -10,7 +10,7 @@ import (
 // Class is the kind of work a slot is taken for.
 type Class int
 
-// The classes. A transaction counts as a push: both hold lane locks. Maint is
+// The classes. A transaction counts as a push: both hold class locks. Maint is
 // work in the background.
 const (
 	Push Class = iota
@@ -46,7 +46,7 @@ type Config struct {
 	// TrainGap is the pause that separates the commits of two flushes (default
 	// 300 µs).
 	TrainGap time.Duration
-	// PopAge tells how long the lane that has been ready for the longest waits to
+	// PopAge tells how long the class that has been ready for the longest waits to
 	// be popped, and how many are ready. Without it pops are judged like the
 	// others, by how many complete.
 	PopAge func() (oldest time.Duration, depth int)

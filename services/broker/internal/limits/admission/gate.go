@@ -28,19 +28,19 @@ type Gate struct {
 	metrics  *metrics
 	patience patience
 
-	mu     sync.Mutex
-	law    law // how many slots there may be
-	total  int // slots in use
-	lanes  [classes]lane
-	live   queue   // the admitted, oldest first
-	turn   float64 // start of the turn dealt last
-	trains trains
-	seen   seen       // since the last tick
-	shown  trainSight // of the last tick, for the metrics
+	mu      sync.Mutex
+	law     law // how many slots there may be
+	total   int // slots in use
+	classes [classes]class
+	live    queue   // the admitted, oldest first
+	turn    float64 // start of the turn dealt last
+	trains  trains
+	seen    seen       // since the last tick
+	shown   trainSight // of the last tick, for the metrics
 }
 
-// lane is the state of one class.
-type lane struct {
+// class is the state of one class.
+type class struct {
 	inUse   int // slots, those set aside included
 	waiting queue
 	entered int     // requests that wait for a shared transaction
@@ -80,7 +80,7 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 	}
 	t := &ticket{class: c}
 	g.mu.Lock()
-	l := &g.lanes[c]
+	l := &g.classes[c]
 	if l.waiting.len == 0 && g.admits(c) {
 		g.take(c)
 		g.admit(t)
@@ -117,7 +117,7 @@ func (g *Gate) wait(ctx context.Context, t *ticket) (func(), error) {
 		g.live.remove(t)
 		g.give(t.class)
 	default:
-		g.lanes[t.class].waiting.remove(t)
+		g.classes[t.class].waiting.remove(t)
 	}
 	g.mu.Unlock()
 	if errors.Is(err, ErrOverloaded) {
@@ -139,11 +139,11 @@ func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 		g.metrics.refused(ctx, c)
 		return nil, ErrOverloaded
 	}
-	g.lanes[c].entered++
+	g.classes[c].entered++
 	g.mu.Unlock()
 	return func() {
 		g.mu.Lock()
-		g.lanes[c].entered--
+		g.classes[c].entered--
 		g.mu.Unlock()
 	}, nil
 }
@@ -159,7 +159,7 @@ func (g *Gate) Commit() {
 
 // crowded says whether a class has as many waiting requests as it may have.
 func (g *Gate) crowded(c Class) bool {
-	l := &g.lanes[c]
+	l := &g.classes[c]
 	return l.waiting.len+l.entered >= g.cfg.MaxWaiting
 }
 
@@ -169,7 +169,7 @@ func (g *Gate) admits(c Class) bool {
 	case g.total >= g.law.budget:
 		g.seen.exhausted = true
 		return false
-	case g.lanes[c].inUse >= g.law.lanes[c].cap:
+	case g.classes[c].inUse >= g.law.classes[c].cap:
 		g.seen.capped[c] = true
 		return false
 	}
@@ -177,7 +177,7 @@ func (g *Gate) admits(c Class) bool {
 }
 
 func (g *Gate) take(c Class) {
-	g.lanes[c].inUse++
+	g.classes[c].inUse++
 	g.total++
 }
 
@@ -199,7 +199,7 @@ func (g *Gate) releaser(t *ticket) func() {
 
 // give returns a slot and hands on what has become free.
 func (g *Gate) give(c Class) {
-	g.lanes[c].inUse--
+	g.classes[c].inUse--
 	g.total--
 	g.handOn()
 }
@@ -212,7 +212,7 @@ func (g *Gate) handOn() {
 			return
 		}
 		g.take(c)
-		t := g.lanes[c].waiting.pop()
+		t := g.classes[c].waiting.pop()
 		g.admit(t)
 		close(t.granted)
 	}
@@ -223,7 +223,7 @@ func (g *Gate) handOn() {
 func (g *Gate) next() (best Class, found bool) {
 	below := false
 	for _, c := range wakeOrder() {
-		l := &g.lanes[c]
+		l := &g.classes[c]
 		if below || l.waiting.len == 0 || !g.admits(c) {
 			continue
 		}
@@ -238,10 +238,10 @@ func (g *Gate) next() (best Class, found bool) {
 	if !below {
 		g.turn = g.start(best)
 	}
-	g.lanes[best].turn = min(g.start(best)+1/g.cfg.shares[best], g.turn+maxLead/g.cfg.shares[best])
+	g.classes[best].turn = min(g.start(best)+1/g.cfg.shares[best], g.turn+maxLead/g.cfg.shares[best])
 	return best, true
 }
 
 // start is when the next turn of a class starts: after its previous one, but a
 // class that did not want its turns has none saved up.
-func (g *Gate) start(c Class) float64 { return max(g.turn, g.lanes[c].turn) }
+func (g *Gate) start(c Class) float64 { return max(g.turn, g.classes[c].turn) }

@@ -28,11 +28,11 @@ const (
 
 	// betterPercent of the completions before a raise justify it.
 	betterPercent = 105
-	// For pops it is the age of the oldest lane that is ready: a lower one, or one
+	// For pops it is the age of the oldest class that is ready: a lower one, or one
 	// nobody minds.
 	youngerPercent = 90
 	youngEnough    = 10 * time.Millisecond
-	// A worse age does not count against a raise while more lanes became ready and
+	// A worse age does not count against a raise while more classes became ready and
 	// as many were visited: then it is the load that grew.
 	deeperPercent  = 120
 	visitedPercent = 95
@@ -44,15 +44,15 @@ type sight struct {
 	exhausted  bool          // somebody found the budget used up
 	oldest     time.Duration // age of the oldest transaction, outliers aside
 	commitTime time.Duration // the 10th percentile; 0: too few to tell
-	lanes      [classes]laneSight
+	classes    [classes]classSight
 }
 
-// laneSight is the part of one class.
-type laneSight struct {
-	capped bool // somebody found the lane's cap reached and the budget not
+// classSight is the part of one class.
+type classSight struct {
+	capped bool // somebody found the class's cap reached and the budget not
 	done   int  // slots given back
 
-	// Of pops where known: the age of the oldest lane that is ready, and how many are.
+	// Of pops where known: the age of the oldest class that is ready, and how many are.
 	aged  bool
 	age   time.Duration
 	depth int
@@ -60,10 +60,10 @@ type laneSight struct {
 
 // decision is what the law made of a tick. Lane is empty for the budget.
 type decision struct {
-	what string
-	lane string
-	from int
-	to   int
+	what  string
+	class string
+	from  int
+	to    int
 }
 
 // The decisions.
@@ -96,15 +96,15 @@ type law struct {
 	still   int           // ticks until it may be tried again
 	penalty int           // how many those will be
 
-	lanes [classes]laneLaw
+	classes [classes]classLaw
 }
 
-// laneLaw is the cap of one class.
-type laneLaw struct {
+// classLaw is the cap of one class.
+type classLaw struct {
 	cap     int
 	probing bool
-	from    int       // cap before the raise
-	before  laneSight // what the raise is judged against
+	from    int        // cap before the raise
+	before  classSight // what the raise is judged against
 	still   int
 }
 
@@ -113,8 +113,8 @@ func newLaw(cfg Config) law {
 		min: cfg.Min, max: cfg.Max, noSync: min(max(cfg.NoSync, cfg.Min), cfg.Max), floor: 2 * cfg.TrainGap,
 		budget: cfg.Init, adaptive: cfg.Init, penalty: stillTicks,
 	}
-	for c := range l.lanes {
-		l.lanes[c].cap = cfg.Init
+	for c := range l.classes {
+		l.classes[c].cap = cfg.Init
 	}
 	return l
 }
@@ -128,10 +128,10 @@ func (l *law) step(s sight) []decision {
 		l.last = what
 	}
 	for c := range classes {
-		lane := &l.lanes[c]
-		from := lane.cap
-		if what := lane.step(s.lanes[c], l.max); what != "" {
-			made = append(made, decision{what, c.String(), from, lane.cap})
+		class := &l.classes[c]
+		from := class.cap
+		if what := class.step(s.classes[c], l.max); what != "" {
+			made = append(made, decision{what, c.String(), from, class.cap})
 		}
 	}
 	return made
@@ -222,7 +222,7 @@ func (l *law) stepPin(commitTime time.Duration) string {
 func step(level int) int { return max(1, level/stepParts) }
 
 // step judges the raise being tried, or tries one where the cap was in the way.
-func (l *laneLaw) step(s laneSight, ceiling int) string {
+func (l *classLaw) step(s classSight, ceiling int) string {
 	switch {
 	case l.probing:
 		what := l.judge(s)
@@ -243,7 +243,7 @@ func (l *laneLaw) step(s laneSight, ceiling int) string {
 	return ""
 }
 
-func (l *laneLaw) judge(s laneSight) string {
+func (l *classLaw) judge(s classSight) string {
 	switch {
 	case !s.aged || !l.before.aged:
 		if s.done*100 >= l.before.done*betterPercent {

@@ -150,7 +150,7 @@ func TestNoSyncPinsTheBudgetAndASignalFreesIt(t *testing.T) {
 
 func capped(done int) sight {
 	s := sight{}
-	s.lanes[Push] = laneSight{capped: true, done: done}
+	s.classes[Push] = classSight{capped: true, done: done}
 	return s
 }
 
@@ -165,7 +165,7 @@ func TestARaisedCapStaysIfMoreCompletes(t *testing.T) {
 		require.Empty(t, l.step(capped(1102)))
 	}
 	require.Equal(t, []decision{{raise, "push", 22, 24}}, l.step(capped(1102)))
-	require.Equal(t, 20, l.lanes[Ack].cap, "every lane has its own")
+	require.Equal(t, 20, l.classes[Ack].cap, "every lane has its own")
 }
 
 func TestCapsEndAtTheLargestBudget(t *testing.T) {
@@ -174,36 +174,36 @@ func TestCapsEndAtTheLargestBudget(t *testing.T) {
 	for done := 1000; done < 1_000_000; done += done / 10 {
 		l.step(capped(done))
 	}
-	require.Equal(t, 30, l.lanes[Push].cap)
+	require.Equal(t, 30, l.classes[Push].cap)
 	require.Empty(t, l.step(capped(1)))
 }
 
-func TestPopCapsAreJudgedByTheOldestReadyLane(t *testing.T) {
+func TestPopCapsAreJudgedByTheOldestReadyClass(t *testing.T) {
 	t.Parallel()
-	before := laneSight{capped: true, aged: true, age: 100 * ms, depth: 1000, done: 1000}
+	before := classSight{capped: true, aged: true, age: 100 * ms, depth: 1000, done: 1000}
 	for name, tc := range map[string]struct {
-		after laneSight
+		after classSight
 		want  string
 	}{
-		"younger":                   {laneSight{age: 90 * ms, depth: 1000, done: 500}, keep},
-		"not much younger":          {laneSight{age: 91 * ms, depth: 5000, done: 5000}, revert},
-		"nobody minds":              {laneSight{age: 10 * ms, depth: 1000, done: 500}, keep},
-		"worse":                     {laneSight{age: 101 * ms, depth: 1199, done: 2000}, revert},
-		"worse under more load":     {laneSight{age: 200 * ms, depth: 1200, done: 950}, hold},
-		"worse with fewer visits":   {laneSight{age: 200 * ms, depth: 1200, done: 949}, revert},
-		"the same":                  {laneSight{age: 100 * ms, depth: 9000, done: 9000}, revert},
-		"nothing is ready any more": {laneSight{}, keep},
+		"younger":                   {classSight{age: 90 * ms, depth: 1000, done: 500}, keep},
+		"not much younger":          {classSight{age: 91 * ms, depth: 5000, done: 5000}, revert},
+		"nobody minds":              {classSight{age: 10 * ms, depth: 1000, done: 500}, keep},
+		"worse":                     {classSight{age: 101 * ms, depth: 1199, done: 2000}, revert},
+		"worse under more load":     {classSight{age: 200 * ms, depth: 1200, done: 950}, hold},
+		"worse with fewer visits":   {classSight{age: 200 * ms, depth: 1200, done: 949}, revert},
+		"the same":                  {classSight{age: 100 * ms, depth: 9000, done: 9000}, revert},
+		"nothing is ready any more": {classSight{}, keep},
 	} {
 		l := newTestLaw(t, 20)
 		first, second := sight{}, sight{}
-		first.lanes[Pop], second.lanes[Pop] = before, tc.after
-		second.lanes[Pop].aged = true
+		first.classes[Pop], second.classes[Pop] = before, tc.after
+		second.classes[Pop].aged = true
 		require.Equal(t, []decision{{raise, "pop", 20, 22}}, l.step(first), name)
 		made := l.step(second)
 		require.Len(t, made, 1, name)
 		require.Equal(t, tc.want, made[0].what, name)
 		if tc.want == hold { // and is decided later
-			second.lanes[Pop].age = 90 * ms
+			second.classes[Pop].age = 90 * ms
 			require.Equal(t, []decision{{keep, "pop", 22, 22}}, l.step(second))
 		}
 	}

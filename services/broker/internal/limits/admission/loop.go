@@ -49,33 +49,33 @@ func (g *Gate) tick(ctx context.Context) {
 		return
 	}
 	for _, d := range made {
-		g.cfg.Trace.LogAttrs(ctx, slog.LevelInfo, "admission", slog.String(logging.KeyDecision, d.what), slog.String(logging.KeyLane, d.lane),
+		g.cfg.Trace.LogAttrs(ctx, slog.LevelInfo, "admission", slog.String(logging.KeyDecision, d.what), slog.String(logging.KeyLane, d.class),
 			slog.Int(logging.KeyFrom, d.from), slog.Int(logging.KeyTo, d.to), slog.Bool(logging.KeyExhausted, s.exhausted), slog.Duration(logging.KeyOldest, s.oldest),
 			slog.Duration(logging.KeyCycle, s.trains.cycle), slog.Duration(logging.KeyCommitTime, s.commitTime),
 			slog.Int(logging.KeyTrains, s.trains.count), slog.Int(logging.KeyCommits, s.trains.commits))
 	}
 }
 
-// lookAtPops asks about lanes that are ready when the answer matters. Whoever
+// lookAtPops asks about classes that are ready when the answer matters. Whoever
 // knows has locks of its own, so the gate is not locked meanwhile.
-func (g *Gate) lookAtPops() laneSight {
+func (g *Gate) lookAtPops() classSight {
 	g.mu.Lock()
-	matters := g.seen.capped[Pop] || g.law.lanes[Pop].probing
+	matters := g.seen.capped[Pop] || g.law.classes[Pop].probing
 	g.mu.Unlock()
 	if g.cfg.PopAge == nil || !matters {
-		return laneSight{}
+		return classSight{}
 	}
 	age, depth := g.cfg.PopAge()
-	return laneSight{aged: true, age: age, depth: depth}
+	return classSight{aged: true, age: age, depth: depth}
 }
 
 // look sums up the time since the previous tick.
-func (g *Gate) look(now time.Time, pops laneSight) sight {
+func (g *Gate) look(now time.Time, pops classSight) sight {
 	s := sight{trains: g.trains.take(), exhausted: g.seen.exhausted, oldest: g.oldest(now)}
 	s.commitTime = g.seen.commitTime(s.trains.commits)
-	s.lanes[Pop] = pops
-	for c := range s.lanes {
-		s.lanes[c].capped, s.lanes[c].done = g.seen.capped[c], g.seen.done[c]
+	s.classes[Pop] = pops
+	for c := range s.classes {
+		s.classes[c].capped, s.classes[c].done = g.seen.capped[c], g.seen.done[c]
 	}
 	g.seen = seen{}
 	return s
@@ -87,7 +87,7 @@ const outlierParts = 8
 
 // oldest is the age of the oldest transaction of the hot path, outliers aside.
 func (g *Gate) oldest(now time.Time) time.Duration {
-	skip := (g.live.len - g.lanes[Maint].inUse) / outlierParts
+	skip := (g.live.len - g.classes[Maint].inUse) / outlierParts
 	for t := g.live.head; t != nil; t = t.next {
 		if t.class == Maint {
 			continue

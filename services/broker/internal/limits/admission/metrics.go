@@ -9,18 +9,18 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// laneKey labels the class of work.
-const laneKey = attribute.Key("lane")
+// classKey labels the class of work.
+const classKey = attribute.Key("lane")
 
 type metrics struct {
 	refusals metric.Int64Counter
-	lanes    [classes]metric.MeasurementOption
+	classes  [classes]metric.MeasurementOption
 }
 
 func newMetrics(meter metric.Meter, g *Gate) (*metrics, error) {
 	m := &metrics{}
 	for c := range classes {
-		m.lanes[c] = metric.WithAttributeSet(attribute.NewSet(laneKey.String(c.String())))
+		m.classes[c] = metric.WithAttributeSet(attribute.NewSet(classKey.String(c.String())))
 	}
 	var err error
 	m.refusals, err = meter.Int64Counter("queen.admission.refused",
@@ -57,9 +57,9 @@ func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 		o.ObserveFloat64(perTrain, float64(g.shown.commits)/float64(max(1, g.shown.count)))
 		o.ObserveFloat64(cycle, float64(g.law.usual)/float64(time.Millisecond))
 		for c := range classes {
-			o.ObserveFloat64(inflight, float64(g.lanes[c].inUse), m.lanes[c])
-			o.ObserveFloat64(waiting, float64(g.lanes[c].waiting.len), m.lanes[c])
-			o.ObserveFloat64(entered, float64(g.lanes[c].entered), m.lanes[c])
+			o.ObserveFloat64(inflight, float64(g.classes[c].inUse), m.classes[c])
+			o.ObserveFloat64(waiting, float64(g.classes[c].waiting.len), m.classes[c])
+			o.ObserveFloat64(entered, float64(g.classes[c].entered), m.classes[c])
 		}
 		return nil
 	}, budget, inflight, waiting, entered, perSecond, perTrain, cycle)
@@ -67,5 +67,5 @@ func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 }
 
 func (m *metrics) refused(ctx context.Context, c Class) {
-	m.refusals.Add(ctx, 1, m.lanes[c])
+	m.refusals.Add(ctx, 1, m.classes[c])
 }

@@ -28,10 +28,10 @@ func (g *Gate) Rates(s *rates.Sample) {
 	var oldest time.Duration
 	lanes := make([]any, 0, classes)
 	for c := range classes {
-		l := &g.lanes[c]
+		l := &g.classes[c]
 		// In use of the most there may be, and those who wait: for a slot, or for
 		// a shared transaction.
-		text := strconv.Itoa(l.inUse) + "/" + strconv.Itoa(min(g.law.lanes[c].cap, g.law.budget)) + " +" + strconv.Itoa(l.waiting.len+l.entered)
+		text := strconv.Itoa(l.inUse) + "/" + strconv.Itoa(min(g.law.classes[c].cap, g.law.budget)) + " +" + strconv.Itoa(l.waiting.len+l.entered)
 		lanes = append(lanes, slog.String(c.String(), text)) //nolint:sloglint // the classes are named once
 		if l.waiting.head != nil {
 			oldest = max(oldest, now.Sub(l.waiting.head.since))

@@ -267,13 +267,13 @@ func TestATransactionStuckBehindALockIsNotTakenForSaturation(t *testing.T) {
 }
 
 // With ten at once the two cores are busy all the time, so a raised cap is taken back.
-func TestCapsOfALaneAloneFollowWhatCompletes(t *testing.T) {
+func TestCapsOfAClassAloneFollowWhatCompletes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
 		g := newGate(t, Config{Slots: 32, Min: 10, Init: 10, Trace: log}, noop.Meter{})
 		simulate(t, g, newDatabase(2, 2500*time.Microsecond, constant(4*time.Millisecond)), [classes]int{Push: 60}, 60)
-		require.InDelta(t, 10, g.law.lanes[Push].cap, 1)
+		require.InDelta(t, 10, g.law.classes[Push].cap, 1)
 		require.Contains(t, lines.String(), `msg=admission decision=raise lane=push from=10 to=11`)
 		require.Contains(t, lines.String(), `msg=admission decision=revert lane=push`)
 		require.Equal(t, strings.Count(lines.String(), "\n"), strings.Count(lines.String(), "decision="))
@@ -281,12 +281,12 @@ func TestCapsOfALaneAloneFollowWhatCompletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, Config{Slots: 16, Min: 8, Init: 8}, noop.Meter{})
 		simulate(t, g, newDatabase(1000, time.Millisecond, constant(5*time.Millisecond)), [classes]int{Push: 24}, 50)
-		require.Equal(t, 16, g.law.lanes[Push].cap)
-		require.Equal(t, g.cfg.Init, g.law.lanes[Ack].cap)
+		require.Equal(t, 16, g.law.classes[Push].cap)
+		require.Equal(t, g.cfg.Init, g.law.classes[Ack].cap)
 	})
 }
 
-func TestPopCapsFollowTheAgeOfReadyLanes(t *testing.T) {
+func TestPopCapsFollowTheAgeOfReadyClasses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
@@ -297,7 +297,7 @@ func TestPopCapsFollowTheAgeOfReadyLanes(t *testing.T) {
 		simulate(t, g, newDatabase(1000, time.Millisecond, constant(20*time.Millisecond)), [classes]int{Pop: 60}, 20)
 		require.Positive(t, asked)
 		require.Less(t, asked, 20, "only when the answer matters")
-		require.InDelta(t, 10, g.law.lanes[Pop].cap, 1)
+		require.InDelta(t, 10, g.law.classes[Pop].cap, 1)
 	})
 }
 

@@ -43,13 +43,13 @@ type TimersDemand struct {
 // KV lets a call of key/value operations pass or refuses it; the error then is a
 // *wire.Refusal. The charge is nil when there is nothing to give back.
 func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
-	refused := func(reason int) { k.metrics.refusedKV(reason, d.Reads > 0, d.Writes > 0) }
+	rejected := func(reason int) { k.metrics.rejectedKV(reason, d.Reads > 0, d.Writes > 0) }
 	if !k.Switches().KV {
-		refused(disabled)
+		rejected(disabled)
 		return nil, switchedOff(CodeKVDisabled, "operations on keys are switched off by an operator", d.Rider)
 	}
 	return k.pass(id, request{
-		noun: "keys", absent: CodeKVUnavailable, quota: CodeKVQuota, refused: refused,
+		noun: "keys", absent: CodeKVUnavailable, quota: CodeKVQuota, rejected: rejected,
 		reads: d.Reads, writes: d.Writes, more: [resources]int64{rows: d.Rows, bytes: d.Bytes},
 	})
 }
@@ -82,12 +82,12 @@ func (k *Keeper) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
 
 func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal) {
 	if !k.Switches().TimersSchedule {
-		k.metrics.refusedTimers(disabled)
+		k.metrics.rejectedTimers(disabled)
 		return nil, switchedOff(CodeTimersDisabled,
 			"scheduling timers is switched off by an operator; timers that are pending are delivered and can be cancelled", d.Rider)
 	}
 	return k.admit(id, request{
-		noun: "timers", absent: CodeTimersAbsent, quota: CodeTimersQuota, refused: k.metrics.refusedTimers,
+		noun: "timers", absent: CodeTimersAbsent, quota: CodeTimersQuota, rejected: k.metrics.rejectedTimers,
 		writes: d.Schedules, more: [resources]int64{timers: int64(d.Schedules)},
 	})
 }
@@ -96,39 +96,39 @@ func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal)
 type request struct {
 	noun          string // for people
 	absent, quota string // codes
-	refused       func(reason int)
+	rejected      func(reason int)
 	reads, writes int
 	more          [resources]int64
 }
 
 // pass is admit with an error that is nil when there is none.
 func (k *Keeper) pass(id uuid.UUID, q request) (*Charge, error) {
-	c, refusal := k.admit(id, q)
-	if refusal != nil {
-		return nil, refusal
+	c, rejection := k.admit(id, q)
+	if rejection != nil {
+		return nil, rejection
 	}
 	return c, nil
 }
 
 // admit asks grant, occupancy and rate, in this order.
 func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
-	if refusal := k.granted(id, &q); refusal != nil {
-		q.refused(overQuota)
-		return nil, refusal
+	if rejection := k.granted(id, &q); rejection != nil {
+		q.rejected(overQuota)
+		return nil, rejection
 	}
 	t := k.tenant(id)
 	charge, full, ok := t.occupy(q.more, k.cfg.ReleasePercent)
 	if !ok {
-		q.refused(overQuota)
+		q.rejected(overQuota)
 		return nil, &wire.Refusal{
 			Status: http.StatusForbidden, Code: q.quota, Reason: q.quota,
 			Detail: fmt.Sprintf("the quota of %s is used up; reading and deleting stay possible", resourceNames()[full]),
 		}
 	}
-	if refusal := k.paced(t, &q); refusal != nil {
+	if rejection := k.paced(t, &q); rejection != nil {
 		charge.Refund()
-		q.refused(rateLimited)
-		return nil, refusal
+		q.rejected(rateLimited)
+		return nil, rejection
 	}
 	return charge, nil
 }

@@ -77,7 +77,7 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 	var outage outage
 	var last time.Time
 	for {
-		if k.countHot(); time.Since(last) >= k.patience(outage.on) {
+		if k.countHot(); time.Since(last) >= k.timeout(outage.on) {
 			outage.tell(ctx, k.log, k.readQuotas(ctx))
 			last = time.Now()
 		}
@@ -89,8 +89,8 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 	}
 }
 
-// patience is how old a reading of the quotas may get.
-func (k *Keeper) patience(failed bool) time.Duration {
+// timeout is how old a reading of the quotas may get.
+func (k *Keeper) timeout(failed bool) time.Duration {
 	if failed || k.hot.Load() > 0 {
 		// The ticks come a little early or late: half of one is let off.
 		return max(k.cfg.Refresh/hotShare, hotFloor) - hotFloor/2

@@ -52,7 +52,7 @@ func newMetrics(meter metric.Meter, k *Keeper) (*metrics, error) {
 	return m, errors.Join(errs[:]...)
 }
 
-func (m *metrics) refusedKV(reason int, reads, writes bool) {
+func (m *metrics) rejectedKV(reason int, reads, writes bool) {
 	if reads {
 		m.reads.Add(context.Background(), 1, m.reasons[reason])
 	}
@@ -61,14 +61,16 @@ func (m *metrics) refusedKV(reason int, reads, writes bool) {
 	}
 }
 
-func (m *metrics) refusedTimers(reason int) { m.timers.Add(context.Background(), 1, m.reasons[reason]) }
+func (m *metrics) rejectedTimers(reason int) {
+	m.timers.Add(context.Background(), 1, m.reasons[reason])
+}
 
-// KVPoolRefused counts a call that got no connection, or was turned away because
+// KVPoolRejected counts a call that got no connection, or was turned away because
 // others got none.
-func (k *Keeper) KVPoolRefused(reads, writes bool) { k.metrics.refusedKV(noPool, reads, writes) }
+func (k *Keeper) KVPoolRejected(reads, writes bool) { k.metrics.rejectedKV(noPool, reads, writes) }
 
-// TimersPoolRefused counts a call with schedules that got no connection.
-func (k *Keeper) TimersPoolRefused() { k.metrics.refusedTimers(noPool) }
+// TimersPoolRejected counts a call with schedules that got no connection.
+func (k *Keeper) TimersPoolRejected() { k.metrics.rejectedTimers(noPool) }
 
 func observe(meter metric.Meter, k *Keeper) error {
 	var gauges [4]metric.Int64ObservableGauge

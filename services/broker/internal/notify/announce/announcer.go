@@ -48,7 +48,7 @@ type Release struct {
 	Full bool
 }
 
-// Pushed announces that a push has stored count messages in a lane.
+// Pushed announces that a push has stored count messages in a partition.
 func (a *Announcer) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	a.Local.Pushed(tenant, queue, partition, count)
 	if a.Peers != nil {
@@ -56,8 +56,8 @@ func (a *Announcer) Pushed(tenant uuid.UUID, queue, partition string, count int)
 	}
 }
 
-// Wake announces that a lane has become deliverable by something else than a
-// push: a transaction, a replay, a timer. An empty partition says that the lane
+// Wake announces that a partition has become deliverable by something else than a
+// push: a transaction, a replay, a timer. An empty partition says that the partition
 // is not known.
 func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
 	a.Marked(tenant, queue, partition, 1)
@@ -85,8 +85,8 @@ func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partit
 	}
 }
 
-// CursorMoved announces that the cursor of a group went back: in one lane, or
-// with an empty partition in every lane of the queue.
+// CursorMoved announces that the cursor of a group went back: in one partition, or
+// with an empty partition in every partition of the queue.
 func (a *Announcer) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	a.Local.CursorMoved(tenant, queue, partition, group)
 	if a.Peers != nil {

@@ -18,9 +18,9 @@ import (
 var errRepair = errors.New("the database is away")
 
 var (
-	tenant = uuid.UUID{15: 1}
-	lane   = uuid.UUID{15: 2}
-	due    = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
+	tenant    = uuid.UUID{15: 1}
+	partition = uuid.UUID{15: 2}
+	due       = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 )
 
 // calls notes what was told to whom, in order.
@@ -122,19 +122,19 @@ func TestEverybodyIsTold(t *testing.T) {
 			[]string{"wake /p"},
 		},
 		{
-			"a full release promotes", func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", true) },
+			"a full release promotes", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", true) },
 			[]string{"hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g true"},
 		},
 		{
-			"what a release left is marked first", func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", false) },
+			"what a release left is marked first", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
 			[]string{"hot mark q/p of g", "hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g false"},
 		},
 		{
-			"a full release needs no name", func(a *announce.Announcer) { a.Released(tenant, lane, "g", "", "", true) },
+			"a full release needs no name", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", true) },
 			[]string{"hot promote 2 of g", "peers released 2 / of g true"},
 		},
 		{
-			"without a name what is left must not be cleared", func(a *announce.Announcer) { a.Released(tenant, lane, "g", "", "", false) },
+			"without a name what is left must not be cleared", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", false) },
 			[]string{"peers released 2 / of g false"},
 		},
 		{
@@ -174,8 +174,8 @@ func TestTheHubAloneIsEnough(t *testing.T) {
 	check(t, alone, []announcement{
 		{"pushed", func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) }, []string{"wake q/p"}},
 		{"wake", func(a *announce.Announcer) { a.Wake(tenant, "q", "p") }, []string{"wake q/p"}},
-		{"released", func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", false) }, []string{"wake q/p"}},
-		{"released, unknown", func(a *announce.Announcer) { a.Released(tenant, lane, "g", "", "", true) }, nil},
+		{"released", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) }, []string{"wake q/p"}},
+		{"released, unknown", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", true) }, nil},
 		{"cursor moved", func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") }, []string{"wake q/"}},
 		{"cursors moved", func(a *announce.Announcer) { _ = a.CursorsMoved(context.Background(), tenant, "q", "g") }, []string{"wake q/"}},
 		{"group deleted", func(a *announce.Announcer) { a.GroupDeleted(tenant, "q", "g") }, []string{"wake q/"}},
@@ -192,26 +192,26 @@ func TestWhoeverMovedCursorsHearsOfAFailedLook(t *testing.T) {
 	require.NoError(t, alone.CursorsMoved(t.Context(), tenant, "q", "g"))
 }
 
-func TestReleasedLanesGetTheirNames(t *testing.T) {
+func TestReleasedPartitionsGetTheirNames(t *testing.T) {
 	t.Parallel()
 	memo, err := partitions.NewMemo(8)
 	require.NoError(t, err)
-	memo.Put(lane, partitions.Lane{Tenant: tenant, Queue: "q", Partition: "p"})
+	memo.Put(partition, partitions.Partition{Tenant: tenant, Queue: "q", Partition: "p"})
 	c := &calls{}
 	a := full(c)
-	a.Lanes = memo
-	a.Released(tenant, lane, "g", "", "", false)
+	a.Partitions = memo
+	a.Released(tenant, partition, "g", "", "", false)
 	require.Equal(t, []string{"hot mark q/p of g", "hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g false"}, c.take())
-	a.Released(uuid.UUID{9}, lane, "g", "", "", false)
+	a.Released(uuid.UUID{9}, partition, "g", "", "", false)
 	require.Equal(t, []string{"peers released 2 / of g false"}, c.take(), "an id in the hands of another tenant names nothing")
 }
 
-// An ack that reached another broker than the pop frees the lane here at once.
-func TestRule14ReleaseHintFreesTheLane(t *testing.T) {
+// An ack that reached another broker than the pop frees the partition here at once.
+func TestRule14ReleaseHintFreesThePartition(t *testing.T) {
 	t.Parallel()
 	c := &calls{}
 	a := full(c)
-	a.Local.Released(announce.Release{Tenant: tenant, PartitionID: lane, Group: "g", Queue: "q", Partition: "p", Full: true})
+	a.Local.Released(announce.Release{Tenant: tenant, PartitionID: partition, Group: "g", Queue: "q", Partition: "p", Full: true})
 	require.Equal(t, []string{"hot promote 2 of g", "free q/p/g"}, c.take())
 }
 
@@ -221,7 +221,7 @@ func TestWhatAPeerToldIsNotPassedOn(t *testing.T) {
 	a := full(c)
 	local := &a.Local
 	local.Marked(tenant, "q", "p", 1)
-	local.Released(announce.Release{Tenant: tenant, PartitionID: lane, Group: "g", Full: true})
+	local.Released(announce.Release{Tenant: tenant, PartitionID: partition, Group: "g", Full: true})
 	local.CursorMoved(tenant, "q", "p", "g")
 	local.QueueChanged(tenant, "q", false)
 	local.FlagsChanged()

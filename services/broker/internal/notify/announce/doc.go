@@ -22,7 +22,7 @@
 // The last one has the switches read again, here as well.
 //
 // Where there is a hot list, it wakes the pops after a push, since only it knows
-// whether the lane is hidden for a while; where there is none, the hub is told.
+// whether the partition is hidden for a while; where there is none, the hub is told.
 // What a push of a peer wakes is folded like that of our own: by then a peer may
 // have told that it took the messages.
 //

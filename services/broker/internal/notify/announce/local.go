@@ -12,23 +12,23 @@ import (
 // Local is what an announcement does in this process, wherever it comes from.
 // Every field but Waker may be nil; a nil pointer must not hide in one.
 type Local struct {
-	HotList HotList
-	Waker   Waker
-	Lanes   Lanes
+	HotList    HotList
+	Waker      Waker
+	Partitions Partitions
 	// Caches remember something about queues.
 	Caches []QueueCache
 	// Switches are what operators allow and hold back.
 	Switches []Switches
 }
 
-// HotList is the memory of lanes that may have work. It wakes the waiting pops
-// of the lanes that it makes ready.
+// HotList is the memory of partitions that may have work. It wakes the waiting pops
+// of the partitions that it makes ready.
 type HotList interface {
-	// Pushed marks a lane in every group; waking is folded into the next tick.
+	// Pushed marks a partition in every group; waking is folded into the next tick.
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
-	// Mark marks a lane in every group and wakes at once.
+	// Mark marks a partition in every group and wakes at once.
 	Mark(tenant uuid.UUID, queue, partition string, count int)
-	// MarkGroup marks a lane in one group.
+	// MarkGroup marks a partition in one group.
 	MarkGroup(tenant uuid.UUID, queue, partition, group string)
 	// Taken notes what another broker has claimed.
 	Taken(t hotlist.Taking)
@@ -51,9 +51,9 @@ type Waker interface {
 	FreePinned(tenant uuid.UUID, queue, partition, group string)
 }
 
-// Lanes knows partitions by name.
-type Lanes interface {
-	Get(partition uuid.UUID) (partitions.Lane, bool)
+// Partitions knows partitions by name.
+type Partitions interface {
+	Get(partition uuid.UUID) (partitions.Partition, bool)
 }
 
 // QueueCache is told to forget what it remembers about a queue.
@@ -93,8 +93,8 @@ func (l *Local) Taken(t hotlist.Taking) {
 // Released is for a lease that has ended at a peer.
 func (l *Local) Released(r Release) { l.released(r, true) }
 
-// released ends the wait of everybody whom the lease kept from the lane. The
-// hot list alone would not do: it does not know the lanes that only pops of
+// released ends the wait of everybody whom the lease kept from the partition. The
+// hot list alone would not do: it does not know the partitions that only pops of
 // one partition use.
 func (l *Local) released(r Release, heard bool) {
 	r = l.named(r)
@@ -110,10 +110,10 @@ func (l *Local) released(r Release, heard bool) {
 	}
 }
 
-// promote makes a lane ready at once instead of when the lease would have
+// promote makes a partition ready at once instead of when the lease would have
 // expired. After a lease that settled everything the hot list decides whether
 // there is more. One that did not has left messages, which the list must be told
-// first; in a lane without a name they are found when the lease was to expire.
+// first; in a partition without a name they are found when the lease was to expire.
 func (l *Local) promote(r Release, heard bool) {
 	if !r.Full {
 		if r.Queue == "" || r.Partition == "" {
@@ -126,11 +126,11 @@ func (l *Local) promote(r Release, heard bool) {
 
 // named fills in the names where they are remembered.
 func (l *Local) named(r Release) Release {
-	if l.Lanes == nil || r.Queue != "" {
+	if l.Partitions == nil || r.Queue != "" {
 		return r
 	}
-	if lane, ok := l.Lanes.Get(r.PartitionID); ok && lane.Tenant == r.Tenant {
-		r.Queue, r.Partition = lane.Queue, lane.Partition
+	if partition, ok := l.Partitions.Get(r.PartitionID); ok && partition.Tenant == r.Tenant {
+		r.Queue, r.Partition = partition.Queue, partition.Partition
 	}
 	return r
 }

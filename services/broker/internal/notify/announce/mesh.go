@@ -115,7 +115,7 @@ func (p peers) Released(r Release) {
 	h := hints.Hint{
 		Kind: hints.Released, Tenant: r.Tenant, PartitionID: r.PartitionID, Group: r.Group, Full: r.Full,
 	}
-	if r.Queue != "" { // a lane without its queue names nothing
+	if r.Queue != "" { // a partition without its queue names nothing
 		h.Queue, h.Partition = r.Queue, r.Partition
 	}
 	p.pool.Send(h)

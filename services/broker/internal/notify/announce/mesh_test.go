@@ -120,14 +120,14 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 			[]string{fmt.Sprintf("taken %+v", hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})},
 		},
 		{
-			func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", true) },
+			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", true) },
 			[]string{"promote 2 of g, heard true", "wake q/p"},
 		},
 		{
-			func(a *announce.Announcer) { a.Released(tenant, lane, "g", "q", "p", false) },
+			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
 			[]string{"mark q/p of g", "promote 2 of g, heard true", "wake q/p"},
 		},
-		{func(a *announce.Announcer) { a.Released(tenant, lane, "h", "", "p", true) }, []string{"promote 2 of h, heard true"}},
+		{func(a *announce.Announcer) { a.Released(tenant, partition, "h", "", "p", true) }, []string{"promote 2 of h, heard true"}},
 		{
 			func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") },
 			[]string{"mark q/ of g", "wake q/"},

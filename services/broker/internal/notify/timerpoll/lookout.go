@@ -35,8 +35,8 @@ const (
 	// sweeper that nobody has woken, and one for the fire. Meanwhile it may be out of
 	// sight, as a sweeper has claimed it. One that stays due is seen by the next probe.
 	Stay = 2 * time.Second
-	// patience bounds one probe, and one look.
-	patience = 5 * time.Second
+	// timeout bounds one probe, and one look.
+	timeout = 5 * time.Second
 
 	never = time.Duration(1<<63 - 1)
 )
@@ -161,7 +161,7 @@ func (l *Lookout) turn(ctx context.Context) time.Duration {
 
 // probe asks whether a timer is due soon, and returns the pause until the next one.
 func (l *Lookout) probe(ctx context.Context) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	due, err := l.deps.Store.TimersDue(ctx, store.Shards(0), 1)
 	l.metrics.probed(ctx, err)
@@ -179,7 +179,7 @@ func (l *Lookout) probe(ctx context.Context) time.Duration {
 // look looks everywhere, and returns when to do so again.
 func (l *Lookout) look(ctx context.Context) (next time.Duration) {
 	began := l.now()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var errs []error
 	for _, look := range l.Looks {

@@ -4,9 +4,9 @@ package wake
 type Reason uint8
 
 const (
-	// Lane says that one lane of the topic was announced.
-	Lane Reason = 1 << iota
-	// Wide says that something was announced whose lane is not known: more than
+	// Partition says that one partition of the topic was announced.
+	Partition Reason = 1 << iota
+	// Wide says that something was announced whose partition is not known: more than
 	// one waiter may find work. Whoever does wakes the next.
 	Wide
 	// Found says that a re-check of the database found something.

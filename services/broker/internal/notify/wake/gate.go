@@ -4,12 +4,12 @@ import "time"
 
 // gate holds the waiters of one place. The hub's lock guards all of it.
 type gate struct {
-	hub   *Hub
-	place place
-	users int                          // registered waiters, idle or busy looking
-	wild  map[string]*class            // waiters for any lane, by class
-	lanes map[string]map[string]*class // by partition, then class
-	// recent holds the lanes rung since the last tick; true: rung again since.
+	hub        *Hub
+	place      place
+	users      int                          // registered waiters, idle or busy looking
+	wild       map[string]*class            // waiters for any partition, by class
+	partitions map[string]map[string]*class // by partition, then class
+	// recent holds the partitions rung since the last tick; true: rung again since.
 	recent map[string]bool
 	timer  *time.Timer
 }
@@ -17,39 +17,39 @@ type gate struct {
 func newGate(h *Hub, p place) *gate {
 	return &gate{
 		hub: h, place: p,
-		wild:   make(map[string]*class),
-		lanes:  make(map[string]map[string]*class),
-		recent: make(map[string]bool),
+		wild:       make(map[string]*class),
+		partitions: make(map[string]map[string]*class),
+		recent:     make(map[string]bool),
 	}
 }
 
-// ring wakes for one lane now, or at the next tick when it was rung just before.
-func (g *gate) ring(lane string) {
-	if _, again := g.recent[lane]; again {
-		g.recent[lane] = true
+// ring wakes for one partition now, or at the next tick when it was rung just before.
+func (g *gate) ring(partition string) {
+	if _, again := g.recent[partition]; again {
+		g.recent[partition] = true
 		return
 	}
-	g.recent[lane] = false
+	g.recent[partition] = false
 	if g.timer == nil {
 		g.timer = time.AfterFunc(Tick, g.tick)
 	}
-	g.release(lane)
+	g.release(partition)
 }
 
-// tick delivers what was folded and forgets lanes that stayed quiet.
+// tick delivers what was folded and forgets partitions that stayed quiet.
 func (g *gate) tick() {
 	g.hub.mu.Lock()
 	defer g.hub.mu.Unlock()
 	if g.timer == nil {
 		return // stopped meanwhile
 	}
-	for lane, again := range g.recent {
+	for partition, again := range g.recent {
 		if !again {
-			delete(g.recent, lane)
+			delete(g.recent, partition)
 			continue
 		}
-		g.recent[lane] = false
-		g.release(lane)
+		g.recent[partition] = false
+		g.release(partition)
 	}
 	if len(g.recent) == 0 {
 		g.timer = nil
@@ -59,26 +59,26 @@ func (g *gate) tick() {
 	g.timer.Reset(Tick)
 }
 
-// release hands a wake of a lane to one waiter of every class that could serve
-// it: a lane has at most one lease per group, so waking more would only make
-// them look in vain. Of an unknown lane one waiter of every class hears.
-func (g *gate) release(lane string) {
-	if lane == "" {
+// release hands a wake of a partition to one waiter of every class that could serve
+// it: a partition has at most one lease per group, so waking more would only make
+// them look in vain. Of an unknown partition one waiter of every class hears.
+func (g *gate) release(partition string) {
+	if partition == "" {
 		g.ready(Wide)
-		for _, classes := range g.lanes {
+		for _, classes := range g.partitions {
 			for _, c := range classes {
 				c.signal(Wide)
 			}
 		}
 		return
 	}
-	g.ready(Lane)
-	for _, c := range g.lanes[lane] {
-		c.signal(Lane)
+	g.ready(Partition)
+	for _, c := range g.partitions[partition] {
+		c.signal(Partition)
 	}
 }
 
-// ready wakes those that wait for any lane.
+// ready wakes those that wait for any partition.
 func (g *gate) ready(r Reason) {
 	for _, c := range g.wild {
 		c.signal(r)
@@ -90,16 +90,16 @@ func (g *gate) find(t Topic) *class {
 	if t.Partition == "" {
 		return g.wild[t.Class]
 	}
-	return g.lanes[t.Partition][t.Class]
+	return g.partitions[t.Partition][t.Class]
 }
 
 // join returns the class of a topic with one user more.
 func (g *gate) join(t Topic) *class {
 	classes := g.wild
 	if t.Partition != "" {
-		if classes = g.lanes[t.Partition]; classes == nil {
+		if classes = g.partitions[t.Partition]; classes == nil {
 			classes = make(map[string]*class)
-			g.lanes[t.Partition] = classes
+			g.partitions[t.Partition] = classes
 		}
 	}
 	c := classes[t.Class]
@@ -120,8 +120,8 @@ func (g *gate) leave(t Topic, c *class) {
 	if c.users == 0 {
 		if t.Partition == "" {
 			delete(g.wild, t.Class)
-		} else if delete(g.lanes[t.Partition], t.Class); len(g.lanes[t.Partition]) == 0 {
-			delete(g.lanes, t.Partition)
+		} else if delete(g.partitions[t.Partition], t.Class); len(g.partitions[t.Partition]) == 0 {
+			delete(g.partitions, t.Partition)
 		}
 	}
 	g.retire()
@@ -139,7 +139,7 @@ func (g *gate) rouse() {
 	for _, c := range g.wild {
 		c.rouse()
 	}
-	for _, classes := range g.lanes {
+	for _, classes := range g.partitions {
 		for _, c := range classes {
 			c.rouse()
 		}
@@ -156,7 +156,7 @@ func (g *gate) stop() {
 	for _, c := range g.wild {
 		c.dismiss()
 	}
-	for _, classes := range g.lanes {
+	for _, classes := range g.partitions {
 		for _, c := range classes {
 			c.dismiss()
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// Tick is how long repeated wakes of one lane are folded into one. The first
-// wake of a lane is delivered at once, so an idle lane pays nothing for it.
+// Tick is how long repeated wakes of one partition are folded into one. The first
+// wake of a partition is delivered at once, so an idle partition pays nothing for it.
 const Tick = 5 * time.Millisecond
 
 // Topic says what a waiter waits for. A queue is a wildcard pop (Partition
@@ -54,8 +54,8 @@ func (h *Hub) Register(t Topic, owner Sleeper) *Waiter {
 	return w
 }
 
-// Wake announces that one lane of a queue may have become deliverable. An empty
-// partition means that the lane is not known: whoever finds work wakes another.
+// Wake announces that one partition of a queue may have become deliverable. An empty
+// partition means that the partition is not known: whoever finds work wakes another.
 // An empty queue reaches only the discovery waiters of the tenant.
 func (h *Hub) Wake(tenant uuid.UUID, queue, partition string) {
 	h.mu.Lock()
@@ -69,18 +69,18 @@ func (h *Hub) Wake(tenant uuid.UUID, queue, partition string) {
 	h.discover(tenant, queue, partition)
 }
 
-// Free announces that a lane of a queue is deliverable to a group again, to one of
-// those that wait for any lane of the queue. It is not folded: a lane is freed once
+// Free announces that a partition of a queue is deliverable to a group again, to one of
+// those that wait for any partition of the queue. It is not folded: a partition is freed once
 // for each batch.
 func (h *Hub) Free(tenant uuid.UUID, queue, group string) {
-	h.signal(Topic{Tenant: tenant, Queue: queue, Class: group}, Lane)
+	h.signal(Topic{Tenant: tenant, Queue: queue, Class: group}, Partition)
 }
 
-// FreePinned announces the same to those that wait for this lane, and to those
-// that wait for lanes of any queue.
+// FreePinned announces the same to those that wait for this partition, and to those
+// that wait for partitions of any queue.
 func (h *Hub) FreePinned(tenant uuid.UUID, queue, partition, group string) {
 	if partition != "" {
-		h.signal(Topic{Tenant: tenant, Queue: queue, Partition: partition, Class: group}, Lane)
+		h.signal(Topic{Tenant: tenant, Queue: queue, Partition: partition, Class: group}, Partition)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -97,7 +97,7 @@ func (h *Hub) discover(tenant uuid.UUID, queue, partition string) {
 	}
 	lane := partition
 	if partition != "" && queue != "" {
-		// Lanes of different queues may share their partition name.
+		// Partitions of different queues may share their partition name.
 		lane = queue + "\x1f" + partition
 	}
 	g.ring(lane)

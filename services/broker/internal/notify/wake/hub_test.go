@@ -61,7 +61,7 @@ func register(h *wake.Hub, n int, t wake.Topic) []*waiter {
 	return ws
 }
 
-func TestOneLaneWakesOneWaiterOfEveryClass(t *testing.T) {
+func TestOnePartitionWakesOneWaiterOfEveryClass(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
@@ -84,14 +84,14 @@ func TestOneLaneWakesOneWaiterOfEveryClass(t *testing.T) {
 	require.Equal(t, 1, count(other))
 }
 
-func TestUnknownLaneWakesOneOfEveryClassAndEachThatFindsWorkTheNext(t *testing.T) {
+func TestUnknownPartitionWakesOneOfEveryClassAndEachThatFindsWorkTheNext(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
 	ws := register(h, 3, topic("q", "", "a"))
-	lane := register(h, 2, topic("q", "p", "a"))
+	partition := register(h, 2, topic("q", "p", "a"))
 	h.Wake(tenant, "q", "")
-	require.Equal(t, 1, count(lane))
+	require.Equal(t, 1, count(partition))
 	for i := range ws {
 		require.True(t, woken(ws[i]))
 		require.Equal(t, wake.Wide, ws[i].Begin())
@@ -109,12 +109,12 @@ func TestAWaiterThatWillNotTakeAllPassesItOn(t *testing.T) {
 	h := wake.NewHub()
 	defer h.Close()
 	ws := register(h, 3, topic("q", "", "a"))
-	lane := idle(h, topic("q", "p", "a"))
+	partition := idle(h, topic("q", "p", "a"))
 	h.Wake(tenant, "q", "x")
 	require.True(t, woken(ws[0]))
 	ws[0].Pass()
 	require.Equal(t, 1, count(ws))
-	require.False(t, woken(lane))
+	require.False(t, woken(partition))
 }
 
 func TestFoundWakesOneOfItsTopic(t *testing.T) {
@@ -143,12 +143,12 @@ func TestDiscoveryHearsOfEveryQueueOfItsTenantOnly(t *testing.T) {
 	mine := register(h, 2, topic("", "", "g/ns"))
 	foreign := idle(h, wake.Topic{Tenant: uuid.UUID{1}, Class: "g/ns"})
 	h.Wake(tenant, "q", "p")
-	h.Wake(tenant, "r", "p") // same partition name, another lane
+	h.Wake(tenant, "r", "p") // same partition name, another partition
 	require.Equal(t, 2, count(mine))
 	require.False(t, woken(foreign))
 }
 
-func TestRepeatedWakesOfALaneFoldIntoTheNextTick(t *testing.T) {
+func TestRepeatedWakesOfAPartitionFoldIntoTheNextTick(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := wake.NewHub()
@@ -174,7 +174,7 @@ func TestAnnouncementDuringALookIsNotMissed(t *testing.T) {
 	require.Zero(t, w.Begin())
 	h.Wake(tenant, "q", "p")
 	require.True(t, w.Rest())
-	require.Equal(t, wake.Lane, w.Begin())
+	require.Equal(t, wake.Partition, w.Begin())
 	require.False(t, w.Rest())
 	w.Close()
 }
@@ -212,7 +212,7 @@ func TestWakeOfALeavingWaiterGoesToTheNext(t *testing.T) {
 			h.Wake(tenant, "q", "p")
 			leave(ws[0])
 			require.True(t, woken(ws[1]))
-			require.Equal(t, wake.Lane, ws[1].Begin())
+			require.Equal(t, wake.Partition, ws[1].Begin())
 		})
 	}
 }
@@ -345,13 +345,13 @@ func BenchmarkWakeAmongTenThousandWaiters(b *testing.B) {
 		idle(h, topic("q", fmt.Sprint(i), "g"))
 	}
 	w := idle(h, topic("q", "", "g"))
-	lanes := make([]string, 1024)
-	for i := range lanes {
-		lanes[i] = fmt.Sprint("lane", i)
+	partitions := make([]string, 1024)
+	for i := range partitions {
+		partitions[i] = fmt.Sprint("lane", i)
 	}
 	i := 0
 	for b.Loop() {
-		h.Wake(tenant, "q", lanes[i%len(lanes)])
+		h.Wake(tenant, "q", partitions[i%len(partitions)])
 		i++
 		if woken(w) {
 			w.Rest()
@@ -360,7 +360,7 @@ func BenchmarkWakeAmongTenThousandWaiters(b *testing.B) {
 	h.Close()
 }
 
-func TestAFreedLaneWakesOneOfItsGroupEveryTime(t *testing.T) {
+func TestAFreedPartitionWakesOneOfItsGroupEveryTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // no tick comes, which would release what is folded
 		h := wake.NewHub()

@@ -47,7 +47,7 @@ func (w *Waiter) Rest() (again bool) {
 	return false
 }
 
-// Served says that a look found work. After a wake that named no lane there may
+// Served says that a look found work. After a wake that named no partition there may
 // be more of it.
 func (w *Waiter) Served() {
 	w.hub.mu.Lock()
@@ -62,7 +62,7 @@ func (w *Waiter) Served() {
 func (w *Waiter) Pass() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
-	w.class.signal(Lane)
+	w.class.signal(Partition)
 }
 
 // Close ends the registration. A wake that no completed look has answered is
