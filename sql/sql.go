@@ -8,7 +8,8 @@ package sql
 import "embed"
 
 // Files holds schema.sql and procedures/NNN_name.sql. The order of application
-// is schema.sql first, then the procedures in lexical order of their names.
+// is schema.sql first, then the procedures in byte order of their names. A long
+// area continues in files named NNN_name_job.sql, which sort after NNN_name.sql.
 //
 //go:embed schema.sql procedures/*.sql
 var Files embed.FS

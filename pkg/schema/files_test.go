@@ -3,14 +3,15 @@ package schema
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// planned are the names of all procedure files, also of those that come later:
-// a file keeps its number for ever, since the order of application hangs on it.
-func planned() []string {
+// groups lists the first file of each number, including numbers reserved for later
+// features. A number never changes, because it fixes the order of application.
+func groups() []string {
 	return []string{
 		"001_log_schema", "002_streams_schema", "003_log_push", "004_log_pop", "005_log_ack", "006_log_maintenance",
 		"007_log_streams", "008_streams_register_query_v1", "009_streams_state_get_v1", "010_log_admin",
@@ -21,22 +22,25 @@ func planned() []string {
 	}
 }
 
-func TestFilesAreNumberedAndInOrder(t *testing.T) {
+// A long file is split into NNN_name.sql and NNN_name_job.sql. The first sorts before the others.
+func TestFilesAreGroupedByNumber(t *testing.T) {
 	t.Parallel()
 	files, err := embedded()
 	require.NoError(t, err)
 	require.Equal(t, mainFile, files[0].name)
-	var names []string
-	for _, f := range files[1:] {
-		names = append(names, f.name)
-		require.Regexp(t, regexp.MustCompile(`^[0-9]{3}_[a-z0-9_]+\.sql$`), f.name)
-		require.Contains(t, planned(), f.name[:len(f.name)-len(".sql")])
-	}
+	names := fileNames(files[1:])
 	require.True(t, slices.IsSorted(names))
-	require.Len(t, slices.Compact(names), len(files)-1)
+	group := "none"
+	for _, name := range names {
+		require.Regexp(t, `^[0-9]{3}_[a-z0-9_]+\.sql$`, name)
+		if !strings.HasPrefix(name, group+"_") {
+			group = strings.TrimSuffix(name, ".sql")
+			require.Contains(t, groups(), group, "a file starts a group or extends the name of its group")
+		}
+	}
 }
 
-// Style rule: each file opens with its purpose, locks and why re-applying is safe.
+// Each file opens with its purpose, its locks, and the reason why re-applying it is safe.
 func TestEachFileOpensWithItsPurposeAndLocks(t *testing.T) {
 	t.Parallel()
 	files, err := embedded()

@@ -117,6 +117,34 @@ func TestAnOlderBuildLeavesANewerOneAlone(t *testing.T) {
 	}
 }
 
+func TestUpgradeMovesAFunctionToANewFile(t *testing.T) {
+	t.Parallel()
+	const (
+		stays = `CREATE OR REPLACE FUNCTION queen.stays() RETURNS INT LANGUAGE sql AS $$ SELECT 1 $$;`
+		moves = `CREATE OR REPLACE FUNCTION queen.moves() RETURNS INT LANGUAGE sql AS $$ SELECT queen.stays() $$;`
+	)
+	db := open(t, pgtest.Empty(t))
+	applyFiles := func(files map[string]string) schema.Result {
+		result, err := schema.ApplyFS(t.Context(), db, corpus(t, files), schema.Options{})
+		require.NoError(t, err)
+		return result
+	}
+	whole := map[string]string{"001_a.sql": stays + moves}
+	split := map[string]string{"001_a.sql": stays, "001_a_more.sql": moves}
+	applyFiles(whole)
+	exec(t, db, `UPDATE queen.schema_files SET generation = generation - 1`)
+
+	result := applyFiles(split)
+	require.Equal(t, []string{"001_a.sql", "001_a_more.sql"}, result.Applied)
+	require.Empty(t, result.Repaired)
+
+	exec(t, db, `DROP FUNCTION queen.moves`)
+	require.Equal(t, []string{"001_a_more.sql"}, applyFiles(split).Applied, "a repair applies only the function's new file")
+
+	exec(t, db, `UPDATE queen.schema_files SET generation = generation + 1`)
+	require.True(t, applyFiles(whole).Newer, "the previous release accepts the file name that it does not know")
+}
+
 func TestFilesAppliedByHandAreAdmitted(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))

@@ -23,11 +23,11 @@ func generation2(t *testing.T) fstest.MapFS {
 	watermark := regexp.MustCompile(`oldest_(live|txn)_at`)
 	line := regexp.MustCompile(`(?m)^.*oldest_(live|txn)_at.*\n`)
 	fsys := fstest.MapFS{}
-	for _, name := range []string{
-		"schema.sql", "001_log_schema.sql", "002_streams_schema.sql", "003_log_push.sql", "004_log_pop.sql", "005_log_ack.sql",
-		"010_log_admin.sql", "012_configure.sql", "013_analytics.sql",
-	} {
-		require.NotEmpty(t, pieces[name], name)
+	existed := regexp.MustCompile(`^(schema\.sql|00[1-5]_|01[023]_)`)
+	for name := range pieces {
+		if !existed.MatchString(name) {
+			continue
+		}
 		var kept []string
 		for _, piece := range pieces[name] {
 			whole := strings.HasPrefix(piece, "CREATE TABLE") || strings.HasPrefix(piece, "BEGIN")
