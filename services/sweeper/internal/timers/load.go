@@ -71,13 +71,9 @@ func (v volley) segments() []store.FireSegment {
 	return segs
 }
 
-// partition is where a timer is delivered.
-type partition struct {
-	tenant           uuid.UUID
-	queue, partition string
+func partitionOf(h *held) segment.Destination {
+	return segment.Destination{Tenant: h.Tenant, Queue: h.Queue, Partition: h.Partition}
 }
-
-func partitionOf(h *held) partition { return partition{h.Tenant, h.Queue, h.Partition} }
 
 // misfit is a timer that no segment can hold.
 type misfit struct {
@@ -112,7 +108,7 @@ func (l *loader) spread(timers []*held, n int) [][]*held {
 // short for, of which the first timer is none, are left with what follows in their partitions.
 func (l *loader) load(timers []*held) (volleys []volley, misfits []misfit, left []*held) {
 	began, c := time.Now(), newCharge()
-	late := map[partition]bool{}
+	late := map[segment.Destination]bool{}
 	for i, h := range timers {
 		if late[partitionOf(h)] || i > 0 && h.PayloadZstd && time.Since(began) >= l.time {
 			late[partitionOf(h)] = true
@@ -161,23 +157,23 @@ func (l *loader) payload(h *held) ([]byte, error) {
 type charge struct {
 	bytes      int64
 	partitions []*partitionLoad
-	at         map[partition]*partitionLoad
+	at         map[segment.Destination]*partitionLoad
 }
 
 // partitionLoad is what a volley holds for one partition.
 type partitionLoad struct {
-	partition
+	to     segment.Destination
 	timers []*held
 	frames []segment.Frame
 }
 
-func newCharge() *charge { return &charge{at: map[partition]*partitionLoad{}} }
+func newCharge() *charge { return &charge{at: map[segment.Destination]*partitionLoad{}} }
 
 func (c *charge) add(h *held, f segment.Frame) {
 	where := partitionOf(h)
 	l, ok := c.at[where]
 	if !ok {
-		l = &partitionLoad{partition: where}
+		l = &partitionLoad{to: where}
 		c.at[where] = l
 		c.partitions = append(c.partitions, l)
 	}
@@ -201,13 +197,13 @@ func (l *loader) seal(c *charge, volleys []volley, misfits []misfit) ([]volley, 
 // pack makes a segment of the timers of a partition. When that cannot be, those with which
 // it cannot are left out.
 func (l *loader) pack(in *partitionLoad) (s shot, misfits []misfit) {
-	blob, hashes, err := l.packer.Pack(in.frames)
+	packed, err := l.packer.Build(in.to, in.frames)
 	if err != nil {
 		in, misfits = l.sieve(in)
 		if len(in.frames) == 0 {
 			return s, misfits
 		}
-		if blob, hashes, err = l.packer.Pack(in.frames); err != nil {
+		if packed, err = l.packer.Build(in.to, in.frames); err != nil {
 			for _, h := range in.timers {
 				misfits = append(misfits, misfit{h, fmt.Errorf("pack: %w", err)})
 			}
@@ -215,7 +211,7 @@ func (l *loader) pack(in *partitionLoad) (s shot, misfits []misfit) {
 		}
 	}
 	s.FireSegment = store.FireSegment{
-		Tenant: in.tenant, Queue: in.queue, Partition: in.partition.partition, Hashes: hashes, Blob: blob,
+		Tenant: packed.Tenant, Queue: packed.Queue, Partition: packed.Partition, Hashes: packed.Hashes, Blob: packed.Blob,
 		Keys: make([]string, len(in.timers)), Tokens: make([]uuid.UUID, len(in.timers)),
 	}
 	for i, h := range in.timers {
@@ -227,9 +223,9 @@ func (l *loader) pack(in *partitionLoad) (s shot, misfits []misfit) {
 
 // sieve tries each frame of a partition alone.
 func (l *loader) sieve(in *partitionLoad) (good *partitionLoad, misfits []misfit) {
-	good = &partitionLoad{partition: in.partition}
+	good = &partitionLoad{to: in.to}
 	for i := range in.frames {
-		if _, _, err := l.packer.Pack(in.frames[i : i+1]); err != nil {
+		if _, err := l.packer.Build(in.to, in.frames[i:i+1]); err != nil {
 			misfits = append(misfits, misfit{in.timers[i], fmt.Errorf("pack: %w", err)})
 			continue
 		}
