@@ -26,7 +26,7 @@ func BenchmarkPack100x256(b *testing.B) {
 	}
 }
 
-// text is random too, in base64.
+// text returns frames whose payloads are random bytes in base64.
 func text(n int) []segment.Frame {
 	frames := random(n)
 	for i := range frames {

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 )
 
-// stored is a zstd frame written by hand around at most 255 bytes: magic, a
-// header of single segment with a one-byte content size, and one raw block.
+// stored builds an uncompressed zstd frame around at most 255 bytes: the magic number, a
+// single-segment header with a one-byte content size, and one raw block.
 func stored(t testing.TB, text string) []byte {
 	t.Helper()
 	raw, err := hex.DecodeString(text)
@@ -67,7 +67,7 @@ func TestDecodedSizeIsCapped(t *testing.T) {
 	for _, tc := range []struct {
 		payload int
 		want    error
-	}{{limit - overhead, nil}, {limit - overhead + 1, segment.ErrTooLarge}, {100 << 20, segment.ErrTooLarge}} {
+	}{{limit - overhead, nil}, {limit - overhead + 1, segment.ErrTooLarge}, {8 << 20, segment.ErrTooLarge}} {
 		blob, _, err := newPacker(t).Pack([]segment.Frame{{Payload: bytes.Repeat([]byte{'1'}, tc.payload)}})
 		require.NoError(t, err)
 		_, err = r.Frame(blob, 0)
@@ -75,7 +75,7 @@ func TestDecodedSizeIsCapped(t *testing.T) {
 	}
 }
 
-func TestEveryFlippedByteAndEveryCutIsAnErrorOrData(t *testing.T) {
+func TestTruncatedOrFlippedBlobsFailCleanly(t *testing.T) {
 	t.Parallel()
 	r := newReader(t, 1<<20)
 	blob, _, err := newPacker(t).Pack(sample(5))
@@ -99,10 +99,10 @@ func isOurs(err error) bool {
 	return errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge)
 }
 
-// Reads the process's allocations, so it must not run beside other tests.
-func TestADeclaredSizeIsNotTakenOnTrust(t *testing.T) {
+// This test reads the allocation counters of the process, so it must not run in parallel.
+func TestDeclaredSizeIsNotAllocatedInAdvance(t *testing.T) {
 	r := newReader(t, 0)
-	// 255 MiB declared in four bytes, one empty block behind.
+	// The header declares 255 MiB and is followed by one empty block.
 	blob := []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0xf0, 0x0f, 1, 0, 0}
 	_, err := r.Count(blob)
 	require.ErrorIs(t, err, segment.ErrCorrupt)
@@ -114,7 +114,7 @@ func TestADeclaredSizeIsNotTakenOnTrust(t *testing.T) {
 	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(8<<20))
 }
 
-func TestASizeLeftOutIsAccepted(t *testing.T) {
+func TestBlobWithoutDeclaredSizeIsAccepted(t *testing.T) {
 	t.Parallel()
 	p := newPacker(t)
 	frames := sample(20)
@@ -122,7 +122,7 @@ func TestASizeLeftOutIsAccepted(t *testing.T) {
 	require.NoError(t, err)
 	raw := decompress(t, blob)
 
-	// Another implementation may stream, and then knows no size up front.
+	// A streaming writer does not know the size in advance and omits it.
 	var b bytes.Buffer
 	w, err := zstd.NewWriter(&b, zstd.WithWindowSize(64<<10))
 	require.NoError(t, err)
@@ -153,7 +153,7 @@ func TestASizeLeftOutIsAccepted(t *testing.T) {
 	require.ErrorIs(t, err, segment.ErrTooLarge)
 }
 
-func TestNoFlippedBitIsReadAsOtherContent(t *testing.T) {
+func TestChecksumDetectsEveryFlippedBit(t *testing.T) {
 	t.Parallel()
 	r := newReader(t, 1<<20)
 	for name, payload := range map[string]string{"stored": `"kq3Zr9"`, "compressed": `"` + strings.Repeat("abcd", 100) + `"`} {
@@ -172,7 +172,7 @@ func TestNoFlippedBitIsReadAsOtherContent(t *testing.T) {
 }
 
 // The SQL side reads the size out of the header without decoding the blob.
-func TestTheHeaderTellsTheSize(t *testing.T) {
+func TestHeaderDeclaresDecodedSize(t *testing.T) {
 	t.Parallel()
 	const overhead = 4 + 1 + 16 + 2
 	for _, size := range []int{overhead, 255, 256, 65791, 65792, 1 << 20, 9 << 20} {
@@ -193,7 +193,7 @@ func TestTheHeaderTellsTheSize(t *testing.T) {
 	require.ErrorIs(t, err, segment.ErrCorrupt)
 }
 
-func TestNothingIsPackedThatCannotBeRead(t *testing.T) {
+func TestPackRejectsSegmentAboveReadLimit(t *testing.T) {
 	t.Parallel()
 	part := make([]byte, segment.MaxDecodedBytes/4)
 	frames := []segment.Frame{{Payload: part}, {Payload: part}, {Payload: part}, {Payload: part}}

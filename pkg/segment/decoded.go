@@ -5,16 +5,16 @@ import (
 	"fmt"
 )
 
-// Decoded is a run of frames of one segment in memory, each found without walking
-// over those before it. It is safe for concurrent use.
+// Decoded holds consecutive frames of one segment in memory, indexed for random access. It is safe
+// for concurrent use.
 type Decoded struct {
 	raw    []byte
 	first  int      // index of the first frame
-	starts []uint32 // of each frame's length prefix; a segment has less than 4 GiB
+	starts []uint32 // offset in raw of each frame's length prefix; a segment is under 4 GiB
 }
 
-// Decode reads the frames of a segment from start on for repeated use: as many as
-// limit bytes hold. Frames that are damaged, or beyond the end, are not among them.
+// Decode decodes a segment for repeated use. It keeps the frames from index start on that fit in
+// limit bytes, and stops at the first damaged frame.
 func (r *Reader) Decode(blob []byte, start, limit int) (*Decoded, error) {
 	d := &Decoded{first: start}
 	err := r.decoded(blob, func(raw []byte) error {
@@ -22,7 +22,7 @@ func (r *Reader) Decode(blob []byte, start, limit int) (*Decoded, error) {
 		for range start {
 			var err error
 			if _, rest, err = cutBody(rest); err != nil {
-				return nil //nolint:nilerr // there is none from start on
+				return nil // the segment has no frame at start
 			}
 		}
 		d.take(rest, limit)
@@ -35,26 +35,26 @@ func (r *Reader) Decode(blob []byte, start, limit int) (*Decoded, error) {
 func (d *Decoded) take(raw []byte, limit int) {
 	at := 0
 	for rest := raw; len(rest) > 0; {
-		body, behind, err := cutBody(rest)
+		body, next, err := cutBody(rest)
 		if err != nil || at+lenSize+len(body) > limit {
 			break
 		}
 		d.starts = append(d.starts, uint32(at))
 		at += lenSize + len(body)
-		rest = behind
+		rest = next
 	}
 	d.raw = bytes.Clone(raw[:at])
 }
 
-// Size is about what the frames take in memory.
+// Size returns the approximate memory used, in bytes.
 func (d *Decoded) Size() int { return cap(d.raw) + 4*cap(d.starts) }
 
-// Holds says whether take frames from start on are there.
+// Holds reports whether d contains the take frames that begin at index start.
 func (d *Decoded) Holds(start, take int) bool {
 	return start >= d.first && take >= 0 && start-d.first+take <= len(d.starts)
 }
 
-// Span is how many bytes take frames from start on are, which are there.
+// Span returns the encoded size of the take frames that begin at index start. d must hold them.
 func (d *Decoded) Span(start, take int) int {
 	end := len(d.raw)
 	if next := start - d.first + take; next < len(d.starts) {
@@ -66,10 +66,11 @@ func (d *Decoded) Span(start, take int) int {
 	return end - int(d.starts[start-d.first])
 }
 
-// Unpack is Reader.Unpack for frames that are there. What fn is given stays valid.
+// Unpack is like Reader.Unpack for the frames that d holds. The frames passed to fn stay valid
+// after it returns.
 func (d *Decoded) Unpack(start, take int, fn func(index int, f Frame) error) error {
 	if !d.Holds(start, take) {
-		return fmt.Errorf("%w: %d frames from %d on are not in memory", ErrCorrupt, take, start)
+		return fmt.Errorf("%w: %d frames at index %d are not in memory", ErrCorrupt, take, start)
 	}
 	for i := start; i < start+take; i++ {
 		body, _, err := cutBody(d.raw[d.starts[i-d.first]:])

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 )
 
-func TestDecodedUnpacksWhatTheReaderDoes(t *testing.T) {
+func TestDecodedMatchesReader(t *testing.T) {
 	t.Parallel()
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
@@ -25,7 +25,7 @@ func TestDecodedUnpacksWhatTheReaderDoes(t *testing.T) {
 	require.NoError(t, err)
 	for _, c := range []struct {
 		from, limit int
-		first, n    int // what is there
+		first, n    int // the frames that the result must hold
 	}{
 		{0, 1 << 20, 0, 50}, {7, 1 << 20, 7, 43}, {49, 1 << 20, 49, 1}, {50, 1 << 20, 50, 0}, {60, 1 << 20, 60, 0},
 		{10, 70, 10, 1}, {10, 66 * 5, 10, 5}, {10, 10, 10, 0},
@@ -50,7 +50,7 @@ func TestDecodedUnpacksWhatTheReaderDoes(t *testing.T) {
 	require.ErrorIs(t, err, segment.ErrCorrupt)
 }
 
-func TestSpanIsTheBytesOfFrames(t *testing.T) {
+func TestSpanReturnsEncodedSize(t *testing.T) {
 	t.Parallel()
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
@@ -67,7 +67,7 @@ func TestSpanIsTheBytesOfFrames(t *testing.T) {
 	require.NoError(t, err)
 	whole, err := reader.Decode(blob, 0, 1<<20)
 	require.NoError(t, err)
-	require.EqualValues(t, size, whole.Span(0, n), "all of them are the segment")
+	require.EqualValues(t, size, whole.Span(0, n), "all frames add up to the segment")
 	for from := range n {
 		d, err := reader.Decode(blob, from, 1<<20)
 		require.NoError(t, err)
@@ -88,13 +88,13 @@ func TestSpanIsTheBytesOfFrames(t *testing.T) {
 		require.False(t, d.Holds(from-1, 1))
 	}
 
-	// What the limit cut off is neither there nor counted.
+	// Frames beyond the limit are neither held nor counted.
 	d, err := reader.Decode(blob, 1, whole.Span(1, 3))
 	require.NoError(t, err)
 	require.True(t, d.Holds(1, 3))
 	require.False(t, d.Holds(1, 4))
 	require.Equal(t, whole.Span(1, 3), d.Span(1, 3))
-	require.Equal(t, whole.Span(3, 1), d.Span(3, 1), "the last one ends where what is there does")
+	require.Equal(t, whole.Span(3, 1), d.Span(3, 1), "the last frame ends at the end of the buffer")
 	d, err = reader.Decode(blob, 1, whole.Span(1, 3)-1)
 	require.NoError(t, err)
 	require.False(t, d.Holds(1, 3))

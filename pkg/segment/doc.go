@@ -1,8 +1,8 @@
-// Package segment packs messages into the blobs that queen.log_segments stores,
-// and takes them out again. It is the only place that knows the frame layout,
-// the compression and the hash of transaction ids.
+// Package segment packs messages into the blobs that queen.log_segments stores, and unpacks them.
+// It is the only package that knows the frame layout, the compression and the hash of transaction
+// ids. Writers call Packer.Build; readers use Reader.
 //
-// A blob is one zstd frame (RFC 8878) around a run of message frames, each
+// A blob is one zstd frame (RFC 8878) that contains a sequence of message frames, each
 // little-endian:
 //
 //	u32 body_len
@@ -14,8 +14,8 @@
 //	  u16     psub_len, then the producer sub   only with flag 2
 //	  ...     payload, to the end of the body
 //
-// The zstd frame carries its content size, which lets SQL bound a response without
-// decoding, and zstd's content checksum, because PostgreSQL's page checksums are often
-// off. Segments of schema generation 5 have no checksum; readers of every generation
-// accept both forms. What would compress badly stands in the frame uncompressed.
+// The zstd frame carries its content size, which lets SQL bound a response without decoding, and
+// zstd's content checksum, because PostgreSQL's page checksums are often off. Segments of schema
+// generation 5 have no checksum; readers of every generation accept both forms. Data that would
+// compress badly is stored in the zstd frame uncompressed.
 package segment

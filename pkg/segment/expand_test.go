@@ -17,20 +17,20 @@ func TestExpand(t *testing.T) {
 	require.NoError(t, err)
 	w, err := zstd.NewWriter(nil)
 	require.NoError(t, err)
-	squeeze := func(s string) []byte { return w.EncodeAll([]byte(s), nil) }
+	encode := func(s string) []byte { return w.EncodeAll([]byte(s), nil) }
 	for name, tc := range map[string]struct {
 		data []byte
 		want string
 		err  error
 	}{
-		"one frame":         {squeeze("hello"), "hello", nil},
-		"two frames":        {append(squeeze("hel"), squeeze("lo")...), "hello", nil},
+		"one frame":         {encode("hello"), "hello", nil},
+		"two frames":        {append(encode("hel"), encode("lo")...), "hello", nil},
 		"nothing":           {nil, "", nil},
-		"the cap":           {squeeze(strings.Repeat("x", limit)), strings.Repeat("x", limit), nil},
-		"more than the cap": {squeeze(strings.Repeat("x", limit+1)), "", segment.ErrTooLarge},
-		"more in two":       {append(squeeze(strings.Repeat("x", limit)), squeeze("x")...), "", segment.ErrTooLarge},
+		"the cap":           {encode(strings.Repeat("x", limit)), strings.Repeat("x", limit), nil},
+		"more than the cap": {encode(strings.Repeat("x", limit+1)), "", segment.ErrTooLarge},
+		"more in two":       {append(encode(strings.Repeat("x", limit)), encode("x")...), "", segment.ErrTooLarge},
 		"no zstd":           {[]byte("hello"), "", segment.ErrCorrupt},
-		"cut short":         {squeeze("hello")[:8], "", segment.ErrCorrupt},
+		"cut short":         {encode("hello")[:8], "", segment.ErrCorrupt},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -26,11 +26,11 @@ const (
 )
 
 var (
-	// ErrCorrupt says that a blob is not what Pack makes: damaged, or hostile.
+	// ErrCorrupt reports a blob that is not a valid segment.
 	ErrCorrupt = errors.New("corrupt segment")
-	// ErrTooLarge says that the frames of a segment together pass the cap.
+	// ErrTooLarge reports a segment whose decoded size exceeds the limit.
 	ErrTooLarge = errors.New("segment larger than allowed")
-	// ErrFieldTooLong says that an id does not fit its length field.
+	// ErrFieldTooLong reports an id that is too long for its length field.
 	ErrFieldTooLong = errors.New("field is longer than 65535 bytes")
 )
 
@@ -57,8 +57,8 @@ func (f *Frame) Size() int {
 	return n
 }
 
-// appendTo encodes the frame after dst. Its length fits the u32: Pack has bounded
-// all frames together.
+// appendTo appends the encoded frame to dst. Its length fits the u32 because Pack has checked the
+// total size of all frames.
 func (f *Frame) appendTo(dst []byte) ([]byte, error) {
 	if len(f.TransactionID) > MaxIDBytes {
 		return dst, fmt.Errorf("transaction id: %w", ErrFieldTooLong)
@@ -91,7 +91,7 @@ func (f *Frame) appendTo(dst []byte) ([]byte, error) {
 	return append(dst, f.Payload...), nil
 }
 
-// cutBody takes the first frame's body off a decoded buffer.
+// cutBody splits a decoded buffer into the first frame's body and the rest.
 func cutBody(buf []byte) (body, rest []byte, err error) {
 	if len(buf) < lenSize {
 		return nil, nil, fmt.Errorf("%w: %d trailing bytes", ErrCorrupt, len(buf))
@@ -103,8 +103,8 @@ func cutBody(buf []byte) (body, rest []byte, err error) {
 	return buf[lenSize : lenSize+n], buf[lenSize+n:], nil
 }
 
-// parseBody reads a frame. Its payload and its strings alias body: a copy of
-// each id would be the only allocation per message on the pop path.
+// parseBody decodes a frame. Its payload and strings alias body, because copying the ids would be
+// the only per-message allocation on the pop path.
 func parseBody(body []byte) (Frame, error) {
 	var f Frame
 	flags := body[0]
@@ -136,7 +136,7 @@ func parseBody(body []byte) (Frame, error) {
 	return f, nil
 }
 
-// alias views bytes as a string that lives only as long as they do.
+// alias returns a string that shares memory with b. It is valid only while b is unchanged.
 func alias(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
 // clone detaches the frame from the buffer it was read from.
@@ -147,7 +147,7 @@ func (f Frame) clone() Frame {
 	return f
 }
 
-// cutField takes a u16-prefixed field off a body.
+// cutField splits b into a u16-prefixed field and the rest.
 func cutField(b []byte, name string) (field, rest []byte, err error) {
 	if len(b) < 2 {
 		return nil, nil, fmt.Errorf("%w: %s cut short", ErrCorrupt, name)

@@ -10,7 +10,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// The zstd level: its bounds, and what QUEEN_V2_ZSTD_LEVEL means unset.
+// These are the bounds and the default of the zstd level, QUEEN_V2_ZSTD_LEVEL.
 const (
 	MinLevel     = 1
 	MaxLevel     = 22
@@ -18,45 +18,43 @@ const (
 )
 
 const (
-	// maxPooledBuffer keeps one huge push from pinning its buffer for ever.
+	// maxPooledBuffer is the largest buffer kept for reuse, so that one huge push does not pin its
+	// memory.
 	maxPooledBuffer = 4 << 20
-	// plainBytes is up to where a segment is not entropy coded: making the tables
-	// and reading them back costs more than the 10 to 15 % that they save. Measured
-	// on two messages of 300 bytes: 3.6 us against 10.6 us to pack, 0.5 us against
-	// 5.1 us to read.
+	// plainBytes is the size up to which a segment is not entropy coded. For a small segment,
+	// building and reading the tables takes several times as long as the rest of the work, and
+	// saves only 10 to 15 % of the size.
 	plainBytes = 2 << 10
 )
 
 // Packer encodes segments. It is safe for concurrent use.
 //
-// Up to the default level, what compresses badly is stored as it is: random,
-// encrypted or compressed payloads. Their redundancy per byte is all that there is
-// to remove, and removing and restoring it costs more than anything else that is
-// done for a message. Measured on 256 bytes of random base64 per message, 100
-// messages a segment: 0.14 us a message to pack for all of the size, against 1.3 us
-// for 68 % of it. A level above the default asks for size before speed.
+// At the default level and below, payloads that compress badly (random, encrypted or already
+// compressed) are stored uncompressed. Only entropy coding could shrink them, and it would cost
+// more than all other work on a message. Above the default level size takes priority over speed,
+// and every segment is compressed.
 //
-// The level buys repeats, so it is spent where it pays: what pays for one segment
-// is tried on the next; only when the kind of the payloads changes is a segment
-// compressed twice.
+// A higher level helps only with repetitive data, so the configured level is used while segments
+// are repetitive and the fastest one otherwise. The choice carries over from one segment to the
+// next. A segment is compressed twice only when the payloads turn repetitive.
 type Packer struct {
-	encoder *zstd.Encoder // at the level asked for
-	fastest *zstd.Encoder // nil when that is the fastest
-	plain   *zstd.Encoder // repeats only
-	rich    atomic.Bool   // the last segment had repeats
-	always  bool          // compress whatever it is
-	scratch sync.Pool     // *packBuffers
+	encoder    *zstd.Encoder // at the configured level
+	fastest    *zstd.Encoder // nil when the configured level is the fastest
+	plain      *zstd.Encoder // without entropy coding
+	repetitive atomic.Bool   // the last segment was repetitive
+	always     bool          // compress every segment
+	scratch    sync.Pool     // *packBuffers
 }
 
-// packBuffers is what one Pack works in.
+// packBuffers is the scratch space of one Pack call.
 type packBuffers struct {
-	raw  []byte // the frames
-	blob []byte // the same, compressed
-	survey
+	raw  []byte // the encoded frames
+	blob []byte // the compressed form of raw
+	estimator
 }
 
-// NewPacker returns a packer at a zstd level, mapped to the nearest one the
-// encoder has.
+// NewPacker returns a packer for a zstd level. The level is mapped to the nearest one that the
+// encoder supports.
 func NewPacker(level int) (*Packer, error) {
 	if level < MinLevel || level > MaxLevel {
 		return nil, fmt.Errorf("zstd level %d: %d to %d is allowed", level, MinLevel, MaxLevel)
@@ -80,7 +78,7 @@ func newEncoder(level zstd.EncoderLevel, more ...zstd.EOption) (*zstd.Encoder, e
 	e, err := zstd.NewWriter(nil, append(more,
 		zstd.WithEncoderLevel(level), zstd.WithEncoderCRC(true), zstd.WithSingleSegment(true))...)
 	if err != nil {
-		return nil, fmt.Errorf("make the zstd encoder: %w", err)
+		return nil, fmt.Errorf("create the zstd encoder: %w", err)
 	}
 	return e, nil
 }
@@ -93,27 +91,27 @@ func (p *Packer) compress(dst, raw []byte) []byte {
 	case p.fastest == nil:
 		return p.encoder.EncodeAll(raw, dst)
 	}
-	if p.rich.Load() {
+	if p.repetitive.Load() {
 		out := p.encoder.EncodeAll(raw, dst)
-		p.rich.Store(repeats(out, raw))
+		p.repetitive.Store(repeats(out, raw))
 		return out
 	}
 	out := p.fastest.EncodeAll(raw, dst)
 	if repeats(out, raw) {
-		p.rich.Store(true)
+		p.repetitive.Store(true)
 		out = p.encoder.EncodeAll(raw, dst)
 	}
 	return out
 }
 
-// repeats tells whether a segment was compressed by more than what random text
-// leaves to be saved.
+// repeats reports whether a segment shrank by more than entropy coding alone achieves on random
+// text.
 func repeats(out, raw []byte) bool { return len(out) <= len(raw)/2 }
 
-// Pack returns the compressed blob and the hash blob (HashSize bytes per frame,
-// in frame order). It allocates those two at their exact size, since both wait
-// for the database, and nothing per frame. What a Reader would refuse by default
-// is ErrTooLarge here: nobody could read it back.
+// Pack is the encoding step of Build, which writers call instead. It returns the compressed blob
+// and the hashes (HashSize bytes per frame, in frame order). Both are allocated at their exact
+// size, because they stay in memory until the database has stored them, and nothing is allocated
+// per frame. Pack returns ErrTooLarge for a segment that a default Reader would reject.
 func (p *Packer) Pack(frames []Frame) (blob, hashes []byte, err error) {
 	if len(frames) == 0 {
 		return nil, nil, errors.New("a segment needs at least one frame")
@@ -141,7 +139,7 @@ func (p *Packer) Pack(frames []Frame) (blob, hashes []byte, err error) {
 		}
 		hashes = AppendHash(hashes, frames[i].TransactionID)
 	}
-	if !p.always && !b.worth(b.raw, len(b.raw) > plainBytes) {
+	if !p.always && !b.worthCompressing(b.raw, len(b.raw) > plainBytes) {
 		return store(b.raw), hashes, nil
 	}
 	b.blob = p.compress(b.blob[:0], b.raw)

@@ -9,8 +9,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// MaxDecodedBytes is the default cap of a decoded segment: above what a request
-// body of the default limit can become.
+// MaxDecodedBytes is the default limit on the decoded size of a segment. It is larger than any
+// segment built from a request within the default body limit.
 const MaxDecodedBytes = 256 << 20
 
 // Reader decodes segments. It is safe for concurrent use.
@@ -20,8 +20,8 @@ type Reader struct {
 	buffers sync.Pool // *[]byte: decoded frames
 }
 
-// NewReader returns a reader that refuses blobs decoding to more than maxDecoded
-// bytes; 0 means MaxDecodedBytes.
+// NewReader returns a reader that rejects blobs that decode to more than maxDecoded bytes; 0 means
+// MaxDecodedBytes.
 func NewReader(maxDecoded int) (*Reader, error) {
 	if maxDecoded <= 0 {
 		maxDecoded = MaxDecodedBytes
@@ -29,26 +29,25 @@ func NewReader(maxDecoded int) (*Reader, error) {
 	decoder, err := zstd.NewReader(nil,
 		zstd.WithDecoderMaxMemory(uint64(maxDecoded)), zstd.WithDecoderConcurrency(runtime.GOMAXPROCS(0)))
 	if err != nil {
-		return nil, fmt.Errorf("make the zstd decoder: %w", err)
+		return nil, fmt.Errorf("create the zstd decoder: %w", err)
 	}
 	return &Reader{
 		decoder: decoder, max: uint64(maxDecoded), buffers: sync.Pool{New: func() any { return new([]byte) }},
 	}, nil
 }
 
-// Unpack calls fn for take frames from start on, in order, with each frame's
-// index in the segment. A frame's payload and strings are valid only inside fn.
-// The error is fn's own, or wraps ErrCorrupt or ErrTooLarge; a range that the
-// segment does not have whole is ErrCorrupt. The checksum covers the whole segment.
-// In one that has none, what lies behind the range is not looked at.
+// Unpack calls fn, in order, for the take frames that begin at index start. A frame's payload and
+// strings are valid only inside fn. Unpack returns fn's error, or one that wraps ErrCorrupt or
+// ErrTooLarge; a range that extends past the segment is ErrCorrupt. The checksum covers the whole
+// segment. If the segment has no checksum, frames after the range are not validated.
 func (r *Reader) Unpack(blob []byte, start, take int, fn func(index int, f Frame) error) error {
 	if start < 0 || take < 0 {
-		return fmt.Errorf("%w: %d frames from %d on are asked for", ErrCorrupt, take, start)
+		return fmt.Errorf("%w: invalid range of %d frames at index %d", ErrCorrupt, take, start)
 	}
-	return r.decoded(blob, func(raw []byte) error { return walk(raw, start, take, fn) })
+	return r.decoded(blob, func(raw []byte) error { return eachFrame(raw, start, take, fn) })
 }
 
-// decoded lends fn the frames of a blob in a pooled buffer.
+// decoded decompresses a blob into a pooled buffer and calls fn with it.
 func (r *Reader) decoded(blob []byte, fn func(raw []byte) error) error {
 	buf, ok := r.buffers.Get().(*[]byte)
 	if !ok {
@@ -67,8 +66,8 @@ func (r *Reader) decoded(blob []byte, fn func(raw []byte) error) error {
 	return fn(raw)
 }
 
-// decode checks the declared size before a byte is allocated for it. A blob
-// without one comes from another implementation; the decoder's own cap holds it.
+// decode checks the declared size before it allocates. A blob from another implementation may
+// declare no size; the decoder's own limit bounds it.
 func (r *Reader) decode(blob, dst []byte) ([]byte, error) {
 	h, err := header(blob)
 	if err != nil {
@@ -84,14 +83,14 @@ func (r *Reader) decode(blob, dst []byte) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	case h.HasFCS && uint64(len(raw)) != h.FrameContentSize:
-		// The decoder goes on with a second zstd frame; a blob has one.
+		// The decoder accepts concatenated zstd frames, but a blob must have exactly one.
 		return nil, fmt.Errorf("%w: %d bytes declared, %d found", ErrCorrupt, h.FrameContentSize, len(raw))
 	}
 	return raw, nil
 }
 
-// Expand decompresses what a client has compressed with zstd, in one frame or in
-// several, up to the reader's cap. The error is ErrTooLarge or ErrCorrupt.
+// Expand decompresses client data of one or more zstd frames, up to the reader's limit. The error
+// wraps ErrTooLarge or ErrCorrupt.
 func (r *Reader) Expand(data []byte) ([]byte, error) {
 	out, err := r.decoder.DecodeAll(data, nil)
 	switch {
@@ -114,15 +113,15 @@ func header(blob []byte) (zstd.Header, error) {
 	return h, nil
 }
 
-// DecodedSize is the number of bytes a blob says it decodes to, read from its
-// first bytes alone. known is false for a blob whose writer left it out.
+// DecodedSize returns the decoded size that a blob declares in its header. known is false if the
+// writer omitted the size.
 func DecodedSize(blob []byte) (size uint64, known bool, err error) {
 	h, err := header(blob)
 	return h.FrameContentSize, h.HasFCS, err
 }
 
-// walk hops over the frames before start by their lengths alone.
-func walk(raw []byte, start, take int, fn func(int, Frame) error) error {
+// eachFrame calls fn for a range of frames. It skips the frames before start without parsing them.
+func eachFrame(raw []byte, start, take int, fn func(int, Frame) error) error {
 	for i := 0; i < start || i-start < take; i++ {
 		body, rest, err := cutBody(raw)
 		if err != nil {
@@ -153,8 +152,8 @@ func (r *Reader) Frame(blob []byte, index int) (Frame, error) {
 	return found, err
 }
 
-// Count walks a whole segment and returns its number of frames. Anything after
-// the last whole frame is ErrCorrupt.
+// Count validates a whole segment and returns its number of frames. Bytes after the last complete
+// frame are ErrCorrupt.
 func (r *Reader) Count(blob []byte) (n int, err error) {
 	err = r.decoded(blob, func(raw []byte) error {
 		for ; len(raw) > 0; n++ {

@@ -34,7 +34,7 @@ func newReader(t testing.TB, maxDecoded int) *segment.Reader {
 
 func id(b byte) uuid.UUID { return uuid.UUID(bytes.Repeat([]byte{b}, 16)) }
 
-// The vectors are written out by hand from the layout.
+// The expected bytes are derived from the layout in doc.go, not from the encoder.
 func TestFrameLayout(t *testing.T) {
 	t.Parallel()
 	m, tr := strings.Repeat("11", 16), strings.Repeat("22", 16)
@@ -101,8 +101,8 @@ func compress(t testing.TB, text string) []byte {
 	return e.EncodeAll(raw, nil)
 }
 
-// Printed by xxhsum 0.8.1 -H2, the reference implementation; one input for each
-// of the lengths it treats differently.
+// The expected values come from the reference implementation (xxhsum 0.8.1 -H2). There is one input
+// for each length class that it handles differently.
 func TestHashIsBigEndianXXH3(t *testing.T) {
 	t.Parallel()
 	for input, want := range map[string]string{
@@ -123,7 +123,7 @@ func TestHashIsBigEndianXXH3(t *testing.T) {
 	}
 }
 
-func TestSlicesComeBackInOrder(t *testing.T) {
+func TestUnpackReturnsRangesInOrder(t *testing.T) {
 	t.Parallel()
 	frames := make([]segment.Frame, 100)
 	for i := range frames {
@@ -196,7 +196,7 @@ func TestLevelsOutsideTheRangeAreRejected(t *testing.T) {
 	}
 }
 
-// random frames do not compress.
+// random returns frames that do not compress.
 func random(n int) []segment.Frame {
 	frames := sample(n)
 	for i := range frames {
@@ -222,8 +222,8 @@ func sample(n int) []segment.Frame {
 	return frames
 }
 
-// The collector may empty a pool between runs, and the race detector does so at
-// random; hence the slack. It is far below one per frame.
+// The garbage collector may empty a pool between runs, and the race detector does so at random.
+// This slack allows for that and is far below one allocation per frame.
 const allocationSlack = 20
 
 func TestPackingAllocatesNothingPerFrame(t *testing.T) {
@@ -254,9 +254,8 @@ func TestUnpackingAllocatesNothingPerFrame(t *testing.T) {
 	}
 }
 
-// Nothing that the packer or the reader hands out may change when it is used
-// again, from as many goroutines as there are.
-func TestPackersAndReadersAreShared(t *testing.T) {
+// Results returned by a packer or reader must not change when other goroutines reuse it.
+func TestPackerAndReaderAreSafeForConcurrentUse(t *testing.T) {
 	t.Parallel()
 	p, r := newPacker(t), newReader(t, 0)
 	var g errgroup.Group
@@ -278,7 +277,7 @@ func TestPackersAndReadersAreShared(t *testing.T) {
 				err = r.Unpack(blob, 0, n, func(i int, f segment.Frame) error {
 					h := segment.Hash(frames[i].TransactionID)
 					if !bytes.Equal(f.Payload, frames[i].Payload) || !bytes.Equal(h[:], hashes[16*i:16*i+16]) {
-						return fmt.Errorf("frame %d of %d is another", i, n)
+						return fmt.Errorf("frame %d of %d differs", i, n)
 					}
 					return nil
 				})
@@ -295,9 +294,8 @@ func TestPackersAndReadersAreShared(t *testing.T) {
 	require.NoError(t, g.Wait())
 }
 
-// Repeats far apart and few, none at all, and many: whatever encoder is chosen,
-// the frames come back, and repetitive payloads profit from the level.
-func TestEveryKindOfPayloadSurvivesTheChoiceOfTheEncoder(t *testing.T) {
+// Frames must round-trip whichever encoder is chosen, and repetitive payloads must compress well.
+func TestPayloadsRoundTripWithEveryEncoder(t *testing.T) {
 	t.Parallel()
 	noise := rand.New(rand.NewPCG(1, 2))
 	random := func() []byte {

@@ -8,8 +8,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// StreamWindow is the window that the first zstd frame of data asks for, in bytes: about
-// what a Stream of it takes in memory. It is 0 when data does not begin with a data frame.
+// StreamWindow returns the window size, in bytes, that the first zstd frame of data requires. A
+// Stream needs about that much memory. The result is 0 if data does not begin with a data frame.
 func StreamWindow(data []byte) uint64 {
 	h, err := header(data)
 	switch {
@@ -21,7 +21,7 @@ func StreamWindow(data []byte) uint64 {
 	return h.WindowSize
 }
 
-// Stream decompresses what a client has compressed with zstd, in one frame or in several.
+// Stream decompresses client data of one or more zstd frames.
 type Stream struct{ decoder *zstd.Decoder }
 
 // NewStream reads from src. It rejects frames with a window of more than maxWindow bytes,
@@ -30,7 +30,7 @@ func NewStream(src io.Reader, maxWindow uint64) (*Stream, error) {
 	decoder, err := zstd.NewReader(src, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderMaxMemory(maxWindow))
 	if err != nil {
-		return nil, fmt.Errorf("make the zstd decoder: %w", err)
+		return nil, fmt.Errorf("create the zstd decoder: %w", err)
 	}
 	return &Stream{decoder}, nil
 }

@@ -9,41 +9,40 @@ import (
 )
 
 const (
-	sampleBytes = 1 << 10 // of each place that is looked at
+	sampleBytes = 1 << 10 // size of each sample
 	matchBytes  = 8       // the shortest repeat that counts
-	matchCost   = 3       // bytes that a repeat takes compressed
+	matchCost   = 3       // compressed size of one repeat, in bytes
 	seenBits    = 9
 )
 
-// Compressed, a segment has to leave less than this of itself. Up to plainBytes
-// only repeats are compressed, at little cost.
+// A segment is compressed if its estimated compression ratio is below these limits. The limit is
+// looser without entropy coding (up to plainBytes), which is cheap.
 const (
 	worthPlain = 0.75
 	worthCoded = 0.60
 )
 
-// survey is what a sample of a segment consists of.
-type survey struct {
-	seen     [1 << seenBits]uint16 // positions by the hash of what stands there
-	counts   [256]uint16           // of the bytes that repeat nothing
+// estimator predicts from samples how well a segment compresses.
+type estimator struct {
+	seen     [1 << seenBits]uint16 // positions in the sample, by the hash of the bytes there
+	counts   [256]uint16           // histogram of the literals, the bytes outside any repeat
 	literals int
 	matches  int
 }
 
-// worth estimates whether compressing a segment pays. Its beginning and its middle
-// are judged each for itself: a segment may join requests of different kinds, and
-// noise costs the compressor little where it stands beside what repeats. The
-// estimate costs 1 to 4 us.
-func (s *survey) worth(raw []byte, coded bool) bool {
+// worthCompressing reports whether a segment is likely to shrink enough. The beginning and the
+// middle are sampled separately, and either is sufficient: a segment may combine different kinds of
+// requests, and random data next to repetitive data costs the compressor little.
+func (s *estimator) worthCompressing(raw []byte, coded bool) bool {
 	if len(raw) <= 2*sampleBytes {
 		return s.shrinks(raw, coded)
 	}
 	return s.shrinks(raw[:sampleBytes], coded) || s.shrinks(raw[len(raw)/2:][:sampleBytes], coded)
 }
 
-// shrinks looks at how much of a sample repeats what came before in it, and, where
-// the rest is to be entropy coded, at how evenly its bytes are spread.
-func (s *survey) shrinks(sample []byte, coded bool) bool {
+// shrinks estimates the compressed size of a sample from its repeats and, if coded is set, from the
+// entropy of the remaining bytes.
+func (s *estimator) shrinks(sample []byte, coded bool) bool {
 	if coded {
 		clear(s.counts[:])
 	}
@@ -56,13 +55,12 @@ func (s *survey) shrinks(sample []byte, coded bool) bool {
 	return left+float64(s.matches*matchCost) <= limit*float64(len(sample))
 }
 
-// read looks for repeats. Every fourth position is remembered and every third is
-// looked up, so that repeats of any distance meet, long ones at least; those are
-// then as good as whole.
-func (s *survey) read(sample []byte, count bool) {
+// read finds the repeats in a sample. It indexes every fourth position and looks up every third, so
+// that a long repeat is found at any distance. Each match is then extended in both directions.
+func (s *estimator) read(sample []byte, count bool) {
 	clear(s.seen[:])
 	s.literals, s.matches = 0, 0
-	noted, kept := 0, 0 // what lies behind kept repeats nothing so far
+	noted, kept := 0, 0 // noted: next position to index; kept: start of the pending literals
 	for at := 0; at+matchBytes <= len(sample); {
 		for ; noted < at; noted += 4 {
 			s.seen[slot(sample[noted:])] = uint16(noted)
@@ -83,13 +81,13 @@ func (s *survey) read(sample []byte, count bool) {
 	s.literal(sample[kept:], count)
 }
 
-// slot is where a position is remembered.
+// slot returns the index in estimator.seen for the first eight bytes of text.
 func slot(text []byte) uint64 {
 	const prime = 0x9e3779b185ebca87
 	return binary.LittleEndian.Uint64(text) * prime >> (64 - seenBits)
 }
 
-func (s *survey) literal(text []byte, count bool) {
+func (s *estimator) literal(text []byte, count bool) {
 	s.literals += len(text)
 	if !count {
 		return
@@ -99,7 +97,7 @@ func (s *survey) literal(text []byte, count bool) {
 	}
 }
 
-// common is the length of the common beginning of a and b, the shorter one.
+// common returns the length of the common prefix of a and b. b must not be longer than a.
 func common(a, b []byte) int {
 	n := 0
 	for ; len(b)-n >= 8; n += 8 {
@@ -113,9 +111,9 @@ func common(a, b []byte) int {
 	return n
 }
 
-// bitsPerByte is what the literals take: their collision entropy, which is close
-// to Shannon's and needs one logarithm.
-func (s *survey) bitsPerByte() float64 {
+// bitsPerByte estimates the coded size of a literal. It uses the collision entropy, which is close
+// to the Shannon entropy and needs only one logarithm.
+func (s *estimator) bitsPerByte() float64 {
 	squares := 0
 	for _, n := range s.counts {
 		squares += int(n) * int(n)
@@ -128,15 +126,15 @@ func (s *survey) bitsPerByte() float64 {
 
 const (
 	zstdMagic  = 0xFD2FB528
-	oneSegment = 1 << 5 // the window is the content, and its size is named
+	oneSegment = 1 << 5 // the window size equals the declared content size
 	checksum   = 1 << 2 // the low 32 bits of the content's XXH64 follow the last block
 	lastBlock  = 1
-	blockBytes = 128 << 10 // the most that a block may hold
+	blockBytes = 128 << 10 // maximum size of a block
 	frameHead  = 4 + 1 + 4
 	frameTail  = 4
 )
 
-// store makes the zstd frame that holds raw as it is.
+// store returns a zstd frame that holds raw uncompressed.
 func store(raw []byte) []byte {
 	blocks := max(1, (len(raw)+blockBytes-1)/blockBytes)
 	dst := make([]byte, 0, frameHead+3*blocks+len(raw)+frameTail)
@@ -153,7 +151,7 @@ func store(raw []byte) []byte {
 	for range blocks {
 		part := raw[:min(len(raw), blockBytes)]
 		raw = raw[len(part):]
-		head := uint32(len(part)) << 3 // type 0: as it is
+		head := uint32(len(part)) << 3 // block type 0: uncompressed
 		if len(raw) == 0 {
 			head |= lastBlock
 		}

@@ -15,10 +15,10 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 )
 
-// What is compressed and what is stored as it is, and how large it becomes.
-func TestCompressionIsSpentWhereItPays(t *testing.T) {
+// Each case checks whether the segment is compressed, and its final size.
+func TestOnlyCompressiblePayloadsAreCompressed(t *testing.T) {
 	t.Parallel()
-	var noise *rand.Rand // the same in each run of a case
+	var noise *rand.Rand // reset for each case, so that results are repeatable
 	text := func(n int) string {
 		raw := make([]byte, n)
 		for i := range raw {
@@ -42,7 +42,7 @@ func TestCompressionIsSpentWhereItPays(t *testing.T) {
 	for name, tc := range map[string]struct {
 		payload func(int) string
 		n       int
-		most    float64 // of the size as it is
+		most    float64 // largest allowed ratio of stored to raw size
 		stored  bool
 	}{
 		"random, large":     {func(int) string { return `{"d":"` + text(180) + `"}` }, 100, 1.001, true},
@@ -80,8 +80,8 @@ func TestCompressionIsSpentWhereItPays(t *testing.T) {
 	}
 }
 
-// A segment that is stored as it is may be longer than a zstd block.
-func TestWhatIsStoredAsItIsComesBack(t *testing.T) {
+// An uncompressed segment may span several zstd blocks.
+func TestUncompressedSegmentsRoundTrip(t *testing.T) {
 	t.Parallel()
 	noise := rand.New(rand.NewPCG(5, 6))
 	const overhead = 4 + 1 + 16 + 2
