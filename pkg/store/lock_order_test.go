@@ -49,8 +49,8 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 			// Without these there would be nothing to meet on.
 			some = append([]string{"push", "consume", "delete queue"}, slices.Repeat(some, 4/kindsAtOnce)...)
 			// So few queues make a pop lock a whole queue or group only if it may take few locks.
-			s.exec(fmt.Sprintf(`CREATE OR REPLACE FUNCTION queen.log_narrow_locks_max_v1() RETURNS INTEGER
-				LANGUAGE sql IMMUTABLE AS 'SELECT %d'`, oneOf(2, 6, 24)))
+			s.exec(fmt.Sprintf(`CREATE OR REPLACE FUNCTION queen.log_pop_locks_max_v1() RETURNS INTEGER
+				LANGUAGE sql IMMUTABLE AS 'SELECT %d'`, oneOf(2, 8, 70)))
 			all, ctx := errgroup.WithContext(t.Context())
 			for range sessions {
 				all.Go(func() error {

@@ -3,6 +3,7 @@ package store_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -12,7 +13,7 @@ import (
 )
 
 // advisoryLocksMax is how many advisory locks one transaction may hold.
-const advisoryLocksMax = 31
+const advisoryLocksMax = 77
 
 // spread gives each of the queues q1, q2, ... of namespace ns new partitions p1, p2, ... with one message.
 func (b *popBench) spread(queues, partitions int) {
@@ -54,7 +55,7 @@ func TestPopsServeAnyNumberOfNewPartitionsWithFewAdvisoryLocks(t *testing.T) {
 		queues, partitions int
 	}{
 		{discoverAll, 1, 512}, {discoverAll, 256, 2}, {discoverAll, 12, 2}, {discoverAll, 13, 2}, {discoverAll, 24, 1}, {discoverAll, 25, 1},
-		{wildcardAll, 1, 512}, {wildcardAll, 1, 18}, {wildcardAll, 1, 19}, {listAll, 1, 64},
+		{wildcardAll, 1, 512}, {wildcardAll, 1, 64}, {wildcardAll, 1, 65}, {discoverAll, 11, 4}, {discoverAll, 12, 4}, {listAll, 1, 64},
 	} {
 		for _, registered := range []bool{false, true} {
 			b.exec(`DELETE FROM queen.queues; DELETE FROM queen.consumer_groups_metadata`)
@@ -66,6 +67,15 @@ func TestPopsServeAnyNumberOfNewPartitionsWithFewAdvisoryLocks(t *testing.T) {
 			require.Equal(t, c.queues*c.partitions, b.withinLockBound(c.pop), "%+v, registered: %t", c, registered)
 		}
 	}
+}
+
+func TestListPopsOfNewPartitionsDoNotExcludeEachOther(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.spread(1, 128)
+	b.registered("q1", "g")
+	b.hold(strings.Replace(listAll, "(1, 64)", "(65, 128)", 1))
+	require.Equal(t, 64, b.withinLockBound(listAll))
 }
 
 // Another first contact keeps the pop from locking the queue or the group as a whole.

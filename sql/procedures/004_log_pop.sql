@@ -38,10 +38,10 @@
 -- queue that a push creates at the same time, and log_seed_next_v1, which is no pop. A pop
 -- behind an ack of the same transaction may wait for the cleanup, see 005.
 --
--- Advisory locks live in the server's lock table, which has room for 64 for each connection
--- by default. A pop holds at most 31: log_narrow_locks_max_v1 on queues and partitions, the
--- group in both modes, four for pages, and one for a registration by labels. A pop that needs
--- more takes one lock on the next level up.
+-- Advisory locks live in the server's lock table, which by default has about 7,800 entries for
+-- 100 connections. A pop holds at most 77: 70 on queues and partitions (log_pop_locks_max_v1),
+-- the group in both modes, four for pages, and one for a registration by labels. A pop that
+-- needs more takes one lock on the next level up.
 --
 -- A pop that comes back empty because it skipped a lock says so (log_pop_outlook_v1), and
 -- its caller tries again in a new transaction.
@@ -235,47 +235,57 @@ AS $$
     SELECT hashtextextended(p_queue_id::text || '/' || p_group, 48)
 $$;
 
--- How many advisory locks on single queues and partitions the pops of one transaction take.
-CREATE OR REPLACE FUNCTION queen.log_narrow_locks_max_v1()
+-- The most advisory locks on queues and partitions that the pops of one transaction take.
+CREATE OR REPLACE FUNCTION queen.log_pop_locks_max_v1()
 RETURNS INTEGER
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT 24
+    SELECT 70
 $$;
 
--- Those that this transaction holds, each as its key and x (exclusive) or s (shared). They are
--- listed in a setting of the transaction: reading pg_locks would lock the whole lock table.
-CREATE OR REPLACE FUNCTION queen.log_narrow_locks_v1()
+-- The advisory locks on queues that this transaction holds, each as its key and x (exclusive) or
+-- s (shared). They are listed in a transaction setting, because reading pg_locks would lock the
+-- whole lock table.
+CREATE OR REPLACE FUNCTION queen.log_queue_locks_v1()
 RETURNS TEXT[]
 LANGUAGE sql VOLATILE
 AS $$
-    SELECT string_to_array(COALESCE(current_setting('queen.narrow_locks', TRUE), ''), ',')
+    SELECT string_to_array(COALESCE(current_setting('queen.queue_locks', TRUE), ''), ',')
 $$;
 
-CREATE OR REPLACE FUNCTION queen.log_narrow_locks_left_v1()
+-- The number of advisory locks on partitions that this transaction holds.
+CREATE OR REPLACE FUNCTION queen.log_partition_locks_v1()
 RETURNS INTEGER
 LANGUAGE sql VOLATILE
 AS $$
-    SELECT queen.log_narrow_locks_max_v1() - cardinality(queen.log_narrow_locks_v1())
+    SELECT COALESCE(NULLIF(current_setting('queen.partition_locks', TRUE), ''), '0')::int
 $$;
 
--- Tries a lock on a queue or a partition. FALSE also when the transaction has its fill.
-CREATE OR REPLACE FUNCTION queen.log_try_narrow_lock_v1(p_key BIGINT, p_exclusive BOOLEAN)
+-- The number of further locks on queues that this transaction may take. It holds 24 at most.
+CREATE OR REPLACE FUNCTION queen.log_queue_locks_left_v1()
+RETURNS INTEGER
+LANGUAGE sql VOLATILE
+AS $$
+    SELECT LEAST(24, queen.log_pop_locks_max_v1() - queen.log_partition_locks_v1()) - cardinality(queen.log_queue_locks_v1())
+$$;
+
+-- Tries an advisory lock on a queue. Returns FALSE also when the transaction has reached its limit.
+CREATE OR REPLACE FUNCTION queen.log_try_queue_key_v1(p_key BIGINT, p_exclusive BOOLEAN)
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_held TEXT[] := queen.log_narrow_locks_v1();
+    v_held TEXT[] := queen.log_queue_locks_v1();
     v_lock TEXT := p_key::text || CASE WHEN p_exclusive THEN 'x' ELSE 's' END;
 BEGIN
     IF v_lock = ANY (v_held) THEN
         RETURN TRUE;
-    ELSIF cardinality(v_held) >= queen.log_narrow_locks_max_v1() THEN
+    ELSIF queen.log_queue_locks_left_v1() <= 0 THEN
         RETURN FALSE;
     ELSIF NOT (CASE WHEN p_exclusive THEN pg_try_advisory_xact_lock(p_key) ELSE pg_try_advisory_xact_lock_shared(p_key) END) THEN
         RETURN FALSE;
     END IF;
-    RETURN set_config('queen.narrow_locks', array_to_string(v_held || v_lock, ','), TRUE) IS NOT NULL;
+    RETURN set_config('queen.queue_locks', array_to_string(v_held || v_lock, ','), TRUE) IS NOT NULL;
 END
 $$;
 
@@ -304,7 +314,7 @@ LANGUAGE sql VOLATILE
 AS $$
     SELECT CASE WHEN queen.log_holds_group_v1(p_tenant, p_group) THEN TRUE
                 WHEN pg_try_advisory_xact_lock_shared(queen.log_group_key_v1(p_tenant, p_group))
-                THEN queen.log_try_narrow_lock_v1(queen.log_registration_key_v1(p_queue_id, p_group), p_exclusive)
+                THEN queen.log_try_queue_key_v1(queen.log_registration_key_v1(p_queue_id, p_group), p_exclusive)
                 ELSE FALSE END
 $$;
 
@@ -597,9 +607,12 @@ END
 $$;
 
 -- Takes the locks under which a group's cursors are inserted, and returns the partitions for
--- which it got them. It locks each partition if that fits the transaction's share, else each
--- queue, else the group. Where the wider lock is not to be had, it takes the narrower ones
--- that fit: the other partitions are left to the next pop.
+-- which it got them. It locks each partition if the transaction's limit allows that, else each
+-- queue, else the group. If the wider lock is taken, it locks a few partitions and leaves the
+-- others to the next pop.
+--
+-- The limit admits the 64 candidates of a hot-list pop. With a lower one, concurrent consumers of
+-- new partitions would each need the whole queue, and all but one would come back empty.
 CREATE OR REPLACE FUNCTION queen.log_lock_new_cursors_v1(p_pids UUID[], p_group TEXT)
 RETURNS UUID[]
 LANGUAGE plpgsql VOLATILE
@@ -608,12 +621,15 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_left  INTEGER := queen.log_narrow_locks_left_v1();
-    v_queue RECORD;
-    v_whole BOOLEAN; -- one lock covers all partitions of the queue
-    v_paged BOOLEAN;
-    v_pid   UUID;
-    v_free  UUID[] := '{}';
+    v_left   INTEGER := queen.log_queue_locks_left_v1();
+    v_queues INTEGER := cardinality(queen.log_queue_locks_v1());
+    v_held   INTEGER := queen.log_partition_locks_v1();
+    v_room   INTEGER; -- the most partition locks that the transaction may hold
+    v_queue  RECORD;
+    v_whole  BOOLEAN; -- one lock covers all partitions of the queue
+    v_paged  BOOLEAN;
+    v_pid    UUID;
+    v_free   UUID[] := '{}';
 BEGIN
     FOR v_queue IN
         SELECT p.queue_id AS id, (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id) AS tenant,
@@ -630,9 +646,11 @@ BEGIN
             PERFORM 1 FROM queen.queues AS q WHERE q.id = v_queue.id FOR SHARE SKIP LOCKED;
             CONTINUE WHEN NOT FOUND;
         ELSE
-            CONTINUE WHEN NOT queen.log_try_narrow_lock_v1(queen.log_deletion_key_v1(v_queue.id), FALSE);
+            CONTINUE WHEN NOT queen.log_try_queue_key_v1(queen.log_deletion_key_v1(v_queue.id), FALSE);
             -- Four are kept in reserve, so that a later call can still lock the queue.
-            IF v_queue.queue_locks + cardinality(p_pids) + 4 > v_left THEN
+            v_room := queen.log_pop_locks_max_v1() - 4 - v_queues - v_queue.queue_locks;
+            IF queen.log_partition_locks_v1() + cardinality(p_pids) > v_room THEN
+                v_room := LEAST(v_room, queen.log_partition_locks_v1() + 16);
                 v_whole := queen.log_try_lock_queue_v1(v_queue.tenant, v_queue.id, p_group, TRUE);
             END IF;
             IF NOT v_whole THEN
@@ -646,11 +664,14 @@ BEGIN
                 CONTINUE WHEN NOT pg_try_advisory_xact_lock_shared(queen.log_page_key_v1(v_queue.id, p_group, get_byte(uuid_send(v_pid), 0)));
             END IF;
             IF NOT v_whole THEN
-                CONTINUE WHEN NOT queen.log_try_narrow_lock_v1(hashtextextended(v_pid::text || '/' || p_group, 42), TRUE);
+                EXIT WHEN v_held >= v_room;
+                CONTINUE WHEN NOT pg_try_advisory_xact_lock(hashtextextended(v_pid::text || '/' || p_group, 42));
+                v_held := v_held + 1;
             END IF;
             v_free := v_free || v_pid;
         END LOOP;
     END LOOP;
+    PERFORM set_config('queen.partition_locks', v_held::text, TRUE);
     RETURN v_free;
 END
 $$;
@@ -1398,7 +1419,7 @@ BEGIN
     v_new := ARRAY(SELECT q.id FROM unnest(v_queues) AS q (id) WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group) ORDER BY q.id);
     -- Without this lock only some queues are registered. The others follow with later pops,
     -- and the registration for the labels decides where the group starts in them.
-    IF cardinality(v_new) > queen.log_narrow_locks_left_v1() THEN
+    IF cardinality(v_new) > queen.log_queue_locks_left_v1() THEN
         PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
     END IF;
     FOREACH v_queue IN ARRAY v_new LOOP
