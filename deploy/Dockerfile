@@ -1,4 +1,4 @@
-# The images of Queen, for those who build with a container engine:
+# Builds Queen's images with a container engine:
 #
 #   docker build -f deploy/Dockerfile --target broker -t queenmq/queen-broker:0.1.0 .
 #
@@ -13,8 +13,8 @@ ARG TARGETOS
 ARG TARGETARCH
 ARG VERSION=devel
 ARG REVISION
-# One stage for all services: they share most of what is compiled. The tag is explained
-# in deploy/image/build.go.
+# One stage builds all services, because they share most packages. deploy/image/build.go
+# explains the build tag.
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     for service in broker maintainer sweeper queen; do \
         CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -tags=grpcnotrace \

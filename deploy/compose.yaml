@@ -3,8 +3,8 @@
 #   docker compose -f deploy/compose.yaml up --build                  # one broker at 6632
 #   docker compose -f deploy/compose.yaml --profile scale up --build  # three behind a proxy at 6630
 #
-# Ports are open on this host only. Passwords have defaults for a trial; a file .env
-# beside this one sets others (see env.example).
+# Ports are bound to localhost. The default passwords are for trials; set your own in a .env
+# file next to this one (see env.example).
 name: queen
 
 x-service: &service
@@ -13,8 +13,8 @@ x-service: &service
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   networks: [queen]
-  # The services wait for PostgreSQL and for the schema by themselves; this only
-  # spares the log of a first start its warnings.
+  # The services wait for PostgreSQL and the schema anyway. This only avoids warnings in the log
+  # of the first start.
   depends_on:
     postgres: {condition: service_healthy}
 
@@ -33,7 +33,7 @@ x-broker: &broker
   <<: *service
   image: queenmq/queen-broker:${QUEEN_VERSION:-0.1.0}
   build: {context: .., dockerfile: deploy/Dockerfile, target: broker}
-  # The delay and the stop below, and some seconds.
+  # This is the shutdown delay and timeout below, plus a few seconds.
   stop_grace_period: 40s
   networks:
     queen: {aliases: [queen-hints, queen-brokers]}
@@ -42,7 +42,7 @@ x-broker-environment: &broker-environment
   <<: [*database, *hints]
   DB_POOL_SIZE: "24"
   QUEEN_KV_POOL_SIZE: "6"
-  # The proxy looks every second: it has left a broker alone before that stops.
+  # The proxy checks readiness every second, so it removes a broker before the broker stops.
   QUEEN_SHUTDOWN_DELAY_MS: "5000"
   QUEEN_SHUTDOWN_TIMEOUT_MS: "25000"
 
@@ -54,7 +54,8 @@ services:
       POSTGRES_USER: queen
       POSTGRES_PASSWORD: ${QUEEN_DB_PASSWORD:-queen}
       POSTGRES_DB: queen
-    # 3 brokers of 30, 8 and 8, and 30 for people and tools.
+    # Three brokers use 30 each, the maintainer and the sweeper 8 each, and 30 are for people
+    # and tools.
     command:
       - postgres
       - -cmax_connections=140
@@ -68,7 +69,8 @@ services:
     volumes: ["postgres:/var/lib/postgresql/data"]
     networks: [queen]
     healthcheck:
-      # By TCP: the server that initialises the data listens on a socket only.
+      # Check over TCP, because the temporary server that initializes the data listens only on a
+      # socket.
       test: [CMD, pg_isready, -h, 127.0.0.1, -U, queen, -d, queen]
       interval: 2s
       timeout: 5s
@@ -92,7 +94,8 @@ services:
   proxy:
     image: haproxy:3.0
     profiles: [scale]
-    # Two for each of its 40,000 connections, and some: it does not start with fewer.
+    # HAProxy needs two descriptors for each of its 40,000 connections, plus a few, or it does
+    # not start.
     ulimits: {nofile: 81000}
     restart: unless-stopped
     read_only: true

@@ -4,10 +4,9 @@ description: A partitioned message queue on the PostgreSQL you already run. Brok
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# 1.27 is the first version that knows, without a feature gate, what the chart relies on:
-# disruption budgets that do not protect pods that are broken anyway
-# (unhealthyPodEvictionPolicy), spreading by revision (matchLabelKeys), and what becomes of
-# the volumes of the spool (persistentVolumeClaimRetentionPolicy).
+# 1.27 is the first version that supports these fields without a feature gate:
+# unhealthyPodEvictionPolicy in disruption budgets, matchLabelKeys in topology spread
+# constraints, and persistentVolumeClaimRetentionPolicy for the spool's volumes.
 kubeVersion: ">=1.27.0-0"
 keywords:
   - queue

@@ -1,105 +1,105 @@
-# Values of the chart queen. Whatever is not described here is refused by
-# values.schema.json, but for blocks that are handed to Kubernetes as they are.
+# Values of the queen chart. values.schema.json rejects any value that is not listed here,
+# except inside blocks that are passed to Kubernetes unchanged.
 #
-# The least to say is where the database is:
+# Only the database is required:
 #   helm install queen charts/queen --set database.existingSecret=my-database-app
 
-# -- Replaces the name of the chart in names and labels
+# -- Overrides the chart name in resource names and labels
 nameOverride: ""
-# -- Replaces release and chart in names; at most 40 characters of it are used
+# -- Overrides the release and chart name in resource names; truncated to 40 characters
 fullnameOverride: ""
-# -- Labels of everything that the chart makes
+# -- Labels added to every resource
 commonLabels: {}
-# -- Annotations of everything that the chart makes
+# -- Annotations added to every resource
 commonAnnotations: {}
 
 global:
-  # -- Registry of all images; wins over `image.registry`. Beside the values below, every
-  # setting of `defaults` may also stand in `global`, where those of `defaults` and of a
-  # service win over it
+  # -- Registry of all images; overrides `image.registry`. Any setting of `defaults` may also be
+  # set in `global`, where it has the lowest precedence
   imageRegistry: ""
-  # -- Secrets to pull images with, such as `[{name: registry}]`; wins over `image.pullSecrets`
+  # -- Image pull secrets, such as `[{name: registry}]`; overrides `image.pullSecrets`
   imagePullSecrets: []
 
 image:
-  # -- Registry of all images; without one, the container runtime decides
+  # -- Registry of all images; defaults to the container runtime's
   registry: ""
-  # -- Tag of all images; the version of the application without one
+  # -- Tag of all images; defaults to the chart's app version
   tag: ""
-  # -- When nodes pull an image
+  # -- Image pull policy
   pullPolicy: IfNotPresent
-  # -- Secrets to pull images with, such as `[{name: registry}]`
+  # -- Image pull secrets, such as `[{name: registry}]`
   pullSecrets: []
 
-# PostgreSQL 15 or newer, reached directly or through a pooler in session mode. Nothing
-# can be installed without it.
+# The database is required: PostgreSQL 15 or newer, reached directly or through a pooler in
+# session mode.
 database:
-  # -- Secret that says how to reach the database. The application secret of a
-  # CloudNativePG cluster (`<cluster>-app`) fits as it is. Restart the pods when its
-  # content has changed: `kubectl rollout restart`
+  # -- Secret with the connection details. The application secret of a CloudNativePG cluster
+  # (`<cluster>-app`) works unchanged. After changing the secret, restart the pods with `kubectl
+  # rollout restart`
   existingSecret: ""
   # Keys of that secret.
   secretKeys:
-    # -- Key of a whole URL (`postgres://user:password@host:5432/name?sslmode=verify-full`).
-    # It is used unless `database.host` is set or this key is empty; then the parts below are
+    # -- Key of the connection URL
+    # (`postgres://user:password@host:5432/name?sslmode=verify-full`). If this is empty or
+    # `database.host` is set, the keys below are used instead
     uri: uri
-    # -- Key of the host, where `database.host` is empty
+    # -- Key of the host, used if `database.host` is empty
     host: host
-    # -- Key of the port, where neither `database.port` nor `database.host` is set
+    # -- Key of the port, used if neither `database.port` nor `database.host` is set
     port: port
-    # -- Key of the name of the database, where `database.name` is empty
+    # -- Key of the database name, used if `database.name` is empty
     name: dbname
-    # -- Key of the role, where `database.user` is empty
+    # -- Key of the role, used if `database.user` is empty
     user: user
     # -- Key of the password
     password: password
-  # -- A whole URL, for trials: it is also stored in the record of the release
+  # -- Connection URL. Use it only for trials, because Helm stores it in the release
   url: ""
-  # -- Host, with `database.existingSecret` for the password alone, or for trials without
+  # -- Host. The password then comes from `database.existingSecret`, or from `database.password`
+  # in a trial
   host: ""
-  # -- (int) Port; 5432 beside `database.host`, and else that of the secret
+  # -- (int) Port; defaults to 5432 if `database.host` is set, otherwise to the port in the
+  # secret
   port: null
-  # -- Name of the database
+  # -- Database name
   name: ""
-  # -- Role of the services
+  # -- Role that the services connect as
   user: ""
-  # -- Password, for trials: it is also stored in the record of the release
+  # -- Password. Use it only for trials, because Helm stores it in the release
   password: ""
-  # -- `max_connections` of the server. Rendering fails when the pools of all services at
-  # their largest, and a tenth in reserve, are more
+  # -- The server's `max_connections`. Rendering fails if all pools together, at the highest
+  # replica counts, exceed 90% of it
   maxConnections: 100
   tls:
-    # -- Encrypt connections to a host that is given in parts. A URL says it itself (`sslmode`)
+    # -- Use TLS when the connection is given in parts. A URL uses `sslmode` instead
     enabled: false
-    # -- Check the certificate of the server
+    # -- Verify the server's certificate
     verify: true
     caSecret:
-      # -- Secret with the certificate authority to trust, in PEM, such as `<cluster>-ca` of
-      # CloudNativePG. With a URL that says nothing else, connections then are encrypted and
-      # verified
+      # -- Secret with the certificate authority to trust, in PEM, such as CloudNativePG's
+      # `<cluster>-ca`. With it, a URL without `sslmode` uses verified TLS
       name: ""
-      # -- Its key
+      # -- Key in that secret
       key: ca.crt
 
 schema:
-  # -- Who brings the database to the schema of this version: `boot` (brokers when they
-  # start, one after another), `job` (a hook before installation and upgrade, with
-  # credentials of its own) or `none` (somebody else: `broker migrate`). Whoever does not
-  # apply it waits, unready, until it is there
+  # -- How the schema is applied: `boot` (by the brokers at startup, one at a time), `job` (by a
+  # hook before install and upgrade, with its own credentials) or `none` (by you, with `broker
+  # migrate`). Pods are unready until it has been applied
   mode: boot
-  # -- Role, or list of roles, that get what the services need and nothing else, when it is
-  # not the one that applies the schema
+  # -- Role, or list of roles, to grant only the privileges that the services need. Set it if
+  # the services do not connect as the schema's owner
   runtimeRole: ""
   job:
     database:
-      # -- Secret with the credentials of the owner of the schema; that of the services
-      # without one. It must exist before the release does
+      # -- Secret with the schema owner's credentials; defaults to the services' secret. It must
+      # exist before the release is installed
       existingSecret: ""
-      # -- Its keys, where they are not those of `database.secretKeys`
+      # -- Keys of that secret, if they differ from `database.secretKeys`
       secretKeys: {}
-    # -- How often a failed job is tried again
+    # -- Number of retries of a failed job
     backoffLimit: 3
-    # -- When the job, and with it the installation, has failed for good
+    # -- Time after which the job, and with it the release, fails
     activeDeadlineSeconds: 900
     # -- Resources of the job
     resources:
@@ -108,19 +108,19 @@ schema:
         memory: 64Mi
       limits:
         memory: 256Mi
-    # -- Annotations of the job, beside those that make it a hook
+    # -- Annotations of the job, in addition to the hook annotations
     annotations: {}
     # -- Annotations of the job's pod
     podAnnotations: {}
 
 logging:
-  # -- Least level of a line: `trace`, `debug`, `info`, `warn`, `error` or `off`
+  # -- Lowest level that is logged: `trace`, `debug`, `info`, `warn`, `error` or `off`
   level: info
-  # -- One JSON object per line
+  # -- Log one JSON object per line
   json: true
 
-# Settings of all pods. Each may also stand in `broker`, `maintainer` and `sweeper`, where
-# it wins: maps are combined key by key, anything else is replaced. Lists too.
+# Settings of all pods. Each can be overridden in `broker`, `maintainer` and `sweeper`. Maps are
+# merged key by key; lists and other values are replaced.
 defaults:
   # -- Labels of Deployments and StatefulSets
   labels: {}
@@ -130,16 +130,16 @@ defaults:
   podLabels: {}
   # -- Annotations of pods
   podAnnotations: {}
-  # -- Nodes that pods may run on
+  # -- Node selector of pods
   nodeSelector: {}
-  # -- Taints that pods tolerate
+  # -- Tolerations of pods
   tolerations: []
   # -- Affinity of pods
   affinity: {}
   # -- Priority class of pods
   priorityClassName: ""
-  # -- How the pods of a service are spread. The selector is filled in where there is none.
-  # The default prefers different nodes and zones, and insists on neither
+  # -- Topology spread constraints of each service's pods. A missing selector is filled in. The
+  # default prefers different nodes and zones but does not require them
   topologySpreadConstraints:
     - maxSkew: 1
       topologyKey: kubernetes.io/hostname
@@ -147,29 +147,30 @@ defaults:
     - maxSkew: 1
       topologyKey: topology.kubernetes.io/zone
       whenUnsatisfiable: ScheduleAnyway
-  # -- Security context of pods. On OpenShift, which chooses the ids itself, unset them:
-  # `--set defaults.podSecurityContext.runAsUser=null --set defaults.podSecurityContext.runAsGroup=null`
+  # -- Security context of pods. OpenShift assigns the ids itself, so unset them there: `--set
+  # defaults.podSecurityContext.runAsUser=null --set
+  # defaults.podSecurityContext.runAsGroup=null`
   podSecurityContext:
     runAsNonRoot: true
     runAsUser: 65532
     runAsGroup: 65532
     seccompProfile:
       type: RuntimeDefault
-  # -- Security context of containers. Nothing writes to the root file system
+  # -- Security context of containers. The services do not write to the root file system
   securityContext:
     allowPrivilegeEscalation: false
     readOnlyRootFilesystem: true
     capabilities:
       drop:
         - ALL
-  # Readiness is having started, with database and schema, and not stopping. A broker that
-  # loses its database later stays ready on purpose: all brokers would leave the Service at
-  # once, and clients would be refused instead of told. Its /health, metrics and alerts tell
-  # that story. Maintainers and sweepers, which nobody calls, turn unready. Liveness never
-  # looks at the database.
+  # A pod is ready once it has found the database and the schema, until it begins to stop. A
+  # broker stays ready if it loses the database later. Otherwise all brokers would leave the
+  # Service at once, and clients would get connection errors instead of a 503. /health, metrics
+  # and alerts report the outage. Maintainers and sweepers serve no clients and do become
+  # unready. The liveness probe never checks the database.
   probes:
-    # -- Startup probe, on /ready: ten minutes for the database to come up and the schema to
-    # be applied; then the pod starts anew, and goes on waiting. Path and port are fixed
+    # -- Startup probe, on /ready. It allows ten minutes for the database and the schema, after
+    # which the pod restarts and waits again. The path and port are fixed
     startup:
       periodSeconds: 3
       timeoutSeconds: 6
@@ -185,40 +186,39 @@ defaults:
       timeoutSeconds: 5
       failureThreshold: 6
   shutdown:
-    # -- How long a stop may take once it has begun
+    # -- Time allowed for a shutdown
     timeoutSeconds: 25
-    # -- Time between the longest stop and the end by force
+    # -- Extra time before Kubernetes kills a pod that has not stopped
     marginSeconds: 10
-  # -- (int) Grace period of pods; the whole of `shutdown` where it is not set. Rendering fails
-  # when it is shorter than the drain
+  # -- (int) Grace period of pods; defaults to the sum of the `shutdown` settings. Rendering
+  # fails if it is shorter than the shutdown can take
   terminationGracePeriodSeconds: null
-  # -- How long a process that starts waits for PostgreSQL before it ends
+  # -- How long a starting process waits for PostgreSQL before it exits
   databaseWaitSeconds: 60
-  # -- Part of the memory limit that the Go runtime may use (GOMEMLIMIT), in percent
+  # -- Percentage of the memory limit that the Go runtime may use (GOMEMLIMIT)
   goMemoryPercent: 90
-  # -- How Deployments are updated
+  # -- Update strategy of Deployments
   strategy:
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
-  # -- How many former revisions are kept
+  # -- Number of old revisions to keep
   revisionHistoryLimit: 5
-  # -- How long a new pod has to be ready to count as available
+  # -- How long a new pod must be ready before it counts as available
   minReadySeconds: 0
-  # -- Further environment variables of the services, by name, such as
-  # `QUEEN_V2_ZSTD_LEVEL: 6`. The README of Queen lists them. Variables that have a value of
-  # their own in this file are refused here
+  # -- Additional environment variables by name, such as `QUEEN_V2_ZSTD_LEVEL: 6`; see Queen's
+  # docs/configuration.md. Variables that have their own value in this file are rejected here
   config: {}
-  # -- Further environment variables as Kubernetes has them
+  # -- Additional environment variables, in Kubernetes format
   extraEnv: []
-  # -- Sources of environment variables
+  # -- Additional `envFrom` sources
   extraEnvFrom: []
-  # -- Further volumes
+  # -- Additional volumes
   extraVolumes: []
-  # -- Further mounts of the service's container
+  # -- Additional volume mounts of the service's container
   extraVolumeMounts: []
-  # -- Further containers
+  # -- Additional containers
   extraContainers: []
   # -- Init containers
   initContainers: []
@@ -227,83 +227,85 @@ defaults:
   # -- DNS settings of pods
   dnsConfig: {}
 
-# Brokers serve clients. They share nothing but the database: scale them by load.
+# Brokers serve clients. They are stateless, so scale them by load.
 broker:
   image:
-    # -- Repository of the image
+    # -- Image repository
     repository: queenmq/queen-broker
-    # -- Tag; wins over `image.tag`
+    # -- Image tag; overrides `image.tag`
     tag: ""
-    # -- Digest (`sha256:...`); wins over any tag
+    # -- Image digest (`sha256:...`); overrides any tag
     digest: ""
-  # -- Number of brokers, and the least number while `broker.autoscaling` is enabled
+  # -- Number of brokers, or the minimum if `broker.autoscaling` is enabled
   replicas: 2
-  # -- Connections of each broker. The defaults of all services fit a PostgreSQL of 100
-  # connections while three brokers are updated
+  # -- Database connections per broker. With all defaults, a rolling update of three brokers
+  # fits a server with 100 connections
   poolSize: 10
-  # -- Further connections of each broker, for keys and timers
+  # -- Additional connections per broker, for keys and timers
   keyValuePoolSize: 4
-  # -- Resources. There is no CPU limit on purpose: throttled brokers hold their database
-  # transactions for longer, which all others wait for
+  # -- Resources. There is no CPU limit, because a throttled broker holds its database
+  # transactions longer and so delays the other brokers
   resources:
     requests:
       cpu: 500m
       memory: 512Mi
     limits:
       memory: 2Gi
-  # What fills the memory of a broker, at the most. Rendering fails when all of it is more
-  # than the memory limit.
+  # Upper bounds of a broker's memory use. Rendering fails if their sum exceeds the memory
+  # limit.
   memory:
-    # -- What is remembered of dedup windows
+    # -- Cache of the transaction ids in dedup windows
     dedupCacheMiB: 512
-    # -- What is remembered of delivered batches
+    # -- Registry of delivered batches
     ackRegistryMiB: 64
-    # -- Large segments that were delivered in part
+    # -- Cache of large segments that have been delivered in part
     segmentCacheMiB: 32
-    # -- Bodies of requests at work. Their items and large pops share as much again, and slow uploads take an eighth. Below 256, a request with more items than fit gets 413
+    # -- Request bodies in memory. The same amount again is reserved for their items and for
+    # large pops, and an eighth for slow uploads. Below 256, a request whose items do not fit
+    # gets 413
     requestBodiesMiB: 256
-    # -- Everything else: the process, its connections, and 128 MiB for pop responses and their segments. The broker counts on 192
+    # -- Everything else: the process, its connections, and 128 MiB for pop responses and their
+    # segments. The broker assumes 192
     baseMiB: 192
-  # -- Largest body of a request
+  # -- Largest request body
   maxBodyMiB: 64
   longPoll:
-    # -- How long a pop waits that does not say
+    # -- How long a pop without a `timeout` waits
     defaultSeconds: 30
-    # -- The longest wait that clients ask for. Timeouts of Ingress and route must be longer
+    # -- Longest `timeout` that your clients use. Ingress and route timeouts must be longer
     maxSeconds: 60
-    # -- Pops that may wait at once, per broker; about 8 KiB each
+    # -- Pops that may wait at once per broker, at about 8 KiB each
     maxParked: 20000
   shutdown:
-    # -- How long a broker goes on serving after it was told to stop: unready, until
-    # endpoints and proxies have forgotten it
+    # -- How long a stopping broker keeps serving while unready, so that endpoints and proxies
+    # have time to remove it
     delaySeconds: 5
-  # -- How long a new broker has to be ready to count as available. So long, an update waits
-  # before it stops the next one: brokers that end do not pile up, with their connections
+  # -- How long a new broker must be ready before an update stops the next old one. This keeps
+  # stopping brokers and their connections from piling up
   minReadySeconds: 5
   autoscaling:
-    # -- Scale brokers by their load. Needs metrics-server, or what stands for it; without,
-    # there is the least number. Where it is switched on later, brokers are down to one for
-    # some seconds, until the autoscaler has seen them
+    # -- Scale brokers by load. Without metrics-server or an equivalent, the minimum number
+    # runs. Enabling this later drops to one broker for a few seconds, until the autoscaler acts
     enabled: true
-    # -- (int) Least number of brokers; `broker.replicas` where it is not set
+    # -- (int) Minimum number of brokers; defaults to `broker.replicas`
     minReplicas: null
-    # -- Most brokers; see `database.maxConnections` before raising it
+    # -- Maximum number of brokers; check `database.maxConnections` before raising it
     maxReplicas: 3
-    # -- (int) Processor time to aim at, in percent of the request
+    # -- (int) Target CPU use, in percent of the request
     targetCPUPercent: 75
-    # -- (int) Memory to aim at, in percent of the request. Caches fill with time and are not a
-    # sign of load, so there is no default
+    # -- (int) Target memory use, in percent of the request. There is no default, because caches
+    # fill over time regardless of load
     targetMemoryPercent: null
-    # -- (int) Waiting pops per broker to aim at. Needs an adapter that serves
-    # `queen_pop_parked` as a custom metric of pods
+    # -- (int) Target number of waiting pops per broker. Needs an adapter that serves
+    # `queen_pop_parked` as a custom pod metric
     targetParkedPops: null
-    # -- (int) Messages that consumer groups lag behind, per broker, to aim at. Needs an adapter
-    # that serves `queen_consumer_group_lag_messages` as an external metric
+    # -- (int) Target consumer lag per broker, in messages. Needs an adapter that serves
+    # `queen_consumer_group_lag_messages` as an external metric
     targetLagMessages: null
-    # -- Further metrics as Kubernetes has them
+    # -- Additional metrics, in Kubernetes format
     metrics: []
-    # -- How fast brokers come and go: twice as many in a minute, one less in two minutes
-    # after ten quiet ones
+    # -- Scaling behaviour. By default brokers can double in a minute, and after ten quiet
+    # minutes one is removed every two minutes
     behavior:
       scaleUp:
         stabilizationWindowSeconds: 30
@@ -318,26 +320,25 @@ broker:
             value: 1
             periodSeconds: 120
   pdb:
-    # -- Protect brokers when nodes are drained; only where there are two or more
+    # -- Create a PodDisruptionBudget if there are at least two brokers
     enabled: true
-    # -- How many may be away at once
+    # -- Number of brokers that may be unavailable at once
     maxUnavailable: 1
 
-# Maintainers delete what retention lets go, and keep statistics. One leads, and the
-# others stand by.
+# Maintainers run retention and update statistics. One leads at a time.
 maintainer:
-  # -- Run maintainers. Without any, nothing is ever deleted
+  # -- Run maintainers. Without them, retention deletes nothing
   enabled: true
   image:
-    # -- Repository of the image
+    # -- Image repository
     repository: queenmq/queen-maintainer
-    # -- Tag; wins over `image.tag`
+    # -- Image tag; overrides `image.tag`
     tag: ""
-    # -- Digest (`sha256:...`); wins over any tag
+    # -- Image digest (`sha256:...`); overrides any tag
     digest: ""
   # -- Number of maintainers
   replicas: 2
-  # -- Connections of each maintainer, beside the one that the leader holds its lock on
+  # -- Database connections per maintainer, not counting the one for the leader's lock
   poolSize: 4
   # -- Resources
   resources:
@@ -347,28 +348,28 @@ maintainer:
     limits:
       memory: 256Mi
   pdb:
-    # -- Protect maintainers when nodes are drained; only where there are two or more
+    # -- Create a PodDisruptionBudget if there are at least two maintainers
     enabled: true
-    # -- How many may be away at once
+    # -- Number of maintainers that may be unavailable at once
     maxUnavailable: 1
 
 # Sweepers fire timers and delete expired keys. They share the work.
 sweeper:
-  # -- Run sweepers. Without any, timers wait and expired keys stay
+  # -- Run sweepers. Without them, timers do not fire and expired keys are not deleted
   enabled: true
   image:
-    # -- Repository of the image
+    # -- Image repository
     repository: queenmq/queen-sweeper
-    # -- Tag; wins over `image.tag`
+    # -- Image tag; overrides `image.tag`
     tag: ""
-    # -- Digest (`sha256:...`); wins over any tag
+    # -- Image digest (`sha256:...`); overrides any tag
     digest: ""
-  # -- Number of sweepers, and the least number while `sweeper.autoscaling` is enabled
+  # -- Number of sweepers, or the minimum if `sweeper.autoscaling` is enabled
   replicas: 2
-  # -- Connections of each sweeper: for fires and claims, for upkeep, switches and metrics.
-  # Each further fire at once (`QUEEN_SWEEPER_PARALLELISM`) takes one more
+  # -- Database connections per sweeper. Add one for each additional parallel transaction
+  # (`QUEEN_SWEEPER_PARALLELISM`)
   poolSize: 4
-  # -- Resources. Payloads of timers of a MiB and more take several hundred MiB
+  # -- Resources. Timer payloads of 1 MiB or more need several hundred MiB of memory
   resources:
     requests:
       cpu: 50m
@@ -376,19 +377,19 @@ sweeper:
     limits:
       memory: 512Mi
   autoscaling:
-    # -- Scale sweepers by their load
+    # -- Scale sweepers by load
     enabled: false
-    # -- (int) Least number of sweepers; `sweeper.replicas` where it is not set
+    # -- (int) Minimum number of sweepers; defaults to `sweeper.replicas`
     minReplicas: null
-    # -- Most sweepers; see `database.maxConnections` before raising it
+    # -- Maximum number of sweepers; check `database.maxConnections` before raising it
     maxReplicas: 3
-    # -- (int) Processor time to aim at, in percent of the request
+    # -- (int) Target CPU use, in percent of the request
     targetCPUPercent: 75
-    # -- (int) Memory to aim at, in percent of the request
+    # -- (int) Target memory use, in percent of the request
     targetMemoryPercent: null
-    # -- Further metrics as Kubernetes has them, such as due timers
+    # -- Additional metrics in Kubernetes format, such as the number of due timers
     metrics: []
-    # -- How fast sweepers come and go
+    # -- Scaling behaviour
     behavior:
       scaleDown:
         stabilizationWindowSeconds: 600
@@ -397,63 +398,63 @@ sweeper:
             value: 1
             periodSeconds: 120
   pdb:
-    # -- Protect sweepers when nodes are drained; only where there are two or more
+    # -- Create a PodDisruptionBudget if there are at least two sweepers
     enabled: true
-    # -- How many may be away at once
+    # -- Number of sweepers that may be unavailable at once
     maxUnavailable: 1
 
-# Brokers and sweepers tell each other where to look, which saves up to a second of
-# waiting. Nothing depends on it.
+# Brokers and sweepers notify each other of new work, which saves up to a second of latency.
+# Queen also works without these hints.
 hints:
   # -- Exchange hints
   enabled: true
   # -- Port, TCP and UDP
   port: 6633
-  # -- Secret with the key that encrypts hints. Without one, a key is made at installation
-  # and kept on upgrades, as it is looked up in the cluster. Tools that only render
-  # (`helm template`, Argo CD) cannot look it up and would make another one each time: give
-  # them a secret
+  # -- Secret with the key that encrypts hints. By default a key is generated at installation
+  # and reused on upgrades. Set this for tools that only render templates (`helm template`, Argo
+  # CD), because they cannot read the old key and would generate a new one each time
   existingSecret: ""
-  # -- Key of that secret
+  # -- Key in that secret
   secretKey: gossip-key
 
-# Tokens. Needs a broker that supports them: 0.1.0 refuses to start with them.
+# Authentication is not implemented in Queen 0.1.0. Its brokers exit if it is enabled.
 auth:
-  # -- Ask clients for a JSON web token
+  # -- Require a JSON web token from clients
   enabled: false
-  # -- Algorithms that are accepted: `HS256`, `HS384`, `HS512`, `RS256` (and longer ones),
-  # `RS384`, `RS512`, `EdDSA`, or `auto` for all of them
+  # -- Accepted algorithms: `HS256`, `HS384`, `HS512`, `RS256` (which includes the longer ones),
+  # `RS384`, `RS512`, `EdDSA`, or `auto` for all
   algorithm: HS256
   # -- Secret with the key material
   existingSecret: ""
   secretKeys:
-    # -- Key of the shared secret, for HS algorithms. With `auto`, empty the one that there is not
+    # -- Key of the shared secret, for HS algorithms. With `auto`, set the key that the secret
+    # lacks to an empty string
     secret: jwt-secret
-    # -- Key of a public key in PEM, for the others. Empty it to use `auth.jwks` instead
+    # -- Key of a PEM public key, for the other algorithms. Leave it empty to use `auth.jwks`
     publicKey: jwt-public-key
   jwks:
-    # -- Where public keys are fetched from
+    # -- URL of the public keys
     url: ""
-    # -- How often
+    # -- Interval between fetches of the keys
     refreshSeconds: 3600
-    # -- How long a fetch may take
+    # -- Timeout of a fetch
     timeoutMilliseconds: 5000
-  # -- Issuer that tokens must have
+  # -- Required issuer of tokens
   issuer: ""
-  # -- Audience that tokens must have
+  # -- Required audience of tokens
   audience: ""
-  # -- How much clocks may differ
+  # -- Allowed clock skew
   clockSkewSeconds: 30
-  # -- Paths without a token
+  # -- Paths that need no token
   skipPaths:
     - /health
     - /metrics/prometheus
     - /metrics
     - /
   claims:
-    # -- Claim with one role
+    # -- Claim that holds one role
     role: ""
-    # -- Claim with a list of roles
+    # -- Claim that holds a list of roles
     roles: ""
   roles:
     # -- Name of the role that may do everything
@@ -465,76 +466,77 @@ auth:
     # -- Name of the role that may only push
     writeOnly: ""
 
-# Tenants. Needs a broker that supports them: 0.1.0 refuses to start with them.
+# Tenancy is not implemented in Queen 0.1.0. Its brokers exit if it is enabled.
 tenancy:
   # -- Take the tenant from the header `x-queen-tenant`
   header: false
-  # -- Confirm that nobody but a proxy reaches the brokers, which sets that header
+  # -- Confirm that the brokers are reachable only through a proxy that sets this header
   trustedProxy: false
 
-# Encryption of payloads. Needs a broker that supports it: 0.1.0 warns and stores plain text.
+# Payload encryption is not implemented in Queen 0.1.0. Its brokers warn and store plain text.
 encryption:
   # -- Secret with the key, 64 hexadecimal digits
   existingSecret: ""
-  # -- Key of that secret
+  # -- Key in that secret
   secretKey: encryption-key
 
-# A disk for pushes while the database is away. Needs a broker that supports it: 0.1.0
-# warns and does without. Brokers then are a StatefulSet with a volume each.
+# The spool stores pushes on disk while the database is down, and makes the brokers a
+# StatefulSet with one volume each. Queen 0.1.0 does not implement it and logs a warning.
 spool:
-  # -- Give brokers a spool
+  # -- Enable the spool
   enabled: false
-  # -- Where it is mounted
+  # -- Mount path
   mountPath: /var/lib/queen/buffers
   volume:
-    # -- Size of each volume, such as `5Gi`; has to be set
+    # -- Size of each volume, such as `5Gi`; required
     size: ""
-    # -- Storage class; that of the cluster without one
+    # -- Storage class; defaults to the cluster's
     storageClassName: ""
     # -- Access modes
     accessModes:
       - ReadWriteOnce
     # -- Annotations of the claims
     annotations: {}
-    # -- What becomes of the volumes when the StatefulSet is deleted: `Retain` or `Delete`
+    # -- Whether volumes are kept when the StatefulSet is deleted: `Retain` or `Delete`
     whenDeleted: Retain
-    # -- What becomes of the volume of a broker that is scaled away: `Retain` or `Delete`.
-    # What it holds is only delivered by a broker that has it again
+    # -- Whether a broker's volume is kept when it is scaled down: `Retain` or `Delete`. Its
+    # messages are delivered only when a broker mounts it again
     whenScaled: Retain
 
-# Where clients reach the brokers.
+# The Service through which clients reach the brokers.
 service:
   # -- Type
   type: ClusterIP
   # -- Port
   port: 6632
-  # -- (int) Port of the nodes, for the type NodePort
+  # -- (int) Node port, for the type NodePort
   nodePort: null
   # -- Labels
   labels: {}
   # -- Annotations
   annotations: {}
-  # -- Class of the load balancer
+  # -- Load balancer class
   loadBalancerClass: ""
   # -- Networks that may use the load balancer
   loadBalancerSourceRanges: []
-  # -- `Local` keeps the addresses of clients of a load balancer
+  # -- `Local` preserves client addresses behind a load balancer
   externalTrafficPolicy: ""
   sessionAffinity:
-    # -- Send a client to the same broker again. Nothing needs it: any broker answers any request
+    # -- Route each client to the same broker. This is optional, because any broker can serve
+    # any request
     enabled: false
-    # -- How long it is remembered
+    # -- Duration of that affinity
     timeoutSeconds: 10800
 
 ingress:
-  # -- Make an Ingress
+  # -- Create an Ingress
   enabled: false
-  # -- Class
+  # -- Ingress class
   className: ""
-  # -- Whose annotations for timeouts and sizes are added: `nginx`, `haproxy`,
-  # `haproxy-ingress`, `alb`, or `none`, which leaves them to `ingress.annotations`
+  # -- Controller whose timeout and size annotations are added: `nginx`, `haproxy`,
+  # `haproxy-ingress` or `alb`. With `none`, set them in `ingress.annotations`
   controller: nginx
-  # -- Annotations; they win over those that are added
+  # -- Annotations; they override the generated ones
   annotations: {}
   # -- Labels
   labels: {}
@@ -544,15 +546,15 @@ ingress:
       paths:
         - path: /
           pathType: Prefix
-  # -- TLS, as Kubernetes has it
+  # -- TLS settings, in Kubernetes format
   tls: []
-  # -- Timeout of a request; longer than `broker.longPoll.maxSeconds`
+  # -- Request timeout; must be longer than `broker.longPoll.maxSeconds`
   timeoutSeconds: 75
 
 gateway:
-  # -- Make an HTTPRoute of the Gateway API
+  # -- Create a Gateway API HTTPRoute
   enabled: false
-  # -- Gateways that it belongs to; one at least
+  # -- Parent gateways; at least one is required
   parentRefs: []
   # -- Host names
   hostnames: []
@@ -560,61 +562,63 @@ gateway:
   labels: {}
   # -- Annotations
   annotations: {}
-  # -- Requests that it takes
+  # -- Requests that the route matches
   matches:
     - path:
         type: PathPrefix
         value: /
-  # -- Filters, as the Gateway API has them
+  # -- Filters, in Gateway API format
   filters: []
-  # -- Timeout of a request; longer than `broker.longPoll.maxSeconds`
+  # -- Request timeout; must be longer than `broker.longPoll.maxSeconds`
   timeoutSeconds: 75
 
 networkPolicy:
-  # -- Restrict who reaches the pods, and what the pods reach: DNS, PostgreSQL, traces, hints
+  # -- Restrict ingress to the pods, and limit their egress to DNS, PostgreSQL, traces and hints
   enabled: false
-  # -- Who reaches the brokers; everybody in the namespace by default. Add your Ingress or
-  # Gateway. An empty list is everybody
+  # -- Peers that may reach the brokers; by default, all pods in the namespace. Add your Ingress
+  # or Gateway. An empty list allows all
   clients:
     - podSelector: {}
-  # -- Who reaches the operations ports. An empty list is everybody
+  # -- Peers that may reach the operations ports. An empty list allows all
   scrapers:
     - namespaceSelector: {}
       podSelector:
         matchLabels:
           app.kubernetes.io/name: prometheus
   dns:
-    # -- Where DNS is. With a DNS cache on each node, add its address
+    # -- DNS servers. If each node has a DNS cache, add its address
     to:
       - namespaceSelector: {}
         podSelector:
           matchLabels:
             k8s-app: kube-dns
-    # -- Its ports, where pods listen; OpenShift needs 5353
+    # -- Ports that the DNS pods listen on; OpenShift needs 5353
     ports: [53]
   database:
-    # -- Where PostgreSQL is: pods, namespaces or networks (`ipBlock`). An empty list is everywhere
+    # -- Location of PostgreSQL: pods, namespaces or networks (`ipBlock`). An empty list allows
+    # all
     to: []
-    # -- (int) Its port; that of `database.port` where it is not set
+    # -- (int) Port of PostgreSQL; defaults to `database.port`
     port: null
   otlp:
-    # -- Where traces go; only with `telemetry.endpoint`. An empty list is everywhere
+    # -- Location of the trace collector; used only with `telemetry.endpoint`. An empty list
+    # allows all
     to: []
-    # -- (int) Its port; that of the endpoint where it is not set
+    # -- (int) Port of the collector; defaults to the endpoint's port
     port: null
-  # -- Further rules for what services may reach, as Kubernetes has them, such as `auth.jwks.url`
+  # -- Additional egress rules in Kubernetes format, for example for `auth.jwks.url`
   extraEgress: []
 
-# The custom resources of the Prometheus operator have to be installed for what is enabled.
+# The monitors and the rule need the Prometheus operator's custom resource definitions.
 monitoring:
   serviceMonitor:
-    # -- Have brokers scraped
+    # -- Create a ServiceMonitor for the brokers
     enabled: false
-    # -- How often; Prometheus decides without
+    # -- Scrape interval; defaults to Prometheus's
     interval: ""
-    # -- How long a scrape may take; Prometheus decides without
+    # -- Scrape timeout; defaults to Prometheus's
     scrapeTimeout: ""
-    # -- Labels, such as those that your Prometheus looks for
+    # -- Labels, such as those that your Prometheus selects by
     labels: {}
     # -- Annotations
     annotations: {}
@@ -623,13 +627,13 @@ monitoring:
     # -- Relabelings of series
     metricRelabelings: []
   podMonitor:
-    # -- Have maintainers and sweepers scraped
+    # -- Create a PodMonitor for the maintainers and sweepers
     enabled: false
-    # -- How often; Prometheus decides without
+    # -- Scrape interval; defaults to Prometheus's
     interval: ""
-    # -- How long a scrape may take; Prometheus decides without
+    # -- Scrape timeout; defaults to Prometheus's
     scrapeTimeout: ""
-    # -- Labels, such as those that your Prometheus looks for
+    # -- Labels, such as those that your Prometheus selects by
     labels: {}
     # -- Annotations
     annotations: {}
@@ -640,45 +644,46 @@ monitoring:
   prometheusRule:
     # -- Add the alerts of deploy/prometheus/alerts.yaml
     enabled: false
-    # -- Labels, such as those that your Prometheus looks for
+    # -- Labels, such as those that your Prometheus selects by
     labels: {}
     # -- Annotations
     annotations: {}
   dashboards:
-    # -- Add the dashboards of deploy/grafana as ConfigMaps for the sidecar of Grafana
+    # -- Add the dashboards of deploy/grafana as ConfigMaps for Grafana's sidecar
     enabled: false
-    # -- Labels that the sidecar looks for
+    # -- Labels that the sidecar selects by
     labels:
       grafana_dashboard: "1"
     # -- Annotations, such as the folder (`grafana_folder: Queen`)
     annotations: {}
 
-# Traces, by OpenTelemetry.
+# OpenTelemetry export.
 telemetry:
-  # -- Where they go, such as `http://collector.observability:4318`; without it none are made
+  # -- Collector endpoint, such as `http://collector.observability:4318`. Tracing is off without
+  # it
   endpoint: ""
   # -- `grpc` or `http/protobuf`
   protocol: http/protobuf
   # -- Send traces
   traces: true
-  # -- Send metrics too; they can be scraped in any case
+  # -- Also send metrics; they can still be scraped
   metrics: false
-  # -- Which traces are recorded
+  # -- Trace sampler
   sampler: parentbased_traceidratio
-  # -- The part of them, from 0 to 1, for a sampler that takes a part
+  # -- Fraction of traces to record, from 0 to 1, for a ratio-based sampler
   samplerRatio: 0.05
-  # -- Further attributes of the resource; those of pod, node and namespace are there already
+  # -- Additional resource attributes; pod, node and namespace are already set
   resourceAttributes: {}
   headersSecret:
     # -- Secret with headers for the endpoint, such as `authorization=...`
     name: ""
-    # -- Its key
+    # -- Key in that secret
     key: headers
 
 serviceAccount:
-  # -- Make a service account; none of the services calls the API of Kubernetes
+  # -- Create a service account. The services do not call the Kubernetes API
   create: true
-  # -- Its name; that of the release without one
+  # -- Name of the service account; defaults to the release's name
   name: ""
   # -- Annotations
   annotations: {}
@@ -687,7 +692,7 @@ serviceAccount:
 
 # The pod of `helm test`.
 tests:
-  # -- Make it
+  # -- Create the test pod
   enabled: true
   # -- Resources
   resources:
@@ -696,8 +701,9 @@ tests:
       memory: 32Mi
     limits:
       memory: 128Mi
-  # -- Annotations of the pod, beside those that make it a hook
+  # -- Annotations of the pod, in addition to the hook annotations
   podAnnotations: {}
 
-# -- Further objects, as maps or as texts. Only here, templates are rendered
+# -- Additional objects, as maps or strings. This is the only value in which templates are
+# rendered
 extraObjects: []

@@ -14,16 +14,16 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// later are variables that services do not read yet; values.yaml says so where they are set.
-var later = []string{
+// unimplemented lists the variables of features that are not implemented yet, as values.yaml notes.
+var unimplemented = []string{
 	"FILE_BUFFER_DIR", "QUEEN_TENANCY_HEADER", "QUEEN_KV_TRUSTED_PROXY", "QUEEN_ENCRYPTION_KEY",
 	"JWT_ENABLED", "JWT_ALGORITHM", "JWT_SECRET", "JWT_PUBLIC_KEY", "JWT_JWKS_URL", "JWT_JWKS_REFRESH_INTERVAL",
 	"JWT_JWKS_TIMEOUT_MS", "JWT_ISSUER", "JWT_AUDIENCE", "JWT_CLOCK_SKEW", "JWT_SKIP_PATHS", "JWT_ROLES_CLAIM",
 	"JWT_ROLES_ARRAY_CLAIM", "JWT_ROLE_ADMIN", "JWT_ROLE_READ_WRITE", "JWT_ROLE_READ_ONLY", "JWT_ROLE_WRITE_ONLY",
 }
 
-// A variable that nobody reads is a setting that does nothing. The tables of README.md
-// name what is read; that they are complete is a test of each service.
+// The test relies on docs/configuration.md for the variables that each service reads. Each service
+// has its own test that the page is complete.
 func TestServicesReadEveryVariableThatTheChartSets(t *testing.T) {
 	t.Parallel()
 	documented := map[string]variables{}
@@ -35,13 +35,13 @@ func TestServicesReadEveryVariableThatTheChartSets(t *testing.T) {
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		env := pod.Spec.Containers[0].Env
 		for i, variable := range env {
-			if slices.Contains(later, variable.Name) {
+			if slices.Contains(unimplemented, variable.Name) {
 				continue
 			}
 			if slices.ContainsFunc(env[i+1:], func(other corev1.EnvVar) bool {
 				return strings.Contains(other.Value, "$("+variable.Name+")")
 			}) {
-				continue // Kubernetes itself puts it into another one
+				continue // Kubernetes substitutes this variable into a later one.
 			}
 			require.True(t, documented[pod.Component()].contain(variable.Name), "%s sets %s, which it does not read", pod.Owner, variable.Name)
 		}
@@ -58,7 +58,7 @@ func TestNoVariableIsSetTwice(t *testing.T) {
 	})
 }
 
-// Numbers of values are floats to Helm, which prints large ones as 2.68435456e+08.
+// Helm reads numbers as floats, and would print a large one as 2.68435456e+08.
 func TestNumbersAreWrittenAsNumbers(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
@@ -68,7 +68,7 @@ func TestNumbersAreWrittenAsNumbers(t *testing.T) {
 	})
 }
 
-func TestVariablesThatMatterAreThere(t *testing.T) {
+func TestRequiredVariablesAreSet(t *testing.T) {
 	t.Parallel()
 	objects := render(t, scenarios(t)[0], newestKube).objects
 	for component, names := range map[string][]string{
@@ -83,7 +83,7 @@ func TestVariablesThatMatterAreThere(t *testing.T) {
 	}
 }
 
-// variables are names of variables, and beginnings of names.
+// variables holds variable names, and the prefixes of families such as OTEL_*.
 type variables struct{ names, families []string }
 
 func (v variables) contain(name string) bool {
@@ -91,31 +91,29 @@ func (v variables) contain(name string) bool {
 		slices.ContainsFunc(v.families, func(family string) bool { return strings.HasPrefix(name, family) })
 }
 
-// documentedVariables reads the section about a service's configuration in README.md. That
-// of the sweeper refers to that of the maintainer.
+// documentedVariables returns the variables in the sections of docs/configuration.md that apply to
+// a service.
 func documentedVariables(t *testing.T, service string) variables {
 	t.Helper()
-	text, err := os.ReadFile("../../README.md")
+	text, err := os.ReadFile("../../docs/configuration.md")
 	require.NoError(t, err)
-	_, section, found := strings.Cut(string(text), "\n## The "+service+"\n")
-	require.True(t, found, service)
-	section, _, _ = strings.Cut(section, "\n## ")
-	_, section, found = strings.Cut(section, "\n### Configuration\n")
-	require.True(t, found, service)
-	section, _, _ = strings.Cut(section, "\n### ")
-	var read variables
-	if service == "sweeper" {
-		read = documentedVariables(t, "maintainer")
-	}
+	headings := map[string][]string{
+		"broker":     {"All services", "Mesh", "Broker", "Broker tuning"},
+		"maintainer": {"All services", "Maintainer"},
+		"sweeper":    {"All services", "Mesh", "Sweeper", "Sweeper tuning"},
+	}[service]
 	quoted := regexp.MustCompile("`([A-Z][A-Z0-9_]+)(\\*?)`")
-	for _, match := range quoted.FindAllStringSubmatch(section, -1) {
-		if match[1] == "QUEEN_" {
-			continue // the text speaks of all variables, known or not
-		}
-		if match[2] == "*" {
-			read.families = append(read.families, match[1])
-		} else {
-			read.names = append(read.names, match[1])
+	var read variables
+	for _, heading := range headings {
+		_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
+		require.True(t, found, heading)
+		section, _, _ = strings.Cut(section, "\n## ")
+		for _, match := range quoted.FindAllStringSubmatch(section, -1) {
+			if match[2] == "*" {
+				read.families = append(read.families, match[1])
+			} else {
+				read.names = append(read.names, match[1])
+			}
 		}
 	}
 	require.Greater(t, len(read.names), 10, service)

@@ -13,10 +13,9 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// Objects among the examples are as strictly read as those of the chart, but for kinds of
-// CloudNativePG, whose types would bring its whole operator along: of these, the few fields
-// that the examples use are known here.
-func TestObjectsAmongTheExamplesAreKnown(t *testing.T) {
+// The example objects are decoded as strictly as the chart's. CloudNativePG's types would pull in
+// its whole operator, so the few fields that the examples use are declared here.
+func TestExampleObjectsAreValid(t *testing.T) {
 	t.Parallel()
 	var found int
 	for _, file := range yamlFiles(t, "examples") {
@@ -40,7 +39,7 @@ func TestObjectsAmongTheExamplesAreKnown(t *testing.T) {
 	require.Positive(t, found)
 }
 
-// cluster is what examples say of a Cluster of CloudNativePG 1.2x.
+// cluster holds the fields of a CloudNativePG Cluster that the examples use.
 type cluster struct {
 	APIVersion string         `json:"apiVersion"`
 	Kind       string         `json:"kind"`

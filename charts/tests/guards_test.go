@@ -8,18 +8,19 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/helm"
 )
 
-// Both sides of each limit: what just fits is rendered, one more is refused, and the
-// message names the values to change.
-func TestLimitsHaveTwoSides(t *testing.T) {
+// For each limit, the value at the limit renders, the next one fails, and the message names the
+// values to change.
+func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		beside      []string // values on both sides
+		beside      []string // values that both renderings use
 		fits, fails string
 		advice      []string
 	}{
-		// 4 x (10 + 4) of brokers, 3 x (4 + 1) of maintainers, 3 x 4 of sweepers: 83, and a tenth in reserve.
+		// Brokers need 4 x (10 + 4), maintainers 3 x (4 + 1) and sweepers 3 x 4. That is 83, plus
+		// the 10% reserve.
 		"connections": {fits: "database.maxConnections=93", fails: "database.maxConnections=92", advice: []string{
-			"together    83", "available   82 (database.maxConnections 92 less a tenth in reserve, 10)",
+			"total       83", "available   82 (database.maxConnections 92 minus a 10% reserve of 10)",
 			"database.maxConnections=<max_connections of the server>", "broker.autoscaling.maxReplicas", "broker.poolSize", "broker.keyValuePoolSize", "maintainer.poolSize", "sweeper.poolSize",
 		}},
 		"connections by pods": {beside: []string{"database.maxConnections=109"}, fits: "broker.autoscaling.maxReplicas=4", fails: "broker.autoscaling.maxReplicas=5", advice: []string{
@@ -96,27 +97,26 @@ func TestLimitsHaveTwoSides(t *testing.T) {
 	}
 }
 
-// What contradicts itself is refused, with both names.
 func TestContradictionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		set    []string
 		advice string
 	}{
-		"no database":               {nil, "--set database.existingSecret=queen-database"},
-		"secret and url":            {[]string{"database.existingSecret=x", "database.url=postgres://u:p@h/d"}, "database.existingSecret and database.url"},
-		"url and host":              {[]string{"database.url=postgres://u:p@h/d", "database.host=h"}, "database.url is set beside database.host"},
-		"no url of PostgreSQL":      {[]string{"database.url=mysql://u:p@h/d"}, "begins with postgres://"},
-		"host without password":     {[]string{"database.host=h"}, "database.secretKeys.password"},
-		"TLS beside a url":          {[]string{"database.existingSecret=x", "database.tls.enabled=true"}, "sslmode=verify-full"},
-		"job without secret":        {[]string{"database.url=postgres://u:p@h/d", "schema.mode=job"}, "schema.job.database.existingSecret"},
-		"secret without job":        {[]string{"database.existingSecret=x", "schema.job.database.existingSecret=y"}, "Set schema.mode=job"},
-		"role without anybody":      {[]string{"database.existingSecret=x", "schema.mode=none", "schema.runtimeRole=r"}, "schema.runtimeRole"},
-		"probe shorter than a wait": {[]string{"database.existingSecret=x", "defaults.probes.startup.failureThreshold=2"}, "probes.startup.failureThreshold"},
-		"port of nodes without one": {[]string{"database.existingSecret=x", "service.nodePort=30001"}, "Set service.type=NodePort or LoadBalancer"},
-		"balancer without one":      {[]string{"database.existingSecret=x", "service.type=NodePort", "service.loadBalancerClass=c"}, "Set service.type=LoadBalancer"},
-		"Ingress to nowhere":        {[]string{"database.existingSecret=x", "ingress.enabled=true", "ingress.hosts=null"}, "ingress.hosts[0].host"},
-		"a variable set twice":      {[]string{"database.existingSecret=x", "broker.config.A=1", "broker.extraEnv[0].name=A"}, "both set A"},
+		"no database":                {nil, "--set database.existingSecret=queen-database"},
+		"secret and url":             {[]string{"database.existingSecret=x", "database.url=postgres://u:p@h/d"}, "database.existingSecret and database.url"},
+		"url and host":               {[]string{"database.url=postgres://u:p@h/d", "database.host=h"}, "database.url is set together with database.host"},
+		"url of another database":    {[]string{"database.url=mysql://u:p@h/d"}, "begins with postgres://"},
+		"host without password":      {[]string{"database.host=h"}, "database.secretKeys.password"},
+		"TLS beside a url":           {[]string{"database.existingSecret=x", "database.tls.enabled=true"}, "sslmode=verify-full"},
+		"job without secret":         {[]string{"database.url=postgres://u:p@h/d", "schema.mode=job"}, "schema.job.database.existingSecret"},
+		"secret without job":         {[]string{"database.existingSecret=x", "schema.job.database.existingSecret=y"}, "Set schema.mode=job"},
+		"role with schema mode none": {[]string{"database.existingSecret=x", "schema.mode=none", "schema.runtimeRole=r"}, "schema.runtimeRole"},
+		"probe shorter than a wait":  {[]string{"database.existingSecret=x", "defaults.probes.startup.failureThreshold=2"}, "probes.startup.failureThreshold"},
+		"node port on ClusterIP":     {[]string{"database.existingSecret=x", "service.nodePort=30001"}, "Set service.type=NodePort or LoadBalancer"},
+		"balancer class on NodePort": {[]string{"database.existingSecret=x", "service.type=NodePort", "service.loadBalancerClass=c"}, "Set service.type=LoadBalancer"},
+		"Ingress without hosts":      {[]string{"database.existingSecret=x", "ingress.enabled=true", "ingress.hosts=null"}, "ingress.hosts[0].host"},
+		"a variable set twice":       {[]string{"database.existingSecret=x", "broker.config.A=1", "broker.extraEnv[0].name=A"}, "both set A"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -14,20 +14,20 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// The versions of Kubernetes that everything is rendered for: the oldest that Chart.yaml
-// accepts, and that of the types which the objects are read into.
+// The matrix renders for two Kubernetes versions: the oldest that Chart.yaml accepts, and the
+// version of the Go types used for decoding.
 const (
 	oldestKube = "1.27.0"
 	newestKube = "1.37.0"
 )
 
-// operators are the APIs that the chart uses and Kubernetes does not have by itself.
+// operators lists the APIs that the chart uses and that are not built into Kubernetes.
 var operators = []string{
 	"monitoring.coreos.com/v1", "monitoring.coreos.com/v1/ServiceMonitor", "monitoring.coreos.com/v1/PodMonitor",
 	"monitoring.coreos.com/v1/PrometheusRule", "gateway.networking.k8s.io/v1", "gateway.networking.k8s.io/v1/HTTPRoute",
 }
 
-// scenario is one set of values; rendered are its objects for one version of Kubernetes.
+// scenario is one set of values.
 type scenario struct {
 	name   string
 	values helm.Values
@@ -54,8 +54,8 @@ func eachRendering(t *testing.T, test func(t *testing.T, r rendered)) {
 	}
 }
 
-// scenarios are the defaults with the one value that they need, the files of charts/queen/ci,
-// and those of charts/queen/examples.
+// scenarios returns the minimal values and every values file in charts/queen/ci and
+// charts/queen/examples.
 func scenarios(t *testing.T) []scenario {
 	t.Helper()
 	all := []scenario{{"defaults", helm.Values{Set: []string{"database.existingSecret=x"}}}}
@@ -68,7 +68,7 @@ func scenarios(t *testing.T) []scenario {
 	return all
 }
 
-// valuesFiles leaves out what is an object to apply and not a set of values.
+// valuesFiles returns the values files, omitting files that contain Kubernetes objects.
 func valuesFiles(t *testing.T) []string {
 	t.Helper()
 	var files []string
@@ -99,7 +99,7 @@ func yamlFiles(t *testing.T, folders ...string) []string {
 	return files
 }
 
-// renderings are remembered, so that each is made once for all tests.
+// renderings caches each rendering for all tests.
 var renderings sync.Map
 
 func render(t *testing.T, s scenario, kube string) rendered {
@@ -117,13 +117,13 @@ func render(t *testing.T, s scenario, kube string) rendered {
 	return r
 }
 
-// renderYAML renders values of a test, with the secret of a database.
+// renderYAML renders the given values together with a database secret.
 func renderYAML(t *testing.T, values string) manifest.Objects {
 	t.Helper()
 	return renderAny(t, helm.Rendering{Values: helm.Values{YAML: values, Set: []string{"database.existingSecret=x"}}})
 }
 
-// renderSet renders pairs for --set, and nothing else.
+// renderSet renders with only the given --set pairs.
 func renderSet(t *testing.T, pairs ...string) manifest.Objects {
 	t.Helper()
 	return renderAny(t, helm.Rendering{Values: helm.Values{Set: pairs}})

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/network"
 )
 
-// Places that pods may try to reach, or that may try to reach pods, by name.
+// places returns the possible ends of a connection, by name.
 func places(objects manifest.Objects) map[string]network.Place {
 	all := map[string]network.Place{
 		"dns":           {Namespace: "kube-system", Labels: map[string]string{"k8s-app": "kube-dns"}},
@@ -32,7 +32,7 @@ func places(objects manifest.Objects) map[string]network.Place {
 	return all
 }
 
-// Every port that means something, and one that does not.
+// ports holds every port that the chart uses, and one unused port.
 var ports = map[string]network.Port{
 	"dns udp":        {Number: 53, Protocol: corev1.ProtocolUDP},
 	"dns tcp":        {Number: 53, Protocol: corev1.ProtocolTCP},
@@ -47,8 +47,7 @@ var ports = map[string]network.Port{
 	"https":          {Number: 443, Protocol: corev1.ProtocolTCP},
 }
 
-// All connections that go out, and none but these.
-func TestPodsReachNothingThatIsNotNamed(t *testing.T) {
+func TestEgressIsLimitedToListedPeers(t *testing.T) {
 	t.Parallel()
 	dns := []string{"dns: dns tcp", "dns: dns udp"}
 	hints := []string{"broker: hints tcp", "broker: hints udp", "sweeper: hints tcp", "sweeper: hints udp"}
@@ -60,7 +59,7 @@ func TestPodsReachNothingThatIsNotNamed(t *testing.T) {
 		"schema":     append(slices.Clone(dns), "database: postgresql"),
 		"check":      append(slices.Clone(dns), "broker: http"),
 	}
-	objects, policies := policed(t)
+	objects, policies := renderWithPolicies(t)
 	all := places(objects)
 	for component, reached := range want {
 		require.ElementsMatch(t, reached, connections(all, func(place network.Place, port network.Port) bool {
@@ -69,8 +68,7 @@ func TestPodsReachNothingThatIsNotNamed(t *testing.T) {
 	}
 }
 
-// All connections that come in, and none but these.
-func TestPodsAreReachedByNobodyThatIsNotNamed(t *testing.T) {
+func TestIngressIsLimitedToListedPeers(t *testing.T) {
 	t.Parallel()
 	hints := []string{"broker: hints tcp", "broker: hints udp", "sweeper: hints tcp", "sweeper: hints udp"}
 	want := map[string][]string{
@@ -80,7 +78,7 @@ func TestPodsAreReachedByNobodyThatIsNotNamed(t *testing.T) {
 		"schema":     nil,
 		"check":      nil,
 	}
-	objects, policies := policed(t)
+	objects, policies := renderWithPolicies(t)
 	all := places(objects)
 	for component, reaching := range want {
 		require.ElementsMatch(t, reaching, connections(all, func(place network.Place, port network.Port) bool {
@@ -89,7 +87,7 @@ func TestPodsAreReachedByNobodyThatIsNotNamed(t *testing.T) {
 	}
 }
 
-// A connection needs both ends: what one service may reach of another must let it in.
+// Whenever one service's egress allows a connection, the other service's ingress must allow it too.
 func TestBothEndsOfAConnectionAgree(t *testing.T) {
 	t.Parallel()
 	eachRendering(t, func(t *testing.T, r rendered) {
@@ -101,9 +99,9 @@ func TestBothEndsOfAConnectionAgree(t *testing.T) {
 					a, b := all[from.Component()], all[to.Component()]
 					if network.Egress(policies, a, b, port) && len(policies) > 0 {
 						if name == "postgresql" || name == "otlp" || name == "https" || name[:3] == "dns" {
-							continue // rules that name no peers; nothing listens there
+							continue // These rules allow all peers, but nothing listens on their ports.
 						}
-						require.True(t, network.Ingress(policies, a, b, port), "%s may reach %s of %s, which refuses it", from.Owner, name, to.Owner)
+						require.True(t, network.Ingress(policies, a, b, port), "%s may reach %s of %s, which rejects it", from.Owner, name, to.Owner)
 					}
 				}
 			}
@@ -111,7 +109,7 @@ func TestBothEndsOfAConnectionAgree(t *testing.T) {
 	})
 }
 
-func TestWithoutPeersARuleIsForEverybody(t *testing.T) {
+func TestRuleWithoutPeersAllowsAll(t *testing.T) {
 	t.Parallel()
 	objects := renderYAML(t, "networkPolicy:\n  enabled: true\n  clients: []\n  scrapers: []\n")
 	policies := manifest.All[*networkingv1.NetworkPolicy](objects)
@@ -148,8 +146,8 @@ func TestPortsOfPoliciesFollowTheirValues(t *testing.T) {
 	require.True(t, network.Egress(policies, all["broker"], all["sweeper"], network.Port{Number: 7000, Protocol: corev1.ProtocolUDP}))
 }
 
-// policed renders all kinds of pods with policies that name a peer for everything.
-func policed(t *testing.T) (manifest.Objects, []*networkingv1.NetworkPolicy) {
+// renderWithPolicies renders every kind of pod, with policies that name a peer in every rule.
+func renderWithPolicies(t *testing.T) (manifest.Objects, []*networkingv1.NetworkPolicy) {
 	t.Helper()
 	file := helm.ChartDir + "/ci/network-policies-values.yaml"
 	objects := render(t, scenario{"ci/network-policies-values.yaml", helm.Values{Files: []string{file}}}, newestKube).objects

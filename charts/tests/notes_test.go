@@ -15,10 +15,10 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-var update = flag.Bool("update", false, "write testdata/notes anew, from what the chart says now")
+var update = flag.Bool("update", false, "regenerate testdata/notes")
 
-// What Helm says after an installation, word for word.
-func TestNotesSayWhatWasInstalled(t *testing.T) {
+// The notes are compared with the golden files in testdata/notes.
+func TestNotesMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	server := helm.NewServer(t, "1.37", nil)
 	file := func(name string) helm.Values {
@@ -40,18 +40,18 @@ func TestNotesSayWhatWasInstalled(t *testing.T) {
 			}
 			want, err := os.ReadFile(golden)
 			require.NoError(t, err)
-			require.Equal(t, string(want), got, "go test ./charts/tests -run Notes -update writes what it should be anew")
+			require.Equal(t, string(want), got, "regenerate with: go test ./charts/tests -run Notes -update")
 		})
 	}
 }
 
-func TestTheDefaultsWarnOfNothing(t *testing.T) {
+func TestDefaultsProduceNoWarnings(t *testing.T) {
 	t.Parallel()
 	server := helm.NewServer(t, "1.37", nil)
 	require.NotContains(t, notes(t, server, helm.Values{Set: []string{"database.existingSecret=x"}}), "WARNING")
 }
 
-// What somebody should know before it hurts, each with the value that brings it up.
+// Each case sets the values that trigger one warning.
 func TestNotesWarn(t *testing.T) {
 	t.Parallel()
 	server := helm.NewServer(t, "1.37", nil)
@@ -59,9 +59,9 @@ func TestNotesWarn(t *testing.T) {
 		set     []string
 		warning string
 	}{
-		"of a password among the values": {[]string{"database.url=postgres://u:p@h/d?sslmode=require"}, "in the record of the release"},
-		"of poolers":                     {[]string{"database.url=postgres://u:p@h:6432/d?sslmode=require"}, "has to pool sessions"},
-		"of plain connections":           {[]string{"database.url=postgres://u:p@h/d"}, "not bound to be encrypted"},
+		"of a password among the values": {[]string{"database.url=postgres://u:p@h/d?sslmode=require"}, "Helm stores it in the release"},
+		"of poolers":                     {[]string{"database.url=postgres://u:p@h:6432/d?sslmode=require"}, "must use session mode"},
+		"of plain connections":           {[]string{"database.url=postgres://u:p@h/d"}, "not required to use TLS"},
 		"of no maintainer":               {[]string{"database.existingSecret=x", "maintainer.enabled=false"}, "nothing is ever deleted"},
 		"of no sweeper":                  {[]string{"database.existingSecret=x", "sweeper.enabled=false"}, "timers wait"},
 		"of tokens":                      {[]string{"database.existingSecret=x", "auth.enabled=true", "auth.existingSecret=y"}, "auth.enabled needs a broker that supports it"},
@@ -78,8 +78,7 @@ func TestNotesWarn(t *testing.T) {
 	}
 }
 
-// The key for hints is made once: an upgrade finds it in the cluster, or running pods
-// would no longer understand new ones.
+// An upgrade must reuse the generated key, or running pods could not decrypt the hints of new ones.
 func TestTheKeyForHintsSurvivesUpgrades(t *testing.T) {
 	t.Parallel()
 	kept := base64.StdEncoding.EncodeToString([]byte("kept since the installation"))
@@ -93,7 +92,7 @@ func TestTheKeyForHintsSurvivesUpgrades(t *testing.T) {
 	require.Equal(t, "kept since the installation", string(hintsKey(t, old, values)))
 	first, second := hintsKey(t, fresh, values), hintsKey(t, fresh, values)
 	require.GreaterOrEqual(t, len(first), 32)
-	require.NotEqual(t, first, second, "a key that can be foreseen is none")
+	require.NotEqual(t, first, second, "the key must be random")
 }
 
 func hintsKey(t *testing.T, server *helm.Server, values helm.Values) []byte {

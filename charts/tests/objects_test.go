@@ -11,8 +11,7 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// Every object has kinds and fields that Kubernetes and the operators know: the matrix
-// reads them strictly. This is the test that renders first.
+// The matrix decodes strictly, so rendering it fails on any unknown kind or field.
 func TestEveryObjectIsKnownToKubernetes(t *testing.T) {
 	t.Parallel()
 	eachRendering(t, func(t *testing.T, r rendered) {
@@ -24,7 +23,7 @@ func TestEveryObjectIsKnownToKubernetes(t *testing.T) {
 	})
 }
 
-func TestStrictReadingRejects(t *testing.T) {
+func TestStrictDecodingRejectsInvalidObjects(t *testing.T) {
 	t.Parallel()
 	const service = "apiVersion: v1\nkind: Service\nmetadata:\n  name: a\n"
 	for name, c := range map[string]struct{ text, message string }{
@@ -44,8 +43,8 @@ func TestStrictReadingRejects(t *testing.T) {
 	}
 }
 
-// What Kubernetes 1.27 would drop or refuse, since it came later.
-func TestTheOldestKubernetesIsNotAskedForWhatCameLater(t *testing.T) {
+// Kubernetes 1.27 would drop or reject fields that were added later.
+func TestOldestKubernetesGetsNoNewerFields(t *testing.T) {
 	t.Parallel()
 	later := regexp.MustCompile(`(?m)^\s*-?\s*(trafficDistribution|podLifecycleSleepAction|sleep|supplementalGroupsPolicy|` +
 		`stopSignal|maxUnavailable: .*StatefulSet|managedBy|successPolicy|podReplacementPolicy|volumeAttributesClassName|tolerance):`)
@@ -77,13 +76,12 @@ func TestLintFindsNothing(t *testing.T) {
 	}
 }
 
-// Every object says what it belongs to, and who made it.
 func TestEveryObjectHasTheRecommendedLabels(t *testing.T) {
 	t.Parallel()
 	eachRendering(t, func(t *testing.T, r rendered) {
 		for _, object := range r.objects {
 			if strings.HasSuffix(object.Source, "/extra.yaml") {
-				continue // the user's own
+				continue // Extra objects from the values keep their own labels.
 			}
 			labels := object.Meta.GetLabels()
 			for _, label := range []string{"name", "instance", "version", "part-of", "managed-by"} {
@@ -96,7 +94,7 @@ func TestEveryObjectHasTheRecommendedLabels(t *testing.T) {
 	})
 }
 
-// GitOps compares renderings: nothing but the generated key may differ between two.
+// GitOps tools compare renderings, so only the generated key may differ between two.
 func TestRenderingTwiceIsTheSame(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios(t) {
@@ -117,5 +115,5 @@ func or(value, otherwise string) string {
 	return value
 }
 
-// generatedKey is what differs between any two renderings.
+// generatedKey matches the key for hints, which differs in every rendering.
 var generatedKey = regexp.MustCompile(`gossip-key"?: .*`)

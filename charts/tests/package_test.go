@@ -22,8 +22,8 @@ import (
 
 const deployDir = "../../deploy"
 
-// A package has what an installation needs, dashboards and alerts of deploy byte for byte
-// among it, and nothing else.
+// The package must contain exactly the files that an installation needs, including unchanged copies
+// of the dashboards and alerts in deploy.
 func TestThePackageIsComplete(t *testing.T) {
 	t.Parallel()
 	archive := packaged(t)
@@ -67,8 +67,7 @@ func TestThePackageRendersTheSame(t *testing.T) {
 	}
 }
 
-// Grafana and Prometheus get what deploy has: rendering changes none of it.
-func TestDashboardsAndAlertsArriveAsTheyAre(t *testing.T) {
+func TestDashboardsAndAlertsRenderUnchanged(t *testing.T) {
 	t.Parallel()
 	objects := renderYAML(t, "monitoring:\n  prometheusRule:\n    enabled: true\n  dashboards:\n    enabled: true\n")
 	var boards int

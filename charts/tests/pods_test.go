@@ -27,7 +27,7 @@ func eachPod(t *testing.T, test func(t *testing.T, r rendered, pod manifest.Pod)
 	})
 }
 
-// The judgement is that of Kubernetes itself, which enforces it on namespaces that ask for it.
+// The test uses the same evaluator as Kubernetes' pod security admission.
 func TestPodsPassTheRestrictedSecurityStandard(t *testing.T) {
 	t.Parallel()
 	evaluator, err := policy.NewEvaluator(policy.DefaultChecks(), nil)
@@ -40,8 +40,8 @@ func TestPodsPassTheRestrictedSecurityStandard(t *testing.T) {
 	})
 }
 
-// What the standard leaves open.
-func TestPodsAreClosedFurther(t *testing.T) {
+// These settings go beyond the restricted standard.
+func TestPodsAreHardenedBeyondTheStandard(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, r rendered, pod manifest.Pod) {
 		require.False(t, *pod.Spec.AutomountServiceAccountToken, pod.Owner)
@@ -68,7 +68,7 @@ func TestPodsAreClosedFurther(t *testing.T) {
 	})
 }
 
-// A spool is written to by the group of the process, so the volume has to belong to it.
+// The spool volume must belong to the process's group, or the broker cannot write to it.
 func TestVolumesBelongToTheProcess(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
@@ -79,7 +79,7 @@ func TestVolumesBelongToTheProcess(t *testing.T) {
 	})
 }
 
-func TestImagesSayWhatRuns(t *testing.T) {
+func TestPodsUseTheirServiceImage(t *testing.T) {
 	t.Parallel()
 	reference := regexp.MustCompile(`^([a-z0-9.-]+/)?queenmq/queen-(broker|maintainer|sweeper)(:[A-Za-z0-9_][\w.-]*|@sha256:[0-9a-f]{64})$`)
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
@@ -89,15 +89,15 @@ func TestImagesSayWhatRuns(t *testing.T) {
 			require.NotContains(t, image, ":latest")
 			want := pod.Component()
 			if !pod.Service {
-				want = "broker" // which can migrate and check
+				want = "broker" // The broker's image provides migrate and check.
 			}
 			require.Contains(t, image, "queen-"+want, pod.Owner)
 		}
 	})
 }
 
-// Readiness looks at schema and database; a liveness probe that did would restart every
-// pod while the database is away.
+// Only the readiness probe may depend on the database. A liveness probe that did would restart
+// every pod during an outage.
 func TestServicesAreProbed(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
@@ -134,7 +134,7 @@ func TestProbesReachTheOperationsListener(t *testing.T) {
 	}
 }
 
-func TestPodsSayWhatTheyNeed(t *testing.T) {
+func TestPodsDeclareResources(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		for i := range pod.Spec.Containers {
@@ -147,8 +147,8 @@ func TestPodsSayWhatTheyNeed(t *testing.T) {
 	})
 }
 
-// Go is told to stay a tenth below the limit, whatever unit the limit has.
-func TestGoKnowsItsMemory(t *testing.T) {
+// GOMEMLIMIT must be 90% of the memory limit, in whatever unit the limit is given.
+func TestGoMemoryLimitFollowsThePodLimit(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		if !pod.Service {
@@ -174,9 +174,9 @@ func TestPodsHaveTheLabelsOfTheirSelectors(t *testing.T) {
 	})
 }
 
-// Kubernetes refuses to change a selector: no value but the names may move it, nor may a
-// new version of the chart.
-func TestSelectorsAreFrozen(t *testing.T) {
+// Selectors are immutable, so they may depend only on the names, and never on other values or the
+// chart's version.
+func TestSelectorsDependOnlyOnNames(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, r rendered, pod manifest.Pod) {
 		if pod.Selector == nil {
@@ -184,7 +184,7 @@ func TestSelectorsAreFrozen(t *testing.T) {
 		}
 		name := "queen"
 		if strings.Contains(r.name, "full") {
-			name = "lanes" // its nameOverride
+			name = "other" // This scenario sets nameOverride.
 		}
 		require.Empty(t, pod.Selector.MatchExpressions, pod.Owner)
 		require.Equal(t, map[string]string{
@@ -199,7 +199,7 @@ func TestPodsAreSpread(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, r rendered, pod manifest.Pod) {
 		if !pod.Service || strings.HasPrefix(r.name, "examples/") {
-			return // examples may insist
+			return // The examples may use hard constraints.
 		}
 		var keys []string
 		for _, spread := range pod.Spec.TopologySpreadConstraints {
@@ -210,8 +210,7 @@ func TestPodsAreSpread(t *testing.T) {
 	})
 }
 
-// A pod is only killed after the longest drain has had its time.
-func TestGraceOutlivesTheDrain(t *testing.T) {
+func TestGracePeriodCoversTheDrain(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		if !pod.Service {

@@ -16,11 +16,10 @@ import (
 
 const root = "../.."
 
-// readmes say how Queen is installed.
-var readmes = []string{"README.md", "charts/README.md", "charts/queen/README.md"}
+// readmes lists the pages that contain Helm commands.
+var readmes = []string{"docs/kubernetes.md", "charts/README.md", "charts/queen/README.md"}
 
-// Whoever copies a command has to get what it promises.
-func TestCommandsOfReadmesRender(t *testing.T) {
+func TestDocumentedHelmCommandsRender(t *testing.T) {
 	t.Parallel()
 	for _, file := range readmes {
 		var before []string
@@ -40,8 +39,8 @@ func TestCommandsOfReadmesRender(t *testing.T) {
 	}
 }
 
-// helmCommands are the commands with the chart in a file's shell blocks, as the words that
-// a shell makes of them.
+// helmCommands returns the commands in a file's shell blocks that use the chart, split into words
+// by a shell.
 func helmCommands(t *testing.T, file string) [][]string {
 	t.Helper()
 	var commands [][]string
@@ -67,8 +66,8 @@ func shellBlocks(t *testing.T, file string) []string {
 	return blocks
 }
 
-// rendering is `helm template` with the values of an installation or upgrade. One that
-// reuses values goes on with those of the command before.
+// rendering converts an install or upgrade command into arguments for `helm template`. A command
+// that reuses values inherits those of the previous one.
 func rendering(command, before []string) []string {
 	args := []string{"template", "--api-versions", strings.Join(operators, ",")}
 	for _, word := range command[1:] {
@@ -83,22 +82,15 @@ func rendering(command, before []string) []string {
 	return args
 }
 
-// A path that is named in a command, or a link, has to be there.
-func TestPathsOfReadmesExist(t *testing.T) {
+// Links are checked by services/tests/e2e/manual.
+func TestValuesFilesInCommandsExist(t *testing.T) {
 	t.Parallel()
 	inCommand := regexp.MustCompile(`charts/queen/[a-z/.-]+\.yaml`)
-	inLink := regexp.MustCompile(`\]\(([^):#]+)(#[^)]*)?\)`)
 	for _, file := range readmes {
 		for _, block := range shellBlocks(t, file) {
 			for _, path := range inCommand.FindAllString(block, -1) {
 				require.FileExists(t, filepath.Join(root, path), file)
 			}
-		}
-		text, err := os.ReadFile(filepath.Join(root, file))
-		require.NoError(t, err)
-		for _, match := range inLink.FindAllStringSubmatch(string(text), -1) {
-			_, err := os.Stat(filepath.Join(root, filepath.Dir(file), match[1]))
-			require.NoError(t, err, file)
 		}
 	}
 }

@@ -19,7 +19,8 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// Secrets that the values of the matrix name, and that somebody else makes.
+// foreignSecrets lists the secrets that the matrix's values name but that the chart does not
+// create.
 var foreignSecrets = []string{
 	"x", "queen-db", "queen-db-app", "queen-db-runtime", "queen-db-owner", "queen-db-superuser", "queen-db-ca", "queen-hints-key",
 	"queen-jwt", "queen-encryption", "queen-otlp",
@@ -41,7 +42,7 @@ func TestSecretsAndConfigMapsThatPodsNameExist(t *testing.T) {
 	eachPod(t, func(t *testing.T, r rendered, pod manifest.Pod) {
 		secrets := names(manifest.All[*corev1.Secret](r.objects))
 		if !pod.Service {
-			secrets = nil // hooks run before them
+			secrets = nil // Hooks run before the chart's secrets exist.
 		}
 		for name, variable := range pod.Env() {
 			if variable.ValueFrom == nil || variable.ValueFrom.SecretKeyRef == nil {
@@ -124,9 +125,9 @@ func matches(selector, labels map[string]string) bool {
 	return len(selector) > 0
 }
 
-// Pods find each other by a Service that also names those that are not ready: a cluster
-// that starts would otherwise never meet.
-func TestHintsHaveAServiceThatNamesEverybody(t *testing.T) {
+// The Service must include unready pods, or the pods of a starting installation could not find each
+// other.
+func TestHintsServiceIncludesUnreadyPods(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, r rendered, pod manifest.Pod) {
 		peers := pod.Env()["QUEEN_MESH_PEERS"].Value
@@ -188,7 +189,7 @@ func TestAutoscalersHaveTheirTargets(t *testing.T) {
 		}
 		for _, pod := range r.objects.Pods() {
 			if pod.Service {
-				require.Equal(t, scaled[pod.Owner], pod.Replicas == nil, "%s: an upgrade would undo what the autoscaler did, or nobody sets the number", pod.Owner)
+				require.Equal(t, scaled[pod.Owner], pod.Replicas == nil, "%s: replicas must be set exactly when there is no autoscaler", pod.Owner)
 			}
 			delete(scaled, pod.Owner)
 		}
@@ -196,8 +197,8 @@ func TestAutoscalersHaveTheirTargets(t *testing.T) {
 	})
 }
 
-// A budget over one pod blocks the draining of its node for good.
-func TestBudgetsNeverBlock(t *testing.T) {
+// A budget for a single pod would block the draining of its node forever.
+func TestDisruptionBudgetsNeverBlockADrain(t *testing.T) {
 	t.Parallel()
 	eachRendering(t, func(t *testing.T, r rendered) {
 		least := map[string]int32{}
@@ -239,7 +240,7 @@ func TestDeploymentsKeepEveryPodDuringAnUpdate(t *testing.T) {
 	})
 }
 
-func TestWaysInLeadToTheClientService(t *testing.T) {
+func TestIngressAndRouteTargetTheClientService(t *testing.T) {
 	t.Parallel()
 	eachRendering(t, func(t *testing.T, r rendered) {
 		services := manifest.All[*corev1.Service](r.objects)
@@ -295,8 +296,8 @@ func TestMonitorsSelectWhatTheyScrape(t *testing.T) {
 	})
 }
 
-// What is secret is read from a Secret by the pod: it is in no argument, in no ConfigMap
-// and in no variable, where everybody who may see pods would read it.
+// Secret values must not appear in arguments, ConfigMaps or literal variables, where anyone who can
+// read pods would see them.
 func TestSecretsStayInSecrets(t *testing.T) {
 	t.Parallel()
 	secret := regexp.MustCompile(`(PASSWORD|SECRET|_KEY$|PG_URL|HEADERS)`)
@@ -310,8 +311,8 @@ func TestSecretsStayInSecrets(t *testing.T) {
 	})
 }
 
-// A password that is given as a value, for trials, is in the chart's own Secret and nowhere else.
-func TestAPasswordAmongTheValuesIsNowhereElse(t *testing.T) {
+// A password that is given as a value must appear only in the chart's own Secret.
+func TestPasswordValueAppearsOnlyInTheSecret(t *testing.T) {
 	t.Parallel()
 	for name, set := range map[string][]string{
 		"url":   {"database.url=postgres://u:correct-horse@db:5432/queen"},

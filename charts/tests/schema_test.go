@@ -12,14 +12,14 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/values"
 )
 
-// open are maps of values.yaml whose keys are the user's own, or Kubernetes'.
+// open lists the maps of values.yaml whose keys are chosen by the user or defined by Kubernetes.
 var open = []string{
 	"global", "defaults.podSecurityContext", "defaults.podSecurityContext.seccompProfile", "defaults.securityContext",
 	"defaults.securityContext.capabilities", "broker.autoscaling.behavior", "sweeper.autoscaling.behavior",
 	"monitoring.dashboards.labels",
 }
 
-// A misspelt key is refused wherever it stands, and named. Helm tells of all at once.
+// Helm reports all schema errors at once, so one rendering checks every level.
 func TestUnknownKeysAreRejectedAtEveryLevel(t *testing.T) {
 	t.Parallel()
 	_, maps := readValues(t)
@@ -44,7 +44,6 @@ func TestUnknownKeysAreRejectedAtEveryLevel(t *testing.T) {
 	}
 }
 
-// A value of the wrong type is refused wherever it stands, and named.
 func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 	t.Parallel()
 	leaves, _ := readValues(t)
@@ -53,9 +52,9 @@ func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 	for _, leaf := range leaves {
 		name := leaf.Name()
 		if slices.ContainsFunc(open[1:], func(o string) bool { return strings.HasPrefix(name, o+".") }) && !strings.HasPrefix(name, "monitoring") {
-			continue // Kubernetes judges it
+			continue // Kubernetes validates this value.
 		}
-		var value any = []any{[]any{true}} // no scalar, no map, and no list of objects
+		var value any = []any{[]any{true}} // This is neither a scalar, a map nor a list of objects.
 		if _, isList := leaf.Default.([]any); isList {
 			value = "text"
 		}
@@ -68,7 +67,7 @@ func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 	}
 }
 
-// What is refused besides, each with the words that it is refused with.
+// Each case has an invalid value and the expected error text.
 func TestBadValuesAreRejected(t *testing.T) {
 	t.Parallel()
 	for pair, message := range map[string]string{
@@ -140,7 +139,7 @@ func TestBadValuesAreRejected(t *testing.T) {
 	}
 }
 
-// rejected renders values that the schema has to refuse, and returns what it says.
+// rejected renders values that the schema must reject, and returns the error text.
 func rejected(t *testing.T, bad map[string]any) string {
 	t.Helper()
 	text, err := yaml.Marshal(bad)
@@ -150,7 +149,7 @@ func rejected(t *testing.T, bad map[string]any) string {
 	return err.Error()
 }
 
-// merge puts maps into maps.
+// merge merges nested maps.
 func merge(into, from map[string]any) {
 	for key, value := range from {
 		inner, isMap := value.(map[string]any)

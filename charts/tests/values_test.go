@@ -39,8 +39,8 @@ func TestEveryValueIsDescribed(t *testing.T) {
 	}
 }
 
-// What the schema names and values.yaml does not is a value that nobody finds.
-func TestTheSchemaNamesNothingElse(t *testing.T) {
+// A value that is in the schema but not in values.yaml would be undocumented.
+func TestSchemaHasNoUndocumentedValues(t *testing.T) {
 	t.Parallel()
 	schema, err := values.ReadSchema(filepath.Join(helm.ChartDir, "values.schema.json"))
 	require.NoError(t, err)
@@ -59,7 +59,8 @@ func TestTheSchemaNamesNothingElse(t *testing.T) {
 			case len(path) == 1 && strings.Contains("global broker maintainer sweeper", path[0]) && common:
 			case strings.HasSuffix(strings.Join(path, "."), "resources"), strings.Contains(strings.Join(path, "."), "probes."),
 				strings.HasSuffix(strings.Join(path, "."), "broker.shutdown"), strings.Contains(strings.Join(path, "."), "secretKeys"):
-				// parts of what is described as a whole, or the same as in defaults
+				// These are parts of a value that is documented as a whole, or settings from
+				// defaults.
 			default:
 				require.Contains(t, at(known, path), name, "values.yaml does not have %s.%s", strings.Join(path, "."), name)
 			}
@@ -74,7 +75,8 @@ func at(all map[string]any, path []string) map[string]any {
 	return all
 }
 
-// changes are other values for those that take no other text, number or truth value.
+// changes holds replacement values for leaves that do not accept an arbitrary string, number or
+// boolean.
 var changes = map[string]any{
 	"global.imagePullSecrets": []any{map[string]any{"name": "changed"}}, "image.pullSecrets": []any{map[string]any{"name": "changed"}},
 	"image.pullPolicy": "Never", "database.maxConnections": 20, "database.port": 7777, "schema.mode": "none",
@@ -107,12 +109,13 @@ var changes = map[string]any{
 	"monitoring.podMonitor.interval": "77s", "monitoring.podMonitor.scrapeTimeout": "7s",
 }
 
-// contexts are values beside which a changed one may show. Most of it is on in the first.
+// contexts lists the values files in which a change may become visible. The first enables most
+// features.
 var contexts = []string{
 	"ci/full-values.yaml", "ci/secret-parts-values.yaml", "ci/minimal-values.yaml", "ci/parts-values.yaml", "ci/single-values.yaml", "ci/edge-values.yaml", "ci/monitoring-values.yaml",
 }
 
-// A value that changes nothing is a lie. A change shows in the objects, or in what is refused.
+// Changing any value must change either the rendered objects or the rendering error.
 func TestEveryValueChangesSomething(t *testing.T) {
 	t.Parallel()
 	leaves, _ := readValues(t)
@@ -131,7 +134,7 @@ func TestEveryValueChangesSomething(t *testing.T) {
 	}
 }
 
-// shows tells whether values change what is rendered beside those of a file.
+// shows reports whether overlay changes the rendering of the context file.
 func shows(t *testing.T, context, overlay string) bool {
 	t.Helper()
 	plain := helm.Values{Files: []string{filepath.Join(helm.ChartDir, context)}}
@@ -145,12 +148,12 @@ func shows(t *testing.T, context, overlay string) bool {
 	return withoutKey(before) != withoutKey(after)
 }
 
-// withoutKey leaves out what differs between any two renderings.
+// withoutKey removes the generated key, which differs in every rendering.
 func withoutKey(text string) string {
 	return generatedKey.ReplaceAllString(text, "")
 }
 
-// changed is another value for a leaf.
+// changed returns a different value for a leaf.
 func changed(leaf values.Value) any {
 	if other, ok := changes[leaf.Name()]; ok {
 		return other

@@ -1,4 +1,4 @@
-# Brokers alone, without anything that is optional.
+# Only brokers, with every optional part disabled.
 database:
   existingSecret: queen-db-app
 maintainer:

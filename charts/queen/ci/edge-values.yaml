@@ -1,4 +1,4 @@
-# Reached from outside: an Ingress, and a route of the Gateway API.
+# External access through an Ingress and a Gateway API route.
 database:
   existingSecret: queen-db-app
 broker:

@@ -1,5 +1,5 @@
-# Everything switched on at once, and something in every block that is handed on.
-nameOverride: lanes
+# Every feature enabled, with a value in every block that is passed to Kubernetes.
+nameOverride: other
 commonLabels:
   team: messaging
 commonAnnotations:

@@ -1,3 +1,3 @@
-# The least that has to be said.
+# Only the required values.
 database:
   existingSecret: queen-db-app

@@ -1,4 +1,4 @@
-# Nothing is reached that is not named.
+# Network policies that name every allowed peer.
 database:
   existingSecret: queen-db-app
 schema:

@@ -1,4 +1,4 @@
-# Somebody else applies the schema.
+# The schema is applied outside the chart.
 database:
   existingSecret: queen-db-app
 schema:

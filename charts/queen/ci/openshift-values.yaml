@@ -1,4 +1,4 @@
-# OpenShift chooses the ids of processes itself, and its DNS listens elsewhere.
+# OpenShift assigns user ids itself, and runs DNS in another namespace and on another port.
 database:
   existingSecret: queen-db-app
 defaults:

@@ -1,4 +1,4 @@
-# A managed PostgreSQL: its host among the values, credentials in a secret, TLS verified.
+# A managed PostgreSQL, with the host in the values, credentials in a secret, and verified TLS.
 database:
   existingSecret: queen-db
   host: db.example.com

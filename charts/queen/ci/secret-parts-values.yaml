@@ -1,5 +1,5 @@
-# Everything about the database is in a secret, part by part, and so is the key of a token
-# server that is also asked for further ones.
+# All parts of the database connection come from a secret. Token keys come from both a secret
+# and a JWKS server.
 database:
   existingSecret: queen-db-app
   secretKeys:

@@ -1,4 +1,4 @@
-# One pod of everything, without autoscaling.
+# One pod per service, without autoscaling.
 database:
   existingSecret: queen-db-app
 broker:

@@ -1,14 +1,14 @@
-# Argo CD, Flux and whatever else renders again and again.
+# Values for Argo CD, Flux and other tools that render the chart repeatedly.
 database:
   existingSecret: queen-db-app
 
 schema:
-  # No hooks, which such tools treat in different ways: brokers apply the schema when they
-  # start, and no pod is ready before.
+  # These tools differ in how they run hooks, so use none. The brokers apply the schema at
+  # startup, and no pod is ready before that.
   mode: boot
 
 hints:
-  # `helm template` cannot look up the key of the installation, and would make another one
-  # each time:
+  # `helm template` cannot read the existing key and would generate a new one each time. Create
+  # the secret first:
   #   kubectl create secret generic queen-hints-key --from-literal=gossip-key="$(openssl rand -base64 36)"
   existingSecret: queen-hints-key

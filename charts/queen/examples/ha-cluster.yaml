@@ -1,8 +1,9 @@
-# PostgreSQL for ha.yaml: three servers, by the operator CloudNativePG. Not a values file.
+# Three PostgreSQL servers for ha.yaml, run by the CloudNativePG operator. This is not a values
+# file.
 #
 #   kubectl apply -f charts/queen/examples/ha-cluster.yaml
 #
-# The operator makes the Secrets queen-db-app (host, port, dbname, user, password, uri) and
+# The operator creates the Secrets queen-db-app (host, port, dbname, user, password, uri) and
 # queen-db-ca (ca.crt), and the Service queen-db-rw, which follows the primary.
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
@@ -10,7 +11,7 @@ metadata:
   name: queen-db
 spec:
   instances: 3
-  # Wherever there are other nodes, no two servers share one.
+  # Prefer a separate node for each server.
   affinity:
     enablePodAntiAffinity: true
     topologyKey: kubernetes.io/hostname
@@ -18,32 +19,32 @@ spec:
 
   postgresql:
     synchronous:
-      # A commit counts once one of the two standbys has it on its disk, so whichever is
-      # promoted has every message that was acknowledged. One standby may be away; with
-      # both away, writes wait. `dataDurability: preferred` would go on without them.
+      # A commit waits until one of the two standbys has it on disk, so a failover loses no
+      # confirmed message. One standby may be down. If both are, writes wait, unless you set
+      # `dataDurability: preferred`.
       method: any
       number: 1
       dataDurability: required
     parameters:
-      # The same as database.maxConnections of the chart. Raise both, or use a pooler.
+      # Keep this equal to the chart's database.maxConnections.
       max_connections: "200"
       # A quarter of the memory below.
       shared_buffers: 512MB
-      # Queen answers a push after its commit, so anything less than "on" would lose
-      # messages that were acknowledged.
+      # Queen confirms a push after its commit, so a weaker setting could lose confirmed
+      # messages.
       synchronous_commit: "on"
-      # Where eight transactions or more are at work, a flush of the log waits 0.2 ms for
-      # those of others. That pays off on network disks; on fast ones, measure with 0.
+      # With eight or more active transactions, a WAL flush waits 0.2 ms to include other
+      # commits. This helps on network disks. On fast disks, compare it with 0.
       commit_delay: "200"
       commit_siblings: "8"
-      # Fewer checkpoints: after each, every page that changes is logged as a whole. It has
-      # to fit into walStorage, beside what a standby that is away keeps back.
+      # Fewer checkpoints mean fewer full-page writes. This size must fit in walStorage,
+      # together with the WAL that is retained for an offline standby.
       max_wal_size: 4GB
       min_wal_size: 1GB
       checkpoint_timeout: 15min
       max_slot_wal_keep_size: 4GB
-      # Rows of lanes and cursors are updated in place all the time, and their tables ask
-      # for a vacuum each 500 dead rows: look more often than once a minute, with more hands.
+      # Partition and cursor rows are updated constantly, and their tables need a vacuum every
+      # 500 dead rows. Check more often than once a minute, and use more workers.
       autovacuum_max_workers: "5"
       autovacuum_naptime: 15s
 
@@ -53,8 +54,8 @@ spec:
       owner: queen
       dataChecksums: true
       postInitApplicationSQL:
-        # Maintainers then see the sessions of other roles and the size of the log, which
-        # dashboards and alerts show. It gives no rights on data.
+        # This lets maintainers report other roles' sessions and the WAL size for the dashboards
+        # and alerts. It grants no access to data.
         - GRANT pg_monitor TO queen
 
   resources:
@@ -66,20 +67,20 @@ spec:
   storage:
     size: 20Gi
     resizeInUseVolumes: true
-  # On a volume of its own, a log that cannot be shipped does not fill up the tables' disk.
+  # A separate volume keeps unshipped WAL from filling the disk of the tables.
   walStorage:
     size: 10Gi
 
-  # Replication is no backup: a DELETE is replicated too. Snapshots of volumes need nothing
-  # but a snapshot class; to restore to any instant, archive the log as well, with the
-  # plugin barman-cloud of CloudNativePG. deploy/runbooks says how to dump and restore.
+  # Replication is not a backup, because it also replicates a DELETE. Volume snapshots need only
+  # a snapshot class. For point-in-time recovery, also archive the WAL with CloudNativePG's
+  # barman-cloud plugin. deploy/runbooks describes dumps and restores.
   #
   # backup:
   #   volumeSnapshot:
   #     className: YOUR-SNAPSHOT-CLASS
   #     walClassName: YOUR-SNAPSHOT-CLASS
 ---
-# Needs the Prometheus operator; leave it out where there is none.
+# This needs the Prometheus operator. Remove it if you have none.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -1,17 +1,16 @@
-# For a broker that knows tokens and tenants: that of version 0.1.0 refuses to start with
-# auth.enabled or tenancy.header, which the chart renders all the same and warns of when it
-# is installed.
+# This example needs a broker with authentication and tenancy. Version 0.1.0 exits if
+# auth.enabled or tenancy.header is set. The chart still renders them, with a warning.
 #
-# Many tenants share one installation. A proxy in front checks who calls and sets the header
-# x-queen-tenant; nobody else reaches the brokers. Goes on top of ha.yaml.
+# Many tenants share one installation. A proxy authenticates callers and sets the header
+# x-queen-tenant, and only the proxy can reach the brokers. Use this file on top of ha.yaml.
 database:
-  # The role of the services owns nothing: what a broker can be made to do ends at the rows
-  # of the queue. "CloudNativePG" in the README of the chart has the commands that make it.
+  # The services' role owns nothing, so a compromised broker can change only Queen's rows. The
+  # "CloudNativePG" section of the chart's README shows how to create the role.
   existingSecret: queen-db-runtime
   host: queen-db-rw
   name: queen
   secretKeys:
-    # CloudNativePG has the key `username` in secrets of managed roles as in those of owners.
+    # CloudNativePG uses the key `username` in the secrets of both managed roles and owners.
     user: username
   tls:
     enabled: true
@@ -19,7 +18,7 @@ database:
       name: queen-db-ca
 
 schema:
-  # The owner's credentials are in no pod but that of the job.
+  # Only the job's pod gets the owner's credentials.
   mode: job
   runtimeRole: queen_runtime
   job:
@@ -28,37 +27,37 @@ schema:
 
 auth:
   enabled: true
-  # Public keys, so that no secret of the identity provider is in the cluster.
+  # Public keys keep the identity provider's secrets out of the cluster.
   algorithm: RS256
   jwks:
     url: https://id.example.com/.well-known/jwks.json
   issuer: https://id.example.com
   audience: queen
-  # Health stays open for balancers. Metrics name queues of all tenants: they are scraped on
-  # the operations port instead.
+  # Health checks stay open for load balancers. Metrics name the queues of all tenants, so they
+  # are scraped on the operations port instead.
   skipPaths:
     - /health
 
 tenancy:
   header: true
-  # True only because of the network policy below.
+  # This is safe only because of the network policy below.
   trustedProxy: true
 
 broker:
   config:
-    # Tenants without a row in queen.kv_quota may not use keys and timers: quotas first.
+    # A tenant needs a row in queen.kv_quota before it can use keys and timers.
     QUEEN_KV_REQUIRE_GRANT: true
-    # Per tenant and broker; rows of queen.kv_quota replace them.
+    # These rates are per tenant and broker. A row in queen.kv_quota overrides them.
     QUEEN_KV_READ_RATE: 100
     QUEEN_KV_WRITE_RATE: 50
-    # What all tenants together may take from a broker, so that messages keep their share.
+    # This limits all tenants together on each broker, to leave capacity for messages.
     QUEEN_KV_CELL_RATE: 2000
-    # Queues beyond it share one series, whoever they belong to.
+    # Further queues, of any tenant, share one series.
     QUEEN_METRICS_MAX_QUEUES: 5000
 
 networkPolicy:
   enabled: true
-  # The proxy, and nobody else: whoever reaches a broker may claim to be any tenant.
+  # Allow only the proxy, because any client that reaches a broker can claim any tenant.
   clients:
     - namespaceSelector:
         matchLabels:
@@ -72,7 +71,7 @@ networkPolicy:
           matchLabels:
             cnpg.io/cluster: queen-db
   extraEgress:
-    # auth.jwks.url. Narrow it to the addresses of the identity provider.
+    # This is for auth.jwks.url. Restrict it to the identity provider's addresses.
     - to:
         - ipBlock:
             cidr: 0.0.0.0/0
@@ -81,7 +80,8 @@ networkPolicy:
         - port: 443
           protocol: TCP
 
-# The test has no token, and its tenant no row in queen.kv_quota. With both, run it by hand:
+# The test has no token, and its tenant has no row in queen.kv_quota. Once you have both, run it
+# manually:
 #   queen-broker check --token TOKEN https://queen.example.com
 tests:
   enabled: false

@@ -1,20 +1,20 @@
-# Metrics, alerts, dashboards and traces. Goes on top of another file:
+# Metrics, alerts, dashboards and traces. Use this file on top of another:
 #
 #   helm upgrade --install queen charts/queen \
 #     --values charts/queen/examples/ha.yaml --values charts/queen/examples/observability.yaml
 #
-# The custom resources of the Prometheus operator have to be there before. Whether its
-# Prometheus takes up these objects is up to its selectors: kube-prometheus-stack, for one,
-# asks for the label `release: <its release>`, unless told otherwise. prometheus-grafana.yaml
-# is a small Prometheus and Grafana that take up everything in their namespace.
+# Install the Prometheus operator's custom resource definitions first. Your Prometheus must also
+# select these objects. For example, kube-prometheus-stack requires the label `release: <its
+# release>` by default. prometheus-grafana.yaml is a small Prometheus and Grafana that select
+# everything in their namespace.
 database:
   existingSecret: queen-db-app
 
 monitoring:
-  # Brokers are scraped through a Service of their own, so that clients never reach /metrics.
+  # Brokers are scraped through a separate Service, so clients cannot reach the operations port.
   serviceMonitor:
     enabled: true
-    # Counters of the database are read by one call per scrape.
+    # Each scrape makes one database call.
     interval: 30s
     # labels: {release: monitoring}
   # Maintainers and sweepers have no Service.
@@ -22,21 +22,21 @@ monitoring:
     enabled: true
     interval: 30s
     # labels: {release: monitoring}
-  # Every alert has a `runbook` annotation: what to look at, and what to do.
+  # Every alert has a `runbook` annotation that lists what to check and do.
   prometheusRule:
     enabled: true
     # labels: {release: monitoring}
-  # ConfigMaps with the label that the sidecar of Grafana's chart looks for.
+  # These are ConfigMaps with the label that the sidecar of Grafana's chart selects.
   dashboards:
     enabled: true
     annotations:
       grafana_folder: Queen
 
 telemetry:
-  # Any OpenTelemetry collector; only requests that are recorded cost something.
+  # Any OpenTelemetry collector works. Unsampled requests cost almost nothing.
   endpoint: http://otel-collector.observability:4318
-  # One request in a hundred, and all of those that a caller records. A busy broker has
-  # thousands a second.
+  # Sample 1% of requests, and every request that the caller samples. A busy broker serves
+  # thousands per second.
   sampler: parentbased_traceidratio
   samplerRatio: 0.01
   resourceAttributes:

@@ -1,4 +1,4 @@
-# OpenShift gives each namespace ids of its own, and refuses pods that ask for others.
+# OpenShift assigns a range of ids to each namespace, and rejects pods that request others.
 database:
   existingSecret: queen-db-app
 
@@ -7,7 +7,8 @@ defaults:
     runAsUser: null
     runAsGroup: null
 
-# Only counts once networkPolicy.enabled is set: DNS is elsewhere, and listens on 5353.
+# This applies only with networkPolicy.enabled. OpenShift's DNS has its own namespace and port
+# 5353.
 networkPolicy:
   dns:
     to:

@@ -1,17 +1,17 @@
-# A small Prometheus and Grafana for a namespace that has none. Not a values file.
+# A small Prometheus and Grafana for a namespace that has none. This is not a values file.
 #
 #   kubectl apply -f charts/queen/examples/prometheus-grafana.yaml
 #   kubectl port-forward service/grafana 3000
 #
-# Needs the Prometheus operator. Prometheus takes up all monitors and rules of its namespace,
-# and Grafana shows the dashboards of a release named "queen". Both forget everything with
-# their pods: give them volumes, or use those that you have, for more than a first look.
+# It needs the Prometheus operator. Prometheus selects all monitors and rules in its namespace,
+# and Grafana shows the dashboards of a release named "queen". Neither has a volume, so add
+# volumes or use your own instances for anything beyond a trial.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: prometheus
 ---
-# Reads what there is to scrape, in this namespace and nowhere else.
+# This allows target discovery in this namespace only.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -42,7 +42,8 @@ metadata:
   name: prometheus
 spec:
   serviceAccountName: prometheus
-  # Empty selectors take up everything; without selectors for namespaces, of this one.
+  # Empty selectors match everything. Without namespace selectors, only this namespace is
+  # searched.
   serviceMonitorSelector: {}
   podMonitorSelector: {}
   ruleSelector: {}
@@ -62,7 +63,7 @@ data:
     datasources:
       - name: Prometheus
         type: prometheus
-        # The Service that the operator makes.
+        # The operator creates this Service.
         url: http://prometheus-operated:9090
         isDefault: true
   dashboards.yaml: |
@@ -99,7 +100,8 @@ spec:
         - name: grafana
           image: grafana/grafana:12.1.0
           env:
-            # Whoever reaches it may look: it is only reached by port-forward.
+            # Anonymous viewing is allowed, because Grafana is reached only through a
+            # port-forward.
             - name: GF_AUTH_ANONYMOUS_ENABLED
               value: "true"
             - name: GF_ANALYTICS_REPORTING_ENABLED
@@ -147,7 +149,8 @@ spec:
             name: grafana
         - name: dashboards
           projected:
-            # Optional, so that Grafana also starts before the release; it finds them later.
+            # These are optional, so that Grafana can start before the release. It loads them
+            # later.
             sources:
               - configMap: {name: queen-dashboard-overview, optional: true}
               - configMap: {name: queen-dashboard-broker, optional: true}

@@ -1,9 +1,8 @@
-# Alert rules of Queen for Prometheus. Every rule tells in "runbook" what to look at and
-# what to do, in that order; "runbook_page" is the page of this repository that has more,
-# where there is one. Thresholds are those of an installation whose consumers
-# keep up within a minute: raise them where yours are not meant to.
+# Prometheus alert rules for Queen. Each rule's "runbook" annotation lists what to check and
+# what to do. "runbook_page", where present, is the path of a longer runbook in this repository.
+# The thresholds assume that consumers keep up within a minute; raise them if yours do not.
 #
-# The expressions name no job: whatever Prometheus scrapes of the three services counts.
+# The expressions do not select by job, so they cover every scraped instance of the three services.
 groups:
   - name: queen-consumers
     rules:
@@ -15,15 +14,16 @@ groups:
           summary: The oldest message of {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}.
           runbook: |
             A consumer group is slow, stuck or gone.
-            1. Dashboard "Queen / Overview", "Lag by consumer group": which group of the queue lags?
-               GET /api/v1/consumer-groups/lagging?minLagSeconds=60 names its partitions and the worker that holds each.
-            2. Only some partitions lag: their consumer works on one message for long, or fails on it again and again.
-               Look into its log; GET /api/v1/dlq?queue=... shows what it gave up on.
-            3. All partitions lag and pops go on: add consumers, or let them take larger batches.
-            4. Nothing is popped: is the consumer running, and is pop maintenance off (GET /api/v1/system/maintenance)?
-            5. A group that nobody uses any more: DELETE /api/v1/consumer-groups/<group>. Until then it holds messages.
-            6. No group of the queue is there: nobody has ever popped from it. Start a consumer, or have the messages
-               removed by age with retentionSeconds.
+            1. Find the group in dashboard "Queen / Overview", "Lag by consumer group". GET
+               /api/v1/consumer-groups/lagging?minLagSeconds=60 lists its partitions and their lease holders.
+            2. If only some partitions lag, their consumer is slow on one message or keeps failing on it. Check its
+               log. GET /api/v1/dlq?queue=... lists the messages that it dead-lettered.
+            3. If all partitions lag while pops continue, add consumers or use larger batches.
+            4. If there are no pops, check that the consumer runs and that pop maintenance is off (GET
+               /api/v1/system/maintenance).
+            5. An unused group holds messages back. Remove it with DELETE /api/v1/consumer-groups/<group>.
+            6. If the queue has no group, it has never been popped. Start a consumer, or set retentionSeconds to
+               delete old messages.
       - alert: QueenDeadLetters
         expr: max(queen_dlq_depth) > min(min_over_time(queen_dlq_depth[10m]))
         for: 0m
@@ -31,12 +31,15 @@ groups:
         annotations:
           summary: Messages were dead-lettered; there are {{ $value }} now.
           runbook: |
-            A consumer refused a message more often than its queue's retryLimit, or a timer could not be fired.
-            1. Dashboard "Queen / Overview", "Dead letters by queue", then GET /api/v1/dlq?queue=... : errorMessage says why.
-            2. One message with one error: it is poison. Repair the consumer, then POST /api/v1/dlq/<id>/replay; or drop
-               the message with DELETE /api/v1/messages/<partitionId>/<transactionId>.
-            3. Many messages with one error: something that the consumer needs is down. Repair it first, replay afterwards.
-            4. Group __timer__: the timer's queue or payload is at fault; it is not replayed, schedule it again.
+            A message failed more often than its queue's retryLimit, or a timer could not be fired.
+            1. Find the queue in dashboard "Queen / Overview", "Dead letters by queue". The errorMessage in GET
+               /api/v1/dlq?queue=... gives the reason.
+            2. For a single bad message, fix the consumer and call POST /api/v1/dlq/<id>/replay. To drop the message
+               instead, call DELETE /api/v1/messages/<partitionId>/<transactionId>.
+            3. Many messages with the same error usually mean that a dependency of the consumer is down. Fix it before
+               you replay.
+            4. Dead letters of the group __timer__ cannot be replayed. Fix the timer's queue or payload, and schedule
+               it again.
   - name: queen-timers
     rules:
       - alert: QueenSweeperDown
@@ -44,12 +47,13 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No sweeper makes cycles. Timers do not fire and expired keys are not pruned.
+          summary: No sweeper is running. Timers do not fire and expired keys are not deleted.
           runbook: |
-            1. Are the sweeper's pods running? Restarts in a row: its log ends with the reason, which names the setting or
-               the database.
-            2. Running but not ready: GET /ready of its operations listener says what it waits for (schema, database).
-            3. Nothing is lost: timers fire late, the oldest first, once a sweeper is back.
+            1. Check that the sweeper's pods are running. If one keeps restarting, the last lines of its log name the
+               setting or the database error.
+            2. If a pod is running but unready, GET /ready on its operations listener shows whether it waits for the
+               schema or the database.
+            3. No timer is lost. They fire late, oldest first, when a sweeper is back.
       - alert: QueenTimersLate
         expr: max(queen_timers_oldest_late_seconds) > 10
         for: 2m
@@ -57,24 +61,27 @@ groups:
         annotations:
           summary: A timer is {{ $value | humanizeDuration }} late.
           runbook: |
-            1. Dashboard "Queen / Sweeper": is "Firing" on? If not, somebody switched it off: POST
+            1. Check dashboard "Queen / Sweeper", "Firing". If it is off, turn it on with POST
                /api/v1/system/kv-timers {"timersFire":true}.
-            2. "Due" falls: a backlog is being worked off. More sweepers help as long as PostgreSQL has cores to spare.
-            3. "Failures" above zero: the sweeper's log names queue, partition and cause.
-            4. "Pressure" above zero: the database refuses or is slow; see the alerts of queen-database.
+            2. If "Due" is falling, the sweepers are working through a backlog. More sweepers help while PostgreSQL
+               has spare cores.
+            3. If "Failures" is above zero, the sweeper's log names the queue, the partition and the cause.
+            4. If "Pressure" is above zero, the database is slow or failing. See the queen-database alerts.
       - alert: QueenTimersFail
         expr: sum by (class) (rate(queen_timers_fire_failures_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Fires of timers fail; their class: {{ $labels.class }}."
+          summary: "Timers fail to fire, with the error class {{ $labels.class }}."
           runbook: |
-            The sweeper's log names the cause, with the SQLSTATE where PostgreSQL gave one.
-            1. "transient" and "lost": connections break, PostgreSQL restarts, or is out of disk, memory or connections. No
-               timer is lost; each is tried again after QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS. See the alerts of queen-database.
-            2. "configuration": the schema does not fit the sweeper. Run "queen-broker migrate" of the newest version.
-            3. "permanent": timers that cannot become messages as they are. They are dead-lettered after
-               QUEEN_SWEEPER_MAX_ATTEMPTS: GET /api/v1/dlq?consumerGroup=__timer__ shows queue and cause.
+            The sweeper's log has the cause, and the SQLSTATE if PostgreSQL returned one.
+            1. "transient" and "lost" mean broken connections, or a server that is restarting or out of disk, memory
+               or connections. The timers are retried after QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS. See the queen-database
+               alerts.
+            2. "configuration" means that the schema does not match the sweeper. Run the newest version's
+               "queen-broker migrate".
+            3. "permanent" means that a timer cannot be turned into a message. It is dead-lettered after
+               QUEEN_SWEEPER_MAX_ATTEMPTS. GET /api/v1/dlq?consumerGroup=__timer__ shows the queue and the cause.
       - alert: QueenPruneBacklog
         expr: max(queen_kv_expired_not_pruned) > 0 and max(queen_kv_expiry_lag_seconds) > 300
         for: 10m
@@ -82,10 +89,11 @@ groups:
         annotations:
           summary: Keys that expired long ago are still stored.
           runbook: |
-            Readers do not see them, but they take room and count against quotas.
-            1. Dashboard "Queen / Sweeper", "Age of upkeep": does prune run at all? Its log line says why it does not.
-            2. "Pruned" above zero and the backlog falls: wait. It grows: more expires than one sweeper prunes; add one.
-            3. "Pressure" above zero puts pruning off first; see the alerts of queen-database.
+            Expired keys are unreadable, but they use disk space and count against quotas.
+            1. Check in dashboard "Queen / Sweeper", "Age of upkeep" that pruning runs. If it does not, the sweeper's
+               log says why.
+            2. If "Pruned" is above zero and the backlog is falling, wait. If the backlog grows, add a sweeper.
+            3. If "Pressure" is above zero, pruning is being postponed. See the queen-database alerts.
   - name: queen-retention
     rules:
       - alert: QueenRetentionMissing
@@ -97,15 +105,16 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No maintainer makes retention cycles. Nothing is deleted and the disk fills.
+          summary: No maintainer is running retention. Nothing is deleted, and the disk will fill up.
           runbook: |
-            1. Is a maintainer running, and is RETENTION_INTERVAL (milliseconds) what you want? A day means one cycle a day.
-            2. Its log names the step that fails, with queue and partition.
-            3. "Cycles" of dashboard "Queen / Maintainer and PostgreSQL" shows nothing but skipped ones: every replica
-               finds the lock 737001 taken, which is free between cycles. `SELECT a.pid, a.application_name, a.client_addr
-               FROM pg_locks AS l JOIN pg_stat_activity AS a USING (pid) WHERE l.locktype = 'advisory' AND l.objid = 737001`
-               shows who has it; once that is nobody at work, pg_terminate_backend(pid).
-            4. "queen-maintainer run-once --dry-run" tells what a cycle would delete.
+            1. Check that a maintainer is running and that RETENTION_INTERVAL, in milliseconds, is not too long.
+            2. The maintainer's log names a failing step with its queue and partition.
+            3. If dashboard "Queen / Maintainer and PostgreSQL", "Cycles" shows only skipped cycles, another session
+               holds advisory lock 737001, which should be free between cycles. Find it with `SELECT a.pid,
+               a.application_name, a.client_addr FROM pg_locks AS l JOIN pg_stat_activity AS a USING (pid) WHERE
+               l.locktype = 'advisory' AND l.objid = 737001`. If it is not a working maintainer, end it with
+               pg_terminate_backend(pid).
+            4. "queen-maintainer run-once --dry-run" shows what a cycle would delete.
       - alert: QueenRetentionSwitchedOff
         expr: max(queen_retention_switched_off_queues) > 0
         for: 10m
@@ -113,29 +122,31 @@ groups:
         annotations:
           summary: "{{ $value }} queues have retention windows that are switched off."
           runbook: |
-            retentionSeconds or completedRetentionSeconds are set while retentionEnabled is false, so that nothing is
-            deleted. A call of configure replaces all options: one that leaves retentionEnabled out switches it off.
+            retentionSeconds or completedRetentionSeconds is set, but has no effect because retentionEnabled is false.
+            A configure call replaces all options, so a call that omits retentionEnabled turns it off.
             1. GET /api/v1/resources/queues/<queue> shows the options.
-            2. POST /api/v1/configure again, with retentionEnabled true, or with both windows 0.
+            2. Call POST /api/v1/configure again, with retentionEnabled true or with both times 0.
       - alert: QueenRetentionBehind
         expr: max(queen_retention_oldest_due_seconds) > 3600
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Segments are due for {{ $value | humanizeDuration }} and not deleted.
+          summary: Expired segments have been waiting for deletion for {{ $value | humanizeDuration }}.
           runbook: |
-            1. Dashboard "Queen / Maintainer and PostgreSQL", "Segments deleted": above zero, it works a
-               backlog off and gives way to pushes meanwhile. RETENTION_BATCH_SIZE makes its steps larger.
-            2. At zero: the log names steps that fail or lanes that are locked for long.
+            1. Check dashboard "Queen / Maintainer and PostgreSQL", "Segments deleted". If it is above zero, retention
+               is working through a backlog and pausing for pushes. A larger RETENTION_BATCH_SIZE deletes more per
+               step.
+            2. If it is zero, the log names the failing steps or the partitions that stay locked.
       - alert: QueenStatisticsStale
         expr: absent(queen_stats_age_seconds{lane="refresh"}) or min(queen_stats_age_seconds{lane="refresh"}) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The statistics are old; listings and lag alerts show the past.
+          summary: The statistics are stale, so listings and lag alerts are out of date.
           runbook: |
-            The maintainer refreshes them every STATS_INTERVAL_MS, a twentieth of its time at most. Its log says what
-            fails. POST /api/v1/stats/refresh tries once; the cause of a 500 is in the broker's log.
+            The maintainer refreshes the statistics every STATS_INTERVAL_MS, spending at most 5% of its time on that.
+            Its log has the error. POST /api/v1/stats/refresh tries one refresh. If it returns 500, see the broker's
+            log.
   - name: queen-brokers
     rules:
       - alert: QueenBrokerDown
@@ -143,19 +154,22 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No broker answers. Nobody can push or pop.
+          summary: No broker responds. Clients cannot push or pop.
           runbook: |
-            1. Are the broker's pods running and ready? GET /ready of the operations listener says what is missing.
-            2. PostgreSQL away: see QueenDatabaseDown. Brokers wait for it and come back by themselves.
+            1. Check that the broker's pods are running and ready. GET /ready on the operations listener shows what is
+               missing.
+            2. If PostgreSQL is down, see QueenDatabaseDown. Brokers recover automatically when it is back.
       - alert: QueenRequestsFail
         expr: sum(rate(http_server_request_duration_seconds_count{status_class="5xx"}[5m])) / sum(rate(http_server_request_duration_seconds_count[5m])) > 0.01
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests are answered 5xx."
+          summary: "{{ $value | humanizePercentage }} of requests get a 5xx response."
           runbook: |
-            1. Dashboard "Queen / Broker", "Failures by route". The log has one line for each error, with queue and cause.
-            2. 503 with Retry-After: the database is unavailable or all connections are busy; see QueenDatabaseDown and QueenPoolExhausted.
+            1. Find the route in dashboard "Queen / Broker", "Failures by route". The log has one line per error, with
+               the queue and the cause.
+            2. A 503 with Retry-After means that the database is unavailable or all connections are busy. See
+               QueenDatabaseDown and QueenPoolExhausted.
       - alert: QueenWritesFail
         expr: >-
           (sum(rate(queen_push_items_total{status="failed"}[2m])) > 0
@@ -164,14 +178,17 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: Messages are refused because PostgreSQL does not store them.
+          summary: Messages are rejected because PostgreSQL fails to store them.
           runbook: |
-            A push of which nothing was stored is a 503. Failed items beside stored ones are within a 201.
-            1. The broker's log has "push failed" or "transaction failed" with queue, partition and cause.
-            2. SQLSTATE 53100: the disk is full (deploy/runbooks/disk-full.md). 25006: the server is read-only, a standby
-               after a failover (deploy/runbooks/postgresql-failover.md).
-            3. "pool", or a deadline: see QueenPoolExhausted and QueenDatabaseDown.
-            4. 42xxx: the schema does not fit the broker. Run "queen-broker migrate" of the newest version.
+            A push that stored nothing gets 503. A push that stored some items gets 201 and lists the others as
+            failed.
+            1. Search the broker's log for "push failed" or "transaction failed". The line has the queue, the
+               partition and the cause.
+            2. SQLSTATE 53100 means a full disk (deploy/runbooks/disk-full.md). 25006 means a read-only server, such
+               as a standby after a failover (deploy/runbooks/postgresql-failover.md).
+            3. For "pool" or a timeout, see QueenPoolExhausted and QueenDatabaseDown.
+            4. SQLSTATE 42xxx means that the schema does not match the broker. Run the newest version's "queen-broker
+               migrate".
       - alert: QueenPoolExhausted
         expr: >-
           sum by (instance) (avg_over_time(queen_admission_waiting[1m])) > 2 * max by (instance) (queen_db_pool_max)
@@ -179,24 +196,25 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: Calls of {{ $labels.instance }} queue for database connections.
+          summary: Requests on {{ $labels.instance }} are waiting for database connections.
           runbook_page: deploy/runbooks/connection-storm.md#what-to-do
           runbook: |
-            More calls wait for their turn than the pool can carry.
-            1. Dashboard "Queen / Broker", "Commit latency" and "Calls to the database": if they are slow, PostgreSQL is
-               the bottleneck; a larger pool makes it worse. See QueenCommitSlow and the longest transactions.
-            2. If they are fast, the pool is small: raise DB_POOL_SIZE, and mind max_connections for all processes
-               together, or add a broker.
-            3. One route alone waits: a client asks it too often.
+            More calls are waiting than the pool can serve.
+            1. Check dashboard "Queen / Broker", "Commit latency" and "Calls to the database". If they are slow,
+               PostgreSQL is the bottleneck and a larger pool makes it worse. See QueenCommitSlow and look for long
+               transactions.
+            2. If they are fast, the pool is too small. Raise DB_POOL_SIZE or add a broker, keeping all pools within
+               max_connections.
+            3. If only one route waits, a client is calling it too often.
       - alert: QueenKeysPoolExhausted
         expr: sum(rate(queen_kv_read_rejected_total{reason="pool"}[5m])) + sum(rate(queen_kv_write_rejected_total{reason="pool"}[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Calls on keys find no connection.
+          summary: Key operations are rejected for lack of a database connection.
           runbook: |
-            Raise QUEEN_KV_POOL_SIZE, or look for a key that one transaction holds for long: in
-            GET /api/v1/analytics/postgres-stats, "activeQueries" of waitEventType Lock are those that wait for it.
+            Raise QUEEN_KV_POOL_SIZE, or look for a transaction that keeps a key locked. The calls that wait for it
+            appear in GET /api/v1/analytics/postgres-stats under "activeQueries", with the waitEventType Lock.
       - alert: QueenMaintenanceMode
         expr: max(queen_maintenance_mode_enabled) > 0 or max(queen_pop_maintenance_mode_enabled) > 0
         for: 30m
@@ -204,8 +222,8 @@ groups:
         annotations:
           summary: Maintenance mode has been on for half an hour.
           runbook: |
-            Somebody holds pushes or pops back. GET /api/v1/system/maintenance shows which; POST {"enabled":false} to the
-            same route, or to .../maintenance/pop, ends it.
+            Pushes or pops are paused. GET /api/v1/system/maintenance shows which. To resume, POST {"enabled":false}
+            to the same route, or to .../maintenance/pop.
   - name: queen-database
     rules:
       - alert: QueenDatabaseDown
@@ -216,35 +234,37 @@ groups:
           summary: The maintainers cannot reach PostgreSQL.
           runbook_page: deploy/runbooks/postgresql-failover.md#what-to-do
           runbook: |
-            1. Is the server up, and does it accept connections from the pods (network policy, pg_hba, TLS, password)?
-            2. The maintainer's log has the error of the driver.
-            3. After a failover: does PG_HOST name the new primary?
+            1. Check that the server is up and accepts connections from the pods (network policy, pg_hba, TLS,
+               password).
+            2. The maintainer's log has the driver's error.
+            3. After a failover, check that PG_HOST points to the new primary.
       - alert: QueenCommitSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(queen_commit_duration_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: One commit in a hundred takes {{ $value | humanizeDuration }}.
+          summary: The 99th percentile of commit time is {{ $value | humanizeDuration }}.
           runbook: |
-            1. The disk of the write-ahead log: its latency and its share of what the provider grants.
-            2. A synchronous replica that is slow: `SELECT * FROM pg_stat_replication`.
-            3. Checkpoints too often: raise max_wal_size.
+            1. Check the latency of the write-ahead log's disk, and whether it has reached the provider's I/O limit.
+            2. Look for a slow synchronous replica with `SELECT * FROM pg_stat_replication`.
+            3. If checkpoints are frequent, raise max_wal_size.
       - alert: QueenOldSnapshot
         expr: max(queen_postgres_oldest_snapshot_seconds) > 600
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A snapshot is {{ $value | humanizeDuration }} old; nothing deleted since can be vacuumed.
+          summary: A snapshot is {{ $value | humanizeDuration }} old and is blocking vacuum.
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
-            Queues slow down while dead rows pile up.
-            1. Dashboard "Queen / Maintainer and PostgreSQL", "Who holds the horizon": session, replica, slot or prepared.
-            2. A session: `SELECT pid, application_name, state, query FROM pg_stat_activity WHERE backend_xmin IS NOT NULL
-               ORDER BY age(backend_xmin) DESC`, then pg_terminate_backend(pid), once you know whose it is. Reports belong
-               on a replica.
-            3. A replica with hot_standby_feedback: the long query is there; end it there.
-            4. A replication slot that nobody reads: pg_drop_replication_slot. A prepared transaction:
-               `SELECT gid, prepared, owner FROM pg_prepared_xacts ORDER BY prepared`, then ROLLBACK PREPARED.
+            Queues get slower as dead rows accumulate.
+            1. Dashboard "Queen / Maintainer and PostgreSQL", "Who holds the horizon" shows whether the cause is a
+               session, a replica, a replication slot or a prepared transaction.
+            2. Find a session with `SELECT pid, application_name, state, query FROM pg_stat_activity WHERE
+               backend_xmin IS NOT NULL ORDER BY age(backend_xmin) DESC`. Once you know its owner, end it with
+               pg_terminate_backend(pid). Run reports on a replica.
+            3. For a replica with hot_standby_feedback, end the long query on the replica.
+            4. Drop an unused replication slot with pg_drop_replication_slot. Find a prepared transaction with `SELECT
+               gid, prepared, owner FROM pg_prepared_xacts ORDER BY prepared` and end it with ROLLBACK PREPARED.
       - alert: QueenLongTransaction
         expr: max(queen_postgres_longest_transaction_seconds) > 900
         for: 0m
@@ -253,20 +273,20 @@ groups:
           summary: A transaction has lasted for {{ $value | humanizeDuration }}.
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
-            None of Queen's own lasts for more than seconds. `SELECT pid, application_name, state, xact_start, query FROM
-            pg_stat_activity WHERE xact_start IS NOT NULL ORDER BY xact_start` has it at the top; end it with
-            pg_terminate_backend(pid).
+            Queen's own transactions last seconds at most. The long one is the first row of `SELECT pid,
+            application_name, state, xact_start, query FROM pg_stat_activity WHERE xact_start IS NOT NULL ORDER BY
+            xact_start`. End it with pg_terminate_backend(pid).
       - alert: QueenIdleTransaction
         expr: max(queen_postgres_longest_idle_transaction_seconds) > 60
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A session has done nothing in a transaction for {{ $value | humanizeDuration }}.
+          summary: A session has been idle in a transaction for {{ $value | humanizeDuration }}.
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
-            It may hold locks that pushes and pops wait for. `SELECT pid, application_name, query FROM pg_stat_activity
-            WHERE state LIKE 'idle in transaction%'` finds it; end it with pg_terminate_backend.
-            idle_in_transaction_session_timeout does so by itself.
+            The session may hold locks that block pushes and pops. Find it with `SELECT pid, application_name, query
+            FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'` and end it with pg_terminate_backend. Set
+            idle_in_transaction_session_timeout to end such sessions automatically.
       - alert: QueenDeadRows
         expr: max by (table) (queen_postgres_table_dead_rows / (queen_postgres_table_live_rows + 10000)) > 1
         for: 15m
@@ -275,11 +295,11 @@ groups:
           summary: "{{ $labels.table }} has {{ $value | humanize }} dead rows for each live one."
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
-            Autovacuum does not keep up, or may not free anything.
-            1. QueenOldSnapshot or QueenIdleTransaction fire as well: repair those first.
-            2. GET /api/v1/analytics/postgres-stats, "autovacuumStatus": when did it last run? Too few workers:
+            Autovacuum is behind or blocked.
+            1. If QueenOldSnapshot or QueenIdleTransaction is also firing, fix that first.
+            2. "autovacuumStatus" in GET /api/v1/analytics/postgres-stats shows when it last ran. If it is behind,
                raise autovacuum_max_workers and autovacuum_vacuum_cost_limit.
-            3. VACUUM (VERBOSE) of the table says what keeps it.
+            3. VACUUM (VERBOSE) on the table reports why rows cannot be removed.
       - alert: QueenWALGrows
         expr: max(queen_postgres_wal_size_bytes) > 16 * 1024 * 1024 * 1024
         for: 15m
@@ -288,10 +308,11 @@ groups:
           summary: The server keeps {{ $value | humanize1024 }}B of write-ahead log.
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
-            1. `SELECT slot_name, active, pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) FROM pg_replication_slots`:
-               a slot that nobody reads keeps everything. Drop it, and set max_slot_wal_keep_size.
-            2. `SELECT * FROM pg_stat_archiver`: does archiving fail?
-            3. max_wal_size above this on purpose: raise the threshold.
+            1. An unused replication slot retains all write-ahead log. Find it with `SELECT slot_name, active,
+               pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) FROM pg_replication_slots`, drop it, and set
+               max_slot_wal_keep_size.
+            2. Check for archiving failures with `SELECT * FROM pg_stat_archiver`.
+            3. If max_wal_size is deliberately higher than this alert's threshold, raise the threshold.
       - alert: QueenDatabaseGrows
         expr: >-
           predict_linear(queen_postgres_database_size_bytes[6h], 24 * 3600) > 2 * queen_postgres_database_size_bytes
@@ -299,12 +320,12 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: At this pace the database doubles within a day.
+          summary: At the current rate, the database will double in size within a day.
           runbook_page: deploy/runbooks/disk-full.md#what-to-do
           runbook: |
-            1. Dashboard "Queen / Overview", "Stored bytes by queue": which queue grows? Has it retention
-               (GET /api/v1/resources/queues/<queue>), and does its slowest group keep up?
-            2. QueenRetentionMissing, QueenRetentionSwitchedOff or QueenDeadRows say the same from another side.
+            1. Find the growing queue in dashboard "Queen / Overview", "Stored bytes by queue". Check that it has
+               retention options (GET /api/v1/resources/queues/<queue>) and that its slowest group keeps up.
+            2. QueenRetentionMissing, QueenRetentionSwitchedOff or QueenDeadRows may point to the cause.
       - alert: QueenConnectionsNearLimit
         expr: max(queen_postgres_connections / (queen_postgres_max_connections - queen_postgres_reserved_connections)) > 0.85
         for: 5m
@@ -313,9 +334,9 @@ groups:
           summary: "{{ $value | humanizePercentage }} of PostgreSQL's connections are in use."
           runbook_page: deploy/runbooks/connection-storm.md#what-to-do
           runbook: |
-            At the limit new pods cannot start. Pools together (DB_POOL_SIZE and QUEEN_KV_POOL_SIZE of each broker, the
-            pools of maintainers and sweepers) must fit, rolling updates counted twice. Lower the pools, raise
-            max_connections, or put PgBouncer in session mode before it.
+            New pods cannot start once the limit is reached. All pools together must fit: DB_POOL_SIZE and
+            QUEEN_KV_POOL_SIZE of each broker, and the pools of maintainers and sweepers, including the extra pods of
+            a rolling update. Reduce the pools, raise max_connections, or use PgBouncer in session mode.
       - alert: QueenCommitsNotDurable
         expr: max by (setting) (queen_db_durability_off) > 0
         for: 5m
@@ -323,9 +344,9 @@ groups:
         annotations:
           summary: "PostgreSQL runs with {{ $labels.setting }} off: a crash can lose confirmed messages."
           runbook: |
-            1. `SELECT name, setting, source FROM pg_settings WHERE name IN ('fsync', 'synchronous_commit')`, as the role
-               of the services, says where it was set: for the server, the database or the role.
-            2. Set it to on there. A change for a database or a role reaches new sessions only: restart the services.
+            1. Run `SELECT name, setting, source FROM pg_settings WHERE name IN ('fsync', 'synchronous_commit')` as
+               the services' role. It shows whether the setting comes from the server, the database or the role.
+            2. Turn it on there. A change for a database or a role affects only new sessions, so restart the services.
       - alert: QueenFreezeAge
         expr: max(queen_postgres_freeze_age) > 1e9
         for: 1h
@@ -334,6 +355,6 @@ groups:
           summary: The oldest unfrozen transaction is {{ $value | humanize }} transactions old.
           runbook_page: deploy/runbooks/old-snapshot.md#what-to-do
           runbook: |
-            At two billion the server refuses to write. Autovacuum freezes rows unless something holds the horizon: see
-            QueenOldSnapshot. VACUUM (FREEZE) the tables that are first in `SELECT oid::regclass, age(relfrozenxid) FROM
-            pg_class WHERE relkind IN ('r', 'm', 't') ORDER BY 2 DESC LIMIT 10`.
+            PostgreSQL stops accepting writes at two billion. Autovacuum normally freezes rows in time, unless it is
+            blocked; see QueenOldSnapshot. Run VACUUM (FREEZE) on the first tables in `SELECT oid::regclass,
+            age(relfrozenxid) FROM pg_class WHERE relkind IN ('r', 'm', 't') ORDER BY 2 DESC LIMIT 10`.

@@ -1,14 +1,14 @@
 {{/*
-How many connections all services open at their largest, as JSON.
+The most connections that all services can open, as JSON.
 
-A pod has a pool of poolSize. Beside it
-- a broker has one for keys and timers (keyValuePoolSize);
-- a maintainer has one connection that holds the leader's lock. Those that stand by open
-  one to try it, so each is counted;
-- a broker that applies the schema has one that holds the schema's lock, but only before
-  it serves, while its pool is empty: it is not counted;
-- requests to cancel a statement take no slot of max_connections.
-The job that applies the schema has its pool and the one that holds the lock.
+Each pod has a pool of poolSize. In addition:
+- a broker has a pool for keys and timers (keyValuePoolSize);
+- a maintainer has one connection for the leader's lock. Every replica opens one to try the
+  lock, so all are counted;
+- the schema job has one connection for the schema's lock.
+
+A broker's connection for the schema's lock is not counted, because its pool is still empty
+then. Cancel requests do not count against max_connections.
 */}}
 {{- define "queen.connections" -}}
 {{- $rows := list -}}
@@ -45,11 +45,10 @@ The job that applies the schema has its pool and the one that holds the lock.
 {{- end -}}
 
 {{/*
-The memory that a broker may fill, in MiB, as JSON.
-
-The broker computes the same sum from its variables, with a base of 192 MiB, and collects
-garbage to stay within it. Pop responses and their segments are paid from the base and from
-the second requestBodiesMiB, which they share with the items of requests.
+The most memory that a broker can use, in MiB, as JSON. The broker computes the same sum from
+its variables, with a base of 192 MiB, and sets its garbage collector to stay within it. Pop
+responses and their segments use part of the base, and share the second requestBodiesMiB with
+request items.
 */}}
 {{- define "queen.memory" -}}
 {{- $memory := .set.memory -}}

@@ -1,5 +1,7 @@
-{{/* Controllers cut requests after a minute unless they are told otherwise, and some refuse
-large bodies. Each has annotations of its own for that. */}}
+{{/*
+Ingress controllers time requests out after a minute by default, and some reject large bodies.
+Each has its own annotations for these limits.
+*/}}
 {{- define "queen.ingress.annotations" -}}
 {{- $seconds := int .Values.ingress.timeoutSeconds -}}
 {{- $body := int .Values.broker.maxBodyMiB -}}

@@ -1,4 +1,4 @@
-{{/* The port of the operations listener of each service, where probes and scrapes go. */}}
+{{/* The port of each service's operations listener, which serves probes and scrapes. */}}
 {{- define "queen.opsPort" -}}
 {{- get (dict "broker" 6640 "maintainer" 6641 "sweeper" 6642) .name -}}
 {{- end -}}
@@ -16,7 +16,7 @@ valueFrom:
     fieldPath: {{ . }}
 {{- end -}}
 
-{{/* Whether the database is given as parts, and not as one URL. */}}
+{{/* Whether the database is given in parts rather than as a URL. */}}
 {{- define "queen.database.parts" -}}
 {{- if or .Values.database.host (and .Values.database.existingSecret (not .Values.database.secretKeys.uri)) -}}true{{- end -}}
 {{- end -}}
@@ -25,9 +25,11 @@ valueFrom:
 {{- .Values.database.existingSecret | default (printf "%s-database" (include "queen.fullname" .)) -}}
 {{- end -}}
 
-{{/* How a process reaches the database: the services, or with owner the schema job. What is
-given as a value wins over the secret, but for the password, which is never in a manifest,
-and for the user of an owner with a secret of its own. A host without a port has 5432. */}}
+{{/*
+The database variables of a service or, with owner set, of the schema job. A value overrides the
+secret, with two exceptions: the password, which never appears in a manifest, and the user of an
+owner that has its own secret. The port of a host defaults to 5432.
+*/}}
 {{- define "queen.env.database" -}}
 {{- $db := .root.Values.database -}}
 {{- $own := ternary .root.Values.schema.job.database.existingSecret "" (.owner | default false) -}}
@@ -73,8 +75,10 @@ and for the user of an owner with a secret of its own. A host without a port has
   value: {{ .Values.logging.json | quote }}
 {{- end -}}
 
-{{/* What the Go runtime may use, so that it collects garbage before the kernel kills. It
-takes the number of processors from the CPU limit by itself. */}}
+{{/*
+GOMEMLIMIT makes Go collect garbage before the kernel kills the process. Go derives the number
+of processors from the CPU limit automatically.
+*/}}
 {{- define "queen.env.runtime" -}}
 {{- with include "queen.memoryLimit" . }}
 - name: GOMEMLIMIT
@@ -82,7 +86,7 @@ takes the number of processors from the CPU limit by itself. */}}
 {{- end }}
 {{- end -}}
 
-{{/* Where traces go: standard variables of OpenTelemetry, and who the pod is. */}}
+{{/* The standard OpenTelemetry variables: the collector's address and the pod's identity. */}}
 {{- define "queen.env.telemetry" -}}
 {{- with .root.Values.telemetry }}
 {{- if .endpoint }}
@@ -121,7 +125,7 @@ takes the number of processors from the CPU limit by itself. */}}
 {{- printf "%s-hints" (include "queen.fullname" .) -}}
 {{- end -}}
 
-{{/* Brokers and sweepers find each other by the headless Service, which names all of them. */}}
+{{/* Brokers and sweepers discover each other through the headless Service. */}}
 {{- define "queen.env.hints" -}}
 {{- $hints := .root.Values.hints -}}
 {{- if and $hints.enabled (ne .name "maintainer") }}
@@ -136,7 +140,7 @@ takes the number of processors from the CPU limit by itself. */}}
 {{- end }}
 {{- end -}}
 
-{{/* Whether brokers bring the database to their schema. */}}
+{{/* Whether brokers apply the schema. */}}
 {{- define "queen.env.schema" -}}
 {{- $schema := .Values.schema -}}
 - name: QUEEN_APPLY_SCHEMA
@@ -177,7 +181,7 @@ takes the number of processors from the CPU limit by itself. */}}
 {{- include "queen.env.guards" .root }}
 {{- end -}}
 
-{{/* What guards a broker: tokens, tenants and encryption. */}}
+{{/* The variables for authentication, tenancy and encryption. */}}
 {{- define "queen.env.guards" -}}
 {{- with .Values.auth }}
 {{- if .enabled }}
@@ -230,9 +234,10 @@ takes the number of processors from the CPU limit by itself. */}}
 {{- end }}
 {{- end -}}
 
-{{/* The environment of a service. The manifest has the values themselves, and no
-ConfigMap: an old pod that restarts in the middle of an update keeps its old settings, and
-a rollback brings all of them back. */}}
+{{/*
+The environment of a service. The values are in the manifest rather than in a ConfigMap, so an
+old pod that restarts during an update keeps its old settings, and a rollback restores them.
+*/}}
 {{- define "queen.env" -}}
 - name: QUEEN_SERVER_ID
   {{- include "queen.env.field" "metadata.name" | nindent 2 }}
@@ -261,12 +266,12 @@ a rollback brings all of them back. */}}
 {{- end }}
 {{- end -}}
 
-{{/* Whether the chart makes the secret of the database, out of values. */}}
+{{/* Whether the chart creates the database secret from values. */}}
 {{- define "queen.database.inline" -}}
 {{- if and (not .Values.database.existingSecret) (or .Values.database.url .Values.database.host) -}}true{{- end -}}
 {{- end -}}
 
-{{/* What is secret about it. */}}
+{{/* The contents of that secret. */}}
 {{- define "queen.database.data" -}}
 {{- with .Values.database -}}
 {{- if .host -}}

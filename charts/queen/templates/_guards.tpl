@@ -1,4 +1,4 @@
-{{/* Settings that cannot work end the rendering, each with what to change. */}}
+{{/* These checks fail the rendering if settings cannot work, and say what to change. */}}
 {{- define "queen.guards" -}}
 {{- include "queen.guard.names" . -}}
 {{- include "queen.guard.ports" . -}}
@@ -23,12 +23,14 @@
 {{- include "queen.guard.connections" . -}}
 {{- end -}}
 
-{{/* Everything is named after it, and Services take the least: no dots, and a letter first.
-Helm and values.schema.json see to small letters. */}}
+{{/*
+All names derive from this one, and Service names are the strictest: they must start with a
+letter and have no dots. Helm and values.schema.json already require lowercase.
+*/}}
 {{- define "queen.guard.names" -}}
 {{- $name := include "queen.fullname" . -}}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" (lower $name)) -}}
-{{- fail (printf "\n\nObjects would be named after %q, and Services take small letters, digits and dashes, with a letter first. Set fullnameOverride, such as --set fullnameOverride=queen, or choose another name for the release.\n" $name) -}}
+{{- fail (printf "\n\nObjects would be named after %q, but Service names allow only lowercase letters, digits and dashes, and must start with a letter. Set fullnameOverride, such as --set fullnameOverride=queen, or choose another name for the release.\n" $name) -}}
 {{- end -}}
 {{- end -}}
 
@@ -44,19 +46,19 @@ Helm and values.schema.json see to small letters. */}}
 {{- define "queen.guard.database" -}}
 {{- with .Values.database -}}
 {{- if not (or .existingSecret .url .host) -}}
-{{- fail "\n\nNo database is named. Queen keeps everything in PostgreSQL 15 or newer.\n\n- Create a secret with its URL and name it, as CloudNativePG does with <cluster>-app:\n    kubectl create secret generic queen-database --from-literal=uri='postgres://user:password@host:5432/queen'\n    --set database.existingSecret=queen-database\n- Only for a trial: --set database.url='postgres://user:password@host:5432/queen'\n" -}}
+{{- fail "\n\nNo database is configured. Queen keeps everything in PostgreSQL 15 or newer.\n\n- Create a secret with its URL and name it, as CloudNativePG does with <cluster>-app:\n    kubectl create secret generic queen-database --from-literal=uri='postgres://user:password@host:5432/queen'\n    --set database.existingSecret=queen-database\n- Only for a trial: --set database.url='postgres://user:password@host:5432/queen'\n" -}}
 {{- end -}}
 {{- if and .existingSecret (or .url .password) -}}
-{{- fail "\n\ndatabase.existingSecret and database.url or database.password are both set, and only one can hold the password. Remove the value; the secret is the safe place.\n" -}}
+{{- fail "\n\ndatabase.existingSecret and database.url or database.password are both set, but only one may provide the password. Remove the value and keep the secret, which is safer.\n" -}}
 {{- end -}}
 {{- if and .url (or .host .name .user .password .port) -}}
-{{- fail "\n\ndatabase.url is set beside database.host, port, name, user or password. A URL says all of it: remove one or the other.\n" -}}
+{{- fail "\n\ndatabase.url is set together with database.host, port, name, user or password. The URL includes these parts, so remove either the URL or the parts.\n" -}}
 {{- end -}}
 {{- if and .url (not (regexMatch "^postgres(ql)?://" .url)) -}}
-{{- fail "\n\ndatabase.url is no URL of PostgreSQL: it begins with postgres://.\n" -}}
+{{- fail "\n\ndatabase.url is not a PostgreSQL URL. A valid one begins with postgres://.\n" -}}
 {{- end -}}
 {{- if and .tls.enabled (not (include "queen.database.parts" $)) -}}
-{{- fail "\n\ndatabase.tls.enabled is for a host that is given in parts, and the database is given by a URL. Say it there (sslmode=verify-full), or name the authority in database.tls.caSecret.name, which has the certificate verified.\n" -}}
+{{- fail "\n\ndatabase.tls.enabled applies only to a connection given in parts, but this one is a URL. Add sslmode=verify-full to the URL, or set database.tls.caSecret.name, which also enables verification.\n" -}}
 {{- end -}}
 {{- if and .host (not .existingSecret) (not (and .name .user .password)) -}}
 {{- fail "\n\ndatabase.host is set without database.existingSecret. Name a secret that has the password (key database.secretKeys.password), or, only for a trial, set database.name, database.user and database.password.\n" -}}
@@ -66,19 +68,19 @@ Helm and values.schema.json see to small letters. */}}
 
 {{- define "queen.guard.schema" -}}
 {{- if and (eq .Values.schema.mode "job") (not (or .Values.schema.job.database.existingSecret .Values.database.existingSecret)) -}}
-{{- fail "\n\nschema.mode is job, and neither schema.job.database.existingSecret nor database.existingSecret is set. The job runs before anything that the chart makes exists, so its credentials have to be in a secret of yours. Name one, or set schema.mode=boot.\n" -}}
+{{- fail "\n\nschema.mode is job, and neither schema.job.database.existingSecret nor database.existingSecret is set. The job runs before the chart creates its secrets, so it needs an existing one. Name one, or set schema.mode=boot.\n" -}}
 {{- end -}}
 {{- if and .Values.schema.job.database.existingSecret (ne .Values.schema.mode "job") -}}
 {{- fail (printf "\n\nschema.job.database.existingSecret is set with schema.mode=%s, which has no job that would use it. Set schema.mode=job, or leave the secret out.\n" .Values.schema.mode) -}}
 {{- end -}}
 {{- if and .Values.schema.runtimeRole (eq .Values.schema.mode "none") -}}
-{{- fail "\n\nschema.runtimeRole is set with schema.mode=none: nobody is there who would grant it anything. Set schema.mode=job, or pass QUEEN_RUNTIME_ROLE to the `broker migrate` that you run.\n" -}}
+{{- fail "\n\nschema.runtimeRole is set with schema.mode=none, so the chart cannot grant it any privileges. Set schema.mode=job, or pass QUEEN_RUNTIME_ROLE to the `broker migrate` that you run.\n" -}}
 {{- end -}}
 {{- end -}}
 
 {{- define "queen.guard.spool" -}}
 {{- if and .Values.spool.enabled (not .Values.spool.volume.size) -}}
-{{- fail "\n\nspool.enabled is set without a volume. What is spooled must survive its pod: set spool.volume.size, such as 5Gi (and spool.volume.storageClassName, if not that of the cluster), or spool.enabled=false.\n" -}}
+{{- fail "\n\nspool.enabled is set without a volume. Spooled messages must outlive their pod, so set spool.volume.size, such as 5Gi (and spool.volume.storageClassName, if not that of the cluster), or spool.enabled=false.\n" -}}
 {{- end -}}
 {{- end -}}
 
@@ -91,24 +93,24 @@ Helm and values.schema.json see to small letters. */}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.tenancy.header (not .Values.tenancy.trustedProxy) -}}
-{{- fail "\n\ntenancy.header is set without tenancy.trustedProxy. Any client could choose whose data it reads. Put a proxy before the brokers that sets x-queen-tenant, and confirm it with tenancy.trustedProxy=true.\n" -}}
+{{- fail "\n\ntenancy.header is set without tenancy.trustedProxy. Any client could read any tenant's data. Put a proxy in front of the brokers that sets x-queen-tenant, and confirm it with tenancy.trustedProxy=true.\n" -}}
 {{- end -}}
 {{- if and .Values.gateway.enabled (not .Values.gateway.parentRefs) -}}
 {{- fail "\n\ngateway.enabled is set without gateway.parentRefs: the route would belong to no gateway. Set it, such as --set 'gateway.parentRefs[0].name=my-gateway'.\n" -}}
 {{- end -}}
 {{- end -}}
 
-{{/* What Kubernetes would refuse in the middle of an installation, or take and never serve. */}}
+{{/* Settings that Kubernetes would reject partway through an installation, or accept without effect. */}}
 {{- define "queen.guard.service" -}}
 {{- $type := .Values.service.type -}}
 {{- range $field, $types := dict "nodePort" (list "NodePort" "LoadBalancer") "externalTrafficPolicy" (list "NodePort" "LoadBalancer")
   "loadBalancerClass" (list "LoadBalancer") "loadBalancerSourceRanges" (list "LoadBalancer") -}}
 {{- if and (get $.Values.service $field) (not (has $type $types)) -}}
-{{- fail (printf "\n\nservice.%s is set with service.type=%s, which Kubernetes refuses. Set service.type=%s, or leave service.%s out.\n" $field $type (join " or " $types) $field) -}}
+{{- fail (printf "\n\nservice.%s is set with service.type=%s, which Kubernetes rejects. Set service.type=%s, or leave service.%s out.\n" $field $type (join " or " $types) $field) -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.ingress.enabled (not .Values.ingress.hosts) -}}
-{{- fail "\n\ningress.enabled is set without ingress.hosts: it would lead nowhere. Set it, such as --set 'ingress.hosts[0].host=queen.example.com,ingress.hosts[0].paths[0].path=/,ingress.hosts[0].paths[0].pathType=Prefix'.\n" -}}
+{{- fail "\n\ningress.enabled is set without ingress.hosts, so it would route nothing. Set it, such as --set 'ingress.hosts[0].host=queen.example.com,ingress.hosts[0].paths[0].path=/,ingress.hosts[0].paths[0].pathType=Prefix'.\n" -}}
 {{- end -}}
 {{- end -}}
 
@@ -117,17 +119,17 @@ Helm and values.schema.json see to small letters. */}}
 {{- $min := include "queen.minReplicas" . | int -}}
 {{- $max := include "queen.maxReplicas" . | int -}}
 {{- if gt $min $max -}}
-{{- fail (printf "\n\n%s: the least number of pods is %d (%s.replicas, or %s.autoscaling.minReplicas), and %s.autoscaling.maxReplicas is %d. Raise the latter, or set %s.autoscaling.enabled=false.\n" .name $min .name .name .name $max .name) -}}
+{{- fail (printf "\n\n%s: the minimum number of pods is %d (%s.replicas, or %s.autoscaling.minReplicas), and %s.autoscaling.maxReplicas is %d. Raise the latter, or set %s.autoscaling.enabled=false.\n" .name $min .name .name .name $max .name) -}}
 {{- end -}}
 {{- $scaling := .set.autoscaling -}}
 {{- if not (or $scaling.targetCPUPercent $scaling.targetMemoryPercent $scaling.targetParkedPops $scaling.targetLagMessages $scaling.metrics) -}}
 {{- fail (printf "\n\n%s.autoscaling is enabled without a metric. Set %s.autoscaling.targetCPUPercent, targetMemoryPercent or metrics, or %s.autoscaling.enabled=false.\n" .name .name .name) -}}
 {{- end -}}
 {{- if and $scaling.targetCPUPercent (not (dig "resources" "requests" "cpu" "" .set)) -}}
-{{- fail (printf "\n\n%s.autoscaling.targetCPUPercent is a part of the CPU request, and there is none. Set %s.resources.requests.cpu.\n" .name .name) -}}
+{{- fail (printf "\n\n%s.autoscaling.targetCPUPercent is relative to the CPU request, which is not set. Set %s.resources.requests.cpu.\n" .name .name) -}}
 {{- end -}}
 {{- if and $scaling.targetMemoryPercent (not (dig "resources" "requests" "memory" "" .set)) -}}
-{{- fail (printf "\n\n%s.autoscaling.targetMemoryPercent is a part of the memory request, and there is none. Set %s.resources.requests.memory.\n" .name .name) -}}
+{{- fail (printf "\n\n%s.autoscaling.targetMemoryPercent is relative to the memory request, which is not set. Set %s.resources.requests.memory.\n" .name .name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -145,7 +147,7 @@ Helm and values.schema.json see to small letters. */}}
 {{- $drain := include "queen.drain" . | int -}}
 {{- if lt $grace $drain -}}
 {{- $delay := dig "shutdown" "delaySeconds" 0 .set | int -}}
-{{- fail (printf "\n\n%s: terminationGracePeriodSeconds is %d, and the drain may take shutdown.delaySeconds %d + shutdown.timeoutSeconds %d = %d: pods would be killed while they answer. Set %s.terminationGracePeriodSeconds to at least %d, or leave it out, or shorten the drain.\n"
+{{- fail (printf "\n\n%s: terminationGracePeriodSeconds is %d, and the drain may take shutdown.delaySeconds %d + shutdown.timeoutSeconds %d = %d: pods would be killed while serving requests. Set %s.terminationGracePeriodSeconds to at least %d, or leave it out, or shorten the drain.\n"
   .name $grace $delay (int .set.shutdown.timeoutSeconds) $drain .name $drain) -}}
 {{- end -}}
 {{- end -}}
@@ -157,19 +159,19 @@ Helm and values.schema.json see to small letters. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* Kubernetes would take the Deployment, and refuse its pods. */}}
+{{/* Kubernetes would accept the Deployment but reject its pods. */}}
 {{- define "queen.guard.requests" -}}
 {{- $limit := include "queen.memoryLimit" . -}}
 {{- $request := dig "resources" "requests" "memory" "" .set -}}
 {{- if and $limit $request -}}
 {{- $bytes := include "queen.bytes" (dict "quantity" $request "what" (printf "%s.resources.requests.memory" .name)) -}}
 {{- if gt (int64 $bytes) (int64 $limit) -}}
-{{- fail (printf "\n\n%s.resources: requests.memory is %v and limits.memory %v, and no pod may ask for more than it may have. Raise %s.resources.limits.memory or lower the request.\n" .name $request .set.resources.limits.memory .name) -}}
+{{- fail (printf "\n\n%s.resources: requests.memory is %v and limits.memory %v, but the request must not exceed the limit. Raise %s.resources.limits.memory or lower the request.\n" .name $request .set.resources.limits.memory .name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Where a variable is to be set instead that the chart sets for a service. */}}
+{{/* For each variable that the chart sets per service, the value to use instead. */}}
 {{- define "queen.variables.service" -}}
 DB_POOL_SIZE: poolSize
 QUEEN_KV_POOL_SIZE: keyValuePoolSize
@@ -186,8 +188,10 @@ QUEEN_BOOT_DB_WAIT_MS: databaseWaitSeconds
 GOMEMLIMIT: goMemoryPercent
 {{- end -}}
 
-{{/* The same for variables of the whole installation: also where the chart does not set
-them, they would go round what it checks. */}}
+{{/*
+The same for installation-wide variables. They are rejected even if the chart does not set them,
+because they would bypass its checks.
+*/}}
 {{- define "queen.variables.chart" -}}
 PG_URL: database.url or database.existingSecret
 PG_HOST: database.host
@@ -234,7 +238,7 @@ QUEEN_LOG_JSON: logging.json
 {{- end -}}
 {{- range $given -}}
 {{- if has . $taken -}}
-{{- fail (printf "\n\n%s.config or extraEnv sets %s, which the chart sets itself and reckons with. Use %s.\n" $.name . (get $instead . | default "the value of its own that values.yaml describes")) -}}
+{{- fail (printf "\n\n%s.config or extraEnv sets %s, which the chart sets itself and uses in its checks. Use %s.\n" $.name . (get $instead . | default "its dedicated value in values.yaml")) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
@@ -244,7 +248,7 @@ QUEEN_LOG_JSON: logging.json
 {{- with include "queen.memoryLimit" . -}}
 {{- $limit := div (int64 .) 1048576 -}}
 {{- if gt (int64 $memory.total) $limit -}}
-{{- fail (printf "\n\nbroker: what may fill its memory is more than its limit of %d MiB: %s. Set broker.resources.limits.memory to at least %dMi, or lower broker.memory.dedupCacheMiB or broker.memory.requestBodiesMiB.\n" $limit $memory.text (int64 $memory.total)) -}}
+{{- fail (printf "\n\nbroker: its caches and budgets add up to more than its limit of %d MiB: %s. Set broker.resources.limits.memory to at least %dMi, or lower broker.memory.dedupCacheMiB or broker.memory.requestBodiesMiB.\n" $limit $memory.text (int64 $memory.total)) -}}
 {{- end -}}
 {{- end -}}
 {{- if gt (int .set.maxBodyMiB) (int .set.memory.requestBodiesMiB) -}}
@@ -255,12 +259,12 @@ QUEEN_LOG_JSON: logging.json
 {{- define "queen.guard.polls" -}}
 {{- $longest := int .set.longPoll.maxSeconds -}}
 {{- if lt $longest (int .set.longPoll.defaultSeconds) -}}
-{{- fail (printf "\n\nbroker.longPoll.maxSeconds %d is shorter than broker.longPoll.defaultSeconds %d, which every pop may take. Raise the former or lower the latter.\n" $longest (int .set.longPoll.defaultSeconds)) -}}
+{{- fail (printf "\n\nbroker.longPoll.maxSeconds %d is shorter than broker.longPoll.defaultSeconds %d, which is the wait of a pop without a timeout. Raise the former or lower the latter.\n" $longest (int .set.longPoll.defaultSeconds)) -}}
 {{- end -}}
 {{- range $edge := list "ingress" "gateway" -}}
 {{- $values := get $.root.Values $edge -}}
 {{- if and $values.enabled (le (int $values.timeoutSeconds) $longest) -}}
-{{- fail (printf "\n\n%s.timeoutSeconds is %d, and clients may wait for broker.longPoll.maxSeconds = %d: long polls would be cut. Set %s.timeoutSeconds to more than %d, or lower broker.longPoll.maxSeconds to the longest timeout that your clients ask for.\n"
+{{- fail (printf "\n\n%s.timeoutSeconds is %d, and clients may wait for broker.longPoll.maxSeconds = %d: long polls would time out. Set %s.timeoutSeconds to more than %d, or lower broker.longPoll.maxSeconds to the longest timeout that your clients use.\n"
   $edge (int $values.timeoutSeconds) $longest $edge $longest) -}}
 {{- end -}}
 {{- end -}}
@@ -269,7 +273,7 @@ QUEEN_LOG_JSON: logging.json
 {{- define "queen.guard.connections" -}}
 {{- $sum := include "queen.connections" . | fromJson -}}
 {{- if gt (int $sum.total) (int $sum.usable) -}}
-{{- fail (printf "\n\nThe services may open more connections than PostgreSQL has for them.\n\n  %s\n  %-11s %d\n  %-11s %d (database.maxConnections %d less a tenth in reserve, %d)\n\n- If the server allows more, say so: database.maxConnections=<max_connections of the server>.\n- Or lower broker.autoscaling.maxReplicas, the replicas, or the poolSize of a service (broker.poolSize, broker.keyValuePoolSize, maintainer.poolSize, sweeper.poolSize).\n"
-  (join "\n  " $sum.rows) "together" (int $sum.total) "available" (int $sum.usable) (int $sum.max) (int $sum.reserve)) -}}
+{{- fail (printf "\n\nThe services may open more connections than PostgreSQL allows.\n\n  %s\n  %-11s %d\n  %-11s %d (database.maxConnections %d minus a 10%% reserve of %d)\n\n- If the server allows more, set database.maxConnections=<max_connections of the server>.\n- Or lower broker.autoscaling.maxReplicas, the replicas, or the poolSize of a service (broker.poolSize, broker.keyValuePoolSize, maintainer.poolSize, sweeper.poolSize).\n"
+  (join "\n  " $sum.rows) "total" (int $sum.total) "available" (int $sum.usable) (int $sum.max) (int $sum.reserve)) -}}
 {{- end -}}
 {{- end -}}

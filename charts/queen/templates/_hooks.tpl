@@ -1,12 +1,14 @@
-{{/* The context of a pod that is no service, but runs the broker's binary: its settings
-are those of all pods. */}}
+{{/* The context of a one-off pod that runs the broker's binary. It uses the default pod settings. */}}
 {{- define "queen.hook" -}}
 {{- $set := include "queen.settings" (dict "root" .root "name" "") | fromJson -}}
 {{- $_ := set $set "image" .root.Values.broker.image -}}
 {{- toJson $set -}}
 {{- end -}}
 
-{{/* Annotations of what exists only while the schema job runs. Weights order them. */}}
+{{/*
+Annotations of the objects that exist only while the schema job runs. The weights set their
+order.
+*/}}
 {{- define "queen.schema.annotations" -}}
 helm.sh/hook: pre-install,pre-upgrade
 helm.sh/hook-weight: {{ .weight | quote }}
@@ -21,7 +23,7 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
 {{- end -}}
 
-{{/* A migration needs one connection to look, and one to hold the lock and apply. */}}
+{{/* A migration needs one connection to inspect the schema, and one to hold the lock and apply it. */}}
 {{- define "queen.schema.poolSize" -}}2{{- end -}}
 
 {{- define "queen.schema.env" -}}

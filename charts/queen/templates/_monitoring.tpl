@@ -1,4 +1,4 @@
-{{/* Where and how often Prometheus scrapes. */}}
+{{/* The scrape endpoint and interval. */}}
 {{- define "queen.endpoint" -}}
 - port: ops
   path: /metrics

@@ -1,13 +1,13 @@
 {{/*
-Names and labels. Every named template takes a dict: root is the top-level context, name
-the service (broker, maintainer or sweeper), set its settings (queen.settings).
+Names and labels. Every named template takes a dict with root (the top-level context), name
+(broker, maintainer or sweeper) and set (that service's settings, from queen.settings).
 */}}
 
 {{- define "queen.name" -}}
 {{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
 {{- end -}}
 
-{{/* The longest suffix makes 63 of it, the most that a label or a host name may have. */}}
+{{/* With the longest suffix this is 63 characters, the limit for labels and host names. */}}
 {{- define "queen.fullname" -}}
 {{- $name := include "queen.name" . -}}
 {{- if .Values.fullnameOverride -}}
@@ -23,8 +23,10 @@ the service (broker, maintainer or sweeper), set its settings (queen.settings).
 {{- printf "%s-%s" (include "queen.fullname" .root) .name -}}
 {{- end -}}
 
-{{/* The labels that selectors match. They are frozen: a selector cannot be changed. A name may
-consist of digits, and is a text all the same: names that somebody chooses are quoted. */}}
+{{/*
+The labels that selectors match. They must never change, because selectors are immutable.
+User-chosen names are quoted, so that a name made of digits stays a string.
+*/}}
 {{- define "queen.selector" -}}
 app.kubernetes.io/name: {{ include "queen.name" .root | quote }}
 app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
@@ -33,8 +35,10 @@ app.kubernetes.io/component: {{ . }}
 {{- end }}
 {{- end -}}
 
-{{/* The labels of pods: those of selectors win over what values say, and that wins over
-what only informs. None of them changes when pods do not have to. */}}
+{{/*
+The labels of pods. Selector labels override labels from values, which override informational
+ones. None of them changes unless the pods must be replaced anyway.
+*/}}
 {{- define "queen.podLabels" -}}
 {{- $frozen := include "queen.selector" . | fromYaml -}}
 {{- if has .name (list "broker" "sweeper") -}}
@@ -49,7 +53,7 @@ app.kubernetes.io/version: {{ .root.Chart.AppVersion | replace "+" "_" | quote }
 app.kubernetes.io/part-of: queen
 {{- end -}}
 
-{{/* The labels of everything else. */}}
+{{/* The labels of all other objects. */}}
 {{- define "queen.labels" -}}
 {{- $frozen := include "queen.selector" . | fromYaml -}}
 {{- $chart := dict "helm.sh/chart" (printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_" | trunc 63 | trimSuffix "-")
@@ -57,8 +61,7 @@ app.kubernetes.io/part-of: queen
 {{- toYaml (merge $frozen (.labels | default dict) (.root.Values.commonLabels | default dict) $chart (include "queen.about" . | fromYaml)) -}}
 {{- end -}}
 
-{{/* metadata of everything: its name (as, or that of the service), labels, and annotations
-if there are any. */}}
+{{/* The metadata of an object: its name ("as", or else the service's), labels and any annotations. */}}
 {{- define "queen.metadata" -}}
 name: {{ .as | default (include "queen.service.name" .) | quote }}
 namespace: {{ .root.Release.Namespace | quote }}
@@ -78,7 +81,7 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{/* A digest says exactly what runs, so it wins over a tag. */}}
+{{/* A digest identifies the image exactly, so it overrides the tag. */}}
 {{- define "queen.image" -}}
 {{- $image := .set.image -}}
 {{- $common := .root.Values.image -}}

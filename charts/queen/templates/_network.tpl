@@ -1,8 +1,8 @@
-{{/* Who reaches the pods of one service, and what they reach. What is not named is closed. */}}
+{{/* The ingress and egress rules for one service's pods. All other traffic is blocked. */}}
 {{- define "queen.networkPolicy" -}}
 {{- $annotations := dict -}}
 {{- if eq .name "schema" -}}
-{{- /* It has to be there before the job, where nothing else of the release is. */ -}}
+{{- /* The job's policy must exist before the job runs, which is before the rest of the release. */ -}}
 {{- $annotations = include "queen.schema.annotations" (dict "weight" -10) | fromYaml -}}
 {{- end -}}
 apiVersion: networking.k8s.io/v1
@@ -22,7 +22,7 @@ spec:
     {{- include "queen.network.egress" . | nindent 4 }}
 {{- end -}}
 
-{{/* One rule: peers, or everybody without any, and ports. */}}
+{{/* One rule, with ports and peers. Without peers it allows all. */}}
 {{- define "queen.network.rule" -}}
 - {{ with .peers }}{{ $.way }}:
     {{- toYaml . | nindent 4 }}
@@ -37,7 +37,7 @@ spec:
     {{- end }}
 {{- end -}}
 
-{{/* Pods of the release: all that exchange hints, or those of one service. */}}
+{{/* Selects the release's pods that exchange hints, or the pods of one service. */}}
 {{- define "queen.network.hinting" -}}
 - podSelector:
     matchLabels:
@@ -86,7 +86,7 @@ spec:
 {{- end }}
 {{- end -}}
 
-{{/* What only the services reach. */}}
+{{/* Egress that only the long-running services need. */}}
 {{- define "queen.network.services" -}}
 {{- $values := .root.Values -}}
 {{- if and $values.hints.enabled (ne .name "maintainer") }}

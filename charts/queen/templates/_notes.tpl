@@ -1,23 +1,23 @@
-{{/* What somebody should know before it hurts, as a JSON list. */}}
+{{/* The warnings that NOTES.txt prints, as a JSON list. */}}
 {{- define "queen.warnings" -}}
 {{- $list := list -}}
 {{- with .Values.database -}}
 {{- $url := .url | default "" -}}
 {{- if or .url .password -}}
-{{- $list = append $list "The password of the database is among the values, and so in the record of the release.\nPut it into a secret and name that: database.existingSecret." -}}
+{{- $list = append $list "The database password is in the values, so Helm stores it in the release.\nMove it to a secret and set database.existingSecret." -}}
 {{- end -}}
 {{- if or (regexMatch "(pooler|pgbouncer|pgcat)" (print $url .host)) (regexMatch ":6432([/?]|$)" $url) (eq (int .port) 6432) -}}
-{{- $list = append $list "The database seems to be behind a pooler. It has to pool sessions: transaction pooling\nbreaks the locks of the schema and of retention, and prepared statements." -}}
+{{- $list = append $list "The database seems to be behind a pooler. It must use session mode. Transaction pooling\nbreaks the locks of the schema and of retention, and prepared statements." -}}
 {{- end -}}
 {{- if or (and .host (not .tls.enabled)) (and .url (not (regexMatch "sslmode=(require|verify-ca|verify-full)" $url))) -}}
-{{- $list = append $list "Connections to PostgreSQL are not bound to be encrypted. Set database.tls.enabled, or\nsslmode=verify-full in the URL." -}}
+{{- $list = append $list "Connections to PostgreSQL are not required to use TLS. Set database.tls.enabled, or\nsslmode=verify-full in the URL." -}}
 {{- end -}}
 {{- if and .host .tls.enabled (not .tls.verify) (not .tls.caSecret.name) -}}
-{{- $list = append $list "Any certificate of PostgreSQL is accepted. Name its authority: database.tls.caSecret." -}}
+{{- $list = append $list "PostgreSQL's certificate is not verified. Set database.tls.caSecret to its authority." -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.schema.job.database.existingSecret (not .Values.schema.runtimeRole) -}}
-{{- $list = append $list "The schema job has credentials of its own, and no role is named that gets rights from it\n(schema.runtimeRole): the services may be refused by the database." -}}
+{{- $list = append $list "The schema job has its own credentials, but no runtime role is set\n(schema.runtimeRole): the services may lack the privileges that they need." -}}
 {{- end -}}
 {{- if not .Values.maintainer.enabled -}}
 {{- $list = append $list "There is no maintainer (maintainer.enabled): nothing is ever deleted." -}}
@@ -27,7 +27,7 @@
 {{- end -}}
 {{- range $value, $on := dict "auth.enabled" .Values.auth.enabled "tenancy.header" .Values.tenancy.header -}}
 {{- if $on -}}
-{{- $list = append $list (printf "%s needs a broker that supports it. Version 0.1.0 refuses to start." $value) -}}
+{{- $list = append $list (printf "%s needs a broker that supports it. Version 0.1.0 exits at startup." $value) -}}
 {{- end -}}
 {{- end -}}
 {{- if .Values.encryption.existingSecret -}}
@@ -36,7 +36,7 @@
 {{- if .Values.spool.enabled -}}
 {{- $list = append $list "spool.enabled needs a broker that supports it. Version 0.1.0 does not use the volume." -}}
 {{- if .Values.broker.autoscaling.enabled -}}
-{{- $list = append $list "Brokers with a spool are scaled (broker.autoscaling.enabled): what the volume of a broker\nholds that was scaled away is delivered once it is back." -}}
+{{- $list = append $list "Brokers with a spool are autoscaled (broker.autoscaling.enabled). Messages on the volume of\na removed broker are delivered only when that broker returns." -}}
 {{- end -}}
 {{- end -}}
 {{- if and .Values.ingress.enabled (not .Values.ingress.tls) -}}

@@ -45,7 +45,7 @@ spec:
   {{- end }}
 {{- end -}}
 
-{{/* What the pods of services, of the schema job and of the test have in common. */}}
+{{/* Settings shared by the pods of the services, the schema job and the test. */}}
 {{- define "queen.pod.common" -}}
 automountServiceAccountToken: {{ .root.Values.serviceAccount.automount }}
 enableServiceLinks: false
@@ -68,7 +68,7 @@ tolerations:
 {{- end }}
 {{- end -}}
 
-{{/* A volume is mounted for the group that the process runs as. */}}
+{{/* The volume must belong to the group that the process runs as. */}}
 {{- define "queen.podSecurity" -}}
 {{- $context := deepCopy (.set.podSecurityContext | default dict) -}}
 {{- if and (eq (include "queen.kind" .) "StatefulSet") (not (hasKey $context "fsGroup")) (hasKey $context "runAsGroup") -}}
@@ -129,8 +129,10 @@ volumeMounts:
 {{- toYaml $mounts -}}
 {{- end -}}
 
-{{/* Constraints without a selector get that of the service, by revision: the pods that an
-update takes away do not count. */}}
+{{/*
+A constraint without a selector gets the service's selector, matched by revision so that pods
+being replaced by an update do not count.
+*/}}
 {{- define "queen.spread" -}}
 {{- $selector := dict "matchLabels" (include "queen.selector" . | fromYaml) -}}
 {{- $revision := ternary "controller-revision-hash" "pod-template-hash" (eq (include "queen.kind" .) "StatefulSet") -}}

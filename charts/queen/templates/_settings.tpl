@@ -1,7 +1,6 @@
 {{/*
-The settings of a service, as JSON: those of global, under those of defaults, under its
-own. Maps are combined key by key; anything else is taken whole from whoever has it. A
-name of "" leaves out what services have of their own.
+The settings of a service, as JSON. Its own override defaults, which override global. Maps are
+merged key by key, and other values are replaced. With the name "", no service's settings apply.
 */}}
 {{- define "queen.settings" -}}
 {{- $set := dict -}}
@@ -11,8 +10,10 @@ name of "" leaves out what services have of their own.
 {{- toJson $set -}}
 {{- end -}}
 
-{{/* Puts over onto base, in place. Unlike the merging functions of Helm, it also lets
-false, 0 and empty lists win; null leaves what is there. */}}
+{{/*
+Merges over into base, in place. Unlike in Helm's merge functions, false, 0 and empty lists also
+override. A null keeps the value in base.
+*/}}
 {{- define "queen.overlay" -}}
 {{- $base := .base -}}
 {{- range $key, $value := .over -}}
@@ -25,8 +26,10 @@ false, 0 and empty lists win; null leaves what is there. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* A value as the text of an environment variable. Numbers of values are floats, which
-would be printed as 2.68e+08. */}}
+{{/*
+Formats a value for an environment variable. Helm reads numbers as floats, which would otherwise
+print as 2.68e+08.
+*/}}
 {{- define "queen.text" -}}
 {{- if kindIs "float64" . -}}
 {{- if eq . (floor .) }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
@@ -41,7 +44,7 @@ would be printed as 2.68e+08. */}}
 {{- define "queen.bytes" -}}
 {{- $text := include "queen.text" .quantity -}}
 {{- if not (regexMatch "^[0-9]+([.][0-9]*)?([eE][+]?[0-9]+|m|k|Ki|[MGTPE]i?)?$" $text) -}}
-{{- fail (printf "%s is %q, which is no quantity such as 512Mi, 2Gi or 1.5G" .what $text) -}}
+{{- fail (printf "%s is %q, which is not a quantity such as 512Mi, 2Gi or 1.5G" .what $text) -}}
 {{- end -}}
 {{- $unit := regexFind "(m|k|Ki|[MGTPE]i?)$" $text -}}
 {{- $power := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18
@@ -49,7 +52,7 @@ would be printed as 2.68e+08. */}}
 {{- mulf (trimSuffix $unit $text | float64) (get $power $unit | float64) | floor | int64 -}}
 {{- end -}}
 
-{{/* The memory limit in bytes; nothing without one. */}}
+{{/* The memory limit in bytes, or empty if there is none. */}}
 {{- define "queen.memoryLimit" -}}
 {{- $limit := dig "resources" "limits" "memory" "" .set -}}
 {{- if $limit -}}
@@ -57,7 +60,7 @@ would be printed as 2.68e+08. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* The grace period: the drain and a margin, unless it is set. */}}
+{{/* The grace period. It defaults to the drain time plus a margin. */}}
 {{- define "queen.gracePeriod" -}}
 {{- if kindIs "invalid" .set.terminationGracePeriodSeconds -}}
 {{- add (include "queen.drain" . | int) (.set.shutdown.marginSeconds | int) -}}
@@ -66,12 +69,12 @@ would be printed as 2.68e+08. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* How long a stop may take: the broker goes on serving for the delay, and then has the timeout. */}}
+{{/* The drain time, which is the broker's shutdown delay plus the shutdown timeout. */}}
 {{- define "queen.drain" -}}
 {{- add (dig "shutdown" "delaySeconds" 0 .set | int) (.set.shutdown.timeoutSeconds | int) -}}
 {{- end -}}
 
-{{/* The least number of pods, and the most beside surge pods. */}}
+{{/* The minimum and maximum number of pods, not counting surge pods. */}}
 {{- define "queen.minReplicas" -}}
 {{- if dig "autoscaling" "enabled" false .set -}}
 {{- .set.autoscaling.minReplicas | default .set.replicas | int -}}
@@ -88,7 +91,7 @@ would be printed as 2.68e+08. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* The pods that a rolling update starts beside the others. Those of a StatefulSet stop first. */}}
+{{/* The extra pods of a rolling update. A StatefulSet has none, because it stops each pod first. */}}
 {{- define "queen.surge" -}}
 {{- $surge := dig "strategy" "rollingUpdate" "maxSurge" "25%" .set -}}
 {{- if or (eq .set.strategy.type "Recreate") (eq (include "queen.kind" .) "StatefulSet") -}}
@@ -106,7 +109,7 @@ would be printed as 2.68e+08. */}}
 {{- if and (eq .name "broker") .root.Values.spool.enabled }}StatefulSet{{ else }}Deployment{{ end -}}
 {{- end -}}
 
-{{/* The services that run, as JSON. */}}
+{{/* The enabled services, as JSON. */}}
 {{- define "queen.services" -}}
 {{- $names := list "broker" -}}
 {{- if .Values.maintainer.enabled }}{{ $names = append $names "maintainer" }}{{ end -}}

@@ -30,7 +30,7 @@ spec:
     {{- include "queen.pod" . | nindent 4 }}
 {{- end -}}
 
-{{/* Brokers do not wait for each other: the lock of the schema puts them in turn. */}}
+{{/* Brokers can start in parallel, because the schema's lock serializes them. */}}
 {{- define "queen.stateful" -}}
 {{- with .root.Values.spool -}}
 serviceName: {{ include "queen.hints.name" $.root }}
@@ -111,7 +111,7 @@ spec:
   {{- end }}
 {{- end -}}
 
-{{/* A budget over a single pod would only block the draining of its node. */}}
+{{/* A disruption budget for a single pod would only block the draining of its node. */}}
 {{- define "queen.pdb" -}}
 {{- if and .set.pdb.enabled (gt (include "queen.minReplicas" . | int) 1) -}}
 apiVersion: policy/v1

@@ -1,6 +1,8 @@
 {{- if or .Values.hints.enabled .Values.spool.enabled -}}
-{{- /* It also names pods that are not ready: they have to find each other before. Without
-hints it only names the pods of the StatefulSet, which keeps the name of its Service. */ -}}
+{{- /*
+The Service includes unready pods, because they must find each other during startup. Without
+hints it only serves the StatefulSet, whose Service name cannot change.
+*/ -}}
 apiVersion: v1
 kind: Service
 metadata:

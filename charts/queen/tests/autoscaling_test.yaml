@@ -3,7 +3,7 @@ templates: [broker/hpa.yaml, sweeper/hpa.yaml, broker/workload.yaml, sweeper/dep
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: scales brokers by their processor time
+  - it: scales brokers by CPU use
     template: broker/hpa.yaml
     asserts:
       - isKind: {of: HorizontalPodAutoscaler}
@@ -12,7 +12,7 @@ tests:
       - equal: {path: spec.maxReplicas, value: 3}
       - equal: {path: "spec.metrics[0].resource", value: {name: cpu, target: {type: Utilization, averageUtilization: 75}}}
       - lengthEqual: {path: spec.metrics, count: 1}
-  - it: takes brokers away slowly
+  - it: scales brokers down slowly
     template: broker/hpa.yaml
     asserts:
       - equal: {path: spec.behavior.scaleDown.stabilizationWindowSeconds, value: 600}
@@ -21,33 +21,33 @@ tests:
     template: broker/workload.yaml
     asserts:
       - notExists: {path: spec.replicas}
-  - it: sets the number of brokers without it
+  - it: sets the number of brokers when autoscaling is off
     template: broker/workload.yaml
     set:
       broker.autoscaling.enabled: false
       broker.replicas: 3
     asserts:
       - equal: {path: spec.replicas, value: 3}
-  - it: makes none where it is off
+  - it: creates no autoscaler when autoscaling is off
     template: broker/hpa.yaml
     set:
       broker.autoscaling.enabled: false
     asserts:
       - hasDocuments: {count: 0}
-  - it: scales a StatefulSet where brokers are one
+  - it: targets the StatefulSet when brokers have a spool
     template: broker/hpa.yaml
     set:
       spool.enabled: true
       spool.volume.size: 1Gi
     asserts:
       - equal: {path: spec.scaleTargetRef, value: {apiVersion: apps/v1, kind: StatefulSet, name: RELEASE-NAME-queen-broker}}
-  - it: scales by parked pops too, when that is asked for
+  - it: can also scale by parked pops
     template: broker/hpa.yaml
     set:
       broker.autoscaling.targetParkedPops: 5000
     asserts:
       - contains: {path: spec.metrics, content: {type: Pods, pods: {metric: {name: queen_pop_parked}, target: {type: AverageValue, averageValue: "5000"}}}}
-  - it: adds memory and metrics of the user's own
+  - it: adds memory and custom metrics
     template: broker/hpa.yaml
     set:
       broker.autoscaling.targetMemoryPercent: 80
@@ -56,11 +56,11 @@ tests:
     asserts:
       - lengthEqual: {path: spec.metrics, count: 3}
       - equal: {path: "spec.metrics[2].external.metric.name", value: lag}
-  - it: scales sweepers only when it is asked to
+  - it: does not scale sweepers by default
     template: sweeper/hpa.yaml
     asserts:
       - hasDocuments: {count: 0}
-  - it: scales sweepers then
+  - it: scales sweepers when enabled
     template: sweeper/hpa.yaml
     set:
       sweeper.autoscaling.enabled: true

@@ -1,26 +1,26 @@
-suite: ways in
+suite: client access
 templates: [broker/service.yaml, broker/ingress.yaml, broker/httproute.yaml, broker/workload.yaml]
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: makes a Service inside the cluster by default, and nothing else
+  - it: creates a cluster-internal Service by default
     template: broker/service.yaml
     asserts:
       - equal: {path: spec.type, value: ClusterIP}
       - equal: {path: "spec.ports[0].port", value: 6632}
       - notExists: {path: spec.sessionAffinity}
-  - it: makes neither Ingress nor route by default
+  - it: creates no Ingress or route by default
     templates: [broker/ingress.yaml, broker/httproute.yaml]
     asserts:
       - hasDocuments: {count: 0}
-  - it: sends clients to the same broker again when that is asked for
+  - it: supports session affinity
     template: broker/service.yaml
     set:
       service.sessionAffinity: {enabled: true, timeoutSeconds: 600}
     asserts:
       - equal: {path: spec.sessionAffinity, value: ClientIP}
       - equal: {path: spec.sessionAffinityConfig.clientIP.timeoutSeconds, value: 600}
-  - it: keeps long polls from being cut by nginx
+  - it: raises nginx timeouts for long polls
     template: broker/ingress.yaml
     set:
       ingress: {enabled: true, className: nginx, timeoutSeconds: 90}
@@ -29,20 +29,20 @@ tests:
       - equal: {path: "metadata.annotations['nginx.ingress.kubernetes.io/proxy-send-timeout']", value: "90"}
       - equal: {path: "metadata.annotations['nginx.ingress.kubernetes.io/proxy-body-size']", value: 64m}
       - equal: {path: spec.ingressClassName, value: nginx}
-  - it: lets annotations of the user win
+  - it: lets user annotations override generated ones
     template: broker/ingress.yaml
     set:
       ingress: {enabled: true, annotations: {nginx.ingress.kubernetes.io/proxy-read-timeout: "300"}}
     asserts:
       - equal: {path: "metadata.annotations['nginx.ingress.kubernetes.io/proxy-read-timeout']", value: "300"}
-  - it: says it in the words of another controller
+  - it: uses the annotations of another controller
     template: broker/ingress.yaml
     set:
       ingress: {enabled: true, controller: haproxy}
     asserts:
       - equal: {path: "metadata.annotations['haproxy.org/timeout-server']", value: 75s}
       - notExists: {path: "metadata.annotations['nginx.ingress.kubernetes.io/proxy-read-timeout']"}
-  - it: keeps long polls from being cut by a gateway
+  - it: raises the route timeout for long polls
     template: broker/httproute.yaml
     set:
       gateway: {enabled: true, parentRefs: [{name: public}], hostnames: [queen.example.com], timeoutSeconds: 90}
@@ -51,7 +51,7 @@ tests:
       - equal: {path: "spec.rules[0].timeouts", value: {request: 90s, backendRequest: 90s}}
       - equal: {path: "spec.rules[0].backendRefs", value: [{name: RELEASE-NAME-queen-broker, port: 6632}]}
       - equal: {path: spec.hostnames, value: [queen.example.com]}
-  - it: refuses a timeout that cuts the longest poll
+  - it: rejects a timeout below the longest poll
     template: broker/workload.yaml
     set:
       ingress: {enabled: true, timeoutSeconds: 60}

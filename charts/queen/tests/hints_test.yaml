@@ -3,7 +3,7 @@ templates: [service-hints.yaml, broker/workload.yaml, sweeper/deployment.yaml, m
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: names every pod, ready or not, for TCP and UDP
+  - it: publishes ready and unready pods for TCP and UDP
     template: service-hints.yaml
     asserts:
       - equal: {path: spec.clusterIP, value: None}
@@ -11,7 +11,7 @@ tests:
       - equal: {path: "spec.ports[0].protocol", value: TCP}
       - equal: {path: "spec.ports[1].protocol", value: UDP}
       - equal: {path: "spec.selector['queen-hints']", value: "true"}
-  - it: lets brokers and sweepers find each other by it
+  - it: points brokers and sweepers at the headless Service
     templates: [broker/workload.yaml, sweeper/deployment.yaml]
     asserts:
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_MESH_PEERS, value: RELEASE-NAME-queen-hints}}
@@ -19,20 +19,20 @@ tests:
           path: spec.template.spec.containers[0].env
           content: {name: QUEEN_SYNC_SECRET, valueFrom: {secretKeyRef: {name: RELEASE-NAME-queen-hints, key: gossip-key}}}
       - equal: {path: "spec.template.metadata.labels['queen-hints']", value: "true"}
-  - it: leaves maintainers out, which send none
+  - it: excludes maintainers
     template: maintainer/deployment.yaml
     asserts:
       - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_MESH_PEERS}, any: true}
       - notExists: {path: "spec.template.metadata.labels['queen-hints']"}
       - lengthEqual: {path: "spec.template.spec.containers[0].ports", count: 1}
-  - it: moves to another port
+  - it: supports another port
     template: broker/workload.yaml
     set:
       hints.port: 7000
     asserts:
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_MESH_PORT, value: "7000"}}
       - contains: {path: "spec.template.spec.containers[0].ports", content: {name: hints-udp, containerPort: 7000, protocol: UDP}}
-  - it: can be off
+  - it: can be disabled
     template: broker/workload.yaml
     set:
       hints.enabled: false

@@ -11,7 +11,7 @@ tests:
   - it: needs no operator by default
     asserts:
       - hasDocuments: {count: 0}
-  - it: has brokers scraped through a Service of their own
+  - it: scrapes brokers through a separate Service
     template: monitoring/servicemonitor.yaml
     set:
       monitoring.serviceMonitor: {enabled: true, interval: 15s, labels: {release: prometheus}}
@@ -20,7 +20,7 @@ tests:
       - equal: {path: "spec.endpoints[0]", value: {port: ops, path: /metrics, interval: 15s}}
       - equal: {path: metadata.labels.release, value: prometheus}
       - equal: {path: "spec.selector.matchLabels['queen-metrics']", value: "true"}
-  - it: names that Service
+  - it: creates the metrics Service
     template: monitoring/service.yaml
     set:
       monitoring.serviceMonitor.enabled: true
@@ -28,7 +28,7 @@ tests:
       - equal: {path: "metadata.labels['queen-metrics']", value: "true"}
       - equal: {path: "spec.ports[0].port", value: 6640}
       - equal: {path: spec.clusterIP, value: None}
-  - it: has maintainers and sweepers scraped pod by pod
+  - it: scrapes maintainers and sweepers as pods
     template: monitoring/podmonitor.yaml
     set:
       monitoring.podMonitor.enabled: true
@@ -36,14 +36,14 @@ tests:
       - isKind: {of: PodMonitor}
       - equal: {path: "spec.podMetricsEndpoints[0]", value: {port: ops, path: /metrics}}
       - equal: {path: "spec.selector.matchExpressions[0].values", value: [maintainer, sweeper]}
-  - it: leaves braces of alerts to Prometheus
+  - it: does not render the templates in alerts
     template: monitoring/prometheusrule.yaml
     set:
       monitoring.prometheusRule.enabled: true
     asserts:
       - isKind: {of: PrometheusRule}
       - matchRegex: {path: "spec.groups[0].rules[0].annotations.summary", pattern: '\{\{ \$'}
-  - it: makes a ConfigMap for each dashboard
+  - it: creates a ConfigMap for each dashboard
     template: monitoring/dashboards.yaml
     set:
       monitoring.dashboards: {enabled: true, annotations: {grafana_folder: Queen}}

@@ -4,24 +4,24 @@ set:
   database.existingSecret: queen-db-app
   networkPolicy.enabled: true
 tests:
-  - it: makes none by default
+  - it: creates no policy by default
     set:
       networkPolicy.enabled: false
     asserts:
       - hasDocuments: {count: 0}
-  - it: makes one for each service and for the test
+  - it: creates a policy for each service and for the test
     asserts:
       - hasDocuments: {count: 4}
       - isKind: {of: NetworkPolicy}
       - equal: {path: spec.policyTypes, value: [Ingress, Egress]}
-  - it: makes one for the schema job, before it
+  - it: creates the schema job's policy before the job
     set:
       schema.mode: job
     documentSelector: {path: metadata.name, value: RELEASE-NAME-queen-schema}
     asserts:
       - equal: {path: "metadata.annotations['helm.sh/hook-weight']", value: "-10"}
       - notExists: {path: spec.ingress}
-  - it: opens TCP and UDP for hints between brokers and sweepers alone
+  - it: allows TCP and UDP hints only between brokers and sweepers
     documentSelector: {path: metadata.name, value: RELEASE-NAME-queen-sweeper}
     asserts:
       - contains:
@@ -29,7 +29,7 @@ tests:
           content:
             from: [{podSelector: {matchLabels: {app.kubernetes.io/name: queen, app.kubernetes.io/instance: RELEASE-NAME, queen-hints: "true"}}}]
             ports: [{port: 6633, protocol: TCP}, {port: 6633, protocol: UDP}]
-  - it: opens nothing for hints to maintainers
+  - it: allows no hints to maintainers
     documentSelector: {path: metadata.name, value: RELEASE-NAME-queen-maintainer}
     asserts:
       - lengthEqual: {path: spec.ingress, count: 1}

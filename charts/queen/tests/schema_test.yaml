@@ -3,15 +3,15 @@ templates: [schema/job.yaml, schema/serviceaccount.yaml, broker/workload.yaml, m
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: has brokers apply it by default, and makes no job
+  - it: is applied by brokers by default
     template: broker/workload.yaml
     asserts:
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_APPLY_SCHEMA, value: "true"}}
-  - it: makes no job by default
+  - it: creates no job by default
     templates: [schema/job.yaml, schema/serviceaccount.yaml]
     asserts:
       - hasDocuments: {count: 0}
-  - it: never has maintainers and sweepers apply it
+  - it: is never applied by maintainers or sweepers
     templates: [maintainer/deployment.yaml, sweeper/deployment.yaml]
     asserts:
       - notContains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_APPLY_SCHEMA}, any: true}
@@ -27,7 +27,7 @@ tests:
       - equal: {path: spec.template.spec.restartPolicy, value: Never}
       - equal: {path: spec.backoffLimit, value: 3}
       - equal: {path: spec.activeDeadlineSeconds, value: 900}
-  - it: gives the job an account that is there before it
+  - it: creates the job's service account before the job
     template: schema/serviceaccount.yaml
     set:
       schema.mode: job
@@ -43,7 +43,7 @@ tests:
           path: spec.template.spec.containers[0].env
           content: {name: PG_URL, valueFrom: {secretKeyRef: {name: owner, key: dsn}}}
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: QUEEN_RUNTIME_ROLE, value: "app,reader"}}
-  - it: keeps these from the brokers
+  - it: does not give the job's credentials to brokers
     template: broker/workload.yaml
     set:
       schema: {mode: job, job: {database: {existingSecret: owner}}}
@@ -52,7 +52,7 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: {name: PG_URL, valueFrom: {secretKeyRef: {name: queen-db-app, key: uri}}}
-  - it: has nobody apply it with none
+  - it: is not applied in mode none
     template: broker/workload.yaml
     set:
       schema.mode: none

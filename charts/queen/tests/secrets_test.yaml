@@ -10,13 +10,13 @@ tests:
           path: spec.template.spec.containers[0].env
           content: {name: PG_URL, valueFrom: {secretKeyRef: {name: queen-db-app, key: uri}}}
       - notContains: {path: "spec.template.spec.containers[0].env", content: {name: PG_PASSWORD}, any: true}
-  - it: makes no secret then
+  - it: creates no database secret when an existing one is named
     template: secret-database.yaml
     set:
       database.existingSecret: queen-db-app
     asserts:
       - hasDocuments: {count: 0}
-  - it: reads parts from a secret where there is no key of a URL
+  - it: reads parts from a secret when the URL key is empty
     template: broker/workload.yaml
     set:
       database: {existingSecret: queen-db-app, secretKeys: {uri: ""}}
@@ -42,14 +42,14 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: {name: PG_PASSWORD, valueFrom: {secretKeyRef: {name: queen-db, key: password}}}
-  - it: keeps a URL of values in a secret of its own
+  - it: stores a URL from the values in a secret
     template: secret-database.yaml
     set:
       database.url: postgres://u:p@h/d
     asserts:
       - isKind: {of: Secret}
       - equal: {path: stringData.uri, value: postgres://u:p@h/d}
-  - it: starts pods anew when that URL changes
+  - it: restarts pods when the URL in the values changes
     template: broker/workload.yaml
     set:
       database.url: postgres://u:p@h/d
@@ -58,7 +58,7 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: {name: PG_URL, valueFrom: {secretKeyRef: {name: RELEASE-NAME-queen-database, key: uri}}}
-  - it: verifies TLS by an authority of a secret
+  - it: verifies TLS with a certificate authority from a secret
     template: broker/workload.yaml
     set:
       database: {existingSecret: queen-db, host: h, name: d, user: u, tls: {enabled: true, caSecret: {name: ca, key: root.pem}}}
@@ -68,13 +68,13 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: {name: PG_SSL_ROOT_CERT, valueFrom: {secretKeyRef: {name: ca, key: root.pem}}}
-  - it: makes a key for hints
+  - it: generates a key for hints
     template: secret-hints.yaml
     set:
       database.existingSecret: queen-db-app
     asserts:
       - matchRegex: {path: "data['gossip-key']", pattern: "^[A-Za-z0-9+/=]{44,}$"}
-  - it: keeps the key that the cluster has
+  - it: keeps the existing key for hints
     template: secret-hints.yaml
     set:
       database.existingSecret: queen-db-app
@@ -85,7 +85,7 @@ tests:
         - {apiVersion: v1, kind: Secret, metadata: {name: RELEASE-NAME-queen-hints, namespace: NAMESPACE}, data: {gossip-key: a2VwdA==}}
     asserts:
       - equal: {path: "data['gossip-key']", value: a2VwdA==}
-  - it: makes none where one is given
+  - it: generates no key when a secret is named
     template: secret-hints.yaml
     set:
       database.existingSecret: queen-db-app

@@ -18,7 +18,7 @@ tests:
       defaults.podSecurityContext: {runAsUser: null, runAsGroup: null}
     asserts:
       - equal: {path: spec.template.spec.securityContext, value: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}}
-  - it: takes ids of one service
+  - it: accepts ids for one service
     template: sweeper/deployment.yaml
     set:
       sweeper.podSecurityContext.runAsUser: 1000
@@ -34,14 +34,14 @@ tests:
       - equal:
           path: spec.template.spec.containers[0].image
           value: images.example.com/queenmq/queen-broker@sha256:0000000000000000000000000000000000000000000000000000000000000001
-  - it: takes the tag of a service, that of all, or the version of the application
+  - it: prefers a service's tag to the shared tag
     template: maintainer/deployment.yaml
     set:
       image.tag: all
       maintainer.image.tag: mine
     asserts:
       - equal: {path: "spec.template.spec.containers[0].image", value: "queenmq/queen-maintainer:mine"}
-  - it: takes the version of the application without a tag
+  - it: defaults the tag to the app version
     template: maintainer/deployment.yaml
     chart: {appVersion: 9.8.7}
     asserts:

@@ -3,7 +3,7 @@ templates: [broker/workload.yaml, service-hints.yaml]
 set:
   database.existingSecret: queen-db-app
 tests:
-  - it: names its pods by a Service that is there without hints too
+  - it: keeps the StatefulSet's Service when hints are off
     template: service-hints.yaml
     set:
       spool: {enabled: true, volume: {size: 5Gi}}
@@ -12,19 +12,19 @@ tests:
       - equal: {path: metadata.name, value: RELEASE-NAME-queen-hints}
       - equal: {path: spec.clusterIP, value: None}
       - notExists: {path: spec.ports}
-  - it: needs no Service without hints
+  - it: creates no headless Service without hints or a spool
     template: service-hints.yaml
     set:
       hints.enabled: false
     asserts:
       - hasDocuments: {count: 0}
-  - it: has none by default, and brokers are a Deployment
+  - it: runs brokers as a Deployment by default
     template: broker/workload.yaml
     asserts:
       - isKind: {of: Deployment}
       - notExists: {path: spec.volumeClaimTemplates}
       - notContains: {path: "spec.template.spec.containers[0].env", content: {name: FILE_BUFFER_DIR}, any: true}
-  - it: gives each broker a volume, in a StatefulSet that starts them at once
+  - it: gives each broker a volume in a parallel StatefulSet
     template: broker/workload.yaml
     set:
       spool: {enabled: true, volume: {size: 5Gi, storageClassName: fast}}
@@ -38,13 +38,13 @@ tests:
       - contains: {path: "spec.template.spec.containers[0].volumeMounts", content: {name: spool, mountPath: /var/lib/queen/buffers}}
       - contains: {path: "spec.template.spec.containers[0].env", content: {name: FILE_BUFFER_DIR, value: /var/lib/queen/buffers}}
       - equal: {path: spec.template.spec.securityContext.fsGroup, value: 65532}
-  - it: keeps volumes, which hold messages, by default
+  - it: retains volumes by default
     template: broker/workload.yaml
     set:
       spool: {enabled: true, volume: {size: 5Gi}}
     asserts:
       - equal: {path: spec.persistentVolumeClaimRetentionPolicy, value: {whenDeleted: Retain, whenScaled: Retain}}
-  - it: refuses a spool without a volume
+  - it: rejects a spool without a volume
     template: broker/workload.yaml
     set:
       spool.enabled: true

@@ -9,11 +9,11 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 )
 
-// scalingTime is what an autoscaler may take to follow the load: it looks each 15 s at
-// metrics that are as old, and leaves out new pods at first.
+// scalingTime is how long the autoscaler may take to follow the load. It polls every 15 s, its
+// metrics can be 15 s old, and it ignores new pods at first.
 const scalingTime = 5 * time.Minute
 
-// testAutoscaling has brokers come and go with the load, which goes on all the while.
+// testAutoscaling checks that brokers scale up and down while the load keeps running.
 func testAutoscaling(t *testing.T, r *release) {
 	r.requireMetrics(t)
 	l := r.startLoad(t, r, "heavy", heavy)
@@ -29,9 +29,8 @@ func testAutoscaling(t *testing.T, r *release) {
 	l.finish(t)
 }
 
-// scaled are values with which brokers follow the load within seconds. The heavy load is
-// more than two may have of this request; the light one, with the polls of its clients, is
-// less than two have.
+// scaled returns values that make the autoscaler react within seconds. The heavy load exceeds the
+// CPU target of two brokers, and the light load, including its polls, stays below it.
 func scaled() []string {
 	const behavior = "broker.autoscaling.behavior."
 	return []string{
@@ -44,7 +43,8 @@ func scaled() []string {
 	}
 }
 
-// requireMetrics has the cluster's tool serve metrics of pods, and skips where nobody does.
+// requireMetrics starts metrics-server through the cluster's tool, and skips the test if pod
+// metrics are unavailable.
 func (c *cluster) requireMetrics(t *testing.T) {
 	t.Helper()
 	if c.tool != "" {
@@ -59,29 +59,29 @@ func (c *cluster) requireMetrics(t *testing.T) {
 	}
 }
 
-// requireBrokers requires that the autoscaler comes to want a number of brokers, and has it.
+// requireBrokers waits until both the desired and the current number of brokers equal want.
 func (r *release) requireBrokers(t *testing.T, want int32) {
 	t.Helper()
 	began := time.Now()
 	r.eventually(t, scalingTime, fmt.Sprintf("the autoscaler has %d brokers", want), func() string {
-		hpa := get[autoscalingv2.HorizontalPodAutoscaler](t, r.cluster, "hpa", r.full(broker))
+		hpa := get[autoscalingv2.HorizontalPodAutoscaler](t, r.cluster, "hpa", r.objectName(broker))
 		if hpa.Status.DesiredReplicas == want && hpa.Status.CurrentReplicas == want {
 			return ""
 		}
-		return r.kube(t, "get", "hpa", r.full(broker)) + r.kube(t, "describe", "hpa", r.full(broker))
+		return r.kube(t, "get", "hpa", r.objectName(broker)) + r.kube(t, "describe", "hpa", r.objectName(broker))
 	})
-	r.say(t, "that took %.0f s", time.Since(began).Seconds())
+	r.logf(t, "that took %.0f s", time.Since(began).Seconds())
 }
 
-// leastBrokers are those that the autoscaler keeps whatever the load is.
-const leastBrokers = 2
+// minBrokers is the autoscaler's minimum number of brokers.
+const minBrokers = 2
 
-// requireLeastBrokers waits for the autoscaler: a Deployment that leaves its size to one
-// begins with a single pod.
-func (r *release) requireLeastBrokers(t *testing.T) {
+// requireMinBrokers waits for the autoscaler to reach its minimum. An autoscaled Deployment
+// starts with one pod.
+func (r *release) requireMinBrokers(t *testing.T) {
 	t.Helper()
-	r.eventually(t, 2*time.Minute, fmt.Sprintf("the autoscaler has made %d brokers", leastBrokers), func() string {
-		if n := len(r.names(t, broker)); n < leastBrokers {
+	r.eventually(t, 2*time.Minute, fmt.Sprintf("the autoscaler has made %d brokers", minBrokers), func() string {
+		if n := len(r.names(t, broker)); n < minBrokers {
 			return fmt.Sprintf("%d brokers", n)
 		}
 		return ""

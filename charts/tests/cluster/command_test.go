@@ -20,13 +20,13 @@ type cluster struct {
 	began     time.Time
 }
 
-// say logs a line with the time since the test began.
-func (c *cluster) say(t *testing.T, format string, args ...any) {
+// logf logs a line with the time since the test began.
+func (c *cluster) logf(t *testing.T, format string, args ...any) {
 	t.Helper()
 	t.Logf("%6.1fs  %s", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// try runs a program and answers its output. The error holds what it complains about.
+// try runs a program and returns its output. The error includes the program's stderr.
 func (c *cluster) try(t *testing.T, input, program string, args ...string) (string, error) {
 	t.Helper()
 	var out, problems bytes.Buffer
@@ -38,13 +38,13 @@ func (c *cluster) try(t *testing.T, input, program string, args ...string) (stri
 	return out.String(), nil
 }
 
-// run runs a program that must succeed, and logs what and for how long.
+// run runs a program that must succeed, and logs the command and its duration.
 func (c *cluster) run(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	began := time.Now()
 	out, err := c.try(t, "", program, args...)
 	require.NoError(t, err, out)
-	c.say(t, "%s %s (%.1fs)", filepath.Base(program), strings.Join(args, " "), time.Since(began).Seconds())
+	c.logf(t, "%s %s (%.1fs)", filepath.Base(program), strings.Join(args, " "), time.Since(began).Seconds())
 	return out
 }
 
@@ -62,7 +62,7 @@ func (c *cluster) feed(t *testing.T, input string, args ...string) string {
 	return out
 }
 
-// apply makes an object.
+// apply creates or updates an object.
 func (c *cluster) apply(t *testing.T, object any) {
 	t.Helper()
 	text, err := json.Marshal(object)
@@ -70,7 +70,7 @@ func (c *cluster) apply(t *testing.T, object any) {
 	c.feed(t, string(text), "apply", "--filename", "-")
 }
 
-// get reads an object, or a list of them, into what Kubernetes says they are.
+// get reads an object or a list into its Kubernetes type.
 func get[T any](t *testing.T, c *cluster, args ...string) T {
 	t.Helper()
 	var object T
@@ -78,20 +78,21 @@ func get[T any](t *testing.T, c *cluster, args ...string) T {
 	return object
 }
 
-// ask gets a path of a pod's port. The request goes through the API server, so the test
-// need not be inside the cluster.
-func (c *cluster) ask(t *testing.T, pod string, port int, path string) (string, error) {
+// httpGet sends a GET request to a pod's port. The request goes through the API server, so the test can
+// run outside the cluster.
+func (c *cluster) httpGet(t *testing.T, pod string, port int, path string) (string, error) {
 	t.Helper()
 	return c.try(t, "", c.kubectl, "get", "--raw", fmt.Sprintf("/api/v1/namespaces/%s/pods/%s:%d/proxy%s", c.namespace, pod, port, path))
 }
 
-// eventually asks until the answer is none, which says what is still to come.
-func (c *cluster) eventually(t *testing.T, within time.Duration, what string, wanting func() string) {
+// eventually polls pending until it returns an empty string. Any other result describes what is
+// still missing.
+func (c *cluster) eventually(t *testing.T, within time.Duration, what string, pending func() string) {
 	t.Helper()
 	deadline := time.Now().Add(within)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for last := wanting(); last != ""; last = wanting() {
+	for last := pending(); last != ""; last = pending() {
 		if time.Now().After(deadline) {
 			require.Fail(t, fmt.Sprintf("not within %v: %s", within, what), last)
 		}
@@ -101,5 +102,5 @@ func (c *cluster) eventually(t *testing.T, within time.Duration, what string, wa
 		case <-tick.C:
 		}
 	}
-	c.say(t, "%s", what)
+	c.logf(t, "%s", what)
 }

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// testDisruptions takes pods away as operators, nodes and failures do.
+// testDisruptions deletes and evicts pods, as operators, node drains and failures do.
 func testDisruptions(t *testing.T, r *release) {
 	l := r.startLoad(t, r, "disruptions", steady)
 	r.deleteLeader(t)
@@ -23,8 +23,8 @@ func testDisruptions(t *testing.T, r *release) {
 	l.finish(t)
 }
 
-// deleteLeader deletes the maintainer that leads, and requires that another one makes the
-// cycles then: one that was there already, or the one that takes its place.
+// deleteLeader deletes the leading maintainer and requires that another one takes over, either an
+// existing replica or the replacement.
 func (r *release) deleteLeader(t *testing.T, how ...string) {
 	t.Helper()
 	var leader string
@@ -40,7 +40,7 @@ func (r *release) deleteLeader(t *testing.T, how ...string) {
 		before[pod] = r.cycles(t, pod)
 	}
 	r.kube(t, append([]string{"delete", "pod", leader, "--wait=false"}, how...)...)
-	r.say(t, "%s, which led, is deleted %s", leader, strings.Join(how, " "))
+	r.logf(t, "%s, which led, is deleted %s", leader, strings.Join(how, " "))
 	began := time.Now()
 	r.eventually(t, time.Minute, "another maintainer leads and makes cycles", func() string {
 		next := r.leader(t, leader)
@@ -49,12 +49,11 @@ func (r *release) deleteLeader(t *testing.T, how ...string) {
 		}
 		return ""
 	})
-	r.say(t, "that took %.1f s", time.Since(began).Seconds())
+	r.logf(t, "that took %.1f s", time.Since(began).Seconds())
 	r.requireHealthy(t)
 }
 
-// leader is a maintainer whose last cycle was its own, other than one that is to be left
-// out; none is "".
+// leader returns a maintainer other than except that ran the last cycle, or "" if there is none.
 func (r *release) leader(t *testing.T, except string) string {
 	t.Helper()
 	for _, pod := range r.names(t, maintainer) {
@@ -65,16 +64,16 @@ func (r *release) leader(t *testing.T, except string) string {
 	return ""
 }
 
-// cycles is how many a maintainer has made, and not left to another.
+// cycles returns the number of cycles that a maintainer has run, excluding skipped ones.
 func (r *release) cycles(t *testing.T, pod string) float64 {
 	t.Helper()
 	return r.metric(t, pod, `queen_retention_cycles_total{outcome="idle"}`) + r.metric(t, pod, `queen_retention_cycles_total{outcome="swept"}`)
 }
 
-// metric is the value of a series of a maintainer; 0 where it does not answer.
+// metric returns the value of a maintainer's series, or 0 if the pod does not respond.
 func (r *release) metric(t *testing.T, pod, series string) float64 {
 	t.Helper()
-	text, err := r.ask(t, pod, maintainerOps, "/metrics")
+	text, err := r.httpGet(t, pod, maintainerOps, "/metrics")
 	if err != nil {
 		return 0
 	}
@@ -88,8 +87,8 @@ func (r *release) metric(t *testing.T, pod, series string) float64 {
 	return 0
 }
 
-// evictBrokers asks for all brokers to go at once, as draining their nodes does: only one
-// may, until another has taken its place.
+// evictBrokers tries to evict all brokers at once, as a node drain does. Only one eviction may
+// succeed until that broker has been replaced.
 func (r *release) evictBrokers(t *testing.T) {
 	t.Helper()
 	pods := r.names(t, broker)
@@ -98,7 +97,7 @@ func (r *release) evictBrokers(t *testing.T) {
 	for _, pod := range pods[1:] {
 		require.ErrorContains(t, r.evict(t, pod), "violate the pod's disruption budget")
 	}
-	r.say(t, "%s is evicted, and the others may not be", pods[0])
+	r.logf(t, "%s is evicted, and the others may not be", pods[0])
 	r.requireHealthy(t)
 	require.Subset(t, r.names(t, broker), pods[1:])
 	r.eventually(t, time.Minute, "now another broker may go", func() string {
@@ -111,7 +110,7 @@ func (r *release) evictBrokers(t *testing.T) {
 	require.False(t, slices.Contains(r.names(t, broker), pods[1]))
 }
 
-// evict asks for a pod to go. The error says why it may not.
+// evict requests the eviction of a pod, and returns an error if it is denied.
 func (r *release) evict(t *testing.T, pod string) error {
 	t.Helper()
 	text, err := json.Marshal(policyv1.Eviction{

@@ -1,8 +1,7 @@
-// Package cluster holds the test that installs charts/queen into a cluster, any cluster,
-// and proves it there under load: `make chart-e2e`. It drives helm and kubectl as a user
-// does. Its steps follow each other on one installation, in a namespace of their own that
-// enforces the restricted security standard.
+// Package cluster installs charts/queen into a real cluster and tests it under load; run it with
+// `make chart-e2e`. It drives helm and kubectl as a user would. The steps run in order on one
+// installation, in a namespace that enforces the restricted pod security standard.
 //
-// What it needs is told by TestClusterRequirements, and CONTRIBUTING.md describes its
+// TestClusterRequirements reports missing prerequisites, and charts/README.md describes the
 // variables.
 package cluster

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// loadImages brings the images into a cluster that does not pull them.
+// loadImages loads the images into a cluster that does not pull them.
 func (c *cluster) loadImages(t *testing.T) {
 	t.Helper()
 	if c.tool != "" && c.postgres == "" {
@@ -20,7 +20,7 @@ func (c *cluster) loadImages(t *testing.T) {
 		c.postgres = officialPostgres
 	}
 	if len(c.loader) == 0 {
-		c.say(t, "there is no IMAGE_LOADER: the cluster pulls images")
+		c.logf(t, "there is no IMAGE_LOADER: the cluster pulls images")
 		return
 	}
 	tars, err := filepath.Glob(filepath.Join(output, "images", "*.tar"))
@@ -31,7 +31,7 @@ func (c *cluster) loadImages(t *testing.T) {
 	}
 }
 
-// image is the whole name of an image.
+// image returns the full name of an image.
 func (c *cluster) image(repository string) string {
 	name := repository + ":" + c.tag
 	if c.registry != "" {

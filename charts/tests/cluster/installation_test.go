@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Rates of load, in messages a second.
+// Load rates, in messages per second.
 const (
 	steady = 200
 	light  = 10
@@ -24,8 +24,8 @@ func TestClusterRequirements(t *testing.T) {
 	requireCluster(t)
 }
 
-// TestChart is one installation from its beginning to its end. The steps build on each
-// other, so the first that fails is the last.
+// TestChart follows one installation from install to uninstall. The steps depend on each other, so
+// the test stops at the first failure.
 func TestChart(t *testing.T) {
 	t.Parallel()
 	c := requireCluster(t)
@@ -50,11 +50,11 @@ func TestChart(t *testing.T) {
 			t.FailNow()
 		}
 	}
-	c.say(t, "all steps are done")
+	c.logf(t, "all steps are done")
 }
 
-// makeNamespace makes a namespace that refuses pods which are not restricted, and deletes
-// it in the end, after it has written down what is in it if the test has failed.
+// makeNamespace creates a namespace that admits only restricted pods. At the end it deletes the
+// namespace, after saving diagnostics if the test failed.
 func (c *cluster) makeNamespace(t *testing.T) {
 	t.Helper()
 	c.namespace = "queen-e2e-" + strconv.FormatInt(time.Now().Unix()%1e6, 36)
@@ -65,8 +65,8 @@ func (c *cluster) makeNamespace(t *testing.T) {
 			standard + "enforce": "restricted", standard + "warn": "restricted",
 		}},
 	})
-	c.say(t, "namespace %s enforces the restricted security standard", c.namespace)
-	t.Cleanup(func() { c.leave(t) })
+	c.logf(t, "namespace %s enforces the restricted security standard", c.namespace)
+	t.Cleanup(func() { c.cleanUp(t) })
 }
 
 func testInstall(t *testing.T, r *release) {
@@ -76,7 +76,8 @@ func testInstall(t *testing.T, r *release) {
 	r.test(t)
 }
 
-// requireRestricted looks at what runs, which is what admission has made of the manifests.
+// requireRestricted checks the running pods, which include any changes made by admission
+// controllers.
 func (r *release) requireRestricted(t *testing.T) {
 	t.Helper()
 	pods := r.pods(t, "")
@@ -88,10 +89,10 @@ func (r *release) requireRestricted(t *testing.T) {
 			require.True(t, *spec.Containers[j].SecurityContext.ReadOnlyRootFilesystem, pods[i].Name)
 		}
 	}
-	r.say(t, "%d pods run without root, with a read-only root file system and without a token", len(pods))
+	r.logf(t, "%d pods run without root, with a read-only root file system and without a token", len(pods))
 }
 
-// testRollingRestart has every pod replaced, as `kubectl rollout restart` does.
+// testRollingRestart replaces every pod with `kubectl rollout restart`.
 func testRollingRestart(t *testing.T, r *release) {
 	key, before := r.gossipKey(t), r.allNames(t)
 	l := r.startLoad(t, r, "restart", steady)
@@ -102,15 +103,15 @@ func testRollingRestart(t *testing.T, r *release) {
 	require.Equal(t, key, r.gossipKey(t), "an upgrade changed the key of the hints")
 }
 
-// gossipKey is the key that was made at installation.
+// gossipKey returns the key for hints that was generated at installation.
 func (r *release) gossipKey(t *testing.T) string {
 	t.Helper()
-	key := get[corev1.Secret](t, r.cluster, "secret", r.full("hints")).Data["gossip-key"]
+	key := get[corev1.Secret](t, r.cluster, "secret", r.objectName("hints")).Data["gossip-key"]
 	require.NotEmpty(t, key)
 	return string(key)
 }
 
-// testRollback goes back to the first revision: brokers that apply the schema themselves.
+// testRollback returns to the first revision, in which the brokers apply the schema.
 func testRollback(t *testing.T, r *release) {
 	before := r.allNames(t)
 	key := r.gossipKey(t)
@@ -124,30 +125,29 @@ func testRollback(t *testing.T, r *release) {
 	r.test(t)
 }
 
-// testUninstall requires that nothing stays but the pod of the last `helm test`, whose
-// report could still be wanted.
+// testUninstall requires that only the pod of the last `helm test` remains. That pod is kept for
+// its report.
 func testUninstall(t *testing.T, r *release) {
-	r.at(t, "uninstall", r.name, "--wait", "--timeout", timeout.String())
+	r.runHelm(t, "uninstall", r.name, "--wait", "--timeout", timeout.String())
 	r.eventually(t, time.Minute, "nothing is left of "+r.name+" but the pod of helm test", func() string {
 		left := r.leftovers(t)
-		if left == fmt.Sprintf("pod/%s\n", r.full("check")) {
+		if left == fmt.Sprintf("pod/%s\n", r.objectName("check")) {
 			return ""
 		}
 		return left
 	})
-	r.kube(t, "delete", "pod", r.full("check"))
+	r.kube(t, "delete", "pod", r.objectName("check"))
 	require.Empty(t, r.leftovers(t))
 }
 
-// diagnosed says whether what was found is written down, which happens before anything is
-// deleted.
-func (c *cluster) leave(t *testing.T) {
+// cleanUp saves diagnostics if the test has failed, and then deletes the namespace unless KEEP=1.
+func (c *cluster) cleanUp(t *testing.T) {
 	t.Helper()
 	if t.Failed() {
 		c.diagnose(t)
 	}
 	if os.Getenv("KEEP") == "1" {
-		c.say(t, "KEEP=1: the namespace %s stays", c.namespace)
+		c.logf(t, "KEEP=1: the namespace %s stays", c.namespace)
 		return
 	}
 	c.deleteNamespace(t)

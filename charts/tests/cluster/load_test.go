@@ -14,16 +14,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// drainTime is what the load has, once it is told to end, to read what it has pushed.
+// drainTime is how long a stopping load may take to consume the messages that it pushed.
 const drainTime = 2 * time.Minute
 
-// load is a soak that runs in the cluster.
+// load is a soak test that runs in the cluster.
 type load struct {
 	*cluster
 	pod string
 }
 
-// result is the part of the soak's that is looked at here.
+// result holds the fields of the soak test's report that this test checks.
 type result struct {
 	OK                                                   bool
 	Seconds                                              float64
@@ -35,8 +35,8 @@ type result struct {
 	Problems, Incidents                                  []string
 }
 
-// startLoad starts clients of a release that go on until finish, and waits until the first
-// messages are stored.
+// startLoad starts clients that run until finish is called, and waits until their first messages
+// are stored.
 func (c *cluster) startLoad(t *testing.T, r *release, name string, rate int) *load {
 	t.Helper()
 	l := &load{cluster: c, pod: "soak-" + name}
@@ -51,7 +51,7 @@ func (c *cluster) startLoad(t *testing.T, r *release, name string, rate int) *lo
 }
 
 func (l *load) manifest(url string, rate int) corev1.Pod {
-	no, yes, nobody, grace := false, true, int64(65532), int64(drainTime.Seconds())
+	no, yes, uid, grace := false, true, int64(65532), int64(drainTime.Seconds())
 	return corev1.Pod{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: metav1.ObjectMeta{Name: l.pod},
@@ -60,13 +60,13 @@ func (l *load) manifest(url string, rate int) corev1.Pod {
 			AutomountServiceAccountToken:  &no,
 			TerminationGracePeriodSeconds: &grace,
 			SecurityContext: &corev1.PodSecurityContext{
-				RunAsNonRoot: &yes, RunAsUser: &nobody,
+				RunAsNonRoot: &yes, RunAsUser: &uid,
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
 			Containers: []corev1.Container{{
 				Name: "soak", Image: l.image("queenmq/queen-soak"), ImagePullPolicy: corev1.PullIfNotPresent,
-				// Idle connections are given up before a broker that ends does so: see the
-				// shutdown delay of brokers.
+				// Clients close idle connections sooner than the brokers' shutdown delay, so a
+				// stopping broker never closes one first.
 				Args: []string{
 					"-urls", url, "-queue", l.pod, "-for", "1h", "-rate", strconv.Itoa(rate),
 					"-lanes", "100", "-pushers", "16", "-consumers", "4", "-lease", "20s", "-renew", "1s",
@@ -81,19 +81,18 @@ func (l *load) manifest(url string, rate int) corev1.Pod {
 	}
 }
 
-// logs are what it has printed; nothing while it has not started.
+// logs returns the load's output, which is empty until it has started.
 func (l *load) logs(t *testing.T) string {
 	t.Helper()
 	out, _ := l.try(t, "", l.kubectl, "--namespace", l.namespace, "logs", l.pod)
 	return out
 }
 
-// finish tells the clients to end, and requires that nothing was lost, out of order,
-// delivered twice, or answered as no client expects.
+// finish stops the clients, and requires that no message was lost, reordered or repeated and that
+// no response was unexpected.
 func (l *load) finish(t *testing.T) result {
 	t.Helper()
-	// A deadline ends the process as a deletion does, and leaves what it said and its
-	// exit code behind.
+	// A deadline stops the process as a deletion would, but keeps its log and exit code.
 	l.kube(t, "patch", "pod", l.pod, "--patch", `{"spec":{"activeDeadlineSeconds":1}}`)
 	exit := int32(-1)
 	l.eventually(t, drainTime+time.Minute, l.pod+" has read all that it pushed", func() string {
@@ -108,7 +107,7 @@ func (l *load) finish(t *testing.T) result {
 	})
 	text := l.logs(t)
 	v := readResult(t, text)
-	l.say(t, "%s: %d messages pushed in %.0f s, %d delivered, %d lost, %d out of order, %d duplicates; %d of %d timers; redelivered %d, errors %v, deferred %v",
+	l.logf(t, "%s: %d messages pushed in %.0f s, %d delivered, %d lost, %d out of order, %d duplicates; %d of %d timers; redelivered %d, errors %v, deferred %v",
 		l.pod, v.Pushed, v.Seconds, v.Delivered, v.Lost, v.OutOfOrder, v.Duplicates, v.Timers.Delivered, v.Timers.Scheduled, v.Redelivered, v.Errors, v.Deferred)
 	require.True(t, v.OK, text)
 	require.Zero(t, exit, text)
@@ -121,7 +120,7 @@ func (l *load) finish(t *testing.T) result {
 	return v
 }
 
-// readResult finds the verdict behind the lines of progress.
+// readResult parses the report that follows the progress lines.
 func readResult(t *testing.T, text string) result {
 	t.Helper()
 	var v result
@@ -131,7 +130,7 @@ func readResult(t *testing.T, text string) result {
 	return v
 }
 
-func TestResultIsFoundBehindProgress(t *testing.T) {
+func TestReadResultSkipsProgressLines(t *testing.T) {
 	t.Parallel()
 	require.EqualValues(t, 3, readResult(t, "  5.0s pushed 1\n{\n  \"pushed\": 3\n}\n").Pushed)
 	require.EqualValues(t, 3, readResult(t, "{\n  \"pushed\": 3\n}\n").Pushed)

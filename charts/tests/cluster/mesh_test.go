@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// requireOneMesh requires that, soon, every broker sees all brokers and sweepers of its
-// release, and nobody else.
+// requireOneMesh waits until every broker sees exactly the brokers and sweepers of its own release.
 func (r *release) requireOneMesh(t *testing.T) {
 	t.Helper()
 	brokers, sweepers := r.names(t, broker), r.names(t, sweeper)
@@ -23,11 +22,11 @@ func (r *release) requireOneMesh(t *testing.T) {
 	})
 }
 
-// lacksPeers answers nothing when a broker sees the others: servers are brokers, peers are
-// brokers and sweepers, itself among them.
+// lacksPeers returns "" if a broker sees the whole mesh. In its statistics, servers are brokers and
+// peers are brokers and sweepers, including the broker itself.
 func (r *release) lacksPeers(t *testing.T, pod string, brokers, sweepers int) string {
 	t.Helper()
-	text, err := r.ask(t, pod, brokerPort, "/internal/api/shared-state/stats")
+	text, err := r.httpGet(t, pod, brokerPort, "/internal/api/shared-state/stats")
 	if err != nil {
 		return err.Error()
 	}

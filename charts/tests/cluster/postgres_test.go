@@ -14,7 +14,7 @@ import (
 //go:embed testdata/postgres.yaml
 var postgresManifest string
 
-// Roles, which are also the names of their secrets, and databases.
+// Names of the roles and databases. Each role's secret has the role's name.
 const (
 	owner   = "queen-owner"
 	runtime = "queen-runtime"
@@ -30,7 +30,7 @@ func (c *cluster) startPostgres(t *testing.T) {
 	c.feed(t, strings.ReplaceAll(postgresManifest, "${IMAGE}", c.postgres), "apply", "--filename", "-")
 	c.kube(t, "wait", "--for=condition=Ready", "pod/postgres", "--timeout=5m")
 	version := c.sql(t, "postgres", "SHOW server_version")
-	c.say(t, "PostgreSQL %s is ready", version)
+	c.logf(t, "PostgreSQL %s is ready", version)
 	c.sql(t, "postgres", fmt.Sprintf("CREATE ROLE %q LOGIN PASSWORD 'owner'; CREATE ROLE %q LOGIN PASSWORD 'runtime'", owner, runtime))
 	for _, database := range []string{mainDatabase, freshDatabase} {
 		c.sql(t, "postgres", fmt.Sprintf("CREATE DATABASE %s OWNER %q", database, owner))
@@ -40,7 +40,7 @@ func (c *cluster) startPostgres(t *testing.T) {
 	}
 }
 
-// databaseSecret makes a secret as CloudNativePG does.
+// databaseSecret creates a secret in CloudNativePG's format.
 func (c *cluster) databaseSecret(t *testing.T, database, role, password string) {
 	t.Helper()
 	c.apply(t, corev1.Secret{
@@ -55,7 +55,7 @@ func (c *cluster) databaseSecret(t *testing.T, database, role, password string) 
 
 func secretOf(database, role string) string { return database + "-" + role }
 
-// sql runs statements as the superuser and answers what they select, a line for each row.
+// sql runs statements as the superuser and returns their results, one line per row.
 func (c *cluster) sql(t *testing.T, database, statements string) string {
 	t.Helper()
 	out := c.feed(t, statements, "exec", "--stdin", "postgres", "--",
@@ -63,7 +63,7 @@ func (c *cluster) sql(t *testing.T, database, statements string) string {
 	return strings.TrimSpace(out)
 }
 
-// requireRuntimeCannotDefine requires that the role of the services may change no schema.
+// requireRuntimeCannotDefine requires that the services' role cannot run DDL.
 func (c *cluster) requireRuntimeCannotDefine(t *testing.T, database string) {
 	t.Helper()
 	may := c.sql(t, database, fmt.Sprintf(`SELECT has_database_privilege('%[1]s', current_database(), 'CREATE')
@@ -72,7 +72,7 @@ func (c *cluster) requireRuntimeCannotDefine(t *testing.T, database string) {
 	require.Equal(t, "f", may, "the role of the services may create something, or owns something")
 }
 
-// rolesOf are the roles of the sessions of a database, other than this test's.
+// rolesOf returns the roles that are connected to a database, excluding this test's session.
 func (c *cluster) rolesOf(t *testing.T, database string) string {
 	t.Helper()
 	return c.sql(t, "postgres", fmt.Sprintf(`SELECT DISTINCT usename FROM pg_stat_activity

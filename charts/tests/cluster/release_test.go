@@ -12,10 +12,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// timeout is what an installation, an upgrade or a rollback may take.
+// timeout limits an installation, an upgrade or a rollback.
 const timeout = 5 * time.Minute
 
-// Services, as the label app.kubernetes.io/component calls them, and their ports.
+// The services' app.kubernetes.io/component labels and their ports.
 const (
 	broker, brokerPort, brokerOps = "broker", 6632, 6640
 	maintainer, maintainerOps     = "maintainer", 6641
@@ -26,19 +26,19 @@ const (
 type release struct {
 	*cluster
 	name string
-	// database are the values of how the database is reached and its schema applied.
+	// database holds the values for the database connection and the schema mode.
 	database []string
 }
 
-// at asks helm for something, with the settings of this release.
-func (r *release) at(t *testing.T, args ...string) string {
+// runHelm runs helm with this release's settings.
+func (r *release) runHelm(t *testing.T, args ...string) string {
 	t.Helper()
 	out := r.run(t, r.helm, append(args, "--namespace", r.namespace)...)
 	require.NotContains(t, out, "would violate PodSecurity")
 	return out
 }
 
-// values are the arguments of an installation or upgrade.
+// values returns the arguments for an installation or upgrade.
 func (r *release) values(set []string) []string {
 	args := []string{"--values", "testdata/values.yaml", "--wait", "--timeout", timeout.String(), "--set", "image.tag=" + r.tag}
 	if r.registry != "" {
@@ -52,45 +52,45 @@ func (r *release) values(set []string) []string {
 
 func (r *release) install(t *testing.T, set ...string) {
 	t.Helper()
-	r.at(t, append([]string{"install", r.name, chartDir}, r.values(set)...)...)
+	r.runHelm(t, append([]string{"install", r.name, chartDir}, r.values(set)...)...)
 	r.requireHealthy(t)
 }
 
-// upgrade changes the release, and waits until the pods of before are gone.
+// upgrade changes the release and waits until the old pods are gone.
 func (r *release) upgrade(t *testing.T, set ...string) {
 	t.Helper()
-	r.at(t, append([]string{"upgrade", r.name, chartDir}, r.values(set)...)...)
+	r.runHelm(t, append([]string{"upgrade", r.name, chartDir}, r.values(set)...)...)
 	r.requireHealthy(t)
 }
 
-// rollback goes back to a former revision.
+// rollback returns to an earlier revision.
 func (r *release) rollback(t *testing.T, revision int) {
 	t.Helper()
-	r.at(t, "rollback", r.name, strconv.Itoa(revision), "--wait", "--timeout", timeout.String())
+	r.runHelm(t, "rollback", r.name, strconv.Itoa(revision), "--wait", "--timeout", timeout.String())
 	r.requireHealthy(t)
 }
 
 // test runs `helm test` and logs the report.
 func (r *release) test(t *testing.T) {
 	t.Helper()
-	out := r.at(t, "test", r.name, "--logs", "--timeout", "2m")
+	out := r.runHelm(t, "test", r.name, "--logs", "--timeout", "2m")
 	require.Contains(t, out, "Phase:          Succeeded")
 	_, report, _ := strings.Cut(out, "POD LOGS:")
 	require.NotEmpty(t, report, "no report in:\n%s", out)
 	t.Logf("report of broker check:%s", strings.TrimRight("\n"+report, "\n"))
 }
 
-// full is the name of an object of the release.
-func (r *release) full(suffix string) string {
+// objectName returns the name of one of the release's objects.
+func (r *release) objectName(suffix string) string {
 	if strings.Contains(r.name, "queen") {
 		return r.name + "-" + suffix
 	}
 	return r.name + "-queen-" + suffix
 }
 
-func (r *release) url() string { return fmt.Sprintf("http://%s:%d", r.full(broker), brokerPort) }
+func (r *release) url() string { return fmt.Sprintf("http://%s:%d", r.objectName(broker), brokerPort) }
 
-// selector finds what belongs to the release, or to a service of it.
+// selector returns the label selector of the release, or of one of its services.
 func (r *release) selector(service string) string {
 	s := "app.kubernetes.io/instance=" + r.name
 	if service != "" {
@@ -99,17 +99,17 @@ func (r *release) selector(service string) string {
 	return s
 }
 
-// pods of a service, those that end included.
+// pods returns a service's pods, including terminating ones.
 func (r *release) pods(t *testing.T, service string) []corev1.Pod {
 	t.Helper()
 	return get[corev1.PodList](t, r.cluster, "pods", "--selector", r.selector(service)).Items
 }
 
-// requireHealthy requires that, soon, there is no pod but ready ones of the last revision.
+// requireHealthy waits until all pods are ready and belong to the latest revision.
 func (r *release) requireHealthy(t *testing.T) {
 	t.Helper()
 	for _, service := range []string{broker, maintainer, sweeper} {
-		r.kube(t, "rollout", "status", "deployment/"+r.full(service), "--timeout="+timeout.String())
+		r.kube(t, "rollout", "status", "deployment/"+r.objectName(service), "--timeout="+timeout.String())
 		r.eventually(t, 2*time.Minute, r.name+": all pods of the "+service+" are ready, and those of before are gone", func() string {
 			pods := r.pods(t, service)
 			require.NotEmpty(t, pods)
@@ -137,7 +137,7 @@ func requireNoRestart(t *testing.T, pod *corev1.Pod) {
 	}
 }
 
-// names of pods, by which those of before and after are told apart.
+// names returns the names of a service's pods, for comparison before and after a change.
 func (r *release) names(t *testing.T, service string) []string {
 	t.Helper()
 	var names []string
@@ -148,7 +148,7 @@ func (r *release) names(t *testing.T, service string) []string {
 	return names
 }
 
-// requireReplaced requires that none of the pods of before is there any more.
+// requireReplaced requires that none of the pods in before still exists.
 func (r *release) requireReplaced(t *testing.T, before map[string][]string) {
 	t.Helper()
 	for service, names := range before {

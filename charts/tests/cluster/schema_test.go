@@ -8,8 +8,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 )
 
-// byJob are the values with which a job applies the schema as the owner, and the services
-// run as a role that may only use it.
+// byJob returns the values with which a job applies the schema as its owner and the services use
+// the runtime role.
 func byJob(database string) []string {
 	return []string{
 		"schema.mode=job", "schema.runtimeRole=" + runtime,
@@ -18,7 +18,7 @@ func byJob(database string) []string {
 	}
 }
 
-// testSchemaJob takes the right to define anything from the services, while they work.
+// testSchemaJob switches the running services to a role that cannot run DDL.
 func testSchemaJob(t *testing.T, r *release) {
 	l := r.startLoad(t, r, "schema", steady)
 	r.database = byJob(mainDatabase)
@@ -28,23 +28,22 @@ func testSchemaJob(t *testing.T, r *release) {
 	r.test(t)
 }
 
-// requireRunsAsRuntime requires that the job is done and gone, and that nobody is left who
-// may define anything.
+// requireRunsAsRuntime requires that the job has finished and been removed, and that no remaining
+// session can run DDL.
 func (r *release) requireRunsAsRuntime(t *testing.T, database string) {
 	t.Helper()
 	require.Empty(t, get[batchv1.JobList](t, r.cluster, "jobs").Items, "a job that has succeeded is deleted")
 	r.requireRuntimeCannotDefine(t, database)
 	require.Equal(t, runtime, r.rolesOf(t, database))
-	r.say(t, "all sessions of the database %s are of %s, which may define nothing", database, runtime)
+	r.logf(t, "all sessions of the database %s are of %s, which may define nothing", database, runtime)
 }
 
-// testSecondInstallation installs another release beside the first, into an empty
-// database, which is given in parts; brokers are scaled from the start, as by default. It
-// keeps to itself, and so does the first.
+// testSecondInstallation installs a second release into an empty database, with the connection
+// given in parts and the default autoscaling. The two releases must not interfere with each other.
 func testSecondInstallation(t *testing.T, first *release) {
 	r := &release{cluster: first.cluster, name: "fresh", database: append(byJob(freshDatabase), "database.secretKeys.uri=")}
 	r.install(t, "broker.autoscaling.enabled=true")
-	r.requireLeastBrokers(t)
+	r.requireMinBrokers(t)
 	r.requireRunsAsRuntime(t, freshDatabase)
 	r.requireOneMesh(t)
 	first.requireOneMesh(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Where things are, seen from this folder.
+// Paths relative to this directory.
 const (
 	root     = "../../.."
 	chartDir = root + "/charts/queen"
@@ -22,29 +22,29 @@ const (
 )
 
 const (
-	// officialPostgres is what clusters pull that have no image of their own.
+	// officialPostgres is the default PostgreSQL image.
 	officialPostgres = "postgres:17"
-	// localPostgres is the name of the image that is made of this machine's packages.
+	// localPostgres is the image that is built from this machine's packages.
 	localPostgres = "postgres-local:e2e"
 )
 
-// settings say which cluster is used, and how images get there.
+// settings select the cluster and the way that images reach it.
 type settings struct {
 	helm, kubectl string
-	// loader is the command that is called with the tar of each image; nil where the
-	// cluster pulls them.
+	// loader is the command that loads each image archive. It is nil if the cluster pulls the
+	// images.
 	loader []string
-	// tool is the command of a cluster that pulls nothing: its `image` makes images of
-	// folders, its `load` is the loader, its `metrics` starts metrics-server.
+	// tool is the helper command for a cluster without a registry. Its `image` subcommand builds an
+	// image from a folder, `load` is the loader, and `metrics` starts metrics-server.
 	tool string
-	// registry and tag of the images.
+	// registry and tag locate the images.
 	registry, tag string
 	postgres      string
 	requireHPA    bool
 }
 
-// read takes the settings from the environment. The error names everything that is
-// missing and can be told without asking the cluster.
+// read loads the settings from the environment. The error lists every missing prerequisite that can
+// be detected without contacting the cluster.
 func read(env func(string) string, look func(string) (string, error)) (settings, error) {
 	s := settings{
 		tool: env("CLUSTER_TOOL"), loader: strings.Fields(env("IMAGE_LOADER")),
@@ -82,7 +82,8 @@ func read(env func(string) string, look func(string) (string, error)) (settings,
 	return s, errors.Join(problems...)
 }
 
-// find looks for a program where it was said to be, in the path, and where `make` puts tools.
+// find looks for a program at the given location, on the PATH, and among the tools that `make`
+// builds.
 func find(name, given string, look func(string) (string, error)) (string, error) {
 	if given != "" {
 		return look(given)
@@ -101,8 +102,8 @@ func find(name, given string, look func(string) (string, error)) (string, error)
 	return "", err
 }
 
-// requireCluster skips a test where nobody asked for a cluster, and fails it where
-// something is missing.
+// requireCluster skips the test unless a cluster run was requested, and fails it if a prerequisite
+// is missing.
 func requireCluster(t *testing.T) *cluster {
 	t.Helper()
 	if os.Getenv("QUEEN_TEST_CLUSTER") != "1" {
@@ -112,7 +113,7 @@ func requireCluster(t *testing.T) *cluster {
 	require.NoError(t, err, "this is missing")
 	c := &cluster{settings: s, began: time.Now()}
 	if out, err := c.try(t, "", s.kubectl, "get", "--raw", "/readyz", "--request-timeout=10s"); err != nil {
-		require.Fail(t, "this is missing: a cluster that answers", "KUBECONFIG is %q, and kubectl says:\n%v%s", os.Getenv("KUBECONFIG"), err, out)
+		require.Fail(t, "the cluster is unreachable", "KUBECONFIG is %q, and kubectl says:\n%v%s", os.Getenv("KUBECONFIG"), err, out)
 	}
 	out, err := c.try(t, "", s.kubectl, "auth", "can-i", "create", "namespaces")
 	require.NoError(t, err, "this is missing: the right to create a namespace: %s", out)
@@ -122,7 +123,7 @@ func requireCluster(t *testing.T) *cluster {
 	return c
 }
 
-// servesMetrics tells whether the cluster has what autoscalers read.
+// servesMetrics returns an error unless the cluster serves the metrics that autoscalers need.
 func (c *cluster) servesMetrics(t *testing.T) error {
 	t.Helper()
 	_, err := c.try(t, "", c.kubectl, "get", "--raw", "/apis/metrics.k8s.io/v1beta1/pods?limit=1")
@@ -142,7 +143,7 @@ func TestSettingsNameEverythingThatIsMissing(t *testing.T) {
 	}
 }
 
-func TestSettingsTakeTheToolOfACluster(t *testing.T) {
+func TestSettingsAcceptAClusterTool(t *testing.T) {
 	t.Parallel()
 	everywhere := func(name string) (string, error) { return name, nil }
 	env := map[string]string{"KUBECONFIG": "config", "CLUSTER_TOOL": "tool", "HELM": "other/helm"}

@@ -5,7 +5,7 @@ kind: PrometheusRule
 metadata:
   {{- include "queen.metadata" (dict "root" $ "as" (include "queen.fullname" $) "labels" .labels "annotations" .annotations) | nindent 2 }}
 spec:
-  {{- /* As it is: braces in it are those of Prometheus. */}}
+  {{- /* The file is not rendered, because its braces are Prometheus templates. */}}
   {{- $.Files.Get "files/alerts.yaml" | trim | nindent 2 }}
 {{- end }}
 {{- end }}

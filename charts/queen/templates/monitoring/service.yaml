@@ -1,5 +1,5 @@
 {{- if .Values.monitoring.serviceMonitor.enabled -}}
-{{- /* A Service of its own: the one for clients does not open the operations port to them. */ -}}
+{{- /* This is a separate Service, so that the client Service does not expose the operations port. */ -}}
 {{- $ctx := dict "root" . "name" "broker" -}}
 apiVersion: v1
 kind: Service

@@ -2,7 +2,7 @@
 {{- $set := include "queen.hook" (dict "root" .) | fromJson -}}
 {{- $_ := set $set "resources" .Values.tests.resources -}}
 {{- $ctx := dict "root" . "name" "check" "set" $set -}}
-{{- /* It stays until the next test, so that its report can be read. */ -}}
+{{- /* The pod is kept until the next test, so that its report can be read. */ -}}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" -}}
 apiVersion: v1
 kind: Pod

@@ -34,7 +34,7 @@ spec:
     - name: postgres
       image: ${IMAGE}
       imagePullPolicy: IfNotPresent
-      # Nothing here ends the server by force, so it need not write to the disk each time.
+      # The test never kills the server, so commits need not be flushed to disk.
       args: [-c, max_connections=250, -c, fsync=off, -c, log_min_messages=warning]
       env:
         - name: POSTGRES_PASSWORD
@@ -46,7 +46,7 @@ spec:
           value: /var/lib/postgresql/data/server
       ports:
         - containerPort: 5432
-      # The official image first starts a server without TCP, to set itself up.
+      # The official image first starts a temporary server without TCP, for its setup.
       readinessProbe:
         exec:
           command: [pg_isready, --host=127.0.0.1, --username=postgres]

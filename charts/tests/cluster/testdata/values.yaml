@@ -1,5 +1,5 @@
-# Requests that leave room on a node of two processors, and as many brokers as the test
-# says: it has autoscalers in steps of their own. Everything else is as the chart has it.
+# The resource requests fit a node with two processors. The number of brokers is fixed, because
+# separate steps test autoscaling. All other values are the chart's defaults.
 broker:
   autoscaling:
     enabled: false

@@ -1,4 +1,3 @@
-// Package helm runs the Helm binary on charts/queen as a user would: to render it, to lint
-// it, to package it, and to install it, where a server that only pretends to be a cluster
-// is enough.
+// Package helm runs the Helm binary to render, lint and package charts/queen, and to install it
+// against a fake API server.
 package helm

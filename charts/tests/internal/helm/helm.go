@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Where things are, seen from charts/tests.
+// Paths relative to charts/tests.
 const (
 	// ChartDir is the chart.
 	ChartDir = "../queen"
@@ -18,11 +18,11 @@ const (
 	binary = "../../.bin/helm"
 )
 
-// Values are what a user hands to Helm.
+// Values are the values that a user passes to Helm.
 type Values struct {
 	Files []string // values files
-	YAML  string   // a further one, inline
-	Set   []string // pairs for --set, which win
+	YAML  string   // an additional inline values file
+	Set   []string // pairs for --set, which take precedence
 }
 
 func (v Values) args() []string {
@@ -39,18 +39,18 @@ func (v Values) args() []string {
 	return args
 }
 
-// Rendering says what is rendered, and for whom. The zero value is the chart as it is, for
-// the newest version of Kubernetes that Helm knows, without operators.
+// Rendering holds the inputs of one Helm run. The zero value renders the default chart for Helm's
+// newest Kubernetes version, without operators.
 type Rendering struct {
 	Values
 	Chart     string   // folder or archive, ChartDir by default
 	Release   string   // "queen" by default
 	Namespace string   // "default" by default
 	Kube      string   // version of Kubernetes
-	APIs      []string // APIs that the cluster has beside Kubernetes' own
+	APIs      []string // APIs that the cluster has in addition to the built-in ones
 }
 
-// Template runs `helm template`. The error is what Helm prints.
+// Template runs `helm template`. The error contains Helm's output.
 func (r Rendering) Template() (string, error) {
 	args := []string{"template", or(r.Release, "queen"), or(r.Chart, ChartDir), "--namespace", or(r.Namespace, "default")}
 	if r.Kube != "" {
@@ -71,8 +71,8 @@ func (r Rendering) Lint() (string, error) {
 	return Run(r.YAML, append(args, r.args()...)...)
 }
 
-// Run runs Helm with an environment in which nobody has configured anything, and without
-// a cluster. It ends too soon for its garbage to be worth collecting.
+// Run runs Helm without user configuration and without a cluster. Garbage collection is off,
+// because the process is short-lived.
 func Run(input string, args ...string) (string, error) {
 	return run("", input, args...)
 }

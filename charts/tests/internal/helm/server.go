@@ -11,13 +11,13 @@ import (
 	"testing"
 )
 
-// Server pretends to be the API of a cluster, well enough for Helm to install into it
-// without doing so (--dry-run=server): it has kinds, and objects that can be looked up.
+// Server is a fake Kubernetes API server. It serves API discovery and object lookups, which is
+// enough for `helm install --dry-run=server`.
 type Server struct {
 	kubeconfig string
 }
 
-// NewServer starts a server that has objects, which are JSON by the path of their URL.
+// NewServer starts a server. objects maps URL paths to the JSON that they return.
 func NewServer(t *testing.T, version string, objects map[string]string) *Server {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
@@ -26,8 +26,8 @@ func NewServer(t *testing.T, version string, objects map[string]string) *Server 
 			_, _ = fmt.Fprint(w, object)
 			return
 		}
-		if answer := discovery(version, request.URL.Path); answer != nil {
-			_ = json.NewEncoder(w).Encode(answer)
+		if response := discovery(version, request.URL.Path); response != nil {
+			_ = json.NewEncoder(w).Encode(response)
 			return
 		}
 		w.WriteHeader(http.StatusNotFound)
@@ -44,14 +44,14 @@ func NewServer(t *testing.T, version string, objects map[string]string) *Server 
 	return &Server{kubeconfig: kubeconfig}
 }
 
-// Install runs `helm install --dry-run=server`: what it prints has NOTES and objects.
+// Install runs `helm install --dry-run=server`, whose output contains the notes and the objects.
 func (s *Server) Install(r Rendering) (string, error) {
 	args := []string{"install", or(r.Release, "queen"), or(r.Chart, ChartDir), "--namespace", or(r.Namespace, "default"),
 		"--dry-run=server", "--disable-openapi-validation"}
 	return run(s.kubeconfig, r.YAML, append(args, r.args()...)...)
 }
 
-// kinds by group and version, with the names of their resources.
+// kinds lists the kinds and their resource names by group and version.
 var kinds = map[string]map[string]string{
 	"v1": {"Pod": "pods", "Service": "services", "Secret": "secrets", "ConfigMap": "configmaps",
 		"ServiceAccount": "serviceaccounts", "Namespace": "namespaces"},
@@ -65,7 +65,7 @@ var kinds = map[string]map[string]string{
 	"gateway.networking.k8s.io/v1": {"HTTPRoute": "httproutes"},
 }
 
-// discovery answers the questions of clients about versions and kinds.
+// discovery returns the response to an API discovery request.
 func discovery(version, path string) any {
 	switch path {
 	case "/version":

@@ -1,3 +1,3 @@
-// Package manifest reads what Helm renders into the types of Kubernetes and of the
-// operators whose resources the chart uses. Whatever those types do not know is an error.
+// Package manifest decodes Helm's output into the types of Kubernetes and of the operators that the
+// chart uses. Unknown kinds and fields are errors.
 package manifest

@@ -23,14 +23,14 @@ type Object struct {
 	Text   string
 }
 
-// Name says which object it is: Kind/name.
+// Name identifies the object as Kind/name.
 func (o Object) Name() string { return o.Kind + "/" + o.Meta.GetName() }
 
-// Objects are those of one rendering, in its order.
+// Objects holds the objects of one rendering, in order.
 type Objects []Object
 
-// Parse reads what `helm template` prints. It refuses objects of unknown kinds, unknown or
-// repeated fields, and two objects of one kind and name.
+// Parse decodes the output of `helm template`. It rejects unknown kinds, unknown or repeated
+// fields, and duplicate objects.
 func Parse(text string) (Objects, error) {
 	var objects Objects
 	seen := map[string]bool{}
@@ -60,7 +60,7 @@ func Parse(text string) (Objects, error) {
 	}
 }
 
-// split takes Helm's comment about the origin of a document from it.
+// split separates Helm's source comment from a document's body.
 func split(document []byte) (source string, body []byte) {
 	for line := range bytes.Lines(document) {
 		if rest, ok := bytes.CutPrefix(line, []byte("# Source: ")); ok {

@@ -10,19 +10,19 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 )
 
-// Pod is what pods of an object look like.
+// Pod is the pod template of an object.
 type Pod struct {
 	Owner    string // as Object.Name
 	Kind     string // of the owner
-	Service  bool   // it runs for good
+	Service  bool   // a long-running service rather than a job or test
 	Meta     metav1.ObjectMeta
 	Spec     corev1.PodSpec
 	Selector *metav1.LabelSelector // of the owner
 	Replicas *int32                // of the owner
-	Volumes  []string              // that the owner claims for each pod
+	Volumes  []string              // names of the owner's volume claim templates
 }
 
-// Pods returns the pods of all objects that make some.
+// Pods returns the pod templates of all objects that have one.
 func (o Objects) Pods() []Pod {
 	var pods []Pod
 	for _, object := range o {
@@ -59,10 +59,10 @@ func (o Objects) Pod(component string) (Pod, bool) {
 	return pods[i], true
 }
 
-// Component is the label of the pod that says what it is.
+// Component returns the pod's component label.
 func (p Pod) Component() string { return p.Meta.Labels["app.kubernetes.io/component"] }
 
-// Matches tells whether a selector selects the pod. One that is not there selects nothing.
+// Matches reports whether a selector matches the pod. A nil selector matches nothing.
 func (p Pod) Matches(selector *metav1.LabelSelector) bool {
 	if selector == nil {
 		return false
@@ -83,7 +83,7 @@ func (p Pod) Port(name string, protocol corev1.Protocol) (int32, bool) {
 	return 0, false
 }
 
-// Env returns the variables of the container that runs the product.
+// Env returns the variables of the main container.
 func (p Pod) Env() map[string]corev1.EnvVar {
 	variables := map[string]corev1.EnvVar{}
 	for _, variable := range p.Spec.Containers[0].Env {

@@ -14,8 +14,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 )
 
-// decoder knows the kinds that the chart may render. Being strict, it refuses unknown and
-// repeated fields.
+// decoder decodes the kinds that the chart may render, and rejects unknown and repeated fields.
 var decoder = func() runtime.Decoder {
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{

@@ -1,5 +1,5 @@
-// Package network tells what network policies let through, as Kubernetes does: a pod that
-// no policy selects is open, and any other is closed but for what one of them allows.
+// Package network evaluates network policies as Kubernetes does. A pod that no policy selects
+// allows all traffic. Any other pod allows only the traffic that one of its policies allows.
 package network
 
 import (
@@ -14,18 +14,18 @@ import (
 // Place is one end of a connection: a pod, or an address outside of the cluster.
 type Place struct {
 	Namespace string            // the label kubernetes.io/metadata.name; "" outside
-	Extra     map[string]string // further labels of the namespace
+	Extra     map[string]string // additional labels of the namespace
 	Labels    map[string]string // of the pod
-	Address   string            // outside
+	Address   string            // an address outside the cluster
 }
 
-// Port is where a connection goes.
+// Port is the destination port of a connection.
 type Port struct {
 	Number   int32
 	Protocol corev1.Protocol
 }
 
-// Egress tells whether policies, which are in the namespace of from, let it reach a port of to.
+// Egress reports whether the policies in the namespace of from allow a connection to a port of to.
 func Egress(policies []*networkingv1.NetworkPolicy, from, to Place, port Port) bool {
 	open := true
 	for _, policy := range policies {
@@ -42,7 +42,7 @@ func Egress(policies []*networkingv1.NetworkPolicy, from, to Place, port Port) b
 	return open
 }
 
-// Ingress tells whether policies, which are in the namespace of to, let from reach a port of it.
+// Ingress reports whether the policies in the namespace of to allow a connection from from.
 func Ingress(policies []*networkingv1.NetworkPolicy, from, to Place, port Port) bool {
 	open := true
 	for _, policy := range policies {
@@ -68,7 +68,7 @@ func applies(policy *networkingv1.NetworkPolicy, pod Place, way networkingv1.Pol
 	return false
 }
 
-// anyPeer takes no peers for all of them, as Kubernetes does.
+// anyPeer reports whether a peer matches place. As in Kubernetes, an empty list matches everything.
 func anyPeer(peers []networkingv1.NetworkPolicyPeer, namespace string, place Place) bool {
 	for _, peer := range peers {
 		if isPeer(peer, namespace, place) {
@@ -102,7 +102,8 @@ func (p Place) namespaceLabels() map[string]string {
 	return all
 }
 
-// anyPort takes no ports for all of them, as Kubernetes does.
+// anyPort reports whether an entry matches port. As in Kubernetes, an empty list matches
+// everything.
 func anyPort(ports []networkingv1.NetworkPolicyPort, port Port) bool {
 	for _, one := range ports {
 		protocol := corev1.ProtocolTCP

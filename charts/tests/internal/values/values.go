@@ -10,16 +10,15 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Value is one entry of values.yaml that holds no further entries, or none that are
-// described.
+// Value is a leaf of values.yaml: an entry that has no children, or no documented children.
 type Value struct {
 	Path      []string
 	Default   any
-	Described bool // it, or what it is a part of, has a comment for helm-docs
-	Documents bool // the comment is its own
+	Described bool // the entry or an ancestor has a helm-docs comment
+	Documents bool // the entry itself has the comment
 }
 
-// Name is its path as --set has it.
+// Name returns the path in the form that --set takes.
 func (v Value) Name() string { return strings.Join(v.Path, ".") }
 
 // Read returns all leaves of a values file, and the paths of all maps that have entries.
@@ -64,7 +63,7 @@ func (r *reader) read(node *yaml.Node, path []string, described bool) {
 	}
 }
 
-// Nested makes a map of maps that holds a value at a path.
+// Nested returns nested maps that hold value at path.
 func Nested(path []string, value any) map[string]any {
 	for i := len(path) - 1; i >= 0; i-- {
 		value = map[string]any{path[i]: value}
@@ -92,7 +91,7 @@ func ReadSchema(file string) (Schema, error) {
 	return Schema{root: root, here: root}, nil
 }
 
-// At returns what the schema says about a path, which it has to name itself.
+// At returns the subschema for a path. The schema must declare the path explicitly.
 func (s Schema) At(path []string) (Schema, bool) {
 	for _, key := range path {
 		properties, _ := s.Find("properties").(map[string]any)
@@ -105,7 +104,7 @@ func (s Schema) At(path []string) (Schema, bool) {
 	return s, true
 }
 
-// Find returns a keyword of the schema, or of what it refers to.
+// Find returns the value of a keyword, following references.
 func (s Schema) Find(keyword string) any {
 	if found, ok := s.here[keyword]; ok {
 		return found

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// leftovers are the objects that bear a label of the release, and its record.
+// leftovers lists the objects with the release's label, and Helm's record of the release.
 func (r *release) leftovers(t *testing.T) string {
 	t.Helper()
 	kinds, err := r.try(t, "", r.kubectl, "api-resources", "--namespaced", "--verbs=list", "--output", "name")
@@ -28,8 +28,9 @@ func (r *release) leftovers(t *testing.T) string {
 		r.kube(t, "get", "secrets", "--selector", "owner=helm,name="+r.name, "--output", "name", "--ignore-not-found")
 }
 
-// after runs a program when the test may be over already, and answers all it prints.
-func (c *cluster) after(program string, args ...string) string {
+// runInCleanup runs a program during cleanup, when the test's context may be done, and returns all its
+// output.
+func (c *cluster) runInCleanup(program string, args ...string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, args...).CombinedOutput()
@@ -39,20 +40,20 @@ func (c *cluster) after(program string, args ...string) string {
 	return string(out)
 }
 
-// diagnose writes down what there is in the namespace: pods, events, and all logs.
+// diagnose saves the namespace's pods, events and logs.
 func (c *cluster) diagnose(t *testing.T) {
 	t.Helper()
 	dir, err := filepath.Abs(output)
 	require.NoError(t, err)
 	kube := func(args ...string) string {
-		return c.after(c.kubectl, append([]string{"--namespace", c.namespace}, args...)...)
+		return c.runInCleanup(c.kubectl, append([]string{"--namespace", c.namespace}, args...)...)
 	}
 	files := map[string]string{
 		"objects.txt":  kube("get", "all,hpa,pdb,secrets", "--output", "wide"),
 		"pods.txt":     kube("describe", "pods"),
 		"events.txt":   kube("get", "events", "--sort-by", ".lastTimestamp"),
-		"releases.txt": c.after(c.helm, "list", "--all", "--namespace", c.namespace),
-		"node.txt":     c.after(c.kubectl, "describe", "nodes"),
+		"releases.txt": c.runInCleanup(c.helm, "list", "--all", "--namespace", c.namespace),
+		"node.txt":     c.runInCleanup(c.kubectl, "describe", "nodes"),
 	}
 	for _, pod := range strings.Fields(kube("get", "pods", "--output", "name")) {
 		name := strings.TrimPrefix(pod, "pod/")
@@ -64,12 +65,12 @@ func (c *cluster) diagnose(t *testing.T) {
 			t.Errorf("write down what there is: %v", err)
 		}
 	}
-	c.say(t, "pods, events and logs are in %s", dir)
+	c.logf(t, "pods, events and logs are in %s", dir)
 }
 
 func (c *cluster) deleteNamespace(t *testing.T) {
 	t.Helper()
-	// Clients of a test that failed would take their time to end.
-	c.after(c.kubectl, "--namespace", c.namespace, "delete", "pods", "--all", "--grace-period=1", "--wait=false")
-	c.say(t, "%s", strings.TrimSpace(c.after(c.kubectl, "delete", "namespace", c.namespace, "--timeout=2m")))
+	// After a failure, the load clients would otherwise be slow to stop.
+	c.runInCleanup(c.kubectl, "--namespace", c.namespace, "delete", "pods", "--all", "--grace-period=1", "--wait=false")
+	c.logf(t, "%s", strings.TrimSpace(c.runInCleanup(c.kubectl, "delete", "namespace", c.namespace, "--timeout=2m")))
 }
