@@ -1,0 +1,7 @@
+// Package manual tests the documentation: it runs the curl commands of README.md and
+// docs/ against real services, and checks the links and paths in the Markdown files.
+//
+// A "sh" block that calls curl is an example. If a "json" block follows it directly, that
+// block must equal the example's output, apart from ids and timestamps. All examples run
+// on one installation, in page order, so each page uses queue names of its own.
+package manual

@@ -1,0 +1,113 @@
+package manual
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestLinksAndAnchorsResolve(t *testing.T) {
+	t.Parallel()
+	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	checked := 0
+	for _, file := range markdownFiles(t) {
+		for _, match := range link.FindAllStringSubmatch(prose(t, file), -1) {
+			if strings.Contains(match[1], "://") {
+				continue // Tests do not use the network.
+			}
+			checked++
+			name, anchor, _ := strings.Cut(match[1], "#")
+			target := file
+			if name != "" {
+				target = path.Join(path.Dir(file), name)
+			}
+			if _, err := fs.Stat(os.DirFS(root), target); err != nil {
+				t.Errorf("%s links to %s: %v", file, match[1], err)
+			} else if anchor != "" && !slices.Contains(anchors(t, target), anchor) {
+				t.Errorf("%s links to %s, but %s has no such heading", file, match[1], target)
+			}
+		}
+	}
+	require.Positive(t, checked)
+}
+
+// anchors returns the anchors that GitHub generates for the headings of a file.
+func anchors(t *testing.T, file string) []string {
+	t.Helper()
+	punctuation := regexp.MustCompile(`[^\pL\pN_ -]`)
+	var all []string
+	seen := map[string]int{}
+	for _, match := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(prose(t, file), -1) {
+		anchor := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-")
+		if n := seen[anchor]; n > 0 {
+			all = append(all, anchor+"-"+strconv.Itoa(n))
+		} else {
+			all = append(all, anchor)
+		}
+		seen[anchor]++
+	}
+	return all
+}
+
+// A path may be relative to the repository or, as in the architecture page, to the
+// broker's internal directory.
+func TestNamedPathsExist(t *testing.T) {
+	t.Parallel()
+	const broker = "services/broker/internal"
+	quotedPath := regexp.MustCompile("`(?:\\./)?([a-z.][\\w.-]*)(/[\\w./*-]*)`")
+	repository := os.DirFS(root)
+	checked := 0
+	for _, file := range append(manualPages(t), "CONTRIBUTING.md") {
+		for _, match := range quotedPath.FindAllStringSubmatch(prose(t, file), -1) {
+			name := path.Clean(match[1] + match[2])
+			if _, err := fs.Stat(repository, path.Join(broker, match[1])); err == nil {
+				name = path.Join(broker, name)
+			} else if match[1] == ".bin" || match[1] == ".local" {
+				continue // These are created by make.
+			}
+			checked++
+			found, err := fs.Glob(repository, name)
+			require.NoError(t, err)
+			if len(found) == 0 {
+				t.Errorf("%s names %s, which does not exist", file, match[0])
+			}
+		}
+	}
+	require.Positive(t, checked)
+}
+
+func TestNamedMakeTargetsExist(t *testing.T) {
+	t.Parallel()
+	makefile, err := os.ReadFile(path.Join(root, "Makefile"))
+	require.NoError(t, err)
+	command := regexp.MustCompile("(?m)(?:^|`)make ([a-z][a-z0-9-]*)")
+	for _, file := range markdownFiles(t) {
+		for _, b := range readBlocks(t, file) {
+			for _, match := range command.FindAllStringSubmatch(b.text, -1) {
+				isCode := b.fenced || strings.HasPrefix(match[0], "`")
+				if isCode && !strings.Contains(string(makefile), "\n"+match[1]+":") {
+					t.Errorf("%s names make %s, which is not a target", file, match[1])
+				}
+			}
+		}
+	}
+}
+
+func TestReadmeIsShortAndLinksToEveryPage(t *testing.T) {
+	t.Parallel()
+	readme, err := os.ReadFile(path.Join(root, "README.md"))
+	require.NoError(t, err)
+	require.LessOrEqual(t, strings.Count(string(readme), "\n"), 150, "move details into docs/")
+	for _, page := range manualPages(t)[1:] {
+		if !strings.Contains(string(readme), "]("+page+")") {
+			t.Errorf("README.md does not link to %s", page)
+		}
+	}
+}

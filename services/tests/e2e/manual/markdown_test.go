@@ -1,0 +1,88 @@
+package manual
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/services/tests/internal/harness"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+const root = "../../../.."
+
+// block is a fenced code block, or the prose between two of them.
+type block struct {
+	fenced   bool
+	language string
+	line     int // of the block's first line, counted from 1
+	text     string
+}
+
+// readBlocks splits a Markdown file, named relative to the repository, into blocks.
+// It omits prose that is only white space.
+func readBlocks(t *testing.T, file string) []block {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, file))
+	require.NoError(t, err)
+	var blocks []block
+	current := block{line: 1}
+	for i, line := range strings.Split(string(text)+"\n```", "\n") {
+		language, fence := strings.CutPrefix(strings.TrimSpace(line), "```")
+		if !fence {
+			current.text += line + "\n"
+			continue
+		}
+		if strings.TrimSpace(current.text) != "" {
+			blocks = append(blocks, current)
+		}
+		current = block{fenced: !current.fenced, language: language, line: i + 2}
+	}
+	require.True(t, current.fenced, "%s has an unclosed code block", file)
+	return blocks
+}
+
+// prose returns the text of a Markdown file without its code blocks.
+func prose(t *testing.T, file string) string {
+	t.Helper()
+	var text strings.Builder
+	for _, b := range readBlocks(t, file) {
+		if !b.fenced {
+			text.WriteString(b.text)
+		}
+	}
+	return text.String()
+}
+
+// manualPages returns README.md and the pages under docs/.
+func manualPages(t *testing.T) []string {
+	t.Helper()
+	pages, err := fs.Glob(os.DirFS(root), "docs/*.md")
+	require.NoError(t, err)
+	require.NotEmpty(t, pages)
+	return append([]string{"README.md"}, pages...)
+}
+
+// markdownFiles returns every Markdown file outside hidden directories.
+func markdownFiles(t *testing.T) []string {
+	t.Helper()
+	var files []string
+	require.NoError(t, fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && path != "." && strings.HasPrefix(entry.Name(), "."):
+			return fs.SkipDir
+		case strings.HasSuffix(path, ".md"):
+			files = append(files, path)
+		}
+		return nil
+	}))
+	require.Subset(t, files, manualPages(t))
+	return files
+}
