@@ -100,6 +100,48 @@ func TestNamedMakeTargetsExist(t *testing.T) {
 	}
 }
 
+// go test succeeds if its -run pattern matches nothing, so a stale pattern would go unnoticed.
+func TestDocumentedTestCommandsSelectTests(t *testing.T) {
+	t.Parallel()
+	command := regexp.MustCompile(`go test (?:-v )?\./(\S+) -run (\w+)`)
+	for _, file := range markdownFiles(t) {
+		for _, b := range readBlocks(t, file) {
+			for _, match := range command.FindAllStringSubmatch(b.text, -1) {
+				if !regexp.MustCompile(`func Test\w*` + match[2]).Match(concat(t, match[1]+"/*_test.go")) {
+					t.Errorf("%s: %s selects no test", file, match[0])
+				}
+			}
+		}
+	}
+}
+
+func TestNamedSQLFunctionsExist(t *testing.T) {
+	t.Parallel()
+	procedures := string(concat(t, "sql/procedures/*.sql"))
+	function := regexp.MustCompile("`(?:queen\\.)?([a-z]\\w+_v\\d)`")
+	for _, file := range append(manualPages(t), "CONTRIBUTING.md") {
+		for _, match := range function.FindAllStringSubmatch(prose(t, file), -1) {
+			if !strings.Contains(procedures, "FUNCTION queen."+match[1]+"(") {
+				t.Errorf("%s names the function %s, which does not exist", file, match[1])
+			}
+		}
+	}
+}
+
+// concat returns the contents of all files of the repository that match a pattern.
+func concat(t *testing.T, pattern string) []byte {
+	t.Helper()
+	files, err := fs.Glob(os.DirFS(root), pattern)
+	require.NoError(t, err)
+	var all []byte
+	for _, file := range files {
+		text, err := fs.ReadFile(os.DirFS(root), file)
+		require.NoError(t, err)
+		all = append(all, text...)
+	}
+	return all
+}
+
 func TestReadmeIsShortAndLinksToEveryPage(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(path.Join(root, "README.md"))
