@@ -82,7 +82,7 @@ func (b *bench) runCycle(ctx context.Context, s *stack) (cycleReport, error) {
 		}
 	}
 	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, s.lab.binary(s.maintainer.name), "run-once", "--json")
+	cmd := exec.CommandContext(ctx, s.lab.binaries[s.maintainer.name], "run-once", "--json")
 	cmd.Env, cmd.Stdout, cmd.Stderr = s.maintainer.env, &out, s.maintainer.log
 	if err := cmd.Start(); err != nil {
 		return got, err

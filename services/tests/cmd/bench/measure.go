@@ -39,6 +39,19 @@ func (b block) endP50() float64   { return millis(b.end, 50) }
 func (b block) endP99() float64   { return millis(b.end, 99) }
 func (b block) popP99() float64   { return millis(b.pop, 99) }
 
+// rate is the throughput: acknowledged messages, or pushed ones if there are no consumers.
+func (b block) rate() float64 { return b.messages() / b.elapsed.Seconds() }
+
+// p99 is the end-to-end latency, or the request latency if the load only pushes or only pops.
+func (b block) p99() float64 {
+	for _, v := range []float64{b.endP99(), b.pushP99()} {
+		if !math.IsNaN(v) {
+			return v
+		}
+	}
+	return b.popP99()
+}
+
 // messages is what the block's costs are shared by: those that went all the
 // way, or those pushed where nobody consumes.
 func (b block) messages() float64 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,8 @@ type options struct {
 	jsonPath string
 	scale    scale
 	custom   custom
+	broker   string // binary to run in place of a fresh build
+	ab       abOptions
 	fast     bool // PostgreSQL without fsync: for the tests of the driver alone
 }
 
@@ -98,11 +101,11 @@ const (
 
 func parseOptions(args []string) (options, error) {
 	var (
-		o                options
-		only             string
-		quick            bool
-		duration, warmup time.Duration
-		rounds, history  int
+		o                             options
+		only                          string
+		quick                         bool
+		duration, warmup              time.Duration
+		rounds, history, w4Partitions int
 	)
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.StringVar(&o.table, "table", tableBroker, "what to measure: "+strings.Join(tables, ", "))
@@ -114,6 +117,12 @@ func parseOptions(args []string) (options, error) {
 	fs.DurationVar(&warmup, "warmup", 0, "unmeasured load before each block (default 1s, with -quick 0.5s)")
 	fs.IntVar(&rounds, "rounds", 0, "rounds of a comparison (default 5, with -quick 3)")
 	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 24000000, as of 40,000 a second; with -quick 300000)")
+	fs.IntVar(&w4Partitions, "w4-partitions", 0, "rows w4, rss, idle-lanes and stats: partitions of the queue (default 100000)")
+	fs.Func("broker", "`path` of the broker binary to run (default: build it from the working tree)", func(path string) (err error) {
+		o.broker, err = exec.LookPath(path)
+		return err
+	})
+	o.ab.flags(fs)
 	o.custom.flags(fs)
 	switch err := fs.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
@@ -138,8 +147,13 @@ func parseOptions(args []string) (options, error) {
 			o.scale.Rounds = rounds
 		case "history":
 			o.scale.History = history
+		case "w4-partitions":
+			o.scale.Partitions = w4Partitions
 		}
 	})
+	if o.ab.enabled() {
+		o.scale.Poll = abPoll
+	}
 	return o, errors.Join(validTable(o.table), o.scale.validate(), o.custom.validate())
 }
 
@@ -173,6 +187,9 @@ func (s scale) validate() error {
 	}
 	if s.Rounds < 1 || s.Rounds > maxRounds {
 		problems = append(problems, fmt.Errorf("-rounds %d: 1 to %d is allowed", s.Rounds, maxRounds))
+	}
+	if s.Partitions < 1 || s.Partitions > maxPartitions {
+		problems = append(problems, fmt.Errorf("-w4-partitions %d: 1 to %d is allowed", s.Partitions, maxPartitions))
 	}
 	if s.History < minHistory || s.History > maxHistory {
 		problems = append(problems, fmt.Errorf("-history %d: %d to %d is allowed", s.History, minHistory, maxHistory))

@@ -52,7 +52,7 @@ func (b *bench) runRow(ctx context.Context, r row) *outcome {
 
 // rate is an offered load of about n messages per second. One in a hundred is
 // added: a figure that has to reach n cannot be measured by offering exactly n.
-func (b *bench) rate(n float64) float64 { return n * 1.01 / float64(b.scale.Slower) }
+func (s scale) rate(n float64) float64 { return n * 1.01 / float64(s.Slower) }
 
 // atRate is the target of a figure for which n messages per second are offered.
 func (b *bench) atRate(n float64) want { return atLeast(n / float64(b.scale.Slower)) }

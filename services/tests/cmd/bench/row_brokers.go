@@ -30,7 +30,7 @@ func (b *bench) threeAgainstOne(ctx context.Context, out *outcome, f flow) error
 			if err != nil {
 				return err
 			}
-			f.rate, f.outstanding = b.rate(threeRate), 0
+			f.rate, f.outstanding = b.scale.rate(threeRate), 0
 			paced, err := b.compare(ctx, side{"three brokers, open loop", three, f}, side{"one broker, open loop", one, f})
 			if err != nil {
 				return err

@@ -15,6 +15,13 @@ const (
 	repeated = 10 * w2Partitions
 )
 
+// dedupFlow is w2 with client ids, on the queue that has a dedup window.
+func dedupFlow() flow {
+	f := flow{shape: w2Shape(), pushers: w2Pushers}
+	f.shape.Queue, f.shape.ClientIDs = dedupOn, true
+	return f
+}
+
 // runDedup compares pushes with client ids on a queue with a window of an hour
 // and a history with pushes on one without a window. Both have the history, so
 // that the tables are the same.
@@ -23,8 +30,7 @@ func runDedup(ctx context.Context, b *bench, out *outcome) error {
 		if err := b.makeHistory(ctx, s); err != nil {
 			return err
 		}
-		on := flow{shape: w2Shape(), pushers: w2Pushers}
-		on.shape.Queue, on.shape.ClientIDs = dedupOn, true
+		on := dedupFlow()
 		off := on
 		off.shape.Queue = dedupOff
 		got, err := b.compare(ctx, side{"window on", s, on}, side{"window off", s, off})

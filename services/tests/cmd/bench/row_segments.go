@@ -46,15 +46,18 @@ func runBigSegments(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
+func (b *bench) pushBigSegments(ctx context.Context, s *stack) error {
+	return s.runOnce(ctx, flow{
+		shape:   shape{Queue: bigQueue, Batch: b.scale.Segment, Partitions: segmentPartitions},
+		pushers: 2, requests: segmentPartitions,
+	})
+}
+
 // makeSegments pushes the large ones; the small ones go past the broker, which
 // would fuse them.
 func (b *bench) makeSegments(ctx context.Context, s *stack, out *outcome) error {
 	progress("  making %d lanes of %d messages, twice", segmentPartitions, b.scale.Segment)
-	err := s.runOnce(ctx, flow{
-		shape:   shape{Queue: bigQueue, Batch: b.scale.Segment, Partitions: segmentPartitions},
-		pushers: 2, requests: segmentPartitions,
-	})
-	if err != nil {
+	if err := b.pushBigSegments(ctx, s); err != nil {
 		return err
 	}
 	const q = `SELECT avg(s.end_offset - s.base_offset + 1)::float8 FROM queen.log_segments AS s

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -70,7 +71,7 @@ func (b *bench) timerHops(ctx context.Context, out *outcome, h *hopper, n int, l
 // are asked one after another. The target holds for the longest of these deliveries,
 // which is stricter than a p99.
 func runRested(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.several(ctx, b.scale.Rested, hinted, func(stacks []*stack) error {
+	return b.lab.several(ctx, slices.Repeat([]crew{hinted}, b.scale.Rested), func(stacks []*stack) error {
 		var hoppers []*hopper
 		for _, s := range stacks {
 			h, err := newTimerHopper(ctx, s, delay0Limit*time.Millisecond, hopParks)

@@ -26,7 +26,7 @@ func w1Flow() flow {
 
 func runW1(ctx context.Context, b *bench, out *outcome) error {
 	f := w1Flow()
-	f.rate = b.rate(w1Rate)
+	f.rate = b.scale.rate(w1Rate)
 	return b.single(ctx, func(s *stack) error {
 		got, err := b.endToEnd(ctx, s, f)
 		if err != nil {
@@ -44,12 +44,17 @@ func runW1(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// w1single takes everything one by one.
+// w1SingleFlow pushes, pops and acknowledges one message per request.
+func w1SingleFlow(partitions int) flow {
+	f := w1Flow()
+	f.shape.Partitions, f.consumers, f.popBatch, f.singleAck = partitions, max(2*w1Partitions, partitions), 1, true
+	return f
+}
+
 func w1single(partitions int) func(context.Context, *bench, *outcome) error {
 	return func(ctx context.Context, b *bench, out *outcome) error {
-		f := w1Flow()
-		f.shape.Partitions, f.consumers, f.popBatch, f.singleAck = partitions, max(2*w1Partitions, partitions), 1, true
-		f.rate = b.rate(w1SingleRate)
+		f := w1SingleFlow(partitions)
+		f.rate = b.scale.rate(w1SingleRate)
 		return b.single(ctx, func(s *stack) error {
 			got, err := b.endToEnd(ctx, s, f)
 			if err != nil {

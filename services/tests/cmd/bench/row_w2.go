@@ -6,11 +6,12 @@ import (
 )
 
 const (
-	w2Queue      = "w2"
-	w2Partitions = 64
-	w2Batch      = 100
-	w2Pushers    = 8
-	w2Rate       = 40_000 // messages per second, end to end
+	w2Queue       = "w2"
+	w2Partitions  = 64
+	w2Batch       = 100
+	w2Pushers     = 8
+	w2Rate        = 40_000 // messages per second, end to end
+	w2Outstanding = 50_000
 )
 
 func w2Shape() shape { return shape{Queue: w2Queue, Batch: w2Batch, Partitions: w2Partitions} }
@@ -60,11 +61,13 @@ func (b *bench) againstFloors(ctx context.Context, s *stack, out *outcome, f flo
 	return nil
 }
 
+func w2eFlow() flow {
+	return flow{shape: w2Shape(), pushers: w2Pushers, groups: 1, consumers: 4, popBatch: 1000, popPartitions: 16}
+}
+
 func runW2E(ctx context.Context, b *bench, out *outcome) error {
-	f := flow{
-		shape: w2Shape(), pushers: w2Pushers, rate: b.rate(w2Rate),
-		groups: 1, consumers: 4, popBatch: 1000, popPartitions: 16,
-	}
+	f := w2eFlow()
+	f.rate = b.scale.rate(w2Rate)
 	return b.single(ctx, func(s *stack) error {
 		got, err := b.endToEnd(ctx, s, f)
 		if err != nil {
@@ -78,7 +81,7 @@ func runW2E(ctx context.Context, b *bench, out *outcome) error {
 		out.tell("push p99", "ms", each(got, block.pushP99))
 		out.tell("commits per message", "", each(got, block.commits))
 		out.costs(got)
-		return b.closedLoop(ctx, s, out, f, 50_000)
+		return b.closedLoop(ctx, s, out, f, w2Outstanding)
 	})
 }
 
@@ -113,14 +116,17 @@ func (b *bench) closedLoop(ctx context.Context, s *stack, out *outcome, f flow, 
 	return nil
 }
 
-// runCustom is the load that the command line describes.
-func runCustom(c custom) func(context.Context, *bench, *outcome) error {
-	f := flow{
+// flow is the load that the command line describes.
+func (c custom) flow() flow {
+	return flow{
 		shape:   shape{Queue: "custom", Batch: c.Batch, Bytes: c.Bytes, Partitions: c.Partitions, ClientIDs: c.ClientIDs},
 		pushers: c.Pushers, rate: float64(c.Rate),
 		groups: c.Groups, consumers: c.Consumers, popBatch: c.PopBatch, popPartitions: c.PopPartitions,
 	}
+}
+
+func runCustom(c custom) func(context.Context, *bench, *outcome) error {
 	return func(ctx context.Context, b *bench, out *outcome) error {
-		return b.single(ctx, func(s *stack) error { return b.againstFloors(ctx, s, out, f, want{}) })
+		return b.single(ctx, func(s *stack) error { return b.againstFloors(ctx, s, out, c.flow(), want{}) })
 	}
 }

@@ -3,25 +3,26 @@ package main
 import "context"
 
 const (
-	w4Queue   = "w4"
-	w4Batch   = 100
-	w4Pushers = 8
-	w4Rate    = 4000
-	w4PopsOf  = 64 // partitions per pop
+	w4Queue       = "w4"
+	w4Batch       = 100
+	w4Pushers     = 8
+	w4Rate        = 4000
+	w4PopsOf      = 64 // partitions per pop
+	w4Outstanding = 20_000
 
 	residentLimit = 150 // MB
 )
 
-func (b *bench) w4Flow() flow {
+func (s scale) w4Flow() flow {
 	return flow{
-		shape:   shape{Queue: w4Queue, Batch: w4Batch, Partitions: b.scale.Partitions, Spread: true, Random: true},
-		pushers: w4Pushers, rate: b.rate(w4Rate),
+		shape:   shape{Queue: w4Queue, Batch: w4Batch, Partitions: s.Partitions, Spread: true, Random: true},
+		pushers: w4Pushers, rate: s.rate(w4Rate),
 		groups: 1, consumers: 4, popBatch: 1000, popPartitions: w4PopsOf,
 	}
 }
 
 func runW4(ctx context.Context, b *bench, out *outcome) error {
-	f := b.w4Flow()
+	f := b.scale.w4Flow()
 	return b.single(ctx, func(s *stack) error {
 		got, err := b.manyPartitions(ctx, s, f)
 		if err != nil {
@@ -36,7 +37,7 @@ func runW4(ctx context.Context, b *bench, out *outcome) error {
 		out.tell("commits per message", "", each(got, block.commits))
 		out.costs(got)
 		out.tell("broker resident", "MB", b.afterPartitions)
-		return b.closedLoop(ctx, s, out, f, 20_000)
+		return b.closedLoop(ctx, s, out, f, w4Outstanding)
 	})
 }
 
@@ -58,7 +59,7 @@ func (b *bench) manyPartitions(ctx context.Context, s *stack, f flow) ([]block, 
 func runResident(ctx context.Context, b *bench, out *outcome) error {
 	if b.afterPartitions == nil {
 		err := b.single(ctx, func(s *stack) error {
-			got, err := b.manyPartitions(ctx, s, b.w4Flow())
+			got, err := b.manyPartitions(ctx, s, b.scale.w4Flow())
 			out.took(got)
 			return err
 		})

@@ -19,6 +19,9 @@ var tables = []string{tableBroker, tableRetention, tableTimers, tableKV, tableAd
 
 // rows are those of the chosen table, in the order in which they run.
 func rows(o options) []row {
+	if o.ab.enabled() {
+		return abRows(o)
+	}
 	switch o.table {
 	case tableRetention:
 		return retentionRows(o)

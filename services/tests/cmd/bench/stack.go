@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,14 +33,14 @@ const (
 
 // lab is what all rows share: a private PostgreSQL and the built services.
 type lab struct {
-	dir    string
-	data   string   // where PostgreSQL's folder is
-	built  []string // names of the services
-	pg     *pglocal.Server
-	admin  *pgxpool.Pool
-	scale  scale
-	number int    // of the next database
-	server string // what it is, for the report
+	dir      string
+	data     string            // where PostgreSQL's folder is
+	binaries map[string]string // path by service name
+	pg       *pglocal.Server
+	admin    *pgxpool.Pool
+	scale    scale
+	number   int    // of the next database
+	server   string // what it is, for the report
 }
 
 // startLab brings PostgreSQL up with durable settings: nothing that an operator
@@ -49,21 +50,21 @@ func startLab(ctx context.Context, o options) (*lab, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &lab{dir: dir, data: dir, scale: o.scale, built: services(o.table)}
+	l := &lab{dir: dir, data: dir, scale: o.scale, binaries: map[string]string{"broker": o.broker}}
 	if o.fast {
 		if l.data, err = pglocal.MakeScratch("queen-bench-data-"); err != nil {
 			l.stop()
 			return nil, err
 		}
 	}
-	if err := l.start(ctx, o.fast); err != nil {
+	if err := l.start(ctx, o); err != nil {
 		l.stop()
 		return nil, err
 	}
 	return l, nil
 }
 
-func (l *lab) start(ctx context.Context, fast bool) (err error) {
+func (l *lab) start(ctx context.Context, o options) (err error) {
 	if err := os.Chmod(l.dir, 0o755); err != nil {
 		return err
 	}
@@ -71,15 +72,19 @@ func (l *lab) start(ctx context.Context, fast bool) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, name := range l.built {
+	for _, name := range services(o.table) {
+		if l.binaries[name] != "" {
+			continue
+		}
+		l.binaries[name] = filepath.Join(l.dir, "queen-"+name)
 		progress("building the %s", name)
-		if err := process.Build(ctx, root, "./services/"+name, l.binary(name)); err != nil {
+		if err := process.Build(ctx, root, "./services/"+name, l.binaries[name]); err != nil {
 			return err
 		}
 	}
 	progress("starting PostgreSQL")
 	l.pg, err = pglocal.Start(ctx, pglocal.Options{
-		Dir: filepath.Join(l.data, pglocal.ScratchData), Fast: fast,
+		Dir: filepath.Join(l.data, pglocal.ScratchData), Fast: o.fast,
 		Settings: map[string]string{"max_connections": strconv.Itoa(maxConns)},
 	})
 	if err != nil {
@@ -92,9 +97,6 @@ func (l *lab) start(ctx context.Context, fast bool) (err error) {
 		current_setting('fsync'), current_setting('synchronous_commit'))`
 	return l.admin.QueryRow(ctx, q).Scan(&l.server)
 }
-
-// binary is where a service is built.
-func (l *lab) binary(name string) string { return filepath.Join(l.dir, "queen-"+name) }
 
 // repositoryRoot is the nearest parent folder with a go.work file.
 func repositoryRoot() (string, error) {
@@ -144,6 +146,7 @@ type crew struct {
 	sweepers int
 	apart    bool     // they tell each other nothing
 	env      []string // of the brokers
+	binary   string   // of the brokers; empty: the default
 }
 
 // members are all that may give each other hints.
@@ -151,32 +154,38 @@ func (c crew) members() int { return c.brokers + c.sweepers }
 
 // service is one process of a stack.
 type service struct {
-	name string
-	addr string // of its health route, and of a broker's API
-	env  []string
-	log  *os.File
-	proc *process.Process
+	name   string
+	addr   string // of its health route, and of a broker's API
+	env    []string
+	binary string // empty: the default for its name
+	log    *os.File
+	proc   *process.Process
 }
 
 // with runs fn on n brokers that share a fresh database, and removes them
 // afterwards. An error carries the end of the services' logs.
 func (l *lab) with(ctx context.Context, n int, fn func(s *stack) error) error {
+	return l.staff(ctx, crewOf(n), fn)
+}
+
+// crewOf is n brokers. Several brokers get smaller pools, because they share one PostgreSQL.
+func crewOf(n int) crew {
 	c := crew{brokers: n}
 	if n > 1 {
 		c.env = []string{"DB_POOL_SIZE=" + strconv.Itoa(sharedPool)}
 	}
-	return l.staff(ctx, c, fn)
+	return c
 }
 
 // several is staff for n stacks at the same time.
-func (l *lab) several(ctx context.Context, n int, c crew, fn func(stacks []*stack) error) error {
+func (l *lab) several(ctx context.Context, crews []crew, fn func(stacks []*stack) error) error {
 	var stacks []*stack
 	var next func() error
 	next = func() error {
-		if len(stacks) == n {
+		if len(stacks) == len(crews) {
 			return fn(stacks)
 		}
-		return l.staff(ctx, c, func(s *stack) error {
+		return l.staff(ctx, crews[len(stacks)], func(s *stack) error {
 			stacks = append(stacks, s)
 			return next()
 		})
@@ -220,6 +229,7 @@ func (s *stack) start(ctx context.Context, c crew) error {
 		if err != nil {
 			return err
 		}
+		b.binary = c.binary
 		s.brokers = append(s.brokers, b)
 	}
 	for i := range c.sweepers {
@@ -287,7 +297,7 @@ func (s *stack) newService(name string, i, port int, more []string) (*service, e
 }
 
 func (v *service) start(ctx context.Context, l *lab) (err error) {
-	if v.proc, err = process.Start(v.name, l.binary(v.name), v.env, v.log); err != nil {
+	if v.proc, err = process.Start(v.name, cmp.Or(v.binary, l.binaries[v.name]), v.env, v.log); err != nil {
 		return err
 	}
 	ready, cancel := context.WithTimeout(ctx, bootTimeout)
