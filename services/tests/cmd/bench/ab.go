@@ -60,20 +60,20 @@ func (o abOptions) sides() []abSide {
 
 // abLoad is the load of a row in an A/B run.
 type abLoad struct {
-	crew crew
+	spec stackSpec
 	// prepare fills the database of one side and returns a constructor of its
 	// closed-loop load.
 	prepare func(ctx context.Context, b *bench, s *stack) (func() runner, error)
-	// paced is the open-loop load; nil if the row has none.
-	paced *flow
+	// open is the open-loop load; nil if the row has none.
+	open *flow
 }
 
 // abFlow runs f in a closed loop with at most outstanding unacknowledged
 // messages, and in an open loop if f has a rate. setup may be nil.
-func abFlow(c crew, f flow, outstanding int64, setup func(context.Context, *stack) error) abLoad {
-	l := abLoad{crew: c}
+func abFlow(c stackSpec, f flow, outstanding int64, setup func(context.Context, *stack) error) abLoad {
+	l := abLoad{spec: c}
 	if f.rate > 0 {
-		l.paced = &f
+		l.open = &f
 	}
 	closed := f
 	closed.rate, closed.outstanding = 0, outstanding
@@ -92,7 +92,7 @@ func abFlow(c crew, f flow, outstanding int64, setup func(context.Context, *stac
 // abRows are the rows of an A/B run. They have the names and loads of the rows
 // in the tables.
 func abRows(o options) []row {
-	sc, one := o.scale, crewOf(1)
+	sc, one := o.scale, brokerSpec(1)
 	at := func(f flow, rate float64) flow {
 		f.rate = sc.rate(rate)
 		return f
@@ -108,17 +108,22 @@ func abRows(o options) []row {
 		abRow("w1", false, abFlow(one, at(w1Flow(), w1Rate), w1Outstanding, nil)),
 		abRow("w1s", false, abFlow(one, at(w1SingleFlow(w1Partitions), w1SingleRate), abSingleOutstanding, nil)),
 		abRow("w4", false, abFlow(one, w4, w4Outstanding, makePartitions)),
-		abRow("three", true, abFlow(crewOf(3), at(w1Flow(), threeRate), w1Outstanding, nil)),
-		abRow("three-balanced", true, abFlow(crewOf(3), at(balanced, threeRate), w1Outstanding, nil)),
-		abRow("dedup", true, abLoad{crew: one, prepare: abDedup}),
-		abRow("big-segments", true, abLoad{crew: one, prepare: abBigSegments}),
-		abRow("kv", true, abLoad{crew: crew{brokers: 1, env: unlimited}, prepare: abKV}),
-		abRow("custom", true, abFlow(one, o.custom.flow(), w1Outstanding, nil)),
+		abRow("three", true, abFlow(brokerSpec(3), at(w1Flow(), threeRate), w1Outstanding, nil)),
+		abRow("three-balanced", true, abFlow(brokerSpec(3), at(balanced, threeRate), w1Outstanding, nil)),
+		abRow("dedup", true, abLoad{spec: one, prepare: abDedup}),
+		abRow("big-segments", true, abLoad{spec: one, prepare: abBigSegments}),
+		abRow("kv", true, abLoad{spec: stackSpec{brokers: 1, env: unlimited}, prepare: abKV}),
+		abRow("custom", true, abFlow(one, o.custom.flow(), o.custom.outstanding(), nil)),
 	}
 }
 
 // abSingleOutstanding bounds the backlog of w1s, which drains slowly after each block.
 const abSingleOutstanding = 1000
+
+// outstanding allows a backlog of a few pops per consumer.
+func (c custom) outstanding() int64 {
+	return int64(max(abSingleOutstanding, 10*c.Consumers*c.PopBatch))
+}
 
 func abDedup(ctx context.Context, b *bench, s *stack) (func() runner, error) {
 	if err := b.makeHistory(ctx, s); err != nil {
@@ -142,12 +147,12 @@ func abKV(ctx context.Context, b *bench, s *stack) (func() runner, error) {
 func abRow(name string, extra bool, l abLoad) row {
 	run := func(ctx context.Context, b *bench, out *outcome) error {
 		sides := b.opts.ab.sides()
-		crews := make([]crew, len(sides))
+		specs := make([]stackSpec, len(sides))
 		for i, x := range sides {
-			crews[i] = l.crew
-			crews[i].binary, crews[i].env = x.broker, slices.Concat(l.crew.env, x.env)
+			specs[i] = l.spec
+			specs[i].binary, specs[i].env = x.broker, slices.Concat(l.spec.env, x.env)
 		}
-		return b.lab.several(ctx, crews, func(stacks []*stack) error { return b.runAB(ctx, out, l, sides, stacks) })
+		return b.testbed.withStacks(ctx, specs, func(stacks []*stack) error { return b.runAB(ctx, out, l, sides, stacks) })
 	}
 	return row{name: name, what: "A/B of the load of row " + name, extra: extra, run: run}
 }
@@ -155,20 +160,20 @@ func abRow(name string, extra bool, l abLoad) row {
 // runAB alternates the sides, first in the open loop, if there is one, and then
 // in the closed loop, which leaves tables of different sizes behind.
 func (b *bench) runAB(ctx context.Context, out *outcome, l abLoad, sides []abSide, stacks []*stack) error {
-	var closed []contender
+	var closed []variant
 	for i, s := range stacks {
 		newRun, err := l.prepare(ctx, b, s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", sides[i].name, err)
 		}
-		closed = append(closed, contender{sides[i].name, s, newRun})
+		closed = append(closed, variant{sides[i].name, s, newRun})
 	}
-	if l.paced != nil {
-		got, err := b.pacedAB(ctx, *l.paced, sides, stacks)
+	if l.open != nil {
+		got, err := b.openLoopAB(ctx, *l.open, sides, stacks)
 		if err != nil {
 			return err
 		}
-		out.addAB(fmt.Sprintf("at %.0f/s", l.paced.rate), sides, got)
+		out.addAB(fmt.Sprintf("at %.0f/s", l.open.rate), sides, got)
 	}
 	got, err := b.alternate(ctx, closed...)
 	if err != nil {
@@ -178,9 +183,9 @@ func (b *bench) runAB(ctx context.Context, out *outcome, l abLoad, sides []abSid
 	return nil
 }
 
-// pacedAB limits the driver's processors for the reason given at endToEnd.
-func (b *bench) pacedAB(ctx context.Context, f flow, sides []abSide, stacks []*stack) ([][]block, error) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(b.scale.Pacers))
+// openLoopAB limits the driver's processors for the reason given at endToEnd.
+func (b *bench) openLoopAB(ctx context.Context, f flow, sides []abSide, stacks []*stack) ([][]block, error) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(b.scale.DriverProcs))
 	var flows []side
 	for i, s := range stacks {
 		flows = append(flows, side{sides[i].name + ", open loop", s, f})
@@ -190,7 +195,7 @@ func (b *bench) pacedAB(ctx context.Context, f flow, sides []abSide, stacks []*s
 
 // addAB adds the values of side A and the ratio of each B side to A, round by round.
 func (o *outcome) addAB(loop string, sides []abSide, blocks [][]block) {
-	o.took(blocks...)
+	o.addFailures(blocks...)
 	for _, m := range []struct {
 		name, unit string
 		read       func(block) float64
@@ -199,9 +204,9 @@ func (o *outcome) addAB(loop string, sides []abSide, blocks [][]block) {
 		{"server CPU", "µs each", block.serverCPU},
 		{"p99", "ms", block.p99},
 	} {
-		o.tell(fmt.Sprintf("%s, %s: A", loop, m.name), m.unit, each(blocks[0], m.read))
+		o.addInfo(fmt.Sprintf("%s, %s: A", loop, m.name), m.unit, each(blocks[0], m.read))
 		for i := 1; i < len(sides); i++ {
-			o.tell(fmt.Sprintf("%s, %s: %s", loop, m.name, sides[i].name), "× A", ratios(blocks[i], blocks[0], m.read))
+			o.addInfo(fmt.Sprintf("%s, %s: %s", loop, m.name, sides[i].name), "× A", ratios(blocks[i], blocks[0], m.read))
 		}
 	}
 }

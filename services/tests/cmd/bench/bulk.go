@@ -12,30 +12,30 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 )
 
-// bulk says what to write past the broker, as many as fast as possible: new
-// partitions with segments, hashes and cursors, as brokers would have left them.
+// bulk describes partitions to write directly to the database, which is much faster than pushing.
+// They get the segments, hashes and cursors that a broker would have written.
 type bulk struct {
 	queue      string
-	queues     int           // that many, numbered, with labels; 0: one of exactly that name
+	queues     int           // number of queues, named with a namespace and a task; 0: one queue named queue
 	partitions int           // per queue
 	segments   int           // per partition
 	messages   int           // per segment
-	age        time.Duration // of the first segment; the others are spread up to the age until
+	age        time.Duration // age of the first segment; the others are spread evenly down to until
 	until      time.Duration
-	// spread is by how much more the last write of the oldest partition dates back than that
-	// of the youngest, by whose age the hashes are kept; 0: time runs alike in all partitions.
+	// spread is the largest random amount added to all ages of one partition. Which segments have
+	// hashes is decided without it.
 	spread time.Duration
-	groups int // how many groups have a cursor in every partition
-	// unread is the share of a partition that the last group has not read; the others
-	// have everything.
+	groups int // number of groups with a cursor in every partition
+	// unread is the fraction of each partition that the last group has not read. The other groups
+	// have read everything.
 	unread float64
 }
 
-// hashesKept is how long the hashes of a queue with usual options are kept:
-// those of older segments are gone.
+// hashesKept is how long a queue with default options keeps its hashes. Older segments have none.
 const hashesKept = time.Hour
 
-// The age of segment g is until + span * (1 - g / segments), and what its partition is older.
+// The age of segment g is until + span * (1 - g / segments), plus its partition's share of the
+// spread.
 const (
 	bulkQueue = `SELECT queen.log_provision_v1(array_fill($2::uuid, ARRAY[cardinality(n)]), n, array_fill(NULL::text, ARRAY[cardinality(n)]))
 		FROM (SELECT $1::text[] AS n) AS names`
@@ -49,10 +49,11 @@ const (
 				THEN l.now - make_interval(secs => @until::float8 + @span * (1 - @hashed::float8 / @segments)) END
 		FROM (
 			SELECT q.id, i, now() - make_interval(secs => @spread::float8 * random()) AS now
-			FROM queen.queues AS q, generate_series(0, @lanes::int - 1) AS i
+			FROM queen.queues AS q, generate_series(0, @partitions::int - 1) AS i
 			WHERE q.name = ANY (@queues)
 		) AS l`
-	// The segments of the partitions lie among each other, as they came.
+	// The segments of different partitions are interleaved in the table, as they are after real
+	// pushes.
 	bulkSegments = `INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
 		SELECT s.id, s.g * @messages::bigint, (s.g + 1) * @messages::bigint - 1,
 			s.created_at + make_interval(secs => @span::float8 * s.g / @segments),
@@ -82,13 +83,13 @@ const (
 		WHERE q.name = ANY (@queues)`
 )
 
-// Of numbered queues so many are named alike up to the first dot, and the second one.
+// The names of numbered queues use this many distinct namespaces and tasks.
 const (
 	bulkNamespaces = 10
 	bulkTasks      = 40
 )
 
-// names are those of the queues.
+// names returns the queue names.
 func (k bulk) names() []string {
 	if k.queues == 0 {
 		return []string{k.queue}
@@ -100,11 +101,11 @@ func (k bulk) names() []string {
 	return names
 }
 
-// defaultTenant is the owner of everything without a tenancy header.
+// defaultTenant owns all data of requests without a tenant header.
 var defaultTenant = uuid.MustParse("00000000-0000-0000-0000-000000000001")
 
-// write stores the partitions. Their transaction ids are nobody's: no message can be
-// a duplicate of one of them.
+// write stores the partitions. Their hashes are synthetic, so no pushed message is a duplicate of a
+// stored one.
 func (k bulk) write(ctx context.Context, db *pgxpool.Pool, payload func() ([]byte, error)) error {
 	blobs, err := k.blobs(payload)
 	if err != nil {
@@ -119,7 +120,7 @@ func (k bulk) write(ctx context.Context, db *pgxpool.Pool, payload func() ([]byt
 		return fmt.Errorf("create %s: %w", k.queue, err)
 	}
 	args := pgx.NamedArgs{
-		"queues": k.names(), "lanes": k.partitions, "segments": k.segments, "messages": k.messages,
+		"queues": k.names(), "partitions": k.partitions, "segments": k.segments, "messages": k.messages,
 		"until": k.until.Seconds(), "span": (k.age - k.until).Seconds(), "spread": k.spread.Seconds(),
 		"hashed": k.withoutHashes(),
 		"groups": k.groups, "unread": k.unread, "blobs": blobs,
@@ -133,8 +134,7 @@ func (k bulk) write(ctx context.Context, db *pgxpool.Pool, payload func() ([]byt
 	return tx.Commit(ctx)
 }
 
-// withoutHashes is how many segments at the start of a partition are too old to have
-// their hashes.
+// withoutHashes returns how many segments at the start of a partition are too old to have hashes.
 func (k bulk) withoutHashes() int {
 	g := 0
 	for g < k.segments && k.until+(k.age-k.until)*time.Duration(k.segments-g)/time.Duration(k.segments) > hashesKept {

@@ -16,34 +16,33 @@ import (
 	"github.com/queenmq/queen/pkg/socket"
 )
 
-// requestTimeout bounds one request; a long poll asks for less.
+// requestTimeout bounds one request. Long polls use a shorter timeout.
 const requestTimeout = 30 * time.Second
 
 const (
 	readBuffer      = 32 << 10
 	smallReadBuffer = 512
-	maxReply        = 64 << 20
+	maxResponse     = 64 << 20
 )
 
-// conn is one persistent HTTP/1.1 connection to a broker, used by one worker. A
-// request is written as it was prepared and its answer read into one buffer:
-// net/http's client would cost the driver several times as much, on processors
-// that it shares with the servers.
+// conn is one worker's persistent HTTP/1.1 connection to a broker. It writes prebuilt requests and
+// reads each response into one reused buffer. The net/http client would cost several times as much
+// processor time, which the driver shares with the servers.
 type conn struct {
 	addr  string
-	small bool // one of very many: keep the buffer small
+	small bool // use a small read buffer, for rows with thousands of connections
 	nc    net.Conn
 	r     *bufio.Reader
 	body  []byte
 }
 
-// reply is an answer; the body is valid until the next request.
-type reply struct {
+// response is an HTTP response. Its body is valid until the next request on the connection.
+type response struct {
 	status int
 	body   []byte
 }
 
-// appendHead appends the head of a request whose body has that many bytes.
+// appendHead appends the request line and headers for a body of the given length.
 func appendHead(dst []byte, method, path string, length int) []byte {
 	dst = append(dst, method...)
 	dst = append(dst, ' ')
@@ -57,16 +56,15 @@ func appendHead(dst []byte, method, path string, length int) []byte {
 	return append(dst, "\r\n"...)
 }
 
-// newRequest is a whole request.
+// newRequest returns a complete HTTP request.
 func newRequest(method, path, body string) []byte {
 	return append(appendHead(nil, method, path, len(body)), body...)
 }
 
-// do sends a whole request and reads its answer. After an error the next call
-// opens a new connection.
-func (c *conn) do(ctx context.Context, request []byte) (reply, error) {
+// do sends a request and reads its response. After an error, the next call opens a new connection.
+func (c *conn) do(ctx context.Context, request []byte) (response, error) {
 	if err := c.send(ctx, request); err != nil {
-		return reply{}, err
+		return response{}, err
 	}
 	return c.receive()
 }
@@ -98,7 +96,7 @@ func (c *conn) send(ctx context.Context, request []byte) error {
 	return nil
 }
 
-func (c *conn) receive() (reply, error) {
+func (c *conn) receive() (response, error) {
 	r, keep, err := c.read()
 	if err != nil {
 		return r, c.failed(err)
@@ -121,9 +119,9 @@ func (c *conn) close() {
 	}
 }
 
-var errReply = errors.New("unreadable answer")
+var errResponse = errors.New("malformed response")
 
-// head is what of an answer's head matters to the reader.
+// head holds the status and the headers that are needed to read the body.
 type head struct {
 	status  int
 	length  int // -1: unknown
@@ -131,10 +129,10 @@ type head struct {
 	closing bool
 }
 
-func (c *conn) read() (_ reply, keep bool, err error) {
+func (c *conn) read() (_ response, keep bool, err error) {
 	h, err := c.readHead()
 	if err != nil {
-		return reply{}, false, err
+		return response{}, false, err
 	}
 	c.body = c.body[:0]
 	switch {
@@ -142,11 +140,11 @@ func (c *conn) read() (_ reply, keep bool, err error) {
 	case h.chunked:
 		err = c.readChunks()
 	case h.length < 0:
-		err = fmt.Errorf("%w: no length", errReply)
+		err = fmt.Errorf("%w: no length", errResponse)
 	default:
 		err = c.readBody(h.length)
 	}
-	return reply{h.status, c.body}, !h.closing, err
+	return response{h.status, c.body}, !h.closing, err
 }
 
 func (c *conn) readHead() (head, error) {
@@ -157,7 +155,7 @@ func (c *conn) readHead() (head, error) {
 	}
 	const version, digits = "HTTP/1.1 ", 3
 	if len(line) < len(version)+digits || string(line[:len(version)]) != version {
-		return h, fmt.Errorf("%w: %.60q", errReply, line)
+		return h, fmt.Errorf("%w: %.60q", errResponse, line)
 	}
 	h.status = number(line[len(version) : len(version)+digits])
 	for {
@@ -182,7 +180,7 @@ func (h *head) take(line []byte) {
 	}
 }
 
-// line reads one line without its end.
+// line reads one line and strips the line ending.
 func (c *conn) line() ([]byte, error) {
 	line, err := c.r.ReadSlice('\n')
 	return bytes.TrimRight(line, "\r\n"), err
@@ -191,8 +189,8 @@ func (c *conn) line() ([]byte, error) {
 // readBody appends n bytes to the body.
 func (c *conn) readBody(n int) error {
 	at := len(c.body)
-	if at+n > maxReply {
-		return fmt.Errorf("%w: more than %d bytes", errReply, maxReply)
+	if at+n > maxResponse {
+		return fmt.Errorf("%w: more than %d bytes", errResponse, maxResponse)
 	}
 	if cap(c.body) < at+n {
 		c.body = append(make([]byte, 0, max(at+n, 2*cap(c.body))), c.body...)
@@ -210,13 +208,13 @@ func (c *conn) readChunks() error {
 		}
 		n, err := strconv.ParseUint(string(line), 16, 31)
 		if err != nil {
-			return fmt.Errorf("%w: chunk of length %.20q", errReply, line)
+			return fmt.Errorf("%w: chunk of length %.20q", errResponse, line)
 		}
 		if err := c.readBody(int(n)); err != nil {
 			return err
 		}
 		if line, err = c.line(); err != nil || len(line) != 0 {
-			return errors.Join(errReply, err)
+			return errors.Join(errResponse, err)
 		}
 		if n == 0 {
 			return nil
@@ -224,7 +222,7 @@ func (c *conn) readChunks() error {
 	}
 }
 
-// number reads a non-negative decimal; anything else is -1.
+// number parses a non-negative decimal number. It returns -1 for any other text.
 func number(text []byte) int {
 	if len(text) == 0 || len(text) > 18 {
 		return -1
@@ -239,13 +237,14 @@ func number(text []byte) int {
 	return n
 }
 
-// client spreads a worker's requests over brokers, one connection to each, in turn.
+// client sends a worker's requests to the brokers in round-robin order, over one connection per
+// broker.
 type client struct {
 	conns []*conn
-	next  *atomic.Int64 // its own, or that of a balancer which all workers share
+	next  *atomic.Int64 // round-robin counter; all workers share one when a balancer is simulated
 }
 
-// newClient begins with a different broker for each worker.
+// newClient starts each worker at a different broker.
 func newClient(addrs []string, worker int) *client {
 	c := &client{next: new(atomic.Int64)}
 	c.next.Store(int64(worker))
@@ -255,7 +254,7 @@ func newClient(addrs []string, worker int) *client {
 	return c
 }
 
-func (c *client) do(ctx context.Context, request []byte) (reply, error) {
+func (c *client) do(ctx context.Context, request []byte) (response, error) {
 	return c.conns[int(c.next.Add(1)-1)%len(c.conns)].do(ctx, request)
 }
 
@@ -265,8 +264,8 @@ func (c *client) close() {
 	}
 }
 
-// expect is do with one wanted status.
-func (c *client) expect(ctx context.Context, request []byte, status int) (reply, error) {
+// expect calls do and returns an error unless the response has the given status.
+func (c *client) expect(ctx context.Context, request []byte, status int) (response, error) {
 	r, err := c.do(ctx, request)
 	if err == nil && r.status != status {
 		err = unexpected(request, r)
@@ -274,8 +273,8 @@ func (c *client) expect(ctx context.Context, request []byte, status int) (reply,
 	return r, err
 }
 
-// unexpected describes an answer that is not the wanted one.
-func unexpected(request []byte, r reply) error {
+// unexpected returns an error that describes a wrong response.
+func unexpected(request []byte, r response) error {
 	line, _, _ := bytes.Cut(request, []byte(" HTTP"))
-	return fmt.Errorf("%s answered %d: %.200s", line, r.status, r.body)
+	return fmt.Errorf("%s returned %d: %.200s", line, r.status, r.body)
 }

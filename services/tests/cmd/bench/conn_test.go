@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestConnSpeaksToARealServer(t *testing.T) {
+func TestConnReadsResponsesAndReconnects(t *testing.T) {
 	t.Parallel()
 	opened := map[string]bool{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -37,25 +37,25 @@ func TestConnSpeaksToARealServer(t *testing.T) {
 	t.Cleanup(server.Close)
 	c := &conn{addr: server.Listener.Addr().String()}
 	t.Cleanup(c.close)
-	ask := func(method, path, body string) reply {
+	send := func(method, path, body string) response {
 		r, err := c.do(t.Context(), newRequest(method, path, body))
 		require.NoError(t, err)
 		return r
 	}
-	r := ask(http.MethodPost, "/echo?a=b", strings.Repeat("long ", 50_000))
+	r := send(http.MethodPost, "/echo?a=b", strings.Repeat("long ", 50_000))
 	require.Equal(t, http.StatusCreated, r.status)
 	require.Equal(t, "POST a=b "+strings.Repeat("long ", 50_000), string(r.body))
-	r = ask(http.MethodGet, "/nothing", "")
+	r = send(http.MethodGet, "/nothing", "")
 	require.Equal(t, http.StatusNoContent, r.status)
 	require.Empty(t, r.body)
-	require.Len(t, ask(http.MethodGet, "/chunked", "").body, 120_000)
+	require.Len(t, send(http.MethodGet, "/chunked", "").body, 120_000)
 	require.Len(t, opened, 1, "the connection is kept")
-	require.Equal(t, "bye", string(ask(http.MethodGet, "/bye", "").body))
-	require.Equal(t, "GET  ", string(ask(http.MethodGet, "/echo", "").body))
+	require.Equal(t, "bye", string(send(http.MethodGet, "/bye", "").body))
+	require.Equal(t, "GET  ", string(send(http.MethodGet, "/echo", "").body))
 	require.Len(t, opened, 2, "a closed connection is opened again")
 }
 
-func TestConnRejectsWhatItCannotRead(t *testing.T) {
+func TestConnRejectsMalformedResponses(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"no HTTP":          "hello\r\n\r\n",
@@ -77,12 +77,12 @@ func TestConnRejectsWhatItCannotRead(t *testing.T) {
 			c := &conn{nc: near, r: bufio.NewReader(near)}
 			_, err := c.receive()
 			require.Error(t, err)
-			require.Nil(t, c.nc, "the connection is given up")
+			require.Nil(t, c.nc, "the connection is closed")
 		})
 	}
 }
 
-func TestClientsTakeTurnsAmongBrokers(t *testing.T) {
+func TestClientUsesBrokersRoundRobin(t *testing.T) {
 	t.Parallel()
 	var addrs []string
 	for _, name := range []string{"a", "b", "c"} {
@@ -102,7 +102,7 @@ func TestClientsTakeTurnsAmongBrokers(t *testing.T) {
 	}
 	require.Equal(t, "bcab", seen)
 	_, err := c.expect(t.Context(), newRequest(http.MethodGet, "/x", ""), http.StatusTeapot)
-	require.EqualError(t, err, "GET /x answered 200: c")
+	require.EqualError(t, err, "GET /x returned 200: c")
 }
 
 func TestNumber(t *testing.T) {

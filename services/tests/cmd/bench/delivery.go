@@ -11,35 +11,35 @@ import (
 )
 
 const (
-	// hopLeast is the least time that a pop waits before its message comes.
-	hopLeast = 20 * time.Millisecond
-	// meshLooks is how long the services may take to find each other, which shows
-	// in hopsInARow quick deliveries.
-	meshLooks  = 10
+	// minParkTime is the shortest time that a pop is parked before its message is sent.
+	minParkTime = 20 * time.Millisecond
+	// The services have meshChecks check intervals to connect to each other. They count as
+	// connected after hopsInARow consecutive fast deliveries.
+	meshChecks = 10
 	hopsInARow = 5
 )
 
-// hopper has single messages delivered to pops that are parked.
-type hopper struct {
+// deliveryProbe measures hops: deliveries of single messages to parked pops.
+type deliveryProbe struct {
 	queue    string
 	from, to *conn
-	limit    time.Duration // of a quick delivery
-	parks    time.Duration // up to how much longer than hopLeast a pop waits
-	// request asks for a message that says when it was asked for, and accepted is in
-	// the answer.
+	limit    time.Duration // a delivery within this time counts as fast
+	parks    time.Duration // largest random addition to minParkTime
+	// request builds a request that produces one message with the given time in its payload. A
+	// successful response contains accepted.
 	request  func(n int, at time.Time) []byte
 	accepted []byte
 	n        int
 }
 
-func (h *hopper) close() {
+func (h *deliveryProbe) close() {
 	h.from.close()
 	h.to.close()
 }
 
-// settle waits for the services to find each other. If they do not, the figures
-// will show it.
-func (h *hopper) settle(ctx context.Context, timeout time.Duration) error {
+// awaitMesh waits for the services to connect to each other. A timeout is not an error, because the
+// measured latencies will show it.
+func (h *deliveryProbe) awaitMesh(ctx context.Context, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout)
 	for quick := 0; quick < hopsInARow && time.Now().Before(deadline); quick++ {
 		d, err := h.hop(ctx)
@@ -53,8 +53,8 @@ func (h *hopper) settle(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// hops measures so many deliveries.
-func (h *hopper) hops(ctx context.Context, n int) (*hdrhistogram.Histogram, error) {
+// hops measures n deliveries.
+func (h *deliveryProbe) hops(ctx context.Context, n int) (*hdrhistogram.Histogram, error) {
 	hops := newHistogram()
 	for range n {
 		d, err := h.hop(ctx)
@@ -66,14 +66,14 @@ func (h *hopper) hops(ctx context.Context, n int) (*hdrhistogram.Histogram, erro
 	return hops, nil
 }
 
-// hop parks a pop, asks for a message, waits for it and acknowledges it.
-func (h *hopper) hop(ctx context.Context) (time.Duration, error) {
+// hop parks a pop, produces a message, times its delivery and acknowledges it.
+func (h *deliveryProbe) hop(ctx context.Context) (time.Duration, error) {
 	h.n++
 	pop := popRequest(h.queue, groupName(0), 1, 1, requestTimeout/2, "")
 	if err := h.to.send(ctx, pop); err != nil {
 		return 0, err
 	}
-	if !waitUntil(ctx, time.Now().Add(hopLeast+time.Duration(newRand(h.n).Int64N(int64(h.parks))))) {
+	if !waitUntil(ctx, time.Now().Add(minParkTime+time.Duration(newRand(h.n).Int64N(int64(h.parks))))) {
 		return 0, ctx.Err()
 	}
 	began := time.Now()
@@ -99,7 +99,7 @@ func (h *hopper) hop(ctx context.Context) (time.Duration, error) {
 	return d, h.ack(ctx, messages[0])
 }
 
-func (h *hopper) ack(ctx context.Context, m message) error {
+func (h *deliveryProbe) ack(ctx context.Context, m message) error {
 	request := newRequest(http.MethodPost, "/api/v1/ack", string(appendAck(nil, groupName(0), m)))
 	a, err := h.to.do(ctx, request)
 	if err == nil && !bytes.Contains(a.body, succeededMark) {

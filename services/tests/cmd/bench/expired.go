@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// A backlog that retention has to delete.
+// These describe a backlog of expired segments for retention to delete.
 const (
 	staleQueue    = "stale"
-	staleSegments = 1000 // of a partition
-	staleMessages = 19   // of a segment, which makes it about 6 kB
+	staleSegments = 1000 // per partition
+	staleMessages = 19   // per segment, about 6 kB
 	staleAge      = 4 * time.Hour
 	staleUntil    = 2 * time.Hour
 
-	// staleOn lets everything of such a backlog go, and nothing that is pushed
-	// meanwhile; staleOff keeps all.
+	// staleOn expires the whole backlog but no message pushed during the run. staleOff keeps
+	// everything.
 	staleOn  = `{"retentionEnabled":true,"retentionSeconds":3600}`
 	staleOff = `{"retentionEnabled":false}`
 
-	awaitLook = 50 * time.Millisecond
-	timeout   = 10 * time.Minute
+	awaitInterval = 50 * time.Millisecond
+	timeout       = 10 * time.Minute
 )
 
-// staleBulk is a backlog of about so many segments in a queue of its own.
+// staleBulk describes a backlog of about the given number of segments.
 func staleBulk(queue string, segments int) bulk {
 	perPartition := min(staleSegments, segments)
 	return bulk{
@@ -34,16 +34,16 @@ func staleBulk(queue string, segments int) bulk {
 
 func (k bulk) total() int { return len(k.names()) * k.partitions * k.segments }
 
-// makeStale writes a backlog that is kept until retention is switched on.
+// makeStale writes a backlog into a queue that has retention turned off.
 func (s *stack) makeStale(ctx context.Context, k bulk) error {
-	progress("  making %d segments in %d lanes of %s", k.total(), k.partitions, k.queue)
+	progress("  creating %d segments in %d partitions of %s", k.total(), k.partitions, k.queue)
 	if err := s.configure(ctx, k.queue, staleOff); err != nil {
 		return err
 	}
 	return k.write(ctx, s.db, func() ([]byte, error) { return newPayload(payloadBytes) })
 }
 
-// segmentBytes is the size of the stored segments of a queue.
+// segmentBytes returns the average stored size of a sample of a queue's segments.
 func (s *stack) segmentBytes(ctx context.Context, queue string) (float64, error) {
 	const q = `SELECT avg(octet_length(s.blob))::float8
 		FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
@@ -63,10 +63,10 @@ func (s *stack) left(ctx context.Context, queue string) (int, error) {
 	return n, err
 }
 
-// awaitSweep waits until retention has emptied every partition of a queue. The answer
-// is the time from the start of its first step to the end of the last one.
+// awaitSweep waits until retention has emptied every partition of a queue. It returns the time from
+// the start of the first step to the end of the last.
 func (s *stack) awaitSweep(ctx context.Context, queue string) (time.Duration, error) {
-	// The history names no queue: partitions do.
+	// The history has no queue column, so it is joined through the partitions.
 	const q = `SELECT count(*) FILTER (WHERE p.log_start <= p.last_offset),
 			clock_timestamp() - min(h.began)
 		FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
@@ -85,7 +85,7 @@ func (s *stack) awaitSweep(ctx context.Context, queue string) (time.Duration, er
 	return *elapsed, nil
 }
 
-// await asks again and again until something is done.
+// await polls until done returns true or an error, or the timeout passes.
 func (s *stack) await(ctx context.Context, what string, done func() (bool, error)) error {
 	deadline := time.Now().Add(timeout)
 	for {
@@ -94,13 +94,13 @@ func (s *stack) await(ctx context.Context, what string, done func() (bool, error
 			return err
 		case time.Now().After(deadline):
 			return fmt.Errorf("%s: not done after %s", what, timeout)
-		case !waitUntil(ctx, time.Now().Add(awaitLook)):
+		case !waitUntil(ctx, time.Now().Add(awaitInterval)):
 			return ctx.Err()
 		}
 	}
 }
 
-// vacuumSegments cleans up after a deletion.
+// vacuumSegments removes the dead rows that a deletion left.
 func (s *stack) vacuumSegments(ctx context.Context) error {
 	_, err := s.db.Exec(ctx, "VACUUM queen.log_segments")
 	return err

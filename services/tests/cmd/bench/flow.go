@@ -13,33 +13,31 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// drainQuiets bounds the wait for the last messages, in times that it may go on
-// without progress.
-const drainQuiets = 12
+// drainTimeouts bounds the total wait for the last messages, as a multiple of the stall timeout.
+const drainTimeouts = 12
 
-// flow is a load on brokers: pushes, and consumers that read and acknowledge
-// everything.
+// flow is a load on brokers: producers, and consumers that pop and acknowledge every message.
 type flow struct {
 	shape   shape
 	pushers int
 	rate    float64 // messages per second offered; 0: closed loop
-	// outstanding bounds what a closed loop pushes ahead of the consumers, so
-	// that it measures the slower side and leaves no long backlog; 0: no bound.
+	// outstanding limits the unacknowledged messages of a closed loop, so that it measures the
+	// slower of pushing and consuming and leaves no long backlog. 0 means no limit.
 	outstanding int64
-	requests    int64 // pushes in total; 0: until stopped
-	// patient load prepares for another one: it repeats what an overloaded broker
-	// refuses, and its last messages may take their time.
-	patient bool
-	status  []byte // the status that a push expects of every message
-	// balanced load is dealt out to the brokers request by request, whoever sends it;
-	// otherwise each worker goes round them by itself.
+	requests    int64 // total number of pushes; 0: until stopped
+	// setup marks an unmeasured load that fills the database. It retries requests that are rejected
+	// with 429, and waits longer for its last messages.
+	setup  bool
+	status []byte // expected status of every pushed message
+	// balanced simulates a load balancer that assigns each request to the next broker. Otherwise
+	// each worker has its own round-robin order.
 	balanced bool
 
 	groups        int // 0: push only
 	consumers     int // per group
 	popBatch      int
 	popPartitions int
-	singleAck     bool // /ack in place of /ack/batch
+	singleAck     bool // use /ack instead of /ack/batch
 }
 
 // flowRun is one run of a flow.
@@ -47,28 +45,28 @@ type flowRun struct {
 	flow
 	load  *workload
 	addrs []string
-	turn  atomic.Int64 // of a balanced load
+	turn  atomic.Int64 // shared round-robin counter of a balanced load
 	scale scale
-	push  *tally
-	ack   *tally                  // messages acknowledged; latency from due time to arrival
-	pop   *hdrhistogram.Histogram // duration of pops that delivered
+	push  *loadStats
+	ack   *loadStats              // acknowledged messages; the latency is from due time to delivery
+	pop   *hdrhistogram.Histogram // latency of pops that returned messages
 }
 
-// prepare makes a run of the flow on the brokers of a stack. The workload is
-// made from the flow's shape, and serves every run of it.
+// prepare creates a run of the flow on the brokers of a stack. The workload must have the flow's
+// shape, and can be reused between runs.
 func (f flow) prepare(s *stack, load *workload) *flowRun {
 	if f.status == nil {
 		f.status = queuedMark
 	}
-	return &flowRun{flow: f, load: load, addrs: s.addrs(), scale: s.lab.scale, push: newTally(), ack: newTally(), pop: newHistogram()}
+	return &flowRun{flow: f, load: load, addrs: s.addrs(), scale: s.testbed.scale, push: newLoadStats(), ack: newLoadStats(), pop: newHistogram()}
 }
 
 func (r *flowRun) counts() (pushed, acked int64) {
 	return r.push.messages.Load(), r.ack.messages.Load() / int64(max(r.groups, 1))
 }
 
-// run pushes until stop is closed or the wanted requests are sent, and then
-// lets the consumers finish.
+// run pushes until stop is closed or all requests are sent, and then waits for the consumers to
+// finish.
 func (r *flowRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
 	consuming, end := context.WithCancel(ctx)
 	defer end()
@@ -110,47 +108,47 @@ func (r *flowRun) client(worker int) *client {
 	return c
 }
 
-// pusher sends batches and checks that every message got the wanted status.
+// pusher returns a sender that pushes batches and checks the status of every message.
 func (r *flowRun) pusher(worker int) sender {
 	c := r.client(worker)
 	rng := newRand(int(time.Now().UnixNano()) + worker)
 	var request []byte
 	return func(ctx context.Context, n int, at time.Time) (int, error) {
 		request = r.load.fill(request, n, rng, at)
-		a, err := r.ask(ctx, c, request, http.StatusCreated)
+		a, err := r.send(ctx, c, request, http.StatusCreated)
 		if err == nil && bytes.Count(a.body, r.status) != r.shape.Batch {
-			err = fmt.Errorf("push answered %d: %.200s", a.status, odd(a.body, r.status))
+			err = fmt.Errorf("push returned %d: %.200s", a.status, firstUnexpected(a.body, r.status))
 		}
 		return r.shape.Batch, err
 	}
 }
 
-// overloadPause is how long a patient load leaves an overloaded broker alone.
+// overloadPause is how long a setup load waits before it retries after a 429.
 const overloadPause = 200 * time.Millisecond
 
-// ask sends a request and wants that status, or that nothing is there. What was
-// refused for overload has done nothing, so it can be repeated.
-func (r *flowRun) ask(ctx context.Context, c *client, request []byte, status int) (reply, error) {
+// send sends a request and expects the given status or 204. A request rejected with 429 had no
+// effect, so a setup load can safely retry it.
+func (r *flowRun) send(ctx context.Context, c *client, request []byte, status int) (response, error) {
 	for {
 		a, err := c.do(ctx, request)
 		switch {
 		case err != nil || a.status == status || a.status == http.StatusNoContent:
 			return a, err
-		case !r.patient || a.status != http.StatusTooManyRequests || !waitUntil(ctx, time.Now().Add(overloadPause)):
+		case !r.setup || a.status != http.StatusTooManyRequests || !waitUntil(ctx, time.Now().Add(overloadPause)):
 			return a, unexpected(request, a)
 		}
 	}
 }
 
-// drain waits until the consumers have everything. What is missing then, or
-// was delivered twice, counts as failed.
+// drain waits until every pushed message is acknowledged. Messages that are missing or were
+// delivered twice count as failures.
 func (r *flowRun) drain(ctx context.Context) {
 	if r.groups == 0 {
 		return
 	}
-	quiet, limit := r.scale.Quiet, drainQuiets*r.scale.Quiet
-	if r.patient {
-		quiet, limit = limit, 5*limit
+	stall, limit := r.scale.StallTimeout, drainTimeouts*r.scale.StallTimeout
+	if r.setup {
+		stall, limit = limit, 5*limit
 	}
 	deadline, seen, since := time.Now().Add(limit), int64(-1), time.Now()
 	for {
@@ -161,7 +159,7 @@ func (r *flowRun) drain(ctx context.Context) {
 		if acked >= pushed {
 			break
 		}
-		if now := time.Now(); now.After(deadline) || now.Sub(since) > quiet || !waitUntil(ctx, now.Add(pause)) {
+		if now := time.Now(); now.After(deadline) || now.Sub(since) > stall || !waitUntil(ctx, now.Add(pause)) {
 			break
 		}
 	}
@@ -175,7 +173,7 @@ const groupPrefix = "group-"
 
 func groupName(g int) string { return groupPrefix + strconv.Itoa(g) }
 
-// popRequest asks for messages of a queue and waits for them.
+// popRequest builds a queue-wide pop, which is a long poll if wait is positive.
 func popRequest(queue, group string, batch, partitions int, wait time.Duration, more string) []byte {
 	path := fmt.Sprintf("/api/v1/pop/queue/%s?consumerGroup=%s&batch=%d&partitions=%d%s", queue, group, batch, partitions, more)
 	if wait > 0 {
@@ -184,7 +182,7 @@ func popRequest(queue, group string, batch, partitions int, wait time.Duration, 
 	return newRequest(http.MethodGet, path, "")
 }
 
-// consume runs the groups until ctx ends. Every message is acknowledged.
+// consume starts the consumers of all groups. They run until ctx ends.
 func (r *flowRun) consume(ctx context.Context, w *window) *sync.WaitGroup {
 	var wg sync.WaitGroup
 	for g := range r.groups {
@@ -230,10 +228,10 @@ func (c *consumer) loop(ctx context.Context) {
 	c.run.pop.Merge(c.pops)
 }
 
-// once is one pop and the acknowledgement of everything it returned.
+// once pops once and acknowledges all returned messages.
 func (c *consumer) once(ctx context.Context) error {
-	asked := time.Now()
-	a, err := c.run.ask(ctx, c.client, c.pop, http.StatusOK)
+	began := time.Now()
+	a, err := c.run.send(ctx, c.client, c.pop, http.StatusOK)
 	if err != nil || a.status == http.StatusNoContent {
 		return err
 	}
@@ -242,7 +240,7 @@ func (c *consumer) once(ctx context.Context) error {
 		return err
 	}
 	if c.window.holds(arrived.UnixMicro()) {
-		_ = c.pops.RecordValue(max(arrived.Sub(asked).Microseconds(), 1))
+		_ = c.pops.RecordValue(max(arrived.Sub(began).Microseconds(), 1))
 	}
 	for i := range c.messages {
 		if sent := c.messages[i].sent; c.window.holds(sent) {
@@ -252,8 +250,8 @@ func (c *consumer) once(ctx context.Context) error {
 	return c.ackAll(ctx)
 }
 
-// ackAll acknowledges the messages. They are slices of the answer that the next
-// request overwrites, so all bodies are made first.
+// ackAll acknowledges the popped messages. They point into the response buffer, which the next
+// request overwrites, so all request bodies are built first.
 func (c *consumer) ackAll(ctx context.Context) error {
 	if !c.run.singleAck {
 		c.body = appendAcks(c.body[:0], c.group, c.messages)
@@ -277,7 +275,7 @@ func (c *consumer) ackAll(ctx context.Context) error {
 
 func (c *consumer) ack(ctx context.Context, path string, body []byte, n int) error {
 	c.request = append(appendHead(c.request[:0], http.MethodPost, path, len(body)), body...)
-	a, err := c.run.ask(ctx, c.client, c.request, http.StatusOK)
+	a, err := c.run.send(ctx, c.client, c.request, http.StatusOK)
 	if err != nil {
 		return err
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakeBroker is a queue that can misbehave.
+// fakeBroker is an in-memory queue with injectable failures.
 type fakeBroker struct {
-	mu       sync.Mutex
-	waiting  []string // payloads
+	mu       sync.Mutex // protects all fields
+	waiting  []string   // payloads
 	accepted int
-	status   string // of pushed messages
-	loses    int    // every n-th message vanishes
-	repeats  int    // every n-th message comes twice
+	status   string // returned for every pushed message
+	loses    int    // every n-th message is lost
+	repeats  int    // every n-th message is delivered twice
 	rejects  int    // every n-th acknowledgement fails
 	acked    int
-	busy     int // so many requests are refused first
+	busy     int // number of initial requests that get a 429
 }
 
 func (f *fakeBroker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -56,10 +56,10 @@ func (f *fakeBroker) push(body []byte) string {
 	if err := json.Unmarshal(body, &request); err != nil {
 		return err.Error()
 	}
-	var answer []string
+	var results []string
 	for _, item := range request.Items {
 		f.accepted++
-		answer = append(answer, `{"status":"`+f.status+`"}`)
+		results = append(results, `{"status":"`+f.status+`"}`)
 		if f.loses > 0 && f.accepted%f.loses == 0 {
 			continue
 		}
@@ -68,7 +68,7 @@ func (f *fakeBroker) push(body []byte) string {
 			f.waiting = append(f.waiting, string(item.Payload))
 		}
 	}
-	return "[" + strings.Join(answer, ",") + "]"
+	return "[" + strings.Join(results, ",") + "]"
 }
 
 func (f *fakeBroker) pop() string {
@@ -81,12 +81,12 @@ func (f *fakeBroker) pop() string {
 }
 
 func (f *fakeBroker) ack(body []byte) string {
-	var answer []string
+	var results []string
 	for range strings.Count(string(body), `"transactionId"`) {
 		f.acked++
-		answer = append(answer, fmt.Sprintf(`{"success":%t}`, f.rejects == 0 || f.acked%f.rejects != 0))
+		results = append(results, fmt.Sprintf(`{"success":%t}`, f.rejects == 0 || f.acked%f.rejects != 0))
 	}
-	return "[" + strings.Join(answer, ",") + "]"
+	return "[" + strings.Join(results, ",") + "]"
 }
 
 // runFake runs 20 pushes of 5 messages against a fake broker.
@@ -98,8 +98,8 @@ func runFake(t *testing.T, f *fakeBroker, more func(*flow)) block {
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
 	short := tinyScale
-	short.Quiet = 2 * time.Second
-	s := &stack{lab: &lab{scale: short}, brokers: []*service{{addr: server.Listener.Addr().String()}}}
+	short.StallTimeout = 2 * time.Second
+	s := &stack{testbed: &testbed{scale: short}, brokers: []*service{{addr: server.Listener.Addr().String()}}}
 	fl := flow{
 		shape: shape{Queue: "q", Batch: 5, Partitions: 4}, pushers: 2, requests: 20,
 		groups: 1, consumers: 1, popBatch: 10, popPartitions: 2,
@@ -118,7 +118,7 @@ func runFake(t *testing.T, f *fakeBroker, more func(*flow)) block {
 	return b
 }
 
-func TestAFlowCountsWhatWentAllTheWay(t *testing.T) {
+func TestFlowCountsAcknowledgedMessages(t *testing.T) {
 	t.Parallel()
 	for name, more := range map[string]func(*flow){
 		"ack/batch":  nil,
@@ -139,7 +139,7 @@ func TestAFlowCountsWhatWentAllTheWay(t *testing.T) {
 	}
 }
 
-func TestWrongAnswersAreFailures(t *testing.T) {
+func TestWrongResponsesAreFailures(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		broker   *fakeBroker
@@ -147,47 +147,47 @@ func TestWrongAnswersAreFailures(t *testing.T) {
 		text     string
 	}{
 		"lost messages": {&fakeBroker{loses: 10}, 10, "100 messages pushed, 90 acknowledged"},
-		// The run ends with the last message it waits for, some repeats still to come.
+		// The run ends when enough messages are acknowledged, possibly before the last repeats.
 		"repeated messages":   {&fakeBroker{repeats: 10}, 1, "100 messages pushed, 1"},
-		"refused pushes":      {&fakeBroker{status: "failed"}, 20, `"status":"failed"`},
+		"rejected pushes":     {&fakeBroker{status: "failed"}, 20, `"status":"failed"`},
 		"unwanted duplicates": {&fakeBroker{status: "duplicate"}, 20, `"status":"duplicate"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := runFake(t, c.broker, nil)
 			require.ErrorContains(t, b.err, c.text)
-			// Messages of refused pushes arrive all the same, which fails again.
+			// The fake also delivers the messages of rejected pushes, which adds failures.
 			require.GreaterOrEqual(t, b.failures, c.failures)
 		})
 	}
-	t.Run("refused acknowledgements", func(t *testing.T) {
+	t.Run("rejected acknowledgements", func(t *testing.T) {
 		t.Parallel()
 		b := runFake(t, &fakeBroker{rejects: 10}, nil)
-		require.ErrorContains(t, b.err, "ack/batch answered 200")
+		require.ErrorContains(t, b.err, "ack/batch returned 200")
 		require.Equal(t, int64(90), b.acked)
 	})
 }
 
-func TestOnlyAPatientLoadRepeatsWhatWasRejected(t *testing.T) {
+func TestOnlySetupLoadRetriesAfter429(t *testing.T) {
 	t.Parallel()
-	b := runFake(t, &fakeBroker{busy: 3}, func(f *flow) { f.patient = true })
+	b := runFake(t, &fakeBroker{busy: 3}, func(f *flow) { f.setup = true })
 	require.NoError(t, b.err)
 	require.Equal(t, int64(100), b.acked)
 	b = runFake(t, &fakeBroker{busy: 3}, nil)
-	require.ErrorContains(t, b.err, "answered 429")
+	require.ErrorContains(t, b.err, "returned 429")
 	require.Equal(t, int64(3), b.failures)
 }
 
-func TestDuplicatesCanBeWhatIsWanted(t *testing.T) {
+func TestFlowCanExpectDuplicates(t *testing.T) {
 	t.Parallel()
 	b := runFake(t, &fakeBroker{status: "duplicate"}, func(f *flow) { f.status, f.groups = duplicateMark, 0 })
 	require.NoError(t, b.err)
 	require.Equal(t, int64(100), b.pushed)
 }
 
-func TestMessagesThatWereNeverSentAreLateEverywhere(t *testing.T) {
+func TestUnsentBatchesCountInBothLatencies(t *testing.T) {
 	t.Parallel()
-	s := &stack{lab: &lab{}}
+	s := &stack{testbed: &testbed{}}
 	r := flow{shape: shape{Batch: 100}, groups: 1}.prepare(s, nil)
 	for range 3 {
 		_ = r.push.unsent.RecordValue(500_000)
@@ -215,7 +215,7 @@ func TestABacklogIsReadAgainByANewGroup(t *testing.T) {
 	require.Equal(t, int64(100), third.limit)
 }
 
-func TestAnAnsweredPopIsNotParked(t *testing.T) {
+func TestAllWaitingDetectsAResponse(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -228,12 +228,12 @@ func TestAnAnsweredPopIsNotParked(t *testing.T) {
 	t.Cleanup(server.Close)
 	t.Cleanup(func() { close(release) })
 	conns := []*conn{{addr: server.Listener.Addr().String()}, {addr: server.Listener.Addr().String()}}
-	for i, path := range []string{"/parked", "/answered"} {
+	for i, path := range []string{"/parked", "/returned"} {
 		require.NoError(t, conns[i].send(t.Context(), newRequest(http.MethodGet, path, "")))
 		t.Cleanup(conns[i].close)
 	}
-	_, err := conns[1].r.Peek(1) // the answer has come
+	_, err := conns[1].r.Peek(1) // wait for the response
 	require.NoError(t, err)
 	require.NoError(t, allWaiting(conns[:1]))
-	require.EqualError(t, allWaiting(conns), "1 of 2 pops did not stay parked: answered 429: busy")
+	require.EqualError(t, allWaiting(conns), "1 of 2 pops did not stay parked: returned 429: busy")
 }

@@ -13,7 +13,7 @@ import (
 
 const (
 	kvClients = 32
-	// kvGets and kvIncrs are percent of all operations; the rest is putIfAbsent.
+	// kvGets and kvIncrs are percentages of all operations. The rest are putIfAbsent.
 	kvGets  = 30
 	kvIncrs = 60
 
@@ -21,18 +21,17 @@ const (
 	oncePrefix    = "once-"
 )
 
-// unlimited switches the rate limits off, and gives the broker as many connections for
-// keys as there are clients.
+// unlimited turns the rate limits off and gives the broker one key/value connection per client.
 var unlimited = []string{
 	"QUEEN_KV_READ_RATE=0", "QUEEN_KV_WRITE_RATE=0", "QUEEN_KV_CELL_RATE=0", "QUEEN_KV_POOL_SIZE=" + strconv.Itoa(kvClients),
 }
 
-// seedCounters makes the counters of a namespace, all at 0.
+// seedCounters creates the counters of a namespace with the value 0.
 const seedCounters = `INSERT INTO queen.kv (namespace, key, value, version)
 	SELECT $1, $2 || i, '0', nextval('queen.kv_version_seq') FROM generate_series(0, $3::int - 1) AS i`
 
 func (s *stack) seedKeys(ctx context.Context, namespaces []string, keys int) error {
-	progress("  making %d keys", len(namespaces)*keys)
+	progress("  creating %d keys", len(namespaces)*keys)
 	for _, ns := range namespaces {
 		if _, err := s.db.Exec(ctx, seedCounters, ns, counterPrefix, keys); err != nil {
 			return fmt.Errorf("make keys: %w", err)
@@ -42,7 +41,7 @@ func (s *stack) seedKeys(ctx context.Context, namespaces []string, keys int) err
 	return err
 }
 
-// counted is the sum of the counters of a namespace.
+// counted returns the sum of the counters of a namespace.
 func (s *stack) counted(ctx context.Context, ns string) (n int64, err error) {
 	const q = `SELECT sum((value #>> '{}')::numeric)::bigint FROM queen.kv WHERE namespace = $1 AND starts_with(key, $2)`
 	err = s.db.QueryRow(ctx, q, ns, counterPrefix).Scan(&n)
@@ -55,18 +54,18 @@ type kvLoad struct {
 	keys    int
 	ops     int // per call
 	clients int
-	incrs   atomic.Int64 // that were answered
+	incrs   atomic.Int64 // increments that the broker confirmed
 }
 
-// kvRun is one run of it. A message is an operation.
+// kvRun is one run of a kvLoad. Each operation counts as one message.
 type kvRun struct {
 	*kvLoad
 	addrs []string
-	done  *tally
+	done  *loadStats
 }
 
 func (l *kvLoad) prepare(s *stack) *kvRun {
-	return &kvRun{kvLoad: l, addrs: s.addrs(), done: newTally()}
+	return &kvRun{kvLoad: l, addrs: s.addrs(), done: newLoadStats()}
 }
 
 func (r *kvRun) counts() (pushed, acked int64) { return r.done.messages.Load(), 0 }
@@ -88,7 +87,7 @@ func (r *kvRun) report(b *block) {
 	b.push, b.failures, b.err = r.done.latency, r.done.failures.Load(), r.done.err
 }
 
-// caller is one client.
+// caller returns the sender of one client.
 func (r *kvRun) caller(worker int) sender {
 	c := newClient(r.addrs, worker)
 	rng := newRand(int(time.Now().UnixNano()) + worker)
@@ -101,7 +100,7 @@ func (r *kvRun) caller(worker int) sender {
 		if err != nil {
 			return 0, err
 		}
-		if got := countResults(a.body); !got.answers(want) {
+		if got := countResults(a.body); !got.matches(want) {
 			return 0, unexpected(request, a)
 		}
 		r.incrs.Add(int64(want.incrs))
@@ -109,31 +108,31 @@ func (r *kvRun) caller(worker int) sender {
 	}
 }
 
-// kvCounts are operations, or results, by their kind.
+// kvCounts counts operations or results by kind.
 type kvCounts struct{ gets, incrs, puts int }
 
-// answers says that the results are those of the operations: every key that is read is
-// there, every increment was applied. A put may have come too late.
-func (c kvCounts) answers(asked kvCounts) bool {
-	return c.gets == asked.gets && c.incrs >= asked.incrs && c.incrs+c.puts == asked.incrs+asked.puts
+// matches reports whether the results fit the operations sent: every get found its key and every
+// increment was applied. A put may be rejected because its key exists.
+func (c kvCounts) matches(sent kvCounts) bool {
+	return c.gets == sent.gets && c.incrs >= sent.incrs && c.incrs+c.puts == sent.incrs+sent.puts
 }
 
-// The results are as PostgreSQL writes them, with a blank behind a colon.
+// PostgreSQL formats these results, so a space follows each colon.
 var (
 	foundMark    = []byte(`"found": true`)
 	appliedMark  = []byte(`"applied": true`)
 	rejectedMark = []byte(`"reason": "exists"`)
 )
 
-// countResults counts applied puts among the increments: they look alike.
+// countResults counts applied puts as increments, because their results look the same.
 func countResults(body []byte) kvCounts {
 	return kvCounts{
 		gets: bytes.Count(body, foundMark), incrs: bytes.Count(body, appliedMark), puts: bytes.Count(body, rejectedMark),
 	}
 }
 
-// appendCall appends the body of a call. Its keys lie evenly apart, since a key may be
-// written once in a call.
+// appendCall appends the body of a call. The keys are evenly spaced, because a call may write each
+// key only once.
 func (l *kvLoad) appendCall(dst []byte, rng *rand.Rand) ([]byte, kvCounts) {
 	var n kvCounts
 	first, apart := rng.IntN(l.keys), l.keys/l.ops
@@ -147,13 +146,13 @@ func (l *kvLoad) appendCall(dst []byte, rng *rand.Rand) ([]byte, kvCounts) {
 	return append(dst, `]}`...), n
 }
 
-func (l *kvLoad) appendOperation(dst []byte, n *kvCounts, dice, key int) []byte {
+func (l *kvLoad) appendOperation(dst []byte, n *kvCounts, percentile, key int) []byte {
 	op, prefix, more := "putIfAbsent", oncePrefix, `,"value":true,"forever":true`
 	switch {
-	case dice < kvGets:
+	case percentile < kvGets:
 		op, prefix, more = "get", counterPrefix, ""
 		n.gets++
-	case dice < kvGets+kvIncrs:
+	case percentile < kvGets+kvIncrs:
 		op, prefix, more = "incr", counterPrefix, `,"delta":1,"forever":true`
 		n.incrs++
 	default:

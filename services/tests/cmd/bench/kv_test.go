@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCallsOfKeys(t *testing.T) {
+func TestKVCallsHaveDistinctKeysAndTheOperationMix(t *testing.T) {
 	t.Parallel()
 	load := &kvLoad{ns: "n", keys: 1000, ops: 25}
 	rng := newRand(1)
@@ -51,9 +51,9 @@ func TestCallsOfKeys(t *testing.T) {
 	require.InDelta(t, 0.6, float64(kinds["incr"])/5000, 0.03)
 }
 
-func TestAnswersToCallsOfKeys(t *testing.T) {
+func TestKVResultsAreChecked(t *testing.T) {
 	t.Parallel()
-	asked := kvCounts{gets: 1, incrs: 1, puts: 2}
+	sent := kvCounts{gets: 1, incrs: 1, puts: 2}
 	get, applied, late := `{"found": true}`, `{"applied": true}`, `{"applied": false, "reason": "exists"}`
 	for body, good := range map[string]bool{
 		get + applied + applied + applied:                         true,
@@ -64,11 +64,11 @@ func TestAnswersToCallsOfKeys(t *testing.T) {
 		`{"found": false}` + applied + late + late:                false,
 		get + applied + late + `{"applied": false, "reason": ""}`: false,
 	} {
-		require.Equal(t, good, countResults([]byte(body)).answers(asked), body)
+		require.Equal(t, good, countResults([]byte(body)).matches(sent), body)
 	}
 }
 
-func TestSummaryOfPgbench(t *testing.T) {
+func TestParsePgbench(t *testing.T) {
 	t.Parallel()
 	text := `transaction type: multiple scripts
 number of transactions actually processed: 30000

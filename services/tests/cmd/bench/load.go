@@ -10,8 +10,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// window is the measured stretch of a load. Load runs before and after it, and
-// a latency belongs to it when its message was due inside.
+// window is the measured interval of a load, which also runs before and after it. A latency is
+// recorded if its message was due inside the window.
 type window struct {
 	from, to atomic.Int64 // microseconds
 }
@@ -33,21 +33,21 @@ func newHistogram() *hdrhistogram.Histogram {
 	return hdrhistogram.New(1, int64(maxDuration/time.Microsecond), 3)
 }
 
-// tally counts what one side of a load has done.
-type tally struct {
+// loadStats counts the results of the producers or the consumers of a load.
+type loadStats struct {
 	requests atomic.Int64
 	messages atomic.Int64
 	failures atomic.Int64
 
-	mu      sync.Mutex
-	latency *hdrhistogram.Histogram // microseconds, of the window
-	unsent  *hdrhistogram.Histogram // how late batches were that were never sent
-	err     error                   // the first one
+	mu      sync.Mutex              // protects the fields below, and flowRun.pop in flowRun.ack
+	latency *hdrhistogram.Histogram // microseconds, within the window
+	unsent  *hdrhistogram.Histogram // how overdue the batches were that were never sent
+	err     error                   // the first error
 }
 
-func newTally() *tally { return &tally{latency: newHistogram(), unsent: newHistogram()} }
+func newLoadStats() *loadStats { return &loadStats{latency: newHistogram(), unsent: newHistogram()} }
 
-func (t *tally) fail(err error, n int64) {
+func (t *loadStats) fail(err error, n int64) {
 	t.failures.Add(n)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,37 +56,38 @@ func (t *tally) fail(err error, n int64) {
 	}
 }
 
-func (t *tally) merge(own *hdrhistogram.Histogram) {
+func (t *loadStats) merge(own *hdrhistogram.Histogram) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.latency.Merge(own)
 }
 
-// sender sends the n-th batch, due at that time, and answers its messages.
+// sender sends the n-th batch, which is due at the given time, and returns its number of messages.
 type sender func(ctx context.Context, n int, at time.Time) (messages int, err error)
 
-// loop says how batches are sent.
+// loop configures how batches are sent.
 type loop struct {
 	workers int
-	// interval between two batches of an open loop; 0 is a closed loop, in which
-	// each worker sends as soon as its last batch is answered.
+	// interval is the time between two batches of an open loop. 0 selects a closed loop, in which
+	// each worker sends its next batch as soon as it has a response.
 	interval time.Duration
-	limit    int64            // batches, in a closed loop; 0: no limit
+	limit    int64            // total batches of a closed loop; 0: no limit
 	ready    func() bool      // a closed loop pauses while this is false; may be nil
-	sender   func(int) sender // of one worker
+	sender   func(int) sender // returns the sender of one worker
 }
 
-// afterFailure keeps workers from spinning on a broker that is away.
+// afterFailure is the delay after a failed request, so that workers do not spin while a broker is
+// down.
 const (
 	afterFailure = 10 * time.Millisecond
 	pause        = time.Millisecond
 )
 
-// drive runs the workers until ctx ends or the limit is reached. In an open
-// loop batches are due at fixed instants, and latency counts from the due time,
-// so that a slow answer is not hidden by the requests it held up. Batches that
-// were due but never sent count as late as the end of the load.
-func drive(ctx context.Context, l loop, w *window, t *tally) {
+// drive runs the workers until ctx ends or the limit is reached. In an open loop, batches are due
+// at fixed times and latency counts from the due time, so a slow response also shows in the
+// requests that it delayed. A batch that was due but never sent is recorded with its delay at the
+// end of the load.
+func drive(ctx context.Context, l loop, w *window, t *loadStats) {
 	var wg sync.WaitGroup
 	var next atomic.Int64
 	began := time.Now()
@@ -122,8 +123,8 @@ func drive(ctx context.Context, l loop, w *window, t *tally) {
 	}
 }
 
-// late notes a batch that was due in the window and was not sent any more.
-func (t *tally) late(due time.Time, w *window) {
+// late records a batch that was due in the window but never sent.
+func (t *loadStats) late(due time.Time, w *window) {
 	if behind := time.Since(due); behind > 0 && w.holds(due.UnixMicro()) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -131,7 +132,7 @@ func (t *tally) late(due time.Time, w *window) {
 	}
 }
 
-// wait lets a closed loop pause; false says that it is over.
+// wait blocks while a closed loop is paused. It returns false if ctx ends.
 func (l loop) wait(ctx context.Context) bool {
 	for l.ready != nil && !l.ready() {
 		if !waitUntil(ctx, time.Now().Add(pause)) {
@@ -141,8 +142,8 @@ func (l loop) wait(ctx context.Context) bool {
 	return true
 }
 
-func (t *tally) sendOne(ctx context.Context, send sender, n int, due time.Time, w *window, own *hdrhistogram.Histogram) {
-	// The end of ctx stops new batches; one already sent is waited for.
+func (t *loadStats) sendOne(ctx context.Context, send sender, n int, due time.Time, w *window, own *hdrhistogram.Histogram) {
+	// Cancellation stops new batches only. A batch in progress is completed.
 	messages, err := send(context.WithoutCancel(ctx), n, due)
 	if err != nil {
 		t.fail(err, 1)

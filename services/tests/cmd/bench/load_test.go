@@ -13,18 +13,18 @@ import (
 
 func sending(fn sender) func(int) sender { return func(int) sender { return fn } }
 
-func TestAClosedLoopSendsAsFastAsItIsAnswered(t *testing.T) {
+func TestClosedLoopSendsAfterEachResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		w, got := newWindow(), newTally()
+		w, got := newWindow(), newLoadStats()
 		w.open(time.Now())
 		drive(ctx, loop{workers: 2, sender: sending(func(context.Context, int, time.Time) (int, error) {
 			time.Sleep(10 * time.Millisecond)
 			return 3, nil
 		})}, w, got)
-		// What is due at the very end may be sent or not.
+		// Batches that are due at the deadline may or may not be sent.
 		require.InDelta(t, 200, got.requests.Load(), 2)
 		require.Equal(t, 3*got.requests.Load(), got.messages.Load())
 		require.Equal(t, got.requests.Load(), got.latency.TotalCount())
@@ -37,16 +37,16 @@ func TestAnOpenLoopCountsFromTheDueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		w, got := newWindow(), newTally()
+		w, got := newWindow(), newLoadStats()
 		w.open(time.Now())
-		// One worker needs 20 ms for what is due every 10 ms: it falls behind.
+		// A batch is due every 10 ms and takes 20 ms, so the worker falls behind.
 		drive(ctx, loop{workers: 1, interval: 10 * time.Millisecond, sender: sending(func(context.Context, int, time.Time) (int, error) {
 			time.Sleep(20 * time.Millisecond)
 			return 1, nil
 		})}, w, got)
 		require.InDelta(t, 50, got.requests.Load(), 1)
 		require.InDelta(t, 510_000, got.latency.Max(), 11_000, "the last one was sent when it was overdue by nearly half a second")
-		require.InDelta(t, 50, got.unsent.TotalCount(), 2, "and half of them not at all")
+		require.InDelta(t, 50, got.unsent.TotalCount(), 2, "half of the batches were never sent")
 		require.InDelta(t, 500_000, got.unsent.Max(), 21_000)
 	})
 }
@@ -54,7 +54,7 @@ func TestAnOpenLoopCountsFromTheDueTime(t *testing.T) {
 func TestOnlyTheWindowIsMeasured(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, got := newWindow(), newTally()
+		w, got := newWindow(), newLoadStats()
 		time.AfterFunc(300*time.Millisecond-time.Microsecond, func() { w.open(time.Now()) })
 		time.AfterFunc(500*time.Millisecond-time.Microsecond, func() { w.close(time.Now()) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -81,11 +81,11 @@ func TestALoopPausesAndEnds(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		drive(ctx, l, newWindow(), newTally())
+		drive(ctx, l, newWindow(), newLoadStats())
 		require.Less(t, sent.Load(), int64(5+l.workers))
 		l.ready = nil
 		began := time.Now()
-		got := newTally()
+		got := newLoadStats()
 		drive(t.Context(), l, newWindow(), got)
 		require.Equal(t, int64(10), got.requests.Load())
 		require.Zero(t, time.Since(began))
@@ -97,7 +97,7 @@ func TestFailuresAreCountedAndTheFirstIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		first, got := errors.New("first"), newTally()
+		first, got := errors.New("first"), newLoadStats()
 		drive(ctx, loop{workers: 1, sender: sending(func(_ context.Context, n int, _ time.Time) (int, error) {
 			if n == 0 {
 				return 1, first

@@ -10,21 +10,20 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Advisory locks of the maintainer.
+// These are the keys of the maintainer's advisory locks.
 const (
 	retentionLock = 737001
 	statsLock     = 737002
 )
 
-// sight is one look at the session that holds an advisory lock, zero when nobody
-// does.
-type sight struct {
-	statement   time.Duration // how long its statement has run
-	transaction time.Duration // and its transaction
-	waited      time.Duration // the longest that anybody has waited for this session
+// lockSample describes the session that holds an advisory lock. It is zero if the lock is free.
+type lockSample struct {
+	statement   time.Duration // age of its current statement
+	transaction time.Duration // age of its transaction
+	waited      time.Duration // longest wait of a session that it blocks
 }
 
-const lookAtHolder = `SELECT CASE WHEN a.state = 'active' THEN EXTRACT(epoch FROM clock_timestamp() - a.query_start) ELSE 0 END::float8,
+const lockHolderQuery = `SELECT CASE WHEN a.state = 'active' THEN EXTRACT(epoch FROM clock_timestamp() - a.query_start) ELSE 0 END::float8,
 		COALESCE(EXTRACT(epoch FROM clock_timestamp() - a.xact_start), 0)::float8,
 		COALESCE((SELECT max(EXTRACT(epoch FROM clock_timestamp() - w.waitstart)) FROM pg_locks AS w
 			WHERE NOT w.granted AND a.pid = ANY (pg_blocking_pids(w.pid))), 0)::float8
@@ -32,27 +31,27 @@ const lookAtHolder = `SELECT CASE WHEN a.state = 'active' THEN EXTRACT(epoch FRO
 	WHERE l.locktype = 'advisory' AND l.classid = 0 AND l.objid = $1 AND l.granted
 		AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
-// look looks once.
-func look(ctx context.Context, db *pgxpool.Pool, lock int) (sight, error) {
+// sampleLock takes one sample of the holder of a lock.
+func sampleLock(ctx context.Context, db *pgxpool.Pool, lock int) (lockSample, error) {
 	var statement, transaction, waited float64
-	err := db.QueryRow(ctx, lookAtHolder, lock).Scan(&statement, &transaction, &waited)
+	err := db.QueryRow(ctx, lockHolderQuery, lock).Scan(&statement, &transaction, &waited)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return sight{}, nil
+		return lockSample{}, nil
 	}
-	return sight{seconds(statement), seconds(transaction), seconds(waited)}, err
+	return lockSample{seconds(statement), seconds(transaction), seconds(waited)}, err
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// watch looks at the holder of a lock every so often, beside what is measured.
+// watch samples the holder of a lock periodically during a measurement.
 type watch struct {
 	stop chan struct{}
 	done chan struct{}
 	err  error
 }
 
-// startWatch calls saw with every look until end is called.
-func startWatch(ctx context.Context, db *pgxpool.Pool, lock int, every time.Duration, saw func(sight)) *watch {
+// startWatch calls saw with every sample until end is called.
+func startWatch(ctx context.Context, db *pgxpool.Pool, lock int, every time.Duration, saw func(lockSample)) *watch {
 	w := &watch{stop: make(chan struct{}), done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
@@ -64,9 +63,9 @@ func startWatch(ctx context.Context, db *pgxpool.Pool, lock int, every time.Dura
 				return
 			case <-tick.C:
 			}
-			v, err := look(ctx, db, lock)
+			v, err := sampleLock(ctx, db, lock)
 			if err != nil {
-				w.err = fmt.Errorf("look at lock %d: %w", lock, err)
+				w.err = fmt.Errorf("sample lock %d: %w", lock, err)
 				return
 			}
 			saw(v)
@@ -75,7 +74,7 @@ func startWatch(ctx context.Context, db *pgxpool.Pool, lock int, every time.Dura
 	return w
 }
 
-// end stops the watch and tells whether it could see.
+// end stops the watch and returns its sampling error, if any.
 func (w *watch) end() error {
 	close(w.stop)
 	<-w.done

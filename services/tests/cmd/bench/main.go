@@ -1,25 +1,3 @@
-// Command bench holds the services to their targets: `make bench` the broker,
-// `make bench-retention` the maintainer, `make bench-timers` timers and the sweeper,
-// `make bench-kv` key/value state, `make bench-admin` what operators see.
-//
-// It starts a private, durable PostgreSQL and runs one row of the table after
-// another, each with services and a database of its own, and ends with one table:
-// the target beside each measured figure, and OK or MISS.
-//
-// A comparison is a number of rounds in which the contenders take turns on the
-// same server; what is reported is the median of the rounds' ratios and their
-// spread. Servers and driver share the processors of the machine, so the driver
-// is cheap: request bodies are made before the clock starts, connections are
-// kept, and answers are searched, not parsed. Yet every answer is checked: only
-// correct ones count, and a failure makes its row a MISS.
-//
-// The files: row.go is what a row is, rows.go lists them, row_*.go are their
-// programs; flow.go pushes and consumes, floor.go writes to PostgreSQL alone,
-// load.go drives either, measure.go measures them in blocks; hopper.go measures single
-// deliveries, timers.go makes timers, kv.go and pgbench.go work on keys; asks.go asks
-// management routes; bulk.go and stale.go fill a database; stack.go runs the servers, sweeper.go reads the sweepers'
-// metrics, maintainer.go runs the maintainer, and watch.go sees its locks; report.go
-// shows the figures.
 package main
 
 import (
@@ -57,7 +35,7 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer b.lab.stop()
+	defer b.testbed.stop()
 	rep := newReport(b)
 	for i, r := range chosen {
 		progress("row %d of %d: %s, %s", i+1, len(chosen), r.name, r.what)

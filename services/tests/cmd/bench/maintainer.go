@@ -16,18 +16,18 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// peakLook is how often the memory of a short process is read before it ends.
-const peakLook = 20 * time.Millisecond
+// peakInterval is how often the memory of a short-lived process is sampled.
+const peakInterval = 20 * time.Millisecond
 
-// maintained runs fn beside a maintainer with its usual settings and the given
-// ones, and notes the most memory that it had.
-func (b *bench) maintained(ctx context.Context, s *stack, env []string, fn func() error) error {
+// withMaintainer runs fn while a maintainer runs with its default settings plus env, and records
+// the maintainer's peak memory.
+func (b *bench) withMaintainer(ctx context.Context, s *stack, env []string, fn func() error) error {
 	m, err := s.newMaintainer(env)
 	if err != nil {
 		return err
 	}
 	s.maintainer = m
-	if err := m.start(ctx, s.lab); err != nil {
+	if err := m.start(ctx, s.testbed); err != nil {
 		return err
 	}
 	if err := fn(); err != nil {
@@ -41,15 +41,15 @@ func (b *bench) maintained(ctx context.Context, s *stack, env []string, fn func(
 	if err := m.proc.Stop(); err != nil {
 		return fmt.Errorf("stop the maintainer: %w", err)
 	}
-	return errors.Join(m.log.Close(), m.showComplaints())
+	return errors.Join(m.log.Close(), m.printWarnings())
 }
 
-// showComplaints shows what a maintainer was not content with: its figures may be
-// those of something tried twice.
-func (v *service) showComplaints() error {
+// printWarnings prints the warnings and errors that a service logged. They may mean that the
+// measurement includes retries.
+func (v *service) printWarnings() error {
 	lines, err := logLines[json.RawMessage](v, func(h logHead) bool { return h.Level == "WARN" || h.Level == "ERROR" })
 	for _, line := range lines {
-		progress("  the %s says: %s", v.name, line)
+		progress("  the %s logged: %s", v.name, line)
 	}
 	return err
 }
@@ -61,18 +61,18 @@ func (s *stack) newMaintainer(env []string) (*service, error) {
 	}
 	own := []string{
 		"QUEEN_OPS_ADDR=127.0.0.1:" + strconv.Itoa(port), "LOG_LEVEL=debug", "QUEEN_LOG_JSON=true",
-		"RETENTION_BATCH_SIZE=" + strconv.Itoa(s.lab.scale.Step),
-		"RETENTION_INTERVAL=" + strconv.FormatInt(s.lab.scale.Sweep.Milliseconds(), 10),
+		"RETENTION_BATCH_SIZE=" + strconv.Itoa(s.testbed.scale.Step),
+		"RETENTION_INTERVAL=" + strconv.FormatInt(s.testbed.scale.Sweep.Milliseconds(), 10),
 	}
 	return s.newService("maintainer", 0, port, append(own, env...))
 }
 
-// cycleReport is what matters of the answer of run-once.
+// cycleReport is the part of the run-once output that the rows use.
 type cycleReport struct {
 	ElapsedMs float64 `json:"elapsedMs"`
 }
 
-// runCycle performs one cycle in a process of its own.
+// runCycle runs one retention cycle in a separate process.
 func (b *bench) runCycle(ctx context.Context, s *stack) (cycleReport, error) {
 	var got cycleReport
 	if s.maintainer == nil {
@@ -82,7 +82,7 @@ func (b *bench) runCycle(ctx context.Context, s *stack) (cycleReport, error) {
 		}
 	}
 	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, s.lab.binaries[s.maintainer.name], "run-once", "--json")
+	cmd := exec.CommandContext(ctx, s.testbed.binaries[s.maintainer.name], "run-once", "--json")
 	cmd.Env, cmd.Stdout, cmd.Stderr = s.maintainer.env, &out, s.maintainer.log
 	if err := cmd.Start(); err != nil {
 		return got, err
@@ -93,7 +93,7 @@ func (b *bench) runCycle(ctx context.Context, s *stack) (cycleReport, error) {
 	}
 	b.peaks = append(b.peaks, peak.bytes)
 	if err := json.Unmarshal(out.Bytes(), &got); err != nil {
-		return got, fmt.Errorf("read the answer of run-once: %w: %.200s", err, out.Bytes())
+		return got, fmt.Errorf("parse the output of run-once: %w: %.200s", err, out.Bytes())
 	}
 	return got, nil
 }
@@ -103,8 +103,8 @@ type peak struct {
 	err   error
 }
 
-// peakUntil reads the memory of a process until it has ended. The most it ever
-// had never falls, so that only the end is missing.
+// peakUntil samples the peak memory of a process until it exits. The peak never decreases, so only
+// growth after the last sample is missed.
 func peakUntil(pid int, wait func() error) peak {
 	done := make(chan error, 1)
 	go func() { done <- wait() }()
@@ -116,21 +116,21 @@ func peakUntil(pid int, wait func() error) peak {
 		select {
 		case p.err = <-done:
 			return p
-		case <-time.After(peakLook):
+		case <-time.After(peakInterval):
 		}
 	}
 }
 
-// logHead is what chooses a log line.
+// logHead holds the fields by which log lines are selected.
 type logHead struct {
 	Level string `json:"level"`
 	Msg   string `json:"msg"`
 }
 
-// says chooses the lines with a message.
-func says(msg string) func(logHead) bool { return func(h logHead) bool { return h.Msg == msg } }
+// withMessage selects the log lines with the given message.
+func withMessage(msg string) func(logHead) bool { return func(h logHead) bool { return h.Msg == msg } }
 
-// logLines reads the lines that a service has logged, as far as they are wanted.
+// logLines returns the selected lines of a service's log.
 func logLines[T any](v *service, wanted func(logHead) bool) ([]T, error) {
 	f, err := os.Open(v.log.Name())
 	if err != nil {
@@ -146,13 +146,13 @@ func decodeLines[T any](from io.Reader, wanted func(logHead) bool) ([]T, error) 
 	for {
 		line, err := r.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return found, nil // a line without an end is being written
+			return found, nil // an unterminated line is still being written
 		}
 		if err != nil {
 			return nil, err
 		}
 		var head logHead
-		// What is not JSON, like a panic, is shown with the error of the row.
+		// Lines that are not JSON, such as a panic, are printed with the row's error.
 		if json.Unmarshal(line, &head) != nil || !wanted(head) {
 			continue
 		}
@@ -166,15 +166,15 @@ func decodeLines[T any](from io.Reader, wanted func(logHead) bool) ([]T, error) 
 
 const memoryLimit = 40 // MB
 
-// runMemory shows what the rows before it have needed.
+// runMemory reports the peak memory of the maintainers in the preceding rows.
 func runMemory(_ context.Context, b *bench, out *outcome) error {
 	if len(b.peaks) == 0 {
-		return errors.New("it is measured in the rows before: name one of these too")
+		return errors.New("this row reports on the other retention rows: select at least one of them too")
 	}
 	most := 0.0
 	for _, p := range b.peaks {
 		most = max(most, p)
 	}
-	out.add("maintainer resident, most", "MB", []float64{most / 1e6}, under(memoryLimit))
+	out.add("maintainer peak resident", "MB", []float64{most / 1e6}, under(memoryLimit))
 	return nil
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLogLinesOfOneKind(t *testing.T) {
+func TestDecodeLinesSelectsByMessage(t *testing.T) {
 	t.Parallel()
 	text := `{"msg":"swept","elapsed_ms":15}
 {"msg":"another","elapsed_ms":"soon"}
 panic: not JSON
 {"msg":"swept","elapsed_ms":25}
 {"msg":"swept","ela`
-	got, err := decodeLines[cycleLine](strings.NewReader(text), says(cycleMsg))
+	got, err := decodeLines[cycleLine](strings.NewReader(text), withMessage(cycleMsg))
 	require.NoError(t, err)
 	require.Equal(t, []cycleLine{{ElapsedMs: 15}, {ElapsedMs: 25}}, got)
 
-	_, err = decodeLines[cycleLine](strings.NewReader(text), says("another"))
+	_, err = decodeLines[cycleLine](strings.NewReader(text), withMessage("another"))
 	require.ErrorContains(t, err, `"soon"`)
 }
 
@@ -40,7 +40,7 @@ func TestPeakMemory(t *testing.T) {
 	require.GreaterOrEqual(t, most, now/2)
 }
 
-func TestHashesOfOldSegmentsAreGone(t *testing.T) {
+func TestOldSegmentsHaveNoHashes(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, 10, bulk{segments: 10, age: 3 * time.Hour, until: 2 * time.Hour}.withoutHashes())
 	require.Equal(t, 0, bulk{segments: 10, age: time.Hour}.withoutHashes(), "an hour is kept")
@@ -55,7 +55,7 @@ func TestStaleBacklogHasTheWantedSize(t *testing.T) {
 	require.Equal(t, []int{1, 400, 400}, []int{few.partitions, few.segments, few.total()})
 }
 
-func TestPausesOfRefreshes(t *testing.T) {
+func TestPausesBetweenRefreshes(t *testing.T) {
 	t.Parallel()
 	end := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	r := refreshes{{end(100), 100 * time.Millisecond}, {end(2150), 50 * time.Millisecond}, {end(3160), 10 * time.Millisecond}}

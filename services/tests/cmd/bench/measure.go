@@ -9,23 +9,23 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// runner is a load that can be measured: a flow on brokers, or a floor.
+// runner is a load that can be measured, such as a flow or a baseline.
 type runner interface {
-	// run works until stop is closed, ctx ends or it has nothing left to do.
+	// run generates load until stop is closed, ctx ends or the load is complete.
 	run(ctx context.Context, stop <-chan struct{}, w *window)
-	// counts are the messages pushed and acknowledged so far.
+	// counts returns the messages pushed and acknowledged so far.
 	counts() (pushed, acked int64)
-	// report adds latencies and failures to the block, after run.
+	// report adds latencies and failures to the block. It is called after run returns.
 	report(b *block)
 }
 
-// block is one measured stretch of load.
+// block is one measured interval of load.
 type block struct {
 	elapsed       time.Duration
 	pushed, acked int64
-	push          *hdrhistogram.Histogram // from due time to answer, microseconds
-	end           *hdrhistogram.Histogram // from due time to arrival at a consumer
-	pop           *hdrhistogram.Histogram // pops that delivered
+	push          *hdrhistogram.Histogram // from due time to response, microseconds
+	end           *hdrhistogram.Histogram // from due time to delivery
+	pop           *hdrhistogram.Histogram // pops that returned messages
 	used          usage
 	failures      int64
 	err           error
@@ -52,8 +52,8 @@ func (b block) p99() float64 {
 	return b.popP99()
 }
 
-// messages is what the block's costs are shared by: those that went all the
-// way, or those pushed where nobody consumes.
+// messages is the divisor of the per-message costs: acknowledged messages, or pushed ones if there
+// are no consumers.
 func (b block) messages() float64 {
 	if b.acked > 0 {
 		return float64(b.acked)
@@ -69,7 +69,7 @@ func (b block) driverCPU() float64   { return b.used.driverCPU * 1e6 / b.message
 func (b block) walBytes() float64    { return b.used.walBytes / b.messages() }
 func (b block) commits() float64     { return b.used.commits / b.messages() }
 
-// millis is NaN where nothing was measured.
+// millis returns a percentile in milliseconds, or NaN for an empty histogram.
 func millis(h *hdrhistogram.Histogram, q float64) float64 {
 	if h == nil || h.TotalCount() == 0 {
 		return math.NaN()
@@ -77,19 +77,19 @@ func millis(h *hdrhistogram.Histogram, q float64) float64 {
 	return float64(h.ValueAtQuantile(q)) / 1000
 }
 
-// contender is one side of a comparison. Its load is made anew for each block.
-type contender struct {
+// variant is one side of a comparison. make creates a new load for each block.
+type variant struct {
 	name  string
 	stack *stack
 	make  func() runner
 }
 
-// alternate measures the contenders in turn, in rounds: what the machine does
-// beside them hits all alike. The result has the blocks of each contender.
-func (b *bench) alternate(ctx context.Context, contenders ...contender) ([][]block, error) {
-	blocks := make([][]block, len(contenders))
+// alternate measures each variant once per round, so that background noise affects all of them
+// about equally. It returns the blocks of each variant.
+func (b *bench) alternate(ctx context.Context, variants ...variant) ([][]block, error) {
+	blocks := make([][]block, len(variants))
 	for round := range b.scale.Rounds {
-		for i, c := range contenders {
+		for i, c := range variants {
 			progress("  round %d of %d: %s", round+1, b.scale.Rounds, c.name)
 			got, err := b.measure(ctx, c.stack, c.make())
 			if err != nil {
@@ -102,7 +102,7 @@ func (b *bench) alternate(ctx context.Context, contenders ...contender) ([][]blo
 }
 
 // repeat measures one load in several blocks.
-func (b *bench) repeat(ctx context.Context, c contender) ([]block, error) {
+func (b *bench) repeat(ctx context.Context, c variant) ([]block, error) {
 	var blocks []block
 	for i := range b.scale.Blocks {
 		progress("  block %d of %d: %s", i+1, b.scale.Blocks, c.name)
@@ -115,8 +115,8 @@ func (b *bench) repeat(ctx context.Context, c contender) ([]block, error) {
 	return blocks, nil
 }
 
-// measure runs a load and measures one block of it, after a warm-up. A
-// checkpoint comes first, so that no load pays for another one's dirty pages.
+// measure runs a load and measures one block after a warm-up. It runs a checkpoint first, so that
+// the block does not flush the dirty pages of an earlier load.
 func (b *bench) measure(ctx context.Context, s *stack, r runner) (block, error) {
 	if err := s.checkpoint(ctx); err != nil {
 		return block{}, err
@@ -124,7 +124,7 @@ func (b *bench) measure(ctx context.Context, s *stack, r runner) (block, error) 
 	return b.window(ctx, s, r, b.scale.Warmup)
 }
 
-// window measures one block of a load that starts now.
+// window starts a load and measures one block of it, without a checkpoint.
 func (b *bench) window(ctx context.Context, s *stack, r runner, warmup time.Duration) (block, error) {
 	stop, done, w := make(chan struct{}), make(chan struct{}), newWindow()
 	go func() {
@@ -144,7 +144,7 @@ func (b *bench) window(ctx context.Context, s *stack, r runner, warmup time.Dura
 	return got, err
 }
 
-// between reads the counters at both ends of the block.
+// between reads the counters at the start and the end of the block.
 func (b *bench) between(ctx context.Context, s *stack, r runner, w *window, warmup time.Duration, done <-chan struct{}) (block, error) {
 	wait(ctx, warmup, done)
 	before, err := s.usage(ctx)
@@ -166,7 +166,7 @@ func (b *bench) between(ctx context.Context, s *stack, r runner, w *window, warm
 	return got, err
 }
 
-// wait ends early when the load has nothing left to do.
+// wait sleeps for d, or until the load is complete or ctx ends.
 func wait(ctx context.Context, d time.Duration, done <-chan struct{}) {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// options are the command line.
+// options holds the parsed command line.
 type options struct {
 	table    string
 	only     []string
@@ -20,63 +20,63 @@ type options struct {
 	custom   custom
 	broker   string // binary to run in place of a fresh build
 	ab       abOptions
-	fast     bool // PostgreSQL without fsync: for the tests of the driver alone
+	fast     bool // run PostgreSQL without fsync; only for the driver's own tests
 }
 
-// scale is how long and how large the rows run.
+// scale sets the duration and the size of the rows.
 type scale struct {
-	Block      time.Duration `json:"blockNs"`
-	Warmup     time.Duration `json:"warmupNs"`
-	Rounds     int           `json:"rounds"`  // of a comparison
-	Blocks     int           `json:"blocks"`  // of a figure that is compared with nothing
-	Partitions int           `json:"lanes"`   // of the rows with very many
-	Parked     int           `json:"parked"`  // waiting pops
-	History    int           `json:"history"` // remembered transaction ids
-	Hops       int           `json:"hops"`    // deliveries from broker to broker
-	Segment    int           `json:"segment"` // messages of a large segment
-	Slower     int           `json:"slower"`  // offered rates are divided by this
-	Pacers     int           `json:"pacers"`  // processors of the driver while it offers a rate of the table; 0: all
-	Many       int           `json:"many"`    // partitions of which retention has nothing to do
-	Stale      int           `json:"stale"`   // segments that retention has to delete
-	Step       int           `json:"step"`    // segments deleted at a time
-	Sweep      time.Duration `json:"sweepNs"` // from the start of a retention cycle to that of the next
-	Cycles     int           `json:"cycles"`  // of the maintainer that are looked at
-	Waiting    int           `json:"waiting"` // messages that wait for their eviction
-	MaxWait    time.Duration `json:"maxWaitNs"`
-	Rest       time.Duration `json:"restNs"` // without a timer
-	Rested     int           `json:"rested"` // installations that rest
-	Timers     int           `json:"timers"` // due at once
-	Later      int           `json:"later"`  // timers that are not due
-	Keys       int           `json:"keys"`
-	Queues     int           `json:"queues"`   // that management shows
-	Shown      int           `json:"shown"`    // partitions of them
-	Asks       int           `json:"asks"`     // of each management route
-	AskGap     time.Duration `json:"askGapNs"` // from one ask of a route to the next, at least
-	Poll       time.Duration `json:"pollNs"`   // how long a pop waits; consumers end after their last one
-	Look       time.Duration `json:"lookNs"`   // between two looks at what has to settle
-	Quiet      time.Duration `json:"quietNs"`  // without progress, after which messages count as lost
+	Block           time.Duration `json:"blockNs"`
+	Warmup          time.Duration `json:"warmupNs"`
+	Rounds          int           `json:"rounds"`  // per comparison
+	Blocks          int           `json:"blocks"`  // per measurement that is not a comparison
+	Partitions      int           `json:"lanes"`   // in w4 and the other rows with many partitions
+	Parked          int           `json:"parked"`  // parked pops
+	History         int           `json:"history"` // transaction ids in the dedup window
+	Hops            int           `json:"hops"`    // measured single deliveries
+	Segment         int           `json:"segment"` // messages in a large segment
+	RateDivisor     int           `json:"slower"`  // offered rates are divided by this
+	DriverProcs     int           `json:"pacers"`  // the driver's GOMAXPROCS in an open loop; 0: unchanged
+	IdlePartitions  int           `json:"many"`    // partitions in which retention has nothing to delete
+	Stale           int           `json:"stale"`   // expired segments
+	Step            int           `json:"step"`    // segments per retention step
+	Sweep           time.Duration `json:"sweepNs"` // retention interval
+	Cycles          int           `json:"cycles"`  // measured maintainer cycles
+	Waiting         int           `json:"waiting"` // messages to evict
+	MaxWait         time.Duration `json:"maxWaitNs"`
+	IdleTime        time.Duration `json:"restNs"` // time without timers in row rested
+	IdleStacks      int           `json:"rested"` // installations in row rested
+	Timers          int           `json:"timers"` // due at once
+	FutureTimers    int           `json:"later"`  // timers that are not yet due
+	Keys            int           `json:"keys"`
+	Queues          int           `json:"queues"`   // queues in the admin table
+	AdminPartitions int           `json:"shown"`    // their total number of partitions
+	Requests        int           `json:"asks"`     // per management route
+	RequestGap      time.Duration `json:"askGapNs"` // minimum time between two requests to one route
+	Poll            time.Duration `json:"pollNs"`   // long-poll timeout; a block ends after its last pop returns
+	CheckInterval   time.Duration `json:"lookNs"`   // between two checks for a steady state
+	StallTimeout    time.Duration `json:"quietNs"`  // messages count as lost after this time without progress
 }
 
 var (
 	fullScale = scale{
 		Block: 10 * time.Second, Warmup: time.Second, Rounds: 5, Blocks: 5, Partitions: 100_000,
-		Parked: 10_000, History: 24_000_000, Hops: 300, Segment: 10_000, Slower: 1, Pacers: 1,
-		Many: 1_000_000, Stale: 1_000_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 5, Waiting: 20, MaxWait: 10 * time.Second,
-		Rest: 10 * time.Minute, Rested: 16, Timers: 100_000, Later: 5_000_000, Keys: 100_000,
-		Queues: 200, Shown: 100_000, Asks: 11, AskGap: 4 * time.Second,
-		Poll: time.Second, Look: time.Second, Quiet: 5 * time.Second,
+		Parked: 10_000, History: 24_000_000, Hops: 300, Segment: 10_000, RateDivisor: 1, DriverProcs: 1,
+		IdlePartitions: 1_000_000, Stale: 1_000_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 5, Waiting: 20, MaxWait: 10 * time.Second,
+		IdleTime: 10 * time.Minute, IdleStacks: 16, Timers: 100_000, FutureTimers: 5_000_000, Keys: 100_000,
+		Queues: 200, AdminPartitions: 100_000, Requests: 11, RequestGap: 4 * time.Second,
+		Poll: time.Second, CheckInterval: time.Second, StallTimeout: 5 * time.Second,
 	}
 	quickScale = scale{
 		Block: 3 * time.Second, Warmup: 500 * time.Millisecond, Rounds: 3, Blocks: 1, Partitions: 100_000,
-		Parked: 10_000, History: 300_000, Hops: 100, Segment: 10_000, Slower: 1, Pacers: 1,
-		Many: 100_000, Stale: 100_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 3, Waiting: 10, MaxWait: 10 * time.Second,
-		Rest: 30 * time.Second, Rested: 8, Timers: 100_000, Later: 500_000, Keys: 100_000,
-		Queues: 200, Shown: 10_000, Asks: 5, AskGap: 4 * time.Second,
-		Poll: time.Second, Look: time.Second, Quiet: 5 * time.Second,
+		Parked: 10_000, History: 300_000, Hops: 100, Segment: 10_000, RateDivisor: 1, DriverProcs: 1,
+		IdlePartitions: 100_000, Stale: 100_000, Step: 1000, Sweep: 5 * time.Second, Cycles: 3, Waiting: 10, MaxWait: 10 * time.Second,
+		IdleTime: 30 * time.Second, IdleStacks: 8, Timers: 100_000, FutureTimers: 500_000, Keys: 100_000,
+		Queues: 200, AdminPartitions: 10_000, Requests: 5, RequestGap: 4 * time.Second,
+		Poll: time.Second, CheckInterval: time.Second, StallTimeout: 5 * time.Second,
 	}
 )
 
-// custom is the load of the row of that name.
+// custom holds the flags of the row "custom".
 type custom struct {
 	Partitions    int  `json:"lanes"`
 	Pushers       int  `json:"pushers"`
@@ -88,9 +88,10 @@ type custom struct {
 	PopPartitions int  `json:"popPartitions"`
 	Rate          int  `json:"rate"`
 	ClientIDs     bool `json:"clientIds"`
+	SingleAck     bool `json:"singleAck"`
 }
 
-var errHelp = errors.New("help asked for")
+var errHelp = errors.New("help requested")
 
 const (
 	maxDuration = 5 * time.Minute
@@ -110,13 +111,13 @@ func parseOptions(args []string) (options, error) {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	fs.StringVar(&o.table, "table", tableBroker, "what to measure: "+strings.Join(tables, ", "))
 	fs.StringVar(&only, "only", "", "rows to run, separated by commas (default: all of the table)")
-	fs.BoolVar(&o.list, "list", false, "list the rows and end")
+	fs.BoolVar(&o.list, "list", false, "list the rows and exit")
 	fs.BoolVar(&quick, "quick", false, "shorter blocks and fewer of them: for tuning, not for comparing releases")
-	fs.StringVar(&o.jsonPath, "json", ".bin/bench.json", "also write the results to this file; empty: do not")
+	fs.StringVar(&o.jsonPath, "json", ".bin/bench.json", "also write the results to this file; empty: no file")
 	fs.DurationVar(&duration, "duration", 0, "length of one measured block (default 10s, with -quick 3s)")
 	fs.DurationVar(&warmup, "warmup", 0, "unmeasured load before each block (default 1s, with -quick 0.5s)")
 	fs.IntVar(&rounds, "rounds", 0, "rounds of a comparison (default 5, with -quick 3)")
-	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 24000000, as of 40,000 a second; with -quick 300000)")
+	fs.IntVar(&history, "history", 0, "row dedup: transaction ids of the last ten minutes (default 24000000, which is 40,000 per second; with -quick 300000)")
 	fs.IntVar(&w4Partitions, "w4-partitions", 0, "rows w4, rss, idle-lanes and stats: partitions of the queue (default 100000)")
 	fs.Func("broker", "`path` of the broker binary to run (default: build it from the working tree)", func(path string) (err error) {
 		o.broker, err = exec.LookPath(path)
@@ -158,9 +159,10 @@ func parseOptions(args []string) (options, error) {
 }
 
 func (c *custom) flags(fs *flag.FlagSet) {
-	fs.IntVar(&c.Partitions, "lanes", 64, "row custom: partitions the load is spread over")
+	fs.IntVar(&c.Partitions, "partitions", 64, "row custom: partitions the load is spread over")
+	fs.IntVar(&c.Partitions, "lanes", 64, "alias of -partitions")
 	fs.IntVar(&c.Pushers, "pushers", 8, "row custom: concurrent push requests")
-	fs.IntVar(&c.Batch, "batch", 100, "row custom: messages per push request, all for one lane")
+	fs.IntVar(&c.Batch, "batch", 100, "row custom: messages per push request, all for one partition")
 	fs.IntVar(&c.Bytes, "bytes", 256, "row custom: payload bytes per message, high entropy")
 	fs.IntVar(&c.Groups, "groups", 0, "row custom: consumer groups reading everything (0: push only)")
 	fs.IntVar(&c.Consumers, "consumers", 4, "row custom: consumers per group")
@@ -168,6 +170,7 @@ func (c *custom) flags(fs *flag.FlagSet) {
 	fs.IntVar(&c.PopPartitions, "pop-partitions", 16, "row custom: partitions per pop")
 	fs.IntVar(&c.Rate, "rate", 0, "row custom: offered load in messages per second (0: closed loop)")
 	fs.BoolVar(&c.ClientIDs, "client-ids", false, "row custom: send a transactionId with every message")
+	fs.BoolVar(&c.SingleAck, "single-ack", false, "row custom: acknowledge each message with /ack instead of /ack/batch")
 }
 
 func validTable(name string) error {
@@ -197,7 +200,7 @@ func (s scale) validate() error {
 	return errors.Join(problems...)
 }
 
-// validate names every setting that is out of range.
+// validate reports every setting that is out of range.
 func (c custom) validate() error {
 	var problems []error
 	within := func(name string, v, low, high int) {
@@ -205,7 +208,7 @@ func (c custom) validate() error {
 			problems = append(problems, fmt.Errorf("-%s %d: %d to %d is allowed", name, v, low, high))
 		}
 	}
-	within("lanes", c.Partitions, 1, maxPartitions)
+	within("partitions", c.Partitions, 1, maxPartitions)
 	within("pushers", c.Pushers, 1, 1024)
 	within("batch", c.Batch, 1, 10_000)
 	within("bytes", c.Bytes, minPayload, 1<<20)

@@ -12,15 +12,16 @@ import (
 	"time"
 )
 
-// script is statements for pgbench, and how often they run in relation to others.
+// script is a pgbench script and its relative weight.
 type script struct {
 	name   string
 	weight int
 	sql    string
 }
 
-// procedureScripts are the operations of a kvLoad of one operation, by the procedure
-// that brokers call. A colon before a word would be a variable of pgbench.
+// procedureScripts run the operations of a single-operation kvLoad through the procedure that the
+// broker calls. The JSON avoids a colon directly before a word, which pgbench would read as a
+// variable.
 func procedureScripts(ns string) []script {
 	call := func(op, prefix, more string) string {
 		return fmt.Sprintf(`SELECT queen.kv_apply_v1(('[{"op":"%s","ns":"%s","key":"%s' || :key::text || '"%s}]')::jsonb, '%s');`,
@@ -33,7 +34,7 @@ func procedureScripts(ns string) []script {
 	}
 }
 
-// plainScripts do the same to the table without the procedure.
+// plainScripts run the same operations directly on the table.
 func plainScripts(ns string) []script {
 	where := func(prefix string) string {
 		return fmt.Sprintf(`'%s', '%s', '%s' || :key::text`, defaultTenant, ns, prefix)
@@ -52,20 +53,20 @@ func plainScripts(ns string) []script {
 	}
 }
 
-// pgbench runs scripts by as many clients as the driver has for keys, with prepared
-// statements. The block has no latencies.
+// pgbench runs the scripts with kvClients connections and prepared statements. The returned block
+// has no latencies.
 func (b *bench) pgbench(ctx context.Context, s *stack, scripts []script) (block, error) {
-	program, err := s.lab.pgbenchProgram()
+	program, err := s.testbed.pgbenchProgram()
 	if err != nil {
 		return block{}, err
 	}
 	seconds := max(int(b.scale.Block.Seconds()), 1)
 	args := []string{
 		"--no-vacuum", "--protocol=prepared", "--client=" + strconv.Itoa(kvClients), "--jobs=2", "--time=" + strconv.Itoa(seconds),
-		"--host=" + s.lab.pg.Host(), "--port=" + strconv.Itoa(s.lab.pg.Port()), "--username=" + s.lab.pg.User(),
+		"--host=" + s.testbed.pg.Host(), "--port=" + strconv.Itoa(s.testbed.pg.Port()), "--username=" + s.testbed.pg.User(),
 	}
 	for _, one := range scripts {
-		path := filepath.Join(s.lab.dir, one.name+".sql")
+		path := filepath.Join(s.testbed.dir, one.name+".sql")
 		text := fmt.Sprintf("\\set key random(0, %d)\n%s\n", b.scale.Keys-1, one.sql)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			return block{}, err
@@ -92,10 +93,10 @@ func (b *bench) pgbench(ctx context.Context, s *stack, scripts []script) (block,
 	return got, err
 }
 
-var errNoPgbench = errors.New("pgbench is missing: install the package that brings it (Debian: postgresql-15, Red Hat: postgresql-contrib), of the server's version")
+var errNoPgbench = errors.New("pgbench is missing: install the package that provides it (Debian: postgresql-15, Red Hat: postgresql-contrib) for the server's version")
 
-// pgbenchProgram finds pgbench beside the server's binaries.
-func (l *lab) pgbenchProgram() (string, error) {
+// pgbenchProgram finds pgbench in the directory of the server's binaries.
+func (l *testbed) pgbenchProgram() (string, error) {
 	path := l.pg.Program("pgbench")
 	if _, err := os.Stat(path); err != nil {
 		return "", fmt.Errorf("%w: %w", errNoPgbench, err)
@@ -109,8 +110,8 @@ var (
 	pgbenchFail = regexp.MustCompile(`(?m)^number of failed transactions: (\d+)`)
 )
 
-// parsePgbench reads the summary of a run: its transactions, and how long they took
-// after the connections were made.
+// parsePgbench reads the number of transactions and the duration, excluding connection setup, from
+// pgbench's summary.
 func parsePgbench(text []byte) (block, error) {
 	find := func(what *regexp.Regexp) float64 {
 		if m := what.FindSubmatch(text); m != nil {
@@ -122,7 +123,7 @@ func parsePgbench(text []byte) (block, error) {
 	}
 	done, rate, failed := find(pgbenchDone), find(pgbenchRate), find(pgbenchFail)
 	if done <= 0 || rate <= 0 || failed < 0 {
-		return block{}, fmt.Errorf("unreadable answer of pgbench: %.500s", text)
+		return block{}, fmt.Errorf("cannot parse the output of pgbench: %.500s", text)
 	}
 	return block{pushed: int64(done), elapsed: time.Duration(done / rate * float64(time.Second)), failures: int64(failed)}, nil
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// report gathers the rows and knows how to show them.
+// report collects the results of the rows and prints them.
 type report struct {
 	Started time.Time  `json:"started"`
 	CPUs    int        `json:"cpus"`
@@ -25,7 +25,7 @@ type report struct {
 }
 
 func newReport(b *bench) *report {
-	return &report{Started: time.Now(), CPUs: runtime.NumCPU(), Server: b.lab.server, Scale: b.scale}
+	return &report{Started: time.Now(), CPUs: runtime.NumCPU(), Server: b.testbed.server, Scale: b.scale}
 }
 
 func (r *report) add(o *outcome) { r.Rows = append(r.Rows, o) }
@@ -42,21 +42,19 @@ func result(ok bool) string {
 	return resultMiss
 }
 
-// print writes the table for a person.
+// print writes the results as a text table.
 func (r *report) print(out io.Writer) {
 	fmt.Fprintf(out, "\n%s; %d processors shared by PostgreSQL, brokers and driver\n", r.Server, r.CPUs)
 	fmt.Fprintf(out, "blocks of %s, comparisons of %d rounds; median and spread of the blocks; %s in all\n\n",
-		r.Scale.Block, r.Scale.Rounds, r.took().Round(time.Second))
+		r.Scale.Block, r.Scale.Rounds, r.duration().Round(time.Second))
 	printTable(out, r.Rows)
-	met, missed := 0, []string{}
+	var missed []string
 	for _, o := range r.Rows {
-		if o.ok() {
-			met++
-		} else {
+		if !o.ok() {
 			missed = append(missed, o.Name)
 		}
 	}
-	fmt.Fprintf(out, "\n%d of %d rows meet their targets", met, len(r.Rows))
+	fmt.Fprintf(out, "\n%d of %d rows passed", len(r.Rows)-len(missed), len(r.Rows))
 	if len(missed) > 0 {
 		fmt.Fprintf(out, "; missed: %s", strings.Join(missed, ", "))
 	}
@@ -68,8 +66,8 @@ func (r *report) print(out io.Writer) {
 	}
 }
 
-// took is how long the rows have run.
-func (r *report) took() time.Duration {
+// duration returns the total run time of the rows.
+func (r *report) duration() time.Duration {
 	total := 0.0
 	for _, o := range r.Rows {
 		total += o.Seconds
@@ -77,7 +75,7 @@ func (r *report) took() time.Duration {
 	return time.Duration(total * float64(time.Second))
 }
 
-// printLast shows the newest row while the others still run.
+// printLast prints the most recent row, as progress output.
 func (r *report) printLast(out io.Writer) { printTable(out, r.Rows[len(r.Rows)-1:]) }
 
 func printTable(out io.Writer, outcomes []*outcome) {
@@ -93,7 +91,7 @@ func printTable(out io.Writer, outcomes []*outcome) {
 	_ = w.Flush()
 }
 
-// lines are the cells of the row's figures, and of what failed.
+// lines returns one tab-separated line per figure, followed by lines for failures.
 func (o *outcome) lines() []string {
 	var lines []string
 	for _, f := range o.Figures {
@@ -114,8 +112,8 @@ func (f figure) line() string {
 	if len(f.Values) > 1 {
 		spread = short(slices.Min(f.Values)) + ".." + short(slices.Max(f.Values))
 	}
-	if f.Want.Sense != "" {
-		target, ok = f.Want.Sense+" "+short(f.Want.Limit), result(f.ok())
+	if f.Target.Sense != "" {
+		target, ok = f.Target.Sense+" "+short(f.Target.Limit), result(f.ok())
 	}
 	measured := "-"
 	if len(f.Values) > 0 {
@@ -127,7 +125,7 @@ func (f figure) line() string {
 	return strings.Join([]string{f.Name, measured, spread, target, ok}, "\t")
 }
 
-// short shows as many digits as a reader can use.
+// short formats v with about three significant digits, keeping all digits before the decimal point.
 func short(v float64) string {
 	digits := 0
 	switch a := math.Abs(v); {
@@ -142,19 +140,19 @@ func short(v float64) string {
 	return strconv.FormatFloat(v, 'f', digits, 64)
 }
 
-// MarshalJSON adds what can be read off the values.
+// MarshalJSON adds the median and whether the target was met.
 func (f figure) MarshalJSON() ([]byte, error) {
 	doc := map[string]any{"name": f.Name, "values": f.Values, "median": median(f.Values)}
 	if f.Unit != "" {
 		doc["unit"] = f.Unit
 	}
-	if f.Want.Sense != "" {
-		doc["target"], doc["ok"] = f.Want, f.ok()
+	if f.Target.Sense != "" {
+		doc["target"], doc["ok"] = f.Target, f.ok()
 	}
 	return json.Marshal(doc)
 }
 
-// MarshalJSON adds the verdict.
+// MarshalJSON adds whether the row passed.
 func (o *outcome) MarshalJSON() ([]byte, error) {
 	type plain outcome
 	return json.Marshal(struct {
@@ -163,7 +161,7 @@ func (o *outcome) MarshalJSON() ([]byte, error) {
 	}{(*plain)(o), o.ok()})
 }
 
-// writeJSON stores the same numbers for later comparison.
+// writeJSON writes the results to a file for later comparison.
 func (r *report) writeJSON(path string) error {
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {

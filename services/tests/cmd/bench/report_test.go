@@ -16,8 +16,8 @@ func TestTable(t *testing.T) {
 	t.Parallel()
 	good := &outcome{Name: "good", Seconds: 61.2}
 	good.add("ratio", "", []float64{0.7, 0.5, 0.6}, atLeast(0.6))
-	good.tell("pushed", "msg/s", []float64{41234.5})
-	bad := &outcome{Name: "bad", Failures: 3, Error: "push answered 500: no\nmore"}
+	good.addInfo("pushed", "msg/s", []float64{41234.5})
+	bad := &outcome{Name: "bad", Failures: 3, Error: "push returned 500: no\nmore"}
 	bad.add("p99", "ms", []float64{250}, under(250))
 	bad.add("nothing", "ms", nil, under(250))
 	r := &report{CPUs: 2, Server: "PostgreSQL 15", Scale: scale{Block: time.Second, Rounds: 3}, Rows: []*outcome{good, bad}}
@@ -33,11 +33,11 @@ good  ratio                         0.600        0.500..0.700  at least 0.600  O
 bad   p99                           250 ms                     under 250       MISS
       nothing                       - ms                       under 250       MISS
       failed requests or messages   3                          none            MISS
-      error: push answered 500: no                                             MISS
+      error: push returned 500: no                                             MISS
 
-1 of 2 rows meet their targets; missed: bad
+1 of 2 rows passed; missed: bad
 
-bad: push answered 500: no
+bad: push returned 500: no
 more
 `, out.String())
 }
@@ -50,14 +50,14 @@ func TestTargets(t *testing.T) {
 	require.False(t, atMost(20).met(20.1))
 	require.False(t, under(250).met(250))
 	require.True(t, under(250).met(249.9))
-	require.True(t, want{}.met(math.Inf(1)))
+	require.True(t, target{}.met(math.Inf(1)))
 
-	require.False(t, (&outcome{}).ok(), "a row that measured nothing met nothing")
+	require.False(t, (&outcome{}).ok(), "a row without figures fails")
 	require.Equal(t, 2.0, median([]float64{3, 1, 2}))
 	require.Equal(t, 2.5, median([]float64{4, 1, 2, 3}))
 }
 
-func TestRatiosGoRoundByRound(t *testing.T) {
+func TestRatiosArePerRound(t *testing.T) {
 	t.Parallel()
 	at := func(n int64) block { return block{pushed: n, elapsed: time.Second} }
 	a, b := []block{at(10), at(40), at(1)}, []block{at(20), at(40), at(0)}

@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// row is one line of the table: a workload and what it has to reach.
+// row is one entry of a table: a workload and its targets.
 type row struct {
 	name  string
 	what  string
-	extra bool // runs only when it is named
+	extra bool // runs only when selected with -only
 	run   func(ctx context.Context, b *bench, out *outcome) error
 }
 
 // bench is one run of the command.
 type bench struct {
-	opts  options
-	scale scale
-	lab   *lab
-	// afterPartitions is the resident memory that the row w4 left its broker with.
+	opts    options
+	scale   scale
+	testbed *testbed
+	// afterPartitions is the broker's resident memory after row w4, in MB.
 	afterPartitions []float64
-	// peaks is the most resident memory of every maintainer, in bytes.
+	// peaks holds the peak resident memory of each maintainer, in bytes.
 	peaks []float64
 }
 
 func newBench(ctx context.Context, o options) (*bench, error) {
-	l, err := startLab(ctx, o)
+	l, err := startTestbed(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	return &bench{opts: o, scale: o.scale, lab: l}, nil
+	return &bench{opts: o, scale: o.scale, testbed: l}, nil
 }
 
-// runRow never fails: what went wrong belongs to the row, and the next one may
-// still run.
+// runRow records an error in the outcome instead of returning it, so that the remaining rows still
+// run.
 func (b *bench) runRow(ctx context.Context, r row) *outcome {
 	out := &outcome{Name: r.name, What: r.what}
 	began := time.Now()
@@ -50,14 +50,14 @@ func (b *bench) runRow(ctx context.Context, r row) *outcome {
 	return out
 }
 
-// rate is an offered load of about n messages per second. One in a hundred is
-// added: a figure that has to reach n cannot be measured by offering exactly n.
-func (s scale) rate(n float64) float64 { return n * 1.01 / float64(s.Slower) }
+// rate returns the load to offer for a target of n messages per second. It adds 1 %, because
+// offering exactly n would miss the target through rounding and jitter.
+func (s scale) rate(n float64) float64 { return n * 1.01 / float64(s.RateDivisor) }
 
-// atRate is the target of a figure for which n messages per second are offered.
-func (b *bench) atRate(n float64) want { return atLeast(n / float64(b.scale.Slower)) }
+// atRate returns the throughput target that matches scale.rate(n).
+func (b *bench) atRate(n float64) target { return atLeast(n / float64(b.scale.RateDivisor)) }
 
-// choose picks rows by name, in the order of the table.
+// choose selects rows by name and keeps the order of the table.
 func choose(all []row, names []string) ([]row, error) {
 	var chosen []row
 	for _, r := range all {
@@ -79,39 +79,39 @@ func printRows(out io.Writer, all []row) {
 	for _, r := range all {
 		note := ""
 		if r.extra {
-			note = " (only when named)"
+			note = " (only with -only)"
 		}
 		fmt.Fprintf(w, "%s\t%s%s\n", r.name, r.what, note)
 	}
 	_ = w.Flush()
 }
 
-// outcome is what a row has measured.
+// outcome holds the results of one row.
 type outcome struct {
 	Name     string   `json:"name"`
 	What     string   `json:"what"`
 	Seconds  float64  `json:"seconds"`
 	Figures  []figure `json:"figures"`
 	Failures int64    `json:"failures"`
-	Error    string   `json:"error,omitempty"` // the first of the failures, or what ended the row
+	Error    string   `json:"error,omitempty"` // the first failure, or the error that ended the row
 }
 
-// ok says that nothing failed and that every target was met.
+// ok reports whether nothing failed and every target was met.
 func (o *outcome) ok() bool {
 	return o.Error == "" && o.Failures == 0 && len(o.Figures) > 0 &&
 		!slices.ContainsFunc(o.Figures, func(f figure) bool { return !f.ok() })
 }
 
 // add appends a figure with one value per block.
-func (o *outcome) add(name, unit string, values []float64, w want) {
-	o.Figures = append(o.Figures, figure{Name: name, Unit: unit, Values: values, Want: w})
+func (o *outcome) add(name, unit string, values []float64, w target) {
+	o.Figures = append(o.Figures, figure{Name: name, Unit: unit, Values: values, Target: w})
 }
 
-// tell is add for a figure without a target.
-func (o *outcome) tell(name, unit string, values []float64) { o.add(name, unit, values, want{}) }
+// addInfo appends a figure that has no target.
+func (o *outcome) addInfo(name, unit string, values []float64) { o.add(name, unit, values, target{}) }
 
-// took notes the failures of blocks.
-func (o *outcome) took(blocks ...[]block) {
+// addFailures adds the failures of the blocks to the outcome.
+func (o *outcome) addFailures(blocks ...[]block) {
 	for _, b := range slices.Concat(blocks...) {
 		o.Failures += b.failures
 		if b.err != nil && o.Error == "" {
@@ -120,21 +120,22 @@ func (o *outcome) took(blocks ...[]block) {
 	}
 }
 
-// figure is one number of a row: a value per block, of which the median counts.
+// figure is one measured quantity of a row. It has one value per block, and the median is compared
+// with the target.
 type figure struct {
 	Name   string    `json:"name"`
 	Unit   string    `json:"unit,omitempty"`
 	Values []float64 `json:"values"`
-	Want   want      `json:"target"`
+	Target target    `json:"target"`
 }
 
-// ok says that there is no target, or that it was met.
+// ok reports whether the figure meets its target or has none.
 func (f figure) ok() bool {
-	return f.Want.Sense == "" || len(f.Values) > 0 && f.Want.met(median(f.Values))
+	return f.Target.Sense == "" || len(f.Values) > 0 && f.Target.met(median(f.Values))
 }
 
-// want is the target of a figure; the zero value has none.
-type want struct {
+// target is the limit for a figure. The zero value means no limit.
+type target struct {
 	Sense string  `json:"sense,omitempty"`
 	Limit float64 `json:"limit,omitempty"`
 }
@@ -145,11 +146,11 @@ const (
 	senseUnder   = "under"
 )
 
-func atLeast(v float64) want { return want{senseAtLeast, v} }
-func atMost(v float64) want  { return want{senseAtMost, v} }
-func under(v float64) want   { return want{senseUnder, v} }
+func atLeast(v float64) target { return target{senseAtLeast, v} }
+func atMost(v float64) target  { return target{senseAtMost, v} }
+func under(v float64) target   { return target{senseUnder, v} }
 
-func (w want) met(v float64) bool {
+func (w target) met(v float64) bool {
 	switch w.Sense {
 	case senseAtLeast:
 		return v >= w.Limit
@@ -161,7 +162,7 @@ func (w want) met(v float64) bool {
 	return true
 }
 
-// median is 0 where there are no values.
+// median returns 0 for an empty slice.
 func median(v []float64) float64 {
 	if len(v) == 0 {
 		return 0
@@ -173,7 +174,7 @@ func median(v []float64) float64 {
 	return s[len(s)/2]
 }
 
-// each reads one number of every block that has it.
+// each applies read to every block and skips NaN results.
 func each(blocks []block, read func(block) float64) []float64 {
 	var values []float64
 	for _, b := range blocks {
@@ -184,7 +185,7 @@ func each(blocks []block, read func(block) float64) []float64 {
 	return values
 }
 
-// ratios compares the blocks of two contenders round by round.
+// ratios divides the values of a by those of b, round by round.
 func ratios(a, b []block, read func(block) float64) []float64 {
 	var values []float64
 	for i := range min(len(a), len(b)) {

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	adminQueue    = "queue" // and a number
-	adminSegments = 5       // of a partition
-	adminMessages = 10      // of a segment
-	adminBytes    = 128     // of a message
+	adminQueue    = "queue" // prefix of the queue names
+	adminSegments = 5       // per partition
+	adminMessages = 10      // per segment
+	adminBytes    = 128     // per message
 	adminGroups   = 3
-	adminUnread   = 0.1 // of each partition, by the slowest group
-	// All messages are of the last hour, which is what the page of messages is made from
-	// unless it is told another time: the oldest is of adminAge + adminSpread.
+	adminUnread   = 0.1 // fraction of each partition that the slowest group has not read
+	// The message list covers the last hour by default, so all messages are younger than that. The
+	// oldest has the age adminAge + adminSpread.
 	adminAge    = 25 * time.Minute
 	adminUntil  = 10 * time.Second
 	adminSpread = 25 * time.Minute
-	// adminPartitionsPerLetter partitions have one dead letter.
-	adminPartitionsPerLetter = 10
-	// adminMinutes have figures of every queue.
+	// There is one dead letter per adminPartitionsPerDeadLetter partitions.
+	adminPartitionsPerDeadLetter = 10
+	// Every queue has adminMinutes minutes of statistics.
 	adminMinutes = 60
 
 	// seriesGroupLag has one series for each group of each queue.
@@ -32,43 +32,42 @@ const (
 	scrapeBytes = 2 // MB
 )
 
-// adminBulk is what is shown.
+// adminBulk describes the data of the admin table.
 func adminBulk(sc scale) bulk {
 	return bulk{
-		queue: adminQueue, queues: sc.Queues, partitions: sc.Shown / sc.Queues, segments: adminSegments, messages: adminMessages,
+		queue: adminQueue, queues: sc.Queues, partitions: sc.AdminPartitions / sc.Queues, segments: adminSegments, messages: adminMessages,
 		age: adminAge, until: adminUntil, spread: adminSpread, groups: adminGroups, unread: adminUnread,
 	}
 }
 
-// adminShare says that it is less than what the targets are for.
+// adminShare returns a note for the output if the data is smaller than the targets assume.
 func adminShare(sc scale) string {
-	if sc.Shown == fullScale.Shown {
+	if sc.AdminPartitions == fullScale.AdminPartitions {
 		return ""
 	}
-	return fmt.Sprintf(", 1/%d of what the targets are for", fullScale.Shown/sc.Shown)
+	return fmt.Sprintf(", 1/%d of the size that the targets assume", fullScale.AdminPartitions/sc.AdminPartitions)
 }
 
-// runAdmin has an operator look at a large installation: one request after another, each
-// route in turn, while a maintainer refreshes the statistics and does all else that it
-// usually does. A broker remembers what a scrape has read for some seconds, so the rounds
-// are further apart than that.
+// runAdmin times the management routes on a large database, one request at a time, while a
+// maintainer runs with its default settings. The broker caches the data of a scrape for a few
+// seconds, so the rounds are further apart than that.
 func runAdmin(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		k := adminBulk(b.scale)
-		out.tell("messages"+adminShare(b.scale), "", []float64{float64(k.total() * k.messages)})
-		out.tell("lanes", "", []float64{float64(k.queues * k.partitions)})
-		if err := s.makeShown(ctx, k); err != nil {
+		out.addInfo("messages"+adminShare(b.scale), "", []float64{float64(k.total() * k.messages)})
+		out.addInfo("partitions", "", []float64{float64(k.queues * k.partitions)})
+		if err := s.makeAdminData(ctx, k); err != nil {
 			return err
 		}
-		return b.maintained(ctx, s, nil, func() error {
-			if err := s.awaitShown(ctx, k); err != nil {
+		return b.withMaintainer(ctx, s, nil, func() error {
+			if err := s.awaitAdminStats(ctx, k); err != nil {
 				return err
 			}
-			asks := adminAsks(s, k)
-			if err := b.askAll(ctx, asks); err != nil {
+			probes := adminProbes(s, k)
+			if err := b.probeRoutes(ctx, probes); err != nil {
 				return err
 			}
-			for _, a := range asks {
+			for _, a := range probes {
 				a.report(out)
 			}
 			return nil
@@ -76,14 +75,14 @@ func runAdmin(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// adminAsks are the routes that are measured.
-func adminAsks(s *stack, k bulk) []*ask {
+// adminProbes returns the measured routes.
+func adminProbes(s *stack, k bulk) []*routeProbe {
 	queues := k.names()
 	broker, maintainer := s.brokers[0].addr, s.maintainer.addr
 	always := func(path string) func(int) string { return func(int) string { return path } }
 	messages := min(200, k.total()*k.messages)
-	letters := min(100, k.queues*k.partitions/adminPartitionsPerLetter)
-	return []*ask{
+	deadLetters := min(100, k.queues*k.partitions/adminPartitionsPerDeadLetter)
+	return []*routeProbe{
 		{name: "queue list", addr: broker, path: always("/api/v1/resources/queues"), under: listTime, mark: `"retainedBytes"`, marks: k.queues},
 		{
 			name: "queue detail", addr: broker, under: pageTime, mark: `"oldestMessage"`, marks: k.partitions,
@@ -99,35 +98,35 @@ func adminAsks(s *stack, k bulk) []*ask {
 			name: "scrape of the maintainer", addr: maintainer, path: always("/metrics"), under: pageTime, size: scrapeBytes,
 			mark: "\n" + seriesGroupLag, marks: k.groups * k.queues,
 		},
-		{name: "page of dead letters", addr: broker, path: always("/api/v1/dlq"), mark: `"failedAt"`, marks: letters},
+		{name: "page of dead letters", addr: broker, path: always("/api/v1/dlq"), mark: `"failedAt"`, marks: deadLetters},
 		{name: "consumer groups", addr: broker, path: always("/api/v1/consumer-groups"), mark: `"partitionCursors"`, marks: k.queues * k.groups},
 		{name: "status", addr: broker, path: always("/api/v1/status"), mark: `"deadLetterQueue"`, marks: 1},
 		{name: "postgres-stats", addr: broker, path: always("/api/v1/analytics/postgres-stats"), mark: `"databaseCache"`, marks: 1},
 	}
 }
 
-// The letters lie at the first message of their partitions, which the slowest group has read.
+// Each dead letter refers to the first message of its partition, which every group has read.
 const (
-	shownGroups = `INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
+	adminGroupsSQL = `INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 		SELECT $2 || g, q.id, 'all', now() FROM queen.queues AS q, generate_series(0, $3::int - 1) AS g WHERE q.name = ANY ($1)`
-	shownLetters = `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, error, failed_at)
-		SELECT l.id, $2, 0, 'letter-' || l.n, jsonb_build_object('order', l.n, 'note', repeat('x', $4)),
+	adminDeadLettersSQL = `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, error, failed_at)
+		SELECT l.id, $2, 0, 'dead-letter-' || l.n, jsonb_build_object('order', l.n, 'note', repeat('x', $4)),
 			'handler gave up: order ' || l.n, l.last_write_at
 		FROM (
 			SELECT p.id, p.last_write_at, row_number() OVER (ORDER BY p.id) AS n
 			FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id WHERE q.name = ANY ($1)
 		) AS l
 		WHERE l.n % $3 = 0`
-	shownMinutes = `INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, push_requests, push_messages, pop_requests, pop_messages,
+	adminMinutesSQL = `INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, push_requests, push_messages, pop_requests, pop_messages,
 			pop_empty, ack_requests, ack_success, avg_lag_ms, max_lag_ms)
 		SELECT date_trunc('minute', now()) - make_interval(mins => m), q.id, 42, 420, 60, 1260, 18, 42, 1260, 12.5, 80
 		FROM queen.queues AS q, generate_series(0, $2::int - 1) AS m WHERE q.name = ANY ($1)
 		ON CONFLICT DO NOTHING`
 )
 
-// makeShown writes the partitions, dead letters, and what brokers count of the queues.
-func (s *stack) makeShown(ctx context.Context, k bulk) error {
-	progress("  making %d messages in %d lanes of %d queues", k.total()*k.messages, k.queues*k.partitions, k.queues)
+// makeAdminData writes the partitions, the dead letters and the per-minute queue statistics.
+func (s *stack) makeAdminData(ctx context.Context, k bulk) error {
+	progress("  creating %d messages in %d partitions of %d queues", k.total()*k.messages, k.queues*k.partitions, k.queues)
 	began := time.Now()
 	if err := k.write(ctx, s.db, func() ([]byte, error) { return newPayload(adminBytes) }); err != nil {
 		return err
@@ -136,34 +135,33 @@ func (s *stack) makeShown(ctx context.Context, k bulk) error {
 		sql  string
 		args []any
 	}{
-		{shownGroups, []any{k.names(), groupPrefix, k.groups}},
-		{shownLetters, []any{k.names(), groupName(0), adminPartitionsPerLetter, adminBytes}},
-		{shownMinutes, []any{k.names(), adminMinutes}},
+		{adminGroupsSQL, []any{k.names(), groupPrefix, k.groups}},
+		{adminDeadLettersSQL, []any{k.names(), groupName(0), adminPartitionsPerDeadLetter, adminBytes}},
+		{adminMinutesSQL, []any{k.names(), adminMinutes}},
 	} {
 		if _, err := s.db.Exec(ctx, step.sql, step.args...); err != nil {
-			return fmt.Errorf("write what is shown: %w", err)
+			return fmt.Errorf("write the admin data: %w", err)
 		}
 	}
-	if err := s.settle(ctx); err != nil {
+	if err := s.vacuum(ctx); err != nil {
 		return err
 	}
 	if err := s.checkpoint(ctx); err != nil {
 		return err
 	}
-	progress("  made in %s", time.Since(began).Round(time.Second/10))
+	progress("  created in %s", time.Since(began).Round(time.Second/10))
 	return nil
 }
 
-// awaitShown waits until the maintainer has reconciled the statistics of every queue,
-// measured what it retains and looked at the lag of the groups, and makes sure that the
-// statistics are those of what was written.
-func (s *stack) awaitShown(ctx context.Context, k bulk) error {
+// awaitAdminStats waits until the maintainer has computed the statistics, the retained bytes and
+// the group lag of every queue. It then checks the statistics against the data that was written.
+func (s *stack) awaitAdminStats(ctx context.Context, k bulk) error {
 	const q = `SELECT count(*) FILTER (WHERE t.retained_bytes > 0 AND t.segment_count > 0), COALESCE(sum(t.total_messages), 0),
 			COALESCE(sum(t.pending_messages), 0), COALESCE(sum(t.dead_letter_messages), 0)
 		FROM queen.stats AS t WHERE t.stat_type = 'queue'`
-	var measured, total, pending, letters int
+	var measured, total, pending, deadLetters int
 	err := s.await(ctx, "the statistics", func() (bool, error) {
-		err := s.db.QueryRow(ctx, q).Scan(&measured, &total, &pending, &letters)
+		err := s.db.QueryRow(ctx, q).Scan(&measured, &total, &pending, &deadLetters)
 		return measured == k.queues, err
 	})
 	if err != nil {
@@ -185,8 +183,8 @@ func (s *stack) awaitShown(ctx context.Context, k bulk) error {
 	partitions := k.queues * k.partitions
 	all := k.total() * k.messages
 	unread := partitions * int(k.unread*float64(k.segments*k.messages))
-	if dead := partitions / adminPartitionsPerLetter; total != all || pending != unread || letters != dead {
-		return fmt.Errorf("the statistics say %d messages, %d pending, %d dead letters, not %d, %d and %d", total, pending, letters, all, unread, dead)
+	if dead := partitions / adminPartitionsPerDeadLetter; total != all || pending != unread || deadLetters != dead {
+		return fmt.Errorf("the statistics report %d messages, %d pending, %d dead letters, not %d, %d and %d", total, pending, deadLetters, all, unread, dead)
 	}
 	return nil
 }

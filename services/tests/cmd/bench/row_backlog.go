@@ -10,43 +10,43 @@ import (
 const (
 	backlogQueue = "backlog"
 	backlogRate  = 10_000 // timers per second
-	// twoRatio is of the rate of one sweeper, twoProbes per second in each.
+	// Two sweepers must reach twoRatio times the rate of one, and each must stay under twoProbes
+	// probes per second.
 	twoRatio  = 1
 	twoProbes = 20
-	// backlogRounds bounds the rounds, each of which makes backlogs.
+	// backlogRounds limits the rounds, because each one writes new backlogs.
 	backlogRounds = 3
 )
 
-// runBacklog measures how fast one sweeper fires timers that are due at the same
-// instant, with its usual settings and nothing else to do: their number over the time
-// from that instant to the time stamp of the last message. The queue and its partitions come
-// to be by the fire. The log is read afterwards: every timer must have one message.
+// runBacklog measures how fast one otherwise idle sweeper with default settings fires timers that
+// are all due at once. The time runs from the due time to the timestamp of the last message, and
+// includes creating the queue and its partitions. Afterwards the log must hold exactly one message
+// per timer.
 func runBacklog(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.staff(ctx, hinted, func(s *stack) error {
+	return b.testbed.withStack(ctx, hinted, func(s *stack) error {
 		var got []block
 		for i := range b.scale.Blocks {
 			progress("  block %d of %d", i+1, b.scale.Blocks)
-			e, err := s.empty(ctx, fmt.Sprintf("%s-%d", backlogQueue, i), b.scale.Timers)
+			e, err := s.fireBacklog(ctx, fmt.Sprintf("%s-%d", backlogQueue, i), b.scale.Timers)
 			if err != nil {
 				return err
 			}
 			got = append(got, e.block)
 		}
-		out.took(got)
-		out.add("fired", "timers/s", each(got, block.pushRate), atLeast(backlogRate/float64(b.scale.Slower)))
-		out.tell("sweeper", "µs/timer", each(got, block.sweeperCPU))
-		out.tell("postgres", "µs/timer", each(got, block.postgresCPU))
-		out.tell("WAL", "B/timer", each(got, block.walBytes))
+		out.addFailures(got)
+		out.add("fired", "timers/s", each(got, block.pushRate), atLeast(backlogRate/float64(b.scale.RateDivisor)))
+		out.addInfo("sweeper", "µs/timer", each(got, block.sweeperCPU))
+		out.addInfo("postgres", "µs/timer", each(got, block.postgresCPU))
+		out.addInfo("WAL", "B/timer", each(got, block.walBytes))
 		return nil
 	})
 }
 
-// runTwo has backlogs fired by one sweeper and by two, in turn. Both are watched until
-// the last timer is fired: how often each probes, of which a spin would be many, and how
-// many timers had changed hands when they were to be fired. Every timer must have one
-// message.
+// runTwo alternates between one sweeper and two on the same kind of backlog. It also records how
+// often each sweeper probes, which would reveal a busy loop, and how many claims were stale when
+// their timers were fired. Every timer must produce exactly one message.
 func runTwo(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.staff(ctx, crew{brokers: 1, sweepers: 2}, func(s *stack) error {
+	return b.testbed.withStack(ctx, stackSpec{brokers: 1, sweepers: 2}, func(s *stack) error {
 		r := &twoRow{stack: s, timers: b.scale.Timers}
 		rounds := min(b.scale.Rounds, backlogRounds)
 		for i := range rounds {
@@ -58,7 +58,7 @@ func runTwo(ctx context.Context, b *bench, out *outcome) error {
 				return err
 			}
 			progress("  round %d of %d: two sweepers", i+1, rounds)
-			if err := s.sweepers[1].start(ctx, s.lab); err != nil {
+			if err := s.sweepers[1].start(ctx, s.testbed); err != nil {
 				return err
 			}
 			if err := r.round(ctx, fmt.Sprintf("two-%d", i), &r.two); err != nil {
@@ -69,22 +69,22 @@ func runTwo(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// twoRow is the state of the row.
+// twoRow holds the results of runTwo.
 type twoRow struct {
 	stack    *stack
 	timers   int
-	one, two []emptied
+	one, two []backlogResult
 }
 
-func (r *twoRow) round(ctx context.Context, queue string, to *[]emptied) error {
-	e, err := r.stack.empty(ctx, queue, r.timers)
+func (r *twoRow) round(ctx context.Context, queue string, to *[]backlogResult) error {
+	e, err := r.stack.fireBacklog(ctx, queue, r.timers)
 	*to = append(*to, e)
 	return err
 }
 
 func (r *twoRow) report(out *outcome) error {
 	one, two := blocksOf(r.one), blocksOf(r.two)
-	out.took(one, two)
+	out.addFailures(one, two)
 	probes, err := rates(r.two, seriesProbes)
 	if err != nil {
 		return err
@@ -94,9 +94,9 @@ func (r *twoRow) report(out *outcome) error {
 		return err
 	}
 	out.add("two sweepers/one", "", ratios(two, one, block.pushRate), atLeast(twoRatio))
-	out.add("probes of each of two, most", "/s", []float64{slices.Max(probes)}, under(twoProbes))
-	out.tell("probes of one", "/s", alone)
-	for _, t := range []struct{ figure, series string }{{"claims without a timer", seriesEmpty}, {"timers that had changed hands", seriesStale}} {
+	out.add("probes per sweeper with two, maximum", "/s", []float64{slices.Max(probes)}, under(twoProbes))
+	out.addInfo("probes with one sweeper", "/s", alone)
+	for _, t := range []struct{ figure, series string }{{"empty claims", seriesEmpty}, {"stale claims", seriesStale}} {
 		var all []float64
 		for _, e := range r.two {
 			n, err := e.each(t.series)
@@ -105,16 +105,16 @@ func (r *twoRow) report(out *outcome) error {
 			}
 			all = append(all, sum(n))
 		}
-		out.tell(t.figure, "", all)
+		out.addInfo(t.figure, "", all)
 	}
-	out.tell("two", "timers/s", each(two, block.pushRate))
-	out.tell("one", "timers/s", each(one, block.pushRate))
-	out.tell("postgres, two", "µs/timer", each(two, block.postgresCPU))
-	out.tell("postgres, one", "µs/timer", each(one, block.postgresCPU))
+	out.addInfo("two", "timers/s", each(two, block.pushRate))
+	out.addInfo("one", "timers/s", each(one, block.pushRate))
+	out.addInfo("postgres, two", "µs/timer", each(two, block.postgresCPU))
+	out.addInfo("postgres, one", "µs/timer", each(one, block.postgresCPU))
 	return nil
 }
 
-func blocksOf(all []emptied) []block {
+func blocksOf(all []backlogResult) []block {
 	var blocks []block
 	for _, e := range all {
 		blocks = append(blocks, e.block)
@@ -122,8 +122,8 @@ func blocksOf(all []emptied) []block {
 	return blocks
 }
 
-// rates are those of a series in every sweeper that took part, per second.
-func rates(all []emptied, name string) ([]float64, error) {
+// rates returns the growth per second of a series in every running sweeper.
+func rates(all []backlogResult, name string) ([]float64, error) {
 	var rates []float64
 	for _, e := range all {
 		counts, err := e.each(name)
@@ -139,26 +139,26 @@ func rates(all []emptied, name string) ([]float64, error) {
 
 const (
 	fireQueue = "beside"
-	fireRate  = 0.9 // of the throughput without the fires
-	fireP99   = 2   // times the p99 without them
-	fireShare = 0.5 // of what pushes reach in a closed loop
-	// firePushers are enough for the offered load also while answers are slow.
+	fireRate  = 0.9 // minimum throughput, relative to no timers firing
+	fireP99   = 2   // maximum p99, relative to no timers firing
+	fireShare = 0.5 // offered load, relative to the closed-loop throughput
+	// firePushers is large enough to sustain the offered load while responses are slow.
 	firePushers = 4 * w2Pushers
 )
 
-// runBesideFire compares pushes of w2 while a backlog is fired with the same pushes
-// alone. Half of what 8 pushers reach in a closed loop is offered. The fires go to the
-// partitions of the pushes, and to others: only there can a push meet a lock of a fire. A
-// block beside the fires ends with the last of them, if it is not over before.
+// runBesideFire compares the pushes of w2 with and without a backlog of timers firing. It offers
+// half of the closed-loop throughput of 8 pushers. The timers target the partitions of the pushes,
+// among others, so that pushes can wait for the sweeper's locks. A block ends early when the last
+// timer has fired.
 func runBesideFire(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.staff(ctx, hinted, func(s *stack) error {
+	return b.testbed.withStack(ctx, hinted, func(s *stack) error {
 		f := flow{shape: w2Shape(), pushers: w2Pushers}
 		f.shape.Queue = fireQueue
 		load, err := newWorkload(f.shape)
 		if err != nil {
 			return err
 		}
-		progress("  the most that can be pushed")
+		progress("  closed loop")
 		most, err := b.measure(ctx, s, f.prepare(s, load))
 		if err != nil {
 			return err
@@ -171,29 +171,29 @@ func runBesideFire(ctx context.Context, b *bench, out *outcome) error {
 				return err
 			}
 		}
-		out.took([]block{most})
+		out.addFailures([]block{most})
 		r.report(out)
-		out.tell("most that can be pushed", "msg/s", []float64{most.pushRate()})
+		out.addInfo("closed loop", "msg/s", []float64{most.pushRate()})
 		return nil
 	})
 }
 
-// besideFireRow is the state of the row.
+// besideFireRow holds the state and the results of runBesideFire.
 type besideFireRow struct {
 	bench         *bench
 	stack         *stack
 	runner        func() runner
 	with, without []block
-	fired         []float64 // timers per second beside the pushes
+	fired         []float64 // timers per second during the pushes
 }
 
 func (r *besideFireRow) round(ctx context.Context, i, n int) error {
-	progress("  round %d of %d: without fires", i+1, n)
+	progress("  round %d of %d: without timers", i+1, n)
 	alone, err := r.bench.measure(ctx, r.stack, r.runner())
 	if err != nil {
 		return err
 	}
-	progress("  round %d of %d: beside fires", i+1, n)
+	progress("  round %d of %d: while timers fire", i+1, n)
 	beside, fired, err := r.beside(ctx)
 	if err != nil {
 		return err
@@ -202,7 +202,7 @@ func (r *besideFireRow) round(ctx context.Context, i, n int) error {
 	return nil
 }
 
-// beside measures a block that begins when a backlog is due.
+// beside measures a block that starts when a backlog becomes due.
 func (r *besideFireRow) beside(ctx context.Context) (got block, fired float64, err error) {
 	timers, warmup := r.bench.scale.Timers, r.bench.scale.Warmup
 	due, err := r.stack.makeBacklog(ctx, fireQueue, timers)
@@ -227,20 +227,20 @@ func (r *besideFireRow) beside(ctx context.Context) (got block, fired float64, e
 }
 
 func (r *besideFireRow) report(out *outcome) {
-	out.took(r.with, r.without)
-	out.add("throughput beside/alone", "", ratios(r.with, r.without, block.pushRate), atLeast(fireRate))
-	out.add("push p99 beside/alone", "", ratios(r.with, r.without, block.pushP99), atMost(fireP99))
-	out.tell("beside the fires", "msg/s", each(r.with, block.pushRate))
-	out.tell("alone", "msg/s", each(r.without, block.pushRate))
-	out.tell("push p99 beside", "ms", each(r.with, block.pushP99))
-	out.tell("push p99 alone", "ms", each(r.without, block.pushP99))
-	out.tell("longest push beside", "ms", each(r.with, block.pushMax))
-	out.tell("longest push alone", "ms", each(r.without, block.pushMax))
-	out.tell("fired beside the pushes", "timers/s", r.fired)
-	out.tell("block beside the fires", "s", each(r.with, func(b block) float64 { return b.elapsed.Seconds() }))
+	out.addFailures(r.with, r.without)
+	out.add("throughput concurrent/alone", "", ratios(r.with, r.without, block.pushRate), atLeast(fireRate))
+	out.add("push p99 concurrent/alone", "", ratios(r.with, r.without, block.pushP99), atMost(fireP99))
+	out.addInfo("while timers fire", "msg/s", each(r.with, block.pushRate))
+	out.addInfo("alone", "msg/s", each(r.without, block.pushRate))
+	out.addInfo("push p99 concurrent", "ms", each(r.with, block.pushP99))
+	out.addInfo("push p99 alone", "ms", each(r.without, block.pushP99))
+	out.addInfo("longest push concurrent", "ms", each(r.with, block.pushMax))
+	out.addInfo("longest push alone", "ms", each(r.without, block.pushMax))
+	out.addInfo("fired during the pushes", "timers/s", r.fired)
+	out.addInfo("block while timers fire", "s", each(r.with, func(b block) float64 { return b.elapsed.Seconds() }))
 }
 
-// until is a load that ends also when something else is over.
+// until wraps a load so that it also stops when over is closed.
 type until struct {
 	runner
 	over <-chan struct{}

@@ -8,20 +8,21 @@ import (
 
 const (
 	besideQueue = "beside"
-	besideRate  = 0.8 // of the throughput without the sweep
-	besideP99   = 2   // times the p99 without it
-	// besideLook is short against a step, and dear enough not to be shorter.
-	besideLook = 10 * time.Millisecond
-	// besideRounds bounds the rounds: every one takes its part of the backlog.
+	besideRate  = 0.8 // minimum throughput, relative to no sweep
+	besideP99   = 2   // maximum p99, relative to no sweep
+	// besideInterval is the lock sampling interval. It is much shorter than a retention step;
+	// sampling more often would disturb the measurement.
+	besideInterval = 10 * time.Millisecond
+	// besideRounds limits the rounds, because each one uses up part of the backlog.
 	besideRounds = 3
-	// besideSpeed is more segments per second than are deleted beside pushes, and
-	// besideLead the time that a sweep has before its block.
+	// These size the backlog. besideSpeed is an upper bound on the segments deleted per second, and
+	// besideLead is how long the sweep runs before its block.
 	besideSpeed = 35_000
 	besideLead  = 500 * time.Millisecond
 )
 
-// runBeside compares pushes beside a sweep with pushes alone. They go to partitions
-// that are swept, too: only there can a push meet a lock of retention.
+// runBeside compares pushes with and without a concurrent retention sweep. The pushes go to the
+// partitions being swept, so that they can wait for retention's locks.
 func runBeside(ctx context.Context, b *bench, out *outcome) error {
 	f := flow{shape: w2Shape(), pushers: w2Pushers}
 	f.shape.Queue = besideQueue
@@ -34,7 +35,7 @@ func runBeside(ctx context.Context, b *bench, out *outcome) error {
 		if err := s.configure(ctx, besideQueue, staleOn); err != nil {
 			return err
 		}
-		if err := s.settle(ctx); err != nil {
+		if err := s.vacuum(ctx); err != nil {
 			return err
 		}
 		load, err := newWorkload(f.shape)
@@ -52,20 +53,19 @@ func runBeside(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// besideRow is the state of the row.
+// besideRow holds the state and the results of runBeside.
 type besideRow struct {
 	bench        *bench
 	stack        *stack
 	runner       func() runner
 	with         []block
 	without      []block
-	swept        []float64     // segments per second beside the pushes
-	step, waited time.Duration // the longest ones
+	swept        []float64     // segments deleted per second during the pushes
+	step, waited time.Duration // the longest step and the longest lock wait
 }
 
-// round is a block without a maintainer, and one in which a new one sweeps from
-// before its start until after its end. What is deleted is cleaned up at once, so
-// that no autovacuum of it slows the pushes of the next round.
+// round measures one block without a maintainer and one during which a new maintainer sweeps
+// throughout. It then vacuums, so that autovacuum does not slow the next round.
 func (r *besideRow) round(ctx context.Context, i, n int) error {
 	progress("  round %d of %d: without the sweep", i+1, n)
 	if err := r.stack.checkpoint(ctx); err != nil {
@@ -75,11 +75,11 @@ func (r *besideRow) round(ctx context.Context, i, n int) error {
 	if err != nil {
 		return err
 	}
-	progress("  round %d of %d: beside the sweep", i+1, n)
+	progress("  round %d of %d: during the sweep", i+1, n)
 	if err := r.stack.checkpoint(ctx); err != nil {
 		return err
 	}
-	err = r.bench.maintained(ctx, r.stack, nil, func() error {
+	err = r.bench.withMaintainer(ctx, r.stack, nil, func() error {
 		if err := r.stack.awaitDeletion(ctx); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (r *besideRow) round(ctx context.Context, i, n int) error {
 		}
 		partitions, err := r.stack.duePartitions(ctx, besideQueue)
 		if err == nil && partitions == 0 {
-			err = errors.New("the sweep was over before the block was")
+			err = errors.New("the sweep ended before the block")
 		}
 		r.without, r.with = append(r.without, alone), append(r.with, beside)
 		r.swept = append(r.swept, float64(deleted)/(beside.elapsed+r.bench.scale.Warmup).Seconds())
@@ -101,13 +101,13 @@ func (r *besideRow) round(ctx context.Context, i, n int) error {
 	return r.stack.vacuumSegments(ctx)
 }
 
-// block measures pushes, watched for locks, and what is deleted meanwhile.
+// block measures pushes, samples lock waits and counts the segments deleted meanwhile.
 func (r *besideRow) block(ctx context.Context) (got block, deleted int64, err error) {
 	before, _, err := r.stack.deletions(ctx)
 	if err != nil {
 		return got, 0, err
 	}
-	w := startWatch(ctx, r.stack.db, retentionLock, besideLook, func(v sight) {
+	w := startWatch(ctx, r.stack.db, retentionLock, besideInterval, func(v lockSample) {
 		r.step, r.waited = max(r.step, v.transaction), max(r.waited, v.waited)
 	})
 	got, err = r.bench.window(ctx, r.stack, r.runner(), r.bench.scale.Warmup)
@@ -122,30 +122,30 @@ func (r *besideRow) block(ctx context.Context) (got block, deleted int64, err er
 }
 
 func (r *besideRow) report(out *outcome) {
-	out.took(r.with, r.without)
-	out.add("throughput beside/alone", "", ratios(r.with, r.without, block.pushRate), atLeast(besideRate))
-	out.add("push p99 beside/alone", "", ratios(r.with, r.without, block.pushP99), atMost(besideP99))
+	out.addFailures(r.with, r.without)
+	out.add("throughput concurrent/alone", "", ratios(r.with, r.without, block.pushRate), atLeast(besideRate))
+	out.add("push p99 concurrent/alone", "", ratios(r.with, r.without, block.pushP99), atMost(besideP99))
 	out.add("longest wait of a push/longest step", "", []float64{r.waited.Seconds() / max(r.step, time.Millisecond).Seconds()}, atMost(1))
-	out.tell("longest wait of a push for retention", "ms", []float64{r.waited.Seconds() * 1000})
-	out.tell("longest step", "ms", []float64{r.step.Seconds() * 1000})
-	out.tell("beside the sweep", "msg/s", each(r.with, block.pushRate))
-	out.tell("alone", "msg/s", each(r.without, block.pushRate))
-	out.tell("push p99 beside", "ms", each(r.with, block.pushP99))
-	out.tell("push p99 alone", "ms", each(r.without, block.pushP99))
-	out.tell("longest push beside", "ms", each(r.with, block.pushMax))
-	out.tell("longest push alone", "ms", each(r.without, block.pushMax))
-	out.tell("deleted beside the pushes", "segments/s", r.swept)
+	out.addInfo("longest wait of a push for retention", "ms", []float64{r.waited.Seconds() * 1000})
+	out.addInfo("longest step", "ms", []float64{r.step.Seconds() * 1000})
+	out.addInfo("during the sweep", "msg/s", each(r.with, block.pushRate))
+	out.addInfo("alone", "msg/s", each(r.without, block.pushRate))
+	out.addInfo("push p99 concurrent", "ms", each(r.with, block.pushP99))
+	out.addInfo("push p99 alone", "ms", each(r.without, block.pushP99))
+	out.addInfo("longest push concurrent", "ms", each(r.with, block.pushMax))
+	out.addInfo("longest push alone", "ms", each(r.without, block.pushMax))
+	out.addInfo("deleted during the pushes", "segments/s", r.swept)
 }
 
-// deletions are the segments that steps have deleted so far, and how many steps
-// there were. Segments of the backlog hold all as many messages.
+// deletions returns the number of segments deleted so far and the number of steps. It relies on
+// every segment holding staleMessages messages.
 func (s *stack) deletions(ctx context.Context) (segments, steps int64, err error) {
 	const q = `SELECT COALESCE(sum(messages_deleted), 0)::bigint, count(*) FROM queen.retention_history`
 	err = s.db.QueryRow(ctx, q).Scan(&segments, &steps)
 	return segments / staleMessages, steps, err
 }
 
-// duePartitions counts the partitions of a queue whose backlog is still there.
+// duePartitions counts the partitions of a queue from which nothing has been deleted yet.
 func (s *stack) duePartitions(ctx context.Context, queue string) (int, error) {
 	const q = `SELECT count(*) FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		WHERE q.name = $1 AND p.log_start = 0`

@@ -15,45 +15,45 @@ const (
 	heldQueue  = "held"
 	heldCycle  = 1000 // milliseconds
 	heldAge    = 50 * time.Minute
-	heldCycles = 2 // from this cycle on the target holds
+	heldCycles = 2 // the target applies from this cycle on
 
-	// idleOn has every rule look at the partitions, and none find anything.
+	// idleOn enables every retention rule, with limits that no message has reached.
 	idleOn = `{"retentionEnabled":true,"retentionSeconds":86400,"completedRetentionSeconds":43200,"maxWaitTimeSeconds":86400}`
 	heldOn = `{"retentionEnabled":true,"completedRetentionSeconds":60}`
 )
 
-// runIdle measures cycles that have nothing to do. The first one in a minute walks
-// over some partitions to make sure of their watermarks, so it is shown by itself.
+// runIdle measures cycles that have nothing to delete. The first cycle of each minute rescans some
+// partitions to verify their watermarks, so it is reported separately.
 func runIdle(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
-		many := bulk{queue: idleQueue, partitions: b.scale.Many, segments: 1, messages: 1, age: idleAge, until: idleUntil, groups: 1}
+		many := bulk{queue: idleQueue, partitions: b.scale.IdlePartitions, segments: 1, messages: 1, age: idleAge, until: idleUntil, groups: 1}
 		if err := s.makeMany(ctx, many, idleOn); err != nil {
 			return err
 		}
-		walk, walked, err := b.touching(ctx, s)
+		rescan, rescanned, err := b.measureCycle(ctx, s)
 		if err != nil {
 			return err
 		}
 		var elapsed, touched []float64
 		for i := range b.scale.Cycles {
 			progress("  cycle %d of %d", i+1, b.scale.Cycles)
-			ms, rows, err := b.touching(ctx, s)
+			ms, rows, err := b.measureCycle(ctx, s)
 			if err != nil {
 				return err
 			}
 			elapsed, touched = append(elapsed, ms), append(touched, rows)
 		}
 		out.add("cycle", "ms", elapsed, under(idleCycle))
-		out.add("segment rows touched, most", "", []float64{slices.Max(touched)}, atMost(0))
-		out.tell("cycle with the walk of the minute", "ms", []float64{walk})
-		out.tell("segment rows touched by that", "", []float64{walked})
+		out.add("segment rows touched, maximum", "", []float64{slices.Max(touched)}, atMost(0))
+		out.addInfo("cycle with the periodic rescan", "ms", []float64{rescan})
+		out.addInfo("segment rows touched by the rescan", "", []float64{rescanned})
 		return nil
 	})
 }
 
-// makeMany writes partitions with small segments, and the groups that read them.
+// makeMany writes partitions with small segments and registers their consumer groups.
 func (s *stack) makeMany(ctx context.Context, k bulk, options string) error {
-	progress("  making %d lanes of %s", k.partitions, k.queue)
+	progress("  creating %d partitions of %s", k.partitions, k.queue)
 	if err := s.configure(ctx, k.queue, options); err != nil {
 		return err
 	}
@@ -63,12 +63,12 @@ func (s *stack) makeMany(ctx context.Context, k bulk, options string) error {
 	if err := k.write(ctx, s.db, func() ([]byte, error) { return newPayload(payloadBytes) }); err != nil {
 		return err
 	}
-	return s.settle(ctx)
+	return s.vacuum(ctx)
 }
 
-// touching runs one cycle and tells how long it took, in milliseconds, and how
-// many segment rows it touched.
-func (b *bench) touching(ctx context.Context, s *stack) (ms, rows float64, err error) {
+// measureCycle runs one cycle and returns its duration in milliseconds and the number of segment
+// rows that it touched.
+func (b *bench) measureCycle(ctx context.Context, s *stack) (ms, rows float64, err error) {
 	before, err := s.touched(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -81,8 +81,8 @@ func (b *bench) touching(ctx context.Context, s *stack) (ms, rows float64, err e
 	return cycle.ElapsedMs, after - before, err
 }
 
-// touched counts the segment rows that anybody has read or changed so far. A
-// session counts when it ends, if not before, so the maintainer's have to be over.
+// touched returns the number of segment rows read or changed so far. PostgreSQL may not publish a
+// session's counters until it ends, so this first waits for the maintainer's sessions to close.
 func (s *stack) touched(ctx context.Context) (float64, error) {
 	if err := s.awaitNoMaintainer(ctx); err != nil {
 		return 0, err
@@ -107,27 +107,27 @@ func (s *stack) awaitNoMaintainer(ctx context.Context) error {
 	})
 }
 
-// cycleMsg is the message with which the maintainer logs a cycle.
+// cycleMsg is the maintainer's log message for a completed cycle.
 const cycleMsg = "swept"
 
-// cycleLine is what that line tells.
+// cycleLine holds the fields of that log line.
 type cycleLine struct {
 	ElapsedMs float64 `json:"elapsed_ms"`
 }
 
-// runHeld measures cycles while nothing may go because a group that has read
-// nothing holds every partition.
+// runHeld measures cycles in which nothing can be deleted, because one group has not read any
+// partition.
 func runHeld(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		many := bulk{
-			queue: heldQueue, partitions: b.scale.Many, segments: 1, messages: 1, age: heldAge, until: heldAge / 2,
+			queue: heldQueue, partitions: b.scale.IdlePartitions, segments: 1, messages: 1, age: heldAge, until: heldAge / 2,
 			groups: 2, unread: 1,
 		}
 		if err := s.makeMany(ctx, many, heldOn); err != nil {
 			return err
 		}
 		var cycles []cycleLine
-		err := b.maintained(ctx, s, nil, func() (err error) {
+		err := b.withMaintainer(ctx, s, nil, func() (err error) {
 			cycles, err = s.awaitCycles(ctx, heldCycles+b.scale.Cycles)
 			return err
 		})
@@ -136,7 +136,7 @@ func runHeld(ctx context.Context, b *bench, out *outcome) error {
 		}
 		left, err := s.left(ctx, heldQueue)
 		if err == nil && left != many.total() {
-			err = fmt.Errorf("%d of %d segments are left, though nobody may delete one", left, many.total())
+			err = fmt.Errorf("%d of %d segments are left, but none should have been deleted", left, many.total())
 		}
 		if err != nil {
 			return err
@@ -147,16 +147,16 @@ func runHeld(ctx context.Context, b *bench, out *outcome) error {
 		}
 		out.add("second cycle", "ms", ms[1:2], under(heldCycle))
 		out.add("longest of the cycles after it", "ms", []float64{slices.Max(ms[heldCycles:])}, under(heldCycle))
-		out.tell("first cycle", "ms", ms[:1])
+		out.addInfo("first cycle", "ms", ms[:1])
 		return nil
 	})
 }
 
-// awaitCycles waits until the maintainer has made so many cycles.
+// awaitCycles waits until the maintainer has completed n cycles.
 func (s *stack) awaitCycles(ctx context.Context, n int) ([]cycleLine, error) {
 	var cycles []cycleLine
 	err := s.await(ctx, "cycles", func() (_ bool, err error) {
-		cycles, err = logLines[cycleLine](s.maintainer, says(cycleMsg))
+		cycles, err = logLines[cycleLine](s.maintainer, withMessage(cycleMsg))
 		return len(cycles) >= n, err
 	})
 	return cycles, err

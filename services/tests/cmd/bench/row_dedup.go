@@ -8,10 +8,10 @@ import (
 const (
 	dedupOn  = "dedup-on"
 	dedupOff = "dedup-off"
-	// historyAge is how far back the remembered transaction ids reach.
+	// historyAge is the age of the oldest stored transaction id.
 	historyAge     = 10 * time.Minute
 	historySegment = 100
-	// repeated requests come again and again as duplicates.
+	// repeated is the number of distinct requests that the duplicates load cycles through.
 	repeated = 10 * w2Partitions
 )
 
@@ -22,9 +22,8 @@ func dedupFlow() flow {
 	return f
 }
 
-// runDedup compares pushes with client ids on a queue with a window of an hour
-// and a history with pushes on one without a window. Both have the history, so
-// that the tables are the same.
+// runDedup compares pushes with client ids on a queue with a one-hour dedup window against a queue
+// without a window. Both queues get the same history, so that their tables are alike.
 func runDedup(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		if err := b.makeHistory(ctx, s); err != nil {
@@ -41,28 +40,28 @@ func runDedup(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		out.took(append(got, again...)...)
+		out.addFailures(append(got, again...)...)
 		out.add("on/off", "", ratios(got[0], got[1], block.pushRate), atLeast(0.9))
 		out.add("duplicates/off", "", ratios(again[0], again[1], block.pushRate), atLeast(0.5))
 		if err := b.restarts(ctx, s, out, on); err != nil {
 			return err
 		}
-		out.tell("on", "msg/s", each(got[0], block.pushRate))
-		out.tell("off", "msg/s", each(got[1], block.pushRate))
-		out.tell("duplicates", "msg/s", each(again[0], block.pushRate))
-		out.tell("push p99, on", "ms", each(got[0], block.pushP99))
-		out.tell("push p99, off", "ms", each(got[1], block.pushP99))
-		out.tell("push p99, duplicates", "ms", each(again[0], block.pushP99))
-		out.tell("server CPU, on", "µs/msg", each(got[0], block.serverCPU))
-		out.tell("server CPU, off", "µs/msg", each(got[1], block.serverCPU))
-		out.tell("server CPU, duplicates", "µs/msg", each(again[0], block.serverCPU))
+		out.addInfo("on", "msg/s", each(got[0], block.pushRate))
+		out.addInfo("off", "msg/s", each(got[1], block.pushRate))
+		out.addInfo("duplicates", "msg/s", each(again[0], block.pushRate))
+		out.addInfo("push p99, on", "ms", each(got[0], block.pushP99))
+		out.addInfo("push p99, off", "ms", each(got[1], block.pushP99))
+		out.addInfo("push p99, duplicates", "ms", each(again[0], block.pushP99))
+		out.addInfo("server CPU, on", "µs/msg", each(got[0], block.serverCPU))
+		out.addInfo("server CPU, off", "µs/msg", each(got[1], block.serverCPU))
+		out.addInfo("server CPU, duplicates", "µs/msg", each(again[0], block.serverCPU))
 		return nil
 	})
 }
 
-// duplicates compares pushes that were all stored before with those of off. They have rounds
-// of their own: they write nothing, and of on and off neither shall be the one that always
-// follows a rest of the disk.
+// duplicates compares pushes that consist only of duplicates with off. It uses separate rounds
+// because duplicates write nothing, and the block after them would always benefit from an idle
+// disk.
 func (b *bench) duplicates(ctx context.Context, s *stack, on, off flow) ([][]block, error) {
 	on.shape.Repeat = repeated
 	first := on
@@ -76,7 +75,7 @@ func (b *bench) duplicates(ctx context.Context, s *stack, on, off flow) ([][]blo
 
 // makeHistory gives both queues ten minutes of transaction ids.
 func (b *bench) makeHistory(ctx context.Context, s *stack) error {
-	progress("  making %d transaction ids of history", b.scale.History)
+	progress("  creating %d transaction ids of history", b.scale.History)
 	if err := s.configure(ctx, dedupOn, `{"dedupWindowSeconds":3600}`); err != nil {
 		return err
 	}
@@ -92,11 +91,10 @@ func (b *bench) makeHistory(ctx context.Context, s *stack) error {
 			return err
 		}
 	}
-	return s.settle(ctx)
+	return s.vacuum(ctx)
 }
 
-// restarts measures pushes right after a restart, when nothing in memory knows
-// the partitions.
+// restarts measures pushes right after a restart, while the broker's caches are empty.
 func (b *bench) restarts(ctx context.Context, s *stack, out *outcome, f flow) error {
 	load, err := newWorkload(f.shape)
 	if err != nil {
@@ -105,7 +103,7 @@ func (b *bench) restarts(ctx context.Context, s *stack, out *outcome, f flow) er
 	var got []block
 	for i := range b.scale.Blocks {
 		progress("  block %d of %d: after a restart of the broker", i+1, b.scale.Blocks)
-		if err := s.brokers[0].restart(ctx, s.lab); err != nil {
+		if err := s.brokers[0].restart(ctx, s.testbed); err != nil {
 			return err
 		}
 		after, err := b.window(ctx, s, f.prepare(s, load), 0)
@@ -114,8 +112,8 @@ func (b *bench) restarts(ctx context.Context, s *stack, out *outcome, f flow) er
 		}
 		got = append(got, after)
 	}
-	out.took(got)
+	out.addFailures(got)
 	out.add("push p99 after a restart", "ms", each(got, block.pushP99), under(1000))
-	out.tell("longest push after a restart", "ms", each(got, block.pushMax))
+	out.addInfo("longest push after a restart", "ms", each(got, block.pushMax))
 	return nil
 }

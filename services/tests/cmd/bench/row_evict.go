@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	evictQueue = "evict"
-	evictLook  = 20 * time.Millisecond
-	evictPace  = 500 * time.Millisecond // between two messages
-	// evictSlack is how much later than due a message may go: the target of 15
-	// seconds for a wait of 10.
+	evictQueue        = "evict"
+	evictPollInterval = 20 * time.Millisecond
+	evictPushInterval = 500 * time.Millisecond // between two messages
+	// evictSlack is the allowed delay of an eviction. With a maximum wait of 10 seconds, the target
+	// is 15.
 	evictSlack = 5 * time.Second
-	// evictLead is how long before the first message is due the maintainer starts,
-	// and with it the sweep of the backlog.
+	// evictLead is how long before the first eviction is due the maintainer starts, and begins to
+	// sweep the backlog.
 	evictLead    = 500 * time.Millisecond
 	evictTimeout = 2 * time.Minute
 )
 
-// runEvict measures how long messages live that may wait for a few seconds only,
-// while the maintainer has a large backlog of another queue to delete.
+// runEvict measures how promptly messages with a short maxWaitTimeSeconds are evicted while the
+// maintainer deletes a large backlog of another queue.
 func runEvict(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		if err := s.makeStale(ctx, staleBulk(staleQueue, b.scale.Stale)); err != nil {
@@ -34,7 +34,7 @@ func runEvict(ctx context.Context, b *bench, out *outcome) error {
 		if err := s.configure(ctx, staleQueue, staleOn); err != nil {
 			return err
 		}
-		if err := s.settle(ctx); err != nil {
+		if err := s.vacuum(ctx); err != nil {
 			return err
 		}
 		e, err := newEvictions(b.scale, s.brokers[0].addr)
@@ -45,7 +45,7 @@ func runEvict(ctx context.Context, b *bench, out *outcome) error {
 		if err := e.run(ctx, s, b.scale.MaxWait-evictLead); err != nil {
 			return err
 		}
-		err = b.maintained(ctx, s, nil, func() error { return e.run(ctx, s, evictTimeout) })
+		err = b.withMaintainer(ctx, s, nil, func() error { return e.run(ctx, s, evictTimeout) })
 		if err != nil {
 			return err
 		}
@@ -57,24 +57,24 @@ func runEvict(ctx context.Context, b *bench, out *outcome) error {
 		}
 		limit := (b.scale.MaxWait + evictSlack).Seconds()
 		out.add("push to eviction, longest", "s", []float64{e.longest.Seconds()}, atMost(limit))
-		out.tell("push to eviction, shortest", "s", []float64{e.shortest.Seconds()})
-		out.tell("backlog at the first eviction", "lanes", []float64{float64(e.leftFirst)})
-		out.tell("backlog after the last one", "lanes", []float64{float64(e.leftLast)})
+		out.addInfo("push to eviction, shortest", "s", []float64{e.shortest.Seconds()})
+		out.addInfo("backlog at the first eviction", "partitions", []float64{float64(e.leftFirst)})
+		out.addInfo("backlog after the last one", "partitions", []float64{float64(e.leftLast)})
 		return nil
 	})
 }
 
-// evictions pushes messages, each to a partition of its own, and sees them go.
+// evictions pushes one message per partition and records when each is evicted.
 type evictions struct {
 	conn   *conn
 	load   *workload
 	total  int
 	began  time.Time
 	sent   int
-	pushed map[string]time.Time // by partition, while it is there
+	pushed map[string]time.Time // push time by partition, until the message is evicted
 
 	longest, shortest   time.Duration
-	leftFirst, leftLast int // partitions of the backlog
+	leftFirst, leftLast int // backlog partitions left at the first and after the last eviction
 }
 
 func newEvictions(sc scale, addr string) (*evictions, error) {
@@ -84,17 +84,17 @@ func newEvictions(sc scale, addr string) (*evictions, error) {
 	}, err
 }
 
-// run pushes and looks until the last message is gone, or until so long after the
-// beginning.
+// run pushes and polls until the last message is evicted, or until the given time since e.began has
+// passed.
 func (e *evictions) run(ctx context.Context, s *stack, until time.Duration) error {
 	for time.Since(e.began) < until {
-		next := time.Now().Add(evictLook)
-		if e.sent < e.total && time.Since(e.began) >= time.Duration(e.sent)*evictPace {
+		next := time.Now().Add(evictPollInterval)
+		if e.sent < e.total && time.Since(e.began) >= time.Duration(e.sent)*evictPushInterval {
 			if err := e.push(ctx); err != nil {
 				return err
 			}
 		}
-		if err := e.look(ctx, s); err != nil {
+		if err := e.poll(ctx, s); err != nil {
 			return err
 		}
 		if e.over() || !waitUntil(ctx, next) {
@@ -104,7 +104,7 @@ func (e *evictions) run(ctx context.Context, s *stack, until time.Duration) erro
 	return ctx.Err()
 }
 
-// over says that every message was pushed and is gone.
+// over reports whether every message was pushed and evicted.
 func (e *evictions) over() bool { return e.sent == e.total && len(e.pushed) == 0 }
 
 func (e *evictions) push(ctx context.Context) error {
@@ -118,8 +118,8 @@ func (e *evictions) push(ctx context.Context) error {
 	return err
 }
 
-// look finds the partitions whose message is gone.
-func (e *evictions) look(ctx context.Context, s *stack) error {
+// poll records the partitions whose message has been evicted.
+func (e *evictions) poll(ctx context.Context, s *stack) error {
 	const q = `SELECT COALESCE(array_agg(p.name), '{}') FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		WHERE q.name = $1 AND p.log_start > p.last_offset AND p.last_offset >= 0`
 	var gone []string

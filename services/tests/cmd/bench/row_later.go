@@ -11,17 +11,17 @@ const (
 	laterMemory = 40 // MB
 	laterAhead  = 24 * time.Hour
 	laterStep   = 100 * time.Millisecond
-	// laterEvery has more cycles made than the usual one in a second.
+	// laterEvery raises the cycle rate above the default of one per second.
 	laterEvery = "QUEEN_SWEEPER_MAX_SLEEP_MS=100"
 )
 
-// runLater measures cycles of a sweeper that has nothing to do, while very many timers
-// are scheduled for the days to come: a probe and what it starts beside. The sweeper is
-// a new one, so that the usage of tenants is measured once in this time, and its most
-// memory is that of its whole life.
+// runLater measures the cycles of an idle sweeper while many timers are scheduled for the following
+// days. A cycle is a probe plus the background work that it starts. The sweeper is newly started,
+// so the run includes one measurement of tenant usage, and the peak memory covers the whole life of
+// the process.
 func runLater(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.staff(ctx, crew{brokers: 1}, func(s *stack) error {
-		err := s.makeTimers(ctx, timerBulk{queue: laterQueue, timers: b.scale.Later, at: time.Now().Add(laterAhead), step: laterStep})
+	return b.testbed.withStack(ctx, stackSpec{brokers: 1}, func(s *stack) error {
+		err := s.makeTimers(ctx, timerBulk{queue: laterQueue, timers: b.scale.FutureTimers, at: time.Now().Add(laterAhead), step: laterStep})
 		if err != nil {
 			return err
 		}
@@ -30,7 +30,7 @@ func runLater(ctx context.Context, b *bench, out *outcome) error {
 			return err
 		}
 		s.sweepers = append(s.sweepers, v)
-		if err := v.start(ctx, s.lab); err != nil {
+		if err := v.start(ctx, s.testbed); err != nil {
 			return err
 		}
 		var cycles laterCycles
@@ -45,18 +45,17 @@ func runLater(ctx context.Context, b *bench, out *outcome) error {
 			return err
 		}
 		out.add("cycle, mean", "ms", cycles.mean, under(laterCycle))
-		out.tell("cycles under 20 ms, share", "", cycles.quick)
-		out.add("sweeper resident, most", "MB", []float64{peak / 1e6}, under(laterMemory))
-		out.add("sweeper resident, most", "MB", []float64{peak / 1e6}, under(laterMemory))
-		out.tell("cycles", "/s", cycles.rate)
+		out.addInfo("cycles under 20 ms, share", "", cycles.quick)
+		out.add("sweeper peak resident", "MB", []float64{peak / 1e6}, under(laterMemory))
+		out.addInfo("cycles", "/s", cycles.rate)
 		return nil
 	})
 }
 
-// laterCycles are the cycles of some blocks.
+// laterCycles holds the cycle statistics of each block.
 type laterCycles struct{ mean, quick, rate []float64 }
 
-// watch adds a block.
+// watch measures one block.
 func (c *laterCycles) watch(ctx context.Context, v *service, length time.Duration) error {
 	before, err := v.metrics(ctx)
 	if err != nil {

@@ -12,27 +12,27 @@ import (
 )
 
 const (
-	parkedLimit  = 20 // KB each
+	parkedLimit  = 20 // KB per pop
 	parkedQueues = 10
-	// parkedPace keeps the arrival of the pops from being the load.
-	parkedPace   = 400 * time.Microsecond
-	parkedFor    = 5 * time.Minute
-	parkedWarmup = 1000 // pops that are answered before the broker counts as idle
+	// parkedInterval spaces the pops, so that their arrival does not load the broker.
+	parkedInterval = 400 * time.Microsecond
+	parkedFor      = 5 * time.Minute
+	parkedWarmup   = 1000 // pops served before the idle memory is measured
 
-	// Memory counts as settled when it has stayed within steadyShare for steadyLooks looks.
-	steadyLooks = 3
-	steadyShare = 0.01
-	maxLooks    = 20
+	// Memory counts as steady when steadyChecks consecutive samples stay within steadyShare.
+	steadyChecks = 3
+	steadyShare  = 0.01
+	maxChecks    = 20
 )
 
-// runParked measures what a waiting pop costs the broker in memory.
+// runParked measures the broker's memory per parked pop.
 func runParked(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		pid := s.brokers[0].proc.PID()
 		if err := warmPops(ctx, s); err != nil {
 			return err
 		}
-		idle, err := steadyMemory(ctx, pid, b.scale.Look)
+		idle, err := steadyMemory(ctx, pid, b.scale.CheckInterval)
 		if err != nil {
 			return err
 		}
@@ -50,11 +50,11 @@ func runParked(ctx context.Context, b *bench, out *outcome) error {
 			if err := conns[i].send(ctx, popRequest(parkedQueue(i), groupName(0), 1, 1, parkedFor, "")); err != nil {
 				return fmt.Errorf("park pop %d: %w", i, err)
 			}
-			if !waitUntil(ctx, began.Add(time.Duration(i)*parkedPace)) {
+			if !waitUntil(ctx, began.Add(time.Duration(i)*parkedInterval)) {
 				return ctx.Err()
 			}
 		}
-		parked, err := steadyMemory(ctx, pid, b.scale.Look)
+		parked, err := steadyMemory(ctx, pid, b.scale.CheckInterval)
 		if err != nil {
 			return err
 		}
@@ -62,15 +62,15 @@ func runParked(ctx context.Context, b *bench, out *outcome) error {
 			return err
 		}
 		out.add("memory of a parked pop", "KB", []float64{(parked - idle) / float64(len(conns)) / 1000}, atMost(parkedLimit))
-		out.tell("broker resident, idle", "MB", []float64{idle / 1e6})
-		out.tell("broker resident, all parked", "MB", []float64{parked / 1e6})
+		out.addInfo("broker resident, idle", "MB", []float64{idle / 1e6})
+		out.addInfo("broker resident, all parked", "MB", []float64{parked / 1e6})
 		return nil
 	})
 }
 
 func parkedQueue(i int) string { return "parked-" + strconv.Itoa(i%parkedQueues) }
 
-// warmPops makes the queues and lets the broker have served something.
+// warmPops creates the queues and warms up the broker's pop path.
 func warmPops(ctx context.Context, s *stack) error {
 	for i := range parkedWarmup {
 		if err := s.register(ctx, parkedQueue(i)); err != nil {
@@ -80,10 +80,10 @@ func warmPops(ctx context.Context, s *stack) error {
 	return nil
 }
 
-// steadyMemory waits for a process's memory to settle.
+// steadyMemory returns a process's resident memory once it has stopped changing.
 func steadyMemory(ctx context.Context, pid int, interval time.Duration) (float64, error) {
 	last, steady := 0.0, 0
-	for look := 1; ; look++ {
+	for check := 1; ; check++ {
 		now, err := resident(pid)
 		if err != nil {
 			return 0, err
@@ -91,7 +91,7 @@ func steadyMemory(ctx context.Context, pid int, interval time.Duration) (float64
 		if steady++; now > last*(1+steadyShare) || now < last*(1-steadyShare) {
 			last, steady = now, 0
 		}
-		if steady >= steadyLooks || look >= maxLooks {
+		if steady >= steadyChecks || check >= maxChecks {
 			return now, nil
 		}
 		if !waitUntil(ctx, time.Now().Add(interval)) {
@@ -100,7 +100,7 @@ func steadyMemory(ctx context.Context, pid int, interval time.Duration) (float64
 	}
 }
 
-// allWaiting looks for connections on which an answer has come.
+// allWaiting returns an error if any connection has received a response.
 func allWaiting(conns []*conn) error {
 	var wg sync.WaitGroup
 	got := make([]error, len(conns))
@@ -115,10 +115,10 @@ func allWaiting(conns []*conn) error {
 	return fmt.Errorf("%d of %d pops did not stay parked: %w", len(problems), len(conns), problems[0])
 }
 
-// silent fails unless the connection is open and has nothing to read.
+// silent returns an error unless the connection is open and has nothing to read.
 func (c *conn) silent() error {
-	const look = 100 * time.Millisecond
-	if err := c.nc.SetReadDeadline(time.Now().Add(look)); err != nil {
+	const wait = 100 * time.Millisecond
+	if err := c.nc.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
 	_, err := c.r.Peek(1)
@@ -132,5 +132,5 @@ func (c *conn) silent() error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("answered %d: %.200s", r.status, r.body)
+	return fmt.Errorf("returned %d: %.200s", r.status, r.body)
 }

@@ -18,9 +18,8 @@ const (
 	segmentPops       = 8 // consumers
 )
 
-// runBigSegments compares pops of one message out of large segments with pops
-// of segments of one message. The cursor moves with the pop, so that the cost of
-// acknowledging does not hide that of popping.
+// runBigSegments compares single-message pops from large segments with pops from single-message
+// segments. It uses autoAck, so that the cost of acks does not hide the cost of pops.
 func runBigSegments(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		if err := b.makeSegments(ctx, s, out); err != nil {
@@ -29,19 +28,19 @@ func runBigSegments(ctx context.Context, b *bench, out *outcome) error {
 		total := int64(segmentPartitions * b.scale.Segment)
 		big, small := &backlog{queue: bigQueue, total: total}, &backlog{queue: smallQueue, total: total}
 		got, err := b.alternate(ctx,
-			contender{"large segments", s, func() runner { return big.next(s.addrs()) }},
-			contender{"segments of one", s, func() runner { return small.next(s.addrs()) }})
+			variant{"large segments", s, func() runner { return big.next(s.addrs()) }},
+			variant{"segments of one", s, func() runner { return small.next(s.addrs()) }})
 		if err != nil {
 			return err
 		}
-		out.took(got...)
+		out.addFailures(got...)
 		out.add("large/one", "", ratios(got[0], got[1], block.ackRate), atLeast(0.5))
-		out.tell("large segments", "pops/s", each(got[0], block.ackRate))
-		out.tell("segments of one", "pops/s", each(got[1], block.ackRate))
-		out.tell("pop p99, large", "ms", each(got[0], block.popP99))
-		out.tell("pop p99, one", "ms", each(got[1], block.popP99))
-		out.tell("server CPU, large", "µs/pop", each(got[0], block.serverCPU))
-		out.tell("server CPU, one", "µs/pop", each(got[1], block.serverCPU))
+		out.addInfo("large segments", "pops/s", each(got[0], block.ackRate))
+		out.addInfo("segments of one", "pops/s", each(got[1], block.ackRate))
+		out.addInfo("pop p99, large", "ms", each(got[0], block.popP99))
+		out.addInfo("pop p99, one", "ms", each(got[1], block.popP99))
+		out.addInfo("server CPU, large", "µs/pop", each(got[0], block.serverCPU))
+		out.addInfo("server CPU, one", "µs/pop", each(got[1], block.serverCPU))
 		return nil
 	})
 }
@@ -53,10 +52,10 @@ func (b *bench) pushBigSegments(ctx context.Context, s *stack) error {
 	})
 }
 
-// makeSegments pushes the large ones; the small ones go past the broker, which
+// makeSegments pushes the large segments. It writes the small ones directly, because the broker
 // would fuse them.
 func (b *bench) makeSegments(ctx context.Context, s *stack, out *outcome) error {
-	progress("  making %d lanes of %d messages, twice", segmentPartitions, b.scale.Segment)
+	progress("  creating %d partitions of %d messages, twice", segmentPartitions, b.scale.Segment)
 	if err := b.pushBigSegments(ctx, s); err != nil {
 		return err
 	}
@@ -66,16 +65,16 @@ func (b *bench) makeSegments(ctx context.Context, s *stack, out *outcome) error 
 	if err := s.db.QueryRow(ctx, q, bigQueue).Scan(&size); err != nil {
 		return err
 	}
-	out.tell("messages of a large segment", "", []float64{size})
+	out.addInfo("messages of a large segment", "", []float64{size})
 	small := bulk{queue: smallQueue, partitions: segmentPartitions, segments: b.scale.Segment, messages: 1}
 	if err := small.write(ctx, s.db, func() ([]byte, error) { return newPayload(payloadBytes) }); err != nil {
 		return err
 	}
-	return s.settle(ctx)
+	return s.vacuum(ctx)
 }
 
-// backlog is a queue that is read from its start, by a new group when the last
-// one has had most of it.
+// backlog is a queue that is read from the beginning. A new group takes over when the previous one
+// has read more than half.
 type backlog struct {
 	queue string
 	total int64
@@ -91,17 +90,17 @@ func (k *backlog) next(addrs []string) *popRun {
 	if k.taken > k.total/2 {
 		k.group, k.taken = k.group+1, 0
 	}
-	k.last = &popRun{addrs: addrs, queue: k.queue, group: groupName(k.group), limit: k.total - k.taken, done: newTally()}
+	k.last = &popRun{addrs: addrs, queue: k.queue, group: groupName(k.group), limit: k.total - k.taken, done: newLoadStats()}
 	return k.last
 }
 
-// popRun pops single messages until a number of them is reached.
+// popRun pops single messages until it has limit of them.
 type popRun struct {
 	addrs []string
 	queue string
 	group string
 	limit int64
-	done  *tally // latency is that of pops that delivered
+	done  *loadStats // the latency covers pops that returned a message
 }
 
 func (r *popRun) counts() (pushed, acked int64) { return 0, r.done.messages.Load() }
@@ -136,7 +135,7 @@ func (r *popRun) run(ctx context.Context, stop <-chan struct{}, w *window) {
 	wg.Wait()
 }
 
-// once is one pop. A pop finds nothing when all partitions are at work.
+// once sends one pop. The pop is empty if other pops hold all partitions.
 func (r *popRun) once(ctx context.Context, c *client, request []byte, w *window, own *hdrhistogram.Histogram) {
 	began := time.Now()
 	a, err := c.do(context.WithoutCancel(ctx), request)

@@ -11,23 +11,24 @@ import (
 const (
 	statsQueue    = "stats"
 	statsGroups   = 3
-	statsSegments = 2 // of a partition
+	statsSegments = 2 // per partition
 	statsMessages = 10
-	statsTouched  = 0.05 // of all segments, in one refresh: single looks, no scan
+	statsTouched  = 0.05 // fraction of the segments that a refresh may read, which rules out a scan
 	statsRefresh  = 500  // milliseconds
-	statsPause    = 20   // times the last refresh
-	// statsLook is rare enough not to slow down what it looks at.
-	statsLook = 20 * time.Millisecond
-	// statsLong is how long a maintainer is watched if its refreshes, and with them
-	// the pauses, take so much time that few of them fit in.
+	statsPause    = 20   // minimum pause, as a multiple of the previous refresh
+	// statsInterval is the lock sampling interval, long enough not to slow the refresh.
+	statsInterval = 20 * time.Millisecond
+	// statsLong limits how long the maintainer is observed when refreshes, and therefore pauses,
+	// are long.
 	statsLong = 2 * time.Minute
-	// statsEvery asks for refreshes more often than a database of this size allows.
+	// statsEvery sets an interval that is too short for a database of this size, so the maintainer
+	// must lengthen it.
 	statsEvery = "STATS_INTERVAL_MS=1000"
 )
 
-// runStats measures the refreshes of a maintainer that has made the first one:
-// while all is read, and while the slowest group is in the middle of every partition, so
-// that the age of what is pending is not at its start.
+// runStats measures statistics refreshes after the first one, in two states: with everything
+// consumed, and with the slowest group halfway through every partition, so that the oldest pending
+// message is not the first.
 func runStats(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		many := bulk{
@@ -47,12 +48,12 @@ func runStats(ctx context.Context, b *bench, out *outcome) error {
 		if err := s.unread(ctx, many); err != nil {
 			return err
 		}
-		return b.statsOf(ctx, s, out, many, ", lanes half read")
+		return b.statsOf(ctx, s, out, many, ", partitions half read")
 	})
 }
 
-// statsOf adds the figures of the partitions as they are, and makes sure that what was so
-// quick was right, too.
+// statsOf measures refreshes in the current state and checks that the resulting statistics are
+// correct.
 func (b *bench) statsOf(ctx context.Context, s *stack, out *outcome, k bulk, which string) error {
 	before, err := s.touched(ctx)
 	if err != nil {
@@ -68,13 +69,13 @@ func (b *bench) statsOf(ctx context.Context, s *stack, out *outcome, k bulk, whi
 	}
 	share := (after - before) / float64(len(seen)*k.total())
 	out.add("refresh"+which, "ms", seen.millis(), under(statsRefresh))
-	out.add("pause/refresh, least"+which, "", []float64{slices.Min(seen.pauses())}, atLeast(statsPause))
+	out.add("pause/refresh, minimum"+which, "", []float64{slices.Min(seen.pauses())}, atLeast(statsPause))
 	out.add("segment rows touched/segments"+which, "", []float64{share}, under(statsTouched))
-	out.tell("longest statement"+which, "ms", []float64{statement.Seconds() * 1000})
+	out.addInfo("longest statement"+which, "ms", []float64{statement.Seconds() * 1000})
 	return s.checkStats(ctx, k)
 }
 
-// unread sets the cursor of the last group back.
+// unread moves the cursors of the last group back.
 func (s *stack) unread(ctx context.Context, k bulk) error {
 	const q = `UPDATE queen.log_consumers AS c SET committed = p.last_offset - ceil($3::float8 * (p.last_offset + 1))::bigint
 		FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id
@@ -82,15 +83,15 @@ func (s *stack) unread(ctx context.Context, k bulk) error {
 	if _, err := s.db.Exec(ctx, q, k.queue, groupName(k.groups-1), k.unread); err != nil {
 		return fmt.Errorf("set the cursors back: %w", err)
 	}
-	return s.settle(ctx)
+	return s.vacuum(ctx)
 }
 
-// firstStats lets a maintainer do everything once. The size of what is retained
-// needs a look at all segments, which is due again only after several minutes.
+// firstStats runs a maintainer until it has measured the retained bytes. That scans all segments
+// and is not due again for several minutes.
 func (b *bench) firstStats(ctx context.Context, s *stack) error {
 	const q = `SELECT EXISTS (SELECT FROM queen.stats AS t JOIN queen.queues AS q ON t.stat_key = q.id::text
 		WHERE q.name = $1 AND t.stat_type = 'queue' AND t.retained_bytes > 0)`
-	return b.maintained(ctx, s, nil, func() error {
+	return b.withMaintainer(ctx, s, nil, func() error {
 		return s.await(ctx, "the first statistics", func() (done bool, err error) {
 			err = s.db.QueryRow(ctx, q, statsQueue).Scan(&done)
 			return done, err
@@ -98,19 +99,19 @@ func (b *bench) firstStats(ctx context.Context, s *stack) error {
 	})
 }
 
-// refreshMsg is the message with which the maintainer logs a refresh.
+// refreshMsg is the maintainer's log message for a completed refresh.
 const refreshMsg = "statistics refreshed"
 
-// refresh is what that line tells.
+// refresh holds the fields of that log line.
 type refresh struct {
-	Time    time.Time     `json:"time"` // of its end
+	Time    time.Time     `json:"time"` // when the refresh ended
 	Elapsed time.Duration `json:"elapsed"`
 }
 
-// refreshes are those of one maintainer, in their order.
+// refreshes lists the refreshes of one maintainer in order.
 type refreshes []refresh
 
-// millis are the durations.
+// millis returns the durations in milliseconds.
 func (r refreshes) millis() []float64 {
 	var ms []float64
 	for _, one := range r {
@@ -119,7 +120,7 @@ func (r refreshes) millis() []float64 {
 	return ms
 }
 
-// pauses are the times to the next start, in durations of the refresh before.
+// pauses returns each gap between two refreshes, as a multiple of the duration of the earlier one.
 func (r refreshes) pauses() []float64 {
 	var ratios []float64
 	for i := range len(r) - 1 {
@@ -129,14 +130,14 @@ func (r refreshes) pauses() []float64 {
 	return ratios
 }
 
-// watchStats sees some refreshes of a maintainer that would make many, and how long
-// the longest statement under the lock of the statistics took.
+// watchStats runs a maintainer with a short statistics interval. It returns the refreshes and the
+// duration of the longest statement under the statistics lock.
 func (b *bench) watchStats(ctx context.Context, s *stack) (seen refreshes, statement time.Duration, err error) {
-	err = b.maintained(ctx, s, []string{statsEvery}, func() error {
-		w := startWatch(ctx, s.db, statsLock, statsLook, func(v sight) { statement = max(statement, v.statement) })
+	err = b.withMaintainer(ctx, s, []string{statsEvery}, func() error {
+		w := startWatch(ctx, s.db, statsLock, statsInterval, func(v lockSample) { statement = max(statement, v.statement) })
 		began := time.Now()
 		err := s.await(ctx, "refreshes", func() (_ bool, err error) {
-			seen, err = logLines[refresh](s.maintainer, says(refreshMsg))
+			seen, err = logLines[refresh](s.maintainer, withMessage(refreshMsg))
 			return len(seen) > b.scale.Cycles || len(seen) > 1 && time.Since(began) > statsLong, err
 		})
 		return errors.Join(err, w.end())
@@ -144,7 +145,7 @@ func (b *bench) watchStats(ctx context.Context, s *stack) (seen refreshes, state
 	return seen, statement, err
 }
 
-// checkStats compares the statistics with what was written.
+// checkStats compares the statistics with the data that was written.
 func (s *stack) checkStats(ctx context.Context, k bulk) error {
 	const q = `SELECT t.total_messages, t.pending_messages FROM queen.stats AS t JOIN queen.queues AS q ON t.stat_key = q.id::text
 		WHERE q.name = $1 AND t.stat_type = 'queue'`
@@ -154,7 +155,7 @@ func (s *stack) checkStats(ctx context.Context, k bulk) error {
 	}
 	all := k.total() * k.messages
 	if want := int(k.unread * float64(all)); total != all || pending != want {
-		return fmt.Errorf("the statistics say %d messages, %d of them pending, not %d and %d", total, pending, all, want)
+		return fmt.Errorf("the statistics report %d messages, %d of them pending, not %d and %d", total, pending, all, want)
 	}
 	return nil
 }

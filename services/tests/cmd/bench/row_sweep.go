@@ -11,29 +11,29 @@ import (
 
 const (
 	sweepRate  = 5000 // segments per second
-	sweepRatio = 0.6  // of a plain DELETE
+	sweepRatio = 0.6  // minimum rate, relative to a plain DELETE
 )
 
-// runSweep compares the maintainer with a plain DELETE of a copy of the rows, one
-// part of the backlog after another.
+// runSweep compares the maintainer with a plain DELETE of a copy of the same rows. Each round
+// deletes one part of the backlog.
 func runSweep(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
 		parts, err := b.makeParts(ctx, s, out)
 		if err != nil {
 			return err
 		}
-		if _, err := s.db.Exec(ctx, floorSchema); err != nil {
-			return fmt.Errorf("create the floors' tables: %w", err)
+		if _, err := s.db.Exec(ctx, baselineSchema); err != nil {
+			return fmt.Errorf("create the baseline tables: %w", err)
 		}
 		var swept, plain []block
-		err = b.maintained(ctx, s, nil, func() error {
+		err = b.withMaintainer(ctx, s, nil, func() error {
 			for i, part := range parts {
 				progress("  round %d of %d: %d segments", i+1, len(parts), part.total())
-				got, floor, err := s.sweepRound(ctx, part)
+				got, baseline, err := s.sweepRound(ctx, part)
 				if err != nil {
 					return fmt.Errorf("%s: %w", part.queue, err)
 				}
-				swept, plain = append(swept, got), append(plain, floor)
+				swept, plain = append(swept, got), append(plain, baseline)
 			}
 			return nil
 		})
@@ -42,16 +42,16 @@ func runSweep(ctx context.Context, b *bench, out *outcome) error {
 		}
 		out.add("deleted", "segments/s", each(swept, block.pushRate), atLeast(sweepRate))
 		out.add("maintainer/plain", "", ratios(swept, plain, block.pushRate), atLeast(sweepRatio))
-		out.tell("plain DELETE", "segments/s", each(plain, block.pushRate))
-		out.tell("postgres", "µs/segment", each(swept, block.postgresCPU))
-		out.tell("plain DELETE postgres", "µs/segment", each(plain, block.postgresCPU))
-		out.tell("WAL", "B/segment", each(swept, block.walBytes))
-		out.tell("plain DELETE WAL", "B/segment", each(plain, block.walBytes))
+		out.addInfo("plain DELETE", "segments/s", each(plain, block.pushRate))
+		out.addInfo("postgres", "µs/segment", each(swept, block.postgresCPU))
+		out.addInfo("plain DELETE postgres", "µs/segment", each(plain, block.postgresCPU))
+		out.addInfo("WAL", "B/segment", each(swept, block.walBytes))
+		out.addInfo("plain DELETE WAL", "B/segment", each(plain, block.walBytes))
 		return nil
 	})
 }
 
-// makeParts writes the whole backlog, a queue for each round.
+// makeParts writes the backlog as one queue per round.
 func (b *bench) makeParts(ctx context.Context, s *stack, out *outcome) ([]bulk, error) {
 	var parts []bulk
 	for i := range b.scale.Rounds {
@@ -62,15 +62,15 @@ func (b *bench) makeParts(ctx context.Context, s *stack, out *outcome) ([]bulk, 
 		parts = append(parts, part)
 	}
 	size, err := s.segmentBytes(ctx, parts[0].queue)
-	out.tell("size of a segment", "B", []float64{size})
+	out.addInfo("size of a segment", "B", []float64{size})
 	if err != nil {
 		return nil, err
 	}
-	return parts, s.settle(ctx)
+	return parts, s.vacuum(ctx)
 }
 
-// sweepRound has one part of the backlog deleted by either side. The space is
-// cleaned up after each, so that no side pays for the other's dead rows.
+// sweepRound deletes one part of the backlog with each method. It cleans up after each, so that
+// neither is slowed by the other's dead rows.
 func (s *stack) sweepRound(ctx context.Context, part bulk) (swept, plain block, err error) {
 	ranges, err := s.copyPart(ctx, part)
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *stack) sweepRound(ctx context.Context, part bulk) (swept, plain block, 
 	}
 	left, err := s.left(ctx, part.queue)
 	if err == nil && left > 0 {
-		err = fmt.Errorf("%d segments are left in lanes that count as empty", left)
+		err = fmt.Errorf("%d segments are left in partitions that count as empty", left)
 	}
 	if err != nil {
 		return swept, plain, err
@@ -103,7 +103,7 @@ func (s *stack) sweepRound(ctx context.Context, part bulk) (swept, plain block, 
 	return swept, plain, err
 }
 
-// costOf is a block that lasts as long as the deletion of a part.
+// costOf measures the deletion of a part as one block.
 func (s *stack) costOf(ctx context.Context, part bulk, deletion func() (time.Duration, error)) (block, error) {
 	if err := s.checkpoint(ctx); err != nil {
 		return block{}, err
@@ -121,14 +121,14 @@ func (s *stack) costOf(ctx context.Context, part bulk, deletion func() (time.Dur
 	return got, err
 }
 
-// partitionRange is a piece of one partition.
+// partitionRange is a range of offsets in one partition.
 type partitionRange struct {
 	ID       uuid.UUID
 	From, To int64
 }
 
-// copyPart copies the segments of a part into the floor's table, and answers in
-// what pieces they are to be deleted.
+// copyPart copies the segments of a part into the baseline table and returns the ranges in which to
+// delete them.
 func (s *stack) copyPart(ctx context.Context, part bulk) ([]partitionRange, error) {
 	const rows = `INSERT INTO bench.segments
 		SELECT s.* FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
@@ -148,15 +148,15 @@ func (s *stack) copyPart(ctx context.Context, part bulk) ([]partitionRange, erro
 			FROM bench.segments
 		) AS s
 		GROUP BY partition_id, piece ORDER BY partition_id, piece`
-	found, err := s.db.Query(ctx, pieces, s.lab.scale.Step)
+	found, err := s.db.Query(ctx, pieces, s.testbed.scale.Step)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(found, pgx.RowToStructByPos[partitionRange])
 }
 
-// deletePlainly deletes what the maintainer deletes, on one connection and with
-// its commit settings, and does nothing else.
+// deletePlainly deletes the ranges on one connection with the maintainer's commit settings, without
+// any bookkeeping.
 func (s *stack) deletePlainly(ctx context.Context, pieces []partitionRange) (time.Duration, error) {
 	conn, err := s.db.Acquire(ctx)
 	if err != nil {
@@ -171,7 +171,7 @@ func (s *stack) deletePlainly(ctx context.Context, pieces []partitionRange) (tim
 	for _, p := range pieces {
 		const q = `DELETE FROM bench.segments WHERE partition_id = $1 AND base_offset BETWEEN $2 AND $3`
 		if _, err := conn.Exec(ctx, q, p.ID, p.From, p.To); err != nil {
-			return 0, fmt.Errorf("delete plainly: %w", err)
+			return 0, fmt.Errorf("plain DELETE: %w", err)
 		}
 	}
 	return time.Since(began), nil

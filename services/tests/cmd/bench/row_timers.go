@@ -11,23 +11,22 @@ const (
 	restedLimit   = 100
 	unhintedLimit = 1100
 
-	// unhintedShare is by how much fewer deliveries are measured without hints: each
-	// takes a second.
+	// unhintedShare divides the number of deliveries measured without hints, because each takes
+	// about a second.
 	unhintedShare = 3
 	// unhintedParks spreads the schedules over the second between two probes.
 	unhintedParks = time.Second
 )
 
-// hinted is what most rows run: a broker and a sweeper that give each other hints.
-var hinted = crew{brokers: 1, sweepers: 1}
+// hinted is a broker and a sweeper connected by the mesh. Most timer rows use it.
+var hinted = stackSpec{brokers: 1, sweepers: 1}
 
-// runDelay0 measures the way of a timer that is due at once: from the start of its
-// schedule request to the arrival of its message at a queue-wide pop that has been
-// parked for 20 to 40 ms, on the same broker. One timer is under way at a time, each in
-// another of 100 partitions; nothing else runs.
+// runDelay0 measures the latency of a timer without delay, from the start of the schedule request
+// to the delivery of its message. A queue-wide pop has been parked on the same broker for 20 to 40
+// ms. Timers are scheduled one at a time, over 100 partitions, on idle servers.
 func runDelay0(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.staff(ctx, hinted, func(s *stack) error {
-		h, err := newTimerHopper(ctx, s, delay0Limit*time.Millisecond, hopParks)
+	return b.testbed.withStack(ctx, hinted, func(s *stack) error {
+		h, err := newTimerProbe(ctx, s, delay0Limit*time.Millisecond, hopParks)
 		if err != nil {
 			return err
 		}
@@ -35,14 +34,13 @@ func runDelay0(ctx context.Context, b *bench, out *outcome) error {
 	})
 }
 
-// runUnhinted is runDelay0 without a pool of hints: the sweeper finds the timer by its
-// own probes, the broker the message by its own looks. Up to a second passes between a
-// delivery and the next schedule, so that these meet every phase of the probes.
+// runUnhinted is runDelay0 without the mesh, so the sweeper and the broker both rely on polling. A
+// random pause of up to a second before each timer covers every phase of the polling cycle.
 func runUnhinted(ctx context.Context, b *bench, out *outcome) error {
 	alone := hinted
-	alone.apart = true
-	return b.lab.staff(ctx, alone, func(s *stack) error {
-		h, err := newTimerHopper(ctx, s, unhintedLimit*time.Millisecond, unhintedParks)
+	alone.noMesh = true
+	return b.testbed.withStack(ctx, alone, func(s *stack) error {
+		h, err := newTimerProbe(ctx, s, unhintedLimit*time.Millisecond, unhintedParks)
 		if err != nil {
 			return err
 		}
@@ -51,9 +49,9 @@ func runUnhinted(ctx context.Context, b *bench, out *outcome) error {
 }
 
 // timerHops measures n deliveries.
-func (b *bench) timerHops(ctx context.Context, out *outcome, h *hopper, n int, limit float64) error {
+func (b *bench) timerHops(ctx context.Context, out *outcome, h *deliveryProbe, n int, limit float64) error {
 	defer h.close()
-	if err := h.settle(ctx, meshLooks*b.scale.Look); err != nil {
+	if err := h.awaitMesh(ctx, meshChecks*b.scale.CheckInterval); err != nil {
 		return err
 	}
 	hops, err := h.hops(ctx, n)
@@ -61,36 +59,35 @@ func (b *bench) timerHops(ctx context.Context, out *outcome, h *hopper, n int, l
 		return err
 	}
 	out.add("schedule to delivery p99", "ms", []float64{millis(hops, 99)}, under(limit))
-	out.tell("schedule to delivery p50", "ms", []float64{millis(hops, 50)})
-	out.tell("schedule to delivery, longest", "ms", []float64{millis(hops, 100)})
+	out.addInfo("schedule to delivery p50", "ms", []float64{millis(hops, 50)})
+	out.addInfo("schedule to delivery, longest", "ms", []float64{millis(hops, 100)})
 	return nil
 }
 
-// runRested is runDelay0 for the first timer after a long rest, of which a sweeper has
-// only one. So many installations, on databases of their own, rest at the same time and
-// are asked one after another. The target holds for the longest of these deliveries,
-// which is stricter than a p99.
+// runRested is runDelay0 for the first timer after a long idle period. Each sweeper yields only one
+// such sample, so several installations idle at the same time on separate databases and are then
+// measured in turn. The target applies to the slowest delivery, which is stricter than a p99.
 func runRested(ctx context.Context, b *bench, out *outcome) error {
-	return b.lab.several(ctx, slices.Repeat([]crew{hinted}, b.scale.Rested), func(stacks []*stack) error {
-		var hoppers []*hopper
+	return b.testbed.withStacks(ctx, slices.Repeat([]stackSpec{hinted}, b.scale.IdleStacks), func(stacks []*stack) error {
+		var probes []*deliveryProbe
 		for _, s := range stacks {
-			h, err := newTimerHopper(ctx, s, delay0Limit*time.Millisecond, hopParks)
+			h, err := newTimerProbe(ctx, s, delay0Limit*time.Millisecond, hopParks)
 			if err != nil {
 				return err
 			}
 			defer h.close()
-			if err := h.settle(ctx, meshLooks*b.scale.Look); err != nil {
+			if err := h.awaitMesh(ctx, meshChecks*b.scale.CheckInterval); err != nil {
 				return err
 			}
-			hoppers = append(hoppers, h)
+			probes = append(probes, h)
 		}
-		progress("  resting for %s", b.scale.Rest)
-		if !waitUntil(ctx, time.Now().Add(b.scale.Rest)) {
+		progress("  idling for %s", b.scale.IdleTime)
+		if !waitUntil(ctx, time.Now().Add(b.scale.IdleTime)) {
 			return ctx.Err()
 		}
 		hops := newHistogram()
-		for _, h := range hoppers {
-			// The broker has closed what was idle for so long.
+		for _, h := range probes {
+			// The broker has closed the idle connections by now.
 			h.close()
 			d, err := h.hop(ctx)
 			if err != nil {
@@ -99,9 +96,9 @@ func runRested(ctx context.Context, b *bench, out *outcome) error {
 			_ = hops.RecordValue(max(d.Microseconds(), 1))
 		}
 		out.add("schedule to delivery, longest", "ms", []float64{millis(hops, 100)}, under(restedLimit))
-		out.tell("schedule to delivery p50", "ms", []float64{millis(hops, 50)})
-		out.tell("rest before each", "s", []float64{b.scale.Rest.Seconds()})
-		out.tell("deliveries", "", []float64{float64(len(hoppers))})
+		out.addInfo("schedule to delivery p50", "ms", []float64{millis(hops, 50)})
+		out.addInfo("idle time before each", "s", []float64{b.scale.IdleTime.Seconds()})
+		out.addInfo("deliveries", "", []float64{float64(len(probes))})
 		return nil
 	})
 }

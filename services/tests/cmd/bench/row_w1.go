@@ -16,7 +16,7 @@ const (
 
 func w1Shape() shape { return shape{Queue: w1Queue, Batch: 1, Partitions: w1Partitions} }
 
-// w1Flow is one message per request, read in batches.
+// w1Flow pushes one message per request and pops in batches.
 func w1Flow() flow {
 	return flow{
 		shape: w1Shape(), pushers: w1Pushers,
@@ -32,14 +32,14 @@ func runW1(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		out.took(got)
+		out.addFailures(got)
 		out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w1Rate))
 		out.add("end to end p99", "ms", each(got, block.endP99), under(w1P99))
 		out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(150))
 		out.add("commits per message", "", each(got, block.commits), under(0.5))
-		out.tell("end to end p50", "ms", each(got, block.endP50))
-		out.tell("push p99", "ms", each(got, block.pushP99))
-		out.costs(got)
+		out.addInfo("end to end p50", "ms", each(got, block.endP50))
+		out.addInfo("push p99", "ms", each(got, block.pushP99))
+		out.addCosts(got)
 		return b.closedLoop(ctx, s, out, f, w1Outstanding)
 	})
 }
@@ -60,21 +60,21 @@ func w1single(partitions int) func(context.Context, *bench, *outcome) error {
 			if err != nil {
 				return err
 			}
-			out.took(got)
+			out.addFailures(got)
 			out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w1SingleRate))
 			out.add("end to end p99", "ms", each(got, block.endP99), under(w1P99))
 			out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(400))
-			out.tell("end to end p50", "ms", each(got, block.endP50))
-			out.tell("push p99", "ms", each(got, block.pushP99))
-			out.tell("commits per message", "", each(got, block.commits))
-			out.costs(got)
+			out.addInfo("end to end p50", "ms", each(got, block.endP50))
+			out.addInfo("push p99", "ms", each(got, block.pushP99))
+			out.addInfo("commits per message", "", each(got, block.commits))
+			out.addCosts(got)
 			return b.closedLoop(ctx, s, out, f, w1Outstanding)
 		})
 	}
 }
 
-// runR compares pushes of one message with the plainest thing that a service
-// without a queue would do.
+// runR compares single-message pushes with one INSERT per message, the simplest alternative to a
+// queue.
 func runR(ctx context.Context, b *bench, out *outcome) error {
 	f := flow{shape: w1Shape(), pushers: w1Pushers}
 	return b.single(ctx, func(s *stack) error {
@@ -82,26 +82,26 @@ func runR(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		fl, err := newFloors(ctx, load, s.db)
+		fl, err := newBaselines(ctx, load, s.db)
 		if err != nil {
 			return err
 		}
 		got, err := b.alternate(ctx,
-			contender{"broker", s, func() runner { return f.prepare(s, load) }},
-			contender{"floor R, INSERT of one row", s, func() runner { return newFloorRun(w1Pushers, fl.row) }})
+			variant{"broker", s, func() runner { return f.prepare(s, load) }},
+			variant{"baseline R, INSERT of one row", s, func() runner { return newBaselineRun(w1Pushers, fl.row) }})
 		if err != nil {
 			return err
 		}
-		out.took(got...)
+		out.addFailures(got...)
 		out.add("broker/R", "", ratios(got[0], got[1], block.pushRate), atLeast(1))
-		out.tell("pushed", "msg/s", each(got[0], block.pushRate))
-		out.tell("floor R", "msg/s", each(got[1], block.pushRate))
-		out.tell("push p99", "ms", each(got[0], block.pushP99))
-		out.tell("floor R p99", "ms", each(got[1], block.pushP99))
-		out.tell("commits per message", "", each(got[0], block.commits))
-		out.costs(got[0])
-		out.tell("floor R postgres", "µs/msg", each(got[1], block.postgresCPU))
-		out.tell("floor R driver", "µs/msg", each(got[1], block.driverCPU))
+		out.addInfo("pushed", "msg/s", each(got[0], block.pushRate))
+		out.addInfo("baseline R", "msg/s", each(got[1], block.pushRate))
+		out.addInfo("push p99", "ms", each(got[0], block.pushP99))
+		out.addInfo("baseline R p99", "ms", each(got[1], block.pushP99))
+		out.addInfo("commits per message", "", each(got[0], block.commits))
+		out.addCosts(got[0])
+		out.addInfo("baseline R postgres", "µs/msg", each(got[1], block.postgresCPU))
+		out.addInfo("baseline R driver", "µs/msg", each(got[1], block.driverCPU))
 		return nil
 	})
 }

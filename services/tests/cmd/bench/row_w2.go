@@ -18,45 +18,45 @@ func w2Shape() shape { return shape{Queue: w2Queue, Batch: w2Batch, Partitions: 
 
 func runW2(ctx context.Context, b *bench, out *outcome) error {
 	return b.single(ctx, func(s *stack) error {
-		return b.againstFloors(ctx, s, out, flow{shape: w2Shape(), pushers: w2Pushers}, atLeast(0.5))
+		return b.againstBaselines(ctx, s, out, flow{shape: w2Shape(), pushers: w2Pushers}, atLeast(0.5))
 	})
 }
 
-// againstFloors compares a flow with floors A and B at the same concurrency.
-func (b *bench) againstFloors(ctx context.Context, s *stack, out *outcome, f flow, overB want) error {
+// againstBaselines compares a flow with baselines A and B at the same concurrency.
+func (b *bench) againstBaselines(ctx context.Context, s *stack, out *outcome, f flow, overB target) error {
 	load, err := newWorkload(f.shape)
 	if err != nil {
 		return err
 	}
-	fl, err := newFloors(ctx, load, s.db)
+	fl, err := newBaselines(ctx, load, s.db)
 	if err != nil {
 		return err
 	}
-	floor := func(send sender) func() runner {
-		return func() runner { return newFloorRun(f.pushers, send) }
+	baseline := func(send sender) func() runner {
+		return func() runner { return newBaselineRun(f.pushers, send) }
 	}
 	got, err := b.alternate(ctx,
-		contender{"broker", s, func() runner { return f.prepare(s, load) }},
-		contender{"floor A, INSERT of the segment", s, floor(fl.plain)},
-		contender{"floor B, the log's three writes", s, floor(fl.log)})
+		variant{"broker", s, func() runner { return f.prepare(s, load) }},
+		variant{"baseline A, INSERT of the segment", s, baseline(fl.plain)},
+		variant{"baseline B, the log's three writes", s, baseline(fl.log)})
 	if err != nil {
 		return err
 	}
-	out.took(got...)
+	out.addFailures(got...)
 	out.add("broker/B", "", ratios(got[0], got[2], block.pushRate), overB)
-	out.tell("broker/A", "", ratios(got[0], got[1], block.pushRate))
-	out.tell("pushed", "msg/s", each(got[0], block.pushRate))
-	out.tell("floor A", "msg/s", each(got[1], block.pushRate))
-	out.tell("floor B", "msg/s", each(got[2], block.pushRate))
-	out.tell("push p99", "ms", each(got[0], block.pushP99))
-	out.tell("floor B p99", "ms", each(got[2], block.pushP99))
-	out.costs(got[0])
-	out.tell("floor B postgres", "µs/msg", each(got[2], block.postgresCPU))
-	out.tell("floor B WAL", "B/msg", each(got[2], block.walBytes))
+	out.addInfo("broker/A", "", ratios(got[0], got[1], block.pushRate))
+	out.addInfo("pushed", "msg/s", each(got[0], block.pushRate))
+	out.addInfo("baseline A", "msg/s", each(got[1], block.pushRate))
+	out.addInfo("baseline B", "msg/s", each(got[2], block.pushRate))
+	out.addInfo("push p99", "ms", each(got[0], block.pushP99))
+	out.addInfo("baseline B p99", "ms", each(got[2], block.pushP99))
+	out.addCosts(got[0])
+	out.addInfo("baseline B postgres", "µs/msg", each(got[2], block.postgresCPU))
+	out.addInfo("baseline B WAL", "B/msg", each(got[2], block.walBytes))
 	if f.groups > 0 {
-		out.tell("acknowledged", "msg/s", each(got[0], block.ackRate))
-		out.tell("end to end p50", "ms", each(got[0], block.endP50))
-		out.tell("end to end p99", "ms", each(got[0], block.endP99))
+		out.addInfo("acknowledged", "msg/s", each(got[0], block.ackRate))
+		out.addInfo("end to end p50", "ms", each(got[0], block.endP50))
+		out.addInfo("end to end p99", "ms", each(got[0], block.endP99))
 	}
 	return nil
 }
@@ -73,32 +73,32 @@ func runW2E(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		out.took(got)
+		out.addFailures(got)
 		out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w2Rate))
 		out.add("end to end p99", "ms", each(got, block.endP99), under(100))
 		out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(15))
-		out.tell("end to end p50", "ms", each(got, block.endP50))
-		out.tell("push p99", "ms", each(got, block.pushP99))
-		out.tell("commits per message", "", each(got, block.commits))
-		out.costs(got)
+		out.addInfo("end to end p50", "ms", each(got, block.endP50))
+		out.addInfo("push p99", "ms", each(got, block.pushP99))
+		out.addInfo("commits per message", "", each(got, block.commits))
+		out.addCosts(got)
 		return b.closedLoop(ctx, s, out, f, w2Outstanding)
 	})
 }
 
-// endToEnd measures a flow of a given rate in several blocks. The driver needs a fraction of one
-// processor for that; with more, its threads wake each other at the expense of the servers.
-// What it sends or reads late counts as their latency.
+// endToEnd measures an open-loop flow in several blocks. It limits GOMAXPROCS, because the driver
+// needs less than one processor, and waking further threads takes processor time from the servers.
+// Delays in the driver count as latency.
 func (b *bench) endToEnd(ctx context.Context, s *stack, f flow) ([]block, error) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(b.scale.Pacers))
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(b.scale.DriverProcs))
 	load, err := newWorkload(f.shape)
 	if err != nil {
 		return nil, err
 	}
-	return b.repeat(ctx, contender{f.shape.Queue, s, func() runner { return f.prepare(s, load) }})
+	return b.repeat(ctx, variant{f.shape.Queue, s, func() runner { return f.prepare(s, load) }})
 }
 
-// closedLoop adds what the flow reaches when nothing but the bound on
-// unacknowledged messages holds it back.
+// closedLoop adds the throughput of the flow when only the number of unacknowledged messages limits
+// it.
 func (b *bench) closedLoop(ctx context.Context, s *stack, out *outcome, f flow, outstanding int64) error {
 	progress("  closed loop")
 	f.rate, f.outstanding = 0, outstanding
@@ -110,23 +110,23 @@ func (b *bench) closedLoop(ctx context.Context, s *stack, out *outcome, f flow, 
 	if err != nil {
 		return err
 	}
-	out.took([]block{got})
-	out.tell("closed loop", "msg/s", []float64{got.ackRate()})
-	out.tell("closed loop server CPU", "µs/msg", []float64{got.serverCPU()})
+	out.addFailures([]block{got})
+	out.addInfo("closed loop", "msg/s", []float64{got.ackRate()})
+	out.addInfo("closed loop server CPU", "µs/msg", []float64{got.serverCPU()})
 	return nil
 }
 
-// flow is the load that the command line describes.
+// flow returns the load that the flags describe.
 func (c custom) flow() flow {
 	return flow{
 		shape:   shape{Queue: "custom", Batch: c.Batch, Bytes: c.Bytes, Partitions: c.Partitions, ClientIDs: c.ClientIDs},
 		pushers: c.Pushers, rate: float64(c.Rate),
-		groups: c.Groups, consumers: c.Consumers, popBatch: c.PopBatch, popPartitions: c.PopPartitions,
+		groups: c.Groups, consumers: c.Consumers, popBatch: c.PopBatch, popPartitions: c.PopPartitions, singleAck: c.SingleAck,
 	}
 }
 
 func runCustom(c custom) func(context.Context, *bench, *outcome) error {
 	return func(ctx context.Context, b *bench, out *outcome) error {
-		return b.single(ctx, func(s *stack) error { return b.againstFloors(ctx, s, out, c.flow(), want{}) })
+		return b.single(ctx, func(s *stack) error { return b.againstBaselines(ctx, s, out, c.flow(), target{}) })
 	}
 }

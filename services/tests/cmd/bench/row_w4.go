@@ -3,12 +3,12 @@ package main
 import "context"
 
 const (
-	w4Queue       = "w4"
-	w4Batch       = 100
-	w4Pushers     = 8
-	w4Rate        = 4000
-	w4PopsOf      = 64 // partitions per pop
-	w4Outstanding = 20_000
+	w4Queue         = "w4"
+	w4Batch         = 100
+	w4Pushers       = 8
+	w4Rate          = 4000
+	w4PopPartitions = 64 // partitions per pop
+	w4Outstanding   = 20_000
 
 	residentLimit = 150 // MB
 )
@@ -17,7 +17,7 @@ func (s scale) w4Flow() flow {
 	return flow{
 		shape:   shape{Queue: w4Queue, Batch: w4Batch, Partitions: s.Partitions, Spread: true, Random: true},
 		pushers: w4Pushers, rate: s.rate(w4Rate),
-		groups: 1, consumers: 4, popBatch: 1000, popPartitions: w4PopsOf,
+		groups: 1, consumers: 4, popBatch: 1000, popPartitions: w4PopPartitions,
 	}
 }
 
@@ -28,20 +28,20 @@ func runW4(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		out.took(got)
+		out.addFailures(got)
 		out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w4Rate))
 		out.add("end to end p99", "ms", each(got, block.endP99), under(250))
-		out.tell("end to end p50", "ms", each(got, block.endP50))
-		out.tell("push p99", "ms", each(got, block.pushP99))
-		out.tell("server CPU", "µs/msg", each(got, block.serverCPU))
-		out.tell("commits per message", "", each(got, block.commits))
-		out.costs(got)
-		out.tell("broker resident", "MB", b.afterPartitions)
+		out.addInfo("end to end p50", "ms", each(got, block.endP50))
+		out.addInfo("push p99", "ms", each(got, block.pushP99))
+		out.addInfo("server CPU", "µs/msg", each(got, block.serverCPU))
+		out.addInfo("commits per message", "", each(got, block.commits))
+		out.addCosts(got)
+		out.addInfo("broker resident", "MB", b.afterPartitions)
 		return b.closedLoop(ctx, s, out, f, w4Outstanding)
 	})
 }
 
-// manyPartitions runs w4 and notes the broker's memory after it.
+// manyPartitions runs w4 and records the broker's memory afterwards.
 func (b *bench) manyPartitions(ctx context.Context, s *stack, f flow) ([]block, error) {
 	if err := s.makePartitions(ctx, f.shape.Queue, f.shape.Partitions); err != nil {
 		return nil, err
@@ -55,12 +55,12 @@ func (b *bench) manyPartitions(ctx context.Context, s *stack, f flow) ([]block, 
 	return got, err
 }
 
-// runResident uses what w4 has left behind, or runs it.
+// runResident reports the memory recorded by w4, and runs that load first if necessary.
 func runResident(ctx context.Context, b *bench, out *outcome) error {
 	if b.afterPartitions == nil {
 		err := b.single(ctx, func(s *stack) error {
 			got, err := b.manyPartitions(ctx, s, b.scale.w4Flow())
-			out.took(got)
+			out.addFailures(got)
 			return err
 		})
 		if err != nil {
@@ -73,8 +73,8 @@ func runResident(ctx context.Context, b *bench, out *outcome) error {
 
 const idleActive = 100 // partitions with traffic
 
-// runIdlePartitions compares a queue most of whose partitions are idle with one that has
-// no more partitions than are active.
+// runIdlePartitions compares a queue whose partitions are mostly idle with a queue that has only
+// the active ones.
 func runIdlePartitions(ctx context.Context, b *bench, out *outcome) error {
 	active := min(idleActive, b.scale.Partitions)
 	many := flow{
@@ -91,41 +91,41 @@ func runIdlePartitions(ctx context.Context, b *bench, out *outcome) error {
 		if err := s.makePartitions(ctx, few.shape.Queue, active); err != nil {
 			return err
 		}
-		got, err := b.compare(ctx, side{"among idle lanes", s, many}, side{"no idle lanes", s, few})
+		got, err := b.compare(ctx, side{"among idle partitions", s, many}, side{"no idle partitions", s, few})
 		if err != nil {
 			return err
 		}
-		out.took(got...)
+		out.addFailures(got...)
 		out.add("throughput, ratio", "", ratios(got[0], got[1], block.ackRate), atLeast(0.9))
 		out.add("pop p99, ratio", "", ratios(got[0], got[1], block.popP99), atMost(1.2))
-		out.tell("among idle lanes", "msg/s", each(got[0], block.ackRate))
-		out.tell("no idle lanes", "msg/s", each(got[1], block.ackRate))
-		out.tell("pop p99 among idle lanes", "ms", each(got[0], block.popP99))
-		out.tell("pop p99, no idle lanes", "ms", each(got[1], block.popP99))
-		out.tell("server CPU among idle lanes", "µs/msg", each(got[0], block.serverCPU))
-		out.tell("server CPU, no idle lanes", "µs/msg", each(got[1], block.serverCPU))
+		out.addInfo("among idle partitions", "msg/s", each(got[0], block.ackRate))
+		out.addInfo("no idle partitions", "msg/s", each(got[1], block.ackRate))
+		out.addInfo("pop p99 among idle partitions", "ms", each(got[0], block.popP99))
+		out.addInfo("pop p99, no idle partitions", "ms", each(got[1], block.popP99))
+		out.addInfo("server CPU among idle partitions", "µs/msg", each(got[0], block.serverCPU))
+		out.addInfo("server CPU, no idle partitions", "µs/msg", each(got[1], block.serverCPU))
 		return nil
 	})
 }
 
-// side is one flow of a comparison of flows.
+// side is one flow in a comparison.
 type side struct {
 	name  string
 	stack *stack
 	flow  flow
 }
 
-// compare alternates flows.
+// compare measures the flows in alternating blocks.
 func (b *bench) compare(ctx context.Context, sides ...side) ([][]block, error) {
-	var contenders []contender
+	var variants []variant
 	for _, x := range sides {
 		load, err := newWorkload(x.flow.shape)
 		if err != nil {
 			return nil, err
 		}
-		contenders = append(contenders, contender{
+		variants = append(variants, variant{
 			x.name, x.stack, func() runner { return x.flow.prepare(x.stack, load) },
 		})
 	}
-	return b.alternate(ctx, contenders...)
+	return b.alternate(ctx, variants...)
 }

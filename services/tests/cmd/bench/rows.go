@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The tables, each of which one command runs.
+// Each table is a set of rows with its own make target.
 const (
 	tableBroker    = "broker"
 	tableRetention = "retention"
@@ -14,10 +14,9 @@ const (
 	tableAdmin     = "admin"
 )
 
-// tables are all of them.
 var tables = []string{tableBroker, tableRetention, tableTimers, tableKV, tableAdmin}
 
-// rows are those of the chosen table, in the order in which they run.
+// rows returns the rows of the selected table, or of an A/B run, in the order in which they run.
 func rows(o options) []row {
 	if o.ab.enabled() {
 		return abRows(o)
@@ -35,7 +34,7 @@ func rows(o options) []row {
 	return brokerRows(o)
 }
 
-// services are what the rows of a table start.
+// services returns the services that a table needs.
 func services(table string) []string {
 	switch table {
 	case tableRetention, tableAdmin:
@@ -48,35 +47,35 @@ func services(table string) []string {
 
 func brokerRows(o options) []row {
 	return []row{
-		{name: "w2", what: "100 messages per request, 64 lanes, 8 pushers, push only, against floors A and B", run: runW2},
+		{name: "w2", what: "100 messages per request, 64 partitions, 8 pushers, push only, against baselines A and B", run: runW2},
 		{name: "w2e", what: "w2 end to end, pops of up to 1000, ack/batch", run: runW2E},
-		{name: "w1", what: "one message per request, 64 pushers, 8 lanes, pops of up to 100, ack/batch", run: runW1},
-		{name: "w1s", what: "push 1, pop 1, ack 1 on the lanes of w1", run: w1single(w1Partitions)},
-		{name: "w1s-64", what: "w1s on 64 lanes", run: w1single(64), extra: true},
-		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (floor R)", run: runR},
-		{name: "w4", what: "100 messages over 100 of 100,000 lanes per request, random, pops over 64 lanes", run: runW4},
+		{name: "w1", what: "one message per request, 64 pushers, 8 partitions, pops of up to 100, ack/batch", run: runW1},
+		{name: "w1s", what: "push 1, pop 1, ack 1 on the partitions of w1", run: w1single(w1Partitions)},
+		{name: "w1s-64", what: "w1s on 64 partitions", run: w1single(64), extra: true},
+		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (baseline R)", run: runR},
+		{name: "w4", what: "100 messages over 100 of 100,000 partitions per request, random, pops over 64 partitions", run: runW4},
 		{name: "rss", what: "resident memory of the broker after w4", run: runResident},
-		{name: "idle-lanes", what: "100 active among 100,000 lanes against 100 lanes", run: runIdlePartitions},
+		{name: "idle-lanes", what: "100 active among 100,000 partitions against 100 partitions", run: runIdlePartitions},
 		{name: "dedup", what: fmt.Sprintf("client ids, a window of 1 h with %d ids of the last ten minutes against no window; restarts", o.scale.History), run: runDedup},
-		{name: "three", what: "w1 on three brokers behind a round-robin of URLs against one", run: runThree},
-		{name: "three-balanced", what: "three behind a balancer that deals out single requests", run: runThreeBalanced, extra: true},
+		{name: "three", what: "w1 on three brokers, used round-robin by each client, against one broker", run: runThree},
+		{name: "three-balanced", what: "row three behind a per-request load balancer", run: runThreeBalanced, extra: true},
 		{name: "big-segments", what: "pops of 1 from segments of 10,000 messages against segments of 1", run: runBigSegments},
 		{name: "hop", what: "push on one broker to delivery at a pop parked on another, idle", run: runHop},
 		{name: "parked", what: "memory of 10,000 parked pops", run: runParked},
-		{name: "custom", what: "the load that -lanes, -pushers, -batch and so on describe, beside floors A and B", run: runCustom(o.custom), extra: true},
+		{name: "custom", what: "the load that -partitions, -pushers, -batch and so on describe, against baselines A and B", run: runCustom(o.custom), extra: true},
 	}
 }
 
 func retentionRows(o options) []row {
-	stale, many, partitions := o.scale.Stale, o.scale.Many, o.scale.Partitions
+	stale, many, partitions := o.scale.Stale, o.scale.IdlePartitions, o.scale.Partitions
 	return []row{
 		{name: "sweep", what: fmt.Sprintf("delete %d segments of 6 kB, against a plain ranged DELETE of the same rows", stale), run: runSweep},
-		{name: "beside", what: "pushes of w2 to lanes that such a sweep empties, against the same without it", run: runBeside},
-		{name: "evict", what: fmt.Sprintf("eviction of messages while %d segments of another queue can go", stale), run: runEvict},
-		{name: "idle", what: fmt.Sprintf("a cycle with nothing due in %d lanes", many), run: runIdle},
-		{name: "held", what: fmt.Sprintf("cycles with %d lanes due and held by one abandoned group", many), run: runHeld},
-		{name: "stats", what: fmt.Sprintf("refresh of the statistics of %d lanes with 3 groups", partitions), run: runStats},
-		{name: "memory", what: "resident memory of the maintainer in the rows before", run: runMemory},
+		{name: "beside", what: "pushes of w2 to partitions that such a sweep empties, against the same without it", run: runBeside},
+		{name: "evict", what: fmt.Sprintf("eviction of messages while %d segments of another queue are being deleted", stale), run: runEvict},
+		{name: "idle", what: fmt.Sprintf("a cycle with nothing due in %d partitions", many), run: runIdle},
+		{name: "held", what: fmt.Sprintf("cycles with %d partitions due and held by one abandoned group", many), run: runHeld},
+		{name: "stats", what: fmt.Sprintf("refresh of the statistics of %d partitions with 3 groups", partitions), run: runStats},
+		{name: "memory", what: "resident memory of the maintainer in the preceding rows", run: runMemory},
 	}
 }
 
@@ -84,12 +83,12 @@ func timersRows(o options) []row {
 	sc := o.scale
 	return []row{
 		{name: "delay0", what: "timer without delay, from its schedule to a parked pop, idle", run: runDelay0},
-		{name: "rested", what: fmt.Sprintf("the same after %s without any timer, on %d installations", sc.Rest, sc.Rested), run: runRested},
+		{name: "rested", what: fmt.Sprintf("the same after %s without any timer, on %d installations", sc.IdleTime, sc.IdleStacks), run: runRested},
 		{name: "unhinted", what: "the same as delay0 with hints switched off", run: runUnhinted},
-		{name: "backlog", what: fmt.Sprintf("%d timers due at once over %d lanes, one sweeper", sc.Timers, timerPartitions), run: runBacklog},
-		{name: "beside", what: "pushes of w2 at half their maximum to lanes into which such a backlog is fired, against the same without it", run: runBesideFire},
+		{name: "backlog", what: fmt.Sprintf("%d timers due at once over %d partitions, one sweeper", sc.Timers, timerPartitions), run: runBacklog},
+		{name: "beside", what: "pushes of w2 at half their maximum to partitions into which such a backlog is fired, against the same without it", run: runBesideFire},
 		{name: "two", what: "two sweepers on such a backlog against one", run: runTwo},
-		{name: "later", what: fmt.Sprintf("cycles while %d timers are for later", sc.Later), run: runLater},
+		{name: "later", what: fmt.Sprintf("cycles while %d timers are not yet due", sc.FutureTimers), run: runLater},
 	}
 }
 
@@ -103,20 +102,20 @@ func kvRows() []row {
 func adminRows(o options) []row {
 	k := adminBulk(o.scale)
 	return []row{
-		{name: "routes", what: fmt.Sprintf("management routes and scrapes with %d messages in %d lanes of %d queues%s",
+		{name: "routes", what: fmt.Sprintf("management routes and scrapes with %d messages in %d partitions of %d queues%s",
 			k.total()*k.messages, k.queues*k.partitions, k.queues, adminShare(o.scale)), run: runAdmin},
 	}
 }
 
-// costs adds the figures of most rows that say what a message costs.
-func (o *outcome) costs(blocks []block) {
-	o.tell("broker", "µs/msg", each(blocks, block.brokerCPU))
-	o.tell("postgres", "µs/msg", each(blocks, block.postgresCPU))
-	o.tell("driver", "µs/msg", each(blocks, block.driverCPU))
-	o.tell("WAL", "B/msg", each(blocks, block.walBytes))
+// addCosts adds the processor time and the WAL bytes per message.
+func (o *outcome) addCosts(blocks []block) {
+	o.addInfo("broker", "µs/msg", each(blocks, block.brokerCPU))
+	o.addInfo("postgres", "µs/msg", each(blocks, block.postgresCPU))
+	o.addInfo("driver", "µs/msg", each(blocks, block.driverCPU))
+	o.addInfo("WAL", "B/msg", each(blocks, block.walBytes))
 }
 
-// single runs fn on one broker with a database of its own.
+// single runs fn with one broker on a new database.
 func (b *bench) single(ctx context.Context, fn func(s *stack) error) error {
-	return b.lab.with(ctx, 1, fn)
+	return b.testbed.withBrokers(ctx, 1, fn)
 }

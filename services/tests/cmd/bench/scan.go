@@ -6,12 +6,12 @@ import (
 	"fmt"
 )
 
-// message is what a consumer needs of a popped message. The texts are slices of
-// the answer.
+// message holds the fields of a popped message that a consumer needs. The byte slices point into
+// the response.
 type message struct {
 	transactionID, partitionID, leaseID []byte
 
-	sent int64 // when it was due, microseconds; from the payload
+	sent int64 // due time in microseconds, read from the payload
 }
 
 var (
@@ -24,12 +24,12 @@ var (
 	partitionMark   = []byte(`"partitionId":"`)
 	leaseMark       = []byte(`"leaseId":"`)
 
-	errMessage = errors.New("unreadable message in an answer")
+	errMessage = errors.New("malformed message in a pop response")
 )
 
-// odd is the part of a push's answer that begins with the first status other
-// than the wanted one, or the whole answer.
-func odd(body, wanted []byte) []byte {
+// firstUnexpected returns a push response from its first unexpected status on, or the whole
+// response if there is none.
+func firstUnexpected(body, wanted []byte) []byte {
 	for rest := body; ; rest = rest[1:] {
 		at := bytes.Index(rest, statusMark)
 		if at < 0 {
@@ -41,8 +41,8 @@ func odd(body, wanted []byte) []byte {
 	}
 }
 
-// scanPop appends the messages of a pop's answer to dst. It relies on the order
-// of the keys and on texts without escapes, which the driver's own messages have.
+// scanPop appends the messages of a pop response to dst. It relies on the order of the keys, and on
+// the driver's messages containing no escapes.
 func scanPop(dst []message, body []byte) ([]message, error) {
 	for {
 		at := bytes.Index(body, transactionMark)
@@ -63,7 +63,7 @@ func scanPop(dst []message, body []byte) ([]message, error) {
 	}
 }
 
-// textAfter finds the text behind a mark, which ends at the next quote.
+// textAfter returns the text between mark and the next quote.
 func textAfter(body, mark []byte) (text, rest []byte, ok bool) {
 	at := bytes.Index(body, mark)
 	if at < 0 {

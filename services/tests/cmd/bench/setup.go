@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// once sends a single request to the first broker and wants that status.
+// once sends one request to the first broker and expects the given status.
 func (s *stack) once(ctx context.Context, request []byte, status int) error {
 	c := newClient(s.addrs()[:1], 0)
 	defer c.close()
@@ -15,7 +15,7 @@ func (s *stack) once(ctx context.Context, request []byte, status int) error {
 	return err
 }
 
-// register makes a group known on a queue that has no messages yet.
+// register creates a consumer group on a queue that has no messages yet.
 func (s *stack) register(ctx context.Context, queue string) error {
 	return s.registerGroups(ctx, queue, 1)
 }
@@ -35,7 +35,7 @@ func (s *stack) configure(ctx context.Context, queue, options string) error {
 	return s.once(ctx, newRequest(http.MethodPost, "/api/v1/configure", body), http.StatusOK)
 }
 
-// runOnce runs a flow with a fixed number of requests, unmeasured.
+// runOnce runs a flow with a fixed number of requests, without measuring it.
 func (s *stack) runOnce(ctx context.Context, f flow) error {
 	load, err := newWorkload(f.shape)
 	if err != nil {
@@ -51,17 +51,17 @@ func (s *stack) runOnce(ctx context.Context, f flow) error {
 	return ctx.Err()
 }
 
-// Preparing many partitions takes large requests: the clock does not run yet. One
-// push is still few enough transactions to meet its deadline on a busy machine.
+// Creating partitions is not measured, so it uses large requests. One push still needs few enough
+// transactions to meet its deadline on a busy machine.
 const (
 	prepareBatch      = 250
-	preparePartitions = 256 // of one pop
+	preparePartitions = 256 // per pop
 )
 
-// makePartitions creates partitions the way they come to be: the group is registered,
-// then every partition gets a message, which the group reads.
+// makePartitions creates partitions through the API: it registers the group, pushes one message to
+// every partition and consumes it.
 func (s *stack) makePartitions(ctx context.Context, queue string, partitions int) error {
-	progress("  making %d lanes in %s", partitions, queue)
+	progress("  creating %d partitions in %s", partitions, queue)
 	began := time.Now()
 	if err := s.register(ctx, queue); err != nil {
 		return err
@@ -69,18 +69,18 @@ func (s *stack) makePartitions(ctx context.Context, queue string, partitions int
 	batch := min(prepareBatch, partitions)
 	err := s.runOnce(ctx, flow{
 		shape:   shape{Queue: queue, Batch: batch, Partitions: partitions, Spread: true},
-		pushers: 4, requests: int64((partitions + batch - 1) / batch), patient: true,
+		pushers: 4, requests: int64((partitions + batch - 1) / batch), setup: true,
 		groups: 1, consumers: 4, popBatch: 4 * prepareBatch, popPartitions: preparePartitions,
 	})
 	if err != nil {
 		return err
 	}
-	progress("  made in %s", time.Since(began).Round(time.Second/10))
-	return s.settle(ctx)
+	progress("  created in %s", time.Since(began).Round(time.Second/10))
+	return s.vacuum(ctx)
 }
 
-// settle does at once what autovacuum would do in the middle of a block.
-func (s *stack) settle(ctx context.Context) error {
+// vacuum runs VACUUM and ANALYZE, so that autovacuum does not start during a block.
+func (s *stack) vacuum(ctx context.Context) error {
 	_, err := s.db.Exec(ctx, "VACUUM (ANALYZE)")
 	return err
 }

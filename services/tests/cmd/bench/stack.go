@@ -23,34 +23,34 @@ import (
 
 const (
 	bootTimeout = time.Minute
-	// driverConns is the driver's own pool: the floors at their concurrency.
+	// driverConns is the size of the driver's pool, enough for the most concurrent baseline.
 	driverConns = 72
 	maxConns    = 400
-	// sharedPool is the pool of each of several brokers on one PostgreSQL.
+	// sharedPool is each broker's pool size when several share one PostgreSQL.
 	sharedPool = 16
 	logTail    = 2000
 )
 
-// lab is what all rows share: a private PostgreSQL and the built services.
-type lab struct {
+// testbed holds the resources that all rows share: a private PostgreSQL and the service binaries.
+type testbed struct {
 	dir      string
-	data     string            // where PostgreSQL's folder is
+	data     string            // parent of PostgreSQL's data directory
 	binaries map[string]string // path by service name
 	pg       *pglocal.Server
 	admin    *pgxpool.Pool
 	scale    scale
-	number   int    // of the next database
-	server   string // what it is, for the report
+	number   int    // number of databases created so far
+	server   string // version and settings, for the report
 }
 
-// startLab brings PostgreSQL up with durable settings: nothing that an operator
-// would not run is switched off, unless fast asks for it.
-func startLab(ctx context.Context, o options) (*lab, error) {
+// startTestbed builds the services and starts PostgreSQL with durable settings, unless o.fast is
+// set.
+func startTestbed(ctx context.Context, o options) (*testbed, error) {
 	dir, err := os.MkdirTemp("", "queen-bench-")
 	if err != nil {
 		return nil, err
 	}
-	l := &lab{dir: dir, data: dir, scale: o.scale, binaries: map[string]string{"broker": o.broker}}
+	l := &testbed{dir: dir, data: dir, scale: o.scale, binaries: map[string]string{"broker": o.broker}}
 	if o.fast {
 		if l.data, err = pglocal.MakeScratch("queen-bench-data-"); err != nil {
 			l.stop()
@@ -64,7 +64,7 @@ func startLab(ctx context.Context, o options) (*lab, error) {
 	return l, nil
 }
 
-func (l *lab) start(ctx context.Context, o options) (err error) {
+func (l *testbed) start(ctx context.Context, o options) (err error) {
 	if err := os.Chmod(l.dir, 0o755); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (l *lab) start(ctx context.Context, o options) (err error) {
 	return l.admin.QueryRow(ctx, q).Scan(&l.server)
 }
 
-// repositoryRoot is the nearest parent folder with a go.work file.
+// repositoryRoot returns the nearest parent directory with a go.work file.
 func repositoryRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -116,7 +116,7 @@ func repositoryRoot() (string, error) {
 	}
 }
 
-func (l *lab) stop() {
+func (l *testbed) stop() {
 	if l.admin != nil {
 		l.admin.Close()
 	}
@@ -129,63 +129,63 @@ func (l *lab) stop() {
 	_ = errors.Join(os.RemoveAll(l.data), os.RemoveAll(l.dir))
 }
 
-// stack is brokers on a database of their own, with sweepers or a maintainer for
-// those rows that want them.
+// stack is a set of brokers on their own database, with sweepers or a maintainer if the row needs
+// them.
 type stack struct {
-	lab        *lab
-	name       string // of the database
+	testbed    *testbed
+	name       string // database name
 	db         *pgxpool.Pool
 	brokers    []*service
 	sweepers   []*service
 	maintainer *service
 }
 
-// crew says what a stack starts.
-type crew struct {
+// stackSpec lists the services that a stack starts.
+type stackSpec struct {
 	brokers  int
 	sweepers int
-	apart    bool     // they tell each other nothing
-	env      []string // of the brokers
-	binary   string   // of the brokers; empty: the default
+	noMesh   bool     // do not connect the services through the mesh
+	env      []string // additional variables of the brokers
+	binary   string   // broker binary; empty: the default
 }
 
-// members are all that may give each other hints.
-func (c crew) members() int { return c.brokers + c.sweepers }
+// members returns the number of services that can join the mesh.
+func (c stackSpec) members() int { return c.brokers + c.sweepers }
 
 // service is one process of a stack.
 type service struct {
 	name   string
-	addr   string // of its health route, and of a broker's API
+	addr   string // serves the health route and, for a broker, the API
 	env    []string
 	binary string // empty: the default for its name
 	log    *os.File
 	proc   *process.Process
 }
 
-// with runs fn on n brokers that share a fresh database, and removes them
-// afterwards. An error carries the end of the services' logs.
-func (l *lab) with(ctx context.Context, n int, fn func(s *stack) error) error {
-	return l.staff(ctx, crewOf(n), fn)
+// withBrokers is withStack for n brokers.
+func (l *testbed) withBrokers(ctx context.Context, n int, fn func(s *stack) error) error {
+	return l.withStack(ctx, brokerSpec(n), fn)
 }
 
-// crewOf is n brokers. Several brokers get smaller pools, because they share one PostgreSQL.
-func crewOf(n int) crew {
-	c := crew{brokers: n}
+// brokerSpec describes n brokers. Several brokers get smaller pools, because they share one
+// PostgreSQL.
+func brokerSpec(n int) stackSpec {
+	c := stackSpec{brokers: n}
 	if n > 1 {
 		c.env = []string{"DB_POOL_SIZE=" + strconv.Itoa(sharedPool)}
 	}
 	return c
 }
 
-// several is staff for n stacks at the same time.
-func (l *lab) several(ctx context.Context, crews []crew, fn func(stacks []*stack) error) error {
+// withStacks is withStack for several stacks that run at the same time.
+func (l *testbed) withStacks(ctx context.Context, specs []stackSpec, fn func(stacks []*stack) error) error {
 	var stacks []*stack
 	var next func() error
 	next = func() error {
-		if len(stacks) == len(crews) {
+		if len(stacks) == len(specs) {
 			return fn(stacks)
 		}
-		return l.staff(ctx, crews[len(stacks)], func(s *stack) error {
+		return l.withStack(ctx, specs[len(stacks)], func(s *stack) error {
 			stacks = append(stacks, s)
 			return next()
 		})
@@ -193,10 +193,11 @@ func (l *lab) several(ctx context.Context, crews []crew, fn func(stacks []*stack
 	return next()
 }
 
-// staff is with for services of more than one kind.
-func (l *lab) staff(ctx context.Context, c crew, fn func(s *stack) error) error {
+// withStack starts a stack on a new database, runs fn and removes the stack. A returned error
+// includes the tails of the services' logs.
+func (l *testbed) withStack(ctx context.Context, c stackSpec, fn func(s *stack) error) error {
 	l.number++
-	s := &stack{lab: l, name: "bench_" + strconv.Itoa(l.number)}
+	s := &stack{testbed: l, name: "bench_" + strconv.Itoa(l.number)}
 	err := s.start(ctx, c)
 	if err == nil {
 		err = fn(s)
@@ -204,22 +205,22 @@ func (l *lab) staff(ctx context.Context, c crew, fn func(s *stack) error) error 
 	if err != nil {
 		err = errors.Join(err, s.logs())
 	} else {
-		err = s.showComplaints()
+		err = s.printWarnings()
 	}
 	s.stop()
 	return err
 }
 
-func (s *stack) start(ctx context.Context, c crew) error {
-	if _, err := s.lab.admin.Exec(ctx, "CREATE DATABASE "+pgx.Identifier{s.name}.Sanitize()); err != nil {
+func (s *stack) start(ctx context.Context, c stackSpec) error {
+	if _, err := s.testbed.admin.Exec(ctx, "CREATE DATABASE "+pgx.Identifier{s.name}.Sanitize()); err != nil {
 		return fmt.Errorf("create a database: %w", err)
 	}
 	var err error
-	if s.db, err = pgxpool.New(ctx, s.lab.pg.URL(s.name)+"&pool_max_conns="+strconv.Itoa(driverConns)); err != nil {
+	if s.db, err = pgxpool.New(ctx, s.testbed.pg.URL(s.name)+"&pool_max_conns="+strconv.Itoa(driverConns)); err != nil {
 		return err
 	}
 	mesh := make([][]string, c.members())
-	if c.members() > 1 && !c.apart {
+	if c.members() > 1 && !c.noMesh {
 		if mesh, err = meshSettings(c.members()); err != nil {
 			return err
 		}
@@ -240,14 +241,14 @@ func (s *stack) start(ctx context.Context, c crew) error {
 		s.sweepers = append(s.sweepers, v)
 	}
 	for _, v := range s.services() {
-		if err := v.start(ctx, s.lab); err != nil {
+		if err := v.start(ctx, s.testbed); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// meshSettings makes several services known to each other on loopback.
+// meshSettings returns the variables that connect n services over loopback.
 func meshSettings(n int) ([][]string, error) {
 	settings := make([][]string, n)
 	ports := make([]int, n)
@@ -281,14 +282,14 @@ func (s *stack) newBroker(i int, more []string) (*service, error) {
 	return s.newService("broker", i, port, append(env, more...))
 }
 
-// newService inherits the environment, so that a setting can be tried out.
+// newService passes the driver's environment on, so that any variable can be set for a whole run.
 func (s *stack) newService(name string, i, port int, more []string) (*service, error) {
 	v := &service{name: name, addr: "127.0.0.1:" + strconv.Itoa(port)}
 	var err error
-	if v.log, err = os.Create(filepath.Join(s.lab.dir, fmt.Sprintf("%s-%s-%d.log", s.name, name, i))); err != nil {
+	if v.log, err = os.Create(filepath.Join(s.testbed.dir, fmt.Sprintf("%s-%s-%d.log", s.name, name, i))); err != nil {
 		return nil, err
 	}
-	pg := s.lab.pg
+	pg := s.testbed.pg
 	v.env = append(os.Environ(),
 		"PG_HOST="+pg.Host(), "PG_PORT="+strconv.Itoa(pg.Port()), "PG_USER="+pg.User(),
 		"PG_PASSWORD=", "PG_DATABASE="+s.name, "PG_USE_SSL=false")
@@ -296,7 +297,7 @@ func (s *stack) newService(name string, i, port int, more []string) (*service, e
 	return v, nil
 }
 
-func (v *service) start(ctx context.Context, l *lab) (err error) {
+func (v *service) start(ctx context.Context, l *testbed) (err error) {
 	if v.proc, err = process.Start(v.name, cmp.Or(v.binary, l.binaries[v.name]), v.env, v.log); err != nil {
 		return err
 	}
@@ -305,7 +306,7 @@ func (v *service) start(ctx context.Context, l *lab) (err error) {
 	return v.proc.WaitHealthy(ready, "http://"+v.addr+"/health")
 }
 
-// running says whether a service was started and has not ended.
+// running reports whether the service was started and has not exited.
 func (v *service) running() bool {
 	if v.proc == nil {
 		return false
@@ -318,15 +319,15 @@ func (v *service) running() bool {
 	}
 }
 
-// restart stops a service as an operator would and starts it again.
-func (v *service) restart(ctx context.Context, l *lab) error {
+// restart stops a service gracefully and starts it again.
+func (v *service) restart(ctx context.Context, l *testbed) error {
 	if err := v.proc.Stop(); err != nil {
 		return fmt.Errorf("stop the %s: %w", v.name, err)
 	}
 	return v.start(ctx, l)
 }
 
-// end stops a service that may never have started, and closes its log.
+// end stops the service, if it was started, and closes its log.
 func (v *service) end() {
 	if v.proc != nil {
 		_ = v.proc.Stop()
@@ -334,7 +335,7 @@ func (v *service) end() {
 	_ = v.log.Close()
 }
 
-// addrs are the brokers' addresses.
+// addrs returns the brokers' addresses.
 func (s *stack) addrs() []string {
 	addrs := make([]string, len(s.brokers))
 	for i, b := range s.brokers {
@@ -343,7 +344,7 @@ func (s *stack) addrs() []string {
 	return addrs
 }
 
-// services are all that were started.
+// services returns all services of the stack.
 func (s *stack) services() []*service {
 	all := slices.Concat(s.brokers, s.sweepers)
 	if s.maintainer != nil {
@@ -352,7 +353,7 @@ func (s *stack) services() []*service {
 	return all
 }
 
-// logs is an error that holds the ends of the services' logs, nil when they are empty.
+// logs returns the tails of the services' logs as an error, or nil if they are empty.
 func (s *stack) logs() error {
 	var problems []error
 	for _, v := range s.services() {
@@ -374,11 +375,12 @@ func (s *stack) stop() {
 	s.db.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), process.StopGrace)
 	defer cancel()
-	// The disk would fill up; a database that stays is removed with the server.
-	_, _ = s.lab.admin.Exec(ctx, "DROP DATABASE "+pgx.Identifier{s.name}.Sanitize()+" WITH (FORCE)")
+	// Dropping frees disk space for the next row. If it fails, the database is removed with the
+	// server.
+	_, _ = s.testbed.admin.Exec(ctx, "DROP DATABASE "+pgx.Identifier{s.name}.Sanitize()+" WITH (FORCE)")
 }
 
-// checkpoint keeps a block from paying for what was written before it.
+// checkpoint flushes dirty pages, so that the next block does not have to.
 func (s *stack) checkpoint(ctx context.Context) error {
 	_, err := s.db.Exec(ctx, "CHECKPOINT")
 	return err

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// newSweeper prepares a sweeper with its usual settings.
+// newSweeper prepares a sweeper with default settings.
 func (s *stack) newSweeper(i int, more []string) (*service, error) {
 	port, err := freeport.Reserve()
 	if err != nil {
@@ -22,16 +22,16 @@ func (s *stack) newSweeper(i int, more []string) (*service, error) {
 	return s.newService("sweeper", i, port, append(own, more...))
 }
 
-// showComplaints shows what the sweepers were not content with.
-func (s *stack) showComplaints() error {
+// printWarnings prints the warnings and errors that the sweepers logged.
+func (s *stack) printWarnings() error {
 	var problems []error
 	for _, v := range s.sweepers {
-		problems = append(problems, v.showComplaints())
+		problems = append(problems, v.printWarnings())
 	}
 	return errors.Join(problems...)
 }
 
-// Series of a sweeper.
+// These are the sweeper metrics that the rows read.
 const (
 	seriesProbes     = "queen_sweeper_probes_total"
 	seriesCycles     = "queen_sweeper_cycle_duration_seconds_count"
@@ -42,10 +42,10 @@ const (
 	seriesStale      = `queen_timers_fired_total{result="stale"}`
 )
 
-// series are the metrics of a service at one instant.
+// series is a snapshot of a service's metrics, by name and labels.
 type series map[string]float64
 
-// metrics reads those of a service.
+// metrics scrapes a service.
 func (v *service) metrics(ctx context.Context) (series, error) {
 	c := &conn{addr: v.addr}
 	defer c.close()
@@ -60,7 +60,7 @@ func (v *service) metrics(ctx context.Context) (series, error) {
 	return parseSeries(string(a.body)), nil
 }
 
-// parseSeries reads lines of a name, with its labels, and a value.
+// parseSeries parses the Prometheus text format.
 func parseSeries(text string) series {
 	out := series{}
 	for line := range strings.Lines(text) {
@@ -76,8 +76,8 @@ func parseSeries(text string) series {
 	return out
 }
 
-// since is by how much a series has grown. One that is missing is an error: the row
-// would measure nothing.
+// since returns the growth of a series. A missing series is an error, because the row would
+// otherwise measure nothing.
 func (m series) since(before series, name string) (float64, error) {
 	now, ok := m[name]
 	if !ok {
@@ -86,7 +86,7 @@ func (m series) since(before series, name string) (float64, error) {
 	return now - before[name], nil
 }
 
-// sweeperMetrics are those of every sweeper, empty for one that does not run.
+// sweeperMetrics scrapes every sweeper. The entry of a stopped sweeper is nil.
 func (s *stack) sweeperMetrics(ctx context.Context) ([]series, error) {
 	all := make([]series, len(s.sweepers))
 	for i, v := range s.sweepers {
@@ -101,7 +101,7 @@ func (s *stack) sweeperMetrics(ctx context.Context) ([]series, error) {
 	return all, nil
 }
 
-// growth is by how much a series has grown in each sweeper that runs.
+// growth returns the growth of a series in each running sweeper.
 func growth(before, after []series, name string) ([]float64, error) {
 	var each []float64
 	for i := range after {
@@ -117,8 +117,8 @@ func growth(before, after []series, name string) ([]float64, error) {
 	return each, nil
 }
 
-// firedLook is how often sweepers are asked how far they are.
-const firedLook = 100 * time.Millisecond
+// firedInterval is how often the sweepers' progress is polled.
+const firedInterval = 100 * time.Millisecond
 
 // awaitFired waits until the sweepers have fired n timers since before.
 func (s *stack) awaitFired(ctx context.Context, before []series, n int) error {
@@ -137,7 +137,7 @@ func (s *stack) awaitFired(ctx context.Context, before []series, n int) error {
 			return nil
 		case time.Now().After(deadline):
 			return fmt.Errorf("%.0f of %d timers were fired after %s", total, n, timeout)
-		case !waitUntil(ctx, time.Now().Add(firedLook)):
+		case !waitUntil(ctx, time.Now().Add(firedInterval)):
 			return ctx.Err()
 		}
 	}

@@ -19,24 +19,24 @@ const (
 	timerTxn        = "txn-"
 )
 
-// timerBulk says which timers to write past the broker.
+// timerBulk describes timers to write directly to the database.
 type timerBulk struct {
 	queue  string
 	timers int
 	at     time.Time     // when the first is due
-	step   time.Duration // from one to the next
+	step   time.Duration // time between consecutive timers
 }
 
 const bulkTimers = `INSERT INTO queen.log_timers (queue, timer_key, "partition", deliver_at, txn, message_id, payload)
-	SELECT @queue::text, 'timer-' || g, @prefix || lpad((g % @lanes::int)::text, @digits, '0'),
+	SELECT @queue::text, 'timer-' || g, @prefix || lpad((g % @partitions::int)::text, @digits, '0'),
 		@at::timestamptz + g * make_interval(secs => @step::float8), @txn || g, gen_random_uuid(),
 		(@payloads::bytea[])[1 + g % cardinality(@payloads::bytea[])]
 	FROM generate_series(0, @timers::int - 1) AS g`
 
-// makeTimers writes timers with payloads like those of pushed messages, and cleans up
-// as autovacuum would later.
+// makeTimers writes timers with the same payloads as pushed messages. It then vacuums, so that
+// autovacuum does not start during a block.
 func (s *stack) makeTimers(ctx context.Context, k timerBulk) error {
-	progress("  making %d timers in %s", k.timers, k.queue)
+	progress("  creating %d timers in %s", k.timers, k.queue)
 	payloads := make([][]byte, distinctBodies)
 	for i := range payloads {
 		var err error
@@ -45,7 +45,7 @@ func (s *stack) makeTimers(ctx context.Context, k timerBulk) error {
 		}
 	}
 	args := pgx.NamedArgs{
-		"queue": k.queue, "timers": k.timers, "lanes": timerPartitions, "at": k.at, "step": k.step.Seconds(),
+		"queue": k.queue, "timers": k.timers, "partitions": timerPartitions, "at": k.at, "step": k.step.Seconds(),
 		"payloads": payloads, "prefix": partitionPrefix, "digits": partitionDigits, "txn": timerTxn,
 	}
 	if _, err := s.db.Exec(ctx, bulkTimers, args); err != nil {
@@ -58,13 +58,13 @@ func (s *stack) makeTimers(ctx context.Context, k timerBulk) error {
 }
 
 const (
-	// backlogLead is the time that 10,000 timers may take to be written, and
-	// backlogLeast is added: nothing may be due before all of it is there.
+	// No timer may become due before the whole backlog is written, so the due time is backlogLeast
+	// plus backlogLead per 10,000 timers ahead.
 	backlogLead  = time.Second
 	backlogLeast = 3 * time.Second
 )
 
-// makeBacklog writes timers that become due at the same instant, which is the answer.
+// makeBacklog writes timers that all become due at the returned time.
 func (s *stack) makeBacklog(ctx context.Context, queue string, timers int) (due time.Time, err error) {
 	lead := backlogLeast + time.Duration(timers)*backlogLead/10_000
 	const q = `SELECT clock_timestamp() + make_interval(secs => $1)`
@@ -80,21 +80,21 @@ func (s *stack) makeBacklog(ctx context.Context, queue string, timers int) (due 
 	return due, nil
 }
 
-// emptied is how a backlog went.
-type emptied struct {
+// backlogResult is the measurement of one fired backlog.
+type backlogResult struct {
 	block
 	before, after []series      // the sweepers' metrics
-	watched       time.Duration // between the two
+	watched       time.Duration // time between the two scrapes
 }
 
-// each is by how much a series has grown in each sweeper.
-func (e emptied) each(name string) ([]float64, error) { return growth(e.before, e.after, name) }
+// each returns the growth of a series in each sweeper.
+func (e backlogResult) each(name string) ([]float64, error) { return growth(e.before, e.after, name) }
 
-// empty makes a backlog and has it fired by the sweepers that run. The block lasts from
-// the instant at which it is due to the time stamp of the last message. The queue must
-// be new.
-func (s *stack) empty(ctx context.Context, queue string, timers int) (e emptied, err error) {
-	// The look just before the backlog is due may come too late to count from.
+// fireBacklog writes a backlog and waits until the running sweepers have fired it. The block lasts
+// from the due time to the timestamp of the last message. The queue must be new.
+func (s *stack) fireBacklog(ctx context.Context, queue string, timers int) (e backlogResult, err error) {
+	// Fired timers are counted from this scrape, because the one just before the due time may run
+	// late.
 	idle, err := s.sweeperMetrics(ctx)
 	if err != nil {
 		return e, err
@@ -103,7 +103,7 @@ func (s *stack) empty(ctx context.Context, queue string, timers int) (e emptied,
 	if err != nil {
 		return e, err
 	}
-	waitUntil(ctx, due.Add(-firedLook))
+	waitUntil(ctx, due.Add(-firedInterval))
 	before, err := s.usage(ctx)
 	if err != nil {
 		return e, err
@@ -135,8 +135,7 @@ func (s *stack) empty(ctx context.Context, queue string, timers int) (e emptied,
 	return e, nil
 }
 
-// onceEach reads the messages of a queue and tells how many timers of a backlog have
-// not exactly one there.
+// onceEach returns how many timers of a backlog do not have exactly one message in the queue.
 func (s *stack) onceEach(ctx context.Context, queue string, timers int) (wrong int64, first error) {
 	found, err := s.firedMessages(ctx, queue, timers)
 	if err != nil {
@@ -153,7 +152,7 @@ func (s *stack) onceEach(ctx context.Context, queue string, timers int) (wrong i
 	return wrong, first
 }
 
-// firedMessages counts the messages of every timer of a backlog.
+// firedMessages returns the number of messages for each timer of a backlog.
 func (s *stack) firedMessages(ctx context.Context, queue string, timers int) ([]int, error) {
 	const q = `SELECT g.end_offset - g.base_offset + 1, g.blob FROM queen.queues AS q JOIN queen.log_partitions AS p ON p.queue_id = q.id
 		JOIN queen.log_segments AS g ON g.partition_id = p.id WHERE q.name = $1`
@@ -187,25 +186,25 @@ func (s *stack) firedMessages(ctx context.Context, queue string, timers int) ([]
 	return found, rows.Err()
 }
 
-// timerNumber finds out which timer of a backlog a message came from.
+// timerNumber returns the index of the timer that produced a message.
 func timerNumber(txn string, timers int) (int, error) {
 	digits, ok := strings.CutPrefix(txn, timerTxn)
 	n := number([]byte(digits))
 	if !ok || n < 0 || n >= timers {
-		return 0, fmt.Errorf("%q is none of %d timers", txn, timers)
+		return 0, fmt.Errorf("transaction id %q does not belong to any of the %d timers", txn, timers)
 	}
 	return n, nil
 }
 
-// newTimerHopper schedules timers without delay through the first broker, for pops at
-// the same one.
-func newTimerHopper(ctx context.Context, s *stack, limit, parks time.Duration) (*hopper, error) {
+// newTimerProbe returns a probe that schedules timers without delay and pops their messages, both
+// on the first broker.
+func newTimerProbe(ctx context.Context, s *stack, limit, parks time.Duration) (*deliveryProbe, error) {
 	payload, err := newPayload(payloadBytes)
 	if err != nil {
 		return nil, err
 	}
 	const queue = "hop"
-	h := &hopper{
+	h := &deliveryProbe{
 		queue: queue, from: &conn{addr: s.brokers[0].addr}, to: &conn{addr: s.brokers[0].addr},
 		limit: limit, parks: parks, accepted: []byte(`"status": "scheduled"`),
 		request: func(n int, at time.Time) []byte { return scheduleRequest(queue, n, at, payload) },
@@ -213,7 +212,8 @@ func newTimerHopper(ctx context.Context, s *stack, limit, parks time.Duration) (
 	return h, s.register(ctx, queue)
 }
 
-// scheduleRequest schedules one timer without delay, whose payload says when.
+// scheduleRequest builds a request that schedules one timer without delay, with the given time in
+// its payload.
 func scheduleRequest(queue string, n int, at time.Time, payload []byte) []byte {
 	stamp := strconv.AppendInt(nil, at.UnixMicro(), 10)
 	copy(payload[len(`{"t":`):], stamp)

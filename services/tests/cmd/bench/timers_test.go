@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSeriesOfAService(t *testing.T) {
+func TestScrapeParsesSeries(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/metrics" {
@@ -33,20 +33,20 @@ func TestGrowthOfSeries(t *testing.T) {
 	before := []series{{"a": 5}, nil, nil}
 	got, err := growth(before, []series{{"a": 8}, nil, {"a": 2}}, "a")
 	require.NoError(t, err)
-	require.Equal(t, []float64{3, 2}, got, "one that does not run has none")
+	require.Equal(t, []float64{3, 2}, got, "a stopped sweeper has no value")
 	_, err = growth(before, []series{{"b": 8}, nil, nil}, "a")
 	require.ErrorContains(t, err, "no series a")
 }
 
-func TestRatesAreThoseOfEachSweeper(t *testing.T) {
+func TestRatesArePerSweeper(t *testing.T) {
 	t.Parallel()
-	e := emptied{before: []series{{"a": 0}, {"a": 10}}, after: []series{{"a": 10}, {"a": 40}}, watched: 2 * time.Second}
-	got, err := rates([]emptied{e, e}, "a")
+	e := backlogResult{before: []series{{"a": 0}, {"a": 10}}, after: []series{{"a": 10}, {"a": 40}}, watched: 2 * time.Second}
+	got, err := rates([]backlogResult{e, e}, "a")
 	require.NoError(t, err)
 	require.Equal(t, []float64{5, 15, 5, 15}, got)
 }
 
-func TestTimersAreKnownByTheirTransaction(t *testing.T) {
+func TestTimerNumberComesFromTransactionID(t *testing.T) {
 	t.Parallel()
 	n, err := timerNumber("txn-99", 100)
 	require.NoError(t, err)
@@ -81,7 +81,7 @@ func TestScheduleRequest(t *testing.T) {
 	require.Equal(t, at.UnixMicro(), sent.T)
 }
 
-// endless is a load that only its end stops.
+// endless is a load that runs until it is stopped.
 type endless struct{ runner }
 
 func (endless) run(ctx context.Context, stop <-chan struct{}, _ *window) {
@@ -91,7 +91,7 @@ func (endless) run(ctx context.Context, stop <-chan struct{}, _ *window) {
 	}
 }
 
-func TestALoadEndsWithSomethingElse(t *testing.T) {
+func TestUntilStopsOnEitherChannel(t *testing.T) {
 	t.Parallel()
 	closed := make(chan struct{})
 	close(closed)

@@ -14,7 +14,7 @@ import (
 // clockTick is USER_HZ, which Linux fixes at 100 for everything in /proc.
 const clockTick = 100
 
-// usage is what the servers and the driver have consumed since they started.
+// usage holds the cumulative resource use of the servers and the driver.
 type usage struct {
 	brokerCPU, sweeperCPU, postgresCPU, driverCPU float64 // seconds
 	walBytes                                      float64
@@ -28,8 +28,8 @@ func (u usage) minus(v usage) usage {
 	}
 }
 
-// usage reads the processors' time of brokers, sweepers and PostgreSQL, apart from
-// the driver's, and PostgreSQL's write-ahead log position and commits.
+// usage reads the processor time of the brokers, the sweepers, PostgreSQL and the driver, and
+// PostgreSQL's WAL position and commit count.
 func (s *stack) usage(ctx context.Context) (usage, error) {
 	var u usage
 	const q = `SELECT pg_wal_lsn_diff(pg_current_wal_lsn(), '0/0')::float8, pg_stat_get_db_xact_commit(oid)::float8
@@ -49,11 +49,11 @@ func (s *stack) usage(ctx context.Context) (usage, error) {
 		return u, err
 	}
 	u.driverCPU = time.Duration(own.Utime.Nano() + own.Stime.Nano()).Seconds()
-	u.postgresCPU, err = treeCPU(s.lab.pg.PID())
+	u.postgresCPU, err = treeCPU(s.testbed.pg.PID())
 	return u, err
 }
 
-// processorTime adds up that of services, as far as they run.
+// processorTime sums the processor time of the running services.
 func processorTime(services []*service) (float64, error) {
 	total := 0.0
 	for _, v := range services {
@@ -69,7 +69,7 @@ func processorTime(services []*service) (float64, error) {
 	return total, nil
 }
 
-// treeCPU sums a process, its living children, and the children it has reaped.
+// treeCPU sums the processor time of a process and of its running and reaped children.
 func treeCPU(pid int) (float64, error) {
 	parent, err := readStat(pid)
 	if err != nil {
@@ -85,7 +85,7 @@ func treeCPU(pid int) (float64, error) {
 		if err != nil {
 			continue
 		}
-		// A process that ended in between is counted in reaped the next time.
+		// A child that has just exited is counted as reaped by the next call.
 		if st, err := readStat(child); err == nil && st.parent == pid {
 			total += st.own
 		}
@@ -108,7 +108,7 @@ func readStat(pid int) (procStat, error) {
 }
 
 func parseStat(text []byte) procStat {
-	// The command may hold blanks and parentheses; fields are counted after it.
+	// The command name may contain spaces and parentheses, so fields are counted from its end.
 	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
 	field := func(n int) float64 {
 		if n-3 >= len(fields) {
@@ -127,7 +127,7 @@ func parseStat(text []byte) procStat {
 	}
 }
 
-// resident is the memory of a process that is in RAM, in bytes.
+// resident returns the resident memory of a process in bytes.
 func resident(pid int) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {
@@ -144,11 +144,11 @@ func resident(pid int) (float64, error) {
 	return pages * float64(os.Getpagesize()), nil
 }
 
-// peakMemory is the most memory of a process that was ever in RAM, in bytes.
+// peakMemory returns the peak resident memory of a process in bytes.
 func peakMemory(pid int) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
-		return 0, fmt.Errorf("read the most resident memory: %w", err)
+		return 0, fmt.Errorf("read peak memory: %w", err)
 	}
 	return parsePeak(text)
 }
@@ -158,11 +158,11 @@ func parsePeak(text []byte) (float64, error) {
 	_, rest, found := bytes.Cut(text, []byte("\nVmHWM:"))
 	fields := bytes.Fields(rest)
 	if !found || len(fields) < 2 {
-		return 0, fmt.Errorf("read the most resident memory: %.200q", text)
+		return 0, fmt.Errorf("read peak memory: %.200q", text)
 	}
 	kib, err := strconv.ParseFloat(string(fields[0]), 64)
 	if err != nil {
-		return 0, fmt.Errorf("read the most resident memory: %w", err)
+		return 0, fmt.Errorf("read peak memory: %w", err)
 	}
 	return kib * 1024, nil
 }

@@ -16,41 +16,41 @@ import (
 )
 
 const (
-	// distinctBodies is how many request bodies are made in advance, so that
-	// making load costs the driver little and repeats do not help compression.
+	// distinctBodies is the number of prebuilt request bodies. Prebuilding keeps the driver cheap,
+	// and this many keep compression from exploiting repeats.
 	distinctBodies = 64
-	// timeDigits holds a time in microseconds, patched in place.
+	// timeDigits is the width of a timestamp in microseconds, which is patched in place.
 	timeDigits      = 16
 	idDigits        = 32
 	partitionDigits = 7
 	maxPartitions   = 10_000_000
 	minPayload      = 64
 
-	payloadBytes = 256 // of a message in every row of the table
+	payloadBytes = 256 // per message, unless a row says otherwise
 	zstdLevel    = 3   // the broker's default
 )
 
-// shape is what push requests look like.
+// shape describes the push requests of a load.
 type shape struct {
 	Queue      string
 	Batch      int // messages per request
 	Bytes      int // per payload; 0 means payloadBytes
 	Partitions int
-	Stride     int  // numbers between two partitions; 0 means 1
-	Spread     bool // every message of a request goes to a partition of its own, in order
-	Random     bool // with Spread: to a random partition
+	Stride     int  // distance between the partition numbers used; 0 means 1
+	Spread     bool // the messages of a request go to consecutive partitions
+	Random     bool // with Spread: to random partitions
 	ClientIDs  bool // every message has a transactionId
-	Repeat     int  // the transactionIds come again after so many requests; 0: never
+	Repeat     int  // the transactionIds repeat after this many requests; 0: never
 }
 
-// workload holds push requests made before the clock starts.
+// workload holds the push requests, which are built before the measurement.
 type workload struct {
 	shape    shape
 	requests []template
 	payloads [][][]byte
 }
 
-// template is a push request whose variable fields sit at known places.
+// template is a push request whose variable fields are at known offsets.
 type template struct {
 	text       []byte
 	partitions []int // offsets of the partition numbers
@@ -77,7 +77,7 @@ func newWorkload(s shape) (*workload, error) {
 	return w, nil
 }
 
-// newPayload makes a JSON object of exactly size bytes: a send time and random text.
+// newPayload returns a JSON object of exactly size bytes with a send time and random text.
 func newPayload(size int) ([]byte, error) {
 	frame := fmt.Sprintf(`{"t":%s,"d":""}`, zeros(timeDigits))
 	raw := make([]byte, size)
@@ -122,9 +122,9 @@ func newTemplate(s shape, payloads [][]byte) template {
 	return t
 }
 
-const partitionPrefix = "lane-"
+const partitionPrefix = "part-"
 
-// appendPartition has a fixed width so that it can be patched in place.
+// appendPartition appends a partition number of fixed width, so that it can be patched in place.
 func appendPartition(dst []byte, partition int) []byte {
 	at := len(dst)
 	dst = append(dst, "0000000"...)
@@ -153,7 +153,7 @@ func (w *workload) fill(dst []byte, n int, rng *mathrand.Rand, sent time.Time) [
 	return dst
 }
 
-// partition is where the i-th message of the n-th request goes.
+// partition returns the partition of the i-th message of the n-th request.
 func (s shape) partition(n, i int, rng *mathrand.Rand) int {
 	partition := n % s.Partitions
 	switch {
@@ -184,12 +184,12 @@ func (s shape) fillIDs(dst []byte, at []int, n int, rng *mathrand.Rand) {
 	}
 }
 
-// newRand is a cheap source of numbers; equal seeds give equal numbers.
+// newRand returns a fast, deterministic random number generator.
 func newRand(seed int) *mathrand.Rand {
 	return mathrand.New(mathrand.NewPCG(uint64(seed), 0x9e3779b97f4a7c15)) //nolint:gosec // not a secret
 }
 
-// packed are the segments that the broker would store for the requests.
+// packed holds the segments that the broker would store for the requests.
 type packed struct {
 	blobs, hashes [][]byte
 }

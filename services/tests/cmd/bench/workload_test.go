@@ -20,7 +20,7 @@ type pushed struct {
 	} `json:"items"`
 }
 
-// filled is the body of the n-th request; its head names the body's length.
+// filled checks the n-th request, including its Content-Length, and returns the parsed body.
 func filled(t *testing.T, w *workload, n int) pushed {
 	t.Helper()
 	request := w.fill(nil, n, newRand(1), time.UnixMicro(1700000000000001))
@@ -44,7 +44,7 @@ func TestRequestsOfOnePartition(t *testing.T) {
 	w, err := newWorkload(shape{Queue: "q", Batch: 3, Partitions: 10, Stride: 1000})
 	require.NoError(t, err)
 	for _, item := range filled(t, w, 27).Items {
-		require.Equal(t, "lane-0007000", item.Partition)
+		require.Equal(t, "part-0007000", item.Partition)
 		require.Empty(t, item.TransactionID)
 	}
 	require.NotEqual(t, filled(t, w, 0).Items[0].Payload, filled(t, w, 1).Items[0].Payload)
@@ -58,7 +58,7 @@ func TestRequestsOverManyPartitions(t *testing.T) {
 	for _, item := range filled(t, w, 2).Items {
 		partitions = append(partitions, item.Partition)
 	}
-	require.Equal(t, []string{"lane-0000008", "lane-0000009", "lane-0000000", "lane-0000001"}, partitions)
+	require.Equal(t, []string{"part-0000008", "part-0000009", "part-0000000", "part-0000001"}, partitions)
 
 	w, err = newWorkload(shape{Queue: "q", Batch: 100, Partitions: 1000, Spread: true, Random: true})
 	require.NoError(t, err)
@@ -86,7 +86,7 @@ func TestTransactionIDs(t *testing.T) {
 	require.NotEqual(t, filled(t, w, 1).Items[3].TransactionID, filled(t, w, 2).Items[3].TransactionID)
 }
 
-func TestTheFloorsWriteTheSameMessages(t *testing.T) {
+func TestBaselinesWriteTheSameMessages(t *testing.T) {
 	t.Parallel()
 	w, err := newWorkload(shape{Queue: "q", Batch: 7, Partitions: 2})
 	require.NoError(t, err)
