@@ -37,7 +37,7 @@ func open(t *testing.T, cfg pgdb.Config, wait time.Duration) *Database {
 	return d
 }
 
-// unreachable is the address of a port on which nobody listens.
+// unreachable returns a configuration for a port with no listener.
 func unreachable(t *testing.T) pgdb.Config {
 	t.Helper()
 	return pgdb.Config{Host: "127.0.0.1", Port: freeport.For(t), User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000}
@@ -81,7 +81,7 @@ func TestAwaitSchemaOutlivesTheWait(t *testing.T) {
 	require.NoError(t, <-waited)
 }
 
-func TestAwaitSchemaEndsWhenAskedTo(t *testing.T) {
+func TestAwaitSchemaStopsOnCancel(t *testing.T) {
 	t.Parallel()
 	d := open(t, pgtest.Empty(t), time.Minute)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -91,8 +91,8 @@ func TestAwaitSchemaEndsWhenAskedTo(t *testing.T) {
 	require.ErrorIs(t, <-waited, context.Canceled)
 }
 
-// TestDatabasesThatNeverFitAreRejectedAtOnce writes the record of a later build.
-func TestDatabasesThatNeverFitAreRejectedAtOnce(t *testing.T) {
+// The test simulates a schema from a later, incompatible release.
+func TestIncompatibleSchemaFailsImmediately(t *testing.T) {
 	t.Parallel()
 	d := open(t, pgtest.NewConfig(t), time.Minute)
 	require.NoError(t, d.Do(t.Context(), "age", func(ctx context.Context, conn *pgx.Conn) error {
@@ -107,7 +107,7 @@ func TestDatabasesThatNeverFitAreRejectedAtOnce(t *testing.T) {
 	}
 }
 
-func TestRetryRepeatsOnlyWhatMayHeal(t *testing.T) {
+func TestRetryRepeatsOnlyTransientErrors(t *testing.T) {
 	t.Parallel()
 	d := open(t, unreachable(t), time.Minute)
 	calls := 0
@@ -146,20 +146,20 @@ func TestDisconnectDoesNotWaitForeverForAStatement(t *testing.T) {
 	require.NoError(t, d.Disconnect(t.Context()))
 }
 
-func TestPersistTriesUntilTimeIsUp(t *testing.T) {
+func TestRetryForStopsAtDeadline(t *testing.T) {
 	t.Parallel()
 	boom := errors.New("boom")
 	for name, tc := range map[string]struct {
-		wait     time.Duration
-		heals    bool
-		failures int // before a success
-		want     error
-		tries    int
+		wait      time.Duration
+		retryable bool
+		failures  int // before a success
+		want      error
+		tries     int
 	}{
 		"at once":             {time.Minute, true, 0, nil, 1},
 		"after a while":       {time.Minute, true, 5, nil, 6},
 		"no time at all":      {0, true, 1 << 30, boom, 1},
-		"cannot heal":         {time.Minute, false, 1 << 30, boom, 1},
+		"permanent error":     {time.Minute, false, 1 << 30, boom, 1},
 		"for ever":            {forever, true, 1000, nil, 1001},
 		"time runs out":       {time.Second, true, 1 << 30, boom, 4},
 		"success without any": {0, true, 0, nil, 1},
@@ -169,7 +169,7 @@ func TestPersistTriesUntilTimeIsUp(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				tries := 0
 				d := &Database{log: logtest.New(t)}
-				err := d.persist(t.Context(), tc.wait, "waiting", func(ctx context.Context) error {
+				err := d.retryFor(t.Context(), tc.wait, "waiting", func(ctx context.Context) error {
 					_, bounded := ctx.Deadline()
 					require.True(t, bounded)
 					tries++
@@ -177,7 +177,7 @@ func TestPersistTriesUntilTimeIsUp(t *testing.T) {
 						return nil
 					}
 					return boom
-				}, func(error) bool { return tc.heals })
+				}, func(error) bool { return tc.retryable })
 				require.ErrorIs(t, err, tc.want)
 				require.Equal(t, tc.tries, tries)
 			})
@@ -185,13 +185,13 @@ func TestPersistTriesUntilTimeIsUp(t *testing.T) {
 	}
 }
 
-func TestPersistRepeatsItselfInTheLogNowAndThen(t *testing.T) {
+func TestRetryForRateLimitsItsLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
 		d := &Database{log: log}
 		until := time.Now().Add(time.Hour)
-		require.NoError(t, d.persist(t.Context(), forever, "waiting", func(context.Context) error {
+		require.NoError(t, d.retryFor(t.Context(), forever, "waiting", func(context.Context) error {
 			if time.Now().Before(until) {
 				return errors.New("boom")
 			}
@@ -203,7 +203,7 @@ func TestPersistRepeatsItselfInTheLogNowAndThen(t *testing.T) {
 	})
 }
 
-func TestARoleThatDoesNotExistEndsTheInstallationAtOnce(t *testing.T) {
+func TestInstallSchemaFailsImmediatelyOnUnknownRole(t *testing.T) {
 	t.Parallel()
 	d := open(t, pgtest.NewConfig(t), time.Hour)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-// Database is the pool of one service from its first attempt to connect to its end.
+// Database is a service's connection pool, with the steps for starting and stopping it.
 type Database struct {
 	*pgdb.DB
 	wait time.Duration
@@ -21,12 +21,12 @@ type Database struct {
 	settings atomic.Pointer[map[string]string] // as last read by checkSettings
 }
 
-// Open prepares the pool; Connect is the first to need the server. wait is how
-// long each step of the boot goes on trying (QUEEN_BOOT_DB_WAIT_MS).
+// Open creates the pool without connecting. wait is how long each startup step retries
+// (QUEEN_BOOT_DB_WAIT_MS).
 func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemetry.Telemetry, log *slog.Logger) (*Database, error) {
 	tracers := tel.Tracers
 	if !tel.Tracing {
-		tracers = nil // statements pay nothing for spans nobody collects
+		tracers = nil // avoid the cost of spans that are not exported
 	}
 	db, err := pgdb.Open(ctx, cfg, pgdb.WithTelemetry(tracers, tel.Meters))
 	if err != nil {
@@ -35,22 +35,22 @@ func Open(ctx context.Context, cfg pgdb.Config, wait time.Duration, tel *telemet
 	return &Database{DB: db, wait: wait, log: log}, nil
 }
 
-// Connect waits until PostgreSQL answers, for as long as the operator allows,
-// and warns of its unsafe settings.
+// Connect waits until PostgreSQL responds or the configured wait has passed. It warns about unsafe
+// server settings.
 func (d *Database) Connect(ctx context.Context) error {
-	err := d.persist(ctx, d.wait, componentServer, d.checkSettings, func(err error) bool { return !rejected(err) })
+	err := d.retryFor(ctx, d.wait, componentServer, d.checkSettings, func(err error) bool { return !incompatible(err) })
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	if rejected(err) {
+	if incompatible(err) {
 		return fmt.Errorf("PostgreSQL at %s cannot be used: %w", d.Config().Address(), err)
 	}
 	return fmt.Errorf("PostgreSQL at %s did not answer within %s (PG_URL, or PG_HOST and PG_PORT; QUEEN_BOOT_DB_WAIT_MS is how long to wait): %w",
 		d.Config().Address(), d.wait, err)
 }
 
-// Reserve opens a first connection of another pool of the process where a pooler is in the
-// way, since this pool may take all that the pooler has before the other one is used.
+// Reserve opens the first connection of another pool if there is a pooler. Otherwise this pool
+// could take all of the pooler's sessions before the other is used.
 func (d *Database) Reserve(ctx context.Context, other *Database) error {
 	if !d.BehindPooler() {
 		return nil
@@ -58,9 +58,9 @@ func (d *Database) Reserve(ctx context.Context, other *Database) error {
 	return other.Retry(ctx, other.Ping)
 }
 
-// Retry makes a call of the boot again while only the connection is to blame.
+// Retry repeats a startup call while it fails with a transient error.
 func (d *Database) Retry(ctx context.Context, call func(context.Context) error) error {
-	return d.persist(ctx, d.wait, componentServer, call, func(err error) bool { return store.Classify(err) == store.Transient })
+	return d.retryFor(ctx, d.wait, componentServer, call, func(err error) bool { return store.Classify(err) == store.Transient })
 }
 
 // Disconnect closes the pool. It waits for statements that are still running,

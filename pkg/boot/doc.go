@@ -1,4 +1,3 @@
-// Package boot is the way of every service to its database: it waits for
-// PostgreSQL, then for the schema, shows the pool in the metrics, and closes it
-// within a deadline.
+// Package boot connects a service to its database. It waits for PostgreSQL and then for the schema,
+// exports pool metrics, and closes the pool within a deadline.
 package boot

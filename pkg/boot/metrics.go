@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// Observe shows the connection pool, the durability of commits and the age of the process.
+// Observe registers metrics for the connection pool, commit durability and process uptime.
 func (d *Database) Observe(meter metric.Meter) error {
 	began := time.Now()
 	_, err := meter.Int64ObservableGauge("queen.uptime_seconds", metric.WithDescription("Age of the process."),
@@ -26,15 +26,15 @@ func (d *Database) Observe(meter metric.Meter) error {
 	return nil
 }
 
-// states are what connections, and those who want one, can be.
+// states lists the connection pool gauges.
 var states = [...]struct { //nolint:gochecknoglobals // a constant
 	name, help string
 	value      func(*pgdb.Stat) int
 }{
 	{"size", "Open connections.", func(s *pgdb.Stat) int { return s.Size }},
-	{"idle", "Open connections that nobody uses.", func(s *pgdb.Stat) int { return s.Idle }},
+	{"idle", "Open connections that are idle.", func(s *pgdb.Stat) int { return s.Idle }},
 	{"active", "Connections in use.", func(s *pgdb.Stat) int { return s.InUse }},
-	{"max", "Connections that may be open.", func(s *pgdb.Stat) int { return s.Max }},
+	{"max", "Maximum number of open connections.", func(s *pgdb.Stat) int { return s.Max }},
 	{"waiting", "Callers waiting for a connection.", func(s *pgdb.Stat) int { return s.Waiting }},
 }
 
@@ -52,16 +52,16 @@ func (d *Database) observePool(meter metric.Meter) error {
 	return errors.Join(errs...)
 }
 
-// observeWaits shows how often, and for how long, the pool was used up.
+// observeWaits registers counters for the number and duration of waits for a connection.
 func (d *Database) observeWaits(meter metric.Meter) error {
 	_, err1 := meter.Int64ObservableCounter("queen.db_pool_waits",
-		metric.WithDescription("Times that somebody had to wait for a connection, because none was idle."),
+		metric.WithDescription("Times that a caller had to wait for a connection because none was idle."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(d.Stat().Waits)
 			return nil
 		}))
 	_, err2 := meter.Float64ObservableCounter("queen.db_pool_wait", metric.WithUnit("s"),
-		metric.WithDescription("Time that all of them have waited."),
+		metric.WithDescription("Total time spent waiting for a connection."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			o.Observe(d.Stat().WaitTime.Seconds())
 			return nil
@@ -69,7 +69,7 @@ func (d *Database) observeWaits(meter metric.Meter) error {
 	return errors.Join(err1, err2)
 }
 
-// ObserveStates shows another connection pool of the process as one gauge, by state.
+// ObserveStates exports an additional connection pool as one gauge with a state label.
 func (d *Database) ObserveStates(meter metric.Meter, name, help string) error {
 	_, err := meter.Int64ObservableGauge(name, metric.WithDescription(help),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {

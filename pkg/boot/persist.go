@@ -13,20 +13,20 @@ const (
 	pauseMin = 100 * time.Millisecond
 	pauseMax = 2 * time.Second
 
-	// leastTry is what one attempt gets even when hardly any time is left.
-	leastTry = time.Second
+	// minAttemptTime is the minimum timeout of one attempt, even close to the deadline.
+	minAttemptTime = time.Second
 
-	// quiet is how often the log repeats what is waited for.
-	quiet = 10 * time.Second
+	// waitLogInterval is how often the "waiting" log line is repeated.
+	waitLogInterval = 10 * time.Second
 
 	componentServer = "PostgreSQL"
 	componentSchema = "schema"
 )
 
-// persist tries until try succeeds, fails for good, or would be tried again
-// after wait. It tries at least once.
-func (d *Database) persist(ctx context.Context, wait time.Duration, what string,
-	try func(context.Context) error, mayHeal func(error) bool,
+// retryFor calls try until it succeeds, fails permanently, or the next attempt would start after
+// wait. It makes at least one attempt.
+func (d *Database) retryFor(ctx context.Context, wait time.Duration, what string,
+	try func(context.Context) error, retryable func(error) bool,
 ) error {
 	deadline := time.Now().Add(wait)
 	var logged time.Time
@@ -39,10 +39,10 @@ func (d *Database) persist(ctx context.Context, wait time.Duration, what string,
 			return ctx.Err()
 		}
 		pause := lifecycle.Backoff(attempt, pauseMin, pauseMax)
-		if !mayHeal(err) || time.Now().Add(pause).After(deadline) {
+		if !retryable(err) || time.Now().Add(pause).After(deadline) {
 			return err
 		}
-		if time.Since(logged) >= quiet {
+		if time.Since(logged) >= waitLogInterval {
 			logged = time.Now()
 			d.log.WarnContext(ctx, "waiting", slog.String(logging.KeyComponent, what), slog.Int(logging.KeyAttempt, attempt+1), slog.Duration(logging.KeyDelay, pause), logging.Err(err))
 		}
@@ -53,7 +53,7 @@ func (d *Database) persist(ctx context.Context, wait time.Duration, what string,
 }
 
 func tryBefore(ctx context.Context, deadline time.Time, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, max(time.Until(deadline), leastTry))
+	ctx, cancel := context.WithTimeout(ctx, max(time.Until(deadline), minAttemptTime))
 	defer cancel()
 	return try(ctx)
 }

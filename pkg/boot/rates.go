@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// Rates tells how much of the connection pool is used.
+// Rates adds the pool's usage to the periodic statistics log line.
 func (d *Database) Rates(s *rates.Sample) {
 	stat := d.Stat()
 	s.State(slog.Int(logging.KeyPoolInUse, stat.InUse), slog.Int(logging.KeyPoolSize, stat.Size), slog.Int(logging.KeyPoolWaiting, stat.Waiting))

@@ -18,12 +18,10 @@ import (
 // forever is longer than any process runs.
 const forever time.Duration = math.MaxInt64
 
-// InstallSchema brings the database to this build's schema. It begins again when
-// PostgreSQL goes away in the middle: what it has done stays done. The time bounds
-// when it begins, not how long it takes, since a change to a large database may
-// take long.
-//
-// Then the roles, if any, are granted what the services need.
+// InstallSchema applies this build's schema, and then grants the given roles the privileges that
+// the services need. If PostgreSQL becomes unavailable, it retries and keeps the progress made. The
+// wait limits when an attempt may start but not its duration, because upgrading a large database
+// can take long.
 func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 	apply := func(context.Context) error {
 		if err := d.applySchema(ctx); err != nil {
@@ -31,8 +29,8 @@ func (d *Database) InstallSchema(ctx context.Context, roles ...string) error {
 		}
 		return d.grant(ctx, roles)
 	}
-	return d.persist(ctx, d.wait, componentSchema, apply, func(err error) bool {
-		return !rejected(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
+	return d.retryFor(ctx, d.wait, componentSchema, apply, func(err error) bool {
+		return !incompatible(err) && !errors.Is(err, schema.ErrUnknownFiles) && !errors.Is(err, schema.ErrNoRole) &&
 			!errors.Is(err, schema.ErrDamaged) && store.Classify(err) == store.Transient
 	})
 }
@@ -62,27 +60,25 @@ func (d *Database) grant(ctx context.Context, roles []string) error {
 		return fmt.Errorf("QUEEN_RUNTIME_ROLE: %w", err)
 	}
 	if len(granted) > 0 {
-		d.log.InfoContext(ctx, "the runtime role was granted what it lacked", slog.Int(logging.KeyCount, len(granted)),
+		d.log.InfoContext(ctx, "granted missing privileges to the runtime role", slog.Int(logging.KeyCount, len(granted)),
 			slog.String(logging.KeyStatement, strings.Join(granted, "; ")))
 	}
 	return nil
 }
 
-// RequireSchema is for a service that leaves the schema to somebody else who
-// should be at it by now: it gives up after the wait.
+// RequireSchema waits for another process to apply the schema, and fails after the configured wait.
 func (d *Database) RequireSchema(ctx context.Context) error { return d.checkSchema(ctx, d.wait) }
 
-// AwaitSchema is for a service that never applies the schema and may have been
-// started long before those that do: it waits for as long as it takes, and gives
-// up only where waiting cannot help.
+// AwaitSchema waits indefinitely for the schema. It is for services that never apply it and may
+// start long before those that do. It fails only if the database is incompatible.
 func (d *Database) AwaitSchema(ctx context.Context) error { return d.checkSchema(ctx, forever) }
 
 func (d *Database) checkSchema(ctx context.Context, wait time.Duration) error {
-	return d.persist(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !rejected(err) })
+	return d.retryFor(ctx, wait, componentSchema, d.Usable, func(err error) bool { return !incompatible(err) })
 }
 
-// Usable returns nil when the database answers and has a schema that this build
-// can work with. It also notices settings that have changed since the boot.
+// Usable returns nil if the database responds and has a schema compatible with this build. It also
+// warns about settings that have become unsafe since startup.
 func (d *Database) Usable(ctx context.Context) error {
 	if err := schema.Check(ctx, d.DB); err != nil {
 		return err
@@ -90,8 +86,8 @@ func (d *Database) Usable(ctx context.Context) error {
 	return d.checkSettings(ctx)
 }
 
-// rejected tells that this build and this database will never fit.
-func rejected(err error) bool {
+// incompatible reports whether err means that this build can never use this database.
+func incompatible(err error) bool {
 	return errors.Is(err, schema.ErrTooNew) || errors.Is(err, schema.ErrServerTooOld) || errors.Is(err, schema.ErrEncoding) ||
 		errors.Is(err, pgdb.ErrTransactionPooler) || errors.Is(err, pgdb.ErrReplicaRole)
 }

@@ -11,12 +11,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// risk is a setting that a session cannot or must not override, and that does harm.
+// risk describes a server setting that can be harmful, and that a session cannot or must not
+// override.
 type risk struct {
 	setting string
 	harmful func(value string) bool
 	harm    string
-	durable bool // it decides whether commits survive a crash
+	durable bool // the setting decides whether commits survive a crash
 }
 
 func off(value string) bool { return value == "off" }
@@ -36,7 +37,7 @@ func risks() []risk {
 	}
 }
 
-// checkSettings reads the settings that carry a risk, and warns of each when it turns harmful.
+// checkSettings reads the risky settings, and warns once when one becomes harmful.
 func (d *Database) checkSettings(ctx context.Context) error {
 	var names []string
 	for _, r := range risks() {
@@ -56,7 +57,7 @@ func (d *Database) checkSettings(ctx context.Context) error {
 	return nil
 }
 
-// observeSettings shows whether commits survive a crash, as last read.
+// observeSettings exports the durability settings as last read.
 func (d *Database) observeSettings(meter metric.Meter) error {
 	_, err := meter.Int64ObservableGauge("queen.db_durability_off",
 		metric.WithDescription("1 while the setting of PostgreSQL is off, so that a crash can lose confirmed messages."),

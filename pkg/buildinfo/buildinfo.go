@@ -2,20 +2,20 @@ package buildinfo
 
 import "runtime/debug"
 
-// Set by the linker: -X .../buildinfo.version=v1.2.3 and .commit=<revision>. An
-// image is often built without the repository, where only these can tell.
+// The linker sets these with -X .../buildinfo.version=v1.2.3 and .commit=<revision>. Images are
+// often built without the repository, and then these are the only source.
 //
 //nolint:gochecknoglobals // the linker sets only package variables
 var version, commit string
 
-// Version is the release, or "devel" for a build that names none.
+// Version returns the release, or "devel" for an unversioned build.
 func Version() string { return versionOf(version, read()) }
 
-// Commit is the revision the binary was built from, with "-dirty" when the tree
-// had changes, or "" when nothing tells.
+// Commit returns the revision that the binary was built from, with "-dirty" if the tree had
+// changes. It returns "" if the revision is unknown.
 func Commit() string { return commitOf(commit, read()) }
 
-// read is empty, not nil, for a binary without build information.
+// read returns the build information, which is empty but not nil if the binary has none.
 func read() *debug.BuildInfo {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		return info

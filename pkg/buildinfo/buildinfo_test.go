@@ -7,14 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestTheLinkerKnowsBest(t *testing.T) {
+func TestLinkerFlagsOverrideBuildInfo(t *testing.T) {
 	t.Parallel()
 	built := func(version string, settings ...debug.BuildSetting) *debug.BuildInfo {
 		return &debug.BuildInfo{Main: debug.Module{Version: version}, Settings: settings}
 	}
 	revision := debug.BuildSetting{Key: "vcs.revision", Value: "abc"}
 	for name, tc := range map[string]struct {
-		version, commit string // of the linker
+		version, commit string // set by the linker
 		info            *debug.BuildInfo
 		wantVersion     string
 		wantCommit      string

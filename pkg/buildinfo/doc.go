@@ -1,3 +1,3 @@
-// Package buildinfo tells which build this is: from what the linker was told, else
-// from what the go command notes in every binary.
+// Package buildinfo reports the version and commit of the binary, from linker flags or else from
+// the build information that the go command embeds.
 package buildinfo

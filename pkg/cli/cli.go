@@ -1,4 +1,4 @@
-// Package cli is what the command lines of all binaries have in common.
+// Package cli handles the help and version arguments of all binaries.
 package cli
 
 import (
@@ -9,10 +9,10 @@ import (
 	"github.com/queenmq/queen/pkg/buildinfo"
 )
 
-// HelpOrVersion prints usage or the version if args ask for one of them, and reports
-// whether they did. The flags count wherever they stand before a "--"; the commands
-// help and version count as the first argument, version only as the sole one. It reads
-// no configuration, so both work where nothing else does.
+// HelpOrVersion prints the usage or the version if args request it, and reports whether it did. The
+// flags are recognised anywhere before "--". The help command must be the first argument, and the
+// version command the only one. It reads no configuration, so both work even if the configuration
+// is invalid.
 func HelpOrVersion(args []string, usage string, stdout io.Writer) bool {
 	if end := slices.Index(args, "--"); end >= 0 {
 		args = args[:end]

@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Traffic is what moved through a queue.
+// Traffic is the activity of one queue over an interval.
 type Traffic struct {
 	Key    Key
 	Pushed int64 // messages stored
 	Popped int64 // messages delivered
-	Acked  int64 // acks settled
-	Parked int64 // pops that wait now
+	Acked  int64 // acks processed
+	Parked int64 // pops currently waiting
 }
 
 func (t *Traffic) moved() int64 { return t.Pushed + t.Popped + t.Acked }
 
-// trafficOf is that of some counts.
+// trafficOf extracts the traffic from n.
 func trafficOf(n *Counts) Traffic {
 	return Traffic{Pushed: n.PushMessages, Popped: n.PopMessages, Acked: n.AckSuccess + n.AckFailed}
 }
@@ -27,8 +27,8 @@ func (t *Traffic) sub(o *Traffic) {
 	t.Acked -= o.Acked
 }
 
-// Busiest is what moved since it was last asked, of the queues with most of it. What a
-// flush has taken meanwhile counts. It is for one caller.
+// Busiest returns the queues with the most traffic since the previous call, including counts that
+// were flushed in between. It supports only one caller.
 func (c *Counters) Busiest(most int) []Traffic {
 	var all []Traffic
 	for i := range c.shards {
@@ -38,15 +38,15 @@ func (c *Counters) Busiest(most int) []Traffic {
 	return all[:min(most, len(all))]
 }
 
-// moved is what was counted since the last time, and marks it as told.
+// moved returns the traffic since the previous call and marks it as reported.
 func (s *shard) moved() (out []Traffic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, e := range s.queues {
 		t := trafficOf(&e.counts)
 		now := t
-		t.sub(&e.told)
-		e.told = now
+		t.sub(&e.reported)
+		e.reported = now
 		if t.Key, t.Parked = k, e.parked; t.moved() > 0 && k.queue != "" {
 			out = append(out, t)
 		}

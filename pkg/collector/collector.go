@@ -19,17 +19,17 @@ import (
 )
 
 const (
-	// flushTimeout bounds one turn, and lastTimeout the one at the end: a process that
-	// stops beside a dead database keeps about two seconds for what stops last.
+	// flushTimeout limits one flush cycle, and lastTimeout the final one. The final one is short so
+	// that a dead database does not use up the roughly two seconds that are left for the last
+	// components to stop.
 	flushTimeout = 20 * time.Second
 	lastTimeout  = 1500 * time.Millisecond
-	// foldRows is how many partition events one statement moves, and foldRounds how
-	// many statements a turn makes at most. What is left waits for the next turn, of
-	// any replica.
+	// foldRows is the number of partition events that one statement folds, and foldRounds the
+	// maximum number of statements per cycle. The next cycle of any replica handles the rest.
 	foldRows   = 5000
 	foldRounds = 20
-	// quiet is how long a failure is not logged again.
-	quiet = 30 * time.Second
+	// failureLogInterval is the minimum time between two log lines about failures.
+	failureLogInterval = 30 * time.Second
 )
 
 // Store is the part of the store that a Collector needs.
@@ -38,25 +38,26 @@ type Store interface {
 	FoldPartitionEvents(ctx context.Context, rows int) (taken int, err error)
 }
 
-// Deps are what a Collector works with.
+// Deps are the dependencies of a Collector.
 type Deps struct {
 	Store   Store
 	Replica store.Replica
 	Pool    func() pgdb.Stat
-	// Counters are what the process counts; nil: it has no queues.
+	// Counters is nil in a process that serves no queues.
 	Counters *Counters
 	Meter    metric.Meter
 	Log      *slog.Logger
 }
 
-// Collector writes what a process counts. Its Run is a lifecycle component.
+// Collector periodically writes a process's counters to the database. Run it as a lifecycle
+// component.
 type Collector struct {
 	Deps
 	interval time.Duration
 	process  *process
 	metrics  *instruments
 	failing  rate.Sometimes
-	// pending was taken from the counters, and the database may not have it.
+	// pending was taken from the counters and may not be stored yet.
 	pending *store.MetricsFlush
 }
 
@@ -74,24 +75,23 @@ func New(cfg Config, deps Deps) (*Collector, error) {
 	}
 	return &Collector{
 		Deps: deps, interval: cfg.interval(), process: newProcess(), metrics: m,
-		failing: rate.Sometimes{First: 1, Interval: quiet},
+		failing: rate.Sometimes{First: 1, Interval: failureLogInterval},
 	}, nil
 }
 
-// Run flushes until ctx ends, and once more then.
+// Run flushes periodically until ctx ends, and then flushes once more.
 func (c *Collector) Run(ctx context.Context) error {
 	for c.wait(ctx) {
-		c.turn(ctx, flushTimeout)
+		c.cycle(ctx, flushTimeout)
 	}
-	c.turn(context.WithoutCancel(ctx), lastTimeout)
+	c.cycle(context.WithoutCancel(ctx), lastTimeout)
 	return nil
 }
 
-// wait returns when a flush is due: after the interval, jittered so that replicas do
-// not move in step, or when the counters are full. It reports false when ctx ended.
+// wait blocks until the counters are full or the interval has passed. The interval is jittered so
+// that replicas do not flush together. It returns false if ctx ended.
 func (c *Collector) wait(ctx context.Context) bool {
-	// Counters that are full while the database is away must not turn this into a
-	// spin.
+	// Always sleep, so that full counters do not cause a busy loop during a database outage.
 	if !lifecycle.Sleep(ctx, FlushFloor) {
 		return false
 	}
@@ -107,9 +107,9 @@ func (c *Collector) wait(ctx context.Context) bool {
 	return true
 }
 
-// turn makes one flush and moves partition events. A failure is logged: its counts
-// are offered again.
-func (c *Collector) turn(ctx context.Context, limit time.Duration) {
+// cycle flushes once and folds partition events. A failed flush is logged and retried in the next
+// cycle.
+func (c *Collector) cycle(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err := c.flush(ctx)
@@ -122,7 +122,7 @@ func (c *Collector) turn(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// flush writes what a former one could not, then what was counted since.
+// flush retries the pending flush, if any, and then writes the new counts.
 func (c *Collector) flush(ctx context.Context) error {
 	if c.pending != nil {
 		if err := c.write(ctx); err != nil {
@@ -131,7 +131,7 @@ func (c *Collector) flush(ctx context.Context) error {
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
-		return fmt.Errorf("mint a flush id: %w", err)
+		return fmt.Errorf("generate a flush id: %w", err)
 	}
 	f := &store.MetricsFlush{ID: id, Replica: c.Replica}
 	c.process.sample(f)
@@ -143,7 +143,7 @@ func (c *Collector) flush(ctx context.Context) error {
 	return c.write(ctx)
 }
 
-// write offers the pending flush. One that can never be written is given up.
+// write stores the pending flush. It drops the flush on a permanent error.
 func (c *Collector) write(ctx context.Context) error {
 	_, err := c.Store.FlushMetrics(ctx, c.pending)
 	if err == nil {
@@ -152,15 +152,15 @@ func (c *Collector) write(ctx context.Context) error {
 	}
 	if store.Classify(err) == store.Permanent {
 		c.pending = nil
-		return errors.Join(errGivenUp, err)
+		return errors.Join(errDropped, err)
 	}
 	return err
 }
 
-// errGivenUp says that counts are lost: the database refused them.
-var errGivenUp = errors.New("metrics were refused and are given up")
+// errDropped means that counts were lost because the database rejected them.
+var errDropped = errors.New("the database rejected the metrics, so they were dropped")
 
-// fold moves the partition events that are there.
+// fold folds outstanding partition events into the metrics tables.
 func (c *Collector) fold(ctx context.Context) error {
 	for range foldRounds {
 		n, err := c.Store.FoldPartitionEvents(ctx, foldRows)

@@ -21,12 +21,12 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// fakeStore remembers the flushes that were offered.
+// fakeStore records every flush attempt.
 type fakeStore struct {
-	mu      sync.Mutex
-	hangs   bool // until the caller gives up
+	mu      sync.Mutex // protects offered, fail, events and folds
+	hangs   bool       // block until the context ends
 	offered []offer
-	fail    []error // of the next offers
+	fail    []error // errors to return from the next flushes
 	events  int
 	folds   int
 }
@@ -61,7 +61,7 @@ func (f *fakeStore) FoldPartitionEvents(_ context.Context, rows int) (int, error
 	return n, nil
 }
 
-// offers are the flushes so far.
+// offers returns the flush attempts so far.
 func (f *fakeStore) offers() []offer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -75,8 +75,8 @@ type bundle struct {
 	stop  func()
 }
 
-// on runs a collector inside a bubble.
-func on(t *testing.T, cfg Config, fs *fakeStore, test func(t *testing.T, b *bundle)) {
+// withCollector runs test with a collector inside a synctest bubble.
+func withCollector(t *testing.T, cfg Config, fs *fakeStore, test func(t *testing.T, b *bundle)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -99,17 +99,17 @@ func on(t *testing.T, cfg Config, fs *fakeStore, test func(t *testing.T, b *bund
 	})
 }
 
-// pass lets time pass.
-func pass(d time.Duration) {
+// advance moves the fake clock forward by d.
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-func TestACollectorFlushesAtIntervalsAndAtTheEnd(t *testing.T) {
-	on(t, Config{Flush: time.Minute}, &fakeStore{}, func(t *testing.T, b *bundle) {
+func TestCollectorFlushesAtIntervalsAndAtTheEnd(t *testing.T) {
+	withCollector(t, Config{Flush: time.Minute}, &fakeStore{}, func(t *testing.T, b *bundle) {
 		began := time.Now()
 		b.Counters.Add(Queue(tenant, "a"), &Counts{PushRequests: 1})
-		pass(time.Minute)
+		advance(time.Minute)
 		require.Len(t, b.store.offers(), 1)
 		first := b.store.offers()[0]
 		require.WithinRange(t, first.at, began.Add(54*time.Second), began.Add(time.Minute))
@@ -140,12 +140,12 @@ func TestTheIntervalHasAFloor(t *testing.T) {
 	require.ErrorContains(t, Config{Flush: 24*time.Hour + time.Millisecond}.Validate(), "METRICS_FLUSH_MS")
 }
 
-func TestAFailedFlushIsOfferedAgainAndTheCountsGoOn(t *testing.T) {
+func TestFailedFlushIsRetriedWithoutLosingCounts(t *testing.T) {
 	fs := &fakeStore{fail: []error{pgdb.ErrPool, pgdb.ErrPool}}
-	on(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
+	withCollector(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
 		for i := range 4 {
 			b.Counters.Add(Queue(tenant, "a"), &Counts{PushRequests: 1 << i})
-			pass(time.Second)
+			advance(time.Second)
 		}
 		b.stop()
 		require.Contains(t, b.lines.String(), "metrics not written")
@@ -158,8 +158,8 @@ func TestAFailedFlushIsOfferedAgainAndTheCountsGoOn(t *testing.T) {
 				require.Equal(t, o.flush.Worker.PushRequests, rowOf(o.flush, "a"))
 			}
 		}
-		require.Equal(t, 3, ids[fs.offers()[0].flush.ID], "offered until it is there")
-		require.Equal(t, int64(1), fs.offers()[0].flush.Worker.PushRequests, "with what it had at first")
+		require.Equal(t, 3, ids[fs.offers()[0].flush.ID], "retried until it is stored")
+		require.Equal(t, int64(1), fs.offers()[0].flush.Worker.PushRequests, "a retry has the original counts")
 		require.Equal(t, len(ids), written)
 		require.Equal(t, int64(15), total)
 	})
@@ -174,27 +174,27 @@ func rowOf(f store.MetricsFlush, queue string) int64 {
 	return 0
 }
 
-func TestARejectedFlushIsGivenUp(t *testing.T) {
+func TestRejectedFlushIsDropped(t *testing.T) {
 	fs := &fakeStore{fail: []error{&pgconn.PgError{Code: "22003"}}}
-	on(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
+	withCollector(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
 		b.Counters.Add(Queue(tenant, "a"), &Counts{PushRequests: 1})
-		pass(time.Second)
+		advance(time.Second)
 		b.Counters.Add(Queue(tenant, "a"), &Counts{PushRequests: 2})
 		b.stop()
 		require.Len(t, fs.offers(), 2)
 		require.NotEqual(t, fs.offers()[0].flush.ID, fs.offers()[1].flush.ID)
 		require.Equal(t, int64(2), fs.offers()[1].flush.Worker.PushRequests)
-		require.Contains(t, b.lines.String(), "given up")
+		require.Contains(t, b.lines.String(), "were dropped")
 	})
 }
 
-func TestALongFailureIsNotLoggedAllTheTime(t *testing.T) {
+func TestFailureLogIsRateLimited(t *testing.T) {
 	fs := &fakeStore{}
 	for range 100 {
 		fs.fail = append(fs.fail, pgdb.ErrPool)
 	}
-	on(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
-		pass(90 * time.Second)
+	withCollector(t, Config{Flush: time.Second}, fs, func(t *testing.T, b *bundle) {
+		advance(90 * time.Second)
 		b.stop()
 		lines := strings.Count(b.lines.String(), "level=WARN")
 		require.GreaterOrEqual(t, lines, 3)
@@ -202,26 +202,26 @@ func TestALongFailureIsNotLoggedAllTheTime(t *testing.T) {
 	})
 }
 
-func TestADeadDatabaseDoesNotHoldUpTheStop(t *testing.T) {
-	on(t, Config{Flush: time.Second}, &fakeStore{hangs: true}, func(t *testing.T, b *bundle) {
-		pass(5 * time.Second) // a flush is under way
+func TestDeadDatabaseDoesNotHoldUpTheStop(t *testing.T) {
+	withCollector(t, Config{Flush: time.Second}, &fakeStore{hangs: true}, func(t *testing.T, b *bundle) {
+		advance(5 * time.Second) // a flush is in progress
 		began := time.Now()
 		b.stop()
 		require.Equal(t, lastTimeout, time.Since(began))
 	})
 }
 
-func TestFullCountersAreFlushedEarlyButNotInASpin(t *testing.T) {
+func TestFullCountersFlushEarlyAtMostOncePerSecond(t *testing.T) {
 	fs := &fakeStore{}
-	on(t, Config{Flush: time.Hour}, fs, func(t *testing.T, b *bundle) {
+	withCollector(t, Config{Flush: time.Hour}, fs, func(t *testing.T, b *bundle) {
 		b.Counters.perShard = 1
 		for round := 1; round <= 3; round++ {
 			for i := range 100 {
 				b.Counters.Add(Queue(tenant, fmt.Sprint("q", i)), &Counts{PushRequests: 1})
 			}
-			pass(FlushFloor - time.Millisecond)
+			advance(FlushFloor - time.Millisecond)
 			require.Len(t, fs.offers(), round-1)
-			pass(time.Millisecond)
+			advance(time.Millisecond)
 			require.Len(t, fs.offers(), round)
 		}
 		b.stop()
@@ -234,7 +234,7 @@ func TestPartitionEventsAreMovedInBoundedSteps(t *testing.T) {
 		{0, 0, 1}, {foldRows - 1, 0, 1}, {foldRows, 0, 2}, {foldRows * foldRounds, 0, foldRounds}, {foldRows*foldRounds + 1, 1, foldRounds},
 	} {
 		t.Run(fmt.Sprint(c.events), func(t *testing.T) {
-			on(t, Config{Flush: time.Hour}, &fakeStore{events: c.events}, func(t *testing.T, b *bundle) {
+			withCollector(t, Config{Flush: time.Hour}, &fakeStore{events: c.events}, func(t *testing.T, b *bundle) {
 				b.stop()
 				require.Equal(t, c.left, b.store.events)
 				require.Equal(t, c.folds, b.store.folds)
@@ -243,7 +243,7 @@ func TestPartitionEventsAreMovedInBoundedSteps(t *testing.T) {
 	}
 }
 
-func TestAProcessWithoutQueuesTellsItsState(t *testing.T) {
+func TestProcessWithoutQueuesFlushesItsState(t *testing.T) {
 	t.Parallel()
 	fs := &fakeStore{}
 	c, err := New(Config{}, Deps{

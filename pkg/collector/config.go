@@ -8,27 +8,26 @@ import (
 )
 
 const (
-	// FlushDefault is the usual time between two flushes.
+	// FlushDefault is the default flush interval.
 	FlushDefault = time.Minute
-	// FlushFloor is the least: a smaller value is raised to it.
+	// FlushFloor is the minimum flush interval. Smaller values are raised to it.
 	FlushFloor = time.Second
 	flushMax   = 24 * time.Hour
-	// QueuesMax is the largest number of queues that may have series of their own. At
-	// more than a few thousand a scrape is slow and large.
+	// QueuesMax is the upper bound of MaxQueues. With more than a few thousand queues, a scrape is
+	// slow and large.
 	QueuesMax = 100_000
 )
 
-// Config says how often a process writes what it has counted, and how much of it it
-// shows.
+// Config sets the flush interval and limits the number of per-queue series.
 type Config struct {
 	// Flush is the time between two flushes, at least FlushFloor.
 	Flush time.Duration `envconfig:"METRICS_FLUSH_MS" default:"60000"`
-	// MaxQueues is how many queues have series of their own in what is scraped; the
-	// others are one, named other.
+	// MaxQueues is the number of queues that get their own series in a scrape. The rest are summed
+	// under the name "other".
 	MaxQueues int `envconfig:"QUEEN_METRICS_MAX_QUEUES" default:"1000"`
 }
 
-// Validate checks the bounds; a time below its floor is raised to it.
+// Validate checks the bounds. An interval below FlushFloor is valid and is raised.
 func (c Config) Validate() error {
 	return errors.Join(
 		config.MillisBetween("METRICS_FLUSH_MS", c.Flush, 0, flushMax),
@@ -36,5 +35,5 @@ func (c Config) Validate() error {
 	)
 }
 
-// interval is the time between two flushes in effect.
+// interval returns the effective flush interval.
 func (c Config) interval() time.Duration { return max(c.Flush, FlushFloor) }

@@ -14,21 +14,20 @@ import (
 
 const (
 	shardCount = 16
-	// QueuesDefault is how many queues are counted at the same time: at 200 bytes
-	// each, 7 MB.
+	// QueuesDefault is the number of queues tracked at once. At 200 bytes each, they take 7 MB.
 	QueuesDefault = 32768
 )
 
-// Counts are figures of a queue, or of the process.
+// Counts are the statistics of a queue or of the process.
 type Counts = store.Counted
 
-// Key names a queue. The zero one names none: it only counts for the process.
+// Key identifies a queue. Counts for the zero Key go only to the process totals.
 type Key struct {
-	scope uuid.UUID // the tenant, or the partition if there is no name
+	scope uuid.UUID // the tenant, or the partition id if queue is empty
 	queue string
 }
 
-// Queue names a queue; none if the name is empty.
+// Queue returns the key of a queue, or the zero Key if name is empty.
 func Queue(tenant uuid.UUID, name string) Key {
 	if name == "" {
 		return Key{}
@@ -36,20 +35,20 @@ func Queue(tenant uuid.UUID, name string) Key {
 	return Key{tenant, name}
 }
 
-// Lane names the queue of a partition of which only the id is known. The database finds
-// out.
+// Lane returns the key for a partition of which only the id is known. The database resolves it to a
+// queue during the flush.
 func Lane(id uuid.UUID) Key { return Key{scope: id} }
 
-// Name is that of the queue, empty where only the id of a partition is known.
+// Name returns the queue name, or "" if only a partition id is known.
 func (k Key) Name() string { return k.queue }
 
-// Tenant is whose queue it is, where it has a name.
+// Tenant returns the queue's tenant. It is only valid if the key has a name.
 func (k Key) Tenant() uuid.UUID { return k.scope }
 
 func (k *Key) isZero() bool { return k.queue == "" && k.scope == uuid.Nil }
 
-// Counters are the figures of a process since the last flush. They are safe for
-// concurrent use; nil counts nothing.
+// Counters hold the statistics of a process since the last flush. They are safe for concurrent use.
+// A nil *Counters discards all counts.
 type Counters struct {
 	seed        maphash.Seed
 	perShard    int
@@ -57,26 +56,26 @@ type Counters struct {
 	deadLetters atomic.Int64
 	failures    atomic.Int64
 	parked      atomic.Int64
-	dropped     atomic.Int64  // counts that were not attributed to their queue
-	full        chan struct{} // holds a token once a shard has no room
+	dropped     atomic.Int64  // counts not attributed to a queue because a shard was full
+	full        chan struct{} // signalled when a shard is full
 }
 
-// shard holds a part of the queues, and of what the process has counted.
+// shard holds a subset of the queues and their share of the process totals.
 type shard struct {
-	mu     sync.Mutex
-	total  Counts // since the last flush
-	past   Counts // before it
+	mu     sync.Mutex // protects total, past, queues and their entries
+	total  Counts     // since the last flush
+	past   Counts     // before the last flush
 	queues map[Key]*entry
 	_      [64]byte // so that shards do not share a cache line
 }
 
 type entry struct {
-	counts Counts
-	told   Traffic // of counts; below 0 once a flush has taken what was not told
-	parked int64   // pops that wait now
+	counts   Counts
+	reported Traffic // the part of counts that Busiest has reported; negative if a flush took unreported counts
+	parked   int64   // pops currently waiting
 }
 
-// NewCounters counts at most so many queues at the same time.
+// NewCounters returns counters that track at most the given number of queues at once.
 func NewCounters(queues int) *Counters {
 	c := &Counters{seed: maphash.MakeSeed(), perShard: max(queues/shardCount, 1), full: make(chan struct{}, 1)}
 	for i := range c.shards {
@@ -85,7 +84,7 @@ func NewCounters(queues int) *Counters {
 	return c
 }
 
-// Add counts for a queue and for the process.
+// Add adds n to a queue and to the process totals.
 func (c *Counters) Add(k Key, n *Counts) {
 	if c == nil {
 		return
@@ -99,9 +98,9 @@ func (c *Counters) Add(k Key, n *Counts) {
 	}
 }
 
-// AddTally counts one request for all the queues that it concerned. The figures of
-// the request itself count for each of them, and once for the process. Lanes without
-// a name are mostly of one queue: only the first of them counts the request.
+// AddTally records one request for all queues that it touched. The counts in request are added to
+// each queue, and once to the process totals. Partitions known only by id usually belong to one
+// queue, so request is added only to the first of them.
 func (c *Counters) AddTally(t *Tally, request *Counts) {
 	if c == nil {
 		return
@@ -131,8 +130,8 @@ func (c *Counters) AddTally(t *Tally, request *Counts) {
 	}
 }
 
-// Park counts a pop that waits for a queue. It reports whether the queue knows,
-// which Unpark has to be told.
+// Park records a waiting pop. It reports whether the pop was attributed to its queue. The caller
+// must pass that result to Unpark.
 func (c *Counters) Park(k Key) (known bool) {
 	if c == nil {
 		return false
@@ -148,7 +147,7 @@ func (c *Counters) Park(k Key) (known bool) {
 	return e != nil
 }
 
-// Unpark takes back a Park.
+// Unpark reverses a Park.
 func (c *Counters) Unpark(k Key, known bool) {
 	if c == nil {
 		return
@@ -160,17 +159,17 @@ func (c *Counters) Unpark(k Key, known bool) {
 	s := c.shardOf(&k)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queues[k].parked-- // a queue with parked pops is kept
+	s.queues[k].parked-- // an entry with parked pops is never evicted
 }
 
-// DeadLettered counts a message that was filed as a dead letter.
+// DeadLettered counts a dead-lettered message.
 func (c *Counters) DeadLettered() {
 	if c != nil {
 		c.deadLetters.Add(1)
 	}
 }
 
-// DatabaseFailed counts work that the database did not do.
+// DatabaseFailed counts a failed database call.
 func (c *Counters) DatabaseFailed() {
 	if c != nil {
 		c.failures.Add(1)
@@ -178,14 +177,14 @@ func (c *Counters) DatabaseFailed() {
 }
 
 func (c *Counters) shardOf(k *Key) *shard {
-	h := uint64(binary.BigEndian.Uint32(k.scope[12:])) // ids are random at their end
+	h := uint64(binary.BigEndian.Uint32(k.scope[12:])) // the last bytes of an id are random
 	if k.queue != "" {
 		h = maphash.String(c.seed, k.queue)
 	}
 	return &c.shards[h%shardCount]
 }
 
-// entry is that of a queue, made if there is room. The shard is locked.
+// entry returns the entry of a queue, creating it if the shard has room. The caller must hold s.mu.
 func (c *Counters) entry(s *shard, k *Key) *entry {
 	if k.isZero() {
 		return nil
@@ -202,13 +201,12 @@ func (c *Counters) entry(s *shard, k *Key) *entry {
 		return nil
 	}
 	e := &entry{}
-	// The name may lie in memory that the next request uses.
+	// Clone the name, which may point into a request buffer that is reused.
 	s.queues[Key{k.scope, strings.Clone(k.queue)}] = e
 	return e
 }
 
-// take moves all that was counted into a flush. A queue of which nothing was
-// counted since the last one, and that nobody waits for, is forgotten.
+// take moves all counts into f. It evicts queues that have no new counts and no waiting pops.
 func (c *Counters) take(f *store.MetricsFlush) {
 	for i := range c.shards {
 		c.shards[i].take(f)
@@ -217,7 +215,7 @@ func (c *Counters) take(f *store.MetricsFlush) {
 	f.Worker.Parked = c.parked.Load()
 }
 
-// Totals are the figures of the process since it began.
+// Totals returns the statistics of the process since it started.
 func (c *Counters) Totals() (t Counts) {
 	for i := range c.shards {
 		s := &c.shards[i]
@@ -229,8 +227,8 @@ func (c *Counters) Totals() (t Counts) {
 	return t
 }
 
-// Waiting is how many pops wait now for queues of each name, and for all together. More
-// wait than the names add up to where queues are too many, or a pop names none.
+// Waiting returns the number of waiting pops by queue name and in total. The total is larger than
+// the sum if some queues are not tracked or some pops name no queue.
 func (c *Counters) Waiting() (byQueue map[string]int64, all int64) {
 	byQueue, all = map[string]int64{}, c.parked.Load()
 	for i := range c.shards {
@@ -259,7 +257,7 @@ func (s *shard) take(f *store.MetricsFlush) {
 		}
 		f.Queues = append(f.Queues, row(k, e))
 		taken := trafficOf(&e.counts)
-		e.told.sub(&taken)
+		e.reported.sub(&taken)
 		e.counts = Counts{}
 	}
 }

@@ -22,7 +22,8 @@ var (
 	partition = uuid.UUID{0: 7, 15: 9}
 )
 
-// taken is a flush with its rows by name; those of a partition have none.
+// taken takes a flush and returns its rows by queue name. Rows keyed by partition have the empty
+// name.
 func taken(c *Counters) (store.WorkerMetrics, map[string]store.QueueMetrics) {
 	var f store.MetricsFlush
 	c.take(&f)
@@ -67,7 +68,7 @@ func TestCountsAreTakenOnce(t *testing.T) {
 	require.Empty(t, rows)
 }
 
-func TestAQueueOfWhichNothingIsCountedIsForgotten(t *testing.T) {
+func TestIdleQueueIsEvicted(t *testing.T) {
 	t.Parallel()
 	c := NewCounters(QueuesDefault)
 	k := Queue(tenant, "a")
@@ -76,7 +77,7 @@ func TestAQueueOfWhichNothingIsCountedIsForgotten(t *testing.T) {
 	taken(c)
 	worker, rows := taken(c)
 	require.Equal(t, int64(1), worker.Parked)
-	require.Equal(t, int64(1), rows["a"].Parked, "somebody waits for it")
+	require.Equal(t, int64(1), rows["a"].Parked, "a queue with a waiting pop is kept")
 	c.Unpark(k, true)
 	worker, rows = taken(c)
 	require.Zero(t, worker.Parked)
@@ -84,7 +85,7 @@ func TestAQueueOfWhichNothingIsCountedIsForgotten(t *testing.T) {
 	require.Empty(t, c.shardOf(&k).queues)
 }
 
-func TestTheNamesOfRequestsAreNotKept(t *testing.T) {
+func TestQueueNameIsCopied(t *testing.T) {
 	t.Parallel()
 	c := NewCounters(QueuesDefault)
 	body := []byte("queue")
@@ -94,11 +95,11 @@ func TestTheNamesOfRequestsAreNotKept(t *testing.T) {
 	require.Contains(t, rows, "queue")
 }
 
-func TestQueuesBeyondTheRoomCountForTheProcess(t *testing.T) {
+func TestQueuesBeyondCapacityCountOnlyForProcess(t *testing.T) {
 	t.Parallel()
 	const room = 2
 	c := NewCounters(room * shardCount)
-	var names []string // of one shard
+	var names []string // all in the same shard
 	first := Queue(tenant, "q0")
 	for i := 0; len(names) <= room; i++ {
 		k := Queue(tenant, fmt.Sprint("q", i))
@@ -127,7 +128,7 @@ func TestQueuesBeyondTheRoomCountForTheProcess(t *testing.T) {
 	require.Equal(t, int64(2), rows[names[0]].PushRequests)
 	taken(c)
 	c.Add(over, &Counts{PushRequests: 1})
-	c.Unpark(over, false) // the queue does not know of it
+	c.Unpark(over, false) // Park did not attribute this pop to the queue
 	worker, rows = taken(c)
 	require.Zero(t, worker.Parked)
 	require.Zero(t, rows[names[room]].Parked)
@@ -162,7 +163,7 @@ func TestOneRequestCountsOnceForTheProcess(t *testing.T) {
 	require.Empty(t, rows)
 }
 
-func TestThePartitionsOfARequestAreTakenForThoseOfOneQueue(t *testing.T) {
+func TestRequestCountsOnceForUnnamedPartitions(t *testing.T) {
 	t.Parallel()
 	c := NewCounters(QueuesDefault)
 	var tally Tally
@@ -180,7 +181,7 @@ func TestThePartitionsOfARequestAreTakenForThoseOfOneQueue(t *testing.T) {
 	require.Equal(t, map[int64]int64{1: 1, 2: 1, 4: 0}, got)
 }
 
-func TestWithoutCountersNothingIsCounted(t *testing.T) {
+func TestNilCountersDiscardCounts(t *testing.T) {
 	t.Parallel()
 	var c *Counters
 	c.Add(Queue(tenant, "a"), &Counts{PushRequests: 1})
@@ -240,7 +241,7 @@ func TestNothingIsLostWhileCountsAreTaken(t *testing.T) {
 	require.Len(t, rowsTotal, queues)
 }
 
-// Not parallel: others would allocate.
+// Not parallel, because allocations of other tests would be counted.
 func TestCountingAllocatesNothing(t *testing.T) {
 	c := NewCounters(QueuesDefault)
 	require.Zero(t, testing.AllocsPerRun(1000, func() {
@@ -291,7 +292,7 @@ func TestTotalsOutliveFlushes(t *testing.T) {
 	require.Equal(t, Counts{PushRequests: 40, MaxLagMicros: 39, AckFailed: 3}, c.Totals())
 }
 
-func TestPopsThatWaitAreKnownByTheNameOfTheirQueue(t *testing.T) {
+func TestWaitingGroupsPopsByQueueName(t *testing.T) {
 	t.Parallel()
 	c := NewCounters(QueuesDefault)
 	others := uuid.New()
@@ -307,7 +308,7 @@ func TestPopsThatWaitAreKnownByTheNameOfTheirQueue(t *testing.T) {
 	require.Equal(t, int64(4), all)
 }
 
-func TestTheBusiestQueuesAreThoseOfLately(t *testing.T) {
+func TestBusiestReportsTrafficSinceLastCall(t *testing.T) {
 	t.Parallel()
 	c := NewCounters(QueuesDefault)
 	add := func(name string, n int64) {
@@ -322,15 +323,15 @@ func TestTheBusiestQueuesAreThoseOfLately(t *testing.T) {
 	add("a", 1)
 	add("b", 3)
 	add("c", 2)
-	c.Add(Lane(uuid.UUID{1}), &Counts{AckSuccess: 100}) // whose queue it is, nobody knows
+	c.Add(Lane(uuid.UUID{1}), &Counts{AckSuccess: 100}) // the queue of this partition is unknown
 	c.Park(Queue(tenant, "d"))
 	require.Equal(t, []string{"b3+6+3", "c2+4+2"}, names(2))
-	require.Empty(t, names(9), "they were asked for")
+	require.Empty(t, names(9), "traffic is reported only once")
 	add("a", 5)
 	taken(c)
 	add("a", 1)
 	add("b", 2)
 	taken(c)
-	require.Equal(t, []string{"a6+12+6", "b2+4+2"}, names(9), "what a flush takes is told all the same")
+	require.Equal(t, []string{"a6+12+6", "b2+4+2"}, names(9), "flushed counts are still reported")
 	require.Empty(t, names(9))
 }

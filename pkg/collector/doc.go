@@ -1,13 +1,11 @@
-// Package collector counts what a process does per queue and writes it to
-// PostgreSQL, together with the state of the process.
+// Package collector keeps per-queue statistics and writes them to PostgreSQL, together with the
+// state of the process.
 //
-// A request is counted once, by one lock of one shard of Counters; messages cost
-// nothing of their own. A Collector takes the counts every Config.Flush, and once
-// more when it is stopped. What it has taken is one flush, with an id: it is written
-// as a whole, and offered again with the same id until the database has it, so that
-// no failure loses or doubles a count. Meanwhile the counters go on.
+// Counting a request takes one lock on one shard of Counters, regardless of its number of messages.
+// A Collector takes the counts every Config.Flush and once more when it stops. Each flush has an
+// id, is written atomically, and is retried with the same id until it is stored, so a failure
+// neither loses nor doubles a count. Counting continues in the meantime.
 //
-// Memory is bounded by the number of queues that are counted at the same time. A
-// queue beyond that has the flush made early; until then it only counts for the
-// process.
+// Memory is bounded by the number of queues tracked at once. An additional queue triggers an early
+// flush, and until then counts only towards the process totals.
 package collector

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// instruments show how the collector itself does.
+// instruments are the collector's own metrics.
 type instruments struct {
 	flushes         metric.Int64Counter
 	written, failed []metric.AddOption
@@ -20,13 +20,13 @@ func newInstruments(meter metric.Meter, c *Counters) (*instruments, error) {
 	m := &instruments{written: outcome("written"), failed: outcome("failed")}
 	var errs [2]error
 	m.flushes, errs[0] = meter.Int64Counter("queen.collector.flushes",
-		metric.WithDescription("Attempts to write what this process has counted, by outcome."))
-	if errs[0] == nil { // shown from the start
+		metric.WithDescription("Attempts to flush this process's statistics, by outcome."))
+	if errs[0] == nil { // export both series from the start
 		m.flushes.Add(context.Background(), 0, m.written...)
 		m.flushes.Add(context.Background(), 0, m.failed...)
 	}
 	_, errs[1] = meter.Int64ObservableCounter("queen.collector.unattributed",
-		metric.WithDescription("Counts that are missing at their queue, because too many queues were in use at once."),
+		metric.WithDescription("Counts not attributed to their queue because too many queues were in use at once."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(c.dropped.Load())
 			return nil
@@ -34,17 +34,17 @@ func newInstruments(meter metric.Meter, c *Counters) (*instruments, error) {
 	return m, errors.Join(append(errs[:], observe(meter))...)
 }
 
-// observe shows the state of the process.
+// observe registers gauges for the state of the process.
 func observe(meter metric.Meter) error {
 	_, err1 := meter.Int64ObservableGauge("queen.process.resident_memory", metric.WithUnit("By"),
-		metric.WithDescription("Memory that the process occupies."),
+		metric.WithDescription("Resident memory of the process."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(ResidentBytes())
 			return nil
 		}))
 	var lag loopLag
 	_, err2 := meter.Float64ObservableGauge("queen.event_loop_lag_avg", metric.WithUnit("ms"),
-		metric.WithDescription("Mean time that goroutines which could run waited for a processor, over some seconds."),
+		metric.WithDescription("Mean time that runnable goroutines waited for a processor, over the last window."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			o.Observe(lag.read(time.Now()))
 			return nil
@@ -52,18 +52,18 @@ func observe(meter metric.Meter) error {
 	return errors.Join(err1, err2)
 }
 
-// observeTotals shows what the process has done for queues since it began.
+// observeTotals registers counters for the requests and messages of the process since it started.
 func observeTotals(meter metric.Meter, c *Counters) error {
 	counters := []struct {
 		name, help string
 		value      func(*Counts) int64
 	}{
-		{"push_requests", "Push requests answered by this process.", func(n *Counts) int64 { return n.PushRequests }},
+		{"push_requests", "Push requests handled by this process.", func(n *Counts) int64 { return n.PushRequests }},
 		{"push_messages", "Messages stored by this process.", func(n *Counts) int64 { return n.PushMessages }},
-		{"pop_requests", "Pop requests answered by this process.", func(n *Counts) int64 { return n.PopRequests }},
+		{"pop_requests", "Pop requests handled by this process.", func(n *Counts) int64 { return n.PopRequests }},
 		{"pop_messages", "Messages delivered by this process.", func(n *Counts) int64 { return n.PopMessages }},
-		{"ack_requests", "Requests with acks answered by this process.", func(n *Counts) int64 { return n.AckRequests }},
-		{"ack_messages", "Acks settled by this process, refused ones included.", func(n *Counts) int64 { return n.AckSuccess + n.AckFailed }},
+		{"ack_requests", "Requests with acks handled by this process.", func(n *Counts) int64 { return n.AckRequests }},
+		{"ack_messages", "Acks processed by this process, including rejected ones.", func(n *Counts) int64 { return n.AckSuccess + n.AckFailed }},
 	}
 	all := make([]metric.Observable, len(counters))
 	observers := make([]metric.Int64ObservableCounter, len(counters))
@@ -84,12 +84,12 @@ func observeTotals(meter metric.Meter, c *Counters) error {
 	return err
 }
 
-// lagWindow is the time over which the lag is a mean.
+// lagWindow is the period over which scheduling latency is averaged.
 const lagWindow = 10 * time.Second
 
-// loopLag is the mean wait for a processor over the last window that has ended.
+// loopLag is the mean scheduling latency over the last complete window.
 type loopLag struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // protects sampler and mean
 	sampler process
 	mean    float64 // milliseconds
 }

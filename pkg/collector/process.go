@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// latencies is how long goroutines that could run waited for a processor: what the
-// lag of an event loop is elsewhere.
+// latencies names the runtime metric for the time that runnable goroutines wait for a processor. It
+// is Go's equivalent of event loop lag.
 const latencies = "/sched/latencies:seconds"
 
 // process is the state of this process at the last sample.
@@ -30,7 +30,7 @@ func newProcess() *process {
 	return p
 }
 
-// sample fills in the state of the process, and what it used since the last sample.
+// sample fills in the state of the process and its resource usage since the last sample.
 func (p *process) sample(f *store.MetricsFlush) {
 	now := time.Now()
 	f.Interval = now.Sub(p.at)
@@ -42,16 +42,16 @@ func (p *process) sample(f *store.MetricsFlush) {
 	p.at, p.user, p.system = now, user, system
 }
 
-// processorTime is what the process has used since it began.
+// processorTime returns the CPU time used since the process started.
 func processorTime() (user, system time.Duration) {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0, 0 // it knows RUSAGE_SELF everywhere
+		return 0, 0 // unreachable: every platform supports RUSAGE_SELF
 	}
 	return time.Duration(u.Utime.Nano()), time.Duration(u.Stime.Nano())
 }
 
-// share is a part of an interval, in hundredths of a per cent.
+// share returns part as a fraction of an interval, in hundredths of a percent.
 func share(part, of time.Duration) int64 {
 	if of <= 0 {
 		return 0
@@ -59,9 +59,9 @@ func share(part, of time.Duration) int64 {
 	return int64(math.Round(float64(part) / float64(of) * 10_000))
 }
 
-// schedule is the mean and the longest wait for a processor since the last sample,
-// in milliseconds; nil when there was none. The runtime keeps a histogram: the
-// longest is the upper end of its bucket.
+// schedule returns the mean and maximum scheduling latency since the last sample in milliseconds,
+// or nil if there were no samples. The runtime keeps a histogram, so the maximum is the upper bound
+// of a bucket.
 func (p *process) schedule() (mean, longest *float64) {
 	sample := []metrics.Sample{{Name: latencies}}
 	metrics.Read(sample)
@@ -98,8 +98,8 @@ func since(h *metrics.Float64Histogram, before []uint64) (mean, longest *float64
 	return &sum, &top
 }
 
-// ResidentBytes is the memory the process occupies. Where the kernel does not tell,
-// it is what the Go runtime has obtained.
+// ResidentBytes returns the resident memory of the process. Without /proc, it returns the memory
+// that the Go runtime has obtained from the system.
 func ResidentBytes() int64 {
 	if statm, err := os.ReadFile("/proc/self/statm"); err == nil {
 		if fields := bytes.Fields(statm); len(fields) > 1 {

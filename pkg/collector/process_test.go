@@ -14,12 +14,12 @@ import (
 func TestShareIsInHundredthsOfAPercent(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, int64(5000), share(30*time.Second, time.Minute))
-	require.Equal(t, int64(20_000), share(2*time.Minute, time.Minute), "of two processors")
+	require.Equal(t, int64(20_000), share(2*time.Minute, time.Minute), "two busy processors")
 	require.Equal(t, int64(1), share(time.Millisecond, 10*time.Second))
 	require.Zero(t, share(time.Second, 0))
 }
 
-func TestTheWaitsSinceTheLastSample(t *testing.T) {
+func TestSchedulingLatencySinceLastSample(t *testing.T) {
 	t.Parallel()
 	h := &metrics.Float64Histogram{Buckets: []float64{math.Inf(-1), 0.001, 0.003, 0.007, math.Inf(1)}, Counts: []uint64{4, 3, 1, 0}}
 	mean, longest := since(h, nil)
@@ -31,7 +31,7 @@ func TestTheWaitsSinceTheLastSample(t *testing.T) {
 	require.InDelta(t, 3, *longest, 1e-9)
 
 	mean, longest = since(h, h.Counts)
-	require.Nil(t, mean, "no sample is no 0")
+	require.Nil(t, mean, "no samples give nil, not 0")
 	require.Nil(t, longest)
 
 	h.Counts[3] = 1
@@ -39,7 +39,7 @@ func TestTheWaitsSinceTheLastSample(t *testing.T) {
 	require.InDelta(t, 7, *longest, 1e-9, "the last bucket has no upper end")
 }
 
-func TestAProcessKnowsItself(t *testing.T) {
+func TestSampleReportsProcessState(t *testing.T) {
 	t.Parallel()
 	p := newProcess()
 	p.began, p.at = p.began.Add(-time.Minute), p.at.Add(-10*time.Second)
@@ -57,7 +57,7 @@ func TestAProcessKnowsItself(t *testing.T) {
 	require.GreaterOrEqual(t, *f.Worker.MaxLoopLag, *f.Worker.AvgLoopLag)
 }
 
-func TestTheLagOfAProcessIsThatOfTheLastWindow(t *testing.T) {
+func TestLoopLagCoversLastWindow(t *testing.T) {
 	t.Parallel()
 	var lag loopLag
 	now := time.Now()

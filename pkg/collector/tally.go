@@ -1,11 +1,10 @@
 package collector
 
-// tallySearch is the number of queues beyond which they are looked up instead of
-// searched for.
+// tallySearch is the number of queues above which a Tally uses a map instead of a linear search.
 const tallySearch = 8
 
-// Tally gathers what one request did to its queues. The zero one is empty. Most
-// requests have one queue, which needs no memory of its own.
+// Tally accumulates the per-queue counts of one request. The zero value is empty. Most requests
+// touch one queue, which needs no allocation.
 type Tally struct {
 	first  part
 	others []part
@@ -18,7 +17,7 @@ type part struct {
 	counts Counts
 }
 
-// Add counts for one of the queues.
+// Add adds n to the counts of a queue.
 func (t *Tally) Add(k Key, n *Counts) {
 	if i := t.find(&k); i >= 0 {
 		t.at(i).counts.Add(n)
@@ -42,7 +41,8 @@ func (t *Tally) at(i int) *part {
 	return &t.others[i-1]
 }
 
-// find is the place of a queue, or -1. Runs of one queue are the rule.
+// find returns the index of a queue, or -1. It checks the last entry first, because consecutive
+// items usually belong to the same queue.
 func (t *Tally) find(k *Key) int {
 	switch {
 	case t.count == 0:

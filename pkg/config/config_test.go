@@ -132,7 +132,7 @@ func TestLoadRejectsNumbersThatDoNotFit(t *testing.T) {
 	}
 }
 
-func TestParseBoolKnowsOneListOfSpellings(t *testing.T) {
+func TestParseBoolAcceptsOnlyDocumentedSpellings(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]bool{
 		"true": true, "1": true, "YES": true, " on ": true, "false": false, "0": false, "No": false, "oFF\t": false,
@@ -209,12 +209,12 @@ func dropTime(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// overridden shares a struct with sample and wants another default of it.
+// overridden embeds the same nested struct as sample, with different defaults.
 type overridden struct {
 	Nested nested `defaults:"QT_PIN=4,QT_LEVEL=WARN"`
 }
 
-func TestAStructAroundGivesOtherDefaults(t *testing.T) {
+func TestEnclosingStructOverridesDefaults(t *testing.T) {
 	var got overridden
 	require.NoError(t, config.Load(&got))
 	require.Equal(t, nested{Password: "hunter2", Pin: 4, Level: slog.LevelWarn}, got.Nested)
@@ -223,7 +223,7 @@ func TestAStructAroundGivesOtherDefaults(t *testing.T) {
 	require.Equal(t, nested{Password: "hunter2", Pin: 5, Level: slog.LevelWarn}, got.Nested)
 }
 
-func TestWarnUnknownLeavesOutTheTestsOwn(t *testing.T) {
+func TestWarnUnknownIgnoresTestVariables(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
 	config.WarnUnknown(t.Context(), log, []string{"QT_COUNTS=1", "QUEEN_PPROFF=1", "QUEEN_TEST_BROKERS=3"}, &struct {

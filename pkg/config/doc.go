@@ -1,3 +1,3 @@
-// Package config fills configuration structs from environment variables,
-// strictly: every problem is found, and all are reported in one error.
+// Package config loads configuration structs from environment variables. Parsing is strict, and all
+// problems are reported together in one error.
 package config

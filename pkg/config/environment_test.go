@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// warnings returns what is logged about environ, each line from its message on.
+// warnings returns the warnings logged for environ, without time and level.
 func warnings(t *testing.T, environ []string, spec any) (lines []string) {
 	t.Helper()
 	var out bytes.Buffer
@@ -28,7 +28,7 @@ func warnings(t *testing.T, environ []string, spec any) (lines []string) {
 
 const notRead = `"environment variable is not read" variable=`
 
-func TestALookAlikeNamesTheVariableThatIsRead(t *testing.T) {
+func TestLookAlikeNamesTheVariableThatIsRead(t *testing.T) {
 	configtest.Environment(t, nil)
 	for read, names := range map[string]string{
 		"PG_URL":           "DATABASE_URL POSTGRES_URL POSTGRESQL_URI DB_DSN QUEEN_DATABASE_URL PGSERVICE PGSSLCERT PGCONNECT_TIMEOUT",
@@ -60,7 +60,7 @@ func TestOtherVariablesGetNoWarning(t *testing.T) {
 	}, &pgdb.Config{}))
 }
 
-func TestACarriageReturnStaysOnlyInASecret(t *testing.T) {
+func TestCarriageReturnStaysOnlyInASecret(t *testing.T) {
 	configtest.Environment(t, nil, "PG_URL", "\r", "PG_HOST", "db\r", "PG_PORT", "6543\r", "PG_USER", "me\r", "PG_DB", "mine\r",
 		"PG_USE_SSL", "on\r", "PG_SSL_ROOT_CERT", "\r", "DB_POOL_SIZE", "\r")
 	for password, ending := range map[string]string{"sesame\r": "carriage return (CR)", "sesame\n": "line feed (LF)"} {
@@ -76,7 +76,7 @@ func TestACarriageReturnStaysOnlyInASecret(t *testing.T) {
 	}
 }
 
-func TestAURLLosesItsCarriageReturn(t *testing.T) {
+func TestURLLosesItsCarriageReturn(t *testing.T) {
 	configtest.Environment(t, nil, "PG_URL", "postgres://me:sesame@db/mine\r")
 	var c pgdb.Config
 	require.NoError(t, config.Load(&c))
@@ -95,7 +95,7 @@ func (f fourDigits) Validate() error {
 	return &config.ValueError{Name: "QUEEN_PIN", Value: f.PIN.String(), Allowed: "a text of four digits"}
 }
 
-func TestTheProblemOfASecretNamesItsCarriageReturn(t *testing.T) {
+func TestSecretErrorMentionsCarriageReturn(t *testing.T) {
 	t.Setenv("QUEEN_PIN", "1234\r")
 	require.EqualError(t, config.Load(&fourDigits{}), "configuration: 1 problem\n"+
 		`  QUEEN_PIN="<set:5 chars>": a text of four digits is allowed, and the value ends in a carriage return (CR)`)

@@ -11,15 +11,15 @@ import (
 	"github.com/kelseyhightower/envconfig"
 )
 
-// Tags of a configuration field, beside envconfig's own `envconfig` (the
-// variable's name) and `default`.
+// Struct tags of a configuration field, in addition to envconfig's `envconfig` (the variable name)
+// and `default`.
 const (
 	tagAlias   = "alias"   // further names, comma separated, in order of preference
 	tagSecret  = "secret"  // "true": never printed
 	tagAllowed = "allowed" // comma separated values; blanks and case do not matter
-	tagWithout = "without" // a variable that takes this one's place: not both may be set
-	// tagDefaults of a nested struct gives variables in it another default, as
-	// NAME=value, comma separated: services share a struct and differ in a number.
+	tagWithout = "without" // a variable that replaces this one; setting both is an error
+	// tagDefaults on a nested struct overrides the defaults of its variables, as comma-separated
+	// NAME=value. It lets services share a struct but use different defaults.
 	tagDefaults = "defaults"
 )
 
@@ -34,8 +34,8 @@ type field struct {
 	value   reflect.Value
 }
 
-// fieldsOf lists the leaves of the struct that spec points to. Nested structs
-// are walked into; a field without a variable name is none of ours.
+// fieldsOf lists the leaves of the struct that spec points to. It descends into nested structs and
+// skips fields without a variable name.
 func fieldsOf(spec any) []field {
 	v := reflect.ValueOf(spec)
 	for v.Kind() == reflect.Pointer {
@@ -74,7 +74,7 @@ func allFields(specs []any) []field {
 	return fields
 }
 
-// override gives fields other defaults.
+// override replaces the defaults of the named fields.
 func override(fields []field, defaults []string) {
 	for _, entry := range defaults {
 		name, def, _ := strings.Cut(entry, "=")
@@ -104,14 +104,15 @@ func isText(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// isString reports whether a blank value means itself rather than the default.
+// isString reports whether the field is a plain string, for which a blank value is kept instead of
+// selecting the default.
 func (f field) isString() bool {
 	return f.value.Kind() == reflect.String && f.choices == nil && !isText(f.value.Type())
 }
 
-// source finds the variable that supplies the value, and whether one does. Of
-// several names the first non-empty one counts. A variable that is present but
-// blank leaves everything but a plain text at its default.
+// source returns the variable that supplies the value, and whether it is set. Among aliases, the
+// first non-blank one wins. A blank variable counts as unset, except for a plain string without
+// aliases.
 func (f field) source() (string, bool) {
 	for _, name := range append([]string{f.name}, f.aliases...) {
 		v, ok := os.LookupEnv(name)
@@ -125,10 +126,10 @@ func (f field) source() (string, bool) {
 	return f.name, false
 }
 
-// replaced reports whether the variable that takes this one's place is set.
+// replaced reports whether the variable that replaces this one is set.
 func (f field) replaced() bool { return f.without != "" && TrimCR(os.Getenv(f.without)) != "" }
 
-// conflict refuses a variable beside the one that takes its place.
+// conflict returns an error if both this variable and its replacement are set.
 func (f field) conflict() error {
 	if !f.replaced() {
 		return nil
@@ -140,14 +141,14 @@ func (f field) conflict() error {
 	return fmt.Errorf("%s and %s are both set: only one of them is allowed", name, f.without)
 }
 
-// load decodes one field through envconfig, in a struct that holds only this
-// field: envconfig stops at its first error, and we want all of them.
+// load decodes one field through envconfig, using a struct that holds only this field. envconfig
+// stops at its first error, and Load has to report all of them.
 func (f field) load() error {
 	name, given := f.source()
 	key := name
 	if !given {
-		// No environment can hold a name with an equals sign, so that envconfig
-		// sees an unset variable also where ours is present but blank.
+		// A variable name cannot contain an equals sign, so envconfig sees this key as unset even
+		// if the real variable is present but blank.
 		key = name + "=unset"
 	}
 	err := f.decode(key)
@@ -162,8 +163,7 @@ func (f field) load() error {
 	if !given {
 		return fmt.Errorf("default of %w", problem)
 	}
-	// The default stands in, so that later checks do not complain about the
-	// same variable again.
+	// Fall back to the default, so that validation does not report the same variable again.
 	if err := f.decode(name + "=unset"); err != nil {
 		return fmt.Errorf("default of %w", problem)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// Floors raises values that are below their floor, as the original system does, and
-// remembers them for the log.
+// Floors raises values that are below their minimum, as the original Queen does, and records them
+// for the log.
 type Floors struct{ raised []raised }
 
 // raised is a value that was below its floor, in the unit of its variable.
@@ -18,13 +18,13 @@ type raised struct {
 	requested, effective int64
 }
 
-// Count raises a number.
+// Count raises a number to its minimum.
 func (f *Floors) Count(name string, value *int, least int) { raise(f, name, value, least, 1) }
 
-// Size raises a number of bytes.
+// Size raises a number of bytes to its minimum.
 func (f *Floors) Size(name string, value *int64, least int64) { raise(f, name, value, least, 1) }
 
-// Wait raises a duration that the variable gives in milliseconds.
+// Wait raises a duration to its minimum. The variable is in milliseconds.
 func (f *Floors) Wait(name string, value *time.Duration, least time.Duration) {
 	raise(f, name, value, least, time.Millisecond)
 }
@@ -36,7 +36,7 @@ func raise[T ~int | ~int64](f *Floors, name string, value *T, least, unit T) {
 	}
 }
 
-// Warn logs what was raised.
+// Warn logs every value that was raised.
 func (f *Floors) Warn(ctx context.Context, log *slog.Logger) {
 	for _, r := range f.raised {
 		log.WarnContext(ctx, "value is below its floor and was raised", slog.String(logging.KeyVariable, r.name),

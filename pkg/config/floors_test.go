@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/logtest"
 )
 
-func TestFloorsRaiseWhatIsBelowAndSaySo(t *testing.T) {
+func TestFloorsRaiseLowValuesAndWarn(t *testing.T) {
 	t.Parallel()
 	var f config.Floors
 	low, exact, bytes, brief, long := 0, 3, int64(7), 999*time.Millisecond, time.Second

@@ -15,11 +15,11 @@ import (
 // the end of each value.
 func TrimCR(value string) string { return strings.TrimRight(value, "\r") }
 
-// keptLineEnd returns the variable of a secret whose value ends in a line break, and
-// what it ends in. A secret is never trimmed: the character may be a part of it.
+// keptLineEnd returns the variable name and the line ending if the field is a secret that ends in a
+// line break. Secrets are never trimmed, because the character may be part of the secret.
 func (f field) keptLineEnd() (variable, ending string) {
 	variable, _ = f.source()
-	// The field is asked too, since a Resolver may have trimmed it or filled it in.
+	// Compare with the field too, because a Resolver may have trimmed it or filled it in.
 	if value := os.Getenv(variable); f.secret && f.value.String() == value {
 		switch {
 		case strings.HasSuffix(value, "\r"), strings.HasSuffix(value, "\r\n"):
@@ -41,8 +41,8 @@ func warnLineEnds(ctx context.Context, log *slog.Logger, specs []any) {
 	}
 }
 
-// explainLineEnd adds to the problem of a secret that it ends in a line break, which the
-// masked value does not show.
+// explainLineEnd adds a note to the error of a secret that ends in a line break, because the masked
+// value does not show it.
 func explainLineEnd(problem error, specs []any) error {
 	var invalid *ValueError
 	if !errors.As(problem, &invalid) {

@@ -9,19 +9,18 @@ import (
 // or depend on each other. Several problems are joined with errors.Join.
 type Validator interface{ Validate() error }
 
-// Resolver is implemented by configuration structs some of whose fields follow from
-// others, for Load to call before it validates.
+// Resolver is implemented by configuration structs that derive some fields from others. Load calls
+// Resolve before Validate.
 type Resolver interface{ Resolve() }
 
-// Load fills the structs that specs point to from the environment and checks
-// them. The error is an *Error with every problem of all of them.
+// Load fills the structs that specs point to from the environment and validates them. The error is
+// an *Error that lists every problem.
 //
-// A field names its variable with `envconfig:"NAME"` and its default with
-// `default:"…"`, which `defaults:"NAME=…"` of the struct around its struct overrules.
-// A secret is taken verbatim and any other text without a trailing carriage return, also when empty;
-// every other type trims blanks and takes the default when the variable is
-// blank. Whole numbers, decimals, booleans and texts stand for themselves, a
-// time.Duration is a number of milliseconds.
+// A field names its variable with `envconfig:"NAME"` and its default with `default:"…"`. A
+// `defaults:"NAME=…"` tag on the enclosing struct field overrides the default. Secrets are used
+// verbatim, other strings lose a trailing carriage return, and both may be empty. All other types
+// are trimmed and use the default if the variable is blank. A time.Duration is given in
+// milliseconds.
 func Load(specs ...any) error {
 	var problems []error
 	for _, f := range allFields(specs) {
@@ -42,10 +41,10 @@ func Load(specs ...any) error {
 	return &Error{Problems: problems}
 }
 
-// validate asks a struct and those nested in it.
+// validate calls Validate on a struct and on its nested structs.
 func validate(v reflect.Value) []error {
 	var problems []error
-	walk(v, func(spec any) {
+	visitStructs(v, func(spec any) {
 		if c, ok := spec.(Validator); ok {
 			problems = append(problems, split(c.Validate())...)
 		}
@@ -54,27 +53,27 @@ func validate(v reflect.Value) []error {
 }
 
 func resolve(v reflect.Value) {
-	walk(v, func(spec any) {
+	visitStructs(v, func(spec any) {
 		if c, ok := spec.(Resolver); ok {
 			c.Resolve()
 		}
 	})
 }
 
-// walk visits a struct and those nested in it.
-func walk(v reflect.Value, visit func(spec any)) {
+// visitStructs calls visit for a struct and for its nested structs.
+func visitStructs(v reflect.Value, visit func(spec any)) {
 	visit(v.Interface())
 	v = reflect.Indirect(v)
 	for i := range v.NumField() {
 		ft, fv := v.Type().Field(i), v.Field(i)
-		// An embedded struct's method is promoted and has been asked already.
+		// Skip embedded structs, whose promoted methods were already called.
 		if ft.IsExported() && !ft.Anonymous && fv.Kind() == reflect.Struct && fv.CanAddr() {
-			walk(fv.Addr(), visit)
+			visitStructs(fv.Addr(), visit)
 		}
 	}
 }
 
-// split takes joined errors apart, so that each problem gets its own line.
+// split flattens joined errors, so that each problem gets its own line.
 func split(err error) []error {
 	if err == nil {
 		return nil

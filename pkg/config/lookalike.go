@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// databasePrefix matches how libpq, images, platforms and frameworks begin the names of
-// their database settings, once underscores are removed.
+// databasePrefix matches the prefixes that libpq, images, platforms and frameworks use for database
+// settings, after underscores are removed.
 var databasePrefix = regexp.MustCompile(`^(QUEEN)?(POSTGRESQL|POSTGRES|DATABASE|PG|DB)`)
 
-// databaseSettings lists, for each of our variables, what follows that prefix in other
-// people's names for the same setting. Those under the empty name have no counterpart.
+// databaseSettings maps each of our variables to the suffixes that other software uses for the same
+// setting. Suffixes under the empty key have no equivalent in Queen.
 var databaseSettings = map[string]string{
 	"PG_URL": "URL URI DSN CONNECTIONSTRING CONNECTIONURL CONNSTRING SERVICE SERVICEFILE " +
 		"SSLCERT SSLKEY SSLPASSWORD SSLNEGOTIATION CHANNELBINDING CONNECTTIMEOUT TARGETSESSIONATTRS",
@@ -29,12 +29,12 @@ var databaseSettings = map[string]string{
 		"MINPROTOCOLVERSION MAXPROTOCOLVERSION GSSENCMODE GSSLIB GSSDELEGATION KRBSRVNAME",
 }
 
-// maxTypoDistance is how many letters of a PG_ name may be wrong for it to count as one
-// of ours. It is small because other programs share the prefix (PG_MAJOR, PG_COLOR).
+// maxTypoDistance is the largest edit distance at which a PG_ name counts as a misspelling of ours.
+// It is small because other programs share the prefix (PG_MAJOR, PG_COLOR).
 const maxTypoDistance = 2
 
-// lookAlike reports whether name, which is not known, looks like a setting of ours, and
-// returns the known variable to set instead, if there is one.
+// lookAlike reports whether an unknown name resembles one of our settings, and returns the variable
+// to set instead, if any.
 func lookAlike(name string, known map[string]field) (instead string, ok bool) {
 	name = strings.ToUpper(name)
 	if bare, prefixed := strings.CutPrefix(name, ownPrefix); prefixed && known[bare].name != "" {

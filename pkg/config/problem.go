@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// ValueError is one variable with a value that is not allowed.
+// ValueError reports an invalid value of one variable.
 type ValueError struct {
 	Name    string // variable
 	Value   string // offending value, already masked where it is a secret
-	Allowed string // what would be allowed
+	Allowed string // description of the allowed values
 }
 
 // Error names the variable, its value and what is allowed.
@@ -19,10 +19,10 @@ func (p *ValueError) Error() string {
 	return fmt.Sprintf("%s=%q: %s is allowed", p.Name, p.Value, p.Allowed)
 }
 
-// Error is every problem of one configuration.
+// Error holds all problems of a configuration.
 type Error struct{ Problems []error }
 
-// Error lists the problems, one a line.
+// Error lists the problems, one per line.
 func (e *Error) Error() string {
 	var b strings.Builder
 	if len(e.Problems) == 1 {
@@ -40,7 +40,7 @@ func (e *Error) Error() string {
 // Unwrap gives errors.Is and errors.As access to the problems.
 func (e *Error) Unwrap() []error { return e.Problems }
 
-// Between checks that an integer variable lies within the bounds, both included.
+// Between checks that an integer variable is within the inclusive bounds.
 func Between[T ~int | ~int64](name string, value, low, high T) error {
 	if value >= low && value <= high {
 		return nil
@@ -51,7 +51,7 @@ func Between[T ~int | ~int64](name string, value, low, high T) error {
 	}
 }
 
-// MillisBetween checks a duration that the variable gives in milliseconds.
+// MillisBetween checks the bounds of a duration variable that is given in milliseconds.
 func MillisBetween(name string, value, low, high time.Duration) error {
 	if value >= low && value <= high {
 		return nil

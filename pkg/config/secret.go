@@ -5,23 +5,23 @@ import (
 	"log/slog"
 )
 
-// Secret is a text that never prints: whatever formats, logs or encodes it
-// shows only whether it is set and how long it is.
+// Secret is a string that is masked when formatted, logged or encoded. The output shows only
+// whether it is set and its length.
 type Secret string
 
-// Reveal returns the text itself.
+// Reveal returns the unmasked value.
 func (s Secret) Reveal() string { return string(s) }
 
-// String tells whether the secret is set.
+// String returns the masked value.
 func (s Secret) String() string { return mask(string(s)) }
 
-// GoString is what %#v prints.
+// GoString masks the value for %#v.
 func (s Secret) GoString() string { return mask(string(s)) }
 
-// MarshalText is what encoders print.
+// MarshalText masks the value for encoders.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(mask(string(s))), nil }
 
-// LogValue is what slog prints.
+// LogValue masks the value for slog.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(mask(string(s))) }
 
 // Format covers the verbs that would reach the underlying string, such as %x and %q.

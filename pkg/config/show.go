@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// maxShown is the longest text that is logged whole.
+// maxShown is the length of the longest string that is logged in full.
 const maxShown = 256
 
-// Show logs the resolved values of spec as the block "config: <name>". The
-// extra attributes state what follows from the values.
+// Show logs the resolved values of spec under the message "config: <name>". extra holds attributes
+// derived from them.
 func Show(ctx context.Context, log *slog.Logger, name string, spec any, extra ...slog.Attr) {
-	//nolint:sloglint // operators look for these titles, one for each block
+	//nolint:sloglint // operators search the log for these messages
 	log.LogAttrs(ctx, slog.LevelInfo, "config: "+name, append(Values(spec), extra...)...)
 }
 
@@ -42,7 +42,7 @@ func (f field) shown() any {
 	case fmt.Stringer:
 		return v.String()
 	case string:
-		// A certificate, say: the log needs to tell that it is there.
+		// Truncate long values such as certificates. The log only needs to show that they are set.
 		if len(v) > maxShown {
 			return fmt.Sprintf("%.20q… (%d bytes)", v, len(v))
 		}
@@ -50,7 +50,7 @@ func (f field) shown() any {
 	return value
 }
 
-// soundsSecret is the net under a forgotten secret tag.
+// soundsSecret masks a variable by its name, in case the secret tag was forgotten.
 func soundsSecret(name string) bool {
 	for _, suffix := range []string{"PASSWORD", "SECRET", "_KEY", "TOKEN"} {
 		if strings.HasSuffix(name, suffix) {

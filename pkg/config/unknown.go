@@ -11,13 +11,13 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// Unknown is a set variable that nothing reads.
+// Unknown is a variable that is set but never read.
 type Unknown struct {
 	Name string
 	Hint string // name of the nearest known variable, or empty
 }
 
-// maxHintDistance is how many letters may differ for a hint.
+// maxHintDistance is the largest edit distance at which a known name is suggested.
 const maxHintDistance = 3
 
 const serviceLinks = `_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(ADDR|PORT|PROTO))?$`
@@ -34,7 +34,7 @@ func knownVariables(specs []any) map[string]field {
 	return known
 }
 
-// unread returns the variables of environ that are not known and that a person has set.
+// unread returns the unknown variables of environ, except for Kubernetes service links.
 func unread(environ []string, known map[string]field) map[string]string {
 	links := regexp.MustCompile(serviceLinks)
 	values := map[string]string{}
@@ -62,13 +62,13 @@ func FindUnknown(environ []string, prefix string, specs ...any) []Unknown {
 
 const (
 	ownPrefix = "QUEEN_"
-	// testPrefix is of the variables of the test suites, which share the prefix.
+	// testPrefix marks the variables of the test suites, which get no warning.
 	testPrefix = "QUEEN_TEST_"
 )
 
-// WarnUnknown logs the variables of environ that will not do what they seem to: QUEEN_*
-// variables that no spec reads, other programs' names for our settings (DATABASE_URL,
-// PGSSLMODE), and secrets that end in a line break. It never logs a value.
+// WarnUnknown warns about likely mistakes in environ: QUEEN_* variables that no spec reads, other
+// programs' names for our settings (DATABASE_URL, PGSSLMODE), and secrets that end in a line break.
+// It never logs a value.
 func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs ...any) {
 	known := knownVariables(specs)
 	instead := map[string]string{}
@@ -96,9 +96,9 @@ func WarnUnknown(ctx context.Context, log *slog.Logger, environ []string, specs 
 	warnLineEnds(ctx, log, specs)
 }
 
-// isServiceLink recognises the variables that Kubernetes puts into every
-// container for each Service of the namespace, such as QUEEN_PORT_6632_TCP for
-// a Service named queen. Nobody wrote them, so nobody misspelt them.
+// isServiceLink recognises the variables that Kubernetes injects for each Service in the namespace,
+// such as QUEEN_PORT_6632_TCP for a Service named queen. They are generated, so they cannot be
+// typos.
 func isServiceLink(links *regexp.Regexp, name, value string) bool {
 	return links.MatchString(name) || strings.HasSuffix(name, "_PORT") && strings.Contains(value, "://")
 }

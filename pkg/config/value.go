@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// The types below stand in for the fields of a configuration struct while
-// envconfig decodes them: its own parsers accept spellings that are not
-// documented (0x10, t, 1e3) and reject ones that are (yes, on).
+// The types below replace the fields of a configuration struct while envconfig decodes them. Its
+// own parsers accept undocumented spellings (0x10, t, 1e3) and reject documented ones (yes, on).
 
 type boolValue bool
 
-// allowedError is a parse error whose text says what would have been allowed.
+// allowedError is a parse error whose text describes the allowed values.
 type allowedError string
 
 func (e allowedError) Error() string { return string(e) }
@@ -26,8 +25,8 @@ func (b *boolValue) Decode(text string) error {
 	return err
 }
 
-// ParseBool understands true/false, 1/0, yes/no and on/off in any case, with
-// blanks around them. It is the one parser of booleans.
+// ParseBool parses true/false, 1/0, yes/no and on/off, ignoring case and surrounding whitespace.
+// All boolean settings use it.
 func ParseBool(text string) (bool, error) {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "true", "1", "yes", "on":
@@ -99,7 +98,7 @@ func (f field) standIn() reflect.Type {
 	return f.value.Type()
 }
 
-// assign moves a decoded stand-in into the field.
+// assign checks a decoded value and stores it in the field.
 func (f field) assign(decoded reflect.Value) error {
 	if f.value.CanInt() && decoded.CanInt() && f.value.OverflowInt(decoded.Int()) {
 		return allowedError("a whole number that fits its range")
@@ -123,7 +122,7 @@ func contains(list []string, s string) bool {
 	return false
 }
 
-// allowedText extracts what a decoder says is allowed.
+// allowedText returns the description of the allowed values from a decoder's error.
 func allowedText(err error) string {
 	var allowed allowedError
 	if errors.As(err, &allowed) {

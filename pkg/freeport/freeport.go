@@ -1,11 +1,10 @@
-// Package freeport reserves ports of the loopback address for servers that are started
-// later, by tests, benchmarks and the local stack.
+// Package freeport reserves loopback ports for servers that tests, benchmarks and the local stack
+// start later.
 //
-// Listening on port 0 and closing again reserves nothing: the system gives that port to
-// the next outgoing connection, or to the next one who asks. So ports are taken from below
-// those that systems hand out, and each has a twin, a UDP port that stays bound until the
-// process ends. Whoever holds the twin has the port, among all processes of the machine,
-// also while its server is away.
+// Listening on port 0 and closing the listener reserves nothing, because the kernel can reuse the
+// port for the next connection or listener. This package picks ports below the ephemeral range
+// instead. Each has a companion UDP port that stays bound until the process exits. The companion
+// acts as a machine-wide lock on the port, even while its server is down.
 package freeport
 
 import (
@@ -17,20 +16,22 @@ import (
 	"syscall"
 )
 
-// The ports, and behind them as many twins: above the well-known services, below the node
-// ports of Kubernetes (30000) and the ephemeral ports of Linux (32768) and macOS (49152).
+// The range of ports, which is followed by an equal range of companion ports. Both are above the
+// well-known services, and below the Kubernetes node ports (30000) and the ephemeral ports of Linux
+// (32768) and macOS (49152).
 const (
 	first = 12_000
 	count = 9_000
 )
 
-// Reserve answers a port that is free for TCP and UDP, and that no other call answers
-// while this process lives.
+// Reserve returns a port that is free for TCP and UDP. No other call in any process returns the
+// same port until this process exits.
 func Reserve() (int, error) {
 	start := rand.IntN(count)
 	for i := range count {
 		port := first + (start+i)%count
-		// The twin first: a look at somebody else's port could get in the way of its server.
+		// Bind the companion first. Probing a port that another process has reserved could make its
+		// server fail to bind.
 		switch err := bind(syscall.SOCK_DGRAM, port+count, true); {
 		case errors.Is(err, syscall.EADDRINUSE):
 		case err != nil:
@@ -42,16 +43,16 @@ func Reserve() (int, error) {
 	return 0, fmt.Errorf("reserve a port: all from %d to %d are taken", first, first+count-1)
 }
 
-// Address is a port with the loopback address before it.
+// Address returns the loopback address with the given port.
 func Address(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// Try tells why a TCP server could not bind a port now: syscall.EADDRINUSE where it is taken.
-// Unlike a listener that is closed again, it leaves the port free at once.
+// Try returns the error that a TCP server would get when binding the port, such as
+// syscall.EADDRINUSE. Unlike opening and closing a listener, it leaves the port free immediately.
 func Try(port int) error { return bind(syscall.SOCK_STREAM, port, false) }
 
-// bind binds a port, for good or for a moment. It takes a bare descriptor, as the collector
-// would close a connection that nobody refers to. No child is started meanwhile: from its
-// fork to its exec it would have a copy of the socket, and keep the port bound.
+// bind binds a port, and releases it again unless keep is set. It uses a raw descriptor, because
+// the garbage collector would close an unreferenced net.Conn. It holds ForkLock, because a child
+// would keep a copy of the socket, and thus the port, between fork and exec.
 func bind(kind, port int, keep bool) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -60,7 +61,7 @@ func bind(kind, port int, keep bool) error {
 		return err
 	}
 	syscall.CloseOnExec(fd)
-	if kind == syscall.SOCK_STREAM { // as servers do: connections that linger are no obstacle
+	if kind == syscall.SOCK_STREAM { // like a real server, ignore connections in TIME_WAIT
 		err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
 	}
 	if err == nil {
@@ -72,13 +73,13 @@ func bind(kind, port int, keep bool) error {
 	return errors.Join(err, syscall.Close(fd))
 }
 
-// Test is what For needs of a test.
+// Test is the part of testing.TB that For uses.
 type Test interface {
 	Helper()
 	Fatal(args ...any)
 }
 
-// For is Reserve for a test, which it ends when there is no port.
+// For reserves a port, and fails the test if none is free.
 func For(t Test) int {
 	t.Helper()
 	port, err := Reserve()

@@ -18,7 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// many is so many ports that two who drew them by chance would have some in common.
+// many is large enough that two random samples of this size would overlap.
 const many = 400
 
 const variableChild = "FREEPORT_TEST_CHILD"
@@ -47,7 +47,7 @@ func TestTwoProcessesNeverGetTheSamePort(t *testing.T) {
 	}
 }
 
-func TestAPortCanBeBoundAndIsNoneThatTheSystemHandsOut(t *testing.T) {
+func TestPortIsBindableAndNotEphemeral(t *testing.T) {
 	var lc net.ListenConfig
 	port := freeport.For(t)
 	require.Less(t, port, 32768)
@@ -59,9 +59,9 @@ func TestAPortCanBeBoundAndIsNoneThatTheSystemHandsOut(t *testing.T) {
 	require.NoError(t, packets.Close())
 }
 
-// A child has a copy of every descriptor from its fork to its exec, and with the socket that
-// has tried a port it would keep the port.
-func TestAPortIsFreeAtOnceWhileChildrenAreStarted(t *testing.T) {
+// A child holds a copy of every descriptor between fork and exec. A copy of the probing socket
+// would keep the port bound.
+func TestPortIsFreeAtOnceWhileChildrenAreStarted(t *testing.T) {
 	var children sync.WaitGroup
 	defer children.Wait()
 	ctx, stop := context.WithCancel(t.Context())
@@ -78,6 +78,6 @@ func TestAPortIsFreeAtOnceWhileChildrenAreStarted(t *testing.T) {
 		stream, err := lc.Listen(ctx, "tcp", freeport.Address(freeport.For(t)))
 		require.NoError(t, err)
 		require.NoError(t, stream.Close())
-		time.Sleep(100 * time.Microsecond) // so that they last for many children
+		time.Sleep(100 * time.Microsecond) // so that many children start during the loop
 	}
 }

@@ -12,17 +12,17 @@ const batchLimit = 200_000
 
 // batch is a bounded queue without duplicates.
 type batch struct {
-	mu    sync.Mutex
-	limit int
-	list  []Hint
-	index map[Hint]int // key -> position in list, counted from base
-	base  int
-	ready chan struct{} // holds a token while the batch may hold something
-	urged chan struct{} // and while that may be urgent
+	mu     sync.Mutex // protects list, index and base
+	limit  int
+	list   []Hint
+	index  map[Hint]int // position in list of each key, offset by base
+	base   int
+	ready  chan struct{} // signalled when the batch may be non-empty
+	urgent chan struct{} // signalled when it may contain an urgent hint
 }
 
 func newBatch(limit int) *batch {
-	return &batch{limit: limit, index: make(map[Hint]int), ready: make(chan struct{}, 1), urged: make(chan struct{}, 1)}
+	return &batch{limit: limit, index: make(map[Hint]int), ready: make(chan struct{}, 1), urgent: make(chan struct{}, 1)}
 }
 
 // add reports false when the batch is full.
@@ -43,7 +43,7 @@ func (b *batch) add(h *Hint) bool {
 		b.signal()
 	}
 	if h.Kind.urgent() {
-		raise(b.urged)
+		raise(b.urgent)
 	}
 	return true
 }
@@ -57,8 +57,8 @@ func raise(token chan<- struct{}) {
 	}
 }
 
-// take moves the oldest hints into a slice, those of one queue side by side: as
-// many as the budget of bytes covers, and one at least.
+// take removes the oldest hints up to a budget of bytes, and at least one. It returns them sorted
+// by queue.
 func (b *batch) take(budget int, into []Hint) []Hint {
 	b.mu.Lock()
 	n := 0
@@ -72,9 +72,9 @@ func (b *batch) take(budget int, into []Hint) []Hint {
 	}
 	b.base += n
 	if b.list = b.list[n:]; len(b.list) == 0 {
-		b.list, b.base = nil, 0 // a burst's memory is not kept
+		b.list, b.base = nil, 0 // release the memory of a burst
 		select {
-		case <-b.urged:
+		case <-b.urgent:
 		default:
 		}
 	}

@@ -9,11 +9,10 @@ import (
 	"github.com/google/uuid"
 )
 
-// A payload is the version byte and then records: a code, the length of the body
-// as a varint, the body. Texts in a body carry their length. A reader skips codes
-// that it does not know and bytes at the end of a body, which later versions may
-// use. Most hints of one payload concern few queues, so tenant and queue are a
-// record of their own that holds for those after it.
+// A payload is a version byte followed by records. A record is a code, the body length as a varint,
+// and the body. Strings in a body are length-prefixed. The decoder skips unknown codes and trailing
+// bytes in a body, so that later versions can add both. The hints of a payload usually concern few
+// queues, so tenant and queue are a separate scope record that applies to the records after it.
 const (
 	version = 1
 
@@ -34,14 +33,14 @@ const (
 )
 
 var (
-	errVersion   = errors.New("another version")
+	errVersion   = errors.New("unsupported payload version")
 	errMalformed = errors.New("malformed")
 )
 
-// recordBytes is about what a hint takes beside its texts.
+// recordBytes is the approximate encoded size of a hint without its strings.
 const recordBytes = 40
 
-// size is about what a hint takes on its own.
+// size returns the approximate encoded size of the hint.
 func (h *Hint) size() int { return recordBytes + len(h.Queue) + len(h.Partition) + len(h.Group) }
 
 // encoder packs hints into payloads.
@@ -58,7 +57,7 @@ func (e *encoder) reset() {
 	e.buf, e.scoped, e.records = append(e.buf[:0], version), false, 0
 }
 
-// add appends a hint. It reports false when the hint does not fit any more.
+// add appends a hint. It returns false if the hint does not fit.
 func (e *encoder) add(h *Hint) bool {
 	before := len(e.buf)
 	if h.scoped() && (!e.scoped || e.tenant != h.Tenant || e.queue != h.Queue) {
@@ -84,12 +83,12 @@ func (e *encoder) record(code byte) {
 	e.buf = append(e.buf, e.body...)
 }
 
-// shorten makes a hint that does not fit any payload mean more with less. It
-// reports false when nothing is left to leave out.
+// shorten drops a field from a hint that is too large for any payload, which widens its scope. It
+// returns false if no field can be dropped.
 func (h *Hint) shorten() bool {
 	switch {
 	case h.Kind == Taken:
-		return false // it means one partition
+		return false // only meaningful for one partition
 	case h.Kind == Released && h.Queue+h.Partition != "":
 		h.Queue, h.Partition = "", "" // the id remains
 	case h.Partition != "":
@@ -119,7 +118,7 @@ func (h *Hint) appendBody(b []byte) []byte {
 		b = binary.AppendUvarint(b, uint64(max(h.Count, 0)))
 		b = appendText(appendText(b, h.Partition), h.Group)
 	case TimerDue:
-		// Rounded up: nobody is to look before it is due.
+		// Round up, so that receivers do not poll before the timer is due.
 		b = binary.AppendVarint(b, h.At.Add(time.Millisecond-1).UnixMilli())
 	case QueueChanged:
 		b = append(b, flag(h.Deleted, flagDeleted))
@@ -138,7 +137,7 @@ func flag(set bool, bit byte) byte {
 	return 0
 }
 
-// decode reads a payload. It answers all of its hints or an error.
+// decode returns all hints of a payload, or an error and none.
 func decode(payload []byte, into []Hint) ([]Hint, error) {
 	if len(payload) == 0 || len(payload) > maxDatagram {
 		return nil, errMalformed
@@ -196,12 +195,11 @@ func (h *Hint) readBody(r *reader) {
 	case FlagsChanged:
 		*h = Hint{Kind: FlagsChanged}
 	}
-	// Only a lease is known without its queue.
+	// Only a Released hint may omit the queue.
 	r.bad = r.bad || h.scoped() && h.Kind != Released && h.Queue == ""
 }
 
-// reader takes a body apart. After the first thing that is not there it is bad
-// and answers zero values.
+// reader decodes a record body. After the first failed read, it sets bad and returns zero values.
 type reader struct {
 	rest []byte
 	bad  bool

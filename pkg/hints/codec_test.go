@@ -33,7 +33,7 @@ func all() []hints.Hint {
 	}
 }
 
-func TestEveryKindSurvivesTheTrip(t *testing.T) {
+func TestEveryKindRoundTrips(t *testing.T) {
 	t.Parallel()
 	payload, ok := hints.Encode(all()...)
 	require.True(t, ok)
@@ -52,12 +52,12 @@ func TestTheQueueIsSentOnce(t *testing.T) {
 	require.Less(t, len(both)-len(first), 10)
 }
 
-// record is one record as another version might write it.
+// record encodes a raw record, as another version might write it.
 func record(code byte, body string) string {
 	return string(binary.AppendUvarint([]byte{code}, uint64(len(body)))) + body
 }
 
-func TestWhatIsNotKnownIsSkipped(t *testing.T) {
+func TestDecodeSkipsUnknownRecords(t *testing.T) {
 	t.Parallel()
 	scope := record(0, string(tenant[:])+"q")
 	want := hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: "q", Partition: "p", Count: 2}
@@ -76,26 +76,26 @@ func TestWhatIsNotKnownIsSkipped(t *testing.T) {
 	require.ErrorIs(t, err, hints.ErrVersion)
 }
 
-func TestMalformedPayloadsGiveNothing(t *testing.T) {
+func TestDecodeRejectsMalformedPayloads(t *testing.T) {
 	t.Parallel()
 	scope := record(0, string(tenant[:])+"q")
 	good := scope + record(1, "\x01\x01p")
 	for name, payload := range map[string]string{
-		"empty":                   "",
-		"oversized":               "\x01" + strings.Repeat(record(99, "x"), hints.MaxDatagram/3+1),
-		"cut short":               "\x01" + good[:len(good)-1],
-		"no scope":                "\x01" + record(1, "\x01\x01p"),
-		"no queue":                "\x01" + record(0, string(tenant[:])) + record(1, "\x01\x01p"),
-		"half a tenant":           "\x01" + record(0, "tenant"),
-		"length beyond the end":   "\x01" + good + "\x01\x7f",
-		"length of ten bytes":     "\x01\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
-		"text beyond the record":  "\x01" + scope + record(1, "\x01\x05p"),
-		"not UTF-8":               "\x01" + scope + record(1, "\x01\x01\xff"),
-		"queue not UTF-8":         "\x01" + record(0, string(tenant[:])+"\xff"),
-		"too many messages":       "\x01" + scope + record(1, "\xff\xff\xff\x7f\x01p"),
-		"release without an id":   "\x01" + scope + record(3, "\x01abc"),
-		"timer without an hour":   "\x01" + record(4, ""),
-		"good ones before a flaw": "\x01" + good + "\x01",
+		"empty":                                "",
+		"oversized":                            "\x01" + strings.Repeat(record(99, "x"), hints.MaxDatagram/3+1),
+		"cut short":                            "\x01" + good[:len(good)-1],
+		"no scope":                             "\x01" + record(1, "\x01\x01p"),
+		"no queue":                             "\x01" + record(0, string(tenant[:])) + record(1, "\x01\x01p"),
+		"half a tenant":                        "\x01" + record(0, "tenant"),
+		"length beyond the end":                "\x01" + good + "\x01\x7f",
+		"length of ten bytes":                  "\x01\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",
+		"text beyond the record":               "\x01" + scope + record(1, "\x01\x05p"),
+		"not UTF-8":                            "\x01" + scope + record(1, "\x01\x01\xff"),
+		"queue not UTF-8":                      "\x01" + record(0, string(tenant[:])+"\xff"),
+		"too many messages":                    "\x01" + scope + record(1, "\xff\xff\xff\x7f\x01p"),
+		"release without an id":                "\x01" + scope + record(3, "\x01abc"),
+		"timer without a time":                 "\x01" + record(4, ""),
+		"valid records before a malformed one": "\x01" + good + "\x01",
 	} {
 		got, err := hints.Decode([]byte(payload))
 		require.ErrorIs(t, err, hints.ErrMalformed, name)
@@ -103,12 +103,12 @@ func TestMalformedPayloadsGiveNothing(t *testing.T) {
 	}
 }
 
-// What the limits on names allow fits, or means more with less in it.
+// A hint with names of the maximum length either fits or is shortened to a wider scope.
 func TestLongNamesFitOrDegrade(t *testing.T) {
 	t.Parallel()
 	queue, wide, long := strings.Repeat("q", 255), strings.Repeat("𝐪", 255), strings.Repeat("x", 1024)
 	for name, tc := range map[string]struct{ in, want hints.Hint }{
-		"a long lane fits": {
+		"a long partition name fits": {
 			hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: "queue", Partition: long, Count: 2},
 			hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: "queue", Partition: long, Count: 2},
 		},
@@ -120,11 +120,11 @@ func TestLongNamesFitOrDegrade(t *testing.T) {
 			hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: long, Count: 2},
 			hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Count: 2},
 		},
-		"a cursor becomes that of the queue": {
+		"a cursor hint widens to the queue": {
 			hints.Hint{Kind: hints.CursorMoved, Tenant: tenant, Queue: "queue", Partition: long, Group: long},
 			hints.Hint{Kind: hints.CursorMoved, Tenant: tenant, Queue: "queue", Group: long},
 		},
-		"and then that of every group": {
+		"a cursor hint widens to every group": {
 			hints.Hint{Kind: hints.CursorMoved, Tenant: tenant, Queue: wide, Partition: long, Group: long},
 			hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: wide, Count: 1},
 		},
@@ -154,8 +154,7 @@ func TestLongNamesFitOrDegrade(t *testing.T) {
 	require.False(t, hints.Shorten(&beyond), "nothing can be left out")
 }
 
-// Whatever arrives costs nothing but its reading, and what was read means the
-// same when it is written again.
+// Decoding must not panic on any input, and every decoded hint must survive a round trip.
 func FuzzDecode(f *testing.F) {
 	for i := range all() {
 		payload, _ := hints.Encode(all()[i])
@@ -174,7 +173,7 @@ func FuzzDecode(f *testing.F) {
 		for _, h := range got {
 			again, ok := hints.Encode(h)
 			if !ok {
-				continue // it shared its queue with others
+				continue // too large to be encoded on its own
 			}
 			back, err := hints.Decode(again)
 			require.NoError(t, err)
@@ -201,8 +200,8 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-// Whoever looks at the instant of the hint finds the timer due.
-func TestAnInstantIsRoundedUp(t *testing.T) {
+// A receiver that polls at the hinted time must find the timer due.
+func TestInstantIsRoundedUp(t *testing.T) {
 	t.Parallel()
 	for micros, millis := range map[int64]int64{5000: 5, 5001: 6, 5999: 6, 6000: 6} {
 		payload, ok := hints.Encode(hints.Hint{Kind: hints.TimerDue, At: time.UnixMicro(micros)})

@@ -13,33 +13,32 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// Config says where the pool is. It is read alike by every service.
+// Config holds the mesh settings, which are the same for every service.
 type Config struct {
-	// Enabled switches the pool off whatever else is set. Without peers there is
-	// none either.
+	// Enabled set to false turns the mesh off. It is also off if Peers is empty.
 	Enabled bool `envconfig:"QUEEN_SYNC_ENABLED" default:"true"`
-	// Peers are where other members may be found: host or host:port, comma
-	// separated. A name may stand for many addresses, this process among them.
+	// Peers is a comma-separated list of host or host:port. A name may resolve to many addresses,
+	// including that of this process.
 	Peers string `envconfig:"QUEEN_MESH_PEERS" alias:"QUEEN_UDP_PEERS"`
-	// Port is that of this process, for TCP and UDP, and of peers that name none.
+	// Port is the local TCP and UDP port, and the default port of peers.
 	Port     int    `envconfig:"QUEEN_MESH_PORT" alias:"QUEEN_UDP_NOTIFY_PORT" default:"6633"`
 	BindAddr string `envconfig:"QUEEN_MESH_BIND_ADDR" alias:"QUEEN_BIND_ADDR" default:"0.0.0.0"`
-	// AdvertiseHost (host or host:port) is where peers reach this process, when that
-	// is not the address it is bound to or that of the host's name.
+	// AdvertiseHost (host or host:port) is the address that peers use to reach this process. Set it
+	// if that differs from the bind address and the host name's address.
 	AdvertiseHost string `envconfig:"QUEEN_MESH_ADVERTISE_HOST"`
-	// Secret encrypts the traffic and must be the same everywhere; without one the
-	// port has to be closed to everybody else.
+	// Secret encrypts the traffic and must be the same on all members. Without it, the port must be
+	// firewalled.
 	Secret config.Secret `envconfig:"QUEEN_SYNC_SECRET"`
-	// Heartbeat is how often a peer is probed, and DeadThreshold about how long one
-	// may be silent before it is taken for dead.
+	// Heartbeat is the interval between probes of a peer. DeadThreshold is roughly how long a peer
+	// may be silent before it is considered dead.
 	Heartbeat     time.Duration `envconfig:"QUEEN_SYNC_HEARTBEAT_MS" default:"1000"`
 	DeadThreshold time.Duration `envconfig:"QUEEN_SYNC_DEAD_THRESHOLD_MS" default:"5000"`
 }
 
-// On says whether there is a pool.
+// On reports whether the mesh is enabled and has peers.
 func (c Config) On() bool { return c.Enabled && len(c.peers()) > 0 }
 
-// WarnOpen says so when the pool takes hints from everybody.
+// WarnOpen logs a warning if the mesh runs without a secret.
 func (c Config) WarnOpen(ctx context.Context, log *slog.Logger) {
 	if c.On() && c.Secret == "" {
 		log.WarnContext(ctx, "the hint pool is open to everybody who reaches its port", slog.String(logging.KeyVariable, "QUEEN_SYNC_SECRET"))
@@ -66,7 +65,7 @@ func (c Config) Validate() error {
 			})
 		}
 	}
-	if c.On() && !isHost(c.BindAddr) { // it may be that of the clients' listener, which has a check of its own
+	if c.On() && !isHost(c.BindAddr) { // the value may be inherited from the client listener, which validates it separately
 		problems = append(problems, &config.ValueError{
 			Name: "QUEEN_MESH_BIND_ADDR", Value: c.BindAddr, Allowed: "a host name or an IP address without a port (the port is QUEEN_MESH_PORT)",
 		})
@@ -103,15 +102,15 @@ func (c Config) peers() []peer {
 	return list
 }
 
-// parsePeer is lenient, as the lists that are in use want it: a scheme and a path
-// are cut off, and a port that is none gives way to the pool's.
+// parsePeer is lenient, for compatibility with existing peer lists. It strips a scheme and a path,
+// and replaces an invalid port with the default.
 func parsePeer(entry string, port int) peer {
 	if _, rest, ok := strings.Cut(entry, "://"); ok {
 		entry = rest
 	}
 	entry, _, _ = strings.Cut(entry, "/")
 	entry = strings.TrimSpace(entry)
-	if net.ParseIP(strings.Split(entry, "%")[0]) != nil { // a bare IPv6 address has colons of its own
+	if net.ParseIP(strings.Split(entry, "%")[0]) != nil { // a bare IPv6 address contains colons
 		return peer{entry, port}
 	}
 	i := strings.LastIndexByte(entry, ':')

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/hints"
 )
 
-// clean hides the variables of whoever runs the tests.
+// clean unsets inherited QUEEN_ variables and sets the given pairs.
 func clean(t *testing.T, pairs ...string) {
 	t.Helper()
 	for _, entry := range os.Environ() {
@@ -52,7 +52,7 @@ func TestOldNamesAreRead(t *testing.T) {
 	require.False(t, got.On())
 }
 
-func TestProblemsAreNamedTogether(t *testing.T) {
+func TestAllProblemsAreReportedTogether(t *testing.T) {
 	clean(t, "QUEEN_SYNC_ENABLED", "perhaps", "QUEEN_MESH_PEERS", "good, not good,:9", "QUEEN_MESH_PORT", "70000",
 		"QUEEN_MESH_BIND_ADDR", "10.0.0.1:9", "QUEEN_MESH_ADVERTISE_HOST", "a b", "QUEEN_SYNC_HEARTBEAT_MS", "3000",
 		"QUEEN_SYNC_DEAD_THRESHOLD_MS", "5999")

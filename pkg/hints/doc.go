@@ -1,36 +1,34 @@
-// Package hints tells other processes of one installation where to look. It is a
-// gossip pool of brokers and sweepers over memberlist.
+// Package hints implements the mesh, a memberlist gossip pool in which the brokers and sweepers of
+// one installation notify each other of changes.
 //
-// A hint only ever means "look at PostgreSQL now". It may be lost, repeated,
-// reordered or forged: then somebody looks later, or in vain. So nothing here is
-// acknowledged or repeated, nobody waits for anything, and every buffer has a
-// bound beyond which hints are dropped and counted.
+// A hint only means "check PostgreSQL now". If it is lost, duplicated, reordered or forged, the
+// receiver checks later or checks needlessly (invariant lost-hints). Hints are therefore never
+// acknowledged or retransmitted, sending never blocks, and every buffer is bounded. Hints that
+// overflow a buffer are dropped and counted.
 //
 // # Sending
 //
-//	Send -> batch (a set: equal hints become one) -> flush -> one datagram per peer
+//	Send -> batch (merges equal hints) -> flush -> one datagram per peer
 //
-// The hints of one commit are sent together, half a millisecond after the first of them;
-// of a busy process a few flushes follow each other so, and then one for each
-// FlushInterval. Word of a claim or of the end of a lease does not wait for that: it has as
-// many flushes of its own. A flush goes straight to every member that can use it, not
-// through the slow gossip queue, in datagrams that no network fragments. A hint
-// too long for one is sent with less in it: without the partition it means the queue.
+// A flush starts half a millisecond after the first hint, so that the hints of one commit are sent
+// together. After a short burst, flushes are limited to one per FlushInterval. Hints about claims
+// and released leases have a separate limit of the same size. A flush bypasses the slow gossip
+// queue and goes directly to every member that can use it, in datagrams small enough to avoid
+// fragmentation. A hint that is too large for a datagram is widened, for example from a partition
+// to its queue.
 //
 // # Receiving
 //
 //	datagram -> inbox (bounded) -> decode, all or nothing -> Deps.Receive
 //
-// Kinds that this build does not know are skipped, and so are whole datagrams of
-// another version. Nothing that was received is ever sent on.
+// The receiver skips unknown kinds and datagrams of other versions. It never forwards hints.
 //
 // # Membership
 //
-// The configured peers are resolved again and again. An address that is no
-// member is asked to join, so that a pool that was split, or that started in
-// pieces, becomes one as soon as the pieces reach each other. Members speak only
-// to those with the same secret (it encrypts all traffic) and the same label,
-// which is the identity of the database: two installations never merge, even
-// where an address moves from one to the other. A process that starts again is a
-// new member; what peers remember of its last life does not concern it.
+// The pool periodically resolves the configured peers and joins every address that is not a member,
+// so a split pool heals as soon as its parts can reach each other. Members must share the secret,
+// which encrypts all traffic, and the label, which identifies the database. Two installations
+// therefore never merge, even if an address moves from one to the other. A restarted process joins
+// under a new name, so it is not affected by what peers remember of its previous run (invariant
+// mesh-identity).
 package hints

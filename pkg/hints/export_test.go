@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Bounds and parts for the tests.
+// Internal limits, exported for tests.
 const (
 	MaxPayload  = maxPayload
 	MaxDatagram = maxDatagram
@@ -37,29 +37,31 @@ func Encode(hints ...Hint) (payload []byte, ok bool) {
 // Decode reads a payload.
 func Decode(payload []byte) ([]Hint, error) { return decode(payload, nil) }
 
-// Shorten leaves something out of a hint.
+// Shorten drops a field from a hint.
 func Shorten(h *Hint) bool { return h.shorten() }
 
-// Hurry shortens what a pool waits for.
-func (p *Pool) Hurry(look time.Duration) { p.timing.look, p.timing.calm = look, 5*look }
+// SetDiscoveryInterval shortens the intervals of peer discovery.
+func (p *Pool) SetDiscoveryInterval(interval time.Duration) {
+	p.timing.retry, p.timing.refresh = interval, 5*interval
+}
 
-// Limit bounds the batch.
+// Limit sets the capacity of the batch.
 func (p *Pool) Limit(n int) { p.batch.limit = n }
 
-// Wrap stands between the pool and the network.
+// Wrap wraps the pool's transport.
 func (p *Pool) Wrap(wrap func(memberlist.Transport) memberlist.Transport) { p.wrap = wrap }
 
-// Name is the name of the member, Accept what comes from the library.
+// Name returns the member name. Accept injects a payload as if memberlist had received it.
 func (p *Pool) Name() string          { return p.name }
 func (p *Pool) Accept(payload []byte) { p.accept(payload) }
 
-// Peer reads one entry of the list of peers.
+// Peer parses one entry of the peer list.
 func Peer(entry string, port int) (string, int) {
 	q := parsePeer(entry, port)
 	return q.host, q.port
 }
 
-// Want pretends that a member of the role is there; Flush empties the batch.
+// Want simulates a member with the given role. Flush sends the batch.
 func (p *Pool) Want(r Role) {
 	p.members.set("x", &member{role: r})
 	empty := []member{}
@@ -67,10 +69,10 @@ func (p *Pool) Want(r Role) {
 }
 func (p *Pool) Flush(ctx context.Context) { p.flush(ctx) }
 
-// Rest keeps a pool from flushing by itself, after the first time.
-func (p *Pool) Rest() { p.timing.flush, p.timing.burst = time.Hour, 1 }
+// LimitToOneFlush stops automatic flushing after the first flush.
+func (p *Pool) LimitToOneFlush() { p.timing.flush, p.timing.burst = time.Hour, 1 }
 
-// Waiting is the number of hints that wait.
+// Waiting returns the number of unsent hints.
 func (p *Pool) Waiting() int { return p.batch.len() }
 
 // Sent and Overrun count datagrams.

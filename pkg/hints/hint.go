@@ -6,17 +6,17 @@ import (
 	"github.com/google/uuid"
 )
 
-// Kind says what a hint is about. The numbers travel between versions: they are
-// only ever added to.
+// Kind is the type of a hint. The numbers are part of the wire format, so new kinds must be
+// appended.
 type Kind uint8
 
-// The kinds.
+// Hint kinds, each with the fields that it uses.
 const (
-	// Pushed: a partition has new messages (Tenant, Queue, Partition, Count). Without a
-	// partition the partition is not known.
+	// Pushed: a partition has new messages (Tenant, Queue, Partition, Count). An empty Partition
+	// means any partition of the queue.
 	Pushed Kind = iota + 1
-	// CursorMoved: the cursor of a group went back (Tenant, Queue, Partition,
-	// Group). Without a partition it did in the whole queue.
+	// CursorMoved: a group's cursor moved back (Tenant, Queue, Partition, Group). An empty
+	// Partition means the whole queue.
 	CursorMoved
 	// Released: a lease has ended (Tenant, PartitionID, Group, Full; Queue and
 	// Partition where they are known).
@@ -25,7 +25,7 @@ const (
 	TimerDue
 	// QueueChanged: a queue was configured or deleted (Tenant, Queue, Deleted).
 	QueueChanged
-	// FlagsChanged: a switch in the database was flipped.
+	// FlagsChanged: a runtime flag in the database has changed.
 	FlagsChanged
 	// Taken: a claim took messages from a partition (Tenant, Queue, Partition, Group,
 	// Count, Emptied, Leased).
@@ -42,11 +42,11 @@ func (k Kind) String() string {
 	return names[k]
 }
 
-// urgent says that somebody may be waiting for the hint. A consumer that goes round the brokers
-// is at the next one at once: that must know by then which partitions are leased, and which no more.
+// urgent reports whether the hint is latency-sensitive. A round-robin consumer reaches the next
+// broker immediately, and by then that broker must know which partitions are leased.
 func (k Kind) urgent() bool { return k == Taken || k == Released }
 
-// Role is what a member does in the installation.
+// Role is the kind of service that a member runs.
 type Role string
 
 // The roles.
@@ -55,8 +55,8 @@ const (
 	Sweeper Role = "sweeper"
 )
 
-// wants says which hints a member of the role can use. A role of a later version
-// gets everything.
+// wants reports whether a member with this role uses hints of kind k. An unknown role, from a later
+// version, receives all kinds.
 func (r Role) wants(k Kind) bool {
 	switch {
 	case k == FlagsChanged:
@@ -69,7 +69,7 @@ func (r Role) wants(k Kind) bool {
 	return true
 }
 
-// Hint is one message. Which fields count depends on the kind.
+// Hint is one notification. Kind determines which fields are set.
 type Hint struct {
 	Kind        Kind
 	Tenant      uuid.UUID
@@ -79,19 +79,19 @@ type Hint struct {
 	Group       string
 	Count       int
 	At          time.Time
-	Full        bool // the whole batch of the lease was settled
+	Full        bool // the lease's whole batch was acknowledged
 	Deleted     bool
 	Emptied     bool // the partition's last message was taken
 	Leased      bool // not yet acknowledged
 }
 
-// key is what makes two hints the same; the rest is merged.
+// key returns the fields that identify a hint. Hints with equal keys are merged.
 func (h Hint) key() Hint {
 	h.Count, h.At = 0, time.Time{}
 	return h
 }
 
-// merge takes in a later hint with the same key.
+// merge combines h with a later hint that has the same key.
 func (h *Hint) merge(other *Hint) {
 	h.Count = min(h.Count+other.Count, maxCount)
 	if other.At.Before(h.At) {

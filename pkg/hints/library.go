@@ -24,16 +24,16 @@ const (
 	keyBytes = 32 // AES-256
 	// streamTimeout bounds a state exchange with one peer.
 	streamTimeout = 2 * time.Second
-	// inboundQueue is how many messages the library keeps while it is busy.
+	// inboundQueue is the number of received messages that memberlist buffers.
 	inboundQueue = 4096
-	// suspicionSlack is how much longer a suspect may take to answer while nobody
-	// else has confirmed the suspicion.
+	// suspicionSlack multiplies the time that a suspected peer has to respond while no other member
+	// has confirmed the suspicion.
 	suspicionSlack = 2
 	maxIDBytes     = 100
 )
 
-// library builds the configuration of memberlist.
-func (p *Pool) library(ctx context.Context, label string) (*memberlist.Config, error) {
+// memberlistConfig builds the memberlist configuration.
+func (p *Pool) memberlistConfig(ctx context.Context, label string) (*memberlist.Config, error) {
 	bind, err := p.bindAddr(ctx)
 	if err != nil {
 		return nil, err
@@ -44,16 +44,16 @@ func (p *Pool) library(ctx context.Context, label string) (*memberlist.Config, e
 	c.AdvertiseAddr, c.AdvertisePort = p.advertise(ctx, bind)
 	c.TCPTimeout = streamTimeout
 	c.ProbeInterval, c.ProbeTimeout = p.cfg.Heartbeat, p.cfg.Heartbeat/2
-	// A probe finds the silence, then the suspicion lasts for the rest.
+	// The failed probe takes one heartbeat, and suspicion takes the rest of DeadThreshold.
 	c.SuspicionMult = max(int((p.cfg.DeadThreshold-p.cfg.Heartbeat)/p.cfg.Heartbeat), 1)
 	c.SuspicionMaxTimeoutMult = suspicionSlack
 	c.GossipInterval = min(c.GossipInterval, p.cfg.Heartbeat)
 	c.PushPullInterval = 15 * c.ProbeInterval
 	c.UDPBufferSize = maxDatagram
 	c.HandoffQueueDepth = inboundQueue
-	c.EnableCompression = false // the payloads are small, and the processor is what is short
+	c.EnableCompression = false // payloads are small, and CPU is the bottleneck
 	c.Delegate, c.Events = delegate{p}, events{p}
-	c.Logger = log.New(&libraryLog{log: p.deps.Log, rejected: &p.counts.datagrams[dirRejected], warn: rate.Sometimes{First: 1, Interval: rejectLogInterval}}, "", 0)
+	c.Logger = log.New(&memberlistLog{log: p.deps.Log, rejected: &p.counts.datagrams[dirRejected], warn: rate.Sometimes{First: 1, Interval: rejectLogInterval}}, "", 0)
 	if secret := p.cfg.Secret.Reveal(); secret != "" {
 		if c.SecretKey, err = hkdf.Key(sha256.New, []byte(secret), nil, "queen hint pool v1", keyBytes); err != nil {
 			return nil, fmt.Errorf("derive the key of the pool: %w", err)
@@ -62,7 +62,7 @@ func (p *Pool) library(ctx context.Context, label string) (*memberlist.Config, e
 	return c, nil
 }
 
-// open binds the port and starts the library on it.
+// open binds the port and starts memberlist on it.
 func (p *Pool) open(c *memberlist.Config) (*memberlist.Memberlist, error) {
 	t, err := listen(net.ParseIP(c.BindAddr), c.BindPort)
 	if err != nil {
@@ -86,9 +86,9 @@ func (p *Pool) bindAddr(ctx context.Context) (net.IP, error) {
 	return ip, nil
 }
 
-// advertise chooses the address that peers are told. Nothing of it may keep the
-// process from starting: a peer that cannot reach us costs hints only. An empty
-// one is the bound address.
+// advertise chooses the address to announce to peers. It never fails, because an unreachable
+// address only loses hints. The default is the bind address, or an address of this host when bound
+// to all interfaces.
 func (p *Pool) advertise(ctx context.Context, bind net.IP) (string, int) {
 	port := p.cfg.Port
 	if p.cfg.AdvertiseHost != "" {
@@ -97,7 +97,7 @@ func (p *Pool) advertise(ctx context.Context, bind net.IP) (string, int) {
 		if err == nil {
 			return ip.String(), a.port
 		}
-		p.deps.Log.WarnContext(ctx, "address for peers cannot be resolved",
+		p.deps.Log.WarnContext(ctx, "advertised address cannot be resolved",
 			slog.String(logging.KeyVariable, "QUEEN_MESH_ADVERTISE_HOST"), logging.Err(err))
 	}
 	if !bind.IsUnspecified() {
@@ -106,7 +106,7 @@ func (p *Pool) advertise(ctx context.Context, bind net.IP) (string, int) {
 	return hostAddr(ctx).String(), port
 }
 
-// nodeMeta travels with the membership.
+// nodeMeta is the metadata that memberlist distributes for each member.
 type nodeMeta struct {
 	Role Role   `json:"role"`
 	ID   string `json:"id"`
@@ -123,16 +123,16 @@ func (d delegate) NodeMeta(limit int) []byte {
 	return meta
 }
 
-// NotifyMsg takes a payload; the buffer is the library's.
+// NotifyMsg receives a payload. memberlist owns the buffer.
 func (d delegate) NotifyMsg(payload []byte) { d.pool.accept(payload) }
 
-// Nothing is spread by gossip, and there is no state to exchange.
+// The pool uses neither gossip broadcasts nor state exchange.
 
 func (delegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
-// events follows the membership. The library holds its lock meanwhile.
+// events receives membership changes. memberlist holds its lock during these calls.
 type events struct{ pool *Pool }
 
 func (e events) NotifyJoin(n *memberlist.Node)   { e.pool.joined(n) }
@@ -143,25 +143,25 @@ func addressOf(n *memberlist.Node) string {
 	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
 }
 
-// rejectLogInterval thins out the log of traffic that is none of this pool's.
+// rejectLogInterval is the minimum time between two log lines about rejected traffic.
 const rejectLogInterval = 30 * time.Second
 
-// libraryLog takes the lines of memberlist. It has no other way to tell that
-// somebody with another secret or of another installation is calling.
-type libraryLog struct {
+// memberlistLog receives the log output of memberlist. Parsing it is the only way to detect traffic
+// from a peer with another secret or from another installation.
+type memberlistLog struct {
 	log      *slog.Logger
 	rejected interface{ Add(int64) int64 }
 	warn     rate.Sometimes
 }
 
-// Write takes one line.
-func (l *libraryLog) Write(line []byte) (int, error) {
+// Write handles one log line.
+func (l *memberlistLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	ctx := context.Background()
 	if rejects(text) {
 		l.rejected.Add(1)
 		l.warn.Do(func() {
-			l.log.WarnContext(ctx, "traffic that is not of this pool was refused", slog.String(logging.KeyReason, text))
+			l.log.WarnContext(ctx, "rejected traffic from outside the hint pool", slog.String(logging.KeyReason, text))
 		})
 		return len(line), nil
 	}
@@ -170,7 +170,7 @@ func (l *libraryLog) Write(line []byte) (int, error) {
 }
 
 func rejects(line string) bool {
-	// A stream that ended before its first byte, such as a call given up.
+	// The stream ended before its first byte, for example after an aborted dial.
 	if strings.Contains(line, `stream with unacceptable label ""`) {
 		return false
 	}

@@ -13,20 +13,19 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// member is another process of the pool. The node is a copy: the library changes
-// its own.
+// member is another process in the pool. node is a copy, because memberlist mutates the original.
 type member struct {
 	node *memberlist.Node
 	addr string
 	role Role
 }
 
-// members are those alive. Readers take a snapshot.
+// members is the set of live peers. Readers use a snapshot and take no lock.
 type members struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // protects byName and writes to list and wanted; taken after memberlist's lock
 	byName map[string]member
 	list   atomic.Pointer[[]member]
-	wanted atomic.Uint32 // the kinds that somebody can use, as bits
+	wanted atomic.Uint32 // bit set of the kinds that at least one member uses
 }
 
 func (m *members) snapshot() []member {
@@ -36,8 +35,7 @@ func (m *members) snapshot() []member {
 	return nil
 }
 
-// set adds, replaces or with a nil pointer removes a member. It reports whether
-// one was there before.
+// set adds or replaces a member, or removes it if to is nil. It reports whether the member existed.
 func (m *members) set(name string, to *member) (known bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,14 +57,14 @@ func (m *members) set(name string, to *member) (known bool) {
 			}
 		}
 	}
-	m.wanted.Store(wanted) // first: who sees a member can tell him
+	m.wanted.Store(wanted) // store first, so that Send accepts hints for any visible member
 	m.list.Store(&list)
 	return known
 }
 
 func (m *members) want(k Kind) bool { return m.wanted.Load()&(1<<k) != 0 }
 
-// joined and left are called under the library's lock: they must not call it.
+// joined and left run under memberlist's lock, so they must not call memberlist.
 func (p *Pool) joined(n *memberlist.Node) {
 	if n.Name == p.name {
 		return
@@ -74,7 +72,7 @@ func (p *Pool) joined(n *memberlist.Node) {
 	node := *n
 	node.Addr, node.Meta = slices.Clone(n.Addr), slices.Clone(n.Meta)
 	var meta nodeMeta
-	_ = json.Unmarshal(node.Meta, &meta) // a member without a role gets everything
+	_ = json.Unmarshal(node.Meta, &meta) // a member without a role receives all kinds
 	if !p.members.set(node.Name, &member{node: &node, addr: addressOf(&node), role: meta.Role}) {
 		p.deps.Log.LogAttrs(context.Background(), slog.LevelInfo, "peer joined the hint pool", slog.String(logging.KeyMember, node.Name),
 			slog.String(logging.KeyAddr, addressOf(&node)), slog.String(logging.KeyRole, string(meta.Role)))
@@ -85,16 +83,16 @@ func (p *Pool) left(n *memberlist.Node) {
 	if n.Name == p.name || !p.members.set(n.Name, nil) {
 		return
 	}
-	// The library does not tell a peer that stopped from one that is silent.
-	p.deps.Log.LogAttrs(context.Background(), slog.LevelInfo, "peer is gone from the hint pool", slog.String(logging.KeyMember, n.Name),
+	// memberlist does not distinguish a peer that left from one that timed out.
+	p.deps.Log.LogAttrs(context.Background(), slog.LevelInfo, "peer left the hint pool", slog.String(logging.KeyMember, n.Name),
 		slog.String(logging.KeyAddr, addressOf(n)))
 	select {
-	case p.lost <- struct{}{}: // look for it
+	case p.lost <- struct{}{}: // trigger discovery
 	default:
 	}
 }
 
-// Count is how many other members have a role.
+// Count returns the number of other members with the given role.
 func (p *Pool) Count(role Role) (n int) {
 	for _, m := range p.members.snapshot() {
 		if m.role == role {
@@ -112,7 +110,7 @@ func (p *Pool) observe(report func(Role, int64)) {
 	}
 	for role, n := range byRole {
 		if role != Broker && role != Sweeper {
-			role = "other" // a label must not be for peers to choose
+			role = "other" // peers must not control label values
 		}
 		report(role, n)
 	}

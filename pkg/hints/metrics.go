@@ -14,16 +14,16 @@ const (
 	directionKey = attribute.Key("direction")
 )
 
-// What becomes of a datagram.
+// Outcomes of a datagram.
 const (
 	dirSent = iota
 	dirReceived
 	dirOverrun  // received while the inbox was full
-	dirRejected // not of this pool, of another version, or malformed
+	dirRejected // from another pool or version, or malformed
 	directions
 )
 
-// counts are the numbers behind the metrics and the status routes.
+// counts feed the metrics and the status routes.
 type counts struct {
 	sent, received, dropped [kinds]atomic.Int64
 	datagrams               [directions]atomic.Int64

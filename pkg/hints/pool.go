@@ -21,41 +21,40 @@ import (
 )
 
 const (
-	// FlushInterval is the least mean time between flushes, and again between those that
-	// urgent hints bring forward. To receive a datagram takes about 50 us of processor
-	// time, whatever is in it.
+	// FlushInterval is the minimum average time between flushes. Flushes for urgent hints have a
+	// separate limit with the same interval. The limit exists because every datagram costs the
+	// receiver about 50 us of CPU, regardless of its content.
 	FlushInterval = 10 * time.Millisecond
-	// flushBurst is how many flushes may follow each other sooner.
+	// flushBurst is the number of flushes allowed in quick succession.
 	flushBurst = 3
 	// flushDelay is how long the first hint of a commit waits for the others.
 	flushDelay = 500 * time.Microsecond
-	// flushBytes bounds what one flush sends to each peer; what remains goes with the
-	// next one, so that a burst does not overrun its receivers. It makes about 30
-	// datagrams, twice as many where hints are so long that they travel alone.
+	// flushBytes limits what one flush sends to each peer, so that a burst does not overrun the
+	// receivers. The rest goes with the next flush. It amounts to about 30 datagrams, or twice that
+	// if each hint needs its own.
 	flushBytes = 32 << 10
-	// inboxLimit bounds the received payloads that wait to be worked on.
+	// inboxLimit is the maximum number of received payloads waiting to be decoded.
 	inboxLimit = 4096
-	// leaveTimeout is how long a stop waits until peers know of it.
+	// leaveTimeout is how long Stop waits for the leave message to reach peers.
 	leaveTimeout = time.Second
 )
 
-// Deps are what a pool works with.
+// Deps are the dependencies of a Pool.
 type Deps struct {
-	ID   string // of this process, for people
+	ID   string // human-readable name of this process
 	Role Role
-	// Installation identifies the database. Processes that disagree about it never
-	// meet.
+	// Installation identifies the database. Processes of different installations never join.
 	Installation func(ctx context.Context) (uuid.UUID, error)
-	// Receive is called with each hint of others, one at a time. It must not block.
+	// Receive is called for each hint from a peer, one at a time. It must not block.
 	Receive func(Hint)
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
 
-// timing is what tests shorten.
+// timing holds the intervals that tests override.
 type timing struct {
-	flush, look, calm time.Duration
-	burst             int
+	flush, retry, refresh time.Duration
+	burst                 int
 }
 
 // Pool is this process's membership. It is safe for concurrent use.
@@ -63,16 +62,16 @@ type Pool struct {
 	cfg    Config
 	deps   Deps
 	timing timing
-	wrap   func(memberlist.Transport) memberlist.Transport // lets tests stand between the pool and the network
+	wrap   func(memberlist.Transport) memberlist.Transport // lets tests intercept network traffic
 
-	id       string // ID within bounds
-	name     string // of this life of the process
-	self     string // address that peers are told
+	id       string // Deps.ID, truncated to maxIDBytes
+	name     string // member name, unique to this run of the process
+	self     string // advertised address
 	list     *memberlist.Memberlist
 	stopping atomic.Bool
 
 	members members
-	places  places
+	addrs   peerAddrs
 	lost    chan struct{}
 	batch   *batch
 	inbox   chan []byte
@@ -80,16 +79,15 @@ type Pool struct {
 	metrics *metrics
 }
 
-// New builds a pool. Nothing is bound before Start, and nothing at all when the
-// configuration names no peers.
+// New creates a pool. It binds no port until Start, and none at all if no peers are configured.
 func New(cfg Config, deps Deps) (*Pool, error) {
 	p := &Pool{
 		cfg: cfg, deps: deps, timing: timing{FlushInterval, LookInterval, CalmInterval, flushBurst},
 		id: deps.ID[:min(len(deps.ID), maxIDBytes)], batch: newBatch(batchLimit),
 		inbox: make(chan []byte, inboxLimit), lost: make(chan struct{}, 1),
 	}
-	p.places.alias = make(map[netip.AddrPort]time.Time)
-	// Peers remember the dead by name; a new life must not be taken for the old one.
+	p.addrs.alias = make(map[netip.AddrPort]time.Time)
+	// Peers remember dead members by name, so each run needs a new one (invariant mesh-identity).
 	p.name = p.id + "-" + uuid.NewString()[:8]
 	var err error
 	if p.metrics, err = newMetrics(deps.Meter, p); err != nil {
@@ -98,8 +96,7 @@ func New(cfg Config, deps Deps) (*Pool, error) {
 	return p, nil
 }
 
-// Component returns the pool as a part of a process. Without peers it does
-// nothing.
+// Component returns the pool as a lifecycle component, which does nothing if the mesh is off.
 func (p *Pool) Component() lifecycle.Component {
 	c := lifecycle.Component{Name: "hint pool"}
 	if p.cfg.On() {
@@ -108,13 +105,13 @@ func (p *Pool) Component() lifecycle.Component {
 	return c
 }
 
-// Start binds the port. Peers are looked for by Run.
+// Start binds the port. Run discovers the peers.
 func (p *Pool) Start(ctx context.Context) error {
 	installation, err := p.deps.Installation(ctx)
 	if err != nil {
 		return fmt.Errorf("read the identity of the installation: %w", err)
 	}
-	cfg, err := p.library(ctx, "queen/"+installation.String())
+	cfg, err := p.memberlistConfig(ctx, "queen/"+installation.String())
 	if err != nil {
 		return err
 	}
@@ -131,16 +128,16 @@ func (p *Pool) Start(ctx context.Context) error {
 	return nil
 }
 
-// Run works until ctx ends.
+// Run discovers peers, and sends and receives hints, until ctx ends.
 func (p *Pool) Run(ctx context.Context) error {
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){p.seek, p.sender, p.receiver} {
+	for _, loop := range []func(context.Context){p.discoverLoop, p.sender, p.receiver} {
 		g.Go(func() error { loop(ctx); return nil })
 	}
 	return g.Wait()
 }
 
-// Stop sends what is left, tells the peers and closes the port.
+// Stop flushes once more, leaves the pool and closes the port.
 func (p *Pool) Stop(ctx context.Context) error {
 	p.stopping.Store(true)
 	p.flush(ctx)
@@ -149,14 +146,14 @@ func (p *Pool) Stop(ctx context.Context) error {
 		timeout = min(timeout, max(time.Until(until), time.Millisecond))
 	}
 	if err := p.list.Leave(timeout); err != nil {
-		// They find out by themselves.
-		p.deps.Log.DebugContext(ctx, "peers could not be told of the end", logging.Err(err))
+		// Peers will detect the departure through failed probes.
+		p.deps.Log.DebugContext(ctx, "could not notify peers of the shutdown", logging.Err(err))
 	}
 	return p.list.Shutdown()
 }
 
-// Send hands a hint to the pool. It never blocks; a hint that nobody could use,
-// or for which there is no room, is dropped.
+// Send queues a hint and never blocks. It drops the hint if no member uses its kind or the batch is
+// full.
 func (p *Pool) Send(h Hint) {
 	if !p.members.want(h.Kind) {
 		return
@@ -166,8 +163,9 @@ func (p *Pool) Send(h Hint) {
 	}
 }
 
-// sender flushes: once per interval on average, and after a pause as soon as the hints of
-// one commit are together. Word of leases has as many turns again, which pushes cannot use up.
+// sender flushes once per interval on average. After an idle period it flushes as soon as
+// flushDelay has passed. Urgent hints have their own rate limit, so that push hints cannot delay
+// them.
 func (p *Pool) sender(ctx context.Context) {
 	turns := rate.NewLimiter(rate.Every(p.timing.flush), p.timing.burst)
 	urgent := rate.NewLimiter(rate.Every(p.timing.flush), p.timing.burst)
@@ -184,12 +182,12 @@ func (p *Pool) sender(ctx context.Context) {
 	}
 }
 
-// awaitTurn waits for a turn, unless an urgent hint finds one of its own sooner. It reports
-// false when ctx ends.
+// awaitTurn waits for the reservation, or less if an urgent hint arrives and the urgent limiter
+// allows a flush. It returns false if ctx ends.
 func (p *Pool) awaitTurn(ctx context.Context, turn *rate.Reservation, urgent *rate.Limiter) bool {
 	limit := time.NewTimer(max(turn.Delay(), flushDelay))
 	defer limit.Stop()
-	for urged := p.batch.urged; ; {
+	for urged := p.batch.urgent; ; {
 		select {
 		case <-ctx.Done():
 			return false
@@ -205,7 +203,7 @@ func (p *Pool) awaitTurn(ctx context.Context, turn *rate.Reservation, urgent *ra
 	}
 }
 
-// flush sends what has gathered, within its bound.
+// flush sends up to flushBytes of queued hints.
 func (p *Pool) flush(ctx context.Context) {
 	hints := p.batch.take(flushBytes, nil)
 	if p.batch.len() > 0 {
@@ -221,7 +219,7 @@ func (p *Pool) flush(ctx context.Context) {
 	}
 	outcome := &p.counts.sent
 	if len(members) == 0 {
-		outcome = &p.counts.dropped // the last one has just left
+		outcome = &p.counts.dropped // the last member has just left
 	}
 	for i := range hints {
 		outcome[hints[i].Kind].Add(1)
@@ -229,14 +227,14 @@ func (p *Pool) flush(ctx context.Context) {
 	p.metrics.flush.Record(ctx, int64(len(hints)))
 }
 
-// flush is one run of the sender.
+// flush holds the state of one flush.
 type flush struct {
 	pool    *Pool
 	encoder encoder
 	hints   []Hint
 }
 
-// pack sends to members of one role what they can use.
+// pack encodes the hints that a role uses and sends them to its members.
 func (f *flush) pack(role Role, to []member) {
 	e := &f.encoder
 	e.reset()
@@ -261,14 +259,14 @@ func (f *flush) pack(role Role, to []member) {
 
 func (f *flush) send(to []member) {
 	for _, m := range to {
-		// An error is a lost datagram like any other.
+		// A send error is treated like any other lost datagram.
 		if f.pool.list.SendBestEffort(m.node, f.encoder.buf) == nil {
 			f.pool.counts.datagrams[dirSent].Add(1)
 		}
 	}
 }
 
-// accept takes a payload from the library, whose buffer it is.
+// accept copies a payload from memberlist's buffer into the inbox.
 func (p *Pool) accept(payload []byte) {
 	if len(payload) > maxDatagram {
 		p.counts.datagrams[dirRejected].Add(1)
@@ -282,7 +280,7 @@ func (p *Pool) accept(payload []byte) {
 	}
 }
 
-// receiver hands out what has come in.
+// receiver decodes incoming payloads and passes their hints to Deps.Receive.
 func (p *Pool) receiver(ctx context.Context) {
 	var hints []Hint
 	for {
@@ -292,7 +290,7 @@ func (p *Pool) receiver(ctx context.Context) {
 		case payload := <-p.inbox:
 			list, err := decode(payload, hints[:0])
 			if err != nil {
-				if !errors.Is(err, errVersion) { // which is nobody's fault
+				if !errors.Is(err, errVersion) { // other versions are expected during an upgrade
 					p.deps.Log.DebugContext(ctx, "hints cannot be read", slog.Int(logging.KeyBytes, len(payload)), logging.Err(err))
 				}
 				p.counts.datagrams[dirRejected].Add(1)

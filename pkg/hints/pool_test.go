@@ -32,9 +32,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay(
 var installation = uuid.UUID{15: 42}
 
 const (
-	heartbeat = 100 * time.Millisecond
-	timeout   = 20 * time.Second
-	look      = 200 * time.Millisecond
+	heartbeat         = 100 * time.Millisecond
+	timeout           = 20 * time.Second
+	discoveryInterval = 200 * time.Millisecond
 )
 
 // node is one pool of a test.
@@ -44,7 +44,7 @@ type node struct {
 	wire *wire
 	stop func() error
 
-	mu  sync.Mutex
+	mu  sync.Mutex // protects got
 	got []hints.Hint
 }
 
@@ -62,11 +62,11 @@ func (n *node) received() []hints.Hint {
 
 func (n *node) has(h hints.Hint) bool { return slices.Contains(n.received(), h) }
 
-// wire stands between a pool and the network.
+// wire is a transport that can drop or alter a pool's traffic.
 type wire struct {
 	memberlist.Transport
-	mu     sync.Mutex
-	cut    map[string]bool // addresses that are out of reach
+	mu     sync.Mutex      // protects cut and filter
+	cut    map[string]bool // unreachable addresses
 	filter func(b []byte, send func([]byte))
 	most   atomic.Int64 // bytes of the largest packet
 }
@@ -91,7 +91,7 @@ func (w *wire) blocked(addr string) bool {
 func (w *wire) WriteTo(b []byte, addr string) (time.Time, error) {
 	w.most.Store(max(w.most.Load(), int64(len(b))))
 	if w.blocked(addr) {
-		return time.Now(), nil // lost on the way
+		return time.Now(), nil // silently dropped
 	}
 	w.mu.Lock()
 	filter := w.filter
@@ -122,16 +122,16 @@ func ports(t *testing.T, n int) []int {
 	return list
 }
 
-// options of one node.
+// options configures one node.
 type options struct {
-	port   int
-	peers  []int
-	role   hints.Role
-	secret string
-	id     uuid.UUID
-	limit  int
-	calm   bool // probe rarely, for a test that floods the port or needs everybody
-	rest   bool // flush once
+	port       int
+	peers      []int
+	role       hints.Role
+	secret     string
+	id         uuid.UUID
+	limit      int
+	slowProbes bool // probe rarely, so that no member is declared dead under load
+	oneFlush   bool // flush automatically only once
 }
 
 func start(t *testing.T, o options) *node {
@@ -150,7 +150,7 @@ func start(t *testing.T, o options) *node {
 		Enabled: true, Peers: strings.Join(peers, ","), Port: o.port, BindAddr: "127.0.0.1", Secret: config.Secret(o.secret),
 		Heartbeat: heartbeat, DeadThreshold: 5 * heartbeat,
 	}
-	if o.calm {
+	if o.slowProbes {
 		cfg.Heartbeat, cfg.DeadThreshold = 20*heartbeat, 100*heartbeat
 	}
 	n := &node{port: o.port}
@@ -161,9 +161,9 @@ func start(t *testing.T, o options) *node {
 		Installation: func(context.Context) (uuid.UUID, error) { return o.id, nil },
 	})
 	require.NoError(t, err)
-	n.Hurry(look)
-	if o.rest {
-		n.Rest()
+	n.SetDiscoveryInterval(discoveryInterval)
+	if o.oneFlush {
+		n.LimitToOneFlush()
 	}
 	if o.limit > 0 {
 		n.Limit(o.limit)
@@ -207,7 +207,7 @@ func pool(t *testing.T, n int, adjust func(i int, o *options)) []*node {
 	return nodes
 }
 
-func together(t *testing.T, others int, nodes ...*node) {
+func awaitPeers(t *testing.T, others int, nodes ...*node) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return n.Stats().Alive != others })
@@ -218,13 +218,13 @@ func pushed(partition string, count int) hints.Hint {
 	return hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: "q", Partition: partition, Count: count}
 }
 
-func TestHintsReachEverybodyElse(t *testing.T) {
+func TestHintsReachAllOtherMembers(t *testing.T) {
 	t.Parallel()
 	for name, secret := range map[string]string{"encrypted": "sesame", "open": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			nodes := pool(t, 3, func(_ int, o *options) { o.secret = secret })
-			together(t, 2, nodes...)
+			awaitPeers(t, 2, nodes...)
 			for _, h := range all() {
 				nodes[0].Send(h)
 			}
@@ -233,8 +233,8 @@ func TestHintsReachEverybodyElse(t *testing.T) {
 				require.Eventually(t, func() bool { return len(n.received()) == len(want) }, timeout, time.Millisecond)
 				require.ElementsMatch(t, want, n.received())
 			}
-			require.Empty(t, nodes[0].received(), "nothing comes back")
-			// Hints are counted after they have left.
+			require.Empty(t, nodes[0].received(), "the sender does not receive its own hints")
+			// Hints are counted after they are sent.
 			require.Eventually(t, func() bool { return nodes[0].Stats().Sent >= int64(len(want)) }, timeout, time.Millisecond)
 			s := nodes[0].Stats()
 			require.Equal(t, int64(len(want)), s.Sent)
@@ -247,14 +247,14 @@ func TestHintsReachEverybodyElse(t *testing.T) {
 	}
 }
 
-func TestRolesGetWhatTheyCanUse(t *testing.T) {
+func TestRolesReceiveOnlyTheirKinds(t *testing.T) {
 	t.Parallel()
 	nodes := pool(t, 3, func(i int, o *options) {
 		if i > 0 {
 			o.role = []hints.Role{hints.Broker, hints.Sweeper, "auditor"}[i]
 		}
 	})
-	together(t, 2, nodes...)
+	awaitPeers(t, 2, nodes...)
 	due := hints.Hint{Kind: hints.TimerDue, At: time.UnixMilli(5)}
 	flags := hints.Hint{Kind: hints.FlagsChanged}
 	for _, h := range []hints.Hint{pushed("p", 1), due, flags} {
@@ -264,26 +264,26 @@ func TestRolesGetWhatTheyCanUse(t *testing.T) {
 		return len(nodes[1].received()) >= 2 && len(nodes[2].received()) >= 3
 	}, timeout, time.Millisecond)
 	require.ElementsMatch(t, []hints.Hint{due, flags}, nodes[1].received())
-	require.Len(t, nodes[2].received(), 3, "what a later version needs is not known here")
+	require.Len(t, nodes[2].received(), 3, "an unknown role receives every kind")
 
-	// Nobody is left who could use it.
+	// No remaining member uses this kind.
 	require.NoError(t, nodes[2].stop())
-	together(t, 1, nodes[:2]...)
+	awaitPeers(t, 1, nodes[:2]...)
 	nodes[0].Send(pushed("p", 1))
 	require.Equal(t, int64(3), nodes[0].Stats().Sent)
 }
 
-func TestABurstIsMergedPacedAndBounded(t *testing.T) {
+func TestBurstIsMergedThrottledAndBounded(t *testing.T) {
 	t.Parallel()
 	const most = 3000
-	nodes := pool(t, 2, func(_ int, o *options) { o.limit, o.calm = most, true })
-	together(t, 1, nodes...)
+	nodes := pool(t, 2, func(_ int, o *options) { o.limit, o.slowProbes = most, true })
+	awaitPeers(t, 1, nodes...)
 	release := make(chan struct{})
 	entered := make(chan struct{}, 1)
 	nodes[0].wire.mu.Lock()
 	long := strings.Repeat("x", 900)
 	nodes[0].wire.filter = func(b []byte, send func([]byte)) {
-		if len(b) > len(long) { // holds the sender, not the probes
+		if len(b) > len(long) { // block the hint sender, but not the probes
 			select {
 			case entered <- struct{}{}:
 			default:
@@ -304,18 +304,18 @@ func TestABurstIsMergedPacedAndBounded(t *testing.T) {
 	close(release)
 	require.Eventually(t, func() bool { return nodes[0].Stats().Sent == most+1 }, timeout, time.Millisecond)
 	require.LessOrEqual(t, nodes[0].wire.most.Load(), int64(hints.MaxDatagram))
-	// What the kernel dropped is no matter; the rest has both marks of its partition.
+	// The kernel may drop datagrams. Every hint that arrives must be the merge of both sends.
 	require.Eventually(t, func() bool { return len(nodes[1].received()) > most/100 }, timeout, 10*time.Millisecond)
 	for _, h := range nodes[1].received() {
 		require.True(t, h.Count == 2 || h.Partition == "first"+long)
 	}
 }
 
-func TestAFlushIsBounded(t *testing.T) {
+func TestFlushIsBounded(t *testing.T) {
 	t.Parallel()
-	nodes := pool(t, 2, func(_ int, o *options) { o.rest = true })
-	together(t, 1, nodes...)
-	nodes[0].Send(pushed("first", 1)) // goes at once; then the sender rests
+	nodes := pool(t, 2, func(_ int, o *options) { o.oneFlush = true })
+	awaitPeers(t, 1, nodes...)
+	nodes[0].Send(pushed("first", 1)) // uses up the only automatic flush
 	require.Eventually(t, func() bool { return nodes[0].Sent() == 1 }, timeout, time.Millisecond)
 	const size = 700
 	for i := range 2 * hints.FlushBytes / size {
@@ -333,24 +333,24 @@ func TestAFlushIsBounded(t *testing.T) {
 	require.Equal(t, int64(1+left), nodes[0].Sent())
 }
 
-func TestWordOfALeaseHasTurnsOfItsOwnAndNoMore(t *testing.T) {
+func TestLeaseHintsHaveSeparateRateLimit(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []hints.Kind{hints.Taken, hints.Released} {
-		nodes := pool(t, 2, func(_ int, o *options) { o.rest, o.calm = true, true })
-		together(t, 1, nodes...)
+		nodes := pool(t, 2, func(_ int, o *options) { o.oneFlush, o.slowProbes = true, true })
+		awaitPeers(t, 1, nodes...)
 		sent := func(n int64) func() bool { return func() bool { return nodes[0].Stats().Sent == n } }
-		nodes[0].Send(pushed("first", 1)) // goes at once; then the sender rests
+		nodes[0].Send(pushed("first", 1)) // uses up the only automatic flush
 		require.Eventually(t, sent(1), timeout, time.Millisecond)
 		nodes[0].Send(pushed("second", 1))
 		lease := hints.Hint{Kind: kind, Queue: "q", Partition: "p", Group: "g"}
 		nodes[0].Send(lease)
-		require.Eventually(t, sent(3), timeout, time.Millisecond, "what has waited goes along")
+		require.Eventually(t, sent(3), timeout, time.Millisecond, "queued hints are sent with the urgent one")
 		nodes[0].Send(lease)
 		require.Never(t, sent(4), 50*time.Millisecond, time.Millisecond)
 	}
 }
 
-func TestEqualHintsBecomeOne(t *testing.T) {
+func TestEqualHintsAreMerged(t *testing.T) {
 	t.Parallel()
 	early, late := time.UnixMilli(1000), time.UnixMilli(2000)
 	other := pushed("p", 1)
@@ -360,29 +360,29 @@ func TestEqualHintsBecomeOne(t *testing.T) {
 	}, hints.Take(
 		pushed("p", 2), hints.Hint{Kind: hints.TimerDue, At: late}, pushed("o", 1), other, hints.Hint{Kind: hints.TimerDue, At: early},
 		pushed("p", 3), hints.Hint{Kind: hints.TimerDue, At: late},
-	), "those of one queue are side by side")
+	), "hints are grouped by queue")
 }
 
-func TestAFullInboxDropsAndCounts(t *testing.T) {
+func TestFullInboxDropsAndCounts(t *testing.T) {
 	t.Parallel()
 	p, err := hints.New(hints.Config{}, hints.Deps{Log: logtest.New(t), Meter: noop.Meter{}})
 	require.NoError(t, err)
 	payload, _ := hints.Encode(pushed("p", 1))
 	for range hints.InboxLimit {
-		p.Accept(payload) // nobody reads
+		p.Accept(payload) // no receiver is running
 	}
 	require.Zero(t, p.Overrun())
 	p.Accept(payload)
 	require.Equal(t, int64(1), p.Overrun())
 }
 
-// A network that loses, repeats and reorders costs hints and nothing else.
-func TestABadNetworkOnlyCostsHints(t *testing.T) {
+// Packet loss, duplication and reordering may lose hints, but must never corrupt them.
+func TestUnreliableNetworkDoesNotCorruptHints(t *testing.T) {
 	t.Parallel()
 	nodes := pool(t, 3, nil)
-	together(t, 2, nodes...)
+	awaitPeers(t, 2, nodes...)
 	for _, n := range nodes {
-		var mu sync.Mutex
+		var mu sync.Mutex // protects held
 		var held []byte
 		n.wire.mu.Lock()
 		n.wire.filter = func(b []byte, send func([]byte)) {
@@ -390,7 +390,7 @@ func TestABadNetworkOnlyCostsHints(t *testing.T) {
 			defer mu.Unlock()
 			switch rand.IntN(4) {
 			case 0: // lost
-			case 1: // overtaken by the next
+			case 1: // reordered after the next packet
 				held = slices.Clone(b)
 			case 2:
 				send(b)
@@ -422,16 +422,16 @@ func TestABadNetworkOnlyCostsHints(t *testing.T) {
 	}
 }
 
-func TestASplitPoolHeals(t *testing.T) {
+func TestSplitPoolHeals(t *testing.T) {
 	t.Parallel()
 	nodes := pool(t, 3, nil)
-	together(t, 2, nodes...)
+	awaitPeers(t, 2, nodes...)
 	nodes[0].wire.block(address(nodes[1].port), address(nodes[2].port))
 	for _, n := range nodes[1:] {
 		n.wire.block(address(nodes[0].port))
 	}
-	together(t, 0, nodes[0])
-	together(t, 1, nodes[1:]...)
+	awaitPeers(t, 0, nodes[0])
+	awaitPeers(t, 1, nodes[1:]...)
 	nodes[1].Send(pushed("within", 1))
 	require.Eventually(t, func() bool { return nodes[2].has(pushed("within", 1)) }, timeout, time.Millisecond)
 	for _, p := range nodes[0].Stats().Peers {
@@ -441,7 +441,7 @@ func TestASplitPoolHeals(t *testing.T) {
 	for _, n := range nodes {
 		n.wire.block()
 	}
-	together(t, 2, nodes...)
+	awaitPeers(t, 2, nodes...)
 	nodes[0].Send(pushed("across", 1))
 	for _, n := range nodes[1:] {
 		require.Eventually(t, func() bool { return n.has(pushed("across", 1)) }, timeout, time.Millisecond)
@@ -458,18 +458,18 @@ func TestAnotherSecretNeverJoins(t *testing.T) {
 					o.secret = secret
 				}
 			})
-			together(t, 1, nodes[:2]...)
+			awaitPeers(t, 1, nodes[:2]...)
 			require.Eventually(t, func() bool {
 				return nodes[0].Stats().Refused > 2 && nodes[1].Stats().Refused > 2
 			}, timeout, 5*time.Millisecond)
-			together(t, 1, nodes[:2]...)
-			together(t, 0, nodes[2])
+			awaitPeers(t, 1, nodes[:2]...)
+			awaitPeers(t, 0, nodes[2])
 		})
 	}
 }
 
-// Two installations never merge, whatever their addresses and secrets are.
-func TestRule19AnotherInstallationNeverJoins(t *testing.T) {
+// Two installations never merge, regardless of addresses and secrets (invariant mesh-identity).
+func TestAnotherInstallationNeverJoins(t *testing.T) {
 	t.Parallel()
 	for name, secret := range map[string]string{"encrypted": "sesame", "open": ""} {
 		t.Run(name, func(t *testing.T) {
@@ -480,32 +480,32 @@ func TestRule19AnotherInstallationNeverJoins(t *testing.T) {
 					o.id = uuid.UUID{15: 43}
 				}
 			})
-			together(t, 1, nodes...)
+			awaitPeers(t, 1, nodes...)
 			require.Eventually(t, func() bool { return nodes[0].Stats().Refused > 2 }, timeout, 5*time.Millisecond)
 			nodes[0].Send(pushed("mine", 1))
 			require.Eventually(t, func() bool { return nodes[1].has(pushed("mine", 1)) }, timeout, time.Millisecond)
-			together(t, 1, nodes...)
+			awaitPeers(t, 1, nodes...)
 			require.Empty(t, nodes[2].received())
 			require.Empty(t, nodes[3].received())
 		})
 	}
 }
 
-// A process that starts again is a new member at the old address.
-func TestRule19EveryLifeHasANameOfItsOwn(t *testing.T) {
+// A restarted process joins as a new member at the same address (invariant mesh-identity).
+func TestRestartedProcessJoinsUnderNewName(t *testing.T) {
 	t.Parallel()
 	nodes := pool(t, 2, nil)
-	together(t, 1, nodes...)
+	awaitPeers(t, 1, nodes...)
 	require.NoError(t, nodes[1].stop())
-	together(t, 0, nodes[0])
+	awaitPeers(t, 0, nodes[0])
 	again := start(t, options{port: nodes[1].port, peers: []int{nodes[0].port, nodes[1].port}, secret: "sesame"})
 	require.NotEqual(t, nodes[1].Name(), again.Name())
-	together(t, 1, nodes[0], again)
+	awaitPeers(t, 1, nodes[0], again)
 	nodes[0].Send(pushed("p", 1))
 	require.Eventually(t, func() bool { return again.has(pushed("p", 1)) }, timeout, time.Millisecond)
 }
 
-func TestForgedPayloadsAreCountedAndForgotten(t *testing.T) {
+func TestInvalidPayloadsAreCountedAndDropped(t *testing.T) {
 	t.Parallel()
 	n := pool(t, 1, nil)[0]
 	good, _ := hints.Encode(pushed("p", 1))
@@ -526,11 +526,11 @@ func TestNothingIsBoundWithoutPeers(t *testing.T) {
 	require.Nil(t, c.Start)
 	require.Nil(t, c.Run)
 	require.Nil(t, c.Stop)
-	p.Send(pushed("p", 1)) // goes nowhere
+	p.Send(pushed("p", 1)) // ignored, because there are no members
 	require.Zero(t, p.Stats().Dropped)
 }
 
-func TestATakenPortIsNamed(t *testing.T) {
+func TestTakenPortIsNamed(t *testing.T) {
 	t.Parallel()
 	taken := pool(t, 1, nil)[0]
 	p, err := hints.New(hints.Config{
@@ -543,14 +543,14 @@ func TestATakenPortIsNamed(t *testing.T) {
 	require.ErrorContains(t, p.Start(t.Context()), "QUEEN_MESH_PORT")
 }
 
-func TestAddressForPeers(t *testing.T) {
+func TestAdvertisedAddress(t *testing.T) {
 	t.Parallel()
 	free := ports(t, 2)
 	for advertised, want := range map[string]string{
 		"127.0.0.1":      address(free[0]),
 		"127.0.0.9:4711": "127.0.0.9:4711",
 		"localhost:4711": "127.0.0.1:4711",
-		"no.such.name.":  address(free[0]), // bound there, and better than not to start
+		"no.such.name.":  address(free[0]), // falls back to the bind address instead of failing
 	} {
 		log, lines := logtest.NewRecorder()
 		p, err := hints.New(hints.Config{
@@ -574,7 +574,7 @@ func BenchmarkSend(b *testing.B) {
 	p.Want(hints.Broker)
 	partitions := make([]string, 1024)
 	for i := range partitions {
-		partitions[i] = fmt.Sprint("lane-", i)
+		partitions[i] = fmt.Sprint("partition-", i)
 	}
 	i := 0
 	for b.Loop() {
@@ -585,7 +585,7 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
-func TestPacketsOfAnySizeLeaveAPoolAtWork(t *testing.T) {
+func TestPoolSurvivesPacketsOfAnySize(t *testing.T) {
 	t.Parallel()
 	nodes := pool(t, 2, nil)
 	stranger, err := new(net.Dialer).DialContext(t.Context(), "udp", address(nodes[1].port))

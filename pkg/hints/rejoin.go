@@ -12,37 +12,37 @@ import (
 )
 
 const (
-	// LookInterval is how often the peers are resolved while one is missing.
+	// LookInterval is the interval of peer discovery while a peer is missing.
 	LookInterval = 3 * time.Second
-	// CalmInterval is how often they are while none is. A peer that gets lost is
-	// looked for at once.
+	// CalmInterval is the interval of peer discovery while all peers are members. Losing a peer
+	// triggers discovery immediately.
 	CalmInterval = 15 * time.Second
-	// aliasMemory is how long an address is left alone that answered and then was no
-	// member's: this process under another address, or one behind a translator.
+	// aliasMemory is how long discovery skips an address that accepted a join but is not the
+	// address of any member. It belongs to this process or to a peer behind NAT.
 	aliasMemory = 30 * time.Second
-	// joins is how many addresses are tried at once.
+	// joins is the maximum number of concurrent join attempts.
 	joins = 4
 )
 
-// place is one resolved address of a configured peer.
-type place struct {
+// peerAddr is one resolved address of a configured peer.
+type peerAddr struct {
 	peer peer
 	addr netip.AddrPort // zero when the name could not be resolved
 }
 
-// places is where peers were found at the last look.
-type places struct {
-	mu    sync.Mutex
-	list  []place
-	alias map[netip.AddrPort]time.Time // until when to leave it alone
+// peerAddrs holds the result of the last discovery.
+type peerAddrs struct {
+	mu    sync.Mutex // protects list and alias
+	list  []peerAddr
+	alias map[netip.AddrPort]time.Time // time until which discovery skips the address
 }
 
-// seek keeps the pool in one piece.
-func (p *Pool) seek(ctx context.Context) {
+// discoverLoop runs discovery periodically and whenever a peer is lost, which heals a split pool.
+func (p *Pool) discoverLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		pause := p.timing.look
-		if p.look(ctx) {
-			pause = p.timing.calm
+		pause := p.timing.retry
+		if p.discover(ctx) {
+			pause = p.timing.refresh
 		}
 		t := time.NewTimer(lifecycle.Backoff(0, pause, pause))
 		select {
@@ -55,13 +55,13 @@ func (p *Pool) seek(ctx context.Context) {
 	}
 }
 
-// look resolves the peers and asks those that are no members to join. It reports
-// whether all of them are.
-func (p *Pool) look(ctx context.Context) (complete bool) {
+// discover resolves the peers and joins those that are not members. It reports whether all of them
+// were members already.
+func (p *Pool) discover(ctx context.Context) (complete bool) {
 	found := p.resolve(ctx)
-	p.places.mu.Lock()
-	p.places.list = found
-	p.places.mu.Unlock()
+	p.addrs.mu.Lock()
+	p.addrs.list = found
+	p.addrs.mu.Unlock()
 
 	complete = true
 	var g errgroup.Group
@@ -71,7 +71,7 @@ func (p *Pool) look(ctx context.Context) (complete bool) {
 			complete = false
 			continue
 		}
-		if p.here(f.addr) {
+		if p.isConnected(f.addr) {
 			continue
 		}
 		complete = false
@@ -83,37 +83,37 @@ func (p *Pool) look(ctx context.Context) (complete bool) {
 	return complete
 }
 
-func (p *Pool) resolve(ctx context.Context) []place {
-	var found []place
+func (p *Pool) resolve(ctx context.Context) []peerAddr {
+	var found []peerAddr
 	seen := make(map[netip.AddrPort]bool)
 	for _, q := range p.cfg.peers() {
 		addrs, err := lookupAll(ctx, q.host)
 		if err != nil || len(addrs) == 0 {
-			found = append(found, place{peer: q})
+			found = append(found, peerAddr{peer: q})
 			continue
 		}
 		for _, a := range addrs {
 			at := netip.AddrPortFrom(a, uint16(q.port)) //nolint:gosec // ports were checked
 			if !seen[at] {
 				seen[at] = true
-				found = append(found, place{q, at})
+				found = append(found, peerAddr{q, at})
 			}
 		}
 	}
 	return found
 }
 
-// here says that nothing has to be done about an address.
-func (p *Pool) here(at netip.AddrPort) bool {
+// isConnected reports whether the address is a member or a known alias, and so needs no join.
+func (p *Pool) isConnected(at netip.AddrPort) bool {
 	if p.isMember(at) {
 		return true
 	}
-	p.places.mu.Lock()
-	defer p.places.mu.Unlock()
-	return time.Now().Before(p.places.alias[at])
+	p.addrs.mu.Lock()
+	defer p.addrs.mu.Unlock()
+	return time.Now().Before(p.addrs.alias[at])
 }
 
-// isMember says that the address is that of a live member or of this process.
+// isMember reports whether the address belongs to a live member or to this process.
 func (p *Pool) isMember(at netip.AddrPort) bool {
 	text := at.String()
 	if text == p.self {
@@ -127,24 +127,24 @@ func (p *Pool) isMember(at netip.AddrPort) bool {
 	return false
 }
 
-// join exchanges states with an address.
+// join exchanges membership state with an address.
 func (p *Pool) join(at netip.AddrPort) error {
 	if p.stopping.Load() {
 		return nil
 	}
 	if _, err := p.list.Join([]string{at.String()}); err != nil {
-		return err // nobody there, or nobody of ours; the library has logged it
+		return err // unreachable or from another pool; memberlist has logged it
 	}
 	if !p.isMember(at) {
-		p.places.mu.Lock()
-		p.places.alias[at] = time.Now().Add(aliasMemory)
-		p.places.mu.Unlock()
+		p.addrs.mu.Lock()
+		p.addrs.alias[at] = time.Now().Add(aliasMemory)
+		p.addrs.mu.Unlock()
 	}
 	return nil
 }
 
 func (p *Pool) forgetAliases() {
-	p.places.mu.Lock()
-	defer p.places.mu.Unlock()
-	clear(p.places.alias)
+	p.addrs.mu.Lock()
+	defer p.addrs.mu.Unlock()
+	clear(p.addrs.alias)
 }

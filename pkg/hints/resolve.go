@@ -46,8 +46,8 @@ func lookup(ctx context.Context, host string) (net.IP, error) {
 	return list[0].AsSlice(), nil
 }
 
-// hostAddr finds an address of this machine that others can reach: that of its
-// name, else of an interface, else the loopback.
+// hostAddr returns an address of this machine that peers can reach. It tries the host name, then
+// the interfaces, and falls back to loopback.
 func hostAddr(ctx context.Context) net.IP {
 	if name, err := os.Hostname(); err == nil {
 		if ip, err := lookup(ctx, name); err == nil && !ip.IsLoopback() && !ip.IsUnspecified() {

@@ -5,42 +5,42 @@ import (
 	"slices"
 )
 
-// Stats is the state of a pool, for people.
+// Stats is a snapshot of a pool for the status routes.
 type Stats struct {
 	Port  int
 	Alive int // other members
 	Peers []PeerStatus
-	// Hints that were sent, received and dropped; calls that were refused.
+	// Sent, Received and Dropped count hints. Refused counts rejected datagrams and streams.
 	Sent, Received, Dropped, Refused int64
 }
 
-// PeerStatus is one address of a configured peer, this process among them.
+// PeerStatus describes one address of a configured peer, which may be this process.
 type PeerStatus struct {
 	Host      string
 	Port      int
-	IP        string // empty when the name has no address now
+	IP        string // empty if the name does not resolve
 	Connected bool
 }
 
-// Stats answers without asking anybody.
+// Stats returns the current statistics without network calls.
 func (p *Pool) Stats() Stats {
 	s := Stats{
 		Port: p.cfg.Port, Alive: len(p.members.snapshot()),
 		Sent: total(&p.counts.sent), Received: total(&p.counts.received), Dropped: total(&p.counts.dropped),
 		Refused: p.counts.datagrams[dirRejected].Load(),
 	}
-	p.places.mu.Lock()
-	list := p.places.list
-	p.places.mu.Unlock()
-	if list == nil { // before the first look
+	p.addrs.mu.Lock()
+	list := p.addrs.list
+	p.addrs.mu.Unlock()
+	if list == nil { // discovery has not run yet
 		for _, q := range p.cfg.peers() {
-			list = append(list, place{peer: q})
+			list = append(list, peerAddr{peer: q})
 		}
 	}
 	for _, f := range list {
 		st := PeerStatus{Host: f.peer.host, Port: f.peer.port}
 		if f.addr.IsValid() {
-			st.IP, st.Connected = f.addr.Addr().String(), p.here(f.addr)
+			st.IP, st.Connected = f.addr.Addr().String(), p.isConnected(f.addr)
 		}
 		s.Peers = append(s.Peers, st)
 	}

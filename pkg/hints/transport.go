@@ -15,18 +15,20 @@ import (
 )
 
 const (
-	// largestPacket is what UDP can carry: a longer one than ours is refused whole, not cut.
+	// largestPacket is the UDP maximum, so that an oversized packet is rejected instead of
+	// truncated.
 	largestPacket = 64 << 10
-	// receiveBuffer is asked of the kernel, for the bursts of many peers.
+	// receiveBuffer is the requested socket buffer size, which absorbs bursts from many peers.
 	receiveBuffer = 2 << 20
-	// afterFailure is the pause behind an accept or a read that has failed, for want of
+	// afterFailure is the pause after a failed accept or read, typically caused by a lack of
 	// descriptors or memory.
 	afterFailure = 50 * time.Millisecond
 )
 
-// transport carries the packets and streams of memberlist. The library's own is made for a
-// few packets a second: it takes 64 KiB of fresh memory for each, and wakes the monitor of the
-// runtime (package socket). For hundreds of them that was an eighth of a broker's time.
+// transport carries memberlist's packets and streams. The default transport is designed for a few
+// packets a second: it allocates 64 KiB for each and wakes the runtime's monitor thread (see
+// package socket). At hundreds of packets a second, that costs a significant share of a broker's
+// CPU.
 type transport struct {
 	tcp     *net.TCPListener
 	udp     socket.Packets
@@ -47,7 +49,7 @@ func listen(ip net.IP, port int) (*transport, error) {
 	if err != nil {
 		return nil, errors.Join(err, tcp.Close())
 	}
-	_ = udp.SetReadBuffer(receiveBuffer) // a smaller one loses hints sooner
+	_ = udp.SetReadBuffer(receiveBuffer) // best effort: a smaller buffer only drops more hints
 	t := &transport{
 		tcp: tcp, udp: socket.DirectPackets(udp),
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
@@ -81,7 +83,7 @@ func (t *transport) receive() {
 		if err != nil && !t.pause() {
 			return
 		}
-		if n == 0 { // the library takes the first byte for granted
+		if n == 0 { // memberlist reads the first byte without a length check
 			continue
 		}
 		select {
@@ -101,16 +103,17 @@ func (t *transport) pause() bool {
 	}
 }
 
-// FinalAdvertiseAddr implements memberlist.Transport. The pool has always chosen one.
+// FinalAdvertiseAddr implements memberlist.Transport. The pool always sets an address.
 func (*transport) FinalAdvertiseAddr(host string, port int) (net.IP, int, error) {
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
-		return nil, 0, fmt.Errorf("read the address for peers: %w", err)
+		return nil, 0, fmt.Errorf("parse the advertised address: %w", err)
 	}
 	return ip.Unmap().AsSlice(), port, nil
 }
 
-// WriteTo implements memberlist.Transport. Members are known by numbers, never by names.
+// WriteTo implements memberlist.Transport. Member addresses are always IP addresses, never host
+// names.
 func (t *transport) WriteTo(packet []byte, addr string) (time.Time, error) {
 	to, err := netip.ParseAddrPort(addr)
 	if err == nil {
@@ -124,7 +127,7 @@ func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // DialTimeout implements memberlist.Transport.
 func (*transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", addr, timeout) //nolint:noctx // the library has none to give
+	return net.DialTimeout("tcp", addr, timeout) // memberlist passes no context
 }
 
 // StreamCh implements memberlist.Transport.

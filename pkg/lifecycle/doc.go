@@ -1,3 +1,3 @@
-// Package lifecycle starts the parts of a process in order, stops them in the
-// reverse order under one deadline, and keeps loops running through errors.
+// Package lifecycle starts the components of a process in order, stops them in reverse order under
+// one deadline, and retries failing loops.
 package lifecycle

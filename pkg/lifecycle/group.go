@@ -16,9 +16,9 @@ const StopTimeoutDefault = 25 * time.Second
 var (
 	// ErrStop is the cause of the contexts that end because a component stops.
 	ErrStop = errors.New("stopping")
-	// ErrEnded is the failure of a component whose Run returned without one.
+	// ErrEnded is reported for a component whose Run returned nil before it was stopped.
 	ErrEnded = errors.New("ended by itself")
-	// ErrStopTimeout says that the deadline passed while something was stopping.
+	// ErrStopTimeout means that a component did not stop before the deadline.
 	ErrStopTimeout = errors.New("stop deadline passed")
 )
 
@@ -28,24 +28,25 @@ type Component struct {
 	// Start returns once the next component may start. Its context ends when
 	// the process is asked to stop.
 	Start func(ctx context.Context) error
-	// Run works until its context ends. Returning earlier, with or without an
-	// error, is a failure that stops the whole group.
+	// Run blocks until its context ends. Returning earlier, with or without an error, is a failure
+	// that stops the whole group.
 	Run func(ctx context.Context) error
-	// Stop releases what Start took; it is called before the context of Run
-	// ends, with the context that carries the deadline. A component with nothing
-	// but Stop exists from the beginning: it is released whatever else failed.
+	// Stop releases what Start acquired. It is called before Run's context ends, with a context
+	// that carries the stop deadline. A component that has only Stop counts as started from the
+	// beginning, so it is stopped even if another one fails to start.
 	Stop func(ctx context.Context) error
 }
 
 // Config tunes a group.
 type Config struct {
 	StopTimeout time.Duration // default StopTimeoutDefault
-	// StopDelay is how long a group that runs goes on after it was asked to stop. It is
-	// no part of StopTimeout.
+	// StopDelay is how long a running group keeps running after a stop request. It does not count
+	// towards StopTimeout.
 	StopDelay time.Duration
 	// Started is called once every component runs.
 	Started func()
-	// Asked is called when the group was asked to stop and StopDelay begins, if there is one.
+	// Asked is called when a stop is requested and StopDelay begins. It is not called if StopDelay
+	// is zero.
 	Asked func()
 	// Stopping is called when the stop begins, before the first component stops.
 	Stopping func()
@@ -75,12 +76,12 @@ func NewGroup(cfg Config, log *slog.Logger) *Group {
 	return &Group{cfg: cfg, log: log}
 }
 
-// Add appends a component. Later ones may rely on earlier ones.
+// Add appends a component, which may depend on those added before it.
 func (g *Group) Add(c Component) { g.components = append(g.components, c) }
 
-// Run starts the components, waits until ctx ends or one of them fails, and
-// stops them, after a delay where it was asked to. A group runs once. The error names the component that failed and
-// those that did not stop in time; a stop that was asked for and went well is nil.
+// Run starts the components, waits until ctx ends or one of them fails, and stops them. If ctx
+// ends, it waits for StopDelay first. The error names the component that failed and any that did
+// not stop in time, and is nil after a clean stop. A group can run only once.
 func (g *Group) Run(ctx context.Context) error {
 	g.failures = make(chan error, len(g.components))
 	cause := g.startAll(ctx)
@@ -90,15 +91,16 @@ func (g *Group) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			cause = g.goOn()
+			cause = g.awaitStopDelay()
 		case cause = <-g.failures:
 		}
 	}
 	return errors.Join(cause, g.stopAll(ctx))
 }
 
-// goOn lets the delay pass, or reports what failed meanwhile.
-func (g *Group) goOn() error {
+// awaitStopDelay waits for StopDelay. It returns early with the error of a component that fails
+// meanwhile.
+func (g *Group) awaitStopDelay() error {
 	if g.cfg.StopDelay <= 0 {
 		return nil
 	}
@@ -115,8 +117,8 @@ func (g *Group) goOn() error {
 	}
 }
 
-// startAll starts in order. After a failure, or once ctx has ended, which is no
-// failure, it only takes in what exists already.
+// startAll starts the components in order. After a failure or a stop request, it only registers the
+// stop-only components. A stop request is not an error.
 func (g *Group) startAll(ctx context.Context) error {
 	starting, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -140,8 +142,8 @@ func (g *Group) startAll(ctx context.Context) error {
 	return failure
 }
 
-// startOne reports whether the component has started, and what failed: it, or an
-// earlier one meanwhile. In that case its start is called off.
+// startOne starts c, and reports whether it started and any failure. If an earlier component fails
+// meanwhile, it cancels the start and returns that failure.
 func (g *Group) startOne(ctx context.Context, cancel context.CancelFunc, c Component) (started bool, failure error) {
 	result := make(chan error, 1)
 	go func() { result <- c.start(ctx) }()
@@ -164,8 +166,8 @@ func (c Component) start(ctx context.Context) error {
 	return c.Start(ctx)
 }
 
-// launch runs the component on a context that only its own stop ends: a loop
-// must not end before those that rely on it.
+// launch runs the component on a context that is cancelled only by its own stop, so that it
+// outlives the components that depend on it.
 func (g *Group) launch(ctx context.Context, c Component) *running {
 	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	r := &running{Component: c, cancel: cancel, done: make(chan struct{})}
@@ -205,12 +207,12 @@ func (g *Group) stopAll(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// lastChance is how long a component may take to notice its end when another
-// one has used up the deadline, so that only the culprit is blamed.
+// lastChance is the extra time that each component gets after the deadline has passed, so that only
+// the slow component is reported.
 const lastChance = 100 * time.Millisecond
 
-// stop gives every component its turn even after the deadline: cancelling is
-// free, and what can be released at once still is.
+// stop stops the component even after the deadline, because cancelling and releasing resources is
+// usually immediate.
 func (r *running) stop(ctx context.Context) error {
 	var err error
 	if r.Stop != nil {

@@ -17,9 +17,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// journal notes what happened, in order.
+// journal records events in order.
 type journal struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // protects events
 	events []string
 }
 
@@ -113,20 +113,20 @@ func TestGroupNamesWhatFailedAndStopsTheRest(t *testing.T) {
 	}
 }
 
-// TestGroupGoesOnForTheDelay uses the clock of the bubble.
-func TestGroupGoesOnForTheDelay(t *testing.T) {
+// The test runs on the synctest clock.
+func TestGroupKeepsRunningDuringStopDelay(t *testing.T) {
 	t.Parallel()
 	boom := errors.New("boom")
 	for name, tc := range map[string]struct {
 		delay  time.Duration
-		fails  time.Duration // of a component, after the group was asked to stop
+		fails  time.Duration // when a component fails, counted from the stop request
 		want   error
 		took   time.Duration
 		events []string
 	}{
-		"none":                 {0, time.Hour, nil, 0, []string{"stopping"}},
-		"whole":                {time.Minute, time.Hour, nil, time.Minute, []string{"asked", "stopping"}},
-		"cut short by a fault": {time.Minute, time.Second, boom, time.Second, []string{"asked", "stopping"}},
+		"none":                   {0, time.Hour, nil, 0, []string{"stopping"}},
+		"whole":                  {time.Minute, time.Hour, nil, time.Minute, []string{"asked", "stopping"}},
+		"cut short by a failure": {time.Minute, time.Second, boom, time.Second, []string{"asked", "stopping"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -184,7 +184,7 @@ func TestGroupGivesUpStartingWhenAStartedComponentFails(t *testing.T) {
 	})
 }
 
-func TestGroupStopsWhatStartedAlthoughItWasGivenUp(t *testing.T) {
+func TestGroupStopsComponentThatStartedDespiteCancel(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
@@ -226,7 +226,7 @@ func TestGroupCancelledBeforeItStartsOnlyReleases(t *testing.T) {
 	require.Equal(t, []string{"stopping", "release held"}, j.events)
 }
 
-func TestGroupReleasesWhatExistsWhenAnEarlierStartFails(t *testing.T) {
+func TestGroupStopsStopOnlyComponentsAfterFailedStart(t *testing.T) {
 	t.Parallel()
 	var j journal
 	g := newGroup(t, &j, 0)
@@ -237,7 +237,7 @@ func TestGroupReleasesWhatExistsWhenAnEarlierStartFails(t *testing.T) {
 	require.Equal(t, []string{"stopping", "release held"}, j.events)
 }
 
-func TestGroupNamesWhatDoesNotStopWithinTheDeadline(t *testing.T) {
+func TestGroupReportsComponentThatMissesStopDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var j journal
@@ -252,7 +252,7 @@ func TestGroupNamesWhatDoesNotStopWithinTheDeadline(t *testing.T) {
 		err := g.Run(ctx)
 		require.ErrorIs(t, err, lifecycle.ErrStopTimeout)
 		require.EqualError(t, err, "stop deaf: stop deadline passed")
-		require.Less(t, time.Since(began), 4*time.Second) // of the bubble's own clock
+		require.Less(t, time.Since(began), 4*time.Second) // on the synctest clock
 		require.Contains(t, j.events, "ended a")
 	})
 }

@@ -16,7 +16,7 @@ func TestListenSaysWhichVariableToChange(t *testing.T) {
 
 	_, err = lifecycle.Listen(t.Context(), ln.Addr().String(), "PORT")
 	require.ErrorContains(t, err, "another process uses this port, change PORT")
-	// TEST-NET-1 is nobody's address.
+	// TEST-NET-1 is never assigned to a machine.
 	_, err = lifecycle.Listen(t.Context(), "192.0.2.1:0", "QUEEN_BIND_ADDR")
 	require.ErrorContains(t, err, "not an address of this machine, change QUEEN_BIND_ADDR")
 	_, err = lifecycle.Listen(t.Context(), "127.0.0.1:99999", "PORT")

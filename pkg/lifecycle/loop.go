@@ -15,8 +15,8 @@ const (
 	LoopBackoffMax = 30 * time.Second
 )
 
-// Loop repeats one piece of work. An error is logged and followed by a growing
-// pause; it never ends the loop.
+// Loop calls RunOnce repeatedly. It logs errors and retries with backoff, so an error never ends
+// the loop.
 type Loop struct {
 	Name     string
 	Interval time.Duration // pause after a success
@@ -24,13 +24,13 @@ type Loop struct {
 	Log      *slog.Logger
 }
 
-// Run works until ctx ends; it is a Component's Run.
+// Run loops until ctx ends. It can be used as a Component's Run.
 func (l Loop) Run(ctx context.Context) error {
 	for failures := 0; ctx.Err() == nil; {
 		pause := jitter(l.Interval)
 		if err := l.RunOnce(ctx); err == nil {
 			failures = 0
-		} else if ctx.Err() == nil { // else it failed because it is being stopped
+		} else if ctx.Err() == nil { // an error during shutdown is not a failure
 			pause = Backoff(failures, LoopBackoffMin, LoopBackoffMax)
 			failures++
 			l.Log.WarnContext(ctx, "loop failed and will try again", slog.String(logging.KeyComponent, l.Name),
@@ -41,8 +41,8 @@ func (l Loop) Run(ctx context.Context) error {
 	return nil
 }
 
-// Backoff is the pause before another attempt after the given number of earlier
-// failures (from 0): doubling from low up to high, jittered.
+// Backoff returns the delay before the next attempt after the given number of earlier failures. It
+// doubles from low up to high, with jitter.
 func Backoff(failures int, low, high time.Duration) time.Duration {
 	d := low
 	for range failures {
@@ -54,7 +54,7 @@ func Backoff(failures int, low, high time.Duration) time.Duration {
 	return jitter(min(d, high))
 }
 
-// jitter spreads a pause over ±10 %, so that replicas do not move in step.
+// jitter varies d by ±10 %, so that replicas do not run in lockstep.
 func jitter(d time.Duration) time.Duration {
 	if d <= 0 {
 		return 0
@@ -62,7 +62,7 @@ func jitter(d time.Duration) time.Duration {
 	return d - d/10 + rand.N(d/5+1)
 }
 
-// Sleep waits, and reports false when ctx ended first.
+// Sleep waits for d, and returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

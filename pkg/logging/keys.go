@@ -1,7 +1,7 @@
 package logging
 
-// Keys of log attributes, of all services. Messages are constant; what varies is an
-// attribute, and what is the same thing has the same key everywhere.
+// Log attribute keys of all services. Log messages are constant and variable data goes in
+// attributes. Use the same key for the same thing everywhere.
 const (
 	KeyAddr            = "addr"
 	KeyAdmissionBudget = "adm_budget"
@@ -30,7 +30,7 @@ const (
 	KeyDue             = "due"
 	KeyEffective       = "effective"
 	KeyElapsed         = "elapsed"
-	// KeyElapsedMs is for lines that others than people read.
+	// KeyElapsedMs is for lines that are parsed by programs.
 	KeyElapsedMs      = "elapsed_ms"
 	KeyEnabled        = "enabled"
 	KeyError          = "error"
@@ -55,7 +55,7 @@ const (
 	KeyMember         = "member"
 	KeyMethod         = "method"
 	KeyMetricsPurged  = "metrics_purged"
-	// KeyNotLogged is how many lines of the kind were left out since the one before.
+	// KeyNotLogged is the number of similar lines suppressed since the previous one.
 	KeyNotLogged    = "not_logged"
 	KeyObjects      = "objects"
 	KeyOffset       = "offset"
@@ -113,7 +113,7 @@ const (
 	KeyStatement         = "statement"
 	KeyStatementTimeout  = "statement_timeout"
 	KeyStatus            = "status"
-	// KeyStep is a part of some work.
+	// KeyStep names a step of a larger job.
 	KeyStep       = "step"
 	KeySwitch     = "switch"
 	KeyTenant     = "tenant"
@@ -132,7 +132,7 @@ const (
 	KeyWheel      = "wheel"
 )
 
-// Keys of what moved in an interval, by the second.
+// Keys of per-second rates in the periodic statistics log line.
 const (
 	KeyAckFailedRate    = "ack_failed_s"
 	KeyAckRate          = "ack_s"

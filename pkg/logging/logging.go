@@ -16,16 +16,16 @@ const (
 	LevelOff   = slog.LevelError + 1000
 )
 
-// Config says what is logged and how.
+// Config sets the log level and format.
 type Config struct {
-	// Level is the least level that is logged. RUST_LOG is the older name and
-	// wins, as operators of the original system expect.
+	// Level is the minimum level to log. RUST_LOG takes precedence over LOG_LEVEL, as in the
+	// original Queen.
 	Level Level `envconfig:"RUST_LOG" alias:"LOG_LEVEL" default:"info"`
-	// JSON switches from text to one JSON object a line.
+	// JSON switches from text to one JSON object per line.
 	JSON bool `envconfig:"QUEEN_LOG_JSON" default:"false"`
 }
 
-// Level is a log level as an operator writes it.
+// Level is a log level that is parsed from and printed as its name.
 type Level slog.Level
 
 // UnmarshalText accepts the level names in any case.
@@ -90,5 +90,5 @@ func (h spanHandler) WithGroup(name string) slog.Handler {
 	return spanHandler{h.Handler.WithGroup(name)}
 }
 
-// Err is the attribute of an error.
+// Err returns the log attribute for an error.
 func Err(err error) slog.Attr { return slog.Any(KeyError, err) }

@@ -2,15 +2,15 @@ package logging
 
 import "time"
 
-// Quiet lets one line of a kind through in a while. It is not safe for concurrent use.
+// Quiet rate-limits one kind of log line. It is not safe for concurrent use.
 type Quiet struct {
-	Every time.Duration // the least time between two lines
+	Every time.Duration // minimum time between two lines
 
 	last time.Time
 	left int
 }
 
-// Speak tells whether the line may be written, and how many were left out before.
+// Speak reports whether the line may be logged, and how many were suppressed before it.
 func (q *Quiet) Speak() (left int, ok bool) {
 	now := time.Now()
 	if !q.last.IsZero() && now.Sub(q.last) < q.Every {

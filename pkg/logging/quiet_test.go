@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-func TestQuietCountsWhatItLeavesOut(t *testing.T) {
+func TestQuietCountsSuppressedLines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		q := logging.Quiet{Every: time.Minute}

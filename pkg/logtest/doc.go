@@ -1,3 +1,3 @@
-// Package logtest gives tests a logger that writes to the test's own log, and
-// one whose lines they can look at.
+// Package logtest provides two loggers for tests: one that writes to the test log, and one that
+// records its lines for inspection.
 package logtest

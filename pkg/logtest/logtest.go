@@ -18,7 +18,7 @@ func New(t testing.TB) *slog.Logger {
 }
 
 type testWriter struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // protects closed, and is held while writing to t
 	t      testing.TB
 	closed bool
 }
@@ -38,26 +38,26 @@ func (w *testWriter) close() {
 	w.closed = true
 }
 
-// Recorder keeps what was logged.
+// Recorder stores log output.
 type Recorder struct {
-	mu  sync.Mutex
+	mu  sync.Mutex // protects buf
 	buf bytes.Buffer
 }
 
-// NewRecorder returns a logger of all levels and the recorder of its lines.
+// NewRecorder returns a logger with all levels enabled, and the Recorder that it writes to.
 func NewRecorder() (*slog.Logger, *Recorder) {
 	r := &Recorder{}
 	return slog.New(slog.NewTextHandler(r, &slog.HandlerOptions{Level: slog.LevelDebug - 4})), r
 }
 
-// Write appends one line; it is for the logger.
+// Write implements io.Writer for the logger.
 func (r *Recorder) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.buf.Write(p)
 }
 
-// String returns everything logged so far, one line a record.
+// String returns everything logged so far, one line per record.
 func (r *Recorder) String() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,4 +1,3 @@
-// Package opsserver is the listener for operators that every service has, apart
-// from what it serves to clients: liveness, readiness, health, metrics and, when
-// enabled, profiles.
+// Package opsserver is the operations listener of every service, separate from the client API. It
+// serves liveness, readiness, health, metrics and, if enabled, profiles.
 package opsserver

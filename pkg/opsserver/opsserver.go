@@ -24,16 +24,16 @@ const (
 	variable          = "QUEEN_OPS_ADDR"
 )
 
-// Config says where to listen.
+// Config configures the listener.
 type Config struct {
-	// Addr is host:port; an empty text switches the listener off.
+	// Addr is host:port. An empty value disables the listener.
 	Addr string `envconfig:"QUEEN_OPS_ADDR" default:":6640"`
-	// Profiles serves Go's pprof. Profiles slow a process down and show its
-	// inside, so they have to be asked for.
+	// Profiles enables Go's pprof routes. They are off by default because profiling slows the
+	// process down and exposes its internals.
 	Profiles bool `envconfig:"QUEEN_PPROF" default:"false"`
 }
 
-// Validate refuses an address without a port.
+// Validate rejects an address without a port.
 func (c Config) Validate() error {
 	if c.Addr == "" {
 		return nil
@@ -44,13 +44,13 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Deps is what the routes report.
+// Deps are the dependencies of a Server.
 type Deps struct {
 	Log     *slog.Logger
 	Metrics http.Handler
-	// Ready is nil when the service can do its work.
+	// Ready returns nil if the service can do its work.
 	Ready func(ctx context.Context) error
-	// Health is nil when what the service depends on is reachable.
+	// Health returns nil if the service's dependencies are reachable.
 	Health func(ctx context.Context) error
 }
 
@@ -74,8 +74,8 @@ func New(cfg Config, deps Deps) *Server {
 	return s
 }
 
-// Component returns the server as a part of a process. With the listener off it
-// does nothing.
+// Component returns the server as a lifecycle component, which does nothing if the listener is
+// disabled.
 func (s *Server) Component() lifecycle.Component {
 	c := lifecycle.Component{Name: "operations listener"}
 	if s.cfg.Addr != "" {
@@ -96,7 +96,7 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// Addr is where the server listens; it is for after Start.
+// Addr returns the listening address. It is valid after Start.
 func (s *Server) Addr() string { return s.ln.Addr().String() }
 
 // Run serves until Stop.

@@ -8,16 +8,15 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// Array is an argument that writes itself in the binary form of a one-dimensional
-// array: see AppendArray. pgx goes through reflection for every element of a slice,
-// and lets the buffer grow from nothing for every statement, which copies the
-// blobs of a push several times.
+// Array is a query argument that encodes itself as a binary one-dimensional array. It avoids pgx's
+// generic encoder, which uses reflection for every element and grows its buffer from zero for every
+// statement, copying the blobs of a push several times.
 type Array interface {
 	// AppendArray appends the array to dst.
 	AppendArray(dst []byte) []byte
 }
 
-// Types of elements.
+// OIDs of the supported element types.
 const (
 	OIDBytea = pgtype.ByteaOID
 	OIDText  = pgtype.TextOID
@@ -26,8 +25,8 @@ const (
 	OIDUUID  = pgtype.UUIDOID
 )
 
-// AppendArrayHead begins an array of n elements. Each is its length as four bytes,
-// big-endian, and its binary form; a length of -1 is NULL.
+// AppendArrayHead appends the header of an array of n elements. Each element follows as a four-byte
+// big-endian length and its binary form. A length of -1 means NULL.
 func AppendArrayHead(dst []byte, element uint32, n int) []byte {
 	dimensions := uint32(1)
 	if n == 0 {
@@ -48,21 +47,21 @@ func AppendElement[T string | []byte](dst []byte, v T) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(v))), v...)
 }
 
-// AppendNull appends an element that is NULL.
+// AppendNull appends a NULL element.
 func AppendNull(dst []byte) []byte { return binary.BigEndian.AppendUint32(dst, ^uint32(0)) }
 
-// AppendInt4 appends an element of four bytes.
+// AppendInt4 appends an int4 element.
 func AppendInt4[T int | int32](dst []byte, v T) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, 4), uint32(int32(v)))
 }
 
-// AppendInt8 appends an element of eight bytes.
+// AppendInt8 appends an int8 element.
 func AppendInt8(dst []byte, v int64) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, 8), uint64(v))
 }
 
-// acceptArrays makes a session take Array arguments, and the slices that most calls
-// have without reflection.
+// acceptArrays registers codecs that encode Array arguments and the most common slice types without
+// reflection.
 func acceptArrays(m *pgtype.Map) {
 	acceptArray(m, pgtype.TextArrayOID, AppendElement[string])
 	acceptArray(m, pgtype.Int4ArrayOID, AppendInt4[int32])
@@ -92,13 +91,13 @@ func acceptArray[T any](m *pgtype.Map, oid uint32, element func(dst []byte, v T)
 	}
 }
 
-// arrayCodec is that of pgx, and its own plan for an Array and a []T.
+// arrayCodec extends pgx's array codec with an encode plan for Array and []T.
 type arrayCodec[T any] struct {
 	*pgtype.ArrayCodec
 	element func(dst []byte, v T) []byte
 }
 
-// PlanEncode prefers the plan of the codec.
+// PlanEncode returns c for an Array or []T in binary format, and pgx's plan otherwise.
 func (c *arrayCodec[T]) PlanEncode(m *pgtype.Map, oid uint32, format int16, value any) pgtype.EncodePlan {
 	switch value.(type) {
 	case Array, []T:
@@ -109,10 +108,11 @@ func (c *arrayCodec[T]) PlanEncode(m *pgtype.Map, oid uint32, format int16, valu
 	return c.ArrayCodec.PlanEncode(m, oid, format, value)
 }
 
-// arrayRoom is made at once for each element, and for the head: enough for a UUID as text.
+// arrayRoom is the number of bytes preallocated for the header and for each element. It fits a UUID
+// in text form.
 const arrayRoom = 40
 
-// Encode appends an Array or a []T. A nil one, which is NULL, never comes here.
+// Encode appends an Array or a []T. pgx encodes nil as NULL without calling it.
 func (c *arrayCodec[T]) Encode(value any, buf []byte) ([]byte, error) {
 	list, ok := value.([]T)
 	if !ok {

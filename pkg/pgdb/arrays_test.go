@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 )
 
-func TestArgumentsArriveAsTheyAre(t *testing.T) {
+func TestArgumentsRoundTrip(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	id := uuid.New()

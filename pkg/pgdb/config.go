@@ -16,11 +16,12 @@ import (
 )
 
 const (
-	// MaxStatementTimeout is the largest statement deadline: above it a push
-	// could outrun the two minutes of slack of the pop's candidate scan.
+	// MaxStatementTimeout is the largest allowed statement timeout. With a longer one, a push could
+	// commit later than the two minutes of slack in the pop's candidate scan (invariant
+	// lost-hints).
 	MaxStatementTimeout = 100 * time.Second
 
-	minPoolSize = 2 // one connection at work must leave one to look with
+	minPoolSize = 2 // leaves one connection for checks while another is busy
 	maxPoolSize = 10000
 	maxPort     = 65535
 
@@ -28,58 +29,60 @@ const (
 	acquireTimeoutDefault = 10 * time.Second
 	applicationDefault    = "queen"
 
-	// cancelGrace is how long a server that was told to cancel may take to say
-	// so, before its connection is closed without an answer.
+	// cancelGrace is how long the server has to respond to a cancel request before the connection
+	// is closed.
 	cancelGrace = 3 * time.Second
 
-	// Keepalives, here as on the server: a peer that vanished is noticed after
-	// about 20 s instead of the operating system's two hours.
+	// TCP keepalives, used on both client and server. They detect a dead peer after about 20 s
+	// instead of the operating system's default of two hours.
 	keepaliveIdle     = 5 * time.Second
 	keepaliveInterval = 5 * time.Second
 	keepaliveCount    = 3
 )
 
-// Config says how to reach PostgreSQL. The tags are read by pkg/config.
+// Config holds the PostgreSQL connection settings. pkg/config reads the tags.
 type Config struct {
-	// URL is a whole postgres:// URL instead of the parts that follow, which Resolve
-	// then fills.
+	// URL is a postgres:// URL that replaces the individual fields below. Resolve fills them in
+	// from it.
 	URL      config.Secret `envconfig:"PG_URL"`
-	Host     string        `envconfig:"PG_HOST" default:"localhost" without:"PG_URL"` // name, address, or the folder of a Unix socket
+	Host     string        `envconfig:"PG_HOST" default:"localhost" without:"PG_URL"` // name, address, or Unix socket directory
 	Port     int           `envconfig:"PG_PORT" default:"5432" without:"PG_URL"`
 	User     string        `envconfig:"PG_USER" default:"postgres" without:"PG_URL"`
 	Password config.Secret `envconfig:"PG_PASSWORD" default:"postgres" without:"PG_URL"`
 	Database string        `envconfig:"PG_DATABASE" default:"postgres" alias:"PG_DB" without:"PG_URL"`
-	// UseSSL encrypts and verifies chain and name; there is no falling back to plain text.
+	// UseSSL enables TLS and verifies the certificate chain and host name. The connection never
+	// falls back to plain text.
 	UseSSL bool `envconfig:"PG_USE_SSL" default:"false" without:"PG_URL"`
-	// SSLVerify false accepts any certificate, unless SSLRootCert says whom to trust.
+	// SSLVerify set to false accepts any certificate, unless SSLRootCert is set.
 	SSLVerify   bool   `envconfig:"PG_SSL_REJECT_UNAUTHORIZED" default:"true" without:"PG_URL"`
 	SSLRootCert string `envconfig:"PG_SSL_ROOT_CERT"` // PEM content, not a path
 	PoolSize    int    `envconfig:"DB_POOL_SIZE" default:"40"`
-	// StatementTimeout is the deadline of one piece of database work, in milliseconds.
+	// StatementTimeout is the timeout of one call to Do, in milliseconds.
 	StatementTimeout int `envconfig:"QUEEN_STMT_TIMEOUT_MS" default:"30000"`
 
-	// ApplicationName is what pg_stat_activity shows; empty means "queen".
+	// ApplicationName appears in pg_stat_activity. The default is "queen".
 	ApplicationName string `ignored:"true"`
-	// AcquireTimeout bounds the wait for a connection of a full pool; 0 means 10 s. Who
-	// finds room for a new one waits at least as long as connecting may take.
+	// AcquireTimeout limits the wait for a connection when the pool is full. The default is 10 s. A
+	// caller that opens a new connection gets at least the connect timeout.
 	AcquireTimeout time.Duration `ignored:"true"`
-	// MaxWaiting bounds how many callers want a connection at once, those that get one
-	// immediately included; 0 sets no bound.
+	// MaxWaiting limits the number of callers that acquire a connection concurrently, including
+	// those that do not have to wait. Zero means no limit.
 	MaxWaiting int `ignored:"true"`
-	// ServerEnds has the server end a statement at the deadline: then it is known to be
-	// rolled back, and the session stays. Our own limit is the net behind that.
+	// ServerEnds makes the server enforce the statement timeout. A statement that times out is then
+	// known to be rolled back, and the session stays usable. The client-side timeout becomes a
+	// fallback.
 	ServerEnds bool `ignored:"true"`
 	// EmptiedSearchPath makes a missing schema qualifier fail; for tests.
 	EmptiedSearchPath bool `ignored:"true"`
 }
 
-// StatementDeadline is the deadline of one piece of database work.
+// StatementDeadline returns StatementTimeout as a duration.
 func (c Config) StatementDeadline() time.Duration {
 	return time.Duration(c.StatementTimeout) * time.Millisecond
 }
 
-// limits are when the client gives a piece of work up, and when the server does. The
-// later one acts only when the other could not.
+// limits returns the client-side and server-side statement timeouts. The longer one is a fallback
+// for the shorter one.
 func (c Config) limits() (client, server time.Duration) {
 	if c.ServerEnds {
 		return c.StatementDeadline() + clientMargin, c.StatementDeadline()
@@ -94,7 +97,7 @@ func (c Config) acquireTimeout() time.Duration {
 	return acquireTimeoutDefault
 }
 
-// Validate reports every value that cannot work, naming its variable.
+// Validate reports every invalid value with the name of its variable.
 func (c Config) Validate() error {
 	_, rootsErr := c.roots()
 	return errors.Join(
@@ -132,8 +135,8 @@ func present(name, value string) error {
 	return &config.ValueError{Name: name, Value: value, Allowed: "a text that is not empty"}
 }
 
-// plainHost refuses a whole connection string, which may hold a password: it would end
-// in the log, and in every error of a connection.
+// plainHost rejects a connection string in PG_HOST. It may contain a password, which would appear
+// in the log and in every connection error.
 func (c Config) plainHost() error {
 	if !strings.ContainsAny(c.Host, "@=") && !strings.Contains(c.Host, "://") {
 		return nil
@@ -156,15 +159,15 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 		conn, err := dialer.DialContext(ctx, network, addr)
 		return socket.Direct(conn), err
 	}
-	// On a deadline the server is told to cancel over a connection of its own;
-	// the socket's deadline is the net for a server that does not answer.
+	// When the context ends, send a cancel request on a separate connection. The socket deadline is
+	// the fallback if the server does not respond.
 	cc.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
 		return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: cancelGrace}
 	}
 	return cc, nil
 }
 
-// serverConfig says where the server is, who we are, and how the line is encrypted.
+// serverConfig returns the address, credentials and TLS settings.
 func (c Config) serverConfig() (*pgx.ConnConfig, error) {
 	if c.URL != "" {
 		return c.urlConfig()

@@ -36,7 +36,7 @@ func TestValidateNamesTheVariable(t *testing.T) {
 	}
 }
 
-func TestAHostIsNoConnectionString(t *testing.T) {
+func TestHostRejectsConnectionString(t *testing.T) {
 	t.Parallel()
 	for _, host := range []string{"db", "db.example.com", "10.0.0.1", "::1", "fe80::1%eth0", "/run/postgresql"} {
 		c := valid()

@@ -16,11 +16,11 @@ import (
 const (
 	pingTimeout    = 5 * time.Second
 	closeTimeout   = time.Second
-	lifetimeJitter = 5 * time.Minute // so that a pool filled at once does not reconnect at once
+	lifetimeJitter = 5 * time.Minute // keeps connections opened together from expiring together
 
-	// planAttempts is how often a statement is sent whose functions are replaced
-	// under it. One apply replaces many that call each other, each in its own
-	// transaction: one statement was seen to meet three of them.
+	// planAttempts is the maximum number of attempts for a statement whose functions are replaced
+	// concurrently. A schema upgrade replaces many functions that call each other, each in its own
+	// transaction, so one statement can be aborted several times.
 	planAttempts = 8
 )
 
@@ -31,18 +31,17 @@ type DB struct {
 	pool    *pgxpool.Pool
 	waiting atomic.Int64
 
-	resets     resets
-	rejections *rejections
-	pooler     pooler
+	resets  resetThrottle
+	backoff *connectBackoff
+	pooler  pooler
 
-	errStatement, errAcquire, errConnect, errLate error // the causes of the deadlines
+	errStatement, errAcquire, errConnect, errLate error // context causes of the timeouts
 }
 
 // Option adjusts a DB at Open.
 type Option func(*pgxpool.Config)
 
-// Open builds the pool. It does not need the server to be up: the first use
-// connects.
+// Open creates the pool. It connects on first use, so the server does not have to be up.
 func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -62,10 +61,10 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	pc.PingTimeout = pingTimeout
 	limit, _ := cfg.limits()
 	db := &DB{
-		cfg: cfg, conn: cc, rejections: &rejections{},
+		cfg: cfg, conn: cc, backoff: &connectBackoff{},
 		errStatement: fmt.Errorf("statement deadline of %s: %w", limit, context.DeadlineExceeded),
 		errAcquire:   fmt.Errorf("no connection within %s: %w", cfg.acquireTimeout(), context.DeadlineExceeded),
-		errLate:      fmt.Errorf("no connection in the time that was left: %w", context.DeadlineExceeded),
+		errLate:      fmt.Errorf("no connection before the deadline: %w", context.DeadlineExceeded),
 		errConnect:   fmt.Errorf("no new connection within %s: %w", connectTimeout, context.DeadlineExceeded),
 	}
 	pc.BeforeConnect, pc.AfterConnect = db.beforeConnect, db.afterConnect
@@ -78,23 +77,23 @@ func Open(ctx context.Context, cfg Config, opts ...Option) (*DB, error) {
 	return db, nil
 }
 
-// beforeConnect holds the pool back from a server or a pooler that has no room.
+// beforeConnect blocks new connections while the server or pooler is at its connection limit.
 func (db *DB) beforeConnect(context.Context, *pgx.ConnConfig) error {
 	if limit := db.pooler.limit(); limit > 0 && db.open() >= limit {
 		return errPoolerFull
 	}
-	return db.rejections.admit(time.Now())
+	return db.backoff.admit(time.Now())
 }
 
 func (db *DB) afterConnect(ctx context.Context, conn *pgx.Conn) error {
-	db.rejections.over()
+	db.backoff.reset()
 	if err := db.pooler.admit(ctx, conn.PgConn(), db.open); err != nil {
 		return err
 	}
 	return db.prepareSession(ctx, conn)
 }
 
-// open is the number of established connections of the pool.
+// open returns the number of established connections in the pool.
 func (db *DB) open() int32 {
 	s := db.pool.Stat()
 	return s.AcquiredConns() + s.IdleConns()
@@ -103,11 +102,11 @@ func (db *DB) open() int32 {
 // Close closes every session and waits for those in use.
 func (db *DB) Close() { db.pool.Close() }
 
-// Config is what the pool was opened with.
+// Config returns the configuration that the pool was opened with.
 func (db *DB) Config() Config { return db.cfg }
 
-// Session opens a connection of its own, outside the pool, with the settings of
-// a pooled one: for session-scoped locks. The caller closes it.
+// Session opens a dedicated connection outside the pool, with the same settings as a pooled one.
+// Use it for session-scoped locks. The caller must close it.
 func (db *DB) Session(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := pgx.ConnectConfig(ctx, db.conn.Copy())
 	if err != nil {
@@ -120,29 +119,26 @@ func (db *DB) Session(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-// Do runs one named piece of work on one connection under the statement
-// deadline. When the deadline passes or ctx ends, the server is told to cancel
-// and the connection is closed, never recycled; the error then is
-// context.DeadlineExceeded or context.Canceled as well as the server's answer.
-// The error is ErrPool when no connection could be had, or the cause, wrapped
-// with name.
+// Do runs fn on a pooled connection under the statement timeout. If the timeout expires or ctx
+// ends, Do cancels the statement on the server and closes the connection. The error then wraps
+// context.DeadlineExceeded or context.Canceled as well as the server's error. If no connection is
+// available, the error wraps ErrPool. Every error is prefixed with name.
 //
-// fn must be one statement or one transaction, and start from nothing: it is
-// called again, on another attempt, when a function it uses was replaced under
-// it and the server has therefore aborted it.
+// fn must run one statement or one transaction and keep no state between calls. Do calls it again
+// if the server aborted it because a function that it uses was replaced concurrently.
 func (db *DB) Do(ctx context.Context, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
-	return again(ctx, name, func(ctx context.Context) error { return db.try(ctx, fn) })
+	return withRetries(ctx, name, func(ctx context.Context) error { return db.try(ctx, fn) })
 }
 
-// DoOn is Do on a session of the caller's own. One that ran into the server's
-// statement_timeout stays open: whoever holds a lock by it decides what to do. Any
-// other end, by the deadline, by ctx, or of the server's, closes it.
+// DoOn is like Do, but runs on the caller's session. The session stays open after the server's
+// statement_timeout, because it may hold a lock that the caller wants to keep. It is closed if the
+// client-side timeout expires, ctx ends or the server fails.
 func (db *DB) DoOn(ctx context.Context, conn *pgx.Conn, name string, fn func(ctx context.Context, conn *pgx.Conn) error) error {
-	return again(ctx, name, func(ctx context.Context) error { return db.run(ctx, conn, fn, ownSuspect) })
+	return withRetries(ctx, name, func(ctx context.Context) error { return db.run(ctx, conn, fn, ownSuspect) })
 }
 
-// again makes the attempts of a named piece of work.
-func again(ctx context.Context, name string, try func(ctx context.Context) error) error {
+// withRetries calls try, and repeats it while it fails because of an invalidated plan.
+func withRetries(ctx context.Context, name string, try func(ctx context.Context) error) error {
 	ctx = context.WithValue(ctx, nameKey{}, name)
 	var err error
 	for range planAttempts {
@@ -169,7 +165,8 @@ func (db *DB) try(ctx context.Context, fn func(ctx context.Context, conn *pgx.Co
 	return db.run(ctx, conn.Conn(), fn, suspect)
 }
 
-// release returns a connection to the pool, or to a pooler that has too few.
+// release returns a connection to the pool. It closes the connection first if the pool has to
+// shrink for a full pooler.
 func (db *DB) release(ctx context.Context, conn *pgxpool.Conn) {
 	if limit := db.pooler.limit(); limit > 0 && db.open() > limit {
 		closeConn(ctx, conn.Conn())
@@ -177,7 +174,7 @@ func (db *DB) release(ctx context.Context, conn *pgxpool.Conn) {
 	conn.Release()
 }
 
-// run makes one attempt on a connection, and closes it when it must not be used again.
+// run makes one attempt on a connection, and closes the connection if it is unsafe to reuse.
 func (db *DB) run(
 	ctx context.Context, conn *pgx.Conn, fn func(ctx context.Context, conn *pgx.Conn) error, suspect func(error) bool,
 ) error {
@@ -186,16 +183,16 @@ func (db *DB) run(
 	defer cancel()
 	err := fn(ctx, conn)
 	if sqlState(err) == codeReadOnly && db.resets.due(time.Now()) {
-		// The primary was demoted: every session of the pool is on it.
+		// The primary was demoted, and all pooled sessions are connected to it.
 		db.pool.Reset()
 	}
 	switch {
 	case ctx.Err() != nil:
-		// Also without an error: a cancel request may still be on its way to
-		// the session, and would hit whatever it does next.
+		// Close even if fn succeeded. A cancel request may still be in transit and would abort the
+		// session's next statement.
 		closeConn(ctx, conn)
 		if err != nil {
-			return ended(ctx, err)
+			return withContextCause(ctx, err)
 		}
 	case suspect(err):
 		closeConn(ctx, conn)
@@ -207,15 +204,16 @@ func (db *DB) run(
 
 type untilKey struct{}
 
-// Until has the calls of a context wait for a connection no longer than until a deadline, or
-// than connecting may take where that is later. Unlike the context's own deadline it ends no
-// statement, and so leaves no outcome unknown.
+// Until returns a context whose calls wait for a connection only until deadline, but for at least
+// the connect timeout. Unlike a context deadline, it never interrupts a statement, so it cannot
+// cause an ambiguous commit.
 func Until(ctx context.Context, deadline time.Time) context.Context {
 	return context.WithValue(ctx, untilKey{}, deadline)
 }
 
-// timeout is how long a connection is waited for. A short limit is meant to turn callers
-// away from a busy pool, not to fail the first ones of a server that is slow to let them in.
+// timeout returns how long to wait for a connection. A short AcquireTimeout is meant to shed load
+// from a full pool. It does not apply while the pool can grow, because the server may be slow to
+// accept connections.
 func (db *DB) timeout(ctx context.Context) (limit time.Duration, cause error) {
 	if limit = db.cfg.acquireTimeout(); limit < connectTimeout {
 		if s := db.pool.Stat(); s.TotalConns() < s.MaxConns() {
@@ -244,7 +242,7 @@ func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 		return conn, nil
 	}
 	if ctx.Err() != nil {
-		err = ended(ctx, err)
+		err = withContextCause(ctx, err)
 		if s := db.pool.Stat(); s.AcquiredConns() >= s.MaxConns() {
 			return nil, fmt.Errorf("%w: %w", ErrExhausted, err)
 		}
@@ -252,15 +250,15 @@ func (db *DB) acquire(ctx context.Context) (*pgxpool.Conn, error) {
 	return nil, fmt.Errorf("%w: %w", ErrPool, err)
 }
 
-// take gets a connection of the pool, an idle or a new one. A pool that has some and is
-// refused more is as large as the server or its pooler lets it be: then one of those is waited for.
+// take returns an idle or new connection. If the server or pooler rejects a new one and the pool
+// already has connections, take waits for one of those.
 func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 	for {
 		conn, err := db.pool.Acquire(ctx)
 		if err == nil {
 			return conn, nil
 		}
-		db.rejections.note(err, time.Now())
+		db.backoff.record(err, time.Now())
 		full := sqlState(err) == codeTooMany || errors.Is(err, errPoolerFull)
 		if !full || db.open() == 0 || !lifecycle.Sleep(ctx, sharePause) {
 			return nil, err
@@ -268,8 +266,8 @@ func (db *DB) take(ctx context.Context) (*pgxpool.Conn, error) {
 	}
 }
 
-// closeConn says goodbye to the server, within a limit of its own because ctx
-// may have ended. A closed connection is destroyed on release, not recycled.
+// closeConn closes conn with its own timeout, because ctx may have ended. The pool discards a
+// closed connection on release.
 func closeConn(ctx context.Context, conn interface{ Close(context.Context) error }) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
@@ -284,12 +282,12 @@ func (db *DB) Ping(ctx context.Context) error {
 // Stat is a snapshot of the pool.
 type Stat struct {
 	Size, Idle, InUse, Max int
-	Waiting                int           // callers that want a connection right now
-	Waits                  int64         // acquisitions that found none idle, since the start
-	WaitTime               time.Duration // what those waited altogether
+	Waiting                int           // callers currently acquiring a connection
+	Waits                  int64         // total acquisitions that found no idle connection
+	WaitTime               time.Duration // total time spent in those acquisitions
 }
 
-// Stat reads the pool's state.
+// Stat returns the current state of the pool.
 func (db *DB) Stat() Stat {
 	s := db.pool.Stat()
 	return Stat{

@@ -35,21 +35,21 @@ func TestSessionsHaveTheirSettings(t *testing.T) {
 		require.Equal(t, want, mustGet(t, db, "SHOW "+name), name)
 		var got string
 		require.NoError(t, own.QueryRow(t.Context(), "SHOW "+name).Scan(&got))
-		require.Equal(t, want, got, "%s of a session of its own", name)
+		require.Equal(t, want, got, "%s of a dedicated session", name)
 	}
 }
 
-// busy tells whether the server still runs a statement of the application.
+// busy returns the number of statements that the server is running for the application.
 func busy(t *testing.T, witness *pgdb.DB, application string) string {
 	t.Helper()
 	return mustGet(t, witness, `SELECT count(*)::text FROM pg_stat_activity
 		WHERE application_name = $1 AND state = 'active'`, application)
 }
 
-func TestADeadlineCancelsTheStatementOnTheServer(t *testing.T) {
+func TestDeadlineCancelsTheStatementOnTheServer(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
-	cfg.ApplicationName, cfg.StatementTimeout = "deadline", 1000 // the statement has to be running by then
+	cfg.ApplicationName, cfg.StatementTimeout = "deadline", 1000 // long enough for the statement to start
 	db, witness := open(t, cfg), pgtest.New(t)
 
 	_, err := get(t.Context(), db, "SELECT pg_sleep(300)::text")
@@ -61,7 +61,7 @@ func TestADeadlineCancelsTheStatementOnTheServer(t *testing.T) {
 	require.Eventually(t, func() bool { return busy(t, witness, "deadline") == "0" }, time.Minute, time.Millisecond)
 }
 
-func TestACallerThatLeavesCancelsTheStatementOnTheServer(t *testing.T) {
+func TestCancelledContextCancelsStatementOnServer(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.ApplicationName = "leaving"
@@ -81,7 +81,7 @@ func TestACallerThatLeavesCancelsTheStatementOnTheServer(t *testing.T) {
 	require.Eventually(t, func() bool { return busy(t, witness, "leaving") == "0" }, time.Minute, time.Millisecond)
 }
 
-func TestADeadlineThatFnSurvivesStillCostsTheConnection(t *testing.T) {
+func TestCancelledContextClosesConnectionEvenOnSuccess(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize = 2
@@ -115,7 +115,7 @@ func TestDeadlinesDoNotLeakConnections(t *testing.T) {
 	}, time.Minute, time.Millisecond)
 }
 
-func TestAnExhaustedPoolIsErrPool(t *testing.T) {
+func TestExhaustedPoolIsErrPool(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize, cfg.AcquireTimeout = 2, 50*time.Millisecond
@@ -135,7 +135,7 @@ func TestAnExhaustedPoolIsErrPool(t *testing.T) {
 	require.Eventually(t, func() bool { return db.Ping(t.Context()) == nil }, time.Minute, time.Millisecond, "and recovers")
 }
 
-func TestAServerThatIsSlowToConnectIsNoExhaustedPool(t *testing.T) {
+func TestAcquireTimeoutDoesNotLimitConnecting(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.AcquireTimeout = 10 * time.Millisecond
@@ -151,7 +151,7 @@ func TestAServerThatIsSlowToConnectIsNoExhaustedPool(t *testing.T) {
 	require.NoError(t, db.Ping(t.Context()))
 }
 
-func TestStatCountsWhoWaits(t *testing.T) {
+func TestStatCountsWaitingCallers(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize = 2
@@ -174,7 +174,7 @@ func TestStatCountsWhoWaits(t *testing.T) {
 	require.Equal(t, 2, db.Stat().Idle)
 }
 
-func TestAFullPoolTurnsAwayWhoIsTooMany(t *testing.T) {
+func TestFullPoolRejectsCallersBeyondMaxWaiting(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize, cfg.MaxWaiting, cfg.AcquireTimeout = 2, 1, time.Minute
@@ -190,15 +190,15 @@ func TestAFullPoolTurnsAwayWhoIsTooMany(t *testing.T) {
 	require.ErrorIs(t, err, pgdb.ErrExhausted)
 	require.ErrorIs(t, err, pgdb.ErrPool)
 	release()
-	require.NoError(t, <-waits, "who may wait gets a connection")
+	require.NoError(t, <-waits, "a caller within the limit gets a connection")
 	_, err = get(t.Context(), db, "SELECT 'again'")
 	require.NoError(t, err)
 }
 
-func TestAServerThatEndsStatementsKeepsTheSession(t *testing.T) {
+func TestServerSideTimeoutKeepsSession(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
-	cfg.StatementTimeout, cfg.ServerEnds, cfg.PoolSize = 1000, true, 2 // the quick statements have to keep it
+	cfg.StatementTimeout, cfg.ServerEnds, cfg.PoolSize = 1000, true, 2 // long enough for the quick statements
 	db := open(t, cfg)
 	require.Equal(t, "1s", mustGet(t, db, "SHOW statement_timeout"))
 	session := mustGet(t, db, "SELECT pg_backend_pid()::text")
@@ -210,7 +210,7 @@ func TestAServerThatEndsStatementsKeepsTheSession(t *testing.T) {
 	require.Equal(t, session, mustGet(t, db, "SELECT pg_backend_pid()::text"))
 }
 
-func TestAnUnreachableServerIsErrPool(t *testing.T) {
+func TestUnreachableServerIsErrPool(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.Host = "/nowhere"
@@ -221,11 +221,11 @@ func TestAnUnreachableServerIsErrPool(t *testing.T) {
 	err := open(t, cfg).Ping(t.Context())
 	require.ErrorIs(t, err, pgdb.ErrPool)
 	var pg *pgconn.PgError
-	require.ErrorAs(t, err, &pg, "the reason can be told apart")
+	require.ErrorAs(t, err, &pg, "the server's error is preserved")
 	require.Equal(t, "3D000", pg.Code)
 }
 
-func TestATerminatedConnectionIsReplaced(t *testing.T) {
+func TestTerminatedConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize = 2
@@ -236,13 +236,14 @@ func TestATerminatedConnectionIsReplaced(t *testing.T) {
 	second := mustGet(t, db, backendPID)
 	require.NotEqual(t, first, second)
 
-	// Killed while idle: the statement that finds out may fail, the next must not.
+	// If the backend is killed while idle, the first statement may fail, but the second must
+	// succeed.
 	require.Equal(t, "true", mustGet(t, witness, `SELECT pg_terminate_backend($1::text::int, 60000)::text`, second))
 	_, _ = get(t.Context(), db, backendPID)
 	require.NotEqual(t, second, mustGet(t, db, backendPID))
 }
 
-// pair are the server's ids of two sessions of a pool.
+// pair returns the backend process ids of two pooled sessions.
 func pair(t *testing.T, db *pgdb.DB) []string {
 	t.Helper()
 	pids := make([]string, 2)
@@ -253,7 +254,7 @@ func pair(t *testing.T, db *pgdb.DB) []string {
 	return pids
 }
 
-// demoted makes a session read-only and writes with it.
+// demoted simulates a demoted primary by making a session read-only and writing on it.
 func demoted(t *testing.T, db *pgdb.DB) {
 	t.Helper()
 	err := db.Do(t.Context(), "write", func(ctx context.Context, conn *pgx.Conn) error {
@@ -267,7 +268,7 @@ func demoted(t *testing.T, db *pgdb.DB) {
 	require.Equal(t, "25006", pg.Code)
 }
 
-func TestADemotedPrimaryEmptiesThePool(t *testing.T) {
+func TestDemotedPrimaryResetsPool(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	before := pair(t, db)
@@ -278,7 +279,7 @@ func TestADemotedPrimaryEmptiesThePool(t *testing.T) {
 		require.NotContains(t, before, pid)
 	}
 
-	// It is emptied no more than once a second, and again as long as the server only reads.
+	// The pool is reset at most once a second, for as long as the server is read-only.
 	resets, again := 0, after
 	for range 20 {
 		demoted(t, db)
@@ -295,18 +296,18 @@ func TestADemotedPrimaryEmptiesThePool(t *testing.T) {
 	require.GreaterOrEqual(t, time.Since(began), time.Duration(resets+1)*time.Second)
 }
 
-func TestAnErrorOfTheCallersOwnKeepsTheConnection(t *testing.T) {
+func TestApplicationErrorKeepsConnection(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	first := mustGet(t, db, backendPID)
-	rejected := errors.New("refused")
+	rejected := errors.New("rejected")
 	require.ErrorIs(t, db.Do(t.Context(), "work", func(context.Context, *pgx.Conn) error { return rejected }), rejected)
 	_, err := get(t.Context(), db, `SELECT 1/0 || ''`)
 	require.Error(t, err)
 	require.Equal(t, first, mustGet(t, db, backendPID))
 }
 
-func TestATransactionLeftOpenIsNotRecycled(t *testing.T) {
+func TestTransactionLeftOpenIsNotRecycled(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	first := mustGet(t, db, backendPID)
@@ -317,7 +318,7 @@ func TestATransactionLeftOpenIsNotRecycled(t *testing.T) {
 	require.NotEqual(t, first, mustGet(t, db, backendPID))
 }
 
-func TestAReplacedFunctionIsCalledAgain(t *testing.T) {
+func TestReplacedFunctionIsCalledAgain(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	other := open(t, db.Config())
@@ -346,7 +347,7 @@ func TestAReplacedFunctionIsCalledAgain(t *testing.T) {
 	require.Equal(t, first, mustGet(t, db, backendPID), "on the same connection")
 }
 
-func TestSpansCarryTheNameOfTheWork(t *testing.T) {
+func TestSpansAreNamedAfterTheCall(t *testing.T) {
 	t.Parallel()
 	spans := tracetest.NewInMemoryExporter()
 	tracers := trace.NewTracerProvider(trace.WithSyncer(spans))
@@ -365,8 +366,8 @@ func TestSpansCarryTheNameOfTheWork(t *testing.T) {
 	require.Contains(t, names, "get")
 }
 
-// A session that holds a lock survives its own limit, and nothing else.
-func TestWorkOnASessionOfOnesOwn(t *testing.T) {
+// A dedicated session stays open after statement_timeout, but is closed when the context ends.
+func TestDoOnKeepsSessionAfterStatementTimeout(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.StatementTimeout = 20_000
@@ -394,7 +395,7 @@ func TestWorkOnASessionOfOnesOwn(t *testing.T) {
 	require.True(t, own.IsClosed(), "a cancel request may still be on its way")
 }
 
-func TestUntilShortensTheWaitForAConnectionAndEndsNoStatement(t *testing.T) {
+func TestUntilLimitsOnlyTheWaitForAConnection(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize, cfg.AcquireTimeout = 2, time.Hour
@@ -405,5 +406,5 @@ func TestUntilShortensTheWaitForAConnectionAndEndsNoStatement(t *testing.T) {
 		return db.Do(t.Context(), "inner", func(context.Context, *pgx.Conn) error { return db.Ping(late) })
 	})
 	require.ErrorIs(t, err, pgdb.ErrExhausted)
-	require.ErrorContains(t, err, "no connection in the time that was left")
+	require.ErrorContains(t, err, "no connection before the deadline")
 }

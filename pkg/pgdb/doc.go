@@ -1,4 +1,4 @@
-// Package pgdb is the connection to PostgreSQL: a pool whose sessions carry the
-// settings every service needs, and one way to run a named piece of work on a
-// connection under a deadline. It contains no SQL of the product.
+// Package pgdb provides the PostgreSQL connection pool. It applies the session settings that every
+// service needs, and runs named database calls under a timeout. It contains none of the queue's
+// SQL.
 package pgdb

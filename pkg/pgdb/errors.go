@@ -9,11 +9,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// ErrPool says that no connection could be had in time: the pool is exhausted
-// or the server cannot be reached. Nothing was sent.
+// ErrPool means that no connection was available in time, because the pool is exhausted or the
+// server is unreachable. No statement was sent.
 var ErrPool = errors.New("pool")
 
-// ErrExhausted is the ErrPool of a pool whose connections are all in use.
+// ErrExhausted wraps ErrPool and means that all connections were in use.
 var ErrExhausted = fmt.Errorf("%w", ErrPool)
 
 const (
@@ -29,7 +29,7 @@ const (
 	missingFunctionMessage = "cache lookup failed for function "
 )
 
-// sqlState is the code of a server error in err, or empty.
+// sqlState returns the SQLSTATE of err, or "" if err is not a server error.
 func sqlState(err error) string {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
@@ -38,24 +38,25 @@ func sqlState(err error) string {
 	return ""
 }
 
-// suspect tells whether the server behind a connection must not be trusted with
-// more work: it is going away (57) or broken (58, 08). A broken socket needs no word
-// here, since pgx has closed it already. Nor does a server that was demoted and only
-// reads: the whole pool is reset then, at a pace, and may read meanwhile.
+// suspect reports whether the connection should be closed because its server is shutting down
+// (class 57) or failing (58, 08). Two cases are handled elsewhere. pgx closes a broken socket
+// itself. A demoted, read-only server triggers a throttled reset of the whole pool, and can serve
+// reads until then.
 func suspect(err error) bool {
 	code := sqlState(err)
 	return strings.HasPrefix(code, "57") || strings.HasPrefix(code, "58") || strings.HasPrefix(code, "08")
 }
 
-// sessionSuspect is suspect for a session whose own limit may end a statement.
+// sessionSuspect is like suspect, but treats a statement_timeout as harmless.
 func sessionSuspect(err error) bool { return sqlState(err) != codeCanceled && suspect(err) }
 
-// ownSuspect is sessionSuspect for a session outside the pool, which no reset reaches.
+// ownSuspect is like sessionSuspect, but includes a read-only server, because a pool reset does not
+// close a dedicated session.
 func ownSuspect(err error) bool { return sqlState(err) == codeReadOnly || sessionSuspect(err) }
 
-// planInvalidated recognises what a statement can meet when a function that it
-// uses was dropped and created again after the statement was prepared or
-// planned. It was aborted as a whole, so it may be prepared afresh and sent again.
+// planInvalidated reports whether a statement failed because a function that it uses was dropped
+// and recreated after it was prepared or planned. The statement was rolled back, so it is safe to
+// prepare and send it again.
 func planInvalidated(err error) bool {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
@@ -69,17 +70,17 @@ func planInvalidated(err error) bool {
 	case codeUndefinedFunction: // looked up between the drop and the creation
 		return pg.Routine == "ParseFuncOrColumn"
 	case codeInternal:
-		// Planned with the old function, executed after its replacement. There is
-		// no SQLSTATE of its own, and many C functions raise it; internal
-		// messages are never translated.
+		// The statement was planned with the old function and executed after its replacement. This
+		// error has no SQLSTATE of its own and many C functions raise it, so match the text.
+		// Internal messages are never translated.
 		return strings.HasPrefix(pg.Message, missingFunctionMessage)
 	}
 	return false
 }
 
-// ended adds to err that ctx had ended, and why: what a cancelled statement
-// itself returns says neither.
-func ended(ctx context.Context, err error) error {
+// withContextCause wraps err with the error and cause of ctx. The error of a cancelled statement
+// includes neither.
+func withContextCause(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	if !errors.Is(cause, ctx.Err()) {
 		cause = fmt.Errorf("%w: %w", ctx.Err(), cause)

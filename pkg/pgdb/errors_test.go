@@ -20,7 +20,7 @@ func TestSuspectConnections(t *testing.T) {
 		require.Equal(t, want, suspect(fmt.Errorf("wrapped: %w", &pgconn.PgError{Code: code})), code)
 	}
 	require.False(t, suspect(pgx.ErrNoRows))
-	require.False(t, suspect(errors.New("a refusal of the caller's own")))
+	require.False(t, suspect(errors.New("an application error")))
 	require.False(t, suspect(nil))
 	for code, want := range map[string]bool{"57P01": true, "57014": false, "25006": true, "40001": false} {
 		require.Equal(t, want, ownSuspect(&pgconn.PgError{Code: code}), code)
@@ -46,13 +46,13 @@ func TestInvalidatedPlans(t *testing.T) {
 	require.False(t, planInvalidated(nil))
 }
 
-func TestEndedSaysHowAndWhy(t *testing.T) {
+func TestWithContextCauseWrapsAllErrors(t *testing.T) {
 	t.Parallel()
 	stopping := errors.New("stopping")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(stopping)
 	cause := &pgconn.PgError{Code: "57014"}
-	err := ended(ctx, cause)
+	err := withContextCause(ctx, cause)
 	require.ErrorIs(t, err, context.Canceled)
 	require.ErrorIs(t, err, stopping)
 	require.ErrorIs(t, err, error(cause))

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// neutral holds the value of each parameter that a URL does not name. Without it the
-// parser would look for passwords and certificates in the home folder.
+// neutral holds defaults for parameters that a URL omits. Without them, the parser would look for
+// passwords and certificates in the home directory.
 var neutral = map[string]string{
 	paramRoots: "", "passfile": "", "sslcert": "", "sslkey": "",
 	"connect_timeout": strconv.Itoa(int(connectTimeout.Seconds())),
@@ -28,26 +28,25 @@ func withNeutral(settings url.Values, given map[string]string) string {
 	return settings.Encode()
 }
 
-// blankPoolConfig returns pgx's defaults, for the caller to fill in: pgx accepts only a
-// configuration that its parser has made.
+// blankPoolConfig returns pgx's defaults for the caller to fill in. pgx only accepts a
+// configuration that its parser created.
 func blankPoolConfig() (*pgxpool.Config, error) {
 	return parseAlone(pgxpool.ParseConfig, "postgres://localhost?"+withNeutral(url.Values{paramMode: {modeDisable}}, nil))
 }
 
-// environmentMu is held while libpq's variables are hidden, so that no parser sees
-// them come back.
+// environmentMu protects libpq's environment variables while they are unset, so that one call does
+// not restore them while another is parsing.
 var environmentMu sync.Mutex
 
-// parseAlone calls one of pgx's parsers with libpq's variables hidden. The parsers always
-// read the environment and fail on what they find there, and no connection string can
-// overrule PGSERVICE.
+// parseAlone calls a pgx parser with libpq's variables unset. The parsers always read the
+// environment and fail on invalid values there, and a connection string cannot override PGSERVICE.
 func parseAlone[T any](parse func(string) (T, error), text string) (T, error) {
 	environmentMu.Lock()
 	defer environmentMu.Unlock()
 	for _, entry := range os.Environ() {
 		name, value, _ := strings.Cut(entry, "=")
 		if strings.HasPrefix(name, "PG") && !strings.HasPrefix(name, "PG_") {
-			// Neither call can fail for an entry that the environment has held.
+			// Neither call can fail for an entry that came from the environment.
 			_ = os.Unsetenv(name)
 			defer func() { _ = os.Setenv(name, value) }()
 		}

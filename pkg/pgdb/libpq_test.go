@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestNoLibpqVariableStopsThePool(t *testing.T) {
+func TestOpenIgnoresInvalidLibpqVariables(t *testing.T) {
 	for _, name := range []string{
 		"PGHOST", "PGPORT", "PGDATABASE", "PGUSER", "PGPASSWORD", "PGPASSFILE", "PGAPPNAME", "PGCONNECT_TIMEOUT", "PGSSLMODE",
 		"PGSSLKEY", "PGSSLCERT", "PGSSLCERTMODE", "PGSSLSNI", "PGSSLROOTCERT", "PGSSLPASSWORD", "PGSSLNEGOTIATION",
@@ -27,5 +27,5 @@ func TestNoLibpqVariableStopsThePool(t *testing.T) {
 		require.Nil(t, cc.TLSConfig)
 		require.Empty(t, cc.Fallbacks)
 	}
-	require.Equal(t, "stray", os.Getenv("PGSERVICE"), "the warning about it needs it")
+	require.Equal(t, "stray", os.Getenv("PGSERVICE"), "the variable is restored, so that it can be warned about")
 }

@@ -8,31 +8,30 @@ import (
 )
 
 const (
-	// resetPause is the least time between two resets of the pool. While a server only
-	// reads, every write fails, and a reset for each was measured to open more than a
-	// hundred connections a second. One a second still finds a new primary within a
-	// second after the address leads there.
+	// resetPause is the minimum time between two pool resets. Every write fails on a read-only
+	// server, and resetting on each failure would open over a hundred connections a second. One
+	// reset a second still finds a new primary within a second after the address points to it.
 	resetPause = time.Second
 
-	// Bounds of the pause between two connections that are asked of a server which has
-	// none left. Each question costs it a process; without pauses one broker under load
-	// was measured to ask five hundred times a second.
+	// Backoff bounds for connecting to a server that is out of connections. Each attempt makes the
+	// server fork a process, and without backoff a loaded broker would make hundreds of attempts a
+	// second.
 	firstRejectionPause = 20 * time.Millisecond
 	lastRejectionPause  = time.Second
 
-	// sharePause is the time between two looks for an idle connection while the server
-	// refuses more: the pool itself knows no waiting below its size.
+	// sharePause is the interval of polling for an idle connection while the server rejects new
+	// ones. pgxpool only waits when it is at its maximum size.
 	sharePause = 10 * time.Millisecond
 )
 
-// resets paces the resets of a pool. It is safe for concurrent use.
-type resets struct {
-	mu   sync.Mutex
+// resetThrottle limits how often a pool is reset. It is safe for concurrent use.
+type resetThrottle struct {
+	mu   sync.Mutex // protects next
 	next time.Time
 }
 
-// due tells whether the pool is to be reset now, and takes that for done.
-func (r *resets) due(now time.Time) bool {
+// due reports whether the pool may be reset now. If so, it starts the next interval.
+func (r *resetThrottle) due(now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Before(r.next) {
@@ -42,40 +41,39 @@ func (r *resets) due(now time.Time) bool {
 	return true
 }
 
-// rejections keeps a pool from asking a server that is out of connections again and
-// again: once it has refused one, a single connection is tried at a time, after pauses
-// that grow and vary, until one succeeds. Whoever wants one in between has the refusal
-// for an answer. It is safe for concurrent use.
-type rejections struct {
-	mu    sync.Mutex
-	last  error // nil while the server takes connections
+// connectBackoff limits connection attempts to a server that is out of connections. After a
+// rejection it allows one attempt at a time, with jittered exponential backoff, until one succeeds.
+// In between, callers get the last rejection as their error. It is safe for concurrent use.
+type connectBackoff struct {
+	mu    sync.Mutex // protects last, pause and next
+	last  error      // nil while the server accepts connections
 	pause time.Duration
 	next  time.Time // when the next connection may be tried
 }
 
-// admit answers why no connection may be tried now; nil lets the caller try one.
-func (r *rejections) admit(now time.Time) error {
+// admit returns nil if the caller may try to connect now, and the last rejection otherwise.
+func (r *connectBackoff) admit(now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.last == nil {
 		return nil
 	}
 	if now.Before(r.next) {
-		return fmt.Errorf("the server has just refused a connection: %w", r.last)
+		return fmt.Errorf("backing off after the server rejected a connection: %w", r.last)
 	}
 	r.wait(now, min(2*r.pause, lastRejectionPause))
 	return nil
 }
 
-// wait begins a pause, of which the upper half is random: processes that were refused
-// together do not come back together.
-func (r *rejections) wait(now time.Time, pause time.Duration) {
+// wait starts a backoff of between pause/2 and pause. The jitter keeps processes that were rejected
+// together from retrying together.
+func (r *connectBackoff) wait(now time.Time, pause time.Duration) {
 	r.pause = pause
 	r.next = now.Add(pause/2 + rand.N(pause/2))
 }
 
-// note looks at an attempt that failed. Those that were made together begin one pause.
-func (r *rejections) note(err error, now time.Time) {
+// record starts the backoff if err is too_many_connections. Concurrent failures share one backoff.
+func (r *connectBackoff) record(err error, now time.Time) {
 	if sqlState(err) != codeTooMany {
 		return
 	}
@@ -87,8 +85,8 @@ func (r *rejections) note(err error, now time.Time) {
 	}
 }
 
-// over ends the pauses: the server has taken a connection.
-func (r *rejections) over() {
+// reset ends the backoff after a successful connection.
+func (r *connectBackoff) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last = nil

@@ -17,36 +17,36 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestResetsKeepAPace(t *testing.T) {
+func TestPoolResetsAreThrottled(t *testing.T) {
 	t.Parallel()
-	var r resets
+	var r resetThrottle
 	now := time.Now()
 	require.True(t, r.due(now), "the first one is due at once")
 	require.False(t, r.due(now))
 	require.False(t, r.due(now.Add(resetPause-1)))
 	require.True(t, r.due(now.Add(resetPause)))
-	require.False(t, r.due(now.Add(2*resetPause-1)), "from the last one on")
+	require.False(t, r.due(now.Add(2*resetPause-1)), "the interval counts from the last reset")
 }
 
-func TestRejectedConnectionsAreTriedAtAPace(t *testing.T) {
+func TestRejectedConnectionsBackOff(t *testing.T) {
 	t.Parallel()
-	var r rejections
+	var r connectBackoff
 	now := time.Now()
 	full := fmt.Errorf("connect: %w", &pgconn.PgError{Code: codeTooMany})
-	r.note(errors.New("connection reset"), now)
-	r.note(&pgconn.PgError{Code: "57P03"}, now)
-	require.NoError(t, r.admit(now), "only a server without connections is spared")
+	r.record(errors.New("connection reset"), now)
+	r.record(&pgconn.PgError{Code: "57P03"}, now)
+	require.NoError(t, r.admit(now), "only too_many_connections starts a backoff")
 
-	r.note(full, now)
-	r.note(full, now.Add(firstRejectionPause/4)) // tried together with the other
+	r.record(full, now)
+	r.record(full, now.Add(firstRejectionPause/4)) // a concurrent attempt
 	require.ErrorIs(t, r.admit(now), full)
 	require.ErrorIs(t, r.admit(now.Add(firstRejectionPause/2-1)), full)
 	now = now.Add(firstRejectionPause)
 	require.NoError(t, r.admit(now))
 	require.ErrorIs(t, r.admit(now), full, "one at a time")
 
-	r.note(r.admit(now), now)
-	require.Equal(t, full, r.last, "what is passed on is not wrapped again")
+	r.record(r.admit(now), now)
+	require.Equal(t, full, r.last, "a returned rejection is not wrapped again")
 	for pause := 2 * firstRejectionPause; pause < 4*lastRejectionPause; pause *= 2 {
 		now = r.next
 		require.NoError(t, r.admit(now))
@@ -54,15 +54,15 @@ func TestRejectedConnectionsAreTriedAtAPace(t *testing.T) {
 		require.LessOrEqual(t, r.next.Sub(now), lastRejectionPause)
 	}
 
-	r.over()
+	r.reset()
 	require.NoError(t, r.admit(now))
-	r.note(full, now)
-	require.NoError(t, r.admit(now.Add(firstRejectionPause)), "pauses begin small again")
+	r.record(full, now)
+	require.NoError(t, r.admit(now.Add(firstRejectionPause)), "the backoff restarts at its minimum")
 }
 
-// little opens a pool of a role that the server gives so many connections, and counts
-// what it asks for. allow changes the number.
-func little(t *testing.T, connections int) (db *DB, dials *atomic.Int64, allow func(connections int)) {
+// openLimited opens a pool for a role with a connection limit, and counts its dials. allow changes
+// the limit.
+func openLimited(t *testing.T, connections int) (db *DB, dials *atomic.Int64, allow func(connections int)) {
 	t.Helper()
 	server, cfg := startServer(t)
 	admin, err := pgx.Connect(t.Context(), server.URL("postgres"))
@@ -89,27 +89,26 @@ func little(t *testing.T, connections int) (db *DB, dials *atomic.Int64, allow f
 	return db, dials, allow
 }
 
-// A server without connections is asked for one now and then, and the pool works as
-// soon as there are some.
-func TestAServerWithoutConnectionsIsSpared(t *testing.T) {
+// The pool backs off while the server has no free connections, and recovers once it has some.
+func TestPoolBacksOffFromFullServer(t *testing.T) {
 	t.Parallel()
-	db, dials, allow := little(t, 0)
+	db, dials, allow := openLimited(t, 0)
 	began := time.Now()
 	for range 5000 {
 		err := db.Ping(t.Context())
 		require.ErrorIs(t, err, ErrPool)
-		require.Equal(t, codeTooMany, sqlState(err), "the reason can be told apart")
+		require.Equal(t, codeTooMany, sqlState(err), "the server's error is preserved")
 	}
-	// Pauses of 20, 40, ... 640 ms, of which half may be left out, and one a second then.
+	// The backoff is 20, 40, ... 640 ms and then one second. Jitter can halve each.
 	require.LessOrEqual(t, dials.Load(), 8+2*int64(time.Since(began)/lastRejectionPause))
 	allow(10)
 	require.Eventually(t, func() bool { return db.Ping(t.Context()) == nil }, time.Minute, time.Millisecond)
 }
 
-// A pool that gets fewer connections than it may have works with those.
+// Callers share the existing connections if the server allows fewer than the pool size.
 func TestFewConnectionsAreShared(t *testing.T) {
 	t.Parallel()
-	db, dials, _ := little(t, 1)
+	db, dials, _ := openLimited(t, 1)
 	late := make(chan error, 1)
 	require.NoError(t, db.Do(t.Context(), "hold", func(context.Context, *pgx.Conn) error {
 		before := dials.Load()
@@ -117,14 +116,14 @@ func TestFewConnectionsAreShared(t *testing.T) {
 		for dials.Load() == before {
 			runtime.Gosched()
 		}
-		for db.rejections.admit(time.Time{}) == nil { // until it has been refused
+		for db.backoff.admit(time.Time{}) == nil { // wait until the dial is rejected
 			runtime.Gosched()
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*sharePause)
 		defer cancel()
 		err := db.Ping(ctx)
 		require.ErrorIs(t, err, ErrPool)
-		require.ErrorIs(t, err, context.DeadlineExceeded, "who waits is told that the time was up")
+		require.ErrorIs(t, err, context.DeadlineExceeded, "a waiting caller gets a timeout error")
 		return nil
 	}))
 	require.NoError(t, <-late)

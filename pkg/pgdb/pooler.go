@@ -14,36 +14,37 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// ErrTransactionPooler says that a pooler shares server sessions between its clients.
+// ErrTransactionPooler means that a pooler shares server sessions between its clients.
 var ErrTransactionPooler = errors.New("the connection leads to a pooler in transaction or statement mode, " +
 	"which shares settings, locks and prepared statements between its clients; " +
 	"connect directly to PostgreSQL, or use session mode (PgBouncer: pool_mode = session)")
 
-// errPoolerFull says that a pooler accepted a connection and has no server session for it.
+// errPoolerFull means that a pooler accepted a connection but has no server session for it.
 var errPoolerFull = errors.New("the pooler has no free server connection (PgBouncer: default_pool_size)")
 
 const (
-	// probeClients is how many connections are compared. Of four, two share a pooler
-	// even where a balancer spreads them over three.
+	// probeClients is the number of connections that a probe compares. With four, two share a
+	// pooler even if a load balancer spreads them over three poolers.
 	probeClients = 4
-	// probeRounds is how often each of them is asked, since other traffic can hide
-	// the sharing for a moment.
+	// probeRounds is the number of times each connection is checked, because other traffic can
+	// briefly hide session sharing.
 	probeRounds = 3
 
-	// poolerWait is how long an additional connection waits for a server session. It is
-	// shorter than the shortest wait for a connection, which then ends with a shared one.
+	// poolerWait is how long an additional connection waits for a server session. It is shorter
+	// than the shortest acquire timeout, so that the caller still has time to get an existing
+	// connection.
 	poolerWait = 500 * time.Millisecond
-	// probeWait is the same for the connections of a probe.
+	// probeWait is how long a probe connection waits for a server session.
 	probeWait = time.Second
 
 	// ceilingTime is how long a pool stays small after it has filled a pooler.
 	ceilingTime = time.Minute
 )
 
-// identify names the server session. It changes no state and needs no privilege.
+// identify returns an id of the server session. It changes no state and needs no privilege.
 const identify = `SELECT pg_catalog.concat(pg_catalog.pg_backend_pid(), ' ', EXTRACT(epoch FROM pg_catalog.pg_postmaster_start_time()))`
 
-// pooler is what a DB knows of a pooler between it and the server. It is safe for
+// pooler detects a connection pooler in front of the server and tracks its capacity. It is safe for
 // concurrent use.
 type pooler struct {
 	present atomic.Bool
@@ -53,13 +54,14 @@ type pooler struct {
 	checked bool
 }
 
-// ceiling is the size that a pool keeps to for a while.
+// ceiling is a temporary limit on the pool size.
 type ceiling struct {
 	size  int32
 	until time.Time
 }
 
-// BehindPooler tells whether the connections lead to a pooler. It is false until the first one was made.
+// BehindPooler reports whether connections go through a pooler. It returns false before the first
+// connection.
 func (db *DB) BehindPooler() bool { return db.pooler.present.Load() }
 
 // check returns ErrTransactionPooler unless conn has a server session to itself. It
@@ -74,7 +76,7 @@ func (p *pooler) check(ctx context.Context, conn *pgconn.PgConn, cfg *pgconn.Con
 	if err != nil {
 		return err
 	}
-	// A pooler invents the process id that it sends at startup; a TCP proxy passes the real one on.
+	// A pooler sends a made-up process id at startup, whereas a TCP proxy forwards the real one.
 	if strings.HasPrefix(id, strconv.FormatUint(uint64(conn.PID()), 10)+" ") {
 		p.checked = true
 		return nil
@@ -84,15 +86,15 @@ func (p *pooler) check(ctx context.Context, conn *pgconn.PgConn, cfg *pgconn.Con
 	return err
 }
 
-// probe opens more connections beside first, whose session is id. In session mode each
-// keeps a session of its own; otherwise two meet in one session, or one moves to another.
-// The result is not certain when no second connection could be had.
+// probe opens more connections in addition to first, whose session is id. In session mode, each
+// connection keeps its own session. In other modes, two connections share a session or one changes
+// sessions. certain is false if no second connection could be opened.
 func probe(ctx context.Context, first *pgconn.PgConn, id string, cfg *pgconn.Config) (certain bool, err error) {
 	sessions := map[string]*pgconn.PgConn{id: first}
 	for len(sessions) < probeClients {
 		conn, err := pgconn.ConnectConfig(ctx, cfg.Copy())
 		if err != nil {
-			break // the pooler takes no more clients
+			break // the pooler accepts no more clients
 		}
 		defer closeConn(ctx, conn)
 		id, err := sessionID(ctx, conn, probeWait)
@@ -118,9 +120,9 @@ func probe(ctx context.Context, first *pgconn.PgConn, id string, cfg *pgconn.Con
 	return len(sessions) > 1, nil
 }
 
-// sessionID asks which server session runs the statements of conn. It uses the simple
-// protocol, which leaves no prepared statement behind, and the deadline of the socket,
-// because a pooler may ignore the cancel request of a client that has no session yet.
+// sessionID returns the id of the server session behind conn. It uses the simple protocol, which
+// leaves no prepared statement behind. It uses a socket deadline because a pooler may ignore the
+// cancel request of a client that has no session yet.
 func sessionID(ctx context.Context, conn *pgconn.PgConn, timeout time.Duration) (string, error) {
 	if err := conn.Conn().SetDeadline(time.Now().Add(timeout)); err != nil {
 		return "", fmt.Errorf("identify the session: %w", err)
@@ -138,10 +140,10 @@ func sessionID(ctx context.Context, conn *pgconn.PgConn, timeout time.Duration) 
 	return string(results[0].Rows[0][0]), nil
 }
 
-// admit waits briefly until a pooler gives conn a server session; open is the number of
-// connections that the pool has already. A pooler in session mode queues new clients until
-// another one disconnects, so a pool that fills it would starve the other pools and
-// services. That pool gives a quarter of its connections back.
+// admit waits briefly for the pooler to give conn a server session. open returns the current pool
+// size. A pooler in session mode queues new clients until another one disconnects, so a pool that
+// fills it would starve other pools and services. If the pooler is full, the pool therefore shrinks
+// by a quarter.
 func (p *pooler) admit(ctx context.Context, conn *pgconn.PgConn, open func() int32) error {
 	if !p.present.Load() || open() == 0 {
 		return nil
@@ -153,7 +155,7 @@ func (p *pooler) admit(ctx context.Context, conn *pgconn.PgConn, open func() int
 	return err
 }
 
-// limit is the size that the pool keeps to at present; 0 means its configured size.
+// limit returns the temporary limit on the pool size, or 0 if there is none.
 func (p *pooler) limit() int32 {
 	if c := p.ceiling.Load(); c != nil && time.Now().Before(c.until) {
 		return c.size

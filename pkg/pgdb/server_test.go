@@ -17,7 +17,7 @@ import (
 // startServer runs a private server without TLS.
 func startServer(t *testing.T) (*pglocal.Server, Config) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "queen-pgdb-") //nolint:usetesting // t.TempDir is closed to the server's user
+	dir, err := os.MkdirTemp("", "queen-pgdb-") //nolint:usetesting // the server's user cannot enter t.TempDir
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	require.NoError(t, os.Chmod(dir, 0o755))
@@ -30,8 +30,8 @@ func startServer(t *testing.T) (*pglocal.Server, Config) {
 	}
 }
 
-// enableTLS gives the server a certificate that signs itself. The server writes
-// the files, so that they belong to its user.
+// enableTLS gives the server a self-signed certificate. The server writes the files itself, so that
+// its user owns them.
 func enableTLS(t *testing.T, server *pglocal.Server) (ca string) {
 	t.Helper()
 	cert, key := newCert(t)
@@ -52,7 +52,7 @@ func enableTLS(t *testing.T, server *pglocal.Server) (ca string) {
 	return cert
 }
 
-// encrypted asks the server whether the connection is.
+// encrypted connects and returns whether the server reports the connection as encrypted.
 func encrypted(t *testing.T, cfg Config) (string, error) {
 	t.Helper()
 	db, err := Open(t.Context(), cfg)
@@ -70,14 +70,14 @@ func TestTLSAgainstARealServer(t *testing.T) {
 	server, cfg := startServer(t)
 	cfg.UseSSL, cfg.SSLVerify = true, false
 	_, err := encrypted(t, cfg)
-	require.ErrorIs(t, err, ErrPool, "a server without TLS is not talked to in plain text")
+	require.ErrorIs(t, err, ErrPool, "there is no fallback to plain text")
 
 	cfg.SSLVerify = true
 	ca := enableTLS(t, server)
 	stranger, _ := newCert(t)
 	for name, tc := range map[string]struct {
 		change func(*Config)
-		want   string // empty: refused
+		want   string // empty if the connection must fail
 	}{
 		"given CA":                  {func(c *Config) { c.SSLRootCert = ca }, "true"},
 		"any certificate":           {func(c *Config) { c.SSLVerify = false }, "true"},
@@ -97,7 +97,7 @@ func TestTLSAgainstARealServer(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, tc.want, got, name)
 	}
-	cfg.SSLRootCert, cfg.StatementTimeout = ca, 1000 // the statement has to be running by then
+	cfg.SSLRootCert, cfg.StatementTimeout = ca, 1000 // long enough for the statement to start
 	requireCancelled(t, cfg)
 }
 
@@ -115,7 +115,7 @@ func requireCancelled(t *testing.T, cfg Config) {
 	require.Equal(t, "57014", sqlState(err))
 }
 
-func TestASettingThatThePlatformLacksIsLeftOut(t *testing.T) {
+func TestUnsupportedOptionalSettingIsSkipped(t *testing.T) {
 	t.Parallel()
 	server, _ := startServer(t)
 	conn, err := pgx.Connect(t.Context(), server.URL("postgres"))
@@ -128,7 +128,7 @@ func TestASettingThatThePlatformLacksIsLeftOut(t *testing.T) {
 	require.Error(t, set(t.Context(), conn, "SET nonsense = 1;", ""))
 }
 
-// readOnly is a server that refuses writes, as a standby does.
+// readOnly starts a server that rejects writes, like a standby.
 func readOnly(t *testing.T) *pglocal.Server {
 	t.Helper()
 	server, _ := startServer(t)
@@ -141,7 +141,7 @@ func readOnly(t *testing.T) *pglocal.Server {
 	return server
 }
 
-func TestOfSeveralServersTheOneThatTakesWritesIsUsed(t *testing.T) {
+func TestMultiHostURLUsesWritableServer(t *testing.T) {
 	t.Parallel()
 	standby := readOnly(t)
 	primary, _ := startServer(t)
@@ -172,7 +172,7 @@ func TestOfSeveralServersTheOneThatTakesWritesIsUsed(t *testing.T) {
 	require.ErrorContains(t, db.Ping(t.Context()), "read only")
 }
 
-func TestAURLEncryptsAndVerifies(t *testing.T) {
+func TestURLEncryptsAndVerifies(t *testing.T) {
 	t.Parallel()
 	server, _ := startServer(t)
 	ca := enableTLS(t, server)
@@ -181,17 +181,17 @@ func TestAURLEncryptsAndVerifies(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte(ca), 0o600))
 	for name, tc := range map[string]struct {
 		host, query, ca string
-		want            string // empty: refused
+		want            string // empty if the connection must fail
 	}{
-		"no mode":                    {"127.0.0.1", "", "", "false"},
-		"encrypted":                  {"127.0.0.1", "?sslmode=require", "", "true"},
-		"authority in a file":        {"127.0.0.1", "?sslrootcert=" + file, "", "true"},
-		"authority beside the URL":   {"127.0.0.1", "", ca, "true"},
-		"authority of another":       {"127.0.0.1", "?sslmode=verify-ca", stranger, ""},
-		"name is not looked at":      {"localhost", "?sslmode=verify-ca", ca, "true"},
-		"name is of another":         {"localhost", "?sslmode=verify-full", ca, ""},
-		"no public authority's":      {"127.0.0.1", "?sslmode=verify-full", "", ""},
-		"the operating system's too": {"127.0.0.1", "?sslrootcert=system", "", ""},
+		"no mode":                          {"127.0.0.1", "", "", "false"},
+		"encrypted":                        {"127.0.0.1", "?sslmode=require", "", "true"},
+		"authority in a file":              {"127.0.0.1", "?sslrootcert=" + file, "", "true"},
+		"authority beside the URL":         {"127.0.0.1", "", ca, "true"},
+		"wrong authority":                  {"127.0.0.1", "?sslmode=verify-ca", stranger, ""},
+		"name is not checked":              {"localhost", "?sslmode=verify-ca", ca, "true"},
+		"wrong host name":                  {"localhost", "?sslmode=verify-full", ca, ""},
+		"not signed by a public authority": {"127.0.0.1", "?sslmode=verify-full", "", ""},
+		"explicit system roots":            {"127.0.0.1", "?sslrootcert=system", "", ""},
 	} {
 		cfg := withURL("postgres://" + server.User() + "@" + tc.host + ":" + strconv.Itoa(server.Port()) + "/postgres" + tc.query)
 		cfg.SSLRootCert = tc.ca

@@ -10,20 +10,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// serverMargin is how much later than our own deadline the server's is: it acts
-// only when ours could not reach the server.
+// serverMargin is added to the server's statement_timeout when the client enforces the timeout. The
+// server's then only fires if the cancel request did not arrive.
 const serverMargin = 5 * time.Second
 
-// clientMargin is how much later our own deadline is than one that the server keeps.
+// clientMargin is added to the client's timeout when the server enforces the timeout.
 const clientMargin = time.Second
 
-// checkInterval lets the server notice, in the middle of a statement, that its
-// client is gone. Platforms without POLLRDHUP refuse it; the keepalives and the
-// statement timeout then bound the time alone.
+// checkInterval lets the server detect a disconnected client during a statement. Platforms without
+// POLLRDHUP reject the setting and rely on keepalives and the statement timeout alone.
 const checkInterval = "SET client_connection_check_interval = '2s';"
 
-// pinned overrides what a server, a database or a role may set and our SQL or the driver
-// relies on. Two settings are the operator's and stay: default_transaction_read_only, which
+// pinned sets the parameters that our SQL or the driver relies on, overriding any server, database
+// or role defaults. Two settings are left to the operator: default_transaction_read_only, which
 // fences a demoted primary, and synchronous_commit.
 const pinned = `SET default_transaction_isolation = 'read committed'; SET default_transaction_deferrable = off;
 	SET standard_conforming_strings = on; SET backslash_quote = safe_encoding; SET array_nulls = on;
@@ -33,8 +32,9 @@ const pinned = `SET default_transaction_isolation = 'read committed'; SET defaul
 	SET lock_timeout = 0; SET idle_session_timeout = 0; SET exit_on_error = off; SET client_min_messages = warning;
 	SET plpgsql.extra_errors = 'none'; SET plpgsql.extra_warnings = 'none'; SET plpgsql.check_asserts = on;`
 
-// catalogFirst keeps other schemas from hiding built-in functions and types, which they can
-// where search_path names pg_catalog. The rest of the path stays, for the operator's triggers.
+// catalogFirst keeps other schemas from shadowing built-in functions and types, which is possible
+// if search_path lists pg_catalog explicitly. The rest of the path is kept for the operator's
+// triggers.
 const catalogFirst = `SELECT pg_catalog.set_config('search_path', pg_catalog.concat('pg_catalog, ', p), FALSE)
 	FROM pg_catalog.current_setting('search_path') AS p WHERE p OPERATOR(pg_catalog.~*) 'pg_catalog';`
 
@@ -42,17 +42,19 @@ const catalogFirst = `SELECT pg_catalog.set_config('search_path', pg_catalog.con
 const noTransactionTimeout = `SELECT set_config('transaction_timeout', '0', FALSE)
 	WHERE current_setting('transaction_timeout', TRUE) <> '0';`
 
-// originRole switches triggers and cascading deletes back on. That takes a privilege,
-// so it is tried only where they are off.
+// originRole turns triggers and cascading deletes back on. This needs a privilege, so it only runs
+// if they are off.
 const originRole = `SELECT set_config('session_replication_role', 'origin', FALSE)
 	WHERE current_setting('session_replication_role') = 'replica';`
 
-// ErrReplicaRole says that sessions start with triggers switched off and may not change that.
+// ErrReplicaRole means that sessions start with triggers disabled and lack the privilege to enable
+// them.
 var ErrReplicaRole = errors.New("session_replication_role is replica, which switches off triggers and cascading deletes; " +
 	"have a superuser run ALTER ROLE ... SET session_replication_role = origin for this role")
 
-// sessionSettings is what every session needs: the pinned settings; keepalives, so that
-// a dead client frees its locks (a Unix socket ignores them); and limits of the server's own.
+// sessionSettings returns the SQL that every session runs first. It sets the pinned parameters, the
+// server-side timeouts, and keepalives, so that a dead client's locks are released (Unix sockets
+// ignore them). See invariant connection-timeouts.
 func (c Config) sessionSettings(serverEncoding string) string {
 	var b strings.Builder
 	b.WriteString(pinned + catalogFirst + noTransactionTimeout + originRole)
@@ -72,8 +74,8 @@ func (c Config) sessionSettings(serverEncoding string) string {
 	return b.String()
 }
 
-// prepareSession makes sure that the session is ours alone, and applies the settings
-// in one round trip.
+// prepareSession checks that a pooler does not share the session, and applies the settings in one
+// round trip.
 func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	acceptUUIDs(conn.TypeMap())
 	acceptArrays(conn.TypeMap())
@@ -83,7 +85,7 @@ func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	err := set(ctx, conn, db.cfg.sessionSettings(conn.PgConn().ParameterStatus("server_encoding")), checkInterval)
-	if sqlState(err) == codePrivilege { // no other setting needs one
+	if sqlState(err) == codePrivilege { // only originRole needs a privilege
 		return fmt.Errorf("%w: %w", ErrReplicaRole, err)
 	}
 	if err != nil {
@@ -92,8 +94,8 @@ func (db *DB) prepareSession(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// set applies both texts, or only the first where the server does not know the
-// value of the optional one. The texts are one transaction: a refusal undoes all.
+// set runs both scripts in one transaction. If the server rejects a value, that transaction rolls
+// back and set runs only the required script.
 func set(ctx context.Context, conn *pgx.Conn, required, optional string) error {
 	_, err := conn.PgConn().Exec(ctx, required+optional).ReadAll()
 	if sqlState(err) == codeInvalidParameter {

@@ -11,11 +11,11 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 )
 
-// nameKey carries the name of the work through the context, for its spans.
+// nameKey is the context key for the name passed to Do, which becomes the span name.
 type nameKey struct{}
 
-// WithTelemetry records spans and durations of the database work, named as Do
-// names it. Parameters are never recorded. A nil provider records nothing.
+// WithTelemetry records spans and durations of database calls under the name passed to Do.
+// Parameters are never recorded. A nil provider records nothing.
 func WithTelemetry(tracers trace.TracerProvider, meters metric.MeterProvider) Option {
 	if tracers == nil {
 		tracers = tracenoop.NewTracerProvider()
@@ -29,7 +29,7 @@ func WithTelemetry(tracers trace.TracerProvider, meters metric.MeterProvider) Op
 			otelpgx.WithMeterProvider(meters),
 			otelpgx.WithSpanNameCtxFunc(spanName),
 			otelpgx.WithMetricOperationName(spanName),
-			// Waits for a connection are in Stat; a span for each is noise.
+			// Stat reports connection waits, and a span for each would be noise.
 			otelpgx.WithDisableAcquireTracer(),
 		)
 	}

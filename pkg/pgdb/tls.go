@@ -13,8 +13,8 @@ import (
 
 const rootsVariable = "PG_SSL_ROOT_CERT"
 
-// tlsConfig is nil for plain text. A given CA is the only one trusted, and
-// switches verification on whatever SSLVerify says.
+// tlsConfig returns nil for a plain-text connection. If a CA is configured, it is the only one
+// trusted, and verification is on regardless of SSLVerify.
 func (c Config) tlsConfig() (*tls.Config, error) {
 	if !c.UseSSL {
 		return nil, nil
@@ -25,13 +25,13 @@ func (c Config) tlsConfig() (*tls.Config, error) {
 	}
 	return &tls.Config{
 		ServerName: c.Host, RootCAs: roots, MinVersion: tls.VersionTLS12,
-		// The operator asked for encryption without identity.
+		// The operator chose encryption without verification.
 		InsecureSkipVerify: roots == nil && !c.SSLVerify,
 	}, nil
 }
 
-// urlConfig is tlsConfig for every server of the URL: the modes are pgx's, the given
-// certificates take the place of the operating system's.
+// urlConfig returns the configuration for all hosts of the URL. pgx interprets sslmode, and
+// configured root certificates replace the system's.
 func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 	t, err := c.parseURL()
 	if err != nil {
@@ -57,8 +57,8 @@ func (c Config) urlConfig() (*pgx.ConnConfig, error) {
 	return t.conn, nil
 }
 
-// roots reads the given certificates. Every PEM block must be a certificate:
-// one that is silently left out would show as a refused connection much later.
+// roots parses the configured root certificates. Every PEM block must be a certificate, because
+// skipping one silently would surface much later as a failed connection.
 func (c Config) roots() (*x509.CertPool, error) {
 	if c.SSLRootCert == "" {
 		return nil, nil
@@ -84,7 +84,7 @@ func (c Config) roots() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// rootsProblem shows no content: what was pasted by mistake may be a key.
+// rootsProblem omits the value, which may be a private key pasted by mistake.
 func rootsProblem(allowed string) error {
 	return &config.ValueError{Name: rootsVariable, Value: "...", Allowed: allowed}
 }

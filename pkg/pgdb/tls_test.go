@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newCert is a self-signed certificate for 127.0.0.1 and its key, as PEM.
+// newCert returns a self-signed certificate for 127.0.0.1 and its key, as PEM.
 func newCert(t *testing.T) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -34,7 +34,7 @@ func newCert(t *testing.T) (cert, key string) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}))
 }
 
-func TestWhomTLSTrusts(t *testing.T) {
+func TestTLSTrustModes(t *testing.T) {
 	t.Parallel()
 	ca, _ := newCert(t)
 	for name, tc := range map[string]struct {

@@ -7,12 +7,12 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// What a certificate of the server is checked against.
+// Trust modes, which describe how the server's certificate is verified.
 const (
-	trustNobody   = "plaintext"
-	trustSupplied = "supplied-ca"
-	trustAny      = "accept-any"
-	trustSystem   = "system-roots"
+	trustPlaintext = "plaintext"
+	trustSupplied  = "supplied-ca"
+	trustAny       = "accept-any"
+	trustSystem    = "system-roots"
 )
 
 const variableVerify = "PG_SSL_REJECT_UNAUTHORIZED"
@@ -24,7 +24,7 @@ func (c Config) trust() (name string, verified bool) {
 	}
 	switch {
 	case !c.UseSSL:
-		return trustNobody, false
+		return trustPlaintext, false
 	case supplied:
 		return trustSupplied, true
 	case !c.SSLVerify:
@@ -33,7 +33,7 @@ func (c Config) trust() (name string, verified bool) {
 	return trustSystem, true
 }
 
-// TrustAttrs tells the log whom the connection trusts, and which servers a URL names.
+// TrustAttrs returns log attributes for the trust mode and, if a URL is set, its hosts.
 func (c Config) TrustAttrs() []slog.Attr {
 	trust, verified := c.trust()
 	attrs := []slog.Attr{slog.String(logging.KeySSLTrust, trust), slog.Bool(logging.KeySSLVerified, verified)}
@@ -43,7 +43,7 @@ func (c Config) TrustAttrs() []slog.Attr {
 	return attrs
 }
 
-// WarnTrust logs settings of the encryption that an operator may not mean.
+// WarnTrust warns about TLS settings that are probably unintended.
 func (c Config) WarnTrust(ctx context.Context, log *slog.Logger) {
 	trust, _ := c.trust()
 	switch {

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-func TestTrustIsNamedAndDoubtfulTrustWarnedAbout(t *testing.T) {
+func TestTrustModeIsLoggedAndUnsafeModesWarn(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		cfg      pgdb.Config
@@ -18,11 +18,11 @@ func TestTrustIsNamedAndDoubtfulTrustWarnedAbout(t *testing.T) {
 		verified bool
 		warning  string
 	}{
-		"plain text":                   {pgdb.Config{SSLVerify: true}, "plaintext", false, ""},
-		"system roots":                 {pgdb.Config{UseSSL: true, SSLVerify: true}, "system-roots", true, ""},
-		"given authority":              {pgdb.Config{UseSSL: true, SSLVerify: true, SSLRootCert: "x"}, "supplied-ca", true, ""},
-		"given authority, told not to": {pgdb.Config{UseSSL: true, SSLRootCert: "x"}, "supplied-ca", true, "certificates are verified against the given CA"},
-		"anything":                     {pgdb.Config{UseSSL: true}, "accept-any", false, "any certificate of PostgreSQL is accepted"},
+		"plain text":                        {pgdb.Config{SSLVerify: true}, "plaintext", false, ""},
+		"system roots":                      {pgdb.Config{UseSSL: true, SSLVerify: true}, "system-roots", true, ""},
+		"given authority":                   {pgdb.Config{UseSSL: true, SSLVerify: true, SSLRootCert: "x"}, "supplied-ca", true, ""},
+		"given authority, verification off": {pgdb.Config{UseSSL: true, SSLRootCert: "x"}, "supplied-ca", true, "certificates are verified against the given CA"},
+		"anything":                          {pgdb.Config{UseSSL: true}, "accept-any", false, "any certificate of PostgreSQL is accepted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -18,8 +18,8 @@ import (
 
 const urlVariable = "PG_URL"
 
-// Modes of encryption that a URL may ask for. prefer and allow are none of them:
-// whoever stands in the way decides there whether there is encryption.
+// Supported values of sslmode. prefer and allow are not supported, because they let a man in the
+// middle turn encryption off.
 const (
 	modeDisable    = "disable"
 	modeRequire    = "require"
@@ -27,7 +27,7 @@ const (
 	modeVerifyFull = "verify-full"
 )
 
-// Parameters of a URL, of which urlParams are those that it may name.
+// URL parameters. urlParams lists all that are allowed.
 const (
 	paramHost     = "host"
 	paramPort     = "port"
@@ -47,23 +47,23 @@ var urlParams = []string{
 // rootsSystem as sslrootcert trusts the authorities of the operating system.
 const rootsSystem = "system"
 
-// maxConnectTimeout leaves a caller the time for another server.
+// maxConnectTimeout leaves the caller time to try another host.
 const maxConnectTimeout = time.Minute
 
-// target is what a URL leads to.
+// target is a parsed URL.
 type target struct {
 	conn  *pgx.ConnConfig
-	mode  string // of encryption
+	mode  string // sslmode
 	roots string // sslrootcert
 }
 
-// urlError shows nothing of the URL: it holds a password.
+// urlError omits the URL, which contains a password.
 func urlError(allowed string) error {
 	return &config.ValueError{Name: urlVariable, Value: "<hidden>", Allowed: allowed}
 }
 
-// parseURL has pgx parse the URL, once it is known to say all that is needed and
-// nothing that would be without effect.
+// parseURL checks that the URL has all required parts and no unsupported parameters, and then
+// parses it with pgx.
 func (c Config) parseURL() (target, error) {
 	text := strings.TrimRight(strings.TrimSpace(c.URL.Reveal()), "?&")
 	params, err := scanURL(text)
@@ -90,8 +90,8 @@ func (c Config) parseURL() (target, error) {
 	return target{conn: conn, mode: mode, roots: params[paramRoots]}, nil
 }
 
-// urlReason is what the parser has against a URL. Its own text shows the URL, and hides
-// the password only as well as it finds it.
+// urlReason describes a parse error without the URL. pgx's own message includes the URL and may
+// fail to mask the password.
 func urlReason(err error) string {
 	var parse *pgconn.ParseConfigError
 	if errors.As(err, &parse) && parse.Unwrap() != nil {
@@ -100,8 +100,8 @@ func urlReason(err error) string {
 	return "only a URL with one port, or one for each host, between 1 and 65535, and a channel_binding of disable, prefer or require,"
 }
 
-// afterCredentials is what follows user and password, which end at the first @ before
-// any slash.
+// afterCredentials returns the text after user and password, which end at the first @ before any
+// slash.
 func afterCredentials(text string) string {
 	_, rest, _ := strings.Cut(text, "://")
 	if i := strings.IndexAny(rest, "@/"); i >= 0 && rest[i] == '@' {
@@ -110,8 +110,7 @@ func afterCredentials(text string) string {
 	return rest
 }
 
-// scanURL finds which parameters a URL names, whether before its question mark or
-// after it.
+// scanURL returns the parameters that a URL sets, including user, password, host and database.
 func scanURL(text string) (map[string]string, error) {
 	scheme, all, _ := strings.Cut(text, "://")
 	if scheme != "postgres" && scheme != "postgresql" {
@@ -133,7 +132,7 @@ func scanURL(text string) (map[string]string, error) {
 	return params, scanQuery(query, params)
 }
 
-// scanQuery adds the parameters behind the question mark.
+// scanQuery adds the parameters of the query string to params.
 func scanQuery(query string, params map[string]string) error {
 	seen := map[string]bool{}
 	if query == "" {
@@ -148,7 +147,7 @@ func scanQuery(query string, params map[string]string) error {
 		case seen[name]:
 			return urlError(fmt.Sprintf("only one %s", name))
 		case err != nil || value == "":
-			return urlError(fmt.Sprintf("only a %s that says something", name))
+			return urlError(fmt.Sprintf("only a non-empty %s", name))
 		}
 		seen[name] = true
 		params[name] = value
@@ -156,7 +155,7 @@ func scanQuery(query string, params map[string]string) error {
 	return nil
 }
 
-// urlServer requires what the parser would otherwise make up.
+// urlServer requires host, user and database, for which the parser would otherwise use defaults.
 func urlServer(params map[string]string) error {
 	switch {
 	case slices.Contains(urlHosts(params), ""):
@@ -169,8 +168,8 @@ func urlServer(params map[string]string) error {
 
 func urlHosts(params map[string]string) []string { return strings.Split(params[paramHost], ",") }
 
-// urlMode settles how a URL is encrypted. With an authority and no mode it is
-// verify-full, without one it is disable.
+// urlMode returns the effective sslmode. The default is verify-full if a CA is configured, and
+// disable otherwise.
 func (c Config) urlMode(params map[string]string) (string, error) {
 	mode, roots := params[paramMode], params[paramRoots]
 	authority := roots != "" || c.SSLRootCert != ""
@@ -190,7 +189,7 @@ func (c Config) urlMode(params map[string]string) (string, error) {
 	case mode == "":
 		mode = modeDisable
 	case mode == modeRequire && authority:
-		mode = modeVerifyCA // as libpq has it
+		mode = modeVerifyCA // as in libpq
 	}
 	if mode != modeDisable && slices.ContainsFunc(urlHosts(params), isSocket) {
 		return "", urlError("with the folder of a socket only sslmode=disable")
@@ -198,12 +197,13 @@ func (c Config) urlMode(params map[string]string) (string, error) {
 	return mode, nil
 }
 
-// isSocket tells the folder of a socket from a name or an address.
+// isSocket reports whether host is a Unix socket directory.
 func isSocket(host string) bool {
 	return strings.HasPrefix(host, "/") || strings.HasPrefix(strings.ToUpper(host), "%2F")
 }
 
-// urlSession settles which servers will do. Of several only one takes writes at a time.
+// urlSession returns the effective target_session_attrs. With several hosts the default is
+// read-write, because only one of them accepts writes.
 func urlSession(params map[string]string) (string, error) {
 	switch session := params[paramSession]; session {
 	case "any", "primary", "read-write":
@@ -217,10 +217,10 @@ func urlSession(params map[string]string) (string, error) {
 	return "", urlError("only a target_session_attrs of read-write, primary or any")
 }
 
-// Resolve fills the parts from the URL, for whoever shows them; a URL that cannot be
-// used is left to Validate.
+// Resolve fills in the individual fields from the URL, so that they can be logged. An invalid URL
+// is left for Validate to report.
 func (c *Config) Resolve() {
-	// No URL ends in a carriage return, so this secret is the one that is trimmed.
+	// Secrets are normally not trimmed, but a URL never ends in a carriage return.
 	c.URL = config.Secret(config.TrimCR(c.URL.Reveal()))
 	if c.URL == "" {
 		return
@@ -239,7 +239,7 @@ func (c *Config) Resolve() {
 	c.SSLVerify = c.UseSSL && t.mode != modeRequire
 }
 
-// Address tells people where PostgreSQL is.
+// Address returns the host:port list for use in messages.
 func (c Config) Address() string {
 	hosts := strings.Split(c.Host, ",")
 	ports := make([]int, len(hosts))

@@ -15,7 +15,7 @@ func withURL(url string) Config {
 	return Config{URL: config.Secret(url), SSLVerify: true, PoolSize: 2, StatementTimeout: 5000}
 }
 
-func TestAURLFillsTheParts(t *testing.T) {
+func TestURLFillsTheParts(t *testing.T) {
 	t.Parallel()
 	for url, want := range map[string]string{
 		"postgres://me:pw@db/mine":                                                 "db 5432 me pw mine db:5432",
@@ -38,7 +38,7 @@ func TestAURLFillsTheParts(t *testing.T) {
 	}
 }
 
-func TestWhomAURLTrusts(t *testing.T) {
+func TestURLTrustModes(t *testing.T) {
 	t.Parallel()
 	ca, _ := newCert(t)
 	file := filepath.Join(t.TempDir(), "ca.pem")
@@ -68,7 +68,7 @@ func TestWhomAURLTrusts(t *testing.T) {
 		require.NoError(t, err, query)
 		trust, verified := c.trust()
 		got := fmt.Sprint(trust, " ", verified)
-		require.Equal(t, trust == trustNobody, cc.TLSConfig == nil, query)
+		require.Equal(t, trust == trustPlaintext, cc.TLSConfig == nil, query)
 		require.Len(t, cc.Fallbacks, 1, query)
 		if cc.TLSConfig != nil {
 			require.Equal(t, []string{"a", "b"}, []string{cc.TLSConfig.ServerName, cc.Fallbacks[0].TLSConfig.ServerName}, query)
@@ -81,7 +81,7 @@ func TestWhomAURLTrusts(t *testing.T) {
 	}
 }
 
-func TestAURLThatCannotBeUsedIsRejectedWithoutShowingIt(t *testing.T) {
+func TestInvalidURLIsRejectedWithoutLeakingIt(t *testing.T) {
 	t.Parallel()
 	for url, reason := range map[string]string{
 		"me:sesame@db/mine":                                               "begins with postgres:// or postgresql://",
@@ -102,8 +102,8 @@ func TestAURLThatCannotBeUsedIsRejectedWithoutShowingIt(t *testing.T) {
 		"postgres://me:sesame%zz@db/mine":                                 "invalid percent-encoded token in password",
 		"postgres://me:sesame@db/mine?sslmode=prefer":                     "disable, require, verify-ca or verify-full",
 		"postgres://me:sesame@db/mine?sslmode=allow":                      "disable, require, verify-ca or verify-full",
-		"postgres://me:sesame@db/mine?sslmode=":                           "a sslmode that says something",
-		"postgres://me:sesame@db/mine?sslmode":                            "a sslmode that says something",
+		"postgres://me:sesame@db/mine?sslmode=":                           "a non-empty sslmode",
+		"postgres://me:sesame@db/mine?sslmode":                            "a non-empty sslmode",
 		"postgres://me:sesame@db/mine?sslmode=verify-ca":                  "sslrootcert or PG_SSL_ROOT_CERT",
 		"postgres://me:sesame@db/mine?sslrootcert=system&sslmode=require": "only sslmode=verify-full",
 		"postgres://me:sesame@db/mine?sslrootcert=/none&sslmode=disable":  "no sslmode=disable",
@@ -135,7 +135,7 @@ func TestAURLThatCannotBeUsedIsRejectedWithoutShowingIt(t *testing.T) {
 	require.ErrorContains(t, c.Validate(), "either sslrootcert or PG_SSL_ROOT_CERT")
 }
 
-func TestAURLAndAPartOfItExclude(t *testing.T) {
+func TestURLConflictsWithIndividualVariables(t *testing.T) {
 	t.Setenv("PG_URL", "postgres://me:sesame@db/mine")
 	require.NoError(t, config.Load(&Config{}))
 	for _, part := range []string{
@@ -143,7 +143,7 @@ func TestAURLAndAPartOfItExclude(t *testing.T) {
 	} {
 		t.Run(part, func(t *testing.T) {
 			t.Setenv(part, "")
-			require.NoError(t, config.Load(&Config{}), "what is empty is not set")
+			require.NoError(t, config.Load(&Config{}), "an empty variable counts as unset")
 			t.Setenv(part, "1")
 			err := config.Load(&Config{})
 			require.ErrorContains(t, err, part+" and PG_URL are both set")
@@ -187,6 +187,6 @@ func TestLibpqVariablesDoNotLeakIntoAURL(t *testing.T) {
 		require.Equal(t, map[string]string{"application_name": "queen"}, cc.RuntimeParams)
 		require.Nil(t, cc.TLSConfig)
 		require.Equal(t, "prefer||3.0", cc.ChannelBinding+"|"+cc.RequireAuth+"|"+cc.MinProtocolVersion)
-		require.Equal(t, len(cc.Fallbacks) > 0, cc.ValidateConnect != nil, "of several servers one that takes writes")
+		require.Equal(t, len(cc.Fallbacks) > 0, cc.ValidateConnect != nil, "several hosts require a writable server")
 	}
 }

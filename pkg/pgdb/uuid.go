@@ -5,16 +5,16 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// acceptUUIDs makes a session send a uuid.UUID as its bytes. Left to itself pgx takes it
-// for a driver.Valuer: it prints it, fails to send the text in binary, and parses it.
+// acceptUUIDs registers a codec that sends a uuid.UUID as raw bytes. By default pgx treats it as a
+// driver.Valuer, formats it as text, fails to send that in binary and parses it again.
 func acceptUUIDs(m *pgtype.Map) {
 	m.RegisterType(&pgtype.Type{Name: "uuid", OID: pgtype.UUIDOID, Codec: uuidCodec{}})
 }
 
-// uuidCodec is that of pgx, and its own plan for a uuid.UUID.
+// uuidCodec extends pgx's UUID codec with an encode plan for uuid.UUID.
 type uuidCodec struct{ pgtype.UUIDCodec }
 
-// PlanEncode prefers the plan of the codec.
+// PlanEncode returns c for a uuid.UUID in binary format, and pgx's plan otherwise.
 func (c uuidCodec) PlanEncode(m *pgtype.Map, oid uint32, format int16, value any) pgtype.EncodePlan {
 	if _, ok := value.(uuid.UUID); ok && format == pgtype.BinaryFormatCode {
 		return c

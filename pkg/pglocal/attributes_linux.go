@@ -2,7 +2,8 @@ package pglocal
 
 import "syscall"
 
-// childAttributes ties the server's life to ours: SIGINT is a fast shutdown.
+// childAttributes makes the kernel send the server SIGINT, a fast shutdown, when this process
+// exits.
 func childAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGINT}
 }
@@ -10,8 +11,7 @@ func childAttributes() *syscall.SysProcAttr {
 // guard has nothing to do: the kernel sends the parent-death signal.
 func guard(int) error { return nil }
 
-// available is the number of free bytes in the file system of a folder, 0 when it
-// cannot be told.
+// available returns the free bytes in the file system of dir, or 0 if unknown.
 func available(dir string) uint64 {
 	var st syscall.Statfs_t
 	if syscall.Statfs(dir, &st) != nil {

@@ -12,7 +12,7 @@ import (
 
 func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// watchdog stops the server ($2) when we ($1) are gone, and ends with either.
+// watchdog stops the server ($2) when this process ($1) exits. It exits when either does.
 const watchdog = `while kill -0 "$2" 2>/dev/null; do kill -0 "$1" 2>/dev/null || exec kill -INT "$2"; sleep 1; done`
 
 // guard starts the watchdog, since there is no parent-death signal here.
@@ -25,5 +25,5 @@ func guard(pid int) error {
 	return cmd.Process.Release()
 }
 
-// available tells nothing here: no folder is known to be in memory.
+// available returns 0, because no directory is known to be memory-backed on this platform.
 func available(string) uint64 { return 0 }

@@ -15,10 +15,10 @@ import (
 // MinMajor is the oldest PostgreSQL that Queen runs on.
 const MinMajor = 15
 
-// majorVariable chooses among the installed versions, for a server that has no data yet.
+// majorVariable selects an installed version for a server that has no data yet.
 const majorVariable = "QUEEN_TEST_PG_MAJOR"
 
-// ErrNoBinaries says that no usable PostgreSQL was found or could be provided.
+// ErrNoBinaries means that no usable PostgreSQL was found or could be installed.
 var ErrNoBinaries = errors.New("no usable PostgreSQL found")
 
 // Binaries is one installed PostgreSQL.
@@ -28,17 +28,18 @@ type Binaries struct {
 	Version string // such as "15.18 (Debian 15.18-0+deb12u1)"
 }
 
-// Provide finds the newest PostgreSQL on the machine, else installs one with
-// the system's package manager where that needs no password, else downloads one.
+// Provide returns the newest PostgreSQL on the machine. If there is none, it installs one with the
+// system's package manager if that needs no password, and otherwise downloads one.
 func Provide(ctx context.Context, logf func(format string, args ...any)) (Binaries, error) {
 	return provide(ctx, logf, 0)
 }
 
-// provide looks for one major version; 0 means that of majorVariable, or any that is new enough.
+// provide finds the given major version. Zero means the version in majorVariable, or any supported
+// one.
 func provide(ctx context.Context, logf func(string, ...any), major int) (Binaries, error) {
 	if chosen := os.Getenv(majorVariable); major == 0 && chosen != "" {
 		if major, _ = strconv.Atoi(chosen); major < MinMajor {
-			return Binaries{}, fmt.Errorf("%s=%s: a major version of PostgreSQL, %d or newer, is wanted", majorVariable, chosen, MinMajor)
+			return Binaries{}, fmt.Errorf("%s=%s: a major version of PostgreSQL, %d or newer, is required", majorVariable, chosen, MinMajor)
 		}
 	}
 	b, err := newest(installed(ctx, candidates(ctx)), major)
@@ -46,7 +47,7 @@ func provide(ctx context.Context, logf func(string, ...any), major int) (Binarie
 		return b, nil
 	}
 	if major != 0 {
-		// An installation would bring some other version.
+		// The package manager would install a different version.
 		return b, err
 	}
 	installErr := installPackage(ctx, logf)
@@ -64,7 +65,7 @@ func provide(ctx context.Context, logf func(string, ...any), major int) (Binarie
 		err, errors.Join(installErr, downloadErr))
 }
 
-// places lists where packages put server binaries.
+// places lists the directories in which packages install server binaries.
 func places() []string {
 	return []string{
 		"/usr/lib/postgresql/*/bin",          // Debian, Ubuntu
@@ -76,8 +77,8 @@ func places() []string {
 	}
 }
 
-// candidates are the folders to look into. What PATH offers comes first, so
-// that it wins among equal versions.
+// candidates returns the directories to search. The one on PATH comes first, so that it wins among
+// equal versions.
 func candidates(ctx context.Context) []string {
 	var dirs []string
 	if path, err := exec.LookPath("postgres"); err == nil {
@@ -97,7 +98,7 @@ func candidates(ctx context.Context) []string {
 	return dirs
 }
 
-// installed asks each folder for its version; folders without a server are left out.
+// installed returns the PostgreSQL installations found in dirs.
 func installed(ctx context.Context, dirs []string) []Binaries {
 	var found []Binaries
 	for _, dir := range dirs {
@@ -134,7 +135,7 @@ func newest(found []Binaries, want int) (Binaries, error) {
 	return Binaries{}, fmt.Errorf("%w: version %d or newer is needed, %s", ErrNoBinaries, MinMajor, have)
 }
 
-// inspect asks the server binary for its version; initdb must be beside it.
+// inspect reads the version of the server binary in dir, which must also contain initdb.
 func inspect(ctx context.Context, dir string) (Binaries, error) {
 	if _, err := os.Stat(filepath.Join(dir, "initdb")); err != nil {
 		return Binaries{}, err

@@ -47,9 +47,9 @@ func TestTheNewestVersionWins(t *testing.T) {
 	require.ErrorContains(t, err, "none is installed")
 }
 
-// Not parallel: a child that another test forks while a script is written has it open
-// for writing until its exec, and such a file cannot be run.
-func TestInstalledIsWhatRuns(t *testing.T) {
+// Not parallel. A child that another test forks while a script is being written keeps it open for
+// writing until exec, and the script cannot be executed until then.
+func TestInstalledListsOnlyWorkingServers(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755))
@@ -63,9 +63,9 @@ func TestInstalledIsWhatRuns(t *testing.T) {
 	require.Empty(t, installed(t.Context(), []string{dir}))
 }
 
-// The archive holds three scripts: one that prints a version, and an initdb and
-// a pg_ctl that fail, as the real ones do for root.
-// Not parallel: it too runs what it has just written.
+// The archive holds three scripts: one that prints a version, and an initdb and a pg_ctl that fail,
+// as the real ones do for root. The test is not parallel because it executes files that it has just
+// written.
 func TestDownloadedBinariesAreUnpackedAlsoWhenTheirServerCannotRun(t *testing.T) {
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		t.Skip("the archive's name depends on the platform")
@@ -85,18 +85,18 @@ func TestDownloadedBinariesAreUnpackedAlsoWhenTheirServerCannotRun(t *testing.T)
 
 	require.NoError(t, os.RemoveAll(filepath.Join(dir, "download")))
 	got, err = unpack(t.Context(), dir)
-	require.NoError(t, err, "once is enough")
+	require.NoError(t, err, "unpacked binaries are reused")
 	require.Equal(t, want, got)
 }
 
-func TestTheDataGoesWhereTheServersUserCanGo(t *testing.T) {
+func TestDataDirIsReachableByServerUser(t *testing.T) {
 	t.Parallel()
 	open := t.TempDir()
 	got, err := dataDir(open, account{})
 	require.NoError(t, err)
 	require.Equal(t, filepath.Join(open, "data"), got)
 
-	// The account of nobody, who has no way into a folder of mode 0700.
+	// The user "nobody" cannot enter a directory with mode 0700.
 	other := account{switched: true, uid: 65534, gid: 65534}
 	closed := filepath.Join(t.TempDir(), "closed")
 	require.NoError(t, os.Mkdir(closed, 0o700))
@@ -108,7 +108,7 @@ func TestTheDataGoesWhereTheServersUserCanGo(t *testing.T) {
 	require.Equal(t, got, again, "the same folder each time")
 }
 
-func TestAFolderOutsideTheTemporaryOneHasItsDataInADurablePlace(t *testing.T) {
+func TestFolderOutsideTheTemporaryOneHasItsDataInADurablePlace(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("needs /root to be closed to the account")
@@ -137,7 +137,7 @@ func TestReasonIsTheLastFatalMessage(t *testing.T) {
 	require.Equal(t, "b", reason([]byte("a\nb\n")))
 }
 
-func TestAVersionMayBeChosen(t *testing.T) {
+func TestVersionMayBeChosen(t *testing.T) {
 	there, err := Provide(t.Context(), t.Logf)
 	require.NoError(t, err)
 	for chosen, rejection := range map[string]string{"999": "version 999 is needed", "14": "15 or newer", "latest": "QUEEN_TEST_PG_MAJOR=latest"} {

@@ -16,8 +16,8 @@ import (
 
 const versionFile = "PG_VERSION"
 
-// dataDir is dir/data, or a folder elsewhere when the server's account could
-// not walk down to dir: durable for a durable dir, temporary for a temporary one.
+// dataDir returns dir/data. If the server's account cannot reach that, it returns a directory
+// elsewhere, which is temporary only if dir is.
 func dataDir(dir string, who account) (string, error) {
 	data := filepath.Join(dir, "data")
 	if who.reaches(data) {
@@ -40,7 +40,7 @@ func under(parent, dir string) bool {
 	return err == nil && rel != ".." && !strings.HasPrefix(rel, "../")
 }
 
-// clusterMajor is the version that made the cluster, 0 when there is none.
+// clusterMajor returns the major version that created the cluster, or 0 if there is no cluster.
 func clusterMajor(data string) (int, error) {
 	text, err := os.ReadFile(filepath.Join(data, versionFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -56,8 +56,8 @@ func clusterMajor(data string) (int, error) {
 	return major, nil
 }
 
-// initialise makes the cluster beside its place and renames it, so that a
-// start killed half-way leaves no half cluster behind.
+// initialise creates the cluster under a temporary name and then renames it, so that an interrupted
+// start leaves no partial cluster.
 func (s *Server) initialise(ctx context.Context) error {
 	if _, err := os.Stat(filepath.Join(s.data, versionFile)); err == nil {
 		return s.who.own(s.data)
@@ -92,11 +92,12 @@ func (s *Server) copySeed(_ context.Context, fresh string) error {
 func (s *Server) initdb(ctx context.Context, fresh string) error {
 	s.opts.Logf("creating a database cluster in %s", s.data)
 	if err := s.who.own(fresh); err != nil {
-		return fmt.Errorf("hand over the data folder: %w", err)
+		return fmt.Errorf("change the owner of the data folder: %w", err)
 	}
 	var out []byte
 	var err error
-	// C.UTF-8 sorts by code point and lower-cases; not every system has it.
+	// Prefer C.UTF-8, which sorts by code point and lower-cases non-ASCII letters. Not every system
+	// has it.
 	for _, locale := range []string{"C.UTF-8", "C"} {
 		args := []string{"-D", fresh, "-U", clusterUser, "-A", "trust", "-E", "UTF8", "--locale=" + locale}
 		if s.opts.Fast {
@@ -118,7 +119,8 @@ func (s *Server) command(ctx context.Context, name string, args ...string) *exec
 	cmd := exec.CommandContext(ctx, filepath.Join(s.bin.Dir, name), args...)
 	cmd.Dir = "/"
 	cmd.SysProcAttr = s.who.attributes()
-	// Messages are read by us, and PG* variables are meant for clients.
+	// This package parses the messages, so they must be in English. PG* variables are meant for
+	// clients.
 	cmd.Env = append(withoutPrefix(os.Environ(), "PG"), "LC_MESSAGES=C")
 	return cmd
 }

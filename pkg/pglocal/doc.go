@@ -1,5 +1,4 @@
-// Package pglocal provides a private PostgreSQL server on this machine: it
-// finds binaries or installs them, makes a data directory, and runs the server
-// as another user when it is started by root. Tests and the local stack use it;
-// no service does.
+// Package pglocal runs a private PostgreSQL server on this machine. It finds or installs the
+// binaries, creates a data directory, and switches to another user when started as root. Only tests
+// and the local stack use it.
 package pglocal

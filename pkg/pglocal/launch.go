@@ -23,8 +23,8 @@ const (
 	maxLogBytes    = 16 << 20
 )
 
-// errTransient marks a start that fails for a reason that passes by itself.
-var errTransient = errors.New("will pass")
+// errTransient marks a start failure that is worth retrying.
+var errTransient = errors.New("transient")
 
 // launch starts the postmaster and waits until it accepts connections.
 func (s *Server) launch(ctx context.Context) error {
@@ -77,7 +77,8 @@ func (s *Server) launchOnce(ctx context.Context) error {
 	return guard(s.PID())
 }
 
-// run starts and waits on one thread: the parent-death signal is tied to it.
+// run starts the server and waits for it on one OS thread, because the parent-death signal is tied
+// to the thread.
 func (s *Server) run(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -91,7 +92,7 @@ func (s *Server) run(started chan<- error) {
 
 func (s *Server) logPath() string { return s.data + ".log" }
 
-// openLog keeps the log of earlier runs while it is small.
+// openLog opens the log for appending. It starts a new one if the old one is large.
 func openLog(path string) (*os.File, error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > maxLogBytes {
 		if err := os.Remove(path); err != nil {
@@ -116,8 +117,8 @@ func (s *Server) arguments() []string {
 		"log_checkpoints":         "off",
 	}
 	if s.opts.Fast {
-		// Commits stay synchronous: without fsync that costs next to nothing, and
-		// what was committed survives a killed server as it does in production.
+		// Commits stay synchronous. Without fsync they cost almost nothing, and committed data
+		// survives a killed server as it does in production.
 		for k, v := range map[string]string{
 			"fsync": "off", "full_page_writes": "off", "shared_buffers": "64MB", "autovacuum_naptime": "60s",
 			"max_wal_size": "512MB", // the data may be in memory
@@ -154,9 +155,8 @@ func (s *Server) waitReady(ctx context.Context) error {
 	}
 }
 
-// explain adds what the server wrote to its log since from, and tells whether
-// the reason passes: a port that somebody else took after we had chosen it, or
-// backends of a killed postmaster that have not noticed yet.
+// explain adds the server's log message after offset from to err. It marks two causes as transient:
+// another process took the chosen port, or backends of a killed postmaster have not exited yet.
 func (s *Server) explain(err error, from int64) error {
 	text, readErr := os.ReadFile(s.logPath())
 	if readErr != nil || int64(len(text)) < from {
@@ -171,7 +171,7 @@ func (s *Server) explain(err error, from int64) error {
 	return err
 }
 
-// reason is the server's last fatal message, else its last one.
+// reason returns the last FATAL line of the log, or else its last line.
 func reason(log []byte) string {
 	if n := bytes.LastIndex(log, []byte("FATAL:")); n >= 0 {
 		line, _, _ := bytes.Cut(log[n:], []byte("\n"))

@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// ErrInUse says that another process of ours runs a server on the same folder.
+// ErrInUse means that another process is running a server in the same directory.
 var ErrInUse = errors.New("in use by another process")
 
-// lockFolder keeps two starters off one folder. The lock dies with its process.
+// lockFolder locks dir against other processes. The lock is released when this process exits.
 func lockFolder(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("create %s: %w", dir, err)
@@ -32,20 +32,20 @@ func lockFolder(dir string) (unlock func(), err error) {
 		_ = f.Close()
 		return nil, fmt.Errorf("%s: %w (process %s)", dir, ErrInUse, strings.TrimSpace(string(holder)))
 	}
-	// Only information for the message above; the lock is what counts.
+	// The pid is only for the error message above.
 	if err := f.Truncate(0); err == nil {
 		_, _ = f.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0)
 	}
 	return sync.OnceFunc(func() {
-		// Closing is not enough: a child that is just being started has the file open too.
+		// Closing is not enough, because a child between fork and exec also has the file open.
 		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
 		_ = f.Close()
 	}), nil
 }
 
-// stopLeftover ends a postmaster that still runs on data although its starter
-// is gone. The pid file of a dead one is removed by PostgreSQL itself, unless
-// the pid meanwhile belongs to someone else; then by us.
+// stopLeftover stops a postmaster that is still running on data after its parent has exited. It
+// also removes a stale pid file, which PostgreSQL does not do if another process has reused the
+// pid.
 func stopLeftover(ctx context.Context, data string, logf func(string, ...any)) error {
 	path := filepath.Join(data, "postmaster.pid")
 	text, err := os.ReadFile(path)
@@ -75,7 +75,7 @@ func stopLeftover(ctx context.Context, data string, logf func(string, ...any)) e
 	return nil
 }
 
-// runsOn tells whether pid is a live postgres whose command line names data.
+// runsOn reports whether pid is a live postgres process whose command line names data.
 func runsOn(ctx context.Context, pid int, data string) bool {
 	if pid <= 1 || errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 		return false

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAFolderIsFreeAtOnceWhileOtherProgramsAreStarted(t *testing.T) {
+func TestFolderIsFreeAtOnceWhileOtherProgramsAreStarted(t *testing.T) {
 	t.Parallel()
 	dir, started := t.TempDir(), make(chan struct{})
 	go func() {

@@ -12,12 +12,12 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// ErrPortTaken says that something else listens on the given port.
+// ErrPortTaken means that another process listens on the given port.
 var ErrPortTaken = errors.New("port is taken")
 
 const loopback = "127.0.0.1"
 
-// checkPort names who holds the port, where that can be seen.
+// checkPort returns an error if the port is taken, naming the process if possible.
 func checkPort(port int) error {
 	err := freeport.Try(port)
 	if err == nil {
@@ -33,9 +33,8 @@ func checkPort(port int) error {
 	return fmt.Errorf("%w: %d%s", ErrPortTaken, port, by)
 }
 
-// portHolder finds the process that listens on a local port, as "name (process
-// N)". It reads /proc and finds nothing where there is none, or where the
-// process belongs to somebody else.
+// portHolder returns the process that listens on a local port, as "name (process N)". It returns ""
+// if there is no /proc or the process belongs to another user.
 func portHolder(port int) string {
 	inodes := listenInodes(port)
 	if len(inodes) == 0 {
@@ -60,7 +59,7 @@ func portHolder(port int) string {
 	return ""
 }
 
-// listenInodes are the sockets that listen on port, as links in /proc name them.
+// listenInodes returns the sockets that listen on port, in the form of /proc link targets.
 func listenInodes(port int) map[string]bool {
 	// local address, remote address, state 0A (listening), five columns, inode
 	row := regexp.MustCompile(fmt.Sprintf(`(?m)^ *\d+: [0-9A-F]+:%04X [0-9A-F]+:[0-9A-F]{4} 0A(?: +\S+){5} +(\d+)`, port))

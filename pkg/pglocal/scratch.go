@@ -11,15 +11,14 @@ import (
 
 const (
 	memoryRoot = "/dev/shm"
-	// memoryWanted is what must be free in memory: several servers of tests run at
-	// once, and each keeps some hundreds of megabytes.
+	// memoryWanted is the free space required in memoryRoot. Several test servers run at once, and
+	// each stores hundreds of megabytes.
 	memoryWanted = 4 << 30
 )
 
-// ScratchRoot is where servers of tests keep their data: in memory where the
-// machine has plenty of it, else in the temporary folder, and there also when TMPDIR
-// names one. A database is hundreds of small files, and a test clones one: 17 ms in
-// memory and 80 ms on a disk, measured.
+// ScratchRoot returns the directory for the data of test servers. It is memory-backed if there is
+// enough room and TMPDIR is unset, and the temporary directory otherwise. Each test clones a
+// database of hundreds of small files, which is several times faster in memory.
 func ScratchRoot() string {
 	if os.Getenv("TMPDIR") == "" && available(memoryRoot) >= memoryWanted {
 		return memoryRoot
@@ -27,7 +26,7 @@ func ScratchRoot() string {
 	return os.TempDir()
 }
 
-// MakeScratch makes a new folder in ScratchRoot that the server's user can enter.
+// MakeScratch creates a directory in ScratchRoot that the server's user can enter.
 func MakeScratch(pattern string) (string, error) {
 	root := ScratchRoot()
 	dir, err := os.MkdirTemp(root, pattern)
@@ -43,14 +42,15 @@ func MakeScratch(pattern string) (string, error) {
 	return dir, nil
 }
 
-// ScratchData is the folder of the first server in one that MakeScratch made.
+// ScratchData is the subdirectory for the first server in a scratch directory.
 const ScratchData = "postgres"
 
-// staleAge protects younger folders, which may be about to be locked by their maker.
+// staleAge is the minimum age of a stale directory. A newer one may be about to be locked by its
+// creator.
 const staleAge = 10 * time.Minute
 
-// RemoveStale removes what programs that were killed left of MakeScratch with this
-// pattern; their servers ended with them.
+// RemoveStale removes scratch directories with this pattern that killed programs left behind. Their
+// servers exited with them.
 func RemoveStale(ctx context.Context, pattern string) {
 	for _, root := range slices.Compact([]string{os.TempDir(), ScratchRoot()}) {
 		dirs, _ := filepath.Glob(filepath.Join(root, pattern+"*"))
@@ -67,7 +67,8 @@ func stale(dir string) bool {
 	return err == nil && info.IsDir() && time.Since(info.ModTime()) > staleAge
 }
 
-// removeServers is refused while the lock of one is held: its program still runs.
+// removeServers removes the servers in dir. It returns false if one is still locked by a running
+// program.
 func removeServers(ctx context.Context, dir string) bool {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestScratchIsWhereTMPDIRSays(t *testing.T) {
+func TestScratchRootHonoursTMPDIR(t *testing.T) {
 	root := t.TempDir()
 	t.Setenv("TMPDIR", root)
 	require.Equal(t, root, ScratchRoot())
@@ -21,7 +21,7 @@ func TestScratchIsWhereTMPDIRSays(t *testing.T) {
 	require.Equal(t, os.FileMode(0o755), info.Mode().Perm(), "the server's user enters it")
 }
 
-// TestStaleScratchIsRemoved spares what is young, and what does not bear the pattern.
+// Recent directories and those that do not match the pattern are kept.
 func TestStaleScratchIsRemoved(t *testing.T) {
 	root := t.TempDir()
 	t.Setenv("TMPDIR", root)
@@ -39,8 +39,8 @@ func TestStaleScratchIsRemoved(t *testing.T) {
 	require.DirExists(t, young)
 }
 
-// TestAUsedScratchIsKept whatever its age: the lock of its server tells.
-func TestAUsedScratchIsKept(t *testing.T) {
+// A directory whose server lock is held is kept, regardless of its age.
+func TestUsedScratchIsKept(t *testing.T) {
 	root := t.TempDir()
 	t.Setenv("TMPDIR", root)
 	dir := filepath.Join(root, "scratch-1")

@@ -17,32 +17,32 @@ const (
 	pollInterval = 20 * time.Millisecond
 )
 
-// Ways to restart.
+// Restart modes.
 const (
 	ModeFast      = "fast"      // sessions end, data is flushed
 	ModeImmediate = "immediate" // no checkpoint: the next start recovers, as after a crash
 )
 
-// Options says what server to run.
+// Options configures a server.
 type Options struct {
 	// Dir holds the data. It is created, and kept between runs.
 	Dir string
 	// Port to listen on, on 127.0.0.1 only; 0 chooses a free one.
 	Port int
-	// Logf receives progress; nil drops it.
+	// Logf receives progress messages. It may be nil.
 	Logf func(format string, args ...any)
-	// Fast gives up surviving a crash of the machine (not of the server), for
-	// speed: for tests only.
+	// Fast turns off fsync, for tests only. Data then survives a crash of the server, but not of
+	// the machine.
 	Fast bool
 	// Settings are further postgresql.conf settings.
 	Settings map[string]string
-	// Seed is a data folder of a cleanly stopped server, copied instead of
-	// creating a new cluster.
+	// Seed is the data directory of a cleanly stopped server. If set, it is copied instead of
+	// running initdb.
 	Seed string
 }
 
-// Server is a running private PostgreSQL. Its only user is "postgres", trusted
-// from this machine without a password. Its methods are not safe to call at once.
+// Server is a running private PostgreSQL. Its only user is "postgres", which connects locally
+// without a password. Its methods are not safe for concurrent use.
 type Server struct {
 	opts   Options
 	bin    Binaries
@@ -53,12 +53,12 @@ type Server struct {
 
 	cmd  *exec.Cmd
 	done chan struct{} // closed when cmd has ended
-	err  error         // what it ended with
+	err  error         // result of cmd.Wait
 }
 
-// Start brings the server up, installing and initialising what is missing. A
-// server that an earlier, killed run left behind on the same data is stopped
-// first; one whose starter still lives is ErrInUse.
+// Start starts the server, installing PostgreSQL and creating the cluster if needed. It first stops
+// any server that a killed process left running on the same data. If that process is still alive,
+// Start returns ErrInUse.
 func Start(ctx context.Context, opts Options) (*Server, error) {
 	if opts.Logf == nil {
 		opts.Logf = func(string, ...any) {}
@@ -74,7 +74,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 	return s, nil
 }
 
-// prepare finds out where and as whom to run, and takes the folder's lock.
+// prepare chooses the data directory and the account, and locks the directory.
 func (s *Server) prepare() error {
 	dir, err := filepath.Abs(s.opts.Dir)
 	if err != nil {
@@ -122,7 +122,7 @@ func Remove(ctx context.Context, dir string) error {
 	return errors.Join(os.RemoveAll(s.data), os.RemoveAll(s.data+".new"), os.RemoveAll(s.logPath()), os.RemoveAll(dir))
 }
 
-// URL is a connection string for one database of the server.
+// URL returns the connection string for a database on the server.
 func (s *Server) URL(database string) string {
 	return fmt.Sprintf("postgres://%s@%s:%d/%s?sslmode=disable", clusterUser, loopback, s.port, database)
 }
@@ -142,14 +142,14 @@ func (s *Server) PID() int { return s.cmd.Process.Pid }
 // Version is the server's version, such as "15.18 (Debian 15.18-0+deb12u1)".
 func (s *Server) Version() string { return s.bin.Version }
 
-// Program is where a program that comes with the server would be.
+// Program returns the path of a PostgreSQL program, which may not be installed.
 func (s *Server) Program(name string) string { return filepath.Join(s.bin.Dir, name) }
 
-// DataDir is the folder of the cluster's files.
+// DataDir returns the cluster's data directory.
 func (s *Server) DataDir() string { return s.data }
 
-// Stop shuts the server down fast: sessions end, data is flushed. When ctx ends
-// first it is shut down immediately instead, and the error says so.
+// Stop performs a fast shutdown, which ends sessions and flushes data. If ctx ends first, it shuts
+// down immediately and returns an error.
 func (s *Server) Stop(ctx context.Context) error {
 	defer s.unlock()
 	return s.end(ctx, syscall.SIGINT)
@@ -161,7 +161,7 @@ func (s *Server) StopImmediate(ctx context.Context) error {
 	return s.end(ctx, syscall.SIGQUIT)
 }
 
-// Kill ends the postmaster as kill -9 does. Its backends notice and end by themselves.
+// Kill sends SIGKILL to the postmaster. Its backends exit on their own.
 func (s *Server) Kill() error {
 	defer s.unlock()
 	return s.end(context.Background(), syscall.SIGKILL)
@@ -189,7 +189,7 @@ func (s *Server) Restart(ctx context.Context, mode string) error {
 	return nil
 }
 
-// end signals the postmaster and waits for its end.
+// end signals the postmaster and waits for it to exit.
 func (s *Server) end(ctx context.Context, sig syscall.Signal) error {
 	select {
 	case <-s.done:

@@ -23,8 +23,8 @@ import (
 	"github.com/queenmq/queen/pkg/pglocal"
 )
 
-// helperVariable turns the test binary into a process that starts a server on
-// the folder it names, says so, and waits to be killed.
+// helperVariable turns the test binary into a helper process that starts a server in the named
+// directory, prints a report and waits to be killed.
 const helperVariable = "PGLOCAL_TEST_HELPER"
 
 func TestMain(m *testing.M) {
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// seed is a cluster that most tests copy: making one takes most of a start.
+// seed is a cluster that most tests copy, because initdb dominates the start time.
 //
 //nolint:gochecknoglobals // made once for all tests, and testing gives no other place for it
 var seed string
@@ -62,7 +62,7 @@ func makeSeed() (dir string, err error) {
 	return dir, s.Stop(context.Background())
 }
 
-// report is what the helper prints.
+// report is the output of the helper process.
 type report struct{ PID, Port int }
 
 func help(dir string) int {
@@ -79,7 +79,8 @@ func help(dir string) int {
 	return 0
 }
 
-// startHelper runs another starter; as, when not nil, changes whom it runs as.
+// startHelper starts a server from a helper process, which runs with the credential as if that is
+// not nil.
 func startHelper(t *testing.T, dir string, as *syscall.Credential) (*exec.Cmd, report) {
 	t.Helper()
 	bin, err := os.Executable()
@@ -106,15 +107,16 @@ func copyFile(t *testing.T, from, to string) string {
 	t.Helper()
 	data, err := os.ReadFile(from)
 	require.NoError(t, err)
-	// A child that is forked meanwhile would have the file open for writing until its exec,
-	// and such a file cannot be run.
+	// A child forked during the write would keep the file open for writing until exec, and the file
+	// could not be executed.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	require.NoError(t, os.WriteFile(to, data, 0o755))
 	return to
 }
 
-// folder is one that the server's user can enter; t.TempDir is not under root.
+// folder returns a directory that the server's user can enter. Under root, t.TempDir does not allow
+// that.
 func folder(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "queen-pglocal-") //nolint:usetesting // see above
@@ -151,7 +153,7 @@ func execute(t *testing.T, s *pglocal.Server, sql string) {
 	require.NoError(t, err)
 }
 
-// alive tells whether a process runs; one that nobody has reaped yet does not.
+// alive reports whether a process is running. A zombie is not.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -182,7 +184,7 @@ func TestTheServerIsReachableOnlyFromThisMachine(t *testing.T) {
 	require.Equal(t, s.User(), query(t, s, "SELECT current_user"))
 }
 
-func TestAKilledStarterLeavesNothingInTheWay(t *testing.T) {
+func TestStartSucceedsAfterParentWasKilled(t *testing.T) {
 	t.Parallel()
 	dir := folder(t)
 	helper, left := startHelper(t, dir, nil)
@@ -195,7 +197,7 @@ func TestAKilledStarterLeavesNothingInTheWay(t *testing.T) {
 	require.Equal(t, "1", query(t, s, "SELECT '1'"))
 }
 
-func TestAServerEndsWithItsStarter(t *testing.T) {
+func TestServerExitsWithItsParent(t *testing.T) {
 	t.Parallel()
 	helper, left := startHelper(t, folder(t), nil)
 	require.NoError(t, helper.Process.Kill())
@@ -203,7 +205,7 @@ func TestAServerEndsWithItsStarter(t *testing.T) {
 	require.Eventually(t, func() bool { return !alive(left.PID) }, time.Minute, 5*time.Millisecond)
 }
 
-func TestTwoStartersOfOneFolderDoNotCollide(t *testing.T) {
+func TestSecondStartInSameDirectoryIsRejected(t *testing.T) {
 	t.Parallel()
 	dir := folder(t)
 	helper, running := startHelper(t, dir, nil)
@@ -217,7 +219,7 @@ func TestTwoStartersOfOneFolderDoNotCollide(t *testing.T) {
 	start(t, dir)
 }
 
-func TestACrashLeavesAStartableCluster(t *testing.T) {
+func TestCrashLeavesAStartableCluster(t *testing.T) {
 	t.Parallel()
 	dir := folder(t)
 	s := start(t, dir)
@@ -227,12 +229,12 @@ func TestACrashLeavesAStartableCluster(t *testing.T) {
 	require.Equal(t, "yes", query(t, again, "SELECT v FROM kept"))
 }
 
-func TestAStalePidFileIsNoObstacle(t *testing.T) {
+func TestStartRemovesStalePidFile(t *testing.T) {
 	t.Parallel()
 	dir := folder(t)
 	s := start(t, dir)
 	require.NoError(t, s.Stop(t.Context()))
-	// As after a crash, when the number went to another process: this one.
+	// Simulate a crash after which another process, this one, reuses the pid.
 	text := fmt.Sprintf("%d\n%s\n0\n%d\n\n127.0.0.1\n0 0\nready\n", os.Getpid(), s.DataDir(), s.Port())
 	path := filepath.Join(s.DataDir(), "postmaster.pid")
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
@@ -240,7 +242,7 @@ func TestAStalePidFileIsNoObstacle(t *testing.T) {
 	require.Equal(t, "1", query(t, again, "SELECT '1'"))
 }
 
-func TestAHalfMadeClusterIsMadeAgain(t *testing.T) {
+func TestPartialClusterIsRecreated(t *testing.T) {
 	t.Parallel()
 	dir := folder(t)
 	half := filepath.Join(dir, "data.new")
@@ -265,7 +267,7 @@ func TestRestartKeepsThePort(t *testing.T) {
 	require.ErrorContains(t, s.Restart(t.Context(), "slow"), `unknown mode "slow"`)
 }
 
-func TestATakenPortIsNamedWithItsHolder(t *testing.T) {
+func TestTakenPortIsNamedWithItsHolder(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -278,10 +280,10 @@ func TestATakenPortIsNamedWithItsHolder(t *testing.T) {
 	if _, statErr := os.Stat("/proc/net/tcp"); statErr == nil {
 		require.ErrorContains(t, err, fmt.Sprintf("(process %d)", os.Getpid()))
 	}
-	start(t, dir) // the failed start holds nothing
+	start(t, dir) // the failed start has released its lock
 }
 
-func TestASettingThatTheServerRejectsIsReported(t *testing.T) {
+func TestSettingThatTheServerRejectsIsReported(t *testing.T) {
 	t.Parallel()
 	_, err := pglocal.Start(t.Context(), pglocal.Options{
 		Dir: folder(t), Fast: true, Settings: map[string]string{"shared_buffers": "nonsense"},
@@ -310,7 +312,7 @@ func TestWithoutFastTheServerIsDurable(t *testing.T) {
 	}
 }
 
-func TestASeedIsCopied(t *testing.T) {
+func TestSeedIsCopied(t *testing.T) {
 	t.Parallel()
 	first := start(t, folder(t))
 	execute(t, first, "CREATE TABLE kept AS SELECT 'yes' AS v")
@@ -334,7 +336,7 @@ func TestRemoveStartsEmpty(t *testing.T) {
 	require.Equal(t, "0", query(t, again, "SELECT count(*)::text FROM pg_tables WHERE tablename = 'gone'"))
 }
 
-func TestACancelledStartLeavesNoServer(t *testing.T) {
+func TestCancelledStartLeavesNoServer(t *testing.T) {
 	t.Parallel()
 	dir := folder(t)
 	require.NoError(t, start(t, dir).Stop(t.Context()))
@@ -348,7 +350,7 @@ func TestACancelledStartLeavesNoServer(t *testing.T) {
 func TestAsAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
-		t.Skip("all other tests are that test already")
+		t.Skip("the other tests already run as an ordinary user")
 	}
 	dir := folder(t)
 	const nobody = 65534

@@ -20,8 +20,7 @@ type account struct {
 // clusterUser is the superuser of the cluster, whatever the account is called.
 const clusterUser = "postgres"
 
-// serverAccount is the calling user, or for root the first unprivileged
-// account that exists.
+// serverAccount returns the calling user or, for root, the first unprivileged account that exists.
 func serverAccount() (account, error) {
 	if os.Geteuid() != 0 {
 		return account{}, nil
@@ -41,8 +40,8 @@ func serverAccount() (account, error) {
 	return account{}, errors.New("PostgreSQL does not run as root, and neither user postgres nor nobody exists")
 }
 
-// attributes makes a child run as the account, in a process group of its own
-// so that an interrupt at the terminal reaches only us.
+// attributes makes a child run as the account. The child gets its own process group, so that Ctrl-C
+// reaches only this process.
 func (a account) attributes() *syscall.SysProcAttr {
 	attr := childAttributes()
 	if a.switched {
@@ -51,8 +50,8 @@ func (a account) attributes() *syscall.SysProcAttr {
 	return attr
 }
 
-// own hands a tree to the account. Files that already belong to it are left
-// alone, so that a large cluster is not written to at each start.
+// own changes the owner of a tree to the account. It skips files that the account already owns, so
+// that a large cluster is not modified at each start.
 func (a account) own(dir string) error {
 	if !a.switched {
 		return nil
@@ -72,9 +71,8 @@ func (a account) own(dir string) error {
 	})
 }
 
-// reaches tells whether the account may walk down to dir: it or its nearest
-// parent that exists, and each one above, needs the execute bit for others (or
-// to belong to the account). /root, for one, does not have it.
+// reaches reports whether the account can traverse the path to dir. Every existing directory on the
+// path must be executable by others or owned by the account. /root, for example, is not.
 func (a account) reaches(dir string) bool {
 	if !a.switched {
 		return true
@@ -82,7 +80,7 @@ func (a account) reaches(dir string) bool {
 	for d := dir; ; d = filepath.Dir(d) {
 		info, err := os.Stat(d)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // it will be made by us
+		case errors.Is(err, fs.ErrNotExist): // created later by this process
 		case err != nil || !a.enters(info):
 			return false
 		}
@@ -100,7 +98,7 @@ func (a account) enters(info fs.FileInfo) bool {
 	return ok && int(st.Uid) == a.uid && info.Mode().Perm()&0o100 != 0
 }
 
-// cacheDir is a folder that survives and that the account can read.
+// cacheDir returns a cache directory that the account can read.
 func (a account) cacheDir(name string) (string, error) {
 	var dirs []string
 	if dir, err := os.UserCacheDir(); err == nil {

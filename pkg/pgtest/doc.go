@@ -1,13 +1,11 @@
-// Package pgtest hands tests databases of their own: one private server per
-// test binary (or the one QUEEN_TEST_PG_URL names), a template with the schema
-// applied once, and a clone of it for each caller.
+// Package pgtest gives each test its own database. A test binary has one private server, or uses
+// the one in QUEEN_TEST_PG_URL. The schema is applied once to a template database, which is cloned
+// for each test.
 //
-// A clone of a template rather than a schema per test: our SQL names its schema
-// literally, and advisory locks are scoped to a database. Cloning and dropping cost
-// about 17 ms where the server's data is in memory (pglocal.ScratchRoot), by copying
-// files (STRATEGY file_copy): half of what writing them through the log costs.
+// Tests get a database rather than a schema because our SQL names its schema literally and advisory
+// locks are scoped to a database. Cloning uses STRATEGY file_copy, which is cheaper than going
+// through the WAL, especially if the data is in memory (pglocal.ScratchRoot).
 //
-// A private server starts from a copy of a finished cluster, template included,
-// that is kept in the user's cache folder under the server's version and the
-// schema's fingerprint.
+// A private server starts from a copy of a cached cluster that already contains the template. The
+// cache is in the user's cache directory, keyed by server version and schema fingerprint.
 package pgtest

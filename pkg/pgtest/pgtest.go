@@ -34,8 +34,8 @@ var shared struct {
 	server *server
 }
 
-// Main runs the tests of a package, stops its server afterwards, and fails when
-// a goroutine is left:
+// Main runs the tests of a package, stops its server afterwards, and fails if a goroutine has
+// leaked:
 //
 //	func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 func Main(m *testing.M) int {
@@ -71,7 +71,7 @@ func start(t testing.TB) *server {
 	return shared.server
 }
 
-// New opens a fresh database that has the schema. It is dropped with the test.
+// New opens a fresh database with the schema. It is dropped when the test ends.
 func New(t testing.TB) *pgdb.DB {
 	t.Helper()
 	db, err := pgdb.Open(context.Background(), NewConfig(t))
@@ -80,15 +80,15 @@ func New(t testing.TB) *pgdb.DB {
 	return db
 }
 
-// NewConfig is the address of a fresh database that has the schema. Its
-// sessions have an empty search path, so that a missing qualifier fails.
+// NewConfig creates a fresh database with the schema and returns its configuration. Its sessions
+// have an empty search path, so that a missing schema qualifier fails.
 func NewConfig(t testing.TB) pgdb.Config {
 	t.Helper()
 	s := start(t)
 	return create(t, s, "TEMPLATE "+s.template)
 }
 
-// Empty is the address of a fresh database without the schema.
+// Empty creates a fresh database without the schema and returns its configuration.
 func Empty(t testing.TB) pgdb.Config {
 	t.Helper()
 	return create(t, start(t), "TEMPLATE template0")

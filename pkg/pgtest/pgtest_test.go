@@ -29,7 +29,7 @@ func TestEachCallerHasADatabaseOfItsOwnWithTheSchema(t *testing.T) {
 	require.Equal(t, "k", text(t, two, insert))
 }
 
-func TestAMissingQualifierFails(t *testing.T) {
+func TestMissingQualifierFails(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `""`, text(t, pgtest.New(t), "SHOW search_path"))
 }
@@ -42,8 +42,8 @@ func TestEmptyHasNoSchema(t *testing.T) {
 	require.Equal(t, "0", text(t, db, "SELECT count(*)::text FROM pg_namespace WHERE nspname LIKE 'queen%'"))
 }
 
-//nolint:tparallel // the subtest must end before its parent looks
-func TestADatabaseIsDroppedWithItsTest(t *testing.T) {
+//nolint:tparallel // the subtest must end before its parent checks
+func TestDatabaseIsDroppedWithItsTest(t *testing.T) {
 	t.Parallel()
 	witness := pgtest.New(t)
 	var name string

@@ -19,18 +19,17 @@ import (
 )
 
 const (
-	// seedFormat changes when a cluster is made in another way.
+	// seedFormat is part of the cache key. Change it when the way of creating clusters changes.
 	seedFormat = "1"
-	seedAge    = 3 * 24 * time.Hour // unused for longer: removed
+	seedAge    = 3 * 24 * time.Hour // cached clusters unused for this long are removed
 )
 
-// ensureSeed returns a data folder that holds the template, from the cache or
-// newly made. It is empty when there is no place for a cache; the server then
-// starts from nothing.
+// ensureSeed returns a cached data directory that contains the template, creating it if needed. It
+// returns "" if there is no cache directory, and the server then runs initdb.
 func ensureSeed(ctx context.Context, sum, template string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", nil // without a home there is no cache, and none is needed
+		return "", nil // the cache is optional
 	}
 	root := filepath.Join(cache, "queen-pgtest")
 	if os.MkdirAll(root, 0o700) != nil {
@@ -55,7 +54,7 @@ func ensureSeed(ctx context.Context, sum, template string) (string, error) {
 	return seed, makeSeed(ctx, seed, template)
 }
 
-// lock waits for other test binaries that make the same seed.
+// lock takes a file lock, so that only one test binary builds the cached cluster.
 func lock(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

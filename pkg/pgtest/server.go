@@ -31,17 +31,17 @@ const (
 	folderPattern  = "queen-pgtest-"
 )
 
-// server is where the databases of one test binary live.
+// server holds the databases of one test binary.
 type server struct {
-	private *pglocal.Server // nil with a given server
-	dir     string          // of the private one
+	private *pglocal.Server // nil for an external server
+	dir     string          // directory of the private server
 	admin   *pgx.ConnConfig
-	owner   *pgx.Conn // its application name tells others that prefix is alive
+	owner   *pgx.Conn // its application name marks the databases with prefix as in use
 
 	template string
-	prefix   string // of the names of this binary's databases
+	prefix   string // name prefix of this binary's databases
 	next     atomic.Int64
-	clones   sync.Mutex // one at a time: cloning needs the template to itself
+	clones   sync.Mutex // serialises CREATE DATABASE, which needs exclusive use of the template
 }
 
 // startServer uses the server at url, or a private one.
@@ -55,7 +55,7 @@ func startServer(ctx context.Context, url string) (*server, error) {
 	if url == "" {
 		err = s.startPrivate(ctx, sum)
 	} else {
-		err = s.useGiven(ctx, url)
+		err = s.useExternal(ctx, url)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.close(ctx))
@@ -65,7 +65,7 @@ func startServer(ctx context.Context, url string) (*server, error) {
 
 func (s *server) setNames(sum string) {
 	s.template = "queen_test_" + sum + "_template"
-	// The number alone would repeat after a reboot, or in another container.
+	// The pid alone could repeat after a reboot or in another container.
 	nonce := make([]byte, 2)
 	_, _ = rand.Read(nonce)
 	s.prefix = fmt.Sprintf("queen_test_%s_%d_%s", sum, os.Getpid(), hex.EncodeToString(nonce))
@@ -91,7 +91,7 @@ func (s *server) startPrivate(ctx context.Context, sum string) error {
 	return s.ensureTemplate(ctx)
 }
 
-func (s *server) useGiven(ctx context.Context, url string) error {
+func (s *server) useExternal(ctx context.Context, url string) error {
 	var err error
 	if s.admin, err = pgx.ParseConfig(url); err != nil {
 		return fmt.Errorf("%s: %w", urlVariable, err)
@@ -121,8 +121,8 @@ func (s *server) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// exec runs one statement on a connection of its own, again while the database
-// it needs to itself is in use: autovacuum may look at any at any time.
+// exec runs one statement on a new connection. It retries while the database is in use, because
+// autovacuum can connect to any database at any time.
 func (s *server) exec(ctx context.Context, sql string) error {
 	conn, err := pgx.ConnectConfig(ctx, s.admin.Copy())
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *server) drop(ctx context.Context, name string) error {
 	return s.exec(ctx, "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)")
 }
 
-// config addresses one database of the server.
+// config returns the configuration for a database on the server.
 func (s *server) config(database string) pgdb.Config {
 	plainAllowed := s.admin.TLSConfig == nil
 	for _, f := range s.admin.Fallbacks {

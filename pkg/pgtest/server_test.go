@@ -10,14 +10,14 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// given runs servers on the shared one as if QUEEN_TEST_PG_URL named it.
-func given(t *testing.T) *server {
+// external treats the shared server as if QUEEN_TEST_PG_URL named it.
+func external(t *testing.T) *server {
 	t.Helper()
 	s := &server{}
 	sum, err := schema.Fingerprint()
 	require.NoError(t, err)
 	s.setNames(sum[:fingerprintLen])
-	require.NoError(t, s.useGiven(t.Context(), start(t).admin.ConnString()))
+	require.NoError(t, s.useExternal(t.Context(), start(t).admin.ConnString()))
 	return s
 }
 
@@ -30,10 +30,10 @@ func databases(t *testing.T, s *server) []string {
 	return names
 }
 
-// Not parallel: to a run on a given server, the clones of this binary's own
-// private server look abandoned.
-func TestAGivenServerKeepsLiveClonesAndDropsAbandonedOnes(t *testing.T) {
-	live, dead := given(t), given(t)
+// Not parallel, because the cleanup would treat the clones of this binary's other tests as
+// abandoned.
+func TestExternalServerDropsOnlyAbandonedClones(t *testing.T) {
+	live, dead := external(t), external(t)
 	t.Cleanup(func() { require.NoError(t, live.close(t.Context())) })
 	require.Equal(t, live.template, dead.template)
 	require.NoError(t, live.create(t.Context(), live.prefix+"_1", "TEMPLATE "+live.template))
@@ -43,7 +43,7 @@ func TestAGivenServerKeepsLiveClonesAndDropsAbandonedOnes(t *testing.T) {
 
 	var names []string
 	require.Eventually(t, func() bool { // the server notices the end of a session a moment later
-		next := given(t)
+		next := external(t)
 		names = databases(t, next)
 		require.NoError(t, next.close(t.Context()))
 		return !contains(names, dead.prefix+"_1")

@@ -10,17 +10,17 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// templateLock serialises the makers of templates on a given server.
+// templateLock is the advisory lock that serialises template creation on an external server.
 const templateLock = 778120011
 
-// ensureTemplate makes the database that clones are made of, once per schema.
-// It gets its name when it is complete.
+// ensureTemplate creates the template database, once per schema version. It builds it under a
+// temporary name and renames it when complete.
 func (s *server) ensureTemplate(ctx context.Context) error {
 	conn, err := pgx.ConnectConfig(ctx, s.admin.Copy())
 	if err != nil {
 		return err
 	}
-	// Closing the session gives up the lock.
+	// Closing the session releases the lock.
 	defer func() { _ = conn.Close(ctx) }()
 	if _, err := conn.Exec(ctx, `SELECT pg_advisory_lock($1)`, templateLock); err != nil {
 		return err
@@ -53,8 +53,8 @@ func applySchema(ctx context.Context, cfg pgdb.Config) error {
 	return err
 }
 
-// leftovers are databases of test binaries that are gone: clones whose owner
-// has no session any more, and templates of other schemas that nobody uses.
+// leftovers selects the databases of test binaries that have exited: clones whose owner has no
+// session, and unused templates of other schema versions.
 const leftovers = `
 SELECT d.datname FROM pg_database AS d
 WHERE d.datname ~ '^queen_test_[0-9a-f]{8}_' AND d.datname NOT LIKE $1 || '%'

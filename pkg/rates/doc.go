@@ -1,7 +1,6 @@
-// Package rates logs at intervals what a process did, and nothing while it did nothing.
+// Package rates writes the periodic statistics log line, "rates".
 //
-// Sources tell totals, which only grow, and states. The line "rates" has by how much a
-// second each total has grown since the line before, and the states as they are. Where
-// no total has grown there is no line: what a process did in an interval, and that it
-// did nothing, is never told later.
+// Sources report totals, which only grow, and states. The line has the per-second rate of each
+// total over the last interval, and the current states. It is omitted if no total grew, so an idle
+// process logs nothing. Each line covers exactly one interval.
 package rates

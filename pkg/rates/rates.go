@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// EveryDefault is the usual time between two lines.
+	// EveryDefault is the default interval between two lines.
 	EveryDefault = 10 * time.Second
-	// EveryFloor is the least: a smaller value is raised to it.
+	// EveryFloor is the minimum interval. Smaller values are raised to it.
 	EveryFloor = time.Second
 	everyMax   = 24 * time.Hour
 )
 
-// Config says how often a process tells what it did.
+// Config sets how often the statistics line is logged.
 type Config struct {
 	// Every is the time between two lines, at least EveryFloor.
 	Every time.Duration `envconfig:"QUEEN_LOG_RATES_MS" default:"10000"`
 }
 
-// Validate checks the upper bound; what is below the floor is raised to it.
+// Validate checks the upper bound. An interval below EveryFloor is valid and is raised.
 func (c Config) Validate() error {
 	return config.MillisBetween("QUEEN_LOG_RATES_MS", c.Every, 0, everyMax)
 }
 
-// Sample is what the sources tell at one instant. A key names one total.
+// Sample holds the values of all sources at one instant. The key of each total must be unique.
 type Sample struct {
 	totals []total
 	states []slog.Attr
@@ -39,13 +39,13 @@ type total struct {
 	value int64
 }
 
-// Total adds a figure that only grows. The line has by how much it grew a second.
+// Total adds a monotonic counter, which is logged as a per-second rate.
 func (s *Sample) Total(key string, value int64) { s.totals = append(s.totals, total{key, value}) }
 
-// State adds what is true now. By itself it is no reason for a line.
+// State adds current values. They are logged only if a total has grown.
 func (s *Sample) State(attrs ...slog.Attr) { s.states = append(s.states, attrs...) }
 
-// Source adds to a sample.
+// Source adds its values to a sample.
 type Source func(s *Sample)
 
 // Reporter writes the lines. Its Run is a lifecycle component.
@@ -58,18 +58,17 @@ type Reporter struct {
 	last    map[string]int64
 }
 
-// New returns a Reporter of some sources.
+// New returns a Reporter for the given sources.
 func New(cfg Config, log *slog.Logger, sources ...Source) *Reporter {
 	return &Reporter{every: max(cfg.Every, EveryFloor), log: log, sources: sources, last: map[string]int64{}}
 }
 
-// Detail has f called after each line. It may write lines of its own about the same
-// interval.
+// Detail registers f to be called after each line. f may log more lines about the same interval.
 func (r *Reporter) Detail(f func(ctx context.Context, elapsed time.Duration)) {
 	r.details = append(r.details, f)
 }
 
-// Run writes lines until ctx ends, and what is left then.
+// Run logs a line per interval until ctx ends, and then one for the last partial interval.
 func (r *Reporter) Run(ctx context.Context) error {
 	r.at = time.Now()
 	r.grown(r.sample())
@@ -78,10 +77,10 @@ func (r *Reporter) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			r.turn(context.WithoutCancel(ctx))
+			r.report(context.WithoutCancel(ctx))
 			return nil
 		case <-ticker.C:
-			r.turn(ctx)
+			r.report(ctx)
 		}
 	}
 }
@@ -94,8 +93,8 @@ func (r *Reporter) sample() *Sample {
 	return s
 }
 
-// turn writes the line of an interval that has ended, if anything happened in it.
-func (r *Reporter) turn(ctx context.Context) {
+// report logs the line for the interval that has just ended, unless no total grew.
+func (r *Reporter) report(ctx context.Context) {
 	s, now := r.sample(), time.Now()
 	elapsed := now.Sub(r.at)
 	r.at = now
@@ -113,7 +112,7 @@ func (r *Reporter) turn(ctx context.Context) {
 	}
 }
 
-// grown is by how much each total of a sample has grown since the one before.
+// grown returns the increase of each total since the previous sample.
 func (r *Reporter) grown(s *Sample) (grown []int64, any bool) {
 	grown = make([]int64, len(s.totals))
 	for i, t := range s.totals {
@@ -124,8 +123,7 @@ func (r *Reporter) grown(s *Sample) (grown []int64, any bool) {
 	return grown, any
 }
 
-// PerSecond is a rate with two digits behind the point: enough to tell one event in
-// a hundred seconds from none.
+// PerSecond returns a rate rounded up to two decimals, so that a rare event does not show as zero.
 func PerSecond(n int64, elapsed time.Duration) float64 {
 	return math.Ceil(float64(n)/elapsed.Seconds()*100) / 100
 }

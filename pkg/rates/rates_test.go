@@ -15,22 +15,22 @@ import (
 	"github.com/queenmq/queen/pkg/rates"
 )
 
-// counts are what a source of the test tells.
+// counts is a test source.
 type counts struct{ pushed, popped, parked atomic.Int64 }
 
-func (c *counts) tell(s *rates.Sample) {
+func (c *counts) report(s *rates.Sample) {
 	s.Total("push_s", c.pushed.Load())
 	s.Total("pop_s", c.popped.Load())
 	s.State(slog.Int64("parked", c.parked.Load()))
 }
 
-// on runs a reporter inside a bubble.
-func on(t *testing.T, every time.Duration, c *counts, test func(r *rates.Reporter, lines *logtest.Recorder, stop func())) {
+// withReporter runs test with a reporter inside a synctest bubble.
+func withReporter(t *testing.T, every time.Duration, c *counts, test func(r *rates.Reporter, lines *logtest.Recorder, stop func())) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
-		r := rates.New(rates.Config{Every: every}, log, c.tell)
+		r := rates.New(rates.Config{Every: every}, log, c.report)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- r.Run(ctx) }()
@@ -42,13 +42,13 @@ func on(t *testing.T, every time.Duration, c *counts, test func(r *rates.Reporte
 	})
 }
 
-func pass(d time.Duration) {
+func advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// said are the lines so far, without their time and level.
-func said(lines *logtest.Recorder) (out []string) {
+// logged returns the lines so far, without time and level.
+func logged(lines *logtest.Recorder) (out []string) {
 	for line := range strings.Lines(lines.String()) {
 		if _, text, ok := strings.Cut(line, "msg="); ok {
 			out = append(out, strings.TrimSuffix(text, "\n"))
@@ -57,57 +57,57 @@ func said(lines *logtest.Recorder) (out []string) {
 	return out
 }
 
-func TestALineTellsWhatMovedSinceTheOneBefore(t *testing.T) {
+func TestLineReportsRatesOfLastInterval(t *testing.T) {
 	c := &counts{}
-	c.pushed.Store(1000) // before it began
-	on(t, 10*time.Second, c, func(_ *rates.Reporter, lines *logtest.Recorder, stop func()) {
+	c.pushed.Store(1000) // before the reporter starts
+	withReporter(t, 10*time.Second, c, func(_ *rates.Reporter, lines *logtest.Recorder, stop func()) {
 		c.pushed.Add(25)
 		c.popped.Store(100)
 		c.parked.Store(7)
-		pass(10 * time.Second)
-		require.Equal(t, []string{"rates push_s=2.5 pop_s=10 parked=7"}, said(lines))
-		pass(time.Hour)
-		require.Len(t, said(lines), 1, "nothing moved")
+		advance(10 * time.Second)
+		require.Equal(t, []string{"rates push_s=2.5 pop_s=10 parked=7"}, logged(lines))
+		advance(time.Hour)
+		require.Len(t, logged(lines), 1, "nothing moved")
 		c.parked.Store(8)
-		pass(time.Minute)
-		require.Len(t, said(lines), 1, "a state moves nothing")
+		advance(time.Minute)
+		require.Len(t, logged(lines), 1, "a changed state alone logs nothing")
 		c.popped.Add(1)
-		pass(10 * time.Second)
-		require.Equal(t, "rates push_s=0 pop_s=0.1 parked=8", said(lines)[1], "what is told is that of one interval")
+		advance(10 * time.Second)
+		require.Equal(t, "rates push_s=0 pop_s=0.1 parked=8", logged(lines)[1], "a line covers only one interval")
 		c.pushed.Add(2)
-		pass(time.Second)
+		advance(time.Second)
 		stop()
-		require.Equal(t, "rates push_s=2 pop_s=0 parked=8", said(lines)[2], "the end tells the rest")
+		require.Equal(t, "rates push_s=2 pop_s=0 parked=8", logged(lines)[2], "stopping logs the partial interval")
 	})
 }
 
 func TestTheIntervalHasAFloor(t *testing.T) {
 	c := &counts{}
-	on(t, 0, c, func(_ *rates.Reporter, lines *logtest.Recorder, stop func()) {
+	withReporter(t, 0, c, func(_ *rates.Reporter, lines *logtest.Recorder, stop func()) {
 		c.pushed.Add(1)
-		pass(rates.EveryFloor - time.Nanosecond)
-		require.Empty(t, said(lines))
-		pass(time.Nanosecond)
-		require.Len(t, said(lines), 1)
+		advance(rates.EveryFloor - time.Nanosecond)
+		require.Empty(t, logged(lines))
+		advance(time.Nanosecond)
+		require.Len(t, logged(lines), 1)
 		stop()
 	})
 }
 
 func TestDetailsFollowTheirLine(t *testing.T) {
 	c := &counts{}
-	on(t, 10*time.Second, c, func(r *rates.Reporter, lines *logtest.Recorder, stop func()) {
-		var told []time.Duration
+	withReporter(t, 10*time.Second, c, func(r *rates.Reporter, lines *logtest.Recorder, stop func()) {
+		var intervals []time.Duration
 		r.Detail(func(_ context.Context, elapsed time.Duration) {
-			require.Len(t, said(lines), 1)
-			told = append(told, elapsed)
+			require.Len(t, logged(lines), 1)
+			intervals = append(intervals, elapsed)
 		})
-		pass(10 * time.Second)
-		require.Empty(t, told)
+		advance(10 * time.Second)
+		require.Empty(t, intervals)
 		c.pushed.Add(1)
-		pass(10 * time.Second)
-		require.Equal(t, []time.Duration{10 * time.Second}, told)
+		advance(10 * time.Second)
+		require.Equal(t, []time.Duration{10 * time.Second}, intervals)
 		stop()
-		require.Len(t, told, 1)
+		require.Len(t, intervals, 1)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 type packets struct {
 	*net.UDPConn
 	raw syscall.RawConn
-	six bool // the socket is of IPv6, and reaches IPv4 by mapped addresses if at all
+	six bool // an IPv6 socket, which can reach IPv4 only through mapped addresses
 }
 
 func directPackets(udp *net.UDPConn) Packets {
@@ -51,8 +51,8 @@ func (c *packets) ReadFromUDPAddrPort(p []byte) (int, netip.AddrPort, error) {
 	return int(n), from.addrPort(), nil
 }
 
-// WriteToUDPAddrPort implements Packets. What is rare is left to package net: a zone, an
-// address of the wrong family, a full buffer, the wording of an error.
+// WriteToUDPAddrPort implements Packets. It falls back to package net for the rare cases: a zone,
+// an address of the wrong family, a full buffer or any other error.
 func (c *packets) WriteToUDPAddrPort(p []byte, to netip.AddrPort) (int, error) {
 	addr, ok := sockaddrOf(to, c.six)
 	sent := false
@@ -73,7 +73,7 @@ func (c *packets) WriteToUDPAddrPort(p []byte, to netip.AddrPort) (int, error) {
 // sockaddr is a sockaddr_in or a sockaddr_in6, as ip(7) and ipv6(7) lay them out.
 type sockaddr [unix.SizeofSockaddrInet6]byte
 
-// Where its members begin, behind the family.
+// Field offsets in a sockaddr. The family comes first.
 const (
 	portAt  = 2
 	addr4At = 4

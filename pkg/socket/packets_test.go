@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/socket"
 )
 
-// bound opens a UDP socket, and tells its port.
+// bound opens a UDP socket and returns it with its port.
 func bound(t *testing.T, ip string) (*net.UDPConn, uint16) {
 	t.Helper()
 	conn, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.ParseIP(ip)})
@@ -20,7 +20,7 @@ func bound(t *testing.T, ip string) (*net.UDPConn, uint16) {
 	return conn, conn.LocalAddr().(*net.UDPAddr).AddrPort().Port()
 }
 
-func TestPacketsAreAnsweredWhereTheyCameFrom(t *testing.T) {
+func TestPacketsReportSenderAddress(t *testing.T) {
 	t.Parallel()
 	pairs := [][2]string{{"127.0.0.1", "127.0.0.1"}, {"0.0.0.0", "127.0.0.1"}}
 	if nettest.SupportsIPv6() {
@@ -49,7 +49,7 @@ func TestPacketsAreAnsweredWhereTheyCameFrom(t *testing.T) {
 	}
 }
 
-func TestPacketsFailAsThoseOfPackageNet(t *testing.T) {
+func TestPacketErrorsMatchPackageNet(t *testing.T) {
 	t.Parallel()
 	conn, port := bound(t, "127.0.0.1")
 	ours, self := socket.DirectPackets(conn), netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port)

@@ -1,15 +1,15 @@
-// Package socket reads and writes TCP and UDP sockets without waking the monitor thread of
-// the Go runtime.
+// Package socket reads and writes TCP and UDP sockets without waking the Go runtime's monitor
+// thread (sysmon).
 //
-// Package net tells the scheduler of every read and write as of a call that may block. In
-// a process that was idle this wakes the monitor, which then looks every 20 microseconds
-// and takes the processor away from whoever writes for longer than that. A broker that
-// answers in bursts pays a tenth of its time for it, and in vain: sockets of package net
-// never block. So small transfers are made directly. Waiting, deadlines and closing stay
-// with package net.
+// Package net reports every read and write to the scheduler as a system call that may block. In an
+// idle process this wakes the monitor, which then polls every 20 microseconds and takes the
+// processor away from any goroutine whose write lasts longer. That costs a broker with bursty
+// traffic about a tenth of its CPU and gains nothing, because the sockets are non-blocking. This
+// package therefore makes small transfers with raw system calls. Waiting, deadlines and closing are
+// still handled by package net.
 //
-// A monitor that sleeps preempts nobody until the next timer of the process is due. Large
-// transfers, which long work follows or precedes, therefore take the usual way.
+// A sleeping monitor preempts no goroutine until the next timer is due. Large transfers, which come
+// with long computations, therefore still go through package net.
 package socket
 
 import (
@@ -17,8 +17,8 @@ import (
 	"net/netip"
 )
 
-// Direct returns a connection that behaves as conn does. It is conn itself unless that is
-// one of TCP on Linux; also under the race detector, which would not see direct transfers.
+// Direct wraps conn to use raw system calls. It returns conn unchanged unless it is a TCP
+// connection on Linux. It also does so under the race detector, which cannot see raw system calls.
 func Direct(conn net.Conn) net.Conn {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		return direct(tcp)
@@ -26,22 +26,22 @@ func Direct(conn net.Conn) net.Conn {
 	return conn
 }
 
-// Announce tells a connection of Direct that at least size bytes are about to be written.
-// If the next write is shorter it travels with the one after it, and the peer is woken
-// once. Should that one not come, the kernel sends what it has after about 200 ms.
+// Announce declares that at least size bytes are about to be written to a connection from Direct.
+// If the next write is shorter, the kernel holds it until the following write, so that the peer
+// wakes only once. If no write follows, the kernel sends the data after about 200 ms.
 func Announce(conn net.Conn, size int) {
 	if c, ok := conn.(interface{ announce(size int) }); ok {
 		c.announce(size)
 	}
 }
 
-// Packets is a UDP socket: the methods of net.UDPConn of the same names.
+// Packets is the subset of net.UDPConn's methods that DirectPackets provides.
 type Packets interface {
 	ReadFromUDPAddrPort(p []byte) (n int, from netip.AddrPort, err error)
 	WriteToUDPAddrPort(p []byte, to netip.AddrPort) (n int, err error)
 	Close() error
 }
 
-// DirectPackets is Direct for a UDP socket that is not connected. The zone of a sender's
-// address is the index of its interface, not the name.
+// DirectPackets is like Direct for an unconnected UDP socket. The zone of a sender's address is the
+// interface index, not its name.
 func DirectPackets(conn *net.UDPConn) Packets { return directPackets(conn) }

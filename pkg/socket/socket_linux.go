@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxDirect is the largest direct transfer, in bytes. The collector cannot stop the world
-// during one, which takes some tenths of a millisecond at this size.
+// maxDirect is the largest direct transfer, in bytes. The garbage collector cannot stop the world
+// during one, which takes a few tenths of a millisecond at this size.
 const maxDirect = 1 << 20
 
 type conn struct {
@@ -34,13 +34,13 @@ func direct(tcp *net.TCPConn) net.Conn {
 	return c
 }
 
-// transfer is the read, or the write, that is under way.
+// transfer holds the state of the read or write in progress.
 type transfer struct {
-	mu        sync.Mutex
-	step      func(fd uintptr) (over bool) // bound once, as a closure would be allocated for each
+	mu        sync.Mutex                   // protects rest, errno and announced; held for a whole transfer
+	step      func(fd uintptr) (over bool) // bound once, to avoid allocating a closure per call
 	rest      []byte
 	errno     syscall.Errno
-	announced int // bytes, for the next write
+	announced int // size declared by Announce for the next write
 }
 
 // Read implements net.Conn.
@@ -71,8 +71,8 @@ func (c *conn) announce(size int) {
 	c.out.announced = size
 }
 
-// explain gives an error the form that it has in package net: net/http tells by the name
-// of the operation that a client has just left.
+// explain converts an error to the form that package net uses. net/http checks the operation name
+// to recognise a client that has disconnected.
 func (c *conn) explain(op string, err error) error {
 	if err == nil {
 		return nil
@@ -84,7 +84,7 @@ func (c *conn) explain(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, err)}
 }
 
-// run has the poller repeat the step whenever the socket is ready, until it is over.
+// run makes the poller repeat step whenever the socket is ready, until step returns true.
 func (t *transfer) run(poll func(step func(uintptr) bool) error, p []byte) (n int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -113,7 +113,7 @@ func (t *transfer) write(fd uintptr) (over bool) {
 	return t.errno != syscall.EAGAIN
 }
 
-// call moves what can be moved at once.
+// call makes one non-blocking system call, retrying on EINTR.
 func (t *transfer) call(trap, fd, flags uintptr) {
 	var n uintptr
 	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {

@@ -34,7 +34,7 @@ func pair(t *testing.T) (ours net.Conn, theirs *net.TCPConn) {
 	return socket.Direct(ours), theirs
 }
 
-func TestItIsAConnectionLikeAnyOther(t *testing.T) {
+func TestDirectPassesNetConnSuite(t *testing.T) {
 	t.Parallel()
 	nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) {
 		ours, theirs := pair(t)
@@ -63,7 +63,7 @@ func TestTransfersOfEverySizeArriveWhole(t *testing.T) {
 	}
 }
 
-func TestErrorsAreThoseOfPackageNet(t *testing.T) {
+func TestErrorsMatchPackageNet(t *testing.T) {
 	t.Parallel()
 	ours, theirs := pair(t)
 	fails := func(op string, move func([]byte) (int, error), cause error) {
@@ -88,14 +88,14 @@ func TestErrorsAreThoseOfPackageNet(t *testing.T) {
 	fails("read", ours.Read, net.ErrClosed)
 }
 
-func TestOtherConnectionsStayAsTheyAre(t *testing.T) {
+func TestDirectReturnsOtherConnectionsUnchanged(t *testing.T) {
 	t.Parallel()
 	pipe, _ := net.Pipe()
 	require.Same(t, pipe, socket.Direct(pipe))
-	require.Nil(t, socket.Direct(nil), "of a dial that has failed")
+	require.Nil(t, socket.Direct(nil), "a failed dial returns nil")
 }
 
-func TestWhatWasAnnouncedArrivesWhetherOrNotAllOfItIsWritten(t *testing.T) {
+func TestAnnouncedDataArrivesEvenIfIncomplete(t *testing.T) {
 	t.Parallel()
 	ours, theirs := pair(t)
 	require.NoError(t, theirs.SetReadDeadline(time.Now().Add(10*time.Second)))

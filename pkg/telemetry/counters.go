@@ -10,15 +10,15 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Counters are the series of one counter whose labels are known in advance, for what is
-// counted with every request. The SDK looks its series up with each addition; these are
-// numbers that it reads when it collects. They are safe for concurrent use.
+// Counters is a counter whose label sets are known in advance, for use on the request path. The SDK
+// looks up the series on every addition, whereas these are atomic integers that it reads at
+// collection time. It is safe for concurrent use.
 type Counters struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // protects series
 	series []*Counter
 }
 
-// Counter is one of those series.
+// Counter is one series of a Counters.
 type Counter struct {
 	n      atomic.Int64
 	labels attribute.Set
@@ -33,9 +33,9 @@ func NewCounters(meter metric.Meter, name, help string) (*Counters, error) {
 	return c, nil
 }
 
-// With adds a series, whose labels no other one may have. It is shown once it has counted
-// something; one without labels from the start, since what appears with its first increment
-// has no rate.
+// With adds a series, whose labels must be unique. A labelled series is exported once it is
+// non-zero. A series without labels is exported from the start, because a rate misses the first
+// increment of a series that appears with it.
 func (c *Counters) With(labels ...attribute.KeyValue) *Counter {
 	s := &Counter{labels: attribute.NewSet(labels...)}
 	c.mu.Lock()
@@ -55,5 +55,5 @@ func (c *Counters) observe(_ context.Context, o metric.Int64Observer) error {
 	return nil
 }
 
-// Add counts n, which is not negative.
+// Add adds n, which must not be negative.
 func (s *Counter) Add(n int64) { s.n.Add(n) }

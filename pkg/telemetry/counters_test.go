@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-func TestCountersShowWhatTheyHaveCounted(t *testing.T) {
+func TestCountersExportTheirValues(t *testing.T) {
 	t.Parallel()
 	tel := newTelemetry(t)
 	things, err := telemetry.NewCounters(tel.Meters.Meter("m"), "queen.things", "Things by colour.")

@@ -10,18 +10,17 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// Ignored lists the OTEL_* variables of which CleanEnvironment has dropped all or a part.
+// Ignored lists the OTEL_* variables that CleanEnvironment dropped in whole or in part.
 type Ignored []ignored
 
 type ignored struct{ variable, reason string }
 
-// CleanEnvironment rewrites the OTEL_* variables of the process as the OpenTelemetry
-// specification wants them read: names count in any letter case, an empty variable is
-// unset, and an invalid value is reported and then treated as unset.
+// CleanEnvironment normalises the OTEL_* variables of the process according to OpenTelemetry's
+// rules. Enumerated values are case-insensitive, an empty variable is unset, and an invalid value
+// is reported and treated as unset.
 //
-// The library reads the environment by itself in many places, where it fails on some
-// invalid values, panics on others and prints secrets. So main calls this first, before
-// it loads Settings or calls New.
+// The SDK reads the environment directly in many places. It fails on some invalid values, panics on
+// others and prints secrets. main must therefore call this before it loads Settings or calls New.
 func CleanEnvironment() Ignored {
 	var all Ignored
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
@@ -36,7 +35,7 @@ func CleanEnvironment() Ignored {
 				all = append(all, ignored{variable, reason})
 			}
 		}
-		// Neither call can fail for an entry that the environment has held.
+		// Neither call can fail for an entry that came from the environment.
 		if value == "" {
 			_ = os.Unsetenv(variable)
 		} else {
@@ -46,7 +45,7 @@ func CleanEnvironment() Ignored {
 	return all
 }
 
-// Warn logs what was dropped, and why.
+// Warn logs each dropped value with the reason.
 func (all Ignored) Warn(ctx context.Context, log *slog.Logger) {
 	for _, i := range all {
 		log.WarnContext(ctx, "invalid value is ignored", slog.String(logging.KeyVariable, i.variable), slog.String(logging.KeyReason, i.reason))

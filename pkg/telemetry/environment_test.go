@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-// start does what main does under the given variables, and returns the warnings too.
+// start sets up telemetry as main does, under the given variables. It also returns the warnings.
 func start(t *testing.T, pairs ...string) (*telemetry.Telemetry, string) {
 	t.Helper()
 	configtest.Environment(t, []string{"OTEL_"}, pairs...)
@@ -83,7 +83,7 @@ func TestMalformedResourceAttributesAreDiscardedAsAWhole(t *testing.T) {
 	}
 }
 
-func TestNoValueEndsTheBoot(t *testing.T) {
+func TestInvalidValuesDoNotFailStartup(t *testing.T) {
 	for _, tc := range []struct {
 		variable, value, kept string
 		warning               bool

@@ -11,12 +11,11 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// contentType is exactly what scrapers of the original system were given; the
-// stock handler would add parameters to it.
+// contentType is exactly the value that the original Queen sends. The standard handler would add
+// parameters.
 const contentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// Handler serves the metrics as text. A collector that fails costs its own
-// families and nothing else.
+// Handler serves the metrics as text. If a collector fails, only its own families are missing.
 func (t *Telemetry) Handler(log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		families, err := t.Registry.Gather()

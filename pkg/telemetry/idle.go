@@ -12,9 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// meters note which histograms there are. OpenTelemetry shows none that nothing was
-// recorded in, and a dashboard or an alert cannot tell that from a process that lacks
-// it.
+// meters wraps a MeterProvider to record which histograms exist. OpenTelemetry omits a histogram
+// without observations, and a dashboard or alert cannot distinguish that from a missing metric.
 type meters struct {
 	metric.MeterProvider
 	idle *histograms
@@ -50,13 +49,14 @@ func (m meter) Int64Histogram(name string, opts ...metric.Int64HistogramOption) 
 	return h, m.idle.add(name, c.Unit(), c.Description(), c.ExplicitBucketBoundaries())
 }
 
-// histograms are all that were created, as they look empty: one series, without labels.
+// histograms holds an empty family, with one unlabelled series, for each histogram that was
+// created.
 type histograms struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // protects byName
 	byName map[string]*dto.MetricFamily
 }
 
-// add notes a histogram under the name that the exporter gives it.
+// add records a histogram under its exported name.
 func (h *histograms) add(name, unit, help string, bounds []float64) error {
 	namer := otlptranslator.NewMetricNamer("", otlptranslator.UnderscoreEscapingWithSuffixes)
 	shown, err := namer.Build(otlptranslator.Metric{Name: name, Unit: unit, Type: otlptranslator.MetricTypeHistogram})
@@ -76,8 +76,8 @@ func (h *histograms) add(name, unit, help string, bounds []float64) error {
 	return nil
 }
 
-// complete adds the histograms that are missing among families, which are in the order
-// of their names.
+// complete inserts the empty histograms that are missing from families, which must be sorted by
+// name.
 func (h *histograms) complete(families []*dto.MetricFamily) []*dto.MetricFamily {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -11,32 +11,32 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-func told(q *telemetry.Quantiles) map[string]float64 {
+func valuesOf(q *telemetry.Quantiles) map[string]float64 {
 	values := map[string]float64{}
 	q.Each(func(quantile string, value float64) { values[quantile] = value })
 	return values
 }
 
-func TestQuantilesAreThoseOfLately(t *testing.T) {
+func TestQuantilesCoverRecentObservations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		q := telemetry.NewQuantiles()
-		require.Equal(t, map[string]float64{"0.5": 0, "0.99": 0}, told(q), "nothing is no time at all")
+		require.Equal(t, map[string]float64{"0.5": 0, "0.99": 0}, valuesOf(q), "quantiles are 0 without observations")
 		for v := range 1000 {
 			q.Observe(float64(v))
 		}
-		require.InDelta(t, 500, told(q)["0.5"], 60)
-		require.InDelta(t, 990, told(q)["0.99"], 2)
+		require.InDelta(t, 500, valuesOf(q)["0.5"], 60)
+		require.InDelta(t, 990, valuesOf(q)["0.99"], 2)
 		time.Sleep(50 * time.Second)
-		require.InDelta(t, 990, told(q)["0.99"], 2)
+		require.InDelta(t, 990, valuesOf(q)["0.99"], 2)
 		time.Sleep(71 * time.Second)
-		require.Equal(t, map[string]float64{"0.5": 0, "0.99": 0}, told(q), "they are forgotten")
+		require.Equal(t, map[string]float64{"0.5": 0, "0.99": 0}, valuesOf(q), "they are forgotten")
 		q.Observe(7)
-		require.Equal(t, map[string]float64{"0.5": 7, "0.99": 7}, told(q))
+		require.Equal(t, map[string]float64{"0.5": 7, "0.99": 7}, valuesOf(q))
 	})
 }
 
-func TestQuantilesMayBeObservedByMany(t *testing.T) {
+func TestQuantilesAreSafeForConcurrentUse(t *testing.T) {
 	t.Parallel()
 	q := telemetry.NewQuantiles()
 	var all sync.WaitGroup
@@ -44,10 +44,10 @@ func TestQuantilesMayBeObservedByMany(t *testing.T) {
 		all.Go(func() {
 			for range 1000 {
 				q.Observe(3)
-				told(q)
+				valuesOf(q)
 			}
 		})
 	}
 	all.Wait()
-	require.Equal(t, map[string]float64{"0.5": 3, "0.99": 3}, told(q))
+	require.Equal(t, map[string]float64{"0.5": 3, "0.99": 3}, valuesOf(q))
 }

@@ -12,11 +12,11 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// rule returns what the library gets to see of a value, and the reason if any of it was
-// dropped. The reason never shows a value that may hold a secret.
+// rule returns the part of a value to pass to the SDK, and a reason if any of it was dropped. The
+// reason never includes a value that may hold a secret.
 type rule func(value string) (kept, reason string)
 
-// ruleOf returns the rule of a variable, nil if any text will do.
+// ruleOf returns the rule for a variable, or nil if every value is valid.
 func ruleOf(variable string) rule {
 	if option, ok := strings.CutPrefix(variable, "OTEL_EXPORTER_OTLP_"); ok {
 		return otlpRule(strings.TrimPrefix(strings.TrimPrefix(option, "TRACES_"), "METRICS_"))
@@ -120,7 +120,7 @@ func firstOf(names ...string) rule {
 	}
 }
 
-// whole accepts a whole number within the bounds, both included.
+// whole accepts an integer within the inclusive bounds.
 func whole(low, high int) rule {
 	return func(value string) (string, string) {
 		if n, err := strconv.Atoi(value); err == nil && n >= low && n <= high {
@@ -137,7 +137,7 @@ func ratio(value string) (kept, reason string) {
 	return "", fmt.Sprintf("%q is not a number between 0 and 1", value)
 }
 
-// endpoint accepts whatever parses: a gRPC target needs no http scheme.
+// endpoint accepts any URL that parses, because a gRPC target needs no http scheme.
 func endpoint(value string) (kept, reason string) {
 	if _, err := url.Parse(value); err != nil {
 		return "", "the value is not a URL such as http://collector:4318"
@@ -153,7 +153,7 @@ func pair(entry string) (key, value string, ok bool) {
 	return key, strings.TrimSpace(value), found && key != "" && err == nil
 }
 
-// attributes discards the whole list for one malformed entry, as the specification asks.
+// attributes discards the whole list if one entry is malformed, as OpenTelemetry requires.
 func attributes(list string) (kept, reason string) {
 	for i, entry := range strings.Split(list, ",") {
 		if key, value, ok := pair(entry); !ok || !utf8.ValidString(key) || !utf8.ValidString(value) {
@@ -163,7 +163,7 @@ func attributes(list string) (kept, reason string) {
 	return list, ""
 }
 
-// headers keeps the entries that can be sent.
+// headers keeps the entries that are valid HTTP headers.
 func headers(list string) (kept, reason string) {
 	var valid, invalid []string
 	for i, entry := range strings.Split(list, ",") {

@@ -5,23 +5,23 @@ import (
 	"net/url"
 )
 
-// Settings are the standard variables of OpenTelemetry that decide whether and where
-// traces and metrics go, and which traces. The library reads them by itself, and others
-// besides; here they are shown. CleanEnvironment leaves none that is invalid.
+// Settings are the standard OpenTelemetry variables that control export and sampling. The SDK reads
+// these and others directly, so this struct only serves to log them. CleanEnvironment has already
+// removed invalid values.
 type Settings struct {
 	Disabled bool `envconfig:"OTEL_SDK_DISABLED" default:"false"`
-	// TracesExporter and MetricsExporter are otlp, console or none. Without them, an
-	// endpoint alone switches otlp on.
+	// TracesExporter and MetricsExporter are otlp, console or none. If they are unset, setting an
+	// endpoint enables otlp.
 	TracesExporter  string   `envconfig:"OTEL_TRACES_EXPORTER"`
 	MetricsExporter string   `envconfig:"OTEL_METRICS_EXPORTER"`
 	Endpoint        Endpoint `envconfig:"OTEL_EXPORTER_OTLP_ENDPOINT"`
-	// Propagators name the headers that carry the trace of a caller; without any,
+	// Propagators selects the headers that carry a caller's trace context. The default is
 	// tracecontext and baggage.
 	Propagators string `envconfig:"OTEL_PROPAGATORS"`
-	// Sampler decides which traces are recorded. The parentbased ones do what the
-	// caller says, where he says something.
+	// Sampler decides which traces are recorded. The parentbased samplers follow the caller's
+	// decision if there is one.
 	Sampler string `envconfig:"OTEL_TRACES_SAMPLER" default:"parentbased_always_on" allowed:"always_on,always_off,traceidratio,parentbased_always_on,parentbased_always_off,parentbased_traceidratio"`
-	// Ratio is the part of the traces that a traceidratio records.
+	// Ratio is the fraction of traces that a traceidratio sampler records.
 	Ratio float64 `envconfig:"OTEL_TRACES_SAMPLER_ARG" default:"1"`
 }
 
@@ -36,7 +36,7 @@ func (s Settings) Validate() error {
 // Endpoint is an address that may hold a password.
 type Endpoint string
 
-// String is the address without the password.
+// String returns the address with the password masked.
 func (e Endpoint) String() string {
 	u, err := url.Parse(string(e))
 	if err != nil {

@@ -25,7 +25,7 @@ func TestSettingsAreTheStandardVariables(t *testing.T) {
 	require.Equal(t, "<unreadable>", telemetry.Endpoint("http://me:sec%ret").String())
 }
 
-func TestSettingsThatMeanNothingAreRejected(t *testing.T) {
+func TestInvalidSettingsAreRejected(t *testing.T) {
 	t.Setenv("OTEL_TRACES_SAMPLER", "sometimes")
 	t.Setenv("OTEL_TRACES_SAMPLER_ARG", "1.5")
 	var s telemetry.Settings

@@ -32,23 +32,23 @@ import (
 type Config struct {
 	Service  string // such as queen-broker
 	Version  string
-	Instance string // tells the replicas of a service apart
+	Instance string // distinguishes the replicas of a service
 }
 
-// Telemetry is what the rest of a process records with.
+// Telemetry holds the trace and metric providers of a process.
 type Telemetry struct {
 	Tracers    trace.TracerProvider
 	Meters     metric.MeterProvider
 	Propagator propagation.TextMapPropagator
-	Tracing    bool                 // an exporter of spans is configured
-	Registry   *prometheus.Registry // what Handler serves
+	Tracing    bool                 // true if a span exporter is configured
+	Registry   *prometheus.Registry // served by Handler
 	idle       *histograms
 	shutdowns  []func(context.Context) error
 }
 
-// New reads the standard OTEL_* variables. Without any, nothing is exported and
-// spans cost nothing. Metrics are always there to be scraped, also under
-// OTEL_SDK_DISABLED, which stops every export: alerts and autoscalers depend on them.
+// New reads the standard OTEL_* variables. If none is set, nothing is exported and spans are
+// no-ops. Metrics can always be scraped, because alerts and autoscalers depend on them.
+// OTEL_SDK_DISABLED only stops the exporters.
 func New(ctx context.Context, cfg Config) (*Telemetry, error) {
 	res, err := newResource(ctx, cfg)
 	if err != nil {
@@ -68,7 +68,7 @@ func New(ctx context.Context, cfg Config) (*Telemetry, error) {
 }
 
 func newResource(ctx context.Context, cfg Config) (*resource.Resource, error) {
-	// Later detectors win, so that OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES do.
+	// Later detectors win, so OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES take precedence.
 	res, err := resource.New(ctx,
 		resource.WithAttributes(
 			semconv.ServiceName(cfg.Service),
@@ -113,10 +113,10 @@ func (t *Telemetry) startMetrics(ctx context.Context, res *resource.Resource) er
 	if err != nil {
 		return fmt.Errorf("start prometheus exporter: %w", err)
 	}
-	// Whoever records bounds his labels, and says what stands for the rest. The limit of
-	// the library would put series of its own among them, at random.
+	// Disable the SDK's cardinality limit, which would move arbitrary series into an overflow
+	// series. Each instrument bounds its own labels.
 	opts := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithReader(scraped), sdkmetric.WithCardinalityLimit(0)}
-	if !t.Tracing { // exemplars are of traces, and looking for one is a third of what counting costs
+	if !t.Tracing { // exemplars need traces, and looking one up is a third of the cost of counting
 		opts = append(opts, sdkmetric.WithExemplarFilter(exemplar.AlwaysOffFilter))
 	}
 	if exporting("METRICS") {
@@ -134,9 +134,8 @@ func (t *Telemetry) startMetrics(ctx context.Context, res *resource.Resource) er
 	return nil
 }
 
-// exporting decides for one signal. autoexport would send to localhost when
-// nothing is set; we want the operator to have asked for it, by naming an
-// exporter or an endpoint.
+// exporting reports whether the operator has set an exporter or endpoint for the signal. Without
+// this check, autoexport would send to localhost by default.
 func exporting(signal string) bool {
 	if strings.EqualFold(strings.TrimSpace(os.Getenv("OTEL_SDK_DISABLED")), "true") {
 		return false
@@ -151,7 +150,7 @@ func exporting(signal string) bool {
 	return false
 }
 
-// Shutdown exports what is pending, within the deadline of ctx.
+// Shutdown exports pending data within the deadline of ctx.
 func (t *Telemetry) Shutdown(ctx context.Context) error {
 	var problems []error
 	for _, stop := range t.shutdowns {
@@ -164,9 +163,8 @@ func (t *Telemetry) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// LogErrors sends what goes wrong inside OpenTelemetry (an unreachable
-// collector, say) to log. The library knows only one such place per process, so
-// this is for main.
+// LogErrors logs OpenTelemetry's internal errors, such as an unreachable collector. The handler is
+// global, so only main should call this.
 func LogErrors(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		log.Warn("telemetry error", logging.Err(err))

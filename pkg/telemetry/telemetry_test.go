@@ -60,7 +60,7 @@ func TestManySeriesAreAllShown(t *testing.T) {
 	require.Equal(t, series, strings.Count(scrape(t, tel).Body.String(), "\nqueen_things_total{thing="))
 }
 
-func TestHistogramsAreThereBeforeAnythingIsRecorded(t *testing.T) {
+func TestEmptyHistogramsAreExported(t *testing.T) {
 	t.Parallel()
 	tel := newTelemetry(t)
 	meter := tel.Meters.Meter("m")

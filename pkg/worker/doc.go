@@ -1,4 +1,4 @@
-// Package worker is the process around the jobs of a service without clients: its
-// command line, its way to the database, the operations listener, readiness, and
-// an orderly end.
+// Package worker is the common runtime of the services that have no clients, the maintainer and the
+// sweeper. It provides the command line, the database connection, the operations listener,
+// readiness and graceful shutdown.
 package worker

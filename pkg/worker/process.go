@@ -9,19 +9,19 @@ import (
 	"github.com/queenmq/queen/pkg/config"
 )
 
-// Process is the life of the process.
+// Process holds the instance name and the startup and shutdown timeouts.
 type Process struct {
-	// ServerID is the name of this instance in logs and metrics; HOSTNAME, then a
-	// random one, stand in.
+	// ServerID names this instance in logs and metrics. It defaults to HOSTNAME, and then to a
+	// random name.
 	ServerID   string        `envconfig:"QUEEN_SERVER_ID" alias:"HOSTNAME"`
 	BootDBWait time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000"`
-	// ShutdownTimeout bounds a stop, from the signal to the end of the process.
+	// ShutdownTimeout limits the time from the stop signal to process exit.
 	ShutdownTimeout time.Duration `envconfig:"QUEEN_SHUTDOWN_TIMEOUT_MS" default:"25000"`
 }
 
 const maxWait = 24 * time.Hour
 
-// Validate checks the bounds of the process.
+// Validate checks the bounds of the timeouts.
 func (p Process) Validate() error {
 	return errors.Join(
 		config.MillisBetween("QUEEN_BOOT_DB_WAIT_MS", p.BootDBWait, 0, maxWait),
@@ -29,10 +29,10 @@ func (p Process) Validate() error {
 	)
 }
 
-// idDigits are enough to tell the replicas of a service apart.
+// idDigits is the length of a random instance id, enough to distinguish replicas.
 const idDigits = 8
 
-// Identify gives an instance without a name a random one.
+// Identify sets ServerID to a random name if it is empty.
 func (p *Process) Identify() {
 	if p.ServerID == "" {
 		p.ServerID = "queen-" + uuid.NewString()[:idDigits]

@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-// Exit codes. A service may add its own from ExitOwn on.
+// Exit codes. A service may define more, starting at ExitOwn.
 const (
 	ExitOK     = 0
 	ExitFailed = 1
@@ -27,37 +27,37 @@ const commandOnce = "run-once"
 
 // Settings are the configuration of a worker.
 type Settings interface {
-	// Logger is how it logs.
+	// Logger returns the logging configuration.
 	Logger() logging.Config
-	// Show logs the resolved values, Warn what looks like a mistake.
+	// Show logs the resolved values. Warn logs likely mistakes.
 	Show(ctx context.Context, log *slog.Logger)
 	Warn(ctx context.Context, log *slog.Logger)
 }
 
-// Service is what works until ctx ends.
+// Service runs until ctx ends.
 type Service interface {
 	Run(ctx context.Context) error
 }
 
-// Program is the command line of a worker: without an argument it works until it is
-// told to stop.
+// Program is the command line of a worker. Without arguments, it runs the service until it receives
+// a signal.
 type Program[C Settings, S Service] struct {
 	Name  string
 	Usage string
-	// Load reads the settings, New assembles a service.
+	// Load reads the settings. New builds the service.
 	Load func() (C, error)
 	New  func(ctx context.Context, cfg C, log *slog.Logger) (S, error)
-	// Once declares the flags of run-once and returns what it does once they are read.
+	// Once declares the flags of run-once, and returns the function to call after they are parsed.
 	Once func(flags *flag.FlagSet) func(ctx context.Context, s S, stdout io.Writer) error
-	// Code is the exit code of an error, ExitFailed where there is no function.
+	// Code maps an error to an exit code. If it is nil, every error maps to ExitFailed.
 	Code func(err error) int
 }
 
-// Run does what the arguments say and returns the exit code.
+// Run executes the command in args and returns the exit code.
 func (p Program[C, S]) Run(args []string, stdout, stderr io.Writer) int {
 	switch {
 	case len(args) == 0:
-		return p.exit(p.with(stderr, p.serve), stderr)
+		return p.exit(p.withService(stderr, p.serve), stderr)
 	case cli.HelpOrVersion(args, p.Usage, stdout):
 		return ExitOK
 	case args[0] == commandOnce:
@@ -67,7 +67,7 @@ func (p Program[C, S]) Run(args []string, stdout, stderr io.Writer) int {
 	return ExitUsage
 }
 
-// once does one piece of work. Its report goes to stdout, its log to stderr.
+// once executes run-once. The report goes to stdout and the log to stderr.
 func (p Program[C, S]) once(args []string, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet(commandOnce, flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
@@ -80,12 +80,12 @@ func (p Program[C, S]) once(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "%s: %s: %s\n\n%s", p.Name, commandOnce, err, p.Usage)
 		return ExitUsage
 	}
-	return p.exit(p.with(stderr, func(ctx context.Context, _ C, _ *slog.Logger, s S) error {
+	return p.exit(p.withService(stderr, func(ctx context.Context, _ C, _ *slog.Logger, s S) error {
 		return work(ctx, s, stdout)
 	}), stderr)
 }
 
-// exit reports an error, if there is one.
+// exit prints err, if any, and returns the exit code.
 func (p Program[C, S]) exit(err error, stderr io.Writer) int {
 	if err == nil {
 		return ExitOK
@@ -102,9 +102,9 @@ func (p Program[C, S]) serve(ctx context.Context, cfg C, log *slog.Logger, s S) 
 	return s.Run(ctx)
 }
 
-// with hands a service to work. The first signal asks it to stop; the second one ends
-// the process at once.
-func (p Program[C, S]) with(stderr io.Writer, work func(context.Context, C, *slog.Logger, S) error) error {
+// withService builds the service and passes it to work. The first signal cancels the context, and a
+// second one kills the process.
+func (p Program[C, S]) withService(stderr io.Writer, work func(context.Context, C, *slog.Logger, S) error) error {
 	ignored := telemetry.CleanEnvironment()
 	cfg, err := p.Load()
 	if err != nil {
@@ -112,7 +112,7 @@ func (p Program[C, S]) with(stderr io.Writer, work func(context.Context, C, *slo
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // from now on a signal has its default effect
+	context.AfterFunc(ctx, stop) // restore default handling after the first signal
 
 	log := logging.New(stderr, cfg.Logger())
 	telemetry.LogErrors(log)

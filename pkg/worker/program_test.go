@@ -24,21 +24,21 @@ var (
 	errBroke = errors.New("broke")
 )
 
-// settings are none at all.
+// settings is an empty configuration.
 type settings struct{}
 
 func (settings) Logger() logging.Config                     { return logging.Config{} }
 func (settings) Show(ctx context.Context, log *slog.Logger) { log.InfoContext(ctx, "shown") }
 func (settings) Warn(ctx context.Context, log *slog.Logger) { log.WarnContext(ctx, "warned") }
 
-// service ends at once.
+// service returns err immediately.
 type service struct{ err error }
 
 func (s service) Run(context.Context) error { return s.err }
 
 type program = worker.Program[settings, service]
 
-// programOf is a program whose settings cannot be loaded, or that runs to an end.
+// programOf returns a program whose Load returns load and whose service returns end.
 func programOf(load, end error) program {
 	return program{
 		Name: "idler", Usage: usage,
@@ -54,7 +54,7 @@ func programOf(load, end error) program {
 	}
 }
 
-func TestArgumentsDecideWhatIsDone(t *testing.T) {
+func TestArgumentsSelectCommand(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		args           []string
@@ -78,13 +78,13 @@ func TestArgumentsDecideWhatIsDone(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			require.Equal(t, tc.code, programOf(nil, nil).Run(tc.args, &stdout, &stderr))
 			require.Equal(t, tc.stdout, stdout.String())
-			require.Equal(t, tc.stderr, unlogged(stderr.String()))
+			require.Equal(t, tc.stderr, withoutLogLines(stderr.String()))
 		})
 	}
 }
 
-// unlogged is a text without the lines of the log.
-func unlogged(text string) string {
+// withoutLogLines removes the log lines from text.
+func withoutLogLines(text string) string {
 	var rest strings.Builder
 	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(line, "time=") {
@@ -104,7 +104,7 @@ func TestOnlyServingShowsTheSettings(t *testing.T) {
 	}
 }
 
-func TestFailuresAreSaidAndHaveACode(t *testing.T) {
+func TestErrorsArePrintedAndSetExitCode(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{nil, {"run-once"}} {
 		var stdout, stderr bytes.Buffer

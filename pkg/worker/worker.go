@@ -37,17 +37,17 @@ var (
 	errStopping = errors.New("stopping")
 )
 
-// Config is what every worker is configured with.
+// Config holds the settings common to all workers.
 type Config struct {
 	Service  string // such as maintainer
 	Process  Process
 	Ops      opsserver.Config
 	Postgres pgdb.Config
-	Metrics  collector.Config // what the process writes about itself
-	Rates    rates.Config     // what it tells in the log
+	Metrics  collector.Config // process metrics written to the database
+	Rates    rates.Config     // the periodic statistics log line
 }
 
-// Worker is one process. Its jobs are for the service to add.
+// Worker is the runtime of one process. The service passes its jobs to Run.
 type Worker struct {
 	cfg     Config
 	log     *slog.Logger
@@ -58,7 +58,7 @@ type Worker struct {
 	rates   []rates.Source
 	ops     *opsserver.Server
 	state   atomic.Int32
-	started chan struct{} // closed once it works
+	started chan struct{} // closed once all components have started
 }
 
 // New assembles a worker. Nothing is connected or bound yet.
@@ -77,10 +77,10 @@ func New(ctx context.Context, cfg Config, log *slog.Logger) (*Worker, error) {
 	return w, nil
 }
 
-// name is that of the service among all there may be where telemetry goes.
+// name returns the service name for telemetry, prefixed to distinguish it from other applications.
 func (w *Worker) name() string { return "queen-" + w.cfg.Service }
 
-// service is the name in the log.
+// service returns the log attribute with the service name.
 func (w *Worker) service() slog.Attr { return slog.String(logging.KeyService, w.cfg.Service) }
 
 func (w *Worker) assemble(ctx context.Context) (err error) {
@@ -109,27 +109,27 @@ func (w *Worker) assemble(ctx context.Context) (err error) {
 	return nil
 }
 
-// Tell has the log tell at intervals what a source counts. It is for before Run.
+// Tell adds a source to the periodic statistics log line. It must be called before Run.
 func (w *Worker) Tell(source rates.Source) { w.rates = append(w.rates, source) }
 
-// Store is where the jobs work.
+// Store returns the store for the jobs.
 func (w *Worker) Store() *store.Store { return w.store }
 
-// Meter is what one part of the service records with.
+// Meter returns the meter for one part of the service.
 func (w *Worker) Meter(part string) metric.Meter { return w.tel.Meters.Meter(w.name() + "/" + part) }
 
-// Tracers are for the spans of the jobs.
+// Tracers returns the tracer provider for the jobs.
 func (w *Worker) Tracers() trace.TracerProvider { return w.tel.Tracers }
 
-// Started is closed once the worker works.
+// Started returns a channel that is closed once all components have started.
 func (w *Worker) Started() <-chan struct{} { return w.started }
 
-// OpsAddr is where the operations listener listens.
+// OpsAddr returns the address of the operations listener.
 func (w *Worker) OpsAddr() string { return w.ops.Addr() }
 
-// Ready reports whether the worker can work: it runs, PostgreSQL answers, and the
-// schema is there. Nobody sends requests here, so losing the database may show: a
-// worker that cannot reach it is of no use.
+// Ready returns nil if the worker is running, PostgreSQL responds and the schema is installed.
+// Unlike a broker, a worker becomes unready when it loses the database, because no client requests
+// are routed to it and it can do nothing without one.
 func (w *Worker) Ready(ctx context.Context) error {
 	state := w.state.Load()
 	if state == stopping {
@@ -144,16 +144,15 @@ func (w *Worker) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Run starts the process and the jobs in it, works until ctx ends and stops them.
-// Parts start in this order and stop in the reverse one; the metrics of the process
-// outlive its jobs, to tell of them.
+// Run starts the worker's components and the jobs, runs until ctx ends, and stops them in reverse
+// order. The metrics collector stops after the jobs, so that its last flush includes their work.
 func (w *Worker) Run(ctx context.Context, jobs ...lifecycle.Component) error {
 	w.log.InfoContext(ctx, "service is starting", w.service(), slog.String(logging.KeyVersion, buildinfo.Version()),
 		slog.String(logging.KeyCommit, buildinfo.Commit()), slog.String(logging.KeyGo, runtime.Version()), slog.Int(logging.KeyPID, os.Getpid()))
 	g := w.group(ctx)
 	g.Add(lifecycle.Component{Name: "telemetry", Stop: w.tel.Shutdown})
 	g.Add(w.ops.Component())
-	// The pool exists already, so it is closed also when nobody answers behind it.
+	// The pool already exists, so it must be closed even if connecting fails.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: w.db.Disconnect})
 	g.Add(lifecycle.Component{Name: "database", Start: w.db.Connect})
 	g.Add(lifecycle.Component{Name: "schema", Start: w.db.AwaitSchema})
@@ -185,8 +184,8 @@ func (w *Worker) group(ctx context.Context) *lifecycle.Group {
 	}, w.log)
 }
 
-// Once does one piece of work instead of Run, as soon as server and schema are
-// there. The Worker is of no use afterwards.
+// Once is an alternative to Run. It waits for the server and the schema, calls work once, and
+// closes the Worker.
 func (w *Worker) Once(ctx context.Context, work func(context.Context) error) error {
 	return errors.Join(w.once(ctx, work), w.Close(ctx))
 }
@@ -201,7 +200,7 @@ func (w *Worker) once(ctx context.Context, work func(context.Context) error) err
 	return work(ctx)
 }
 
-// Close ends a worker that does not run, within the deadline of a stop.
+// Close releases a worker that is not running, within the shutdown timeout.
 func (w *Worker) Close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.cfg.Process.ShutdownTimeout)
 	defer cancel()

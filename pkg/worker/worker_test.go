@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
-// idle is a worker with one job that waits for its end.
+// idle is a worker with one job that blocks until it is stopped.
 type idle struct {
 	*worker.Worker
 	job lifecycle.Component
@@ -44,8 +44,8 @@ func configFor(pg pgdb.Config) worker.Config {
 	}
 }
 
-// nobody is the address of a server that does not exist.
-func nobody() pgdb.Config {
+// unreachable returns a configuration for a port with no listener.
+func unreachable() pgdb.Config {
 	return pgdb.Config{Host: "127.0.0.1", Port: 1, User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000}
 }
 
@@ -94,7 +94,7 @@ func TestFailedJobEndsTheWorker(t *testing.T) {
 func TestWorkerIsUnreadyUntilThereIsASchema(t *testing.T) {
 	t.Parallel()
 	cfg := configFor(pgtest.Empty(t))
-	// Waiting for a schema is not bounded by the wait for the server.
+	// BootDBWait does not limit the wait for the schema.
 	cfg.Process.BootDBWait = time.Second
 	log, lines := logtest.NewRecorder()
 	p := workertest.Launch(t, build(t, cfg, log))
@@ -137,7 +137,7 @@ func TestLosingTheDatabaseMakesUnready(t *testing.T) {
 
 func TestBootGivesUpOnAnUnreachableDatabase(t *testing.T) {
 	t.Parallel()
-	cfg := configFor(nobody())
+	cfg := configFor(unreachable())
 	cfg.Process.BootDBWait = 200 * time.Millisecond
 	_, p := launch(t, cfg)
 	err := p.Wait()
@@ -147,7 +147,7 @@ func TestBootGivesUpOnAnUnreachableDatabase(t *testing.T) {
 
 func TestBootIsInterruptedWhileItWaits(t *testing.T) {
 	t.Parallel()
-	for name, cfg := range map[string]worker.Config{"for the server": configFor(nobody()), "for the schema": configFor(pgtest.Empty(t))} {
+	for name, cfg := range map[string]worker.Config{"for the server": configFor(unreachable()), "for the schema": configFor(pgtest.Empty(t))} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, p := launch(t, cfg)
@@ -184,11 +184,11 @@ func TestOnceWorksAndCloses(t *testing.T) {
 
 func TestOnceNeedsServerAndSchema(t *testing.T) {
 	t.Parallel()
-	for want, pg := range map[error]pgdb.Config{schema.ErrNotReady: pgtest.Empty(t), pgdb.ErrPool: nobody()} {
+	for want, pg := range map[error]pgdb.Config{schema.ErrNotReady: pgtest.Empty(t), pgdb.ErrPool: unreachable()} {
 		cfg := configFor(pg)
 		cfg.Process.BootDBWait = time.Millisecond
 		err := build(t, cfg, logtest.New(t)).Once(t.Context(), func(context.Context) error {
-			t.Error("it must not work")
+			t.Error("the work must not run")
 			return nil
 		})
 		require.ErrorIs(t, err, want)

@@ -1,4 +1,4 @@
-// Package configtest gives a test the environment that it wants.
+// Package configtest has helpers for tests of configuration.
 package configtest
 
 import (
@@ -12,9 +12,9 @@ import (
 	"github.com/queenmq/queen/pkg/config"
 )
 
-// Environment hides the variables of whoever runs the tests that begin with one of
-// prefixes or with one that every service reads, and sets those of pairs. The
-// environment is the process's, so such tests cannot run in parallel.
+// Environment unsets inherited variables that start with one of prefixes or with a prefix that
+// every service reads, and then sets pairs. It changes the process environment, so the test cannot
+// run in parallel.
 func Environment(t *testing.T, prefixes []string, pairs ...string) {
 	t.Helper()
 	prefixes = append([]string{"QUEEN_", "PG", "DB_", "METRICS_", "LOG_", "RUST_LOG", "HOSTNAME"}, prefixes...)
@@ -32,9 +32,9 @@ func Environment(t *testing.T, prefixes []string, pairs ...string) {
 	}
 }
 
-// Documented requires that the file describes every variable of spec, between backquotes:
-// by its name, by the end of it (`_MAX`) in the line that names one with the same
-// beginning, or by that (`OTEL_*`).
+// Documented requires that file mentions every variable of spec in backquotes. A mention is the
+// full name, a wildcard (`OTEL_*`), or a suffix (`_MAX`) on a line whose first name has the same
+// prefix.
 func Documented(t *testing.T, file string, spec any) {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -52,7 +52,7 @@ func Documented(t *testing.T, file string, spec any) {
 	}
 }
 
-// describes tells whether a name stands for a variable; first is the first of its line.
+// describes reports whether name refers to variable. first is the first name on the same line.
 func describes(first, name, variable string) bool {
 	if family, ok := strings.CutSuffix(name, "*"); ok {
 		return strings.HasPrefix(variable, family)

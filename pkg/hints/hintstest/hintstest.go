@@ -1,4 +1,4 @@
-// Package hintstest runs pools on this machine.
+// Package hintstest runs hint pools in tests.
 package hintstest
 
 import (
@@ -13,14 +13,13 @@ import (
 	"github.com/queenmq/queen/pkg/logtest"
 )
 
-// ProbesUnderWay has goleak overlook the probes of pools that were stopped: the library
-// waits for none of them, and each ends by itself within a heartbeat.
+// ProbesUnderWay makes goleak ignore the probes of stopped pools. memberlist does not wait for
+// them, and each ends within a heartbeat.
 func ProbesUnderWay() goleak.Option {
 	return goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
 }
 
-// Start runs a pool until the test ends, or until the function that it returns is
-// called.
+// Start runs a pool until the test ends or stop is called.
 func Start(t *testing.T, pool lifecycle.Component) (stop func()) {
 	t.Helper()
 	started := make(chan struct{})

@@ -18,18 +18,18 @@ type Recorder struct {
 	provider *sdktrace.TracerProvider
 }
 
-// New makes a recorder of all spans.
+// New returns a Recorder that samples every span.
 func New(t testing.TB) *Recorder {
 	spans := tracetest.NewSpanRecorder()
 	return &Recorder{spans, t, sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
 }
 
-// Request begins a request.
+// Request starts the root span of a request.
 func (r *Recorder) Request(name string) (context.Context, trace.Span) {
 	return r.provider.Tracer("test").Start(context.Background(), name)
 }
 
-// Only is the one span of a name that has ended.
+// Only returns the ended span with the given name, and requires that there is exactly one.
 func (r *Recorder) Only(name string) sdktrace.ReadOnlySpan {
 	r.t.Helper()
 	found := r.Named(name)
@@ -37,7 +37,7 @@ func (r *Recorder) Only(name string) sdktrace.ReadOnlySpan {
 	return found[0]
 }
 
-// Named are the spans of a name that have ended.
+// Named returns the ended spans with the given name.
 func (r *Recorder) Named(name string) (found []sdktrace.ReadOnlySpan) {
 	for _, s := range r.Ended() {
 		if s.Name() == name {
@@ -47,8 +47,8 @@ func (r *Recorder) Named(name string) (found []sdktrace.ReadOnlySpan) {
 	return found
 }
 
-// RequireShared requires that a span is a child of the first request, links to all, and
-// is linked to by all that have ended.
+// RequireShared requires that shared is a child of the first request, and that it and every request
+// link to each other.
 func (r *Recorder) RequireShared(shared sdktrace.ReadOnlySpan, requests ...trace.Span) {
 	r.t.Helper()
 	first := requests[0].SpanContext()

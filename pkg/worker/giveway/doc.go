@@ -1,4 +1,4 @@
-// Package giveway has the work of a backlog give way to others. A backlog has time, and
-// a push has not: while other sessions are at work on the database, work is followed by
-// rests. An empty machine is used as it is.
+// Package giveway throttles background work in favour of client traffic. A backlog can wait but a
+// push cannot, so a worker pauses between steps while other sessions are active on the database. On
+// an idle database it runs at full speed.
 package giveway

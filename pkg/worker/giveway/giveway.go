@@ -8,73 +8,74 @@ import (
 	"github.com/queenmq/queen/pkg/lifecycle"
 )
 
-// Config says how work gives way.
+// Config configures the throttle.
 type Config struct {
-	// Look is after how much work others are looked for.
+	// Look is the amount of work between two polls for other active sessions.
 	Look time.Duration
-	// Piece is after how much work a rest is taken while others are at work: 0 is after
-	// every call. A rest lasts Factor times as long as the work before it, Most at most.
+	// Piece is the amount of work between two pauses while other sessions are active. Zero pauses
+	// after every call. A pause lasts Factor times as long as the preceding work, up to Most.
 	Piece  time.Duration
 	Factor int
 	Most   time.Duration
-	// Memory is for how long others that were seen at work count as being so: one look
-	// may miss them.
+	// Memory is how long other sessions count as active after they were last seen, because a single
+	// poll can miss them.
 	Memory time.Duration
 }
 
-// Way is given to the same others by all of its rests, which tell each other of them.
+// Way tracks whether other sessions are active. All of its Rests share the results of their polls.
 type Way struct {
-	cfg    Config
-	others func(ctx context.Context) (bool, error)
-	met    atomic.Pointer[time.Time] // when others were last at work; nil: never
+	cfg        Config
+	others     func(ctx context.Context) (bool, error)
+	lastActive atomic.Pointer[time.Time] // when other sessions were last seen active; nil if never
 }
 
-// New returns a Way. others asks whether other sessions are at work at this moment.
+// New returns a Way. others must report whether other sessions are currently active.
 func New(cfg Config, others func(ctx context.Context) (bool, error)) *Way {
 	return &Way{cfg: cfg, others: others}
 }
 
-// Taken tells that others were at work lately, as far as somebody has looked.
+// Taken reports whether a recent poll found other sessions active.
 func (w *Way) Taken() bool {
-	met := w.met.Load()
+	met := w.lastActive.Load()
 	return met != nil && time.Since(*met) < w.cfg.Memory
 }
 
-// look looks for others. An error is left to the next piece of work, which meets it too.
-func (w *Way) look(ctx context.Context) {
+// poll checks for other active sessions. It ignores errors, because the next step of work will hit
+// the same error.
+func (w *Way) poll(ctx context.Context) {
 	if busy, err := w.others(ctx); err == nil && busy {
 		now := time.Now()
-		w.met.Store(&now)
+		w.lastActive.Store(&now)
 	}
 }
 
-// Rest is what one worker owes to others. It is not safe for concurrent use.
+// Rest tracks the work of one worker since its last pause. It is not safe for concurrent use.
 type Rest struct {
-	way      *Way
-	worked   time.Duration // since the last rest, or since nobody was met
-	unlooked time.Duration // worked since the last look
+	way       *Way
+	worked    time.Duration // since the last pause, or the last poll that found the database idle
+	sincePoll time.Duration // work since the last poll
 }
 
-// Rest returns one that owes nothing.
+// Rest returns a Rest with no work recorded.
 func (w *Way) Rest() *Rest { return &Rest{way: w} }
 
-// Worked accounts for a piece of work that took so long.
+// Worked records the duration of a step of work.
 func (r *Rest) Worked(took time.Duration) {
 	r.worked += took
-	r.unlooked += took
+	r.sincePoll += took
 }
 
-// Take rests for the work so far, where there was enough of it and others are at work.
-// It ends with ctx.
+// Take pauses if other sessions are active and enough work has accumulated. It returns early if ctx
+// ends.
 func (r *Rest) Take(ctx context.Context) {
-	cfg, looked := r.way.cfg, r.unlooked >= r.way.cfg.Look
-	if looked {
-		r.unlooked = 0
-		r.way.look(ctx)
+	cfg, polled := r.way.cfg, r.sincePoll >= r.way.cfg.Look
+	if polled {
+		r.sincePoll = 0
+		r.way.poll(ctx)
 	}
 	switch {
 	case !r.way.Taken():
-		if looked {
+		if polled {
 			r.worked = 0
 		}
 	case r.worked >= cfg.Piece:

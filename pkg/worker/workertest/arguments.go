@@ -8,14 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Call is what a command line leads to.
+// Call is a command line with its expected exit code and output.
 type Call struct {
 	Args           []string
 	Code           int
 	Stdout, Stderr string
 }
 
-// Arguments makes the calls.
+// Arguments runs each call as a subtest and checks its result.
 func Arguments(t *testing.T, run func(args []string, stdout, stderr io.Writer) int, calls map[string]Call) {
 	t.Helper()
 	for name, c := range calls {

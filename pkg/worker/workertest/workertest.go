@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Patience is how long a test waits for what has to happen.
+// Patience is the timeout for events that a test expects.
 const Patience = 20 * time.Second
 
-// App is what can be run.
+// App is a worker that Launch can run.
 type App interface {
 	Run(ctx context.Context) error
 	Started() <-chan struct{}
@@ -43,7 +43,7 @@ func Launch(t testing.TB, app App) *Process {
 	return p
 }
 
-// Work waits until the worker works.
+// Work waits until the worker has started.
 func (p *Process) Work() {
 	p.t.Helper()
 	select {
@@ -51,21 +51,21 @@ func (p *Process) Work() {
 	case err := <-p.done:
 		p.t.Fatalf("the worker ended: %v", err)
 	case <-time.After(Patience):
-		p.t.Fatal("the worker does not start")
+		p.t.Fatal("the worker did not start")
 	}
 }
 
-// Stop asks the worker to stop and returns how it ended.
+// Stop stops the worker and returns the result of its Run.
 func (p *Process) Stop() error {
 	p.client.CloseIdleConnections()
 	p.cancel()
 	return p.Wait()
 }
 
-// Wait returns how the worker ended by itself.
+// Wait waits for the worker to exit and returns the result of its Run.
 func (p *Process) Wait() error { return <-p.done }
 
-// Get asks the operations listener.
+// Get sends a GET request to the operations listener.
 func (p *Process) Get(path string) (status int, body string) {
 	p.t.Helper()
 	req, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+p.app.OpsAddr()+path, nil)
