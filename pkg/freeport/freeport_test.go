@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/freeport"
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 // many is large enough that two random samples of this size would overlap.
@@ -74,7 +75,7 @@ func TestPortIsFreeAtOnceWhileChildrenAreStarted(t *testing.T) {
 		})
 	}
 	var lc net.ListenConfig
-	for range many {
+	for range longtest.Pick(50, many) {
 		stream, err := lc.Listen(ctx, "tcp", freeport.Address(freeport.For(t)))
 		require.NoError(t, err)
 		require.NoError(t, stream.Close())

@@ -25,6 +25,7 @@ import (
 	"github.com/queenmq/queen/pkg/hints/hintstest"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
@@ -275,7 +276,7 @@ func TestRolesReceiveOnlyTheirKinds(t *testing.T) {
 
 func TestBurstIsMergedThrottledAndBounded(t *testing.T) {
 	t.Parallel()
-	const most = 3000
+	most := longtest.Pick(300, 3000)
 	nodes := pool(t, 2, func(_ int, o *options) { o.limit, o.slowProbes = most, true })
 	awaitPeers(t, 1, nodes...)
 	release := make(chan struct{})
@@ -302,7 +303,7 @@ func TestBurstIsMergedThrottledAndBounded(t *testing.T) {
 	}
 	require.Equal(t, int64(20), nodes[0].Stats().Dropped)
 	close(release)
-	require.Eventually(t, func() bool { return nodes[0].Stats().Sent == most+1 }, timeout, time.Millisecond)
+	require.Eventually(t, func() bool { return nodes[0].Stats().Sent == int64(most)+1 }, timeout, time.Millisecond)
 	require.LessOrEqual(t, nodes[0].wire.most.Load(), int64(hints.MaxDatagram))
 	// The kernel may drop datagrams. Every hint that arrives must be the merge of both sends.
 	require.Eventually(t, func() bool { return len(nodes[1].received()) > most/100 }, timeout, 10*time.Millisecond)

@@ -100,3 +100,22 @@ func TestThePasswordNeverPrints(t *testing.T) {
 		require.NotContains(t, fmt.Sprintf(verb, c), "hunter2")
 	}
 }
+
+func TestUntilShortensTheAcquireTimeoutDownToTheConnectTimeout(t *testing.T) {
+	t.Parallel()
+	c := valid()
+	c.AcquireTimeout = time.Hour
+	db, err := Open(t.Context(), c)
+	require.NoError(t, err)
+	defer db.Close()
+
+	ctx := Until(t.Context(), time.Now())
+	require.NoError(t, ctx.Err(), "statements are not interrupted")
+	limit, cause := db.timeout(ctx)
+	require.Equal(t, connectTimeout, limit)
+	require.ErrorIs(t, cause, db.errLate)
+
+	limit, cause = db.timeout(Until(t.Context(), time.Now().Add(2*time.Hour)))
+	require.Equal(t, time.Hour, limit)
+	require.ErrorIs(t, cause, db.errAcquire)
+}

@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 )
@@ -104,7 +105,7 @@ func TestDeadlinesDoNotLeakConnections(t *testing.T) {
 	cfg := pgtest.Empty(t)
 	cfg.ApplicationName, cfg.PoolSize, cfg.StatementTimeout = "leak", 2, 20
 	db, witness := open(t, cfg), pgtest.New(t)
-	for range 10 {
+	for range longtest.Pick(4, 10) {
 		_, err := get(t.Context(), db, "SELECT pg_sleep(300)::text")
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	}
@@ -397,6 +398,7 @@ func TestDoOnKeepsSessionAfterStatementTimeout(t *testing.T) {
 
 func TestUntilLimitsOnlyTheWaitForAConnection(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t) // waits for the whole connect timeout
 	cfg := pgtest.Empty(t)
 	cfg.PoolSize, cfg.AcquireTimeout = 2, time.Hour
 	db := open(t, cfg)

@@ -12,7 +12,11 @@ import (
 	"github.com/queenmq/queen/pkg/pgtest"
 )
 
-func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
+func TestMain(m *testing.M) {
+	code := pgtest.Main(m)
+	pgdb.RemoveSeed()
+	os.Exit(code)
+}
 
 func open(t *testing.T, cfg pgdb.Config, opts ...pgdb.Option) *pgdb.DB {
 	t.Helper()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -14,16 +15,40 @@ import (
 	"github.com/queenmq/queen/pkg/pglocal"
 )
 
+// seed is the cluster that startServer copies, so that initdb runs only once. Package pgtest has
+// a cached one, but it imports this package.
+var seed struct { //nolint:gochecknoglobals // shared by all tests of the binary
+	once      sync.Once
+	dir, data string
+	err       error
+}
+
+func makeSeed() (err error) {
+	if seed.dir, err = pglocal.MakeScratch("queen-pgdb-"); err != nil {
+		return err
+	}
+	server, err := pglocal.Start(context.Background(), pglocal.Options{Dir: seed.dir, Fast: true})
+	if err != nil {
+		return err
+	}
+	seed.data = server.DataDir()
+	return server.Stop(context.Background())
+}
+
+// RemoveSeed deletes the shared cluster. TestMain calls it after the last test.
+func RemoveSeed() { _ = os.RemoveAll(seed.dir) }
+
 // startServer runs a private server without TLS.
 func startServer(t *testing.T) (*pglocal.Server, Config) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "queen-pgdb-") //nolint:usetesting // the server's user cannot enter t.TempDir
+	seed.once.Do(func() { seed.err = makeSeed() })
+	require.NoError(t, seed.err)
+	dir, err := pglocal.MakeScratch("queen-pgdb-")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
-	require.NoError(t, os.Chmod(dir, 0o755))
-	server, err := pglocal.Start(t.Context(), pglocal.Options{Dir: filepath.Join(dir, "postgres"), Fast: true})
+	server, err := pglocal.Start(t.Context(), pglocal.Options{Dir: dir, Fast: true, Seed: seed.data})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, server.Stop(context.Background())) })
+	t.Cleanup(func() { require.NoError(t, server.StopImmediate(context.Background())) })
 	return server, Config{
 		Host: server.Host(), Port: server.Port(), User: server.User(), Database: "postgres",
 		SSLVerify: true, PoolSize: 2, StatementTimeout: 5000,

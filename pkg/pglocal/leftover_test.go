@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 func TestFolderIsFreeAtOnceWhileOtherProgramsAreStarted(t *testing.T) {
@@ -12,7 +14,7 @@ func TestFolderIsFreeAtOnceWhileOtherProgramsAreStarted(t *testing.T) {
 	dir, started := t.TempDir(), make(chan struct{})
 	go func() {
 		defer close(started)
-		for range 100 {
+		for range longtest.Pick(25, 100) {
 			_ = exec.CommandContext(t.Context(), "true").Run()
 		}
 	}()

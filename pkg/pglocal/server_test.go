@@ -20,12 +20,16 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pglocal"
 )
 
 // helperVariable turns the test binary into a helper process that starts a server in the named
 // directory, prints a report and waits to be killed.
 const helperVariable = "PGLOCAL_TEST_HELPER"
+
+// seedVariable names the cluster that the helper process copies.
+const seedVariable = "PGLOCAL_TEST_SEED"
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(helperVariable); dir != "" {
@@ -68,7 +72,7 @@ type report struct{ PID, Port int }
 func help(dir string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	s, err := pglocal.Start(ctx, pglocal.Options{Dir: dir, Fast: true})
+	s, err := pglocal.Start(ctx, pglocal.Options{Dir: dir, Fast: true, Seed: os.Getenv(seedVariable)})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -79,8 +83,7 @@ func help(dir string) int {
 	return 0
 }
 
-// startHelper starts a server from a helper process, which runs with the credential as if that is
-// not nil.
+// startHelper starts a server from a helper process. A non-nil credential sets the process's user.
 func startHelper(t *testing.T, dir string, as *syscall.Credential) (*exec.Cmd, report) {
 	t.Helper()
 	bin, err := os.Executable()
@@ -90,6 +93,9 @@ func startHelper(t *testing.T, dir string, as *syscall.Credential) (*exec.Cmd, r
 	}
 	cmd := exec.Command(bin)
 	cmd.Env = append(os.Environ(), helperVariable+"="+dir, "HOME="+dir)
+	if as == nil { // another user cannot read the seed
+		cmd.Env = append(cmd.Env, seedVariable+"="+seed)
+	}
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: as}
 	out, err := cmd.StdoutPipe()
@@ -274,7 +280,7 @@ func TestTakenPortIsNamedWithItsHolder(t *testing.T) {
 	defer func() { require.NoError(t, l.Close()) }()
 	port := l.Addr().(*net.TCPAddr).Port
 	dir := folder(t)
-	_, err = pglocal.Start(t.Context(), pglocal.Options{Dir: dir, Port: port, Fast: true})
+	_, err = pglocal.Start(t.Context(), pglocal.Options{Dir: dir, Port: port, Fast: true, Seed: seed})
 	require.ErrorIs(t, err, pglocal.ErrPortTaken)
 	require.ErrorContains(t, err, strconv.Itoa(port))
 	if _, statErr := os.Stat("/proc/net/tcp"); statErr == nil {
@@ -286,7 +292,7 @@ func TestTakenPortIsNamedWithItsHolder(t *testing.T) {
 func TestSettingThatTheServerRejectsIsReported(t *testing.T) {
 	t.Parallel()
 	_, err := pglocal.Start(t.Context(), pglocal.Options{
-		Dir: folder(t), Fast: true, Settings: map[string]string{"shared_buffers": "nonsense"},
+		Dir: folder(t), Fast: true, Seed: seed, Settings: map[string]string{"shared_buffers": "nonsense"},
 	})
 	require.ErrorContains(t, err, "shared_buffers")
 }
@@ -294,7 +300,7 @@ func TestSettingThatTheServerRejectsIsReported(t *testing.T) {
 func TestSettingsAreApplied(t *testing.T) {
 	t.Parallel()
 	s, err := pglocal.Start(t.Context(), pglocal.Options{
-		Dir: folder(t), Fast: true, Settings: map[string]string{"max_connections": "33"},
+		Dir: folder(t), Fast: true, Seed: seed, Settings: map[string]string{"max_connections": "33"},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Stop(context.Background())) })
@@ -304,7 +310,7 @@ func TestSettingsAreApplied(t *testing.T) {
 
 func TestWithoutFastTheServerIsDurable(t *testing.T) {
 	t.Parallel()
-	s, err := pglocal.Start(t.Context(), pglocal.Options{Dir: folder(t)})
+	s, err := pglocal.Start(t.Context(), pglocal.Options{Dir: folder(t), Seed: longtest.Pick(seed, "")})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Stop(context.Background())) })
 	for _, name := range []string{"fsync", "synchronous_commit", "full_page_writes"} {
