@@ -187,17 +187,17 @@ func (p *Pool) sender(ctx context.Context) {
 func (p *Pool) awaitTurn(ctx context.Context, turn *rate.Reservation, urgent *rate.Limiter) bool {
 	limit := time.NewTimer(max(turn.Delay(), flushDelay))
 	defer limit.Stop()
-	for urged := p.batch.urgent; ; {
+	for signal := p.batch.urgent; ; {
 		select {
 		case <-ctx.Done():
 			return false
 		case <-limit.C:
 			return true
-		case <-urged:
+		case <-signal:
 			if turn.Delay() > flushDelay && urgent.Allow() {
 				turn.Cancel()
 				limit.Reset(flushDelay)
-				urged = nil
+				signal = nil
 			}
 		}
 	}

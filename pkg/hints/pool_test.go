@@ -551,7 +551,7 @@ func TestAdvertisedAddress(t *testing.T) {
 		"127.0.0.1":      address(free[0]),
 		"127.0.0.9:4711": "127.0.0.9:4711",
 		"localhost:4711": "127.0.0.1:4711",
-		"no.such.name.":  address(free[0]), // falls back to the bind address instead of failing
+		"invalid..name":  address(free[0]), // falls back to the bind address instead of failing
 	} {
 		log, lines := logtest.NewRecorder()
 		p, err := hints.New(hints.Config{

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/pglocal"
 )
 
@@ -175,7 +176,7 @@ func TestMultiHostURLUsesWritableServer(t *testing.T) {
 	}
 	at := func(s *pglocal.Server) string { return net.JoinHostPort(s.Host(), strconv.Itoa(s.Port())) }
 	for _, hosts := range []string{
-		at(primary) + "," + at(standby), at(standby) + "," + at(primary), "127.0.0.1:1," + at(standby) + "," + at(primary),
+		at(primary) + "," + at(standby), at(standby) + "," + at(primary), freeport.Address(freeport.For(t)) + "," + at(standby) + "," + at(primary),
 	} {
 		db, err := Open(t.Context(), url(hosts))
 		require.NoError(t, err)

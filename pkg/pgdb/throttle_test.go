@@ -68,14 +68,14 @@ func openLimited(t *testing.T, connections int) (db *DB, dials *atomic.Int64, al
 	admin, err := pgx.Connect(t.Context(), server.URL("postgres"))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, admin.Close(context.Background())) })
-	_, err = admin.Exec(t.Context(), `CREATE ROLE little LOGIN`)
+	_, err = admin.Exec(t.Context(), `CREATE ROLE limited LOGIN`)
 	require.NoError(t, err)
 	allow = func(connections int) {
-		_, err := admin.Exec(t.Context(), `ALTER ROLE little CONNECTION LIMIT `+strconv.Itoa(connections))
+		_, err := admin.Exec(t.Context(), `ALTER ROLE limited CONNECTION LIMIT `+strconv.Itoa(connections))
 		require.NoError(t, err)
 	}
 	allow(connections)
-	cfg.User, cfg.AcquireTimeout = "little", time.Minute
+	cfg.User, cfg.AcquireTimeout = "limited", time.Minute
 	dials = &atomic.Int64{}
 	db, err = Open(t.Context(), cfg, func(c *pgxpool.Config) {
 		dial := c.ConnConfig.DialFunc

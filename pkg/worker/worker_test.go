@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/opsserver"
@@ -45,8 +46,9 @@ func configFor(pg pgdb.Config) worker.Config {
 }
 
 // unreachable returns a configuration for a port with no listener.
-func unreachable() pgdb.Config {
-	return pgdb.Config{Host: "127.0.0.1", Port: 1, User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000}
+func unreachable(t *testing.T) pgdb.Config {
+	t.Helper()
+	return pgdb.Config{Host: "127.0.0.1", Port: freeport.For(t), User: "u", Database: "d", PoolSize: 2, StatementTimeout: 1000}
 }
 
 func build(t *testing.T, cfg worker.Config, log *slog.Logger) idle {
@@ -137,17 +139,17 @@ func TestLosingTheDatabaseMakesUnready(t *testing.T) {
 
 func TestBootGivesUpOnAnUnreachableDatabase(t *testing.T) {
 	t.Parallel()
-	cfg := configFor(unreachable())
+	cfg := configFor(unreachable(t))
 	cfg.Process.BootDBWait = 200 * time.Millisecond
 	_, p := launch(t, cfg)
 	err := p.Wait()
 	require.ErrorIs(t, err, pgdb.ErrPool)
-	require.ErrorContains(t, err, "start database: PostgreSQL at 127.0.0.1:1 did not answer within 200ms")
+	require.ErrorContains(t, err, "start database: PostgreSQL at "+cfg.Postgres.Address()+" did not answer within 200ms")
 }
 
 func TestBootIsInterruptedWhileItWaits(t *testing.T) {
 	t.Parallel()
-	for name, cfg := range map[string]worker.Config{"for the server": configFor(unreachable()), "for the schema": configFor(pgtest.Empty(t))} {
+	for name, cfg := range map[string]worker.Config{"for the server": configFor(unreachable(t)), "for the schema": configFor(pgtest.Empty(t))} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, p := launch(t, cfg)
@@ -184,7 +186,7 @@ func TestOnceWorksAndCloses(t *testing.T) {
 
 func TestOnceNeedsServerAndSchema(t *testing.T) {
 	t.Parallel()
-	for want, pg := range map[error]pgdb.Config{schema.ErrNotReady: pgtest.Empty(t), pgdb.ErrPool: unreachable()} {
+	for want, pg := range map[error]pgdb.Config{schema.ErrNotReady: pgtest.Empty(t), pgdb.ErrPool: unreachable(t)} {
 		cfg := configFor(pg)
 		cfg.Process.BootDBWait = time.Millisecond
 		err := build(t, cfg, logtest.New(t)).Once(t.Context(), func(context.Context) error {
