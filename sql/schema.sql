@@ -55,6 +55,10 @@ CREATE TABLE IF NOT EXISTS queen.queues (
     created_at                  TIMESTAMPTZ NOT NULL DEFAULT now()
 );
 
+-- The column of a new queue option goes here, not into CREATE TABLE, so that one statement serves
+-- new and existing databases. pkg/schema skips the statement when the column exists:
+--   ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS paused BOOLEAN DEFAULT FALSE;
+
 CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk ON queen.queues (tenant_id, name);
 
 -- Durable subscription of a group, and the marker of its first contact.

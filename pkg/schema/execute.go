@@ -23,24 +23,27 @@ const (
 	idle           = 'I' // transaction status: none open
 )
 
-// createIndex matches the statements that alreadyThere may skip: the name of the
-// index, and the schema of its table.
-const createIndex = `(?i)^CREATE\s+(?:UNIQUE\s+)?INDEX\s+IF\s+NOT\s+EXISTS\s+(\w+)\s+ON\s+(?:ONLY\s+)?(\w+)\.\w+\s`
+// createIndex captures the name of an index and the schema of its table.
+var createIndex = regexp.MustCompile(`(?i)^CREATE\s+(?:UNIQUE\s+)?INDEX\s+IF\s+NOT\s+EXISTS\s+(\w+)\s+ON\s+(?:ONLY\s+)?(\w+)\.\w+\s`)
 
-// alreadyThere tells whether a piece creates an index that exists. PostgreSQL
-// finds that out only after it has the table's SHARE lock, which waits for every
-// writer at work and holds up all that come after.
+// alreadyThere reports whether a piece creates an index or adds a column that exists. PostgreSQL
+// would find that out only after locking the table, which waits for all current writers and blocks
+// later ones.
 func (a *applier) alreadyThere(ctx context.Context, piece string) (bool, error) {
-	m := regexp.MustCompile(createIndex).FindStringSubmatch(piece)
-	if m == nil {
+	var query, parent, name string
+	if m := createIndex.FindStringSubmatch(piece); m != nil {
+		parent, name = m[2], m[1]
+		query = `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+			WHERE c.relkind = 'i' AND n.nspname = lower($1) AND c.relname = lower($2))`
+	} else if m := columnForm.FindStringSubmatch(piece); m != nil {
+		parent, name = m[1], m[3]
+		query = `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attname = lower($2))`
+	} else {
 		return false, nil
 	}
 	var exists bool
-	err := a.conn.QueryRow(ctx, `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_class AS c
-		JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
-		WHERE c.relkind = 'i' AND n.nspname = lower($2) AND c.relname = lower($1))`, m[1], m[2]).Scan(&exists)
-	if err != nil {
-		return false, fmt.Errorf("look for index %s: %w", m[1], err)
+	if err := a.conn.QueryRow(ctx, query, parent, name).Scan(&exists); err != nil {
+		return false, fmt.Errorf("check whether %s.%s exists: %w", parent, name, err)
 	}
 	return exists, nil
 }

@@ -62,6 +62,10 @@ func TestFilesAreCreateOnly(t *testing.T) {
 		require.NoError(t, err, f.name)
 		require.NotEmpty(t, pieces, f.name)
 		for _, p := range pieces {
+			if m := columnForm.FindStringSubmatch(p); m != nil {
+				require.Len(t, elements(m[2]+")"), 1, "%s: one statement adds one column", f.name)
+				continue
+			}
 			require.NotRegexp(t, `(?i)^\s*(DROP (TABLE|SCHEMA|INDEX)|TRUNCATE|ALTER TABLE|DELETE|UPDATE)`, p, f.name)
 			if regexp.MustCompile(`(?im)^\s*DROP FUNCTION`).MatchString(p) {
 				require.Regexp(t, `(?i)^BEGIN`, p, "%s: a drop and its creation are one transaction", f.name)

@@ -22,6 +22,7 @@ type object struct {
 var (
 	functionForm = regexp.MustCompile(`^CREATE (?:OR REPLACE )?FUNCTION ([\w.]+)`)
 	tableForm    = regexp.MustCompile(`^CREATE TABLE IF NOT EXISTS ([\w.]+) ?\((.*)`)
+	columnForm   = regexp.MustCompile(`^ALTER TABLE ([\w.]+)\s+ADD COLUMN IF NOT EXISTS ((\w+) [^;]*)`)
 	sequenceForm = regexp.MustCompile(`CREATE SEQUENCE IF NOT EXISTS ([\w.]+)`)
 	indexForm    = regexp.MustCompile(`CREATE (UNIQUE )?INDEX IF NOT EXISTS (\w+) ON (\w+)\.(\w+)`)
 	triggerForm  = regexp.MustCompile(`CREATE TRIGGER (\w+) [^;]*? ON ([\w.]+) [^;]*?EXECUTE FUNCTION ([\w.]+)`)
@@ -53,7 +54,10 @@ func inventory(text string) ([]object, error) {
 		if m := functionForm.FindStringSubmatch(flat); m != nil {
 			objects = append(objects, object{name: "function " + m[1], detail: functionDetail(flat, body)})
 		} else if m := tableForm.FindStringSubmatch(flat); m != nil {
-			objects = append(objects, tableObjects(m[1], m[2])...)
+			objects = append(objects, object{name: "table " + m[1]})
+			objects = append(objects, tableParts(m[1], elements(m[2]))...)
+		} else if m := columnForm.FindStringSubmatch(flat); m != nil {
+			objects = append(objects, tableParts(m[1], m[2:3])...)
 		} else {
 			objects = append(objects, otherObjects(flat)...)
 		}
@@ -74,10 +78,9 @@ func functionDetail(head, body string) string {
 	return detail
 }
 
-// tableObjects lists a table with its columns, defaults and keys. definition is the
-// text behind the opening parenthesis.
-func tableObjects(table, definition string) []object {
-	objects := []object{{name: "table " + table}}
+// tableParts lists the columns, defaults and keys in the elements of a table definition.
+func tableParts(table string, definition []string) []object {
+	var objects []object
 	alter := "ALTER TABLE " + table + " "
 	key := func(kind, columns, clause string) {
 		columns = strings.ReplaceAll(strings.TrimSpace(columns), `"`, "")
@@ -85,7 +88,7 @@ func tableObjects(table, definition string) []object {
 			name: fmt.Sprintf("%s (%s) of %s", strings.ToLower(kind), columns, table), create: alter + "ADD " + clause,
 		})
 	}
-	for _, element := range elements(definition) {
+	for _, element := range definition {
 		if m := tableConstraintForm.FindStringSubmatch(element); m != nil {
 			if m[1] != "" {
 				key(m[1], m[2], element)

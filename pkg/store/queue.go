@@ -4,10 +4,26 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 )
+
+// defaultLeaseTime is the default of queen.queues.lease_time, in seconds.
+const defaultLeaseTime = 60
+
+// QueueSettings holds the queue options that the broker acts on. A field is filled from the option
+// that its JSON tag names, so reading another option needs no change in SQL.
+type QueueSettings struct {
+	ID                uuid.UUID `json:"-"`
+	DedupWindow       int       `json:"dedupWindowSeconds"` // 0 turns deduplication off
+	EncryptionEnabled bool      `json:"encryptionEnabled"`
+	MinPopWaitMillis  int       `json:"minPopWaitTime"`
+	WindowBuffer      int       `json:"windowBuffer"`
+	DelayedProcessing int       `json:"delayedProcessing"`
+	LeaseTime         int       `json:"leaseTime"`
+}
 
 // Configure writes the options of a queue, creating it when needed
 // (configure_queue_v1). options is a JSON object; merge keeps what it omits.
@@ -51,16 +67,22 @@ func (s *Store) QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group s
 	return s.rawJSON(ctx, "read queue depth", `SELECT queen.log_queue_depth_v1($1, NULLIF($2, ''), $3)`, queue, group, tenant)
 }
 
-// QueueSettings reads what the broker acts on (queue_settings_v1); false for an
-// unknown queue.
+// QueueSettings reads the options that the broker acts on (queue_settings_v2). It returns false
+// for an unknown queue.
 func (s *Store) QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (QueueSettings, bool, error) {
-	var q QueueSettings
-	err := s.scanOne(ctx, "read queue settings",
-		`SELECT r_id, r_dedup_window, r_encryption_enabled, r_min_pop_wait, r_window_buffer, r_delayed_processing, r_lease_time
-		FROM queen.queue_settings_v1($1, $2)`, []any{queue, tenant},
-		&q.ID, &q.DedupWindow, &q.EncryptionEnabled, &q.MinPopWaitMillis, &q.WindowBuffer, &q.DelayedProcessing, &q.LeaseTime)
+	var options []byte
+	q := QueueSettings{LeaseTime: defaultLeaseTime} // a NULL column leaves its field unchanged
+	err := s.scanOne(ctx, "read queue settings", `SELECT r_id, r_options FROM queen.queue_settings_v2($1, $2)`,
+		[]any{queue, tenant}, &q.ID, &options)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return QueueSettings{}, false, nil
 	}
-	return q, err == nil, err
+	if err != nil {
+		return QueueSettings{}, false, err
+	}
+	if err := json.Unmarshal(options, &q); err != nil {
+		return QueueSettings{}, false, fmt.Errorf("decode queue settings: %w", err)
+	}
+	q.DedupWindow = max(q.DedupWindow, 0)
+	return q, true, nil
 }

@@ -306,16 +306,5 @@ type TransactionResult struct {
 	Purged []OffsetRange
 }
 
-// QueueSettings is the part of a queue's configuration that the broker acts on.
-type QueueSettings struct {
-	ID                uuid.UUID
-	DedupWindow       int // seconds, 0 = off
-	EncryptionEnabled bool
-	MinPopWaitMillis  int
-	WindowBuffer      int
-	DelayedProcessing int
-	LeaseTime         int
-}
-
 // RawJSON is a procedure's answer that the wire passes through unchanged.
 type RawJSON = json.RawMessage

@@ -1,74 +1,69 @@
--- Queue configuration: the options of a queue and the call that writes them.
+-- Queue configuration: the table of queue options, and the functions that read and write them.
 --
--- Locks: the one queue row, FOR NO KEY UPDATE, so pushes and pops that only
--- read it go on. Concurrent creators meet in the unique (tenant_id, name).
+-- To add an option, add its column to queen.queues (schema.sql), a row to
+-- queue_option_table_v1 below, and a line to the option table in pkg/wire/configure.go.
+--
+-- Locks: configure_queue_v1 locks one queue row FOR NO KEY UPDATE, which does not block pushes
+-- or pops. The unique index on (tenant_id, name) serialises concurrent creation.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Every option that configure knows, with its type, its default and the range
--- its value is clamped to. What does not fit the type is refused before that.
-CREATE OR REPLACE FUNCTION queen.queue_option_list_v1()
-RETURNS TABLE (
-    r_key       TEXT,
-    r_type      TEXT,
-    r_default   JSONB,
-    r_clamp_min BIGINT,
-    r_clamp_max BIGINT
-)
+-- Lists every queue option: its name in the API, its column in queen.queues, its type, the
+-- default that configure writes, and the range to which an integer is clamped. A queue that a
+-- push or pop creates takes the column defaults instead.
+CREATE OR REPLACE FUNCTION queen.queue_option_table_v1()
+RETURNS TABLE (r_key TEXT, r_column TEXT, r_type TEXT, r_default JSONB, r_clamp_min BIGINT, r_clamp_max BIGINT)
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
-    SELECT o.k, o.t, o.d::JSONB, o.lo, o.hi
+    SELECT o.key, o.col, o.type, o.def::JSONB, o.clamp_min::BIGINT, o.clamp_max::BIGINT
     FROM (VALUES
-        ('namespace', 'text', '""', NULL::BIGINT, NULL::BIGINT),
-        ('task', 'text', '""', NULL, NULL),
-        ('priority', 'integer', '0', NULL, NULL),
-        ('leaseTime', 'integer', '300', NULL, NULL),
-        ('retryLimit', 'integer', '3', NULL, NULL),
-        ('retryDelay', 'integer', '1000', NULL, NULL),
-        ('maxSize', 'integer', '0', NULL, NULL),
-        ('ttl', 'integer', '3600', NULL, NULL),
-        ('deadLetterQueue', 'boolean', 'true', NULL, NULL),
-        ('dlqAfterMaxRetries', 'boolean', 'true', NULL, NULL),
-        ('delayedProcessing', 'integer', '0', NULL, NULL),
-        ('windowBuffer', 'integer', '0', NULL, NULL),
-        ('retentionSeconds', 'integer', '0', NULL, NULL),
-        ('completedRetentionSeconds', 'integer', '0', NULL, NULL),
-        ('retentionEnabled', 'boolean', 'false', NULL, NULL),
-        ('encryptionEnabled', 'boolean', 'false', NULL, NULL),
-        ('maxWaitTimeSeconds', 'integer', '0', NULL, NULL),
-        ('minPopWaitTime', 'integer', '0', 0, 60000),
-        ('dedupWindowSeconds', 'integer', '3600', 0, NULL)
-    ) AS o (k, t, d, lo, hi)
+        ('namespace',                 'namespace',                   'text',    '""',    NULL, NULL),
+        ('task',                      'task',                        'text',    '""',    NULL, NULL),
+        ('priority',                  'priority',                    'integer', '0',     NULL, NULL),
+        ('leaseTime',                 'lease_time',                  'integer', '300',   NULL, NULL),
+        ('retryLimit',                'retry_limit',                 'integer', '3',     NULL, NULL),
+        ('retryDelay',                'retry_delay',                 'integer', '1000',  NULL, NULL),
+        ('maxSize',                   'max_queue_size',              'integer', '0',     NULL, NULL),
+        ('ttl',                       'ttl',                         'integer', '3600',  NULL, NULL),
+        ('deadLetterQueue',           'dead_letter_queue',           'boolean', 'true',  NULL, NULL),
+        ('dlqAfterMaxRetries',        'dlq_after_max_retries',       'boolean', 'true',  NULL, NULL),
+        ('delayedProcessing',         'delayed_processing',          'integer', '0',     NULL, NULL),
+        ('windowBuffer',              'window_buffer',               'integer', '0',     NULL, NULL),
+        ('retentionSeconds',          'retention_seconds',           'integer', '0',     NULL, NULL),
+        ('completedRetentionSeconds', 'completed_retention_seconds', 'integer', '0',     NULL, NULL),
+        ('retentionEnabled',          'retention_enabled',           'boolean', 'false', NULL, NULL),
+        ('encryptionEnabled',         'encryption_enabled',          'boolean', 'false', NULL, NULL),
+        ('maxWaitTimeSeconds',        'max_wait_time_seconds',       'integer', '0',     NULL, NULL),
+        ('minPopWaitTime',            'min_pop_wait_time',           'integer', '0',     0, 60000),
+        ('dedupWindowSeconds',        'dedup_window_seconds',        'integer', '3600',  0, NULL)
+    ) AS o (key, col, type, def, clamp_min, clamp_max)
 $$;
 
--- The effective options of one queue row, labels included, as the wire spells them.
+-- Returns the option table without column names. Kept because it was released.
+CREATE OR REPLACE FUNCTION queen.queue_option_list_v1()
+RETURNS TABLE (r_key TEXT, r_type TEXT, r_default JSONB, r_clamp_min BIGINT, r_clamp_max BIGINT)
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT o.r_key, o.r_type, o.r_default, o.r_clamp_min, o.r_clamp_max FROM queen.queue_option_table_v1() AS o
+$$;
+
+-- Returns the options of a queue row under their API names. A NULL text option becomes "".
 CREATE OR REPLACE FUNCTION queen.queue_options_v1(p_queue queen.queues)
 RETURNS JSONB
-LANGUAGE sql IMMUTABLE
+LANGUAGE plpgsql IMMUTABLE
 AS $$
-    SELECT jsonb_build_object(
-        'namespace', COALESCE((p_queue).namespace, ''),
-        'task', COALESCE((p_queue).task, ''),
-        'priority', (p_queue).priority,
-        'leaseTime', (p_queue).lease_time,
-        'retryLimit', (p_queue).retry_limit,
-        'retryDelay', (p_queue).retry_delay,
-        'maxSize', (p_queue).max_queue_size,
-        'ttl', (p_queue).ttl,
-        'deadLetterQueue', (p_queue).dead_letter_queue,
-        'dlqAfterMaxRetries', (p_queue).dlq_after_max_retries,
-        'delayedProcessing', (p_queue).delayed_processing,
-        'windowBuffer', (p_queue).window_buffer,
-        'retentionSeconds', (p_queue).retention_seconds,
-        'completedRetentionSeconds', (p_queue).completed_retention_seconds,
-        'retentionEnabled', (p_queue).retention_enabled,
-        'encryptionEnabled', (p_queue).encryption_enabled,
-        'maxWaitTimeSeconds', (p_queue).max_wait_time_seconds,
-        'minPopWaitTime', (p_queue).min_pop_wait_time,
-        'dedupWindowSeconds', (p_queue).dedup_window_seconds)
+DECLARE
+    v_row JSONB := to_jsonb(p_queue);
+BEGIN
+    RETURN (
+        SELECT jsonb_object_agg(o.r_key, CASE
+            WHEN o.r_type = 'text' THEN to_jsonb(COALESCE(v_row ->> o.r_column, ''))
+            ELSE v_row -> o.r_column END)
+        FROM queen.queue_option_table_v1() AS o);
+END
 $$;
 
--- What is wrong with one option value: NULL when nothing is. JSON null is
--- always right, it means the default.
+-- Returns why a value is invalid for an option type, or NULL if it is valid. JSON null is always
+-- valid and selects the default.
 CREATE OR REPLACE FUNCTION queen.queue_option_problem_v1(p_type TEXT, p_value JSONB)
 RETURNS TEXT
 LANGUAGE plpgsql IMMUTABLE
@@ -96,13 +91,11 @@ BEGIN
 END
 $$;
 
--- Writes the options of one queue, creating it when needed. Absent options take
--- their default (a full replace) unless the additive key "_merge" of p_options
--- is true and the queue exists: then they keep what is stored. JSON null is the
--- default in both modes. Unknown keys are ignored.
+-- Writes the options of a queue and creates the queue if needed. An omitted option is reset to
+-- its default, unless p_options has "_merge": true and the queue already exists. JSON null selects
+-- the default in both modes. Unknown keys are ignored.
 --
--- A value of the wrong type or range writes nothing and answers
--- {"error": text, "invalid": option}.
+-- An invalid value writes nothing and returns {"error": text, "invalid": option}.
 CREATE OR REPLACE FUNCTION queen.configure_queue_v1(
     p_queue   TEXT,
     p_options JSONB,
@@ -113,8 +106,9 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     v_given   JSONB := COALESCE(p_options, '{}');
-    v_default JSONB;
-    v_opts    JSONB;
+    v_merge   BOOLEAN;
+    v_columns TEXT;
+    v_values  JSONB;
     v_queue   queen.queues;
     v_created BOOLEAN := FALSE;
     v_bad     RECORD;
@@ -130,7 +124,7 @@ BEGIN
 
     SELECT o.r_key, queen.queue_option_problem_v1(o.r_type, v_given -> o.r_key) AS problem
     INTO v_bad
-    FROM queen.queue_option_list_v1() AS o
+    FROM queen.queue_option_table_v1() AS o
     WHERE v_given ? o.r_key AND queen.queue_option_problem_v1(o.r_type, v_given -> o.r_key) IS NOT NULL
     LIMIT 1;
     IF FOUND THEN
@@ -138,7 +132,7 @@ BEGIN
             'error', format('%s: %s, got %s', v_bad.r_key, v_bad.problem, left((v_given -> v_bad.r_key)::TEXT, 100)));
     END IF;
 
-    -- A queue that is deleted while we wait for its row is created anew.
+    -- The loop creates the queue again if it is deleted while this call waits for its row.
     LOOP
         SELECT q.* INTO v_queue
         FROM queen.queues AS q
@@ -150,40 +144,21 @@ BEGIN
         v_created := FOUND;
     END LOOP;
 
-    SELECT jsonb_object_agg(o.r_key, o.r_default),
-           jsonb_object_agg(o.r_key, CASE
-               WHEN jsonb_typeof(v_given -> o.r_key) = 'null' THEN o.r_default
+    v_merge := COALESCE(v_given -> '_merge' = 'true', FALSE) AND NOT v_created;
+    SELECT string_agg(quote_ident(o.r_column), ', '),
+           jsonb_object_agg(o.r_column, CASE
+               WHEN v_merge AND NOT v_given ? o.r_key THEN stored -> o.r_key
+               WHEN v_given ->> o.r_key IS NULL THEN o.r_default
                WHEN o.r_type = 'integer' THEN to_jsonb(least(greatest(
                    (v_given ->> o.r_key)::NUMERIC::BIGINT, o.r_clamp_min), o.r_clamp_max))
                ELSE v_given -> o.r_key
-           END) FILTER (WHERE v_given ? o.r_key)
-    INTO v_default, v_opts
-    FROM queen.queue_option_list_v1() AS o;
-    v_opts := CASE WHEN v_given -> '_merge' = 'true' AND NOT v_created
-        THEN queen.queue_options_v1(v_queue) ELSE v_default END || COALESCE(v_opts, '{}');
+           END)
+    INTO v_columns, v_values
+    FROM queen.queue_option_table_v1() AS o, queen.queue_options_v1(v_queue) AS stored;
 
-    UPDATE queen.queues AS q
-    SET namespace = v_opts ->> 'namespace',
-        task = v_opts ->> 'task',
-        priority = (v_opts ->> 'priority')::INT,
-        lease_time = (v_opts ->> 'leaseTime')::INT,
-        retry_limit = (v_opts ->> 'retryLimit')::INT,
-        retry_delay = (v_opts ->> 'retryDelay')::INT,
-        max_queue_size = (v_opts ->> 'maxSize')::INT,
-        ttl = (v_opts ->> 'ttl')::INT,
-        dead_letter_queue = (v_opts ->> 'deadLetterQueue')::BOOLEAN,
-        dlq_after_max_retries = (v_opts ->> 'dlqAfterMaxRetries')::BOOLEAN,
-        delayed_processing = (v_opts ->> 'delayedProcessing')::INT,
-        window_buffer = (v_opts ->> 'windowBuffer')::INT,
-        retention_seconds = (v_opts ->> 'retentionSeconds')::INT,
-        completed_retention_seconds = (v_opts ->> 'completedRetentionSeconds')::INT,
-        retention_enabled = (v_opts ->> 'retentionEnabled')::BOOLEAN,
-        encryption_enabled = (v_opts ->> 'encryptionEnabled')::BOOLEAN,
-        max_wait_time_seconds = (v_opts ->> 'maxWaitTimeSeconds')::INT,
-        min_pop_wait_time = (v_opts ->> 'minPopWaitTime')::INT,
-        dedup_window_seconds = (v_opts ->> 'dedupWindowSeconds')::INT
-    WHERE q.id = v_queue.id
-    RETURNING q.* INTO v_queue;
+    EXECUTE format('UPDATE queen.queues SET (%1$s) = (SELECT %1$s FROM jsonb_populate_record(NULL::queen.queues, $1))
+                    WHERE id = $2 RETURNING *', v_columns)
+    INTO v_queue USING v_values, v_queue.id;
 
     RETURN jsonb_build_object(
         'configured', TRUE,
@@ -197,7 +172,16 @@ BEGIN
 END
 $$;
 
--- What the broker acts on, for its caches; no row for an unknown queue.
+-- Returns the id and all options of a queue, for the broker's settings cache. Returns no row for
+-- an unknown queue.
+CREATE OR REPLACE FUNCTION queen.queue_settings_v2(p_queue TEXT, p_tenant UUID)
+RETURNS TABLE (r_id UUID, r_options JSONB)
+LANGUAGE sql STABLE
+AS $$
+    SELECT q.id, queen.queue_options_v1(q) FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue
+$$;
+
+-- Returns a fixed subset of the options, for brokers of generation 5. New options are not added here.
 CREATE OR REPLACE FUNCTION queen.queue_settings_v1(
     p_queue  TEXT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
