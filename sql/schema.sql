@@ -1,12 +1,12 @@
--- Shared tables of Queen: the queue row (identity and configuration) and what
--- hangs off it. The log itself is in procedures/001_log_schema.sql.
+-- Shared tables: queues, consumer group subscriptions, statistics, traces and system flags. The
+-- message log is defined in procedures/001_log_schema.sql.
 --
--- Locks: CREATE ... IF NOT EXISTS on an existing object takes no lock that
--- stops a reader or a writer. Re-applying is safe: every statement is a no-op
--- when its object exists, and nothing here drops a table. A column is added only where
--- it is missing: a change of the catalogue alone, under ACCESS EXCLUSIVE.
+-- Locks: CREATE ... IF NOT EXISTS does not block readers or writers when the object exists. Adding
+-- a missing column takes ACCESS EXCLUSIVE briefly and changes only the catalogue.
+-- Re-applying is safe: every statement does nothing when its object exists, and no table is
+-- dropped.
 --
--- PostgreSQL 15 or newer: cgm_identity_uk uses NULLS NOT DISTINCT.
+-- Requires PostgreSQL 15 or newer, because cgm_identity_uk uses NULLS NOT DISTINCT.
 
 -- IF NOT EXISTS would need CREATE on the database even where the schema exists.
 DO $$
@@ -17,7 +17,7 @@ BEGIN
 END
 $$;
 
--- What was applied. An identical boot finds its own sums here and runs no DDL;
+-- Records the applied SQL files. A binary that finds its own checksums here runs no DDL.
 -- min_compatible is the oldest generation of binary that may run on this database.
 CREATE TABLE IF NOT EXISTS queen.schema_files (
     name           TEXT PRIMARY KEY,
@@ -27,8 +27,8 @@ CREATE TABLE IF NOT EXISTS queen.schema_files (
     applied_at     TIMESTAMPTZ NOT NULL DEFAULT now()
 );
 
--- One row per queue: identity is the id, the wire name is (tenant_id, name).
--- Implicit creation (push, early subscriber) takes the column defaults.
+-- One row per queue. Other tables refer to a queue by id; the API refers to it by (tenant_id,
+-- name). A queue that a push or a pop creates takes the column defaults.
 CREATE TABLE IF NOT EXISTS queen.queues (
     id                          UUID PRIMARY KEY DEFAULT gen_random_uuid(),
     tenant_id                   UUID NOT NULL DEFAULT '00000000-0000-0000-0000-000000000001',
@@ -61,8 +61,8 @@ CREATE TABLE IF NOT EXISTS queen.queues (
 
 CREATE UNIQUE INDEX IF NOT EXISTS queues_tenant_name_uk ON queen.queues (tenant_id, name);
 
--- Durable subscription of a group, and the marker of its first contact.
--- queue_id is NULL only for namespace/task registrations, which name no queue.
+-- The subscription of a consumer group, written at its first pop. queue_id is NULL only for
+-- subscriptions by namespace or task, which name no queue.
 CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
     id                     UUID PRIMARY KEY DEFAULT gen_random_uuid(),
     tenant_id              UUID NOT NULL DEFAULT '00000000-0000-0000-0000-000000000001',
@@ -74,17 +74,17 @@ CREATE TABLE IF NOT EXISTS queen.consumer_groups_metadata (
     subscription_mode      TEXT NOT NULL,
     subscription_timestamp TIMESTAMPTZ NOT NULL,
     created_at             TIMESTAMPTZ NOT NULL DEFAULT now(),
-    -- The next page of partitions to make cursors in (log_seed_next_v1), and the subscription
-    -- that all pages go by, should it be changed meanwhile; both NULL when none is left.
+    -- The next page of partitions for which log_seed_next_v1 creates cursors, and the subscription
+    -- time that all pages use even if the subscription changes. Both are NULL when seeding is done.
     seed_page              SMALLINT,
     seed_from              TIMESTAMPTZ,
-    -- When an operator last moved or removed cursors of the group; NULL: never.
+    -- When an operator last moved or deleted the group's cursors; NULL if never.
     moved_at               TIMESTAMPTZ,
     CONSTRAINT cgm_identity_uk UNIQUE NULLS NOT DISTINCT
         (tenant_id, consumer_group, queue_id, partition_name, namespace, task)
 );
 
--- The columns of generation 5, for a table that lacks them.
+-- Adds the columns of generation 5 to an older table.
 DO $$
 BEGIN
     IF 3 > (
@@ -102,8 +102,8 @@ $$;
 -- The cascade from queues looks rows up by queue_id alone.
 CREATE INDEX IF NOT EXISTS idx_cgm_queue ON queen.consumer_groups_metadata (queue_id);
 
--- Empty-scan watermark per (queue, group): the candidate scan starts here, and
--- updated_at says when emptiness was last verified with leases ignored.
+-- The empty-scan watermark of a queue and group. The scan for candidate partitions starts at
+-- last_empty_scan_at. updated_at is when a scan that ignored leases last found nothing.
 CREATE TABLE IF NOT EXISTS queen.consumer_watermarks (
     queue_id           UUID NOT NULL REFERENCES queen.queues (id) ON DELETE CASCADE,
     consumer_group     TEXT NOT NULL,
@@ -112,9 +112,9 @@ CREATE TABLE IF NOT EXISTS queen.consumer_watermarks (
     PRIMARY KEY (queue_id, consumer_group)
 );
 
--- Output of the stats reconciler: one row per queue, namespace, task and for
--- the system. partition_id carries a log id without a foreign key. Every refresh
--- writes every row: half a page is free, so that the updates stay HOT.
+-- The results of the statistics refresh: one row per queue, namespace and task, and one for the
+-- system. partition_id has no foreign key. Every refresh writes every row, so half of each page is
+-- left free to keep the updates HOT.
 CREATE TABLE IF NOT EXISTS queen.stats (
     stat_type            TEXT NOT NULL,
     stat_key             TEXT NOT NULL,
@@ -162,8 +162,8 @@ CREATE TABLE IF NOT EXISTS queen.retention_history (
     executed_at      TIMESTAMPTZ NOT NULL DEFAULT now()
 );
 
--- Traces outlive the segments and partitions they describe: no foreign keys
--- on log ids, only from a label to its trace.
+-- Traces outlive the segments and partitions that they describe, so they have no foreign keys into
+-- the log.
 CREATE TABLE IF NOT EXISTS queen.message_traces (
     id             UUID PRIMARY KEY DEFAULT gen_random_uuid(),
     message_id     UUID,
@@ -187,12 +187,12 @@ CREATE TABLE IF NOT EXISTS queen.message_trace_names (
 
 CREATE INDEX IF NOT EXISTS idx_message_trace_names_name ON queen.message_trace_names (trace_name);
 
--- Flags every process reads: maintenance modes, kill switches, cluster identity.
+-- Values that every process reads: maintenance modes, kill switches and the cluster id.
 CREATE TABLE IF NOT EXISTS queen.system_state (
     key        TEXT PRIMARY KEY,
     value      JSONB NOT NULL,
     updated_at TIMESTAMPTZ NOT NULL DEFAULT now()
 );
 
--- This opens no table: every function runs with the rights of its caller.
+-- This grants no access to tables, because every function runs with its caller's privileges.
 GRANT USAGE ON SCHEMA queen TO PUBLIC;

@@ -320,7 +320,7 @@ func TestTimersFireArguments(t *testing.T) {
 	}
 	cases := map[string][]store.FireSegment{
 		"bad segment": change(func(s []store.FireSegment) []store.FireSegment { s[0].Hashes = s[0].Hashes[1:]; return s }),
-		"a count below 1": change(func(s []store.FireSegment) []store.FireSegment {
+		"the count is below 1": change(func(s []store.FireSegment) []store.FireSegment {
 			s[0].Keys, s[0].Tokens, s[0].Hashes = nil, nil, nil
 			return s
 		}),
@@ -345,16 +345,16 @@ func TestTimersFireArguments(t *testing.T) {
 		return b.try(fmt.Sprintf(`SELECT queen.log_timers_fire_v1(ARRAY['%s'::uuid], ARRAY['q'], ARRAY['p'], %s, ARRAY['0123456789abcdef'::bytea], ARRAY[''::bytea],
 			ARRAY['a'], %s, ARRAY[gen_random_uuid()])::text`, store.DefaultTenant(), counts, segOf))
 	}
-	require.ErrorContains(t, raw(`ARRAY[1]`, `ARRAY[0]`), "QFIRE a timer of no segment")
-	require.ErrorContains(t, raw(`ARRAY[1]`, `ARRAY[2]`), "QFIRE a timer of no segment")
-	require.ErrorContains(t, raw(`ARRAY[1]`, `ARRAY[NULL]::int[]`), "QFIRE a timer of no segment")
+	require.ErrorContains(t, raw(`ARRAY[1]`, `ARRAY[0]`), "QFIRE a timer refers to an unknown segment")
+	require.ErrorContains(t, raw(`ARRAY[1]`, `ARRAY[2]`), "QFIRE a timer refers to an unknown segment")
+	require.ErrorContains(t, raw(`ARRAY[1]`, `ARRAY[NULL]::int[]`), "QFIRE a timer refers to an unknown segment")
 	require.ErrorContains(t, raw(`ARRAY[NULL]::int[]`, `ARRAY[1]`), "QFIRE bad segment")
 	require.ErrorContains(t, raw(`ARRAY[0]`, `ARRAY[1]`), "QFIRE bad segment")
 	require.ErrorContains(t, b.try(`SELECT queen.log_timers_fire_v1(ARRAY['00000000-0000-0000-0000-000000000001'::uuid], ARRAY['q'], ARRAY['p'], ARRAY[1],
 		ARRAY['0123456789abcdef'::bytea], ARRAY[''::bytea], '{}', '{}', '{}')::text`), "QFIRE no timers")
 	require.ErrorContains(t, b.try(`SELECT queen.log_timers_fire_v1(ARRAY['00000000-0000-0000-0000-000000000001'::uuid], ARRAY['q'], ARRAY['p'], ARRAY[2],
-		ARRAY['0123456789abcdef0123456789abcdef'::bytea], ARRAY[''::bytea], ARRAY['a'], ARRAY[1], ARRAY[gen_random_uuid()])::text`), "QFIRE a segment with another number of timers")
-	require.ErrorContains(t, b.try(`SELECT queen.log_timers_fire_v1('{}', '{}', '{}', '{}', '{}', '{}', ARRAY['a'], ARRAY[1], ARRAY[gen_random_uuid()])::text`), "QFIRE a timer of no segment")
+		ARRAY['0123456789abcdef0123456789abcdef'::bytea], ARRAY[''::bytea], ARRAY['a'], ARRAY[1], ARRAY[gen_random_uuid()])::text`), "QFIRE a segment has different numbers")
+	require.ErrorContains(t, b.try(`SELECT queen.log_timers_fire_v1('{}', '{}', '{}', '{}', '{}', '{}', ARRAY['a'], ARRAY[1], ARRAY[gen_random_uuid()])::text`), "QFIRE a timer refers to an unknown segment")
 	for _, v := range b.fire(good...) {
 		require.True(t, v.Fired)
 	}

@@ -1,25 +1,18 @@
--- The log: partitions, segments, the hash sidecar and the consumer cursors,
--- and the one helper both the push probe and the ack resolution use.
+-- The tables of the message log (partitions, segments, the hash sidecar and consumer cursors), and
+-- two helper functions for reading them.
 --
--- Locks: creation only; on an existing database CREATE TABLE IF NOT EXISTS
--- locks nothing. Re-applying is safe because every statement is create-only,
--- and CREATE OR REPLACE keeps the helper's signature.
---
--- A database of generation 2 gets two columns and three indexes under traffic, each
--- in a transaction of its own that waits at most 2 s for its lock. The columns are a
--- change of the catalogue alone (ACCESS EXCLUSIVE, 1 ms). An index is built under
--- SHARE, which stops pushes meanwhile; measured at 1,000,000 partitions, where all
--- watermarks are still NULL: 0.1 s for each of the watermarks, which have no entry,
--- and 0.9 s for the empty ones. CONCURRENTLY would stop nobody, but waits for
--- every transaction at work, an hour of pg_dump included, and leaves an invalid index
--- when it gives up. Where a second is too long, add the columns and build the three
--- indexes CONCURRENTLY by hand before the upgrade: what exists is left alone.
--- The watermarks themselves are filled in by log_watermark_walk_step_v1.
+-- Locks: none on an up-to-date database. An upgrade adds each missing column or index in its own
+-- transaction, which waits at most 2 s for its lock. A column takes ACCESS EXCLUSIVE and changes
+-- only the catalogue. An index is built under SHARE, which blocks pushes for up to about a second
+-- per million partitions. CONCURRENTLY is not used because it waits for every open transaction,
+-- including a long pg_dump, and leaves an invalid index when it fails. If that pause is too long,
+-- add the columns and build the indexes CONCURRENTLY by hand before the upgrade.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
 
--- One row per partition; its row lock serialises the partition's writers.
--- fillfactor and threshold-driven vacuum because every push updates the row;
--- vacuum_truncate off because truncation takes ACCESS EXCLUSIVE, which would
--- freeze every push and pop for nothing on a table of stable size.
+-- One row per partition. Its row lock serialises writes to the partition.
+-- Every push updates the row, hence the fillfactor and the fixed vacuum threshold. vacuum_truncate
+-- is off because truncation takes ACCESS EXCLUSIVE, which would block all pushes and pops, and the
+-- table does not shrink anyway.
 CREATE TABLE IF NOT EXISTS queen.log_partitions (
     id            UUID PRIMARY KEY DEFAULT gen_random_uuid(),
     queue_id      UUID NOT NULL REFERENCES queen.queues (id) ON DELETE CASCADE,
@@ -29,7 +22,8 @@ CREATE TABLE IF NOT EXISTS queen.log_partitions (
     txns_start    BIGINT NOT NULL DEFAULT 0,
     last_write_at TIMESTAMPTZ NOT NULL DEFAULT now(),
     created_at    TIMESTAMPTZ NOT NULL DEFAULT now(),
-    -- created_at of the first segment and of the first sidecar row; NULL: none.
+    -- The age watermarks: created_at of the first segment and of the first sidecar row, or NULL if
+    -- there is none.
     oldest_live_at TIMESTAMPTZ,
     oldest_txn_at  TIMESTAMPTZ,
     UNIQUE (queue_id, name)
@@ -41,8 +35,9 @@ CREATE TABLE IF NOT EXISTS queen.log_partitions (
     vacuum_truncate = off
 );
 
--- The watermarks of generation 3, for a table that lacks them. The catalogue is
--- asked first: ALTER takes ACCESS EXCLUSIVE even when it has nothing to add.
+-- Adds the age watermarks of generation 3 to an older table; log_watermark_walk_step_v1 fills them
+-- in later. The catalogue is checked first because ALTER takes ACCESS EXCLUSIVE even when it has
+-- nothing to add.
 DO $$
 BEGIN
     IF 2 > (
@@ -56,17 +51,15 @@ BEGIN
 END
 $$;
 
--- Range of recently written partitions for the wildcard candidate scan.
--- last_write_at changes at most once a second so that pushes stay HOT.
+-- Lets a wildcard pop scan only recently written partitions. last_write_at changes at most once a
+-- second, so that most pushes are HOT updates.
 CREATE INDEX IF NOT EXISTS idx_log_partitions_queue_write
     ON queen.log_partitions (queue_id, last_write_at);
 
--- What maintenance looks for, found without reading a partition that has nothing
--- due: those with old segments, those with old sidecar rows, and the empty ones
--- that were not written for long. A push sets a watermark only where it fills an
--- empty partition, so that a steady push stays HOT and costs what it did (2,210
--- bytes of WAL, the same processor time). The first push of a second, never HOT
--- because of last_write_at, makes two index entries more: 200 bytes of WAL on 2,500.
+-- These indexes let maintenance find due partitions without reading the others: partitions with old
+-- segments, with old sidecar rows, and empty ones that have been idle. A push sets an age watermark
+-- only when the partition is empty, so steady pushes remain HOT updates. Only the push that moves
+-- last_write_at writes index entries.
 CREATE INDEX IF NOT EXISTS idx_log_partitions_oldest_live
     ON queen.log_partitions (queue_id, oldest_live_at, id) WHERE oldest_live_at IS NOT NULL;
 CREATE INDEX IF NOT EXISTS idx_log_partitions_oldest_txn
@@ -74,7 +67,7 @@ CREATE INDEX IF NOT EXISTS idx_log_partitions_oldest_txn
 CREATE INDEX IF NOT EXISTS idx_log_partitions_empty
     ON queen.log_partitions (last_write_at, id) WHERE oldest_live_at IS NULL;
 
--- The messages. The primary key is the pop path; there is no other index.
+-- The messages. Pops read them by primary key, and there is no other index.
 CREATE TABLE IF NOT EXISTS queen.log_segments (
     partition_id UUID NOT NULL REFERENCES queen.log_partitions (id) ON DELETE CASCADE,
     base_offset  BIGINT NOT NULL,
@@ -93,8 +86,8 @@ CREATE TABLE IF NOT EXISTS queen.log_segments (
     toast.autovacuum_vacuum_cost_delay = 0
 );
 
--- PostgreSQL 15 cannot state column storage in CREATE TABLE. The catalogue is
--- asked first: ALTER takes ACCESS EXCLUSIVE and must not run on a live table.
+-- PostgreSQL 15 cannot set column storage in CREATE TABLE. The catalogue is checked first because
+-- ALTER takes ACCESS EXCLUSIVE.
 DO $$
 BEGIN
     IF EXISTS (
@@ -106,9 +99,9 @@ BEGIN
 END
 $$;
 
--- The hash sidecar: one row per segment, 16 bytes per frame, written on every
--- push. No foreign key: the purge path must not pay for its triggers; whatever
--- deletes a partition deletes these rows itself.
+-- The hash sidecar: one row per segment with a 16-byte hash per message, written by every push. It
+-- has no foreign key, so that purging avoids the trigger cost. Code that deletes a partition must
+-- delete these rows too.
 CREATE TABLE IF NOT EXISTS queen.log_txns (
     partition_id UUID NOT NULL,
     base_offset  BIGINT NOT NULL,
@@ -118,8 +111,8 @@ CREATE TABLE IF NOT EXISTS queen.log_txns (
     PRIMARY KEY (partition_id, base_offset)
 );
 
--- Consumption: one row per (partition, group). The leased span is
--- (committed, batch_end]; one row can hold one lease.
+-- The cursor and lease of one consumer group on one partition. A row holds at most one lease, which
+-- covers the offsets (committed, batch_end].
 CREATE TABLE IF NOT EXISTS queen.log_consumers (
     partition_id      UUID NOT NULL REFERENCES queen.log_partitions (id) ON DELETE CASCADE,
     consumer_group    TEXT NOT NULL DEFAULT '__QUEUE_MODE__',
@@ -144,8 +137,8 @@ CREATE TABLE IF NOT EXISTS queen.log_consumers (
     vacuum_truncate = off
 );
 
--- Generation 6 adds retry_counts. Only the catalogue changes, and it is asked first
--- because ALTER takes ACCESS EXCLUSIVE even when it has nothing to add.
+-- Adds retry_counts (generation 6) to an older table. The catalogue is checked first because ALTER
+-- takes ACCESS EXCLUSIVE even when it has nothing to add.
 DO $$
 BEGIN
     IF NOT EXISTS (
@@ -167,12 +160,12 @@ AS $$
     FROM generate_series(0, octet_length(p) / 16 - 1) AS g
 $$;
 
--- The partition of a name, for lateral joins; a single SELECT, so that the planner
--- inlines it. Asked for by equality, a partition may be looked for among all of its
--- queue: before the first ANALYZE of a growing table the index of the recently
--- written looks as good as the unique one (measured: 128 new names among 12,800, 225
--- ms against 2 ms). Only the unique index has the names in order. The upper bound keeps
--- the scan from comparing all the rest of its page.
+-- Returns the partition with a given name, for use in lateral joins. The body is a single SELECT so
+-- that the planner inlines it.
+--
+-- The range condition and ORDER BY force the unique index. With a plain equality and no statistics,
+-- the planner may choose idx_log_partitions_queue_write and scan every partition of the queue. The
+-- upper bound stops the scan from comparing the rest of the index page.
 CREATE OR REPLACE FUNCTION queen.log_partition_named_v1(p_queue_id UUID, p_name TEXT)
 RETURNS SETOF queen.log_partitions
 LANGUAGE sql STABLE

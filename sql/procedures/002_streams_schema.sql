@@ -1,10 +1,10 @@
--- Tables of the streaming surface: registered queries and their keyed state.
--- The procedures that use them come in 007 to 009.
+-- Tables for stream processing: registered queries and their keyed state. The numbers 007 to 009
+-- are reserved for the procedures that use them.
 --
--- Locks: creation only. Re-applying is safe: create-only statements and
--- a grant that already holds.
+-- Locks: none when the objects exist.
+-- Re-applying is safe: the statements only create missing objects and repeat a grant.
 
--- As for the schema queen: a role that was given the schema needs no right on the database.
+-- IF NOT EXISTS would need CREATE on the database even where the schema exists.
 DO $$
 BEGIN
     IF to_regnamespace('queen_streams') IS NULL THEN
@@ -25,8 +25,8 @@ CREATE TABLE IF NOT EXISTS queen_streams.queries (
     UNIQUE (tenant_id, name)
 );
 
--- partition_id has no foreign key: reclaiming a partition must not silently
--- drop state, so a partition that still has state is never reclaimed.
+-- partition_id has no foreign key, because deleting a partition must not silently drop state.
+-- Instead, cleanup keeps any partition that has state.
 CREATE TABLE IF NOT EXISTS queen_streams.state (
     query_id     UUID NOT NULL REFERENCES queen_streams.queries (id) ON DELETE CASCADE,
     partition_id UUID NOT NULL,

@@ -40,7 +40,7 @@
 -- seconds, and a lookup by equality reads them from the oldest: a third of a bundle's time
 -- then. As much again goes to the foreign key of log_segments, whose check cannot be told.
 
--- The form of every timestamp of the engine: UTC, microseconds, trailing Z.
+-- Formats a timestamp for push and pop responses: UTC, microseconds, trailing Z.
 CREATE OR REPLACE FUNCTION queen.iso_us_v1(p_at TIMESTAMPTZ)
 RETURNS TEXT
 LANGUAGE sql STABLE PARALLEL SAFE
@@ -48,7 +48,7 @@ AS $$
     SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')
 $$;
 
--- The form of every timestamp of the admin surface: the same in milliseconds.
+-- Formats a timestamp for management responses: UTC, milliseconds, trailing Z.
 CREATE OR REPLACE FUNCTION queen.iso_ms_v1(p_at TIMESTAMPTZ)
 RETURNS TEXT
 LANGUAGE sql STABLE PARALLEL SAFE
@@ -56,12 +56,13 @@ AS $$
     SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
 $$;
 
--- Creates the queue and partition rows that are missing. Labels come from the
--- dotted name. Empty queue names are skipped: the caller finds them unresolved.
--- A queue that is being deleted is waited for and created anew; one deleted
--- between the two statements leaves its partitions unresolved (the KEY SHARE
--- lock sees that, where the foreign key alone would raise). Partitions that exist are
--- left out first: nobody is waited for who writes to them, or to their queues (design rule 13).
+-- Creates missing queues and partitions. Namespace and task come from the dotted queue name. Empty
+-- queue names are skipped, so the caller sees them as unresolved.
+--
+-- Existing partitions are filtered out first, so that provisioning never blocks on a concurrent
+-- writer (invariant no-head-of-line-blocking). If a queue is being deleted, the call waits and
+-- creates it again. If it is deleted between the two inserts, the KEY SHARE lock skips it and its
+-- partitions stay unresolved; the foreign key alone would raise an error.
 CREATE OR REPLACE FUNCTION queen.log_provision_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
@@ -111,9 +112,9 @@ BEGIN
 END
 $$;
 
--- Locks the queues of some partitions, for a caller that is going to write to one of them twice
--- and holds none yet. The second update of a row in a transaction checks its foreign key
--- again: that would lock the queue after the partition, against the order of its deletion.
+-- Locks the queues of the given partitions. Call it before locking any partition, in a transaction
+-- that will update a partition twice. The second update rechecks the foreign key, which would lock
+-- the queue after the partition and could deadlock with queue deletion.
 CREATE OR REPLACE FUNCTION queen.log_hold_queues_v1(p_pids UUID[])
 RETURNS VOID
 LANGUAGE plpgsql
@@ -128,26 +129,24 @@ BEGIN
 END
 $$;
 
--- The functions below call each other by their new signatures: one transaction.
+-- These functions call each other by their new signatures, so they are replaced in one transaction.
 BEGIN;
 
--- The dedup probe of the partitions whose p_from is not NULL: which incoming frames
--- have a stored twin above p_from and not older than p_since, and the smallest
--- offset of each. One row per partition with twins, its verdict as JSON text. Below p_from only the sidecar rows
--- that p_suspect_ords (position of the partition) and p_suspect_bases name are read.
+-- The dedup probe. For each partition whose p_from is not NULL, it finds the incoming messages that
+-- are already stored above p_from and not before p_since, with the lowest offset of each. Below
+-- p_from it reads only the sidecar rows named by p_suspect_ords (the partition's position) and
+-- p_suspect_bases. It returns one row of JSON text per partition that has duplicates. Probing a
+-- whole window is slow, so callers should pass a recent p_from (invariant
+-- no-dedup-scan-under-lock).
 --
--- The frames of the window meet the incoming ones in a hash table of the
--- incoming ones, at most a bundle. Two things keep it so, whatever the planner
--- believes of the tables when it makes the plan: the outer OFFSET 0 explodes the
--- frames before the join (planned while the sidecar was small, the rows were
--- joined to the incoming frames first, a nested loop over the window); and the
--- incoming hashes come as an array, which counts for ten rows where
--- log_unnest_hashes counts for a thousand.
+-- The intended plan builds a hash table of the incoming hashes and streams the stored ones through
+-- it. Two things keep that plan regardless of statistics. The outer OFFSET 0 unnests the stored
+-- hashes before the join; otherwise a plan made on a small sidecar uses a nested loop over the
+-- window. And the incoming hashes are passed as an array, which the planner estimates at ten rows,
+-- against a thousand for log_unnest_hashes.
 --
--- "|| ''" behind the inner OFFSET 0 fetches a TOASTed blob once; slicing the
--- column itself fetches it once per frame (measured: 200 segments of 1000
--- frames, 38 ms against 457 ms). A whole window of 20000 segments of 100 frames
--- takes 0.45 s: no caller should leave that to the probe.
+-- "|| ''" inside the inner OFFSET 0 detoasts each value once. Slicing the column directly would
+-- detoast it once per message.
 DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[]);
 DROP FUNCTION IF EXISTS queen.log_push_probe_v1(UUID[], BYTEA[], BIGINT[], BIGINT[], TIMESTAMPTZ[], INT[], BIGINT[]);
 CREATE FUNCTION queen.log_push_probe_v1(
@@ -190,7 +189,7 @@ BEGIN
                 SELECT u.ord, w.base_offset, w.hashes
                 FROM unnest(p_pids, p_from, p_floor, p_since)
                      WITH ORDINALITY AS u (pid, from_off, floor_off, since, ord)
-                -- The row that covers from_off may reach beyond it: start there.
+                -- Start at the row that contains from_off, because it may extend beyond it.
                 LEFT JOIN LATERAL (
                     SELECT t.base_offset
                     FROM queen.log_txns AS t
@@ -232,29 +231,28 @@ BEGIN
 END
 $$;
 
--- The allocator. Arrays are aligned by position; the partitions must be distinct.
--- p_windows overrides the queue's dedup window where it is not NULL.
+-- Assigns offsets and stores one segment in each of the given partitions, which must be distinct.
+-- The arrays are aligned by position. A non-NULL entry of p_windows overrides the queue's dedup
+-- window.
 --
--- A mark (p_verified >= 0) counts only for the partition id it was made for
--- (p_mark_pids); otherwise it is -1, which makes no statement and is always
--- right. -2 says that every transaction id was minted for this request and skips
--- the probe. Where a mark counts, rows below it that may hold a twin all the same
--- are named by p_suspect_ords and p_suspect_bases.
+-- p_verified is the offset up to which the caller has already checked for duplicates. It counts
+-- only for the partition id in p_mark_pids (invariant partition-identity); otherwise it is treated
+-- as -1, which probes the whole window. The value -2 skips the probe, because every transaction id
+-- was generated for this request. p_suspect_ords and p_suspect_bases name sidecar rows below
+-- p_verified that must be probed anyway.
 --
--- p_wait_ms says what becomes of a partition that another transaction holds: NULL
--- waits for it, 0 answers 'busy' for that partition and writes the others, more waits
--- that long and then raises lock_not_available. p_queues, p_partitions and
--- p_tenants, where given, have to be the names of the partitions: an id from a
--- caller's memory must not lead to another partition.
+-- p_wait_ms controls what happens when another transaction holds a partition: NULL waits, 0 returns
+-- 'busy' for that partition and writes the others, and a positive value waits that long and then
+-- raises lock_not_available. If p_queues, p_partitions and p_tenants are given, they must match the
+-- partitions, so that a stale cached id cannot write to the wrong one.
 --
--- The stamp is taken when all locks are held and never lies before the partition's
--- last_write_at or its newest sidecar row, so a clock that steps back cannot
--- make created_at decrease. last_write_at is up to a second late, and no more: of a
--- partition that has rested for longer the sidecar is not read.
+-- created_at is read after all locks are held and is never before the partition's last_write_at or
+-- newest sidecar row, so it cannot decrease when the clock steps back. last_write_at lags by at
+-- most a second, so the sidecar is not read for a partition that has been idle for longer.
 --
--- A partition without segments, or without sidecar rows, gets the stamp as watermark of its
--- oldest. Elsewhere the watermark is left alone: as an indexed column it would cost
--- the update its HOT, and NULL beside older rows is for the walk of 006 to set right.
+-- The age watermarks are set only when the partition has no segments or no sidecar rows. Otherwise
+-- they are left alone, because changing an indexed column prevents a HOT update.
+-- log_watermark_walk_step_v1 repairs a NULL watermark on a partition that has rows.
 DROP FUNCTION IF EXISTS queen.log_push_lanes_v1(UUID[], INT[], BYTEA[], BIGINT[], BYTEA[], INT[], UUID[], INT[]);
 CREATE OR REPLACE FUNCTION queen.log_push_lanes_v1(
     p_pids          UUID[],
@@ -279,46 +277,45 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_n        INT := cardinality(p_pids);
-    -- The partitions that are held: v_ords are their places.
-    v_ords     INT[];
-    v_rows     TID[];
-    v_last     BIGINT[];
-    v_floor    BIGINT[];
-    v_written  TIMESTAMPTZ[];
-    v_window   INT[];
-    v_floors   BIGINT[];
-    v_from     BIGINT[];
-    v_since    TIMESTAMPTZ[];
-    v_found    INT;
-    v_there    INT;
-    v_ord      INT;
-    v_probe    BOOLEAN := FALSE;
-    v_now      TIMESTAMPTZ;
-    v_lane     RECORD;
-    v_secs     INT;
-    v_start    BIGINT;
+    v_n         INT := cardinality(p_pids);
+    -- The locked partitions. v_ords holds their positions in the input.
+    v_ords      INT[];
+    v_rows      TID[];
+    v_last      BIGINT[];
+    v_floor     BIGINT[];
+    v_written   TIMESTAMPTZ[];
+    v_window    INT[];
+    v_floors    BIGINT[];
+    v_from      BIGINT[];
+    v_since     TIMESTAMPTZ[];
+    v_found     INT;
+    v_existing  INT;
+    v_ord       INT;
+    v_probe     BOOLEAN := FALSE;
+    v_now       TIMESTAMPTZ;
+    v_partition RECORD;
+    v_secs      INT;
+    v_start     BIGINT;
     v_skip_ords BIGINT[];
-    -- Verdicts are text until the end: jsonb is taken apart and built anew by whatever
-    -- encloses it, an eighth of a bundle of duplicates.
-    v_skipped  TEXT[];
-    v_dup_ords BIGINT[];
-    v_dups     TEXT[];
-    v_out      JSONB;
+    -- Results stay text until the end, because nesting a jsonb value decodes and rebuilds it.
+    v_skipped   TEXT[];
+    v_dup_ords  BIGINT[];
+    v_dups      TEXT[];
+    v_out       JSONB;
 BEGIN
     IF p_wait_ms > 0 THEN
         PERFORM set_config('lock_timeout', p_wait_ms::TEXT, TRUE);
     END IF;
 
-    -- One partition, the most frequent bundle: plain statements cost less than the set-based
-    -- ones cost to start.
+    -- Most bundles have one partition. For those, plain statements cost less than starting the
+    -- set-based ones.
     IF v_n = 1 THEN
         IF p_wait_ms = 0 THEN
-            SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
+            SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_partition
             FROM queen.log_partitions AS p WHERE p.id BETWEEN p_pids[1] AND p_pids[1] ORDER BY p.id DESC LIMIT 1
             FOR NO KEY UPDATE SKIP LOCKED;
         ELSE
-            SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_lane
+            SELECT p.ctid AS held, p.last_offset, p.txns_start, p.last_write_at, p.queue_id, p.name INTO v_partition
             FROM queen.log_partitions AS p WHERE p.id BETWEEN p_pids[1] AND p_pids[1] ORDER BY p.id DESC LIMIT 1
             FOR NO KEY UPDATE;
         END IF;
@@ -328,48 +325,48 @@ BEGIN
         v_now := clock_timestamp();
         SELECT COALESCE(p_windows[1], q.dedup_window_seconds) INTO v_secs
         FROM queen.queues AS q
-        WHERE q.id = v_lane.queue_id
-          AND (p_partitions IS NULL OR (v_lane.name = p_partitions[1] AND q.name = p_queues[1] AND q.tenant_id = p_tenants[1]));
+        WHERE q.id = v_partition.queue_id
+          AND (p_partitions IS NULL OR (v_partition.name = p_partitions[1] AND q.name = p_queues[1] AND q.tenant_id = p_tenants[1]));
         IF NOT FOUND THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', p_pids[1] USING ERRCODE = 'serialization_failure';
         END IF;
-        v_start := v_lane.txns_start - 1;
-        IF p_mark_pids[1] = p_pids[1] AND p_verified[1] <= v_lane.last_offset AND v_secs <= p_mark_windows[1] THEN
+        v_start := v_partition.txns_start - 1;
+        IF p_mark_pids[1] = p_pids[1] AND p_verified[1] <= v_partition.last_offset AND v_secs <= p_mark_windows[1] THEN
             v_start := greatest(v_start, p_verified[1]);
         END IF;
         IF v_secs > 0 AND p_verified[1] IS DISTINCT FROM -2
-           AND (v_lane.last_offset > v_start OR p_suspect_ords IS NOT NULL) THEN
+           AND (v_partition.last_offset > v_start OR p_suspect_ords IS NOT NULL) THEN
             SELECT ('[' || d.r_verdict || ']')::JSONB INTO v_out
-            FROM queen.log_push_probe_v1(p_pids, p_hashes, ARRAY[v_start], ARRAY[v_lane.txns_start],
-                ARRAY[greatest(v_now, v_lane.last_write_at) - make_interval(secs => v_secs)],
+            FROM queen.log_push_probe_v1(p_pids, p_hashes, ARRAY[v_start], ARRAY[v_partition.txns_start],
+                ARRAY[greatest(v_now, v_partition.last_write_at) - make_interval(secs => v_secs)],
                 p_suspect_ords, p_suspect_bases) AS d;
             IF FOUND THEN
                 RETURN v_out;
             END IF;
         END IF;
-        IF v_now <= v_lane.last_write_at + INTERVAL '1 second' THEN
-            v_now := greatest(v_now, v_lane.last_write_at, (
+        IF v_now <= v_partition.last_write_at + INTERVAL '1 second' THEN
+            v_now := greatest(v_now, v_partition.last_write_at, (
                 SELECT t.created_at FROM queen.log_txns AS t
-                WHERE t.partition_id = p_pids[1] AND t.base_offset >= v_lane.txns_start
+                WHERE t.partition_id = p_pids[1] AND t.base_offset >= v_partition.txns_start
                 ORDER BY t.base_offset DESC LIMIT 1));
         END IF;
         UPDATE queen.log_partitions AS p
-        SET last_offset = v_lane.last_offset + p_msg_counts[1],
-            oldest_live_at = CASE WHEN p.log_start > v_lane.last_offset THEN v_now ELSE p.oldest_live_at END,
-            oldest_txn_at = CASE WHEN p.txns_start > v_lane.last_offset THEN v_now ELSE p.oldest_txn_at END,
+        SET last_offset = v_partition.last_offset + p_msg_counts[1],
+            oldest_live_at = CASE WHEN p.log_start > v_partition.last_offset THEN v_now ELSE p.oldest_live_at END,
+            oldest_txn_at = CASE WHEN p.txns_start > v_partition.last_offset THEN v_now ELSE p.oldest_txn_at END,
             last_write_at = CASE WHEN v_now > p.last_write_at + INTERVAL '1 second' THEN v_now ELSE p.last_write_at END
-        WHERE p.ctid = v_lane.held;
+        WHERE p.ctid = v_partition.held;
         INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
-        VALUES (p_pids[1], v_lane.last_offset + 1, v_lane.last_offset + p_msg_counts[1], v_now, p_blobs[1]);
+        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, p_blobs[1]);
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
-        VALUES (p_pids[1], v_lane.last_offset + 1, v_lane.last_offset + p_msg_counts[1], v_now, p_hashes[1]);
+        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, p_hashes[1]);
         RETURN jsonb_build_array(jsonb_build_object('status', 'queued', 'partitionId', p_pids[1],
-            'baseOffset', v_lane.last_offset + 1, 'createdAt', queen.iso_us_v1(v_now)));
+            'baseOffset', v_partition.last_offset + 1, 'createdAt', queen.iso_us_v1(v_now)));
     END IF;
 
-    -- What the lock returns is the newest version of each row. Partitions that are not
-    -- held, or not there, are missing. SKIP LOCKED can still wait while it follows the
-    -- updates of a row, so both forms lock in the order of the ids.
+    -- Locking returns the newest version of each row. Skipped and nonexistent partitions are absent
+    -- from the result. SKIP LOCKED can still wait while it follows a row's update chain, so both
+    -- forms lock in id order.
     IF p_wait_ms = 0 THEN
         SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
                array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds))
@@ -400,14 +397,14 @@ BEGIN
     v_now := clock_timestamp();
 
     IF v_found < v_n THEN
-        SELECT COALESCE(array_agg(u.ord), '{}'), count(p.id) INTO v_skip_ords, v_there
+        SELECT COALESCE(array_agg(u.ord), '{}'), count(p.id) INTO v_skip_ords, v_existing
         FROM unnest(p_pids) WITH ORDINALITY AS u (pid, ord)
         LEFT JOIN (queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id)
             ON p.id = u.pid
             AND (p_partitions IS NULL OR (p.name = p_partitions[u.ord::INT] AND q.name = p_queues[u.ord::INT] AND q.tenant_id = p_tenants[u.ord::INT]))
         WHERE v_ords IS NULL OR u.ord <> ALL (v_ords);
-        -- 40001: nothing was written, and a second attempt provisions the partition anew.
-        IF v_there < v_n - v_found OR p_wait_ms IS DISTINCT FROM 0 THEN
+        -- Raise 40001: nothing was written, and a retry provisions the partition again.
+        IF v_existing < v_n - v_found OR p_wait_ms IS DISTINCT FROM 0 THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', (
                 SELECT u.pid FROM unnest(p_pids) AS u (pid)
                 WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = u.pid) LIMIT 1
@@ -418,8 +415,8 @@ BEGIN
     END IF;
 
     IF (-2 = ALL (p_verified)) IS NOT TRUE THEN
-        -- Aligned with the bundle again: NULL where nothing is to be probed. Mostly that is
-        -- all of it, which a loop finds sooner than a statement starts.
+        -- These arrays are aligned with the bundle, with NULL where no probe is needed. Usually
+        -- none is, and a loop finds that out faster than a statement would start.
         v_from := array_fill(NULL::BIGINT, ARRAY[v_n]);
         v_floors := v_from;
         v_since := array_fill(NULL::TIMESTAMPTZ, ARRAY[v_n]);
@@ -445,12 +442,12 @@ BEGIN
     END IF;
 
     IF cardinality(v_skip_ords) = v_n THEN
-        RETURN (SELECT ('[' || string_agg(v.verdict, ',' ORDER BY v.ord) || ']')::JSONB FROM unnest(v_skip_ords, v_skipped) AS v (ord, verdict));
+        RETURN (SELECT ('[' || string_agg(v.result, ',' ORDER BY v.ord) || ']')::JSONB FROM unnest(v_skip_ords, v_skipped) AS v (ord, result));
     END IF;
 
-    -- Blobs and hashes are picked by position: a function scan would copy them,
-    -- and spill to disk above work_mem.
-    WITH lane AS (
+    -- Blobs and hashes are indexed by position, because unnest would copy them and spill to disk
+    -- above work_mem.
+    WITH part AS (
         UPDATE queen.log_partitions AS p
         SET last_offset = p.last_offset + p_msg_counts[u.ord],
             oldest_live_at = CASE WHEN p.log_start > p.last_offset THEN u.stamp ELSE p.oldest_live_at END,
@@ -468,17 +465,17 @@ BEGIN
         RETURNING u.ord, p.id AS pid, p.last_offset - p_msg_counts[u.ord] + 1 AS base, p.last_offset AS tip, u.stamp
     ), stored AS (
         INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
-        SELECT l.pid, l.base, l.tip, l.stamp, p_blobs[l.ord] FROM lane AS l
+        SELECT l.pid, l.base, l.tip, l.stamp, p_blobs[l.ord] FROM part AS l
     ), hashed AS (
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
-        SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord] FROM lane AS l
+        SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord] FROM part AS l
     )
-    SELECT ('[' || string_agg(v.verdict, ',' ORDER BY v.ord) || ']')::JSONB
+    SELECT ('[' || string_agg(v.result, ',' ORDER BY v.ord) || ']')::JSONB
     INTO v_out
     FROM (
         SELECT l.ord::BIGINT, concat('{"status":"queued","partitionId":"', l.pid,
-                   '","baseOffset":', l.base, ',"createdAt":"', queen.iso_us_v1(l.stamp), '"}') AS verdict
-        FROM lane AS l
+                   '","baseOffset":', l.base, ',"createdAt":"', queen.iso_us_v1(l.stamp), '"}') AS result
+        FROM part AS l
         UNION ALL
         SELECT unnest(v_skip_ords), unnest(v_skipped)
     ) AS v;
@@ -486,8 +483,8 @@ BEGIN
 END
 $$;
 
--- One segment. p_pid and p_window, where given, replace what the names say;
--- p_verified belongs to p_pid and counts only with it.
+-- Pushes one segment. If given, p_pid replaces the lookup by name and p_window replaces the queue's
+-- dedup window. p_verified counts only together with p_pid.
 CREATE OR REPLACE FUNCTION queen.log_push_one_v1(
     p_queue     TEXT,
     p_partition TEXT,
@@ -522,7 +519,7 @@ BEGIN
         WHERE q.tenant_id = p_tenant AND q.name = p_queue AND p.name = p_partition;
     END LOOP;
     IF v_pid IS NULL THEN
-        -- With proper names only a concurrent deletion can cause this.
+        -- With valid names, only a concurrent deletion can cause this.
         RAISE EXCEPTION 'QPUSH unknown queue/partition: % / %', p_queue, p_partition
             USING ERRCODE = CASE WHEN p_queue <> '' AND p_partition IS NOT NULL AND p_tenant IS NOT NULL
                 THEN 'serialization_failure' ELSE 'invalid_parameter_value' END;
@@ -533,23 +530,20 @@ BEGIN
 END
 $$;
 
--- A bundle of segments in one transaction; the result is in input order. A
--- duplicate or busy verdict concerns its own segment only, a raise ends the
--- bundle.
+-- Pushes a bundle of segments in one transaction and returns the results in input order. A
+-- 'duplicate' or 'busy' result affects only its own segment; an exception aborts the whole bundle.
 --
--- p_pids are the partition ids as far as the caller knows them, NULL where it does
--- not, and p_windows the dedup windows for which the marks were built. When all
--- are known the names are not resolved, only checked; a partition that was deleted (and
--- perhaps made anew) since then raises serialization_failure, and the caller
--- repeats without ids: resolving and provisioning come before the locks, never
--- after. A mark without its id, or of another id, is -1.
--- p_suspect_segs (position of the segment, from 1) and p_suspect_bases name
--- sidecar rows to read beside the range above the mark. p_wait_ms: what to do
--- about a partition that is held, as in log_push_lanes_v1.
+-- p_pids holds the partition ids that the caller knows, NULL elsewhere. p_windows holds the dedup
+-- windows for which p_verified was computed. If all ids are known, the names are only checked, not
+-- resolved. A partition that has since been deleted or recreated then raises serialization_failure,
+-- and the caller retries without ids, because provisioning must happen before the locks are taken.
+-- A p_verified value without the matching id is treated as -1. p_suspect_segs (1-based segment
+-- positions) and p_suspect_bases name additional sidecar rows to probe. p_wait_ms is as in
+-- log_push_lanes_v1.
 --
--- The same partition may occur several times: its segments are allocated in input
--- order, and the later ones are probed against the earlier ones (unless -2
--- says that their ids were minted). Such a bundle waits for its locks.
+-- A partition may occur more than once. Its segments then get offsets in input order, and later
+-- ones are probed against earlier ones unless p_verified is -2. Such a bundle always waits for its
+-- locks.
 DROP FUNCTION IF EXISTS queen.log_push_multi_v1(TEXT[], TEXT[], INT[], BYTEA[], BIGINT[], BYTEA[], UUID[], UUID[], INT[]);
 CREATE OR REPLACE FUNCTION queen.log_push_multi_v1(
     p_queues        TEXT[],
@@ -571,17 +565,17 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    v_n       INT := COALESCE(cardinality(p_queues), 0);
-    v_tenants UUID[] := p_tenants;
-    v_pids    UUID[];
-    v_found   INT;
-    v_lanes   INT;
-    v_seg     INT := 0;
-    v_hashes  BYTEA;
-    v_known   BOOLEAN := TRUE; -- every segment has the id of a partition of its own
-    v_at      INT[];
-    v_part    JSONB;
-    v_out     JSONB[];
+    v_n        INT := COALESCE(cardinality(p_queues), 0);
+    v_tenants  UUID[] := p_tenants;
+    v_pids     UUID[];
+    v_found    INT;
+    v_distinct INT;
+    v_seg      INT := 0;
+    v_hashes   BYTEA;
+    v_known    BOOLEAN := TRUE; -- every segment has a known and distinct partition id
+    v_at       INT[];
+    v_part     JSONB;
+    v_out      JSONB[];
 BEGIN
     IF ROW (v_n, v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_partitions), 0), COALESCE(cardinality(p_msg_counts), 0),
@@ -602,7 +596,7 @@ BEGIN
     FOREACH v_hashes IN ARRAY p_hashes LOOP
         v_seg := v_seg + 1;
         IF (p_msg_counts[v_seg] > 0 AND octet_length(v_hashes) = 16 * p_msg_counts[v_seg]::BIGINT) IS NOT TRUE THEN
-            RAISE EXCEPTION 'QPUSH bad segment: a count below 1 or hashes of another length'
+            RAISE EXCEPTION 'QPUSH bad segment: the count is below 1 or does not match the hashes'
                 USING ERRCODE = 'invalid_parameter_value';
         END IF;
         v_known := v_known AND p_pids[v_seg] IS NOT NULL AND array_position(p_pids, p_pids[v_seg]) = v_seg;
@@ -615,7 +609,7 @@ BEGIN
 
     FOR v_try IN 1..2 LOOP
         SELECT array_agg(p.id ORDER BY u.ord), count(p.id), count(DISTINCT p.id)
-        INTO v_pids, v_found, v_lanes
+        INTO v_pids, v_found, v_distinct
         FROM unnest(v_tenants, p_queues, p_partitions) WITH ORDINALITY AS u (tenant, queue, partition, ord)
         LEFT JOIN queen.queues AS q ON q.tenant_id = u.tenant AND q.name = u.queue
         LEFT JOIN LATERAL queen.log_partition_named_v1(q.id, u.partition) AS p ON TRUE;
@@ -625,7 +619,7 @@ BEGIN
         END IF;
     END LOOP;
     IF v_found < v_n THEN
-        -- With proper names only a concurrent deletion can cause this.
+        -- With valid names, only a concurrent deletion can cause this.
         RAISE EXCEPTION 'QMULTI resolved % of % segments', v_found, v_n
             USING ERRCODE = CASE WHEN '' = ANY (p_queues)
                     OR array_position(p_queues, NULL) IS NOT NULL OR array_position(p_partitions, NULL) IS NOT NULL
@@ -633,14 +627,14 @@ BEGIN
                 THEN 'invalid_parameter_value' ELSE 'serialization_failure' END;
     END IF;
 
-    IF v_lanes = v_n THEN
+    IF v_distinct = v_n THEN
         RETURN queen.log_push_lanes_v1(v_pids, p_msg_counts, p_hashes, p_verified, p_blobs, NULL, p_pids, p_windows,
             p_suspect_segs, p_suspect_bases, p_wait_ms);
     END IF;
 
-    -- Partitions that occur again go in rounds. The first round holds every partition
-    -- once, so it takes all the locks, in order. Suspects are named by position,
-    -- which a round changes: with any, no mark counts.
+    -- Repeated partitions are written in rounds. The first round contains every partition once, so
+    -- it takes all the locks in order. Suspect rows are addressed by position, which rounds change,
+    -- so p_verified is ignored if there are any.
     PERFORM queen.log_hold_queues_v1(v_pids);
     v_out := array_fill(NULL::JSONB, ARRAY[v_n]);
     FOR v_at IN
@@ -669,9 +663,9 @@ $$;
 
 COMMIT;
 
--- The segment that covers an offset; no row when retention removed it. The
--- test of coverage stands outside the single-row pick: inside, a miss would
--- walk down to the head of the partition.
+-- Returns the segment that contains an offset, or no row if retention has deleted it. The
+-- end_offset test is outside the LIMIT 1 subquery; inside it, a miss would scan back to the start
+-- of the partition.
 CREATE OR REPLACE FUNCTION queen.log_segment_at_v1(p_pid UUID, p_off BIGINT)
 RETURNS TABLE (r_base BIGINT, r_end BIGINT, r_created TIMESTAMPTZ, r_blob BYTEA)
 LANGUAGE sql STABLE
@@ -687,18 +681,11 @@ AS $$
     WHERE s.end_offset >= p_off
 $$;
 
--- Dedup reads
---
--- What a broker reads to remember the dedup window of a partition. No lock is taken:
--- the rows of a partition become visible in offset order, because every writer holds
--- the partition from its allocation to its commit, so a reader that saw a row has
--- seen, or could have seen, all rows before it. Rows never change, and are only
--- ever removed from the front.
 
--- The first offset at or above p_floor whose sidecar row is not older than
--- p_since, p_last + 1 when there is none. created_at does not decrease with the
--- offset, so it is bisected for: a partition may keep a day of rows for its acks
--- beside a window of a minute, and reading those through took seconds.
+-- Returns the first offset at or above p_floor whose sidecar row is not older than p_since, or
+-- p_last + 1 if there is none. created_at never decreases with the offset, so a binary search
+-- works. A linear scan would be slow, because a partition may keep a day of rows for acks while its
+-- dedup window is a minute.
 CREATE OR REPLACE FUNCTION queen.log_sidecar_start_v1(
     p_pid   UUID,
     p_floor BIGINT,
@@ -711,8 +698,8 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    v_low  BIGINT := p_floor;    -- rows that begin below are too old
-    v_high BIGINT := p_last + 1; -- rows that begin here or above are not
+    v_low  BIGINT := p_floor;    -- rows that start below this are too old
+    v_high BIGINT := p_last + 1; -- rows that start at or above this are recent enough
     v_mid  BIGINT;
     v_base BIGINT;
     v_at   TIMESTAMPTZ;
@@ -735,11 +722,11 @@ BEGIN
 END
 $$;
 
--- A partition by name: the window of its queue, its id, its last offset, and where
--- the window and p_slack seconds more begin in its sidecar. No row for an unknown
--- queue; the partition's columns are NULL while it does not exist. A caller that
--- knows the partition by the id p_known, and for a window of p_window seconds or
--- more, is not told the start again, nor is anyone with a window of 0.
+-- Looks up a partition by name. Returns the queue's dedup window, the partition's id and last
+-- offset, and the sidecar offset at which the window, extended by p_slack seconds, starts. Returns
+-- no row for an unknown queue, and NULL partition columns for an unknown partition. r_start is NULL
+-- if the window is 0, or if the caller already knows the partition (p_known) for a window at least
+-- as long (p_window).
 CREATE OR REPLACE FUNCTION queen.log_lane_v1(
     p_tenant    UUID,
     p_queue     TEXT,
@@ -765,12 +752,10 @@ AS $$
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;
 
--- One page of a partition's sidecar: the rows behind p_after, ascending, that begin
--- within p_max offsets from the first of them. An offset is a frame, so p_max
--- bounds the bytes too, up to the length of the last row. The hashes of all rows
--- come as one value, and are compared by the caller: 2.4 million frames in rows of
--- 100 took 0.2 s to read and 0.5 s to match here; in rows of 1000, 11 s. One row is
--- answered, all NULL when nothing lies behind p_after.
+-- Returns one page of a partition's sidecar: the rows after p_after, in order, that start within
+-- p_max offsets of the first. p_max therefore also bounds the bytes, apart from the length of the
+-- last row. The hashes are concatenated for the caller to compare, which is much faster than
+-- matching them here. The result is always one row, all NULL if nothing follows p_after.
 CREATE OR REPLACE FUNCTION queen.log_sidecar_page_v1(p_pid UUID, p_after BIGINT, p_max INT)
 RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
 LANGUAGE sql STABLE
@@ -793,8 +778,8 @@ AS $$
     ) AS s
 $$;
 
--- The sidecar rows of a partition that begin at the given offsets, in that form. What
--- does not exist is left out.
+-- Returns the sidecar rows that start at the given offsets, in the format of log_sidecar_page_v1.
+-- Missing rows are omitted.
 CREATE OR REPLACE FUNCTION queen.log_sidecar_rows_v1(p_pid UUID, p_bases BIGINT[])
 RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
 LANGUAGE sql STABLE

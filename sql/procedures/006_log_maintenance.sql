@@ -31,12 +31,12 @@
 -- for 200 queues, no partition and no segment read. A page of 1000 held partitions: 8 ms. A
 -- cleanup step without a candidate: 0.2 ms; with 1000 vetoed ones: 18 ms.
 
--- What the analytics and the age purge read.
+-- Used by the retention analytics and by the purge of old history.
 CREATE INDEX IF NOT EXISTS idx_retention_history_executed_at ON queen.retention_history (executed_at DESC);
 
--- The smallest base at or above p_from of a segment that is not older than the
--- cutoff: the first one on the way up, because created_at does not decrease. With
--- stale ones only, one above the highest end; without any, p_from.
+-- Returns the base offset of the first segment at or above p_from that is not older than the
+-- cutoff. created_at never decreases, so all earlier segments are older. If every segment is older,
+-- returns the last end offset + 1; if there is no segment, returns p_from.
 CREATE OR REPLACE FUNCTION queen.log_retention_boundary_v1(
     p_partition_id UUID,
     p_from         BIGINT,
@@ -68,9 +68,9 @@ BEGIN
 END
 $$;
 
--- The same for a step of p_rows segments: it looks at one more than those, and is
--- the base of that one when nothing fresh came before. A stale backlog is so walked
--- through once, not once for every step.
+-- Like log_retention_boundary_v1, but reads at most p_rows + 1 segments. If the first p_rows are
+-- all older than the cutoff, it returns the base of the next one. A large backlog is therefore
+-- scanned once in total rather than once per step.
 CREATE OR REPLACE FUNCTION queen.log_retention_reach_v1(
     p_partition_id UUID,
     p_from         BIGINT,
@@ -113,12 +113,12 @@ BEGIN
 END
 $$;
 
--- The groups that read a queue, by a record of their own or else by one for labels
--- that cover it, and from when on they want its messages. A record alone makes no
--- reader: the group has to have a cursor on one of the hundred partitions that were left
--- alone for longest, which every group knows that ever read the queue. So a group
--- whose cursors were deleted holds nothing, whatever became of its record. One whose
--- cursors are still being seeded is a reader.
+-- Returns the groups that read a queue, with the time from which each wants messages. A group's
+-- subscription to the queue takes precedence over one by namespace or task.
+--
+-- A subscription alone does not count. The group must still be seeding, or have a cursor on one of
+-- the 100 least recently written partitions, as every group that has read the queue does. So a
+-- group whose cursors were deleted does not hold back retention, even if its subscription remains.
 CREATE OR REPLACE FUNCTION queen.log_queue_groups_v1(p_queue_id UUID)
 RETURNS TABLE (r_group TEXT, r_at TIMESTAMPTZ)
 LANGUAGE plpgsql STABLE
@@ -153,34 +153,33 @@ BEGIN
 END
 $$;
 
--- Up to which offset the groups of a partition have read: one above the lowest cursor.
--- NULL where no group ever read. A group that reads the queue and has no cursor here,
--- because it was away since the partition appeared, has read nothing of what its
--- subscription covers.
+-- Returns the first offset that some group has not consumed (the lowest cursor + 1), or NULL if no
+-- group has read the partition. A group that reads the queue but has no cursor here yet counts as
+-- having consumed nothing that its subscription covers.
 CREATE OR REPLACE FUNCTION queen.log_consumed_v1(p_pid UUID, p_from BIGINT)
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-    v_cap   BIGINT;
-    v_away  BIGINT;
+    v_cap       BIGINT;
+    v_no_cursor BIGINT;
 BEGIN
     SELECT min(c.committed) + 1 INTO v_cap FROM queen.log_consumers AS c WHERE c.partition_id = p_pid;
     IF v_cap > p_from THEN
-        SELECT min(queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, g.r_at)) + 1 INTO v_away
+        SELECT min(queen.log_seed_offset_v1(p.id, p.log_start, p.last_offset, g.r_at)) + 1 INTO v_no_cursor
         FROM queen.log_partitions AS p
         CROSS JOIN LATERAL queen.log_queue_groups_v1(p.queue_id) AS g
         WHERE p.id = p_pid
           AND NOT EXISTS (SELECT 1 FROM queen.log_consumers AS c WHERE c.partition_id = p.id AND c.consumer_group = g.r_group);
     END IF;
-    RETURN least(v_cap, v_away);
+    RETURN least(v_cap, v_no_cursor);
 END
 $$;
 
--- Up to where the two rules let go of a partition, and which of them moved it there:
--- the further one wins. Rule 1 is age alone; rule 2 is age, but never beyond what
--- the slowest group has committed (r_cap), and nothing where no group ever read.
--- p_rows bounds the walk for a step; NULL does not.
+-- Returns the offset below which segments may be deleted, and the rule that allows it. The higher
+-- bound wins. The 'retention' rule depends only on age. The 'completed_retention' rule also stops
+-- at the slowest group's cursor (r_cap), and deletes nothing if no group has read the partition.
+-- p_rows limits how many segments are examined; NULL means no limit.
 CREATE OR REPLACE FUNCTION queen.log_retention_decide_v1(
     p_pid              UUID,
     p_from             BIGINT,
@@ -219,16 +218,14 @@ BEGIN
 END
 $$;
 
--- One bounded step of retention on one partition: the rules 1 and 2, whole segments
--- only, p_max_rows of them at most and 32 MiB of blobs (one segment at least, so
--- that a push waits about as long for a partition of large segments as of small ones).
+-- Runs one retention step on one partition. It deletes whole segments: at most p_max_rows of them
+-- and about 32 MiB of blobs, but at least one. The byte limit keeps the lock time similar for large
+-- and small segments.
 --
--- The segments to go are picked from the bottom and deleted as one range: bases and
--- ends of disjoint ranges have the same order, so the range holds just those. The
--- mark then stands above the last of them, never at a cap inside a segment: it is
--- the base of the first live segment. The history row, the delete and the marks are
--- one transaction. A call that deletes nothing still sets right a watermark that
--- was wrong.
+-- Segments are chosen from the oldest and deleted as one range of base offsets; because segments do
+-- not overlap, the range contains no others. log_start then moves to the base of the first
+-- remaining segment, never into the middle of one. The delete, the history row and the partition
+-- update are one transaction. A call that deletes nothing still corrects a wrong age watermark.
 CREATE OR REPLACE FUNCTION queen.log_retention_step_v1(
     p_pid              UUID,
     p_all_cutoff       TIMESTAMPTZ,
@@ -247,7 +244,7 @@ DECLARE
     v_rows    INT := greatest(COALESCE(p_max_rows, 1), 1);
     v_from    BIGINT;
     v_oldest  TIMESTAMPTZ;
-    v_mark    BIGINT;
+    v_start   BIGINT;
     v_rule    RECORD;
     v_top     BIGINT;
     v_end     BIGINT;
@@ -263,12 +260,12 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('deleted', 0, 'new_log_start', NULL, 'done', TRUE, 'messages', 0, 'bytes', 0);
     END IF;
-    v_mark := v_from;
+    v_start := v_from;
 
     SELECT d.r_bound, d.r_cap, d.r_rule INTO v_rule
     FROM queen.log_retention_decide_v1(p_pid, v_from, p_all_cutoff, p_completed_cutoff, v_rows) AS d;
     IF v_rule.r_bound > v_from THEN
-        -- The length of a blob is read from its row: out of line it stays there.
+        -- octet_length reads the size from the TOAST pointer and does not fetch the blob.
         SELECT max(c.base_offset), max(c.end_offset), sum(c.end_offset - c.base_offset + 1), sum(c.size)
         INTO v_top, v_end, v_frames, v_bytes
         FROM (
@@ -289,31 +286,31 @@ BEGIN
         DELETE FROM queen.log_segments AS s
         WHERE s.partition_id = p_pid AND s.base_offset >= v_from AND s.base_offset <= v_top;
         GET DIAGNOSTICS v_deleted = ROW_COUNT;
-        v_mark := greatest(v_from, v_end + 1);
+        v_start := greatest(v_from, v_end + 1);
         INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type)
         VALUES (p_pid, v_frames, COALESCE(p_history_type, v_rule.r_rule));
     END IF;
 
     SELECT s.end_offset, s.created_at INTO v_next
     FROM queen.log_segments AS s
-    WHERE s.partition_id = p_pid AND s.base_offset >= v_mark
+    WHERE s.partition_id = p_pid AND s.base_offset >= v_start
     ORDER BY s.base_offset
     LIMIT 1;
-    IF v_mark > v_from OR v_next.created_at IS DISTINCT FROM v_oldest THEN
+    IF v_start > v_from OR v_next.created_at IS DISTINCT FROM v_oldest THEN
         UPDATE queen.log_partitions AS p
-        SET log_start = greatest(p.log_start, v_mark), oldest_live_at = v_next.created_at
+        SET log_start = greatest(p.log_start, v_start), oldest_live_at = v_next.created_at
         WHERE p.id = p_pid;
     END IF;
-    -- Not done as long as the next call would delete the segment that is now first.
-    RETURN jsonb_build_object('deleted', v_deleted, 'new_log_start', v_mark,
+    -- done is false if the next call would delete the first remaining segment.
+    RETURN jsonb_build_object('deleted', v_deleted, 'new_log_start', v_start,
         'done', v_deleted = 0 OR NOT COALESCE(v_next.created_at < p_all_cutoff, FALSE)
             AND NOT COALESCE(v_next.created_at < p_completed_cutoff AND v_next.end_offset < v_rule.r_cap, FALSE),
         'messages', COALESCE(v_frames, 0), 'bytes', COALESCE(v_bytes, 0));
 END
 $$;
 
--- The same step over the sidecar: one cutoff, no cap, no history. The push probe
--- reads txns_start under the partition's lock, so it moves under that lock.
+-- Runs one purge step on a partition's sidecar, with a single cutoff and no history row. txns_start
+-- is updated under the partition lock because the dedup probe reads it under that lock.
 CREATE OR REPLACE FUNCTION queen.log_txns_purge_step_v1(
     p_pid      UUID,
     p_cutoff   TIMESTAMPTZ,
@@ -330,7 +327,7 @@ DECLARE
     v_rows    INT := greatest(COALESCE(p_max_rows, 1), 1);
     v_from    BIGINT;
     v_oldest  TIMESTAMPTZ;
-    v_mark    BIGINT;
+    v_start   BIGINT;
     v_fresh   BIGINT;
     v_top     BIGINT;
     v_end     BIGINT;
@@ -346,9 +343,9 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('deleted', 0, 'new_txns_start', NULL, 'done', TRUE, 'messages', 0, 'bytes', 0);
     END IF;
-    v_mark := v_from;
+    v_start := v_from;
 
-    -- The first row to stay, if it is among the next ones.
+    -- Find the first row to keep, if it is within this step's rows.
     SELECT w.base_offset INTO v_fresh
     FROM (
         SELECT t.base_offset, t.created_at
@@ -374,27 +371,28 @@ BEGIN
         DELETE FROM queen.log_txns AS t
         WHERE t.partition_id = p_pid AND t.base_offset >= v_from AND t.base_offset <= v_top;
         GET DIAGNOSTICS v_deleted = ROW_COUNT;
-        v_mark := greatest(v_from, v_end + 1);
+        v_start := greatest(v_from, v_end + 1);
     END IF;
 
     SELECT t.created_at INTO v_next
     FROM queen.log_txns AS t
-    WHERE t.partition_id = p_pid AND t.base_offset >= v_mark
+    WHERE t.partition_id = p_pid AND t.base_offset >= v_start
     ORDER BY t.base_offset
     LIMIT 1;
-    IF v_mark > v_from OR v_next IS DISTINCT FROM v_oldest THEN
+    IF v_start > v_from OR v_next IS DISTINCT FROM v_oldest THEN
         UPDATE queen.log_partitions AS p
-        SET txns_start = greatest(p.txns_start, v_mark), oldest_txn_at = v_next
+        SET txns_start = greatest(p.txns_start, v_start), oldest_txn_at = v_next
         WHERE p.id = p_pid;
     END IF;
-    RETURN jsonb_build_object('deleted', v_deleted, 'new_txns_start', v_mark,
+    RETURN jsonb_build_object('deleted', v_deleted, 'new_txns_start', v_start,
         'done', v_deleted = 0 OR NOT COALESCE(v_next < p_cutoff, FALSE),
         'messages', COALESCE(v_frames, 0), 'bytes', COALESCE(v_bytes, 0));
 END
 $$;
 
--- maxWaitTimeSeconds: age alone, for every group, leases in flight included, and
--- whatever retention_enabled says. Data loss by design; nothing is dead-lettered.
+-- Enforces maxWaitTimeSeconds. Segments are deleted by age alone, for all groups, even if they are
+-- leased and regardless of retention_enabled. The data loss is intended, and nothing is
+-- dead-lettered.
 CREATE OR REPLACE FUNCTION queen.log_evict_max_wait_step_v1(
     p_pid      UUID,
     p_cutoff   TIMESTAMPTZ,
@@ -408,12 +406,13 @@ BEGIN
 END
 $$;
 
--- Whether a partition is empty and nobody has used it since the cutoff; NULL for
--- one that does not exist. Dead letters and streams state have no foreign key: they
--- would stay behind, out of reach. A lease that has expired is no veto, since on an
--- empty partition no pop will ever clear it; one that expired after the cutoff is
--- activity. Traces are no veto: nothing purges them, and they answer without the
--- partition.
+-- Reports whether a partition is empty and has been unused since the cutoff. Returns NULL if it
+-- does not exist.
+--
+-- Dead letters and stream state keep the partition, because they have no foreign key and would
+-- become unreachable. A lease that expired before the cutoff does not, because no pop ever clears a
+-- lease on an empty partition. Traces do not either: they are never purged and can be read without
+-- the partition.
 CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIMESTAMPTZ)
 RETURNS BOOLEAN
 LANGUAGE sql STABLE
@@ -431,8 +430,8 @@ AS $$
     WHERE p.id = p_pid
 $$;
 
--- A page of the candidates of the cleanup, in the order of (last_write_at, id): those
--- of them that are dead, and where the page ended.
+-- Examines one page of cleanup candidates in (last_write_at, id) order. Returns the ones that can
+-- be deleted and the position where the page ended.
 CREATE OR REPLACE FUNCTION queen.log_cleanup_page_v1(
     p_cutoff       TIMESTAMPTZ,
     p_after_at     TIMESTAMPTZ,
@@ -463,19 +462,19 @@ BEGIN
 END
 $$;
 
--- Deletes up to p_max_rows dead partitions with their cursors and sidecar, in one
--- transaction. Candidates come in the order of (last_write_at, id). With a position
--- in it (p_after_at, p_after_id) the call looks at p_max_rows of them and answers
--- where it stopped, so that many vetoed ones cost no statement more than a page;
--- without one it looks until it has found enough.
+-- Deletes up to p_max_rows unused partitions, with their cursors and sidecar rows, in one
+-- transaction. Candidates are read in (last_write_at, id) order. Given a position (p_after_at,
+-- p_after_id), the call examines one page of p_max_rows candidates and returns where it stopped,
+-- which bounds its cost when many must be kept. Without a position it continues until it has found
+-- enough.
 --
--- Whatever somebody holds is passed by: a partition, because a pusher is at it, and
--- a cursor, because a pop or an ack is. The test is made again under the locks, and
--- that one decides: EvalPlanQual rechecks the columns of the row and none of the NOT
--- EXISTS. A push that had resolved the id raises afterwards and stores nothing.
+-- A partition is skipped if a push has locked it or a pop or ack has locked one of its cursors. The
+-- test is repeated under the locks, because EvalPlanQual rechecks the row's columns but not the NOT
+-- EXISTS conditions. A push that has already resolved a deleted id raises an error and stores
+-- nothing.
 --
--- A sidecar goes by the purge step, 20,000 rows a call altogether; a partition that
--- still has rows then stays for the next call.
+-- At most 20,000 sidecar rows are purged per call. A partition that still has some is left for the
+-- next call.
 CREATE OR REPLACE FUNCTION queen.log_partition_cleanup_step_v1(
     p_cutoff   TIMESTAMPTZ,
     p_max_rows INT DEFAULT 1000,
@@ -496,9 +495,9 @@ DECLARE
     v_examined BIGINT := 0;
     v_dead     UUID[] := '{}';
     v_page     RECORD;
-    v_lanes    UUID[];
+    v_pids     UUID[];
     v_cursors  UUID[];
-    v_lane     UUID;
+    v_pid      UUID;
     v_budget   BIGINT := 20000;
     v_purged   JSONB;
     v_deleted  BIGINT := 0;
@@ -513,7 +512,7 @@ BEGIN
     END LOOP;
     v_dead := v_dead[1:v_rows];
 
-    SELECT COALESCE(array_agg(l.id), '{}') INTO v_lanes
+    SELECT COALESCE(array_agg(l.id), '{}') INTO v_pids
     FROM (
         SELECT p.id FROM queen.log_partitions AS p
         WHERE p.id = ANY (v_dead)
@@ -523,44 +522,44 @@ BEGIN
     SELECT COALESCE(array_agg(l.partition_id), '{}') INTO v_cursors
     FROM (
         SELECT c.partition_id FROM queen.log_consumers AS c
-        WHERE c.partition_id = ANY (v_lanes)
+        WHERE c.partition_id = ANY (v_pids)
         ORDER BY c.partition_id, c.consumer_group COLLATE "C"
         FOR UPDATE SKIP LOCKED
     ) AS l;
-    SELECT COALESCE(array_agg(u.id), '{}') INTO v_lanes
-    FROM unnest(v_lanes) AS u (id)
+    SELECT COALESCE(array_agg(u.id), '{}') INTO v_pids
+    FROM unnest(v_pids) AS u (id)
     LEFT JOIN (SELECT k.id, count(*) AS n FROM unnest(v_cursors) AS k (id) GROUP BY k.id) AS held ON held.id = u.id
     WHERE queen.log_partition_dead_v1(u.id, p_cutoff)
       AND COALESCE(held.n, 0) = (SELECT count(*) FROM queen.log_consumers AS c WHERE c.partition_id = u.id);
 
-    FOR v_lane IN
+    FOR v_pid IN
         SELECT p.id FROM queen.log_partitions AS p
-        WHERE p.id = ANY (v_lanes) AND p.oldest_txn_at IS NOT NULL
+        WHERE p.id = ANY (v_pids) AND p.oldest_txn_at IS NOT NULL
         ORDER BY p.id
     LOOP
         IF v_budget > 0 THEN
-            v_purged := queen.log_txns_purge_step_v1(v_lane, 'infinity', v_budget::INT);
+            v_purged := queen.log_txns_purge_step_v1(v_pid, 'infinity', v_budget::INT);
             v_budget := v_budget - (v_purged ->> 'deleted')::BIGINT;
             CONTINUE WHEN (v_purged ->> 'done')::BOOLEAN;
         END IF;
-        v_lanes := array_remove(v_lanes, v_lane);
+        v_pids := array_remove(v_pids, v_pid);
     END LOOP;
 
-    DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_lanes);
+    DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_pids);
     INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type)
-    SELECT u.id, 0, '__partition_deleted__' FROM unnest(v_lanes) AS u (id);
-    DELETE FROM queen.log_partitions AS p WHERE p.id = ANY (v_lanes);
+    SELECT u.id, 0, '__partition_deleted__' FROM unnest(v_pids) AS u (id);
+    DELETE FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids);
     GET DIAGNOSTICS v_deleted = ROW_COUNT;
     RETURN jsonb_build_object('deleted', v_deleted, 'done', v_page.r_examined < v_rows AND cardinality(v_dead) < v_rows,
         'examined', v_examined, 'last_at', CASE WHEN v_examined > 0 THEN v_at END, 'last_id', CASE WHEN v_examined > 0 THEN v_id END);
 END
 $$;
 
--- The work list: a row for each queue that has something due, with the cutoffs of
--- its policy from one now(). Two index probes per queue; no partition and no segment is
--- read beyond those. The sidecar always has a cutoff: the dedup probe and a late ack
--- need its rows for 15 minutes at least. r_overdue is by how many seconds the oldest
--- segment has outlived the first rule that lets it go, NULL when none does.
+-- Returns the maintenance work list: one row for each queue that has something due, with its
+-- cutoffs computed from a single now(). It costs two index probes per queue and reads no segments.
+-- The sidecar always has a cutoff, at least 15 minutes back, because the dedup probe and late acks
+-- need its rows. r_overdue is how many seconds ago the oldest segment first became due, or NULL if
+-- it is not due.
 CREATE OR REPLACE FUNCTION queen.log_retention_plan_v1()
 RETURNS TABLE (
     r_queue_id         UUID,
@@ -619,14 +618,15 @@ AS $$
     ORDER BY d.id
 $$;
 
--- A page of the partitions of a queue whose oldest segment is past a cutoff, behind one
--- place in the order of (oldest_live_at, id) and up to another (NULL: to the
--- cutoff). r_due are those on which a step may find something, ascending by id; the
--- others are held: rule 1 does not reach them, and no group has read, or one stands
--- before the first segment, or reads the queue and was not here yet. That is decided
--- without a look at a segment. Eviction
--- asks with its cutoff as p_all_cutoff and no other. A watermark of -infinity, which
--- only a hand can have written, stands for the year 1: callers can count from there.
+-- Examines one page of a queue's partitions whose oldest segment is past a cutoff, in
+-- (oldest_live_at, id) order, after one position and up to another (NULL means up to the cutoff).
+--
+-- r_due lists, by ascending id, those on which a step may delete something. The others are held
+-- back by consumers: p_all_cutoff does not apply, and no group has read them, a group has not
+-- consumed the first segment, or a group of the queue has no cursor there yet. No segment is read
+-- to decide this. Eviction passes its cutoff as p_all_cutoff and no other. A watermark of
+-- -infinity, which only a manual edit can produce, is reported as the year 1 so that callers can
+-- represent it.
 CREATE OR REPLACE FUNCTION queen.log_retention_page_v1(
     p_queue_id         UUID,
     p_all_cutoff       TIMESTAMPTZ,
@@ -687,7 +687,7 @@ BEGIN
 END
 $$;
 
--- The same for the sidecar; nothing holds its rows.
+-- Like log_retention_page_v1, for the sidecar. Consumers never hold back sidecar rows.
 CREATE OR REPLACE FUNCTION queen.log_txns_page_v1(
     p_queue_id     UUID,
     p_cutoff       TIMESTAMPTZ,
@@ -723,8 +723,8 @@ BEGIN
 END
 $$;
 
--- In how many seconds the next segment will have waited too long, 0 when one
--- has; NULL when no queue with a maximum holds any.
+-- Returns the seconds until the next segment exceeds maxWaitTimeSeconds, 0 if one already has, or
+-- NULL if no queue with that option has segments.
 CREATE OR REPLACE FUNCTION queen.log_next_eviction_v1()
 RETURNS DOUBLE PRECISION
 LANGUAGE sql STABLE
@@ -746,8 +746,8 @@ AS $$
     HAVING count(*) > 0
 $$;
 
--- What a retention step would delete of a partition if it were not bounded. No lock: by
--- the time it is read it may be more or less.
+-- Returns how much an unbounded retention step would delete from a partition. It takes no lock, so
+-- the result is an estimate.
 CREATE OR REPLACE FUNCTION queen.log_retention_forecast_v1(
     p_pid              UUID,
     p_all_cutoff       TIMESTAMPTZ,
@@ -779,8 +779,8 @@ BEGIN
 END
 $$;
 
--- How many sidecar rows of a partition a purge would delete if it were not bounded. The
--- cutoff is bisected for, and the rows before it are counted in the index.
+-- Returns how many sidecar rows an unbounded purge would delete from a partition. It finds the
+-- cutoff by binary search and counts the earlier rows in the index.
 CREATE OR REPLACE FUNCTION queen.log_txns_forecast_v1(p_pid UUID, p_cutoff TIMESTAMPTZ)
 RETURNS BIGINT
 LANGUAGE sql STABLE
@@ -792,14 +792,14 @@ AS $$
     WHERE p.id = p_pid
 $$;
 
--- One step of the safety walk: the next p_limit partitions by id are compared with what
--- their offsets say (a partition is empty exactly when its mark stands above
--- last_offset), a deep one also with their first segment and first sidecar row.
--- What is wrong is set right under the locks, 100 partitions a call (7 ms), behind which
--- the next call goes on; a partition that somebody holds is left for the next round. The
--- marks move too, only forward, over rows that no longer exist.
--- Databases of before the watermarks get theirs here: until then a partition is NULL
--- beside offsets that say it is not empty.
+-- Runs one step of the rescan that repairs age watermarks. It checks the next p_limit partitions by
+-- id against their offsets: a partition is empty exactly when its start offset is above
+-- last_offset. With p_deep it also checks the first segment and the first sidecar row.
+--
+-- It repairs at most 100 partitions per call, under their locks, and the next call continues after
+-- them. Locked partitions are left for the next rescan. The start offsets are also moved forward
+-- over rows that no longer exist. This function fills in the watermarks after an upgrade from a
+-- schema without them.
 CREATE OR REPLACE FUNCTION queen.log_watermark_walk_step_v1(
     p_after UUID,
     p_limit INT,
@@ -896,20 +896,21 @@ BEGIN
 END
 $$;
 
--- A clock of database time that all maintainers share, since the leader's lock
--- moves: true, and wound up again, when the last true is p_every seconds past. A
--- clock that stands in the future, because the server's stepped back, is due; the time
--- is read when the row is held, or of two who ask at once the slower would see that.
+-- A timer in database time that all maintainers share, because leadership moves between them.
+-- Returns true and restarts the timer if p_every seconds have passed since it last returned true. A
+-- timestamp in the future, left when the server clock steps back, also counts as due. The clock is
+-- read after the row is locked; otherwise the slower of two concurrent callers would see the
+-- other's timestamp as being in the future.
 CREATE OR REPLACE FUNCTION queen.maintenance_clock_due_v1(p_name TEXT, p_every DOUBLE PRECISION)
 RETURNS BOOLEAN
 LANGUAGE sql
 AS $$
-    WITH wound AS (
+    WITH restarted AS (
         INSERT INTO queen.system_state AS s (key, value, updated_at)
         VALUES ('maintenance_clock:' || p_name, to_jsonb(clock_timestamp()), clock_timestamp())
         ON CONFLICT (key) DO UPDATE SET value = to_jsonb(clock_timestamp()), updated_at = clock_timestamp()
         WHERE s.updated_at <= clock_timestamp() - make_interval(secs => p_every) OR s.updated_at > clock_timestamp()
         RETURNING TRUE
     )
-    SELECT EXISTS (SELECT 1 FROM wound)
+    SELECT EXISTS (SELECT 1 FROM restarted)
 $$;

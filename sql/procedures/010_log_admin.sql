@@ -22,10 +22,9 @@
 -- Re-applying is safe: CREATE OR REPLACE, and pairs of DROP and CREATE in one
 -- transaction.
 
--- 1. Consumer groups ----------------------------------------------------------
 
--- Begins a change of the cursors of a group in a queue: takes the locks that stand
--- before those of the partitions. NULL for an unknown queue.
+-- Starts a change to a group's cursors in one queue by taking the locks that precede the partition
+-- locks. Returns the queue id, or NULL for an unknown queue.
 CREATE OR REPLACE FUNCTION queen.log_group_hold_v1(p_group TEXT, p_queue TEXT, p_tenant UUID)
 RETURNS UUID
 LANGUAGE plpgsql VOLATILE
@@ -43,10 +42,10 @@ BEGIN
 END
 $$;
 
--- Ends a change of the cursors of a group in a queue. Partitions may be pending now that were not
--- written lately: the watch of the hot list learns that from the record, and the candidate
--- scan from the loss of its watermark. The stamp comes after all waiting: the watch looks
--- back for seconds only.
+-- Finishes a change to a group's cursors in one queue. Partitions that were not written recently
+-- may have become pending. Setting moved_at tells the hot list so, and deleting the empty-scan
+-- watermark tells the candidate scan. moved_at is set after all lock waits, because the hot list
+-- only looks a few seconds back.
 CREATE OR REPLACE FUNCTION queen.log_group_moved_v1(p_queue_id UUID, p_group TEXT)
 RETURNS VOID
 LANGUAGE sql VOLATILE
@@ -56,9 +55,9 @@ AS $$
     UPDATE queen.consumer_groups_metadata AS m SET moved_at = clock_timestamp() WHERE m.queue_id = p_queue_id AND m.consumer_group = p_group;
 $$;
 
--- Turns an autoAck claim of the offsets p_first to p_last, which the broker could not
--- deliver, into a lease, so that its messages come again when that expires. Takes the locks
--- of a seek. Returns FALSE, and changes nothing, if the group has moved on meanwhile.
+-- Converts an autoAck claim of the offsets p_first to p_last, which the broker could not deliver,
+-- into a lease, so that the messages are redelivered when it expires. Takes the same locks as a
+-- seek. Returns FALSE and changes nothing if the cursor has moved since the claim.
 CREATE OR REPLACE FUNCTION queen.log_undo_auto_ack_v1(p_pid UUID, p_group TEXT, p_worker TEXT, p_first BIGINT, p_last BIGINT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
@@ -86,10 +85,9 @@ BEGIN
 END
 $$;
 
--- Moves the cursors of a group in some partitions, whose rows the caller holds, given
--- ascending by id with what they say: to the end, or just before the first segment
--- not older than p_timestamp. The lease ends, and the next delivery is a first one.
--- A seek to the end never takes back what was committed meanwhile.
+-- Moves a group's cursors to the end, or to just before the first segment not older than
+-- p_timestamp. The caller holds the partition locks and passes the partitions' offsets in id order.
+-- Any lease ends and the attempt count is reset. A seek to the end never moves a cursor backwards.
 CREATE OR REPLACE FUNCTION queen.log_seek_set_v1(
     p_pids UUID[], p_lasts BIGINT[], p_starts BIGINT[], p_group TEXT, p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ)
 RETURNS VOID
@@ -107,7 +105,7 @@ AS $$
         batch_retry_count = 0, attempt_offset = NULL, attempt_count = 0
 $$;
 
--- The same for one partition.
+-- Calls log_seek_set_v1 for one partition.
 CREATE OR REPLACE FUNCTION queen.log_seek_one_v1(
     p_partition_id UUID,
     p_last_offset  BIGINT,
@@ -122,7 +120,7 @@ AS $$
     SELECT queen.log_seek_set_v1(ARRAY[p_partition_id], ARRAY[p_last_offset], ARRAY[p_log_start], p_group, p_to_end, p_timestamp)
 $$;
 
--- What a seek may not be: NULL when it says where to.
+-- Returns the error response for a seek without a target, or NULL if it has one.
 CREATE OR REPLACE FUNCTION queen.log_seek_fault_v1(p_to_end BOOLEAN, p_timestamp TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE
@@ -131,10 +129,9 @@ AS $$
                 THEN '{"success": false, "error": "Must specify either toEnd=true or a timestamp"}'::JSONB END
 $$;
 
--- One step of a seek over a queue: at most p_limit partitions with ids above p_after. r_after
--- is where the next step goes on, NULL after the last one; r_done counts the partitions of
--- all steps, of which p_done were moved by those before; r_answer is what is to be
--- answered if this was the last one.
+-- Runs one step of a seek over a queue: at most p_limit partitions with ids above p_after. r_after
+-- is where the next step starts, or NULL after the last step. r_done is p_done plus the partitions
+-- moved by this step. r_answer is the response to send if this was the last step.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_seek_step_v1(TEXT, TEXT, BOOLEAN, TIMESTAMPTZ, UUID, UUID, INTEGER, BIGINT);
 CREATE FUNCTION queen.log_seek_step_v1(
@@ -192,7 +189,7 @@ END
 $$;
 COMMIT;
 
--- A seek over a queue in one transaction.
+-- Seeks over a whole queue in one transaction.
 CREATE OR REPLACE FUNCTION queen.log_seek_consumer_group_v1(
     p_group     TEXT,
     p_queue     TEXT,
@@ -220,34 +217,35 @@ RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_to_end BOOLEAN := COALESCE(p_to_end, FALSE);
-    v_fault  JSONB := queen.log_seek_fault_v1(p_to_end, p_timestamp);
-    v_queue  UUID;
-    v_lane   RECORD;
+    v_to_end    BOOLEAN := COALESCE(p_to_end, FALSE);
+    v_error     JSONB := queen.log_seek_fault_v1(p_to_end, p_timestamp);
+    v_queue     UUID;
+    v_partition RECORD;
 BEGIN
-    IF v_fault IS NOT NULL THEN
-        RETURN v_fault;
+    IF v_error IS NOT NULL THEN
+        RETURN v_error;
     END IF;
     v_queue := queen.log_group_hold_v1(p_group, p_queue, p_tenant);
-    SELECT p.id, p.last_offset, p.log_start INTO v_lane
+    SELECT p.id, p.last_offset, p.log_start INTO v_partition
     FROM queen.log_partitions AS p
     WHERE p.queue_id = v_queue AND p.name = p_partition
     FOR KEY SHARE;
     IF NOT FOUND THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Partition not found');
     END IF;
-    PERFORM queen.log_seek_one_v1(v_lane.id, v_lane.last_offset, v_lane.log_start, p_group, v_to_end, p_timestamp);
+    PERFORM queen.log_seek_one_v1(v_partition.id, v_partition.last_offset, v_partition.log_start, p_group, v_to_end, p_timestamp);
     PERFORM queen.log_group_moved_v1(v_queue, p_group);
     RETURN jsonb_build_object('success', TRUE, 'consumerGroup', p_group, 'queueName', p_queue, 'partitionName', p_partition,
         'seekToEnd', v_to_end, 'targetTimestamp', CASE WHEN NOT v_to_end THEN queen.iso_ms_v1(p_timestamp) END, 'updated', TRUE);
 END
 $$;
 
--- One step of the deletion of a group, in one queue or, with p_queue NULL, of its
--- registrations for namespaces and tasks. The registration goes with the first cursors,
--- and only in that step: whoever registers the group anew meanwhile keeps that
--- record, and by it the partitions whose new cursors go are seeded again, with the same
--- result. r_after, r_done and r_answer are as in a seek.
+-- Runs one step of deleting a group from a queue or, if p_queue is NULL, deletes its subscriptions
+-- by namespace and task. r_after, r_done and r_answer are as in log_seek_step_v1.
+--
+-- Only the first step deletes the subscription. If a consumer subscribes again in the meantime, its
+-- new subscription survives, and any new cursors that later steps delete are seeded from it again
+-- with the same result.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_delete_group_step_v1(TEXT, TEXT, BOOLEAN, UUID, UUID, INTEGER, BIGINT);
 CREATE FUNCTION queen.log_delete_group_step_v1(
@@ -301,7 +299,7 @@ END
 $$;
 COMMIT;
 
--- The queues that a group has anything of, by name.
+-- Returns the names of the queues in which a group has a subscription, a watermark or a cursor.
 CREATE OR REPLACE FUNCTION queen.log_group_queues_v1(
     p_group  TEXT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -320,8 +318,8 @@ AS $$
     ORDER BY q.name COLLATE "C"
 $$;
 
--- The deletion of a group in one transaction. All queues, registrations and cursors
--- are locked before anything is removed, each set in its order.
+-- Deletes a group in one transaction. All queues, subscriptions and cursors are locked in order
+-- before anything is deleted.
 CREATE OR REPLACE FUNCTION queen.log_delete_consumer_group_v1(
     p_group           TEXT,
     p_delete_metadata BOOLEAN DEFAULT TRUE,
@@ -342,7 +340,8 @@ BEGIN
         ORDER BY q.id
         FOR KEY SHARE
     ) AS l;
-    -- One lock for any number of queues. The second call notes it, so that the steps take none.
+    -- One lock covers all queues. The second call records that it is held, so the steps take no
+    -- more.
     PERFORM pg_advisory_xact_lock(queen.log_group_key_v1(p_tenant, p_group));
     PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
     PERFORM 1
@@ -364,7 +363,7 @@ BEGIN
 END
 $$;
 
--- What one cursor has before it: the next offset it wants, and how many messages.
+-- Returns the next offset that a cursor needs and the number of messages it has yet to consume.
 CREATE OR REPLACE FUNCTION queen.log_cursor_lag_v1(p_log_start BIGINT, p_last_offset BIGINT, p_committed BIGINT)
 RETURNS TABLE (r_wanted BIGINT, r_lag BIGINT)
 LANGUAGE sql IMMUTABLE
@@ -372,7 +371,7 @@ AS $$
     SELECT greatest(p_committed + 1, p_log_start), greatest(p_last_offset - greatest(p_committed, p_log_start - 1), 0)
 $$;
 
--- Whole seconds since an instant, 0 for none and for one that is to come.
+-- Returns the whole seconds since p_at, or 0 if p_at is NULL or in the future.
 CREATE OR REPLACE FUNCTION queen.seconds_since_v1(p_at TIMESTAMPTZ)
 RETURNS BIGINT
 LANGUAGE sql STABLE
@@ -380,9 +379,9 @@ AS $$
     SELECT greatest(COALESCE(floor(EXTRACT(EPOCH FROM now() - p_at)), 0), 0)::BIGINT
 $$;
 
--- The cursors of a tenant whose next message came at p_before at the latest, with the
--- time of it. Where nothing was consumed that is the watermark of the partition; else
--- the segment is looked up, unless the watermark tells that there is none so old.
+-- Returns a tenant's cursors whose next message was written at or before p_before, with that time.
+-- For a cursor at the start of its partition the time is the age watermark. Otherwise the segment
+-- is looked up, unless the watermark shows that none is old enough.
 CREATE OR REPLACE FUNCTION queen.log_lagging_cursors_v1(p_tenant UUID, p_before TIMESTAMPTZ)
 RETURNS TABLE (
     r_group        TEXT,
@@ -418,9 +417,9 @@ BEGIN
 END
 $$;
 
--- The groups of a tenant: an array with one element for each group and queue. The
--- oldest message of each is found as the statistics find it. Cursors are summed up in
--- a hash table: to sort them takes twice as long.
+-- Lists a tenant's consumer groups, with one element per group and queue. The oldest pending
+-- message is found with log_oldest_of_v1, as in the statistics. Sorting is disabled because hash
+-- aggregation of the cursors is faster.
 CREATE OR REPLACE FUNCTION queen.get_consumer_groups_v4(p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -476,8 +475,8 @@ BEGIN
 END
 $$;
 
--- The cursors of a tenant whose oldest message has been waiting for longer than
--- p_min_lag_seconds, the longest first: p_limit at most, NULL for all.
+-- Lists a tenant's cursors whose oldest pending message has waited longer than p_min_lag_seconds,
+-- longest wait first. A NULL p_limit returns all of them.
 CREATE OR REPLACE FUNCTION queen.log_lagging_list_v1(p_min_lag_seconds INTEGER, p_tenant UUID, p_limit INTEGER)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -516,9 +515,9 @@ AS $$
     SELECT queen.log_lagging_list_v1(COALESCE(p_min_lag_seconds, 0), p_tenant, NULL)
 $$;
 
--- The cursors of one group, under the names of their queues: in the order of queue
--- and partition, p_limit of them at most (NULL: all), of one queue where p_queue says
--- so, and there only those of the partitions after p_after.
+-- Lists one group's cursors by queue, in queue and partition order. A NULL p_limit returns all of
+-- them. p_queue restricts the list to one queue, and p_after to partitions whose names sort after
+-- it.
 CREATE OR REPLACE FUNCTION queen.log_group_details_v1(p_group TEXT, p_tenant UUID, p_queue TEXT, p_after TEXT, p_limit INTEGER)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -568,14 +567,9 @@ AS $$
     SELECT queen.log_group_details_v1(p_consumer_group, p_tenant, NULL, NULL, NULL)
 $$;
 
--- 2. Pages --------------------------------------------------------------------
---
--- Beside an offset a page may begin after a mark, the "next" of an earlier page: the
--- sort key of its last row. A page then begins where that one ended, whatever was
--- written or deleted meanwhile. "next" is there only when more follows.
 
--- How many bytes the rows of a page may take together, where a row may be large. The
--- first one is shown whatever it takes.
+-- The byte limit of a page whose rows can be large. The first row is returned even if it exceeds
+-- the limit.
 CREATE OR REPLACE FUNCTION queen.page_bytes_v1()
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -583,7 +577,8 @@ AS $$
     SELECT 8388608::BIGINT
 $$;
 
--- A page of the rows of which one more than the limit was read.
+-- Builds a page from up to p_limit + 1 rows. If the extra row is present, "next" holds the page
+-- token.
 CREATE OR REPLACE FUNCTION queen.page_v1(p_key TEXT, p_rows JSONB[], p_marks TEXT[], p_limit BIGINT)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE
@@ -592,7 +587,7 @@ AS $$
         || CASE WHEN cardinality(p_rows) > p_limit AND p_limit > 0 THEN jsonb_build_object('next', p_marks[p_limit::INT]) ELSE '{}' END
 $$;
 
--- The mark of a row: its instant, and what tells it from others of that instant.
+-- Builds a row's page token from its timestamp and a tie-breaker.
 CREATE OR REPLACE FUNCTION queen.page_mark_v1(p_at TIMESTAMPTZ, p_rest TEXT)
 RETURNS TEXT
 LANGUAGE sql STABLE
@@ -600,8 +595,9 @@ AS $$
     SELECT (extract(EPOCH FROM p_at) * 1000000)::BIGINT || '.' || p_rest
 $$;
 
--- The instant of a mark whose rest matches p_rest, in which UUID stands for one; NULL
--- without a mark. What is none raises QB001, as everything does that a reader refuses.
+-- Returns the timestamp of a page token, or NULL if there is no token. The tie-breaker must match
+-- the pattern p_rest, in which UUID stands for any UUID. An invalid token raises QB001, the
+-- SQLSTATE of all rejected read requests.
 CREATE OR REPLACE FUNCTION queen.page_mark_at_v1(p_mark TEXT, p_rest TEXT)
 RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
@@ -614,7 +610,7 @@ BEGIN
 END
 $$;
 
--- The rest of a mark.
+-- Returns the tie-breaker of a page token.
 CREATE OR REPLACE FUNCTION queen.page_mark_rest_v1(p_mark TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE
@@ -622,12 +618,11 @@ AS $$
     SELECT substr(p_mark, strpos(p_mark, '.') + 1)
 $$;
 
--- 3. Dead letters, messages and traces ----------------------------------------
 
--- Dead letters of one tenant, newest first. Filter keys, all optional: queue,
--- consumerGroup, partition (exact), from, to (failed_at, inclusive), limit
--- (100), offset (0), after (a mark), _tenant. An empty text does not filter. A page
--- ends early when its rows exceed page_bytes_v1.
+-- Lists a tenant's dead letters, newest first. All filter keys are optional: queue, consumerGroup,
+-- partition (exact matches), from and to (failed_at, inclusive), limit (100), offset (0), after (a
+-- page token) and _tenant. An empty string does not filter. A page ends early when its rows exceed
+-- page_bytes_v1.
 CREATE OR REPLACE FUNCTION queen.get_dlq_messages_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -644,22 +639,22 @@ DECLARE
     v_limit     BIGINT := greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 100), 0);
     v_offset    BIGINT := greatest(COALESCE((p_filters ->> 'offset')::BIGINT, 0), 0);
     v_after     TEXT := NULLIF(p_filters ->> 'after', '');
-    v_mark_at   TIMESTAMPTZ := queen.page_mark_at_v1(v_after, 'UUID');
-    v_mark_id   UUID := queen.page_mark_rest_v1(v_after);
+    v_token_at  TIMESTAMPTZ := queen.page_mark_at_v1(v_after, 'UUID');
+    v_token_id  UUID := queen.page_mark_rest_v1(v_after);
     v_bytes     BIGINT := queen.page_bytes_v1();
     v_size      BIGINT := 0;
     v_ids       UUID[];
-    v_marks     TEXT[];
+    v_tokens    TEXT[];
     v_fits      BIGINT;
-    v_letter    RECORD;
+    v_dead      RECORD;
     v_row       JSONB;
     v_rows      JSONB[];
 BEGIN
-    -- Which rows, and how many of them may fit, without reading a payload.
+    -- Select the rows and estimate how many fit, without reading any payload.
     SELECT array_agg(x.id ORDER BY x.failed_at DESC, x.id DESC),
            array_agg(queen.page_mark_v1(x.failed_at, x.id::TEXT) ORDER BY x.failed_at DESC, x.id DESC),
            count(*) FILTER (WHERE x.n = 1 OR x.sum <= v_bytes)
-    INTO v_ids, v_marks, v_fits
+    INTO v_ids, v_tokens, v_fits
     FROM (
         SELECT m.id, m.failed_at, row_number() OVER w AS n, sum(m.size) OVER w AS sum
         FROM (
@@ -673,7 +668,7 @@ BEGIN
               AND (v_group IS NULL OR d.consumer_group = v_group)
               AND (v_since IS NULL OR d.failed_at >= v_since)
               AND (v_until IS NULL OR d.failed_at <= v_until)
-              AND (v_after IS NULL OR (d.failed_at, d.id) < (v_mark_at, v_mark_id))
+              AND (v_after IS NULL OR (d.failed_at, d.id) < (v_token_at, v_token_id))
             ORDER BY d.failed_at DESC, d.id DESC
             LIMIT v_limit + 1 OFFSET v_offset
         ) AS m
@@ -681,10 +676,10 @@ BEGIN
     ) AS x;
     v_fits := least(v_fits, v_limit);
 
-    -- Stored payloads are compressed: what a row takes shows when it is unpacked, one at
-    -- a time until the page is full.
-    FOR v_letter IN
-        SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS lane, d.consumer_group, d.error,
+    -- Stored payloads are compressed, so rows are decompressed one at a time until the page is
+    -- full.
+    FOR v_dead IN
+        SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS partition_name, d.consumer_group, d.error,
                COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d.payload, d.failed_at
         FROM unnest(v_ids[:v_fits::INT]) WITH ORDINALITY AS u (id, ord)
         JOIN queen.log_dlq AS d ON d.id = u.id
@@ -693,38 +688,38 @@ BEGIN
         ORDER BY u.ord
     LOOP
         v_row := jsonb_build_object(
-            'id', v_letter.id,
-            'transactionId', v_letter.transaction_id,
-            'partitionId', v_letter.partition_id,
-            'queue', v_letter.queue,
-            'partition', v_letter.lane,
-            'consumerGroup', v_letter.consumer_group,
-            'errorMessage', v_letter.error,
-            'retryCount', v_letter.retries,
-            'data', v_letter.payload,
+            'id', v_dead.id,
+            'transactionId', v_dead.transaction_id,
+            'partitionId', v_dead.partition_id,
+            'queue', v_dead.queue,
+            'partition', v_dead.partition_name,
+            'consumerGroup', v_dead.consumer_group,
+            'errorMessage', v_dead.error,
+            'retryCount', v_dead.retries,
+            'data', v_dead.payload,
             'producerSub', NULL,
-            'createdAt', queen.iso_ms_v1(v_letter.failed_at),
-            'failedAt', queen.iso_ms_v1(v_letter.failed_at));
+            'createdAt', queen.iso_ms_v1(v_dead.failed_at),
+            'failedAt', queen.iso_ms_v1(v_dead.failed_at));
         v_size := v_size + pg_column_size(v_row);
         EXIT WHEN v_size > v_bytes AND v_rows IS NOT NULL;
         v_rows := v_rows || v_row;
     END LOOP;
     v_fits := COALESCE(cardinality(v_rows), 0);
-    -- The row that was read in excess says whether there is a next page.
+    -- Add a placeholder row so that page_v1 reports a next page.
     IF cardinality(v_ids) > v_fits THEN
         v_rows := v_rows || 'null'::JSONB;
     END IF;
-    RETURN queen.page_v1('messages', v_rows, v_marks, v_fits) || jsonb_build_object(
+    RETURN queen.page_v1('messages', v_rows, v_tokens, v_fits) || jsonb_build_object(
         'pagination', jsonb_build_object('limit', v_limit, 'offset', v_offset),
         'total', COALESCE(v_fits, 0));
 END
 $$;
 
--- Messages of one tenant, newest first: by created_at, then by offset. Filter keys, all
--- optional: queue, partition, namespace, task (exact), status, from (an hour ago,
--- inclusive), to (now; the whole of its minute), limit (200), offset (0), after (a
--- mark), _tenant. An empty text does not filter. The broker adds what is in the
--- segments. A message whose sidecar row is purged is not listed.
+-- Lists a tenant's messages, newest first by created_at and then by offset. All filter keys are
+-- optional: queue, partition, namespace, task (exact matches), status, from (default an hour ago,
+-- inclusive), to (default now, including the rest of that minute), limit (200), offset (0), after
+-- (a page token) and _tenant. An empty string does not filter. The broker adds the segment
+-- contents. A message whose sidecar row has been purged is not listed.
 CREATE OR REPLACE FUNCTION queen.list_messages_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -743,15 +738,15 @@ DECLARE
     v_limit     BIGINT := greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 200), 0);
     v_offset    BIGINT := greatest(COALESCE((p_filters ->> 'offset')::BIGINT, 0), 0);
     v_after     TEXT := NULLIF(p_filters ->> 'after', '');
-    v_mark_at   TIMESTAMPTZ := queen.page_mark_at_v1(v_after, '[0-9]{1,18}\.UUID');
-    v_mark      TEXT := queen.page_mark_rest_v1(v_after);
-    v_mark_off  BIGINT := split_part(v_mark, '.', 1);
-    v_mark_pid  UUID := split_part(v_mark, '.', 2);
+    v_token_at  TIMESTAMPTZ := queen.page_mark_at_v1(v_after, '[0-9]{1,18}\.UUID');
+    v_token     TEXT := queen.page_mark_rest_v1(v_after);
+    v_token_off BIGINT := split_part(v_token, '.', 1);
+    v_token_pid UUID := split_part(v_token, '.', 2);
     v_want      BIGINT := v_offset + v_limit + 1;
     v_queues    UUID[];
-    v_lanes     UUID[];
+    v_pids      UUID[];
     v_rows      JSONB[];
-    v_marks     TEXT[];
+    v_tokens    TEXT[];
 BEGIN
     SELECT array_agg(q.id) INTO v_queues
     FROM queen.queues AS q
@@ -761,12 +756,12 @@ BEGIN
       AND (v_task IS NULL OR q.task = v_task);
 
     WITH found AS (
-        SELECT * FROM queen.log_browse_v1(v_queues, v_partition, v_status, v_since, v_until, v_mark_at, v_mark_off, v_mark_pid, v_want)
+        SELECT * FROM queen.log_browse_v1(v_queues, v_partition, v_status, v_since, v_until, v_token_at, v_token_off, v_token_pid, v_want)
         WHERE v_status IS DISTINCT FROM 'dead_letter'
         UNION ALL
         SELECT * FROM queen.log_browse_dead_v1(v_queues, v_partition, v_since, v_until, 65536)
         WHERE v_status = 'dead_letter'
-          AND (v_after IS NULL OR (r_at, r_high, r_pid) < (v_mark_at, v_mark_off, v_mark_pid))
+          AND (v_after IS NULL OR (r_at, r_high, r_pid) < (v_token_at, v_token_off, v_token_pid))
     ), page AS MATERIALIZED (
         SELECT f.r_pid AS pid, f.r_base AS base, o.off, f.r_at AS at
         FROM found AS f
@@ -775,8 +770,8 @@ BEGIN
             SELECT FROM queen.log_dlq AS d WHERE d.partition_id = f.r_pid AND d."offset" = o.off)
         ORDER BY f.r_at DESC, o.off DESC, f.r_pid DESC
         LIMIT v_limit + 1 OFFSET v_offset
-    ), lanes AS MATERIALIZED (
-        SELECT p.id, q.name AS queue, p.name AS lane, q.namespace, q.task, q.priority, g.*
+    ), parts AS MATERIALIZED (
+        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, g.*
         FROM (SELECT DISTINCT x.pid FROM page AS x) AS x
         JOIN queen.log_partitions AS p ON p.id = x.pid
         JOIN queen.queues AS q ON q.id = p.queue_id
@@ -789,12 +784,12 @@ BEGIN
                (SELECT count(*) FROM queen.log_consumers AS c
                 WHERE c.partition_id = m.pid AND c.consumer_group <> '__QUEUE_MODE__' AND c.committed >= m.off) AS consumed
         FROM page AS m
-        JOIN lanes AS l ON l.id = m.pid
+        JOIN parts AS l ON l.id = m.pid
         JOIN queen.log_txns AS t ON t.partition_id = m.pid AND t.base_offset = m.base
     )
     SELECT array_agg(jsonb_build_object(
                'id', NULL, 'transactionId', NULL, 'txnHash', e.hash, 'partitionId', e.pid,
-               'queuePath', e.queue || '/' || e.lane, 'queue', e.queue, 'partition', e.lane,
+               'queuePath', e.queue || '/' || e.partition_name, 'queue', e.queue, 'partition', e.partition_name,
                'namespace', COALESCE(e.namespace, ''), 'task', COALESCE(e.task, ''), 'queuePriority', COALESCE(e.priority, 0),
                'status', e.status, 'queueStatus', e.status,
                'busStatus', jsonb_build_object('consumedBy', e.consumed, 'totalGroups', e.r_named),
@@ -804,17 +799,17 @@ BEGIN
            ) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(queen.page_mark_v1(e.at, e.off || '.' || e.pid) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
            array_agg(DISTINCT e.pid)
-    INTO v_rows, v_marks, v_lanes
+    INTO v_rows, v_tokens, v_pids
     FROM entries AS e;
-    RETURN queen.page_v1('messages', v_rows, v_marks, v_limit) || jsonb_build_object(
-        'mode', queen.log_mode_v1(v_lanes), 'total', least(COALESCE(cardinality(v_rows), 0), v_limit));
+    RETURN queen.page_v1('messages', v_rows, v_tokens, v_limit) || jsonb_build_object(
+        'mode', queen.log_mode_v1(v_pids), 'total', least(COALESCE(cardinality(v_rows), 0), v_limit));
 END
 $$;
 
--- Records what a consumer has to tell about a message, which need not exist. Keys:
--- transactionId, partitionId, consumerGroup (__QUEUE_MODE__), eventType (info), data
--- ({}), workerId, traceNames (texts; a name that is repeated counts once), _tenant. A
--- partition of another tenant is refused.
+-- Records a consumer's trace event for a message, which need not exist. The keys are transactionId,
+-- partitionId, consumerGroup (default __QUEUE_MODE__), eventType (info), data ({}), workerId,
+-- traceNames (strings; duplicates are ignored) and _tenant. A partition of another tenant is
+-- rejected.
 CREATE OR REPLACE FUNCTION queen.record_trace_v1(p_data JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql

@@ -31,10 +31,10 @@
 -- Of the first line 280 ms are the two pages that read; the rows of a hundred queues
 -- and the rollups take 2 ms each. Measuring 1,000,000 segments takes 102 steps of 14 ms.
 
--- Creation time of the segment that holds an offset, or of the next one when the
--- offset fell into a retention gap; NULL when there is none. Two bounded key
--- probes; the test of coverage stands outside the single-row pick. A single SELECT,
--- so that the planner inlines it where it stands in FROM.
+-- Returns the creation time of the segment that contains an offset, or of the next segment if
+-- retention has deleted that one, or NULL if there is none. It costs two index probes, because the
+-- end_offset test is outside the LIMIT 1 subquery. The body is a single SELECT so that the planner
+-- inlines it in a FROM clause.
 CREATE OR REPLACE FUNCTION queen.log_pending_since_v1(p_pid UUID, p_wanted BIGINT)
 RETURNS TABLE (r_at TIMESTAMPTZ)
 LANGUAGE sql STABLE
@@ -56,7 +56,7 @@ AS $$
          LIMIT 1))
 $$;
 
--- The same as a value.
+-- The scalar form of log_pending_since_v1.
 CREATE OR REPLACE FUNCTION queen.log_oldest_pending_at_v1(p_pid UUID, p_wanted BIGINT)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql STABLE
@@ -64,11 +64,13 @@ AS $$
     SELECT o.r_at FROM queen.log_pending_since_v1(p_pid, p_wanted) AS o
 $$;
 
--- The cursors of every partition that has any: the slowest one, and what live leases
--- hold. Named groups come first: a forgotten pop without a group must not pin what is
--- pending. Inlined like a view, so that the caller's condition on the partition
--- chooses what is read. For one partition it has to stand in a subquery with
--- OFFSET 0: otherwise it becomes a join with the figures of all.
+-- Returns, for each partition that has cursors, the slowest cursor and the number of messages under
+-- live leases. Named groups take precedence, so that one stray pop without a group does not keep
+-- messages pending for ever.
+--
+-- The function is inlined like a view, so the caller's condition on the partition limits what is
+-- read. For a single partition, call it in a subquery with OFFSET 0; otherwise the planner
+-- aggregates all partitions and joins the result.
 CREATE OR REPLACE FUNCTION queen.log_cursor_figures_v1()
 RETURNS TABLE (r_partition_id UUID, r_slowest BIGINT, r_leased NUMERIC)
 LANGUAGE sql STABLE
@@ -80,8 +82,8 @@ AS $$
     GROUP BY k.partition_id
 $$;
 
--- The arithmetic of one partition: the next offset its slowest cursor wants (NULL:
--- there is no cursor, so the first), what is retained, and what is pending.
+-- Computes, for one partition, the next offset that the slowest cursor needs and the numbers of
+-- retained and pending messages. A NULL p_slowest means that there is no cursor.
 CREATE OR REPLACE FUNCTION queen.log_lane_figures_v1(p_log_start BIGINT, p_last_offset BIGINT, p_slowest BIGINT)
 RETURNS TABLE (r_wanted BIGINT, r_total BIGINT, r_pending BIGINT)
 LANGUAGE sql IMMUTABLE
@@ -91,7 +93,7 @@ AS $$
            greatest(p_last_offset - greatest(COALESCE(p_slowest, -1), p_log_start - 1), 0)
 $$;
 
--- The arithmetic of completed messages, of a partition or of a queue.
+-- Computes the number of completed messages of a partition or a queue.
 CREATE OR REPLACE FUNCTION queen.log_completed_v1(p_total BIGINT, p_pending BIGINT, p_dead_letter BIGINT)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
@@ -99,7 +101,7 @@ AS $$
     SELECT greatest(p_total - p_pending - p_dead_letter, 0)
 $$;
 
--- The figures of every partition of one queue.
+-- Returns the statistics of every partition of one queue.
 CREATE OR REPLACE FUNCTION queen.log_partition_stats_v1(p_queue_id UUID)
 RETURNS TABLE (
     r_id          UUID,
@@ -126,10 +128,11 @@ AS $$
     WHERE p.queue_id = p_queue_id
 $$;
 
--- The oldest of what is pending in some partitions, given as aligned arrays: the next
--- offset wanted, and a lower bound of its age. p_known is the oldest one that is known
--- without looking. The sixteen lowest bounds are looked up, then those that are still
--- below what was found, 1000 at most. A single SELECT, so that the planner inlines it.
+-- Returns the creation time of the oldest pending message in a set of partitions. The aligned
+-- arrays hold each partition's next offset and a lower bound of that message's creation time.
+-- p_known is the oldest time already known without a lookup. The 16 lowest bounds are looked up
+-- first, then up to 1000 that are still below the best result. The body is a single SELECT so that
+-- the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_oldest_of_v1(
     p_ids UUID[], p_wanted BIGINT[], p_bounds TIMESTAMPTZ[], p_known TIMESTAMPTZ)
 RETURNS TABLE (r_at TIMESTAMPTZ)
@@ -160,21 +163,19 @@ AS $$
     ) AS o
 $$;
 
--- Sums of one page of partitions, p_limit at most, ascending by id from p_first:
--- one row per queue that has any there. r_next is where the next page begins,
--- NULL on the last one. A partition is in one page and never in two: ids do not
--- change, whatever is pushed or deleted between the pages.
+-- Sums one page of at most p_limit partitions, by ascending id from p_first, into one row per
+-- queue. r_next is where the next page starts, or NULL on the last page. Ids never change, so no
+-- partition is counted twice, whatever is pushed or deleted between pages.
 --
--- What is oldest. A partition of which nothing was consumed has been waiting since
--- its watermark oldest_live_at, and no segment is read. Where a part was
--- consumed the watermark is a lower bound only: see log_oldest_of_v1. A queue with more of them on a page, which keeps consumed messages in thousands of
--- partitions and lags in all of them, so may have a message that waits for longer
--- than its figure says: looking them all up took 0.5 s for 100,000 partitions. Without
--- a watermark (a database that was just upgraded) the segment is looked up.
+-- If nothing in a partition was consumed, its oldest pending message dates from oldest_live_at and
+-- no segment is read. Otherwise, or if the watermark is still NULL after an upgrade,
+-- log_oldest_of_v1 looks up the segment. Its lookups are limited because they are expensive, so a
+-- queue that retains consumed messages and lags in thousands of partitions may report too small an
+-- age.
 --
--- Plans are made for each call: a page that is a large part of the tables is scanned and
--- summed up in a hash table, in half the time that walking their indexes takes,
--- and a small part is not. A nested loop over thousands of queues is never right.
+-- Each call is planned afresh, because a sequential scan with hash aggregation is faster for a page
+-- that covers much of the table and an index scan is faster otherwise. Nested loops are disabled
+-- because they are too slow over thousands of queues.
 CREATE OR REPLACE FUNCTION queen.log_stats_page_v1(p_first UUID, p_limit INTEGER)
 RETURNS TABLE (
     r_queue       UUID,
@@ -197,7 +198,7 @@ DECLARE
     v_ends UUID[];
     v_last UUID;
 BEGIN
-    -- The last one of this page and the first one of the next.
+    -- Find the last id of this page and the first id of the next.
     SELECT array_agg(e.id ORDER BY e.id) INTO v_ends
     FROM (
         SELECT p.id FROM queen.log_partitions AS p
@@ -241,8 +242,8 @@ BEGIN
 END
 $$;
 
--- The reconciled figures of one queue, no row before its first refresh. OFFSET 0 keeps
--- the look-up by the whole key from becoming a join.
+-- Returns the stored statistics of one queue, or no row before its first refresh. OFFSET 0 keeps
+-- the primary key lookup from being turned into a join.
 CREATE OR REPLACE FUNCTION queen.queue_figures_v1(p_queue UUID)
 RETURNS SETOF queen.stats
 LANGUAGE sql STABLE
@@ -261,13 +262,12 @@ AS $$
     SELECT COALESCE(array_agg(q.id ORDER BY q.id), '{}') FROM queen.queues AS q
 $$;
 
--- Those of the given queues whose stats row may be written, locked until the end of
--- the transaction: the rows that exist and, where p_create, the queues that have
--- none yet, unless another refresh is making such rows. Nobody is waited for.
+-- Locks the statistics rows of the given queues until the transaction ends, and returns the ids of
+-- the queues whose rows may be written. With p_create this includes queues that have no row yet,
+-- unless another refresh is creating rows. It never waits for a lock.
 --
--- Rows are looked up one by one in subqueries that cannot become a join: a plan made
--- while the table was small, or was not analysed yet, found them by the kind of row
--- alone and compared every queue with every other (10,000 queues: 20 s against 0.2 s).
+-- Rows are looked up one by one in subqueries that cannot become a join. A plan made on a small or
+-- unanalysed table would otherwise filter by stat_type alone and take quadratic time.
 CREATE OR REPLACE FUNCTION queen.log_stats_hold_v1(p_queues UUID[], p_create BOOLEAN)
 RETURNS UUID[]
 LANGUAGE plpgsql
@@ -299,7 +299,7 @@ BEGIN
     IF NOT pg_try_advisory_xact_lock(hashtextextended('stats', 46)) THEN
         RETURN v_old;
     END IF;
-    -- Whoever had that lock until now may have made some of them.
+    -- The previous holder of the advisory lock may have created some of the rows.
     SELECT COALESCE(array_agg(h.id), '{}') INTO v_new
     FROM (
         SELECT q.id FROM queen.queues AS q
@@ -311,10 +311,10 @@ BEGIN
 END
 $$;
 
--- Writes the figures of some queues, given as aligned arrays of what all pages said
--- of them, and returns how many were written. The values of the last refresh become
--- the previous ones; processing is capped at pending and completed floored at 0
--- per queue, not per partition. The retained bytes are not touched.
+-- Writes the statistics of some queues from aligned arrays of the sums over all pages, and returns
+-- the number of rows written. The values of the last refresh move to the prev_ columns. Processing
+-- is capped at pending, and completed at 0, per queue rather than per partition. Retained bytes are
+-- left unchanged.
 CREATE OR REPLACE FUNCTION queen.log_stats_write_v1(
     p_queues      UUID[],
     p_partitions  BIGINT[],
@@ -373,11 +373,11 @@ BEGIN
 END
 $$;
 
--- The clock of one partition of the reconciler, in system_state: the milliseconds since its
--- last turn began, and until the next one is due, 0 or less when it is; no row before
--- the first, and none when the clock was set back behind it. A turn is due p_every
--- after the start of the last one, and not before twenty times its duration after its
--- end, so that the work never takes more than a twentieth of the time.
+-- Reads the schedule of the statistics job p_lane from system_state. r_since is the milliseconds
+-- since its last run started, and r_wait the milliseconds until the next is due (0 or less if it is
+-- due). Returns no row before the first run or if the clock was set back. A run is due p_every
+-- after the last one started, but no sooner than 20 times its duration after it ended, so the job
+-- uses at most 5% of the time.
 CREATE OR REPLACE FUNCTION queen.log_stats_clock_v1(p_lane TEXT, p_every BIGINT)
 RETURNS TABLE (r_since BIGINT, r_wait BIGINT)
 LANGUAGE sql STABLE
@@ -390,7 +390,7 @@ AS $$
     WHERE c.key = p_lane AND a.since >= 0
 $$;
 
--- Notes that a turn of the partition began with this transaction.
+-- Records that a run of the statistics job p_lane started with this transaction.
 CREATE OR REPLACE FUNCTION queen.log_stats_began_v1(p_lane TEXT)
 RETURNS VOID
 LANGUAGE sql
@@ -400,8 +400,8 @@ AS $$
     ON CONFLICT (key) DO UPDATE SET value = EXCLUDED.value, updated_at = EXCLUDED.updated_at
 $$;
 
--- Opens a transaction of the reconciler: bounds what is left of it, so that a
--- replica that is stopped or unreachable loses the lock, and tries the lock.
+-- Starts a refresh transaction by trying the advisory lock. It also sets timeouts, so that a
+-- stopped or unreachable replica loses the lock.
 CREATE OR REPLACE FUNCTION queen.log_stats_lock_v1()
 RETURNS BOOLEAN
 LANGUAGE plpgsql
@@ -413,8 +413,8 @@ BEGIN
 END
 $$;
 
--- Closes a refresh: the rollups, and what it did. segPartitions counts what the pages
--- have seen.
+-- Finishes a refresh: computes the rollups and returns a summary. segPartitions is the number of
+-- partitions that the pages read.
 CREATE OR REPLACE FUNCTION queen.log_stats_finish_v1(p_queues BIGINT, p_partitions BIGINT)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -428,8 +428,8 @@ BEGIN
 END
 $$;
 
--- The whole refresh in one call, for an operator who does not want to wait for the
--- reconciler. It does not ask for the lock and does not move the clock.
+-- Runs a whole refresh in one call, for an operator who does not want to wait for the scheduled
+-- one. It does not take the advisory lock or change the schedule.
 CREATE OR REPLACE FUNCTION queen.log_refresh_all_stats_v1()
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -438,7 +438,7 @@ DECLARE
     c_page       CONSTANT INTEGER := 50000; -- partitions
     c_write      CONSTANT INTEGER := 500;   -- queues
     v_first      UUID := '00000000-0000-0000-0000-000000000000';
-    -- Every queue has a row, also one without partitions.
+    -- Start with zeros for every queue, so that a queue without partitions also gets a row.
     v_queues     UUID[] := queen.log_stats_queues_v1();
     v_partitions BIGINT[] := array_fill(0::BIGINT, ARRAY[cardinality(v_queues)]);
     v_total      BIGINT[] := v_partitions;
@@ -482,10 +482,9 @@ BEGIN
 END
 $$;
 
--- One page of segments, p_limit at most, in the order of their key behind (p_partition,
--- p_base): how many of them each queue has, and their bytes as stored. Large blobs
--- are not read for that, their length stands in the row. r_partition and r_base
--- are the last key of the page, NULL when it reached the end.
+-- Sums one page of at most p_limit segments after the key (p_partition, p_base) into a segment
+-- count and stored bytes per queue. Blob sizes come from the row, so large blobs are not fetched.
+-- r_partition and r_base are the last key of the page, or NULL at the end.
 CREATE OR REPLACE FUNCTION queen.log_stats_bytes_page_v1(p_partition UUID, p_base BIGINT, p_limit INTEGER)
 RETURNS TABLE (r_queue UUID, r_segments BIGINT, r_bytes BIGINT, r_partition UUID, r_base BIGINT)
 LANGUAGE plpgsql STABLE
@@ -525,8 +524,8 @@ BEGIN
 END
 $$;
 
--- Writes the retained bytes and segments of some queues into the rows that a refresh
--- made, and nothing else; returns how many.
+-- Writes the retained bytes and segment counts into the existing statistics rows of some queues,
+-- and returns the number of rows written.
 CREATE OR REPLACE FUNCTION queen.log_stats_bytes_write_v1(p_queues UUID[], p_segments BIGINT[], p_bytes BIGINT[])
 RETURNS INTEGER
 LANGUAGE plpgsql
@@ -538,7 +537,7 @@ DECLARE
     v_held UUID[] := queen.log_stats_hold_v1(p_queues, FALSE);
     v_rows INTEGER;
 BEGIN
-    -- The rows exist, so that none is inserted: the conflict finds them by their key.
+    -- The rows exist, so nothing is inserted. ON CONFLICT serves as a lookup by primary key.
     INSERT INTO queen.stats (stat_type, stat_key, segment_count, retained_bytes, retained_bytes_at)
     SELECT 'queue', f.queue::TEXT, f.segments, f.bytes, now()
     FROM unnest(p_queues, p_segments, p_bytes) AS f (queue, segments, bytes)
@@ -552,7 +551,7 @@ BEGIN
 END
 $$;
 
--- Segment rows and retained messages of one queue; zeros for an unknown one.
+-- Counts the segments and retained messages of one queue. Returns zeros for an unknown queue.
 CREATE OR REPLACE FUNCTION queen.log_queue_message_stats_v1(
     p_queue  TEXT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -567,7 +566,7 @@ AS $$
     WHERE q.tenant_id = p_tenant AND q.name = p_queue
 $$;
 
--- Live partitions and retained messages of the queues of a tenant; a queue without
+-- Counts the partitions and retained messages of each of a tenant's queues. A queue without
 -- partitions has no row.
 CREATE OR REPLACE FUNCTION queen.log_queue_lanes_all_v1(p_tenant UUID)
 RETURNS TABLE (r_queue UUID, r_partitions BIGINT, r_messages BIGINT)
@@ -580,8 +579,7 @@ AS $$
     GROUP BY p.queue_id
 $$;
 
--- Live segments of the queues of a tenant, likewise. Every segment is counted once, by
--- the index alone: 0.2 s for a million of them.
+-- Counts the segments of each of a tenant's queues with one index-only pass over all segments.
 CREATE OR REPLACE FUNCTION queen.log_queue_segments_all_v1(p_tenant UUID)
 RETURNS TABLE (r_queue UUID, r_segments BIGINT)
 LANGUAGE sql STABLE
@@ -594,8 +592,8 @@ AS $$
     GROUP BY p.queue_id
 $$;
 
--- The same for every queue of a tenant. Segments are counted per partition
--- before the join: afterwards each would multiply its partition's messages.
+-- Counts the partitions, segments and messages of every queue of a tenant. Segments are counted
+-- before the join, which would otherwise repeat a partition's messages once per segment.
 CREATE OR REPLACE FUNCTION queen.log_queue_stats_all_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
@@ -609,15 +607,16 @@ AS $$
     WHERE q.tenant_id = p_tenant
 $$;
 
--- The queue list of a tenant, by name. Partitions and messages are live; pending,
--- processing and the retained bytes are the reconciler's last figures, 0 before its
--- first. Segments are live while the index of all of them takes no more than 16 MB, about
--- 300,000 of them, and the last measured figure above. With p_cached nothing is live.
--- Beside the queues stands what the tenant's keys and timers occupy, by the last usage
--- rollup. In PL/pgSQL, since that table comes with a later file.
+-- Lists a tenant's queues by name, together with the tenant's key and timer usage from the last
+-- rollup.
 --
--- Plans are made for each call: a tenant that has most of the partitions is summed up in
--- a hash table, and a small one by its indexes.
+-- Partition and message counts are live. Pending, processing and retained bytes come from the last
+-- refresh and are 0 before the first. Segments are counted live while their index is at most 16 MB
+-- (about 300,000 segments), and come from the last measurement above that. With p_cached nothing is
+-- counted live.
+--
+-- The function is PL/pgSQL because kv_usage is created by a later file. Each call is planned
+-- afresh, because hash aggregation suits a large tenant and index scans suit a small one.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.list_queues_v1(UUID);
 CREATE OR REPLACE FUNCTION queen.list_queues_v1(
@@ -636,7 +635,7 @@ DECLARE
     v_queues     JSONB;
     v_usage      JSONB;
 BEGIN
-    WITH lanes AS MATERIALIZED (
+    WITH parts AS MATERIALIZED (
         SELECT l.* FROM queen.log_queue_lanes_all_v1(p_tenant) AS l WHERE NOT p_cached
     ), segments AS MATERIALIZED (
         SELECT s.* FROM queen.log_queue_segments_all_v1(p_tenant) AS s WHERE v_segments
@@ -655,7 +654,7 @@ BEGIN
            ) ORDER BY q.name COLLATE "C"), '[]')
     INTO v_queues
     FROM queen.queues AS q
-    LEFT JOIN lanes AS l ON l.r_queue = q.id
+    LEFT JOIN parts AS l ON l.r_queue = q.id
     LEFT JOIN segments AS g ON g.r_queue = q.id
     LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE
     CROSS JOIN LATERAL (
@@ -674,8 +673,8 @@ END
 $$;
 COMMIT;
 
--- Six figures as a document. "failed" is null, not 0: nothing counts failures per
--- partition.
+-- Builds the message counts as a JSON object. "failed" is null rather than 0, because failures are
+-- not counted per partition.
 CREATE OR REPLACE FUNCTION queen.six_figures_v1(
     p_total BIGINT, p_pending BIGINT, p_processing BIGINT, p_completed BIGINT, p_dead_letter BIGINT
 )
@@ -686,9 +685,9 @@ AS $$
         'completed', p_completed, 'failed', NULL, 'deadLetter', p_dead_letter)
 $$;
 
--- What the details of a queue show: its partitions by name, and the sums of all of them.
--- At most 10,000 partitions are listed, so that an answer stays within 5 MB; r_more
--- says that there are others. p_activity adds what the groups have done.
+-- Returns a queue's partitions by name, and the totals over all of them. At most 10,000 partitions
+-- are listed, which keeps the response under 5 MB; r_more reports that there are others. p_activity
+-- adds consumer activity.
 CREATE OR REPLACE FUNCTION queen.queue_partitions_v1(p_queue UUID, p_activity BOOLEAN)
 RETURNS TABLE (r_partitions JSONB, r_totals JSONB, r_more BOOLEAN)
 LANGUAGE plpgsql STABLE
@@ -697,11 +696,11 @@ DECLARE
     c_shown CONSTANT INTEGER := 10000;
 BEGIN
     RETURN QUERY
-    WITH lanes AS MATERIALIZED (
+    WITH parts AS MATERIALIZED (
         SELECT s.* FROM queen.log_partition_stats_v1(p_queue) AS s
     ), shown AS (
         SELECT l.*, queen.six_figures_v1(l.r_total, l.r_pending, l.r_processing, l.r_completed, l.r_dead_letter) AS stats
-        FROM lanes AS l
+        FROM parts AS l
         ORDER BY l.r_name COLLATE "C"
         LIMIT c_shown
     )
@@ -732,12 +731,12 @@ BEGIN
         COALESCE(sum(l.r_total), 0)::BIGINT, COALESCE(sum(l.r_pending), 0)::BIGINT, COALESCE(sum(l.r_processing), 0)::BIGINT,
         COALESCE(sum(l.r_completed), 0)::BIGINT, COALESCE(sum(l.r_dead_letter), 0)::BIGINT
     ), count(*) > c_shown
-    FROM lanes AS l;
+    FROM parts AS l;
 END
 $$;
 
--- One queue with its options and partitions, by watermark arithmetic.
--- partitionsTruncated is there only when it has more partitions than are listed.
+-- Returns one queue with its options and partitions. partitionsTruncated is present only if some
+-- partitions are not listed.
 CREATE OR REPLACE FUNCTION queen.get_queue_v2(
     p_queue_name TEXT,
     p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -747,7 +746,7 @@ LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
     v_queue    queen.queues;
-    v_lanes    RECORD;
+    v_details  RECORD;
     v_segments JSONB;
     v_bytes    BIGINT;
 BEGIN
@@ -758,7 +757,7 @@ BEGIN
         RETURN jsonb_build_object('error', 'Queue not found');
     END IF;
 
-    SELECT l.* INTO v_lanes FROM queen.queue_partitions_v1(v_queue.id, FALSE) AS l;
+    SELECT l.* INTO v_details FROM queen.queue_partitions_v1(v_queue.id, FALSE) AS l;
     SELECT jsonb_build_object('segments', m.segments, 'messages', m.messages) INTO v_segments
     FROM queen.log_queue_message_stats_v1(p_queue_name, p_tenant) AS m;
     SELECT s.retained_bytes INTO v_bytes FROM queen.queue_figures_v1(v_queue.id) AS s;
@@ -772,17 +771,16 @@ BEGIN
         'priority', COALESCE(v_queue.priority, 0),
         'options', queen.queue_options_v1(v_queue),
         'storage', 'segments',
-        'partitions', v_lanes.r_partitions,
-        'totals', v_lanes.r_totals,
+        'partitions', v_details.r_partitions,
+        'totals', v_details.r_totals,
         'retainedBytes', COALESCE(v_bytes, 0),
         'segments', v_segments
-    ) || CASE WHEN v_lanes.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
+    ) || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;
 
--- The same queue as an operator looks at it: six of its settings, and what the groups
--- have done to its partitions. encryptionActive is whether payloads are being encrypted,
--- which nobody does so far.
+-- Returns the status view of one queue: six of its options, and the consumer activity on its
+-- partitions. encryptionActive is always false, because payload encryption is not implemented.
 CREATE OR REPLACE FUNCTION queen.get_queue_detail_v2(
     p_queue_name TEXT,
     p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -791,8 +789,8 @@ RETURNS JSONB
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-    v_queue queen.queues;
-    v_lanes RECORD;
+    v_queue   queen.queues;
+    v_details RECORD;
 BEGIN
     SELECT q.* INTO v_queue
     FROM queen.queues AS q
@@ -800,7 +798,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('error', 'Queue not found');
     END IF;
-    SELECT l.* INTO v_lanes FROM queen.queue_partitions_v1(v_queue.id, TRUE) AS l;
+    SELECT l.* INTO v_details FROM queen.queue_partitions_v1(v_queue.id, TRUE) AS l;
     RETURN jsonb_build_object(
         'queue', jsonb_build_object(
             'id', v_queue.id,
@@ -817,16 +815,15 @@ BEGIN
                 'ttl', v_queue.ttl,
                 'maxQueueSize', v_queue.max_queue_size,
                 'deadLetterQueue', v_queue.dead_letter_queue)),
-        'partitions', v_lanes.r_partitions,
-        'totals', jsonb_build_object('messages', v_lanes.r_totals)
-    ) || CASE WHEN v_lanes.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
+        'partitions', v_details.r_partitions,
+        'totals', jsonb_build_object('messages', v_details.r_totals)
+    ) || CASE WHEN v_details.r_more THEN '{"partitionsTruncated": true}' ELSE '{}' END::JSONB;
 END
 $$;
 
--- How much of a queue waits: for its slowest group or, with p_group, for that one, before
--- which all of a partition lies that it has no cursor for. NULL for an unknown queue.
--- Nothing delivers last values only, so what is effective is all of it. Of the partitions
--- 10,000 are listed, as in the details.
+-- Returns the backlog of a queue for its slowest group or for p_group, or NULL for an unknown
+-- queue. A partition in which the group has no cursor counts as entirely pending. Conflation is not
+-- implemented, so the effective counts equal the plain ones. At most 10,000 partitions are listed.
 CREATE OR REPLACE FUNCTION queen.log_queue_depth_v1(
     p_queue  TEXT,
     p_group  TEXT DEFAULT NULL,
@@ -844,7 +841,7 @@ BEGIN
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    WITH lanes AS MATERIALIZED (
+    WITH parts AS MATERIALIZED (
         SELECT p.name, f.r_pending AS pending, least(COALESCE(c.leased, 0), f.r_pending)::BIGINT AS processing
         FROM queen.log_partitions AS p
         LEFT JOIN LATERAL (
@@ -859,7 +856,7 @@ BEGIN
         CROSS JOIN LATERAL queen.log_lane_figures_v1(p.log_start, p.last_offset, c.slowest) AS f
         WHERE p.queue_id = v_queue
     ), shown AS (
-        SELECT l.* FROM lanes AS l ORDER BY l.name COLLATE "C" LIMIT c_shown
+        SELECT l.* FROM parts AS l ORDER BY l.name COLLATE "C" LIMIT c_shown
     )
     SELECT jsonb_build_object(
                'pending', s.pending, 'processing', s.processing, 'ready', s.pending - s.processing,
@@ -875,19 +872,19 @@ BEGIN
         SELECT count(*) AS partitions, COALESCE(sum(l.pending), 0) AS pending, COALESCE(sum(l.processing), 0) AS processing,
                count(*) FILTER (WHERE l.pending > 0) AS with_pending,
                count(*) FILTER (WHERE l.pending > l.processing) AS with_ready
-        FROM lanes AS l
+        FROM parts AS l
     ) AS s;
     RETURN jsonb_build_object('queue', p_queue, 'group', p_group) || v_sums;
 END
 $$;
 
--- How many messages came in over time, by the creation of their segments. A segment
--- counts whole in the bucket it was created in; buckets without any are 0. Filter
--- keys, all optional: from (a day ago), to (now), interval (minute, hour, day; anything
--- else is hour), queue, namespace, task, _tenant. An empty text does not filter.
+-- Counts pushed messages per time bucket, by the creation time of their segments. Empty buckets are
+-- 0. All filter keys are optional: from (default a day ago), to (now), interval (minute, hour or
+-- day; anything else means hour), queue, namespace, task and _tenant. An empty string does not
+-- filter.
 --
--- Every segment of a partition that was written within the window is looked at: the
--- figures of deleted messages, and of those beyond, are not there.
+-- It reads every segment of each partition written since the window started. Messages that have
+-- been deleted are not counted.
 CREATE OR REPLACE FUNCTION queen.get_analytics_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -929,10 +926,9 @@ BEGIN
 END
 $$;
 
--- Which queues have the most partitions, and how many of them are alive: written within
--- an hour, a day, a week. Filter keys, all optional: queue, namespace, task (an empty
--- text is a label like any other), limit (20, from 1 to 200), _tenant. pending is
--- the reconciler's last figure.
+-- Lists the queues with the most partitions, and how many of those were written in the last hour,
+-- day and week. All filter keys are optional: queue, namespace, task (an empty string matches the
+-- empty label), limit (default 20, from 1 to 200) and _tenant. pending comes from the last refresh.
 CREATE OR REPLACE FUNCTION queen.get_partition_liveness_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE

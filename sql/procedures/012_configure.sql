@@ -1,7 +1,7 @@
 -- Queue configuration: the table of queue options, and the functions that read and write them.
 --
 -- To add an option, add its column to queen.queues (schema.sql), a row to
--- queue_option_table_v1 below, and a line to the option table in pkg/wire/configure.go.
+-- queue_option_table_v1 below, and a line to queueOptions in pkg/wire/options.go.
 --
 -- Locks: configure_queue_v1 locks one queue row FOR NO KEY UPDATE, which does not block pushes
 -- or pops. The unique index on (tenant_id, name) serialises concurrent creation.

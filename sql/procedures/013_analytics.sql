@@ -16,13 +16,12 @@
 -- locks the partition FOR KEY SHARE.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- Deletes a queue and everything that belongs to it. The sidecar and the dead
--- letters have no foreign key, so they go explicitly; the cascade takes partitions,
--- segments, cursors, watermarks, subscriptions, metrics and stats. Traces and
--- the retention history stay.
+-- Deletes a queue and everything that belongs to it. Sidecar rows and dead letters have no foreign
+-- key and are deleted explicitly. The cascade deletes partitions, segments, cursors, watermarks,
+-- subscriptions, metrics and statistics. Traces and retention history are kept.
 --
--- A push that was waiting for one of the partitions finds it gone and raises 40001,
--- having written nothing; its next attempt creates the queue anew.
+-- A push that was waiting for one of the partitions raises 40001 without writing anything, and its
+-- retry creates the queue again.
 CREATE OR REPLACE FUNCTION queen.delete_queue_v1(
     p_queue  TEXT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -32,7 +31,7 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     v_queue UUID;
-    v_lanes UUID[];
+    v_pids  UUID[];
 BEGIN
     SELECT q.id INTO v_queue
     FROM queen.queues AS q
@@ -44,7 +43,7 @@ BEGIN
     END IF;
 
     PERFORM pg_advisory_xact_lock(queen.log_deletion_key_v1(v_queue));
-    SELECT COALESCE(array_agg(l.id), '{}') INTO v_lanes
+    SELECT COALESCE(array_agg(l.id), '{}') INTO v_pids
     FROM (
         SELECT p.id FROM queen.log_partitions AS p
         WHERE p.queue_id = v_queue
@@ -53,14 +52,14 @@ BEGIN
     ) AS l;
     PERFORM 1
     FROM queen.log_consumers AS c
-    WHERE c.partition_id = ANY (v_lanes)
+    WHERE c.partition_id = ANY (v_pids)
     ORDER BY c.partition_id, c.consumer_group COLLATE "C"
     FOR UPDATE;
     PERFORM 1 FROM queen.log_partitions AS p WHERE p.queue_id = v_queue ORDER BY p.id FOR UPDATE;
 
-    DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_lanes);
-    PERFORM 1 FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes) ORDER BY d.id FOR UPDATE;
-    DELETE FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes);
+    DELETE FROM queen.log_txns AS t WHERE t.partition_id = ANY (v_pids);
+    PERFORM 1 FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_pids) ORDER BY d.id FOR UPDATE;
+    DELETE FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_pids);
     PERFORM 1 FROM queen.consumer_groups_metadata AS m WHERE m.queue_id = v_queue ORDER BY m.id FOR UPDATE;
     PERFORM 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = v_queue ORDER BY w.consumer_group COLLATE "C" FOR UPDATE;
     DELETE FROM queen.queues AS q WHERE q.id = v_queue;
@@ -68,7 +67,7 @@ BEGIN
 END
 $$;
 
--- Width, in minutes, of the points of a series over a window.
+-- Returns the bucket width, in minutes, for a time series over the given window.
 CREATE OR REPLACE FUNCTION queen.metrics_bucket_minutes_v1(p_from TIMESTAMPTZ, p_to TIMESTAMPTZ)
 RETURNS INTEGER
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -83,7 +82,7 @@ AS $$
     FROM (SELECT extract(epoch FROM p_to) - extract(epoch FROM p_from) AS seconds) AS w
 $$;
 
--- The point of a series that an instant belongs to.
+-- Returns the start of the bucket that contains p_at.
 CREATE OR REPLACE FUNCTION queen.metrics_bucket_v1(p_at TIMESTAMPTZ, p_minutes INTEGER)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -91,8 +90,8 @@ AS $$
     SELECT date_bin(make_interval(mins => p_minutes), p_at, TIMESTAMPTZ '1970-01-01T00:00:00Z')
 $$;
 
--- The window that the filter keys from (an hour ago) and to (now) name, both inclusive;
--- the width of its points, and the window as answers tell it.
+-- Parses the filter keys from (default an hour ago) and to (default now), both inclusive. Also
+-- returns the bucket width, and the range as responses show it.
 CREATE OR REPLACE FUNCTION queen.metrics_window_v1(p_filters JSONB)
 RETURNS TABLE (r_from TIMESTAMPTZ, r_to TIMESTAMPTZ, r_minutes INTEGER, r_range JSONB)
 LANGUAGE sql STABLE
@@ -105,8 +104,8 @@ AS $$
     ) AS w
 $$;
 
--- How many minutes of a point have passed: what the gauges of its minutes, which have
--- no row where they are 0, are divided by.
+-- Returns how many minutes of a bucket have passed. Gauges are averaged over this number, because a
+-- minute in which a gauge is 0 has no row.
 CREATE OR REPLACE FUNCTION queen.metrics_minutes_passed_v1(p_bucket TIMESTAMPTZ, p_minutes INTEGER)
 RETURNS NUMERIC
 LANGUAGE sql STABLE
@@ -114,7 +113,8 @@ AS $$
     SELECT greatest(least(p_minutes, ceil(extract(epoch FROM now() - p_bucket) / 60)), 1)
 $$;
 
--- The first minute of queue_lag_metrics that a window takes in: the one it begins in.
+-- Returns the first minute of queue_lag_metrics that a window includes, which is the one it starts
+-- in.
 CREATE OR REPLACE FUNCTION queen.metrics_first_minute_v1(p_from TIMESTAMPTZ)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -122,11 +122,10 @@ AS $$
     SELECT queen.metrics_bucket_v1(p_from, 1)
 $$;
 
--- What the replicas have counted of the queues of a tenant, in points of p_minutes.
--- p_queue, p_namespace and p_task filter where they are not NULL. The lag is NULL where
--- nothing was popped; r_parked is the mean number of pops that waited. Points are
--- gathered in a hash table: how many there are is guessed six times too high, and sorting
--- the rows of a week took as long as all the rest.
+-- Sums the per-queue metrics of a tenant into buckets of p_minutes. p_queue, p_namespace and p_task
+-- filter unless they are NULL. The lag is NULL if nothing was popped, and r_parked is the mean
+-- number of waiting pops. Sorting is disabled because the planner overestimates the number of
+-- groups and would choose a sort over the faster hash aggregation.
 CREATE OR REPLACE FUNCTION queen.queue_points_v1(
     p_tenant UUID, p_from TIMESTAMPTZ, p_to TIMESTAMPTZ, p_minutes INTEGER,
     p_queue TEXT DEFAULT NULL, p_namespace TEXT DEFAULT NULL, p_task TEXT DEFAULT NULL
@@ -146,7 +145,7 @@ RETURNS TABLE (
     r_partitions_created BIGINT,
     r_partitions_deleted BIGINT,
     r_partition_count    BIGINT,
-    r_lag_sum            DOUBLE PRECISION, -- of the lags of all popped messages
+    r_lag_sum            DOUBLE PRECISION, -- summed over all popped messages
     r_max_lag_ms         DOUBLE PRECISION,
     r_parked             NUMERIC
 )
@@ -176,8 +175,8 @@ BEGIN
 END
 $$;
 
--- The age of messages at their delivery, per queue and point: a bare array, newest
--- first, then by name. Filter keys, all optional: from, to, queue, _tenant.
+-- Returns the age of messages at delivery, per queue and bucket, as a bare array ordered newest
+-- first and then by name. The optional filter keys are from, to, queue and _tenant.
 CREATE OR REPLACE FUNCTION queen.get_queue_lag_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -203,8 +202,8 @@ BEGIN
 END
 $$;
 
--- What was done with each queue over time, oldest first, then by name. Filter keys, all
--- optional: from, to, queue, _tenant.
+-- Returns the operation counts per queue and bucket, oldest first and then by name. The optional
+-- filter keys are from, to, queue and _tenant.
 CREATE OR REPLACE FUNCTION queen.get_queue_ops_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -247,8 +246,8 @@ BEGIN
 END
 $$;
 
--- Where the pops of each queue wait, by replica, oldest first. Queues that nobody
--- waited for are not there. Filter keys, all optional: from, to, queue, _tenant.
+-- Returns the number of waiting pops per queue, replica and bucket, oldest first. Queues without
+-- waiting pops are omitted. The optional filter keys are from, to, queue and _tenant.
 CREATE OR REPLACE FUNCTION queen.get_queue_parked_replicas_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -287,8 +286,8 @@ BEGIN
 END
 $$;
 
--- The body of a row of a workload. p_points are its points by the number of their bucket,
--- from 1 to p_buckets; the arrays hold null where there is none.
+-- Builds one row of get_workload_v1. p_points maps bucket numbers, from 1 to p_buckets, to values.
+-- The series hold null for buckets without a value.
 CREATE OR REPLACE FUNCTION queen.workload_document_v1(p_window JSONB, p_points JSONB, p_buckets INTEGER, p_now JSONB)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE
@@ -303,11 +302,13 @@ AS $$
     ), 'now', p_now)
 $$;
 
--- What the queues of a tenant do, by one of their labels: p_filters may hold from, to,
--- groupBy (namespace; task; queue), namespace, task, queue, _tenant. "tenant" is all
--- of it, whatever the names say. window adds up the time, series has a value for each of
--- the buckets, and now is the state: reconciled figures, and groups as they are.
--- What is conflated is 0: nothing delivers last values only.
+-- Returns a tenant's workload grouped by a label. The filter keys are from, to, groupBy (namespace,
+-- the default, task or queue), namespace, task, queue and _tenant. The "tenant" member covers all
+-- queues regardless of the name filters.
+--
+-- In each row, "window" holds totals over the time range, "series" has one value per bucket, and
+-- "now" has the last refreshed statistics and the current groups. "conflated" is always 0, because
+-- conflation is not implemented.
 CREATE OR REPLACE FUNCTION queen.get_workload_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -319,7 +320,7 @@ DECLARE
     v_tenant UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
     v_by     TEXT := COALESCE(NULLIF(p_filters ->> 'groupBy', ''), 'namespace');
     v_window RECORD;
-    v_answer JSONB;
+    v_result JSONB;
 BEGIN
     SELECT w.* INTO v_window FROM queen.metrics_window_v1(p_filters) AS w;
     WITH buckets AS MATERIALIZED (
@@ -420,12 +421,12 @@ BEGIN
                    SELECT COALESCE(jsonb_agg(jsonb_build_object('key', d.key) || d.document ORDER BY d.pushed DESC, d.key COLLATE "C"), '[]')
                    FROM documents AS d WHERE d.kind = 'row'),
                'tenant', (SELECT d.document FROM documents AS d WHERE d.kind = 'tenant'))
-    INTO v_answer;
-    RETURN v_answer;
+    INTO v_result;
+    RETURN v_result;
 END
 $$;
 
--- The text of an error without what differs from one message to the next.
+-- Normalises an error text by replacing ids, dates and numbers with placeholders.
 CREATE OR REPLACE FUNCTION queen.dlq_signature_v1(p_error TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE
@@ -437,9 +438,9 @@ AS $$
         '\s+', ' ', 'g')), 120)
 $$;
 
--- What the dead letters of one queue have in common, from the newest of them. Filter
--- keys: queue, limit (200, from 1 to 1000: how many are looked at), _tenant. rowsNow counts
--- all of them; the rest is of the sample. The eight most frequent texts are listed.
+-- Summarises the newest dead letters of one queue, including their eight most frequent error
+-- signatures. The filter keys are queue, limit (the sample size: default 200, from 1 to 1000) and
+-- _tenant. rowsNow counts all dead letters; everything else describes the sample.
 CREATE OR REPLACE FUNCTION queen.get_dlq_signatures_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -448,9 +449,9 @@ AS $$
 DECLARE
     v_tenant UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
     v_limit  BIGINT := least(greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 200), 1), 1000);
-    v_answer JSONB;
+    v_result JSONB;
 BEGIN
-    WITH letters AS MATERIALIZED (
+    WITH dlq_rows AS MATERIALIZED (
         SELECT d.id, d.failed_at
         FROM queen.queues AS q
         JOIN queen.log_partitions AS p ON p.queue_id = q.id
@@ -458,12 +459,12 @@ BEGIN
         WHERE q.tenant_id = v_tenant AND q.name = p_filters ->> 'queue'
     ), sample AS MATERIALIZED (
         SELECT d.consumer_group, d.retry_count, d.failed_at, pg_column_size(d.payload) AS bytes, queen.dlq_signature_v1(d.error) AS text
-        FROM (SELECT l.id FROM letters AS l ORDER BY l.failed_at DESC, l.id DESC LIMIT v_limit) AS l
+        FROM (SELECT l.id FROM dlq_rows AS l ORDER BY l.failed_at DESC, l.id DESC LIMIT v_limit) AS l
         JOIN queen.log_dlq AS d ON d.id = l.id
     )
     SELECT jsonb_build_object(
                'queue', p_filters ->> 'queue',
-               'rowsNow', (SELECT count(*) FROM letters),
+               'rowsNow', (SELECT count(*) FROM dlq_rows),
                'sample', count(*),
                'oldest', queen.iso_ms_v1(min(s.failed_at)),
                'newest', queen.iso_ms_v1(max(s.failed_at)),
@@ -481,16 +482,17 @@ BEGIN
                'byDay', (
                    SELECT COALESCE(jsonb_agg(jsonb_build_object('day', r.day, 'n', r.n) ORDER BY r.day), '[]')
                    FROM (SELECT to_char(x.failed_at AT TIME ZONE 'UTC', 'YYYY-MM-DD') AS day, count(*) AS n FROM sample AS x GROUP BY 1) AS r))
-    INTO v_answer
+    INTO v_result
     FROM sample AS s;
-    RETURN v_answer;
+    RETURN v_result;
 END
 $$;
 
--- Before which instant everything that was written can be seen: five seconds before the
--- oldest transaction of this database began, or now. Where sessions of other roles hide
--- when theirs began, p_floor_ms before now, and r_degraded says so. It is a statement
--- of its own, before one that reads a table: what it promises is for later snapshots.
+-- Returns a time before which all writes are visible: five seconds before the start of the oldest
+-- open transaction in this database, or before now. If other roles' sessions hide their start
+-- times, the result is at least p_floor_ms before now and r_degraded is true. Call it in a
+-- statement of its own before reading any table, because the guarantee holds only for later
+-- snapshots.
 CREATE OR REPLACE FUNCTION queen.log_safe_time_v1(p_floor_ms BIGINT)
 RETURNS TABLE (r_at TIMESTAMPTZ, r_degraded BOOLEAN)
 LANGUAGE sql STABLE
@@ -507,8 +509,9 @@ AS $$
     ) AS s
 $$;
 
--- Cursors of log_partitions_changed_v1: the kind of sweep (by name, or by write), the
--- last write in microseconds, and the name in hexadecimal. NULL for what is none.
+-- Builds a page token for log_partitions_changed_v1 from the sort order (by name or by write time),
+-- the last write time in microseconds and the name in hexadecimal. changed_cursor_parts_v1 parses
+-- one, and returns no row if it is invalid.
 CREATE OR REPLACE FUNCTION queen.changed_cursor_v1(p_since TIMESTAMPTZ, p_written TIMESTAMPTZ, p_name TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE
@@ -529,11 +532,11 @@ BEGIN
     SELECT p_cursor ~ '^w', TIMESTAMPTZ '1970-01-01T00:00:00Z' + (substring(p_cursor FROM '^w\.([0-9]+)\.'))::BIGINT * INTERVAL '1 microsecond',
            convert_from(decode(substring(p_cursor FROM '([0-9a-f]*)$'), 'hex'), 'UTF8');
 EXCEPTION WHEN character_not_in_repertoire OR untranslatable_character OR datetime_field_overflow OR interval_field_overflow THEN
-    RETURN; -- forged
+    RETURN; -- the token was not built by changed_cursor_v1
 END
 $$;
 
--- One entry of log_partitions_changed_v1.
+-- Builds the result for one entry of log_partitions_changed_v1.
 CREATE OR REPLACE FUNCTION queen.log_partitions_changed_entry_v1(p_tenant UUID, p_queue TEXT, p_since TIMESTAMPTZ, p_after TEXT, p_limit INTEGER)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -580,7 +583,7 @@ BEGIN
 END
 $$;
 
--- A partition as the sweep shows it.
+-- Formats one partition for log_partitions_changed_v1.
 CREATE OR REPLACE FUNCTION queen.changed_partition_v1(p_lane queen.log_partitions)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -589,10 +592,10 @@ AS $$
         'lastWriteAt', queen.iso_us_v1(p_lane.last_write_at))
 $$;
 
--- The partitions of some queues that were written since an instant, or all of them, page
--- by page. p_entries holds objects of queue, since, after and limit; only the first and the
--- last are always there. p_safe_time and p_degraded are what log_safe_time_v1 said before.
--- An entry that cannot be answered carries an error instead of partitions.
+-- Lists, page by page, the partitions of some queues that were written since a given time, or all
+-- of them. p_entries holds objects with queue and limit, and optionally since and after.
+-- p_safe_time and p_degraded come from an earlier call of log_safe_time_v1. An entry that fails has
+-- an error instead of partitions.
 CREATE OR REPLACE FUNCTION queen.log_partitions_changed_v1(
     p_entries   JSONB,
     p_safe_time TIMESTAMPTZ,

@@ -1,11 +1,11 @@
--- Consumer groups: what is done to their registrations, and to one queue of theirs.
--- The rest is in 010_log_admin.
+-- Consumer groups: deleting a group from one queue, and changing its subscription time. The other
+-- group operations are in 010_log_admin.sql.
 --
--- Locks: those of a step of a deletion (010_log_admin). A new subscription takes the
--- registrations ascending by id, then the watermarks ascending by queue.
+-- Locks: the deletion takes those of log_delete_group_step_v1. The subscription change locks the
+-- subscriptions by ascending id, then the watermarks by ascending queue id.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- The deletion of a group from one queue, in one transaction.
+-- Deletes a group from one queue in one transaction.
 CREATE OR REPLACE FUNCTION queen.delete_consumer_group_for_queue_v1(
     p_group           TEXT,
     p_queue           TEXT,
@@ -20,8 +20,8 @@ AS $$
                                         '00000000-0000-0000-0000-000000000000', 2147483647, 0) AS s
 $$;
 
--- Sets where a group starts in the partitions that it has not touched yet, on all
--- its registrations. It moves no cursor, nor those that pages still owe.
+-- Sets, on all of a group's subscriptions, where the group starts in partitions that it has not
+-- read yet. It affects neither existing cursors nor those that an unfinished seeding will create.
 CREATE OR REPLACE FUNCTION queen.update_consumer_group_subscription_v1(
     p_group     TEXT,
     p_timestamp TIMESTAMPTZ,

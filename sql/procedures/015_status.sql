@@ -1,12 +1,12 @@
--- The state of the whole installation on one page.
+-- The status summary of the whole installation. The functions are PL/pgSQL because the metrics
+-- tables are created later, by 019_worker_metrics.sql.
 --
--- Locks: none beyond those of a SELECT. Re-applying is safe: CREATE OR REPLACE only. In
--- PL/pgSQL: the tables of what processes count come with 019.
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
--- A summary of the dead letters that are stored, at a cost that does not grow with their
--- number. Up to 10,000 of them everything is exact. Beyond that, currentMessages is
--- p_reconciled, affectedPartitions stops at 10,000, and the errors are counted among the
--- newest 10,000, or fewer where their texts exceed 8 MiB; sampled is then true.
+-- Summarises the stored dead letters at a bounded cost. The result is exact for up to 10,000 of
+-- them. Above that, currentMessages is p_reconciled, affectedPartitions stops at 10,000, errors are
+-- counted among the newest 10,000 (fewer if their texts exceed 8 MiB), and sampled is true.
 CREATE OR REPLACE FUNCTION queen.dlq_summary_v1(p_reconciled BIGINT)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -43,7 +43,7 @@ BEGIN
     INTO v_stored, v_counted, v_errors
     FROM (SELECT e.* FROM errors AS e ORDER BY e.n DESC, e.error LIMIT c_errors) AS t;
 
-    -- One descent of an index for each partition, however many dead letters it has.
+    -- Skip through the index with one probe per partition, however many dead letters it has.
     WITH RECURSIVE affected AS (
         (SELECT d.partition_id, 1 AS n FROM queen.log_dlq AS d ORDER BY d.partition_id LIMIT 1)
         UNION ALL
@@ -62,7 +62,7 @@ BEGIN
 END
 $$;
 
--- Messages per request, 0 before the first request.
+-- Returns messages per request, or 0 before the first request.
 CREATE OR REPLACE FUNCTION queen.batch_efficiency_v1(p_messages BIGINT, p_requests BIGINT)
 RETURNS NUMERIC
 LANGUAGE sql IMMUTABLE
@@ -70,14 +70,14 @@ AS $$
     SELECT COALESCE(round(p_messages::NUMERIC / NULLIF(p_requests, 0), 2), 0)
 $$;
 
--- What goes through, what is there, who works and what went wrong. Filter keys, all
--- optional: from (an hour ago), to (now), queue, namespace, task, _tenant. They choose the
--- points of throughput; everything else is of the whole installation. The figures of
--- queues and messages are reconciled ones, as old as statsAge says. Requests, batch
--- efficiency and totalMessages are lifetime totals, as old as the last flush of metrics.
+-- Returns throughput, message counts, workers and errors. The optional filter keys are from
+-- (default an hour ago), to (now), queue, namespace, task and _tenant. They apply only to the
+-- throughput series; everything else covers the whole installation. Queue and message counts come
+-- from the last refresh, whose age is statsAge. Requests, batch efficiency and totalMessages are
+-- lifetime totals as of the last metrics flush.
 --
--- leases.active counts the cursors, so it is null where their table has more than 64 MB,
--- some half a million of them: then it took longer than all the rest together.
+-- leases.active needs a scan of all cursors, so it is null when that table exceeds 64 MB (about
+-- half a million rows).
 CREATE OR REPLACE FUNCTION queen.get_status_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -96,8 +96,8 @@ DECLARE
     v_dead    JSONB;
 BEGIN
     SELECT w.* INTO v_window FROM queen.metrics_window_v1(p_filters) AS w;
-    -- The processes beside the work: gauges of brokers, averaged over replicas and time.
-    SELECT COALESCE(jsonb_object_agg(queen.iso_ms_v1(g.bucket), g.figures), '{}') INTO v_gauges
+    -- Average the brokers' process gauges over replicas and time.
+    SELECT COALESCE(jsonb_object_agg(queen.iso_ms_v1(g.bucket), g.gauges), '{}') INTO v_gauges
     FROM (
         SELECT queen.metrics_bucket_v1(m.captured_at, v_window.r_minutes) AS bucket, jsonb_build_object(
                    'cpuUserUs', round(avg((m.metrics -> 'cpu' ->> 'user_us')::NUMERIC), 2),
@@ -105,12 +105,12 @@ BEGIN
                    'rssBytes', round(avg((m.metrics -> 'memory' ->> 'rss_bytes')::NUMERIC)),
                    'poolSize', round(avg((m.metrics -> 'database' ->> 'pool_size')::NUMERIC), 2),
                    'poolIdle', round(avg((m.metrics -> 'database' ->> 'pool_idle')::NUMERIC), 2),
-                   'poolActive', round(avg((m.metrics -> 'database' ->> 'pool_active')::NUMERIC), 2)) AS figures
+                   'poolActive', round(avg((m.metrics -> 'database' ->> 'pool_active')::NUMERIC), 2)) AS gauges
         FROM queen.system_metrics AS m
         WHERE m.service = 'broker' AND m.captured_at >= v_window.r_from AND m.captured_at <= v_window.r_to
         GROUP BY bucket
     ) AS g;
-    -- The dashboard of the original system reads some of the values under other names.
+    -- The dashboard of the original Queen reads some of the values under other names.
     SELECT COALESCE(jsonb_agg(p.point || g.gauges || jsonb_build_object(
                'ingested', p.point -> 'pushMessages', 'ingestedPerSecond', p.point -> 'pushPerSecond',
                'processed', p.point -> 'ackMessages', 'processedPerSecond', p.point -> 'ackPerSecond',
@@ -135,7 +135,7 @@ BEGIN
     INTO v_queues
     FROM queen.queues AS q
     LEFT JOIN LATERAL queen.queue_figures_v1(q.id) AS s ON TRUE;
-    -- All NULL before the first flush.
+    -- All columns are NULL before the first flush.
     SELECT s.* INTO v_life FROM queen.worker_metrics_summary AS s WHERE s.scope = 'cluster';
     v_dead := queen.dlq_summary_v1(v_now.dead_letter::BIGINT);
     IF pg_relation_size('queen.log_consumers') <= c_count_bytes THEN

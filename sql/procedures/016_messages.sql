@@ -11,17 +11,10 @@
 -- nothing but these, ascending by id.
 -- Re-applying is safe: CREATE OR REPLACE only.
 
--- 1. The listing ---------------------------------------------------------------
---
--- No index has the messages of all partitions in the order of time: it would cost every
--- push. What there is: the partitions in the order of their last writes, and the rows of
--- a partition in the order of its offsets, which is that of time. A page is a merge of
--- the partitions, of which no more are opened than can have something on it: created_at
--- of a row is at most a second after last_write_at of its partition.
 
--- How far the groups of a partition are: the offset up to which its messages are completed
--- (all named groups have passed it, or the queue mode where no group is named),
--- whether a lease is live, and the cursors there are.
+-- Returns the consumption state of a partition: the last completed offset, whether a lease is live,
+-- and which kinds of cursor exist. A message is completed when all named groups have passed it or,
+-- if there are none, when the queue mode has.
 CREATE OR REPLACE FUNCTION queen.log_lane_progress_v1(p_pid UUID)
 RETURNS TABLE (r_done BIGINT, r_leased BOOLEAN, r_named BIGINT, r_queue_mode BOOLEAN, r_lease TIMESTAMPTZ)
 LANGUAGE sql STABLE
@@ -35,8 +28,8 @@ AS $$
     WHERE c.partition_id = p_pid
 $$;
 
--- The offsets of a partition between which a message of p_status may be, any for NULL; no row
--- when there is none.
+-- Returns the range of offsets in a partition that can hold messages with p_status, or no row if
+-- there is none. A NULL status matches every message.
 CREATE OR REPLACE FUNCTION queen.log_browse_span_v1(p_pid UUID, p_floor BIGINT, p_last BIGINT, p_status TEXT)
 RETURNS TABLE (r_high BIGINT, r_low BIGINT)
 LANGUAGE sql STABLE
@@ -52,12 +45,12 @@ AS $$
         ELSE p_last >= p_floor END
 $$;
 
--- The p_lanes partitions of some queues that were written last, if at p_since or later, and
--- their spans; r_floor is where the rows of a partition begin.
+-- Returns the p_lanes most recently written partitions of some queues, not before p_since, with
+-- their offset ranges. r_floor is the first offset in a partition's sidecar.
 --
--- A few partitions of each queue tell first since when there certainly are enough of them:
--- not all partitions of hundreds of queues are read. Where a status is so rare that no queue
--- has those few, they are all there are.
+-- It first reads a few partitions per queue to find a write time above which there are certainly
+-- enough, which avoids reading all partitions of hundreds of queues. If no queue has even that many
+-- matches, the first read has found them all.
 CREATE OR REPLACE FUNCTION queen.log_browse_lanes_v1(
     p_queues    UUID[],
     p_partition TEXT,
@@ -73,7 +66,7 @@ SET enable_seqscan = off
 AS $$
 DECLARE
     v_since   TIMESTAMPTZ := p_since - INTERVAL '1 second';
-    -- The first partitions of each queue, v_few at most, and how many the most that one has.
+    -- The first read takes up to v_few partitions per queue. v_most is the most that any queue had.
     v_few     BIGINT := 4 * p_lanes / greatest(cardinality(p_queues), 1) + 1;
     v_most    BIGINT;
     v_pids    UUID[];
@@ -134,10 +127,10 @@ BEGIN
 END
 $$;
 
--- The newest sidecar rows of some partitions, as many as the first p_want messages in the
--- order of (created_at, offset), newest first, can be in: read in rounds, of which
--- each goes on only in partitions that can still have one of them. r_low and r_high are the
--- offsets of the row that are asked for.
+-- Returns the newest sidecar rows of some partitions, enough to contain the first p_want messages
+-- in descending (created_at, offset) order. It reads in rounds, and each round continues only in
+-- the partitions that can still contribute. r_low and r_high are the wanted offsets within each
+-- row.
 CREATE OR REPLACE FUNCTION queen.log_browse_rows_v1(
     p_pids   UUID[],
     p_highs  BIGINT[],
@@ -153,13 +146,14 @@ SET jit = off
 SET enable_seqscan = off
 AS $$
 DECLARE
-    -- The partitions that are read on, each from v_next downwards.
-    v_lanes  UUID[] := p_pids;
+    -- The partitions still being read, each from v_next downwards.
+    v_pids   UUID[] := p_pids;
     v_next   BIGINT[] := p_highs;
     v_lows   BIGINT[] := p_lows;
     v_floors BIGINT[] := p_floors;
     v_take   BIGINT := greatest(1, least(64, p_want / greatest(cardinality(p_pids), 1)));
-    -- The rows of one round, and all that count.
+    -- v_ords to v_ats hold the rows of one round, b_* those of them that match, and a_* all
+    -- matches.
     v_ords   INT[];
     v_bases  BIGINT[];
     v_ends   BIGINT[];
@@ -174,14 +168,14 @@ DECLARE
     b_lows   BIGINT[];
     b_highs  BIGINT[];
     b_ats    TIMESTAMPTZ[];
-    -- The message p_want comes not before this place.
+    -- The position of the p_want-th message found so far. Older rows are not needed.
     v_at     TIMESTAMPTZ;
     v_off    BIGINT;
 BEGIN
-    WHILE cardinality(v_lanes) > 0 LOOP
+    WHILE cardinality(v_pids) > 0 LOOP
         SELECT array_agg(u.ord::INT), array_agg(t.base_offset), array_agg(t.end_offset), array_agg(t.created_at)
         INTO v_ords, v_bases, v_ends, v_ats
-        FROM unnest(v_lanes, v_next, v_floors) WITH ORDINALITY AS u (pid, next, floor_off, ord)
+        FROM unnest(v_pids, v_next, v_floors) WITH ORDINALITY AS u (pid, next, floor_off, ord)
         CROSS JOIN LATERAL (
             SELECT x.base_offset, x.end_offset, x.created_at
             FROM queen.log_txns AS x
@@ -190,7 +184,7 @@ BEGIN
             LIMIT v_take
         ) AS t;
 
-        SELECT array_agg(v_lanes[u.ord]), array_agg(u.base), array_agg(greatest(u.base, v_lows[u.ord])),
+        SELECT array_agg(v_pids[u.ord]), array_agg(u.base), array_agg(greatest(u.base, v_lows[u.ord])),
                array_agg(least(u.tip, v_next[u.ord])), array_agg(u.at)
         INTO b_pids, b_bases, b_lows, b_highs, b_ats
         FROM unnest(v_ords, v_bases, v_ends, v_ats) AS u (ord, base, tip, at)
@@ -210,8 +204,8 @@ BEGIN
         ORDER BY s.at DESC, s.low DESC
         LIMIT 1;
 
-        SELECT array_agg(v_lanes[m.ord]), array_agg(m.base - 1), array_agg(v_lows[m.ord]), array_agg(v_floors[m.ord])
-        INTO v_lanes, v_next, v_lows, v_floors
+        SELECT array_agg(v_pids[m.ord]), array_agg(m.base - 1), array_agg(v_lows[m.ord]), array_agg(v_floors[m.ord])
+        INTO v_pids, v_next, v_lows, v_floors
         FROM (
             SELECT u.ord, min(u.base) AS base, min(u.at) AS at, count(*) AS n
             FROM unnest(v_ords, v_bases, v_ats) AS u (ord, base, at)
@@ -228,9 +222,9 @@ BEGIN
 END
 $$;
 
--- The rows of dead-lettered messages that were created between p_since and p_until, in
--- the form of log_browse_rows_v1. A message that was created at p_since or later has
--- failed later still. p_most bounds the letters that are looked at.
+-- Returns, in the format of log_browse_rows_v1, the rows of dead-lettered messages created between
+-- p_since and p_until. It can filter on failed_at because a message fails after it is created. At
+-- most p_most dead letters are examined.
 CREATE OR REPLACE FUNCTION queen.log_browse_dead_v1(
     p_queues    UUID[],
     p_partition TEXT,
@@ -264,8 +258,8 @@ AS $$
     WHERE t.end_offset >= d.off AND t.created_at >= p_since AND t.created_at < p_until
 $$;
 
--- The last offset of a partition before p_until, and after a mark (p_at, p_off, p_pid) in the
--- order of a listing.
+-- Returns the highest offset of a partition that was created before p_until and, in listing order,
+-- follows the page token (p_at, p_off, p_mark).
 CREATE OR REPLACE FUNCTION queen.log_browse_high_v1(
     p_pid   UUID,
     p_floor BIGINT,
@@ -286,7 +280,7 @@ BEGIN
         RETURN v_high;
     END IF;
     v_high := least(v_high, queen.log_sidecar_start_v1(p_pid, p_floor, v_high, p_at + INTERVAL '1 microsecond') - 1);
-    -- Of the messages of the same instant those with lower offsets follow.
+    -- Among messages with the same timestamp, those with lower offsets follow the token.
     v_same := queen.log_sidecar_start_v1(p_pid, p_floor, v_high, p_at);
     IF v_same > v_high THEN
         RETURN v_high;
@@ -295,8 +289,8 @@ BEGIN
 END
 $$;
 
--- The rows of a page of list_messages_v1: as many as its first p_want messages are in,
--- and of each no more than these.
+-- Returns the sidecar rows that contain the first p_want messages of a list_messages_v1 page, each
+-- trimmed to at most that many messages.
 CREATE OR REPLACE FUNCTION queen.log_browse_v1(
     p_queues    UUID[],
     p_partition TEXT,
@@ -314,29 +308,29 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    -- No more partitions are looked at. Where more of them were written in the same second,
-    -- they come in the order of their last writes, which are known to the second.
-    c_most    CONSTANT BIGINT := 16384;
-    v_refusal CONSTANT TEXT := format('more than %s partitions were written since the end of this time: name a queue or a partition', c_most);
-    v_until   TIMESTAMPTZ := least(p_until, p_at + INTERVAL '1 microsecond');
-    v_n       BIGINT := 64;
-    v_want    BIGINT;
-    v_lanes   UUID[];
-    v_written TIMESTAMPTZ[];
-    v_highs   BIGINT[];
-    v_lows    BIGINT[];
-    v_floors  BIGINT[];
-    v_found   BIGINT;
-    v_kth     TIMESTAMPTZ;
-    v_oldest  TIMESTAMPTZ;
-    v_need    BIGINT;
-    a_pids    UUID[];
-    a_bases   BIGINT[];
-    a_lows    BIGINT[];
-    a_highs   BIGINT[];
-    a_ats     TIMESTAMPTZ[];
+    -- The maximum number of partitions to examine. If more were written in the same second, they
+    -- are taken in last_write_at order, which is only accurate to a second.
+    c_most     CONSTANT BIGINT := 16384;
+    v_too_many CONSTANT TEXT := format('more than %s partitions were written since the end of this time: name a queue or a partition', c_most);
+    v_until    TIMESTAMPTZ := least(p_until, p_at + INTERVAL '1 microsecond');
+    v_n        BIGINT := 64;
+    v_want     BIGINT;
+    v_pids     UUID[];
+    v_written  TIMESTAMPTZ[];
+    v_highs    BIGINT[];
+    v_lows     BIGINT[];
+    v_floors   BIGINT[];
+    v_found    BIGINT;
+    v_kth      TIMESTAMPTZ;
+    v_oldest   TIMESTAMPTZ;
+    v_need     BIGINT;
+    a_pids     UUID[];
+    a_bases    BIGINT[];
+    a_lows     BIGINT[];
+    a_highs    BIGINT[];
+    a_ats      TIMESTAMPTZ[];
 BEGIN
-    -- What was written since then has to be searched for what was there before.
+    -- Every partition written after the window would have to be searched, so reject too many.
     IF p_partition IS NULL AND c_most < (
         SELECT count(*)
         FROM (
@@ -346,23 +340,23 @@ BEGIN
             LIMIT c_most + 1
         ) AS x
     ) THEN
-        RAISE EXCEPTION USING MESSAGE = v_refusal, ERRCODE = 'QB001';
+        RAISE EXCEPTION USING MESSAGE = v_too_many, ERRCODE = 'QB001';
     END IF;
     LOOP
         SELECT array_agg(l.r_pid), array_agg(l.r_written), array_agg(l.r_low), array_agg(l.r_floor), count(*),
                array_agg(CASE WHEN l.r_written + INTERVAL '1 second' < v_until THEN l.r_high
                    ELSE queen.log_browse_high_v1(l.r_pid, l.r_floor, l.r_high, p_until, p_at, p_off, p_mark) END)
-        INTO v_lanes, v_written, v_lows, v_floors, v_found, v_highs
+        INTO v_pids, v_written, v_lows, v_floors, v_found, v_highs
         FROM queen.log_browse_lanes_v1(p_queues, p_partition, p_since, p_status, v_n) AS l;
 
-        -- Dead letters take places that the rows are counted for.
+        -- Dead letters are filtered out later, so read that many more messages.
         v_want := p_want;
         IF p_status IS NOT NULL THEN
-            v_want := v_want + (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_lanes) AND d."offset" >= 0);
+            v_want := v_want + (SELECT count(*) FROM queen.log_dlq AS d WHERE d.partition_id = ANY (v_pids) AND d."offset" >= 0);
         END IF;
         SELECT array_agg(r.r_pid), array_agg(r.r_base), array_agg(r.r_low), array_agg(r.r_high), array_agg(r.r_at)
         INTO a_pids, a_bases, a_lows, a_highs, a_ats
-        FROM queen.log_browse_rows_v1(v_lanes, v_highs, v_lows, v_floors, p_since, v_want) AS r;
+        FROM queen.log_browse_rows_v1(v_pids, v_highs, v_lows, v_floors, p_since, v_want) AS r;
         EXIT WHEN v_found < v_n;
 
         SELECT s.at INTO v_kth
@@ -375,7 +369,7 @@ BEGIN
         LIMIT 1;
         v_oldest := (SELECT min(u.at) FROM unnest(v_written) AS u (at));
         EXIT WHEN v_kth > v_oldest + INTERVAL '1 second';
-        -- The partitions that can have something on the page, as far as is known now.
+        -- Count the partitions that could still contribute to the page.
         v_need := (
             SELECT count(*)
             FROM (
@@ -386,7 +380,7 @@ BEGIN
             ) AS x);
         EXIT WHEN v_need > c_most AND v_kth >= v_oldest;
         IF v_n > c_most THEN
-            RAISE EXCEPTION USING MESSAGE = v_refusal, ERRCODE = 'QB001';
+            RAISE EXCEPTION USING MESSAGE = v_too_many, ERRCODE = 'QB001';
         END IF;
         v_n := least(v_n * 4, c_most + 1, CASE WHEN v_need BETWEEN v_n AND c_most THEN v_need + 1 END);
     END LOOP;
@@ -396,9 +390,8 @@ BEGIN
 END
 $$;
 
--- 2. One message -----------------------------------------------------------------
 
--- What has become of a message.
+-- Returns the status of a message.
 CREATE OR REPLACE FUNCTION queen.log_message_status_v1(p_dead BOOLEAN, p_done BIGINT, p_leased BOOLEAN, p_off BIGINT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE
@@ -406,7 +399,7 @@ AS $$
     SELECT CASE WHEN p_dead THEN 'dead_letter' WHEN p_done >= p_off THEN 'completed' WHEN p_leased THEN 'processing' ELSE 'pending' END
 $$;
 
--- Who consumes some partitions: groups, or consumers that name none.
+-- Reports whether some partitions are consumed by named groups, in queue mode, or both.
 CREATE OR REPLACE FUNCTION queen.log_mode_v1(p_pids UUID[])
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -421,10 +414,10 @@ AS $$
     ) AS m
 $$;
 
--- The highest offset of a partition, from p_low to p_high, of a message whose transaction
--- id has that hash; NULL when the sidecar has none. Read downwards in growing pages:
--- what is asked for was mostly pushed lately. "position" finds the few rows to slice;
--- a match across two hashes is sliced for nothing.
+-- Returns the highest offset between p_low and p_high whose transaction id has the given hash, or
+-- NULL if the sidecar has none. It reads downwards in growing pages, because lookups are usually
+-- for recent messages. position() preselects the rows to unnest; a false match across two adjacent
+-- hashes only costs time.
 CREATE OR REPLACE FUNCTION queen.log_hash_find_v1(p_pid UUID, p_hash BYTEA, p_low BIGINT, p_high BIGINT)
 RETURNS BIGINT
 LANGUAGE plpgsql
@@ -467,9 +460,9 @@ BEGIN
 END
 $$;
 
--- Where the newest message with a hash is in a partition of a tenant; r_off is NULL when
--- the sidecar does not know it. Segments that begin below r_floor have no sidecar
--- rows any more. No row for a partition that the tenant does not have.
+-- Finds the newest message with a hash in one of a tenant's partitions. r_off is NULL if the
+-- sidecar does not contain it. Segments that start below r_floor have no sidecar rows left. Returns
+-- no row if the tenant has no such partition.
 CREATE OR REPLACE FUNCTION queen.log_message_find_v1(
     p_pid    UUID,
     p_hash   BYTEA,
@@ -484,8 +477,8 @@ AS $$
     WHERE p.id = p_pid AND q.tenant_id = p_tenant
 $$;
 
--- Segments of a partition that begin below an offset, newest first: at most p_rows, and no
--- more bytes than p_bytes beyond the first.
+-- Returns a partition's segments that start below an offset, newest first, limited to p_rows and
+-- p_bytes. The first segment is returned even if it exceeds p_bytes.
 CREATE OR REPLACE FUNCTION queen.log_segments_below_v1(p_pid UUID, p_below BIGINT, p_rows INT, p_bytes BIGINT)
 RETURNS TABLE (r_base BIGINT, r_end BIGINT, r_created TIMESTAMPTZ, r_blob BYTEA)
 LANGUAGE sql STABLE
@@ -506,8 +499,8 @@ AS $$
     ORDER BY x.base_offset DESC
 $$;
 
--- The segments that begin at given places, at most p_bytes of them beyond the first;
--- r_ord is the place in the input. What retention has removed is not there.
+-- Returns the segments at the given partitions and base offsets, limited to p_bytes except for the
+-- first. r_ord is the position in the input. Deleted segments are omitted.
 CREATE OR REPLACE FUNCTION queen.log_segments_at_v1(p_pids UUID[], p_bases BIGINT[], p_bytes BIGINT)
 RETURNS TABLE (r_ord INT, r_base BIGINT, r_end BIGINT, r_created TIMESTAMPTZ, r_blob BYTEA)
 LANGUAGE sql STABLE
@@ -527,8 +520,8 @@ AS $$
     WHERE x.n = 1 OR x.bytes <= p_bytes
 $$;
 
--- What is known of a message beside its content; the error of the newest dead letter,
--- where there is one. NULL for a partition that the tenant does not have.
+-- Returns everything about a message except its content, including the error of its newest dead
+-- letter if it has one. Returns NULL if the tenant has no such partition.
 CREATE OR REPLACE FUNCTION queen.log_message_state_v1(
     p_pid    UUID,
     p_off    BIGINT,
@@ -565,10 +558,9 @@ AS $$
     WHERE p.id = p_pid AND q.tenant_id = p_tenant
 $$;
 
--- 3. Dead letters ------------------------------------------------------------------
 
--- A dead letter of a tenant: the one of that id, or the newest at an address. One of
--- a timer comes last: it cannot be replayed, so another one at the address is meant.
+-- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
+-- id. Timer dead letters sort last, because they cannot be replayed.
 CREATE OR REPLACE FUNCTION queen.log_dlq_find_v1(
     p_id     UUID,
     p_pid    UUID,
@@ -594,13 +586,13 @@ BEGIN
 END
 $$;
 
--- Moves a dead letter to the end of a partition, which is created where it is missing, as
--- the one message of a segment. result is moved, with the offset; duplicate, when the
--- dedup window of the partition holds that transaction id already: nothing is written then,
--- and the letter stays; or gone.
+-- Appends a dead letter to a partition as a one-message segment and deletes it, creating the
+-- partition if needed. The result is 'moved' with the new offset, 'gone' if the dead letter does
+-- not exist, or 'duplicate' if the transaction id is already in the partition's dedup window. A
+-- duplicate writes nothing and keeps the dead letter.
 --
--- The window is searched before the partition is locked, so that the lock is held only for
--- what was written meanwhile. The partition comes before the letter, see above.
+-- The window is searched before the partition is locked, so that only newer writes are probed under
+-- the lock (invariant no-dedup-scan-under-lock).
 CREATE OR REPLACE FUNCTION queen.log_dlq_replay_v1(
     p_id        UUID,
     p_queue     TEXT,
@@ -613,10 +605,10 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_pid     UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
-    v_lane    RECORD;
-    v_twin    BIGINT;
-    v_verdict JSONB;
+    v_pid       UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
+    v_partition RECORD;
+    v_duplicate BIGINT;
+    v_result    JSONB;
 BEGIN
     IF NOT EXISTS (
         SELECT FROM queen.log_dlq AS d
@@ -631,19 +623,19 @@ BEGIN
         v_pid := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
     END IF;
 
-    SELECT p.last_offset, p.txns_start, q.dedup_window_seconds AS secs INTO v_lane
+    SELECT p.last_offset, p.txns_start, q.dedup_window_seconds AS secs INTO v_partition
     FROM queen.log_partitions AS p
     JOIN queen.queues AS q ON q.id = p.queue_id
     WHERE p.id = v_pid;
-    IF v_lane.secs > 0 THEN
-        v_twin := queen.log_hash_find_v1(v_pid, p_hash, queen.log_sidecar_start_v1(
-            v_pid, v_lane.txns_start, v_lane.last_offset, clock_timestamp() - make_interval(secs => v_lane.secs)), v_lane.last_offset);
-        IF v_twin IS NOT NULL THEN
-            -- Somebody may have moved it there since it was looked for.
+    IF v_partition.secs > 0 THEN
+        v_duplicate := queen.log_hash_find_v1(v_pid, p_hash, queen.log_sidecar_start_v1(
+            v_pid, v_partition.txns_start, v_partition.last_offset, clock_timestamp() - make_interval(secs => v_partition.secs)), v_partition.last_offset);
+        IF v_duplicate IS NOT NULL THEN
+            -- The match may come from a concurrent replay of this dead letter.
             IF NOT EXISTS (SELECT FROM queen.log_dlq AS d WHERE d.id = p_id) THEN
                 RETURN jsonb_build_object('result', 'gone');
             END IF;
-            RETURN jsonb_build_object('result', 'duplicate', 'offset', v_twin);
+            RETURN jsonb_build_object('result', 'duplicate', 'offset', v_duplicate);
         END IF;
     END IF;
 
@@ -655,17 +647,18 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('result', 'gone');
     END IF;
-    v_verdict := queen.log_push_lanes_v1(ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[v_lane.last_offset], ARRAY[p_blob],
-        NULL, ARRAY[v_pid], ARRAY[v_lane.secs]) -> 0;
-    IF v_verdict ->> 'status' = 'duplicate' THEN
-        RETURN jsonb_build_object('result', 'duplicate', 'offset', v_verdict #> '{dups,0,off}');
+    v_result := queen.log_push_lanes_v1(ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[v_partition.last_offset], ARRAY[p_blob],
+        NULL, ARRAY[v_pid], ARRAY[v_partition.secs]) -> 0;
+    IF v_result ->> 'status' = 'duplicate' THEN
+        RETURN jsonb_build_object('result', 'duplicate', 'offset', v_result #> '{dups,0,off}');
     END IF;
     DELETE FROM queen.log_dlq AS d WHERE d.id = p_id;
-    RETURN jsonb_build_object('result', 'moved', 'offset', v_verdict -> 'baseOffset');
+    RETURN jsonb_build_object('result', 'moved', 'offset', v_result -> 'baseOffset');
 END
 $$;
 
--- Deletes the dead letters at an address, those of all groups, and counts them.
+-- Deletes the dead letters of all groups for a partition and transaction id, and returns their
+-- number.
 CREATE OR REPLACE FUNCTION queen.log_dlq_delete_v1(
     p_pid    UUID,
     p_txn    TEXT,
@@ -696,9 +689,9 @@ BEGIN
 END
 $$;
 
--- Deletes up to p_rows dead letters of one queue and counts them. Filter keys as of
--- get_dlq_messages_v1: queue, consumerGroup, partition, from, to, _tenant. Letters that
--- somebody else holds are left for a later call.
+-- Deletes up to p_rows dead letters of one queue and returns their number. The filter keys queue,
+-- consumerGroup, partition, from, to and _tenant are as in get_dlq_messages_v1. Locked rows are
+-- left for a later call.
 CREATE OR REPLACE FUNCTION queen.log_dlq_purge_step_v1(p_filters JSONB, p_rows INT)
 RETURNS BIGINT
 LANGUAGE plpgsql

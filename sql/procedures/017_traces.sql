@@ -1,14 +1,14 @@
--- Reads of traces. record_trace_v1, which writes them, is in 010_log_admin, and so
--- is what the pages have in common.
+-- Reading message traces. record_trace_v1, which writes them, and the paging helpers are in
+-- 010_log_admin_listings.sql.
 --
--- Traces are never purged and outlive the partitions they are about. By address
--- they stay readable; by name and in the list of names only those are shown whose
--- partition still says whose they are.
+-- Traces are never purged and outlive their partitions. They remain readable by partition and
+-- transaction id. The listings by name show only traces whose partition still exists, because the
+-- partition determines the tenant.
 --
--- Locks: none beyond those of a SELECT. Re-applying is safe: CREATE OR REPLACE
--- only.
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
--- A trace as every reader shows it.
+-- Formats a trace for a response.
 CREATE OR REPLACE FUNCTION queen.trace_view_v1(t queen.message_traces)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -21,9 +21,9 @@ AS $$
             FROM queen.message_trace_names AS n WHERE n.trace_id = t.id), '[]'))
 $$;
 
--- A page of the traces of which one more than the limit was found. It ends early when
--- they exceed page_bytes_v1: their data is stored compressed, so what a trace takes
--- shows when it is unpacked, one at a time. p_places is what is shown of each besides.
+-- Builds a page from the ids of up to p_limit + 1 traces. The page ends early when it exceeds
+-- page_bytes_v1. Trace data is stored compressed, so rows are decompressed and measured one at a
+-- time. p_places holds extra members for each trace.
 CREATE OR REPLACE FUNCTION queen.trace_page_v1(p_ids UUID[], p_marks TEXT[], p_limit BIGINT, p_places JSONB[] DEFAULT NULL)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -49,14 +49,13 @@ BEGIN
         v_rows := v_rows || v_row;
     END LOOP;
     IF cardinality(p_ids) > v_n THEN
-        v_rows := v_rows || 'null'::JSONB; -- says that there is a next page
+        v_rows := v_rows || 'null'::JSONB; -- makes page_v1 report a next page
     END IF;
     RETURN queen.page_v1('traces', v_rows, p_marks, v_n);
 END
 $$;
 
--- The traces of one message, oldest first. A partition of another tenant answers
--- like one without traces.
+-- Lists the traces of one message, oldest first. Another tenant's partition appears to have none.
 CREATE OR REPLACE FUNCTION queen.get_message_traces_v1(
     p_partition_id   UUID,
     p_transaction_id TEXT,
@@ -70,14 +69,14 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    v_at    TIMESTAMPTZ := COALESCE(queen.page_mark_at_v1(p_after, 'UUID'), '-infinity');
-    v_id    UUID := COALESCE(queen.page_mark_rest_v1(p_after), '00000000-0000-0000-0000-000000000000');
-    v_ids   UUID[];
-    v_marks TEXT[];
+    v_at     TIMESTAMPTZ := COALESCE(queen.page_mark_at_v1(p_after, 'UUID'), '-infinity');
+    v_id     UUID := COALESCE(queen.page_mark_rest_v1(p_after), '00000000-0000-0000-0000-000000000000');
+    v_ids    UUID[];
+    v_tokens TEXT[];
 BEGIN
     SELECT array_agg(x.id ORDER BY x.created_at, x.id),
            array_agg(queen.page_mark_v1(x.created_at, x.id::TEXT) ORDER BY x.created_at, x.id)
-    INTO v_ids, v_marks
+    INTO v_ids, v_tokens
     FROM (
         SELECT t.created_at, t.id FROM queen.message_traces AS t
         WHERE t.partition_id = p_partition_id AND t.transaction_id = p_transaction_id
@@ -89,11 +88,11 @@ BEGIN
         ORDER BY t.created_at, t.id
         LIMIT p_limit + 1
     ) AS x;
-    RETURN queen.trace_page_v1(v_ids, v_marks, p_limit);
+    RETURN queen.trace_page_v1(v_ids, v_tokens, p_limit);
 END
 $$;
 
--- The traces that carry a name, oldest first. total counts all of them.
+-- Lists the traces that have a given name, oldest first. total counts all pages.
 CREATE OR REPLACE FUNCTION queen.get_traces_by_name_v1(
     p_trace_name TEXT,
     p_limit      INT DEFAULT 100,
@@ -112,7 +111,7 @@ DECLARE
     v_total  BIGINT;
     v_ids    UUID[];
     v_places JSONB[];
-    v_marks  TEXT[];
+    v_tokens TEXT[];
 BEGIN
     SELECT count(*) INTO v_total
     FROM queen.message_trace_names AS n
@@ -124,11 +123,11 @@ BEGIN
     SELECT array_agg(x.id ORDER BY x.created_at, x.id),
            array_agg(jsonb_build_object(
                'transaction_id', x.transaction_id, 'partition_id', x.partition_id, 'queue_name', x.queue,
-               'partition_name', x.lane, 'message_payload', NULL) ORDER BY x.created_at, x.id),
+               'partition_name', x.partition_name, 'message_payload', NULL) ORDER BY x.created_at, x.id),
            array_agg(queen.page_mark_v1(x.created_at, x.id::TEXT) ORDER BY x.created_at, x.id)
-    INTO v_ids, v_places, v_marks
+    INTO v_ids, v_places, v_tokens
     FROM (
-        SELECT t.created_at, t.id, t.transaction_id, t.partition_id, q.name AS queue, p.name AS lane
+        SELECT t.created_at, t.id, t.transaction_id, t.partition_id, q.name AS queue, p.name AS partition_name
         FROM queen.message_trace_names AS n
         JOIN queen.message_traces AS t ON t.id = n.trace_id
         JOIN queen.log_partitions AS p ON p.id = t.partition_id
@@ -137,13 +136,12 @@ BEGIN
         ORDER BY t.created_at, t.id
         LIMIT p_limit + 1 OFFSET p_offset
     ) AS x;
-    RETURN queen.trace_page_v1(v_ids, v_marks, p_limit, v_places) || jsonb_build_object(
+    RETURN queen.trace_page_v1(v_ids, v_tokens, p_limit, v_places) || jsonb_build_object(
         'total', v_total, 'pagination', jsonb_build_object('limit', p_limit, 'offset', p_offset));
 END
 $$;
 
--- The names that traces carry, the most recently seen first. total counts all of
--- them.
+-- Lists trace names, most recently seen first. total counts all pages.
 CREATE OR REPLACE FUNCTION queen.get_available_trace_names_v1(
     p_limit  INT DEFAULT 50,
     p_offset INT DEFAULT 0,
@@ -156,11 +154,11 @@ SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 DECLARE
-    v_at    TIMESTAMPTZ := COALESCE(queen.page_mark_at_v1(p_after, '.+'), 'infinity');
-    v_name  TEXT := COALESCE(queen.page_mark_rest_v1(p_after), '');
-    v_total BIGINT;
-    v_rows  JSONB[];
-    v_marks TEXT[];
+    v_at     TIMESTAMPTZ := COALESCE(queen.page_mark_at_v1(p_after, '.+'), 'infinity');
+    v_name   TEXT := COALESCE(queen.page_mark_rest_v1(p_after), '');
+    v_total  BIGINT;
+    v_rows   JSONB[];
+    v_tokens TEXT[];
 BEGIN
     WITH names AS MATERIALIZED (
         SELECT n.trace_name COLLATE "C" AS name, count(*) AS traces, count(DISTINCT t.transaction_id) AS messages,
@@ -181,9 +179,9 @@ BEGIN
            array_agg(jsonb_build_object('trace_name', x.name, 'trace_count', x.traces, 'message_count', x.messages,
                'last_seen', queen.iso_ms_v1(x.seen)) ORDER BY x.seen DESC, x.name),
            array_agg(queen.page_mark_v1(x.seen, x.name) ORDER BY x.seen DESC, x.name)
-    INTO v_total, v_rows, v_marks
+    INTO v_total, v_rows, v_tokens
     FROM page AS x;
-    RETURN queen.page_v1('trace_names', v_rows, v_marks, p_limit) || jsonb_build_object(
+    RETURN queen.page_v1('trace_names', v_rows, v_tokens, p_limit) || jsonb_build_object(
         'total', v_total, 'pagination', jsonb_build_object('limit', p_limit, 'offset', p_offset));
 END
 $$;

@@ -1,11 +1,10 @@
--- The rows of queen.stats above the queues, and the readers of all of them.
+-- Statistics rollups by namespace, by task and for the system, and the functions that read them.
 --
--- Locks: the rollup, which comes after the rows of the queues, takes the row of the
--- system first and waits for it, so that of two refreshes at once one makes its
--- rollups after the other: they need not see the same labels, and each would wait for
--- a row that the other has removed. The readers take none beyond those of a SELECT.
--- Re-applying is safe: CREATE OR REPLACE, and the setting of a table made before
--- it had one, which takes SHARE UPDATE EXCLUSIVE and stops no reader or writer.
+-- Locks: the rollup runs after the queue rows are written. It first waits for the system row, which
+-- serialises concurrent rollups. Two refreshes may see different labels, and each could otherwise
+-- wait for a row that the other has deleted. Readers take only the locks of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE, and a fillfactor that is set only where it is missing.
+-- Setting it takes SHARE UPDATE EXCLUSIVE, which blocks no reader or writer.
 
 DO $$
 BEGIN
@@ -18,9 +17,9 @@ BEGIN
 END
 $$;
 
--- Messages per second between two refreshes: 0 without an earlier one, within 3 s
--- of it (too short to say anything), and when the figure shrank, as after a
--- sweep of the retention.
+-- Returns messages per second between two refreshes. The rate is 0 if there is no earlier refresh,
+-- if they are less than 3 s apart (too short to be meaningful), or if the count fell, as it does
+-- after retention.
 CREATE OR REPLACE FUNCTION queen.stats_rate_v1(p_now BIGINT, p_before BIGINT, p_at TIMESTAMPTZ, p_before_at TIMESTAMPTZ)
 RETURNS DOUBLE PRECISION
 LANGUAGE sql IMMUTABLE
@@ -30,13 +29,13 @@ AS $$
         ELSE 0 END
 $$;
 
--- Recomputes the rows of the namespaces and tasks of each tenant and of the whole
--- system from those of the queues, and removes those of labels that no queue has
--- any more. A queue without a label counts under the empty one. child_count is the
--- number of queues, of the system that of its partitions. Lag figures are those of
--- the queues that have something pending. The previous values are the sums of the
--- queues' own, so that a deleted or relabelled queue makes no rate.
--- Answers how many rows of each kind there are.
+-- Recomputes the namespace, task and system rows from the queue rows, and deletes the rows of
+-- labels that no queue has any longer. Returns the number of rows of each kind.
+--
+-- A queue without a label counts under the empty label. child_count is the number of queues, or of
+-- partitions for the system row. Lag statistics cover only queues with pending messages. The prev_
+-- values are summed from the queues, so that deleting or relabelling a queue does not show up as a
+-- rate.
 CREATE OR REPLACE FUNCTION queen.log_stats_rollup_v1(p_partitions BIGINT)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -76,7 +75,7 @@ BEGIN
             ('task', q.tenant_id || ':' || COALESCE(q.task, ''), q.tenant_id, NULL, COALESCE(q.task, '')),
             ('system', 'global', '00000000-0000-0000-0000-000000000001', NULL, NULL)
         ) AS l (kind, key, tenant, namespace, task)
-        -- The system has a row also when there is no queue.
+        -- The system row is written even when there are no queues.
         WHERE q.stat_key IS NOT NULL OR l.kind = 'system'
         GROUP BY l.kind, l.key, l.tenant, l.namespace, l.task
     ),
@@ -130,7 +129,7 @@ BEGIN
 END
 $$;
 
--- Age of the reconciled figures in whole seconds, -1 before the first refresh.
+-- Returns the age of the last refresh in whole seconds, or -1 before the first.
 CREATE OR REPLACE FUNCTION queen.stats_age_v1()
 RETURNS BIGINT
 LANGUAGE sql STABLE
@@ -142,8 +141,8 @@ AS $$
     ), -1)
 $$;
 
--- The queues of a tenant grouped by one of their labels, p_kind namespace or task, by
--- name. Queues and partitions are live, the messages are reconciled figures.
+-- Groups a tenant's queues by the label p_kind (namespace or task), in label order. Queue and
+-- partition counts are live; message counts come from the last refresh.
 CREATE OR REPLACE FUNCTION queen.stats_by_label_v1(p_kind TEXT, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -166,7 +165,7 @@ AS $$
         AND s.consumer_group = '__QUEUE_MODE__'
 $$;
 
--- Namespaces of a tenant; queues without one are under the empty text.
+-- Lists a tenant's namespaces. Queues without one appear under the empty string.
 CREATE OR REPLACE FUNCTION queen.get_namespaces_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
@@ -176,7 +175,7 @@ AS $$
     SELECT jsonb_build_object('namespaces', queen.stats_by_label_v1('namespace', p_tenant))
 $$;
 
--- Tasks of a tenant, likewise.
+-- Lists a tenant's tasks. Queues without one appear under the empty string.
 CREATE OR REPLACE FUNCTION queen.get_tasks_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
@@ -186,9 +185,9 @@ AS $$
     SELECT jsonb_build_object('tasks', queen.stats_by_label_v1('task', p_tenant))
 $$;
 
--- Reconciled figures of the queues of one tenant, by name. Filter keys, all
--- optional: queue, namespace, task (exact; an empty text does not filter), limit (100),
--- offset (0), _tenant.
+-- Lists a tenant's queues by name with the statistics of the last refresh. The optional filter keys
+-- are queue, namespace, task (exact matches; an empty string does not filter), limit (100), offset
+-- (0) and _tenant.
 CREATE OR REPLACE FUNCTION queen.get_status_queues_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -230,8 +229,8 @@ BEGIN
 END
 $$;
 
--- How far the queues of a tenant are behind, in seconds and in messages; those that have
--- nothing pending do not count. NULL for all queues.
+-- Summarises the lag of a tenant's queues in seconds and in messages, ignoring queues with nothing
+-- pending. A NULL tenant means all queues.
 CREATE OR REPLACE FUNCTION queen.stats_lag_v1(p_tenant UUID)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -248,9 +247,8 @@ AS $$
       AND (p_tenant IS NULL OR s.tenant_id = p_tenant)
 $$;
 
--- The reconciled part of the overview of a tenant: what its queues add up to, how far
--- they are behind, and how many messages a second came and went between the last two
--- refreshes.
+-- Returns the part of a tenant's overview that comes from the refresh: the totals and lag of its
+-- queues, and the message rates between the last two refreshes.
 CREATE OR REPLACE FUNCTION queen.get_stats_overview_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
@@ -275,12 +273,12 @@ AS $$
     WHERE s.stat_type = 'queue' AND s.consumer_group = '__QUEUE_MODE__' AND s.tenant_id = p_tenant
 $$;
 
--- The overview of a tenant. That of the default one tells of the whole installation: it
--- counts all queues, and its messages are what was ever pushed (total), acknowledged
--- (completed) and refused (failed), by the counters that outlive the messages, which are
--- no less than what is there. Messages a second are those of the last five minutes. Other
--- tenants have the reconciled figures of their own queues. In PL/pgSQL, since the
--- counters come with a later file.
+-- Returns a tenant's overview, with message rates over the last five minutes.
+--
+-- The default tenant sees the whole installation. Its total, completed and failed counts are
+-- lifetime counters of pushes, successful acks and rejected acks, and are never below the stored
+-- counts. Other tenants see the refreshed statistics of their own queues. The function is PL/pgSQL
+-- because the counter tables are created by a later file.
 CREATE OR REPLACE FUNCTION queen.get_overview_v1(
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
 )
@@ -324,7 +322,7 @@ BEGIN
 END
 $$;
 
--- Messages a second of what five minutes have seen.
+-- Converts five-minute counts to messages per second.
 CREATE OR REPLACE FUNCTION queen.overview_throughput_v1(p_pushed NUMERIC, p_acked NUMERIC)
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE

@@ -14,12 +14,12 @@
 -- Re-applying is safe: tables and indexes are create-only, the trigger is attached
 -- only when absent, and CREATE OR REPLACE keeps every signature.
 
--- One row per replica and flush: what it has counted since its last one. The lag is
--- the age of messages when they were delivered. Pops that found nothing are among
--- the pop requests. An ack failed when it was refused, whatever it reported.
+-- One row per replica and flush, with the counts since its previous flush. Lag is the age of
+-- messages at delivery. pop_requests includes empty pops. ack_failed counts acks that the broker
+-- rejected, whatever status they reported.
 CREATE TABLE IF NOT EXISTS queen.worker_metrics (
     id                    BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
-    flush_id              UUID NOT NULL UNIQUE, -- of the caller: a repeated flush is found by it
+    flush_id              UUID NOT NULL UNIQUE, -- chosen by the caller, to detect a repeated flush
     service               TEXT NOT NULL,
     hostname              TEXT NOT NULL,
     worker_id             INTEGER NOT NULL DEFAULT 0,
@@ -44,12 +44,12 @@ CREATE TABLE IF NOT EXISTS queen.worker_metrics (
     max_event_loop_lag_ms DOUBLE PRECISION,
     db_connections        INTEGER NOT NULL, -- in use at the flush
     free_slots            INTEGER NOT NULL, -- idle at the flush
-    parked                INTEGER NOT NULL  -- pops that wait, at the flush
+    parked                INTEGER NOT NULL  -- waiting pops at the flush
 );
 
 CREATE INDEX IF NOT EXISTS idx_worker_metrics_captured_at ON queen.worker_metrics (captured_at);
 
--- Lifetime totals of the installation: one row, which outlives the purge.
+-- Lifetime totals of the installation, in one row that is never purged.
 CREATE TABLE IF NOT EXISTS queen.worker_metrics_summary (
     scope         TEXT PRIMARY KEY,
     push_requests BIGINT NOT NULL,
@@ -66,9 +66,9 @@ CREATE TABLE IF NOT EXISTS queen.worker_metrics_summary (
     updated_at    TIMESTAMPTZ NOT NULL DEFAULT now()
 ) WITH (fillfactor = 50);
 
--- One row per replica and flush: the state of the process. Leaves of the document:
--- cpu.user_us, cpu.system_us (per cent of one processor, times 100),
--- memory.rss_bytes, database.pool_size, pool_idle, pool_active, uptime_seconds.
+-- One row per replica and flush with the state of the process. metrics holds cpu.user_us and
+-- cpu.system_us (per cent of one processor, times 100), memory.rss_bytes, database.pool_size,
+-- pool_idle and pool_active, and uptime_seconds.
 CREATE TABLE IF NOT EXISTS queen.system_metrics (
     id          BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
     service     TEXT NOT NULL,
@@ -81,9 +81,9 @@ CREATE TABLE IF NOT EXISTS queen.system_metrics (
 
 CREATE INDEX IF NOT EXISTS idx_system_metrics_captured_at ON queen.system_metrics (captured_at);
 
--- One row per queue and minute, over all replicas. parked_count is the mean number
--- of pops that waited during the minute: a flush adds what it saw, weighted by the
--- part of the minute that it stands for.
+-- One row per queue and minute, summed over all replicas. parked_count is the mean number of
+-- waiting pops during the minute; each flush adds its sample, weighted by the part of the minute
+-- that it covers.
 CREATE TABLE IF NOT EXISTS queen.queue_lag_metrics (
     bucket_time        TIMESTAMPTZ NOT NULL,
     queue_id           UUID NOT NULL REFERENCES queen.queues (id) ON DELETE CASCADE,
@@ -101,7 +101,7 @@ CREATE TABLE IF NOT EXISTS queen.queue_lag_metrics (
     parked_count       DOUBLE PRECISION NOT NULL DEFAULT 0,
     partitions_created BIGINT NOT NULL DEFAULT 0,
     partitions_deleted BIGINT NOT NULL DEFAULT 0,
-    partition_count    BIGINT, -- of the last refresh of queen.stats; NULL before the first
+    partition_count    BIGINT, -- from the last statistics refresh; NULL before the first
     updated_at         TIMESTAMPTZ NOT NULL DEFAULT now(),
     UNIQUE (bucket_time, queue_id)
 ) WITH (fillfactor = 80);
@@ -121,10 +121,10 @@ CREATE TABLE IF NOT EXISTS queen.queue_parked_replica (
 
 CREATE INDEX IF NOT EXISTS idx_queue_parked_replica_queue ON queen.queue_parked_replica (queue_id, bucket_time);
 
--- Partitions created and deleted, as they happen: whoever creates a partition must not
--- wait for whoever creates another one of the queue. metrics_fold_partitions_v1
--- moves the rows on. No foreign key, which would lock the queue; no index, as every
--- reader takes all.
+-- An append-only record of created and deleted partitions, so that transactions creating partitions
+-- in one queue do not contend on a counter row. metrics_fold_partitions_v1 moves the rows into
+-- queue_lag_metrics. There is no foreign key, which would lock the queue, and no index, because
+-- readers take all rows.
 CREATE TABLE IF NOT EXISTS queen.partition_events (
     bucket_time TIMESTAMPTZ NOT NULL,
     queue_id    UUID NOT NULL,
@@ -136,8 +136,8 @@ CREATE TABLE IF NOT EXISTS queen.partition_events (
     autovacuum_vacuum_cost_delay = 0
 );
 
--- The trigger functions of 020. Statement triggers: a statement that creates many
--- partitions of a queue writes one row.
+-- The trigger functions that 020_log_partition_counters.sql attaches. They run per statement, so
+-- creating many partitions of a queue writes one row.
 CREATE OR REPLACE FUNCTION queen.count_partitions_created_v1()
 RETURNS TRIGGER
 LANGUAGE plpgsql
@@ -208,14 +208,13 @@ BEGIN
 END
 $$;
 
--- Adds what one replica has counted per queue to the current minute. Rows name
--- their queue by tenant and name, or by the id of one of its partitions; both may
--- occur for the same queue. What names none, because it is gone, is skipped.
--- Answers how many queues were written.
+-- Adds one replica's per-queue counts to the current minute and returns the number of queues
+-- written. A row identifies its queue by tenant and name or by a partition id, and both forms may
+-- occur for the same queue. Rows of deleted queues are skipped.
 --
--- Keys of a row: tenant, queue or partition; push_requests, push_messages,
--- pop_requests, pop_messages, pop_empty, lag_us (the sum over the messages),
--- max_lag_us, ack_requests, ack_success, ack_failed, transactions, parked.
+-- The keys of a row are tenant and queue, or partition, and push_requests, push_messages,
+-- pop_requests, pop_messages, pop_empty, lag_us (summed over the messages), max_lag_us,
+-- ack_requests, ack_success, ack_failed, transactions and parked.
 CREATE OR REPLACE FUNCTION queen.metrics_flush_queues_v1(
     p_hostname    TEXT,
     p_worker_id   INTEGER,
@@ -229,11 +228,11 @@ SET enable_seqscan = off
 AS $$
 DECLARE
     v_bucket TIMESTAMPTZ := date_trunc('minute', now());
-    -- A flush stands for a part of the minute; one that is late for all of it.
+    -- The fraction of the minute that this flush covers, at most 1.
     v_share  DOUBLE PRECISION := least(greatest(p_interval_ms, 0) / 60000.0, 1);
     v_rows   INTEGER;
 BEGIN
-    WITH told AS MATERIALIZED (
+    WITH reported AS MATERIALIZED (
         SELECT COALESCE(q.id, p.queue_id) AS queue_id, t.*
         FROM jsonb_to_recordset(p_queues) AS t (
             tenant UUID, queue TEXT, partition UUID, push_requests BIGINT, push_messages BIGINT,
@@ -249,7 +248,7 @@ BEGIN
                CASE WHEN sum(t.pop_messages) > 0 THEN max(t.max_lag_us) / 1000.0 END AS max_lag_ms,
                sum(t.ack_requests) AS ack_requests, sum(t.ack_success) AS ack_success, sum(t.ack_failed) AS ack_failed,
                sum(t.transactions) AS transactions, sum(t.parked) * v_share AS parked_count
-        FROM told AS t
+        FROM reported AS t
         WHERE t.queue_id IS NOT NULL
         GROUP BY t.queue_id
     ), present AS MATERIALIZED (
@@ -289,7 +288,7 @@ BEGIN
         INSERT INTO queen.queue_parked_replica AS r (bucket_time, queue_id, hostname, worker_id, parked_count)
         SELECT v_bucket, s.queue_id, p_hostname, p_worker_id, s.parked_count
         FROM sums AS s
-        JOIN written AS w ON w.queue_id = s.queue_id -- so that it comes second
+        JOIN written AS w ON w.queue_id = s.queue_id -- makes this insert run second
         WHERE s.parked_count > 0
         ORDER BY s.queue_id
         ON CONFLICT (bucket_time, queue_id, hostname, worker_id) DO UPDATE SET
@@ -300,14 +299,12 @@ BEGIN
 END
 $$;
 
--- Writes what one replica has counted since its last flush, all of it or nothing.
--- A call whose answer was lost is repeated with the same p_flush, and then changes
--- nothing when the first one was carried out.
+-- Atomically writes one replica's counts since its last flush. If the response is lost, the caller
+-- retries with the same p_flush, which changes nothing if the first call committed.
 --
--- Keys of p_worker: those of worker_metrics from push_requests to db_errors, lag_us
--- (the sum over the messages), max_lag_us, avg_event_loop_lag_ms and
--- max_event_loop_lag_ms (null where there is no sample), db_connections, free_slots,
--- parked.
+-- p_worker holds the worker_metrics columns from push_requests to db_errors, and lag_us (summed
+-- over the messages), max_lag_us, avg_event_loop_lag_ms and max_event_loop_lag_ms (null without a
+-- sample), db_connections, free_slots and parked.
 CREATE OR REPLACE FUNCTION queen.metrics_flush_v1(
     p_flush       UUID,
     p_service     TEXT,
@@ -332,7 +329,7 @@ BEGIN
     v_queues := queen.metrics_flush_queues_v1(p_hostname, p_worker_id, p_interval_ms, p_queues);
     INSERT INTO queen.system_metrics (service, hostname, worker_id, port, metrics)
     VALUES (p_service, p_hostname, p_worker_id, p_port, p_system);
-    -- Last, since its trigger locks the row that all replicas share.
+    -- This insert comes last because its trigger locks the row that all replicas share.
     INSERT INTO queen.worker_metrics (
         flush_id, service, hostname, worker_id, port, pid, interval_ms,
         push_requests, push_messages, pop_requests, pop_messages, pop_empty,
@@ -350,15 +347,14 @@ BEGIN
         db_connections INTEGER, free_slots INTEGER, parked INTEGER)
     ON CONFLICT (flush_id) DO NOTHING;
     IF NOT FOUND THEN
-        RAISE EXCEPTION 'QMETRICS flush % is being made by an earlier call', p_flush USING ERRCODE = '40001';
+        RAISE EXCEPTION 'QMETRICS flush % is already being written by another call', p_flush USING ERRCODE = '40001';
     END IF;
     RETURN v_queues;
 END
 $$;
 
--- Moves at most p_max_rows partition events to the minutes of their queues, and
--- answers how many it took. Those of queues that are gone are dropped. Callers at
--- the same time share the rows.
+-- Moves up to p_max_rows partition events into queue_lag_metrics and returns how many it took.
+-- Events of deleted queues are dropped. Concurrent callers take different rows.
 CREATE OR REPLACE FUNCTION queen.metrics_fold_partitions_v1(p_max_rows INTEGER)
 RETURNS INTEGER
 LANGUAGE plpgsql
@@ -396,8 +392,8 @@ BEGIN
 END
 $$;
 
--- Deletes what was recorded before p_cutoff, at most p_max_rows of each table, so
--- that none of them waits for another's backlog. Answers how many rows went.
+-- Deletes metrics recorded before p_cutoff and returns the number of rows deleted. The limit
+-- p_max_rows applies per table, so that one table's backlog does not delay the others.
 CREATE OR REPLACE FUNCTION queen.metrics_purge_v1(p_cutoff TIMESTAMPTZ, p_max_rows INTEGER)
 RETURNS BIGINT
 LANGUAGE plpgsql
@@ -438,7 +434,7 @@ BEGIN
 END
 $$;
 
--- The same for the state of the processes.
+-- Like metrics_purge_v1, for system_metrics.
 CREATE OR REPLACE FUNCTION queen.system_metrics_purge_v1(p_cutoff TIMESTAMPTZ, p_max_rows INTEGER)
 RETURNS BIGINT
 LANGUAGE plpgsql
@@ -457,7 +453,7 @@ BEGIN
 END
 $$;
 
--- How many rows both would delete if they were not bounded.
+-- Returns how many rows the two purge functions would delete without a limit.
 CREATE OR REPLACE FUNCTION queen.metrics_purge_forecast_v1(p_cutoff TIMESTAMPTZ)
 RETURNS BIGINT
 LANGUAGE sql STABLE
@@ -469,9 +465,9 @@ AS $$
          + (SELECT count(*) FROM queen.system_metrics AS s WHERE s.captured_at < p_cutoff)
 $$;
 
--- What the replicas have counted, in points of p_minutes. p_hostname and p_worker filter
--- where they are not NULL. Gauges are those of brokers, and NULL where none has written:
--- the pool of a maintainer says nothing about requests.
+-- Sums the replicas' counts into buckets of p_minutes. p_hostname and p_worker filter unless they
+-- are NULL. Gauges cover only brokers, because a maintainer's pool says nothing about requests, and
+-- are NULL if no broker reported.
 CREATE OR REPLACE FUNCTION queen.worker_points_v1(
     p_from TIMESTAMPTZ, p_to TIMESTAMPTZ, p_minutes INTEGER, p_hostname TEXT DEFAULT NULL, p_worker INTEGER DEFAULT NULL
 )
@@ -519,10 +515,10 @@ BEGIN
 END
 $$;
 
--- The points of throughput of the whole installation, oldest first. Filter keys, all
--- optional: from, to, queue, namespace, task, hostname, workerId, _tenant. An empty text does
--- not filter. With a queue or a label the figures of messages are those of its
--- queues, over all replicas; what tells of health stays that of the replicas.
+-- Returns the throughput series of the installation, oldest first. The optional filter keys are
+-- from, to, queue, namespace, task, hostname, workerId and _tenant; an empty string does not
+-- filter. A queue or label filter restricts the message counts to those queues, summed over all
+-- replicas. The health values always describe the replicas.
 CREATE OR REPLACE FUNCTION queen.throughput_points_v1(p_filters JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -585,8 +581,8 @@ BEGIN
 END
 $$;
 
--- The replicas that have written within a window, by host name: what they counted in it,
--- and their last gauges.
+-- Lists the replicas that flushed within a window, by host name, with their counts in the window
+-- and their latest gauges.
 CREATE OR REPLACE FUNCTION queen.worker_list_v1(
     p_from TIMESTAMPTZ, p_to TIMESTAMPTZ, p_hostname TEXT DEFAULT NULL, p_worker INTEGER DEFAULT NULL
 )
@@ -597,14 +593,14 @@ AS $$
                'hostname', r.hostname, 'workerId', r.worker_id, 'service', r.service, 'port', r.port, 'pid', (r.last ->> 'pid')::INTEGER,
                'lastSeen', queen.iso_ms_v1(r.seen),
                'pushMessages', r.pushed, 'popMessages', r.popped, 'ackMessages', r.acked, 'messagesProcessed', r.pushed + r.popped,
-               'ackFailed', r.refused, 'dbErrors', r.errors,
+               'ackFailed', r.rejected, 'dbErrors', r.errors,
                'avgEventLoopLagMs', round(r.avg_loop::NUMERIC, 3), 'maxEventLoopLagMs', round(r.max_loop::NUMERIC, 3),
                'dbConnections', (r.last ->> 'used')::INTEGER, 'freeSlots', (r.last ->> 'free')::INTEGER, 'parked', (r.last ->> 'parked')::INTEGER
            ) ORDER BY r.hostname COLLATE "C", r.service, r.port, r.worker_id), '[]')
     FROM (
         SELECT w.service, w.hostname, w.worker_id, w.port, max(w.captured_at) AS seen,
                sum(w.push_messages) AS pushed, sum(w.pop_messages) AS popped, sum(w.ack_success) AS acked,
-               sum(w.ack_failed) AS refused, sum(w.db_errors) AS errors,
+               sum(w.ack_failed) AS rejected, sum(w.db_errors) AS errors,
                avg(w.avg_event_loop_lag_ms) AS avg_loop, max(w.max_event_loop_lag_ms) AS max_loop,
                (array_agg(jsonb_build_object('pid', w.pid, 'used', w.db_connections, 'free', w.free_slots, 'parked', w.parked)
                    ORDER BY w.captured_at DESC))[1] AS last
@@ -616,9 +612,8 @@ AS $$
     ) AS r
 $$;
 
--- What the installation has done over time, the replicas and the queues that have done
--- it, and all of it added up. Filter keys as in throughput_points_v1. Of the queues the
--- thousand busiest ones are listed.
+-- Returns the throughput series, the replicas, the 1000 busiest queues and the totals. The filter
+-- keys are as in throughput_points_v1.
 CREATE OR REPLACE FUNCTION queen.get_worker_metrics_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -627,7 +622,7 @@ SET jit = off
 AS $$
 DECLARE
     c_queues  CONSTANT INTEGER := 1000;
-    c_whole   CONSTANT INTEGER := 5256000; -- ten years: one point of all
+    c_whole   CONSTANT INTEGER := 5256000; -- ten years in minutes: a single bucket
     v_tenant  UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
     v_points  JSONB := queen.throughput_points_v1(p_filters);
     v_window  RECORD;
@@ -636,13 +631,13 @@ DECLARE
 BEGIN
     SELECT w.* INTO v_window FROM queen.metrics_window_v1(p_filters) AS w;
     SELECT COALESCE(jsonb_agg(jsonb_build_object(
-               'queueName', q.name, 'pushMessages', s.pushed, 'popMessages', s.popped, 'ackMessages', s.acked, 'ackFailed', s.refused,
+               'queueName', q.name, 'pushMessages', s.pushed, 'popMessages', s.popped, 'ackMessages', s.acked, 'ackFailed', s.rejected,
                'avgLagMs', round((s.lag_sum / NULLIF(s.popped, 0)::DOUBLE PRECISION)::NUMERIC, 2), 'maxLagMs', round(s.max_lag::NUMERIC, 2)
            ) ORDER BY s.pushed + s.popped DESC, q.name COLLATE "C"), '[]')
     INTO v_queues
     FROM (
         SELECT p.r_queue_id AS id, sum(p.r_push_messages) AS pushed, sum(p.r_pop_messages) AS popped, sum(p.r_ack_success) AS acked,
-               sum(p.r_ack_failed) AS refused, sum(p.r_lag_sum) AS lag_sum, max(p.r_max_lag_ms) AS max_lag
+               sum(p.r_ack_failed) AS rejected, sum(p.r_lag_sum) AS lag_sum, max(p.r_max_lag_ms) AS max_lag
         FROM queen.queue_points_v1(v_tenant, v_window.r_from, v_window.r_to, c_whole, NULLIF(p_filters ->> 'queue', '')) AS p
         GROUP BY p.r_queue_id
         ORDER BY sum(p.r_push_messages) + sum(p.r_pop_messages) DESC, p.r_queue_id
@@ -661,7 +656,7 @@ BEGIN
 END
 $$;
 
--- A gauge of one process over a part of the time.
+-- Formats the average, minimum, maximum and last value of a gauge.
 CREATE OR REPLACE FUNCTION queen.gauge_figures_v1(
     p_avg DOUBLE PRECISION, p_min DOUBLE PRECISION, p_max DOUBLE PRECISION, p_last JSONB
 )
@@ -671,9 +666,9 @@ AS $$
     SELECT jsonb_build_object('avg', round(p_avg::NUMERIC, 2), 'min', p_min, 'max', p_max, 'last', p_last)
 $$;
 
--- The state of the processes over time, by host name. Filter keys, all optional: from,
--- to, hostname, workerId. There is no thread pool, and processes share nothing but the
--- database: what readers expect of either is null or 0.
+-- Returns the process metrics over time, by host name. The optional filter keys are from, to,
+-- hostname and workerId. threadpool and shared_state exist for compatibility and are null or 0,
+-- because there is no thread pool and no shared state.
 CREATE OR REPLACE FUNCTION queen.get_system_metrics_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -703,8 +698,8 @@ BEGIN
         WHERE m.captured_at >= v_window.r_from AND m.captured_at <= v_window.r_to
           AND (v_host IS NULL OR m.hostname = v_host)
           AND (v_worker IS NULL OR m.worker_id = v_worker)
-        OFFSET 0 -- so that each leaf is taken out once, not for each of its figures
-    ), gathered AS (
+        OFFSET 0 -- extracts each value once rather than once per aggregate
+    ), grouped AS (
         SELECT s.service, s.hostname, s.worker_id, s.port, s.bucket, (array_agg(s.metrics ORDER BY s.captured_at DESC))[1] AS last,
                avg(s.cpu_user) AS cpu_user_avg, min(s.cpu_user) AS cpu_user_min, max(s.cpu_user) AS cpu_user_max,
                avg(s.cpu_system) AS cpu_system_avg, min(s.cpu_system) AS cpu_system_min, max(s.cpu_system) AS cpu_system_max,
@@ -730,7 +725,7 @@ BEGIN
                    'threadpool', NULL,
                    'shared_state', '{"enabled": false, "queue_config_cache": {"size": 0, "hits": 0, "misses": 0},
                        "transport": {"sent": 0, "received": 0, "dropped": 0}}'::JSONB) AS metrics
-        FROM gathered AS g
+        FROM grouped AS g
     ), replicas AS (
         SELECT p.hostname, p.port, count(*) AS points, jsonb_build_object(
                    'hostname', p.hostname, 'port', p.port, 'workerId', p.worker_id, 'service', p.service,

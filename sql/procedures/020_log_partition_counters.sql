@@ -1,18 +1,12 @@
--- Attaches the counters of created and deleted partitions to queen.log_partitions,
--- which exists since 001, with the functions of 019.
+-- Attaches the triggers that count created and deleted partitions to queen.log_partitions. Their
+-- functions are in 019_worker_metrics.sql. They are statement triggers with transition tables, so
+-- cascades and cleanup are counted like any other deletion.
 --
--- Locks: none where the triggers exist. Attaching one takes SHARE ROW EXCLUSIVE on
--- the hottest table of the engine, and dropping it ACCESS EXCLUSIVE; done at every
--- boot, that would hold up all pushes behind each rolling restart. So re-applying
--- changes nothing: a changed function body takes effect without touching the
--- table, a changed definition needs a drop by hand.
---
--- Statement triggers with transition tables, which count a cascade and the cleanup
--- like any other deletion. Measured (PostgreSQL 15, two cores, fsync off), least of
--- several runs, microseconds per created partition without and with the trigger:
---
---   100,000 partitions by one statement   10.8   12.1
---   20,000 partitions, one statement each 16.6   28.8
+-- Locks: none when the triggers exist. Creating one takes SHARE ROW EXCLUSIVE on the busiest table,
+-- and dropping one takes ACCESS EXCLUSIVE; doing so at every start would stall pushes during each
+-- rolling restart.
+-- Re-applying therefore changes nothing. A new function body takes effect without touching the
+-- table, but a new trigger definition needs a manual drop.
 
 DO $$
 BEGIN

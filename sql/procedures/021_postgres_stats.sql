@@ -1,10 +1,10 @@
--- What PostgreSQL knows about itself.
+-- PostgreSQL's own statistics, for the management API.
 --
--- Locks: none beyond those of a SELECT on views of statistics; the sizes of relations take
--- ACCESS SHARE on each of them for the moment. Re-applying is safe: CREATE OR REPLACE
--- only.
+-- Locks: those of a SELECT on the statistics views. Reading relation sizes briefly takes ACCESS
+-- SHARE on each relation.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
--- Part of a whole in per cent, NULL of nothing: what nobody has read has no ratio.
+-- Returns p_part as a percentage of p_whole, or NULL if p_whole is 0.
 CREATE OR REPLACE FUNCTION queen.percentage_v1(p_part NUMERIC, p_whole NUMERIC)
 RETURNS NUMERIC
 LANGUAGE sql IMMUTABLE
@@ -12,12 +12,11 @@ AS $$
     SELECT round(100 * p_part / NULLIF(p_whole, 0), 2)
 $$;
 
--- Caches, dead rows, vacuum, sizes and long queries of the instance. Views of statistics
--- and no extension: which relation occupies the buffers is known to one only, so that
--- bufferUsage is empty. Sizes are texts, ratios per cent, or null without any reading.
--- Queries are those that have been running for more than a second, of all databases, the
--- hundred longest; the text of what other roles run is only shown to those who may
--- see it.
+-- Returns cache hit ratios, dead rows, vacuum status, sizes and long-running queries. It uses only
+-- the built-in statistics views, so bufferUsage, which would need an extension, is empty. Sizes are
+-- text, and ratios are percentages or null if there were no reads. The queries are the 100 longest,
+-- in any database, that have run for over a second. Other roles' query text is visible only with
+-- the necessary privilege.
 CREATE OR REPLACE FUNCTION queen.get_postgres_stats_v1()
 RETURNS JSONB
 LANGUAGE sql STABLE

@@ -1,9 +1,9 @@
--- What retention has deleted, over time.
+-- Reports on the messages that retention has deleted.
 --
--- Locks: none beyond those of a SELECT. Re-applying is safe: CREATE OR REPLACE
--- only.
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
--- Five figures of what was deleted, as a document.
+-- Builds the deletion counts as a JSON object.
 CREATE OR REPLACE FUNCTION queen.retention_figures_v1(
     p_by_age NUMERIC, p_completed NUMERIC, p_evicted NUMERIC, p_total NUMERIC, p_events NUMERIC
 )
@@ -14,16 +14,14 @@ AS $$
         'evictionMsgs', COALESCE(p_evicted, 0), 'totalMsgs', COALESCE(p_total, 0), 'eventCount', COALESCE(p_events, 0))
 $$;
 
--- Messages deleted by each rule, in buckets, oldest first, and over the window.
--- Filter keys, all optional: from (an hour ago), to (now), both inclusive; queue;
--- groupBy; _tenant. An empty text does not filter. Only buckets in which something was
--- deleted are listed. With groupBy (namespace, task or queue) there are rows too: the
--- totals of each label, the largest first.
+-- Returns the number of messages deleted by each rule, per bucket (oldest first) and in total. The
+-- optional filter keys are from (default an hour ago) and to (now), both inclusive, queue, groupBy
+-- and _tenant; an empty string does not filter. Buckets without deletions are omitted. groupBy
+-- (namespace, task or queue) adds "rows" with the totals per label, largest first.
 --
--- Events of partitions (types of the form __%__) carry no messages and are left
--- out. What was deleted from partitions that are gone since names no queue, and so
--- no tenant: it stays in the answers of the default tenant, whose partitions they are where
--- there is no other, but not in one for a queue.
+-- Partition events (types of the form __%__) have no messages and are ignored. History of a
+-- partition that has since been deleted has no queue or tenant. It is attributed to the default
+-- tenant, which is correct in a single-tenant installation, and is excluded by a queue filter.
 CREATE OR REPLACE FUNCTION queen.get_retention_timeseries_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -79,8 +77,8 @@ BEGIN
 END
 $$;
 
--- How many queues have windows of retention that are switched off: a call of configure
--- that leaves the switch out does that, and nothing is deleted any more.
+-- Counts the queues that have retention periods but retentionEnabled off. A configure call that
+-- omits retentionEnabled causes this, and nothing is then deleted.
 CREATE OR REPLACE FUNCTION queen.retention_switched_off_v1()
 RETURNS BIGINT
 LANGUAGE sql STABLE

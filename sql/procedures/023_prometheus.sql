@@ -1,28 +1,19 @@
--- What the scrapes of brokers and maintainers ask of the database: the totals of the
--- installation, rates and depths of queues, lag of consumer groups, and the health of
--- PostgreSQL itself.
+-- The queries behind the Prometheus endpoints of the broker and the maintainer: installation
+-- totals, queue rates and depths, consumer group lag, and the health of PostgreSQL.
 --
--- Series are bounded here, in one place: p_max_queues queues have series of their own,
--- the first that were created, so that which ones they are never changes while nothing
--- is deleted, and a new queue costs no old one its history. All others are added up
--- under the label other. Queues of one name of several tenants count as one.
+-- The number of series is bounded here. The p_max_queues oldest queues get their own series, so a
+-- new queue never displaces an existing one, and all others are summed under the label "other".
+-- Queues with the same name in different tenants count as one.
 --
--- Locks: none beyond those of a SELECT. Re-applying is safe: CREATE OR REPLACE only.
--- Nothing here needs an extension or a privilege. What a role may not see (sessions of
--- others without pg_read_all_stats, the WAL directory without pg_monitor) is missing.
+-- No extension or special privilege is needed. Values that the role may not read are omitted: other
+-- sessions need pg_read_all_stats, and the WAL directory needs pg_monitor.
 --
--- Cost, by the clock (PostgreSQL 15, two cores, otherwise idle, everything cached, 100,000
--- partitions with three groups each, all queues at work in each of five minutes):
---
---                                   200 queues   5,000 queues
---   get_prometheus_metrics_v1             6 ms          51 ms
---   queue_backlogs_v1                     1 ms          10 ms
---   group_lag_page_v1 (50,000)          170 ms         230 ms
---   database_health_v1                    1 ms           1 ms
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
 
--- Every queue with the number of its name, and with what it is shown as: its name, and
--- the same number, or other and 0. Numbers are what to group by, for comparing names in
--- the order of a language takes many times as long.
+-- Maps every queue to a number for its name (r_name) and to the series it is reported under
+-- (r_shown and r_label): its own, or 0 and "other". Callers group by the numbers, because comparing
+-- names under a locale's collation is much slower.
 CREATE OR REPLACE FUNCTION queen.queue_labels_v1(p_max_queues INTEGER)
 RETURNS TABLE (r_queue UUID, r_name BIGINT, r_shown BIGINT, r_label TEXT)
 LANGUAGE sql STABLE
@@ -39,9 +30,8 @@ AS $$
     ) AS n ON n.name = q.name::TEXT
 $$;
 
--- The most recent minute of each queue, within the last five: of its name, if several
--- tenants have it. A minute in which partitions were created or deleted and nothing
--- else happened does not count.
+-- Returns each queue's most recent minute of activity within the last five, per name if several
+-- tenants share it. A minute in which only partitions were created or deleted is ignored.
 CREATE OR REPLACE FUNCTION queen.queue_rates_v1(p_max_queues INTEGER)
 RETURNS TABLE (
     r_queue         TEXT,
@@ -93,15 +83,14 @@ BEGIN
                x.parked_count, x.avg_lag_ms, x.max_lag_ms
         FROM queen.queue_lag_metrics AS x
         WHERE x.queue_id = l.r_queue AND x.bucket_time = d.at
-        OFFSET 0 -- by the index, row by row
+        OFFSET 0 -- forces an index lookup per row
     ) AS m
     GROUP BY l.r_shown;
 END
 $$;
 
--- Dead letters by queue: of every queue that has a series of its own, and of the others
--- together if there are any. They are counted while their index is small, which is up
--- to about 20,000 rows; beyond that the last refresh of queen.stats tells.
+-- Returns the number of dead letters per series. They are counted directly while their index is
+-- small (about 20,000 rows), and taken from the last statistics refresh above that.
 CREATE OR REPLACE FUNCTION queen.queue_dead_letters_v1(p_max_queues INTEGER)
 RETURNS TABLE (r_queue TEXT, r_dead_letters BIGINT)
 LANGUAGE plpgsql STABLE
@@ -119,11 +108,11 @@ BEGIN
         RETURN;
     END IF;
     RETURN QUERY
-    SELECT min(l.r_label COLLATE "C"), COALESCE(sum(d.letters), 0)::BIGINT
+    SELECT min(l.r_label COLLATE "C"), COALESCE(sum(d.dlq_rows), 0)::BIGINT
     FROM queen.queue_labels_v1(p_max_queues) AS l
     LEFT JOIN (
-        SELECT p.queue_id, sum(c.letters) AS letters
-        FROM (SELECT x.partition_id, count(*) AS letters FROM queen.log_dlq AS x GROUP BY x.partition_id) AS c
+        SELECT p.queue_id, sum(c.dlq_rows) AS dlq_rows
+        FROM (SELECT x.partition_id, count(*) AS dlq_rows FROM queen.log_dlq AS x GROUP BY x.partition_id) AS c
         CROSS JOIN LATERAL (SELECT n.queue_id FROM queen.log_partitions AS n WHERE n.id = c.partition_id OFFSET 0) AS p
         GROUP BY p.queue_id
     ) AS d ON d.queue_id = l.r_queue
@@ -131,9 +120,9 @@ BEGIN
 END
 $$;
 
--- All that a scrape of a broker needs, in one row: the totals of the installation (NULL
--- before the first flush of anybody), the rates of queues and their dead letters. Columns
--- of the same number of elements, p_max_queues + 1 at most, are aligned.
+-- Returns everything that a broker scrape needs in one row: the installation totals (NULL before
+-- the first flush), the queue rates and the dead letter counts. The rate arrays are aligned with
+-- r_queue, and r_dead_letters with r_dlq_queue. Each has at most p_max_queues + 1 elements.
 CREATE OR REPLACE FUNCTION queen.get_prometheus_metrics_v1(p_max_queues INTEGER DEFAULT 1000)
 RETURNS TABLE (
     r_cluster       JSONB,
@@ -167,7 +156,7 @@ AS $$
     ) AS d
 $$;
 
--- The reconciled figures of queues, for the gauges of a maintainer.
+-- Returns the refreshed queue statistics for the maintainer's gauges.
 CREATE OR REPLACE FUNCTION queen.queue_backlogs_v1(p_max_queues INTEGER)
 RETURNS TABLE (
     r_queue              TEXT,
@@ -189,15 +178,13 @@ AS $$
     GROUP BY l.r_shown
 $$;
 
--- Sums of one page of partitions, p_limit at most, ascending by id from p_first: how many
--- messages each group of each queue has before it. r_next is where the next page
--- begins, NULL on the last one.
+-- Sums the lag of each group and queue over one page of at most p_limit partitions, by ascending id
+-- from p_first. r_next is where the next page starts, or NULL on the last page.
 --
--- A group that is registered for the whole queue lags also in partitions where it has
--- no cursor yet: those that were created since it last popped. One that is not, which
--- pops single partitions by name, lags where it has a cursor. A group that wants
--- only what comes after its registration counts once it has a cursor on the page: those
--- of older partitions are made at its first pop.
+-- A group subscribed to the whole queue also lags in partitions where it has no cursor yet, which
+-- are those created since its last pop. A group that pops partitions by name lags only where it has
+-- a cursor. A group that wants only new messages is counted once it has a cursor on the page; its
+-- cursors in older partitions are created at its first pop.
 CREATE OR REPLACE FUNCTION queen.group_lag_page_v1(p_first UUID, p_limit INTEGER, p_max_queues INTEGER)
 RETURNS TABLE (r_queue TEXT, r_group TEXT, r_lag BIGINT, r_next UUID)
 LANGUAGE plpgsql STABLE
@@ -211,7 +198,7 @@ DECLARE
     v_ends UUID[];
     v_last UUID;
 BEGIN
-    -- The last one of this page and the first one of the next.
+    -- Find the last id of this page and the first id of the next.
     SELECT array_agg(e.id ORDER BY e.id) INTO v_ends
     FROM (
         SELECT p.id FROM queen.log_partitions AS p
@@ -222,20 +209,20 @@ BEGIN
     v_last := COALESCE(v_ends[1], 'ffffffff-ffff-ffff-ffff-ffffffffffff');
 
     RETURN QUERY
-    WITH lanes AS MATERIALIZED (
+    WITH parts AS MATERIALIZED (
         SELECT p.id, p.queue_id, p.log_start, p.last_offset
         FROM queen.log_partitions AS p
         WHERE p.id >= p_first AND p.id <= v_last
     ),
     totals AS MATERIALIZED (
         SELECT l.queue_id, sum(greatest(l.last_offset - l.log_start + 1, 0)) AS total
-        FROM lanes AS l
+        FROM parts AS l
         GROUP BY l.queue_id
     ),
     cursors AS (
         SELECT l.queue_id, k.consumer_group COLLATE "C" AS consumer_group, sum(f.r_pending) AS pending, sum(f.r_total - f.r_pending) AS done
         FROM queen.log_consumers AS k
-        JOIN lanes AS l ON l.id = k.partition_id
+        JOIN parts AS l ON l.id = k.partition_id
         CROSS JOIN LATERAL queen.log_lane_figures_v1(l.log_start, l.last_offset, k.committed) AS f
         WHERE k.partition_id >= p_first AND k.partition_id <= v_last
         GROUP BY l.queue_id, k.consumer_group COLLATE "C"
@@ -256,17 +243,17 @@ BEGIN
     JOIN totals AS t ON t.queue_id = COALESCE(c.queue_id, g.queue_id)
     JOIN queen.queue_labels_v1(p_max_queues) AS l ON l.r_queue = t.queue_id
     GROUP BY l.r_shown, 2;
-    -- Without a group on this page there is no row to say where the next one begins.
+    -- A page without groups still needs a row that says where the next page starts.
     IF NOT FOUND AND v_ends[2] IS NOT NULL THEN
         RETURN QUERY SELECT NULL::TEXT, NULL::TEXT, 0::BIGINT, v_ends[2];
     END IF;
 END
 $$;
 
--- The state of PostgreSQL, as far as it decides over ours: what holds back its vacuum,
--- sessions, the tables that every push and pop writes, and sizes. A snapshot that a
--- replication slot or a prepared transaction holds has no clock; the number of
--- transactions since tells of it. Autovacuum holds back nothing.
+-- Returns the aspects of PostgreSQL's state that affect Queen: what holds back vacuum, sessions,
+-- dead rows in the busiest tables, and sizes. Snapshots held by replication slots and prepared
+-- transactions have no start time, so their age is given in transactions. Autovacuum workers are
+-- ignored, because they do not hold back vacuum.
 CREATE OR REPLACE FUNCTION queen.database_health_v1()
 RETURNS JSONB
 LANGUAGE plpgsql STABLE

@@ -37,9 +37,10 @@
 -- Re-applying is safe: create-only tables, sequence and index, CREATE OR REPLACE with
 -- unchanged signatures.
 
--- One row per key, expired ones included until the sweeper takes them. shard is
--- fixed at 64 for ever; nobody computes it again to compare. There is no index on
--- updated_at or value: a write of a live key without expiry is a HOT update.
+-- One row per key, including expired keys until the sweeper deletes them. The number of shards is
+-- permanently 64, and no other code recomputes a key's shard. There is no index on updated_at or
+-- value, so that rewriting a key without an expiry is a HOT update; the fillfactor leaves room for
+-- that.
 CREATE TABLE IF NOT EXISTS queen.kv (
     tenant_id  UUID NOT NULL DEFAULT '00000000-0000-0000-0000-000000000001',
     namespace  TEXT COLLATE "C" NOT NULL,
@@ -61,11 +62,11 @@ CREATE TABLE IF NOT EXISTS queen.kv (
 
 CREATE INDEX IF NOT EXISTS idx_kv_shard_expires ON queen.kv (shard, expires_at) WHERE expires_at IS NOT NULL;
 
--- Versions are opaque and unique, not monotonic: every session draws a thousand at
--- a time. They start low because JavaScript refuses numbers beyond 2^53.
+-- Versions are opaque and unique but not monotonic, because each session caches a thousand. They
+-- start low because JavaScript cannot represent integers above 2^53.
 CREATE SEQUENCE IF NOT EXISTS queen.kv_version_seq AS BIGINT START WITH 1 CACHE 1000;
 
--- What a tenant may use. Written by an operator alone.
+-- The limits of each tenant. Only operators write this table.
 CREATE TABLE IF NOT EXISTS queen.kv_quota (
     tenant_id           UUID PRIMARY KEY,
     updated_at          TIMESTAMPTZ NOT NULL DEFAULT now(),
@@ -82,7 +83,7 @@ CREATE TABLE IF NOT EXISTS queen.kv_quota (
     vacuum_truncate = off
 );
 
--- What a tenant uses. Written by the sweeper alone, see 026.
+-- The usage of each tenant. Only the sweeper writes this table, in kv_usage_step_v1.
 CREATE TABLE IF NOT EXISTS queen.kv_usage (
     tenant_id    UUID PRIMARY KEY,
     computed_at  TIMESTAMPTZ NOT NULL DEFAULT now(),
@@ -97,11 +98,11 @@ CREATE TABLE IF NOT EXISTS queen.kv_usage (
     vacuum_truncate = off
 );
 
--- Helpers. Each answers for every input; their parameters have no names, since
--- their identity is checked as a list of types.
+-- The following helpers accept every input. Their parameters are unnamed, because their signatures
+-- are checked as lists of types.
 
--- (expiry, now): whether a row is there for a reader. A row whose expiry equals the
--- instant is dead.
+-- (expiry, now): reports whether a row is visible to readers. A row is expired from the exact
+-- instant of its expiry.
 CREATE OR REPLACE FUNCTION queen.kv_live_v1(TIMESTAMPTZ, TIMESTAMPTZ)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -109,7 +110,7 @@ AS $$
     SELECT $1 IS NULL OR ($1 > $2) IS TRUE
 $$;
 
--- (version, expiry, now): the version of a live row, 0 of an absent or expired one.
+-- (version, expiry, now): returns the version of a live row, or 0 for an absent or expired one.
 CREATE OR REPLACE FUNCTION queen.kv_ver_v1(BIGINT, TIMESTAMPTZ, TIMESTAMPTZ)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -117,7 +118,7 @@ AS $$
     SELECT CASE WHEN $1 IS NOT NULL AND ($2 IS NULL OR ($2 > $3) IS TRUE) THEN $1 ELSE 0 END
 $$;
 
--- (value, expiry, now): the number of a live counter, 0 of anything else.
+-- (value, expiry, now): returns the value of a live counter, or 0 for anything else.
 CREATE OR REPLACE FUNCTION queen.kv_num_v1(JSONB, TIMESTAMPTZ, TIMESTAMPTZ)
 RETURNS NUMERIC
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -125,9 +126,9 @@ AS $$
     SELECT CASE WHEN ($2 IS NULL OR ($2 > $3) IS TRUE) AND jsonb_typeof($1) = 'number' THEN $1::NUMERIC ELSE 0 END
 $$;
 
--- (prefix): the exclusive upper bound of the texts that begin with it, in the order
--- of bytes; NULL when there is none. U+10FFFF has no successor and is dropped, and
--- that of U+D7FF is U+E000. One expression, so that it is inlined.
+-- (prefix): returns the exclusive upper bound, in byte order, of the strings that start with the
+-- prefix, or NULL if there is none. U+10FFFF has no successor and is dropped; the successor of
+-- U+D7FF is U+E000. The body is one expression so that it is inlined.
 CREATE OR REPLACE FUNCTION queen.kv_prefix_end_v1(TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -139,8 +140,8 @@ AS $$
         END
 $$;
 
--- What is wrong with names, NULL when nothing is: the reason, a blank, what is
--- allowed. No regular expression: it costs more than the read of a key (18 us).
+-- Validates a namespace and key. Returns NULL, or an error code followed by a space and a
+-- description. It avoids regular expressions, which cost more than reading a key.
 CREATE OR REPLACE FUNCTION queen.kv_name_fault_v1(p_namespace TEXT, p_key TEXT)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -148,13 +149,13 @@ AS $$
     SELECT CASE
         WHEN (length(p_namespace) <= 64 AND strpos('._-', left(p_namespace, 1)) = 0
               AND translate(p_namespace, 'abcdefghijklmnopqrstuvwxyz0123456789._-', '') = '') IS NOT TRUE
-            THEN 'kv_bad_namespace a namespace has 1 to 64 characters: lowercase letters, digits, and after the first also dots, underscores and hyphens'
+            THEN 'kv_bad_namespace a namespace has 1 to 64 characters: lowercase dlq_rows, digits, and after the first also dots, underscores and hyphens'
         WHEN (p_key <> '') IS NOT TRUE THEN 'kv_bad_key a key is a text that is not empty'
         WHEN octet_length(p_key) > 512 THEN 'kv_key_too_large a key has at most 512 bytes'
     END
 $$;
 
--- Raises a fault. Where is the operation that has it.
+-- Raises a validation error. p_where names the operation that caused it.
 CREATE OR REPLACE FUNCTION queen.kv_raise_v1(p_fault TEXT, p_where TEXT)
 RETURNS VOID
 LANGUAGE plpgsql IMMUTABLE
@@ -166,29 +167,23 @@ BEGIN
 END
 $$;
 
--- (namespace, key): true, or an error that says what is wrong.
+-- (namespace, key): returns true, or raises a validation error.
 CREATE OR REPLACE FUNCTION queen.kv_check_names_v1(TEXT, TEXT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql IMMUTABLE
 AS $$
 DECLARE
-    v_fault TEXT := queen.kv_name_fault_v1($1, $2);
+    v_error TEXT := queen.kv_name_fault_v1($1, $2);
 BEGIN
-    IF v_fault IS NOT NULL THEN
-        PERFORM queen.kv_raise_v1(v_fault, '');
+    IF v_error IS NOT NULL THEN
+        PERFORM queen.kv_raise_v1(v_error, '');
     END IF;
     RETURN TRUE;
 END
 $$;
 
--- Validation: the first fault of an operation, in the order that the contract
--- gives, as kv_name_fault_v1 words it. Fields that an operation does not know are
--- ignored, but not those of a tenant. A whole number may be written with a fraction
--- of zeros. All of these are inlined into one expression of kv_fault_v1: what
--- a single read or write costs beside its statement is the number of expressions,
--- since each is prepared anew in every transaction.
 
--- The text of a JSON string, NULL of anything else: a number is no name.
+-- Returns the text of a JSON string, or NULL for other types, so that a number is not a valid name.
 CREATE OR REPLACE FUNCTION queen.kv_text_v1(p_value JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -196,7 +191,7 @@ AS $$
     SELECT CASE WHEN jsonb_typeof(p_value) = 'string' THEN p_value #>> '{}' END
 $$;
 
--- Whether a JSON value is a whole number within bounds.
+-- Reports whether a JSON value is a whole number within bounds.
 CREATE OR REPLACE FUNCTION queen.kv_whole_v1(p_value JSONB, p_low NUMERIC, p_high NUMERIC)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -206,7 +201,7 @@ AS $$
         ELSE FALSE END
 $$;
 
--- What concerns every operation.
+-- Runs the checks that apply to every operation.
 CREATE OR REPLACE FUNCTION queen.kv_op_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -215,11 +210,11 @@ AS $$
         WHEN jsonb_typeof(p_op) IS DISTINCT FROM 'object' THEN 'kv_bad_request an operation is an object'
         WHEN (p_op ->> 'op' IN ('get', 'incr', 'put', 'putIfAbsent', 'delete', 'getMany', 'getPrefix')) IS NOT TRUE
             THEN 'kv_unknown_op op must be get, getMany, getPrefix, put, putIfAbsent, delete or incr'
-        WHEN p_op ?| '{tenant,tenantId,_tenant}' THEN 'kv_tenant_not_an_input the tenant is that of the caller and cannot be chosen'
+        WHEN p_op ?| '{tenant,tenantId,_tenant}' THEN 'kv_tenant_not_an_input the tenant comes from the caller and cannot be set'
     END
 $$;
 
--- What concerns the expiry of what is written.
+-- Validates the expiry of a write.
 CREATE OR REPLACE FUNCTION queen.kv_expiry_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -244,7 +239,7 @@ RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 AS $$
     SELECT CASE
-        WHEN p_op ? 'expect' THEN 'kv_bad_request incr knows no expect'
+        WHEN p_op ? 'expect' THEN 'kv_bad_request incr does not accept expect'
         WHEN jsonb_typeof(p_op -> 'delta') IS DISTINCT FROM 'number'
              OR jsonb_typeof(p_op -> 'min') <> 'number' OR jsonb_typeof(p_op -> 'max') <> 'number'
             THEN 'kv_bad_request delta must be a number, and so must min and max where they are given'
@@ -253,10 +248,10 @@ AS $$
     END
 $$;
 
--- The size of a value: the bytes of its compact JSON text, with numbers written out
--- in full as they are returned. jsonb prints a blank behind every comma and colon;
--- those blanks are the ones outside strings. Once escaped backslashes and quotes are
--- removed, every other piece between quotes is outside a string.
+-- Returns the size of a value as compact JSON text, with numbers written out in full as they are
+-- returned. jsonb prints a space after every comma and colon, so the spaces outside strings are
+-- subtracted. Once escaped backslashes and quotes are removed, every other piece between quotes is
+-- outside a string.
 CREATE OR REPLACE FUNCTION queen.kv_value_size_v1(p_value JSONB)
 RETURNS BIGINT
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE
@@ -271,8 +266,7 @@ BEGIN
 END
 $$;
 
--- A put without its expectation. Only a value that is too long with its blanks is
--- measured without them.
+-- Validates the value of a put. The exact size is computed only if the plain text is too long.
 CREATE OR REPLACE FUNCTION queen.kv_put_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -295,7 +289,7 @@ AS $$
     END
 $$;
 
--- The length of a page: 100 rows when nothing is asked for, 1 to 1000.
+-- Returns the page length: 100 by default, clamped to between 1 and 1000.
 CREATE OR REPLACE FUNCTION queen.kv_limit_v1(p_limit JSONB)
 RETURNS INT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -303,14 +297,14 @@ AS $$
     SELECT CASE WHEN jsonb_typeof(p_limit) = 'number' THEN greatest(least(p_limit::NUMERIC, 1000), 1)::INT ELSE 100 END
 $$;
 
--- A read of many keys.
+-- Validates getMany and getPrefix.
 CREATE OR REPLACE FUNCTION queen.kv_many_fault_v1(p_op JSONB, p_in_wire BOOLEAN)
 RETURNS TEXT
 LANGUAGE plpgsql IMMUTABLE
 AS $$
 DECLARE
     v_ns    TEXT := queen.kv_text_v1(p_op -> 'ns');
-    v_fault TEXT;
+    v_error TEXT;
 BEGIN
     IF p_op ->> 'op' = 'getPrefix' THEN
         RETURN CASE
@@ -326,16 +320,16 @@ BEGIN
     IF jsonb_typeof(p_op -> 'keys') IS DISTINCT FROM 'array' THEN
         RETURN 'kv_bad_request keys must be an array of texts';
     END IF;
-    v_fault := queen.kv_name_fault_v1(v_ns, 'any');
+    v_error := queen.kv_name_fault_v1(v_ns, 'any');
     FOR v_i IN 0 .. jsonb_array_length(p_op -> 'keys') - 1 LOOP
-        EXIT WHEN v_fault IS NOT NULL;
-        v_fault := queen.kv_name_fault_v1(v_ns, queen.kv_text_v1(p_op -> 'keys' -> v_i));
+        EXIT WHEN v_error IS NOT NULL;
+        v_error := queen.kv_name_fault_v1(v_ns, queen.kv_text_v1(p_op -> 'keys' -> v_i));
     END LOOP;
-    RETURN v_fault;
+    RETURN v_error;
 END
 $$;
 
--- What concerns the names of an operation on one key.
+-- Validates the namespace and key of a single-key operation.
 CREATE OR REPLACE FUNCTION queen.kv_key_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -347,33 +341,33 @@ AS $$
     END
 $$;
 
--- The first fault of an operation.
+-- Returns the first validation error of an operation, or NULL.
 CREATE OR REPLACE FUNCTION queen.kv_fault_v1(p_op JSONB, p_in_wire BOOLEAN)
 RETURNS TEXT
 LANGUAGE plpgsql IMMUTABLE
 AS $$
 DECLARE
-    v_what TEXT := p_op ->> 'op';
+    v_kind TEXT := p_op ->> 'op';
 BEGIN
-    IF v_what = 'get' THEN
+    IF v_kind = 'get' THEN
         RETURN COALESCE(queen.kv_op_fault_v1(p_op), queen.kv_key_fault_v1(p_op));
-    ELSIF v_what = 'incr' THEN
+    ELSIF v_kind = 'incr' THEN
         RETURN COALESCE(queen.kv_op_fault_v1(p_op), queen.kv_key_fault_v1(p_op),
             queen.kv_expiry_fault_v1(p_op), queen.kv_incr_fault_v1(p_op), queen.kv_required_fault_v1(p_op));
-    ELSIF v_what = 'put' OR v_what = 'putIfAbsent' THEN
+    ELSIF v_kind = 'put' OR v_kind = 'putIfAbsent' THEN
         RETURN COALESCE(queen.kv_op_fault_v1(p_op), queen.kv_key_fault_v1(p_op),
             queen.kv_expiry_fault_v1(p_op), queen.kv_put_fault_v1(p_op), queen.kv_expect_fault_v1(p_op), queen.kv_required_fault_v1(p_op));
-    ELSIF v_what = 'delete' THEN
+    ELSIF v_kind = 'delete' THEN
         RETURN COALESCE(queen.kv_op_fault_v1(p_op), queen.kv_key_fault_v1(p_op),
             queen.kv_expect_fault_v1(p_op), queen.kv_required_fault_v1(p_op));
-    ELSIF v_what = 'getMany' OR v_what = 'getPrefix' THEN
+    ELSIF v_kind = 'getMany' OR v_kind = 'getPrefix' THEN
         RETURN COALESCE(queen.kv_op_fault_v1(p_op), queen.kv_many_fault_v1(p_op, p_in_wire));
     END IF;
     RETURN queen.kv_op_fault_v1(p_op);
 END
 $$;
 
--- How many keys an operation counts for.
+-- Returns how many keys an operation counts towards the limit of a call.
 CREATE OR REPLACE FUNCTION queen.kv_cost_v1(p_op JSONB)
 RETURNS INT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -384,9 +378,8 @@ AS $$
         ELSE 1 END
 $$;
 
--- The name of the one key of an operation, for comparisons: the separator lies below
--- every character of a namespace, so that names sort like the pairs. NULL for a read of
--- many keys.
+-- Joins an operation's namespace and key for comparison, or returns NULL for a multi-key read. The
+-- separator sorts below every namespace character, so the result sorts like the pair.
 CREATE OR REPLACE FUNCTION queen.kv_name_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -394,7 +387,7 @@ AS $$
     SELECT CASE WHEN p_op ->> 'op' NOT IN ('getMany', 'getPrefix') THEN (p_op ->> 'ns') || chr(1) || (p_op ->> 'key') END
 $$;
 
--- Raises the first fault of a call that is known to have one.
+-- Raises the first validation error of a call that is known to have one.
 CREATE OR REPLACE FUNCTION queen.kv_raise_first_v1(p_ops JSONB, p_in_wire BOOLEAN)
 RETURNS VOID
 LANGUAGE plpgsql
@@ -403,33 +396,33 @@ DECLARE
     v_max     INT := CASE WHEN p_in_wire THEN 256 ELSE 4096 END;
     v_keys    INT := 0;
     v_op      JSONB;
-    v_fault   TEXT;
+    v_error   TEXT;
     v_written TEXT[] := '{}';
 BEGIN
     FOR v_i IN 0 .. jsonb_array_length(p_ops) - 1 LOOP
         v_op := p_ops -> v_i;
-        v_fault := queen.kv_fault_v1(v_op, p_in_wire);
+        v_error := queen.kv_fault_v1(v_op, p_in_wire);
         v_keys := v_keys + queen.kv_cost_v1(v_op);
-        IF v_fault IS NOT NULL THEN
+        IF v_error IS NOT NULL THEN
             NULL;
         ELSIF v_op ->> 'op' IN ('put', 'putIfAbsent', 'delete', 'incr') AND queen.kv_name_v1(v_op) = ANY (v_written) THEN
-            v_fault := 'kv_duplicate_key_in_call an earlier one writes the same key';
+            v_error := 'kv_duplicate_key_in_call an earlier operation writes the same key';
         ELSIF v_keys > v_max THEN
-            v_fault := format('kv_too_many_keys %s keys so far, and at most %s', v_keys, v_max);
+            v_error := format('kv_too_many_keys %s keys so far, and at most %s', v_keys, v_max);
         ELSIF v_op ->> 'op' IN ('put', 'putIfAbsent', 'delete', 'incr') THEN
             v_written := v_written || queen.kv_name_v1(v_op);
         END IF;
-        IF v_fault IS NOT NULL THEN
-            PERFORM queen.kv_raise_v1(v_fault, format('operation %s: ', v_i));
+        IF v_error IS NOT NULL THEN
+            PERFORM queen.kv_raise_v1(v_error, format('operation %s: ', v_i));
         END IF;
     END LOOP;
 END
 $$;
 
--- The operations. Each answers its element of the result.
 
--- The element of a write that was not applied; the end of the call where the write
--- was required. JSON and not JSONB, so that what a cut may cost comes last.
+-- Returns the result of a write that was not applied, or raises an error if the write is required.
+-- The error detail is JSON rather than JSONB so that the value, which truncation may cut, comes
+-- last.
 CREATE OR REPLACE FUNCTION queen.kv_refuse_v1(p_op JSONB, p_index INT, p_reason TEXT, p_value JSONB, p_version BIGINT)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -445,7 +438,7 @@ BEGIN
 END
 $$;
 
--- The element of a write that was.
+-- Returns the result of a write that was applied.
 CREATE OR REPLACE FUNCTION queen.kv_applied_v1(p_op JSONB, p_index INT, p_value JSONB, p_version BIGINT)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -454,7 +447,7 @@ AS $$
         'key', p_op -> 'key', 'value', p_value, 'version', p_version)
 $$;
 
--- When a row that is written at p_now expires.
+-- Returns the expiry time of a row written at p_now.
 CREATE OR REPLACE FUNCTION queen.kv_expiry_v1(p_op JSONB, p_now TIMESTAMPTZ)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql STABLE
@@ -462,8 +455,8 @@ AS $$
     SELECT p_now + make_interval(secs => (p_op ->> 'ttlSeconds')::FLOAT8)
 $$;
 
--- The version that a write expects, NULL when it expects none. What lies beyond the
--- type is no version of any row.
+-- Returns the version that a write expects, or NULL. Values beyond BIGINT are clamped to one that
+-- no row has.
 CREATE OR REPLACE FUNCTION queen.kv_expect_v1(p_op JSONB)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -491,7 +484,7 @@ BEGIN
 END
 $$;
 
--- put and putIfAbsent, which is put that expects 0.
+-- Runs put and putIfAbsent, which is a put that expects version 0.
 CREATE OR REPLACE FUNCTION queen.kv_put_v1(p_tenant UUID, p_op JSONB, p_index INT, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -510,7 +503,7 @@ BEGIN
               AND k.version = queen.kv_expect_v1(p_op) AND queen.kv_live_v1(k.expires_at, p_now)
             RETURNING queen.kv_applied_v1(p_op, p_index, k.value, k.version) INTO v_out;
         ELSE
-            -- A live row that must not be there stays locked.
+            -- If a live row makes the condition fail, ON CONFLICT still leaves it locked.
             INSERT INTO queen.kv AS k (tenant_id, namespace, key, value, version, expires_at, created_at, updated_at)
             VALUES (p_tenant, p_op ->> 'ns', p_op ->> 'key', p_op -> 'value', nextval('queen.kv_version_seq'),
                 queen.kv_expiry_v1(p_op, p_now), p_now, p_now)
@@ -524,7 +517,8 @@ BEGIN
             RETURN v_out;
         END IF;
 
-        -- Lost, or changed since that statement began: the row, now held, decides.
+        -- The condition failed, or the row changed after that statement began. Lock the row and
+        -- check.
         SELECT k.value, k.version INTO v_value, v_version
         FROM queen.kv AS k
         WHERE k.tenant_id = p_tenant AND k.namespace = p_op ->> 'ns' AND k.key = p_op ->> 'key'
@@ -541,7 +535,7 @@ BEGIN
 END
 $$;
 
--- Whether a number lies within bounds, of which either may be missing.
+-- Reports whether a number is within bounds, either of which may be NULL.
 CREATE OR REPLACE FUNCTION queen.kv_within_v1(p_number NUMERIC, p_min NUMERIC, p_max NUMERIC)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -549,7 +543,7 @@ AS $$
     SELECT (p_number < p_min) IS NOT TRUE AND (p_number > p_max) IS NOT TRUE
 $$;
 
--- An expired row is removed and still counts as absent.
+-- Runs a delete. An expired row is removed but reported as absent.
 CREATE OR REPLACE FUNCTION queen.kv_delete_v1(p_tenant UUID, p_op JSONB, p_index INT, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -584,8 +578,8 @@ BEGIN
 END
 $$;
 
--- Whether a counter that adds to p_number stays within the bounds of its operation.
--- Without bounds nothing is looked at.
+-- Reports whether adding the operation's delta to p_number stays within its min and max. It returns
+-- early if there are no bounds.
 CREATE OR REPLACE FUNCTION queen.kv_bounded_v1(p_op JSONB, p_number NUMERIC)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -597,12 +591,12 @@ AS $$
         END
 $$;
 
--- Adds to a counter; an absent one is 0. The expiry of a live one stays. Arithmetic
--- is exact and never saturates: what would leave [min, max] is refused, and a delta
--- that is out of bounds itself creates nothing.
+-- Adds to a counter, starting from 0 if it is absent. A live counter keeps its expiry. Arithmetic
+-- is exact and does not saturate: a result outside [min, max] is rejected, and an out-of-bounds
+-- delta does not create the key.
 --
--- Most counters exist: the update alone costs half of what the insert does, which
--- computes the shard before it meets the row.
+-- The UPDATE is tried first because most counters exist and it is cheaper than the upsert, which
+-- computes the shard before it finds the conflict.
 CREATE OR REPLACE FUNCTION queen.kv_incr_v1(p_tenant UUID, p_op JSONB, p_index INT, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -652,9 +646,9 @@ BEGIN
 END
 $$;
 
--- Rows by name, ascending, repeated where they are asked for repeatedly. Behind the
--- row that spends the last of p_budget nothing more is read; what was not looked at
--- is neither a row nor missing.
+-- Runs getMany. Rows are returned in key order, repeated if a key is requested twice. Reading stops
+-- after the row that uses up p_budget; keys that were not read appear neither as rows nor as
+-- missing.
 CREATE OR REPLACE FUNCTION queen.kv_get_many_v1(
     p_tenant UUID,
     p_op     JSONB,
@@ -703,8 +697,8 @@ BEGIN
 END
 $$;
 
--- One page of a namespace in the order of keys. A last row without a key says that
--- there is more: the limit was reached, or p_budget bytes of values were read.
+-- Returns one page of a namespace in key order. A final row with a NULL key means that more follow,
+-- because p_limit rows or p_budget bytes of values were read.
 CREATE OR REPLACE FUNCTION queen.kv_page_v1(
     p_tenant    UUID,
     p_namespace TEXT,
@@ -722,7 +716,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_bitmapscan = off
 AS $$
 DECLARE
-    -- Without a bound of its own, one above every key of 512 bytes: the scan needs one.
+    -- The scan needs an upper bound. The fallback sorts above every key of up to 512 bytes.
     v_end   TEXT := COALESCE(queen.kv_prefix_end_v1(p_prefix), repeat(chr(1114111), 129));
     v_rows  INT := 0;
     v_bytes BIGINT := 0;
@@ -786,8 +780,7 @@ BEGIN
 END
 $$;
 
--- Reads of single keys by one statement: the operations at the given positions, in
--- that order.
+-- Runs the gets at the given positions in one statement and returns the results in that order.
 CREATE OR REPLACE FUNCTION queen.kv_gets_v1(p_tenant UUID, p_ops JSONB, p_at INT[], p_now TIMESTAMPTZ)
 RETURNS JSONB[]
 LANGUAGE plpgsql
@@ -812,8 +805,8 @@ BEGIN
 END
 $$;
 
--- Whether a write creates its key where that is not live: it may then go with others
--- into one statement. FALSE for what is malformed.
+-- Reports whether a write creates its key if it is absent, in which case it can share an upsert
+-- with others. Returns FALSE for a malformed operation.
 CREATE OR REPLACE FUNCTION queen.kv_creates_v1(p_op JSONB)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -825,10 +818,10 @@ AS $$
         ELSE FALSE END
 $$;
 
--- Writes for which kv_creates_v1 holds, by one statement: the operations at the given
--- positions, in the order of their keys. The result is aligned with p_at; NULL is a
--- write that was not applied, and whose row is held. p_writes are the names of all
--- writes of the call by position: the operation of a row that is there is found by it.
+-- Runs, in one statement, the writes at the positions p_at, which must satisfy kv_creates_v1 and be
+-- in key order. The result is aligned with p_at. NULL marks a write that was not applied; its row
+-- is locked. p_writes holds the names of all writes in the call by position, and maps a conflicting
+-- row back to its operation.
 CREATE OR REPLACE FUNCTION queen.kv_upserts_v1(p_tenant UUID, p_ops JSONB, p_whats TEXT[], p_writes TEXT[], p_at INT[], p_now TIMESTAMPTZ)
 RETURNS JSONB[]
 LANGUAGE plpgsql
@@ -910,7 +903,7 @@ BEGIN
 END
 $$;
 
--- One write, by the statements of its own.
+-- Runs one write with its own statements.
 CREATE OR REPLACE FUNCTION queen.kv_write_v1(p_tenant UUID, p_op JSONB, p_index INT, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -927,9 +920,9 @@ BEGIN
 END
 $$;
 
--- Several operations, or reads of many keys: see kv_apply_v1. Writes are carried out in
--- the order of their keys, neighbours by one statement where that can be. Keys that are
--- only read are read by one statement too; keys that are also written, at their turn.
+-- The general path of kv_apply_v1. Writes run in key order, and adjacent ones share a statement
+-- where possible. Keys that are only read are fetched in one statement; keys that are also written
+-- are read in order with the writes.
 CREATE OR REPLACE FUNCTION queen.kv_batch_v1(p_ops JSONB, p_tenant UUID, p_now TIMESTAMPTZ, p_in_wire BOOLEAN)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -937,10 +930,10 @@ AS $$
 DECLARE
     v_max_ops INT := CASE WHEN p_in_wire THEN 64 ELSE 256 END;
     v_n       INT;
-    v_fine    BOOLEAN;
-    v_whats   TEXT[];
-    v_names   TEXT[];    -- of single keys, by position
-    v_writes  TEXT[];    -- the same of writes alone
+    v_valid   BOOLEAN;
+    v_kinds   TEXT[];
+    v_names   TEXT[];    -- the key of each single-key operation, by position
+    v_writes  TEXT[];    -- the same for writes only
     v_creates BOOLEAN[];
     v_out     JSONB[];
 BEGIN
@@ -956,25 +949,25 @@ BEGIN
         RETURN '[]';
     END IF;
 
-    -- From PostgreSQL 16 on the rows may be sorted for the DISTINCT, and so for all aggregates.
+    -- From PostgreSQL 16, DISTINCT may sort the input of all aggregates, so each names its order.
     SELECT array_agg(o.what ORDER BY o.ord), array_agg(o.name ORDER BY o.ord),
            array_agg(CASE WHEN o.writes THEN o.name END ORDER BY o.ord), array_agg(o.creates ORDER BY o.ord),
-           bool_and(o.fault IS NULL) AND sum(o.cost) <= CASE WHEN p_in_wire THEN 256 ELSE 4096 END
+           bool_and(o.problem IS NULL) AND sum(o.cost) <= CASE WHEN p_in_wire THEN 256 ELSE 4096 END
                AND count(DISTINCT o.name) FILTER (WHERE o.writes) = count(*) FILTER (WHERE o.writes)
-    INTO v_whats, v_names, v_writes, v_creates, v_fine
+    INTO v_kinds, v_names, v_writes, v_creates, v_valid
     FROM (
         SELECT e.op ->> 'op' AS what, queen.kv_name_v1(e.op) AS name, e.op ->> 'op' IN ('put', 'putIfAbsent', 'delete', 'incr') AS writes,
-               queen.kv_creates_v1(e.op) AS creates, queen.kv_fault_v1(e.op, p_in_wire) AS fault, queen.kv_cost_v1(e.op) AS cost, e.ord
+               queen.kv_creates_v1(e.op) AS creates, queen.kv_fault_v1(e.op, p_in_wire) AS problem, queen.kv_cost_v1(e.op) AS cost, e.ord
         FROM jsonb_array_elements(p_ops) WITH ORDINALITY AS e (op, ord)
         OFFSET 0
     ) AS o;
-    IF NOT v_fine THEN
+    IF NOT v_valid THEN
         PERFORM queen.kv_raise_first_v1(p_ops, p_in_wire);
     END IF;
 
-    v_out := queen.kv_singles_v1(p_tenant, p_ops, v_whats, v_names, v_writes, v_creates, p_now);
-    IF 'getMany' = ANY (v_whats) OR 'getPrefix' = ANY (v_whats) THEN
-        v_out := queen.kv_manies_v1(p_tenant, p_ops, v_whats, v_out, p_now);
+    v_out := queen.kv_singles_v1(p_tenant, p_ops, v_kinds, v_names, v_writes, v_creates, p_now);
+    IF 'getMany' = ANY (v_kinds) OR 'getPrefix' = ANY (v_kinds) THEN
+        v_out := queen.kv_manies_v1(p_tenant, p_ops, v_kinds, v_out, p_now);
     END IF;
     IF cardinality(v_out) <> v_n OR array_position(v_out, NULL) IS NOT NULL THEN
         RAISE EXCEPTION 'kv_result_misaligned' USING ERRCODE = 'internal_error', DETAIL = format('%s operations, %s results', v_n, cardinality(v_out));
@@ -983,8 +976,7 @@ BEGIN
 END
 $$;
 
--- The operations on single keys of a call, in the order of their keys; the others stay
--- NULL in the result.
+-- Runs a call's single-key operations in key order. The results of the other operations stay NULL.
 CREATE OR REPLACE FUNCTION queen.kv_singles_v1(
     p_tenant  UUID,
     p_ops     JSONB,
@@ -1001,7 +993,7 @@ DECLARE
     v_out   JSONB[] := array_fill(NULL::JSONB, ARRAY[cardinality(p_whats)]);
     v_reads INT[];
     v_order INT[];
-    v_run   INT[] := '{}'; -- neighbours that go into one statement
+    v_run   INT[] := '{}'; -- adjacent writes that share one statement
     v_part  JSONB[];
     v_i     INT;
 BEGIN
@@ -1043,8 +1035,8 @@ BEGIN
 END
 $$;
 
--- The reads of many keys of a call, in the order of the request, within what the single
--- reads have left of 4 MiB.
+-- Runs a call's multi-key reads in request order, within what the gets have left of the 4 MiB
+-- budget.
 CREATE OR REPLACE FUNCTION queen.kv_manies_v1(p_tenant UUID, p_ops JSONB, p_whats TEXT[], p_out JSONB[], p_now TIMESTAMPTZ)
 RETURNS JSONB[]
 LANGUAGE plpgsql
@@ -1074,17 +1066,16 @@ BEGIN
 END
 $$;
 
--- The only way of routes and transactions to queen.kv: operations of one tenant, all
--- of them or none, answered by position. p_now NULL is the start of the transaction;
--- one instant serves the call. p_in_wire sets the limits of a transaction.
+-- The only entry point to queen.kv for routes and transactions. It applies one tenant's operations
+-- atomically and returns the results by position. The whole call uses one timestamp: p_now or, if
+-- that is NULL, the transaction start. p_in_wire selects the lower limits of a transaction.
 --
--- First come the operations on single keys, in the order of (ns, key, position);
--- then the reads of many keys, which so see every write of their call. Values of
--- 4 MiB are read at most; a get is always answered, and spends.
+-- Single-key operations run first, in (ns, key, position) order. Multi-key reads follow, so they
+-- see every write of the call. At most 4 MiB of values are read; a get always returns its value but
+-- counts against that budget.
 --
--- One operation on one key, as nearly every call is, takes a short way. The setting:
--- a plan made while the table was small would scan it for a minute after it has
--- grown, until the next ANALYZE.
+-- A call with one single-key operation, the usual case, takes a shorter path. enable_seqscan is off
+-- because a plan made while the table was small would keep scanning it until the next ANALYZE.
 CREATE OR REPLACE FUNCTION queen.kv_apply_v1(
     p_ops     JSONB,
     p_tenant  UUID,
@@ -1097,23 +1088,23 @@ SET enable_seqscan = off
 AS $$
 DECLARE
     v_op    JSONB := CASE WHEN jsonb_typeof(p_ops) = 'array' AND p_tenant IS NOT NULL AND p_ops -> 1 IS NULL THEN p_ops -> 0 END;
-    v_fault TEXT;
+    v_error TEXT;
 BEGIN
     IF v_op ->> 'op' = 'get' THEN
-        v_fault := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op));
-        IF v_fault IS NULL THEN
+        v_error := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op));
+        IF v_error IS NULL THEN
             RETURN jsonb_build_array(queen.kv_get_v1(p_tenant, v_op, 0, COALESCE(p_now, now())));
         END IF;
     ELSIF v_op ->> 'op' = 'incr' THEN
-        v_fault := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op),
+        v_error := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op),
             queen.kv_expiry_fault_v1(v_op), queen.kv_incr_fault_v1(v_op), queen.kv_required_fault_v1(v_op));
-        IF v_fault IS NULL THEN
+        IF v_error IS NULL THEN
             RETURN jsonb_build_array(queen.kv_incr_v1(p_tenant, v_op, 0, COALESCE(p_now, now())));
         END IF;
     ELSIF v_op ->> 'op' IN ('put', 'putIfAbsent') AND NOT v_op ? '_if' THEN
-        v_fault := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op),
+        v_error := COALESCE(queen.kv_op_fault_v1(v_op), queen.kv_key_fault_v1(v_op),
             queen.kv_expiry_fault_v1(v_op), queen.kv_put_fault_v1(v_op), queen.kv_expect_fault_v1(v_op), queen.kv_required_fault_v1(v_op));
-        IF v_fault IS NULL THEN
+        IF v_error IS NULL THEN
             RETURN jsonb_build_array(queen.kv_put_v1(p_tenant, v_op, 0, COALESCE(p_now, now())));
         END IF;
     END IF;
@@ -1121,8 +1112,8 @@ BEGIN
 END
 $$;
 
--- kv_apply_v1 of single operations that have nothing to do with each other: none waits
--- long for a row that somebody else holds, since the others would wait with it.
+-- Like kv_apply_v1, for unrelated single operations that share a call. The short lock timeout stops
+-- one blocked operation from delaying the others.
 CREATE OR REPLACE FUNCTION queen.kv_together_v1(p_ops JSONB, p_tenant UUID)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -1134,7 +1125,7 @@ BEGIN
 END
 $$;
 
--- A page of a namespace for the console. The prefix may be empty or too long.
+-- Returns a page of a namespace for the console. The prefix may be empty or longer than a key.
 CREATE OR REPLACE FUNCTION queen.kv_list_v1(
     p_tenant          UUID,
     p_namespace       TEXT,
@@ -1174,7 +1165,7 @@ BEGIN
 END
 $$;
 
--- The namespaces that a tenant has rows in, expired rows included.
+-- Lists the namespaces in which a tenant has rows, including expired ones.
 CREATE OR REPLACE FUNCTION queen.kv_namespaces_v1(p_tenant UUID)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE

@@ -47,9 +47,9 @@
 -- Re-applying is safe: create-only table and index, CREATE OR REPLACE; the claim, whose
 -- result type is part of what it is, is dropped in the transaction that creates it.
 
--- One row per pending timer; a delivered or cancelled one leaves no trace. The queue
--- is not looked at before the fire. Every step of a timer's life changes visible_at,
--- so none of its updates is HOT.
+-- One row per pending timer; delivered and cancelled timers are deleted. The queue need not exist
+-- until the timer fires. Every state change moves the indexed column visible_at, so no update is
+-- HOT.
 CREATE TABLE IF NOT EXISTS queen.log_timers (
     tenant_id     UUID NOT NULL DEFAULT '00000000-0000-0000-0000-000000000001',
     queue         TEXT COLLATE "C" NOT NULL,
@@ -80,25 +80,22 @@ CREATE TABLE IF NOT EXISTS queen.log_timers (
     vacuum_truncate = off
 );
 
--- Without deduplication: an entry of many rows is not marked dead before all of them are,
--- and until then every claim visits each of them again. A claim of 200 out of 100,000
--- timers of the same instant cost 70 us for a timer with it, and costs 33 without;
--- timers of different instants cost the same either way.
+-- Index deduplication is off because a shared entry is not marked dead until all its rows are. With
+-- many timers due at the same instant, every claim would revisit the dead ones.
 CREATE INDEX IF NOT EXISTS idx_log_timers_visible ON queen.log_timers (shard, visible_at) WITH (deduplicate_items = off);
 
--- Requests
 
--- What is wrong with an operation, NULL when nothing is, in the order that the
--- contract gives. The limits of the names are those of the log, into which a timer
--- must fit one day: a queue of more than 255 characters could never be born.
+-- Returns the first validation error of an operation, or NULL. The name limits are those of the
+-- log, because the timer will become a message: a queue name over 255 characters could never be
+-- created.
 CREATE OR REPLACE FUNCTION queen.log_timer_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE
 AS $$
 DECLARE
-    v_queue  TEXT;
-    v_key    TEXT;
-    v_plan   BOOLEAN := p_op ->> 'op' IN ('schedule', 'reschedule');
+    v_queue    TEXT;
+    v_key      TEXT;
+    v_schedule BOOLEAN := p_op ->> 'op' IN ('schedule', 'reschedule');
 BEGIN
     IF jsonb_typeof(p_op) IS DISTINCT FROM 'object' THEN
         RETURN 'is not an object';
@@ -108,7 +105,7 @@ BEGIN
             FROM unnest('{producerSub,producer_sub,messageId,message_id,tenant,tenantId,_tenant,tenant_id,deliverAt,deliver_at,delaySeconds,delay_seconds,attempts,claimToken,claim_token,claimedUntil}'::TEXT[]) AS f (name)
             WHERE p_op ? f.name
             LIMIT 1);
-    ELSIF v_plan IS NOT TRUE AND (p_op ->> 'op' = 'cancel') IS NOT TRUE THEN
+    ELSIF v_schedule IS NOT TRUE AND (p_op ->> 'op' = 'cancel') IS NOT TRUE THEN
         RETURN 'op must be schedule, reschedule or cancel';
     END IF;
     v_queue := queen.kv_text_v1(p_op -> 'queue');
@@ -120,12 +117,12 @@ BEGIN
         WHEN p_op -> 'partition' <> 'null' AND (queen.kv_text_v1(p_op -> 'partition') <> '') IS NOT TRUE
             THEN 'partition must be a text that is not empty'
         WHEN octet_length(p_op ->> 'partition') > 1024 THEN 'partition has more than 1024 bytes'
-        WHEN v_plan THEN queen.log_timer_plan_fault_v1(p_op)
+        WHEN v_schedule THEN queen.log_timer_plan_fault_v1(p_op)
     END;
 END
 $$;
 
--- The same for what only a schedule has.
+-- Validates the fields that only schedule and reschedule have.
 CREATE OR REPLACE FUNCTION queen.log_timer_plan_fault_v1(p_op JSONB)
 RETURNS TEXT
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -138,7 +135,7 @@ AS $$
         WHEN jsonb_typeof(p_op -> 'payload') IS DISTINCT FROM 'string' THEN 'payload must be a base64 text'
         WHEN jsonb_typeof(p_op -> 'payloadZstd') NOT IN ('boolean', 'null') OR jsonb_typeof(p_op -> 'encrypted') NOT IN ('boolean', 'null')
             THEN 'payloadZstd and encrypted must be true or false'
-        -- No regular expression: it costs as much as the insert.
+        -- This avoids a regular expression, which would cost as much as the insert.
         WHEN p_op -> '_messageId' <> 'null' AND (
                 length(p_op ->> '_messageId') = 36 AND translate(p_op ->> '_messageId', '0123456789abcdefABCDEF', '') = '----'
                 AND substr(p_op ->> '_messageId', 9, 1) || substr(p_op ->> '_messageId', 14, 1)
@@ -147,36 +144,36 @@ AS $$
     END
 $$;
 
--- One schedule or reschedule: an upsert that leaves a claimed row alone. Insert, or
--- else update, so that a row which a sweeper is about to fire is not even locked:
--- the fire would pass over it, and its timer wait for the end of the lease.
+-- Schedules or reschedules one timer, leaving a claimed row alone. It inserts and then updates,
+-- because an upsert would lock a row that a sweeper is about to fire. The sweeper would then skip
+-- it, and the timer would wait until its lease expired.
 CREATE OR REPLACE FUNCTION queen.log_timer_schedule_v1(p_tenant UUID, p_op JSONB, p_producer_sub TEXT, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_id      UUID := COALESCE((p_op ->> '_messageId')::UUID, gen_random_uuid());
-    -- To the microsecond: a number that is too small for FLOAT8 would be an error.
-    v_at      TIMESTAMPTZ := p_now + round((p_op -> 'delayMs')::NUMERIC, 3)::FLOAT8 * INTERVAL '1 millisecond';
-    v_payload BYTEA := decode(p_op ->> 'payload', 'base64');
-    v_zstd    BOOLEAN := COALESCE(p_op -> 'payloadZstd' = 'true', FALSE);
-    v_crypt   BOOLEAN := COALESCE(p_op -> 'encrypted' = 'true', FALSE);
-    v_lane    TEXT := COALESCE(p_op ->> 'partition', 'Default');
-    v_status  TEXT;
+    v_id        UUID := COALESCE((p_op ->> '_messageId')::UUID, gen_random_uuid());
+    -- Round to microseconds, because a number too small for FLOAT8 would raise an error.
+    v_at        TIMESTAMPTZ := p_now + round((p_op -> 'delayMs')::NUMERIC, 3)::FLOAT8 * INTERVAL '1 millisecond';
+    v_payload   BYTEA := decode(p_op ->> 'payload', 'base64');
+    v_zstd      BOOLEAN := COALESCE(p_op -> 'payloadZstd' = 'true', FALSE);
+    v_encrypted BOOLEAN := COALESCE(p_op -> 'encrypted' = 'true', FALSE);
+    v_partition TEXT := COALESCE(p_op ->> 'partition', 'Default');
+    v_status    TEXT;
 BEGIN
     LOOP
         INSERT INTO queen.log_timers AS t (tenant_id, queue, timer_key, "partition", deliver_at, txn, message_id, payload,
             payload_zstd, encrypted, producer_sub, created_at, updated_at)
-        VALUES (p_tenant, p_op ->> 'queue', p_op ->> 'timerKey', v_lane, v_at, p_op ->> 'txn', v_id, v_payload,
-            v_zstd, v_crypt, NULLIF(p_producer_sub, ''), p_now, p_now)
+        VALUES (p_tenant, p_op ->> 'queue', p_op ->> 'timerKey', v_partition, v_at, p_op ->> 'txn', v_id, v_payload,
+            v_zstd, v_encrypted, NULLIF(p_producer_sub, ''), p_now, p_now)
         ON CONFLICT (tenant_id, queue, timer_key) DO NOTHING;
         IF FOUND THEN
             v_status := 'scheduled';
             EXIT;
         END IF;
         UPDATE queen.log_timers AS t
-        SET "partition" = v_lane, deliver_at = v_at, txn = p_op ->> 'txn', message_id = v_id, payload = v_payload,
-            payload_zstd = v_zstd, encrypted = v_crypt, producer_sub = NULLIF(p_producer_sub, ''),
+        SET "partition" = v_partition, deliver_at = v_at, txn = p_op ->> 'txn', message_id = v_id, payload = v_payload,
+            payload_zstd = v_zstd, encrypted = v_encrypted, producer_sub = NULLIF(p_producer_sub, ''),
             attempts = 0, last_error = NULL, claimed_until = NULL, claim_token = NULL, updated_at = p_now
         WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
           AND NOT queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now);
@@ -191,14 +188,14 @@ BEGIN
         ) THEN
             RETURN jsonb_build_object('ok', FALSE, 'status', 'too_late', 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey');
         END IF;
-        -- Fired, or given back, between two statements.
+        -- The timer was fired or released between two statements, so try again.
     END LOOP;
     RETURN jsonb_build_object('ok', TRUE, 'status', v_status, 'queue', p_op -> 'queue', 'timerKey', p_op -> 'timerKey',
         'txn', p_op -> 'txn', 'messageId', v_id, 'deliverAt', queen.iso_us_v1(v_at));
 END
 $$;
 
--- One cancel.
+-- Cancels one timer.
 CREATE OR REPLACE FUNCTION queen.log_timer_cancel_v1(p_tenant UUID, p_op JSONB, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -228,8 +225,8 @@ BEGIN
 END
 $$;
 
--- Whether a sweeper holds a timer. A token without an end, or behind it, holds nothing,
--- and an end without a token is a backoff.
+-- Reports whether a sweeper holds a timer, which needs both a token and an unexpired claimed_until.
+-- A claimed_until without a token is a backoff.
 CREATE OR REPLACE FUNCTION queen.log_timer_claimed_v1(p_token UUID, p_until TIMESTAMPTZ, p_now TIMESTAMPTZ)
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
@@ -237,10 +234,9 @@ AS $$
     SELECT p_token IS NOT NULL AND (p_until > p_now) IS TRUE
 $$;
 
--- Schedules, reschedules and cancels of one tenant, all of them or none, answered by
--- position, applied in the order of (queue, timerKey). Everything is validated before
--- the first write but the base64 of the payloads, whose decoder has errors of its own
--- (22023 too).
+-- Applies one tenant's schedule, reschedule and cancel operations atomically, in (queue, timerKey)
+-- order, and returns the results by position. Everything is validated before the first write except
+-- the base64 payloads, whose decoder raises its own errors (also 22023).
 CREATE OR REPLACE FUNCTION queen.log_timers_apply_v1(
     p_ops          JSONB,
     p_tenant       UUID,
@@ -254,7 +250,7 @@ AS $$
 DECLARE
     v_now   TIMESTAMPTZ := COALESCE(p_now, now());
     v_n     INT := 0;
-    v_fault TEXT;
+    v_error TEXT;
     v_seen  TEXT[] := '{}';
     v_name  TEXT;
     v_out   JSONB[];
@@ -266,16 +262,16 @@ BEGIN
     END IF;
     v_n := jsonb_array_length(p_ops);
     FOR v_i IN 0 .. v_n - 1 LOOP
-        v_fault := queen.log_timer_fault_v1(p_ops -> v_i);
-        IF v_fault IS NULL AND v_n > 1 THEN
+        v_error := queen.log_timer_fault_v1(p_ops -> v_i);
+        IF v_error IS NULL AND v_n > 1 THEN
             v_name := length(p_ops -> v_i ->> 'queue') || ':' || (p_ops -> v_i ->> 'queue') || (p_ops -> v_i ->> 'timerKey');
             IF v_name = ANY (v_seen) THEN
-                v_fault := 'an earlier one names the same queue and timerKey';
+                v_error := 'an earlier one names the same queue and timerKey';
             END IF;
             v_seen := v_seen || v_name;
         END IF;
-        IF v_fault IS NOT NULL THEN
-            RAISE EXCEPTION 'QTIMER operation %: %', v_i, v_fault USING ERRCODE = '22023', HINT =
+        IF v_error IS NOT NULL THEN
+            RAISE EXCEPTION 'QTIMER operation %: %', v_i, v_error USING ERRCODE = '22023', HINT =
                 'A schedule is {"op": "schedule", "queue", "timerKey", "delayMs", "txn", "payload" (base64)}, and optionally "partition", "payloadZstd", "encrypted"; a cancel {"op": "cancel", "queue", "timerKey"}. Tenant, message id, producer and the instant of delivery are the server''s.';
         END IF;
     END LOOP;
@@ -302,11 +298,10 @@ BEGIN
 END
 $$;
 
--- Sweepers
 
--- The probe: when the next timer of the given shards is due, and how much is. One seek
--- for each shard, and for what is due an index scan that ends at p_cap. lateMs is the
--- age of the earliest due visible_at, and so knows nothing of what a backoff moved.
+-- Reports when the next timer in the given shards is due and how many are due now. It costs one
+-- index probe per shard, plus a scan of at most p_cap due rows. lateMs is the age of the earliest
+-- due visible_at, so it does not include time spent in backoff.
 CREATE OR REPLACE FUNCTION queen.log_timers_due_v1(p_shards SMALLINT[], p_now TIMESTAMPTZ DEFAULT NULL, p_cap INT DEFAULT 2000)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -342,39 +337,31 @@ BEGIN
 END
 $$;
 
--- Takes due timers under a lease, the earliest of all the shards that are given. A shard
--- yields its share of p_max_rows, at least 8, and a tenant of it at most p_per_tenant.
--- The result is in the order of the visible_at that the rows had, then of tenant, queue
--- and key, and so are the frames that are made of it.
+-- Leases the earliest due timers of the given shards. Each shard contributes its share of
+-- p_max_rows (at least 8), and each tenant at most p_per_tenant per shard. The result is ordered by
+-- the previous visible_at, tenant, queue and key, and messages are written in that order.
 --
--- From one claim to the next there is an order as well, when all 64 shards are given:
--- where a shard has more than its share, a claim takes nothing that is later than what it
--- leaves there. One of 200 in four is shorter for it, by some rows; one of 1000 takes
--- about 530. Below a quarter of p_max_rows it is not cut: then the shard has far more than
--- its share, which needs keys that many queues have in common, and the others do not wait
--- for it. Instants that are the same come in any order from one claim to the next. What
--- nothing holds in order: claims at the same time, and rows that become visible, for the
--- first time or again, when their instant was passed already.
+-- Successive claims are also ordered if all 64 shards are given: when a shard has more due rows
+-- than its share, the claim is cut so that it takes nothing later than the rows left behind. A
+-- claim is not cut below a quarter of p_max_rows, so that one overloaded shard (many queues using
+-- the same key) does not hold back the rest. No order is guaranteed among equal due times, between
+-- concurrent claims, or for rows that become visible after their due time.
 --
--- While a tenant's share is that of its shard, the earliest rows are the candidates. Where
--- it is less, tenants are told apart among the earliest 1000 due rows of the shard: there
--- is no index by tenant, and a longer look would cost more than the claim. Then claims are
--- not cut, for nobody is to wait for a tenant that has more than its share.
+-- If p_per_tenant is below the shard's share, tenants are separated among the shard's earliest 1000
+-- due rows. There is no index by tenant, and reading further would cost more than the claim. Such
+-- claims are not cut, so that other tenants do not wait for one that exceeds its share.
 --
--- Candidates are read without a lock, and then locked in the order of their instants, as
--- many as are wanted, in a statement of its own: its snapshot shows what others have
--- claimed since, so that their rows, which they fire with SKIP LOCKED, are not locked to
--- look at them. Of claims at the same time each takes what the others have left of the
--- candidates. When that is nothing, those behind them are tried, three times.
---
--- However many rows are asked for, their payloads are 32 MiB at most, or one row: whoever
--- claims holds all of them in memory. Nothing is detoasted to know that.
---
--- Rows are found again by their place: it cannot change while they are locked. One that
+-- Candidates are read without locks and then locked, in due order, by a second statement. Its newer
+-- snapshot excludes rows that others have claimed meanwhile; locking those would make their owner's
+-- SKIP LOCKED pass over them. If concurrent claims took all candidates, the following ones are
+-- tried, up to three times. Locked rows are addressed by ctid, which cannot change. A row that
 -- changed after the statement began is left for the next claim.
 --
--- The commit is not waited for: a claim that a crash takes along was never made, and the
--- fire with its tokens is stale.
+-- The payloads total at most 32 MiB, or one row, because the caller holds them all in memory. Their
+-- sizes are read without detoasting.
+--
+-- The commit is asynchronous. If a crash loses a claim, firing with its tokens is reported as
+-- stale.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
 CREATE OR REPLACE FUNCTION queen.log_timers_claim_v1(
@@ -526,14 +513,13 @@ END
 $$;
 COMMIT;
 
--- Fires claimed timers: pushes the segments that a sweeper has packed of them, and
--- deletes their rows. p_keys, p_seg_of (position of the segment, from 1) and p_tokens
--- are the timers; those of a segment are its frames, in order. A segment of which one
--- timer is not held any more is stale, writes nothing and provisions nothing; the rest
--- of its timers can be claimed again at once.
+-- Fires claimed timers: pushes the segments that a sweeper has packed from them and deletes their
+-- rows. p_keys, p_seg_of (1-based segment position) and p_tokens list the timers, in message order
+-- within each segment. A segment is stale if the caller no longer holds one of its timers. It then
+-- writes and provisions nothing, and its other timers can be claimed again at once.
 --
--- The partitions are locked, and offsets given, by the allocator of every push. Its probe is
--- skipped: what makes a timer fire once is the deletion of its row.
+-- log_push_lanes_v1 locks the partitions and assigns the offsets. Its dedup probe is skipped,
+-- because deleting the row is what makes a timer fire once.
 CREATE OR REPLACE FUNCTION queen.log_timers_fire_v1(
     p_tenants    UUID[],
     p_queues     TEXT[],
@@ -555,27 +541,27 @@ SET enable_hashjoin = off
 SET enable_mergejoin = off
 AS $$
 DECLARE
-    v_now    TIMESTAMPTZ := COALESCE(p_now, now());
-    v_n      INT := COALESCE(cardinality(p_tenants), 0);
-    v_keys   INT := COALESCE(cardinality(p_keys), 0);
-    v_fault  TEXT;
-    v_rows   TID[];
-    v_segs   INT[];
-    v_live   INT[];
-    v_lanes  INT;
-    v_pids   UUID[];
-    v_pushed JSONB := '[]';
-    v_done   INT;
+    v_now      TIMESTAMPTZ := COALESCE(p_now, now());
+    v_n        INT := COALESCE(cardinality(p_tenants), 0);
+    v_keys     INT := COALESCE(cardinality(p_keys), 0);
+    v_error    TEXT;
+    v_rows     TID[];
+    v_segs     INT[];
+    v_live     INT[];
+    v_distinct INT;
+    v_pids     UUID[];
+    v_pushed   JSONB := '[]';
+    v_done     INT;
 BEGIN
-    v_fault := queen.log_timers_fire_fault_v1(v_n, cardinality(p_queues), cardinality(p_partitions), p_msg_counts, p_hashes,
+    v_error := queen.log_timers_fire_fault_v1(v_n, cardinality(p_queues), cardinality(p_partitions), p_msg_counts, p_hashes,
         cardinality(p_blobs), v_keys, p_seg_of, cardinality(p_tokens));
-    IF v_fault IS NOT NULL THEN
-        RAISE EXCEPTION 'QFIRE %', v_fault USING ERRCODE = 'invalid_parameter_value';
+    IF v_error IS NOT NULL THEN
+        RAISE EXCEPTION 'QFIRE %', v_error USING ERRCODE = 'invalid_parameter_value';
     ELSIF v_n = 0 THEN
         RETURN '[]';
     END IF;
 
-    -- What is held: locked, by this token, and the lease not over.
+    -- Lock the timers that the caller still holds: the token matches and the lease has not expired.
     SELECT array_agg(h.ctid), array_agg(h.seg), count(DISTINCT h.ctid) INTO v_rows, v_segs, v_done
     FROM (
         SELECT t.ctid, u.seg
@@ -590,9 +576,9 @@ BEGIN
     END IF;
 
     SELECT COALESCE(array_agg(s.seg ORDER BY s.seg), '{}'), count(DISTINCT (p_tenants[s.seg], p_queues[s.seg], p_partitions[s.seg]))
-    INTO v_live, v_lanes
+    INTO v_live, v_distinct
     FROM (SELECT h.seg FROM unnest(v_segs) AS h (seg) GROUP BY h.seg HAVING count(*) = p_msg_counts[h.seg]) AS s;
-    IF v_lanes < cardinality(v_live) THEN
+    IF v_distinct < cardinality(v_live) THEN
         RAISE EXCEPTION 'QFIRE two segments of one partition' USING ERRCODE = 'invalid_parameter_value';
     END IF;
 
@@ -633,7 +619,7 @@ BEGIN
 END
 $$;
 
--- Why the arguments of a fire do not fit together, NULL when they do.
+-- Returns why the arguments of log_timers_fire_v1 are inconsistent, or NULL if they are valid.
 CREATE OR REPLACE FUNCTION queen.log_timers_fire_fault_v1(
     p_segments   INT,
     p_queues     INT,
@@ -656,23 +642,23 @@ BEGIN
     ELSIF p_segments > 0 AND p_keys = 0 THEN
         RETURN 'no timers';
     ELSIF EXISTS (SELECT FROM unnest(p_seg_of) AS g (seg) WHERE (g.seg BETWEEN 1 AND p_segments) IS NOT TRUE) THEN
-        RETURN 'a timer of no segment';
+        RETURN 'a timer refers to an unknown segment';
     ELSIF EXISTS (
         SELECT FROM unnest(p_msg_counts, p_hashes) AS s (n, hashes)
         WHERE (s.n >= 1) IS NOT TRUE OR octet_length(s.hashes) IS DISTINCT FROM 16 * s.n::BIGINT
     ) THEN
-        RETURN 'bad segment: a count below 1 or hashes of another length';
+        RETURN 'bad segment: the count is below 1 or does not match the hashes';
     ELSIF p_segments <> (
         SELECT count(*)
         FROM (SELECT FROM unnest(p_seg_of) AS g (seg) GROUP BY g.seg HAVING count(*) = p_msg_counts[g.seg]) AS s
     ) THEN
-        RETURN 'a segment with another number of timers than frames';
+        RETURN 'a segment has different numbers of timers and messages';
     END IF;
     RETURN NULL;
 END
 $$;
 
--- The partitions of names, created where they are missing.
+-- Resolves partition names to ids, creating missing partitions.
 CREATE OR REPLACE FUNCTION queen.log_timers_lanes_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[])
 RETURNS UUID[]
 LANGUAGE plpgsql
@@ -692,7 +678,7 @@ BEGIN
             PERFORM queen.log_provision_v1(p_tenants, p_queues, p_partitions);
         END IF;
     END LOOP;
-    -- With proper names only a concurrent deletion can cause this.
+    -- With valid names, only a concurrent deletion can cause this.
     RAISE EXCEPTION 'QFIRE resolved % of % partitions', v_found, cardinality(p_queues)
         USING ERRCODE = CASE WHEN '' = ANY (p_queues) OR array_position(p_queues, NULL) IS NOT NULL
                 OR array_position(p_partitions, NULL) IS NOT NULL OR array_position(p_tenants, NULL) IS NOT NULL
@@ -700,9 +686,9 @@ BEGIN
 END
 $$;
 
--- Gives claimed timers back after a failure, visible again after a backoff. Those whose
--- attempts are used up are named: they are to be dead-lettered. A crash may take this
--- along, and the lease ends by itself.
+-- Releases claimed timers after a failure and hides them for a backoff period. The result lists
+-- those that have used up their attempts, for the caller to dead-letter. The commit is
+-- asynchronous; if a crash loses it, the lease simply expires.
 CREATE OR REPLACE FUNCTION queen.log_timers_fail_v1(
     p_tenants       UUID[],
     p_queues        TEXT[],
@@ -758,10 +744,10 @@ BEGIN
 END
 $$;
 
--- Moves timers whose attempts are used up among the dead letters of their partition,
--- which is created where it is missing: group __timer__, offset -1. One that was
--- rescheduled, or is held, is skipped. The lock on the partition keeps it there until
--- the letter is seen.
+-- Moves timers that have used up their attempts to the dead letters of their partition, with group
+-- __timer__ and offset -1. The partition is created if needed, and locked so that cleanup cannot
+-- delete it before the dead letter is visible. Timers that were rescheduled or are claimed are
+-- skipped.
 CREATE OR REPLACE FUNCTION queen.log_timers_dlq_v1(
     p_tenants      UUID[],
     p_queues       TEXT[],
@@ -793,10 +779,10 @@ BEGIN
         COALESCE(cardinality(p_payloads), 0), COALESCE(cardinality(p_errors), 0)) THEN
         RAISE EXCEPTION 'QTIMERDLQ misaligned arrays' USING ERRCODE = 'invalid_parameter_value';
     END IF;
-    SELECT array_agg(h.ctid), array_agg(h.ord), array_agg(h.tenant_id), array_agg(h.queue), array_agg(h.lane)
+    SELECT array_agg(h.ctid), array_agg(h.ord), array_agg(h.tenant_id), array_agg(h.queue), array_agg(h.partition_name)
     INTO v_rows, v_ords, v_tenants, v_queues, v_parts
     FROM (
-        SELECT t.ctid, u.ord::INT AS ord, t.tenant_id, t.queue, t."partition" AS lane
+        SELECT t.ctid, u.ord::INT AS ord, t.tenant_id, t.queue, t."partition" AS partition_name
         FROM (
             SELECT DISTINCT ON (d.tenant, d.queue, d.key) d.*
             FROM unnest(p_tenants, p_queues, p_keys) WITH ORDINALITY AS d (tenant, queue, key, ord)
@@ -824,9 +810,8 @@ BEGIN
 END
 $$;
 
--- Readers
 
--- What a reader sees of a timer, without the payload.
+-- Formats a timer for a response, without its payload.
 CREATE OR REPLACE FUNCTION queen.log_timer_view_v1(t queen.log_timers, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -839,7 +824,7 @@ AS $$
         'createdAt', queen.iso_us_v1(t.created_at), 'updatedAt', queen.iso_us_v1(t.updated_at))
 $$;
 
--- One timer, with its payload as it is stored, in base64 without line breaks.
+-- Returns one timer with its stored payload, in base64 without line breaks.
 CREATE OR REPLACE FUNCTION queen.log_timers_peek_v1(p_tenant UUID, p_queue TEXT, p_timer_key TEXT)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -857,7 +842,7 @@ BEGIN
 END
 $$;
 
--- A page of a queue's timers in the order of keys.
+-- Returns a page of a queue's timers in key order.
 CREATE OR REPLACE FUNCTION queen.log_timers_list_v1(p_tenant UUID, p_queue TEXT, p_after TEXT DEFAULT NULL, p_limit INT DEFAULT 100)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -874,8 +859,7 @@ BEGIN
     IF p_tenant IS NULL OR COALESCE(p_queue, '') = '' THEN
         RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023';
     END IF;
-    -- The view is made inside: a whole row that left the subquery would take its
-    -- payload along.
+    -- Build the JSON inside the subquery, because passing out whole rows would copy the payloads.
     SELECT COALESCE(jsonb_agg(p.row ORDER BY p.place) FILTER (WHERE p.place <= v_limit), '[]'), count(*),
            max(p.timer_key) FILTER (WHERE p.place <= v_limit)
     INTO v_rows, v_n, v_last
@@ -890,7 +874,7 @@ BEGIN
 END
 $$;
 
--- How many timers of a queue have a key that begins with p_prefix, taken literally.
+-- Counts a queue's timers whose key starts with the literal p_prefix.
 CREATE OR REPLACE FUNCTION queen.log_timers_count_v1(p_tenant UUID, p_queue TEXT, p_prefix TEXT)
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE
@@ -898,7 +882,7 @@ SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off
 AS $$
 DECLARE
-    -- Without a bound of its own, one above every key of 1024 bytes.
+    -- The scan needs an upper bound. The fallback sorts above every key of up to 1024 bytes.
     v_end TEXT := COALESCE(queen.kv_prefix_end_v1(p_prefix), repeat(chr(1114111), 257));
 BEGIN
     IF p_tenant IS NULL OR COALESCE(p_queue, '') = '' THEN

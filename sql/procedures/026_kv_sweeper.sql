@@ -1,27 +1,19 @@
--- The steps of a sweeper for the key/value table: prune, and usage rollup. They stand
--- in a file of their own because everything else works without them: an expired row
--- is hidden from its instant on, and usage is precision, not delivery.
+-- The sweeper's steps for the key/value table: deleting expired keys and measuring usage.
+-- Everything else works without them, because expired rows are already hidden from readers and
+-- usage only feeds the quotas.
 --
--- Locks: the prune takes rows of queen.kv with SKIP LOCKED, in no order, and so never
--- waits. The rollup takes rows of queen.kv_usage ascending by tenant, behind which
--- nothing is locked. No advisory lock is taken. Their commits are not waited for: what
--- a crash takes along is done again.
---
--- Measured on 2026-11-30 (PostgreSQL 15, 2 cores, tables in the cache of the system, no
--- parallel workers), the rollup over 5,000,000 keys of 50 tenants (1.4 GB) and 5,000,000
--- timers (1.9 GB): exact 3.6 s (keys 1.9, timers 1.7), with the sample of 8 shards 2.6 s (1.3
--- and 1.3). The sample reads the same pages, for no index finds a shard's keys without
--- expiry; it saves the aggregation, a quarter. The cost is linear, 0.36 us a row: 0.07 s at
--- the threshold of 200,000, and every 5 minutes about 1 % of a core at 5,000,000. A prune
--- that finds nothing there takes 0.3 ms.
---
+-- Locks: the expiry step locks rows of queen.kv with SKIP LOCKED in any order, and never waits. The
+-- usage step locks rows of queen.kv_usage by ascending tenant and nothing after them. Both commit
+-- asynchronously, because work lost in a crash is simply repeated.
 -- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
--- Deletes up to p_max_rows expired rows of the given shards, the oldest of each first.
--- A row that was rewritten in between is spared: what the lock returns is the newest
--- version, and judged again. What is left is counted on every pass, also when nothing
--- was deleted, up to eight budgets: an unpruned table looks healthy to its readers.
--- The count may pass over rows that were deleted just now, the reason for its cap.
+-- Deletes up to p_max_rows expired rows from the given shards, oldest first within each. A row that
+-- is rewritten concurrently is kept, because the lock returns its newest version and the expiry is
+-- checked again.
+--
+-- The remaining expired rows are counted on every call, because readers cannot see such a backlog.
+-- The count stops at eight times p_max_rows, as it may have to step over rows that were just
+-- deleted.
 CREATE OR REPLACE FUNCTION queen.kv_expire_step_v1(p_shards SMALLINT[], p_now TIMESTAMPTZ DEFAULT NULL, p_max_rows INT DEFAULT 1000)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -88,15 +80,15 @@ BEGIN
 END
 $$;
 
--- Measures what every tenant uses and writes it to queen.kv_usage: live keys with the
--- stored size of their values, all timers with the length of their payloads, nothing
--- detoasted. Ratios tell how close a tenant is to its quota.
+-- Measures each tenant's usage and writes it to queen.kv_usage: live keys with the stored size of
+-- their values, and all timers with the length of their payloads. Nothing is detoasted. The
+-- returned ratios show how close each tenant is to its quota. An older measurement never overwrites
+-- a newer one.
 --
--- Where the planner believes in more than 200,000 keys and more than 8 shards are
--- given, only the 8 with the lowest numbers are counted, and the result is multiplied.
--- A tenant that has a usage row and was not met is counted exactly, by primary key: it
--- has emptied itself, or is too small for the sample, and would stay blocked for ever.
--- An older measurement never overwrites a newer one.
+-- If the planner estimates more than 200,000 keys and more than 8 shards are given, only the lowest
+-- 8 shards are counted and the result is scaled up. This saves aggregation but reads the same
+-- pages. A tenant that has a usage row but does not appear in the sample is counted exactly, by
+-- primary key; otherwise a tenant that deleted its data would stay over quota for ever.
 CREATE OR REPLACE FUNCTION queen.kv_usage_step_v1(p_shards SMALLINT[], p_now TIMESTAMPTZ DEFAULT NULL, p_max_tenants INT DEFAULT 10000)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -117,7 +109,7 @@ BEGIN
         v_read := v_given[1:8];
         v_scale := cardinality(v_given) / 8.0;
     END IF;
-    -- With all of them nothing is to be compared: 64 numbers a row are half the cost.
+    -- Skip the shard filter when all shards are read, because it would double the cost.
     v_all := cardinality(v_read) = 64;
 
     WITH keys AS (
@@ -179,8 +171,8 @@ BEGIN
 END
 $$;
 
--- How much of a quota is used: of the rows where they are limited, else of the bytes,
--- else nothing.
+-- Returns the used fraction of a quota: by rows if they are limited, otherwise by bytes, otherwise
+-- 0.
 CREATE OR REPLACE FUNCTION queen.kv_ratio_v1(p_rows BIGINT, p_max_rows BIGINT, p_bytes BIGINT, p_max_bytes BIGINT)
 RETURNS NUMERIC
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -1,10 +1,11 @@
--- The quotas and the usage of tenants, as a broker reads them.
+-- Reads the quotas and usage of tenants for the brokers.
 --
--- Locks: none beyond those of a SELECT; nothing is counted. Re-applying is safe: CREATE
--- OR REPLACE with an unchanged signature.
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE with an unchanged signature.
 
--- Every tenant that has a quota or a usage row: the granted first, then those closest
--- to one of their limits, then the largest. The limit of rows cuts off at the end.
+-- Lists up to p_max_tenants tenants that have a quota or a usage row. Tenants with a quota come
+-- first, then those closest to a limit, then the largest. It reads the stored usage and counts
+-- nothing.
 CREATE OR REPLACE FUNCTION queen.kv_quota_refresh_v1(p_max_tenants INT DEFAULT 10000)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE

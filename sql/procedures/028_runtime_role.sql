@@ -1,12 +1,11 @@
--- What a role needs that runs the services and owns nothing.
+-- The privileges of a runtime role: a role that runs the services but owns no objects.
 --
--- Locks: none beyond those of a SELECT, and the catalogue rows that a missing grant
--- changes; with nothing missing nothing is changed. Re-applying is safe: CREATE OR
--- REPLACE with an unchanged signature.
+-- Locks: only those of a SELECT, plus the catalogue rows that a missing grant changes.
+-- Re-applying is safe: CREATE OR REPLACE with unchanged signatures.
 
--- Every table of the schema, with what the services do to its rows beside reading
--- them. UPDATE is also what SELECT ... FOR UPDATE needs. What cascades from a deleted
--- row needs nothing: that is done as the owner. kv_quota is written by operators.
+-- Lists every table with the privileges that the services need on it besides SELECT. SELECT ... FOR
+-- UPDATE needs UPDATE. Cascaded deletes need nothing, because they run as the owner. Only operators
+-- write kv_quota.
 CREATE OR REPLACE FUNCTION queen.runtime_tables_v1()
 RETURNS TABLE (r_table TEXT, r_changes TEXT[])
 LANGUAGE sql IMMUTABLE
@@ -41,8 +40,8 @@ AS $$
         ('queen_streams.state', 'INSERT UPDATE DELETE')) AS t (name, changes)
 $$;
 
--- The grants that a role lacks, in whatever way it could have them: of its own, as a
--- member of another role, as the owner, through PUBLIC.
+-- Returns the GRANT statements for the privileges that a role lacks. A privilege counts whether it
+-- is held directly, through membership, as owner or through PUBLIC.
 CREATE OR REPLACE FUNCTION queen.runtime_missing_v1(p_role TEXT)
 RETURNS TEXT[]
 LANGUAGE sql STABLE
@@ -65,9 +64,9 @@ AS $$
         SELECT 4, 'USAGE', format('SEQUENCE %I.%I', n.nspname, k.relname)
         FROM pg_catalog.pg_class AS k JOIN pg_catalog.pg_namespace AS n ON n.oid = k.relnamespace
         WHERE n.nspname IN ('queen', 'queen_streams')
-          -- Conditions are tested in any order, and this one raises for what is no sequence.
+          -- CASE fixes the order of evaluation: has_sequence_privilege raises for other relations.
           AND CASE WHEN k.relkind = 'S' THEN NOT has_sequence_privilege(p_role, k.oid, 'USAGE') END
-          -- The sequence of an identity column is used as its table is.
+          -- The sequence of an identity column needs no privilege of its own.
           AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_depend AS d
                           WHERE d.classid = 'pg_catalog.pg_class'::regclass AND d.objid = k.oid AND d.deptype = 'i')
         UNION ALL
@@ -78,8 +77,8 @@ AS $$
     ) AS m
 $$;
 
--- Gives a role what it lacks, and returns the statements that did; whoever calls owns
--- the schema. They are needed again after each change of the schema.
+-- Grants a role the privileges that it lacks and returns the statements it ran. The caller must own
+-- the schema. Call it again after every schema change.
 CREATE OR REPLACE FUNCTION queen.grant_runtime_v1(p_role TEXT)
 RETURNS TEXT[]
 LANGUAGE plpgsql
@@ -96,7 +95,7 @@ BEGIN
     FOREACH v_step IN ARRAY v_steps LOOP
         EXECUTE v_step;
     END LOOP;
-    -- Who may not grant a thing is only warned, where he holds anything of it.
+    -- GRANT only warns when the caller holds some privilege on the object but may not grant it.
     v_left := queen.runtime_missing_v1(p_role);
     IF cardinality(v_left) > 0 THEN
         RAISE EXCEPTION 'role "%" still lacks: %', p_role, array_to_string(v_left, '; ') USING ERRCODE = 'insufficient_privilege';

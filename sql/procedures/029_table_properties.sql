@@ -1,9 +1,9 @@
--- What must hold of the tables once they all exist: a replica identity, no rights for
--- PUBLIC, and a sequence of key versions that is ahead of the stored ones.
+-- Properties that are set once all tables exist: every table has a replica identity, PUBLIC has no
+-- privileges, and the key version sequence is ahead of all stored versions.
 --
--- Locks: setting a replica identity takes ACCESS EXCLUSIVE on one table of metrics, for
--- a change of the catalogue alone. Grants stop no reader or writer. Re-applying is safe:
--- each block changes only what is not yet as it should be.
+-- Locks: setting a replica identity takes ACCESS EXCLUSIVE on one metrics table and changes only
+-- the catalogue. Grants block no reader or writer.
+-- Re-applying is safe: each block changes only what differs.
 
 -- Under a publication, PostgreSQL rejects every UPDATE and DELETE of a table that has no
 -- replica identity. These two tables have no primary key.
@@ -27,10 +27,10 @@ BEGIN
 END
 $$;
 
--- Takes every right on Queen's tables and sequences from PUBLIC. A role that runs the
--- services may hold some of its rights through PUBLIC alone, so the same transaction
--- first grants it those. Such a role is known by its right to write the log. Where PUBLIC
--- has that right too, it is known by the sessions of the services.
+-- Revokes all privileges on Queen's tables and sequences from PUBLIC. A runtime role may hold some
+-- of its privileges only through PUBLIC, so the same transaction first grants those directly.
+-- Runtime roles are recognised by their privilege to write the log or, if PUBLIC has that privilege
+-- too, by the open sessions of the services.
 DO $$
 DECLARE
     v_roles  OID[];
