@@ -1,5 +1,5 @@
 -- The tables of the message log (partitions, segments, the hash sidecar and consumer cursors), and
--- two helper functions for reading them.
+-- helper functions for reading them.
 --
 -- Locks: none on an up-to-date database. An upgrade adds each missing column or index in its own
 -- transaction, which waits at most 2 s for its lock. A column takes ACCESS EXCLUSIVE and changes
@@ -174,4 +174,20 @@ AS $$
     WHERE p.queue_id = p_queue_id AND p.name BETWEEN p_name AND p_name
     ORDER BY p.name
     LIMIT 1
+$$;
+
+-- Formats a timestamp for push and pop responses: UTC, microseconds, trailing Z.
+CREATE OR REPLACE FUNCTION queen.iso_us_v1(p_at TIMESTAMPTZ)
+RETURNS TEXT
+LANGUAGE sql STABLE PARALLEL SAFE
+AS $$
+    SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')
+$$;
+
+-- Formats a timestamp for management responses: UTC, milliseconds, trailing Z.
+CREATE OR REPLACE FUNCTION queen.iso_ms_v1(p_at TIMESTAMPTZ)
+RETURNS TEXT
+LANGUAGE sql STABLE PARALLEL SAFE
+AS $$
+    SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
 $$;

@@ -1,60 +1,25 @@
--- Push: provisioning, the allocator, and the segment lookup.
+-- Push: creating queues and partitions, the dedup probe, and assigning offsets. log_push_lanes_v1
+-- is the only function that assigns offsets. log_push_one_v1 calls it with one partition and
+-- log_push_multi_v1 with a bundle.
 --
--- queen.log_push_lanes_v1 is the only place where an offset is assigned. It
--- works on a set of distinct partitions; log_push_one_v1 calls it with
--- one, log_push_multi_v1 with a bundle.
+-- Locks, in this order (invariant lock-order):
+--   1. Only if something is missing or a partition occurs twice: queue rows FOR KEY SHARE and
+--      the provisioning inserts, each ordered by its unique key.
+--   2. All partition rows FOR NO KEY UPDATE, in one statement, by ascending id. FOR UPDATE would
+--      block the key-share lock that creating a cursor takes.
+-- Segments and sidecar rows are inserted last.
+-- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE. A
+-- running call finishes with the body that it started with.
 --
--- Locks, in this order: queue rows KEY SHARE and provisioning inserts, each
--- ordered by its unique key, and only when something is missing or a partition occurs twice; then all
--- partition rows FOR NO KEY UPDATE, in one statement, ascending by id where it waits. A plain
--- FOR UPDATE would block the key-share lock of a first-contact cursor.
--- Segments and sidecar rows are leaves.
+-- The functions pin plan_cache_mode and enable_seqscan. With array arguments PostgreSQL would
+-- always build a custom plan, which costs more than the work, and a generic plan made on small
+-- tables would scan them until the next ANALYZE.
 --
--- Re-applying is safe under traffic: CREATE OR REPLACE, and where a signature
--- grew a drop and a creation in one transaction. A call in flight ends with the
--- body it began with.
---
--- Plans. The functions pin plan_cache_mode and enable_seqscan: with array
--- arguments PostgreSQL prefers a custom plan for ever (planning costs more
--- than the work), and a generic plan made while the tables are small would
--- scan them until the next ANALYZE.
---
--- A bundle works on all its partitions at once: one lock statement, one update, two
--- inserts. Measured against one allocator call per segment (PostgreSQL 15, two
--- cores, fsync off, segments of 10 frames and 1000 bytes, one caller, the forms in turn,
--- mean processor microseconds of the server per segment, commit included; "known": the
--- caller names the partition ids, so that names are not resolved), by BenchmarkPushBundle:
---
---   partitions   one call each   the same, known   set-based   set-based, known
---       1             676               621         661                503
---       8             338               294         167                146
---      32             232               206          84                 78
---     128             234               202          80                 77
---
--- Starting the set-based statements costs more than the work for one partition does; a single
--- partition therefore takes plain ones in either form. Rows that are locked are updated by
--- their ctid, which stays while the lock is held.
---
--- A partition is locked by a backward scan of its key, which comes to the newest versions of the
--- row first. While any transaction stays open PostgreSQL keeps all of them, thousands in ten
--- seconds, and a lookup by equality reads them from the oldest: a third of a bundle's time
--- then. As much again goes to the foreign key of log_segments, whose check cannot be told.
-
--- Formats a timestamp for push and pop responses: UTC, microseconds, trailing Z.
-CREATE OR REPLACE FUNCTION queen.iso_us_v1(p_at TIMESTAMPTZ)
-RETURNS TEXT
-LANGUAGE sql STABLE PARALLEL SAFE
-AS $$
-    SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')
-$$;
-
--- Formats a timestamp for management responses: UTC, milliseconds, trailing Z.
-CREATE OR REPLACE FUNCTION queen.iso_ms_v1(p_at TIMESTAMPTZ)
-RETURNS TEXT
-LANGUAGE sql STABLE PARALLEL SAFE
-AS $$
-    SELECT to_char(p_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
-$$;
+-- A bundle uses one lock statement, one update and two inserts for all its partitions, which is
+-- much cheaper than a call per segment (see BenchmarkPushBundle). Locked rows are updated by ctid,
+-- which cannot change while the lock is held. A partition is locked with a backward index scan,
+-- which reaches the newest row version first. An equality lookup would read from the oldest, and a
+-- long-running transaction can keep thousands of old versions.
 
 -- Creates missing queues and partitions. Namespace and task come from the dotted queue name. Empty
 -- queue names are skipped, so the caller sees them as unresolved.
@@ -662,136 +627,3 @@ END
 $$;
 
 COMMIT;
-
--- Returns the segment that contains an offset, or no row if retention has deleted it. The
--- end_offset test is outside the LIMIT 1 subquery; inside it, a miss would scan back to the start
--- of the partition.
-CREATE OR REPLACE FUNCTION queen.log_segment_at_v1(p_pid UUID, p_off BIGINT)
-RETURNS TABLE (r_base BIGINT, r_end BIGINT, r_created TIMESTAMPTZ, r_blob BYTEA)
-LANGUAGE sql STABLE
-AS $$
-    SELECT s.base_offset, s.end_offset, s.created_at, s.blob
-    FROM (
-        SELECT g.base_offset, g.end_offset, g.created_at, g.blob
-        FROM queen.log_segments AS g
-        WHERE g.partition_id = p_pid AND g.base_offset <= p_off
-        ORDER BY g.base_offset DESC
-        LIMIT 1
-    ) AS s
-    WHERE s.end_offset >= p_off
-$$;
-
-
--- Returns the first offset at or above p_floor whose sidecar row is not older than p_since, or
--- p_last + 1 if there is none. created_at never decreases with the offset, so a binary search
--- works. A linear scan would be slow, because a partition may keep a day of rows for acks while its
--- dedup window is a minute.
-CREATE OR REPLACE FUNCTION queen.log_sidecar_start_v1(
-    p_pid   UUID,
-    p_floor BIGINT,
-    p_last  BIGINT,
-    p_since TIMESTAMPTZ
-)
-RETURNS BIGINT
-LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-AS $$
-DECLARE
-    v_low  BIGINT := p_floor;    -- rows that start below this are too old
-    v_high BIGINT := p_last + 1; -- rows that start at or above this are recent enough
-    v_mid  BIGINT;
-    v_base BIGINT;
-    v_at   TIMESTAMPTZ;
-BEGIN
-    WHILE v_low < v_high LOOP
-        v_mid := v_low + (v_high - v_low) / 2;
-        SELECT t.base_offset, t.created_at
-        INTO v_base, v_at
-        FROM queen.log_txns AS t
-        WHERE t.partition_id = p_pid AND t.base_offset >= v_low AND t.base_offset <= v_mid
-        ORDER BY t.base_offset DESC
-        LIMIT 1;
-        IF v_at >= p_since THEN
-            v_high := v_base;
-        ELSE
-            v_low := v_mid + 1;
-        END IF;
-    END LOOP;
-    RETURN v_high;
-END
-$$;
-
--- Looks up a partition by name. Returns the queue's dedup window, the partition's id and last
--- offset, and the sidecar offset at which the window, extended by p_slack seconds, starts. Returns
--- no row for an unknown queue, and NULL partition columns for an unknown partition. r_start is NULL
--- if the window is 0, or if the caller already knows the partition (p_known) for a window at least
--- as long (p_window).
-CREATE OR REPLACE FUNCTION queen.log_lane_v1(
-    p_tenant    UUID,
-    p_queue     TEXT,
-    p_partition TEXT,
-    p_slack     INT,
-    p_known     UUID DEFAULT NULL,
-    p_window    INT DEFAULT NULL
-)
-RETURNS TABLE (r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT)
-LANGUAGE sql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-AS $$
-    SELECT q.dedup_window_seconds, p.id, p.last_offset,
-           CASE
-               WHEN q.dedup_window_seconds <= 0 THEN NULL
-               WHEN p.id = p_known AND q.dedup_window_seconds <= p_window THEN NULL
-               WHEN p.id IS NOT NULL THEN queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset,
-                   clock_timestamp() - make_interval(secs => q.dedup_window_seconds::FLOAT8 + p_slack))
-           END
-    FROM queen.queues AS q
-    LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
-    WHERE q.tenant_id = p_tenant AND q.name = p_queue
-$$;
-
--- Returns one page of a partition's sidecar: the rows after p_after, in order, that start within
--- p_max offsets of the first. p_max therefore also bounds the bytes, apart from the length of the
--- last row. The hashes are concatenated for the caller to compare, which is much faster than
--- matching them here. The result is always one row, all NULL if nothing follows p_after.
-CREATE OR REPLACE FUNCTION queen.log_sidecar_page_v1(p_pid UUID, p_after BIGINT, p_max INT)
-RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
-LANGUAGE sql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET max_parallel_workers_per_gather = 0
-AS $$
-    SELECT array_agg(s.base_offset), array_agg(s.end_offset), max(s.created_at), string_agg(s.hashes, ''::BYTEA)
-    FROM (
-        SELECT t.base_offset, t.end_offset, t.created_at, t.hashes
-        FROM queen.log_txns AS t
-        WHERE t.partition_id = p_pid AND t.base_offset > p_after
-          AND t.base_offset < p_max + (
-              SELECT f.base_offset
-              FROM queen.log_txns AS f
-              WHERE f.partition_id = p_pid AND f.base_offset > p_after
-              ORDER BY f.base_offset
-              LIMIT 1)
-        ORDER BY t.base_offset
-    ) AS s
-$$;
-
--- Returns the sidecar rows that start at the given offsets, in the format of log_sidecar_page_v1.
--- Missing rows are omitted.
-CREATE OR REPLACE FUNCTION queen.log_sidecar_rows_v1(p_pid UUID, p_bases BIGINT[])
-RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
-LANGUAGE sql STABLE
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET max_parallel_workers_per_gather = 0
-AS $$
-    SELECT array_agg(s.base_offset), array_agg(s.end_offset), max(s.created_at), string_agg(s.hashes, ''::BYTEA)
-    FROM (
-        SELECT t.base_offset, t.end_offset, t.created_at, t.hashes
-        FROM (SELECT DISTINCT u.base FROM unnest(p_bases) AS u (base)) AS b
-        JOIN queen.log_txns AS t ON t.partition_id = p_pid AND t.base_offset = b.base
-        ORDER BY t.base_offset
-    ) AS s
-$$;

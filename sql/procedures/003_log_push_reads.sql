@@ -1,0 +1,139 @@
+-- Reads of the log by offset: the segment that contains an offset, and the sidecar rows from which
+-- a broker fills its dedup cache.
+--
+-- Locks: only those of a SELECT. A partition's rows become visible in offset order, because a
+-- writer holds the partition lock from assigning offsets until it commits. So when a row is
+-- visible, all earlier rows are too. Rows never change and are deleted only from the front.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns the segment that contains an offset, or no row if retention has deleted it. The
+-- end_offset test is outside the LIMIT 1 subquery; inside it, a miss would scan back to the start
+-- of the partition.
+CREATE OR REPLACE FUNCTION queen.log_segment_at_v1(p_pid UUID, p_off BIGINT)
+RETURNS TABLE (r_base BIGINT, r_end BIGINT, r_created TIMESTAMPTZ, r_blob BYTEA)
+LANGUAGE sql STABLE
+AS $$
+    SELECT s.base_offset, s.end_offset, s.created_at, s.blob
+    FROM (
+        SELECT g.base_offset, g.end_offset, g.created_at, g.blob
+        FROM queen.log_segments AS g
+        WHERE g.partition_id = p_pid AND g.base_offset <= p_off
+        ORDER BY g.base_offset DESC
+        LIMIT 1
+    ) AS s
+    WHERE s.end_offset >= p_off
+$$;
+
+-- Returns the first offset at or above p_floor whose sidecar row is not older than p_since, or
+-- p_last + 1 if there is none. created_at never decreases with the offset, so a binary search
+-- works. A linear scan would be slow, because a partition may keep a day of rows for acks while its
+-- dedup window is a minute.
+CREATE OR REPLACE FUNCTION queen.log_sidecar_start_v1(
+    p_pid   UUID,
+    p_floor BIGINT,
+    p_last  BIGINT,
+    p_since TIMESTAMPTZ
+)
+RETURNS BIGINT
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+DECLARE
+    v_low  BIGINT := p_floor;    -- rows that start below this are too old
+    v_high BIGINT := p_last + 1; -- rows that start at or above this are recent enough
+    v_mid  BIGINT;
+    v_base BIGINT;
+    v_at   TIMESTAMPTZ;
+BEGIN
+    WHILE v_low < v_high LOOP
+        v_mid := v_low + (v_high - v_low) / 2;
+        SELECT t.base_offset, t.created_at
+        INTO v_base, v_at
+        FROM queen.log_txns AS t
+        WHERE t.partition_id = p_pid AND t.base_offset >= v_low AND t.base_offset <= v_mid
+        ORDER BY t.base_offset DESC
+        LIMIT 1;
+        IF v_at >= p_since THEN
+            v_high := v_base;
+        ELSE
+            v_low := v_mid + 1;
+        END IF;
+    END LOOP;
+    RETURN v_high;
+END
+$$;
+
+-- Looks up a partition by name. Returns the queue's dedup window, the partition's id and last
+-- offset, and the sidecar offset at which the window, extended by p_slack seconds, starts. Returns
+-- no row for an unknown queue, and NULL partition columns for an unknown partition. r_start is NULL
+-- if the window is 0, or if the caller already knows the partition (p_known) for a window at least
+-- as long (p_window).
+CREATE OR REPLACE FUNCTION queen.log_lane_v1(
+    p_tenant    UUID,
+    p_queue     TEXT,
+    p_partition TEXT,
+    p_slack     INT,
+    p_known     UUID DEFAULT NULL,
+    p_window    INT DEFAULT NULL
+)
+RETURNS TABLE (r_window INT, r_pid UUID, r_last BIGINT, r_start BIGINT)
+LANGUAGE sql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+AS $$
+    SELECT q.dedup_window_seconds, p.id, p.last_offset,
+           CASE
+               WHEN q.dedup_window_seconds <= 0 THEN NULL
+               WHEN p.id = p_known AND q.dedup_window_seconds <= p_window THEN NULL
+               WHEN p.id IS NOT NULL THEN queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset,
+                   clock_timestamp() - make_interval(secs => q.dedup_window_seconds::FLOAT8 + p_slack))
+           END
+    FROM queen.queues AS q
+    LEFT JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue
+$$;
+
+-- Returns one page of a partition's sidecar: the rows after p_after, in order, that start within
+-- p_max offsets of the first. p_max therefore also bounds the bytes, apart from the length of the
+-- last row. The hashes are concatenated for the caller to compare, which is much faster than
+-- matching them here. The result is always one row, all NULL if nothing follows p_after.
+CREATE OR REPLACE FUNCTION queen.log_sidecar_page_v1(p_pid UUID, p_after BIGINT, p_max INT)
+RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
+LANGUAGE sql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET max_parallel_workers_per_gather = 0
+AS $$
+    SELECT array_agg(s.base_offset), array_agg(s.end_offset), max(s.created_at), string_agg(s.hashes, ''::BYTEA)
+    FROM (
+        SELECT t.base_offset, t.end_offset, t.created_at, t.hashes
+        FROM queen.log_txns AS t
+        WHERE t.partition_id = p_pid AND t.base_offset > p_after
+          AND t.base_offset < p_max + (
+              SELECT f.base_offset
+              FROM queen.log_txns AS f
+              WHERE f.partition_id = p_pid AND f.base_offset > p_after
+              ORDER BY f.base_offset
+              LIMIT 1)
+        ORDER BY t.base_offset
+    ) AS s
+$$;
+
+-- Returns the sidecar rows that start at the given offsets, in the format of log_sidecar_page_v1.
+-- Missing rows are omitted.
+CREATE OR REPLACE FUNCTION queen.log_sidecar_rows_v1(p_pid UUID, p_bases BIGINT[])
+RETURNS TABLE (r_bases BIGINT[], r_ends BIGINT[], r_newest TIMESTAMPTZ, r_hashes BYTEA)
+LANGUAGE sql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET max_parallel_workers_per_gather = 0
+AS $$
+    SELECT array_agg(s.base_offset), array_agg(s.end_offset), max(s.created_at), string_agg(s.hashes, ''::BYTEA)
+    FROM (
+        SELECT t.base_offset, t.end_offset, t.created_at, t.hashes
+        FROM (SELECT DISTINCT u.base FROM unnest(p_bases) AS u (base)) AS b
+        JOIN queen.log_txns AS t ON t.partition_id = p_pid AND t.base_offset = b.base
+        ORDER BY t.base_offset
+    ) AS s
+$$;

@@ -1,0 +1,276 @@
+-- The listings of dead letters and messages, their paging helpers, and the recording of traces.
+--
+-- A page starts at an offset or after a page token. The token is the "next" member of the previous
+-- page and holds the sort key of its last row, so paging is not disturbed by concurrent writes and
+-- deletes. "next" is present only if more rows follow.
+--
+-- Locks: only those of a SELECT. record_trace_v1 inserts new rows and locks no existing ones.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- The byte limit of a page whose rows can be large. The first row is returned even if it exceeds
+-- the limit.
+CREATE OR REPLACE FUNCTION queen.page_bytes_v1()
+RETURNS BIGINT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT 8388608::BIGINT
+$$;
+
+-- Builds a page from up to p_limit + 1 rows. If the extra row is present, "next" holds the page
+-- token.
+CREATE OR REPLACE FUNCTION queen.page_v1(p_key TEXT, p_rows JSONB[], p_marks TEXT[], p_limit BIGINT)
+RETURNS JSONB
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT jsonb_build_object(p_key, COALESCE(to_jsonb(p_rows[:p_limit::INT]), '[]'))
+        || CASE WHEN cardinality(p_rows) > p_limit AND p_limit > 0 THEN jsonb_build_object('next', p_marks[p_limit::INT]) ELSE '{}' END
+$$;
+
+-- Builds a row's page token from its timestamp and a tie-breaker.
+CREATE OR REPLACE FUNCTION queen.page_mark_v1(p_at TIMESTAMPTZ, p_rest TEXT)
+RETURNS TEXT
+LANGUAGE sql STABLE
+AS $$
+    SELECT (extract(EPOCH FROM p_at) * 1000000)::BIGINT || '.' || p_rest
+$$;
+
+-- Returns the timestamp of a page token, or NULL if there is no token. The tie-breaker must match
+-- the pattern p_rest, in which UUID stands for any UUID. An invalid token raises QB001, the
+-- SQLSTATE of all rejected read requests.
+CREATE OR REPLACE FUNCTION queen.page_mark_at_v1(p_mark TEXT, p_rest TEXT)
+RETURNS TIMESTAMPTZ
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF p_mark !~ ('^[0-9]{1,16}\.' || replace(p_rest, 'UUID', '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}') || '$') THEN
+        RAISE EXCEPTION 'after must be the "next" of an earlier page' USING ERRCODE = 'QB001';
+    END IF;
+    RETURN 'epoch'::TIMESTAMPTZ + split_part(p_mark, '.', 1)::BIGINT * INTERVAL '1 microsecond';
+END
+$$;
+
+-- Returns the tie-breaker of a page token.
+CREATE OR REPLACE FUNCTION queen.page_mark_rest_v1(p_mark TEXT)
+RETURNS TEXT
+LANGUAGE sql IMMUTABLE
+AS $$
+    SELECT substr(p_mark, strpos(p_mark, '.') + 1)
+$$;
+
+-- Lists a tenant's dead letters, newest first. All filter keys are optional: queue, consumerGroup,
+-- partition (exact matches), from and to (failed_at, inclusive), limit (100), offset (0), after (a
+-- page token) and _tenant. An empty string does not filter. A page ends early when its rows exceed
+-- page_bytes_v1.
+CREATE OR REPLACE FUNCTION queen.get_dlq_messages_v1(p_filters JSONB DEFAULT '{}')
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_tenant    UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
+    v_queue     TEXT := NULLIF(p_filters ->> 'queue', '');
+    v_group     TEXT := NULLIF(p_filters ->> 'consumerGroup', '');
+    v_partition TEXT := NULLIF(p_filters ->> 'partition', '');
+    v_since     TIMESTAMPTZ := NULLIF(p_filters ->> 'from', '')::TIMESTAMPTZ;
+    v_until     TIMESTAMPTZ := NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ;
+    v_limit     BIGINT := greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 100), 0);
+    v_offset    BIGINT := greatest(COALESCE((p_filters ->> 'offset')::BIGINT, 0), 0);
+    v_after     TEXT := NULLIF(p_filters ->> 'after', '');
+    v_token_at  TIMESTAMPTZ := queen.page_mark_at_v1(v_after, 'UUID');
+    v_token_id  UUID := queen.page_mark_rest_v1(v_after);
+    v_bytes     BIGINT := queen.page_bytes_v1();
+    v_size      BIGINT := 0;
+    v_ids       UUID[];
+    v_tokens    TEXT[];
+    v_fits      BIGINT;
+    v_dead      RECORD;
+    v_row       JSONB;
+    v_rows      JSONB[];
+BEGIN
+    -- Select the rows and estimate how many fit, without reading any payload.
+    SELECT array_agg(x.id ORDER BY x.failed_at DESC, x.id DESC),
+           array_agg(queen.page_mark_v1(x.failed_at, x.id::TEXT) ORDER BY x.failed_at DESC, x.id DESC),
+           count(*) FILTER (WHERE x.n = 1 OR x.sum <= v_bytes)
+    INTO v_ids, v_tokens, v_fits
+    FROM (
+        SELECT m.id, m.failed_at, row_number() OVER w AS n, sum(m.size) OVER w AS sum
+        FROM (
+            SELECT d.id, d.failed_at, COALESCE(pg_column_size(d.payload), 0) AS size
+            FROM queen.queues AS q
+            JOIN queen.log_partitions AS p ON p.queue_id = q.id
+            JOIN queen.log_dlq AS d ON d.partition_id = p.id
+            WHERE q.tenant_id = v_tenant
+              AND (v_queue IS NULL OR q.name = v_queue)
+              AND (v_partition IS NULL OR p.name = v_partition)
+              AND (v_group IS NULL OR d.consumer_group = v_group)
+              AND (v_since IS NULL OR d.failed_at >= v_since)
+              AND (v_until IS NULL OR d.failed_at <= v_until)
+              AND (v_after IS NULL OR (d.failed_at, d.id) < (v_token_at, v_token_id))
+            ORDER BY d.failed_at DESC, d.id DESC
+            LIMIT v_limit + 1 OFFSET v_offset
+        ) AS m
+        WINDOW w AS (ORDER BY m.failed_at DESC, m.id DESC)
+    ) AS x;
+    v_fits := least(v_fits, v_limit);
+
+    -- Stored payloads are compressed, so rows are decompressed one at a time until the page is
+    -- full.
+    FOR v_dead IN
+        SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS partition_name, d.consumer_group, d.error,
+               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d.payload, d.failed_at
+        FROM unnest(v_ids[:v_fits::INT]) WITH ORDINALITY AS u (id, ord)
+        JOIN queen.log_dlq AS d ON d.id = u.id
+        JOIN queen.log_partitions AS p ON p.id = d.partition_id
+        JOIN queen.queues AS q ON q.id = p.queue_id
+        ORDER BY u.ord
+    LOOP
+        v_row := jsonb_build_object(
+            'id', v_dead.id,
+            'transactionId', v_dead.transaction_id,
+            'partitionId', v_dead.partition_id,
+            'queue', v_dead.queue,
+            'partition', v_dead.partition_name,
+            'consumerGroup', v_dead.consumer_group,
+            'errorMessage', v_dead.error,
+            'retryCount', v_dead.retries,
+            'data', v_dead.payload,
+            'producerSub', NULL,
+            'createdAt', queen.iso_ms_v1(v_dead.failed_at),
+            'failedAt', queen.iso_ms_v1(v_dead.failed_at));
+        v_size := v_size + pg_column_size(v_row);
+        EXIT WHEN v_size > v_bytes AND v_rows IS NOT NULL;
+        v_rows := v_rows || v_row;
+    END LOOP;
+    v_fits := COALESCE(cardinality(v_rows), 0);
+    -- Add a placeholder row so that page_v1 reports a next page.
+    IF cardinality(v_ids) > v_fits THEN
+        v_rows := v_rows || 'null'::JSONB;
+    END IF;
+    RETURN queen.page_v1('messages', v_rows, v_tokens, v_fits) || jsonb_build_object(
+        'pagination', jsonb_build_object('limit', v_limit, 'offset', v_offset),
+        'total', COALESCE(v_fits, 0));
+END
+$$;
+
+-- Lists a tenant's messages, newest first by created_at and then by offset. All filter keys are
+-- optional: queue, partition, namespace, task (exact matches), status, from (default an hour ago,
+-- inclusive), to (default now, including the rest of that minute), limit (200), offset (0), after
+-- (a page token) and _tenant. An empty string does not filter. The broker adds the segment
+-- contents. A message whose sidecar row has been purged is not listed.
+CREATE OR REPLACE FUNCTION queen.list_messages_v1(p_filters JSONB DEFAULT '{}')
+RETURNS JSONB
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_tenant    UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
+    v_queue     TEXT := NULLIF(p_filters ->> 'queue', '');
+    v_partition TEXT := NULLIF(p_filters ->> 'partition', '');
+    v_namespace TEXT := NULLIF(p_filters ->> 'namespace', '');
+    v_task      TEXT := NULLIF(p_filters ->> 'task', '');
+    v_status    TEXT := NULLIF(p_filters ->> 'status', '');
+    v_since     TIMESTAMPTZ := COALESCE(NULLIF(p_filters ->> 'from', '')::TIMESTAMPTZ, now() - INTERVAL '1 hour');
+    v_until     TIMESTAMPTZ := date_trunc('minute', COALESCE(NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ, now())) + INTERVAL '1 minute';
+    v_limit     BIGINT := greatest(COALESCE((p_filters ->> 'limit')::BIGINT, 200), 0);
+    v_offset    BIGINT := greatest(COALESCE((p_filters ->> 'offset')::BIGINT, 0), 0);
+    v_after     TEXT := NULLIF(p_filters ->> 'after', '');
+    v_token_at  TIMESTAMPTZ := queen.page_mark_at_v1(v_after, '[0-9]{1,18}\.UUID');
+    v_token     TEXT := queen.page_mark_rest_v1(v_after);
+    v_token_off BIGINT := split_part(v_token, '.', 1);
+    v_token_pid UUID := split_part(v_token, '.', 2);
+    v_want      BIGINT := v_offset + v_limit + 1;
+    v_queues    UUID[];
+    v_pids      UUID[];
+    v_rows      JSONB[];
+    v_tokens    TEXT[];
+BEGIN
+    SELECT array_agg(q.id) INTO v_queues
+    FROM queen.queues AS q
+    WHERE q.tenant_id = v_tenant
+      AND (v_queue IS NULL OR q.name = v_queue)
+      AND (v_namespace IS NULL OR q.namespace = v_namespace)
+      AND (v_task IS NULL OR q.task = v_task);
+
+    WITH found AS (
+        SELECT * FROM queen.log_browse_v1(v_queues, v_partition, v_status, v_since, v_until, v_token_at, v_token_off, v_token_pid, v_want)
+        WHERE v_status IS DISTINCT FROM 'dead_letter'
+        UNION ALL
+        SELECT * FROM queen.log_browse_dead_v1(v_queues, v_partition, v_since, v_until, 65536)
+        WHERE v_status = 'dead_letter'
+          AND (v_after IS NULL OR (r_at, r_high, r_pid) < (v_token_at, v_token_off, v_token_pid))
+    ), page AS MATERIALIZED (
+        SELECT f.r_pid AS pid, f.r_base AS base, o.off, f.r_at AS at
+        FROM found AS f
+        CROSS JOIN LATERAL generate_series(f.r_low, f.r_high) AS o (off)
+        WHERE v_status IS NULL OR v_status = 'dead_letter' OR NOT EXISTS (
+            SELECT FROM queen.log_dlq AS d WHERE d.partition_id = f.r_pid AND d."offset" = o.off)
+        ORDER BY f.r_at DESC, o.off DESC, f.r_pid DESC
+        LIMIT v_limit + 1 OFFSET v_offset
+    ), parts AS MATERIALIZED (
+        SELECT p.id, q.name AS queue, p.name AS partition_name, q.namespace, q.task, q.priority, g.*
+        FROM (SELECT DISTINCT x.pid FROM page AS x) AS x
+        JOIN queen.log_partitions AS p ON p.id = x.pid
+        JOIN queen.queues AS q ON q.id = p.queue_id
+        CROSS JOIN LATERAL queen.log_lane_progress_v1(p.id) AS g
+    ), entries AS (
+        SELECT m.pid, m.base, m.off, m.at, l.*, encode(substring(t.hashes FROM (m.off - m.base)::INT * 16 + 1 FOR 16), 'hex') AS hash,
+               queen.log_message_status_v1(EXISTS (
+                   SELECT FROM queen.log_dlq AS d WHERE d.partition_id = m.pid AND d."offset" = m.off
+               ), l.r_done, l.r_leased, m.off) AS status,
+               (SELECT count(*) FROM queen.log_consumers AS c
+                WHERE c.partition_id = m.pid AND c.consumer_group <> '__QUEUE_MODE__' AND c.committed >= m.off) AS consumed
+        FROM page AS m
+        JOIN parts AS l ON l.id = m.pid
+        JOIN queen.log_txns AS t ON t.partition_id = m.pid AND t.base_offset = m.base
+    )
+    SELECT array_agg(jsonb_build_object(
+               'id', NULL, 'transactionId', NULL, 'txnHash', e.hash, 'partitionId', e.pid,
+               'queuePath', e.queue || '/' || e.partition_name, 'queue', e.queue, 'partition', e.partition_name,
+               'namespace', COALESCE(e.namespace, ''), 'task', COALESCE(e.task, ''), 'queuePriority', COALESCE(e.priority, 0),
+               'status', e.status, 'queueStatus', e.status,
+               'busStatus', jsonb_build_object('consumedBy', e.consumed, 'totalGroups', e.r_named),
+               'traceId', NULL, 'producerSub', NULL, 'payloadAvailable', FALSE,
+               'segment', jsonb_build_object('seq', e.base, 'frameIdx', e.off - e.base),
+               'createdAt', queen.iso_ms_v1(e.at), 'leaseExpiresAt', queen.iso_ms_v1(e.r_lease)
+           ) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
+           array_agg(queen.page_mark_v1(e.at, e.off || '.' || e.pid) ORDER BY e.at DESC, e.off DESC, e.pid DESC),
+           array_agg(DISTINCT e.pid)
+    INTO v_rows, v_tokens, v_pids
+    FROM entries AS e;
+    RETURN queen.page_v1('messages', v_rows, v_tokens, v_limit) || jsonb_build_object(
+        'mode', queen.log_mode_v1(v_pids), 'total', least(COALESCE(cardinality(v_rows), 0), v_limit));
+END
+$$;
+
+-- Records a consumer's trace event for a message, which need not exist. The keys are transactionId,
+-- partitionId, consumerGroup (default __QUEUE_MODE__), eventType (info), data ({}), workerId,
+-- traceNames (strings; duplicates are ignored) and _tenant. A partition of another tenant is
+-- rejected.
+CREATE OR REPLACE FUNCTION queen.record_trace_v1(p_data JSONB)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_partition UUID := (p_data ->> 'partitionId')::UUID;
+    v_id        UUID;
+BEGIN
+    IF p_data ->> '_tenant' IS NOT NULL AND EXISTS (
+        SELECT FROM queen.log_partitions AS p
+        JOIN queen.queues AS q ON q.id = p.queue_id
+        WHERE p.id = v_partition AND q.tenant_id <> (p_data ->> '_tenant')::UUID
+    ) THEN
+        RETURN jsonb_build_object('success', FALSE, 'error', 'Message not found');
+    END IF;
+    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id)
+    VALUES (v_partition, p_data ->> 'transactionId', COALESCE(p_data ->> 'consumerGroup', '__QUEUE_MODE__'),
+        COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId')
+    RETURNING id INTO v_id;
+    INSERT INTO queen.message_trace_names (trace_id, trace_name)
+    SELECT v_id, n.name
+    FROM jsonb_array_elements_text(CASE jsonb_typeof(p_data -> 'traceNames') WHEN 'array' THEN p_data -> 'traceNames' ELSE '[]' END) AS n (name)
+    ON CONFLICT DO NOTHING;
+    RETURN jsonb_build_object('success', TRUE, 'traceId', v_id);
+END
+$$;

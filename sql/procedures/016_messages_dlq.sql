@@ -1,0 +1,177 @@
+-- Finding, replaying and deleting dead letters.
+--
+-- Locks: log_dlq_replay_v1 runs the provisioning inserts, then locks the destination partition FOR
+-- NO KEY UPDATE, then the dead letter. The opposite order would deadlock with delete_queue_v1,
+-- which holds the partitions while it deletes dead letters. The delete functions lock only dead
+-- letters, by ascending id.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
+-- id. Timer dead letters sort last, because they cannot be replayed.
+CREATE OR REPLACE FUNCTION queen.log_dlq_find_v1(
+    p_id     UUID,
+    p_pid    UUID,
+    p_txn    TEXT,
+    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT)
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+BEGIN
+    RETURN QUERY
+    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null')
+    FROM queen.log_dlq AS d
+    JOIN queen.log_partitions AS p ON p.id = d.partition_id
+    JOIN queen.queues AS q ON q.id = p.queue_id
+    WHERE q.tenant_id = p_tenant
+      AND (p_id IS NULL OR d.id = p_id)
+      AND (p_id IS NOT NULL OR d.partition_id = p_pid AND d.transaction_id = p_txn)
+    ORDER BY d.consumer_group = '__timer__', d.failed_at DESC, d.id DESC
+    LIMIT 1;
+END
+$$;
+
+-- Appends a dead letter to a partition as a one-message segment and deletes it, creating the
+-- partition if needed. The result is 'moved' with the new offset, 'gone' if the dead letter does
+-- not exist, or 'duplicate' if the transaction id is already in the partition's dedup window. A
+-- duplicate writes nothing and keeps the dead letter.
+--
+-- The window is searched before the partition is locked, so that only newer writes are probed under
+-- the lock (invariant no-dedup-scan-under-lock).
+CREATE OR REPLACE FUNCTION queen.log_dlq_replay_v1(
+    p_id        UUID,
+    p_queue     TEXT,
+    p_partition TEXT,
+    p_hash      BYTEA,
+    p_blob      BYTEA,
+    p_tenant    UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_pid       UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
+    v_partition RECORD;
+    v_duplicate BIGINT;
+    v_result    JSONB;
+BEGIN
+    IF NOT EXISTS (
+        SELECT FROM queen.log_dlq AS d
+        JOIN queen.log_partitions AS p ON p.id = d.partition_id
+        JOIN queen.queues AS q ON q.id = p.queue_id
+        WHERE d.id = p_id AND q.tenant_id = p_tenant AND d.consumer_group <> '__timer__'
+    ) THEN
+        RETURN jsonb_build_object('result', 'gone');
+    END IF;
+    IF v_pid IS NULL THEN
+        PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], ARRAY[p_partition]);
+        v_pid := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
+    END IF;
+
+    SELECT p.last_offset, p.txns_start, q.dedup_window_seconds AS secs INTO v_partition
+    FROM queen.log_partitions AS p
+    JOIN queen.queues AS q ON q.id = p.queue_id
+    WHERE p.id = v_pid;
+    IF v_partition.secs > 0 THEN
+        v_duplicate := queen.log_hash_find_v1(v_pid, p_hash, queen.log_sidecar_start_v1(
+            v_pid, v_partition.txns_start, v_partition.last_offset, clock_timestamp() - make_interval(secs => v_partition.secs)), v_partition.last_offset);
+        IF v_duplicate IS NOT NULL THEN
+            -- The match may come from a concurrent replay of this dead letter.
+            IF NOT EXISTS (SELECT FROM queen.log_dlq AS d WHERE d.id = p_id) THEN
+                RETURN jsonb_build_object('result', 'gone');
+            END IF;
+            RETURN jsonb_build_object('result', 'duplicate', 'offset', v_duplicate);
+        END IF;
+    END IF;
+
+    PERFORM FROM queen.log_partitions AS p WHERE p.id = v_pid FOR NO KEY UPDATE;
+    IF NOT FOUND THEN
+        RAISE EXCEPTION 'QDLQ partition % of queue % vanished', p_partition, p_queue USING ERRCODE = 'serialization_failure';
+    END IF;
+    PERFORM FROM queen.log_dlq AS d WHERE d.id = p_id FOR UPDATE;
+    IF NOT FOUND THEN
+        RETURN jsonb_build_object('result', 'gone');
+    END IF;
+    v_result := queen.log_push_lanes_v1(ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[v_partition.last_offset], ARRAY[p_blob],
+        NULL, ARRAY[v_pid], ARRAY[v_partition.secs]) -> 0;
+    IF v_result ->> 'status' = 'duplicate' THEN
+        RETURN jsonb_build_object('result', 'duplicate', 'offset', v_result #> '{dups,0,off}');
+    END IF;
+    DELETE FROM queen.log_dlq AS d WHERE d.id = p_id;
+    RETURN jsonb_build_object('result', 'moved', 'offset', v_result -> 'baseOffset');
+END
+$$;
+
+-- Deletes the dead letters of all groups for a partition and transaction id, and returns their
+-- number.
+CREATE OR REPLACE FUNCTION queen.log_dlq_delete_v1(
+    p_pid    UUID,
+    p_txn    TEXT,
+    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS BIGINT
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_ids UUID[];
+    v_n   BIGINT;
+BEGIN
+    SELECT array_agg(x.id) INTO v_ids
+    FROM (
+        SELECT d.id
+        FROM queen.log_dlq AS d
+        WHERE d.partition_id = p_pid AND d.transaction_id = p_txn
+          AND EXISTS (
+              SELECT FROM queen.log_partitions AS p
+              JOIN queen.queues AS q ON q.id = p.queue_id
+              WHERE p.id = d.partition_id AND q.tenant_id = p_tenant)
+        ORDER BY d.id
+        FOR UPDATE
+    ) AS x;
+    DELETE FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids);
+    GET DIAGNOSTICS v_n = ROW_COUNT;
+    RETURN v_n;
+END
+$$;
+
+-- Deletes up to p_rows dead letters of one queue and returns their number. The filter keys queue,
+-- consumerGroup, partition, from, to and _tenant are as in get_dlq_messages_v1. Locked rows are
+-- left for a later call.
+CREATE OR REPLACE FUNCTION queen.log_dlq_purge_step_v1(p_filters JSONB, p_rows INT)
+RETURNS BIGINT
+LANGUAGE plpgsql
+SET plan_cache_mode = force_custom_plan
+SET jit = off
+AS $$
+DECLARE
+    v_tenant    UUID := COALESCE(NULLIF(p_filters ->> '_tenant', ''), '00000000-0000-0000-0000-000000000001')::UUID;
+    v_queue     TEXT := p_filters ->> 'queue';
+    v_group     TEXT := NULLIF(p_filters ->> 'consumerGroup', '');
+    v_partition TEXT := NULLIF(p_filters ->> 'partition', '');
+    v_since     TIMESTAMPTZ := NULLIF(p_filters ->> 'from', '')::TIMESTAMPTZ;
+    v_until     TIMESTAMPTZ := NULLIF(p_filters ->> 'to', '')::TIMESTAMPTZ;
+    v_ids       UUID[];
+    v_n         BIGINT;
+BEGIN
+    SELECT array_agg(x.id) INTO v_ids
+    FROM (
+        SELECT d.id
+        FROM queen.log_dlq AS d
+        JOIN queen.log_partitions AS p ON p.id = d.partition_id
+        JOIN queen.queues AS q ON q.id = p.queue_id
+        WHERE q.tenant_id = v_tenant AND q.name = v_queue
+          AND (v_partition IS NULL OR p.name = v_partition)
+          AND (v_group IS NULL OR d.consumer_group = v_group)
+          AND (v_since IS NULL OR d.failed_at >= v_since)
+          AND (v_until IS NULL OR d.failed_at <= v_until)
+        ORDER BY d.id
+        LIMIT p_rows
+        FOR UPDATE OF d SKIP LOCKED
+    ) AS x;
+    DELETE FROM queen.log_dlq AS d WHERE d.id = ANY (v_ids);
+    GET DIAGNOSTICS v_n = ROW_COUNT;
+    RETURN v_n;
+END
+$$;
