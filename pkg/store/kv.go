@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -104,7 +103,7 @@ func kvError(err error) error {
 	switch {
 	case pg.Code == "23514" && pg.ConstraintName == "": // raised by the procedure, not by a constraint
 		return kvPrecondition(pg, err)
-	case (pg.Code == "22023" || pg.Code == "22001") && strings.HasPrefix(pg.Message, "kv_"):
+	case (pg.Code == "22023" || pg.Code == "22001") && pg.TableName == "kv":
 		return &KVRefused{Reason: pg.Message, Detail: pg.Detail, TooLarge: pg.Code == "22001", cause: err}
 	case rejectedByJSONB(err):
 		return &KVRefused{Reason: KVBadRequest, Detail: fmt.Sprintf("the operations cannot be stored as JSON: %s", pg.Message), cause: err}

@@ -31,6 +31,7 @@ AS $$
 BEGIN
     RAISE EXCEPTION '%', split_part(p_fault, ' ', 1)
         USING ERRCODE = CASE WHEN split_part(p_fault, ' ', 1) IN ('kv_key_too_large', 'kv_value_too_large') THEN '22001' ELSE '22023' END,
+              TABLE = 'kv', -- tells callers that this is a validation error
               DETAIL = p_where || substr(p_fault, strpos(p_fault, ' ') + 1);
 END
 $$;

@@ -229,7 +229,7 @@ DECLARE
     v_ok        BOOLEAN;
 BEGIN
     IF p_tenant IS NULL THEN
-        RAISE EXCEPTION 'kv_bad_request' USING ERRCODE = '22023', DETAIL = 'a tenant is needed';
+        RAISE EXCEPTION 'kv_bad_request' USING ERRCODE = '22023', TABLE = 'kv', DETAIL = 'a tenant is needed';
     END IF;
     v_ok := queen.kv_check_names_v1(p_namespace, 'any');
     RETURN (
@@ -257,7 +257,7 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
     IF p_tenant IS NULL THEN
-        RAISE EXCEPTION 'kv_bad_request' USING ERRCODE = '22023', DETAIL = 'a tenant is needed';
+        RAISE EXCEPTION 'kv_bad_request' USING ERRCODE = '22023', TABLE = 'kv', DETAIL = 'a tenant is needed';
     END IF;
     RETURN (
         SELECT COALESCE(jsonb_agg(jsonb_build_object('namespace', n.namespace, 'keys', n.keys) ORDER BY n.namespace COLLATE "C"), '[]')

@@ -219,7 +219,7 @@ DECLARE
 BEGIN
     IF jsonb_typeof(p_ops) IS DISTINCT FROM 'array' OR p_tenant IS NULL THEN
         RAISE EXCEPTION 'QTIMER %', CASE WHEN p_tenant IS NULL THEN 'a tenant is needed' ELSE 'the operations must be an array' END
-            USING ERRCODE = '22023';
+            USING ERRCODE = '22023', TABLE = 'log_timers';
     END IF;
     v_n := jsonb_array_length(p_ops);
     FOR v_i IN 0 .. v_n - 1 LOOP
@@ -232,7 +232,7 @@ BEGIN
             v_seen := v_seen || v_name;
         END IF;
         IF v_error IS NOT NULL THEN
-            RAISE EXCEPTION 'QTIMER operation %: %', v_i, v_error USING ERRCODE = '22023', HINT =
+            RAISE EXCEPTION 'QTIMER operation %: %', v_i, v_error USING ERRCODE = '22023', TABLE = 'log_timers', HINT =
                 'A schedule is {"op": "schedule", "queue", "timerKey", "delayMs", "txn", "payload" (base64)}, and optionally "partition", "payloadZstd", "encrypted"; a cancel {"op": "cancel", "queue", "timerKey"}. Tenant, message id, producer and the instant of delivery are the server''s.';
         END IF;
     END LOOP;
@@ -305,7 +305,7 @@ DECLARE
     v_last  TEXT;
 BEGIN
     IF p_tenant IS NULL OR COALESCE(p_queue, '') = '' THEN
-        RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023', TABLE = 'log_timers';
     END IF;
     -- Build the JSON inside the subquery, because passing out whole rows would copy the payloads.
     SELECT COALESCE(jsonb_agg(p.row ORDER BY p.place) FILTER (WHERE p.place <= v_limit), '[]'), count(*),
@@ -334,7 +334,7 @@ DECLARE
     v_end TEXT := COALESCE(queen.kv_prefix_end_v1(p_prefix), repeat(chr(1114111), 257));
 BEGIN
     IF p_tenant IS NULL OR COALESCE(p_queue, '') = '' THEN
-        RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'QTIMER a tenant and a queue are needed' USING ERRCODE = '22023', TABLE = 'log_timers';
     END IF;
     RETURN (
         SELECT count(*)
