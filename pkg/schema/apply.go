@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// lockID serialises appliers (session advisory lock of the schema seed).
+	// lockID is the session advisory lock that serialises appliers.
 	lockID = 778120010
 
 	minServerVersion = 150000
@@ -27,16 +27,16 @@ const (
 	turnBudgetDefault = 2 * time.Minute
 )
 
-// Options adjusts Apply. The zero value is what a boot uses.
+// Options configures Apply. Services start with the zero value.
 type Options struct {
-	// LockBudget is how long Apply may wait altogether for locks that other
-	// sessions hold; 0 means a minute.
+	// LockBudget is the total time that Apply may wait for other sessions' locks. Zero means one
+	// minute.
 	LockBudget time.Duration
-	// TurnBudget is how long Apply may wait for another applier; 0 means two minutes.
+	// TurnBudget is how long Apply may wait for another applier. Zero means two minutes.
 	TurnBudget time.Duration
-	// Force applies every file again, whatever the record says.
+	// Force applies every file again, even if it is recorded as applied.
 	Force bool
-	// Logger receives progress; nil drops it.
+	// Logger receives progress messages. Nil discards them.
 	Logger *slog.Logger
 }
 
@@ -53,13 +53,13 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Result says what Apply did.
+// Result describes what Apply did.
 type Result struct {
 	Applied []string // files that were executed, in order
 	Newer   bool     // the database is of a newer generation; nothing was applied
-	// Found is the generation of the database before; 0: it had none.
+	// Found is the generation that the database had before, or 0 if it had no schema.
 	Found int
-	// Repaired names the objects that were missing or changed, and are whole again.
+	// Repaired names the objects that were missing or changed and have been restored.
 	Repaired []string
 }
 
@@ -87,7 +87,7 @@ func applyFiles(ctx context.Context, db *pgdb.DB, files []file, opts Options) (R
 	if err != nil {
 		return Result{}, err
 	}
-	// Closing the session also gives up the advisory lock.
+	// Closing the session also releases the advisory lock.
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if err := checkServer(ctx, conn); err != nil {
 		return Result{}, err
@@ -105,25 +105,25 @@ type applier struct {
 	db     *pgdb.DB
 	opts   Options
 	files  []file
-	pid    int32         // of the server's process; a pooler invents its own in the protocol
-	waited time.Duration // for locks, so far
+	pid    int32         // the backend's pid; a pooler reports a different one in the protocol
+	waited time.Duration // total time spent waiting for locks
 }
 
-// plan is what is to be done.
+// plan describes the work that an Apply has to do.
 type plan struct {
-	todo  []file // to execute
-	lift  bool   // the record's generation is to be raised
-	newer bool   // the database is ahead: nothing is to be done
+	todo  []file // the files to execute
+	lift  bool   // the recorded generation must be raised
+	newer bool   // the database is newer, so nothing is applied
 	found int    // the generation of the database
 	other bool   // another build of this generation has applied its files
 
-	damaged []string // objects of files that the record holds for applied
+	damaged []string // damaged objects of files that are recorded as applied
 }
 
 func (p plan) done() bool { return p.newer || len(p.todo) == 0 && !p.lift }
 
 func (a *applier) run(ctx context.Context) (Result, error) {
-	// Without the lock first: an identical boot only reads.
+	// Plan without the lock first, so that a start with an unchanged schema only reads.
 	p, err := a.plan(ctx)
 	if err != nil || p.done() {
 		return Result{Newer: p.newer, Found: p.found}, err
@@ -131,7 +131,7 @@ func (a *applier) run(ctx context.Context) (Result, error) {
 	if err := a.lock(ctx); err != nil {
 		return Result{}, err
 	}
-	// Another applier may have been at work meanwhile.
+	// Another applier may have run in the meantime.
 	if p, err = a.plan(ctx); err != nil || p.done() {
 		return Result{Newer: p.newer, Found: p.found}, err
 	}
@@ -149,7 +149,7 @@ func (a *applier) run(ctx context.Context) (Result, error) {
 	return result, err
 }
 
-// carryOut applies the files of a plan, and checks that the schema is whole afterwards.
+// carryOut applies the files of a plan and then verifies that the schema is complete.
 func (a *applier) carryOut(ctx context.Context, p plan) (Result, error) {
 	result := Result{Found: p.found}
 	repaired := slices.Clone(p.damaged)
@@ -233,8 +233,8 @@ func (a *applier) lock(ctx context.Context) error {
 	}
 }
 
-// prepare sets up the session for DDL, which may take its time; waiting for a
-// lock may not. Bodies may name functions of later files.
+// prepare configures the session for DDL. Statements may run for long, but lock waits are short.
+// Function bodies are not checked, because they may refer to later files.
 func (a *applier) prepare(ctx context.Context) error {
 	settings := fmt.Sprintf(`SET statement_timeout = 0; SET lock_timeout = %d;
 		SET idle_in_transaction_session_timeout = '60s'; SET check_function_bodies = off;
@@ -276,8 +276,8 @@ func (a *applier) apply(ctx context.Context, f file) error {
 	return nil
 }
 
-// lift raises the generation of the files that did not change. Only then is the
-// database of this generation: Check looks at all of them.
+// lift raises the recorded generation of the unchanged files. Check accepts the database only once
+// all files have this generation.
 func (a *applier) lift(ctx context.Context) error {
 	_, err := a.conn.Exec(ctx, `UPDATE queen.schema_files SET generation = $1, min_compatible = $2
 		WHERE name = ANY($3) AND generation < $1`, Generation, MinCompatible, fileNames(a.files))

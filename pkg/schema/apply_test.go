@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// catalogueState moves with any change of an object, also with one that
-// replaces it by an equal one.
+// catalogueState is a checksum that changes whenever an object is written, even with an identical
+// definition.
 const catalogueState = `SELECT md5(string_agg(x, ',' ORDER BY x)) FROM (
 	SELECT 'c' || oid || ':' || xmin AS x FROM pg_class UNION ALL
 	SELECT 'n' || oid || ':' || xmin FROM pg_namespace UNION ALL
@@ -22,9 +22,9 @@ const catalogueState = `SELECT md5(string_agg(x, ',' ORDER BY x)) FROM (
 
 // rejectDDL makes every DDL statement of the database an error.
 const rejectDDL = `
-CREATE FUNCTION public.refuse() RETURNS event_trigger LANGUAGE plpgsql AS
+CREATE FUNCTION public.reject_ddl() RETURNS event_trigger LANGUAGE plpgsql AS
 	$$ BEGIN RAISE EXCEPTION 'no DDL: %', tg_tag; END $$;
-CREATE EVENT TRIGGER refuse ON ddl_command_start EXECUTE FUNCTION public.refuse()`
+CREATE EVENT TRIGGER reject_ddl ON ddl_command_start EXECUTE FUNCTION public.reject_ddl()`
 
 func TestASecondApplyRunsNoDDL(t *testing.T) {
 	t.Parallel()
@@ -81,8 +81,8 @@ func TestEveryFunctionBodyCompiles(t *testing.T) {
 	conn, err := db.Session(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()
-	// Off while applying, because bodies name functions of later files; here
-	// all of them exist.
+	// The applier turns this off because bodies refer to functions in later files. Here they all
+	// exist.
 	_, err = conn.Exec(t.Context(), "SET check_function_bodies = on")
 	require.NoError(t, err)
 	for _, p := range pieces {
@@ -118,7 +118,7 @@ func TestAMissingPrivilegeIsNamed(t *testing.T) {
 	require.ErrorIs(t, schema.Check(t.Context(), open(t, ready)), schema.ErrPrivilege)
 }
 
-// Generation 1 had an index that cost leases and acks their HOT updates.
+// Generation 1 had an index that prevented HOT updates of leases and acks.
 func TestTheIndexOfWorkersIsDropped(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)

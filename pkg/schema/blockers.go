@@ -8,21 +8,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// watchLooks is how often the sessions in the way are looked for within the time
-// of one lock timeout.
-const watchLooks = 4
+// blockerPolls is the number of times that blocking sessions are polled during one lock timeout.
+const blockerPolls = 4
 
-// watchBlockers looks, from another session and until the lock timeout, at who holds
-// what the applier waits for: afterwards nobody can tell any more. The returned
-// function ends the watch and gives what was seen last; on a busy server the last
-// look may come too late for an answer.
+// watchBlockers polls, from another session, for the sessions that block the applier, because they
+// cannot be identified after the lock timeout. The returned function stops polling and returns the
+// last result that arrived; on a busy server the final poll may be too late.
 func (a *applier) watchBlockers(ctx context.Context) func() []string {
 	ctx, cancel := context.WithCancel(ctx)
 	seen := make(chan []string, 1)
 	go func() {
 		var last []string
 		defer func() { seen <- last }()
-		t := time.NewTicker(lockSlice / watchLooks)
+		t := time.NewTicker(lockSlice / blockerPolls)
 		defer t.Stop()
 		for {
 			select {
@@ -41,8 +39,8 @@ func (a *applier) watchBlockers(ctx context.Context) func() []string {
 	}
 }
 
-// describe is one line for a session a, which is NULL for a prepared
-// transaction (pid 0) and partly NULL for another role's.
+// describe formats the pg_stat_activity row a as one line. The row is NULL for a prepared
+// transaction (pid 0) and partly NULL for another role's session.
 const describe = `CASE WHEN b.pid = 0 THEN 'a prepared transaction (see pg_prepared_xacts)' ELSE
 	format('pid %s, user %s, application %s, %s since %s: %s', b.pid, coalesce(a.usename, '?'),
 		coalesce(nullif(a.application_name, ''), '-'), coalesce(a.state, 'state unknown'),
@@ -65,7 +63,7 @@ FROM (SELECT pid FROM pg_catalog.pg_locks
         AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database())) AS b
 LEFT JOIN pg_catalog.pg_stat_activity AS a ON a.pid = b.pid`
 
-// holders are the sessions that hold the appliers' lock.
+// holders returns the sessions that hold the appliers' lock.
 func (a *applier) holders(ctx context.Context) ([]string, error) {
 	return a.sessions(ctx, "find the applier", holdersQuery, lockID)
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// Check returns nil when this build may use the database: every file of this
-// build is recorded with its generation, or the database is newer and admits
-// it. The errors are ErrServerTooOld, ErrEncoding, ErrTooNew, ErrNotReady, or the cause.
+// Check returns nil if this build may use the database: either all its files are recorded with its
+// generation, or the database is newer and still compatible. It returns ErrServerTooOld,
+// ErrEncoding, ErrTooNew, ErrNotReady or a database error.
 func Check(ctx context.Context, db *pgdb.DB) error {
 	files, err := embedded()
 	if err != nil {
@@ -44,9 +44,9 @@ func Check(ctx context.Context, db *pgdb.DB) error {
 	})
 }
 
-// checkByHand admits a database to which an operator applied the files with
-// psql, who then answers for the version: the record is empty. The same is seen
-// for a moment while the first applier is at work; that one holds the lock.
+// checkByHand accepts a database whose record is empty because an operator applied the files with
+// psql; the operator is then responsible for the version. The record is also briefly empty during
+// the first Apply, which is recognised by its lock.
 func checkByHand(ctx context.Context, conn *pgx.Conn) error {
 	var applying bool
 	err := conn.QueryRow(ctx, `SELECT EXISTS (SELECT 1 FROM pg_catalog.pg_locks
@@ -61,7 +61,7 @@ func checkByHand(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// checkServer refuses a PostgreSQL that is too old, by name.
+// checkServer rejects a PostgreSQL version that is too old and names it in the error.
 func checkServer(ctx context.Context, conn *pgx.Conn) error {
 	var number int
 	var name string

@@ -1,15 +1,15 @@
-// Package schema applies the embedded SQL files to a database and tells whether
-// a database is ready for this build.
+// Package schema applies the embedded SQL files to a database and checks whether a database is
+// ready for this build.
 //
-// What was applied is recorded in queen.schema_files, one row per file with its
-// SHA-256 and the generation of the binary. An identical boot finds its own sums
-// and runs no DDL. A binary older than the database applies nothing, and runs
-// only if the recorded minimum compatible generation admits it.
+// The table queen.schema_files (the record) has one row per applied file, with its SHA-256 and the
+// generation of the binary. A binary that finds its own checksums runs no DDL. A binary older than
+// the database applies nothing, and runs only if it meets the recorded minimum generation.
 //
-// The record is not trusted alone: the objects that the files create are compared
-// with the catalogue, and a file whose objects are missing or changed is applied again.
+// The objects that the files create are also compared with the catalogue, and a file whose objects
+// are missing or changed is applied again.
 //
-// Applying is safe under traffic: each statement is its own small transaction
-// (a drop-and-create pair shares one), no lock is waited for longer than two
-// seconds at a time, and appliers exclude one another by a session lock.
+// Applying is safe under traffic (invariant online-schema-changes). Each statement or BEGIN block
+// is its own transaction, no lock wait lasts longer than two seconds, and an advisory lock
+// serialises appliers. Because statements commit one by one, a new function must be defined before
+// any existing function that calls it.
 package schema

@@ -8,33 +8,33 @@ import (
 )
 
 var (
-	// ErrNotReady says that the database does not have the schema yet, or has
-	// an older generation than this build needs.
+	// ErrNotReady means that the database has no schema yet, or an older generation than this build
+	// needs.
 	ErrNotReady = errors.New("the schema is not ready")
-	// ErrTooNew says that the database was written by a newer build that does
-	// not admit this one.
+	// ErrTooNew means that a newer build, which is not compatible with this one, has upgraded the
+	// database.
 	ErrTooNew = errors.New("the database is newer than this build admits")
-	// ErrUnknownFiles says that the database was written by another build of the
-	// same generation, which has files that this one does not know.
+	// ErrUnknownFiles means that another build of the same generation has applied files that this
+	// build does not have.
 	ErrUnknownFiles = errors.New("the database holds schema files that this build does not know")
-	// ErrServerTooOld says that PostgreSQL itself is too old.
+	// ErrServerTooOld means that the PostgreSQL version is too old.
 	ErrServerTooOld = errors.New("PostgreSQL 15 or newer is required")
-	// ErrEncoding says that Queen is not installed in the database and cannot be.
+	// ErrEncoding means that Queen cannot be installed because the database is not UTF8.
 	ErrEncoding = errors.New("the database must have the encoding UTF8")
-	// ErrDamaged says that the database lacks something that Apply cannot bring back.
+	// ErrDamaged means that the database lacks something that Apply cannot restore.
 	ErrDamaged = errors.New("the schema is damaged beyond what applying it repairs")
-	// ErrPrivilege says that the role may not do what applying needs.
+	// ErrPrivilege means that the role lacks a privilege that is needed.
 	ErrPrivilege = errors.New("the database role lacks a privilege")
-	// ErrBlocked says that a lock could not be had within the budget.
+	// ErrBlocked means that a lock was not acquired within the budget.
 	ErrBlocked = errors.New("blocked by other sessions")
 )
 
-// BlockedError names the sessions that kept a statement from its lock.
-// It unwraps to ErrBlocked and to what the last attempt met.
+// BlockedError names the sessions that blocked a statement. It unwraps to ErrBlocked and to the
+// error of the last attempt.
 type BlockedError struct {
 	Statement string // shortened
 	Waited    time.Duration
-	Sessions  []string // one line each; empty when none could be seen
+	Sessions  []string // one line each; empty if none was visible
 	Cause     error
 }
 

@@ -48,8 +48,8 @@ func (a *applier) alreadyThere(ctx context.Context, piece string) (bool, error) 
 	return exists, nil
 }
 
-// execute runs one piece, again after a definite abort, until Apply has waited
-// for locks longer than its budget.
+// execute runs one piece. It retries after a retriable error until the total lock wait exceeds the
+// budget.
 func (a *applier) execute(ctx context.Context, piece string) error {
 	for {
 		began := time.Now()
@@ -86,7 +86,7 @@ func (a *applier) rollback(ctx context.Context) error {
 	return err
 }
 
-// retriable lists the definite aborts of DDL under traffic.
+// retriable reports whether DDL was rolled back by a conflict with concurrent work.
 func retriable(err error) bool {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
@@ -95,15 +95,15 @@ func retriable(err error) bool {
 	switch pg.Code {
 	case "55P03", "40P01", "40001": // lock timeout, deadlock, serialisation
 		return true
-	case "23505": // someone else created the same object at the same moment
+	case "23505": // another session created the same object concurrently
 		return pg.SchemaName == "pg_catalog"
-	case "XX000": // tuple concurrently updated: someone else's DDL on the same row
+	case "XX000": // "tuple concurrently updated": concurrent DDL on the same catalogue row
 		return pg.Routine == "simple_heap_update" || pg.Routine == "simple_heap_delete"
 	}
 	return false
 }
 
-// pause waits a little, a different time for each applier.
+// pause sleeps for a short random time, so that appliers do not retry in step.
 func pause(ctx context.Context) error {
 	t := time.NewTimer(retryPause/2 + rand.N(retryPause))
 	defer t.Stop()
@@ -115,7 +115,7 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// explain adds what an operator can do about a missing privilege.
+// explain adds advice for the operator to a missing-privilege error.
 func explain(err error, cfg pgdb.Config) error {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == codePrivilege {
@@ -125,7 +125,7 @@ func explain(err error, cfg pgdb.Config) error {
 	return err
 }
 
-// explainRead is explain for a role that only uses the schema.
+// explainRead is like explain for a role that only uses the schema.
 func explainRead(err error, cfg pgdb.Config) error {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == codePrivilege {

@@ -14,7 +14,7 @@ import (
 // LockID is the appliers' lock.
 const LockID = lockID
 
-// ApplyFS is Apply with other files than the embedded ones.
+// ApplyFS is like Apply with the given files instead of the embedded ones.
 func ApplyFS(ctx context.Context, db *pgdb.DB, fsys fs.FS, opts Options) (Result, error) {
 	files, err := load(fsys)
 	if err != nil {
@@ -23,7 +23,7 @@ func ApplyFS(ctx context.Context, db *pgdb.DB, fsys fs.FS, opts Options) (Result
 	return applyFiles(ctx, db, files, opts.withDefaults())
 }
 
-// Pieces are all statements of the embedded files, in order.
+// Pieces returns all statements of the embedded files, in order.
 func Pieces() ([]string, error) {
 	files, err := embedded()
 	if err != nil {
@@ -40,7 +40,7 @@ func Pieces() ([]string, error) {
 	return all, nil
 }
 
-// FilePieces are the statements of each embedded file.
+// FilePieces returns the statements of each embedded file.
 func FilePieces() (map[string][]string, error) {
 	files, err := embedded()
 	if err != nil {
@@ -55,7 +55,7 @@ func FilePieces() (map[string][]string, error) {
 	return all, nil
 }
 
-// Unwatched lists what a database holds and the inventory of the embedded files lacks.
+// Unwatched lists the database objects that are missing from the inventory of the embedded files.
 func Unwatched(ctx context.Context, db *pgdb.DB) ([]string, error) {
 	files, err := embedded()
 	if err != nil {

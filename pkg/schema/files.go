@@ -12,13 +12,12 @@ import (
 )
 
 const (
-	// Generation counts releases of the schema. It grows with every change of
-	// sql/ that ships, so that of two releases one is known to be the newer:
-	// testdata/released.txt holds those that have shipped.
+	// Generation numbers the releases of the schema. It increases with every release that changes
+	// sql/, so that any two releases can be ordered. testdata/released.txt lists the shipped ones.
 	Generation = 6
-	// MinCompatible is the oldest generation of binary that may run on a
-	// database this build has applied. The one before may, since both run beside
-	// each other while an installation is upgraded.
+	// MinCompatible is the oldest generation of binary that may run on a database that this build
+	// has upgraded. It must allow the previous generation, because both run during a rolling
+	// upgrade.
 	MinCompatible = 1
 
 	mainFile      = "schema.sql"
@@ -31,7 +30,7 @@ type file struct {
 	text string
 	sha  string
 
-	objects []object // what it creates; only an applier reads them in
+	objects []object // the objects that the file creates; set only by Apply
 }
 
 // load reads the embedded files in the order of application.
@@ -65,8 +64,8 @@ func fileNames(files []file) []string {
 
 func embedded() ([]file, error) { return load(queensql.Files) }
 
-// Fingerprint identifies the embedded files and their generation: equal fingerprints,
-// equal schema, equal record.
+// Fingerprint identifies the embedded files and their generation. Builds with equal fingerprints
+// produce the same schema and record.
 func Fingerprint() (string, error) {
 	files, err := embedded()
 	if err != nil {

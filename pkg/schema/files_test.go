@@ -74,7 +74,7 @@ func TestFilesAreCreateOnly(t *testing.T) {
 	}
 }
 
-func TestOldServersAreRejectedByName(t *testing.T) {
+func TestOldServerVersionIsRejected(t *testing.T) {
 	t.Parallel()
 	err := admitServer(140011, "14.11")
 	require.ErrorIs(t, err, ErrServerTooOld)

@@ -17,7 +17,7 @@ import (
 	queensql "github.com/queenmq/queen/sql"
 )
 
-// corpus is schema.sql with procedure files of the test's own.
+// corpus returns schema.sql with the given procedure files.
 func corpus(t *testing.T, procedures map[string]string) fstest.MapFS {
 	t.Helper()
 	text, err := queensql.Files.ReadFile("schema.sql")
@@ -78,8 +78,8 @@ func TestFilesOfAnotherBuildOfTheGenerationAreRejected(t *testing.T) {
 	require.NoError(t, err, "a file that was retired since")
 }
 
-// answering is a corpus with a function that tells who applied it.
-func answering(t *testing.T, build string) fstest.MapFS {
+// filesOfBuild returns files with a function that returns the name of the build.
+func filesOfBuild(t *testing.T, build string) fstest.MapFS {
 	t.Helper()
 	return corpus(t, map[string]string{
 		"001_a.sql": `CREATE OR REPLACE FUNCTION queen.build() RETURNS TEXT LANGUAGE sql AS $$ SELECT '` + build + `' $$;`,
@@ -87,29 +87,28 @@ func answering(t *testing.T, build string) fstest.MapFS {
 	})
 }
 
-// Two builds of one generation are builds of a developer. The last one wins, as often as
-// each of them boots.
+// Different builds of one generation occur only in development. The last one to start wins.
 func TestTheLastBuildOfAGenerationWins(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	log, lines := logtest.NewRecorder()
 	for boot, build := range []string{"one", "two", "one", "one"} {
-		_, err := schema.ApplyFS(t.Context(), db, answering(t, build), schema.Options{Logger: log})
+		_, err := schema.ApplyFS(t.Context(), db, filesOfBuild(t, build), schema.Options{Logger: log})
 		require.NoError(t, err)
 		require.Equal(t, build, scan[string](t, db, `SELECT queen.build()`))
 		require.Equal(t, min(boot, 2), strings.Count(lines.String(), "another build of this generation"))
 	}
 }
 
-// An older build boots while a newer one is at work, and after it.
+// An older build starts during and after an upgrade by a newer one.
 func TestAnOlderBuildLeavesANewerOneAlone(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
-	_, err := schema.ApplyFS(t.Context(), db, answering(t, "newer"), schema.Options{})
+	_, err := schema.ApplyFS(t.Context(), db, filesOfBuild(t, "newer"), schema.Options{})
 	require.NoError(t, err)
 	for _, upgraded := range []string{`name = '001_a.sql'`, `TRUE`} {
 		exec(t, db, fmt.Sprintf(`UPDATE queen.schema_files SET generation = %d WHERE %s`, schema.Generation+1, upgraded))
-		result, err := schema.ApplyFS(t.Context(), db, answering(t, "older"), schema.Options{Force: true})
+		result, err := schema.ApplyFS(t.Context(), db, filesOfBuild(t, "older"), schema.Options{Force: true})
 		require.NoError(t, err)
 		require.True(t, result.Newer)
 		require.Equal(t, schema.Generation+1, result.Found)
@@ -145,7 +144,7 @@ func TestUpgradeMovesAFunctionToANewFile(t *testing.T) {
 	require.True(t, applyFiles(whole).Newer, "the previous release accepts the file name that it does not know")
 }
 
-func TestFilesAppliedByHandAreAdmitted(t *testing.T) {
+func TestFilesAppliedByHandAreAccepted(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	pieces, err := schema.Pieces()
@@ -156,10 +155,10 @@ func TestFilesAppliedByHandAreAdmitted(t *testing.T) {
 	require.NoError(t, schema.Check(t.Context(), db))
 
 	holdAppliersLock(t, db)
-	require.ErrorIs(t, schema.Check(t.Context(), db), schema.ErrNotReady, "the first applier looks the same half-way")
+	require.ErrorIs(t, schema.Check(t.Context(), db), schema.ErrNotReady, "an empty record is also seen during the first Apply")
 }
 
-func TestAFailureNamesItsFileAndTheNextApplyGoesOnThere(t *testing.T) {
+func TestFailedApplyNamesItsFileAndResumesThere(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	const good = `BEGIN; CREATE TABLE queen.once (); COMMIT;`

@@ -19,9 +19,8 @@ import (
 //nolint:gochecknoglobals // a flag of the test binary
 var update = flag.Bool("update", false, "write testdata/schema.golden.txt anew")
 
-// The sections of the dump. Each query gives one line per row, in an order of
-// its own; names of owners and anything that differs between the supported
-// versions of PostgreSQL is left out.
+// sections lists the queries of the dump. Each returns one line per row in a fixed order, and omits
+// owners and anything that differs between supported PostgreSQL versions.
 var sections = []struct{ title, query string }{ //nolint:gochecknoglobals // a table of the test
 	{"schemas", `
 		SELECT n.nspname || coalesce(' public: ' || (SELECT string_agg(x.privilege_type, ',' ORDER BY x.privilege_type)
@@ -94,8 +93,8 @@ func dump(ctx context.Context, db *pgdb.DB) (string, error) {
 	return b.String(), nil
 }
 
-// A difference here is a change of what clients and other services rely on: look
-// at it, think of Generation and MinCompatible, then run the test with -update.
+// A difference here changes what clients and other services rely on. Review it, consider Generation
+// and MinCompatible, then run the test with -update.
 func TestTheCatalogueIsTheGoldenOne(t *testing.T) {
 	t.Parallel()
 	got, err := dump(t.Context(), pgtest.New(t))
@@ -112,7 +111,7 @@ func TestTheCatalogueIsTheGoldenOne(t *testing.T) {
 	require.Equal(t, string(want), got)
 }
 
-// missing are the lines of a that b does not have.
+// missing returns the lines of a that are not in b.
 func missing(a, b string) string {
 	have := strings.Split(b, "\n")
 	return strings.Join(slices.DeleteFunc(strings.Split(a, "\n"), func(line string) bool {

@@ -11,21 +11,21 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// ErrNoRole says that there is no role of that name.
+// ErrNoRole means that the role does not exist.
 var ErrNoRole = errors.New("the database role does not exist; create it first")
 
-// SQLSTATEs of a grant that cannot be given.
+// The SQLSTATEs of a failed grant.
 const (
 	codeUndefined = "42704"
 	codePrivilege = "42501"
 )
 
-// grantAttempts is how often a grant is tried that met another one.
+// grantAttempts limits the retries of a grant that conflicts with a concurrent one.
 const grantAttempts = 5
 
-// Grant gives roles that own nothing what the services need, and returns the
-// statements that did: none where nothing was missing. It is needed again after each
-// Apply that did something.
+// Grant gives runtime roles, which own no objects, the privileges that the services need. It
+// returns the statements that it ran, which is none if nothing was missing. Call it again after
+// every Apply that changed something.
 func Grant(ctx context.Context, db *pgdb.DB, roles ...string) ([]string, error) {
 	var granted []string
 	for _, role := range roles {
@@ -43,7 +43,7 @@ func grant(ctx context.Context, db *pgdb.DB, role string) (steps []string, err e
 		err = db.Do(ctx, "grant", func(ctx context.Context, conn *pgx.Conn) error {
 			return conn.QueryRow(ctx, `SELECT queen.grant_runtime_v1($1)`, role).Scan(&steps)
 		})
-		if !retriable(err) { // somebody else grants the same
+		if !retriable(err) { // a concurrent grant is the only retriable error
 			break
 		}
 	}

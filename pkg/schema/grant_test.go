@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// newRole makes a role that owns nothing, and a way in as it.
+// newRole creates a role that owns nothing and connects as it.
 func newRole(t *testing.T, owner *pgdb.DB, name string) *pgdb.DB {
 	t.Helper()
 	cfg := owner.Config()
@@ -33,7 +33,7 @@ func newRole(t *testing.T, owner *pgdb.DB, name string) *pgdb.DB {
 	return open(t, cfg)
 }
 
-// held is what a role holds of its own, one line an object.
+// held lists the privileges granted directly to a role, one object per line.
 const held = `
 SELECT COALESCE(string_agg(line, E'\n' ORDER BY line COLLATE "C"), '') FROM (
 	SELECT kind || ' ' || object || ': ' || string_agg(privilege || CASE WHEN grantable THEN ' (may grant it)' ELSE '' END, ', ' ORDER BY privilege) AS line
@@ -49,7 +49,7 @@ SELECT COALESCE(string_agg(line, E'\n' ORDER BY line COLLATE "C"), '') FROM (
 	GROUP BY kind, object
 ) AS lines`
 
-// shut takes from PUBLIC what it holds, as a careful operator does.
+// shut revokes the default privileges of PUBLIC, as a careful operator would.
 const shut = `
 REVOKE ALL ON SCHEMA queen, queen_streams FROM PUBLIC;
 REVOKE ALL ON ALL TABLES IN SCHEMA queen, queen_streams FROM PUBLIC;
@@ -57,7 +57,7 @@ REVOKE ALL ON ALL SEQUENCES IN SCHEMA queen, queen_streams FROM PUBLIC;
 REVOKE ALL ON ALL FUNCTIONS IN SCHEMA queen, queen_streams FROM PUBLIC;
 DO $$ BEGIN EXECUTE format('REVOKE ALL ON DATABASE %I FROM PUBLIC', current_database()); END $$`
 
-// tryExec is exec that may fail.
+// tryExec is like exec but returns the error.
 func tryExec(ctx context.Context, db *pgdb.DB, sql string) error {
 	return db.Do(ctx, "exec", func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.PgConn().Exec(ctx, sql).ReadAll()
@@ -94,7 +94,7 @@ func TestTheRuntimeRoleHoldsWhatTheGoldenFileSays(t *testing.T) {
 	}
 }
 
-func TestEveryTableIsDecidedOn(t *testing.T) {
+func TestEveryTableHasRuntimePrivilegesListed(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	require.Empty(t, scan[string](t, db, `SELECT COALESCE(string_agg(c.oid::regclass::text, ','), '') FROM pg_class AS c
@@ -155,7 +155,7 @@ func TestARoleThatLacksNothingIsGrantedNothing(t *testing.T) {
 	exec(t, db, `GRANT `+group+` TO `+member)
 	exec(t, db, rejectDDL)
 	granted, err := schema.Grant(t.Context(), db, db.Config().User, group, member)
-	exec(t, db, `DROP EVENT TRIGGER refuse`)
+	exec(t, db, `DROP EVENT TRIGGER reject_ddl`)
 	require.NoError(t, err)
 	require.Empty(t, granted)
 }
@@ -170,7 +170,7 @@ func TestNamesOfRolesAreQuoted(t *testing.T) {
 	require.NoError(t, schema.Check(t.Context(), odd))
 }
 
-func TestAGrantThatCannotBeGivenSaysWhy(t *testing.T) {
+func TestFailedGrantNamesTheCause(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	one := newRole(t, db, "one")
@@ -185,7 +185,7 @@ func TestAGrantThatCannotBeGivenSaysWhy(t *testing.T) {
 	require.ErrorContains(t, err, `"`+one.Config().User+`" must own what it grants`)
 }
 
-func TestManyAtOnceGrantTheSame(t *testing.T) {
+func TestConcurrentGrantsSucceed(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	role := newRole(t, db, "runtime").Config().User

@@ -7,18 +7,19 @@ import (
 	"strings"
 )
 
-// object is one thing that a file creates.
+// object is a database object that a file creates.
 type object struct {
-	// name is the kind and the qualified name, as the catalogue query words them.
+	// name is the kind and the qualified name, formatted as in catalogueQuery.
 	name string
-	// detail is what must match beside the name, such as the sum of a function's body.
+	// detail must match in addition to the name, for example the checksum of a function body.
 	detail string
-	// create makes a missing part of a table that exists, which CREATE TABLE IF NOT EXISTS skips.
+	// create adds a missing part to an existing table, which CREATE TABLE IF NOT EXISTS would not
+	// do.
 	create string
 }
 
-// The forms in which the files create things. A test compares what they find with the
-// catalogue of a fresh database, so that a new form cannot go unnoticed.
+// These match the statements with which the files create objects. A test compares their matches
+// with the catalogue of a fresh database, so that an unrecognised form is noticed.
 var (
 	functionForm = regexp.MustCompile(`^CREATE (?:OR REPLACE )?FUNCTION ([\w.]+)`)
 	tableForm    = regexp.MustCompile(`^CREATE TABLE IF NOT EXISTS ([\w.]+) ?\((.*)`)
@@ -35,7 +36,7 @@ var (
 	volatilityForm      = regexp.MustCompile(`\b(?:IMMUTABLE|STABLE)\b`)
 )
 
-// inventory lists what a file creates, in order.
+// inventory lists the objects that a file creates, in order.
 func inventory(text string) ([]object, error) {
 	var objects []object
 	s := scanner{text: text}
@@ -64,7 +65,8 @@ func inventory(text string) ([]object, error) {
 	}
 }
 
-// functionDetail is the sum of a function's body, and the attributes that decide what it does.
+// functionDetail returns the checksum of a function's body and the attributes that affect its
+// behaviour.
 func functionDetail(head, body string) string {
 	detail := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
 	if volatility := volatilityForm.FindString(head); volatility != "" {
@@ -97,7 +99,8 @@ func tableParts(table string, definition []string) []object {
 		}
 		column, _, _ := strings.Cut(element, " ")
 		name := table + "." + strings.Trim(column, `"`)
-		// A column is not added again: its values are gone, and a default would pass for them.
+		// A dropped column is not restored, because its default would be mistaken for the lost
+		// values.
 		objects = append(objects, object{name: "column " + name})
 		if m := defaultForm.FindStringSubmatch(element); m != nil {
 			objects = append(objects, object{name: "default of " + name, create: alter + "ALTER " + column + " SET DEFAULT " + m[1]})
@@ -131,7 +134,7 @@ func otherObjects(flat string) []object {
 	return objects
 }
 
-// elements cuts a list at its commas, up to the parenthesis that closes it.
+// elements splits a list at its top-level commas, up to the closing parenthesis.
 func elements(list string) []string {
 	var parts []string
 	from, depth, quoted := 0, 0, false
@@ -154,8 +157,8 @@ func elements(list string) []string {
 	return parts
 }
 
-// flatten puts SQL on one line, with single blanks and without comments. A dollar-quoted
-// body is taken out and returned as it stands.
+// flatten puts SQL on one line, with single spaces and no comments. A dollar-quoted body is removed
+// and returned unchanged.
 func flatten(text string) (flat, body string, err error) {
 	var b strings.Builder
 	for s := (scanner{text: text}); s.pos < len(text) && err == nil; {

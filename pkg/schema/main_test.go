@@ -40,14 +40,14 @@ func scan[T any](t *testing.T, db *pgdb.DB, sql string, args ...any) T {
 	return v
 }
 
-// session is a connection with an open transaction in which sql has run.
+// session returns a connection with an open transaction in which sql has run.
 func session(t *testing.T, db *pgdb.DB, sql string) *pgx.Conn {
 	t.Helper()
 	conn, err := db.Session(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	_, err = conn.PgConn().Exec(t.Context(), "SET idle_in_transaction_session_timeout = 0; BEGIN; "+sql).ReadAll()
-	if err == nil && conn.PgConn().TxStatus() != 'T' { // the texts above are one implicit transaction
+	if err == nil && conn.PgConn().TxStatus() != 'T' { // the statements above ran as one implicit transaction
 		_, err = conn.Exec(t.Context(), "BEGIN")
 	}
 	require.NoError(t, err)

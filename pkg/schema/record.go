@@ -9,17 +9,17 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// entry is what queen.schema_files says about one file.
+// entry is one row of queen.schema_files.
 type entry struct {
 	sha        string
 	generation int
 }
 
-// record is what queen.schema_files says.
+// record is the content of queen.schema_files.
 type record struct {
-	exists        bool // the table does
+	exists        bool // the table exists
 	files         map[string]entry
-	generation    int // the newest of any file; 0: never applied
+	generation    int // the highest generation of any file; 0 if none is recorded
 	minCompatible int
 }
 
@@ -51,8 +51,8 @@ func readRecord(ctx context.Context, conn *pgx.Conn) (record, error) {
 	return rec, nil
 }
 
-// newer tells whether a later build has written to the database, and whether
-// that one admits this.
+// newer reports whether a later generation has written to the database. It returns ErrTooNew if
+// that generation is not compatible with this build.
 func (r record) newer() (bool, error) {
 	if r.generation <= Generation {
 		return false, nil
@@ -64,8 +64,8 @@ func (r record) newer() (bool, error) {
 	return true, nil
 }
 
-// checkKnown refuses a record of files that this build does not have although
-// it is of the same generation. Those of older generations were retired.
+// checkKnown rejects a record that lists files of this generation which this build does not have.
+// Unknown files of older generations have been removed and are ignored.
 func (r record) checkKnown(files []file) error {
 	var strange []string
 	for name, e := range r.files {
@@ -81,8 +81,7 @@ func (r record) checkKnown(files []file) error {
 	return fmt.Errorf("%w: %s (generation %d)", ErrUnknownFiles, strings.Join(strange, ", "), Generation)
 }
 
-// outdated lists the files to execute: never applied, or applied with other
-// content.
+// outdated returns the files that were never applied or have changed since.
 func (r record) outdated(files []file) []file {
 	var todo []file
 	for _, f := range files {
@@ -93,9 +92,8 @@ func (r record) outdated(files []file) []file {
 	return todo
 }
 
-// complete tells whether every file is recorded with this build's generation.
-// While a newer schema is being applied, the files that did not change still
-// carry the old one.
+// complete reports whether every file is recorded with this build's generation. During an upgrade,
+// the unchanged files still have the old one.
 func (r record) complete(files []file) bool {
 	return !slices.ContainsFunc(files, func(f file) bool { return r.files[f.name].generation < Generation })
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// catalogueQuery lists what the two schemas hold, in the words of object: name, detail, and
-// the statement that mends an object which exists but does not work. It uses no oid and no
-// text that the server formats, so a dump or another major version gives the same rows.
+// catalogueQuery lists the objects in both schemas. Each row has the name and detail of an object
+// and, if it exists but is disabled or invalid, the statement that repairs it. The query uses no
+// OIDs or server-formatted text, so a restored dump or another major version gives the same rows.
 // It locks no table.
 const catalogueQuery = `
 WITH rel AS (
@@ -54,8 +54,8 @@ UNION ALL
 SELECT 'replica identity of ' || r.name, '', '' FROM rel AS r
 WHERE r.relreplident = 'f' OR EXISTS (SELECT 1 FROM pg_catalog.pg_index AS i WHERE i.indrelid = r.oid AND i.indisreplident)`
 
-// catalogue is what a database holds: by name, then by detail, the statement that
-// mends the object, which is empty for one that works.
+// catalogue maps the name and detail of each database object to the statement that repairs it,
+// which is empty if the object works.
 type catalogue map[string]map[string]string
 
 func readCatalogue(ctx context.Context, conn *pgx.Conn) (catalogue, error) {
@@ -78,21 +78,21 @@ func readCatalogue(ctx context.Context, conn *pgx.Conn) (catalogue, error) {
 	return c, nil
 }
 
-// damage is an object that is not as its file creates it.
+// damage describes an object that differs from its definition.
 type damage struct {
 	name  string
-	state string // missing, changed, or not in working order
-	mend  string // what repairs it where applying the file does not; may be empty
+	state string // missing, changed, or disabled or invalid
+	mend  string // the repair statement, if applying the file again is not enough
 }
 
 func (d damage) String() string { return d.name + " (" + d.state + ")" }
 
-// damaged compares a file with the catalogue. Objects that no file creates are not looked at.
+// damaged compares a file's objects with the catalogue. Objects that no file creates are ignored.
 func (c catalogue) damaged(f file) []damage {
 	var found []damage
 	table, lost := "", false
 	for _, o := range f.objects {
-		// The parts of a missing table go without saying.
+		// If a table is missing, do not also report each of its parts.
 		if name, ok := strings.CutPrefix(o.name, "table "); ok {
 			table, lost = name, c[o.name] == nil
 		} else if lost && (strings.Contains(o.name, " "+table+".") || strings.HasSuffix(o.name, " "+table)) {
@@ -110,9 +110,9 @@ func (c catalogue) damaged(f file) []damage {
 	return found
 }
 
-// repairs adds to the outdated files those whose objects are damaged, and names the damage.
-// What differs in an outdated file is no damage: it may never have been applied. A table or
-// a sequence that is created anew needs every later file as well, since those adjust it.
+// repairs returns the outdated files plus those with damaged objects, and describes the damage.
+// Differences in an outdated file are not damage, because it may never have been applied. If a
+// table or sequence is recreated, all later files are applied too, because they may alter it.
 func (c catalogue) repairs(files, outdated []file) (todo []file, names []string) {
 	rest := false
 	for _, f := range files {
@@ -132,7 +132,7 @@ func (c catalogue) repairs(files, outdated []file) (todo []file, names []string)
 	return todo, names
 }
 
-// forget marks files as not applied, so that a repair that is interrupted is resumed.
+// forget marks files as not applied, so that an interrupted repair is resumed.
 func (a *applier) forget(ctx context.Context, files []file) error {
 	_, err := a.conn.Exec(ctx, `UPDATE queen.schema_files SET sha256 = '' WHERE name = ANY($1)`, fileNames(files))
 	if err != nil {
@@ -141,10 +141,11 @@ func (a *applier) forget(ctx context.Context, files []file) error {
 	return nil
 }
 
-// mend repairs what is still damaged of a file that was just applied, and returns its names.
+// mend repairs the objects that are still damaged after their file was applied, and returns their
+// names.
 func (a *applier) mend(ctx context.Context, f file) ([]string, error) {
 	if !slices.ContainsFunc(f.objects, func(o object) bool { return !strings.HasPrefix(o.name, "function ") }) {
-		return nil, nil // applying the file has replaced them all
+		return nil, nil // applying the file has replaced all its functions
 	}
 	c, err := readCatalogue(ctx, a.conn)
 	if err != nil {
@@ -163,7 +164,7 @@ func (a *applier) mend(ctx context.Context, f file) ([]string, error) {
 	return mended, nil
 }
 
-// verify returns ErrDamaged with everything that is not as the files create it.
+// verify returns ErrDamaged, listing every object that still differs from its definition.
 func (a *applier) verify(ctx context.Context) error {
 	c, err := readCatalogue(ctx, a.conn)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// working is what the golden dump leaves out: bodies of functions, and what is switched off.
+// working is a checksum of what the golden dump omits: function bodies, and disabled or invalid
+// objects.
 const working = `SELECT md5(string_agg(x, ',' ORDER BY x)) FROM (
 	SELECT proname || prosrc AS x FROM pg_proc WHERE pronamespace = 'queen'::regnamespace UNION ALL
 	SELECT tgrelid::regclass::text || tgenabled::text FROM pg_trigger UNION ALL
@@ -32,7 +33,7 @@ func apply(t *testing.T, db *pgdb.DB) schema.Result {
 	return result
 }
 
-func TestEverythingThatTheFilesCreateIsWatched(t *testing.T) {
+func TestInventoryCoversEveryObject(t *testing.T) {
 	t.Parallel()
 	unwatched, err := schema.Unwatched(t.Context(), pgtest.New(t))
 	require.NoError(t, err)
@@ -91,7 +92,7 @@ func TestARepairedSequenceRepeatsNoVersion(t *testing.T) {
 	require.Greater(t, scan[int](t, db, `SELECT nextval('queen.kv_version_seq')`), 4711)
 }
 
-func TestWhatCannotBeRepairedIsNamed(t *testing.T) {
+func TestUnrepairableDamageIsReported(t *testing.T) {
 	t.Parallel()
 	for damage, named := range map[string]string{
 		`ALTER TABLE queen.log_consumers DROP COLUMN total_consumed`: "column queen.log_consumers.total_consumed (missing)",

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// errUnterminated says that a file ends within something that was opened.
+// errUnterminated means that a file ends inside a quote, comment or block.
 var errUnterminated = errors.New("unterminated")
 
-// split cuts a SQL file into the pieces that are executed one by one: single
-// statements, and explicit BEGIN; ... COMMIT; blocks, each as a whole. A piece
-// starts at its first word, so that comments above it are not sent.
+// split divides a SQL file into pieces that are executed one by one. A piece is a single statement
+// or a whole BEGIN; ... COMMIT; block. It starts at its first word, so the comments above it are
+// not sent.
 func split(text string) ([]string, error) {
 	var pieces, block []string
 	s := scanner{text: text}
@@ -38,8 +38,8 @@ func split(text string) ([]string, error) {
 	}
 }
 
-// scanner walks over SQL text. It knows quotes, dollar quotes, comments and the
-// bodies of SQL-standard functions, so that a semicolon inside them cuts nothing.
+// scanner reads SQL text. It recognises quotes, dollar quotes, comments and SQL-standard function
+// bodies, so that a semicolon inside them does not end a statement.
 type scanner struct {
 	text string
 	pos  int
@@ -87,8 +87,8 @@ func (s *scanner) next() (statement, first string, err error) {
 	return strings.TrimSpace(s.text[start:]), first, nil
 }
 
-// token moves over one token that is no blank and no comment. It returns an
-// unquoted word in upper case, and nothing for anything else.
+// token advances over one token other than white space or a comment. It returns an unquoted word in
+// upper case, or "" for any other token.
 func (s *scanner) token() (string, error) {
 	from := s.pos
 	switch c := s.text[from]; {
@@ -112,8 +112,8 @@ func (s *scanner) token() (string, error) {
 	return "", nil
 }
 
-// quoted moves past a quoted text. A doubled quote starts another one at once,
-// which comes to the same; in E'...' a backslash covers the next byte.
+// quoted advances past a quoted string. A doubled quote is treated as two adjacent strings, which
+// ends at the same place. In E'...', a backslash escapes the next byte.
 func (s *scanner) quoted(quote byte, escapes bool) error {
 	from := s.pos
 	for s.pos++; s.pos < len(s.text); s.pos++ {
@@ -168,7 +168,7 @@ func (s *scanner) dollar() error {
 	return nil
 }
 
-// skipPast moves behind the next occurrence of mark, or to the end without one.
+// skipPast advances past the next occurrence of mark, or to the end if there is none.
 func (s *scanner) skipPast(mark string) bool {
 	n := strings.Index(s.text[s.pos:], mark)
 	if n < 0 {

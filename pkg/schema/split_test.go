@@ -49,7 +49,7 @@ func TestSplitCutsOnlyBetweenStatements(t *testing.T) {
 	}
 }
 
-func TestSplitRejectsWhatIsNotClosed(t *testing.T) {
+func TestSplitRejectsUnterminatedText(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
 		"SELECT 'a;", `SELECT E'a\';`, `SELECT "a;`, "SELECT $$a;", "SELECT $a$ $$;", "SELECT 1 /* /* */;", "BEGIN; SELECT 1;",

@@ -20,16 +20,17 @@ func TestEveryTableHasAReplicaIdentity(t *testing.T) {
 const openToPublic = `SELECT COALESCE(string_agg(DISTINCT c.relname, ', '), '') FROM pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x
 	WHERE c.relnamespace::regnamespace::text IN ('queen', 'queen_streams') AND x.grantee = 0`
 
-func TestPublicHasNoWayIntoATable(t *testing.T) {
+func TestPublicHasNoTablePrivileges(t *testing.T) {
 	t.Parallel()
 	db := open(t, pgtest.Empty(t))
 	exec(t, db, `ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC; ALTER DEFAULT PRIVILEGES GRANT ALL ON SEQUENCES TO PUBLIC`)
 	apply(t, db)
 	require.Empty(t, scan[string](t, db, openToPublic))
-	require.Zero(t, scan[int](t, db, `SELECT count(*) FROM pg_proc WHERE prosecdef`), "everybody may call the functions")
+	require.Zero(t, scan[int](t, db, `SELECT count(*) FROM pg_proc WHERE prosecdef`), "any role may call the functions")
 }
 
-// generation5Rights gives PUBLIC what generation 5 gave it, and has the next Apply take it away.
+// generation5Rights restores the privileges that generation 5 granted to PUBLIC, and makes the next
+// Apply revoke them.
 const generation5Rights = `
 GRANT SELECT, INSERT, UPDATE, DELETE
 	ON queen.kv, queen.kv_quota, queen.kv_usage, queen.log_timers, queen_streams.queries, queen_streams.state TO PUBLIC;

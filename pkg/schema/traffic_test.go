@@ -50,7 +50,7 @@ func TestGivingUpNamesTheBlockingSession(t *testing.T) {
 	require.Contains(t, err.Error(), "LOCK TABLE")
 }
 
-func TestALockThatComesFreeIsTaken(t *testing.T) {
+func TestApplyRetriesUntilLockIsReleased(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	blocker := session(t, db, lockProcedures)
@@ -66,7 +66,7 @@ func TestALockThatComesFreeIsTaken(t *testing.T) {
 	require.NotEmpty(t, result.Applied)
 }
 
-func TestWaitingForAnotherApplierEndsWithItsName(t *testing.T) {
+func TestTimeoutNamesTheOtherApplier(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	other := holdAppliersLock(t, db)
@@ -85,8 +85,8 @@ func TestACancelledApplyEndsAtOnce(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// Everything that pushes, pops and acks hold while they work: re-applying must
-// pass by, or a restart would stop the traffic.
+// Re-applying must not wait for the locks that pushes, pops and acks hold, or a restart would stall
+// traffic.
 func TestReapplyingTakesNoLockThatTrafficHolds(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -150,8 +150,8 @@ func TestClientsSeeNoErrorWhileTheSchemaIsAppliedAgain(t *testing.T) {
 	require.NoError(t, g.Wait())
 }
 
-// A function whose result type changes must be dropped: clients hold prepared
-// statements of the old one, directly and from within other functions.
+// A function must be dropped to change its result type, while clients have prepared statements that
+// call it directly or through other functions.
 func TestClientsSeeNoErrorWhileAFunctionChangesItsResult(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -186,7 +186,7 @@ func TestClientsSeeNoErrorWhileAFunctionChangesItsResult(t *testing.T) {
 	require.NoError(t, g.Wait())
 }
 
-// reapply applies ten times, then tells the clients to stop.
+// reapply applies several times, then stops the clients.
 func reapply(t *testing.T, done chan struct{}, apply func(n int) error) error {
 	t.Helper()
 	defer close(done)

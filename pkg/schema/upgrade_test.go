@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/pkg/schema"
 )
 
-// generation2 is the schema before partitions had watermarks: the files it had, less the
-// lines and statements that name one.
+// generation2 approximates the schema before partitions had age watermarks: the files of that time,
+// without the lines and statements that mention one.
 func generation2(t *testing.T) fstest.MapFS {
 	t.Helper()
 	pieces, err := schema.FilePieces()
@@ -47,7 +47,7 @@ func generation2(t *testing.T) fstest.MapFS {
 	return fsys
 }
 
-// old is a database of generation 2 with partitions that hold messages.
+// old returns a generation 2 database whose partitions hold messages.
 func old(t *testing.T) *pgdb.DB {
 	t.Helper()
 	db := open(t, pgtest.Empty(t))
@@ -61,8 +61,8 @@ func old(t *testing.T) *pgdb.DB {
 	return db
 }
 
-// A database of generation 2 becomes one of today while clients push, and the walk
-// then finds the watermarks of the partitions it already had.
+// A generation 2 database is upgraded while clients push, and the rescan then fills in the
+// watermarks of its existing partitions.
 func TestUpgradeOfADatabaseWithoutWatermarks(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]string{
@@ -100,7 +100,7 @@ func TestUpgradeOfADatabaseWithoutWatermarks(t *testing.T) {
 			const wrong = `SELECT count(*) FROM queen.log_partitions AS p
 				WHERE p.oldest_live_at IS DISTINCT FROM (SELECT min(created_at) FROM queen.log_segments WHERE partition_id = p.id)
 				   OR p.oldest_txn_at IS DISTINCT FROM (SELECT min(created_at) FROM queen.log_txns WHERE partition_id = p.id)`
-			require.GreaterOrEqual(t, scan[int](t, db, wrong), 500, "known to nobody yet, and not guessed by a push")
+			require.GreaterOrEqual(t, scan[int](t, db, wrong), 500, "the watermarks are still unknown, and a push does not guess them")
 			const walk = `SELECT (queen.log_watermark_walk_step_v1('00000000-0000-0000-0000-000000000000', 1000) ->> 'repaired')::int`
 			for scan[int](t, db, walk) > 0 {
 				continue

@@ -9,16 +9,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Sessions of the own name do not count, whatever process they are of; those of others
-// do while they execute something.
-func TestOthersAreThoseOfAnotherName(t *testing.T) {
+// Sessions with the store's own application name never count. Other sessions count while they run a
+// statement.
+func TestOthersAtWorkIgnoresOwnApplicationName(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		session string
 		want    bool
 	}{
 		"own name":     {`SELECT 1`, false},
-		"another name": {`SET application_name = 'somebody else'`, true},
+		"another name": {`SET application_name = 'other'`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -47,13 +47,13 @@ func TestOthersAreThoseOfAnotherName(t *testing.T) {
 	}
 }
 
-// An open transaction in which nothing is executed is not work.
-func TestIdleOthersAreNotAtWork(t *testing.T) {
+// A session that is idle in a transaction does not count as running.
+func TestOthersAtWorkIgnoresIdleSessions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, `SET LOCAL application_name = 'somebody else'`); err != nil {
+			if _, err := tx.Exec(ctx, `SET LOCAL application_name = 'other'`); err != nil {
 				return err
 			}
 			busy, err := b.store.OthersAtWork(ctx)

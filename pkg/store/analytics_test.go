@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// read decodes what a reader has answered, which must not be an error.
+// read returns a function that requires a read to succeed and decodes its result.
 func read[T any](t *testing.T) func(doc store.RawJSON, err error) T {
 	t.Helper()
 	return func(doc store.RawJSON, err error) (v T) {
@@ -25,9 +25,9 @@ func read[T any](t *testing.T) func(doc store.RawJSON, err error) T {
 
 type document = map[string]any
 
-// layMinutes writes what two replicas have counted of two queues: at 12:00 and 12:01 of a,
-// and at 12:07 of b. A queue of another tenant has counted most.
-func (b *bench) layMinutes() (from time.Time, foreign uuid.UUID) {
+// insertMinutes inserts the metrics of two replicas: for queue a at 12:00 and 12:01, and for queue b
+// at 12:07. Another tenant's queue has the highest counts.
+func (b *bench) insertMinutes() (from time.Time, foreign uuid.UUID) {
 	b.t.Helper()
 	from, foreign = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC), uuid.New()
 	b.configure("a", `{"namespace": "n", "task": "t"}`, false)
@@ -47,20 +47,20 @@ func (b *bench) layMinutes() (from time.Time, foreign uuid.UUID) {
 	return from, foreign
 }
 
-func TestQueueLagIsWeightedByWhatWasPopped(t *testing.T) {
+func TestQueueLagIsWeightedByPoppedMessages(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	from, _ := b.layMinutes()
-	f := store.TimeseriesFilter{Tenant: store.DefaultTenant(), From: from, To: from.Add(2 * time.Hour)} // points of five minutes
+	from, _ := b.insertMinutes()
+	f := store.TimeseriesFilter{Tenant: store.DefaultTenant(), From: from, To: from.Add(2 * time.Hour)} // five-minute buckets
 	point := func(queue string, popped float64, mean, longest any, at string) document {
 		return document{"queueName": queue, "popCount": popped, "avgLagMs": mean, "maxLagMs": longest, "bucketMinutes": 5.0, "bucketTime": "2026-05-01T12:0" + at + ":00.000Z"}
 	}
 	require.Equal(t, []document{point("b", 0, nil, nil, "5"), point("a", 40, 17.5, 90.0, "0")}, read[[]document](t)(b.store.QueueLag(t.Context(), f)))
 	f.Queue = "a"
 	require.Len(t, read[[]document](t)(b.store.QueueLag(t.Context(), f)), 1)
-	f.From = from.Add(time.Minute) // the first minute is another
+	f.From = from.Add(time.Minute) // excludes the first minute
 	require.Equal(t, 10.0, read[[]document](t)(b.store.QueueLag(t.Context(), f))[0]["popCount"])
-	f.From = from.Add(90 * time.Second) // it begins in the middle of a minute
+	f.From = from.Add(90 * time.Second) // starts in the middle of a minute
 	require.Equal(t, 10.0, read[[]document](t)(b.store.QueueLag(t.Context(), f))[0]["popCount"])
 	f.Queue = "foreign"
 	require.Empty(t, read[[]document](t)(b.store.QueueLag(t.Context(), f)))
@@ -69,7 +69,7 @@ func TestQueueLagIsWeightedByWhatWasPopped(t *testing.T) {
 func TestQueueOpsAreCountedPerPoint(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	from, _ := b.layMinutes()
+	from, _ := b.insertMinutes()
 	f := store.TimeseriesFilter{Tenant: store.DefaultTenant(), From: from, To: from.Add(2 * time.Hour)}
 	doc := read[document](t)(b.store.QueueOps(t.Context(), f))
 	require.Equal(t, document{"from": "2026-05-01T12:00:00.000Z", "to": "2026-05-01T14:00:00.000Z"}, doc["timeRange"])
@@ -80,7 +80,7 @@ func TestQueueOpsAreCountedPerPoint(t *testing.T) {
 			"bucket": "2026-05-01T12:00:00.000Z", "queueName": "a", "pushRequests": 2.0, "pushMessages": 180.0, "popMessages": 40.0, "popEmpty": 4.0,
 			"ackRequests": 6.0, "ackSuccess": 40.0, "ackFailed": 2.0, "transactions": 2.0, "partitionsCreated": 4.0, "partitionsDeleted": 2.0,
 			"partitionCount": 9.0, "avgLagMs": 17.5, "maxLagMs": 90.0, "pushPerSecond": 0.6, "popPerSecond": 0.133, "ackPerSecond": 0.133,
-			"emptyPerSecond": 0.013, "parkedCount": 0.6, // three in one of five minutes
+			"emptyPerSecond": 0.013, "parkedCount": 0.6, // three waiting pops in one of five minutes
 		},
 		document{
 			"bucket": "2026-05-01T12:05:00.000Z", "queueName": "b", "pushRequests": 1.0, "pushMessages": 30.0, "popMessages": 0.0, "popEmpty": 2.0,
@@ -91,7 +91,7 @@ func TestQueueOpsAreCountedPerPoint(t *testing.T) {
 	}, doc["series"])
 }
 
-// Of the point that is still going on only the minutes that have passed count.
+// The average of the current bucket covers only the minutes that have passed.
 func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -116,8 +116,8 @@ func TestParkedPopsAreAveragedOverTheTimeThatHasPassed(t *testing.T) {
 func TestWorkloadByLabel(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	from, _ := b.layMinutes()
-	b.configure("c", `{"namespace": "n"}`, false) // nobody did anything
+	from, _ := b.insertMinutes()
+	b.configure("c", `{"namespace": "n"}`, false) // a queue without traffic
 	b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 		SELECT g, q.id, 'all', now() FROM queen.queues AS q, (VALUES ('a', 'g'), ('a', 'h'), ('c', 'g')) AS m (queue, g) WHERE q.name = m.queue`)
 	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count, pending_messages, processing_messages, dead_letter_messages, retained_bytes)
@@ -158,7 +158,7 @@ func TestWorkloadByLabel(t *testing.T) {
 	require.Empty(t, read[document](t)(b.store.Workload(t.Context(), store.TimeseriesFilter{Tenant: uuid.New()}))["rows"])
 }
 
-func TestSignaturesFoldWhatDiffers(t *testing.T) {
+func TestErrorSignaturesReplaceVariableParts(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for text, want := range map[string]string{
@@ -183,7 +183,7 @@ func TestDLQSignatures(t *testing.T) {
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
 	other := b.queued(segment("other", "p", 1)).PartitionID
-	for n := range 12 { // the newest has the highest number; ten kinds of errors
+	for n := range 12 { // ten kinds of error; the newest has the highest number
 		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", error, payload, retry_count, failed_at)
 			VALUES ($1, $2, $3::int, $4, '{}', $5, '2026-05-01T23:55:00Z'::timestamptz + $3::int * interval '1 minute')`,
 			pid, []string{"g", "h"}[n%2], n, fmt.Sprintf("error %s %d", []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "a", "a", "b"}[n], n), 3)
@@ -266,16 +266,15 @@ func TestMessageVolume(t *testing.T) {
 	require.Len(t, read[document](t)(b.store.Analytics(t.Context(), store.TimeseriesFilter{}))["dataPoints"], 25, "the last day")
 }
 
-// partitionAt makes a partition that was written at an instant.
+// partitionAt creates a partition with the given last write time.
 func (b *bench) partitionAt(queue, name string, written time.Time) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start, last_write_at)
 		SELECT q.id, $2, 7, 3, $3 FROM queen.queues AS q WHERE q.name = $1`, queue, name, written)
 }
 
-// changed asks for the changes of some queues and returns the answers, and the instant
-// that goes with them.
-func (b *bench) changed(entries ...store.ChangedEntry) (answers []document, safe time.Time) {
+// changed calls PartitionsChanged and returns the entries and the safe time.
+func (b *bench) changed(entries ...store.ChangedEntry) (results []document, safe time.Time) {
 	b.t.Helper()
 	doc := read[struct {
 		SafeTime         time.Time
@@ -287,15 +286,15 @@ func (b *bench) changed(entries ...store.ChangedEntry) (answers []document, safe
 	return doc.Entries, doc.SafeTime
 }
 
-// sweep reads all pages of a queue.
+// sweep reads all pages of a queue's changed partitions.
 func (b *bench) sweep(queue string, since *time.Time, limit int) (names []string) {
 	b.t.Helper()
 	for entry := (store.ChangedEntry{Queue: queue, Since: since, Limit: limit}); ; {
-		answers, _ := b.changed(entry)
-		for _, p := range answers[0]["partitions"].([]any) {
+		results, _ := b.changed(entry)
+		for _, p := range results[0]["partitions"].([]any) {
 			names = append(names, p.(document)["name"].(string))
 		}
-		next, more := answers[0]["next"].(string)
+		next, more := results[0]["next"].(string)
 		if !more {
 			return names
 		}
@@ -303,17 +302,17 @@ func (b *bench) sweep(queue string, since *time.Time, limit int) (names []string
 	}
 }
 
-func TestChangedPartitionsAreSweptByNameOrByWrite(t *testing.T) {
+func TestChangedPartitionsArePagedByNameOrWriteTime(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{}`, false)
 	at := time.Date(2026, 5, 1, 12, 0, 0, 123456000, time.UTC)
-	for i, name := range []string{"é/2", "a", "c", "b", "d"} { // the last two at the same instant
+	for i, name := range []string{"é/2", "a", "c", "b", "d"} { // the last two share a timestamp
 		b.partitionAt("q", name, at.Add(time.Duration(min(i, 3))*time.Microsecond))
 	}
-	answers, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1000})
-	require.Equal(t, document{"name": "a", "lastOffset": 7.0, "logStart": 3.0, "lastWriteAt": "2026-05-01T12:00:00.123457Z"}, answers[0]["partitions"].([]any)[0])
-	require.Nil(t, answers[0]["next"], "the page did not fill")
+	results, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1000})
+	require.Equal(t, document{"name": "a", "lastOffset": 7.0, "logStart": 3.0, "lastWriteAt": "2026-05-01T12:00:00.123457Z"}, results[0]["partitions"].([]any)[0])
+	require.Nil(t, results[0]["next"], "the page did not fill")
 	since := at.Add(time.Microsecond)
 	for limit := 1; limit < 7; limit++ {
 		require.Equal(t, []string{"a", "b", "c", "d", "é/2"}, b.sweep("q", nil, limit), limit)
@@ -322,16 +321,16 @@ func TestChangedPartitionsAreSweptByNameOrByWrite(t *testing.T) {
 	}
 }
 
-func TestChangedPartitionsSayWhatIsWrongPerEntry(t *testing.T) {
+func TestChangedPartitionsReportErrorsPerEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{}`, false)
 	b.partitionAt("q", "p", time.Now())
-	answers, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1})
-	byName := answers[0]["next"].(string)
+	results, _ := b.changed(store.ChangedEntry{Queue: "q", Limit: 1})
+	byName := results[0]["next"].(string)
 	since := time.Now().Add(-time.Hour)
-	answers, _ = b.changed(store.ChangedEntry{Queue: "q", Since: &since, Limit: 1})
-	byWrite := answers[0]["next"].(string)
+	results, _ = b.changed(store.ChangedEntry{Queue: "q", Since: &since, Limit: 1})
+	byWrite := results[0]["next"].(string)
 	bad := document{"queue": "q", "error": "BAD_CURSOR"}
 	for _, c := range []struct {
 		after string
@@ -339,16 +338,16 @@ func TestChangedPartitionsSayWhatIsWrongPerEntry(t *testing.T) {
 	}{
 		{byWrite, nil}, {byName, &since}, {"", nil}, {"n.zz", nil}, {"n.6", nil}, {"n.ff", nil}, {"w.99999999999999999999.70", &since}, {"x", &since},
 	} {
-		answers, _ := b.changed(store.ChangedEntry{Queue: "q", Since: c.since, After: &c.after, Limit: 1}, store.ChangedEntry{Queue: "q", Limit: 2})
-		require.Equal(t, bad, answers[0], c.after)
-		require.Len(t, answers[1]["partitions"], 1, "the other entries are answered")
+		results, _ := b.changed(store.ChangedEntry{Queue: "q", Since: c.since, After: &c.after, Limit: 1}, store.ChangedEntry{Queue: "q", Limit: 2})
+		require.Equal(t, bad, results[0], c.after)
+		require.Len(t, results[1]["partitions"], 1, "the other entries still succeed")
 	}
-	answers, _ = b.changed(store.ChangedEntry{Queue: "unknown", Limit: 1})
-	require.Equal(t, document{"queue": "unknown", "error": "UNKNOWN_TOPIC_OR_PARTITION"}, answers[0])
-	b.changed() // nothing is asked
+	results, _ = b.changed(store.ChangedEntry{Queue: "unknown", Limit: 1})
+	require.Equal(t, document{"queue": "unknown", "error": "UNKNOWN_TOPIC_OR_PARTITION"}, results[0])
+	b.changed() // an empty request
 }
 
-// What an open transaction has written is not told yet, and safeTime stays behind it.
+// Writes of an open transaction are not listed yet, and safeTime stays before its start.
 func TestTheSafeTimeIsBehindTheOldestTransaction(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -362,7 +361,7 @@ func TestTheSafeTimeIsBehindTheOldestTransaction(t *testing.T) {
 	})
 }
 
-// Roles that may not see the sessions of others have to guess.
+// A role that cannot see other roles' sessions gets an estimated safe time.
 func TestTheSafeTimeIsDegradedWhereSessionsAreHidden(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -10,21 +10,22 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// BrowseRefused is a read that was refused for what it asked.
+// BrowseRefused is the error of a read request that the database rejected as invalid or too
+// expensive.
 //
-//nolint:errname // it is an answer, named for what became of the call
+//nolint:errname // the name is released
 type BrowseRefused struct {
-	Text  string // what is wrong, or what to ask instead
+	Text  string // describes the problem or suggests a narrower request
 	cause error
 }
 
 // Error implements error.
 func (e *BrowseRefused) Error() string { return e.Text }
 
-// Unwrap gives the error of the database.
+// Unwrap returns the database error.
 func (e *BrowseRefused) Unwrap() error { return e.cause }
 
-// browseError gives a refusal its form, and leaves other errors as they are.
+// browseError converts a rejection to *BrowseRefused and returns other errors unchanged.
 func browseError(err error) error {
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == "QB001" {
@@ -33,8 +34,7 @@ func browseError(err error) error {
 	return err
 }
 
-// filters are the filters of a listing, as its procedure takes them. What is empty
-// does not filter.
+// filters is the JSON filter argument of a listing procedure. Empty values do not filter.
 type filters map[string]any
 
 func newFilters(tenant uuid.UUID) filters { return filters{"_tenant": tenant} }
@@ -47,7 +47,7 @@ func (f filters) text(key, value string) {
 
 func (f filters) instant(key string, at time.Time) { f.text(key, instant(at)) }
 
-// page sets which rows are shown; a zero limit is the usual one.
+// page sets the paging filters. A zero limit selects the default.
 func (f filters) page(limit, offset int, after string) {
 	if limit > 0 {
 		f["limit"] = limit
@@ -64,7 +64,7 @@ func (f filters) json() (string, error) {
 	return string(body), nil
 }
 
-// instant is a point in time as a filter has it, "" for none.
+// instant formats a time for a filter. The zero time becomes "".
 func instant(t time.Time) string {
 	if t.IsZero() {
 		return ""

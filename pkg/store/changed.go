@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// ChangedEntry asks for the partitions of one queue: all by name, or with Since those
-// written since then, by their last write. After is where the last page ended.
+// ChangedEntry requests the partitions of one queue: all of them in name order or, if Since is set,
+// those written since then in write order. After is the page token of the previous page.
 type ChangedEntry struct {
 	Queue string     `json:"queue"`
 	Since *time.Time `json:"since,omitempty"`
@@ -19,10 +19,10 @@ type ChangedEntry struct {
 	Limit int        `json:"limit"`
 }
 
-// PartitionsChanged answers some entries (log_partitions_changed_v1), with the instant
-// up to which everything can be seen. It is asked for first, by a statement of its own
-// (log_safe_time_v1): whatever was written before it has been committed when the tables
-// are read. floor is how far before now it is where sessions hide their age.
+// PartitionsChanged lists the requested partitions (log_partitions_changed_v1) together with a safe
+// time, before which all writes are visible. The safe time is read first, in its own statement
+// (log_safe_time_v1), so that earlier writes have committed by the time the tables are read. floor
+// is its minimum distance from now when other sessions' start times are hidden.
 func (s *Store) PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries []ChangedEntry, floor time.Duration) (RawJSON, error) {
 	const name = "list changed partitions"
 	doc, err := json.Marshal(entries)

@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Operations may be as long as a body: they are copied into what is sent, and not
-// once more on their way there.
+// Operations can be as large as a request body, so they must be copied only once, into the send
+// buffer.
 //
 //nolint:paralleltest // what is measured is of the whole process
 func TestOperationsAreCopiedOnce(t *testing.T) {
@@ -37,7 +37,7 @@ func TestOperationsAreCopiedOnce(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		require.NoError(t, call())
 		runtime.ReadMemStats(&after)
-		// The buffer of what is sent has grown before it was large enough.
+		// The limit allows for the send buffer growing in steps.
 		require.Less(t, float64(after.TotalAlloc-before.TotalAlloc)/float64(len(long)), 2.5, name)
 	}
 }

@@ -17,7 +17,7 @@ type DLQFilter struct {
 	Queue         string
 	ConsumerGroup string
 	Partition     string
-	From, To      time.Time // of the failure
+	From, To      time.Time // bounds on the failure time
 	Limit, Offset int
 	After         string // the "next" of an earlier page
 }
@@ -32,10 +32,9 @@ func (f DLQFilter) filters() filters {
 	return out
 }
 
-// DLQMessages lists dead letters, newest first (get_dlq_messages_v1): a hundred
-// when f has no limit. A payload that jsonb could not hold is shown in the form
-// it is stored in, {"$raw": base64}: spliced in as it was pushed, it would make
-// the page unreadable for the parsers that it has already defeated.
+// DLQMessages lists dead letters, newest first (get_dlq_messages_v1). The default limit is 100. A
+// payload that jsonb could not hold is returned in its stored form, {"$raw": base64}, because the
+// original bytes could make the whole page unparsable.
 func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 	filters := f.filters()
 	filters.page(f.Limit, f.Offset, f.After)
@@ -53,22 +52,22 @@ type Letter struct {
 	Queue, Partition string
 	Group            string
 	TransactionID    string
-	Payload          []byte // as it was pushed, or nearly: jsonb keeps values, not spellings
+	Payload          []byte // equal in value to the pushed JSON; jsonb does not keep formatting
 }
 
-// DLQLetter reads a dead letter by its id (log_dlq_find_v1); false for one that the
-// tenant does not have.
+// DLQLetter reads a dead letter by id (log_dlq_find_v1). It returns false if the tenant has no such
+// dead letter.
 func (s *Store) DLQLetter(ctx context.Context, tenant, id uuid.UUID) (Letter, bool, error) {
-	return s.letter(ctx, id, nil, nil, tenant)
+	return s.findDeadLetter(ctx, id, nil, nil, tenant)
 }
 
-// DLQNewest reads the newest dead letter at an address, one of a timer only where
-// there is no other (log_dlq_find_v1).
+// DLQNewest reads the newest dead letter with a partition and transaction id (log_dlq_find_v1). It
+// returns a timer's dead letter only if there is no other.
 func (s *Store) DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn string) (Letter, bool, error) {
-	return s.letter(ctx, nil, partition, txn, tenant)
+	return s.findDeadLetter(ctx, nil, partition, txn, tenant)
 }
 
-func (s *Store) letter(ctx context.Context, args ...any) (Letter, bool, error) {
+func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, error) {
 	var l Letter
 	err := s.scanOne(ctx, "read dead letter",
 		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload FROM queen.log_dlq_find_v1($1, $2, $3, $4)`, args,
@@ -80,28 +79,28 @@ func (s *Store) letter(ctx context.Context, args ...any) (Letter, bool, error) {
 	return l, err == nil, err
 }
 
-// Replay is a dead letter on its way back into a partition.
+// Replay is a request to move a dead letter into a partition.
 type Replay struct {
 	Tenant           uuid.UUID
-	ID               uuid.UUID // of the letter
-	Queue, Partition string    // created where they are missing
+	ID               uuid.UUID // the dead letter's id
+	Queue, Partition string    // created if they do not exist
 	Hash, Blob       []byte    // a segment of one message
 }
 
-// ReplayResult is what became of a replay.
+// ReplayResult is the outcome of a replay.
 type ReplayResult string
 
 // The results of a replay.
 const (
 	ReplayMoved     ReplayResult = "moved"
-	ReplayDuplicate ReplayResult = "duplicate" // the partition has the message: nothing was changed
-	ReplayGone      ReplayResult = "gone"      // there is no such letter
+	ReplayDuplicate ReplayResult = "duplicate" // the partition already has the message; nothing changed
+	ReplayGone      ReplayResult = "gone"      // the dead letter does not exist
 )
 
-// Replayed is the answer to a Replay.
+// Replayed is the result of a Replay.
 type Replayed struct {
 	Result ReplayResult `json:"result"`
-	Offset int64        `json:"offset"` // moved: of the message; duplicate: of the one that is there
+	Offset int64        `json:"offset"` // offset of the moved message, or of the existing duplicate
 }
 
 // DLQReplay moves a dead letter to the end of a partition, in one transaction
@@ -119,15 +118,15 @@ func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
 	return out, nil
 }
 
-// DLQDelete deletes the dead letters at an address, those of all groups, and counts
-// them (log_dlq_delete_v1).
+// DLQDelete deletes the dead letters of all groups for a partition and transaction id, and returns
+// their number (log_dlq_delete_v1).
 func (s *Store) DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn string) (n int64, err error) {
 	err = s.scanOne(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
 	return n, err
 }
 
-// DLQPurge deletes up to rows of the dead letters that f selects, in one transaction,
-// and counts them (log_dlq_purge_step_v1). f names a queue; the page is not looked at.
+// DLQPurge deletes up to rows dead letters that match f in one transaction, and returns their
+// number (log_dlq_purge_step_v1). f must name a queue; its paging fields are ignored.
 func (s *Store) DLQPurge(ctx context.Context, f DLQFilter, rows int) (n int64, err error) {
 	body, err := f.filters().json()
 	if err != nil {

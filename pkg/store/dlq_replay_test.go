@@ -9,8 +9,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// buried is a partition with one dead letter of a group.
-func (b *bench) buried(queue, group string) (pid, id uuid.UUID) {
+// withDeadLetter creates a partition with one dead letter of a group.
+func (b *bench) withDeadLetter(queue, group string) (pid, id uuid.UUID) {
 	b.t.Helper()
 	pid = b.queued(segment(queue, "p", 1)).PartitionID
 	b.one([]any{&id}, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
@@ -32,7 +32,7 @@ func replayOf(id uuid.UUID, queue string) store.Replay {
 func TestAReplayIsOneTransaction(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	_, id := b.buried("q", "g")
+	_, id := b.withDeadLetter("q", "g")
 	letter, found, err := b.store.DLQLetter(t.Context(), store.DefaultTenant(), id)
 	require.NoError(t, err)
 	require.True(t, found)
@@ -53,8 +53,8 @@ func TestAReplayIsOneTransaction(t *testing.T) {
 func TestReplaysThatAreRejectedCreateNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	_, id := b.buried("q", "g")
-	_, timer := b.buried("q2", store.TimerGroup)
+	_, id := b.withDeadLetter("q", "g")
+	_, timer := b.withDeadLetter("q2", store.TimerGroup)
 	foreign := replayOf(id, "new")
 	foreign.Tenant = uuid.New()
 	for name, r := range map[string]store.Replay{"unknown": replayOf(uuid.New(), "new"), "foreign": foreign, "a timer's": replayOf(timer, "new")} {
@@ -66,10 +66,10 @@ func TestReplaysThatAreRejectedCreateNothing(t *testing.T) {
 	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_dlq`))
 }
 
-func TestAReplayLooksForItsTwinInTheWindow(t *testing.T) {
+func TestReplayDetectsDuplicateInWindow(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	_, id := b.buried("q", "g")
+	_, id := b.withDeadLetter("q", "g")
 	b.queued(segment("q", "p", 5, 77))
 	require.Equal(t, store.Replayed{Result: store.ReplayDuplicate, Offset: 2}, b.replay(id, "q"))
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_dlq`))
@@ -77,12 +77,12 @@ func TestAReplayLooksForItsTwinInTheWindow(t *testing.T) {
 	require.Equal(t, store.Replayed{Result: store.ReplayMoved, Offset: 3}, b.replay(id, "q"), "older than the window")
 }
 
-// The partition is locked before the letter: a deletion of the queue has the partitions when it
-// deletes the letters.
-func TestAReplayThatWaitsForItsPartitionLeavesTheLetterFree(t *testing.T) {
+// A replay locks the partition before the dead letter, because queue deletion locks them in that
+// order.
+func TestReplayLocksPartitionBeforeDeadLetter(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pid, id := b.buried("q", "g")
+	pid, id := b.withDeadLetter("q", "g")
 	release := b.hold(`SELECT FROM queen.log_partitions WHERE id = $1 FOR UPDATE`, pid)
 	done := make(chan store.Replayed, 1)
 	go func() {
@@ -102,11 +102,12 @@ func TestAReplayThatWaitsForItsPartitionLeavesTheLetterFree(t *testing.T) {
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_segments`), "nothing was written")
 }
 
-// What was pushed while a replay waited is compared under the lock.
-func TestAReplayMeetsATwinThatCameWhileItWaited(t *testing.T) {
+// Messages pushed while a replay waited for the partition are checked for duplicates under the
+// lock.
+func TestReplayDetectsDuplicatePushedWhileWaiting(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	_, id := b.buried("q", "g")
+	_, id := b.withDeadLetter("q", "g")
 	release := b.hold(`SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, 'x'::bytea)`, hash(77))
 	done := make(chan store.Replayed, 1)
 	go func() {
@@ -122,11 +123,11 @@ func TestAReplayMeetsATwinThatCameWhileItWaited(t *testing.T) {
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_dlq`))
 }
 
-func TestAPurgeLeavesWhatAReplayHolds(t *testing.T) {
+func TestPurgeSkipsLockedDeadLetters(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	_, id := b.buried("q", "g")
-	_, _ = b.buried("q3", "g")
+	_, id := b.withDeadLetter("q", "g")
+	_, _ = b.withDeadLetter("q3", "g")
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT partition_id, 'g', 1 FROM queen.log_dlq WHERE id = $1`, id)
 	release := b.hold(`SELECT FROM queen.log_dlq WHERE id = $1 FOR UPDATE`, id)
 	f := store.DLQFilter{Tenant: store.DefaultTenant(), Queue: "q"}

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// letter files a dead letter that failed at a given minute of a fixed hour.
+// letter inserts a dead letter that failed at the given minute of a fixed hour.
 func (b *bench) letter(pid uuid.UUID, group string, minute int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at)
@@ -99,9 +99,9 @@ func TestDeadLetterFilters(t *testing.T) {
 	}
 }
 
-// Stored payloads are compressed: what counts is what they take on the page, or a few
-// hundred of them would be more than PostgreSQL can answer.
-func TestAPageOfDeadLettersEndsWhereItIsFull(t *testing.T) {
+// Stored payloads are compressed, so the page limit must apply to their uncompressed size.
+// Otherwise a few hundred of them could exceed PostgreSQL's maximum result size.
+func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -144,8 +144,8 @@ func TestAPageOfDeadLettersEndsWhereItIsFull(t *testing.T) {
 	require.EqualValues(t, 1, object(t, doc)["total"], "the first is shown whatever it takes")
 }
 
-// What jsonb refuses is shown in the form it is stored in, and so is a payload
-// that looks like that form: both can be told from any other.
+// A payload that jsonb rejects is shown in its stored {"$raw"} form. A payload that already looks
+// like that form is wrapped too, so the form is unambiguous.
 func TestDeadLetterPayloadsAreShownAsTheyAreStored(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

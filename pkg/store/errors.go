@@ -9,23 +9,23 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// Class says what a failed call is worth to a caller that could repeat it.
+// Class tells a caller whether retrying a failed call can help.
 type Class int
 
-// The classes of design rule 10.
+// The error classes (invariant sqlstate-classes).
 const (
-	// Permanent errors come back however often the call is repeated.
+	// Permanent errors recur on every retry.
 	Permanent Class = iota
-	// Transient errors concern this attempt: a lost race, a server that is
-	// restarting, a pool without a free connection.
+	// Transient errors affect only this attempt, such as a lost race, a restarting server or an
+	// exhausted pool.
 	Transient
-	// RetryLater errors concern the schema, which somebody may be applying:
-	// they may go away, and no attempt is charged for them.
+	// RetryLater errors concern the schema, which may be in the middle of an upgrade. They do not
+	// count as an attempt.
 	RetryLater
 )
 
-// Classify is the one table of SQLSTATEs. An error without a SQLSTATE is a
-// broken or missing connection, or a passed deadline, and transient.
+// Classify maps an error to its class by SQLSTATE. An error without a SQLSTATE means a lost
+// connection or an expired deadline, and is transient.
 func Classify(err error) Class {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
@@ -35,7 +35,7 @@ func Classify(err error) Class {
 		return Transient
 	}
 	switch pg.Code {
-	case "40001", // serialization_failure, and our own "vanished, try again"
+	case "40001", // serialization_failure; also raised when a partition is deleted mid-call
 		"40003", // statement_completion_unknown
 		"40P01", // deadlock_detected
 		"55P03", // lock_not_available
@@ -51,25 +51,25 @@ func Classify(err error) Class {
 	return Permanent
 }
 
-// Ambiguous tells whether a failed call may have committed nevertheless: its
-// answer was lost, or could not be read. A server that answered with an error
-// has rolled back, except when it was going away; a call that never got a
-// connection, or failed before its first byte left, did nothing.
+// Ambiguous reports whether a failed call may have committed, because its response was lost or
+// unreadable (invariant ambiguous-commits). A server that returned an error has rolled back, unless
+// it was shutting down. A call that got no connection, or failed before sending anything, did
+// nothing.
 func Ambiguous(err error) bool {
 	if err == nil || isRejected(err) || errors.Is(err, pgdb.ErrPool) || pgconn.SafeToRetry(err) {
 		return false
 	}
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
-		// 57014 is a cancelled statement, rolled back by definition; the others
-		// of class 57 and 08 end the session, before or after its commit. 40003
-		// says that the server itself does not know.
+		// 57014 is a cancelled statement, which is always rolled back. The other errors of classes
+		// 57 and 08 end the session, before or after its commit. 40003 means that the server itself
+		// does not know.
 		return pg.Code == "40003" || pg.Code != "57014" && (class(pg) == "57" || class(pg) == "08")
 	}
 	return true
 }
 
-// isRejected recognises a transaction that was rolled back for what it asked.
+// isRejected reports whether a transaction was rolled back because its request was invalid.
 func isRejected(err error) bool {
 	var rejected *TxRefused
 	return errors.As(err, &rejected)
@@ -82,13 +82,13 @@ func class(pg *pgconn.PgError) string {
 	return strings.ToUpper(pg.Code[:2])
 }
 
-// errAnswer marks an answer of a procedure that could not be read.
-var errAnswer = errors.New("unreadable answer")
+// errAnswer marks a procedure result that could not be decoded.
+var errAnswer = errors.New("unreadable result")
 
-// Unreadable tells that a call was carried out and its answer could not be read.
+// Unreadable reports whether a call succeeded but its result could not be decoded.
 func Unreadable(err error) bool { return errors.Is(err, errAnswer) }
 
-// Locked tells that a call gave up waiting for a row lock (lock_not_available).
+// Locked reports whether a call timed out waiting for a row lock (lock_not_available).
 func Locked(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code == "55P03"

@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// PushMulti is PushBundle that waits for its partitions.
+// PushMulti calls PushBundle with WaitForLocks.
 func (s *Store) PushMulti(ctx context.Context, segs []PushSegment) ([]PushVerdict, error) {
 	return s.PushBundle(ctx, segs, WaitForLocks)
 }
 
-// RefreshStatsPaged is RefreshStats in pages of so many partitions and queues.
+// RefreshStatsPaged is RefreshStats with the given page sizes.
 func (s *Store) RefreshStatsPaged(ctx context.Context, every time.Duration, partitions, queues int) (StatsTurn, StatsSummary, error) {
 	return s.refreshStats(ctx, every, partitions, queues)
 }
 
-// BeginRetainedBytesPaged is BeginRetainedBytes in pages of so many segments.
+// BeginRetainedBytesPaged is BeginRetainedBytes with the given page size.
 func (s *Store) BeginRetainedBytesPaged(ctx context.Context, every time.Duration, page int) (*RetainedBytes, StatsTurn, error) {
 	return s.beginRetainedBytes(ctx, every, page)
 }
 
-// Run makes a statement of a test on the session of a leader.
+// Run executes a statement on the leader's session.
 func (m *MaintenanceSession) Run(ctx context.Context, sql string) error {
 	return m.do(ctx, "test", func(ctx context.Context) error {
 		_, err := m.conn.Exec(ctx, sql)
@@ -34,7 +34,7 @@ func (m *MaintenanceSession) Setting(ctx context.Context, name string) (value st
 	return value, err
 }
 
-// GroupLagsPaged is GroupLags in pages of so many partitions.
+// GroupLagsPaged is GroupLags with the given page size.
 func (s *Store) GroupLagsPaged(ctx context.Context, maxQueues, partitions int) ([]GroupLag, error) {
 	return s.groupLags(ctx, maxQueues, partitions)
 }

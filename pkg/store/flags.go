@@ -22,8 +22,7 @@ const (
 	FlagTimersFire      Flag = "timers_fire_enabled"
 )
 
-// Flags reads the given flags. Those that are not recorded, or not as a boolean, are
-// left out.
+// Flags reads the given flags. Flags that are not stored, or not stored as a boolean, are omitted.
 func (s *Store) Flags(ctx context.Context, flags ...Flag) (map[Flag]bool, error) {
 	recorded := make(map[Flag]bool, len(flags))
 	err := s.db.Do(ctx, "read flags", func(ctx context.Context, conn *pgx.Conn) error {
@@ -43,7 +42,7 @@ func (s *Store) Flags(ctx context.Context, flags ...Flag) (map[Flag]bool, error)
 	return recorded, err
 }
 
-// SetFlags records flags. Those that are not named stay as they are.
+// SetFlags stores the given flags and leaves the others unchanged.
 func (s *Store) SetFlags(ctx context.Context, flags map[Flag]bool) error {
 	const call = `INSERT INTO queen.system_state AS t (key, value, updated_at)
 		SELECT u.key, jsonb_build_object('enabled', u.enabled), now() FROM unnest($1::TEXT[], $2::BOOLEAN[]) AS u (key, enabled) ORDER BY u.key

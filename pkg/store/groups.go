@@ -7,30 +7,28 @@ import (
 	"github.com/google/uuid"
 )
 
-// GroupStepLanes is how many partitions one step of a seek or of a deletion takes: its
-// transaction holds their cursors for some hundred milliseconds at most.
+// GroupStepLanes is the number of partitions in one step of a seek or a group deletion. It keeps
+// each transaction's cursor locks to a few hundred milliseconds.
 const GroupStepLanes = 5000
 
-// GroupStep is how far a change of the cursors of a group has come. The zero value is
-// its beginning.
+// GroupStep is the progress of a seek or a group deletion. The zero value starts one.
 type GroupStep struct {
-	// Answer is what is to be answered when this was the last step.
+	// Answer is the response to send if this was the last step.
 	Answer RawJSON
-	// More says that there is another one.
+	// More reports that another step is needed.
 	More bool
 
-	after uuid.UUID // the partition to go on behind
+	after uuid.UUID // the next step starts after this partition
 	done  int64     // partitions so far
 }
 
-// SeekTo is where a seek moves cursors: to the end, or else to the first segment that
-// is not older than At.
+// SeekTo is the target of a seek: the end of the partition, or the first segment not older than At.
 type SeekTo struct {
 	End bool
 	At  time.Time
 }
 
-// args are the arguments of the procedures.
+// args returns the target as procedure arguments.
 func (to SeekTo) args() (end bool, at *time.Time) {
 	if to.End {
 		return true, nil
@@ -38,8 +36,8 @@ func (to SeekTo) args() (end bool, at *time.Time) {
 	return false, &to.At
 }
 
-// SeekStep moves the cursors of a group in the next partitions of a queue
-// (log_seek_step_v1). What it moved stays moved when a later step fails.
+// SeekStep moves a group's cursors in the next page of a queue's partitions (log_seek_step_v1).
+// Each step commits separately, so a later failure does not undo it.
 func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to SeekTo, step GroupStep) (GroupStep, error) {
 	end, at := to.args()
 	return s.groupStep(ctx, "seek", `SELECT r_after, r_done, r_answer FROM queen.log_seek_step_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
@@ -53,7 +51,8 @@ func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, part
 		group, queue, partition, end, at, tenant)
 }
 
-// GroupQueues lists the queues of which a group has anything (log_group_queues_v1).
+// GroupQueues lists the queues in which a group has a subscription, watermark or cursor
+// (log_group_queues_v1).
 func (s *Store) GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error) {
 	var queues []string
 	err := s.scanOne(ctx, "list queues of group",
@@ -61,16 +60,15 @@ func (s *Store) GroupQueues(ctx context.Context, tenant uuid.UUID, group string)
 	return queues, err
 }
 
-// DeleteGroupLabels removes the registrations of a group for namespaces and tasks, if
-// metadata says so. It is the first step of a deletion from all queues, which goes on
-// with DeleteGroupStep.
+// DeleteGroupLabels deletes a group's subscriptions by namespace and task if metadata is true. It
+// is the first step of deleting a group from all queues; DeleteGroupStep does the rest.
 func (s *Store) DeleteGroupLabels(ctx context.Context, tenant uuid.UUID, group string, metadata bool) (GroupStep, error) {
 	return s.deleteGroupStep(ctx, tenant, nil, group, metadata, GroupStep{})
 }
 
-// DeleteGroupStep removes the next cursors of a group in a queue and, with the first
-// of them and if metadata says so, its registration there (log_delete_group_step_v1).
-// A step that was the last one in a queue is the beginning in the next queue.
+// DeleteGroupStep deletes the next page of a group's cursors in a queue (log_delete_group_step_v1).
+// If metadata is true, the first step also deletes the subscription. The last step of one queue can
+// be passed in as the first step of the next.
 func (s *Store) DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step GroupStep) (GroupStep, error) {
 	return s.deleteGroupStep(ctx, tenant, &queue, group, metadata, step)
 }
@@ -83,18 +81,18 @@ func (s *Store) deleteGroupStep(ctx context.Context, tenant uuid.UUID, queue *st
 func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (GroupStep, error) {
 	var next GroupStep
 	var after *uuid.UUID
-	var answer []byte
-	if err := s.scanOne(ctx, name, call, args, &after, &next.done, &answer); err != nil {
+	var out []byte
+	if err := s.scanOne(ctx, name, call, args, &after, &next.done, &out); err != nil {
 		return GroupStep{}, err
 	}
-	next.Answer = answer
+	next.Answer = out
 	if after != nil {
 		next.More, next.after = true, *after
 	}
 	return next, nil
 }
 
-// Subscribe sets where a group starts in the partitions that it has not touched yet
+// Subscribe sets where a group starts in partitions that it has not read yet
 // (update_consumer_group_subscription_v1).
 func (s *Store) Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (RawJSON, error) {
 	return s.rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)

@@ -11,9 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkGroups is what the management of groups costs over 200 queues of 500
-// partitions of five segments and one of 100,000 partitions, with three groups: one at
-// the end, one that has consumed nothing, and one that is in the middle everywhere.
+// BenchmarkGroups measures the group operations on 200 queues of 500 partitions with five segments
+// each, and one queue of 100,000 partitions. There are three groups: one at the end, one at the
+// start and one in the middle of every partition.
 func BenchmarkGroups(b *testing.B) {
 	db := pgtest.New(b)
 	st := store.New(db)

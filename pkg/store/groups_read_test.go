@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// exactLag is what the readers of groups have to find, by a look at every segment.
+// exactLag computes the expected lag by reading every segment.
 const exactLag = `SELECT q.name AS queue, p.id, p.name AS partition, c.consumer_group, l.lag, CASE WHEN l.lag > 0 THEN (
 		SELECT min(s.created_at) FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.end_offset > c.committed) END AS oldest
 	FROM queen.queues AS q
@@ -18,12 +18,12 @@ const exactLag = `SELECT q.name AS queue, p.id, p.name AS partition, c.consumer_
 	JOIN queen.log_consumers AS c ON c.partition_id = p.id
 	CROSS JOIN LATERAL (SELECT greatest(p.last_offset - greatest(c.committed, p.log_start - 1), 0) AS lag) AS l`
 
-func TestGroupFiguresAreExact(t *testing.T) {
+func TestGroupLagIsExact(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.layRandom(6, 150)
+	b.insertRandomPartitions(6, 150)
 	tenant := "'" + store.DefaultTenant().String() + "'"
-	// now() is one instant for both sides of a comparison.
+	// Each comparison is one statement, so that both sides see the same now().
 	require.Zero(t, b.count(`WITH exact AS (SELECT queue, consumer_group, count(*) AS n, count(*) FILTER (WHERE lag > 0) AS lagging, sum(lag) AS lag,
 			coalesce(floor(extract(epoch FROM now() - min(oldest))), 0) AS seconds
 		FROM (`+exactLag+`) AS x GROUP BY queue, consumer_group),
@@ -46,7 +46,7 @@ func TestGroupFiguresAreExact(t *testing.T) {
 		SELECT (SELECT count(*) FROM (TABLE exact EXCEPT TABLE got) AS missing) + (SELECT count(*) FROM (TABLE got EXCEPT TABLE exact) AS wrong)`))
 }
 
-func TestGroupReadersKeepToTheTenant(t *testing.T) {
+func TestGroupListingsAreScopedToTenant(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.cursorAt(b.partition(), "g", -1)
@@ -70,8 +70,8 @@ func elementsOf(t *testing.T, doc []byte) []any {
 	return object(t, fmt.Appendf(nil, `{"list":%s}`, doc))["list"].([]any)
 }
 
-// A group without a message to wait for has no lag, however old what it consumed is,
-// and its state says whether it ever consumed.
+// A group with nothing pending has no lag, however old its consumed messages are. Its state shows
+// whether it has ever consumed.
 func TestGroupStates(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

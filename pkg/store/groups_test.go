@@ -19,7 +19,7 @@ var (
 	epoch = store.SeekTo{At: time.Unix(0, 0)}
 )
 
-// seek makes all steps of a seek and returns its answer.
+// seek runs all steps of a seek and returns the response.
 func (b *bench) seek(queue, group string, to store.SeekTo) map[string]any {
 	b.t.Helper()
 	step, err := b.store.SeekStep(b.t.Context(), store.DefaultTenant(), queue, group, to, store.GroupStep{})
@@ -35,7 +35,7 @@ func (b *bench) seekPartition(queue, partition, group string, to store.SeekTo) m
 	return object(b.t, doc)
 }
 
-// deleteGroup makes all steps of a deletion from all queues.
+// deleteGroup runs all steps of deleting a group from all queues.
 func (b *bench) deleteGroup(group string, metadata bool) map[string]any {
 	b.t.Helper()
 	step, err := b.store.DeleteGroupLabels(b.t.Context(), store.DefaultTenant(), group, metadata)
@@ -50,7 +50,7 @@ func (b *bench) deleteGroup(group string, metadata bool) map[string]any {
 	return object(b.t, step.Answer)
 }
 
-// aged makes the segments of a partition as old as its offsets are far from the end, in minutes.
+// aged backdates each segment of a partition by one minute per offset from the end.
 func (b *bench) aged(pid uuid.UUID) {
 	b.t.Helper()
 	b.exec(`UPDATE queen.log_segments AS s SET created_at = now() - make_interval(mins => (p.last_offset - s.base_offset)::int)
@@ -66,7 +66,7 @@ func minutesAgo(n float64) store.SeekTo {
 func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	pid := b.partition() // segments at 0, 2, 3 and 6, of 7, 5, 4 and 1 minutes
+	pid := b.partition() // segments at offsets 0, 2, 3 and 6, aged 7, 5, 4 and 1 minutes
 	b.aged(pid)
 	for name, c := range map[string]struct {
 		to   store.SeekTo
@@ -97,7 +97,7 @@ func TestSeekGoesToTheSegmentOfATime(t *testing.T) {
 	require.Equal(t, int64(7), b.state(pid, "g").Committed, "nothing is retained")
 }
 
-func TestSeekAnswersItsShape(t *testing.T) {
+func TestSeekResponseFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.partition()
@@ -129,7 +129,7 @@ func TestSeekAnswersItsShape(t *testing.T) {
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`), "nothing else was touched")
 }
 
-// A seek ends the lease, and what is delivered next is delivered for the first time.
+// A seek ends the lease and resets the delivery attempt count.
 func TestSeekClearsTheCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -150,7 +150,7 @@ func TestSeekClearsTheCursor(t *testing.T) {
 	}
 }
 
-// Somebody who consumes beyond the end that a seek has seen must not be taken back.
+// A seek to the end must not move back a cursor that has meanwhile passed the end it read.
 func TestSeekToTheEndNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -195,7 +195,7 @@ func TestSeeksAndDeletionsGoInSteps(t *testing.T) {
 	require.Equal(t, int64(n), b.count(`SELECT count(*) FROM queen.log_consumers`), "the other queue keeps its cursors")
 }
 
-// A page that is full to the last partition is followed by an empty one.
+// An exactly full page is followed by an empty last step.
 func TestALastStepMayBeEmpty(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -211,12 +211,12 @@ func TestALastStepMayBeEmpty(t *testing.T) {
 	require.Equal(t, 1.0, object(t, doc)["partitionsUpdated"])
 }
 
-func TestSeekMakesWaitForItsPartitionsOnlyWhoMust(t *testing.T) {
+func TestSeekWaitsForCursorLocksButNotPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
 	b.cursorAt(pid, "g", 3)
-	// A transaction that has the partition and its cursor is waited for, and then overruled.
+	// The seek waits for a transaction that has locked the cursor, then overwrites its change.
 	done := make(chan error, 1)
 	b.whileRunning(fmt.Sprintf(`UPDATE queen.log_consumers SET committed = 5 WHERE partition_id = '%s'`, pid), func() {
 		go func() {
@@ -226,7 +226,7 @@ func TestSeekMakesWaitForItsPartitionsOnlyWhoMust(t *testing.T) {
 	})
 	require.NoError(t, <-done)
 	require.Equal(t, int64(-1), b.state(pid, "g").Committed)
-	// A pusher, which holds the partition, is not.
+	// The seek does not wait for a push, which locks only the partition.
 	b.inside(fmt.Sprintf(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = '%s'`, pid), func() {
 		b.seek("q", "g", toEnd)
 		b.seek("q", "new", toEnd)
@@ -240,8 +240,8 @@ func TestSeekDropsTheWatermark(t *testing.T) {
 	pid := b.lay("q", "p", laid{0, 4, hour, nil})
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
 	for name, seek := range map[string]func(){
-		"all lanes": func() { b.seek("q", "g", epoch) },
-		"one lane":  func() { b.seekPartition("q", "p", "g", epoch) },
+		"all partitions": func() { b.seek("q", "g", epoch) },
+		"one partition":  func() { b.seekPartition("q", "p", "g", epoch) },
 		"a deletion": func() {
 			require.Equal(t, 1.0, b.deleteGroup("g", false)["deletedPartitions"])
 		},
@@ -256,16 +256,16 @@ func TestSeekDropsTheWatermark(t *testing.T) {
 	}
 }
 
-// A scan that has found nothing writes the watermark after the look. A cursor that goes
-// back meanwhile must not vanish behind it.
-func TestAnEmptyScanDoesNotHideWhatASeekBringsBack(t *testing.T) {
+// An empty scan writes its watermark after it has read the partitions. That watermark must not hide
+// messages that a concurrent seek makes pending again.
+func TestConcurrentEmptyScanDoesNotHideRewoundMessages(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 4, hour, nil})
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
 	var queue uuid.UUID
 	b.one([]any{&queue}, `SELECT queue_id FROM queen.log_partitions WHERE id = $1`, pid)
-	// The scan began by a watermark that is ahead of everything.
+	// The scan writes a watermark that is later than every write.
 	scan := fmt.Sprintf(`SELECT queen.log_pop_empty_scan_v1('{%s}', 'g', now() + interval '10 minutes', now(), TRUE)`, queue)
 	visible := func(when string) {
 		t.Helper()
@@ -302,11 +302,11 @@ func TestAnEmptyScanDoesNotHideWhatASeekBringsBack(t *testing.T) {
 	}
 }
 
-func TestDeletedGroupsStartAnew(t *testing.T) {
+func TestDeletedGroupStartsAgain(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		metadata bool
-		mode     string // of the pop after the deletion
+		mode     string // the subscription mode of the pop after the deletion
 		want     []span
 	}{
 		"without its registration":        {true, "all", []span{{"p", 0, 3}}},
@@ -337,7 +337,7 @@ func TestDeletedGroupsStartAnew(t *testing.T) {
 	}
 }
 
-func TestDeletionOfNothing(t *testing.T) {
+func TestDeleteUnknownGroup(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -350,7 +350,7 @@ func TestDeletionOfNothing(t *testing.T) {
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
-// The procedures that take everything at once do what the steps do.
+// The single-transaction procedures have the same effect as the steps.
 func TestDeletionInOneTransaction(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -360,7 +360,7 @@ func TestDeletionInOneTransaction(t *testing.T) {
 		b.lay(q, "p2", laid{0, 1, hour, nil})
 		for _, g := range []string{"g", "h"} {
 			require.Len(t, b.wildcard(q, popArgs(g, 9)), 2)
-			require.Empty(t, b.wildcard(q, popArgs(g, 9))) // makes the watermark
+			require.Empty(t, b.wildcard(q, popArgs(g, 9))) // creates the watermark
 		}
 	}
 	b.exec(`UPDATE queen.queues SET tenant_id = $1 WHERE name = 'foreign'`, foreign)
@@ -398,8 +398,8 @@ func TestSubscriptionsMoveNoCursor(t *testing.T) {
 	require.Equal(t, before, b.cursor(pid, "g"))
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks`))
 
-	// It decides in partitions that the group has not touched, also those of a queue that its
-	// registration for a namespace covers, whose partitions are seeded all at once.
+	// The subscription time applies to partitions that the group has not read. That includes queues
+	// covered by its namespace subscription, whose partitions are seeded all at once.
 	b.lay("q", "later", laid{0, 2, hour, nil}, laid{2, 2, time.Minute, nil})
 	require.Equal(t, []span{{"later", 2, 3}}, b.wildcard("q", popArgs("g", 9)))
 	b.lay("covered", "p", laid{0, 2, hour, nil}, laid{2, 2, time.Minute, nil})
@@ -411,9 +411,9 @@ func TestSubscriptionsMoveNoCursor(t *testing.T) {
 	require.Equal(t, 0.0, object(t, doc)["rowsUpdated"], "another tenant")
 }
 
-// Seeks, deletions, pops, acks and deletions of the queue at once end without a
-// deadlock, and nothing is left behind that the others would trip over.
-func TestGroupsChangeBesideEverythingElse(t *testing.T) {
+// Concurrent seeks, group deletions, pops, acks and queue deletions neither deadlock nor leave an
+// invalid cursor.
+func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const partitions = 24

@@ -7,8 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Installation is the identity of this database. Whoever asks first creates it,
-// once and for all; everybody gets the same.
+// Installation returns the id of this database. The first caller creates it, and it never changes.
 func (s *Store) Installation(ctx context.Context) (id uuid.UUID, err error) {
 	err = s.db.Do(ctx, "read installation", func(ctx context.Context, conn *pgx.Conn) error {
 		const create = `INSERT INTO queen.system_state (key, value) VALUES ('cluster_id', to_jsonb($1::TEXT)) ON CONFLICT (key) DO NOTHING`

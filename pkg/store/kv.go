@@ -10,17 +10,16 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// KVBadRequest is the reason of operations that are none of the others: see
-// KVRefused.
+// KVBadRequest is the KVRefused reason for invalid operations that have no more specific reason.
 const KVBadRequest = "kv_bad_request"
 
-// KVRefused is a call of key/value operations that was refused for what it asked.
-// Nothing was written.
+// KVRefused is the error of key/value operations that were rejected as invalid. Nothing was
+// written.
 //
-//nolint:errname // it is an answer, named for what became of the call
+//nolint:errname // the name is released
 type KVRefused struct {
-	Reason   string // as the wire names it, kv_bad_ttl for one
-	Detail   string // for people: which operation, and what is allowed
+	Reason   string // the API's error code, such as kv_bad_ttl
+	Detail   string // names the operation and describes valid input
 	TooLarge bool   // a key or a value is over its limit
 	cause    error
 }
@@ -28,54 +27,54 @@ type KVRefused struct {
 // Error implements error.
 func (e *KVRefused) Error() string { return e.Reason + ": " + e.Detail }
 
-// Unwrap gives the error of the database.
+// Unwrap returns the database error.
 func (e *KVRefused) Unwrap() error { return e.cause }
 
-// KVPrecondition is a call in which a required write was not applied. Nothing was
-// written. It is an outcome to expect, and no failure of anything.
+// KVPrecondition is the error of a call in which a required write was not applied. Nothing was
+// written. It is an expected outcome rather than a failure.
 //
-//nolint:errname // it is an answer, named for what became of the call
+//nolint:errname // the name is released
 type KVPrecondition struct {
-	// Known tells that the other fields are set: the database cuts a verdict that
-	// is long.
+	// Known reports whether the other fields are set. They are not if the database truncated a long
+	// error detail.
 	Known   bool
 	Index   int // position of the operation
 	Reason  string
-	Version int64           // of the row that was in the way, 0 for none
-	Value   json.RawMessage // of that row
+	Version int64           // version of the conflicting row, 0 if there is none
+	Value   json.RawMessage // value of the conflicting row
 	cause   error
 }
 
 // Error implements error.
 func (e *KVPrecondition) Error() string { return "a required precondition was lost" }
 
-// Unwrap gives the error of the database.
+// Unwrap returns the database error.
 func (e *KVPrecondition) Unwrap() error { return e.cause }
 
-// KVApply runs operations of one tenant, all of them or none (kv_apply_v1). ops is a
-// JSON array; the answer is one of as many elements, by position. What the call is
-// refused for comes back as *KVRefused, a lost required write as *KVPrecondition.
+// KVApply applies one tenant's operations atomically (kv_apply_v1). ops is a JSON array, and the
+// result is an array with one element per operation. Invalid operations return *KVRefused, and a
+// required write that was not applied returns *KVPrecondition.
 func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
 	out, err := s.rawJSON(ctx, "key/value operations", `SELECT queen.kv_apply_v1($1, $2)`, []byte(ops), tenant)
 	return out, kvError(err)
 }
 
-// KVTogether is KVApply of operations of several callers, none of which waits long for
-// a key (kv_together_v1): on any error they have to be repeated one by one.
+// KVTogether is like KVApply for a batch of operations from several callers (kv_together_v1). It
+// waits only briefly for a locked key. After any error the operations must be retried one by one.
 func (s *Store) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
 	out, err := s.rawJSON(ctx, "key/value operations", `SELECT queen.kv_together_v1($1, $2)`, []byte(ops), tenant)
 	return out, kvError(err)
 }
 
-// KVPage selects one page of a namespace. A zero limit is the usual one of 100.
+// KVPage selects one page of a namespace. A zero Limit means 100.
 type KVPage struct {
 	Namespace, Prefix, After string
 	Limit                    int
 	KeysOnly, IncludeExpired bool
 }
 
-// KVList is one page of a namespace for the console (kv_list_v1); *KVRefused for a
-// malformed namespace.
+// KVList returns one page of a namespace for the console (kv_list_v1). A malformed namespace
+// returns *KVRefused.
 func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (RawJSON, error) {
 	var limit *int
 	if p.Limit != 0 {
@@ -86,15 +85,14 @@ func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (RawJSON
 	return out, kvError(err)
 }
 
-// KVNamespaces are the namespaces in which a tenant has rows, with how many
-// (kv_namespaces_v1).
+// KVNamespaces lists a tenant's namespaces with their row counts (kv_namespaces_v1).
 func (s *Store) KVNamespaces(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	out, err := s.rawJSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, tenant)
 	return out, kvError(err)
 }
 
-// kvError gives what the procedures answer to key/value operations its form, and
-// leaves other errors as they are.
+// kvError converts the errors that the key/value procedures raise to *KVRefused or *KVPrecondition,
+// and returns other errors unchanged.
 func kvError(err error) error {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {

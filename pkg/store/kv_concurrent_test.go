@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// apply is kv for goroutines.
+// apply is like kv but returns errors, for use in goroutines.
 func (b *bench) apply(ops ...string) ([]element, error) {
 	out, err := b.store.KVApply(b.t.Context(), store.DefaultTenant(), list(ops))
 	if err != nil {
@@ -26,8 +26,8 @@ func (b *bench) apply(ops ...string) ([]element, error) {
 	return all, json.Unmarshal(out, &all)
 }
 
-// Of any number of callers one creates a key, absent or expired, and the others learn
-// which version did.
+// Exactly one of many callers creates an absent or expired key, and the others get the winner's
+// version.
 func TestKVConcurrentCreatorsHaveOneWinner(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -90,7 +90,7 @@ func TestKVConcurrentCountersLoseNothing(t *testing.T) {
 	require.EqualValues(t, 220, rejected.Load())
 }
 
-// Whatever order the keys of calls are in, they never deadlock.
+// Calls never deadlock, whatever the order of their keys.
 func TestKVCallsInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -122,8 +122,8 @@ func TestKVCallsInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	require.NoError(t, group.Wait(), "40P01 here is a broken lock order")
 }
 
-// behind runs an operation that has to wait for a change of its key, and returns its
-// result after the change is committed.
+// behind runs an operation while an uncommitted change holds its key, commits the change, and
+// returns the operation's result.
 func (b *bench) behind(change, op string) element {
 	b.t.Helper()
 	result := make(chan element, 1)
@@ -147,9 +147,9 @@ func (b *bench) behind(change, op string) element {
 	return <-result
 }
 
-// A write that waited is judged by what it waited for, and a loser learns the version
-// that beat it.
-func TestKVLosersLearnWhatBeatThem(t *testing.T) {
+// A write that waited for a lock is checked against the committed change, and a rejection reports
+// the winning version.
+func TestKVRejectedWriteReportsWinningVersion(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const (
@@ -163,7 +163,7 @@ func TestKVLosersLearnWhatBeatThem(t *testing.T) {
 	putIf := func(condition string) string { return put("k", `"value":2,"forever":true,"_if":`+condition) }
 	cases := []struct {
 		name, change, op string
-		laid             bool // the row is there before, as version 1 with value 5
+		laid             bool // the row already exists, with version 1 and value 5
 		want             element
 	}{
 		{"expect, rewritten", rewrite, putAt("k", 1, `2`), true, element{"applied": false, "reason": "version", "version": 500., "value": "new"}},
@@ -202,8 +202,9 @@ func TestKVLosersLearnWhatBeatThem(t *testing.T) {
 	}
 }
 
-// A write that lost to a live row holds it until its transaction ends.
-func TestKVALostCreationHoldsTheRow(t *testing.T) {
+// A write that is rejected because a live row exists keeps that row locked until its transaction
+// ends.
+func TestKVRejectedCreateKeepsRowLocked(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.kv(put("k", `"value":1,"forever":true`))

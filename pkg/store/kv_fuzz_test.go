@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// junk draws a JSON value that an operation may hold by mistake, or on purpose.
+// junk generates JSON values that are invalid or unusual in an operation.
 func junk() *rapid.Generator[json.RawMessage] {
 	return rapid.Custom(func(t *rapid.T) json.RawMessage {
 		return json.RawMessage(rapid.SampledFrom([]string{
@@ -28,8 +28,8 @@ func junk() *rapid.Generator[json.RawMessage] {
 	})
 }
 
-// operation draws an operation of the given vocabulary: mostly a plausible one, in
-// which any member may be missing, doubled by another or replaced by junk.
+// operation generates a mostly valid operation from the given vocabulary. Any member may be
+// missing, duplicated or replaced by junk.
 func operation(ops, fields []string, plausible map[string][]string) *rapid.Generator[json.RawMessage] {
 	return rapid.Custom(func(t *rapid.T) json.RawMessage {
 		if rapid.IntRange(0, 40).Draw(t, "junk") == 0 {
@@ -55,7 +55,7 @@ func operation(ops, fields []string, plausible map[string][]string) *rapid.Gener
 	})
 }
 
-// fuzzed calls a procedure with random operations, and holds it to a list of SQLSTATEs.
+// fuzzed calls a procedure with random operations and allows only the listed SQLSTATEs.
 func fuzzed(t *testing.T, op *rapid.Generator[json.RawMessage], states []string, call func(ctx context.Context, conn *pgx.Conn, ops string, flag bool) (int, error)) {
 	t.Helper()
 	b := setup(t)

@@ -17,7 +17,7 @@ import (
 // element is one element of the results of key/value or timer operations.
 type element map[string]any
 
-// kv runs operations of the default tenant, which must be answered.
+// kv runs operations for the default tenant and requires the call to succeed.
 func (b *bench) kv(ops ...string) []element {
 	b.t.Helper()
 	out, err := b.store.KVApply(b.t.Context(), store.DefaultTenant(), list(ops))
@@ -33,13 +33,13 @@ func (b *bench) elements(doc []byte, n int) []element {
 	return all
 }
 
-// list is a JSON array of the elements.
+// list joins the elements into a JSON array.
 func list(elements []string) json.RawMessage {
 	return json.RawMessage("[" + strings.Join(elements, ",") + "]")
 }
 
-// kvRaw calls the procedure itself, for the limits of a transaction and for input
-// that the store would not send.
+// kvRaw calls the procedure directly, to test transaction limits and input that the store would not
+// send.
 func (b *bench) kvRaw(ops string, inWire bool) (answer string, err error) {
 	b.t.Helper()
 	err = b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -48,7 +48,7 @@ func (b *bench) kvRaw(ops string, inWire bool) (answer string, err error) {
 	return answer, err
 }
 
-// without is an element that lacks some members.
+// without returns the element without the named members.
 func (e element) without(names ...string) element {
 	out := element{}
 	for k, v := range e {
@@ -60,7 +60,7 @@ func (e element) without(names ...string) element {
 	return out
 }
 
-// version of a result, which must be there.
+// version returns the element's version, which must be present.
 func (e element) version(t *testing.T) int64 {
 	t.Helper()
 	v, ok := e["version"].(float64)
@@ -82,21 +82,21 @@ func incr(key string, rest string) string {
 
 func getOp(key string) string { return fmt.Sprintf(`{"op":"get","ns":"n","key":%q}`, key) }
 
-// expired lays a row that has been dead for a second.
+// expired inserts a row that expired a second ago.
 func (b *bench) expired(key, value string) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at, created_at)
 		VALUES ('n', $1, $2, nextval('queen.kv_version_seq'), now() - INTERVAL '1 second', now() - INTERVAL '1 hour')`, key, value)
 }
 
-// kvDump is the content of the table.
+// kvDump returns the contents of the table.
 func (b *bench) kvDump() (text string) {
 	b.t.Helper()
 	b.one([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(k) ORDER BY tenant_id, namespace, key), '[]')::text FROM queen.kv k`)
 	return text
 }
 
-// sqlState of an error of the database.
+// sqlState returns the SQLSTATE of a database error.
 func sqlState(t *testing.T, err error) string {
 	t.Helper()
 	var pg *pgconn.PgError
@@ -104,7 +104,7 @@ func sqlState(t *testing.T, err error) string {
 	return pg.Code
 }
 
-// repeated is n times what f makes.
+// repeated returns the results of calling f n times.
 func repeated(n int, f func(i int) string) []string {
 	out := make([]string, n)
 	for i := range out {
@@ -113,7 +113,7 @@ func repeated(n int, f func(i int) string) []string {
 	return out
 }
 
-// query reads one text of a query that may fail.
+// query runs a query that may fail and returns its single text value.
 func (b *bench) query(sql string, args ...any) (text string, err error) {
 	b.t.Helper()
 	err = b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {

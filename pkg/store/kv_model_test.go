@@ -17,11 +17,11 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// modelOp is an operation of which the database itself may make several at once.
+// modelOp is a generated operation that may share a statement with others.
 type modelOp struct {
 	key  string
 	op   string
-	rest string // CURRENT stands for the version that the key has
+	rest string // CURRENT is replaced by the key's current version
 }
 
 func modelOps() *rapid.Generator[modelOp] {
@@ -46,7 +46,7 @@ func modelOps() *rapid.Generator[modelOp] {
 	})
 }
 
-// text is the operation for a tenant.
+// text renders the operation as JSON for the given current version.
 func (o modelOp) text(version int64) string {
 	out := fmt.Sprintf(`{"op":%q,"ns":"n","key":%q`, o.op, o.key)
 	if o.rest != "" {
@@ -55,9 +55,8 @@ func (o modelOp) text(version int64) string {
 	return out + "}"
 }
 
-// What a call of many operations does is what they do one after the other, in the order
-// of their keys.
-func TestKVCallsAreTheSumOfTheirOperations(t *testing.T) {
+// A call with many operations has the same effect as running them one by one in key order.
+func TestKVBatchMatchesSingleOperations(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	together, alone := uuid.UUID{15: 2}, uuid.UUID{15: 3}
@@ -108,7 +107,7 @@ func TestKVCallsAreTheSumOfTheirOperations(t *testing.T) {
 	})
 }
 
-// versions of the keys of a tenant.
+// versions returns the version of each of a tenant's keys.
 func (b *bench) versions(tenant uuid.UUID) map[string]int64 {
 	b.t.Helper()
 	out := map[string]int64{}
@@ -118,7 +117,7 @@ func (b *bench) versions(tenant uuid.UUID) map[string]int64 {
 	return out
 }
 
-// rows are the keys of a tenant without what no two writes have in common.
+// rows returns a tenant's rows without the columns that differ between any two writes.
 func (b *bench) rows(tenant uuid.UUID) string {
 	b.t.Helper()
 	var text string
@@ -127,8 +126,8 @@ func (b *bench) rows(tenant uuid.UUID) string {
 	return text
 }
 
-// Keys that go into one statement are locked one by one all the same, in their order.
-func TestKVRunsLockInOrder(t *testing.T) {
+// Writes that share a statement still lock their keys one by one in key order.
+func TestKVSharedStatementLocksInKeyOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.kv(put("a", `"value":1,"forever":true`), put("m", `"value":1,"forever":true`), put("z", `"value":1,"forever":true`))
@@ -155,8 +154,8 @@ func TestKVRunsLockInOrder(t *testing.T) {
 	require.NoError(t, group.Wait())
 }
 
-// Operations of several callers wait for no row that somebody holds, and write nothing then.
-func TestKVTogetherWaitsForNobody(t *testing.T) {
+// KVTogether gives up on a locked row and then writes nothing.
+func TestKVTogetherGivesUpOnLockedKey(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.kv(put("m", `"value":1,"forever":true`))
@@ -178,8 +177,8 @@ func TestKVTogetherWaitsForNobody(t *testing.T) {
 	require.Equal(t, []any{1., 2.}, []any{b.kv(getOp("a"))[0]["value"], b.kv(getOp("m"))[0]["value"]})
 }
 
-// A required write that is lost among others ends the call too.
-func TestKVRequiredInARun(t *testing.T) {
+// A failed required write aborts the call even when it shares a statement with others.
+func TestKVRequiredWriteInSharedStatement(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.kv(put("b", `"value":"x","forever":true`))

@@ -6,8 +6,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// KVQuota is what one tenant may use, and what it was last seen to use. A nil limit
-// is none.
+// KVQuota holds a tenant's limits and its last measured usage. A nil limit means unlimited.
 type KVQuota struct {
 	Tenant          uuid.UUID `json:"tenant"`
 	Granted         bool      `json:"granted"` // there is a quota row
@@ -24,15 +23,15 @@ type KVQuota struct {
 	ComputedAtMs    int64     `json:"computedAtMs"` // Unix time of the measurement, 0 for none
 }
 
-// KVQuotas reads the quotas and the usage of at most tenants tenants, the granted
-// first, then those closest to a limit (kv_quota_refresh_v1).
+// KVQuotas reads the quotas and usage of up to tenants tenants (kv_quota_refresh_v1). Tenants with
+// a quota come first, then those closest to a limit.
 func (s *Store) KVQuotas(ctx context.Context, tenants int) ([]KVQuota, error) {
 	var quotas []KVQuota
 	err := s.document(ctx, "read quotas", &quotas, `SELECT queen.kv_quota_refresh_v1($1)`, tenants)
 	return quotas, err
 }
 
-// KVSwitches are the operator's switches. What is not recorded is on.
+// KVSwitches are the operator's kill switches. A switch that is not stored is on.
 type KVSwitches struct {
 	KV             bool
 	TimersSchedule bool
@@ -49,12 +48,12 @@ func (s *Store) KVSwitches(ctx context.Context) (KVSwitches, error) {
 	return KVSwitches{KV: on(FlagKV), TimersSchedule: on(FlagTimersSchedule), TimersFire: on(FlagTimersFire)}, err
 }
 
-// KVSwitchChange is a change of switches; nil leaves one as it is.
+// KVSwitchChange changes some switches. A nil field leaves its switch unchanged.
 type KVSwitchChange struct {
 	KV, TimersSchedule, TimersFire *bool
 }
 
-// Flags are the flags that the change sets.
+// Flags returns the flags that the change sets.
 func (c KVSwitchChange) Flags() map[Flag]bool {
 	flags := make(map[Flag]bool)
 	for flag, enabled := range map[Flag]*bool{FlagKV: c.KV, FlagTimersSchedule: c.TimersSchedule, FlagTimersFire: c.TimersFire} {

@@ -10,11 +10,11 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// SweepShards is into how many shards keys and timers fall, for ever.
+// SweepShards is the number of shards of the key and timer tables. It can never change.
 const SweepShards = 64
 
-// Shards are all of them, beginning with first: sweepers that begin elsewhere do not
-// queue for the same rows.
+// Shards returns all shard numbers, starting at first. Sweepers start at different shards so that
+// they do not contend for the same rows.
 func Shards(first int) []int16 {
 	shards := make([]int16, SweepShards)
 	for i := range shards {
@@ -23,42 +23,41 @@ func Shards(first int) []int16 {
 	return shards
 }
 
-// KVExpired is what one prune did and left.
+// KVExpired is the result of one KVExpire call.
 type KVExpired struct {
 	Deleted  int
-	Done     bool          // fewer rows were found than the call may take
-	Unpruned int           // expired rows that are still there
-	Capped   bool          // there may be more of them
+	Done     bool          // fewer rows than the limit were found
+	Unpruned int           // expired rows that remain
+	Capped   bool          // Unpruned reached its cap, so there may be more
 	Lag      time.Duration // how long the oldest of them has been expired
 }
 
-// KVExpire deletes up to rows expired keys (kv_expire_step_v1), 1000 when rows is
-// not positive. It waits for nobody.
+// KVExpire deletes up to rows expired keys, or 1000 if rows is not positive (kv_expire_step_v1). It
+// skips locked rows.
 func (s *Store) KVExpire(ctx context.Context, shards []int16, rows int) (KVExpired, error) {
-	var answer struct {
+	var out struct {
 		Deleted        int   `json:"deleted"`
 		Done           bool  `json:"done"`
 		Unpruned       int   `json:"unpruned"`
 		UnprunedCapped bool  `json:"unprunedCapped"`
 		LagMs          int64 `json:"lagMs"`
 	}
-	err := s.document(ctx, "prune keys", &answer, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
+	err := s.document(ctx, "prune keys", &out, `SELECT queen.kv_expire_step_v1($1, NULL, $2)`, shards, rows)
 	return KVExpired{
-		Deleted: answer.Deleted, Done: answer.Done, Unpruned: answer.Unpruned, Capped: answer.UnprunedCapped, Lag: millis(answer.LagMs),
+		Deleted: out.Deleted, Done: out.Done, Unpruned: out.Unpruned, Capped: out.UnprunedCapped, Lag: millis(out.LagMs),
 	}, err
 }
 
-// KVUsage is what all tenants use, the largest first.
+// KVUsage is the usage of all tenants, largest first.
 type KVUsage struct {
 	Tenants []KVTenantUsage `json:"tenants"`
-	// Sampled tells that the numbers come from a part of the keys, and were
-	// multiplied by Scale.
+	// Sampled reports that the numbers were measured on a sample and multiplied by Scale.
 	Sampled bool    `json:"sampled"`
 	Scale   float64 `json:"scale"`
 }
 
-// KVTenantUsage is what one tenant uses. The ratios are shares of its quota, 0
-// without one.
+// KVTenantUsage is the usage of one tenant. The ratios are fractions of its quota, or 0 if it has
+// none.
 type KVTenantUsage struct {
 	Tenant          uuid.UUID  `json:"tenant"`
 	KVRows          int64      `json:"kvRows"`
@@ -70,22 +69,22 @@ type KVTenantUsage struct {
 	TimerQuotaRatio float64    `json:"timerQuotaRatio"`
 }
 
-// KVMeasure measures what tenants use and records it (kv_usage_step_v1). The answer
-// names at most tenants of them.
+// KVMeasure measures and stores the usage of all tenants (kv_usage_step_v1). The result lists at
+// most tenants of them.
 func (s *Store) KVMeasure(ctx context.Context, shards []int16, tenants int) (KVUsage, error) {
 	var usage KVUsage
 	err := s.document(ctx, "measure usage", &usage, `SELECT queen.kv_usage_step_v1($1, NULL, $2)`, shards, tenants)
 	return usage, err
 }
 
-// TableSize is what a table takes.
+// TableSize is the storage used by a table.
 type TableSize struct {
 	Table string // without its schema
-	Bytes int64  // with its indexes and what is stored beside it
-	Dead  int64  // row versions that wait for a vacuum, as far as the server knows
+	Bytes int64  // including indexes and TOAST
+	Dead  int64  // the server's estimate of dead row versions
 }
 
-// SweepTables tells how large the tables of keys and timers are.
+// SweepTables returns the sizes of the key and timer tables.
 func (s *Store) SweepTables(ctx context.Context) (sizes []TableSize, err error) {
 	const call = `SELECT t.relname, pg_total_relation_size(t.relid), t.n_dead_tup FROM pg_catalog.pg_stat_user_tables AS t
 		WHERE t.relid IN ('queen.kv'::REGCLASS, 'queen.log_timers'::REGCLASS) ORDER BY t.relname`
@@ -100,7 +99,7 @@ func (s *Store) SweepTables(ctx context.Context) (sizes []TableSize, err error) 
 	return sizes, err
 }
 
-// document runs a call that answers one JSON value and reads it into dest.
+// document runs a call that returns one JSON value and decodes it into dest.
 func (s *Store) document(ctx context.Context, name string, dest any, call string, args ...any) error {
 	text, err := s.rawJSON(ctx, name, call, args...)
 	if err != nil {

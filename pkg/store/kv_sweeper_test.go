@@ -22,7 +22,7 @@ func (b *bench) prune(rows int) store.KVExpired {
 	return out
 }
 
-// dead lays n rows that expired a minute ago.
+// dead inserts n rows that expired a minute ago.
 func (b *bench) dead(n int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at)
@@ -80,8 +80,8 @@ func TestKVPrune(t *testing.T) {
 	require.EqualValues(t, own, out.Deleted, "its own shard alone")
 }
 
-// The prune waits for nobody, and spares what was written again.
-func TestKVPruneWaitsForNobody(t *testing.T) {
+// Expiry skips locked rows and keeps rows that were rewritten.
+func TestKVPruneSkipsLockedRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.dead(3)
@@ -94,7 +94,7 @@ func TestKVPruneWaitsForNobody(t *testing.T) {
 	require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.kv WHERE key = 'dead2'`))
 }
 
-// Steps read what they take, also with plans that were made on empty tables.
+// Sweeper steps read little more than they process, even with plans made on empty tables.
 func TestKVSweepStepsReadLittle(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -111,7 +111,7 @@ func TestKVSweepStepsReadLittle(t *testing.T) {
 		{"log_timers", `SELECT queen.log_timers_due_v1(` + shards + `, '2000-01-01T00:00:00Z')`, 64},
 		{"log_timers", `SELECT queen.log_timers_due_v1(` + shards + `, NULL, 10)`, 90},
 		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v1(` + shards + `, '2000-01-01T00:00:00Z')`, 0},
-		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v1(` + shards + `, NULL, 1000, 10)`, 64*8 + 40}, // the earliest of each shard, to find those of all
+		{"log_timers", `SELECT count(*) FROM queen.log_timers_claim_v1(` + shards + `, NULL, 1000, 10)`, 64*8 + 40}, // reads the earliest rows of every shard
 		{"log_timers", `SELECT queen.log_timers_fire_v1(ARRAY['00000000-0000-0000-0000-000000000001'::uuid], ARRAY['q'], ARRAY['p'], ARRAY[1],
 			ARRAY['0123456789abcdef'::bytea], ARRAY[''::bytea], ARRAY['k7'], ARRAY[1], ARRAY['00000000-0000-0000-0000-000000000001'::uuid])`, 4},
 		{"log_timers", `SELECT queen.log_timers_fail_v1(ARRAY['00000000-0000-0000-0000-000000000001'::uuid], ARRAY['q'], ARRAY['k7'], ARRAY['00000000-0000-0000-0000-000000000001'::uuid])`, 4},
@@ -188,11 +188,11 @@ func TestKVUsageDoesNotGoBack(t *testing.T) {
 	require.EqualValues(t, 1, b.count(`SELECT kv_rows FROM queen.kv_usage`))
 }
 
-// Above 200,000 keys eight shards stand for all, for keys and timers.
+// Above 200,000 keys, usage of keys and timers is estimated from eight shards.
 func TestKVUsageSamples(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.exec(`ALTER TABLE queen.kv SET (autovacuum_enabled = off)`) // it would put the estimates below right
+	b.exec(`ALTER TABLE queen.kv SET (autovacuum_enabled = off)`) // autovacuum would correct the estimates set below
 	b.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'k' || g, '1', g FROM generate_series(1, 2000) AS g`)
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'q', 'k' || g, now(), 't', gen_random_uuid(), '\x01' FROM generate_series(1, 1000) AS g`)
@@ -214,7 +214,7 @@ func TestKVUsageSamples(t *testing.T) {
 	}
 	b.exec(`UPDATE pg_class SET reltuples = 1e6 WHERE oid = 'queen.kv'::regclass`)
 	for shards, want := range map[string]string{
-		"0, 7":    `{"sampled": false, "scale": 1}`, // eight of them, read exactly
+		"0, 7":    `{"sampled": false, "scale": 1}`, // eight shards are counted exactly
 		"0, 8":    `{"sampled": true, "scale": 1.125}`,
 		"40, 59":  `{"sampled": true, "scale": 2.5}`,
 		"0, -1":   `{"sampled": false, "scale": 1}`,
@@ -304,7 +304,7 @@ func TestKVSwitches(t *testing.T) {
 	require.True(t, read().TimersFire)
 }
 
-// Names are compared and ordered by their bytes, whatever the database prefers.
+// Names are compared and ordered bytewise, regardless of the database's collation.
 func TestKVNamesAreCollatedByBytes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -323,7 +323,7 @@ func TestPublicHasNoPrivilegeOnKeysOrTimers(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) WHERE has_sequence_privilege('public', 'queen.kv_version_seq', 'USAGE, SELECT')`))
 }
 
-// The files of the sweeper and of the quota are nothing that the rest needs.
+// Keys and timers work without the functions of the sweeper and quota files.
 func TestKVWorksWithoutTheSweeperFile(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

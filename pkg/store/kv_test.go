@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Every write on a key that is absent, expired and live: what is answered, and what
-// is there afterwards. A live row is {"a": 1}, or 5 where the operation counts.
+// This checks the result and the stored value of every write on an absent, an expired and a live
+// key. The live value is {"a": 1}, or 5 for incr.
 func TestKVWrites(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -23,10 +23,10 @@ func TestKVWrites(t *testing.T) {
 	cases := []struct {
 		op      string // %d is the version of the live row
 		state   string
-		reason  string // of a refusal, "" for an applied one
-		value   string // in the answer
-		version bool   // in the answer: that of the live row
-		after   string // the value that a reader finds
+		reason  string // the rejection reason, or "" if applied
+		value   string // the value in the result
+		version bool   // the result has the live row's version
+		after   string // the value that a later get returns
 	}{
 		{`"op":"put","value":2,"forever":true`, "absent", "", `2`, false, `2`},
 		{`"op":"put","value":2,"forever":true`, "expired", "", `2`, false, `2`},
@@ -143,8 +143,7 @@ func TestKVGet(t *testing.T) {
 	require.True(t, strings.HasSuffix(got[2]["expiresAt"].(string), "+00:00"), "the rendering of PostgreSQL itself")
 }
 
-// A row is there until the instant of its expiry, and at it no more. One instant
-// serves a whole call.
+// A row is expired from the exact instant of its expiry. A whole call uses one timestamp.
 func TestKVExpiryIsExclusive(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -173,9 +172,9 @@ func TestKVExpiryIsExclusive(t *testing.T) {
 	require.Equal(t, "2030-01-01T00:01:00.000000Z", expires, "from the instant of the call")
 }
 
-// The lineage of a row: created_at stays while it lives, and starts over behind its
-// expiry. The expiry of a counter is that of its creation.
-func TestKVLineage(t *testing.T) {
+// created_at is kept while a row is live and reset when an expired row is rewritten. A counter
+// keeps the expiry that it was created with.
+func TestKVTimestampsAcrossExpiry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	born := func(key string) (fresh, forever bool) {
@@ -207,8 +206,8 @@ func TestKVLineage(t *testing.T) {
 	require.Equal(t, "[]", b.kvDump(), "an expired row is removed all the same")
 }
 
-// Single keys come first, in the order of (ns, key), those of one key in the order of
-// the request; then the reads of many.
+// Single-key operations run first, in (ns, key) order and then in request order. Multi-key reads
+// follow.
 func TestKVOrderOfACall(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -221,7 +220,7 @@ func TestKVOrderOfACall(t *testing.T) {
 		put("a", `"value":1,"forever":true`),
 	)
 	for i, e := range got {
-		require.Equal(t, float64(i), e["index"], "an element answers its operation")
+		require.Equal(t, float64(i), e["index"], "results are in request order")
 	}
 	require.Equal(t, []string{"getMany", "get", "put", "get", "getPrefix", "put"}, []string{
 		got[0]["op"].(string), got[1]["op"].(string), got[2]["op"].(string), got[3]["op"].(string), got[4]["op"].(string), got[5]["op"].(string),
@@ -232,7 +231,7 @@ func TestKVOrderOfACall(t *testing.T) {
 	require.Equal(t, []any{"a"}, keys(got[4]["rows"]))
 }
 
-// keys of rows.
+// keys returns the key of each row.
 func keys(rows any) []any {
 	out := []any{}
 	for _, r := range rows.([]any) {
@@ -294,7 +293,7 @@ func TestKVGetPrefix(t *testing.T) {
 	require.Equal(t, "v", with["value"])
 }
 
-// A page reads what it shows, not what lies behind its prefix.
+// A page does not read rows beyond its prefix.
 func TestKVPagesEndWithTheirPrefix(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -309,7 +308,7 @@ func TestKVPagesEndWithTheirPrefix(t *testing.T) {
 		`SELECT queen.kv_apply_v1('[{"op":"get","ns":"n","key":"b5"},{"op":"getMany","ns":"n","keys":["b6","b7"]}]', '00000000-0000-0000-0000-000000000001')`,
 		`SELECT queen.kv_apply_v1('[{"op":"incr","ns":"n","key":"b5","delta":1,"forever":true},{"op":"delete","ns":"n","key":"b6"}]', '00000000-0000-0000-0000-000000000001')`,
 	}
-	for _, call := range calls { // the plans are made while the table is small
+	for _, call := range calls { // cache the plans while the table is small
 		_, err := session.Exec(t.Context(), call)
 		require.NoError(t, err)
 	}
@@ -319,7 +318,7 @@ func TestKVPagesEndWithTheirPrefix(t *testing.T) {
 	}
 }
 
-// Four mebibytes of values are read in a call, up to the end of the row that crosses.
+// A call reads up to 4 MiB of values, including the whole row that crosses the limit.
 func TestKVReadBudget(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -353,7 +352,7 @@ func TestKVReadBudget(t *testing.T) {
 	require.Len(t, onlyKeys["rows"], 70, "keys cost nothing")
 	spent := b.kv(many(asked...), prefix, getOp("small"), `{"op":"getPrefix","ns":"n","prefix":"none"}`)
 	require.Equal(t, element{"index": 1., "op": "getPrefix", "rows": []any{}, "truncated": true, "nextAfter": nil}, spent[1], "nothing is left for it")
-	require.Equal(t, true, spent[2]["found"], "a get is always answered")
+	require.Equal(t, true, spent[2]["found"], "a get always returns its value")
 	require.Equal(t, false, spent[3]["truncated"])
 
 	doc, err := b.store.KVList(t.Context(), store.DefaultTenant(), store.KVPage{Namespace: "n"})
@@ -380,7 +379,7 @@ func TestKVNumbersStayWithinTheSizeOfAValue(t *testing.T) {
 	require.Equal(t, before, b.count(`SELECT version FROM queen.kv`))
 }
 
-// A required write that is not applied ends the call, and nothing of it stays.
+// A required write that is not applied rolls back the whole call.
 func TestKVRequired(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -416,7 +415,7 @@ func TestKVRequired(t *testing.T) {
 	require.Equal(t, true, b.kv(`{"op":"delete","ns":"n","key":"none","required":true,"expect":0}`)[0]["applied"])
 }
 
-// A verdict is cut at 4096 characters; one that was cut says nothing.
+// The error detail is truncated at 4096 characters, and a truncated one is reported as unknown.
 func TestKVLongResultsAreCut(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -434,7 +433,7 @@ func TestKVLongResultsAreCut(t *testing.T) {
 	require.Equal(t, store.KVPrecondition{}, bare(result(room+1)))
 }
 
-// bare is a verdict without its cause.
+// bare returns the error without its cause, for comparison.
 func bare(v *store.KVPrecondition) store.KVPrecondition {
 	return store.KVPrecondition{Known: v.Known, Index: v.Index, Reason: v.Reason, Version: v.Version, Value: v.Value}
 }
@@ -515,8 +514,8 @@ func TestKVNamespaces(t *testing.T) {
 	require.JSONEq(t, `[{"namespace":"a-","keys":1},{"namespace":"a.","keys":1},{"namespace":"b","keys":2}]`, string(doc))
 }
 
-// The helpers answer for every input.
-func TestKVHelpersAreTotal(t *testing.T) {
+// The helper functions accept every input, including NULL.
+func TestKVHelpersAcceptEveryInput(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for call, want := range map[string]string{
@@ -563,7 +562,7 @@ func TestKVHelpersAreTotal(t *testing.T) {
 		AND proname IN ('kv_live_v1', 'kv_ver_v1', 'kv_num_v1', 'kv_prefix_end_v1', 'kv_check_names_v1')`), "known by a list of types")
 }
 
-// The shard of a row is computed by the table, for ever in the same way.
+// The shard of a key must never change, because it is stored.
 func TestKVShards(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Every rule of the contract, with both sides of each limit. An empty reason is an
-// operation that is admitted.
+// This covers every validation rule, with both sides of each limit. An empty reason means that the
+// operation is valid.
 func TestKVOperationsAreValidated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -118,7 +118,7 @@ func TestKVOperationsAreValidated(t *testing.T) {
 		{"required false", `{` + incr + `,"delta":1,"required":false,"max":0}`, ""},
 	}
 	for _, c := range cases {
-		// Alone, and among others, which takes another way.
+		// A single operation and a batch take different code paths.
 		for _, ops := range [][]string{{c.op}, {getOp("other"), c.op}} {
 			b.exec(`DELETE FROM queen.kv`)
 			out, err := b.store.KVApply(t.Context(), store.DefaultTenant(), list(ops))
@@ -139,7 +139,7 @@ func TestKVOperationsAreValidated(t *testing.T) {
 	}
 }
 
-// The rules of a whole call, in and outside of a transaction.
+// This covers the limits of a whole call, inside and outside a transaction.
 func TestKVCallsAreBounded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -198,7 +198,7 @@ func TestKVCallsAreBounded(t *testing.T) {
 		require.ErrorContains(t, err, c.reason, c.name)
 		require.Equal(t, "22023", sqlState(t, err), c.name)
 	}
-	require.Empty(t, b.kv(), "an empty array is answered by one")
+	require.Empty(t, b.kv(), "an empty array returns an empty array")
 
 	_, err := b.store.KVApply(t.Context(), store.DefaultTenant(), []byte(`{}`))
 	var rejected *store.KVRefused
@@ -212,7 +212,7 @@ func TestKVCallsAreBounded(t *testing.T) {
 	}
 }
 
-// What jsonb itself cannot hold is a bad request too.
+// JSON that jsonb cannot hold is reported as a bad request.
 func TestKVOperationsThatJSONBRejects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -225,8 +225,8 @@ func TestKVOperationsThatJSONBRejects(t *testing.T) {
 	require.Equal(t, "[]", b.kvDump())
 }
 
-// A fault at the end leaves no trace of what stands before it.
-func TestKVFaultsComeBeforeWrites(t *testing.T) {
+// An invalid last operation prevents the earlier ones from being written.
+func TestKVValidatesBeforeWriting(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.kv(put("old", `"value":1,"forever":true`))
@@ -238,7 +238,7 @@ func TestKVFaultsComeBeforeWrites(t *testing.T) {
 	require.Equal(t, before, b.kvDump())
 }
 
-func TestKVTenantsSeeTheirOwnAlone(t *testing.T) {
+func TestKVTenantsAreIsolated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	other := uuid.New()
@@ -268,7 +268,7 @@ func (b *bench) try(sql string, args ...any) error {
 	return err
 }
 
-func TestKVErrorsOfTheServerStayWhatTheyAre(t *testing.T) {
+func TestKVPassesServerErrorsThrough(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(`ALTER TABLE queen.kv RENAME TO kv_gone`)

@@ -41,7 +41,7 @@ func setup(t *testing.T) *bench {
 	return &bench{t: t, db: db, store: store.New(db)}
 }
 
-// exec runs a statement of the test itself.
+// exec runs a statement that must succeed.
 func (b *bench) exec(sql string, args ...any) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -50,7 +50,7 @@ func (b *bench) exec(sql string, args ...any) {
 	}))
 }
 
-// one reads one row of a query of the test itself.
+// one scans the single row of a query that must succeed.
 func (b *bench) one(dest []any, sql string, args ...any) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -64,7 +64,7 @@ func (b *bench) count(sql string, args ...any) (n int64) {
 	return n
 }
 
-// push submits segments that must be accepted as a call.
+// push pushes segments in one call, which must succeed.
 func (b *bench) push(segs ...store.PushSegment) []store.PushVerdict {
 	b.t.Helper()
 	results, err := b.store.PushMulti(b.t.Context(), segs)
@@ -73,7 +73,7 @@ func (b *bench) push(segs ...store.PushSegment) []store.PushVerdict {
 	return results
 }
 
-// queued pushes one segment that must be stored, and returns its verdict.
+// queued pushes one segment that must be stored, and returns its result.
 func (b *bench) queued(seg store.PushSegment) store.PushVerdict {
 	b.t.Helper()
 	v := b.push(seg)[0]
@@ -95,12 +95,12 @@ func object(t *testing.T, doc []byte) map[string]any {
 	return out
 }
 
-// hash stands for the hash of transaction id n.
+// hash returns a stand-in for the hash of transaction id n.
 func hash(n uint64) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 8, 16), n)
 }
 
-// segment is one frame per id for the default tenant, with no mark.
+// segment builds a segment for the default tenant with one frame per id and no dedup watermark.
 func segment(queue, partition string, ids ...uint64) store.PushSegment {
 	s := store.PushSegment{
 		Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,
@@ -112,13 +112,13 @@ func segment(queue, partition string, ids ...uint64) store.PushSegment {
 	return s
 }
 
-// marked is seg with a mark built for a partition id and a window.
+// marked returns seg with a dedup watermark for the given partition id and window.
 func marked(seg store.PushSegment, pid uuid.UUID, mark int64, window int) store.PushSegment {
 	seg.PartitionID, seg.Verified, seg.Window = pid, mark, window
 	return seg
 }
 
-// fresh is a segment of n frames whose ids occur nowhere else.
+// fresh builds a segment of n frames with random ids.
 func fresh(queue, partition string, n int) store.PushSegment {
 	s := store.PushSegment{
 		Tenant: store.DefaultTenant(), Queue: queue, Partition: partition,

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// MessageFilter selects messages. Zero values do not filter, or stand for what is
-// usual: the last hour, 200 messages.
+// MessageFilter selects messages. Zero values do not filter, except that the defaults are the last
+// hour and 200 messages.
 type MessageFilter struct {
 	Tenant          uuid.UUID
 	Queue           string
@@ -23,16 +23,15 @@ type MessageFilter struct {
 	After           string // the "next" of an earlier page
 }
 
-// ListMessages lists messages, newest first and without what is in the segments
-// (list_messages_v1). A listing that would have to look at too much is refused with
-// *BrowseRefused.
+// ListMessages lists messages, newest first, without their content (list_messages_v1). A listing
+// that would read too many partitions returns *BrowseRefused.
 func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, error) {
 	filters := newFilters(f.Tenant)
 	filters.text("queue", f.Queue)
 	filters.text("partition", f.Partition)
 	filters.text("namespace", f.Namespace)
 	filters.text("task", f.Task)
-	// No message rests in a status of failed: it is retried, or it becomes a dead letter.
+	// There is no "failed" status: a failed message is retried or becomes a dead letter.
 	if f.Status == "failed" {
 		f.Status = "dead_letter"
 	}
@@ -48,16 +47,16 @@ func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, err
 	return doc, browseError(err)
 }
 
-// Place is where a message is: in a segment, or, when the sidecar does not know it,
-// perhaps in one that begins below Floor.
+// Place is the location of a message. If the sidecar does not contain the message, it may still be
+// in a segment that starts below Floor.
 type Place struct {
 	Offset int64
 	Known  bool
 	Floor  int64
 }
 
-// FindMessage looks for the newest message of a partition with that hash of its transaction
-// id (log_message_find_v1); false for a partition that the tenant does not have.
+// FindMessage finds the newest message in a partition with the given transaction id hash
+// (log_message_find_v1). It returns false if the tenant has no such partition.
 func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (Place, bool, error) {
 	var p Place
 	var off *int64
@@ -72,8 +71,8 @@ func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, ha
 	return p, err == nil, err
 }
 
-// MessageState is what is known of a message beside its content
-// (log_message_state_v1), nothing for a partition that the tenant does not have.
+// MessageState returns everything about a message except its content (log_message_state_v1). The
+// result is empty if the tenant has no such partition.
 func (s *Store) MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (RawJSON, error) {
 	doc, err := s.rawJSON(ctx, "read message state", `SELECT queen.log_message_state_v1($1, $2, $3)`, partition, offset, tenant)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -88,9 +87,8 @@ type SegmentKey struct {
 	Base        int64
 }
 
-// SegmentsAt reads segments (log_segments_at_v1): the first one there is, and those
-// after it which together have no more than maxBytes. They are told by their keys;
-// what retention has removed is missing.
+// SegmentsAt reads segments by key, up to maxBytes in total but at least one (log_segments_at_v1).
+// Segments that retention has deleted are omitted.
 func (s *Store) SegmentsAt(ctx context.Context, keys []SegmentKey, maxBytes int64) (map[SegmentKey]Segment, error) {
 	pids, bases := make([]uuid.UUID, len(keys)), make([]int64, len(keys))
 	for i, k := range keys {
@@ -108,7 +106,7 @@ func (s *Store) SegmentsAt(ctx context.Context, keys []SegmentKey, maxBytes int6
 		var seg Segment
 		_, err = pgx.ForEachRow(rows, []any{&ord, &seg.Base, &seg.End, &seg.CreatedAt, &seg.Blob}, func() error {
 			found[keys[ord-1]] = seg
-			seg.Blob = nil // the next row gets memory of its own
+			seg.Blob = nil // so that the next row does not reuse this buffer
 			return nil
 		})
 		return err
@@ -116,8 +114,9 @@ func (s *Store) SegmentsAt(ctx context.Context, keys []SegmentKey, maxBytes int6
 	return found, err
 }
 
-// SegmentsBelow reads the segments of a partition that begin below an offset, newest first
-// (log_segments_below_v1): at most maxRows, and no more than maxBytes beyond the first.
+// SegmentsBelow reads a partition's segments that start below an offset, newest first
+// (log_segments_below_v1). It returns at most maxRows segments and maxBytes bytes, but at least one
+// segment.
 func (s *Store) SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) (segs []Segment, err error) {
 	err = s.db.Do(ctx, "read segments", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx,

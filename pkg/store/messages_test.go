@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// listed is the part of a listing that these tests look at.
+// listed holds the members of a listing that these tests check.
 type listed struct {
 	Messages []struct {
 		PartitionID uuid.UUID
@@ -49,7 +49,7 @@ func (b *bench) list(f store.MessageFilter) listed {
 	return out
 }
 
-func TestAListedMessage(t *testing.T) {
+func TestListedMessageFields(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"namespace":"ns","task":"tk","priority":7}`, false)
@@ -75,7 +75,7 @@ func TestAListedMessage(t *testing.T) {
 	}, out["messages"].([]any)[1])
 }
 
-func TestWhoConsumesGivesTheMode(t *testing.T) {
+func TestListingModeFollowsConsumers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for i, c := range []struct {
@@ -96,9 +96,9 @@ func TestWhoConsumesGivesTheMode(t *testing.T) {
 	}
 }
 
-// Every order, filter and page of a listing against the plain reading of the tables:
-// partitions of several queues whose rows were written at few different instants.
-func TestListingsAgreeWithThePlainReading(t *testing.T) {
+// This compares random filters and pages with a direct query of the tables. The data has several
+// queues and few distinct timestamps, so there are many ties.
+func TestListingsMatchTableScan(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	seed := uint64(time.Now().UnixNano())
@@ -112,7 +112,7 @@ func TestListingsAgreeWithThePlainReading(t *testing.T) {
 		whole.Limit = 1000
 		require.Equal(t, want, b.list(whole).places(), "%+v", f)
 
-		// By offset, and by marks.
+		// Page by offset, then by page token.
 		f.Offset = r.IntN(len(want) + 2)
 		f.Limit = 10 + r.IntN(30)
 		from, to := min(f.Offset, len(want)), min(f.Offset+f.Limit, len(want))
@@ -130,9 +130,9 @@ func TestListingsAgreeWithThePlainReading(t *testing.T) {
 	}
 }
 
-// The newest partitions of more queues than a page looks at partitions, in most of which nothing
-// is listed any more.
-func TestListingsOfManyQueuesAgreeWithThePlainReading(t *testing.T) {
+// This uses more queues than the number of partitions that a page first examines, and most of the
+// newest partitions have nothing to list.
+func TestListingsOfManyQueuesMatchTableScan(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(`INSERT INTO queen.queues (name) SELECT 'q' || i FROM generate_series(1, 300) AS i`)
@@ -152,7 +152,7 @@ func TestListingsOfManyQueuesAgreeWithThePlainReading(t *testing.T) {
 	}
 }
 
-// fill writes partitions whose messages stand in all states.
+// fill creates partitions with messages in every status.
 func (b *bench) fill(r *rand.Rand) {
 	b.t.Helper()
 	var partitions []uuid.UUID
@@ -164,8 +164,7 @@ func (b *bench) fill(r *rand.Rand) {
 		}
 		partitions = append(partitions, pid)
 	}
-	// A few instants, at most as many as rows, in the order of the offsets; the last
-	// write of a partition is known to the second.
+	// Assign a few distinct timestamps in offset order. last_write_at is only accurate to a second.
 	b.exec(`UPDATE queen.log_txns AS t SET created_at = date_trunc('minute', now()) - INTERVAL '30 minutes' + make_interval(secs => x.n / 3 * 0.4)
 		FROM (SELECT partition_id, base_offset, row_number() OVER (PARTITION BY partition_id ORDER BY base_offset) AS n FROM queen.log_txns) AS x
 		WHERE x.partition_id = t.partition_id AND x.base_offset = t.base_offset`)
@@ -206,7 +205,7 @@ func randomFilter(r *rand.Rand) store.MessageFilter {
 	return f
 }
 
-// plain reads the tables from end to end.
+// plain computes the expected listing by scanning the tables.
 func (b *bench) plain(f store.MessageFilter) []string {
 	b.t.Helper()
 	var out []string
@@ -215,7 +214,7 @@ func (b *bench) plain(f store.MessageFilter) []string {
 			SELECT t.partition_id AS pid, t.base_offset AS base, t.base_offset + i AS off, t.created_at AS at
 			FROM queen.log_txns AS t CROSS JOIN generate_series(0, t.end_offset - t.base_offset) AS i
 		), states AS (
-			SELECT f.*, q.name AS queue, p.name AS lane, q.namespace, q.task, CASE
+			SELECT f.*, q.name AS queue, p.name AS part, q.namespace, q.task, CASE
 				WHEN EXISTS (SELECT FROM queen.log_dlq AS d WHERE d.partition_id = f.pid AND d."offset" = f.off) THEN 'dead_letter'
 				WHEN EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = f.pid AND c.consumer_group <> '__QUEUE_MODE__') THEN
 					CASE WHEN NOT EXISTS (SELECT FROM queen.log_consumers AS c WHERE c.partition_id = f.pid AND c.consumer_group <> '__QUEUE_MODE__' AND c.committed < f.off)
@@ -225,7 +224,7 @@ func (b *bench) plain(f store.MessageFilter) []string {
 		)
 		SELECT COALESCE(array_agg(s.pid || '/' || s.base || '/' || (s.off - s.base) ORDER BY s.at DESC, s.off DESC, s.pid DESC), '{}')
 		FROM states AS s
-		WHERE ($1 = '' OR s.queue = $1) AND ($2 = '' OR s.lane = $2) AND ($3 = '' OR s.namespace = $3) AND ($4 = '' OR s.task = $4)
+		WHERE ($1 = '' OR s.queue = $1) AND ($2 = '' OR s.part = $2) AND ($3 = '' OR s.namespace = $3) AND ($4 = '' OR s.task = $4)
 		  AND ($5 = '' OR $5 = COALESCE(s.state, CASE WHEN EXISTS (
 			SELECT FROM queen.log_consumers AS c WHERE c.partition_id = s.pid AND c.lease_expires_at > now()) THEN 'processing' ELSE 'pending' END))
 		  AND s.at >= COALESCE($6, now() - INTERVAL '1 hour') AND s.at < date_trunc('minute', COALESCE($7, now())) + INTERVAL '1 minute'`,
@@ -240,7 +239,7 @@ func orNull(at time.Time) *time.Time {
 	return &at
 }
 
-func TestPagesStandStillWhileMessagesArrive(t *testing.T) {
+func TestPagesAreStableWhileMessagesArrive(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for i := range 9 {
@@ -260,7 +259,8 @@ func TestPagesStandStillWhileMessagesArrive(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-// Lanes that were all written later than what is asked for: each has to be looked at.
+// Every partition written after the requested window has to be searched, so their number is
+// limited.
 func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -280,11 +280,11 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	require.Equal(t, "more than 16384 partitions were written since the end of this time: name a queue or a partition", rejected.Text)
 	require.Equal(t, store.Permanent, store.Classify(err))
 	f.Partition = "p"
-	require.Len(t, b.list(f).Messages, 1, "one lane")
+	require.Len(t, b.list(f).Messages, 1, "one partition")
 }
 
-// More partitions of one second than are merged exactly: a page of the newest all the same.
-func TestManyPartitionsOfOneSecondMakeAPage(t *testing.T) {
+// Paging still works when more partitions were written in one second than are merged exactly.
+func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(fresh("q", "p", 1))
@@ -407,7 +407,7 @@ func TestTheStateOfAMessage(t *testing.T) {
 	b.letter(pid, "a", 1)
 	b.letter(pid, "b", 2)
 	b.exec(`UPDATE queen.log_dlq SET "offset" = 1, error = error || "offset"`)
-	require.JSONEq(t, want("dead_letter", "boom2", 2, false), state(1), "the newest letter's error")
+	require.JSONEq(t, want("dead_letter", "boom2", 2, false), state(1), "the error of the newest dead letter")
 
 	doc, err := b.store.MessageState(t.Context(), uuid.New(), pid, 0)
 	require.NoError(t, err)

@@ -15,26 +15,26 @@ type Replica struct {
 	Service string // broker, maintainer or sweeper
 	Host    string // the name of the instance
 	Worker  int
-	Port    int // of its listener, 0 for none
+	Port    int // the listening port, or 0
 	PID     int
 }
 
-// Counted are the figures that are kept per queue and per process.
+// Counted holds the counters that are kept per queue and per process.
 type Counted struct {
 	PushRequests int64 `json:"push_requests"`
 	PushMessages int64 `json:"push_messages"` // stored
 	PopRequests  int64 `json:"pop_requests"`
 	PopMessages  int64 `json:"pop_messages"`
-	PopEmpty     int64 `json:"pop_empty"` // requests answered with nothing
-	LagMicros    int64 `json:"lag_us"`    // ages of the popped messages, added up
+	PopEmpty     int64 `json:"pop_empty"` // pops that returned no messages
+	LagMicros    int64 `json:"lag_us"`    // sum of the ages of popped messages
 	MaxLagMicros int64 `json:"max_lag_us"`
 	AckRequests  int64 `json:"ack_requests"`
-	AckSuccess   int64 `json:"ack_success"` // carried out, and deliveries under autoAck
-	AckFailed    int64 `json:"ack_failed"`  // refused
+	AckSuccess   int64 `json:"ack_success"` // applied acks and autoAck deliveries
+	AckFailed    int64 `json:"ack_failed"`  // rejected acks
 	Transactions int64 `json:"transactions"`
 }
 
-// Add adds what somebody else has counted of the same.
+// Add merges n into c.
 func (c *Counted) Add(n *Counted) {
 	c.PushRequests += n.PushRequests
 	c.PushMessages += n.PushMessages
@@ -49,7 +49,7 @@ func (c *Counted) Add(n *Counted) {
 	c.Transactions += n.Transactions
 }
 
-// WorkerMetrics is what a process has counted, and its state at the flush.
+// WorkerMetrics holds a process's counters and its gauges at the time of the flush.
 type WorkerMetrics struct {
 	Counted
 	DeadLetters    int64    `json:"dlq_count"`
@@ -58,20 +58,20 @@ type WorkerMetrics struct {
 	MaxLoopLag     *float64 `json:"max_event_loop_lag_ms"`
 	InUse          int      `json:"db_connections"`
 	Idle           int      `json:"free_slots"`
-	Parked         int64    `json:"parked"` // pops that wait
+	Parked         int64    `json:"parked"` // waiting pops
 }
 
-// QueueMetrics is what a process has counted of one queue, which is named either by
-// tenant and name or by the id of one of its partitions.
+// QueueMetrics holds a process's counters for one queue. The queue is identified by tenant and
+// name, or by the id of one of its partitions.
 type QueueMetrics struct {
 	Tenant    *uuid.UUID `json:"tenant,omitempty"`
 	Queue     *string    `json:"queue,omitempty"`
 	Partition *uuid.UUID `json:"partition,omitempty"`
 	Counted
-	Parked int64 `json:"parked"` // pops that wait now
+	Parked int64 `json:"parked"` // currently waiting pops
 }
 
-// SystemMetrics is the state of a process, as the readers expect it.
+// SystemMetrics is the resource usage of a process, in the JSON layout that the SQL readers expect.
 type SystemMetrics struct {
 	CPU struct {
 		User   int64 `json:"user_us"` // per cent of one processor, times 100
@@ -88,9 +88,9 @@ type SystemMetrics struct {
 	Uptime int64 `json:"uptime_seconds"`
 }
 
-// MetricsFlush is what one replica has counted since its last flush.
+// MetricsFlush holds one replica's counts since its previous flush.
 type MetricsFlush struct {
-	// ID is new for every flush, and the same when one is repeated.
+	// ID is unique per flush and stays the same when the flush is retried.
 	ID       uuid.UUID
 	Replica  Replica
 	Interval time.Duration // since the last flush
@@ -99,9 +99,8 @@ type MetricsFlush struct {
 	Queues   []QueueMetrics
 }
 
-// FlushMetrics writes one flush, all of it or nothing (metrics_flush_v1). A
-// repeated one that was written before changes nothing. It returns the number of
-// queues written; those that are gone are skipped.
+// FlushMetrics writes one flush atomically (metrics_flush_v1). Retrying a flush that has committed
+// changes nothing. It returns the number of queues written; deleted queues are skipped.
 func (s *Store) FlushMetrics(ctx context.Context, f *MetricsFlush) (queues int, err error) {
 	args := []any{f.ID, f.Replica.Service, f.Replica.Host, f.Replica.Worker, f.Replica.Port, f.Replica.PID, f.Interval.Milliseconds()}
 	for _, part := range []any{&f.Worker, &f.System, f.Queues} {
@@ -116,17 +115,16 @@ func (s *Store) FlushMetrics(ctx context.Context, f *MetricsFlush) (queues int, 
 	return queues, err
 }
 
-// FoldPartitionEvents moves at most rows counted creations and deletions of
-// partitions to their queues, and returns how many it took
-// (metrics_fold_partitions_v1).
+// FoldPartitionEvents adds up to rows partition creation and deletion events to the metrics of
+// their queues, and returns how many it processed (metrics_fold_partitions_v1).
 func (s *Store) FoldPartitionEvents(ctx context.Context, rows int) (taken int, err error) {
 	err = s.scanOne(ctx, "fold partition events", `SELECT queen.metrics_fold_partitions_v1($1)`, []any{rows}, &taken)
 	return taken, err
 }
 
-// PurgeMetrics deletes what was recorded before cutoff, at most rows of each table,
-// and returns how many went: by metrics_purge_v1 and system_metrics_purge_v1, each of
-// which commits alone and is tried whatever became of the other.
+// PurgeMetrics deletes metrics recorded before cutoff, at most rows per table, and returns the
+// number deleted. It calls metrics_purge_v1 and system_metrics_purge_v1 in separate transactions,
+// and runs the second even if the first fails.
 func (m *MaintenanceSession) PurgeMetrics(ctx context.Context, cutoff time.Time, rows int) (deleted int64, err error) {
 	for _, purge := range []struct{ name, call string }{
 		{"purge metrics", `SELECT queen.metrics_purge_v1($1, $2)`},

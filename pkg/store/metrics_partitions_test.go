@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// fold moves all events, a few at a time.
+// fold processes all partition events in small steps.
 func (b *metricsBench) fold() {
 	b.t.Helper()
 	for {
@@ -27,7 +27,7 @@ func (b *metricsBench) fold() {
 func TestCreatedPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
-	b.push(fresh("a", "p", 1), fresh("a", "x", 1), fresh("b", "x", 1), fresh("a", "y", 1)) // a/p is there already
+	b.push(fresh("a", "p", 1), fresh("a", "x", 1), fresh("b", "x", 1), fresh("a", "y", 1)) // a/p already exists
 	b.push(fresh("a", "x", 1))
 	b.queued(fresh("b", "y", 1))
 	require.Equal(t, int64(3), b.count(`SELECT count(*) FROM queen.partition_events`), "one for each queue of a statement")
@@ -60,9 +60,9 @@ func TestDeletedPartitionsAreCounted(t *testing.T) {
 	require.Equal(t, minute{Created: 2, Gone: 2, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }
 
-func TestPartitionsThatTheCleanupTakesAreCounted(t *testing.T) {
+func TestCleanedUpPartitionsAreCounted(t *testing.T) {
 	t.Parallel()
-	k := setupKeep(t)
+	k := setupRetention(t)
 	b := &metricsBench{bench: k.bench}
 	b.queued(fresh("a", "busy", 1))
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, created_at, last_write_at)
@@ -74,7 +74,7 @@ func TestPartitionsThatTheCleanupTakesAreCounted(t *testing.T) {
 	require.Equal(t, minute{Created: 4, Gone: 3, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("a"))
 }
 
-func TestThePartitionsOfADeletedQueueAreCountedAndForgotten(t *testing.T) {
+func TestPartitionEventsOfDeletedQueueAreDropped(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	b.push(fresh("a", "x", 1), fresh("a", "y", 1))
@@ -98,7 +98,7 @@ func TestAPartitionOfARolledBackPushIsNotCounted(t *testing.T) {
 	_, err = tx.Exec(t.Context(), `INSERT INTO queen.log_partitions (queue_id, name) SELECT id, 'never' FROM queen.queues`)
 	require.NoError(t, err)
 
-	// Nobody waits for the open transaction: neither a creation nor the fold.
+	// Neither another creation nor the fold waits for the open transaction.
 	b.queued(fresh("a", "x", 1))
 	b.fold()
 	require.Equal(t, int64(1), b.minute("a").Created)
@@ -126,7 +126,7 @@ func TestReapplyingKeepsTheTriggers(t *testing.T) {
 	require.Equal(t, int64(1), b.minute("a").Created)
 }
 
-// history writes what a retention step leaves.
+// history inserts a retention history row.
 func (b *metricsBench) history(partition any, kind string, at time.Time, messages int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.retention_history (partition_id, retention_type, executed_at, messages_deleted) VALUES ($1, $2, $3, $4)`,
@@ -206,7 +206,7 @@ func TestTheBucketsOfASeriesFollowItsWindow(t *testing.T) {
 	}
 }
 
-func TestTheRetentionSeriesIsOfTheLastHour(t *testing.T) {
+func TestRetentionSeriesDefaultsToLastHour(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	b.history(b.a, "retention", time.Now().Add(-59*time.Minute), 1)

@@ -29,7 +29,7 @@ func setupMetrics(t *testing.T) *metricsBench {
 	return b
 }
 
-// flush writes one flush of a replica for a minute.
+// flush writes one replica's flush covering a minute.
 func (b *metricsBench) flush(host string, queues ...store.QueueMetrics) int {
 	b.t.Helper()
 	n, err := b.store.FlushMetrics(b.t.Context(), &store.MetricsFlush{
@@ -39,19 +39,19 @@ func (b *metricsBench) flush(host string, queues ...store.QueueMetrics) int {
 	return n
 }
 
-// named is a row about a queue of the default tenant.
+// named builds a metrics row that identifies a default tenant's queue by name.
 func named(queue string, c store.Counted) store.QueueMetrics {
 	tenant := store.DefaultTenant()
 	return store.QueueMetrics{Tenant: &tenant, Queue: &queue, Counted: c}
 }
 
-// partitionOf is a row about the queue of a partition.
+// partitionOf builds a metrics row that identifies a queue by one of its partitions.
 func partitionOf(id uuid.UUID, c store.Counted) store.QueueMetrics {
 	return store.QueueMetrics{Partition: &id, Counted: c}
 }
 
-// minute is a row of queue_lag_metrics, or the sum of those of a queue, for a flush
-// may meet the end of a minute. NULL is -1.
+// minute holds a queue's queue_lag_metrics, summed because flushes may straddle a minute boundary.
+// NULL is read as -1.
 type minute struct {
 	PushRequests, PushMessages, PopRequests, PopMessages, PopEmpty  int64
 	AckRequests, AckSuccess, AckFailed, Transactions, Created, Gone int64
@@ -128,7 +128,7 @@ func TestAFlushCountsAsPartOfItsMinute(t *testing.T) {
 	}
 }
 
-func TestAPartitionStandsForItsQueue(t *testing.T) {
+func TestFlushResolvesQueueByPartitionID(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	second := b.queued(fresh("a", "second", 1)).PartitionID
@@ -143,7 +143,7 @@ func TestAPartitionStandsForItsQueue(t *testing.T) {
 	require.Equal(t, minute{AckFailed: 4, AvgLag: -1, MaxLag: -1, Partitions: -1}, b.minute("b"))
 }
 
-func TestTheMinuteKnowsTheLastCountOfPartitions(t *testing.T) {
+func TestFlushRecordsLastPartitionCount(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
 	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, queue_id, child_count) SELECT 'queue', id::text, id, 7 FROM queen.queues WHERE name = 'a'`)
@@ -167,7 +167,7 @@ func TestAQueueThatIsGoneIsSkipped(t *testing.T) {
 	require.Equal(t, int64(2), b.minute("b").PushMessages)
 }
 
-// A deletion that has begun is waited for: its outcome decides.
+// A flush waits for a deletion in progress, and skips the queue if the deletion commits.
 func TestAQueueBeingDeletedIsSkippedOnceItIsGone(t *testing.T) {
 	t.Parallel()
 	b := setupMetrics(t)
@@ -202,7 +202,7 @@ func TestARepeatedFlushIsWrittenOnce(t *testing.T) {
 	f := &store.MetricsFlush{ID: uuid.New(), Queues: []store.QueueMetrics{named("a", store.Counted{PushMessages: 5})}}
 	f.Worker.PushMessages = 5
 	var g errgroup.Group
-	for range 4 { // at the same time: some of them are told to come again
+	for range 4 { // concurrent attempts; some get a transient error
 		g.Go(func() error {
 			for {
 				_, err := b.store.FlushMetrics(t.Context(), f)
@@ -250,10 +250,10 @@ func TestTheTotalsOutliveTheRowsOfTheReplicas(t *testing.T) {
 		"database": {"pool_size": 0, "pool_idle": 0, "pool_active": 0}}'`))
 }
 
-// Two replicas name the same queues in opposite order, while others go.
-func TestFlushesAndDeletionsDoNotLockEachOtherOut(t *testing.T) {
+// Two replicas flush the same queues in opposite orders while queues are being deleted.
+func TestFlushesAndDeletionsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	const queues, rounds = 12, 15
 	var rows []store.QueueMetrics
 	for i := range queues {
@@ -305,7 +305,7 @@ func TestFlushesAndDeletionsDoNotLockEachOtherOut(t *testing.T) {
 	require.Equal(t, int64(3*rounds), b.count(`SELECT push_requests FROM queen.worker_metrics_summary`))
 }
 
-// measured are the tables of the purge and the columns of their times.
+// measured maps each purged table to its timestamp column.
 var measured = map[string]string{
 	"worker_metrics": "captured_at", "system_metrics": "captured_at", "queue_lag_metrics": "bucket_time",
 	"queue_parked_replica": "bucket_time", "retention_history": "executed_at",
@@ -321,13 +321,13 @@ func TestThePurgeFindsOldRowsByAnIndex(t *testing.T) {
 	}
 }
 
-// Each of the two statements commits alone, whichever fails.
-func TestHalfOfThePurgeFailsAlone(t *testing.T) {
+// The two purge statements commit independently, whichever of them fails.
+func TestPurgeStatementsFailIndependently(t *testing.T) {
 	t.Parallel()
 	for broken, kept := range map[string]string{"retention_history": "system_metrics", "system_metrics": "retention_history"} {
 		t.Run(broken, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '100 days')`)
 			b.exec(`INSERT INTO queen.system_metrics (service, hostname, captured_at, metrics) VALUES ('s', 'h', now() - interval '100 days', '{}')`)
 			b.exec(`CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`)
@@ -341,13 +341,13 @@ func TestHalfOfThePurgeFailsAlone(t *testing.T) {
 	}
 }
 
-func TestThePurgeTakesWhatIsOlderInBoundedSteps(t *testing.T) {
+func TestPurgeDeletesOldRowsInBoundedSteps(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	b.exec(`INSERT INTO queen.queues (name) VALUES ('q')`)
 	cutoff := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	const old = 5
-	for age := -1; age < old; age++ { // -1: as young as the cutoff
+	for age := -1; age < old; age++ { // -1 is exactly at the cutoff
 		at := cutoff.Add(-time.Duration(age+1) * time.Hour)
 		id := uuid.New()
 		_, err := b.store.FlushMetrics(t.Context(), &store.MetricsFlush{ID: id})

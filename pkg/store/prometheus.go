@@ -9,21 +9,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// groupLagPage is how many partitions one statement looks at. Measured figures stand in
-// sql/procedures/023_prometheus.sql.
+// groupLagPage is the number of partitions per statement. It keeps each statement short.
 const groupLagPage = 50_000
 
-// PrometheusMetrics is what a scrape of a broker asks of the database.
+// PrometheusMetrics holds the database values that a broker scrape reports.
 type PrometheusMetrics struct {
-	// Cluster are the lifetime totals of the installation; the state of a process,
-	// which is part of the type, is not in them.
+	// Cluster holds the lifetime totals of the installation. Its process gauges are not set.
 	Cluster     WorkerMetrics
 	Rates       []QueueRate
 	DeadLetters []QueueDeadLetters
 }
 
-// QueueRate is what happened to a queue in the most recent minute that is known of
-// it. Its lag is the age of messages at their delivery.
+// QueueRate is a queue's activity in its most recent recorded minute. The lag is the age of
+// messages at delivery.
 type QueueRate struct {
 	Queue        string
 	AgeSeconds   float64 // since that minute began
@@ -39,13 +37,13 @@ type QueueRate struct {
 	MaxLagMillis float64
 }
 
-// QueueDeadLetters is how many dead letters a queue has.
+// QueueDeadLetters is the number of dead letters in a queue.
 type QueueDeadLetters struct {
 	Queue string
 	Count int64
 }
 
-// metricsColumns are aligned arrays, as the database gives them.
+// metricsColumns holds the aligned arrays that the procedure returns.
 type metricsColumns struct {
 	cluster                                                                             []byte
 	queues, dlqQueues                                                                   []string
@@ -53,9 +51,9 @@ type metricsColumns struct {
 	ages, parked, avgLags, maxLags                                                      []float64
 }
 
-// PrometheusMetrics reads the totals of the installation, and the rates and dead letters
-// of queues (get_prometheus_metrics_v1): of the first maxQueues by name, and of all
-// others together as the queue other.
+// PrometheusMetrics reads the installation totals and the rates and dead letter counts of queues
+// (get_prometheus_metrics_v1). The maxQueues oldest queues are reported by name, and the rest are
+// summed as the queue "other".
 func (s *Store) PrometheusMetrics(ctx context.Context, maxQueues int) (PrometheusMetrics, error) {
 	var c metricsColumns
 	err := s.scanOne(ctx, "read metrics", `SELECT r_cluster, r_queue, r_age_seconds, r_push_requests, r_push_messages, r_pop_messages,
@@ -89,7 +87,7 @@ func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
 	return m, nil
 }
 
-// QueueBacklog are the reconciled figures of a queue.
+// QueueBacklog holds a queue's statistics from the last refresh.
 type QueueBacklog struct {
 	Queue                string
 	Partitions           int64
@@ -98,8 +96,8 @@ type QueueBacklog struct {
 	OldestPendingSeconds float64
 }
 
-// QueueBacklogs are the reconciled figures of queues (queue_backlogs_v1), bounded as
-// those of PrometheusMetrics.
+// QueueBacklogs returns the refreshed statistics of the queues (queue_backlogs_v1). maxQueues works
+// as in PrometheusMetrics.
 func (s *Store) QueueBacklogs(ctx context.Context, maxQueues int) (all []QueueBacklog, err error) {
 	err = s.db.Do(ctx, "read backlogs", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_queue, r_partitions, r_pending, r_processing, r_retained_bytes, r_oldest_pending_sec
@@ -113,15 +111,15 @@ func (s *Store) QueueBacklogs(ctx context.Context, maxQueues int) (all []QueueBa
 	return all, err
 }
 
-// GroupLag is how many messages of a queue are before a consumer group.
+// GroupLag is the number of messages in a queue that a consumer group has yet to consume.
 type GroupLag struct {
 	Queue, Group string
 	Messages     int64
 }
 
-// GroupLags adds up the lag of every consumer group of every queue, the queues bounded as
-// those of PrometheusMetrics (group_lag_page_v1). It is a series of statements, each of
-// which sees the partitions as they are then.
+// GroupLags sums the lag of every consumer group in every queue (group_lag_page_v1). maxQueues
+// works as in PrometheusMetrics. It reads the partitions in several statements, so the result is
+// not one snapshot.
 func (s *Store) GroupLags(ctx context.Context, maxQueues int) ([]GroupLag, error) {
 	return s.groupLags(ctx, maxQueues, groupLagPage)
 }
@@ -146,8 +144,8 @@ func (s *Store) groupLags(ctx context.Context, maxQueues, partitions int) ([]Gro
 	return all, nil
 }
 
-// groupLagPage is one page of partitions, and where the next one begins, nil behind the
-// last.
+// groupLagPage reads one page of partitions. next is where the following page starts, or nil after
+// the last.
 func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, maxQueues int) (page []GroupLag, next *uuid.UUID, err error) {
 	err = s.db.Do(ctx, "read the lag of groups", func(ctx context.Context, conn *pgx.Conn) error {
 		page, next = nil, nil
@@ -158,7 +156,7 @@ func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, m
 		var queue, group *string
 		var lag int64
 		_, err = pgx.ForEachRow(rows, []any{&queue, &group, &lag, &next}, func() error {
-			if queue != nil && group != nil { // else a page without groups
+			if queue != nil && group != nil { // both are NULL for a page without groups
 				page = append(page, GroupLag{*queue, *group, lag})
 			}
 			return nil
@@ -168,29 +166,28 @@ func (s *Store) groupLagPage(ctx context.Context, first uuid.UUID, partitions, m
 	return page, next, err
 }
 
-// DatabaseHealth is the state of PostgreSQL, as far as it decides over ours. Times are in
-// seconds.
+// DatabaseHealth holds the aspects of PostgreSQL's state that affect Queen. Times are in seconds.
 type DatabaseHealth struct {
-	OldestSnapshot      float64 `json:"oldestSnapshot"` // for so long nothing newer is vacuumed
+	OldestSnapshot      float64 `json:"oldestSnapshot"` // age of the snapshot that holds back vacuum
 	LongestTransaction  float64 `json:"longestTransaction"`
-	LongTransactions    int64   `json:"longTransactions"` // of more than a minute
-	LongestIdle         float64 `json:"longestIdle"`      // in a transaction
+	LongTransactions    int64   `json:"longTransactions"` // open for more than a minute
+	LongestIdle         float64 `json:"longestIdle"`      // idle in a transaction
 	IdleInTransaction   int64   `json:"idleInTransaction"`
 	WaitingForLocks     int64   `json:"waitingForLocks"`
-	Connections         int64   `json:"connections"` // of the whole server
+	Connections         int64   `json:"connections"` // across the whole server
 	MaxConnections      int64   `json:"maxConnections"`
 	ReservedConnections int64   `json:"reservedConnections"` // for superusers
-	// Horizons is how many transactions ago whatever holds back the vacuum began, by
-	// what it is: session, slot or prepared.
+	// Horizons holds the age, in transactions, of the oldest snapshot per kind of holder: session,
+	// slot or prepared.
 	Horizons      map[string]int64 `json:"horizons"`
 	Tables        []TableRows      `json:"tables"`
 	DatabaseBytes int64            `json:"databaseBytes"`
-	FreezeAge     int64            `json:"freezeAge"`  // transactions since the oldest that is not frozen
-	WALWritten    int64            `json:"walWritten"` // bytes since the cluster was made
-	WALBytes      *int64           `json:"walBytes"`   // kept on disk; nil: the role may not look
+	FreezeAge     int64            `json:"freezeAge"`  // age of the oldest unfrozen transaction
+	WALWritten    int64            `json:"walWritten"` // bytes since the cluster was created
+	WALBytes      *int64           `json:"walBytes"`   // bytes on disk; nil if the role lacks the privilege
 }
 
-// TableRows is an estimate of the rows of a table, and of those that wait for a vacuum.
+// TableRows holds the estimated live and dead rows of a table.
 type TableRows struct {
 	Table string `json:"table"`
 	Live  int64  `json:"live"`

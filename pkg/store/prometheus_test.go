@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// ratesOf are the rates by queue, with their ages taken out.
+// ratesOf returns the rates by queue, with the ages separated out.
 func (b *metricsBench) ratesOf(maxQueues int) (rates map[string]store.QueueRate, ages map[string]float64) {
 	b.t.Helper()
 	m, err := b.store.PrometheusMetrics(b.t.Context(), maxQueues)
@@ -39,7 +39,7 @@ func TestRatesAreThoseOfTheLastMinute(t *testing.T) {
 		PushRequests: 1, PushMessages: 2, PopRequests: 3, PopMessages: 2, PopEmpty: 5, LagMicros: 6000, MaxLagMicros: 4000,
 		AckRequests: 1, AckSuccess: 6, AckFailed: 7, Transactions: 8,
 	}))
-	// Partitions of slow are removed meanwhile, which is no traffic.
+	// Deleting partitions of the slow queue does not count as traffic.
 	b.exec(`INSERT INTO queen.queue_lag_metrics (bucket_time, queue_id, partitions_deleted) SELECT date_trunc('minute', now()), $1, 9`, b.queueID("slow"))
 
 	rates, ages := b.ratesOf(10)
@@ -86,9 +86,9 @@ func TestAnInstallationThatIsNewHasNoMetrics(t *testing.T) {
 	require.Empty(t, lags)
 }
 
-// The queues of a name are one, and the first that were created have their own figures
-// whatever the others do. A queue that is called other is among the others.
-func TestTheFirstQueuesHaveFiguresOfTheirOwn(t *testing.T) {
+// Queues with the same name count as one, and the oldest queues keep their own series. A queue that
+// is named "other" is summed with the others.
+func TestOldestQueuesHaveTheirOwnSeries(t *testing.T) {
 	t.Parallel()
 	b := &metricsBench{bench: setup(t)}
 	tenant := uuid.New()
@@ -119,7 +119,7 @@ func TestTheFirstQueuesHaveFiguresOfTheirOwn(t *testing.T) {
 		m, err = b.store.PrometheusMetrics(t.Context(), 0)
 		require.NoError(t, err)
 		require.Equal(t, []store.QueueDeadLetters{{"other", 6}}, m.DeadLetters, how)
-		// Many rows that belong to no partition make the index large.
+		// Rows without a partition make the index large without changing the counts.
 		b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT gen_random_uuid(), 'g', n FROM generate_series(1, 40000) AS n`)
 	}
 	backlogs, err := b.store.QueueBacklogs(t.Context(), 3)
@@ -136,10 +136,10 @@ func withoutAges(backlogs []store.QueueBacklog) []store.QueueBacklog {
 	return backlogs
 }
 
-func TestBacklogsTellTheAgeOfTheOldestMessage(t *testing.T) {
+func TestBacklogsReportAgeOfOldestMessage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.layFigures("q")
+	b.insertStatsFixture("q")
 	b.exec(`UPDATE queen.log_segments SET created_at = created_at - interval '90 seconds'`)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = oldest_live_at - interval '90 seconds'`)
 	b.refresh()
@@ -154,7 +154,7 @@ func TestBacklogsTellTheAgeOfTheOldestMessage(t *testing.T) {
 func TestTheLagOfGroups(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.layFigures("q") // busy: 2 to 9 retained; idle: 1, consumed without a group
+	b.insertStatsFixture("q") // busy retains offsets 2 to 9; idle has one message, consumed in queue mode
 	for id := range uint64(3) {
 		b.queued(segment("q", fmt.Sprint("new-", id), 10*id, 10*id+1))
 	}
@@ -164,12 +164,12 @@ func TestTheLagOfGroups(t *testing.T) {
 		b.exec(`INSERT INTO queen.consumer_groups_metadata (consumer_group, queue_id, subscription_mode, subscription_timestamp)
 			SELECT $1, id, $2, now() FROM queen.queues`, group, mode)
 	}
-	subscribe("slow", "all")  // and has no cursor at new partitions
-	subscribe("late", "new")  // and has never popped
-	subscribe("whole", "all") // the same
+	subscribe("slow", "all")  // has no cursor in new partitions
+	subscribe("late", "new")  // has never popped
+	subscribe("whole", "all") // has never popped
 	want := []store.GroupLag{
 		{"q", "slow", 6 + 1 + 6},
-		{"q", "fast", 3}, // it pops that partition only
+		{"q", "fast", 3}, // pops only that partition
 		{"q", "__QUEUE_MODE__", 8},
 		{"q", "whole", 8 + 1 + 6},
 		{"q", "late", 0},
@@ -215,7 +215,7 @@ func TestTheHealthOfTheDatabase(t *testing.T) {
 		require.Contains(t, names, hot)
 	}
 
-	// One holds a snapshot, and does nothing with it.
+	// This session holds a snapshot while it is idle.
 	conn, err := b.db.Session(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()

@@ -12,19 +12,19 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// LockWait says what a push does about a partition that another transaction holds.
+// LockWait sets how long a push waits for a partition that another transaction has locked.
 type LockWait time.Duration
 
-// The special waits. Any other, rounded up to milliseconds, fails the whole call
-// with lock_not_available (transient) once it has passed.
+// These are the special values. Any other value is rounded up to milliseconds, and the whole call
+// fails with lock_not_available (a transient error) when it elapses.
 const (
-	// WaitForLocks waits, until the statement deadline.
+	// WaitForLocks waits until the statement deadline.
 	WaitForLocks LockWait = -1
-	// SkipLocked answers PushBusy for the partition and writes the others.
+	// SkipLocked returns PushBusy for a locked partition and writes the others.
 	SkipLocked LockWait = 0
 )
 
-// millis is the argument of the procedure; NULL waits.
+// millis returns the procedure argument. NULL means wait.
 func (w LockWait) millis() *int32 {
 	if w < 0 {
 		return nil
@@ -33,10 +33,9 @@ func (w LockWait) millis() *int32 {
 	return &ms
 }
 
-// PushBundle writes segments in one transaction (log_push_multi_v1), creating
-// queues and partitions that are missing. Verdicts are aligned with segs; a
-// duplicate or busy verdict wrote nothing of its segment. After an error nothing
-// was written, unless Ambiguous says that the answer was lost.
+// PushBundle writes segments in one transaction (log_push_multi_v1), creating missing queues and
+// partitions. The results are aligned with segs. A duplicate or busy segment was not written. After
+// an error nothing was written, unless Ambiguous reports otherwise.
 func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
 	text, err := s.pushBundle(ctx, segs, wait, true)
 	if vanished(err) && anyKnown(segs) {
@@ -52,8 +51,8 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 	return results, nil
 }
 
-// pushBundle makes one call. Without known, partitions are found by name, and marks count
-// for none.
+// pushBundle makes one call. If known is false, partitions are resolved by name and the segments'
+// watermarks are ignored.
 func (s *Store) pushBundle(ctx context.Context, segs []PushSegment, wait LockWait, known bool) ([]byte, error) {
 	c := pushColumns{segs: segs, known: known}
 	var suspectSegs, suspectBases any
@@ -66,20 +65,20 @@ func (s *Store) pushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 		column{&c, windowColumn}, suspectSegs, suspectBases, wait.millis())
 }
 
-// anyKnown tells that a segment names its partition by id.
+// anyKnown reports whether any segment has a partition id.
 func anyKnown(segs []PushSegment) bool {
 	return slices.ContainsFunc(segs, func(s PushSegment) bool { return s.PartitionID != uuid.Nil })
 }
 
-// vanished tells that a partition was deleted since its id was learnt, or while the
-// call waited for it.
+// vanished reports whether a call failed because a partition was deleted after its id was cached,
+// or while the call waited for it.
 func vanished(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code == "40001"
 }
 
-// SegmentAt reads the segment that covers an offset (log_segment_at_v1); false
-// when retention has removed it.
+// SegmentAt reads the segment that contains an offset (log_segment_at_v1). It returns false if
+// retention has deleted it.
 func (s *Store) SegmentAt(ctx context.Context, pid uuid.UUID, off int64) (Segment, bool, error) {
 	var seg Segment
 	err := s.scanOne(ctx, "read segment", `SELECT r_base, r_end, r_created, r_blob FROM queen.log_segment_at_v1($1, $2)`,

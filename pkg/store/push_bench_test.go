@@ -14,12 +14,12 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkPushBundle is the table at the head of 003_log_push.sql: µs of processor time that
-// a session of the server, which has to run on this machine, takes for a segment of a bundle.
-// The forms take turns.
+// BenchmarkPushBundle reports the server's processor time per segment, in microseconds, for
+// set-based bundles and for one call per segment. The variants alternate. The server must run on
+// this machine.
 func BenchmarkPushBundle(b *testing.B) {
 	for _, partitions := range []int{1, 8, 32, 128} {
-		b.Run(fmt.Sprintf("%d lanes", partitions), func(b *testing.B) { benchmarkPushBundle(b, partitions) })
+		b.Run(fmt.Sprintf("%d partitions", partitions), func(b *testing.B) { benchmarkPushBundle(b, partitions) })
 	}
 }
 
@@ -66,5 +66,5 @@ func benchmarkPushBundle(b *testing.B, partitions int) {
 	}
 }
 
-// benchCalls are made between two looks at the processor time, which is told late.
+// benchCalls is the number of calls between two readings of the processor time, which lags.
 const benchCalls = 10

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// known gives a segment the id of its partition.
+// known returns seg with its partition id set.
 func known(seg store.PushSegment, pid uuid.UUID) store.PushSegment {
 	seg.PartitionID = pid
 	return seg
@@ -33,7 +33,7 @@ func (b *bench) whileHeld(pid uuid.UUID, fn func()) {
 	}))
 }
 
-func TestRule13AHeldPartitionDoesNotStopItsBundle(t *testing.T) {
+func TestLockedPartitionDoesNotBlockItsBundle(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	held := b.queued(fresh("q", "held", 1)).PartitionID
@@ -58,7 +58,7 @@ func TestRule13AHeldPartitionDoesNotStopItsBundle(t *testing.T) {
 			require.NoError(t, err, "by known ids")
 			require.Equal(t, store.PushBusy, results[0].Status)
 		})
-		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, held), "a busy lane wrote nothing")
+		require.EqualValues(t, 1, b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, held), "a busy partition wrote nothing")
 	}
 }
 
@@ -78,7 +78,7 @@ func TestALockWaitEndsTheWholeCall(t *testing.T) {
 	require.Equal(t, store.PushQueued, results[0].Status)
 }
 
-func TestRule01AnIDThatIsNotThePartitionsLeadsNowhereElse(t *testing.T) {
+func TestWrongPartitionIDDoesNotRedirectPush(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	other := b.queued(fresh("q", "other", 1)).PartitionID
@@ -95,7 +95,7 @@ func TestRule01AnIDThatIsNotThePartitionsLeadsNowhereElse(t *testing.T) {
 	require.EqualValues(t, 4, b.count(`SELECT last_offset FROM queen.log_partitions WHERE id = $1`, mine))
 }
 
-func TestSuspectsAreReadBelowTheMark(t *testing.T) {
+func TestSuspectsAreProbedBelowWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1, 2)).PartitionID // offsets 0, 1
@@ -109,16 +109,16 @@ func TestSuspectsAreReadBelowTheMark(t *testing.T) {
 		return seg
 	}
 	v := b.push(suspected(segment("q", "p", 2, 4, 3), 3, 0, 3))[0]
-	require.Equal(t, []store.Dup{{Index: 0, Offset: 1}, {Index: 1, Offset: 3}}, v.Dups, "3 hides under the mark and is not suspected")
+	require.Equal(t, []store.Dup{{Index: 0, Offset: 1}, {Index: 1, Offset: 3}}, v.Dups, "3 hides under the watermark and is not suspected")
 	v = b.push(marked(segment("q", "p2", 9), other, 0, 3600), suspected(segment("q", "p", 9, 2), 3, 0, 2, 77))[1]
 	require.Equal(t, []store.Dup{{Index: 1, Offset: 1}}, v.Dups, "in a bundle; a base that does not exist is no fault")
-	require.Equal(t, store.PushDuplicate, b.push(suspected(segment("q", "p", 3), 99, 0))[0].Status, "a mark that does not count: the whole window is probed")
+	require.Equal(t, store.PushDuplicate, b.push(suspected(segment("q", "p", 3), 99, 0))[0].Status, "an invalid watermark: the whole window is probed")
 	require.Equal(t, store.PushQueued, b.push(suspected(segment("q", "p", 9), 3, 0, 2, 3))[0].Status)
 }
 
-// Versions of a partition's row pile up behind an open transaction. A duplicate takes the lock
-// and writes nothing, so that what it reads is what the lock costs.
-func TestRule13APartitionIsLockedWithoutReadingItsOldVersions(t *testing.T) {
+// An open transaction makes old versions of the partition row accumulate. A duplicate push takes
+// the lock and writes nothing, so its reads measure the cost of locking.
+func TestPartitionLockSkipsOldRowVersions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(segment("q", "a", 1))
@@ -139,7 +139,7 @@ func TestRule13APartitionIsLockedWithoutReadingItsOldVersions(t *testing.T) {
 			v_read := pg_stat_get_xact_blocks_fetched(c_table);
 			PERFORM queen.log_push_lanes_v1(v.pids, v.counts, v.hashes, NULL, v.hashes, NULL, NULL, NULL, p_wait_ms => v.wait);
 			v_read := pg_stat_get_xact_blocks_fetched(c_table) - v_read;
-			ASSERT v_read BETWEEN 1 AND 15, format('%s pages for %s lanes, waiting %s ms', v_read, cardinality(v.pids), v.wait);
+			ASSERT v_read BETWEEN 1 AND 15, format('%s pages for %s partitions, waiting %s ms', v_read, cardinality(v.pids), v.wait);
 		END LOOP;
 	END $$`)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// pushColumns are segments as the index-aligned arguments of log_push_multi_v1.
+// pushColumns presents segments as the aligned array arguments of log_push_multi_v1.
 type pushColumns struct {
 	segs  []PushSegment
-	known bool // partitions are named by their ids where those are known
+	known bool // send the partition ids that are known
 }
 
 func (c *pushColumns) suspects() (n int) {
@@ -38,7 +38,7 @@ const (
 	suspectBaseColumn
 )
 
-// column is one argument: a pgdb.Array.
+// column is one array argument. It implements pgdb.Array.
 type column struct {
 	*pushColumns
 	kind columnKind
@@ -70,8 +70,8 @@ func (c column) AppendArray(dst []byte) []byte {
 	}
 }
 
-// growForAll makes room for the blobs and for what follows them, since the buffer
-// starts small for every statement.
+// growForAll reserves space for the blobs and the arguments after them, because the buffer starts
+// small for every statement.
 func (c column) growForAll(dst []byte) []byte {
 	const perSegment = 64
 	total := 0

@@ -16,8 +16,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Overlapping bundles in random partition order, the partitions themselves being created
-// by whoever comes first: no deadlock, and every partition a sequence without holes.
+// Overlapping bundles in random partition order, which also create the partitions, neither deadlock
+// nor leave gaps in the offsets.
 func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 	t.Parallel()
 	const pushers, partitions, rounds = 16, 8, 25
@@ -28,7 +28,7 @@ func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 			for range rounds {
 				var bundle []store.PushSegment
 				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
-					// Lanes over two queues: provisioning orders both kinds.
+					// Two queues exercise the ordering of both queue and partition inserts.
 					bundle = append(bundle, fresh(fmt.Sprintf("q%d", partition%2), fmt.Sprintf("p%d", partition), 1+rand.IntN(5)))
 				}
 				if _, err := b.store.PushMulti(t.Context(), bundle); err != nil {
@@ -45,17 +45,17 @@ func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 	for _, table := range []string{"log_segments", "log_txns"} {
 		require.Zero(t, b.count(`SELECT count(*) FROM (
 			SELECT base_offset, created_at,
-				lag(end_offset, 1, -1::bigint) OVER lane AS before, lag(created_at, 1, '-infinity') OVER lane AS earlier
-			FROM queen.`+table+` WINDOW lane AS (PARTITION BY partition_id ORDER BY base_offset)) s
+				lag(end_offset, 1, -1::bigint) OVER part AS before, lag(created_at, 1, '-infinity') OVER part AS earlier
+			FROM queen.`+table+` WINDOW part AS (PARTITION BY partition_id ORDER BY base_offset)) s
 			WHERE base_offset <> before + 1 OR created_at < earlier`), "contiguous ranges and monotone stamps in %s", table)
 	}
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions p
 		WHERE last_offset <> (SELECT max(end_offset) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
-// Provisioning inserts in the order of the unique keys, whatever the order of
-// the call: a session that waits for the first key holds none of the later ones.
-func TestProvisioningHoldsNothingBeyondWhatItWaitsFor(t *testing.T) {
+// Provisioning inserts in unique key order, whatever the order in the call. So a session that waits
+// for the first key holds none of the later ones.
+func TestProvisioningInsertsInKeyOrder(t *testing.T) {
 	t.Parallel()
 	const backwards = `SELECT array_agg(n ORDER BY n DESC) FROM (SELECT chr(g) AS n FROM generate_series(65, 90) AS g) AS x`
 	cases := map[string]string{ // $1 is the list of names
@@ -84,7 +84,7 @@ func TestProvisioningHoldsNothingBeyondWhatItWaitsFor(t *testing.T) {
 					if err := waitUntilBlocked(ctx, tx, 1); err != nil {
 						return err
 					}
-					_, err := tx.Exec(ctx, call, names) // deadlocks when the waiter holds one of them
+					_, err := tx.Exec(ctx, call, names) // deadlocks if the waiting session holds one of them
 					return err
 				})
 			}))
@@ -93,8 +93,8 @@ func TestProvisioningHoldsNothingBeyondWhatItWaitsFor(t *testing.T) {
 	}
 }
 
-// Many pushers race with the same id on a cold partition: one of them stores it.
-func TestConcurrentTwinsAreStoredOnce(t *testing.T) {
+// When many pushes race with the same id on a new partition, exactly one stores it.
+func TestConcurrentDuplicatesAreStoredOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for id := range uint64(20) {
@@ -122,7 +122,7 @@ func TestConcurrentTwinsAreStoredOnce(t *testing.T) {
 	require.EqualValues(t, 20, b.count(`SELECT count(*) FROM queen.log_segments`))
 }
 
-// A pusher waits for the partition while its queue is being deleted.
+// A push waits for the partition while its queue is being deleted.
 func TestPushThatWaitsForADeletedPartitionWritesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -164,15 +164,15 @@ func waitUntilBlocked(ctx context.Context, tx pgx.Tx, n int) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_sleep(0.002)`); err != nil {
 			return err
 		}
-		// The activity view is a snapshot per transaction.
+		// pg_stat_activity is cached for the duration of a transaction.
 		if _, err := tx.Exec(ctx, `SELECT pg_stat_clear_snapshot()`); err != nil {
 			return err
 		}
 	}
 }
 
-// Pushers and deleters of one queue at full speed. Every push either landed and
-// was deleted with its queue, or created it anew; nothing is left without an owner.
+// Pushes race with deletions of their queue. Each push is either deleted with the queue or creates
+// it again, and no orphaned rows remain.
 func TestDeletionRacesPush(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -225,19 +225,19 @@ func TestDeletionRacesPush(t *testing.T) {
 		WHERE last_offset <> (SELECT COALESCE(max(end_offset), -1) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
-// assertNoOrphans checks the tables that no foreign key ties to a partition.
+// assertNoOrphans checks the tables that have no foreign key to their partition.
 func (b *bench) assertNoOrphans() {
 	b.t.Helper()
 	for _, table := range []string{"log_txns", "log_dlq"} {
 		require.Zero(b.t, b.count(`SELECT count(*) FROM queen.`+table+` t
-			WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions p WHERE p.id = t.partition_id)`), "rows of %s without a lane", table)
+			WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions p WHERE p.id = t.partition_id)`), "rows of %s without a partition", table)
 	}
 	require.Zero(b.t, b.count(`SELECT count(*) FROM queen.log_segments s FULL JOIN queen.log_txns t
 		ON t.partition_id = s.partition_id AND t.base_offset = s.base_offset
 		WHERE s.end_offset IS DISTINCT FROM t.end_offset OR s.created_at IS DISTINCT FROM t.created_at`))
 }
 
-// A first-contact cursor and a push hold the partition at once: neither waits.
+// Creating a cursor and pushing can lock the same partition at once without waiting.
 func TestPartitionLockLeavesKeyShareAlone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

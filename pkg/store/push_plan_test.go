@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// plansOf connects as a session of b's database whose statements inside
-// functions are explained, and returns the plans of each run.
+// plansOf opens a session that explains the statements inside functions, and returns the plans of
+// each run.
 func plansOf(t *testing.T, b *bench, runs ...func(ctx context.Context, conn *pgx.Conn) error) [][]string {
 	t.Helper()
 	c := b.db.Config()
@@ -35,7 +35,7 @@ func plansOf(t *testing.T, b *bench, runs ...func(ctx context.Context, conn *pgx
 	for _, set := range []string{
 		"client_min_messages = log", "auto_explain.log_level = notice", "auto_explain.log_min_duration = 0",
 		"auto_explain.log_nested_statements = on", "auto_explain.log_analyze = on", "auto_explain.log_timing = off",
-		// The worst advice a server can have for these functions.
+		// These are the least favourable planner settings for these functions.
 		"plan_cache_mode = force_custom_plan", "random_page_cost = 40",
 	} {
 		_, err := conn.Exec(ctx, "SET "+set)
@@ -62,9 +62,8 @@ func planWith(t *testing.T, plans []string, text string) string {
 	return ""
 }
 
-// A partition with 20000 sidecar rows is read once through its key, and its frames
-// meet the incoming ones in a hash table of the incoming ones: also with the
-// plan that was made, and kept, while the partition held a single row.
+// The probe reads a partition's 20,000 sidecar rows once by key and joins them against a hash table
+// of the incoming frames. This holds even with a plan cached when the partition had one row.
 func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -91,7 +90,7 @@ func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 	}
 
 	plans := plansOf(t, b, push, func(ctx context.Context, conn *pgx.Conn) error {
-		fill() // beside the two frames that the first push stored
+		fill() // in addition to the two frames of the first push
 		return push(ctx, conn)
 	})
 	check(plans[0], "1")
@@ -100,9 +99,9 @@ func TestProbeOfALongWindowIsOneHashJoin(t *testing.T) {
 	check(plansOf(t, b, push)[0], "20002")
 }
 
-// With the mark at the tip nothing of the sidecar is hashed, and with a mark a
-// little behind only what lies above it.
-func TestProbeReadsOnlyAboveTheMark(t *testing.T) {
+// The probe reads only the sidecar rows above the dedup watermark, and none if the watermark is at
+// the last offset.
+func TestProbeReadsOnlyAboveWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -124,7 +123,7 @@ func TestProbeReadsOnlyAboveTheMark(t *testing.T) {
 	require.Contains(t, probe, "Hash Join")
 }
 
-// No statement of a push scans a table, however small or unanalysed.
+// No statement of a push scans a table, even a small or unanalysed one.
 func TestPushNeverScansATable(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

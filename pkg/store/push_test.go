@@ -47,7 +47,7 @@ func TestPushWritesSegmentAndSidecarOverOneRange(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, ok)
 	require.Equal(t, store.Segment{Base: 2, End: 4, CreatedAt: seg.CreatedAt, Blob: []byte("frames [3 4 5]")}, seg)
-	require.True(t, v.CreatedAt.Equal(seg.CreatedAt), "the verdict shows the stored stamp")
+	require.True(t, v.CreatedAt.Equal(seg.CreatedAt), "the result has the stored timestamp")
 
 	var end, last int64
 	var stamp time.Time
@@ -60,7 +60,7 @@ func TestPushWritesSegmentAndSidecarOverOneRange(t *testing.T) {
 	require.Equal(t, segment("q", "p", 3, 4, 5).Hashes, hashes)
 }
 
-func TestSegmentAtFindsOnlyWhatCovers(t *testing.T) {
+func TestSegmentAtFindsOnlyContainingSegment(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1, 2)).PartitionID
@@ -133,9 +133,9 @@ func TestMintedSegmentSkipsTheProbe(t *testing.T) {
 		"minted hashes enter the sidecar: a client may send one back")
 }
 
-// The partition holds id 1 at offset 0 and id 2 at offset 1, its window is 3600 s.
-// A mark of 0 that counts hides id 1 from the probe.
-func TestMarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
+// The partition holds id 1 at offset 0 and id 2 at offset 1, with a 3600 s window. A valid
+// watermark of 0 therefore hides id 1 from the probe.
+func TestWatermarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	partition := func() uuid.UUID {
@@ -152,8 +152,8 @@ func TestMarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
 		"right in everything":               {own, 0, 3600, store.PushQueued},
 		"built for a wider window":          {own, 0, 7200, store.PushQueued},
 		"at the tip":                        {own, 1, 3600, store.PushQueued},
-		"of another lane id":                {func(uuid.UUID) uuid.UUID { return uuid.New() }, 0, 3600, store.PushDuplicate},
-		"without a lane id":                 {func(uuid.UUID) uuid.UUID { return uuid.Nil }, 0, 3600, store.PushDuplicate},
+		"of another partition id":           {func(uuid.UUID) uuid.UUID { return uuid.New() }, 0, 3600, store.PushDuplicate},
+		"without a partition id":            {func(uuid.UUID) uuid.UUID { return uuid.Nil }, 0, 3600, store.PushDuplicate},
 		"above the last offset":             {own, 2, 3600, store.PushDuplicate},
 		"of before the window was enlarged": {own, 0, 3599, store.PushDuplicate},
 		"of no window":                      {own, 0, 0, store.PushDuplicate},
@@ -164,14 +164,14 @@ func TestMarkCountsOnlyForItsPartitionAndWindow(t *testing.T) {
 		var queue string
 		b.one([]any{&queue}, `SELECT q.name FROM queen.queues q JOIN queen.log_partitions p ON p.queue_id = q.id WHERE p.id = $1`, pid)
 		v := b.push(marked(segment(queue, "p", 1), c.pid(pid), c.mark, c.window))[0]
-		require.Equal(t, c.want, v.Status, "mark %s", name)
+		require.Equal(t, c.want, v.Status, "watermark %s", name)
 		require.Equal(t, pid, v.PartitionID)
 	}
 }
 
 func own(pid uuid.UUID) uuid.UUID { return pid }
 
-func TestMarkOfADeletedPartitionDoesNotCountForItsSuccessor(t *testing.T) {
+func TestWatermarkIsIgnoredForRecreatedPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	old := b.queued(segment("q", "p", 1)).PartitionID
@@ -181,7 +181,7 @@ func TestMarkOfADeletedPartitionDoesNotCountForItsSuccessor(t *testing.T) {
 	require.Equal(t, store.PushDuplicate, b.push(marked(segment("q", "p", 1), old, 0, 3600))[0].Status)
 }
 
-func TestProbeStartsAtTheRowThatCoversTheMark(t *testing.T) {
+func TestProbeStartsAtRowContainingWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1, 2)).PartitionID
@@ -193,7 +193,7 @@ func TestProbeStartsAtTheRowThatCoversTheMark(t *testing.T) {
 	require.EqualValues(t, 6, b.queued(marked(segment("q", "p", 1), pid, 3, 3600)).BaseOffset)
 }
 
-func TestProbeIgnoresWhatThePurgeMarkExcludes(t *testing.T) {
+func TestProbeIgnoresRowsBelowSidecarStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -239,7 +239,7 @@ func TestMalformedPushWritesNothing(t *testing.T) {
 			"22023", "QMULTI misaligned arrays"},
 		"missing blobs": {`SELECT queen.log_push_multi_v1('{q}', '{p}', '{1}', ARRAY[$1::bytea], '{-1}', NULL)`,
 			"22023", "QMULTI misaligned arrays"},
-		"misaligned lane ids": {`SELECT queen.log_push_multi_v1('{q}', '{p}', '{1}', ARRAY[$1::bytea], '{-1}', '{x}', NULL, '{}')`,
+		"misaligned partition ids": {`SELECT queen.log_push_multi_v1('{q}', '{p}', '{1}', ARRAY[$1::bytea], '{-1}', '{x}', NULL, '{}')`,
 			"22023", "QMULTI misaligned arrays"},
 		"misaligned tenants": {`SELECT queen.log_push_multi_v1('{q}', '{p}', '{1}', ARRAY[$1::bytea], '{-1}', '{x}', '{}')`,
 			"22023", "QMULTI misaligned tenants"},
@@ -252,7 +252,7 @@ func TestMalformedPushWritesNothing(t *testing.T) {
 		"one segment without messages": {`SELECT queen.log_push_one_v1('q', 'p', 0, $1, -1, 'x')`, "22023", "QPUSH bad segment"},
 		"one segment without hashes":   {`SELECT queen.log_push_one_v1('q', 'p', 1, substr($1::bytea, 1, 15), -1, 'x')`, "22023", "QPUSH bad segment"},
 		"one segment without a queue":  {`SELECT queen.log_push_one_v1('', 'p', 1, $1, -1, 'x')`, "22023", "QPUSH unknown queue/partition"},
-		"one segment of a lane that is gone": {`SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, 'x', gen_random_uuid())`,
+		"one segment of a partition that is gone": {`SELECT queen.log_push_one_v1('q', 'p', 1, $1, -1, 'x', gen_random_uuid())`,
 			"40001", "QPUSH partition"},
 	}
 	for name, c := range cases {
@@ -271,7 +271,7 @@ func TestMalformedPushWritesNothing(t *testing.T) {
 	_, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("", "p", 1)})
 	require.Equal(t, store.Permanent, store.Classify(err))
 	require.False(t, store.Ambiguous(err))
-	require.Empty(t, b.push(), "no segments, no verdicts")
+	require.Empty(t, b.push(), "no segments, no results")
 }
 
 func TestTenantsShareNamesAndNothingElse(t *testing.T) {
@@ -290,7 +290,7 @@ func TestTenantsShareNamesAndNothingElse(t *testing.T) {
 	require.Equal(t, store.PushDuplicate, b.push(mine)[0].Status, "the other tenant's queue is untouched")
 }
 
-func TestStampNeverGoesBack(t *testing.T) {
+func TestSegmentTimestampNeverDecreases(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -308,7 +308,7 @@ func TestLastWriteIsRewrittenOnlyWhenASecondOld(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
-	// In the future, so that the newest sidecar row and not the clock decides the stamp.
+	// A time in the future makes the newest sidecar row, not the clock, decide the timestamp.
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = date_trunc('second', now()) + interval '1 hour' WHERE id = $1`, pid)
 	for i, c := range []struct {
 		late      string
@@ -356,8 +356,8 @@ func TestPushesWithinASecondAreHeapOnlyUpdates(t *testing.T) {
 		}
 		updatedAfter, hotAfter, end, err := numbers()
 		require.EqualValues(t, pushes, updatedAfter-updated)
-		// One rewrite of last_write_at per second that passed, and two updates
-		// that found their page full.
+		// Allow one last_write_at change per elapsed second, and two updates that found their page
+		// full.
 		cold := int64(end.Sub(start).Seconds()) + 1 + 2
 		require.GreaterOrEqual(t, hotAfter-hot, pushes-cold)
 		return err

@@ -13,10 +13,10 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// pushes are the two ways into the allocator: one partition, and several.
+// pushes returns the two code paths of a push: one partition and several.
 func pushes() map[string]func(queue string) []store.PushSegment {
 	return map[string]func(queue string) []store.PushSegment{
-		"one lane": func(queue string) []store.PushSegment { return []store.PushSegment{fresh(queue, "a", 3)} },
+		"one partition": func(queue string) []store.PushSegment { return []store.PushSegment{fresh(queue, "a", 3)} },
 		"several": func(queue string) []store.PushSegment {
 			return []store.PushSegment{fresh(queue, "a", 3), fresh(queue, "b", 2)}
 		},
@@ -28,7 +28,7 @@ func watermarks(b *bench, pid uuid.UUID) (live, txn *time.Time) {
 	return live, txn
 }
 
-// wrong counts the partitions whose marks are not what their rows say.
+// wrong counts the partitions whose start offsets or watermarks disagree with their rows.
 func (b *bench) wrong() int64 {
 	b.t.Helper()
 	return b.count(`SELECT count(*) FROM queen.log_partitions AS p
@@ -38,8 +38,8 @@ func (b *bench) wrong() int64 {
 		   OR p.txns_start <> coalesce(t.base_offset, p.last_offset + 1) OR p.oldest_txn_at IS DISTINCT FROM t.created_at`)
 }
 
-// The first push into an empty partition sets its watermarks, later ones leave them
-// alone, and an emptied partition gets new ones.
+// The first push to an empty partition sets its watermarks, and later pushes leave them alone until
+// it is emptied again.
 func TestAPushSetsTheWatermarksOfEmptyPartitions(t *testing.T) {
 	t.Parallel()
 	for name, segments := range pushes() {
@@ -67,9 +67,9 @@ func TestAPushSetsTheWatermarksOfEmptyPartitions(t *testing.T) {
 	}
 }
 
-// A partition of before the watermarks holds older rows than the one a push adds: NULL
-// has to stay for the walk, which knows what to look for.
-func TestAPushLeavesAWatermarkAloneThatIsNotKnown(t *testing.T) {
+// A partition from before the watermarks existed has older rows than a push adds. Its watermark
+// must stay NULL so that the rescan repairs it.
+func TestPushKeepsUnknownWatermarkNull(t *testing.T) {
 	t.Parallel()
 	for name, segments := range pushes() {
 		t.Run(name, func(t *testing.T) {
@@ -86,16 +86,16 @@ func TestAPushLeavesAWatermarkAloneThatIsNotKnown(t *testing.T) {
 	}
 }
 
-// No indexed column changes while a partition is pushed to within a second.
+// Pushes within one second change no indexed column of the partition.
 func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 	t.Parallel()
-	const n = 10 // versions of a row that fit into its page
+	const n = 10 // this many row versions fit in one page
 	for name, segments := range pushes() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			partitions := len(b.push(segments("q")...))
-			// A write in the future keeps the second from ending in mid-test.
+			// A last write in the future keeps last_write_at from changing during the test.
 			b.exec(`UPDATE queen.log_partitions SET last_write_at = now() + interval '1 hour'`)
 			b.exec(`VACUUM queen.log_partitions`)
 			require.NoError(t, b.db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -115,17 +115,17 @@ func TestSteadyPushesAreHOTUpdates(t *testing.T) {
 	}
 }
 
-// updates counts those of partitions, and how many of them were HOT.
+// updates counts the updates of partitions, and how many were HOT.
 type updates struct{ all, hot int64 }
 
-// updatesOf reads what the session has not yet reported of earlier transactions too.
+// updatesOf reads the session's counters, which include unreported earlier transactions.
 func updatesOf(ctx context.Context, tx pgx.Tx) (u updates, err error) {
 	err = tx.QueryRow(ctx, `SELECT pg_stat_get_xact_tuples_updated(c), pg_stat_get_xact_tuples_hot_updated(c)
 		FROM (SELECT 'queen.log_partitions'::regclass::oid AS c) AS x`).Scan(&u.all, &u.hot)
 	return u, err
 }
 
-// pushIn pushes segments within a transaction of the test.
+// pushIn pushes segments inside the given transaction.
 func pushIn(ctx context.Context, tx pgx.Tx, segs []store.PushSegment) error {
 	var queues, names []string
 	var counts []int32

@@ -25,10 +25,9 @@ type QueueSettings struct {
 	LeaseTime         int       `json:"leaseTime"`
 }
 
-// Configure writes the options of a queue, creating it when needed
-// (configure_queue_v1). options is a JSON object; merge keeps what it omits.
-// An answer with the key "invalid" wrote nothing. The mode is set here, so that
-// no key of the client's own can choose it.
+// Configure writes the options of a queue, creating it if needed (configure_queue_v1). options is a
+// JSON object, and merge keeps the options that it omits. If the result has the key "invalid",
+// nothing was written. The "_merge" key is always set here, so that a client cannot supply it.
 func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, options json.RawMessage, merge bool) (RawJSON, error) {
 	if len(options) == 0 {
 		options = json.RawMessage("{}")
@@ -38,31 +37,31 @@ func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, o
 		queue, string(options), merge, tenant)
 }
 
-// DeleteQueue removes a queue with everything in it (delete_queue_v1).
+// DeleteQueue deletes a queue and all its data (delete_queue_v1).
 func (s *Store) DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
 	return s.rawJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2)`, queue, tenant)
 }
 
-// ListQueues is the queue listing of a tenant (list_queues_v1); cached takes every
-// figure from the last refresh of the statistics.
+// ListQueues lists a tenant's queues (list_queues_v1). If cached is true, all counts come from the
+// last statistics refresh.
 func (s *Store) ListQueues(ctx context.Context, tenant uuid.UUID, cached bool) (RawJSON, error) {
 	return s.rawJSON(ctx, "list queues", `SELECT queen.list_queues_v1($1, $2)`, tenant, cached)
 }
 
-// GetQueue is the detail of one queue (get_queue_v2); an unknown one answers an
-// object with the key "error".
+// GetQueue returns one queue with its options and partitions (get_queue_v2). For an unknown queue
+// the result is an object with the key "error".
 func (s *Store) GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
 	return s.rawJSON(ctx, "read queue", `SELECT queen.get_queue_v2($1, $2)`, queue, tenant)
 }
 
-// QueueDetail is one queue with what its groups do (get_queue_detail_v2); an unknown one
-// answers an object with the key "error".
+// QueueDetail returns one queue with its consumer activity (get_queue_detail_v2). For an unknown
+// queue the result is an object with the key "error".
 func (s *Store) QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
 	return s.rawJSON(ctx, "read queue detail", `SELECT queen.get_queue_detail_v2($1, $2)`, queue, tenant)
 }
 
-// QueueDepth is how much of a queue waits, for a group or, if it is empty, for the slowest
-// one (log_queue_depth_v1). It is nil for an unknown queue.
+// QueueDepth returns a queue's backlog for a group, or for the slowest group if group is empty
+// (log_queue_depth_v1). It returns nil for an unknown queue.
 func (s *Store) QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (RawJSON, error) {
 	return s.rawJSON(ctx, "read queue depth", `SELECT queen.log_queue_depth_v1($1, NULLIF($2, ''), $3)`, queue, group, tenant)
 }

@@ -15,8 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// defaults are the options of a queue configured with nothing, as the wire
-// spells them.
+// defaults returns the default options under their API names.
 func defaults() map[string]any {
 	return map[string]any{
 		"priority": 0.0, "leaseTime": 300.0, "retryLimit": 3.0, "retryDelay": 1000.0, "maxSize": 0.0, "ttl": 3600.0,
@@ -32,7 +31,7 @@ func with(base map[string]any, changes map[string]any) map[string]any {
 	return out
 }
 
-func TestConfigureAnswersTheEffectiveOptions(t *testing.T) {
+func TestConfigureReturnsEffectiveOptions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	out := b.configure("q", `{}`, false)
@@ -258,8 +257,8 @@ func TestDeleteQueueRemovesAllThatBelongsToIt(t *testing.T) {
 	require.NotEqual(t, pid, again.PartitionID)
 }
 
-// The deletion waits for a cursor that an ack holds, and a pusher behind it is
-// told to try again.
+// The deletion waits for a cursor that an ack has locked, and a push waiting behind it gets a
+// transient error.
 func TestDeleteQueueWaitsForWritersOfItsPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -322,7 +321,7 @@ func TestListQueues(t *testing.T) {
 	require.Empty(t, list(uuid.New()))
 }
 
-func TestListQueuesTellsWhatKeysAndTimersOccupy(t *testing.T) {
+func TestListQueuesReportsKeyAndTimerUsage(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(tenant uuid.UUID) string {
@@ -352,8 +351,9 @@ func TestGetQueueCountsByWatermarks(t *testing.T) {
 	b := setup(t)
 	require.JSONEq(t, `{"error": "Queue not found"}`, string(get(b, "q")))
 
-	// Ten messages, the first two deleted; two named groups at 3 and 6, the
-	// queue-mode cursor far behind; a live lease of two and a dead one.
+	// There are ten messages, of which the first two are deleted. Two named groups are at 3 and 6,
+	// one with a live lease of two messages and one with an expired lease. The queue-mode cursor is
+	// far behind.
 	var pid uuid.UUID
 	for id := range uint64(5) {
 		pid = b.queued(segment("q", "p", 2*id, 2*id+1)).PartitionID
@@ -392,13 +392,13 @@ func TestGetQueueCountsByWatermarks(t *testing.T) {
 
 func stampOf(b *bench, pid uuid.UUID, base int64) (text string) {
 	b.t.Helper()
-	// Truncated, as the wire shows it.
+	// The API truncates timestamps to milliseconds.
 	b.one([]any{&text}, `SELECT to_char(date_trunc('milliseconds', created_at) AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')
 		FROM queen.log_segments WHERE partition_id = $1 AND base_offset = $2`, pid, base)
 	return text
 }
 
-func TestTimestampFormsOfTheWire(t *testing.T) {
+func TestTimestampFormats(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	var micros, millis string
@@ -406,7 +406,7 @@ func TestTimestampFormsOfTheWire(t *testing.T) {
 	require.Equal(t, []string{"2026-01-02T03:04:05.006700Z", "2026-01-02T03:04:05.099Z"}, []string{micros, millis})
 }
 
-// Beyond ten thousand partitions a detail lists the first ones, and says so.
+// Details list the first 10,000 partitions and report that there are more.
 func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 	t.Parallel()
 	const shown = 10_000
@@ -451,7 +451,7 @@ func TestListQueuesFromTheLastRefresh(t *testing.T) {
 	require.Equal(t, document{"total": 2.0, "pending": 2.0, "processing": 0.0}, list(true)["messages"])
 }
 
-// Windows without the switch delete nothing, which is seldom meant.
+// Retention periods without retentionEnabled delete nothing, which is usually a mistake.
 func TestQueuesWhoseRetentionIsSwitchedOff(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -15,9 +15,8 @@ import (
 
 const day = 24 * time.Hour
 
-// dead is a partition that was emptied and then left alone for 40 days, with a group
-// that has read it.
-func (b *keepBench) dead(queue, name string) uuid.UUID {
+// dead creates a partition that a group has read and that has been empty and idle for 40 days.
+func (b *retentionBench) dead(queue, name string) uuid.UUID {
 	b.t.Helper()
 	pid := b.fill(queue, name, 10, 41*day)
 	b.step(pid, ago(day), nil, 10)
@@ -26,20 +25,20 @@ func (b *keepBench) dead(queue, name string) uuid.UUID {
 	return pid
 }
 
-func (b *keepBench) cleanup(after store.LaneKey, rows int) store.Cleanup {
+func (b *retentionBench) cleanup(after store.LaneKey, rows int) store.Cleanup {
 	b.t.Helper()
 	c, err := b.m.CleanupStep(b.t.Context(), *ago(30 * day), after, rows)
 	require.NoError(b.t, err)
 	return c
 }
 
-func (b *keepBench) exists(pid uuid.UUID) bool {
+func (b *retentionBench) exists(pid uuid.UUID) bool {
 	b.t.Helper()
 	return b.count(`SELECT count(*) FROM queen.log_partitions WHERE id = $1`, pid) == 1
 }
 
-// What keeps an empty partition, and what does not; the window is 30 days.
-func TestWhatVetoesACleanup(t *testing.T) {
+// This lists what does and does not keep an empty partition. The cutoff is 30 days.
+func TestCleanupKeepsPartitionsInUse(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
 		sql  string // $1 is the partition
@@ -67,7 +66,7 @@ func TestWhatVetoesACleanup(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			pid := b.dead("q", "p")
 			b.exec(tc.sql, pid)
 			var dead *bool
@@ -79,15 +78,15 @@ func TestWhatVetoesACleanup(t *testing.T) {
 			require.True(t, c.Done)
 		})
 	}
-	b := setupKeep(t)
+	b := setupRetention(t)
 	require.Equal(t, int64(1), b.count(`SELECT count(*) WHERE queen.log_partition_dead_v1(gen_random_uuid(), now()) IS NULL`), "one that does not exist")
 }
 
-// A partition goes with its cursors and its sidecar, which has no foreign key, and
-// leaves a row of history; the one that a push creates anew starts at offset 0.
+// Cleanup deletes a partition with its cursors and sidecar rows and writes a history row. If a push
+// recreates the partition, it starts at offset 0.
 func TestACleanupLeavesNothingBehindButItsEvent(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid, other := b.dead("q", "p"), b.fill("q", "other", 10, time.Hour)
 	b.exec(`INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 't')`, pid)
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, pid))
@@ -106,17 +105,17 @@ func TestACleanupLeavesNothingBehindButItsEvent(t *testing.T) {
 	require.Zero(t, b.wrong())
 }
 
-// Steps with a position look at a page each, however much is vetoed; a call without
-// one, as the seeds have it, finds what there is.
-func TestVetoedPartitionsCostAStepNoMoreThanAPage(t *testing.T) {
+// A step with a position examines one page, however many partitions must be kept. A call without a
+// position continues until it finds some to delete.
+func TestCleanupStepExaminesOnePage(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	var pids []uuid.UUID
 	for i := range 5 {
-		pids = append(pids, b.dead("q", fmt.Sprint("lane", i)))
+		pids = append(pids, b.dead("q", fmt.Sprint("partition", i)))
 		b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - $2::int * interval '1 day' WHERE id = $1`, pids[i], 40-i/4)
 	}
-	vetoed, dead := pids[:4], pids[4] // four written at one instant come first
+	vetoed, dead := pids[:4], pids[4] // the first four share a write time
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT unnest($1::uuid[]), 'g', 0`, vetoed)
 
 	first := b.cleanup(store.LaneKey{}, 2)
@@ -141,12 +140,12 @@ func TestVetoedPartitionsCostAStepNoMoreThanAPage(t *testing.T) {
 	require.Equal(t, store.Cleanup{Done: true}, b.cleanup(third.Last, 2), "behind the end")
 }
 
-// A batch is not larger than asked for, and done only when less was found.
+// A step deletes at most the requested number, and is done only when it finds fewer.
 func TestACleanupIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	for i := range 5 {
-		b.dead("q", fmt.Sprint("lane", i))
+		b.dead("q", fmt.Sprint("partition", i))
 	}
 	step := func(args string) (deleted int64, done bool) {
 		b.one([]any{&deleted, &done}, `SELECT (r ->> 'deleted')::bigint, (r ->> 'done')::bool FROM queen.log_partition_cleanup_step_v1(`+args+`) AS r`)
@@ -173,15 +172,15 @@ func TestACleanupIsBounded(t *testing.T) {
 	require.True(t, done)
 }
 
-// A sidecar may be kept longer than partitions are: 20,000 rows go with one step,
-// and a partition that has more of them stays for the next.
+// Sidecar rows can outlive the cleanup cutoff. A step deletes 20,000 of them, and a partition with
+// more is left for the next step.
 func TestACleanupDeletesALongSidecarInSteps(t *testing.T) {
 	t.Parallel()
 	const rows = 20_000
 	for name, tc := range map[string]struct{ rows, deleted int64 }{"as many as a step deletes": {rows, 1}, "one more": {rows + 1, 0}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			pid := b.dead("q", "p")
 			b.exec(`DELETE FROM queen.log_txns`)
 			b.exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now() - interval '40 days', '1' FROM generate_series(1, $2::bigint) AS g`, pid, tc.rows)

@@ -19,17 +19,16 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// patient lets the session of a test wait for locks as long as the test does.
-func (b *keepBench) patient() {
+// disableLockTimeout makes the leader's session wait for locks without a practical limit.
+func (b *retentionBench) disableLockTimeout() {
 	b.t.Helper()
 	require.NoError(b.t, b.m.Run(b.t.Context(), `SET lock_timeout = 0; SET statement_timeout = 0`))
 }
 
-// A partition that somebody holds costs the leader a second and neither its session nor
-// its lock.
+// A locked partition makes the step time out, but the leader keeps its session and its lock.
 func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, time.Hour)
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
 		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
@@ -44,10 +43,10 @@ func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 	require.Equal(t, int64(1), b.step(pid, ago(0), nil, 10).Deleted)
 }
 
-// A leader that has met one partition that is held may wait less for the others.
+// After meeting one locked partition, a leader can wait less for the others.
 func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, time.Hour)
 	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
@@ -55,7 +54,7 @@ func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 		require.True(t, store.Locked(err), "%v", err)
 	})
 	for wait, want := range map[time.Duration]string{
-		20 * time.Millisecond: "20ms", store.StepLockWait: "1s", time.Nanosecond: "1ms", // 0 would be no limit
+		20 * time.Millisecond: "20ms", store.StepLockWait: "1s", time.Nanosecond: "1ms", // 0 would mean no limit
 	} {
 		require.NoError(t, b.m.SetLockWait(t.Context(), wait))
 		got, err := b.m.Setting(t.Context(), "lock_timeout")
@@ -71,11 +70,11 @@ func TestTheWaitForAPartitionCanBeShortened(t *testing.T) {
 	require.Equal(t, "1s", got)
 }
 
-// A step that waited for a push knows what the push has written.
+// A step that waited for a push sees the segment that the push wrote.
 func TestAStepThatWaitedForAPush(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
-	b.patient()
+	b := setupRetention(t)
+	b.disableLockTimeout()
 	pid := b.fill("q", "p", 10, time.Hour)
 	steps := make(chan error, 1)
 	b.inTx(func(ctx context.Context, tx pgx.Tx) {
@@ -91,13 +90,13 @@ func TestAStepThatWaitedForAPush(t *testing.T) {
 	require.Zero(t, b.wrong())
 }
 
-// A push that waited for the step that emptied its partition sets the watermark anew.
+// A push that waited for a step that emptied its partition sets the watermark again.
 func TestAPushThatWaitedForAStep(t *testing.T) {
 	t.Parallel()
 	for name, segs := range pushes() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			b.push(segs("q")...)
 			pushed := make(chan error, 1)
 			b.inTx(func(ctx context.Context, tx pgx.Tx) {
@@ -117,11 +116,10 @@ func TestAPushThatWaitedForAStep(t *testing.T) {
 	}
 }
 
-// The cleanup waits for nobody: a partition is passed by while a push, a first
-// contact or a reader is at it.
-func TestACleanupPassesByWhatIsHeld(t *testing.T) {
+// Cleanup skips a partition that a push, a cursor creation or a consumer has locked.
+func TestCleanupSkipsLockedPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.dead("q", "p")
 	for i, lock := range []string{
 		`SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`,
@@ -142,10 +140,10 @@ func TestACleanupPassesByWhatIsHeld(t *testing.T) {
 	require.Equal(t, int64(1), b.cleanup(store.LaneKey{}, 10).Deleted)
 }
 
-// The predicate is asked a second time under the locks, and that answer counts.
+// Cleanup checks a partition again under its locks, and that check decides.
 func TestTheCleanupDecidesUnderItsLocks(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.dead("q", "p")
 	b.exec(`CREATE SEQUENCE public.asked`)
 	b.exec(`CREATE OR REPLACE FUNCTION queen.log_partition_dead_v1(p_pid UUID, p_cutoff TIMESTAMPTZ) RETURNS BOOLEAN LANGUAGE sql
@@ -155,15 +153,14 @@ func TestTheCleanupDecidesUnderItsLocks(t *testing.T) {
 	require.Equal(t, int64(2), b.count(`SELECT last_value FROM public.asked`))
 }
 
-// A push that had looked the id up before the cleanup writes nothing, says so, and
-// makes the partition anew with its next attempt: at once where the caller had named
-// the id.
+// A push that resolved the id before the cleanup writes nothing and fails, and its retry creates
+// the partition again. The store retries by itself if the caller supplied the id.
 func TestAPushThatRacesACleanup(t *testing.T) {
 	t.Parallel()
 	for name, known := range map[string]bool{"by name": false, "by id": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			pid := b.dead("q", "p")
 			seg := fresh("q", "p", 1)
 			if known {
@@ -190,13 +187,13 @@ func TestAPushThatRacesACleanup(t *testing.T) {
 	}
 }
 
-// Everything at once on partitions that come and go: no deadlock, no lost write, and all
-// marks true in the end. The cleanup takes partitions as soon as they are empty.
+// Pushes, pops and all maintenance steps run concurrently, and cleanup deletes partitions as soon
+// as they are empty. There must be no deadlock, no lost write and no wrong watermark.
 func TestMaintenanceAmongTraffic(t *testing.T) {
 	t.Parallel()
 	const partitions, rounds = 12, 80
-	b := setupKeep(t)
-	b.patient()
+	b := setupRetention(t)
+	b.disableLockTimeout()
 	var pushed atomic.Int64
 	var group errgroup.Group
 	ctx, stop := context.WithCancel(t.Context())
@@ -207,7 +204,7 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 			for range rounds {
 				var segs []store.PushSegment
 				for _, partition := range rand.Perm(partitions)[:1+rand.IntN(3)] {
-					segs = append(segs, fresh("q", fmt.Sprint("lane", partition), 1+rand.IntN(3)))
+					segs = append(segs, fresh("q", fmt.Sprint("partition", partition), 1+rand.IntN(3)))
 				}
 				if err := pushUntilStored(t.Context(), b.store, segs); err != nil {
 					return err
@@ -242,13 +239,13 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	})
 	for range 2 {
 		m := b.session()
-		group.Go(func() error { return keepHouse(ctx, b.bench, m) })
+		group.Go(func() error { return runMaintenance(ctx, b.bench, m) })
 	}
 	err := traffic.Wait()
-	// The pushes may have left no partition empty for as long as a round of steps takes.
+	// The pushes may never have left a partition empty for a whole round of steps.
 	assert.Eventually(t, func() bool {
 		return b.count(`SELECT count(*) FROM queen.retention_history WHERE retention_type = '__partition_deleted__'`) > 0
-	}, 30*time.Second, 5*time.Millisecond, "a lane was cleaned up")
+	}, 30*time.Second, 5*time.Millisecond, "a partition was cleaned up")
 	stop()
 	require.NoError(t, group.Wait())
 	require.NoError(t, err)
@@ -261,7 +258,7 @@ func TestMaintenanceAmongTraffic(t *testing.T) {
 	require.Equal(t, pushed.Load(), stored+gone, "each message is stored, or in the history")
 }
 
-// pushUntilStored repeats what failed without being stored.
+// pushUntilStored retries a push for as long as it is aborted.
 func pushUntilStored(ctx context.Context, s *store.Store, segs []store.PushSegment) error {
 	for {
 		_, err := s.PushMulti(ctx, segs)
@@ -274,16 +271,16 @@ func pushUntilStored(ctx context.Context, s *store.Store, segs []store.PushSegme
 	}
 }
 
-// aborted tells that a call did nothing and may be made again. A deadlock would be
-// that too, but is a broken lock order.
+// aborted reports whether a call had no effect and can be retried. It excludes deadlocks, which
+// indicate a broken lock order.
 func aborted(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code != "40P01" && store.Classify(err) == store.Transient && !store.Ambiguous(err)
 }
 
-// keepHouse makes every kind of step, on all partitions of queue q, until ctx ends.
-func keepHouse(ctx context.Context, b *bench, m *store.MaintenanceSession) error {
-	// The steps themselves are not cut off: a lost answer would be a failure.
+// runMaintenance runs every kind of maintenance step on all partitions of queue q until ctx ends.
+func runMaintenance(ctx context.Context, b *bench, m *store.MaintenanceSession) error {
+	// Steps are not cancelled, because a lost response would fail the test.
 	work := context.WithoutCancel(ctx)
 	for ctx.Err() == nil {
 		var partitions []uuid.UUID

@@ -7,13 +7,13 @@ import (
 	"github.com/google/uuid"
 )
 
-// Forecast says what would go of a partition.
+// Forecast is the amount that retention would delete from a partition.
 type Forecast struct {
 	Segments, Messages, Bytes int64
-	Rule                      string // as the history names it; empty when nothing would go
+	Rule                      string // the rule's name in retention_history; empty if nothing would be deleted
 }
 
-// Forecast reads what retention steps would delete of a partition, without a lock
+// Forecast returns how much retention would delete from a partition, without locking it
 // (log_retention_forecast_v1).
 func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, completed *time.Time) (Forecast, error) {
 	var f Forecast
@@ -29,15 +29,15 @@ func (m *MaintenanceSession) Forecast(ctx context.Context, pid uuid.UUID, all, c
 	return f, nil
 }
 
-// ForecastTxns reads how many sidecar rows of a partition purge steps would delete
+// ForecastTxns returns how many sidecar rows a purge would delete from a partition
 // (log_txns_forecast_v1).
 func (m *MaintenanceSession) ForecastTxns(ctx context.Context, pid uuid.UUID, cutoff time.Time) (rows int64, err error) {
 	err = m.row(ctx, "sidecar forecast", `SELECT queen.log_txns_forecast_v1($1, $2)`, []any{pid, cutoff}, &rows)
 	return rows, err
 }
 
-// ForecastCleanup looks at rows empty partitions behind a key, as CleanupStep does,
-// and reads how many of them it would delete (log_cleanup_page_v1).
+// ForecastCleanup examines the same partitions as CleanupStep and returns how many it would delete
+// (log_cleanup_page_v1).
 func (m *MaintenanceSession) ForecastCleanup(ctx context.Context, cutoff time.Time, after LaneKey, rows int) (Cleanup, error) {
 	var c Cleanup
 	var at *time.Time
@@ -52,8 +52,8 @@ func (m *MaintenanceSession) ForecastCleanup(ctx context.Context, cutoff time.Ti
 	return c, nil
 }
 
-// ForecastMetrics reads how many rows PurgeMetrics would delete if it were not
-// bounded (metrics_purge_forecast_v1).
+// ForecastMetrics returns how many rows PurgeMetrics would delete without a limit
+// (metrics_purge_forecast_v1).
 func (m *MaintenanceSession) ForecastMetrics(ctx context.Context, cutoff time.Time) (rows int64, err error) {
 	err = m.row(ctx, "metrics forecast", `SELECT queen.metrics_purge_forecast_v1($1)`, []any{cutoff}, &rows)
 	return rows, err

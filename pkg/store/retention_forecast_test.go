@@ -12,9 +12,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestAForecastIsWhatStepsThenDelete(t *testing.T) {
+func TestRetentionForecastMatchesSteps(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour, time.Hour, time.Minute)
 	b.cursor(pid, "g", 25)
 	for _, rules := range []struct{ all, completed *time.Time }{
@@ -33,12 +33,12 @@ func TestAForecastIsWhatStepsThenDelete(t *testing.T) {
 	}
 	f, err := b.m.Forecast(t.Context(), uuid.New(), ago(0), ago(0))
 	require.NoError(t, err)
-	require.Zero(t, f, "of a lane that is gone")
+	require.Zero(t, f, "of a partition that is gone")
 }
 
-func TestASidecarForecastIsWhatAStepThenDeletes(t *testing.T) {
+func TestSidecarForecastMatchesStep(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour, time.Minute)
 	for _, want := range []struct {
 		cutoff *time.Time
@@ -53,15 +53,15 @@ func TestASidecarForecastIsWhatAStepThenDeletes(t *testing.T) {
 	require.EqualValues(t, 1, step.Deleted)
 	rows, err := b.m.ForecastTxns(t.Context(), pid, *ago(30 * time.Minute))
 	require.NoError(t, err)
-	require.EqualValues(t, 2, rows, "from the mark on")
+	require.EqualValues(t, 2, rows, "from the sidecar start")
 	rows, err = b.m.ForecastTxns(t.Context(), uuid.New(), *ago(0))
 	require.NoError(t, err)
-	require.Zero(t, rows, "of a lane that is gone")
+	require.Zero(t, rows, "of a partition that is gone")
 }
 
-func TestACleanupForecastIsWhatStepsThenDelete(t *testing.T) {
+func TestCleanupForecastMatchesSteps(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	kept := b.dead("q", "kept")
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") VALUES ($1, 'g', 0)`, kept)
 	for _, name := range []string{"a", "b", "c"} {
@@ -85,9 +85,9 @@ func TestACleanupForecastIsWhatStepsThenDelete(t *testing.T) {
 	require.False(t, page.Done, "a full page may have another behind it")
 }
 
-func TestAMetricsForecastIsWhatThePurgeThenDeletes(t *testing.T) {
+func TestMetricsForecastMatchesPurge(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at)
 		SELECT 'retention', now() - interval '100 days' FROM generate_series(1, 3)`)
 	b.exec(`INSERT INTO queen.retention_history (retention_type, executed_at) VALUES ('retention', now() - interval '80 days')`)

@@ -12,15 +12,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// keepBench is a bench with the session of a leader.
-type keepBench struct {
+// retentionBench is a bench with a retention leader's session.
+type retentionBench struct {
 	*bench
 	m *store.MaintenanceSession
 }
 
-func setupKeep(t *testing.T) *keepBench {
+func setupRetention(t *testing.T) *retentionBench {
 	t.Helper()
-	b := &keepBench{bench: setup(t)}
+	b := &retentionBench{bench: setup(t)}
 	b.m = b.session()
 	got, err := b.m.TryLock(t.Context())
 	require.NoError(t, err)
@@ -28,8 +28,8 @@ func setupKeep(t *testing.T) *keepBench {
 	return b
 }
 
-// session is a maintenance session that ends with the test.
-func (b *keepBench) session() *store.MaintenanceSession {
+// session opens a maintenance session that is closed with the test.
+func (b *retentionBench) session() *store.MaintenanceSession {
 	b.t.Helper()
 	m, err := b.store.Maintenance(b.t.Context())
 	require.NoError(b.t, err)
@@ -37,9 +37,9 @@ func (b *keepBench) session() *store.MaintenanceSession {
 	return m
 }
 
-// fill pushes segments of the given sizes into a partition and makes them ages[i] old,
-// with their sidecar rows and the partition's watermarks.
-func (b *keepBench) fill(queue, partition string, frames int, ages ...time.Duration) uuid.UUID {
+// fill pushes one segment of the given number of frames per age, and backdates the segments, their
+// sidecar rows and the partition's watermarks.
+func (b *retentionBench) fill(queue, partition string, frames int, ages ...time.Duration) uuid.UUID {
 	b.t.Helper()
 	var pid uuid.UUID
 	for _, age := range ages {
@@ -54,58 +54,58 @@ func (b *keepBench) fill(queue, partition string, frames int, ages ...time.Durat
 	return pid
 }
 
-// mark sets the watermarks of a partition to what its rows say.
-func (b *keepBench) mark(pid uuid.UUID) {
+// mark recomputes a partition's watermarks from its rows.
+func (b *retentionBench) mark(pid uuid.UUID) {
 	b.t.Helper()
 	b.exec(`UPDATE queen.log_partitions AS p SET
 		oldest_live_at = (SELECT min(s.created_at) FROM queen.log_segments AS s WHERE s.partition_id = p.id),
 		oldest_txn_at = (SELECT min(t.created_at) FROM queen.log_txns AS t WHERE t.partition_id = p.id) WHERE p.id = $1`, pid)
 }
 
-// cursor gives a group a position on a partition.
-func (b *keepBench) cursor(pid uuid.UUID, group string, committed int64) {
+// cursor sets a group's position in a partition.
+func (b *retentionBench) cursor(pid uuid.UUID, group string, committed int64) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
 		ON CONFLICT (partition_id, consumer_group) DO UPDATE SET committed = excluded.committed`, pid, group, committed)
 }
 
-// ago is a cutoff.
+// ago returns the cutoff d before now.
 func ago(d time.Duration) *time.Time {
 	at := time.Now().Add(-d)
 	return &at
 }
 
-// step makes one retention step that must not fail.
-func (b *keepBench) step(pid uuid.UUID, all, completed *time.Time, rows int) store.Step {
+// step runs one retention step, which must succeed.
+func (b *retentionBench) step(pid uuid.UUID, all, completed *time.Time, rows int) store.Step {
 	b.t.Helper()
 	s, err := b.m.RetentionStep(b.t.Context(), pid, all, completed, rows)
 	require.NoError(b.t, err)
 	return s
 }
 
-// bases are the base offsets of the segments of a partition.
-func (b *keepBench) bases(pid uuid.UUID) []int64 {
+// bases returns the base offsets of a partition's segments.
+func (b *retentionBench) bases(pid uuid.UUID) []int64 {
 	b.t.Helper()
 	var bases []int64
 	b.one([]any{&bases}, `SELECT coalesce(array_agg(base_offset ORDER BY base_offset), '{}') FROM queen.log_segments WHERE partition_id = $1`, pid)
 	return bases
 }
 
-// partition is what a partition's row says.
+// partition holds the columns of a partition row.
 type partition struct {
 	Last, Start, Txns int64
 	Live, Txn         *time.Time
 }
 
-func (b *keepBench) partition(pid uuid.UUID) (l partition) {
+func (b *retentionBench) partition(pid uuid.UUID) (l partition) {
 	b.t.Helper()
 	b.one([]any{&l.Last, &l.Start, &l.Txns, &l.Live, &l.Txn},
 		`SELECT last_offset, log_start, txns_start, oldest_live_at, oldest_txn_at FROM queen.log_partitions WHERE id = $1`, pid)
 	return l
 }
 
-// events is the history of a partition: "type frames", in order.
-func (b *keepBench) events(pid uuid.UUID) []string {
+// events returns a partition's retention history as "type frames" strings, in order.
+func (b *retentionBench) events(pid uuid.UUID) []string {
 	b.t.Helper()
 	var events []string
 	b.one([]any{&events}, `SELECT coalesce(array_agg(retention_type || ' ' || messages_deleted ORDER BY id), '{}')
@@ -114,7 +114,7 @@ func (b *keepBench) events(pid uuid.UUID) []string {
 }
 
 // inTx runs fn in a transaction that is then committed.
-func (b *keepBench) inTx(fn func(ctx context.Context, tx pgx.Tx)) {
+func (b *retentionBench) inTx(fn func(ctx context.Context, tx pgx.Tx)) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -125,7 +125,7 @@ func (b *keepBench) inTx(fn func(ctx context.Context, tx pgx.Tx)) {
 }
 
 // undone runs fn in a transaction that is then rolled back.
-func (b *keepBench) undone(fn func(ctx context.Context, tx pgx.Tx)) {
+func (b *retentionBench) undone(fn func(ctx context.Context, tx pgx.Tx)) {
 	b.t.Helper()
 	b.inTx(func(ctx context.Context, tx pgx.Tx) {
 		savepoint, err := tx.Begin(ctx)

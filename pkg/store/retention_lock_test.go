@@ -9,12 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestLimitsComeWithTheLock looks at the last statement of the session that got
-// the lock: between two of them its process may be stopped, and a session that
-// holds the lock without limits would never lose it.
-func TestLimitsComeWithTheLock(t *testing.T) {
+// The statement that takes the lock must also set the timeouts. The process could be stopped
+// between two statements, and a session without timeouts would never lose the lock.
+func TestTryLockSetsTimeoutsInSameStatement(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	var last string
 	b.one([]any{&last}, `SELECT a.query FROM pg_stat_activity AS a JOIN pg_locks AS l ON l.pid = a.pid
 		WHERE l.locktype = 'advisory' AND l.objid = 737001 AND l.granted AND a.datname = current_database()`)
@@ -24,7 +23,7 @@ func TestLimitsComeWithTheLock(t *testing.T) {
 
 func TestOthersAtWorkAreSeen(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	busy, err := b.m.OthersAtWork(t.Context())
 	require.NoError(t, err)
 	require.False(t, busy, "idle sessions and itself do not count")

@@ -10,13 +10,13 @@ import (
 	"github.com/google/uuid"
 )
 
-// stretch is a stored segment, or its sidecar row, as the model has it.
+// stretch models a stored segment or its sidecar row.
 type stretch struct {
 	base, end int64
 	at        time.Time
 }
 
-// partitionModel is a partition in the simplest words. The zero value does not exist yet.
+// partitionModel models a partition. The zero value is a partition that does not exist yet.
 type partitionModel struct {
 	id          uuid.UUID
 	last        int64
@@ -24,12 +24,12 @@ type partitionModel struct {
 	segments    []stretch
 	sidecar     []stretch
 	cursors     map[string]int64
-	frames      int64 // that the history owes
+	frames      int64 // deleted frames that the history must record
 }
 
 func (l *partitionModel) exists() bool { return l.id != uuid.Nil }
 
-// pushed appends what a push has stored.
+// pushed records a stored segment.
 func (l *partitionModel) pushed(id uuid.UUID, frames int64, at time.Time) {
 	if !l.exists() {
 		*l = partitionModel{id: id, last: -1, cursors: map[string]int64{}}
@@ -38,7 +38,7 @@ func (l *partitionModel) pushed(id uuid.UUID, frames int64, at time.Time) {
 	l.segments, l.sidecar, l.last = append(l.segments, s), append(l.sidecar, s), s.end
 }
 
-// after are the first n stored offsets behind one.
+// after returns the first n stored offsets after the given one.
 func (l *partitionModel) after(offset int64, n int) (offsets []int64) {
 	for _, s := range l.segments {
 		for o := max(s.base, offset+1); o <= s.end && len(offsets) < n; o++ {
@@ -48,7 +48,7 @@ func (l *partitionModel) after(offset int64, n int) (offsets []int64) {
 	return offsets
 }
 
-// slowest is the lowest cursor; false without any.
+// slowest returns the lowest cursor, or false if there is none.
 func (l *partitionModel) slowest() (int64, bool) {
 	if len(l.cursors) == 0 {
 		return 0, false
@@ -56,8 +56,8 @@ func (l *partitionModel) slowest() (int64, bool) {
 	return slices.Min(slices.Collect(maps.Values(l.cursors))), true
 }
 
-// stale is the base of the first stretch that is not older than a cutoff, or where the
-// last one ends.
+// stale returns the base of the first stretch that is not older than the cutoff, or the offset
+// after the last one.
 func stale(stretches []stretch, from int64, cutoff time.Time) int64 {
 	for _, s := range stretches {
 		if !s.at.Before(cutoff) {
@@ -68,7 +68,7 @@ func stale(stretches []stretch, from int64, cutoff time.Time) int64 {
 	return from
 }
 
-// bound is up to where both rules let go.
+// bound returns the offset below which the two rules allow deletion.
 func (l *partitionModel) bound(all, completed *time.Time) int64 {
 	bound := l.start
 	if all != nil {
@@ -80,7 +80,8 @@ func (l *partitionModel) bound(all, completed *time.Time) int64 {
 	return bound
 }
 
-// cut is what a step deletes from the bottom of stretches, and whether that is all.
+// cut splits stretches into those that a step deletes and those left, and reports whether the step
+// is done.
 func cut(stretches []stretch, bound int64, rows int) (gone, left []stretch, frames int64, done bool) {
 	due := 0
 	for due < len(stretches) && stretches[due].end < bound {
@@ -93,7 +94,7 @@ func cut(stretches []stretch, bound int64, rows int) (gone, left []stretch, fram
 	return stretches[:n], stretches[n:], frames, n == due
 }
 
-// older makes all of a partition that much older.
+// older backdates everything in the partition.
 func (l *partitionModel) older(by time.Duration) {
 	for _, stretches := range [][]stretch{l.segments, l.sidecar} {
 		for i := range stretches {
@@ -102,7 +103,7 @@ func (l *partitionModel) older(by time.Duration) {
 	}
 }
 
-// String is the partition as partitionState reads it from the database.
+// String formats the partition in the same way as partitionState.
 func (l *partitionModel) String() string {
 	return fmt.Sprintf("last %d start %d txns %d oldest %s %s segments %s sidecar %s deleted %d",
 		l.last, l.start, l.txns, oldest(l.segments), oldest(l.sidecar), stretchesText(l.segments), stretchesText(l.sidecar), l.frames)
@@ -123,7 +124,7 @@ func stretchesText(stretches []stretch) string {
 	return "[" + strings.Join(texts, " ") + "]"
 }
 
-// partitionState reads the partitions $1 as the model shows them.
+// partitionState formats the partitions in $1 in the same way as partitionModel.String.
 const partitionState = `SELECT p.id, format('last %s start %s txns %s oldest %s %s segments [%s] sidecar [%s] deleted %s',
 		p.last_offset, p.log_start, p.txns_start,
 		coalesce((extract(epoch FROM p.oldest_live_at) * 1000000)::bigint::text, 'none'),

@@ -17,24 +17,23 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// run is one random life of a queue, in the database and in the model.
+// run is one random sequence of operations on a queue, applied to the database and the model.
 type run struct {
 	*rapid.T
-	b          *keepBench
+	b          *retentionBench
 	queue      string
 	partitions map[string]*partitionModel
 }
 
 func (r *run) ctx() context.Context { return r.b.t.Context() }
 
-// Pushes, readers, configurations and maintenance in any order leave a partition as the
-// model has it: no rule deletes more than it may, nor less; marks and watermarks are
-// exact at every moment; offsets are used once in the life of a partition; the history
-// counts what went.
+// Any sequence of pushes, pops, configuration changes and maintenance steps must match the model.
+// Each rule deletes exactly what it should, start offsets and watermarks are always exact, no
+// offset is reused, and the history counts every deletion.
 func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
-	b.patient()
+	b := setupRetention(t)
+	b.disableLockTimeout()
 	var runs atomic.Int64
 	rapid.Check(t, func(t *rapid.T) {
 		r := &run{T: t, b: b, queue: fmt.Sprint("q", runs.Add(1)), partitions: map[string]*partitionModel{"a": {}, "b": {}, "c": {}}}
@@ -57,7 +56,7 @@ func TestMaintenanceBehavesLikeTheModel(t *testing.T) {
 }
 
 func (r *run) partition() (string, *partitionModel) {
-	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(r.T, "lane")
+	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(r.T, "partition")
 	return name, r.partitions[name]
 }
 
@@ -82,7 +81,7 @@ func (r *run) push() {
 	}
 }
 
-// pop reads and acknowledges some messages: just the next ones that still exist.
+// pop consumes some messages, which must be the next ones that still exist.
 func (r *run) pop() {
 	name, l := r.partition()
 	group := rapid.SampledFrom([]string{"g", "h"}).Draw(r.T, "group")
@@ -107,7 +106,7 @@ func (r *run) pop() {
 		}
 	}
 	require.Equal(r, l.after(before, p.Budget), got)
-	// Where an empty partition leaves a cursor is the pop's affair.
+	// The model does not predict where a pop leaves the cursor of an empty partition.
 	var committed *int64
 	r.one([]any{&committed}, `SELECT (SELECT committed FROM queen.log_consumers WHERE partition_id = $1 AND consumer_group = $2)`, l.id, group)
 	if committed != nil {
@@ -116,7 +115,7 @@ func (r *run) pop() {
 	}
 }
 
-// age makes everything in the queue older by some seconds.
+// age backdates everything in the queue by a few seconds.
 func (r *run) age() {
 	by := rapid.IntRange(1, 2000).Draw(r.T, "seconds")
 	for _, sql := range []string{
@@ -144,8 +143,8 @@ func (r *run) configure() {
 	require.NoError(r, err)
 }
 
-// cutoff is nil, or somewhere in the life of a partition: at a segment's birth it stays,
-// a moment later it goes.
+// cutoff draws nil or a time in the partition's history. A segment created exactly at the cutoff is
+// kept, and one created just before it is deleted.
 func (r *run) cutoff(label string, l *partitionModel) *time.Time {
 	instants := []time.Time{time.Now()}
 	for _, s := range append(slices.Clone(l.segments), l.sidecar...) {
@@ -165,7 +164,7 @@ func (r *run) retention() {
 	}
 }
 
-// step makes one step of retention on both sides; true at its end.
+// step runs one retention step on the database and the model, and reports whether it is done.
 func (r *run) step(l *partitionModel, all, completed *time.Time, rows int) bool {
 	got, err := r.b.m.RetentionStep(r.ctx(), l.id, all, completed, rows)
 	require.NoError(r, err)
@@ -173,12 +172,12 @@ func (r *run) step(l *partitionModel, all, completed *time.Time, rows int) bool 
 	gone := r.took(l, got, l.bound(all, completed), rows)
 	if all == nil && len(gone) > 0 {
 		require.True(r, read)
-		require.LessOrEqual(r, gone[len(gone)-1].end, slowest, "nobody has read it")
+		require.LessOrEqual(r, gone[len(gone)-1].end, slowest, "no group has read it")
 	}
 	return got.Done
 }
 
-// took compares a step on segments with the model's, and makes that.
+// took applies a step to the model and compares it with the database's result.
 func (r *run) took(l *partitionModel, got store.Step, bound int64, rows int) []stretch {
 	gone, left, frames, done := cut(l.segments, bound, rows)
 	if len(gone) > 0 {
@@ -226,8 +225,8 @@ func (r *run) sidecarStep(l *partitionModel, cutoff time.Time, rows int) bool {
 	return got.Done
 }
 
-// cycle does what a leader does, by the queue's own policy: the plan and the pages
-// name the partitions that the model names.
+// cycle runs a leader's cycle with the queue's own policy, and checks that the plan and the pages
+// list the same partitions as the model.
 func (r *run) cycle() {
 	plan, err := r.b.m.Plan(r.ctx())
 	require.NoError(r, err)
@@ -261,12 +260,12 @@ func (r *run) cycle() {
 	r.onEach(due, func(l *partitionModel) bool { return r.evictStep(l, *q.MaxWait, 2) })
 }
 
-// past tells that the first of stretches is older than a cutoff.
+// past reports whether the first stretch is older than the cutoff.
 func past(stretches []stretch, cutoff *time.Time) bool {
 	return cutoff != nil && len(stretches) > 0 && stretches[0].at.Before(*cutoff)
 }
 
-// due are the partitions of which ok is true, ascending.
+// due returns the ids of the partitions that satisfy ok, in order.
 func (r *run) due(ok func(l *partitionModel) bool) []uuid.UUID {
 	ids := []uuid.UUID{}
 	for _, l := range r.partitions {
@@ -302,7 +301,7 @@ func (r *run) onEach(ids []uuid.UUID, step func(l *partitionModel) bool) {
 	}
 }
 
-// cleanup takes only partitions without a segment. What it took comes anew.
+// cleanup checks that only partitions without segments are deleted, and resets them in the model.
 func (r *run) cleanup() {
 	cutoff := time.Now().Add(-time.Duration(rapid.IntRange(0, 1000).Draw(r.T, "window")) * time.Second)
 	_, err := r.b.m.CleanupStep(r.ctx(), cutoff, store.LaneKey{}, 1000)
@@ -328,7 +327,7 @@ func (r *run) compare() {
 	states := r.states()
 	for name, l := range r.partitions {
 		if l.exists() {
-			require.Equal(r, l.String(), states[l.id], "lane %s", name)
+			require.Equal(r, l.String(), states[l.id], "partition %s", name)
 		}
 	}
 }

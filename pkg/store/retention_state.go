@@ -7,17 +7,17 @@ import (
 	"github.com/google/uuid"
 )
 
-// Walk says what one step of the safety walk has seen.
+// Walk is the result of one step of the watermark rescan.
 type Walk struct {
-	Last     uuid.UUID // where the next step goes on
+	Last     uuid.UUID // the next step starts after this partition
 	Examined int
 	Repaired int
-	Skipped  int  // wrong, but held by somebody: left for the next round
+	Skipped  int  // wrong but locked, and left for the next rescan
 	End      bool // the end was reached
 }
 
-// WalkStep compares the watermarks of the next partitions by id with their offsets, a
-// deep step also with their first rows, and repairs them (log_watermark_walk_step_v1).
+// WalkStep checks the age watermarks of the next partitions by id against their offsets and repairs
+// them (log_watermark_walk_step_v1). A deep step also checks each partition's first rows.
 func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limit int, deep bool) (Walk, error) {
 	w := Walk{Last: after}
 	var last *uuid.UUID
@@ -34,24 +34,24 @@ func (m *MaintenanceSession) WalkStep(ctx context.Context, after uuid.UUID, limi
 	return w, nil
 }
 
-// ClockDue is true at most once per every for a name, whoever asks and whichever
-// replica leads; asking winds the clock up (maintenance_clock_due_v1).
+// ClockDue returns true at most once per interval for a name, across all replicas
+// (maintenance_clock_due_v1). Returning true restarts the interval.
 func (m *MaintenanceSession) ClockDue(ctx context.Context, name string, every time.Duration) (due bool, err error) {
 	err = m.write(ctx, "ask the maintenance clock", `SELECT queen.maintenance_clock_due_v1($1, $2)`, []any{name, every.Seconds()}, &due)
 	return due, err
 }
 
-// positionKey is where a walk's position stands in system_state.
+// positionKey is the prefix of the system_state keys that store rescan positions.
 const positionKey = "maintenance_position:"
 
-// Position reads where a walk of that name stopped; uuid.Nil for one that never did.
+// Position returns where the named rescan stopped, or uuid.Nil if no position is stored.
 func (m *MaintenanceSession) Position(ctx context.Context, name string) (id uuid.UUID, err error) {
 	err = m.row(ctx, "read the position", `SELECT COALESCE((SELECT (value #>> '{}')::UUID FROM queen.system_state WHERE key = $1), $2)`,
 		[]any{positionKey + name, uuid.Nil}, &id)
 	return id, err
 }
 
-// SetPosition remembers where a walk stopped, for whoever leads next.
+// SetPosition stores where the named rescan stopped, so that the next leader can continue it.
 func (m *MaintenanceSession) SetPosition(ctx context.Context, name string, id uuid.UUID) error {
 	return m.do(ctx, "keep the position", func(ctx context.Context) error {
 		_, err := m.conn.Exec(ctx, `INSERT INTO queen.system_state (key, value) VALUES ($1, to_jsonb($2::TEXT))
@@ -60,8 +60,8 @@ func (m *MaintenanceSession) SetPosition(ctx context.Context, name string, id uu
 	})
 }
 
-// RetentionSwitchedOff counts the queues that have windows of retention while their
-// retention is switched off (retention_switched_off_v1).
+// RetentionSwitchedOff counts the queues that have retention periods but retention disabled
+// (retention_switched_off_v1).
 func (s *Store) RetentionSwitchedOff(ctx context.Context) (queues int64, err error) {
 	err = s.scanOne(ctx, "count queues without retention", `SELECT queen.retention_switched_off_v1()`, nil, &queues)
 	return queues, err

@@ -9,18 +9,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Step says what one bounded step has deleted of one partition.
+// Step is the result of one bounded deletion step on one partition.
 type Step struct {
 	Deleted  int64  // rows
-	Messages int64  // frames in them
-	Bytes    int64  // of their blobs, or hashes
-	NewStart *int64 // the partition's mark; nil when the partition is gone
-	Done     bool   // nothing more is due; always so when Deleted is 0
+	Messages int64  // messages in those rows
+	Bytes    int64  // size of their blobs or hashes
+	NewStart *int64 // the partition's new start offset; nil if the partition is gone
+	Done     bool   // nothing more is due; always true if Deleted is 0
 }
 
-// RetentionStep deletes segments of one partition by rule 1 (all) and rule 2
-// (completed), rows of them at most (log_retention_step_v1); nil switches a rule off.
-// A step that waited too long for its partition fails (Locked) and has deleted nothing.
+// RetentionStep deletes up to rows segments from one partition (log_retention_step_v1): those older
+// than all, and consumed ones older than completed. A nil cutoff disables its rule. If the
+// partition lock times out, nothing is deleted and Locked is true for the error.
 func (m *MaintenanceSession) RetentionStep(ctx context.Context, pid uuid.UUID, all, completed *time.Time, rows int) (Step, error) {
 	return m.step(ctx, "retention step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
 		(r ->> 'new_log_start')::BIGINT, (r ->> 'done')::BOOLEAN
@@ -34,7 +34,7 @@ func (m *MaintenanceSession) TxnsStep(ctx context.Context, pid uuid.UUID, cutoff
 		FROM queen.log_txns_purge_step_v1($1, $2, $3) AS r`, pid, cutoff, rows)
 }
 
-// EvictStep deletes segments of one partition by age, whoever needs them
+// EvictStep deletes a partition's segments by age, even if they are unconsumed
 // (log_evict_max_wait_step_v1).
 func (m *MaintenanceSession) EvictStep(ctx context.Context, pid uuid.UUID, cutoff time.Time, rows int) (Step, error) {
 	return m.step(ctx, "eviction step", `SELECT (r ->> 'deleted')::BIGINT, (r ->> 'messages')::BIGINT, (r ->> 'bytes')::BIGINT,
@@ -50,16 +50,16 @@ func (m *MaintenanceSession) step(ctx context.Context, name, call string, args .
 	return s, nil
 }
 
-// Cleanup says what one step has done about dead partitions.
+// Cleanup is the result of one step of deleting unused partitions.
 type Cleanup struct {
 	Deleted  int64
-	Examined int     // empty and long unwritten, vetoed ones included
-	Last     LaneKey // where the next step goes on; the time is of the last write
+	Examined int     // empty and idle partitions, including those that were kept
+	Last     LaneKey // the next step starts after this last write time and id
 	Done     bool    // the end was reached
 }
 
-// CleanupStep looks at rows empty partitions behind a key that were not written
-// since the cutoff, and deletes those that are dead (log_partition_cleanup_step_v1).
+// CleanupStep examines up to rows empty partitions after a key that have not been written since the
+// cutoff, and deletes the unused ones (log_partition_cleanup_step_v1).
 func (m *MaintenanceSession) CleanupStep(ctx context.Context, cutoff time.Time, after LaneKey, rows int) (Cleanup, error) {
 	var c Cleanup
 	var at *time.Time
@@ -75,8 +75,8 @@ func (m *MaintenanceSession) CleanupStep(ctx context.Context, cutoff time.Time, 
 	return c, nil
 }
 
-// TimedOut tells that the server ended a call at its statement timeout: nothing was
-// done.
+// TimedOut reports whether the server cancelled a call at its statement timeout, in which case the
+// call had no effect.
 func TimedOut(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code == "57014"

@@ -12,13 +12,14 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Rule 1: age alone. Rule 2: never beyond the slowest group. The further one wins.
-func TestWhatAStepDeletes(t *testing.T) {
+// The all cutoff deletes by age alone, and the completed cutoff stops at the slowest group. The
+// rule that deletes more wins.
+func TestRetentionStepRules(t *testing.T) {
 	t.Parallel()
 	const old, fresh = time.Hour, time.Minute
 	type cursors map[string]int64
 	cases := map[string]struct {
-		ages           []time.Duration // of segments of 10 frames
+		ages           []time.Duration // one segment of 10 frames per age
 		cursors        cursors
 		all, completed *time.Time
 		rows           int
@@ -26,31 +27,31 @@ func TestWhatAStepDeletes(t *testing.T) {
 		done           bool
 		event          string
 	}{
-		"no rule":                            {ages: []time.Duration{old, old}, cursors: cursors{"g": 19}, left: []int64{0, 10}, done: true},
-		"rule 1 ignores consumption":         {ages: []time.Duration{old, old, fresh}, all: ago(10 * time.Minute), left: []int64{20}, done: true, event: "retention 20"},
-		"rule 1 on stale ones only":          {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), left: []int64{}, done: true, event: "retention 20"},
-		"rule 1 on fresh ones only":          {ages: []time.Duration{fresh, fresh}, all: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
-		"rule 2 without a group":             {ages: []time.Duration{old, old}, completed: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
-		"rule 2 without progress":            {ages: []time.Duration{old, old}, cursors: cursors{"g": -1}, completed: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
-		"rule 2 up to the slowest group":     {ages: []time.Duration{old, old, old}, cursors: cursors{"g": 29, "slow": 9}, completed: ago(10 * time.Minute), left: []int64{10, 20}, done: true, event: "completed_retention 10"},
-		"rule 2 counts the queue mode":       {ages: []time.Duration{old, old}, cursors: cursors{"g": 19, store.QueueModeGroup: 9}, completed: ago(10 * time.Minute), left: []int64{10}, done: true, event: "completed_retention 10"},
-		"rule 2 one short of a segment":      {ages: []time.Duration{old, old}, cursors: cursors{"g": 8}, completed: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
-		"rule 2 with the cap in a segment":   {ages: []time.Duration{old, old}, cursors: cursors{"g": 15}, completed: ago(10 * time.Minute), left: []int64{10}, done: true, event: "completed_retention 10"},
-		"rule 2 keeps what is fresh":         {ages: []time.Duration{old, fresh}, cursors: cursors{"g": 19}, completed: ago(10 * time.Minute), left: []int64{10}, done: true, event: "completed_retention 10"},
-		"both: rule 2 goes further":          {ages: []time.Duration{3 * old, old, fresh}, cursors: cursors{"g": 29}, all: ago(2 * old), completed: ago(10 * time.Minute), left: []int64{20}, done: true, event: "completed_retention 20"},
-		"both: rule 1 goes further":          {ages: []time.Duration{3 * old, 3 * old, old}, cursors: cursors{"g": 9}, all: ago(2 * old), completed: ago(10 * time.Minute), left: []int64{20}, done: true, event: "retention 20"},
-		"one less than there is":             {ages: []time.Duration{old, old, old}, all: ago(10 * time.Minute), rows: 2, left: []int64{20}, event: "retention 20"},
-		"exactly what there is":              {ages: []time.Duration{old, old, fresh}, all: ago(10 * time.Minute), rows: 2, left: []int64{20}, done: true, event: "retention 20"},
-		"exactly what there is, nothing new": {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), rows: 2, left: []int64{}, done: true, event: "retention 20"},
-		"rule 2 bounded, more to come":       {ages: []time.Duration{old, old, old}, cursors: cursors{"g": 29}, completed: ago(10 * time.Minute), rows: 2, left: []int64{20}, event: "completed_retention 20"},
-		"rule 2 bounded at the cap":          {ages: []time.Duration{old, old, old}, cursors: cursors{"g": 28}, completed: ago(10 * time.Minute), rows: 2, left: []int64{20}, done: true, event: "completed_retention 20"},
-		"no rows asked for":                  {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), rows: -1, left: []int64{10}, event: "retention 10"},
-		"a fresh one stops the walk":         {ages: []time.Duration{old, fresh, old}, all: ago(10 * time.Minute), left: []int64{10, 20}, done: true, event: "retention 10"},
+		"no rule":                                      {ages: []time.Duration{old, old}, cursors: cursors{"g": 19}, left: []int64{0, 10}, done: true},
+		"the age rule ignores consumption":             {ages: []time.Duration{old, old, fresh}, all: ago(10 * time.Minute), left: []int64{20}, done: true, event: "retention 20"},
+		"the age rule on stale ones only":              {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), left: []int64{}, done: true, event: "retention 20"},
+		"the age rule on fresh ones only":              {ages: []time.Duration{fresh, fresh}, all: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
+		"the completed rule without a group":           {ages: []time.Duration{old, old}, completed: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
+		"the completed rule without progress":          {ages: []time.Duration{old, old}, cursors: cursors{"g": -1}, completed: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
+		"the completed rule up to the slowest group":   {ages: []time.Duration{old, old, old}, cursors: cursors{"g": 29, "slow": 9}, completed: ago(10 * time.Minute), left: []int64{10, 20}, done: true, event: "completed_retention 10"},
+		"the completed rule counts the queue mode":     {ages: []time.Duration{old, old}, cursors: cursors{"g": 19, store.QueueModeGroup: 9}, completed: ago(10 * time.Minute), left: []int64{10}, done: true, event: "completed_retention 10"},
+		"the completed rule one short of a segment":    {ages: []time.Duration{old, old}, cursors: cursors{"g": 8}, completed: ago(10 * time.Minute), left: []int64{0, 10}, done: true},
+		"the completed rule with the cap in a segment": {ages: []time.Duration{old, old}, cursors: cursors{"g": 15}, completed: ago(10 * time.Minute), left: []int64{10}, done: true, event: "completed_retention 10"},
+		"the completed rule keeps what is fresh":       {ages: []time.Duration{old, fresh}, cursors: cursors{"g": 19}, completed: ago(10 * time.Minute), left: []int64{10}, done: true, event: "completed_retention 10"},
+		"both: the completed rule goes further":        {ages: []time.Duration{3 * old, old, fresh}, cursors: cursors{"g": 29}, all: ago(2 * old), completed: ago(10 * time.Minute), left: []int64{20}, done: true, event: "completed_retention 20"},
+		"both: the age rule goes further":              {ages: []time.Duration{3 * old, 3 * old, old}, cursors: cursors{"g": 9}, all: ago(2 * old), completed: ago(10 * time.Minute), left: []int64{20}, done: true, event: "retention 20"},
+		"one less than there is":                       {ages: []time.Duration{old, old, old}, all: ago(10 * time.Minute), rows: 2, left: []int64{20}, event: "retention 20"},
+		"exactly what there is":                        {ages: []time.Duration{old, old, fresh}, all: ago(10 * time.Minute), rows: 2, left: []int64{20}, done: true, event: "retention 20"},
+		"exactly what there is, nothing new":           {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), rows: 2, left: []int64{}, done: true, event: "retention 20"},
+		"the completed rule bounded, more to come":     {ages: []time.Duration{old, old, old}, cursors: cursors{"g": 29}, completed: ago(10 * time.Minute), rows: 2, left: []int64{20}, event: "completed_retention 20"},
+		"the completed rule bounded at the cap":        {ages: []time.Duration{old, old, old}, cursors: cursors{"g": 28}, completed: ago(10 * time.Minute), rows: 2, left: []int64{20}, done: true, event: "completed_retention 20"},
+		"no rows asked for":                            {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), rows: -1, left: []int64{10}, event: "retention 10"},
+		"a recent segment stops the scan":              {ages: []time.Duration{old, fresh, old}, all: ago(10 * time.Minute), left: []int64{10, 20}, done: true, event: "retention 10"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			pid := b.fill("q", "p", 10, tc.ages...)
 			for group, at := range tc.cursors {
 				b.cursor(pid, group, at)
@@ -72,7 +73,7 @@ func TestWhatAStepDeletes(t *testing.T) {
 				want = append(want, tc.event)
 			}
 			require.Equal(t, want, b.events(pid))
-			if name != "a fresh one stops the walk" { // its stamps are no partition's
+			if name != "a recent segment stops the scan" { // that case has timestamps out of order
 				require.Zero(t, b.wrong())
 			}
 		})
@@ -81,7 +82,7 @@ func TestWhatAStepDeletes(t *testing.T) {
 
 func TestAStepOnADeletedPartitionIsDone(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	gone := store.Step{Done: true}
 	s := b.step(uuid.New(), ago(0), ago(0), 10)
 	require.Equal(t, gone, s)
@@ -93,9 +94,9 @@ func TestAStepOnADeletedPartitionIsDone(t *testing.T) {
 	require.Equal(t, gone, s)
 }
 
-// The sidecar goes by its own cutoff and mark; nobody holds it, and no history is
+// The sidecar has its own cutoff and start offset. Consumers do not hold it back, and no history is
 // written.
-func TestWhatASidecarStepDeletes(t *testing.T) {
+func TestSidecarPurgeStep(t *testing.T) {
 	t.Parallel()
 	const old, fresh = time.Hour, time.Minute
 	cases := map[string]struct {
@@ -114,7 +115,7 @@ func TestWhatASidecarStepDeletes(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			pid := b.fill("q", "p", 10, tc.ages...)
 			b.cursor(pid, "slow", -1)
 			s, err := b.m.TxnsStep(t.Context(), pid, *ago(10 * time.Minute), tc.rows)
@@ -131,10 +132,10 @@ func TestWhatASidecarStepDeletes(t *testing.T) {
 	}
 }
 
-// A step ends also at 32 MiB of blobs: the one that reaches it still goes.
+// A step also ends at 32 MiB of blobs, including the segment that reaches the limit.
 func TestAStepIsBoundedByBytes(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	const mib = 1 << 20
 	large := func(partition string, sizes ...int) uuid.UUID {
 		ages := make([]time.Duration, len(sizes))
@@ -169,10 +170,10 @@ func TestAStepIsBoundedByBytes(t *testing.T) {
 	require.Zero(t, b.wrong())
 }
 
-// Eviction asks neither groups nor leases, and dead-letters nothing.
-func TestWhatAnEvictionDeletes(t *testing.T) {
+// Eviction ignores groups and leases, and dead-letters nothing.
+func TestEvictionIgnoresConsumers(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, time.Hour, time.Hour, time.Hour, time.Minute)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, batch_end, worker_id, lease_expires_at)
 		VALUES ($1, 'g', 9, 'w', now() + interval '1 hour')`, pid)
@@ -191,10 +192,10 @@ func TestWhatAnEvictionDeletes(t *testing.T) {
 	require.Zero(t, b.wrong())
 }
 
-// The delete, the marks and the history are one transaction.
-func TestAStepIsUndoneAsAWhole(t *testing.T) {
+// The delete, the partition update and the history row are one transaction.
+func TestRetentionStepIsAtomic(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, time.Hour, time.Hour)
 	before := b.partition(pid)
 	b.undone(func(ctx context.Context, tx pgx.Tx) {
@@ -208,10 +209,10 @@ func TestAStepIsUndoneAsAWhole(t *testing.T) {
 	require.Equal(t, []int64{0, 10}, b.bases(pid))
 }
 
-// A call with an older cutoff, or of a slower caller, never takes a mark back.
-func TestMarksOnlyMoveForward(t *testing.T) {
+// A call with an older cutoff, such as from a slower caller, never moves a start offset back.
+func TestStartOffsetsOnlyMoveForward(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, 3*time.Hour, time.Hour, time.Hour)
 	b.step(pid, ago(time.Minute), nil, 1000)
 	s := b.step(pid, ago(2*time.Hour), nil, 1000)
@@ -220,10 +221,10 @@ func TestMarksOnlyMoveForward(t *testing.T) {
 	require.Equal(t, int64(30), b.queued(fresh("q", "p", 1)).BaseOffset, "offsets are not used again")
 }
 
-// A watermark that was wrong sends steps to a partition for nothing, once.
-func TestAStepSetsAWrongWatermarkRight(t *testing.T) {
+// A wrong watermark causes one useless step, which corrects it.
+func TestRetentionStepCorrectsWrongWatermark(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, time.Minute)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = 'epoch', oldest_txn_at = 'epoch'`)
 	require.Zero(t, b.step(pid, ago(time.Hour), nil, 10).Deleted)

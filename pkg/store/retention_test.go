@@ -14,7 +14,7 @@ import (
 
 func TestOneSessionLeads(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	other := b.session()
 	got, err := other.TryLock(t.Context())
 	require.NoError(t, err)
@@ -29,7 +29,7 @@ func TestOneSessionLeads(t *testing.T) {
 
 func TestTheLockDiesWithItsSession(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	b.m.Close(t.Context())
 	other := b.session()
 	require.Eventually(t, func() bool {
@@ -42,10 +42,10 @@ func TestTheLockDiesWithItsSession(t *testing.T) {
 	require.False(t, other.Closed())
 }
 
-// A leader that hangs must lose its lock, and one step must not wait for long.
+// A hung leader must lose its lock, and a step must not wait long for a partition.
 func TestALeadersSessionHasLimits(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	for name, want := range map[string]string{
 		"idle_session_timeout": "10s", "lock_timeout": "1s", "statement_timeout": "5s", "synchronous_commit": "on",
 	} {
@@ -61,7 +61,7 @@ func TestALeadersSessionHasLimits(t *testing.T) {
 
 func TestALeaderCommitsAsynchronouslyWithinItsTransactionsOnly(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	require.NoError(t, b.m.Run(t.Context(), `
 		CREATE FUNCTION public.note() RETURNS trigger LANGUAGE plpgsql AS
 			$$ BEGIN PERFORM set_config('test.commit', current_setting('synchronous_commit'), FALSE); RETURN NULL; END $$;
@@ -80,10 +80,10 @@ func TestALeaderCommitsAsynchronouslyWithinItsTransactionsOnly(t *testing.T) {
 	}
 }
 
-func TestAStatementThatTakesTooLongCostsNoLeadership(t *testing.T) {
+func TestStatementTimeoutKeepsLeadership(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
-	// The limit ends with the statement: the one that lifted it could run into it too.
+	b := setupRetention(t)
+	// SET LOCAL is used because a statement that reset the timeout could itself time out.
 	err := b.m.Run(t.Context(), `SET LOCAL statement_timeout = '20ms'; SELECT pg_sleep(60)`)
 	require.True(t, store.TimedOut(err), "%v", err)
 	require.False(t, store.Locked(err))
@@ -94,10 +94,10 @@ func TestAStatementThatTakesTooLongCostsNoLeadership(t *testing.T) {
 	require.False(t, got)
 }
 
-// Clocks are shared: of all who ask, one is told that it is time.
-func TestAClockIsDueOnceForAllThatAsk(t *testing.T) {
+// The timer is shared, so exactly one of several callers finds it due.
+func TestSharedClockIsDueForOneCaller(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	sessions := []*store.MaintenanceSession{b.m, b.session(), b.session(), b.session()}
 	ask := func(every time.Duration) int {
 		var group errgroup.Group
@@ -129,7 +129,7 @@ func TestAClockIsDueOnceForAllThatAsk(t *testing.T) {
 
 func TestPositionsOutliveTheirSession(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	at, err := b.m.Position(t.Context(), "walk")
 	require.NoError(t, err)
 	require.Equal(t, uuid.Nil, at, "never kept")

@@ -8,31 +8,31 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Plan is the work list of a cycle: the queues that have something due, with their
-// cutoffs from one instant of the database.
+// Plan is the work list of a cycle: the queues that have something due. All cutoffs derive from one
+// reading of the database clock.
 type Plan struct {
 	Now    time.Time
 	Queues []QueuePlan // ascending by id
 }
 
-// QueuePlan is the policy of one queue as cutoffs, nil where a rule is off, and what
-// of it has found something. What is due under Completed may turn out to be held.
+// QueuePlan holds one queue's cutoffs, nil where a rule is off, and which of them have candidates.
+// A candidate under Completed may still be held back by a consumer group.
 type QueuePlan struct {
 	Queue     uuid.UUID
 	Name      string
-	All       *time.Time // rule 1: age alone
-	Completed *time.Time // rule 2: consumed only
+	All       *time.Time // segments, by age alone
+	Completed *time.Time // consumed segments only
 	Txns      *time.Time // sidecar; never nil
 	MaxWait   *time.Time // eviction
-	LiveDue   bool       // rule 1 or 2 has a candidate
+	LiveDue   bool       // All or Completed has a candidate
 	TxnsDue   bool
 	EvictDue  bool
-	// OldestDue is by how much the oldest segment has outlived the first rule that
-	// lets it go; 0 when none does.
+	// OldestDue is how long ago the oldest segment first became due, or 0 if it is not due.
 	OldestDue time.Duration
 }
 
-// Plan reads the work list (log_retention_plan_v1). It reads no partition and no segment.
+// Plan reads the work list (log_retention_plan_v1). Its cost does not depend on the number of
+// partitions or segments.
 func (m *MaintenanceSession) Plan(ctx context.Context) (Plan, error) {
 	var p Plan
 	err := m.do(ctx, "plan retention", func(ctx context.Context) error {
@@ -58,7 +58,7 @@ func (m *MaintenanceSession) Plan(ctx context.Context) (Plan, error) {
 	return p, nil
 }
 
-// planRow is a row of the plan; all NULL where there is nothing to do.
+// planRow is one row of the plan. All columns are NULL if there is nothing to do.
 type planRow struct {
 	queue               *uuid.UUID
 	name                *string
@@ -85,29 +85,29 @@ func (r *planRow) plan() QueuePlan {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// LaneKey is a place in an order of partitions: by a time, then by id. The zero key is
-// before all.
+// LaneKey is a position among partitions ordered by a time and then by id. The zero key precedes
+// all partitions.
 type LaneKey struct {
 	At time.Time
 	ID uuid.UUID
 }
 
-// Page is a stretch of the partitions of a queue that are past a cutoff, oldest first.
+// Page is one page of a queue's partitions that are past a cutoff, oldest first.
 type Page struct {
-	Due      []uuid.UUID // those on which a step may find something, ascending
-	Examined int         // with the held ones; below the limit at the end
-	Last     LaneKey     // of the last one examined; zero when there was none
+	Due      []uuid.UUID // partitions on which a step may delete something, by id
+	Examined int         // includes those held back; below the limit on the last page
+	Last     LaneKey     // the last partition examined; zero if there was none
 }
 
-// RetentionPage reads the partitions behind one key, up to another (zero: to the
-// cutoff), whose oldest segment is past a cutoff of rule 1 or 2. Examined but not
-// due are those that are held: no group, or a group that stands before the first
-// segment, and rule 1 does not apply.
+// RetentionPage reads the partitions after one key and up to another (zero means up to the cutoff)
+// whose oldest segment is past the All or Completed cutoff. A partition is examined but not due if
+// only Completed applies and either no group has read it or a group has not consumed its first
+// segment.
 func (m *MaintenanceSession) RetentionPage(ctx context.Context, q QueuePlan, after, until LaneKey, limit int) (Page, error) {
 	return m.livePage(ctx, "page of lanes", q.Queue, q.All, q.Completed, after, until, limit)
 }
 
-// EvictPage reads the partitions whose oldest segment has waited too long.
+// EvictPage reads the partitions whose oldest segment has exceeded the queue's maximum wait.
 func (m *MaintenanceSession) EvictPage(ctx context.Context, q QueuePlan, after LaneKey, limit int) (Page, error) {
 	return m.livePage(ctx, "page of evictions", q.Queue, q.MaxWait, nil, after, LaneKey{}, limit)
 }
@@ -142,7 +142,7 @@ func (m *MaintenanceSession) page(ctx context.Context, name, call string, args .
 	return p, nil
 }
 
-// partitionKey is the key of what a page ended with; zero for an empty page.
+// partitionKey returns the key at which a page ended, or zero for an empty page.
 func partitionKey(at *time.Time, id *uuid.UUID) LaneKey {
 	if at == nil || id == nil {
 		return LaneKey{}
@@ -150,8 +150,9 @@ func partitionKey(at *time.Time, id *uuid.UUID) LaneKey {
 	return LaneKey{At: *at, ID: *id}
 }
 
-// NextEviction tells in how long the next segment will have waited too long
-// (log_next_eviction_v1): 0 when one has, nil when nothing waits for it.
+// NextEviction returns the time until the next segment exceeds its maximum wait
+// (log_next_eviction_v1). It returns 0 if one already has, and nil if no segment is subject to
+// eviction.
 func (m *MaintenanceSession) NextEviction(ctx context.Context) (*time.Duration, error) {
 	var s *float64
 	if err := m.row(ctx, "look for the next eviction", `SELECT queen.log_next_eviction_v1()`, nil, &s); err != nil || s == nil {

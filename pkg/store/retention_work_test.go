@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func (b *keepBench) plan() store.Plan {
+func (b *retentionBench) plan() store.Plan {
 	b.t.Helper()
 	p, err := b.m.Plan(b.t.Context())
 	require.NoError(b.t, err)
@@ -22,13 +22,13 @@ func (b *keepBench) plan() store.Plan {
 }
 
 // policy configures a queue with retention options in seconds.
-func (b *keepBench) policy(queue string, enabled bool, all, completed, maxWait, dedup int) {
+func (b *retentionBench) policy(queue string, enabled bool, all, completed, maxWait, dedup int) {
 	b.t.Helper()
 	b.configure(queue, fmt.Sprintf(`{"retentionEnabled": %t, "retentionSeconds": %d, "completedRetentionSeconds": %d,
 		"maxWaitTimeSeconds": %d, "dedupWindowSeconds": %d}`, enabled, all, completed, maxWait, dedup), false)
 }
 
-// The cutoffs are the policy at one instant; what is not asked for is nil.
+// The cutoffs are the queue's periods before a single now(), and nil for disabled rules.
 func TestCutoffsOfThePlan(t *testing.T) {
 	t.Parallel()
 	const off = -1
@@ -48,7 +48,7 @@ func TestCutoffsOfThePlan(t *testing.T) {
 		"sidecar above the floor":     {dedup: 901, want: [4]int{off, off, 901, off}},
 		"sidecar of late acks":        {completed: 5000, dedup: 3600, want: [4]int{off, off, 5000, off}},
 	}
-	b := setupKeep(t)
+	b := setupRetention(t)
 	for name, tc := range cases {
 		b.policy(name, tc.enabled, tc.all, tc.completed, tc.wait, tc.dedup)
 		b.fill(name, "p", 1, 3*time.Hour)
@@ -71,10 +71,10 @@ func TestCutoffsOfThePlan(t *testing.T) {
 	}
 }
 
-// Only queues with something due are in the plan, by how much is told.
-func TestThePlanNamesWhatIsDue(t *testing.T) {
+// The plan lists only queues with something due, and by how much it is overdue.
+func TestPlanListsQueuesWithDueWork(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	require.Empty(t, b.plan().Queues)
 	require.WithinDuration(t, time.Now(), b.plan().Now, time.Minute)
 	b.policy("q", true, 3600, 0, 0, 7200)
@@ -93,13 +93,13 @@ func TestThePlanNamesWhatIsDue(t *testing.T) {
 	q = b.plan().Queues
 	require.Len(t, q, 1)
 	require.False(t, q[0].LiveDue)
-	require.Zero(t, q[0].OldestDue, "sidecar rows are nobody's backlog")
+	require.Zero(t, q[0].OldestDue, "sidecar rows do not count as overdue")
 }
 
-// Two tenants may use one name: each partition has the cutoffs of its own queue.
+// When two tenants use the same queue name, each queue keeps its own cutoffs.
 func TestThePlanJoinsByIdAlone(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	other := uuid.New()
 	b.policy("same", true, 60, 0, 0, 3600)
 	_, err := b.store.Configure(t.Context(), other, "same", []byte(`{"retentionEnabled": false}`), false)
@@ -123,24 +123,24 @@ func TestThePlanJoinsByIdAlone(t *testing.T) {
 	require.NotContains(t, text, "p.name")
 }
 
-// held is a queue of partitions whose ages in minutes are 10 * (i + 1).
-func (b *keepBench) held(partitions int) (store.QueuePlan, []uuid.UUID) {
+// held creates a queue whose partition i is 10 * (i + 1) minutes old.
+func (b *retentionBench) held(partitions int) (store.QueuePlan, []uuid.UUID) {
 	b.policy("q", true, 0, 60, 0, 3600)
 	ids := make([]uuid.UUID, partitions)
 	for i := range ids {
-		ids[i] = b.fill("q", fmt.Sprint("lane", i), 10, time.Duration(i+1)*10*time.Minute)
+		ids[i] = b.fill("q", fmt.Sprint("partition", i), 10, time.Duration(i+1)*10*time.Minute)
 	}
 	return b.plan().Queues[0], ids
 }
 
-// A partition is held when rule 1 does not reach it and no group has read of its first
-// segment, or not all have.
+// A partition is held back if only the completed rule applies and either no group has read it or
+// some group has not reached its first segment.
 func TestHeldPartitionsAreExaminedAndNotDue(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	q, ids := b.held(6)
 	b.cursor(ids[1], "g", -1)
-	b.cursor(ids[2], "g", 0) // a step will find nothing: the first segment is not done
+	b.cursor(ids[2], "g", 0) // the first segment is only partly consumed, so a step will delete nothing
 	b.cursor(ids[3], "g", 9)
 	b.cursor(ids[4], "g", 9)
 	b.cursor(ids[4], "slow", -1)
@@ -155,7 +155,7 @@ func TestHeldPartitionsAreExaminedAndNotDue(t *testing.T) {
 	require.Equal(t, ids[0], p.Last.ID, "the youngest is last")
 
 	q.All = ago(55 * time.Minute)
-	require.Equal(t, sorted(ids[2], ids[3], ids[5]), page(q).Due, "rule 1 holds nothing")
+	require.Equal(t, sorted(ids[2], ids[3], ids[5]), page(q).Due, "the age rule holds nothing")
 	q.All, q.Completed = ago(35*time.Minute), ago(45*time.Minute)
 	p = page(q)
 	require.Equal(t, sorted(ids[3], ids[4], ids[5]), p.Due)
@@ -167,12 +167,12 @@ func sorted(ids ...uuid.UUID) []uuid.UUID {
 	return ids
 }
 
-// Pages go from the oldest to the youngest, each partition once, up to a key if asked.
+// Pages list each partition once, oldest first, and can stop at a given key.
 func TestPagesFollowEachOther(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	q, ids := b.held(5)
-	// Lanes of one instant are told apart by their ids.
+	// Partitions with the same timestamp are ordered by id.
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = now() - interval '1 day', oldest_txn_at = now() - interval '1 day' WHERE id <> $1`, ids[0])
 	q.All, q.MaxWait = ago(time.Minute), ago(time.Minute)
 	pages := map[string]func(after store.LaneKey) (store.Page, error){
@@ -215,7 +215,7 @@ func TestPagesFollowEachOther(t *testing.T) {
 
 func TestTheNextEviction(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	next := func() *time.Duration {
 		d, err := b.m.NextEviction(t.Context())
 		require.NoError(t, err)
@@ -232,12 +232,12 @@ func TestTheNextEviction(t *testing.T) {
 	require.Zero(t, *next())
 }
 
-// Whatever tables looked like when the plans were made: the work list reads no partition
-// that is not due and no segment, and a step little more than it deletes. A stale
-// backlog is so read once, not once for each step.
+// Even with plans made on empty tables, the work list reads no segment and no partition that is not
+// due, and a step reads little more than it deletes. A backlog is therefore read once, not once per
+// step.
 func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	b.policy("q", true, 3600, 60, 60, 3600)
 	pid := b.fill("q", "deep", 1, time.Minute)
 	session, err := b.db.Session(t.Context())
@@ -249,16 +249,17 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 		name, call                           string
 		partitions, segments, sidecar, toast int64
 	}{
-		{"plan", `SELECT count(*) FROM queen.log_retention_plan_v1()`, 2, 0, 0, 0}, // the first of each index
+		{"plan", `SELECT count(*) FROM queen.log_retention_plan_v1()`, 2, 0, 0, 0}, // the first entry of each index
 		{"next eviction", `SELECT queen.log_next_eviction_v1()`, 1, 0, 0, 0},
-		{"page of held lanes", `SELECT queen.log_retention_page_v1(` + queue + `, NULL, now(), 'epoch', '00000000-0000-0000-0000-000000000000', NULL, NULL, 100)`, 110, 0, 0, 0},
+		{"page of held partitions", `SELECT queen.log_retention_page_v1(` + queue + `, NULL, now(), 'epoch', '00000000-0000-0000-0000-000000000000', NULL, NULL, 100)`, 110, 0, 0, 0},
 		{"page of sidecars", `SELECT queen.log_txns_page_v1(` + queue + `, now(), 'epoch', '00000000-0000-0000-0000-000000000000', 100)`, 110, 0, 0, 0},
 		{"walk", `SELECT queen.log_watermark_walk_step_v1('00000000-0000-0000-0000-000000000000', 100)`, 110, 0, 0, 0},
 		{"deep walk", `SELECT queen.log_watermark_walk_step_v1('00000000-0000-0000-0000-000000000000', 100, TRUE)`, 110, 110, 110, 0},
 		{"cleanup", `SELECT queen.log_partition_cleanup_step_v1(now() - interval '1 day', 100, '-infinity')`, 10, 0, 0, 0},
-		// Its segments are read by the walk (twice), the pick and the delete.
-		{"step of rule 1", `SELECT queen.log_retention_step_v1(` + partition + `, now(), NULL, 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
-		{"step of rule 2", `SELECT queen.log_retention_step_v1(` + partition + `, NULL, now(), 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
+		// Its segments are read twice to find the bound, once to choose them and once to delete
+		// them.
+		{"step of the age rule", `SELECT queen.log_retention_step_v1(` + partition + `, now(), NULL, 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
+		{"step of the completed rule", `SELECT queen.log_retention_step_v1(` + partition + `, NULL, now(), 10)`, 10, 4*11 + 5, 0, 10*3 + 5},
 		{"step without anything due", `SELECT queen.log_retention_step_v1(` + partition + `, 'epoch', 'epoch', 10)`, 10, 5, 0, 0},
 		{"sidecar step", `SELECT queen.log_txns_purge_step_v1(` + partition + `, now(), 10)`, 10, 0, 4*11 + 5, 0},
 		{"sidecar step without anything due", `SELECT queen.log_txns_purge_step_v1(` + partition + `, 'epoch', 10)`, 10, 0, 5, 0},
@@ -266,7 +267,7 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	}
 	b.exec(`ANALYZE`)
 	for _, c := range calls {
-		for range 6 { // plans are made on empty tables
+		for range 6 { // cache the plans while the tables are empty
 			b.readsOfCall(session, c.call)
 		}
 	}
@@ -277,14 +278,14 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group) SELECT id, 'abandoned' FROM queen.log_partitions WHERE name LIKE 'idle%'`)
 	b.exec(`DELETE FROM queen.log_segments WHERE partition_id = $1`, pid)
 	b.exec(`DELETE FROM queen.log_txns WHERE partition_id = $1`, pid)
-	// A blob of three chunks out of line.
+	// Each blob takes three TOAST chunks.
 	b.exec(`INSERT INTO queen.log_segments SELECT $1, g, g, now() - (4000 - g) * interval '1 s', convert_to(repeat('x', 5000), 'UTF8') FROM generate_series(0, 2999) AS g`, pid)
 	b.exec(`INSERT INTO queen.log_txns SELECT $1, g, g, now() - (4000 - g) * interval '1 s', '1' FROM generate_series(0, 2999) AS g`, pid)
 	b.exec(`UPDATE queen.log_partitions SET last_offset = 2999, oldest_live_at = now() - interval '50 s', oldest_txn_at = now() - interval '50 s' WHERE id = $1`, pid)
 	b.cursor(pid, "g", 2999)
 	for _, c := range calls {
 		got := b.readsOfCall(session, c.call)
-		require.LessOrEqual(t, got["log_partitions"].rows, c.partitions, "%s: lanes", c.name)
+		require.LessOrEqual(t, got["log_partitions"].rows, c.partitions, "%s: partitions", c.name)
 		require.LessOrEqual(t, got["log_segments"].rows, c.segments, "%s: segments", c.name)
 		require.LessOrEqual(t, got["log_segments"].chunks, c.toast, "%s: chunks", c.name)
 		require.LessOrEqual(t, got["log_txns"].rows, c.sidecar, "%s: sidecar rows", c.name)
@@ -294,8 +295,8 @@ func TestMaintenanceReadsLittleMoreThanItDeletes(t *testing.T) {
 	}
 }
 
-// readsOfCall is what a call reads of each table. It is undone.
-func (b *keepBench) readsOfCall(session *pgx.Conn, call string) map[string]reads {
+// readsOfCall returns how much a call reads from each table. The call is rolled back.
+func (b *retentionBench) readsOfCall(session *pgx.Conn, call string) map[string]reads {
 	b.t.Helper()
 	ctx := b.t.Context()
 	tx, err := session.Begin(ctx)
@@ -323,15 +324,15 @@ func (b *keepBench) readsOfCall(session *pgx.Conn, call string) map[string]reads
 	return after
 }
 
-// A group that reads the queue holds a partition from before it first saw it, as far as
-// its subscription reaches back; one that left nothing but a record holds nothing.
-func TestAGroupThatWasNotHereYetHolds(t *testing.T) {
+// A group that reads the queue holds back partitions in which it has no cursor yet, as far back as
+// its subscription reaches. A subscription without any cursors holds back nothing.
+func TestGroupWithoutCursorHoldsBackRetention(t *testing.T) {
 	t.Parallel()
 	const record = `INSERT INTO queen.consumer_groups_metadata (tenant_id, consumer_group, queue_id, namespace, subscription_mode, subscription_timestamp) `
 	cases := map[string]struct {
-		record string // of the group "away"; $1 is the queue
-		reads  bool   // it has a cursor on another partition
-		goes   int64  // segments
+		record string // the subscription of the group "away"; $1 is the queue
+		reads  bool   // the group has a cursor on another partition
+		goes   int64  // segments deleted
 	}{
 		"subscribed to everything":      {record + `SELECT tenant_id, 'away', id, '', 'all', 'epoch' FROM queen.queues WHERE name = $1`, true, 0},
 		"subscribed in between":         {record + `SELECT tenant_id, 'away', id, '', 'timestamp', now() - interval '150 minutes' FROM queen.queues WHERE name = $1`, true, 1},
@@ -342,7 +343,7 @@ func TestAGroupThatWasNotHereYetHolds(t *testing.T) {
 		"its cursors were deleted":      {record + `SELECT tenant_id, 'away', id, '', 'all', 'epoch' FROM queen.queues WHERE name = $1`, false, 3},
 		"it is a reader without record": {`SELECT 1 FROM queen.queues WHERE name = $1`, true, 3},
 	}
-	b := setupKeep(t)
+	b := setupRetention(t)
 	n := 0
 	for name, tc := range cases {
 		n++
@@ -371,10 +372,10 @@ func TestAGroupThatWasNotHereYetHolds(t *testing.T) {
 	}
 }
 
-// Reads without a group come first in nobody's view: they want everything.
+// Queue-mode consumers have no start time, so they hold back every message of a new partition.
 func TestReadersWithoutAGroupHoldNewPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "new", 10, 3*time.Hour)
 	b.cursor(pid, "here", 9)
 	b.cursor(b.fill("q", "old", 10, time.Minute), "__QUEUE_MODE__", 9)
@@ -385,10 +386,10 @@ func TestReadersWithoutAGroupHoldNewPartitions(t *testing.T) {
 	require.EqualValues(t, 1, b.step(pid, nil, ago(time.Hour), 10).Deleted)
 }
 
-// A watermark that only a hand can have written must not stop the others' work.
-func TestAnInfiniteWatermarkIsWorkedOff(t *testing.T) {
+// A manually set watermark of -infinity must not block the maintenance of other partitions.
+func TestInfiniteWatermarkIsProcessed(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, 3*time.Hour, time.Minute)
 	b.policy("q", true, 3600, 0, 3600, 3600)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = '-infinity', oldest_txn_at = '-infinity' WHERE id = $1`, pid)

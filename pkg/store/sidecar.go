@@ -10,27 +10,27 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// sidecarHash is the width of one hash of the sidecar.
+// sidecarHash is the size of one sidecar hash in bytes.
 const sidecarHash = 16
 
-// NoStart is the Start of a LaneState that was not asked for, or has none.
+// NoStart is the value of LaneState.Start when the window start was not looked up.
 const NoStart int64 = -1
 
-// LaneState is what a reader of a partition's dedup window starts from.
+// LaneState is the partition state that is needed to start reading its dedup window.
 type LaneState struct {
 	Window      int       // dedup window of the queue in seconds, 0 = off
 	PartitionID uuid.UUID // uuid.Nil while the partition does not exist
 	Last        int64     // last offset assigned; -1 for none
-	// Start is the first offset of the window and its slack, Last + 1 when the
-	// window is empty, NoStart when it was not looked for.
+	// Start is the first offset of the window, extended by the slack. It is Last + 1 if the window
+	// is empty and NoStart if it was not looked up.
 	Start int64
 }
 
-// Sidecar is a run of sidecar rows of one partition, ascending.
+// Sidecar holds sidecar rows of one partition in offset order.
 type Sidecar struct {
 	Bases, Ends []int64 // inclusive offsets of each row
 	Newest      time.Time
-	Hashes      []byte // of all rows, in offset order
+	Hashes      []byte // the hashes of all rows, in offset order
 }
 
 // Rows calls fn for each row, in order, with its hashes.
@@ -43,8 +43,8 @@ func (p *Sidecar) Rows(fn func(base, end int64, hashes []byte)) {
 	}
 }
 
-// valid tells whether the rows are ascending and have their hashes: the order
-// of an aggregate is a habit of the server, not a promise.
+// valid reports whether the rows are in order and match their hashes. PostgreSQL does not guarantee
+// that an aggregate keeps its input order.
 func (p *Sidecar) valid() bool {
 	if len(p.Bases) != len(p.Ends) {
 		return false
@@ -59,9 +59,9 @@ func (p *Sidecar) valid() bool {
 	return frames*sidecarHash == int64(len(p.Hashes))
 }
 
-// Lane reads a partition by name, without a lock (log_lane_v1); false for an unknown
-// queue. The start of the window, slack seconds earlier, is looked for unless
-// the partition is known and its window is at most window.
+// Lane reads a partition by name without locking it (log_lane_v1). It returns false for an unknown
+// queue. It also looks up the start of the dedup window, extended by slack seconds, unless the
+// partition's id is known and its window is at most window.
 func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (LaneState, bool, error) {
 	var l LaneState
 	var pid *uuid.UUID
@@ -87,16 +87,15 @@ func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition str
 	return l, true, nil
 }
 
-// SidecarPage reads the sidecar rows behind an offset, without a lock, that
-// begin within maxOffsets of the first of them (log_sidecar_page_v1). An empty
-// page says that there was nothing behind.
+// SidecarPage reads the sidecar rows after an offset that start within maxOffsets of the first,
+// without locking (log_sidecar_page_v1). An empty page means that no rows follow.
 func (s *Store) SidecarPage(ctx context.Context, pid uuid.UUID, after int64, maxOffsets int) (Sidecar, error) {
 	return s.sidecar(ctx, "read sidecar page",
 		`SELECT r_bases, r_ends, r_newest, r_hashes FROM queen.log_sidecar_page_v1($1, $2, $3)`, pid, after, maxOffsets)
 }
 
-// SidecarRows reads the sidecar rows with the given bases, without a lock, and
-// leaves out those that do not exist (log_sidecar_rows_v1).
+// SidecarRows reads the sidecar rows with the given base offsets, without locking
+// (log_sidecar_rows_v1). Missing rows are omitted.
 func (s *Store) SidecarRows(ctx context.Context, pid uuid.UUID, bases []int64) (Sidecar, error) {
 	return s.sidecar(ctx, "read sidecar rows",
 		`SELECT r_bases, r_ends, r_newest, r_hashes FROM queen.log_sidecar_rows_v1($1, $2)`, pid, bases)

@@ -20,7 +20,7 @@ func (b *bench) partitionState(queue, partition string, known uuid.UUID, window 
 	return l
 }
 
-func TestPartitionOfNothing(t *testing.T) {
+func TestLookupOfUnknownPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, ok, err := b.store.Lane(t.Context(), store.DefaultTenant(), "q", "p", 5, uuid.Nil, 0)
@@ -33,7 +33,7 @@ func TestPartitionOfNothing(t *testing.T) {
 	require.Equal(t, store.LaneState{PartitionID: pid, Last: 0, Start: store.NoStart}, b.partitionState("off", "p", uuid.Nil, 0), "no window, no start")
 }
 
-func TestPartitionTellsWhereItsWindowBegins(t *testing.T) {
+func TestPartitionLookupReturnsWindowStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds": 60}`, false)
@@ -59,7 +59,7 @@ func TestPartitionTellsWhereItsWindowBegins(t *testing.T) {
 	age(61, 63*time.Second)
 	require.EqualValues(t, 31, b.partitionState("q", "p", uuid.Nil, 0).Start, "the slack counts as window")
 
-	require.Equal(t, store.NoStart, b.partitionState("q", "p", pid, 60).Start, "a reader that knows the lane")
+	require.Equal(t, store.NoStart, b.partitionState("q", "p", pid, 60).Start, "a reader that knows the partition")
 	require.EqualValues(t, 31, b.partitionState("q", "p", pid, 59).Start, "for a shorter window only")
 	require.EqualValues(t, 31, b.partitionState("q", "p", uuid.New(), 60).Start, "under another id")
 }
@@ -124,7 +124,7 @@ func TestSidecarPageSkipsAHole(t *testing.T) {
 	}
 }
 
-func TestRule07DedupReadsTakeNoLock(t *testing.T) {
+func TestDedupReadsTakeNoLock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -151,7 +151,7 @@ func TestRule07DedupReadsTakeNoLock(t *testing.T) {
 	}))
 }
 
-// The dedup reads go through the key, also when a plan was made for a small table.
+// The dedup reads use the primary key, even with a plan made on a small table.
 func TestDedupReadsNeverScanTheSidecar(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -11,15 +11,15 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// rawKey marks a snapshot that jsonb could not hold as it was.
+// rawKey is the only key of the object that wraps a payload which jsonb cannot hold.
 const rawKey = "$raw"
 
-// maxExponent is the largest power of ten that a snapshot may spell out. jsonb
-// takes far larger ones and prints all their zeros: ten bytes become 131 kB of text.
+// maxExponent is the largest exponent that is stored as a JSON number. jsonb accepts far larger
+// ones but prints all their zeros, so ten bytes could become 131 kB of text.
 const maxExponent = 64
 
-// DecodeSnapshot gives back the bytes of a payload that was stored as
-// {"$raw": base64}. Any other snapshot is returned as it is.
+// DecodeSnapshot returns the original bytes of a payload stored as {"$raw": base64}. It returns any
+// other snapshot unchanged.
 func DecodeSnapshot(snapshot []byte) []byte {
 	if !isRawForm(snapshot) {
 		return snapshot
@@ -35,9 +35,9 @@ func DecodeSnapshot(snapshot []byte) []byte {
 	return raw
 }
 
-// AsJSON returns a payload as it may stand in a response: unchanged if a push would
-// accept it, and otherwise as {"$raw": base64}. Timers carry arbitrary bytes, which would
-// make the whole response unparsable, or pass for a part of it.
+// AsJSON makes a payload safe to embed in a response. It returns the payload unchanged if a push
+// would accept it, and as {"$raw": base64} otherwise. Timers carry arbitrary bytes, which could
+// break the response or inject members into it.
 func AsJSON(payload []byte) []byte {
 	if wire.CheckPayload(payload) == nil {
 		return payload
@@ -51,8 +51,8 @@ func rawForm(payload []byte) []byte {
 	return append(out, `"}`...)
 }
 
-// isRawForm tells whether a payload is an object with the marker as its only key,
-// however that is spelled. The first key decides for nearly all payloads.
+// isRawForm reports whether a payload is an object whose only key is rawKey, however that is
+// escaped. For most payloads, checking the first key is enough.
 func isRawForm(payload []byte) bool {
 	d := json.NewDecoder(bytes.NewReader(payload))
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
@@ -65,10 +65,10 @@ func isRawForm(payload []byte) bool {
 	return json.Unmarshal(payload, &object) == nil && len(object) == 1
 }
 
-// fitsJSONB looks for what jsonb refuses or blows up: a NUL or half a surrogate
-// pair written as an escape, invalid UTF-8, exponents. It saves the server an
-// error, no more: limits of nesting and size are left to it. Payloads are valid
-// JSON, so a backslash is only met inside a string.
+// fitsJSONB scans for content that jsonb rejects or inflates: an escaped NUL or lone surrogate,
+// invalid UTF-8, and large exponents. It only saves a failed round trip; the server still enforces
+// its nesting and size limits. The payload is valid JSON, so a backslash occurs only inside a
+// string.
 func fitsJSONB(payload []byte) bool {
 	if !utf8.Valid(payload) {
 		return false
@@ -91,7 +91,8 @@ func fitsJSONB(payload []byte) bool {
 	return true
 }
 
-// escape measures the escape sequence that s starts with, a surrogate pair as one.
+// escape returns the length of the escape sequence at the start of s. A surrogate pair counts as
+// one sequence.
 func escape(s []byte) (length int, ok bool) {
 	if len(s) < 2 || s[1] != 'u' {
 		return 2, len(s) >= 2
@@ -107,7 +108,7 @@ func escape(s []byte) (length int, ok bool) {
 	return 12, ok && utf16.DecodeRune(r, low) != utf8.RuneError
 }
 
-// codeUnit reads \uXXXX.
+// codeUnit parses a \uXXXX escape.
 func codeUnit(s []byte) (rune, bool) {
 	if len(s) < 6 || s[0] != '\\' || s[1] != 'u' {
 		return 0, false
@@ -116,7 +117,8 @@ func codeUnit(s []byte) (rune, bool) {
 	return rune(n), err == nil
 }
 
-// modestExponent reads the digits behind an e. The e of true and false has none.
+// modestExponent reports whether the digits after an "e" are at most maxExponent. The "e" of true
+// and false has no digits and passes.
 func modestExponent(s []byte) bool {
 	s = bytes.TrimLeft(s, "+-0")
 	n := 0

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestSnapshotsInTheMarkedFormRoundTrip(t *testing.T) {
+func TestRawSnapshotsRoundTrip(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		payload := rapid.SliceOf(rapid.Byte()).Draw(t, "payload")
@@ -34,14 +34,14 @@ func TestAsJSONIsAlwaysJSON(t *testing.T) {
 	})
 }
 
-func TestSnapshotsThatAreNotMarkedStayAsTheyAre(t *testing.T) {
+func TestOtherSnapshotsAreUnchanged(t *testing.T) {
 	t.Parallel()
 	for _, s := range []string{`null`, `[]`, `{}`, `"$raw"`, `{"a":1}`, `{"$raw":"aGk=","a":1}`, `{"$raw":5}`, `{"$raw":"*"}`, `{"$raw"`, ``} {
 		require.Equal(t, s, string(DecodeSnapshot([]byte(s))))
 	}
 }
 
-// What encoding/json writes never contains what is looked for, so it always fits.
+// encoding/json never writes anything that fitsJSONB rejects.
 func TestWellFormedJSONFits(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

@@ -13,38 +13,38 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// How much one statement of the stats reconciler works on. Measured figures stand
-// in sql/procedures/011_log_stats.sql.
+// These sizes keep each statement of the statistics refresh short.
 const (
-	statsPagePartitions = 50_000 // partitions that are summed up
-	statsWriteQueues    = 500    // rows that are written
-	statsPageSegments   = 10_000 // segments whose bytes are summed up
+	statsPagePartitions = 50_000 // partitions summed per statement
+	statsWriteQueues    = 500    // rows written per statement
+	statsPageSegments   = 10_000 // segments measured per statement
 )
 
-// The partitions of the reconciler, as their clocks are called in system_state.
+// The system_state keys that hold the schedules of the two statistics jobs.
 const (
-	statsRefreshPartition  = "stats_refresh"
-	statsRetainedPartition = "stats_retained_bytes"
+	statsRefreshJob  = "stats_refresh"
+	statsRetainedJob = "stats_retained_bytes"
 )
 
-// StatsState says what became of a turn of the stats reconciler.
+// StatsState is the outcome of an attempt to run a statistics job.
 type StatsState string
 
-// The states of a turn.
+// The possible outcomes.
 const (
 	StatsDone  StatsState = "done"
-	StatsBusy  StatsState = "busy"  // somebody else holds the lock; nothing was done
+	StatsBusy  StatsState = "busy"  // another replica holds the lock; nothing was done
 	StatsEarly StatsState = "early" // it is not due yet; nothing was done
 )
 
-// StatsTurn is the outcome of a turn of the stats reconciler.
+// StatsTurn is the result of an attempt to run a statistics job.
 type StatsTurn struct {
 	State StatsState
-	// StatsEarly: since the last turn of any replica began, and until it is due.
+	// For StatsEarly, Since is the time since any replica last started the job, and Wait the time
+	// until it is due.
 	Since, Wait time.Duration
 }
 
-// StatsSummary is what a refresh of queen.stats did.
+// StatsSummary describes a completed refresh of queen.stats.
 type StatsSummary struct {
 	Queues      int64     `json:"queuesUpdated"`
 	Partitions  int64     `json:"segPartitions"`
@@ -53,17 +53,17 @@ type StatsSummary struct {
 	RefreshedAt time.Time `json:"refreshedAt"`
 }
 
-// RefreshStats recomputes queen.stats in one transaction of short statements that
-// holds lock 737002, unless somebody else refreshes or the last refresh of any
-// replica, which began less than every ago or took more than a twentieth of the time
-// since, makes it too early. An every of 0 is always due.
+// RefreshStats recomputes queen.stats in one transaction of short statements, under the advisory
+// lock 737002. It does nothing if another replica holds the lock, if any replica started a refresh
+// less than every ago, or if refreshing now would use more than 5% of the time. If every is 0, a
+// refresh is always due.
 func (s *Store) RefreshStats(ctx context.Context, every time.Duration) (StatsTurn, StatsSummary, error) {
 	return s.refreshStats(ctx, every, statsPagePartitions, statsWriteQueues)
 }
 
 func (s *Store) refreshStats(ctx context.Context, every time.Duration, partitions, queues int) (turn StatsTurn, sum StatsSummary, err error) {
 	turn, err = s.statsTurn(ctx, "refresh stats", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
-		turn, err := statsDue(ctx, tx, statsRefreshPartition, every)
+		turn, err := statsDue(ctx, tx, statsRefreshJob, every)
 		if err != nil || turn.State != StatsDone {
 			return turn, err
 		}
@@ -73,14 +73,14 @@ func (s *Store) refreshStats(ctx context.Context, every time.Duration, partition
 	return turn, sum, err
 }
 
-// RefreshStatsNow does the same at once, in one call, without the lock and without
-// moving the clock (log_refresh_all_stats_v1), and returns the summary for the wire.
+// RefreshStatsNow refreshes immediately in one call, without the lock and without changing the
+// schedule (log_refresh_all_stats_v1). It returns the summary for the HTTP response.
 func (s *Store) RefreshStatsNow(ctx context.Context) (RawJSON, error) {
 	return s.rawJSON(ctx, "refresh stats", `SELECT queen.log_refresh_all_stats_v1()`)
 }
 
-// statsTurn runs fn in a transaction that holds the lock of the reconciler; without
-// the lock it does nothing.
+// statsTurn runs fn in a transaction that holds the statistics lock. It does nothing if the lock is
+// taken.
 func (s *Store) statsTurn(ctx context.Context, name string, fn func(context.Context, pgx.Tx) (StatsTurn, error)) (turn StatsTurn, err error) {
 	err = s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
@@ -100,14 +100,14 @@ func (s *Store) statsTurn(ctx context.Context, name string, fn func(context.Cont
 	return turn, err
 }
 
-// statsDue asks the clock of a partition, in a statement of its own: the snapshot must
-// be younger than the lock.
-func statsDue(ctx context.Context, tx pgx.Tx, partition string, every time.Duration) (StatsTurn, error) {
+// statsDue checks a job's schedule. It is a separate statement because its snapshot must be taken
+// after the lock.
+func statsDue(ctx context.Context, tx pgx.Tx, job string, every time.Duration) (StatsTurn, error) {
 	if every <= 0 {
 		return StatsTurn{State: StatsDone}, nil
 	}
 	var since, wait int64 // milliseconds
-	err := tx.QueryRow(ctx, `SELECT r_since, r_wait FROM queen.log_stats_clock_v1($1, $2)`, partition, every.Milliseconds()).Scan(&since, &wait)
+	err := tx.QueryRow(ctx, `SELECT r_since, r_wait FROM queen.log_stats_clock_v1($1, $2)`, job, every.Milliseconds()).Scan(&since, &wait)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return StatsTurn{}, err
 	}
@@ -117,35 +117,35 @@ func statsDue(ctx context.Context, tx pgx.Tx, partition string, every time.Durat
 	return StatsTurn{State: StatsEarly, Since: time.Duration(since) * time.Millisecond, Wait: time.Duration(wait) * time.Millisecond}, nil
 }
 
-// statsBegan sets the clock of a partition to the start of this transaction.
-func statsBegan(ctx context.Context, tx pgx.Tx, partition string) error {
-	_, err := tx.Exec(ctx, `SELECT queen.log_stats_began_v1($1)`, partition)
+// statsBegan records the start of this transaction as the job's last run.
+func statsBegan(ctx context.Context, tx pgx.Tx, job string) error {
+	_, err := tx.Exec(ctx, `SELECT queen.log_stats_began_v1($1)`, job)
 	return err
 }
 
-// queueFigures is what the pages say of one queue.
-type queueFigures struct {
+// queueSums holds one queue's sums over all pages.
+type queueSums struct {
 	queue                                           uuid.UUID
 	partitions, total, pending, leased, deadLetters int64
 	oldest                                          *time.Time
 }
 
-// refreshStats reads everything first, so that the transaction neither holds a row
-// nor keeps the vacuum from anything while it reads, and writes then.
-func refreshStats(ctx context.Context, tx pgx.Tx, lanes, queues int) (StatsSummary, error) {
-	figures, err := statsFigures(ctx, tx, lanes)
+// refreshStats reads everything before it writes, so that the transaction holds no row locks and
+// does not hold back vacuum while it reads.
+func refreshStats(ctx context.Context, tx pgx.Tx, partitions, queues int) (StatsSummary, error) {
+	queueStats, err := sumPages(ctx, tx, partitions)
 	if err != nil {
 		return StatsSummary{}, err
 	}
 	var written, partitions int64
-	for chunk := range slices.Chunk(figures, queues) {
-		n, err := writeFigures(ctx, tx, chunk)
+	for chunk := range slices.Chunk(queueStats, queues) {
+		n, err := writeSums(ctx, tx, chunk)
 		if err != nil {
 			return StatsSummary{}, err
 		}
 		written += n
 	}
-	for _, f := range figures {
+	for _, f := range queueStats {
 		partitions += f.partitions
 	}
 	var doc []byte
@@ -156,29 +156,29 @@ func refreshStats(ctx context.Context, tx pgx.Tx, lanes, queues int) (StatsSumma
 	if err := json.Unmarshal(doc, &sum); err != nil {
 		return StatsSummary{}, fmt.Errorf("%w: %w", errAnswer, err)
 	}
-	return sum, statsBegan(ctx, tx, statsRefreshPartition)
+	return sum, statsBegan(ctx, tx, statsRefreshJob)
 }
 
-// statsFigures adds up all pages: every queue, ascending by id.
-func statsFigures(ctx context.Context, tx pgx.Tx, partitions int) ([]*queueFigures, error) {
+// sumPages reads all pages and returns the sums of every queue, by ascending id.
+func sumPages(ctx context.Context, tx pgx.Tx, partitions int) ([]*queueSums, error) {
 	ids, err := statsQueues(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
-	byQueue := make(map[uuid.UUID]*queueFigures, len(ids))
+	byQueue := make(map[uuid.UUID]*queueSums, len(ids))
 	for _, id := range ids {
-		byQueue[id] = &queueFigures{queue: id}
+		byQueue[id] = &queueSums{queue: id}
 	}
 	for next := new(uuid.UUID); next != nil; {
 		if next, err = addPage(ctx, tx, *next, partitions, byQueue); err != nil {
 			return nil, err
 		}
 	}
-	all := make([]*queueFigures, 0, len(byQueue))
+	all := make([]*queueSums, 0, len(byQueue))
 	for _, f := range byQueue {
 		all = append(all, f)
 	}
-	slices.SortFunc(all, func(a, b *queueFigures) int { return bytes.Compare(a.queue[:], b.queue[:]) })
+	slices.SortFunc(all, func(a, b *queueSums) int { return bytes.Compare(a.queue[:], b.queue[:]) })
 	return all, nil
 }
 
@@ -186,19 +186,19 @@ func statsQueues(ctx context.Context, tx pgx.Tx) (ids []uuid.UUID, err error) {
 	return ids, tx.QueryRow(ctx, `SELECT queen.log_stats_queues_v1()`).Scan(&ids)
 }
 
-// addPage adds the figures of one page of partitions, and returns where the next
-// one begins, nil behind the last.
-func addPage(ctx context.Context, tx pgx.Tx, first uuid.UUID, partitions int, sums map[uuid.UUID]*queueFigures) (next *uuid.UUID, err error) {
+// addPage adds one page of partitions to sums. next is where the following page starts, or nil
+// after the last.
+func addPage(ctx context.Context, tx pgx.Tx, first uuid.UUID, partitions int, sums map[uuid.UUID]*queueSums) (next *uuid.UUID, err error) {
 	rows, err := tx.Query(ctx, `SELECT r_queue, r_partitions, r_total, r_pending, r_leased, r_dead_letter, r_oldest, r_next
 		FROM queen.log_stats_page_v1($1, $2)`, first, partitions)
 	if err != nil {
 		return nil, err
 	}
-	var p queueFigures
+	var p queueSums
 	_, err = pgx.ForEachRow(rows, []any{&p.queue, &p.partitions, &p.total, &p.pending, &p.leased, &p.deadLetters, &p.oldest, &next}, func() error {
 		sum, ok := sums[p.queue]
 		if !ok { // created since the queues were listed
-			sum = &queueFigures{queue: p.queue}
+			sum = &queueSums{queue: p.queue}
 			sums[p.queue] = sum
 		}
 		sum.add(p)
@@ -207,7 +207,7 @@ func addPage(ctx context.Context, tx pgx.Tx, first uuid.UUID, partitions int, su
 	return next, err
 }
 
-func (f *queueFigures) add(p queueFigures) {
+func (f *queueSums) add(p queueSums) {
 	f.partitions += p.partitions
 	f.total += p.total
 	f.pending += p.pending
@@ -218,21 +218,21 @@ func (f *queueFigures) add(p queueFigures) {
 	}
 }
 
-// writeFigures writes the rows of some queues and returns how many there were.
-func writeFigures(ctx context.Context, tx pgx.Tx, chunk []*queueFigures) (written int64, err error) {
+// writeSums writes the statistics rows of some queues and returns how many it wrote.
+func writeSums(ctx context.Context, tx pgx.Tx, chunk []*queueSums) (written int64, err error) {
 	err = tx.QueryRow(ctx, `SELECT queen.log_stats_write_v1($1, $2, $3, $4, $5, $6, $7)`,
-		values(chunk, func(f *queueFigures) uuid.UUID { return f.queue }),
-		values(chunk, func(f *queueFigures) int64 { return f.partitions }),
-		values(chunk, func(f *queueFigures) int64 { return f.total }),
-		values(chunk, func(f *queueFigures) int64 { return f.pending }),
-		values(chunk, func(f *queueFigures) int64 { return f.leased }),
-		values(chunk, func(f *queueFigures) int64 { return f.deadLetters }),
-		values(chunk, func(f *queueFigures) *time.Time { return f.oldest }),
+		values(chunk, func(f *queueSums) uuid.UUID { return f.queue }),
+		values(chunk, func(f *queueSums) int64 { return f.partitions }),
+		values(chunk, func(f *queueSums) int64 { return f.total }),
+		values(chunk, func(f *queueSums) int64 { return f.pending }),
+		values(chunk, func(f *queueSums) int64 { return f.leased }),
+		values(chunk, func(f *queueSums) int64 { return f.deadLetters }),
+		values(chunk, func(f *queueSums) *time.Time { return f.oldest }),
 	).Scan(&written)
 	return written, err
 }
 
-// values is one member of all rows.
+// values extracts one field from every row.
 func values[R, V any](rows []R, value func(R) V) []V {
 	out := make([]V, len(rows))
 	for i, r := range rows {

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// layRandom makes partitions in random states over several queues: some consumed,
-// some in part, with holes at the head, with and without watermarks and groups.
-func (b *bench) layRandom(queues, partitions int) {
+// insertRandomPartitions creates partitions in random states across several queues: fully or partly consumed,
+// with gaps at the start, and with or without watermarks and groups.
+func (b *bench) insertRandomPartitions(queues, partitions int) {
 	b.t.Helper()
 	for q := range queues {
 		queue := "q" + strconv.Itoa(q)
@@ -37,19 +37,19 @@ func (b *bench) layRandom(queues, partitions int) {
 		SELECT p.id, 'a', 0 FROM queen.log_partitions AS p, generate_series(1, 3) WHERE random() < 0.1`)
 }
 
-// requireStatsAreExact compares every row of a queue with the live figures of its
-// partitions, one by one, and with a look at every segment.
+// requireStatsAreExact compares every queue's stored statistics with the live statistics of its
+// partitions and with a scan of all segments.
 func (b *bench) requireStatsAreExact() {
 	b.t.Helper()
 	var wrong, queues int64
 	b.one([]any{&queues, &wrong}, `
 		SELECT count(*), count(*) FILTER (WHERE (s.child_count, s.total_messages, s.pending_messages, s.dead_letter_messages,
 				s.processing_messages, s.completed_messages, s.oldest_pending_at) IS DISTINCT FROM
-			(l.lanes, l.total, l.pending, l.dead, least(l.leased, l.pending), greatest(l.total - l.pending - l.dead, 0), l.oldest))
+			(l.partitions, l.total, l.pending, l.dead, least(l.leased, l.pending), greatest(l.total - l.pending - l.dead, 0), l.oldest))
 		FROM queen.queues AS q
 		LEFT JOIN queen.stats AS s ON s.queue_id = q.id AND s.stat_type = 'queue'
 		CROSS JOIN LATERAL (
-			SELECT count(*) AS lanes, coalesce(sum(f.r_total), 0)::bigint AS total, coalesce(sum(f.r_pending), 0)::bigint AS pending,
+			SELECT count(*) AS partitions, coalesce(sum(f.r_total), 0)::bigint AS total, coalesce(sum(f.r_pending), 0)::bigint AS pending,
 				coalesce(sum(f.r_dead_letter), 0)::bigint AS dead,
 				min(queen.log_oldest_pending_at_v1(f.r_id, f.r_wanted)) FILTER (WHERE f.r_pending > 0) AS oldest,
 				coalesce(sum((SELECT sum(k.batch_end - k.committed) FROM queen.log_consumers AS k
@@ -63,7 +63,7 @@ func (b *bench) requireStatsAreExact() {
 func TestPagesAddUpExactly(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.layRandom(12, 120)
+	b.insertRandomPartitions(12, 120)
 	for _, page := range []int{1, 7, 100, 100_000} {
 		b.exec(`DELETE FROM queen.stats`)
 		_, _, err := b.store.RefreshStatsPaged(t.Context(), 0, page, max(page/10, 1))
@@ -76,8 +76,8 @@ func TestPagesAddUpExactly(t *testing.T) {
 	b.requireStatsAreExact()
 }
 
-// TestAPageReadsFewSegments counts what a page reads of the segments, on a session that
-// used the function while the tables were empty.
+// This counts the segments that a page reads, on a session that first called the function while the
+// tables were empty.
 func TestAPageReadsFewSegments(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -105,7 +105,7 @@ func TestAPageReadsFewSegments(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	// A thousand partitions of ten segments, each an hour apart from the next.
+	// There are a thousand partitions of ten segments, created an hour apart.
 	b.configure("q", `{}`, false)
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, oldest_live_at)
 		SELECT q.id, 'p' || n, 9, now() - n * interval '1 hour' FROM queen.queues AS q, generate_series(1, 1000) AS n`)
@@ -122,7 +122,7 @@ func TestAPageReadsFewSegments(t *testing.T) {
 	}{
 		{"no cursor", `DELETE FROM queen.log_consumers`, oldestOf(0), 0},
 		{"all consumed", `INSERT INTO queen.log_consumers (partition_id, committed) SELECT id, 9 FROM queen.log_partitions`, nil, 0},
-		{"half consumed", `UPDATE queen.log_consumers SET committed = 4`, oldestOf(5), 16 + 1}, // one still has a watermark below what was found
+		{"half consumed", `UPDATE queen.log_consumers SET committed = 4`, oldestOf(5), 16 + 1}, // one more partition has a watermark below the best result
 		{"nothing consumed", `UPDATE queen.log_consumers SET committed = -1`, oldestOf(0), 0},
 	} {
 		b.exec(c.cursors)
@@ -132,7 +132,7 @@ func TestAPageReadsFewSegments(t *testing.T) {
 	}
 }
 
-// Of 2500 partitions that were consumed in part, any could have waited longest.
+// Any of 2500 partly consumed partitions could hold the oldest pending message.
 func TestAPageLooksUpABoundedNumberOfSegments(t *testing.T) {
 	t.Parallel()
 	const looks = 1000
@@ -153,8 +153,8 @@ func TestAPageLooksUpABoundedNumberOfSegments(t *testing.T) {
 	require.Equal(t, &want, b.lag("queue", b.queueID("q")).Oldest, "of those that were looked up")
 }
 
-// Of thirty partitions that were consumed in part, the last by its watermark has waited
-// longest.
+// Of thirty partly consumed partitions, the one with the latest watermark holds the oldest pending
+// message.
 func TestTheOldestMayHaveAHighWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -172,20 +172,20 @@ func TestTheOldestMayHaveAHighWatermark(t *testing.T) {
 	b.requireStatsAreExact()
 }
 
-// TestAWriteReadsTheRowsItWrites counts what the writing of ten queues out of a thousand
-// reads of the statistics, on a session that made its plans while there was one.
+// This counts the statistics rows read while writing ten queues out of a thousand, on a session
+// whose plans were made when there was one queue.
 func TestAWriteReadsTheRowsItWrites(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("first", `{}`, false)
-	b.refresh() // retained bytes are written where there are statistics already
+	b.refresh() // retained bytes are written only to existing rows
 	session, err := b.db.Session(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = session.Close(context.WithoutCancel(t.Context())) }()
-	const queues, chunk, reading = 1000, 10, 5 // a row may be read five times: looked at, locked, written
+	const queues, chunk, reading = 1000, 10, 5 // checking, locking and writing a row may read it five times
 	for name, call := range map[string]string{
-		"figures": `SELECT queen.log_stats_write_v1($1, $2, $2, $2, $2, $2, array_fill(NULL::timestamptz, ARRAY[cardinality($1::uuid[])]))`,
-		"bytes":   `SELECT queen.log_stats_bytes_write_v1($1, $2, $2)`,
+		"counts": `SELECT queen.log_stats_write_v1($1, $2, $2, $2, $2, $2, array_fill(NULL::timestamptz, ARRAY[cardinality($1::uuid[])]))`,
+		"bytes":  `SELECT queen.log_stats_bytes_write_v1($1, $2, $2)`,
 	} {
 		write := func() (read int64) {
 			var ids []uuid.UUID
@@ -205,7 +205,7 @@ func TestAWriteReadsTheRowsItWrites(t *testing.T) {
 			return read
 		}
 		b.exec(`DELETE FROM queen.queues WHERE name <> 'first'`)
-		for range 3 { // plans are made on one row
+		for range 3 { // cache the plans while there is one row
 			write()
 		}
 		b.exec(`INSERT INTO queen.queues (name) SELECT 'q' || n FROM generate_series(1, $1) AS n`, queues)

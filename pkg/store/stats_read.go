@@ -8,15 +8,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// StatusFilter selects queues. Zero values do not filter; a Limit of 0 is a
-// hundred.
+// StatusFilter selects queues. Zero values do not filter, and a zero Limit means 100.
 type StatusFilter struct {
 	Tenant                 uuid.UUID
 	Queue, Namespace, Task string
 	Limit, Offset          int
 }
 
-// StatusQueues lists queues with their reconciled figures (get_status_queues_v1).
+// StatusQueues lists queues with their refreshed statistics (get_status_queues_v1).
 func (s *Store) StatusQueues(ctx context.Context, f StatusFilter) (RawJSON, error) {
 	filters := map[string]any{
 		"_tenant": f.Tenant, "queue": f.Queue, "namespace": f.Namespace, "task": f.Task, "offset": f.Offset,
@@ -41,12 +40,12 @@ func (s *Store) Tasks(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	return s.rawJSON(ctx, "list tasks", `SELECT queen.get_tasks_v1($1)`, tenant)
 }
 
-// StatsOverview adds up the reconciled figures of a tenant (get_stats_overview_v1).
+// StatsOverview sums a tenant's refreshed statistics (get_stats_overview_v1).
 func (s *Store) StatsOverview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	return s.rawJSON(ctx, "read the statistics", `SELECT queen.get_stats_overview_v1($1)`, tenant)
 }
 
-// Overview is the overview of a tenant: of the whole installation for the default one
+// Overview returns a tenant's overview, which for the default tenant covers the whole installation
 // (get_overview_v1).
 func (s *Store) Overview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
 	return s.rawJSON(ctx, "read the overview", `SELECT queen.get_overview_v1($1)`, tenant)

@@ -8,19 +8,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// RetainedBytes is one walk over all segments that measures what every queue
-// retains. Each step is a short transaction under the lock of the stats reconciler. A
-// step that fails leaves the walk where it was. Not safe for concurrent use.
+// RetainedBytes is one scan over all segments that measures the bytes each queue retains. Each step
+// is a short transaction under the statistics lock, and a failed step can be retried. It is not
+// safe for concurrent use.
 type RetainedBytes struct {
 	store    *Store
 	page     int
 	position segmentKey
-	walked   bool
+	scanned  bool
 	sums     map[uuid.UUID]*retained
 	unsaved  []uuid.UUID // queues whose sums are still to be written, ascending
 }
 
-// segmentKey is a place in the order of all segments.
+// segmentKey is a position in the primary key order of all segments.
 type segmentKey struct {
 	partition uuid.UUID
 	base      int64
@@ -28,16 +28,15 @@ type segmentKey struct {
 
 type retained struct{ segments, bytes int64 }
 
-// BeginRetainedBytes starts a walk when one is due: every after the start of the
-// last, whichever replica made it. The walk counts as made from now on, so that
-// another replica does not repeat it when this one fails.
+// BeginRetainedBytes starts a scan if every has passed since any replica last started one. The scan
+// is recorded as started immediately, so other replicas do not repeat it even if this one fails.
 func (s *Store) BeginRetainedBytes(ctx context.Context, every time.Duration) (*RetainedBytes, StatsTurn, error) {
 	return s.beginRetainedBytes(ctx, every, statsPageSegments)
 }
 
 func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, page int) (walk *RetainedBytes, turn StatsTurn, err error) {
 	turn, err = s.statsTurn(ctx, "begin to measure the retained bytes", func(ctx context.Context, tx pgx.Tx) (StatsTurn, error) {
-		turn, err := statsDue(ctx, tx, statsRetainedPartition, every)
+		turn, err := statsDue(ctx, tx, statsRetainedJob, every)
 		if err != nil || turn.State != StatsDone {
 			return turn, err
 		}
@@ -49,7 +48,7 @@ func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, pag
 		for _, id := range ids {
 			walk.sums[id] = &retained{}
 		}
-		return turn, statsBegan(ctx, tx, statsRetainedPartition)
+		return turn, statsBegan(ctx, tx, statsRetainedJob)
 	})
 	if err != nil || turn.State != StatsDone {
 		return nil, turn, err
@@ -57,13 +56,13 @@ func (s *Store) beginRetainedBytes(ctx context.Context, every time.Duration, pag
 	return walk, turn, nil
 }
 
-// Finished tells that everything is measured and written.
-func (w *RetainedBytes) Finished() bool { return w.walked && len(w.unsaved) == 0 }
+// Finished reports whether all segments are measured and all sums written.
+func (w *RetainedBytes) Finished() bool { return w.scanned && len(w.unsaved) == 0 }
 
-// Step measures one more page of segments or, behind the last one, writes the sums
-// of some queues. StatsBusy means that nothing was done.
+// Step measures the next page of segments or, after the last page, writes the sums of some queues.
+// StatsBusy means that nothing was done.
 func (w *RetainedBytes) Step(ctx context.Context) (StatsTurn, error) {
-	if !w.walked {
+	if !w.scanned {
 		return w.measure(ctx)
 	}
 	return w.save(ctx)
@@ -78,22 +77,22 @@ func (w *RetainedBytes) measure(ctx context.Context) (StatsTurn, error) {
 	if err != nil || turn.State != StatsDone {
 		return turn, err
 	}
-	w.walked = true
+	w.scanned = true
 	for _, row := range page {
-		// A queue that was created since has no place yet: it waits for the next walk.
+		// A queue created after the scan started is left for the next scan.
 		if sum, ok := w.sums[row.queue]; ok {
 			sum.segments += row.segments
 			sum.bytes += row.bytes
 		}
 		if row.partition != nil {
-			w.position, w.walked = segmentKey{*row.partition, *row.base}, false
+			w.position, w.scanned = segmentKey{*row.partition, *row.base}, false
 		}
 	}
 	return turn, nil
 }
 
-// retainedRow is what a page holds of one queue. partition and base are the last
-// key of the page, nil at the end of all segments.
+// retainedRow holds one queue's sums for a page. partition and base are the last key of the page,
+// or nil on the last page.
 type retainedRow struct {
 	queue           uuid.UUID
 	segments, bytes int64

@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// measure walks over all segments, one or two a page.
+// measure scans all segments with the given page size and returns the number of steps.
 func (b *bench) measure(page int) (steps int) {
 	b.t.Helper()
 	walk, turn, err := b.store.BeginRetainedBytesPaged(b.t.Context(), 0, page)
@@ -41,7 +41,7 @@ func TestRetainedBytesAreMeasuredPerQueue(t *testing.T) {
 	small := fresh("n.q", "r", 3)
 	small.Blob = []byte("seven..")
 	b.push(large, small)
-	b.push(fresh("n.q", "p", 1), fresh("n.r", "p", 1)) // of a byte each
+	b.push(fresh("n.q", "p", 1), fresh("n.r", "p", 1)) // one byte each
 	b.refresh()
 
 	var before, after string
@@ -89,7 +89,7 @@ func TestMeasuringReadsNoBlob(t *testing.T) {
 	require.NoError(t, tx.Rollback(t.Context()))
 }
 
-func TestAWalkIsDueOnceForAllReplicas(t *testing.T) {
+func TestRetainedBytesScanIsDueOnceForAllReplicas(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.queued(segment("q", "p", 1))
@@ -110,7 +110,7 @@ func TestAWalkIsDueOnceForAllReplicas(t *testing.T) {
 	require.Equal(t, store.StatsDone, turn.State)
 }
 
-func TestAWalkGoesOnAfterABusyOrFailedStep(t *testing.T) {
+func TestRetainedBytesScanResumesAfterBusyOrFailedStep(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.push(segment("q", "p", 1), segment("q", "r", 1))

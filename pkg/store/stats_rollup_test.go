@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// rows lists the keys of one kind of row.
+// keys lists the keys of the statistics rows of one kind.
 func (b *bench) keys(kind string) (keys []string) {
 	b.t.Helper()
 	b.one([]any{&keys}, `SELECT coalesce(array_agg(stat_key ORDER BY stat_key), '{}') FROM queen.stats WHERE stat_type = $1`, kind)
@@ -29,12 +29,12 @@ func TestRollupsAddUpTheQueuesOfEachTenant(t *testing.T) {
 	sum := b.refresh()
 	require.Equal(t, []int64{4, 4, 3, 4}, []int64{sum.Queues, sum.Partitions, sum.Namespaces, sum.Tasks})
 	ours := store.DefaultTenant().String()
-	require.Equal(t, figures{Children: 2, Total: 6, Pending: 5, Completed: 1}, b.figures("namespace", ours+":n"))
-	require.Equal(t, figures{Children: 1}, b.figures("namespace", ours+":"), "a queue without a label")
-	require.Equal(t, figures{Children: 1, Total: 1, Pending: 1}, b.figures("namespace", other.String()+":n"))
-	require.Equal(t, figures{Children: 1, Total: 4, Pending: 4}, b.figures("task", ours+":t"))
-	require.Equal(t, figures{Children: 1, Total: 2, Pending: 1, Completed: 1}, b.figures("task", ours+":u"))
-	require.Equal(t, figures{Children: 4, Total: 7, Pending: 6, Completed: 1}, b.figures("system", "global"), "children are partitions")
+	require.Equal(t, counts{Children: 2, Total: 6, Pending: 5, Completed: 1}, b.counts("namespace", ours+":n"))
+	require.Equal(t, counts{Children: 1}, b.counts("namespace", ours+":"), "a queue without a label")
+	require.Equal(t, counts{Children: 1, Total: 1, Pending: 1}, b.counts("namespace", other.String()+":n"))
+	require.Equal(t, counts{Children: 1, Total: 4, Pending: 4}, b.counts("task", ours+":t"))
+	require.Equal(t, counts{Children: 1, Total: 2, Pending: 1, Completed: 1}, b.counts("task", ours+":u"))
+	require.Equal(t, counts{Children: 4, Total: 7, Pending: 6, Completed: 1}, b.counts("system", "global"), "children are partitions")
 
 	var tenant, namespace string
 	b.one([]any{&tenant, &namespace}, `SELECT tenant_id::text, namespace FROM queen.stats WHERE stat_key = $1 AND stat_type = 'namespace'`, other.String()+":n")
@@ -44,7 +44,7 @@ func TestRollupsAddUpTheQueuesOfEachTenant(t *testing.T) {
 	require.Equal(t, []int64{2, 1, 1, 4}, []int64{avg, median, low, high}, "of the queues that have something pending")
 }
 
-func TestRollupsOfVanishedLabelsGo(t *testing.T) {
+func TestRollupsOfUnusedLabelsAreDeleted(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ours := store.DefaultTenant().String()
@@ -66,12 +66,12 @@ func TestRollupsOfVanishedLabelsGo(t *testing.T) {
 	require.NoError(t, err)
 	b.refresh()
 	require.Empty(t, append(b.keys("namespace"), b.keys("task")...))
-	require.Equal(t, figures{}, b.figures("system", "global"))
+	require.Equal(t, counts{}, b.counts("system", "global"))
 }
 
-// A queue that leaves takes its previous values with it: what is left has no
-// rate below or above its own.
-func TestADeletedQueueMakesNoRate(t *testing.T) {
+// A deleted queue's previous values are dropped with it, so the deletion does not distort the rate
+// of the remaining queues.
+func TestDeletedQueueDoesNotAffectRates(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.push(segment("n.a", "p", 0, 1, 2), segment("n.b", "p", 0))
@@ -85,7 +85,7 @@ func TestADeletedQueueMakesNoRate(t *testing.T) {
 	require.Equal(t, []int64{3, 1}, []int64{total, before})
 }
 
-func TestReadersShowWhatWasReconciled(t *testing.T) {
+func TestReadersShowRefreshedStatistics(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	read := func(doc []byte, err error) map[string]any {
@@ -109,7 +109,7 @@ func TestReadersShowWhatWasReconciled(t *testing.T) {
 	}
 	require.Equal(t, -1.0, read(b.store.StatsOverview(t.Context(), store.DefaultTenant()))["statsAge"], "never reconciled")
 
-	b.layFigures("n.t")
+	b.insertStatsFixture("n.t")
 	b.configure("m", `{"namespace": "n", "task": "u"}`, false)
 	zero := map[string]any{"total": 0.0, "pending": 0.0, "processing": 0.0, "completed": 0.0, "deadLetter": 0.0}
 	_, first := list(store.StatusFilter{})

@@ -10,12 +10,12 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// figures is a row of queen.stats as a test compares it.
-type figures struct {
+// counts holds the message counts of a queen.stats row.
+type counts struct {
 	Children, Total, Pending, Processing, Completed, DeadLetter int64
 }
 
-func (b *bench) figures(kind, key string) (f figures) {
+func (b *bench) counts(kind, key string) (f counts) {
 	b.t.Helper()
 	b.one([]any{&f.Children, &f.Total, &f.Pending, &f.Processing, &f.Completed, &f.DeadLetter},
 		`SELECT child_count, total_messages, pending_messages, processing_messages, completed_messages, dead_letter_messages
@@ -23,7 +23,7 @@ func (b *bench) figures(kind, key string) (f figures) {
 	return f
 }
 
-// lag is how far a row of queen.stats is behind.
+// lag holds the lag columns of a queen.stats row.
 type lag struct {
 	AvgSeconds, MaxSeconds float64
 	AvgOffsets, MaxOffsets int64
@@ -49,7 +49,7 @@ func (b *bench) queueIDOf(tenant uuid.UUID, queue string) (id string) {
 	return id
 }
 
-// refresh refreshes the statistics, in pages so small that everything is on several.
+// refresh refreshes the statistics with pages small enough that there are always several.
 func (b *bench) refresh() store.StatsSummary {
 	b.t.Helper()
 	turn, sum, err := b.store.RefreshStatsPaged(b.t.Context(), 0, 2, 2)
@@ -58,10 +58,10 @@ func (b *bench) refresh() store.StatsSummary {
 	return sum
 }
 
-// layFigures makes a queue of two partitions. busy has ten messages of which two are
-// deleted, one dead letter, and three groups: one at 3 with a lease of two, one at 6
-// whose lease has ended, and a forgotten pop without a group. idle is consumed.
-func (b *bench) layFigures(queue string) (busy uuid.UUID) {
+// insertStatsFixture creates a queue with the partitions busy and idle. idle is fully consumed. busy has
+// ten messages, of which two are deleted, and one dead letter. It has three cursors: one at 3 with
+// a lease of two, one at 6 with an expired lease, and a stray queue-mode cursor.
+func (b *bench) insertStatsFixture(queue string) (busy uuid.UUID) {
 	b.t.Helper()
 	for id := range uint64(5) {
 		busy = b.queued(segment(queue, "busy", 2*id, 2*id+1)).PartitionID
@@ -79,18 +79,19 @@ func (b *bench) layFigures(queue string) (busy uuid.UUID) {
 func TestRefreshCountsByWatermarks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.layFigures("q")
+	b.insertStatsFixture("q")
 	b.configure("empty", `{}`, false)
 
 	sum := b.refresh()
 	require.WithinDuration(t, time.Now(), sum.RefreshedAt, time.Hour)
 	sum.RefreshedAt = time.Time{}
 	require.Equal(t, store.StatsSummary{Queues: 2, Partitions: 2, Namespaces: 2, Tasks: 1}, sum)
-	// busy: 8 retained, the slow group has 4 to 9 before it; idle: 1 retained, consumed.
-	want := figures{Children: 2, Total: 9, Pending: 6, Processing: 2, Completed: 2, DeadLetter: 1}
-	require.Equal(t, want, b.figures("queue", b.queueID("q")))
-	require.Equal(t, figures{}, b.figures("queue", b.queueID("empty")))
-	require.Equal(t, want, b.figures("system", "global"))
+	// busy retains 8 messages, of which offsets 4 to 9 are pending. idle retains 1, which is
+	// consumed.
+	want := counts{Children: 2, Total: 9, Pending: 6, Processing: 2, Completed: 2, DeadLetter: 1}
+	require.Equal(t, want, b.counts("queue", b.queueID("q")))
+	require.Equal(t, counts{}, b.counts("queue", b.queueID("empty")))
+	require.Equal(t, want, b.counts("system", "global"))
 }
 
 func TestRefreshNowIsTheSameInOneCall(t *testing.T) {
@@ -99,9 +100,9 @@ func TestRefreshNowIsTheSameInOneCall(t *testing.T) {
 	doc, err := b.store.RefreshStatsNow(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, 0.0, object(t, doc)["namespaces"], "nothing is no error")
-	require.Equal(t, figures{}, b.figures("system", "global"))
+	require.Equal(t, counts{}, b.counts("system", "global"))
 
-	b.layFigures("q")
+	b.insertStatsFixture("q")
 	doc, err = b.store.RefreshStatsNow(t.Context())
 	require.NoError(t, err)
 	out := object(t, doc)
@@ -110,11 +111,11 @@ func TestRefreshNowIsTheSameInOneCall(t *testing.T) {
 	require.Equal(t, map[string]any{
 		"engine": "segments", "queuesUpdated": 1.0, "segPartitions": 2.0, "namespaces": 1.0, "tasks": 1.0, "system": 1.0,
 	}, out)
-	require.Equal(t, figures{Children: 2, Total: 9, Pending: 6, Processing: 2, Completed: 2, DeadLetter: 1}, b.figures("queue", b.queueID("q")))
+	require.Equal(t, counts{Children: 2, Total: 9, Pending: 6, Processing: 2, Completed: 2, DeadLetter: 1}, b.counts("queue", b.queueID("q")))
 }
 
-// Both limits hold for the queue as a whole: partition a has a lease of six over
-// two pending messages, c more dead letters than messages that are through.
+// Both limits apply to the queue as a whole. Partition a has a lease of six but two pending
+// messages, and c has more dead letters than consumed messages.
 func TestProcessingIsCappedAndCompletedFlooredPerQueue(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -125,13 +126,13 @@ func TestProcessingIsCappedAndCompletedFlooredPerQueue(t *testing.T) {
 	b.cursorAt(c, group, 0)
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g', n FROM generate_series(1, 2) AS n`, c)
 	b.refresh()
-	// Completed: 2 of a and 1 of c less 2 dead letters; by partition it would be 2.
-	require.Equal(t, figures{Children: 3, Total: 8, Pending: 5, Processing: 5, Completed: 1, DeadLetter: 2}, b.figures("queue", b.queueID("q")))
+	// Completed is 2 from a plus 1 from c minus 2 dead letters. Per partition it would be 2.
+	require.Equal(t, counts{Children: 3, Total: 8, Pending: 5, Processing: 5, Completed: 1, DeadLetter: 2}, b.counts("queue", b.queueID("q")))
 
 	b.exec(`INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset") SELECT $1, 'g', n FROM generate_series(3, 6) AS n`, c)
 	b.expireLease(a, group)
 	b.refresh()
-	require.Equal(t, figures{Children: 3, Total: 8, Pending: 5, DeadLetter: 6}, b.figures("queue", b.queueID("q")))
+	require.Equal(t, counts{Children: 3, Total: 8, Pending: 5, DeadLetter: 6}, b.counts("queue", b.queueID("q")))
 }
 
 func TestRefreshMeasuresTheLag(t *testing.T) {

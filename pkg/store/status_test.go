@@ -51,7 +51,7 @@ func TestStatusReadsTenThousandDeadLettersAtMost(t *testing.T) {
 	b.exec(add, "new", 1)
 	require.Equal(t, []any{10001.0, 10000.0, true, []any{errorCount("old", 9999), errorCount("new", 1)}}, summary())
 	b.exec(`INSERT INTO queen.stats (stat_type, stat_key, dead_letter_messages) VALUES ('system', 'global', 1000000)`)
-	require.Equal(t, 1000000.0, b.deadLetterSummary()["currentMessages"], "the reconciled number stands in")
+	require.Equal(t, 1000000.0, b.deadLetterSummary()["currentMessages"], "the refreshed count is used")
 }
 
 func TestStatusReadsEightMiBOfErrorsAtMost(t *testing.T) {

@@ -14,21 +14,20 @@ type Store struct {
 	db *pgdb.DB
 }
 
-// New returns a Store over db, which stays the caller's to close.
+// New returns a Store that uses db. The caller remains responsible for closing db.
 func New(db *pgdb.DB) *Store { return &Store{db: db} }
 
-// scanOne runs a call that answers exactly one row and reads it into dest.
-// The error, pgx.ErrNoRows included, carries name.
+// scanOne runs a call that returns exactly one row and scans it into dest. Every error, including
+// pgx.ErrNoRows, is wrapped with name.
 func (s *Store) scanOne(ctx context.Context, name, call string, args []any, dest ...any) error {
 	return s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, call, args...).Scan(dest...)
 	})
 }
 
-// rawJSON runs a call that answers one JSON value and returns its bytes, which
-// the wire passes through.
+// rawJSON runs a call that returns one JSON value and returns its bytes unparsed.
 func (s *Store) rawJSON(ctx context.Context, name, call string, args ...any) (RawJSON, error) {
-	var out []byte // as RawJSON it would be parsed first
+	var out []byte // scanning into RawJSON would parse the value first
 	if err := s.scanOne(ctx, name, call, args, &out); err != nil {
 		return nil, err
 	}

@@ -11,36 +11,36 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// TimersRefused is a call of timer operations that was refused for what it asked.
-// Nothing was written.
+// TimersRefused is the error of timer operations that were rejected as invalid. Nothing was
+// written.
 //
-//nolint:errname // it is an answer, named for what became of the call
+//nolint:errname // the name is released
 type TimersRefused struct {
 	Text  string // names the operation and what is wrong with it
-	Hint  string // what is right, or nothing
+	Hint  string // describes valid input; may be empty
 	cause error
 }
 
 // Error implements error.
 func (e *TimersRefused) Error() string { return e.Text }
 
-// Unwrap gives the error of the database.
+// Unwrap returns the database error.
 func (e *TimersRefused) Unwrap() error { return e.cause }
 
 // TimersApplied is the outcome of timer operations.
 type TimersApplied struct {
 	Results RawJSON // an array, by position
-	// Next is the earliest instant for which a timer was scheduled; zero when none
-	// was. A sweeper wants to know.
+	// Next is the earliest delivery time among the scheduled timers, or zero if there are none. The
+	// broker uses it to wake a sweeper.
 	Next time.Time
-	// Statuses are those of the results, by position: scheduled, rescheduled,
-	// cancelled, absent or too_late.
+	// Statuses holds the status of each result: scheduled, rescheduled, cancelled, absent or
+	// too_late.
 	Statuses []string
 }
 
-// TimersApply schedules, reschedules and cancels timers of one tenant, all of it or
-// nothing (log_timers_apply_v1). ops is a JSON array; producerSub is who asks, "" for
-// nobody. What the call is refused for comes back as *TimersRefused.
+// TimersApply atomically schedules, reschedules and cancels one tenant's timers
+// (log_timers_apply_v1). ops is a JSON array, and producerSub is the authenticated caller or "".
+// Invalid operations return *TimersRefused.
 func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (TimersApplied, error) {
 	text, err := s.rawJSON(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []byte(ops), tenant, producerSub)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub s
 	return timersApplied(text)
 }
 
-// timersApplied looks for the statuses and the earliest delivery in the results.
+// timersApplied extracts the statuses and the earliest delivery time from the results.
 func timersApplied(text []byte) (TimersApplied, error) {
 	var results []struct {
 		Status    string    `json:"status"`
@@ -68,14 +68,13 @@ func timersApplied(text []byte) (TimersApplied, error) {
 	return out, nil
 }
 
-// timersError gives a refusal of timer operations its form, and leaves other errors
-// as they are.
+// timersError converts a validation error to *TimersRefused and returns other errors unchanged.
 func timersError(err error) error {
 	var pg *pgconn.PgError
 	switch {
 	case !errors.As(err, &pg):
 		return err
-	case pg.Code == "22023": // ours, and that of the base64 decoder
+	case pg.Code == "22023": // raised by the procedure or by the base64 decoder
 		return &TimersRefused{Text: pg.Message, Hint: pg.Hint, cause: err}
 	case rejectedByJSONB(err):
 		return &TimersRefused{Text: "QTIMER the operations cannot be read as JSON: " + pg.Message, cause: err}
@@ -83,14 +82,14 @@ func timersError(err error) error {
 	return err
 }
 
-// TimerPeek is one timer with its payload; a miss has "found" false
-// (log_timers_peek_v1).
+// TimerPeek returns one timer with its payload (log_timers_peek_v1). If there is none, "found" is
+// false.
 func (s *Store) TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (RawJSON, error) {
 	return s.rawJSON(ctx, "peek timer", `SELECT queen.log_timers_peek_v1($1, $2, $3)`, tenant, queue, key)
 }
 
-// TimersList is one page of the timers of a queue in the order of their keys, without
-// payloads (log_timers_list_v1). A zero limit is the usual one of 100.
+// TimersList returns one page of a queue's timers in key order, without payloads
+// (log_timers_list_v1). A zero limit means 100.
 func (s *Store) TimersList(ctx context.Context, tenant uuid.UUID, queue, after string, limit int) (RawJSON, error) {
 	var rows *int
 	if limit != 0 {

@@ -13,9 +13,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkTimersDrain claims and fires a backlog of due timers, spread over a hundred
-// partitions, by claims of several lengths. The processor time is that of the session on the
-// server, which has to run on this machine.
+// BenchmarkTimersDrain claims and fires a backlog of due timers over a hundred partitions, with
+// several claim sizes. It reports the processor time of the server session, so the server must run
+// on this machine.
 func BenchmarkTimersDrain(b *testing.B) {
 	for _, claim := range []int{200, 1000} {
 		b.Run(fmt.Sprintf("claims of %d", claim), func(b *testing.B) { benchmarkDrain(b, 20_000, claim) })
@@ -23,7 +23,7 @@ func BenchmarkTimersDrain(b *testing.B) {
 }
 
 func benchmarkDrain(b *testing.B, timers, claim int) {
-	db := pgtest.New(b) // used by one after the other, which is one session
+	db := pgtest.New(b) // calls are sequential, so they share one session
 	st := store.New(db)
 	var pid uint32
 	do := func(sql string, args ...any) {
@@ -38,7 +38,7 @@ func benchmarkDrain(b *testing.B, timers, claim int) {
 	drained := 0
 	for b.Loop() {
 		do(`INSERT INTO queen.log_timers (queue, timer_key, "partition", deliver_at, txn, message_id, payload)
-			SELECT 'q', 'order-' || g, 'lane-' || g % 100, now() - INTERVAL '1 second' + g * INTERVAL '1 us', 'txn-' || g, gen_random_uuid(),
+			SELECT 'q', 'order-' || g, 'partition-' || g % 100, now() - INTERVAL '1 second' + g * INTERVAL '1 us', 'txn-' || g, gen_random_uuid(),
 				convert_to(repeat('x', 200), 'UTF8') FROM generate_series(1, $1::int) AS g`, timers)
 		do(`VACUUM ANALYZE queen.log_timers`)
 		for left := timers; left > 0; {

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What a crash may take along is not waited for; what was delivered is.
-func TestTheStepsOfASweeperThatWaitForTheDisk(t *testing.T) {
+// Steps that can be repeated after a crash commit asynchronously. Deliveries wait for the disk.
+func TestWhichSweeperStepsCommitSynchronously(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const shards = `ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g)`

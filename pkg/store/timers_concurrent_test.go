@@ -16,8 +16,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// whileRunning runs fn while the transaction of a statement is open, and lets it commit
-// once somebody waits for it.
+// whileRunning runs fn while the statement's transaction is open, and commits it once another
+// session waits for it.
 func (b *bench) whileRunning(statement string, fn func()) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -31,7 +31,7 @@ func (b *bench) whileRunning(statement string, fn func()) {
 	}))
 }
 
-// inside runs fn while the transaction of a statement is open.
+// inside runs fn while the statement's transaction is open.
 func (b *bench) inside(statement string, fn func()) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -45,8 +45,8 @@ func (b *bench) inside(statement string, fn func()) {
 
 const claimAll = `SELECT count(*) FROM queen.log_timers_claim_v1(ARRAY(SELECT g::smallint FROM generate_series(0, 63) AS g), NULL, 60000, 1000)`
 
-// A claim passes over what another one has in hand, and what a request has.
-func TestTimersClaimWaitsForNobody(t *testing.T) {
+// A claim skips timers that another claim or a request has locked.
+func TestTimersClaimSkipsLockedRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for i := range 30 {
@@ -65,8 +65,8 @@ func TestTimersClaimWaitsForNobody(t *testing.T) {
 	b.inside(claimAll, func() { require.Empty(t, b.claim(1000), "all of it is in other hands") })
 }
 
-// Of several claims at a time each takes what the others have not, the earliest first.
-func TestTimersClaimsAtATime(t *testing.T) {
+// Concurrent claims take disjoint sets of timers, earliest first.
+func TestTimersConcurrentClaimsAreDisjoint(t *testing.T) {
 	t.Parallel()
 	for _, perTenant := range []int{0, 7} {
 		b := setup(t)
@@ -91,8 +91,8 @@ func TestTimersClaimsAtATime(t *testing.T) {
 	}
 }
 
-// A cancel that meets a claim under way comes too late; a claim that meets a cancel
-// under way leaves the timer to it.
+// A cancel that meets a claim in progress is too late. A claim that meets a cancel in progress
+// skips the timer.
 func TestTimersCancelMeetsClaim(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -116,7 +116,7 @@ func TestTimersCancelMeetsClaim(t *testing.T) {
 	}
 }
 
-// A request that comes too late does not even hold the row: the fire would pass it by.
+// A request that is too late must not lock the row, because firing would then skip it.
 func TestTimersTooLateHoldsNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -129,8 +129,8 @@ func TestTimersTooLateHoldsNothing(t *testing.T) {
 	}
 }
 
-// A fire waits for no timer: one that a request holds makes its segment stale. A
-// request that meets a fire under way finds the timer delivered.
+// Firing does not wait for a timer that a request has locked; the segment is stale instead. A
+// request that meets a firing in progress finds the timer delivered.
 func TestTimersRescheduleMeetsFire(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -152,7 +152,7 @@ func TestTimersRescheduleMeetsFire(t *testing.T) {
 		result := make(chan element, 1)
 		var group errgroup.Group
 		if c.status == "absent" {
-			// A cancel judges by what it sees, and sees a claim.
+			// A cancel reads the committed row, which is still claimed.
 			b.inside(fire, func() { require.Equal(t, []any{"too_late"}, statusesOf(b.timers(c.op))) })
 			require.Equal(t, []any{"absent"}, statusesOf(b.timers(c.op)))
 			continue
@@ -171,7 +171,7 @@ func TestTimersRescheduleMeetsFire(t *testing.T) {
 	}
 }
 
-// Failures and dead-lettering wait for a row, and then judge what they get.
+// Failing and dead-lettering wait for a locked row and then check its new version.
 func TestTimersFailWaits(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -191,9 +191,9 @@ func TestTimersFailWaits(t *testing.T) {
 	require.Zero(t, b.count(`SELECT attempts FROM queen.log_timers`))
 }
 
-// Sweepers that share a backlog, lose leases and steal them from each other, beside
-// requests that move and cancel timers and pushes into the same partitions: what was not
-// cancelled is delivered, once.
+// Sweepers share a backlog and take over each other's expired leases, while requests reschedule and
+// cancel timers and pushes write to the same partitions. Every timer that is not cancelled is
+// delivered exactly once.
 func TestTimersAreDeliveredOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -209,7 +209,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 		b.timers(ops...)
 	}
 	var expected, delivered atomic.Int64
-	var settled atomic.Bool // no request changes what is expected any more
+	var settled atomic.Bool // set when all requests are done
 	expected.Store(timers)
 	going := func() bool { return ctx.Err() == nil && (!settled.Load() || delivered.Load() != expected.Load()) }
 	var group errgroup.Group
@@ -239,7 +239,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 			switch all[0]["status"] {
 			case "cancelled":
 				expected.Add(-1)
-			case "scheduled": // it had been delivered: a second timer
+			case "scheduled": // the timer was already delivered, so this is a new one
 				expected.Add(1)
 			}
 		}
@@ -261,8 +261,8 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 		WHERE last_offset <> (SELECT COALESCE(max(end_offset), -1) FROM queen.log_segments s WHERE s.partition_id = p.id)`))
 }
 
-// sweepOnce claims some timers, often for too short a time, and fires them or gives
-// them back. It answers how many were delivered.
+// sweepOnce claims some timers, often with too short a lease, and fires or releases them. It
+// returns how many were delivered.
 func (b *bench) sweepOnce(ctx context.Context, first int) (fired int64, err error) {
 	lease := []time.Duration{time.Millisecond, time.Minute}[rand.IntN(2)]
 	claimed, err := b.store.TimersClaim(ctx, store.TimerClaim{Shards: store.Shards(first), Lease: lease, Rows: 1 + rand.IntN(60), PerTenant: rand.IntN(12)})

@@ -14,31 +14,31 @@ import (
 // TimerGroup is the consumer group under which timers are dead-lettered.
 const TimerGroup = "__timer__"
 
-// TimersDue is the answer of the probe.
+// TimersDue describes when the next timer is due and how many are due now.
 type TimersDue struct {
-	Now time.Time // of the database
-	// Next is how far away the next timer is, negative when it is late; nil when there
-	// is none.
+	Now time.Time // the database clock
+	// Next is the time until the next timer is due. It is negative if that timer is late, and nil
+	// if there is none.
 	Next   *time.Duration
 	Due    int
 	Capped bool          // more may be due
-	Late   time.Duration // how late the first of them is
+	Late   time.Duration // how late the earliest due timer is
 }
 
-// TimersDue asks when the next timer of the shards is due, and counts up to limit that
-// are (log_timers_due_v1).
+// TimersDue returns when the next timer in the shards is due, and counts due timers up to limit
+// (log_timers_due_v1).
 func (s *Store) TimersDue(ctx context.Context, shards []int16, limit int) (TimersDue, error) {
-	var answer struct {
+	var result struct {
 		Now       time.Time `json:"now"`
 		NextInMs  *int64    `json:"nextInMs"`
 		Due       int       `json:"due"`
 		DueCapped bool      `json:"dueCapped"`
 		LateMs    int64     `json:"lateMs"`
 	}
-	err := s.document(ctx, "probe timers", &answer, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
-	due := TimersDue{Now: answer.Now, Due: answer.Due, Capped: answer.DueCapped, Late: millis(answer.LateMs)}
-	if answer.NextInMs != nil {
-		next := millis(*answer.NextInMs)
+	err := s.document(ctx, "probe timers", &result, `SELECT queen.log_timers_due_v1($1, NULL, $2)`, shards, limit)
+	due := TimersDue{Now: result.Now, Due: result.Due, Capped: result.DueCapped, Late: millis(result.LateMs)}
+	if result.NextInMs != nil {
+		next := millis(*result.NextInMs)
 		due.Next = &next
 	}
 	return due, err
@@ -51,7 +51,7 @@ type TimerKey struct {
 	Key    string    `json:"timerKey"`
 }
 
-// ClaimedTimer is a timer under a lease. The payload is what was scheduled.
+// ClaimedTimer is a leased timer. Its payload is unchanged from when it was scheduled.
 type ClaimedTimer struct {
 	TimerKey
 	Partition   string
@@ -60,31 +60,31 @@ type ClaimedTimer struct {
 	Payload     []byte
 	PayloadZstd bool
 	Encrypted   bool
-	ProducerSub string // "" for nobody
+	ProducerSub string // "" if the producer was not authenticated
 	Attempts    int    // failures so far
 	Late        time.Duration
 	Token       uuid.UUID
 }
 
-// ClaimPart tells how far a claim may end before its rows for the sake of order: at a
-// quarter of them.
+// ClaimPart bounds how far a claim is shortened to preserve order: to no less than 1/ClaimPart of
+// the requested rows.
 const ClaimPart = 4
 
-// TimerClaim says how much to claim.
+// TimerClaim holds the limits of a claim.
 type TimerClaim struct {
 	Shards    []int16
 	Lease     time.Duration
 	Rows      int // at most
-	PerTenant int // rows of one tenant and shard at most; 0 is no bound of its own
+	PerTenant int // maximum rows per tenant and shard; 0 means no separate limit
 }
 
-// TimersClaim takes due timers under a lease, the earliest of all the shards, in the
-// order in which they were due (log_timers_claim_v1). It waits for nobody.
+// TimersClaim leases the earliest due timers of the shards and returns them in due order
+// (log_timers_claim_v1). It skips locked rows.
 //
-// Of all 64 shards, claims one after the other are in order, too, unless one shard holds
-// more of the earliest than its share, max(Rows/64, 8), or PerTenant is below that share:
-// where a shard has more than its share, the claim takes nothing that is later than what
-// it leaves, and comes back with fewer rows, but a ClaimPart of them at least.
+// When all 64 shards are given, successive claims are also in order. If a shard has more due rows
+// than its share, max(Rows/64, 8), the claim is shortened so that it takes nothing later than the
+// rows left behind. That order is not kept if it would leave fewer than Rows/ClaimPart rows, or if
+// PerTenant is below the share.
 func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []ClaimedTimer, err error) {
 	const call = `SELECT r_tenant, r_queue, r_timer_key, r_partition, r_txn, r_message_id, r_payload, r_payload_zstd, r_encrypted,
 		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token
@@ -112,8 +112,8 @@ func scanClaim(row pgx.CollectableRow) (t ClaimedTimer, err error) {
 	return t, err
 }
 
-// FireSegment is a packed segment of claimed timers on its way into one partition.
-// Keys and Tokens are those of the timers, in the order of the frames.
+// FireSegment is a segment of claimed timers to push to one partition. Keys and Tokens identify the
+// timers in frame order.
 type FireSegment struct {
 	Tenant    uuid.UUID
 	Queue     string
@@ -124,11 +124,12 @@ type FireSegment struct {
 	Tokens    []uuid.UUID
 }
 
-// FireVerdict answers one FireSegment, at the same position. A segment that was not
-// fired is stale, and nothing of it was written: a timer of it is not held any more,
-// or merely locked at the moment, by a claim or a request that looked at it and passed
-// on. The fire waits for nobody and cannot give such a one back; TimersFail without a
-// backoff does, and without it the timer waits for the end of its lease.
+// FireVerdict is the result for the FireSegment at the same position.
+//
+// A segment that was not fired is stale, and none of it was written. One of its timers is no longer
+// held, or was briefly locked by another claim or request. Firing does not wait for such a timer
+// and cannot release it. Call TimersFail without a backoff to release it; otherwise it waits until
+// its lease expires.
 type FireVerdict struct {
 	Fired       bool
 	PartitionID uuid.UUID
@@ -136,41 +137,40 @@ type FireVerdict struct {
 	CreatedAt   time.Time
 }
 
-// TimersFire pushes the segments and deletes their timers in one transaction
-// (log_timers_fire_v1), creating queues and partitions that are missing. No two
-// segments may be of one partition. After an error nothing was written, unless
-// Ambiguous says that the answer was lost.
+// TimersFire pushes the segments and deletes their timers in one transaction (log_timers_fire_v1),
+// creating missing queues and partitions. Each segment must be for a different partition. After an
+// error nothing was written, unless Ambiguous reports otherwise.
 func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdict, error) {
 	c := fireArguments(segs)
-	var answer []struct {
+	var result []struct {
 		Result      string    `json:"result"`
 		PartitionID uuid.UUID `json:"partitionId"`
 		BaseOffset  int64     `json:"baseOffset"`
 		CreatedAt   time.Time `json:"createdAt"`
 	}
-	err := s.document(ctx, "fire timers", &answer, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+	err := s.document(ctx, "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.keys, c.segments, c.tokens)
 	if err != nil {
 		return nil, err
 	}
-	if len(answer) != len(segs) {
-		return nil, fmt.Errorf("fire timers: %w: %d verdicts for %d segments", errAnswer, len(answer), len(segs))
+	if len(result) != len(segs) {
+		return nil, fmt.Errorf("fire timers: %w: %d results for %d segments", errAnswer, len(result), len(segs))
 	}
 	results := make([]FireVerdict, len(segs))
-	for i, a := range answer {
+	for i, a := range result {
 		results[i] = FireVerdict{Fired: a.Result == "fired", PartitionID: a.PartitionID, BaseOffset: a.BaseOffset, CreatedAt: a.CreatedAt}
 	}
 	return results, nil
 }
 
-// fireColumns are segments as the arguments of log_timers_fire_v1.
+// fireColumns holds segments as the array arguments of log_timers_fire_v1.
 type fireColumns struct {
 	tenants            []uuid.UUID
 	queues, partitions []string
 	counts             []int32
 	hashes, blobs      [][]byte
 	keys               []string
-	segments           []int32 // of the key, from 1
+	segments           []int32 // the 1-based segment of each key
 	tokens             []uuid.UUID
 }
 
@@ -195,7 +195,7 @@ type HeldTimer struct {
 	Token uuid.UUID
 }
 
-// TimerFailure says what becomes of timers that could not be fired.
+// TimerFailure describes how to handle timers that could not be fired.
 type TimerFailure struct {
 	Backoff     time.Duration
 	Error       string
@@ -203,7 +203,7 @@ type TimerFailure struct {
 	MaxAttempts int
 }
 
-// TimersFailed is what TimersFail did.
+// TimersFailed is the result of TimersFail.
 type TimersFailed struct {
 	Failed    int // timers that were still held
 	Exhausted []ExhaustedTimer
@@ -215,8 +215,8 @@ type ExhaustedTimer struct {
 	Attempts int `json:"attempts"`
 }
 
-// TimersFail gives claimed timers back, to be visible again after a backoff
-// (log_timers_fail_v1). Those that are not held any more are left alone.
+// TimersFail releases claimed timers, which become visible again after a backoff
+// (log_timers_fail_v1). Timers that the caller no longer holds are skipped.
 func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailure) (TimersFailed, error) {
 	tenants, queues, keys := make([]uuid.UUID, len(timers)), make([]string, len(timers)), make([]string, len(timers))
 	tokens := make([]uuid.UUID, len(timers))
@@ -232,29 +232,28 @@ func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailu
 // TimerLetter is a timer to be dead-lettered.
 type TimerLetter struct {
 	TimerKey
-	Payload []byte // as a consumer would have got it; what jsonb refuses is stored as {"$raw": base64}
+	Payload []byte // the decoded payload; stored as {"$raw": base64} if jsonb rejects it
 	Error   string
 }
 
-// TimersDeadLetter moves timers with at least minAttempts failures that nobody holds
-// among the dead letters (log_timers_dlq_v1). It never fails on content: a payload that
-// is no JSON, or that jsonb refuses, is stored in a form that DecodeSnapshot undoes
-// (design rule 9).
-func (s *Store) TimersDeadLetter(ctx context.Context, letters []TimerLetter, minAttempts int) (archived, skipped int, err error) {
-	payloads := make([]string, len(letters))
-	for i := range letters {
-		payloads[i] = string(letters[i].snapshot())
+// TimersDeadLetter dead-timers unclaimed timers that have failed at least minAttempts times
+// (log_timers_dlq_v1). A payload that is not JSON, or that jsonb rejects, is stored in a form that
+// DecodeSnapshot reverses (invariant dead-timers-accept-any-payload).
+func (s *Store) TimersDeadLetter(ctx context.Context, timers []TimerLetter, minAttempts int) (archived, skipped int, err error) {
+	payloads := make([]string, len(timers))
+	for i := range timers {
+		payloads[i] = string(timers[i].snapshot())
 	}
-	archived, skipped, err = s.timersDeadLetter(ctx, letters, payloads, minAttempts)
+	archived, skipped, err = s.timersDeadLetter(ctx, timers, payloads, minAttempts)
 	switch {
 	case !rejectedByJSONB(err):
 		return archived, skipped, err
-	case len(letters) == 1:
-		return s.timersDeadLetter(ctx, letters, []string{string(rawForm(letters[0].Payload))}, minAttempts)
+	case len(timers) == 1:
+		return s.timersDeadLetter(ctx, timers, []string{string(rawForm(timers[0].Payload))}, minAttempts)
 	}
 	archived, skipped = 0, 0
-	for i := range letters { // whichever it is
-		a, s, err := s.TimersDeadLetter(ctx, letters[i:i+1], minAttempts)
+	for i := range timers { // the error does not say which payload was rejected
+		a, s, err := s.TimersDeadLetter(ctx, timers[i:i+1], minAttempts)
 		if err != nil {
 			return archived, skipped, err
 		}
@@ -263,19 +262,19 @@ func (s *Store) TimersDeadLetter(ctx context.Context, letters []TimerLetter, min
 	return archived, skipped, nil
 }
 
-func (s *Store) timersDeadLetter(ctx context.Context, letters []TimerLetter, payloads []string, minAttempts int) (archived, skipped int, err error) {
-	tenants, queues, keys := make([]uuid.UUID, len(letters)), make([]string, len(letters)), make([]string, len(letters))
-	texts := make([]string, len(letters))
-	for i, l := range letters {
+func (s *Store) timersDeadLetter(ctx context.Context, timers []TimerLetter, payloads []string, minAttempts int) (archived, skipped int, err error) {
+	tenants, queues, keys := make([]uuid.UUID, len(timers)), make([]string, len(timers)), make([]string, len(timers))
+	texts := make([]string, len(timers))
+	for i, l := range timers {
 		tenants[i], queues[i], keys[i], texts[i] = l.Tenant, l.Queue, l.Key, storable(l.Error)
 	}
-	var answer struct{ Archived, Skipped int }
-	err = s.document(ctx, "dead-letter timers", &answer, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6)`,
+	var result struct{ Archived, Skipped int }
+	err = s.document(ctx, "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6)`,
 		tenants, queues, keys, payloads, texts, minAttempts)
-	return answer.Archived, answer.Skipped, err
+	return result.Archived, result.Skipped, err
 }
 
-// snapshot is the payload as far as it can be seen from here to be storable.
+// snapshot returns the payload, wrapped as {"$raw": base64} if jsonb is known to reject it.
 func (l *TimerLetter) snapshot() []byte {
 	if wire.CheckPayload(l.Payload) != nil || isRawForm(l.Payload) || !fitsJSONB(l.Payload) {
 		return rawForm(l.Payload)

@@ -49,7 +49,7 @@ func TestTimersDue(t *testing.T) {
 	require.Zero(t, others.Due, "of another shard")
 }
 
-// A sweeper holds in memory what it claims.
+// Claims are limited in bytes because a sweeper holds the payloads in memory.
 func TestTimersClaimIsBoundedInBytes(t *testing.T) {
 	t.Parallel()
 	for name, perTenant := range map[string]int{"earliest": 0, "shares of tenants": 7} {
@@ -121,7 +121,7 @@ func TestTimersClaim(t *testing.T) {
 	require.EqualValues(t, 13, b.count(`SELECT array_length(string_to_array(pg_get_function_result(oid), ','), 1) FROM pg_proc WHERE proname = 'log_timers_claim_v1'`))
 }
 
-// Rows that are due at the same instant come in the order of their names.
+// Timers that are due at the same instant are ordered by name.
 func TestTimersClaimOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -137,11 +137,11 @@ func TestTimersClaimOrder(t *testing.T) {
 	}, got)
 }
 
-// How the rows of a claim are shared between shards and tenants.
+// This checks how a claim's rows are divided among shards and tenants.
 func TestTimersClaimShares(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	// 40 rows of one tenant in one shard, and behind them 5 of each of two others.
+	// One shard holds 40 timers of one tenant, followed by 5 each of two others.
 	fill := func(shard int) {
 		b.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
 			SELECT CASE WHEN r <= 40 THEN $2 WHEN r <= 45 THEN $3 ELSE $4 END::uuid, 'q', key, now() - (1000 - r) * INTERVAL '1 second', 't', gen_random_uuid(), ''
@@ -185,7 +185,7 @@ func TestTimersClaimShares(t *testing.T) {
 	require.Empty(t, shares)
 }
 
-// A backlog of several claims is taken in order, and no row is passed over on the way.
+// Successive claims take a backlog in order without skipping any timer.
 func TestTimersClaimsFollowEachOther(t *testing.T) {
 	t.Parallel()
 	for _, rows := range []int{5, 200, 1000, 5000} {
@@ -205,12 +205,12 @@ func TestTimersClaimsFollowEachOther(t *testing.T) {
 	}
 }
 
-// A claim ends where a shard has more than its share, unless that is before a quarter
-// of its rows: then the other shards go on without that one.
+// A claim is cut where a shard exceeds its share, unless that would leave less than a quarter of
+// its rows. In that case the other shards continue without it.
 func TestTimersClaimEndsInOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	// One in so many is of the shard 3, the first one too.
+	// Every nth timer, starting with the first, is in shard 3.
 	crowd := func(every int) {
 		b.exec(`DELETE FROM queen.log_timers`)
 		b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
@@ -269,7 +269,7 @@ func TestTimersFire(t *testing.T) {
 	require.Equal(t, []any{"absent"}, statusesOf(b.timers(cancel("a"))))
 }
 
-// A dedup window does not swallow a timer: its id may be stored already.
+// A timer is delivered even if its id is already in the dedup window.
 func TestTimersAreNotDeduplicated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -280,7 +280,7 @@ func TestTimersAreNotDeduplicated(t *testing.T) {
 	require.Equal(t, []string{"a", "a"}, b.delivered())
 }
 
-// What is not held any more is not fired, and nothing of its segment is.
+// If a timer is no longer held, nothing in its segment is fired.
 func TestTimersFireStale(t *testing.T) {
 	t.Parallel()
 	cases := map[string]string{
@@ -360,7 +360,7 @@ func TestTimersFireArguments(t *testing.T) {
 	}
 }
 
-// A fire that fails at its end leaves no trace.
+// A firing that fails at its last step is rolled back completely.
 func TestTimersFireIsAllOrNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -394,7 +394,7 @@ func TestTimersFail(t *testing.T) {
 	attempts, text, backoff, held := state("a")
 	require.Equal(t, []any{1, "boom", 90., false}, []any{attempts, *text, backoff, held})
 	attempts, text, _, held = state("c")
-	require.Equal(t, []any{0, (*string)(nil), true}, []any{attempts, text, held}, "held by somebody else")
+	require.Equal(t, []any{0, (*string)(nil), true}, []any{attempts, text, held}, "held by another sweeper")
 	require.Empty(t, b.claim(10), "in its backoff")
 	require.Equal(t, store.TimersFailed{Exhausted: []store.ExhaustedTimer{}}, b.fail(store.TimerFailure{MaxAttempts: 2}, claimed[0]), "a second time")
 
@@ -445,7 +445,7 @@ func TestTimersDeadLetter(t *testing.T) {
 	require.Equal(t, "22023", sqlState(t, b.try(`SELECT queen.log_timers_dlq_v1('{}', '{}', ARRAY['k'], '{}', '{}')::text`)))
 }
 
-// Dead-lettering never fails on content, and the bytes come back.
+// Dead-lettering accepts any payload, and the original bytes can be recovered.
 func TestTimersOfAnyContentAreDeadLettered(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -483,7 +483,7 @@ func TestTimersOfAnyContentAreDeadLettered(t *testing.T) {
 	}
 }
 
-// The partition that a letter hangs on does not vanish under it.
+// The partition cannot be deleted while a timer's dead letter is being written to it.
 func TestTimersDeadLetterHoldsThePartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -498,12 +498,12 @@ func TestTimersDeadLetterHoldsThePartition(t *testing.T) {
 		}()
 	})
 	require.NoError(t, <-got)
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_dlq`), "the deletion saw the letter, and took it along")
+	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_dlq`), "the deletion also removed the dead letter")
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_timers`))
 }
 
-// The reports of a failed call keep what the server said.
-func TestTimersErrorsOfTheServerStayWhatTheyAre(t *testing.T) {
+// Errors that are not validation errors keep the server's error.
+func TestTimersPassServerErrorsThrough(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(`ALTER TABLE queen.log_timers RENAME TO timers_gone`)

@@ -22,7 +22,7 @@ func TestTimersFuzz(t *testing.T) {
 	fuzzed(t, op, []string{"22023"}, func(ctx context.Context, conn *pgx.Conn, ops string, named bool) (n int, err error) {
 		sub := ""
 		if named {
-			sub = "somebody"
+			sub = "producer"
 		}
 		err = conn.QueryRow(ctx, `SELECT jsonb_array_length(queen.log_timers_apply_v1($1, $2, $3))`, ops, store.DefaultTenant(), sub).Scan(&n)
 		return n, err

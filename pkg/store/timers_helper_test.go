@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// schedule is an operation for the queue q; rest begins with a comma.
+// schedule builds a schedule operation for queue q. Each element of rest starts with a comma.
 func schedule(key string, delayMs int, rest ...string) string {
 	return fmt.Sprintf(`{"op":"schedule","queue":"q","timerKey":%q,"delayMs":%d,"txn":"txn-%s","payload":%q%s}`,
 		key, delayMs, key, base64.StdEncoding.EncodeToString([]byte(`{"key":"`+key+`"}`)), strings.Join(rest, ""))
@@ -24,7 +24,7 @@ func cancel(key string) string {
 	return fmt.Sprintf(`{"op":"cancel","queue":"q","timerKey":%q,"txn":"asked"}`, key)
 }
 
-// timers runs operations of the default tenant, which must be answered.
+// timers runs operations for the default tenant and requires the call to succeed.
 func (b *bench) timers(ops ...string) []element {
 	b.t.Helper()
 	out, err := b.store.TimersApply(b.t.Context(), store.DefaultTenant(), "", list(ops))
@@ -32,7 +32,7 @@ func (b *bench) timers(ops ...string) []element {
 	return b.elements(out.Results, len(ops))
 }
 
-// statusesOf elements.
+// statusesOf returns the status of each element.
 func statusesOf(elements []element) []any {
 	var out []any
 	for _, e := range elements {
@@ -41,7 +41,7 @@ func statusesOf(elements []element) []any {
 	return out
 }
 
-// claim takes all that is due, up to rows.
+// claim claims up to rows due timers.
 func (b *bench) claim(rows int) []store.ClaimedTimer {
 	b.t.Helper()
 	claimed, err := b.store.TimersClaim(b.t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Minute, Rows: rows})
@@ -49,8 +49,8 @@ func (b *bench) claim(rows int) []store.ClaimedTimer {
 	return claimed
 }
 
-// backlog lays n timers that are due, a few microseconds apart, in an order that is neither
-// that of their keys nor that of the table.
+// backlog inserts n due timers a few microseconds apart. Their due order differs from both key
+// order and table order.
 func (b *bench) backlog(n int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
@@ -58,8 +58,7 @@ func (b *bench) backlog(n int) {
 		FROM generate_series(1, $1::int) AS g`, n)
 }
 
-// instants are the keys of the timers from one place to another in the order in which
-// they are to be delivered.
+// instants returns the keys of the timers between two positions in delivery order.
 func (b *bench) instants(from, to int) []string {
 	b.t.Helper()
 	var text string
@@ -67,7 +66,8 @@ func (b *bench) instants(from, to int) []string {
 	return strings.Fields(text)[from:to]
 }
 
-// packed groups claimed timers by partition, as a sweeper does. The blob names the keys.
+// bundled groups claimed timers into one segment per partition, as a sweeper does. Each blob lists
+// its keys.
 func bundled(claimed []store.ClaimedTimer) []store.FireSegment {
 	var segs []store.FireSegment
 	at := map[[3]string]int{}
@@ -95,7 +95,7 @@ func (b *bench) fire(segs ...store.FireSegment) []store.FireVerdict {
 	return results
 }
 
-// fail gives timers back.
+// fail releases claimed timers as failed.
 func (b *bench) fail(f store.TimerFailure, claimed ...store.ClaimedTimer) store.TimersFailed {
 	b.t.Helper()
 	out, err := b.store.TimersFail(b.t.Context(), heldOf(claimed), f)
@@ -111,7 +111,7 @@ func heldOf(claimed []store.ClaimedTimer) []store.HeldTimer {
 	return out
 }
 
-// delivered are the keys of the frames in the log, partition by partition.
+// delivered returns the keys of the frames in the log, by partition.
 func (b *bench) delivered() []string {
 	b.t.Helper()
 	var text string
@@ -122,14 +122,14 @@ func (b *bench) delivered() []string {
 	return strings.Split(strings.TrimSuffix(text, ";"), ";")
 }
 
-// timerDump is the content of the table.
+// timerDump returns the contents of the table.
 func (b *bench) timerDump() (text string) {
 	b.t.Helper()
 	b.one([]any{&text}, `SELECT COALESCE(jsonb_agg(to_jsonb(t) ORDER BY tenant_id, queue, timer_key), '[]')::text FROM queen.log_timers t`)
 	return text
 }
 
-// timerKeys of claimed timers.
+// timerKeys returns the keys of claimed timers.
 func timerKeys(claimed []store.ClaimedTimer) []string {
 	var out []string
 	for _, c := range claimed {
@@ -138,7 +138,7 @@ func timerKeys(claimed []store.ClaimedTimer) []string {
 	return out
 }
 
-// due asks the probe.
+// due calls TimersDue.
 func (b *bench) due(limit int) store.TimersDue {
 	b.t.Helper()
 	due, err := b.store.TimersDue(b.t.Context(), store.Shards(0), limit)
@@ -153,7 +153,7 @@ func (b *bench) peek(key string) map[string]any {
 	return object(b.t, doc)
 }
 
-// applyTimers is timers for goroutines.
+// applyTimers is like timers but returns errors, for use in goroutines.
 func (b *bench) applyTimers(ctx context.Context, ops ...string) ([]element, error) {
 	out, err := b.store.TimersApply(ctx, store.DefaultTenant(), "", list(ops))
 	if err != nil {
@@ -163,7 +163,7 @@ func (b *bench) applyTimers(ctx context.Context, ops ...string) ([]element, erro
 	return all, json.Unmarshal(out.Results, &all)
 }
 
-// lapse ends all leases.
+// lapse expires all leases.
 func (b *bench) lapse() {
 	b.t.Helper()
 	b.exec(`UPDATE queen.log_timers SET claimed_until = now() - INTERVAL '1 ms' WHERE claim_token IS NOT NULL`)

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Every rule of the contract, with both sides of each limit. An empty text is an
-// operation that is admitted.
+// This covers every validation rule, with both sides of each limit. An empty text means that the
+// operation is valid.
 func TestTimerOperationsAreValidated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -132,7 +132,7 @@ func TestTimersScheduleAndCancel(t *testing.T) {
 	}, peeked)
 
 	b.exec(`UPDATE queen.log_timers SET created_at = '2020-01-01T00:00:00Z', attempts = 3, last_error = 'x', claim_token = gen_random_uuid(), claimed_until = now() - INTERVAL '1 s'`)
-	out, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "somebody", list([]string{
+	out, err := b.store.TimersApply(t.Context(), store.DefaultTenant(), "producer", list([]string{
 		`{"op":"reschedule","queue":"q","timerKey":"k","delayMs":0,"txn":"second","payload":""}`, cancel("none"), cancel("a"),
 	}))
 	require.NoError(t, err)
@@ -145,7 +145,7 @@ func TestTimersScheduleAndCancel(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, next, out.Next)
 	peeked = b.peek("k")
-	require.Equal(t, []any{"Default", "second", "", false, false, "somebody", 0., nil, "2020-01-01T00:00:00.000000Z"}, []any{
+	require.Equal(t, []any{"Default", "second", "", false, false, "producer", 0., nil, "2020-01-01T00:00:00.000000Z"}, []any{
 		peeked["partition"], peeked["txn"], peeked["payload"], peeked["payloadZstd"], peeked["encrypted"], peeked["producerSub"],
 		peeked["attempts"], peeked["lastError"], peeked["createdAt"],
 	}, "all but its birth is new")
@@ -161,7 +161,7 @@ func TestTimersScheduleAndCancel(t *testing.T) {
 	require.Zero(t, out.Next)
 }
 
-// Who may still cancel or reschedule a timer.
+// This checks in which states a timer can still be cancelled or rescheduled.
 func TestTimerStates(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -191,7 +191,7 @@ func TestTimerStates(t *testing.T) {
 			require.Equal(t, before, b.timerDump())
 		}
 	}
-	// A lease ends at its instant, by the clock of the call.
+	// A lease ends exactly at its expiry, by the clock that the call uses.
 	b.timers(schedule("k", 0))
 	b.exec(`UPDATE queen.log_timers SET claim_token = gen_random_uuid(), claimed_until = '2031-01-01T00:00:00Z'`)
 	for instant, status := range map[string]string{"2030-12-31T23:59:59.999999Z": "too_late", "2031-01-01T00:00:00Z": "rescheduled"} {
@@ -202,7 +202,7 @@ func TestTimerStates(t *testing.T) {
 	}
 }
 
-func TestTimersOfOtherTenantsAreNotThere(t *testing.T) {
+func TestTimersOfOtherTenantsAreHidden(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.timers(schedule("k", -1000))
@@ -278,7 +278,7 @@ func TestTimersListAndCount(t *testing.T) {
 	}
 }
 
-// A list does not read the payloads that it does not show.
+// Listing timers does not read their payloads.
 func TestTimersListReadsNoPayloads(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -303,7 +303,7 @@ func TestTimersListReadsNoPayloads(t *testing.T) {
 	})
 }
 
-// The instant of a delivery is that of the database, whatever the session believes.
+// Delivery times come from the database clock, regardless of the session's settings.
 func TestTimersAreDueByTheClockOfTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

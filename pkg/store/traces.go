@@ -8,10 +8,10 @@ import (
 	"github.com/google/uuid"
 )
 
-// Trace is what a consumer has to tell about a message.
+// Trace is an event that a consumer records for a message.
 type Trace struct {
 	Tenant        uuid.UUID
-	PartitionID   string // as it was sent: the database says what is wrong with it
+	PartitionID   string // unparsed; the database validates it
 	TransactionID string
 	ConsumerGroup string
 	EventType     string
@@ -20,8 +20,8 @@ type Trace struct {
 	Names         []string
 }
 
-// RecordTrace stores a trace (record_trace_v1). Data that jsonb refuses is stored as
-// {"$raw": base64}, like that of a dead letter.
+// RecordTrace stores a trace (record_trace_v1). Data that jsonb rejects is stored as {"$raw":
+// base64}, as for a dead letter.
 func (s *Store) RecordTrace(ctx context.Context, t Trace) (RawJSON, error) {
 	if isRawForm(t.Data) || !fitsJSONB(t.Data) {
 		return s.recordTrace(ctx, t, rawForm(t.Data))
@@ -49,14 +49,12 @@ func (s *Store) MessageTraces(ctx context.Context, tenant, partition uuid.UUID, 
 	return s.traces(ctx, `SELECT queen.get_message_traces_v1($1, $2, $3, $4, $5)`, partition, txn, p.Limit, p.after(), tenant)
 }
 
-// TracesByName lists the traces that carry a name, oldest first
-// (get_traces_by_name_v1).
+// TracesByName lists the traces with a given name, oldest first (get_traces_by_name_v1).
 func (s *Store) TracesByName(ctx context.Context, tenant uuid.UUID, name string, p PageArgs) (RawJSON, error) {
 	return s.traces(ctx, `SELECT queen.get_traces_by_name_v1($1, $2, $3, $4, $5)`, name, p.Limit, p.Offset, p.after(), tenant)
 }
 
-// TraceNames lists the names that traces carry, the most recently seen first
-// (get_available_trace_names_v1).
+// TraceNames lists trace names, most recently seen first (get_available_trace_names_v1).
 func (s *Store) TraceNames(ctx context.Context, tenant uuid.UUID, p PageArgs) (RawJSON, error) {
 	return s.traces(ctx, `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
 }
@@ -66,13 +64,13 @@ func (s *Store) traces(ctx context.Context, call string, args ...any) (RawJSON, 
 	return doc, browseError(err)
 }
 
-// PageArgs say which rows of a listing are shown.
+// PageArgs selects one page of a listing.
 type PageArgs struct {
 	Limit, Offset int
 	After         string // the "next" of an earlier page
 }
 
-// after is NULL for the first page.
+// after returns the page token, or nil for the first page.
 func (p PageArgs) after() *string {
 	if p.After == "" {
 		return nil

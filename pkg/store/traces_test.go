@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// trace records one trace that must be accepted, at a given second of a fixed minute.
+// trace records one trace at the given second of a fixed minute.
 func (b *bench) trace(second int, tr store.Trace) string {
 	b.t.Helper()
 	if tr.Tenant == uuid.Nil {
@@ -29,7 +29,7 @@ func (b *bench) trace(second int, tr store.Trace) string {
 	return id
 }
 
-// shown is the list under a key, and the mark of the next page.
+// shown returns one field of each element under key, and the next page token.
 func shown(t *testing.T, doc []byte, err error, key, field string) (out []string, next string) {
 	t.Helper()
 	require.NoError(t, err)
@@ -67,13 +67,13 @@ func TestTracesOfAMessage(t *testing.T) {
 
 	doc, err = b.store.MessageTraces(t.Context(), uuid.New(), pid, "tx", store.PageArgs{Limit: 10})
 	require.NoError(t, err)
-	require.JSONEq(t, `{"traces":[]}`, string(doc), "of a partition of somebody else")
+	require.JSONEq(t, `{"traces":[]}`, string(doc), "a partition of another tenant")
 	b.exec(`DELETE FROM queen.queues`)
 	left, _ := shown(t, first(b.store.MessageTraces(t.Context(), store.DefaultTenant(), pid, "tx", store.PageArgs{Limit: 10})), nil, "traces", "id")
 	require.Equal(t, []string{early, late}, left, "they outlive the partition")
 }
 
-// first drops an error that must not be there.
+// first returns the document of a call that must succeed.
 func first(doc store.RawJSON, err error) []byte {
 	if err != nil {
 		panic(err)
@@ -117,7 +117,7 @@ func TestTracesByName(t *testing.T) {
 			break
 		}
 	}
-	require.ElementsMatch(t, ids, all, "marks lead through all, each once")
+	require.ElementsMatch(t, ids, all, "page tokens list each trace once")
 	require.ElementsMatch(t, ids[:2], all[:2], "oldest first")
 
 	doc, err = b.store.TracesByName(t.Context(), store.DefaultTenant(), "nothing", store.PageArgs{Limit: 2})
@@ -125,7 +125,7 @@ func TestTracesByName(t *testing.T) {
 	require.JSONEq(t, `{"traces":[],"total":0,"pagination":{"limit":2,"offset":0}}`, string(doc))
 }
 
-func TestAPageOfTracesEndsWhereItIsFull(t *testing.T) {
+func TestTracePageEndsAtByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
@@ -212,7 +212,7 @@ func TestTracesTakeAnyData(t *testing.T) {
 	}
 }
 
-func TestMarksThatAreNoneAreRejected(t *testing.T) {
+func TestInvalidPageTokensAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID

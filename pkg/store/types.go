@@ -7,26 +7,25 @@ import (
 	"github.com/google/uuid"
 )
 
-// QueueModeGroup is the consumer group of consumers that name none.
+// QueueModeGroup is the consumer group of pops that do not specify one.
 const QueueModeGroup = "__QUEUE_MODE__"
 
-// DefaultPartition is the partition of messages that name none.
+// DefaultPartition is the partition of messages that do not specify one.
 const DefaultPartition = "Default"
 
 // DefaultTenant returns the tenant of every caller while tenancy is off.
 func DefaultTenant() uuid.UUID { return uuid.UUID{15: 1} }
 
-// Values of PushSegment.Verified that are no mark.
+// The special values of PushSegment.Verified.
 const (
-	// VerifiedNone makes no statement: the probe reads the whole window.
+	// VerifiedNone means that nothing was checked, so the probe reads the whole window.
 	VerifiedNone int64 = -1
-	// VerifiedMinted says that every transaction id was minted for this
-	// request, so no stored row can match and the probe is skipped. Only the
-	// first submission of a segment may say so (design rule 5).
+	// VerifiedMinted means that every transaction id was generated for this request, so the probe
+	// is skipped. Only a segment's first submission may use it (invariant generated-ids).
 	VerifiedMinted int64 = -2
 )
 
-// PushSegment is one packed segment on its way into one partition.
+// PushSegment is one packed segment to push to one partition.
 type PushSegment struct {
 	Tenant    uuid.UUID
 	Queue     string
@@ -34,41 +33,40 @@ type PushSegment struct {
 	Count     int    // frames in Blob, at least 1
 	Hashes    []byte // 16 bytes per frame, in frame order
 	Blob      []byte // packed and compressed frames
-	// Verified is the highest offset known to hold none of Hashes outside the rows
-	// of Suspects, or one of the Verified constants. It counts only together with
-	// PartitionID.
+	// Verified is the dedup watermark: no row up to this offset, other than Suspects, contains any
+	// of Hashes. It may also be VerifiedNone or VerifiedMinted. A watermark counts only together
+	// with PartitionID.
 	Verified int64
-	// PartitionID is the partition as far as the caller knows it, uuid.Nil when it
-	// does not: the one the mark was built for. Names need not be resolved when all
-	// segments of a call carry the right one.
+	// PartitionID is the partition for which Verified was computed, or uuid.Nil if unknown. The
+	// database skips name resolution when all segments of a call have the correct id.
 	PartitionID uuid.UUID
-	Window      int // dedup window, in seconds, the mark was built for
-	// Suspects are the base offsets of sidecar rows at or below Verified that may
-	// hold one of Hashes; the database reads them.
+	Window      int // the dedup window, in seconds, for which Verified was computed
+	// Suspects holds the base offsets of sidecar rows at or below Verified that may contain one of
+	// Hashes. The database probes them too.
 	Suspects []int64
 }
 
-// PushStatus is the verdict of the database on one segment.
+// PushStatus is the outcome of pushing one segment.
 type PushStatus string
 
-// The verdicts of a push.
+// The outcomes of a push.
 const (
 	PushQueued    PushStatus = "queued"
 	PushDuplicate PushStatus = "duplicate"
-	// PushBusy says that another transaction held the partition (SkipLocked only).
+	// PushBusy means that another transaction held the partition. It occurs only with SkipLocked.
 	PushBusy PushStatus = "busy"
 )
 
-// PushVerdict answers one PushSegment, at the same position.
+// PushVerdict is the result for the PushSegment at the same position.
 type PushVerdict struct {
 	Status      PushStatus
 	PartitionID uuid.UUID
 	BaseOffset  int64     // queued: offset of frame 0
-	CreatedAt   time.Time // queued: commit-order stamp of the segment
+	CreatedAt   time.Time // queued: the segment's timestamp, which follows commit order
 	Dups        []Dup     // duplicate: ascending by Index; nothing was written
 }
 
-// Dup names one frame of a segment that the window already holds.
+// Dup identifies a frame whose transaction id is already in the dedup window.
 type Dup struct {
 	Index  int   `json:"i"`   // frame index in the submitted segment
 	Offset int64 `json:"off"` // offset of the stored original
@@ -81,7 +79,7 @@ type Segment struct {
 	Blob      []byte
 }
 
-// Pop carries the arguments common to every pop.
+// Pop holds the arguments common to all pops.
 type Pop struct {
 	Tenant        uuid.UUID
 	Group         string // QueueModeGroup for none
@@ -92,44 +90,43 @@ type Pop struct {
 	MaxPartitions int    // <= 0: no limit; ignored by PopSpecific
 	SubMode       string // "all" or "new"; first contact only
 	SubFrom       string // "", "now" or a timestamp; first contact only
-	MaxBytes      int64  // decoded bytes claimed at most, at least one message; <= 0: the database default of 16 MiB
-	// Known are segments that the caller holds: their blobs are left out of the
-	// answer. PopWildcard and PopDiscover do not look at them.
+	MaxBytes      int64  // limit on decoded bytes, though one message is always claimed; <= 0: 16 MiB
+	// Known lists segments that the caller has cached, whose blobs are omitted from the result.
+	// PopWildcard and PopDiscover ignore it.
 	Known []KnownSegment
-	// Seeding is called by PopWildcard and PopDiscover when SeedNext has cursors of the group
-	// to make. It may be nil: a partition that has messages gets its cursor when it is claimed.
+	// PopWildcard and PopDiscover call Seeding when the group has cursors left for SeedNext to
+	// create. It may be nil, because a partition with messages gets its cursor when it is claimed.
 	Seeding func()
-	// Began, unless nil, is set to the time of the pop on the database's clock; not by PopList.
+	// Began, if not nil, receives the database time of the pop. PopList does not set it.
 	Began *time.Time
-	// Miss, unless nil, is set to why the pop found nothing; not by PopList.
+	// Miss, if not nil, receives the reason why the pop found nothing. PopList does not set it.
 	Miss *PopMiss
-	// MaxStoredBytes bounds the blobs that are sent; <= 0: no bound. A claim of more is rolled
-	// back, with an error for which OversizeClaim reports true.
+	// MaxStoredBytes limits the total size of the returned blobs; <= 0 means no limit. A larger
+	// claim is rolled back with an error for which OversizeClaim reports true.
 	MaxStoredBytes int64
 }
 
-// PopMiss says why a pop may have come back empty although there are messages.
+// PopMiss explains why a pop may have been empty although there are messages.
 type PopMiss struct {
-	// Contended says that another transaction held a partition with unleased messages.
-	// The same pop may succeed a moment later.
+	// Contended means that another transaction had locked a partition with unleased messages. The
+	// same pop may succeed a moment later.
 	Contended bool
-	// Unregistered says that another transaction kept the group from being registered.
+	// Unregistered means that another transaction prevented the group from being registered.
 	Unregistered bool
-	// Due is how long the first message stays held back by windowBuffer or
-	// delayedProcessing; 0 when none is.
+	// Due is the time until windowBuffer or delayedProcessing releases the first message, or 0 if
+	// none is held back.
 	Due time.Duration
 }
 
-// KnownSegment names one stored segment and its content: a partition id is never
-// used again, and a base offset only by a database that lost what it had stored,
-// which the creation time tells.
+// KnownSegment identifies a stored segment and its content. A partition id is never reused. A base
+// offset is reused only after the database has lost data, which CreatedAt detects.
 type KnownSegment struct {
 	PartitionID uuid.UUID
 	Base        int64
-	CreatedAt   string // as PoppedSegment has it
+	CreatedAt   string // formatted as in PoppedSegment
 }
 
-// Popped is what one pop claimed from one partition.
+// Popped holds the messages that one pop claimed from one partition.
 type Popped struct {
 	Partition       string
 	PartitionID     uuid.UUID
@@ -137,7 +134,7 @@ type Popped struct {
 	Segments        []PoppedSegment
 }
 
-// Messages is how many messages there are in the segments.
+// Messages returns the number of claimed messages.
 func (p *Popped) Messages() (n int) {
 	for i := range p.Segments {
 		n += p.Segments[i].Take
@@ -151,7 +148,7 @@ type PoppedSegment struct {
 	Start     int    // first frame to deliver
 	Take      int    // frames to deliver
 	Count     int    // frames in the whole segment
-	CreatedAt string // UTC, microseconds, trailing Z, as the wire shows it
+	CreatedAt string // in the API's format: UTC, microseconds, trailing Z
 	Blob      []byte // nil when it is one of Pop.Known
 }
 
@@ -159,33 +156,33 @@ type PoppedSegment struct {
 const (
 	StateTook   = "took"
 	StateEmpty  = "empty"
-	StateLeased = "leased" // by somebody else, or not visible yet
+	StateLeased = "leased" // leased by another consumer, or not visible yet
 )
 
-// CandidateState is the verdict of PopList on one candidate.
+// CandidateState is the result of PopList for one candidate partition.
 type CandidateState struct {
 	Partition  string
 	State      string    // StateTook, StateEmpty or StateLeased
 	Until      time.Time // leased only
 	LastOffset int64     // took only
-	// Locked, on a leased one: no lease is known, another transaction merely held
-	// the row. Worth another try well before Until.
+	// Locked, with StateLeased, means that there is no known lease but another transaction had
+	// locked the row. The caller should retry well before Until.
 	Locked bool
-	// Delayed, on a leased one: nobody has it, but delayedProcessing hides its next
-	// message for that long.
+	// Delayed, with StateLeased, means that there is no lease but delayedProcessing hides the next
+	// message for this long.
 	Delayed time.Duration
 }
 
-// PopListResult is the answer of PopList.
+// PopListResult is the result of PopList.
 type PopListResult struct {
 	Claimed []Popped
 	States  []CandidateState
-	// Unseeded tells that the group has no record for the queue: the caller owes
-	// a PopWildcard, which registers it.
+	// Unseeded means that the group has no subscription to the queue. The caller must run
+	// PopWildcard, which creates it.
 	Unseeded bool
 }
 
-// LaneGroup is a consumer group of one partition, by names.
+// LaneGroup identifies a consumer group on one partition by name.
 type LaneGroup struct {
 	Tenant                  uuid.UUID
 	Queue, Partition, Group string
@@ -208,24 +205,24 @@ const (
 	AckDLQ       AckStatus = "dlq"
 )
 
-// AckOutcome is the verdict on one group of acknowledgements of one
-// (partition, group). Error is a wire text; OK is false exactly when it is set.
+// AckOutcome is the result of the acks for one partition and group. Error is the text sent to the
+// client, and OK is false exactly when it is set.
 type AckOutcome struct {
 	OK       bool
 	Error    string
 	Acked    int64 // offsets the cursor moved over
 	Offset   int64 // new cursor; with DLQ set, the offset of the poison message
 	Released bool  // the lease ended with this call
-	Dropped  bool  // the head message was dropped: budget spent, dead-lettering off
-	DLQ      bool  // the caller must complete the hand-off with DLQHead
+	Dropped  bool  // the first message was dropped: no retries left and dead-lettering is off
+	DLQ      bool  // the caller must store the dead letter with DLQHead
 	Worker   string
-	// Positions (in the submitted hashes) that could not act.
+	// These hold the positions, in the submitted hashes, of acks that had no effect.
 	Noop       []int
 	Stale      []int
 	Unresolved []int
 }
 
-// AckBusy is the error of a row that AckWhole did not wait for.
+// AckBusy is the error for a locked row that AckWhole skipped.
 const AckBusy = "busy"
 
 // CursorKey names one cursor.
@@ -242,7 +239,7 @@ type DeadLetter struct {
 	Offset        int64
 	MessageID     uuid.UUID
 	TransactionID string
-	Payload       []byte // JSON as the client sent it; what jsonb refuses is stored as {"$raw": base64}
+	Payload       []byte // the JSON as pushed; stored as {"$raw": base64} if jsonb rejects it
 	Error         string
 }
 
@@ -253,8 +250,8 @@ type TxPush struct {
 	Count     int
 	Hashes    []byte
 	Blob      []byte
-	// Verified, Suspects, PartitionID and Window are the mark, as in PushSegment. Without
-	// a partition id only VerifiedMinted says anything.
+	// Verified, Suspects, PartitionID and Window are as in PushSegment. Without a partition id,
+	// only VerifiedMinted has an effect.
 	Verified    int64
 	Suspects    []int64
 	PartitionID uuid.UUID
@@ -267,44 +264,45 @@ type TxAck struct {
 	Group       string
 	// Worker is the lease to check; "" skips the check.
 	Worker string
-	// Workers, when not empty: the row's live holder must be one of them.
+	// If Workers is not empty, the current lease holder must be one of them.
 	Workers  []string
 	Hashes   [][16]byte
 	Statuses []AckStatus
 	// Offsets and Old are as in AckItems.
 	Offsets []int64
 	Old     *OldIDs
-	// Whole says that the hashes, all completed, are exactly the leased batch that
-	// ends at End: the cursor is moved there without a search for them.
+	// Whole means that the hashes are exactly the leased batch that ends at End and are all
+	// completed, so the cursor moves to End without looking them up.
 	Whole bool
 	End   int64
 }
 
-// Transaction is an atomic bundle of pushes and acks, and of riders: operations on
-// keys and timers, as JSON arrays in the form of KVApply and TimersApply. They run
-// before the rest, keys before timers, with lower limits on keys and no getPrefix.
+// Transaction is an atomic set of pushes, acks, and key and timer operations. The key and timer
+// operations are JSON arrays as for KVApply and TimersApply. They run first, keys before timers,
+// with lower key limits and without getPrefix.
 type Transaction struct {
 	Tenant      uuid.UUID
 	Pushes      []TxPush
 	Acks        []TxAck
-	KV          json.RawMessage // none or an array
-	Timers      json.RawMessage // none or an array
-	ProducerSub string          // who schedules the timers, "" for nobody
+	KV          json.RawMessage // an array, or empty
+	Timers      json.RawMessage // an array, or empty
+	ProducerSub string          // the authenticated caller that schedules the timers, or ""
 }
 
-// TransactionResult is the outcome of a committed transaction. Acks is aligned with
-// Transaction.Acks, and so are the results of the riders.
+// TransactionResult is the outcome of a committed transaction. The ack, key and timer results are
+// aligned with their inputs.
 type TransactionResult struct {
 	Pushes []PushVerdict
 	Acks   []AckOutcome
-	KV     RawJSON // an array, or nothing without such a rider
+	KV     RawJSON // an array, or empty if there were no key operations
 	Timers TimersApplied
-	// Effects are those of the acks, by position. An ack that was applied in full has none.
+	// Effects holds the effects of the acks by position. An ack that was applied in full has no
+	// entry.
 	Effects map[int]AckEffects
-	// Purged, unless it is nil, says that nothing was done: the caller has to read the ids
-	// of these offsets and submit again. It is aligned with the acks; some ranges are empty.
+	// If Purged is not nil, nothing was done: the caller must read the ids at these offsets and
+	// resubmit. It is aligned with the acks, and some ranges may be empty.
 	Purged []OffsetRange
 }
 
-// RawJSON is a procedure's answer that the wire passes through unchanged.
+// RawJSON is a procedure result that is sent to the client unchanged.
 type RawJSON = json.RawMessage

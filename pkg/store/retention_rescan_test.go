@@ -13,16 +13,16 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func (b *keepBench) walk(after uuid.UUID, limit int, deep bool) store.Walk {
+func (b *retentionBench) walk(after uuid.UUID, limit int, deep bool) store.Walk {
 	b.t.Helper()
 	w, err := b.m.WalkStep(b.t.Context(), after, limit, deep)
 	require.NoError(b.t, err)
 	return w
 }
 
-// What a partition's offsets contradict is seen without its rows; what they do not, only
-// by a deep step.
-func TestTheWalkRepairsWhatIsWrong(t *testing.T) {
+// A normal step finds watermarks that contradict the partition's offsets. Other errors need a deep
+// step, which reads the rows.
+func TestRescanRepairsWatermarks(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
 		damage  string
@@ -43,7 +43,7 @@ func TestTheWalkRepairsWhatIsWrong(t *testing.T) {
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := setupKeep(t)
+			b := setupRetention(t)
 			b.fill("q", "a", 10, 2*time.Hour, time.Hour)
 			b.fill("q", "b", 10, 3*time.Hour, time.Hour)
 			require.Equal(t, store.Walk{Last: b.last(), Examined: 2, End: true}, b.walk(uuid.Nil, 10, true), "nothing to do")
@@ -62,17 +62,17 @@ func TestTheWalkRepairsWhatIsWrong(t *testing.T) {
 	}
 }
 
-// last is the highest id of all partitions.
-func (b *keepBench) last() (id uuid.UUID) {
+// last returns the highest partition id.
+func (b *retentionBench) last() (id uuid.UUID) {
 	b.t.Helper()
 	b.one([]any{&id}, `SELECT id FROM queen.log_partitions ORDER BY id DESC LIMIT 1`)
 	return id
 }
 
-func TestAnEmptyPartitionIsNotWrong(t *testing.T) {
+func TestRescanAcceptsEmptyPartition(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
-	require.Equal(t, store.Walk{Last: uuid.Nil, End: true}, b.walk(uuid.Nil, 10, true), "no lane at all")
+	b := setupRetention(t)
+	require.Equal(t, store.Walk{Last: uuid.Nil, End: true}, b.walk(uuid.Nil, 10, true), "no partition at all")
 	pid := b.fill("q", "p", 10, time.Hour)
 	b.step(pid, ago(0), nil, 10)
 	_, err := b.m.TxnsStep(t.Context(), pid, time.Now(), 10)
@@ -81,15 +81,14 @@ func TestAnEmptyPartitionIsNotWrong(t *testing.T) {
 	require.Equal(t, partition{Last: 9, Start: 10, Txns: 10}, b.partition(pid))
 }
 
-// Steps follow each other by id. One repairs a hundred partitions at most, and the next
-// goes on behind them.
-func TestTheWalkIsBounded(t *testing.T) {
+// Steps proceed by id. A step repairs at most 100 partitions, and the next continues after them.
+func TestRescanIsBounded(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	const partitions, repairs = 150, 100
 	var segs []store.PushSegment
 	for i := range partitions {
-		segs = append(segs, fresh("q", fmt.Sprint("lane", i), 1))
+		segs = append(segs, fresh("q", fmt.Sprint("partition", i), 1))
 	}
 	b.push(segs...)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
@@ -110,13 +109,13 @@ func TestTheWalkIsBounded(t *testing.T) {
 	w = b.walk(uuid.Nil, repairs, false)
 	require.Equal(t, repairs, w.Repaired)
 	require.Equal(t, repairs, w.Examined)
-	require.Equal(t, 50, b.walk(w.Last, 1000, false).Repaired, "no lane was passed by")
+	require.Equal(t, 50, b.walk(w.Last, 1000, false).Repaired, "no partition was skipped")
 }
 
-// A partition that a pusher holds is left for the next round.
-func TestTheWalkWaitsForNobody(t *testing.T) {
+// A partition that a push has locked is left for the next rescan.
+func TestRescanSkipsLockedPartitions(t *testing.T) {
 	t.Parallel()
-	b := setupKeep(t)
+	b := setupRetention(t)
 	first, second := b.fill("q", "a", 1, time.Hour), b.fill("q", "b", 1, time.Hour)
 	b.exec(`UPDATE queen.log_partitions SET oldest_live_at = NULL`)
 	b.holding(first, func(context.Context, pgx.Tx) {
@@ -129,9 +128,8 @@ func TestTheWalkWaitsForNobody(t *testing.T) {
 	require.Zero(t, b.wrong())
 }
 
-// holding runs fn while another transaction holds a partition as a pusher does; what fn
-// does in it is committed.
-func (b *keepBench) holding(pid uuid.UUID, fn func(ctx context.Context, tx pgx.Tx)) {
+// holding runs fn in a transaction that has locked a partition as a push does, then commits it.
+func (b *retentionBench) holding(pid uuid.UUID, fn func(ctx context.Context, tx pgx.Tx)) {
 	b.t.Helper()
 	b.inTx(func(ctx context.Context, tx pgx.Tx) {
 		_, err := tx.Exec(ctx, `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, pid)

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// parseResults reads the answer of log_push_multi_v1 for n segments.
+// parseResults decodes the result of log_push_multi_v1 for n segments.
 func parseResults(text []byte, n int) ([]PushVerdict, error) {
 	if results, ok := parseQueued(text, n); ok {
 		return results, nil
@@ -26,7 +26,7 @@ func parseResults(text []byte, n int) ([]PushVerdict, error) {
 		return nil, err
 	}
 	if len(rows) != n {
-		return nil, fmt.Errorf("%d verdicts for %d segments", len(rows), n)
+		return nil, fmt.Errorf("%d results for %d segments", len(rows), n)
 	}
 	results := make([]PushVerdict, n)
 	for i, r := range rows {
@@ -35,8 +35,8 @@ func parseResults(text []byte, n int) ([]PushVerdict, error) {
 	return results, nil
 }
 
-// parseQueued reads what nearly every answer is, segments that were stored, in the
-// one form in which PostgreSQL writes it. It reports false for anything else.
+// parseQueued is the fast path for the usual result, in which every segment was stored. It relies
+// on PostgreSQL's exact output format and returns false for anything else.
 func parseQueued(text []byte, n int) ([]PushVerdict, bool) {
 	text, ok := bytes.CutPrefix(text, []byte("["))
 	results := make([]PushVerdict, n)
@@ -77,7 +77,7 @@ func parseOneQueued(text []byte, v *PushVerdict) (rest []byte, ok bool) {
 	return text, errs == [3]error{}
 }
 
-// between takes what stands between two texts off the beginning.
+// between expects text to start with before, and splits the remainder at after.
 func between(text []byte, before, after string) (inner, rest []byte, ok bool) {
 	text, ok = bytes.CutPrefix(text, []byte(before))
 	if !ok {

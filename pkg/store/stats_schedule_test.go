@@ -122,8 +122,8 @@ func TestARefreshBoundsItsStatements(t *testing.T) {
 	require.Equal(t, "35s", after, "for the transaction only")
 }
 
-// A deletion that is still open holds the queue, and soon its stats row: the refresh
-// leaves both out and waits for neither.
+// An uncommitted deletion locks the queue and then its statistics row. The refresh skips both
+// without waiting.
 func TestARefreshDoesNotWaitForADeletion(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -144,7 +144,7 @@ func TestARefreshDoesNotWaitForADeletion(t *testing.T) {
 	require.Equal(t, []string{b.queueID("stays")}, b.keys("queue"))
 }
 
-// A queue that goes between the reading and the writing is a row less.
+// A queue that is deleted between the read and the write is skipped.
 func TestAQueueDeletedInTheMiddleIsNoError(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -157,7 +157,7 @@ func TestAQueueDeletedInTheMiddleIsNoError(t *testing.T) {
 	require.EqualValues(t, 1, b.count(`SELECT queen.log_stats_bytes_write_v1($1, $2, $2)`, []uuid.UUID{gone, here}, ones))
 }
 
-// A deletion waits for a refresh that is writing, and both end well.
+// A deletion waits for a refresh that is writing, and both succeed.
 func TestADeletionWaitsForTheRefresh(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -179,9 +179,9 @@ func TestADeletionWaitsForTheRefresh(t *testing.T) {
 	require.Empty(t, b.keys("queue"))
 }
 
-// A refresh waits for another one's rollups before it writes any of its own: they need
-// not see the same labels, and each could wait for a row that the other removes.
-func TestRefreshesThatMeetAddUpInTurn(t *testing.T) {
+// A refresh waits for another's rollups before it writes its own. They may see different labels, so
+// each could otherwise wait for a row that the other deletes.
+func TestConcurrentRefreshesSerialiseRollups(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"namespace": "n", "task": "t"}`, false)
@@ -207,8 +207,8 @@ func TestRefreshesThatMeetAddUpInTurn(t *testing.T) {
 	require.NoError(t, <-refreshed)
 }
 
-// Were the first rows of queues waited for, a refresh that found a row missing could meet
-// one that has found it since, and holds it while it waits for a row of the first.
+// If a refresh waited for another's first rows, it could deadlock with a third that has since
+// locked those rows and is waiting for one that the first refresh holds.
 func TestARefreshDoesNotWaitForTheFirstRowsOfAnother(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -220,17 +220,17 @@ func TestARefreshDoesNotWaitForTheFirstRowsOfAnother(t *testing.T) {
 	release := b.hold(write, 7, []string{"new"})
 	b.promptly(write, 8, []string{"known", "new"})
 	release()
-	require.EqualValues(t, 7, b.figures("queue", b.queueID("new")).Total)
-	require.EqualValues(t, 8, b.figures("queue", b.queueID("known")).Total)
+	require.EqualValues(t, 7, b.counts("queue", b.queueID("new")).Total)
+	require.EqualValues(t, 8, b.counts("queue", b.queueID("known")).Total)
 
 	b.lay("newer", "p")
 	b.hold(write, 9, []string{"known"})
-	require.EqualValues(t, 1, b.count(write, 9, []string{"newer"}), "a refresh that makes no row keeps nobody from it")
+	require.EqualValues(t, 1, b.count(write, 9, []string{"newer"}), "a refresh that creates no row does not block others")
 }
 
-// Refreshes of two replicas and of an operator go on beside pushes, pops, seeks and
-// deletions: nothing fails, and at rest the figures are exact.
-func TestRefreshesBesideEverythingElse(t *testing.T) {
+// Two replicas and an operator refresh concurrently with pushes, pops, seeks and deletions. Nothing
+// fails, and the statistics are exact afterwards.
+func TestRefreshesUnderConcurrentTraffic(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const rounds = 40
