@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/schema"
@@ -191,7 +192,7 @@ func reapply(t *testing.T, done chan struct{}, apply func(n int) error) error {
 	t.Helper()
 	defer close(done)
 	var errs []error
-	for n := range 10 {
+	for n := range longtest.Pick(2, 10) {
 		errs = append(errs, apply(n+1))
 	}
 	return errors.Join(errs...)

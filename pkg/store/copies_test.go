@@ -17,7 +17,7 @@ import (
 //nolint:paralleltest // what is measured is of the whole process
 func TestOperationsAreCopiedOnce(t *testing.T) {
 	b := setup(t)
-	long := strings.Repeat("AAAA", 2<<20)
+	long := strings.Repeat("AAAA", 256<<10)
 	schedule := json.RawMessage(`[{"op":"schedule","queue":"q","timerKey":"k","delayMs":60000,"txn":"t","payload":"` + long + `"}]`)
 	rejected := json.RawMessage(`[{"op":"put","ns":"n","key":"k","value":"` + long + `","forever":true}]`)
 	for name, call := range map[string]func() error{

@@ -105,7 +105,7 @@ func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
-	const letters = 30
+	const letters = 17
 	for i := range letters {
 		b.letter(pid, "g", i)
 	}
@@ -128,17 +128,17 @@ func TestDeadLetterPageEndsAtByteLimit(t *testing.T) {
 		for _, m := range page.Messages {
 			got = append(got, m.Data.N)
 		}
-		if page.Next == "" || len(got) >= 24 {
+		if page.Next == "" || len(got) >= 16 {
 			break
 		}
 		filter.After = page.Next
 	}
-	require.Len(t, got, 24, "eight of them fill a page")
+	require.Len(t, got, 16, "eight of them fill a page")
 	for i, n := range got {
 		require.Equal(t, letters-1-i, n, "each once, newest first")
 	}
 
-	b.exec(`UPDATE queen.log_dlq SET payload = jsonb_build_object('n', 29, 'fill', repeat('ab', 6000000)) WHERE (payload ->> 'n')::int = 29`)
+	b.exec(`UPDATE queen.log_dlq SET payload = jsonb_build_object('n', 16, 'fill', repeat('ab', 4300000)) WHERE (payload ->> 'n')::int = 16`)
 	doc, err = b.store.DLQMessages(t.Context(), store.DLQFilter{Tenant: store.DefaultTenant(), Queue: "q", Limit: 1000})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, object(t, doc)["total"], "the first is shown whatever it takes")

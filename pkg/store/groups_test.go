@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -452,7 +453,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 			})
 		},
 		func(i int) error {
-			if i%20 == 19 {
+			if i%10 == 7 {
 				_, err := b.store.DeleteQueue(ctx, tenant, "q")
 				return err
 			}
@@ -478,7 +479,7 @@ func TestGroupChangesUnderConcurrentTraffic(t *testing.T) {
 	var wg sync.WaitGroup
 	for n, job := range work {
 		wg.Go(func() {
-			for i := range 40 {
+			for i := range longtest.Pick(10, 40) {
 				if err := job(i); err != nil && !aborted(err) {
 					t.Errorf("job %d: %v", n, err)
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -97,7 +98,7 @@ func TestKVCallsInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	var group errgroup.Group
 	for range 8 {
 		group.Go(func() error {
-			for range 40 {
+			for range longtest.Pick(12, 40) {
 				var ops []string
 				for _, k := range rand.Perm(12) {
 					name := fmt.Sprintf(`"ns":"n%d","key":"k%d"`, k%3, k)

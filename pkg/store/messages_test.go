@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -105,7 +106,7 @@ func TestListingsMatchTableScan(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	b.fill(r)
-	for range 60 {
+	for range longtest.Pick(12, 60) {
 		f := randomFilter(r)
 		want := b.plain(f)
 		whole := f
@@ -294,7 +295,7 @@ func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 		SELECT p.id, 0, 0, p.last_write_at, decode(repeat('00', 16), 'hex') FROM queen.log_partitions AS p WHERE p.name <> 'p'`)
 	seen := map[string]bool{}
 	f := store.MessageFilter{Limit: 1000}
-	for range 4 {
+	for range longtest.Pick(2, 4) {
 		page := b.list(f)
 		require.Equal(t, 1000, page.Total)
 		for _, place := range page.places() {

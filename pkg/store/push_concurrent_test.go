@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -20,7 +21,8 @@ import (
 // nor leave gaps in the offsets.
 func TestConcurrentBundlesKeepEveryPartitionInOrder(t *testing.T) {
 	t.Parallel()
-	const pushers, partitions, rounds = 16, 8, 25
+	const pushers, partitions = 16, 8
+	rounds := longtest.Pick(6, 25)
 	b := setup(t)
 	var group errgroup.Group
 	for range pushers {

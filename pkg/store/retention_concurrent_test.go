@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -30,6 +31,7 @@ func TestAStepGivesUpOnAPartitionThatIsHeld(t *testing.T) {
 	t.Parallel()
 	b := setupRetention(t)
 	pid := b.fill("q", "p", 10, time.Hour)
+	require.NoError(t, b.m.SetLockWait(t.Context(), 20*time.Millisecond))
 	b.holding(pid, func(ctx context.Context, _ pgx.Tx) {
 		_, err := b.m.RetentionStep(ctx, pid, ago(0), nil, 10)
 		require.True(t, store.Locked(err), "%v", err)
@@ -191,7 +193,8 @@ func TestAPushThatRacesACleanup(t *testing.T) {
 // as they are empty. There must be no deadlock, no lost write and no wrong watermark.
 func TestMaintenanceAmongTraffic(t *testing.T) {
 	t.Parallel()
-	const partitions, rounds = 12, 80
+	const partitions = 12
+	rounds := longtest.Pick(25, 80)
 	b := setupRetention(t)
 	b.disableLockTimeout()
 	var pushed atomic.Int64

@@ -10,6 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 // insertRandomPartitions creates partitions in random states across several queues: fully or partly consumed,
@@ -63,7 +65,7 @@ func (b *bench) requireStatsAreExact() {
 func TestPagesAddUpExactly(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.insertRandomPartitions(12, 120)
+	b.insertRandomPartitions(longtest.Pick(6, 12), longtest.Pick(40, 120))
 	for _, page := range []int{1, 7, 100, 100_000} {
 		b.exec(`DELETE FROM queen.stats`)
 		_, _, err := b.store.RefreshStatsPaged(t.Context(), 0, page, max(page/10, 1))

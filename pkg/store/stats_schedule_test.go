@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -233,7 +234,7 @@ func TestARefreshDoesNotWaitForTheFirstRowsOfAnother(t *testing.T) {
 func TestRefreshesUnderConcurrentTraffic(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	const rounds = 40
+	rounds := longtest.Pick(10, 40)
 	queues := []string{"a", "b", "c", "d"}
 	pop := popArgs("g", 1)
 	pop.AutoAck, pop.SubMode = true, "all"

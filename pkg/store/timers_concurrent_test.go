@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -199,7 +200,8 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	b := setup(t)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	const timers, partitions = 600, 7
+	const partitions = 7
+	timers := longtest.Pick(150, 600)
 	name := func(i int) string { return fmt.Sprintf("k%03d", i) }
 	for i := 0; i < timers; i += 50 {
 		var ops []string
@@ -210,7 +212,7 @@ func TestTimersAreDeliveredOnce(t *testing.T) {
 	}
 	var expected, delivered atomic.Int64
 	var settled atomic.Bool // set when all requests are done
-	expected.Store(timers)
+	expected.Store(int64(timers))
 	going := func() bool { return ctx.Err() == nil && (!settled.Load() || delivered.Load() != expected.Load()) }
 	var group errgroup.Group
 	for s := range 4 {
@@ -298,7 +300,7 @@ func TestTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	var group errgroup.Group
 	for range 5 {
 		group.Go(func() error {
-			for range 40 {
+			for range longtest.Pick(12, 40) {
 				var ops []string
 				for _, i := range rand.Perm(12) {
 					op := schedule(fmt.Sprintf("k%d", i), -rand.IntN(2000), fmt.Sprintf(`,"partition":"p%d"`, i%3))
@@ -316,7 +318,7 @@ func TestTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	}
 	for range 3 {
 		group.Go(func() error {
-			for range 60 {
+			for range longtest.Pick(18, 60) {
 				claimed, err := b.store.TimersClaim(t.Context(), store.TimerClaim{Shards: store.Shards(rand.IntN(64)), Lease: time.Second, Rows: 20})
 				if err != nil {
 					return err

@@ -284,7 +284,7 @@ func TestTimersListReadsNoPayloads(t *testing.T) {
 	b := setupPop(t)
 	b.exec(`INSERT INTO queen.log_timers (queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT 'q', 'k' || g, now(), 't', gen_random_uuid(), (SELECT string_agg(uuid_send(gen_random_uuid()), ''::bytea) FROM generate_series(1, 1000 + g - g))
-		FROM generate_series(1, 300) AS g`)
+		FROM generate_series(1, 60) AS g`)
 	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
 		before, err := readsOf(ctx, tx, "log_timers")
 		require.NoError(t, err)

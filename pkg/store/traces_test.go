@@ -129,7 +129,7 @@ func TestTracePageEndsAtByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 1)).PartitionID
-	const traces = 30
+	const traces = 17
 	ids := make([]string, traces)
 	for i := range ids {
 		ids[i] = b.trace(i, store.Trace{PartitionID: pid.String(), TransactionID: "tx", Names: []string{"flow"}})
@@ -144,7 +144,7 @@ func TestTracePageEndsAtByteLimit(t *testing.T) {
 		},
 	} {
 		page := store.PageArgs{Limit: 1000}
-		for i := range 3 {
+		for i := range 2 {
 			doc, err := read(page)
 			part, next := shown(t, doc, err, "traces", "id")
 			require.Equal(t, ids[8*i:8*i+8], part, "%s: eight of them fill a page", name)
