@@ -132,8 +132,8 @@ type queueSums struct {
 
 // refreshStats reads everything before it writes, so that the transaction holds no row locks and
 // does not hold back vacuum while it reads.
-func refreshStats(ctx context.Context, tx pgx.Tx, partitions, queues int) (StatsSummary, error) {
-	queueStats, err := sumPages(ctx, tx, partitions)
+func refreshStats(ctx context.Context, tx pgx.Tx, pageSize, queues int) (StatsSummary, error) {
+	queueStats, err := sumPages(ctx, tx, pageSize)
 	if err != nil {
 		return StatsSummary{}, err
 	}
