@@ -124,8 +124,8 @@ func TestTheIndexOfWorkersIsDropped(t *testing.T) {
 	db := pgtest.New(t)
 	exec(t, db, `CREATE INDEX idx_log_consumers_worker ON queen.log_consumers (worker_id) WHERE worker_id IS NOT NULL`)
 	for range 2 {
-		_, err := schema.Apply(t.Context(), db, schema.Options{Force: true})
-		require.NoError(t, err)
+		exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name LIKE '005%'`)
+		require.NotEmpty(t, apply(t, db).Applied)
 		require.True(t, scan[bool](t, db, `SELECT to_regclass('queen.idx_log_consumers_worker') IS NULL`))
 	}
 }

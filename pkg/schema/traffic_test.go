@@ -54,6 +54,7 @@ func TestGivingUpNamesTheBlockingSession(t *testing.T) {
 func TestApplyRetriesUntilLockIsReleased(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
+	exec(t, db, `UPDATE queen.schema_files SET sha256 = 'other' WHERE name = '012_configure.sql'`)
 	blocker := session(t, db, lockProcedures)
 	warned := false
 	log := slog.New(onWarn{Handler: slog.DiscardHandler, once: &sync.Once{}, fn: func() {
@@ -61,7 +62,7 @@ func TestApplyRetriesUntilLockIsReleased(t *testing.T) {
 		_, err := blocker.Exec(context.Background(), "COMMIT")
 		require.NoError(t, err)
 	}})
-	result, err := schema.Apply(t.Context(), db, schema.Options{Force: true, Logger: log})
+	result, err := schema.Apply(t.Context(), db, schema.Options{Logger: log})
 	require.NoError(t, err)
 	require.True(t, warned)
 	require.NotEmpty(t, result.Applied)
@@ -102,7 +103,8 @@ func TestReapplyingTakesNoLockThatTrafficHolds(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// loop calls fn until done is closed, and at least once.
+// loop calls fn until done is closed, and at least once. In a short run it pauses between calls,
+// to leave processor time for the applier.
 func loop(done <-chan struct{}, fn func() error) func() error {
 	return func() error {
 		for {
@@ -112,7 +114,7 @@ func loop(done <-chan struct{}, fn func() error) func() error {
 			select {
 			case <-done:
 				return nil
-			default:
+			case <-time.After(longtest.Pick(2*time.Millisecond, 0)):
 			}
 		}
 	}
