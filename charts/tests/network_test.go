@@ -116,7 +116,7 @@ func TestRuleWithoutPeersAllowsAll(t *testing.T) {
 	all := places(objects)
 	require.True(t, network.Ingress(policies, all["internet"], all["broker"], ports["http"]))
 	require.True(t, network.Ingress(policies, all["stranger"], all["sweeper"], ports["ops sweeper"]))
-	require.False(t, network.Ingress(policies, all["stranger"], all["sweeper"], ports["hints tcp"]), "hints are for the release alone")
+	require.False(t, network.Ingress(policies, all["stranger"], all["sweeper"], ports["hints tcp"]), "only the release's pods may send hints")
 	require.True(t, network.Egress(policies, all["broker"], all["internet"], ports["postgresql"]), "a managed database may be anywhere")
 	require.False(t, network.Egress(policies, all["broker"], all["internet"], ports["https"]))
 }

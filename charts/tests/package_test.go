@@ -78,7 +78,7 @@ func TestDashboardsAndAlertsRenderUnchanged(t *testing.T) {
 			want, err := os.ReadFile(filepath.Join(deployDir, "grafana", name))
 			require.NoError(t, err)
 			require.Equal(t, strings.TrimSpace(string(want)), strings.TrimSpace(content))
-			require.Less(t, len(content), 1<<20, "a ConfigMap holds no more")
+			require.Less(t, len(content), 1<<20, "the dashboard is too large for a ConfigMap")
 		}
 	}
 	all, err := filepath.Glob(filepath.Join(deployDir, "grafana", "queen-*.json"))

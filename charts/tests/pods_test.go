@@ -107,7 +107,7 @@ func TestServicesAreProbed(t *testing.T) {
 		}
 		for path, probe := range probes {
 			if !pod.Service {
-				require.Nil(t, probe, "%s ends by itself", pod.Owner)
+				require.Nil(t, probe, "%s is a one-off pod", pod.Owner)
 				continue
 			}
 			require.NotNil(t, probe, "%s: no probe of %s", pod.Owner, path)
@@ -169,7 +169,7 @@ func TestPodsHaveTheLabelsOfTheirSelectors(t *testing.T) {
 			require.True(t, pod.Matches(pod.Selector), pod.Owner)
 		}
 		for _, spread := range pod.Spec.TopologySpreadConstraints {
-			require.True(t, pod.Matches(spread.LabelSelector), "%s: spread over pods of others", pod.Owner)
+			require.True(t, pod.Matches(spread.LabelSelector), "%s: the spread constraint must select its own pods", pod.Owner)
 		}
 	})
 }

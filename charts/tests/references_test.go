@@ -185,7 +185,7 @@ func TestAutoscalersHaveTheirTargets(t *testing.T) {
 			require.NotEmpty(t, hpa.Spec.Metrics)
 			require.LessOrEqual(t, *hpa.Spec.MinReplicas, hpa.Spec.MaxReplicas)
 			require.GreaterOrEqual(t, *hpa.Spec.Behavior.ScaleDown.StabilizationWindowSeconds, int32(300), "scaling down ends long polls")
-			require.NotContains(t, hpa.Name, "maintainer", "one leads, so more of them do no more")
+			require.NotContains(t, hpa.Name, "maintainer", "maintainers must not autoscale, because only one leads")
 		}
 		for _, pod := range r.objects.Pods() {
 			if pod.Service {
@@ -193,7 +193,7 @@ func TestAutoscalersHaveTheirTargets(t *testing.T) {
 			}
 			delete(scaled, pod.Owner)
 		}
-		require.Empty(t, scaled, "autoscalers of what does not exist")
+		require.Empty(t, scaled, "an autoscaler has no target")
 	})
 }
 

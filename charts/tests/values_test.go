@@ -19,7 +19,7 @@ func readValues(t *testing.T) (leaves []values.Value, maps [][]string) {
 	t.Helper()
 	leaves, maps, err := values.Read(filepath.Join(helm.ChartDir, "values.yaml"))
 	require.NoError(t, err)
-	require.Greater(t, len(leaves), 150, "values.yaml was not read whole")
+	require.Greater(t, len(leaves), 150, "values.yaml was read only in part")
 	return leaves, maps
 }
 

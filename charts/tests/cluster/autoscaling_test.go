@@ -80,7 +80,7 @@ const minBrokers = 2
 // starts with one pod.
 func (r *release) requireMinBrokers(t *testing.T) {
 	t.Helper()
-	r.eventually(t, 2*time.Minute, fmt.Sprintf("the autoscaler has made %d brokers", minBrokers), func() string {
+	r.eventually(t, 2*time.Minute, fmt.Sprintf("the autoscaler has started %d brokers", minBrokers), func() string {
 		if n := len(r.names(t, broker)); n < minBrokers {
 			return fmt.Sprintf("%d brokers", n)
 		}

@@ -62,7 +62,7 @@ func (c *cluster) diagnose(t *testing.T) {
 	}
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Errorf("write down what there is: %v", err)
+			t.Errorf("save diagnostics: %v", err)
 		}
 	}
 	c.logf(t, "pods, events and logs are in %s", dir)

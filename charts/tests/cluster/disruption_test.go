@@ -42,7 +42,7 @@ func (r *release) deleteLeader(t *testing.T, how ...string) {
 	r.kube(t, append([]string{"delete", "pod", leader, "--wait=false"}, how...)...)
 	r.logf(t, "%s, which led, is deleted %s", leader, strings.Join(how, " "))
 	began := time.Now()
-	r.eventually(t, time.Minute, "another maintainer leads and makes cycles", func() string {
+	r.eventually(t, time.Minute, "another maintainer runs the cycles", func() string {
 		next := r.leader(t, leader)
 		if next == "" || r.cycles(t, next) <= before[next] {
 			return fmt.Sprintf("leader: %q, of %v", next, before)
@@ -100,7 +100,7 @@ func (r *release) evictBrokers(t *testing.T) {
 	r.logf(t, "%s is evicted, and the others may not be", pods[0])
 	r.requireHealthy(t)
 	require.Subset(t, r.names(t, broker), pods[1:])
-	r.eventually(t, time.Minute, "now another broker may go", func() string {
+	r.eventually(t, time.Minute, "another broker can be evicted", func() string {
 		if err := r.evict(t, pods[1]); err != nil {
 			return err.Error()
 		}

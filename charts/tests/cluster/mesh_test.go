@@ -11,7 +11,7 @@ import (
 func (r *release) requireOneMesh(t *testing.T) {
 	t.Helper()
 	brokers, sweepers := r.names(t, broker), r.names(t, sweeper)
-	what := fmt.Sprintf("%s: %d brokers and %d sweepers tell each other where to look", r.name, len(brokers), len(sweepers))
+	what := fmt.Sprintf("%s: %d brokers and %d sweepers form one mesh", r.name, len(brokers), len(sweepers))
 	r.eventually(t, time.Minute, what, func() string {
 		for _, pod := range brokers {
 			if lacking := r.lacksPeers(t, pod, len(brokers), len(sweepers)); lacking != "" {

@@ -110,7 +110,7 @@ func (r *release) requireHealthy(t *testing.T) {
 	t.Helper()
 	for _, service := range []string{broker, maintainer, sweeper} {
 		r.kube(t, "rollout", "status", "deployment/"+r.objectName(service), "--timeout="+timeout.String())
-		r.eventually(t, 2*time.Minute, r.name+": all pods of the "+service+" are ready, and those of before are gone", func() string {
+		r.eventually(t, 2*time.Minute, r.name+": all pods of the "+service+" are ready, and the old ones are gone", func() string {
 			pods := r.pods(t, service)
 			require.NotEmpty(t, pods)
 			for i := range pods {

@@ -35,7 +35,7 @@ func (r *release) requireRunsAsRuntime(t *testing.T, database string) {
 	require.Empty(t, get[batchv1.JobList](t, r.cluster, "jobs").Items, "a job that has succeeded is deleted")
 	r.requireRuntimeCannotDefine(t, database)
 	require.Equal(t, runtime, r.rolesOf(t, database))
-	r.logf(t, "all sessions of the database %s are of %s, which may define nothing", database, runtime)
+	r.logf(t, "all sessions of the database %s use the role %s, which cannot run DDL", database, runtime)
 }
 
 // testSecondInstallation installs a second release into an empty database, with the connection

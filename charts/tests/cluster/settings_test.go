@@ -116,7 +116,7 @@ func requireCluster(t *testing.T) *cluster {
 		require.Fail(t, "the cluster is unreachable", "KUBECONFIG is %q, and kubectl says:\n%v%s", os.Getenv("KUBECONFIG"), err, out)
 	}
 	out, err := c.try(t, "", s.kubectl, "auth", "can-i", "create", "namespaces")
-	require.NoError(t, err, "this is missing: the right to create a namespace: %s", out)
+	require.NoError(t, err, "no permission to create a namespace: %s", out)
 	if s.requireHPA && s.tool == "" {
 		require.NoError(t, c.servesMetrics(t), "this is missing: metrics of pods (metrics-server), which REQUIRE_HPA=1 asks for")
 	}
