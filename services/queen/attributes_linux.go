@@ -2,7 +2,7 @@ package main
 
 import "syscall"
 
-// childAttributes ties a child's life to ours.
+// childAttributes makes the child receive SIGTERM when this process dies.
 func childAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }

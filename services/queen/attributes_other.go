@@ -4,5 +4,5 @@ package main
 
 import "syscall"
 
-// childAttributes cannot tie a child's life to ours here.
+// childAttributes only sets the process group: this platform has no parent-death signal.
 func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryCommandHasHelpAndVersion(t *testing.T) {
-	t.Setenv("PG_PORT", "none") // ends every command that reads its configuration
+	t.Setenv("PG_PORT", "none") // makes any command fail that reads its configuration
 	t.Setenv("QUEEN_URL", "none")
 	for command, usageOf := range map[string]string{
 		"": "queen", "version": "queen", "broker": "broker", "broker migrate": "broker", "broker version": "broker",

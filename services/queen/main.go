@@ -1,13 +1,13 @@
-// Command queen is all services of Queen in one binary, for trials: an
-// installation runs each service by itself.
+// Command queen contains all Queen services in one binary. It is meant for trials; a production
+// installation runs each service separately.
 //
 //	queen                           run a broker, a maintainer and a sweeper
-//	queen broker [ARGUMENTS]        be a broker, as its own binary is
-//	queen maintainer [ARGUMENTS]    be a maintainer
-//	queen sweeper [ARGUMENTS]       be a sweeper
+//	queen broker [ARGUMENTS]        run the broker, like its own binary
+//	queen maintainer [ARGUMENTS]    run the maintainer
+//	queen sweeper [ARGUMENTS]       run the sweeper
 //	queen version                   print the version
 //
-// All settings are environment variables; the README lists them.
+// All settings are environment variables; docs/configuration.md lists them.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // an image without a system has no authorities to trust
+	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no system CA certificates
 
 	"github.com/queenmq/queen/pkg/cli"
 	broker "github.com/queenmq/queen/services/broker/command"
@@ -31,7 +31,7 @@ const usage = `usage: queen [broker | maintainer | sweeper] [arguments of that s
 
 Without arguments it runs one of each until SIGINT or SIGTERM, or until one ends.
 --help (or -h) and --version work with every command.
-Settings are environment variables; see the README.
+Settings are environment variables; see docs/configuration.md.
 `
 
 // Exit codes.
@@ -66,8 +66,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return exitUsage
 }
 
-// runAll runs this binary once for each service. The first signal asks them to stop;
-// the second one ends all at once.
+// runAll runs this binary once for each service. The first signal stops the services gracefully,
+// and a second one exits immediately.
 func runAll(stdout, stderr io.Writer) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -76,5 +76,5 @@ func runAll(stdout, stderr io.Writer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return together(ctx, self, os.Environ(), stdout, stderr)
+	return supervise(ctx, self, os.Environ(), stdout, stderr)
 }

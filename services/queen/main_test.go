@@ -34,59 +34,60 @@ func TestArguments(t *testing.T) {
 	}
 }
 
-// actor is a program that does what a script says for the service of its argument.
-func actor(t *testing.T, script string) string {
+// fakeBinary writes a shell script that stands in for the binary. Its first argument is the service
+// name.
+func fakeBinary(t *testing.T, script string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "queen")
-	// A child that is forked meanwhile would have the file open for writing until its exec,
-	// and such a file cannot be run.
+	// A child forked during the write would keep the file open until its exec, and running the file
+	// would fail with ETXTBSY.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\n"+script), 0o700))
 	return path
 }
 
-// obedient is a service that ends when it is asked to.
-const obedient = `trap 'exit 0' TERM
+// runUntilTerm is a script that exits cleanly on SIGTERM.
+const runUntilTerm = `trap 'exit 0' TERM
 while :; do sleep 0.02; done
 `
 
-func TestOneThatEndsTakesTheOthersAlong(t *testing.T) {
+func TestExitOfOneServiceStopsTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct{ script, want string }{
-		"failed": {`[ "$1" = sweeper ] && exit 3` + "\n" + obedient, "the sweeper ended by itself: exit status 3"},
-		"done":   {`[ "$1" = broker ] && exit 0` + "\n" + obedient, "the broker ended by itself: exit status 0"},
-		"killed": {`[ "$1" = maintainer ] && kill -9 $$` + "\n" + obedient, "the maintainer ended by itself: signal: killed"},
+		"failed": {`[ "$1" = sweeper ] && exit 3` + "\n" + runUntilTerm, "the sweeper ended by itself: exit status 3"},
+		"done":   {`[ "$1" = broker ] && exit 0` + "\n" + runUntilTerm, "the broker ended by itself: exit status 0"},
+		"killed": {`[ "$1" = maintainer ] && kill -9 $$` + "\n" + runUntilTerm, "the maintainer ended by itself: signal: killed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := together(t.Context(), actor(t, tc.script), os.Environ(), os.Stdout, os.Stderr)
+			err := supervise(t.Context(), fakeBinary(t, tc.script), os.Environ(), os.Stdout, os.Stderr)
 			require.EqualError(t, err, tc.want)
 		})
 	}
 }
 
-func TestAStopIsPassedOn(t *testing.T) {
+func TestShutdownReachesAllServices(t *testing.T) {
 	t.Parallel()
 	require.NoError(t, stopped(t, "trap 'exit 0' TERM"))
 }
 
-func TestAFailedStopIsTold(t *testing.T) {
+func TestFailedShutdownIsReported(t *testing.T) {
 	t.Parallel()
 	err := stopped(t, `trap '[ "$1" = broker ] && exit 7; exit 0' TERM`)
 	require.EqualError(t, err, "stop the broker: exit status 7")
 }
 
-// stopped asks three services to stop once all are prepared for it.
+// stopped starts three fake services, waits until each has run prepare, and stops them.
 func stopped(t *testing.T, prepare string) error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	started := make(chan struct{}, 3)
 	done := make(chan error, 1)
-	self := actor(t, prepare+"\necho started\nwhile :; do sleep 0.02; done\n")
+	self := fakeBinary(t, prepare+"\necho started\nwhile :; do sleep 0.02; done\n")
 	go func() {
-		done <- together(ctx, self, os.Environ(), writer(func() { started <- struct{}{} }), os.Stderr)
+		done <- supervise(ctx, self, os.Environ(), writer(func() { started <- struct{}{} }), os.Stderr)
 	}()
 	for range 3 {
 		<-started
@@ -96,7 +97,7 @@ func stopped(t *testing.T, prepare string) error {
 	case err := <-done:
 		return err
 	case <-time.After(10 * time.Second):
-		require.Fail(t, "the services run on")
+		require.Fail(t, "the services did not stop")
 		return nil
 	}
 }
@@ -109,13 +110,13 @@ func (w writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestABinaryThatCannotStartIsNamed(t *testing.T) {
+func TestStartFailureNamesTheService(t *testing.T) {
 	t.Parallel()
-	err := together(t.Context(), "/nonexistent/queen", nil, os.Stdout, os.Stderr)
+	err := supervise(t.Context(), "/nonexistent/queen", nil, os.Stdout, os.Stderr)
 	require.ErrorContains(t, err, "start the broker")
 }
 
-func TestBrokerAndSweeperHearOfEachOther(t *testing.T) {
+func TestBrokerAndSweeperAreMeshPeers(t *testing.T) {
 	t.Parallel()
 	require.Contains(t, hints(nameBroker, nil), "QUEEN_MESH_PEERS=127.0.0.1:6634")
 	require.Contains(t, hints(nameBroker, nil), "QUEEN_MESH_PORT=6633")

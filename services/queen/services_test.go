@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 	os.Exit(pgtest.Main(m))
 }
 
-// TestAllServicesWorkTogether: a message goes through, a timer is delivered by the
-// sweeper, and a stop leaves nothing behind.
+// The test pushes and pops a message, has the sweeper deliver a timer, and checks that the broker
+// is gone after shutdown.
 func TestAllServicesWorkTogether(t *testing.T) {
 	t.Parallel()
 	db := pgtest.NewConfig(t)
@@ -42,7 +42,7 @@ func TestAllServicesWorkTogether(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- together(ctx, self, env, os.Stdout, os.Stderr) }()
+	go func() { done <- supervise(ctx, self, env, os.Stdout, os.Stderr) }()
 
 	base := "http://127.0.0.1:" + port
 	require.Eventually(t, func() bool { status, _ := call(t, base+"/health", ""); return status == http.StatusOK }, time.Minute, 20*time.Millisecond)
@@ -59,10 +59,11 @@ func TestAllServicesWorkTogether(t *testing.T) {
 	cancel()
 	require.NoError(t, <-done)
 	_, err = net.DialTimeout("tcp", "127.0.0.1:"+port, time.Second)
-	require.Error(t, err, "the broker runs on")
+	require.Error(t, err, "the broker is still listening")
 }
 
-// call sends a body, or asks without one. No answer is status 0.
+// call sends a POST with the body, or a GET if the body is empty. The status is 0 if there was no
+// response.
 func call(t *testing.T, url, body string) (status int, text string) {
 	t.Helper()
 	method := http.MethodGet

@@ -11,23 +11,23 @@ import (
 	"syscall"
 )
 
-// The services.
+// These are the service names, which are also the subcommands.
 const (
 	nameBroker     = "broker"
 	nameMaintainer = "maintainer"
 	nameSweeper    = "sweeper"
 )
 
-// ended says which service ended and how.
+// ended is the exit of one service.
 type ended struct {
 	name string
 	err  error
 }
 
-// together runs the services as children until ctx ends or one of them does, and
-// then stops the others. One that ends by itself is a failure whatever its exit code:
-// what it was there for is not done any more.
-func together(ctx context.Context, self string, env []string, stdout, stderr io.Writer) error {
+// supervise runs the services as child processes until ctx ends or one of them exits, and then
+// stops the others. An unrequested exit is a failure whatever its exit code, because that service's
+// work is no longer being done.
+func supervise(ctx context.Context, self string, env []string, stdout, stderr io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ends := make(chan ended)
@@ -56,8 +56,8 @@ func together(ctx context.Context, self string, env []string, stdout, stderr io.
 	return errors.Join(failures...)
 }
 
-// failure is nil for a child that stopped as it was asked to, or that the signal found
-// before it listened for one.
+// failure returns nil if a child stopped cleanly, or received SIGTERM before it had installed its
+// handler.
 func failure(e ended) error {
 	var exit *exec.ExitError
 	switch {
@@ -69,7 +69,7 @@ func failure(e ended) error {
 	return fmt.Errorf("stop the %s: %w", e.name, e.err)
 }
 
-// signalOf is what ended a process, -1 when it exited.
+// signalOf returns the signal that killed a process, or -1 if it exited.
 func signalOf(e *exec.ExitError) syscall.Signal {
 	if status, ok := e.Sys().(syscall.WaitStatus); ok {
 		return status.Signal()
@@ -84,9 +84,9 @@ func outcome(err error) string {
 	return err.Error()
 }
 
-// service prepares one child. It gets SIGTERM when ctx ends, and time to stop by
-// itself; each knows its own deadline. It is a process group of its own, so that an
-// interrupt at the terminal reaches it once, through us.
+// service prepares one child process. The child receives SIGTERM when ctx ends and applies its own
+// shutdown deadline. It runs in its own process group, so that an interrupt at the terminal reaches
+// it only once, through this process.
 func service(ctx context.Context, self, name string, env []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, self, name)
 	cmd.Env = append(slices.Clone(env), hints(name, env)...)
@@ -95,16 +95,16 @@ func service(ctx context.Context, self, name string, env []string) *exec.Cmd {
 	return cmd
 }
 
-// The ports on which broker and sweeper tell each other of what is new.
+// The broker and the sweeper exchange hints on these ports.
 const (
 	brokerHints  = "6633"
 	sweeperHints = "6634"
 	loopback     = "127.0.0.1"
 )
 
-// hints joins broker and sweeper within the machine, unless the settings name peers
-// or switch hints off: a timer is then delivered milliseconds after its time, not up to
-// a second.
+// hints returns the variables that connect the broker and the sweeper over loopback, unless peers
+// are already configured. With hints, a timer is delivered within milliseconds of its due time
+// instead of up to a second later.
 func hints(name string, env []string) []string {
 	own, other := brokerHints, sweeperHints
 	switch {

@@ -1,17 +1,17 @@
-// Command sweeper does in Queen's database what has its time: it fires the timers
-// that are due, prunes the keys that have expired, and measures what tenants use.
+// Command sweeper runs Queen's time-based work: it fires due timers, prunes expired keys and
+// measures tenant usage.
 //
 //	sweeper             work until SIGINT or SIGTERM
 //	sweeper run-once    sweep once and print what was done
 //	sweeper version     print the version
 //
-// All settings are environment variables; the README lists them.
+// All settings are environment variables; docs/configuration.md lists them.
 package main
 
 import (
 	"os"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // an image without a system has no authorities to trust
+	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no system CA certificates
 
 	"github.com/queenmq/queen/services/sweeper/command"
 )

@@ -1,5 +1,5 @@
-// Package command is the command line of the sweeper, so that more than one program
-// can offer it.
+// Package command implements the sweeper's command line. The sweeper and queen binaries both use
+// it.
 package command
 
 import (
@@ -22,10 +22,10 @@ const usage = `usage: sweeper [run-once [--json] | version]
 
 Exit codes: 0 done, also when nothing was due; 1 failed; 2 wrong arguments.
 
-Settings are environment variables; see the README.
+Settings are environment variables; see docs/configuration.md.
 `
 
-// Run does what the arguments ask for, and answers the exit code.
+// Run executes the command in args and returns the exit code.
 func Run(args []string, stdout, stderr io.Writer) int {
 	return worker.Program[*config.Config, *app.App]{Name: "sweeper", Usage: usage, Load: config.Load, New: app.New, Once: once}.Run(args, stdout, stderr)
 }

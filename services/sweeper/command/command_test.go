@@ -38,7 +38,7 @@ func TestBadConfigurationExitsWithEveryProblem(t *testing.T) {
 	}
 }
 
-// use makes a database the one that the environment names.
+// use points the environment at a database.
 func use(t *testing.T, cfg pgdb.Config) {
 	t.Helper()
 	t.Setenv("PG_HOST", cfg.Host)
@@ -61,7 +61,7 @@ func TestRunOncePrintsATableOrAnObject(t *testing.T) {
 	require.Contains(t, report, "timers")
 }
 
-func TestNothingIsPrintedOfASweepThatDidNotBegin(t *testing.T) {
+func TestNoReportIfSweepDidNotStart(t *testing.T) {
 	use(t, pgdb.Config{Host: "127.0.0.1", Port: 1, User: "u", Database: "d"})
 	t.Setenv("QUEEN_BOOT_DB_WAIT_MS", "1")
 	var stdout, stderr bytes.Buffer

@@ -27,10 +27,10 @@ type App struct {
 	log     *slog.Logger
 	sweeper *timers.Sweeper
 	mesh    *mesh.Mesh
-	fired   atomic.Int64 // timers whose messages are stored
+	fired   *atomic.Int64 // timers whose messages are stored
 }
 
-// New assembles a sweeper. Nothing is connected or bound yet.
+// New assembles a sweeper. It does not connect to the database or listen yet.
 func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error) {
 	w, err := worker.New(ctx, worker.Config{
 		Service: component, Process: cfg.Process, Ops: cfg.Ops, Postgres: cfg.Postgres, Metrics: cfg.Metrics, Rates: cfg.Rates,
@@ -38,46 +38,49 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	if err != nil {
 		return nil, err
 	}
-	a := &App{Worker: w, cfg: cfg, log: log}
-	if err := a.assemble(); err != nil {
+	a, err := assemble(w, cfg, log)
+	if err != nil {
 		return nil, errors.Join(err, w.Close(ctx))
 	}
 	return a, nil
 }
 
-func (a *App) assemble() error {
-	packer, err := segment.NewPacker(a.cfg.Sweeper.ZstdLevel)
+func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, error) {
+	packer, err := segment.NewPacker(cfg.Sweeper.ZstdLevel)
 	if err != nil {
-		return fmt.Errorf("build the packer: %w", err)
+		return nil, fmt.Errorf("build the packer: %w", err)
 	}
-	a.sweeper, err = timers.New(a.cfg.Sweeper.Cycle, timers.Deps{
-		Store: a.Store(), Packer: packer, Announce: a.announce,
-		Log: a.log.With(slog.String(logging.KeyComponent, component)), Meter: a.Meter(component), Tracers: a.Tracers(),
+	hints := timers.NewHints()
+	peers, err := mesh.New(cfg.Mesh, mesh.Deps{
+		ServerID: cfg.Process.ServerID, Installation: w.Store().Installation, Sweeper: hints,
+		Log: log.With(slog.String(logging.KeyComponent, "mesh")), Meter: w.Meter("mesh"),
 	})
 	if err != nil {
-		return fmt.Errorf("build the sweeper: %w", err)
+		return nil, err
 	}
-	a.Tell(a.sweeper.Rates)
-	a.mesh, err = mesh.New(a.cfg.Mesh, mesh.Deps{
-		ServerID: a.cfg.Process.ServerID, Installation: a.Store().Installation, Sweeper: a.sweeper,
-		Log: a.log.With(slog.String(logging.KeyComponent, "mesh")), Meter: a.Meter("mesh"),
+	fired := new(atomic.Int64)
+	sweeper, err := timers.New(cfg.Sweeper.Cycle, timers.Deps{
+		Store: w.Store(), Packer: packer, Hints: hints,
+		Announce: func(tenant uuid.UUID, queue, partition string, count int) {
+			fired.Add(int64(count))
+			peers.Pushed(tenant, queue, partition, count)
+		},
+		Log: log.With(slog.String(logging.KeyComponent, component)), Meter: w.Meter(component), Tracers: w.Tracers(),
 	})
-	return err
+	if err != nil {
+		return nil, fmt.Errorf("build the sweeper: %w", err)
+	}
+	w.Tell(sweeper.Rates)
+	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mesh: peers, fired: fired}, nil
 }
 
-// announce tells the brokers what a fire has stored.
-func (a *App) announce(tenant uuid.UUID, queue, partition string, count int) {
-	a.fired.Add(int64(count))
-	a.mesh.Pushed(tenant, queue, partition, count)
-}
-
-// Run works until ctx ends. Switched off, it does so by doing nothing.
+// Run runs the sweeper until ctx ends. A disabled sweeper stays up but does no work.
 func (a *App) Run(ctx context.Context) error {
 	if !a.cfg.Sweeper.Enabled {
 		a.log.WarnContext(ctx, "the sweeper is switched off: timers wait, and expired keys are not pruned",
 			slog.String(logging.KeyVariable, "QUEEN_SWEEPER"))
 		return a.Worker.Run(ctx)
 	}
-	// The pool outlives the cycle, to tell of its last fires.
+	// The mesh stops after the loop, so that the last fires are still announced.
 	return a.Worker.Run(ctx, a.mesh.Component(), lifecycle.Component{Name: component, Run: a.sweeper.Run})
 }

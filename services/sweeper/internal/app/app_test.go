@@ -43,7 +43,7 @@ func build(t *testing.T, cfg *config.Config, log *slog.Logger) *App {
 	return a
 }
 
-// bundle is a database with what is due in it.
+// bundle is the test database.
 type bundle struct {
 	t     *testing.T
 	pg    pgdb.Config
@@ -59,7 +59,7 @@ func setup(t *testing.T) *bundle {
 	return &bundle{t: t, pg: pg, store: store.New(db)}
 }
 
-// schedule has a timer due now, and writes a key that expires.
+// schedule adds a due timer and an expiring key.
 func (b *bundle) schedule(key string) {
 	b.t.Helper()
 	applied, err := b.store.TimersApply(b.t.Context(), store.DefaultTenant(), "", json.RawMessage(
@@ -89,11 +89,11 @@ func TestSweeperFiresAndStops(t *testing.T) {
 	require.NoError(t, p.Stop())
 }
 
-func TestMetricsAreThereBeforeAnythingHappened(t *testing.T) {
+func TestMetricsExistAtStartup(t *testing.T) {
 	t.Parallel()
 	p := workertest.Launch(t, build(t, configFor(pgtest.NewConfig(t)), logtest.New(t)))
 	p.Work()
-	require.Eventually(t, func() bool { // the first prune has to have been made
+	require.Eventually(t, func() bool { // wait for the first prune
 		_, metrics := p.Get("/metrics")
 		for _, family := range []string{
 			"queen_timers_due", "queen_timers_oldest_late_seconds", "queen_timers_lateness_seconds_count 0\n", `queen_timers_fired_total{`,
@@ -109,7 +109,7 @@ func TestMetricsAreThereBeforeAnythingHappened(t *testing.T) {
 	require.NoError(t, p.Stop())
 }
 
-func TestSwitchedOffItIsReadyAndDoesNothing(t *testing.T) {
+func TestDisabledSweeperIsReadyAndIdle(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.schedule("k")
@@ -122,7 +122,7 @@ func TestSwitchedOffItIsReadyAndDoesNothing(t *testing.T) {
 	code, body := p.Get("/ready")
 	require.Equal(t, http.StatusOK, code, body)
 	require.Contains(t, lines.String(), `level=WARN msg="the sweeper is switched off: timers wait, and expired keys are not pruned" variable=QUEEN_SWEEPER`)
-	// A sweeper that works is never this long without a probe.
+	// An enabled sweeper would have probed within this time.
 	time.Sleep(2 * cfg.Sweeper.Cycle.MaxSleep)
 	require.True(t, b.pending())
 	require.NoError(t, p.Stop())
@@ -134,7 +134,7 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 	b.schedule("one")
 	b.schedule("two")
 	cfg := configFor(b.pg)
-	cfg.Sweeper.Enabled = false // which is about the service
+	cfg.Sweeper.Enabled = false // this setting does not apply to run-once
 	a := build(t, cfg, logtest.New(t))
 	r, err := a.RunOnce(t.Context())
 	require.NoError(t, err)
@@ -149,13 +149,13 @@ func TestRunOnceSweepsAndCloses(t *testing.T) {
 	require.NotZero(t, r.Began)
 }
 
-func TestLongSweepTellsThatItGoesOn(t *testing.T) {
+func TestLongSweepLogsProgress(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
 	a := build(t, configFor(pgtest.NewConfig(t)), log)
-	a.announce(store.DefaultTenant(), "q", "p", 7)
+	a.fired.Add(7)
 	stop := a.progress(t.Context(), time.Millisecond)
-	require.Eventually(t, func() bool { return strings.Contains(lines.String(), `msg="the sweep goes on" fired=7`) }, workertest.Patience, time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(lines.String(), `msg="sweep in progress" fired=7`) }, workertest.Patience, time.Millisecond)
 	stop()
 	said := lines.String()
 	require.NoError(t, a.Close(context.WithoutCancel(t.Context())))

@@ -9,12 +9,12 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
-// progressEvery is how often a long sweep tells that it goes on.
+// progressEvery is how often a long sweep logs its progress.
 const progressEvery = 5 * time.Second
 
-// RunOnce sweeps once: it fires what is due, prunes and measures. It does so also
-// where the sweeper is switched off. It is not in the hint pool: brokers find what it
-// has fired by themselves. The App is of no use afterwards.
+// RunOnce fires due timers, prunes keys and measures usage once, even if the sweeper is disabled.
+// It does not join the mesh, so brokers find the new messages by polling. The App cannot be used
+// afterwards.
 func (a *App) RunOnce(ctx context.Context) (r timers.Report, err error) {
 	err = a.Once(ctx, func(ctx context.Context) (err error) {
 		defer a.progress(ctx, progressEvery)()
@@ -24,8 +24,7 @@ func (a *App) RunOnce(ctx context.Context) (r timers.Report, err error) {
 	return r, err
 }
 
-// progress logs now and then how far the sweep is, until the function that it returns
-// is called.
+// progress periodically logs the number of fired timers until stop is called.
 func (a *App) progress(ctx context.Context, every time.Duration) (stop func()) {
 	began, done, ended := time.Now(), make(chan struct{}), make(chan struct{})
 	go func() {
@@ -37,7 +36,7 @@ func (a *App) progress(ctx context.Context, every time.Duration) (stop func()) {
 			case <-done:
 				return
 			case <-ticker.C:
-				a.log.InfoContext(ctx, "the sweep goes on", slog.Int64(logging.KeyFired, a.fired.Load()), slog.Duration(logging.KeyElapsed, time.Since(began)))
+				a.log.InfoContext(ctx, "sweep in progress", slog.Int64(logging.KeyFired, a.fired.Load()), slog.Duration(logging.KeyElapsed, time.Since(began)))
 			}
 		}
 	}()

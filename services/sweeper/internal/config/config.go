@@ -20,14 +20,13 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
-// Config is the configuration of a sweeper. Each part is one block of the log at
-// start.
+// Config is the configuration of a sweeper. Each field is logged as one block at startup.
 type Config struct {
 	Process worker.Process
-	// The operations port differs from the others', so that all run on one host.
+	// Each service has its own default operations port, so that all can run on one host.
 	Ops opsserver.Config `defaults:"QUEEN_OPS_ADDR=:6642"`
-	// A probe or a claim, the prune or the rollup, the switches and the metrics take
-	// one connection each; the rest is for fires.
+	// Probes and claims, key maintenance, the switches and the metrics use one connection each. The
+	// rest of the pool is for fires.
 	Postgres  pgdb.Config `defaults:"DB_POOL_SIZE=8"`
 	Sweeper   Sweeper
 	Mesh      hints.Config
@@ -39,16 +38,16 @@ type Config struct {
 	floors env.Floors
 }
 
-// Sweeper is what a sweeper does.
+// Sweeper holds the settings specific to this service.
 type Sweeper struct {
-	// Enabled has timers fired and keys pruned. Off, the process runs and does nothing.
+	// Enabled turns on firing and pruning. If it is false, the process runs but does no work.
 	Enabled bool `envconfig:"QUEEN_SWEEPER" default:"true"`
 	Cycle   timers.Config
-	// ZstdLevel is how hard the messages of fired timers are compressed.
+	// ZstdLevel is the compression level for the messages of fired timers.
 	ZstdLevel int `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3"`
 }
 
-// Compression levels.
+// These are the bounds of the compression level.
 const (
 	minZstdLevel = 1
 	maxZstdLevel = 22
@@ -68,9 +67,9 @@ func Load() (*Config, error) {
 	return c, nil
 }
 
-// Validate checks what no block can check alone.
+// Validate checks the constraints that span several blocks.
 func (c *Config) Validate() error {
-	// A pool that is too small for anything is refused by itself.
+	// The pool's own validation rejects a size below 2.
 	if fires, most := c.Sweeper.Cycle.Parallelism, c.Postgres.PoolSize-1; most > 0 && fires > most {
 		return &env.ValueError{
 			Name: "QUEEN_SWEEPER_PARALLELISM", Value: strconv.Itoa(fires),
@@ -80,15 +79,15 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// Validate checks the bounds beside those of the cycle.
+// Validate checks the compression level. Cycle has its own Validate.
 func (s Sweeper) Validate() error {
 	return env.Between("QUEEN_V2_ZSTD_LEVEL", s.ZstdLevel, minZstdLevel, maxZstdLevel)
 }
 
-// Logger is how the process logs.
+// Logger returns the logging configuration.
 func (c *Config) Logger() logging.Config { return c.Logging }
 
-// Show logs the resolved values, one block a subsystem.
+// Show logs the resolved values, one block per subsystem.
 func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "server", &c.Process)
 	env.Show(ctx, log, "operations", &c.Ops)
@@ -101,14 +100,15 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "telemetry", &c.Telemetry)
 }
 
-// Warn logs what looks like a mistake.
+// Warn logs settings that are probably mistakes.
 func (c *Config) Warn(ctx context.Context, log *slog.Logger) {
 	c.Postgres.WarnTrust(ctx, log)
 	c.floors.Warn(ctx, log)
 	c.Mesh.WarnOpen(ctx, log)
 	if lease, statement := c.Sweeper.Cycle.Lease, time.Duration(c.Postgres.StatementTimeout)*time.Millisecond; lease < statement {
-		// Nothing is lost or doubled: a fire holds its rows, and looks at the lease first.
-		log.WarnContext(ctx, "a claim that takes longer than the lease is in vain, and QUEEN_STMT_TIMEOUT_MS lets it",
+		// This is only a warning: a fire locks its rows and checks the lease first, so no timer is
+		// lost or duplicated.
+		log.WarnContext(ctx, "the lease is shorter than QUEEN_STMT_TIMEOUT_MS, so a slow claim can return timers whose lease has expired",
 			slog.String(logging.KeyVariable, "QUEEN_SWEEPER_LEASE_MS"), slog.Duration(logging.KeyLease, lease), slog.Duration(logging.KeyStatementTimeout, statement))
 	}
 	env.WarnUnknown(ctx, log, os.Environ(), c)

@@ -24,8 +24,8 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
-// cleanEnv leaves nothing but the pairs that could configure a sweeper. The
-// environment is the process's, so these tests cannot run in parallel.
+// cleanEnv clears the sweeper's variables and then sets the given pairs. It changes the process
+// environment, so these tests cannot run in parallel.
 func cleanEnv(t *testing.T, pairs ...string) {
 	t.Helper()
 	configtest.Environment(t, nil, pairs...)
@@ -61,9 +61,9 @@ func TestDefaults(t *testing.T) {
 	require.Equal(t, timers.Defaults(), got.Sweeper.Cycle)
 }
 
-// knob is a number that can be set: what the lowest, the highest and a value of its
-// own lead to. Waits are milliseconds.
-type knob struct {
+// setting describes a numeric variable with its bounds and a sample value. Durations are in
+// milliseconds.
+type setting struct {
 	name        string
 	floor, high int
 	read        func(timers.Config) int
@@ -78,8 +78,8 @@ const (
 	rows = 100_000
 )
 
-func knobs() []knob {
-	return []knob{
+func settings() []setting {
+	return []setting{
 		{"QUEEN_SWEEPER_MIN_SLEEP_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.MinSleep })},
 		{"QUEEN_SWEEPER_MAX_SLEEP_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.MaxSleep })},
 		{"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS", 1, day, millis(func(c timers.Config) time.Duration { return c.IdleMaxSleep })},
@@ -103,21 +103,21 @@ func knobs() []knob {
 	}
 }
 
-// load sets every knob to a number.
-func load(t *testing.T, number func(knob) int) (*config.Config, error) {
+// load sets every numeric variable and loads the configuration.
+func load(t *testing.T, number func(setting) int) (*config.Config, error) {
 	t.Helper()
 	cleanEnv(t, "DB_POOL_SIZE", "18")
-	for _, k := range knobs() {
+	for _, k := range settings() {
 		t.Setenv(k.name, fmt.Sprint(number(k)))
 	}
 	return config.Load()
 }
 
-func TestEveryKnobTakesItsLowestAndHighestValue(t *testing.T) {
-	for _, number := range []func(knob) int{func(k knob) int { return k.floor }, func(k knob) int { return k.high }} {
+func TestSettingsAcceptTheirBounds(t *testing.T) {
+	for _, number := range []func(setting) int{func(k setting) int { return k.floor }, func(k setting) int { return k.high }} {
 		got, err := load(t, number)
 		require.NoError(t, err)
-		for _, k := range knobs() {
+		for _, k := range settings() {
 			require.Equal(t, number(k), k.read(got.Sweeper.Cycle), k.name)
 		}
 		log, lines := logtest.NewRecorder()
@@ -126,26 +126,26 @@ func TestEveryKnobTakesItsLowestAndHighestValue(t *testing.T) {
 	}
 }
 
-func TestEveryKnobIsRaisedToItsFloorAndSaidSo(t *testing.T) {
-	got, err := load(t, func(k knob) int { return k.floor - 1 })
+func TestLowSettingsAreRaisedWithAWarning(t *testing.T) {
+	got, err := load(t, func(k setting) int { return k.floor - 1 })
 	require.NoError(t, err)
 	log, lines := logtest.NewRecorder()
 	got.Warn(t.Context(), log)
-	for _, k := range knobs() {
+	for _, k := range settings() {
 		require.Equal(t, k.floor, k.read(got.Sweeper.Cycle), k.name)
 		require.Contains(t, lines.String(), fmt.Sprintf("variable=%s requested=%d effective=%d\n", k.name, k.floor-1, k.floor))
 	}
 }
 
-func TestEveryKnobBeyondItsBoundIsRejected(t *testing.T) {
-	_, err := load(t, func(k knob) int { return k.high + 1 })
-	for _, k := range knobs() {
+func TestSettingsAboveTheirBoundAreRejected(t *testing.T) {
+	_, err := load(t, func(k setting) int { return k.high + 1 })
+	for _, k := range settings() {
 		require.ErrorContains(t, err, fmt.Sprintf("%s=\"%d\": a ", k.name, k.high+1))
 	}
-	require.ErrorContains(t, err, fmt.Sprintf("configuration: %d problems\n", len(knobs())))
+	require.ErrorContains(t, err, fmt.Sprintf("configuration: %d problems\n", len(settings())))
 }
 
-func TestTheRestIsReadToo(t *testing.T) {
+func TestOtherSettingsAreRead(t *testing.T) {
 	cleanEnv(t, "QUEEN_SWEEPER", "off", "QUEEN_SWEEPER_ISOLATE_ON_PERMANENT", "no", "QUEEN_V2_ZSTD_LEVEL", "22", "DB_POOL_SIZE", "2",
 		"QUEEN_OPS_ADDR", "", "QUEEN_SERVER_ID", "s-2", "HOSTNAME", "pod-1", "QUEEN_BOOT_DB_WAIT_MS", "1", "QUEEN_SHUTDOWN_TIMEOUT_MS", "2",
 		"QUEEN_MESH_PEERS", "brokers", "QUEEN_MESH_PORT", "7000", "QUEEN_BIND_ADDR", "127.0.0.1", "METRICS_FLUSH_MS", "999")
@@ -163,10 +163,10 @@ func TestTheRestIsReadToo(t *testing.T) {
 	require.Equal(t, time.Second, got.Metrics.Flush)
 }
 
-func TestWhatDoesNotGoTogetherIsRejected(t *testing.T) {
+func TestInconsistentSettingsAreRejected(t *testing.T) {
 	for name, tc := range map[string]struct {
 		env  []string
-		want string // empty: it goes
+		want string // empty if the combination is valid
 	}{
 		"sleeps in order": {[]string{"QUEEN_SWEEPER_MIN_SLEEP_MS", "7", "QUEEN_SWEEPER_MAX_SLEEP_MS", "7", "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS", "7"}, ""},
 		"least beyond most": {
@@ -236,7 +236,7 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 	}
 }
 
-func TestWarnIsSilentAboutDefaultsAndSpeaksOfAnOpenPool(t *testing.T) {
+func TestWarnAcceptsDefaultsAndReportsOpenMesh(t *testing.T) {
 	cleanEnv(t)
 	got, err := config.Load()
 	require.NoError(t, err)

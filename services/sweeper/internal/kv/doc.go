@@ -1,12 +1,9 @@
-// Package kv does what nobody waits for: it prunes expired keys, and measures what
-// tenants use. Both work beside the cycle that fires timers, one thing at a time,
-// rollup before prune, each behind its own gate.
+// Package kv prunes expired keys and measures tenant usage (the rollup). Both tasks run in the
+// background of the timer loop, one at a time, rollup first, each on its own schedule.
 //
-// An expired key is hidden from its instant on, so a late prune shows nowhere but in
-// the size of a table that never shrinks. Every pass therefore reports what is left,
-// also when it deleted nothing.
+// Reads already hide expired keys, so the only symptom of a late prune is a growing table. Every
+// prune therefore reports how many expired keys remain, even if it deleted none.
 //
-// Either may be left out under pressure, and either is switched off until the process
-// ends by an error that says its procedure is not there, or not allowed (SQLSTATE
-// class 42).
+// Either task may be skipped under pressure. A task whose procedure is missing or not permitted
+// (SQLSTATE class 42) is disabled until the process restarts.
 package kv

@@ -2,24 +2,23 @@ package kv
 
 import "time"
 
-// gate opens every so often.
-type gate struct {
-	every, most time.Duration // usually, and at most while nothing happens
-	began       time.Time     // of the last turn; zero: none
-	doublings   int           // of every, while nothing happens
+// schedule decides when a periodic task runs next.
+type schedule struct {
+	every, most time.Duration // normal interval, and longest interval while idle
+	began       time.Time     // start of the last run; zero before the first
+	doublings   int           // how often the interval has doubled while idle
 }
 
-// next is when the gate opens.
-func (g *gate) next() time.Time {
+// next returns the time of the next run.
+func (g *schedule) next() time.Time {
 	if g.began.IsZero() {
 		return time.Time{}
 	}
-	return g.began.Add(stretched(g.every, g.most, g.doublings))
+	return g.began.Add(doubled(g.every, g.most, g.doublings))
 }
 
-// pass notes a turn that begins now. One that follows others of which nothing came
-// makes the time to the next one longer.
-func (g *gate) pass(now time.Time, idle bool) {
+// start records a run that begins now. Each idle run doubles the interval.
+func (g *schedule) start(now time.Time, idle bool) {
 	g.began = now
 	if idle {
 		g.doublings++
@@ -28,8 +27,9 @@ func (g *gate) pass(now time.Time, idle bool) {
 	}
 }
 
-// stretched doubles a time, up to most. What is longer already stays.
-func stretched(every, most time.Duration, doublings int) time.Duration {
+// doubled doubles an interval repeatedly, up to most. An interval that already exceeds most is
+// unchanged.
+func doubled(every, most time.Duration, doublings int) time.Duration {
 	d := every
 	for ; doublings > 0 && d < most; doublings-- {
 		d = min(2*d, most)

@@ -36,12 +36,12 @@ var (
 	errMissing = &pgconn.PgError{Code: "42883", Message: "function does not exist"}
 )
 
-// table plays the part of PostgreSQL by the time of the bubble.
+// table is an in-memory kv.Store that runs on the synctest clock.
 type table struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // protects the fields below
 	began   time.Time
 	expired int
-	held    int // of them, by somebody else
+	held    int // expired keys locked by another session
 	tenants int
 	cost    map[string]time.Duration
 	fault   map[string]error
@@ -59,7 +59,7 @@ func (f *table) call(ctx context.Context, name string) error {
 	cost, err := f.cost[name], f.fault[name]
 	f.mu.Unlock()
 	select {
-	case <-time.After(cost): // of the bubble's clock
+	case <-time.After(cost): // synctest time
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -101,8 +101,8 @@ func usual() kv.Config {
 	return kv.Config{ExpireEvery: time.Second, ExpireBatch: 1000, UsageEvery: 5 * time.Minute, IdleMax: 30 * time.Second, IdleAfter: 5}
 }
 
-// upkeep over a table.
-func upkeep(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter) *kv.Upkeep {
+// newMaintenance returns a Maintenance on db.
+func newMaintenance(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter) *kv.Maintenance {
 	t.Helper()
 	u, err := kv.New(cfg, kv.Deps{Store: db, Log: logtest.New(t), Meter: meter, Tracer: tracenoop.NewTracerProvider().Tracer("")})
 	require.NoError(t, err)
@@ -111,18 +111,18 @@ func upkeep(t *testing.T, cfg kv.Config, db kv.Store, meter metric.Meter) *kv.Up
 
 func noMeter() metric.Meter { return noop.NewMeterProvider().Meter("") }
 
-// inBubble makes a cycle each 100 ms for so long, by a clock of its own.
-func inBubble(t *testing.T, cfg kv.Config, cycle kv.Cycle, d time.Duration, prepare func(f *table), check func(f *table, u *kv.Upkeep)) {
+// inBubble runs one cycle every 100 ms of synctest time, for the duration d.
+func inBubble(t *testing.T, cfg kv.Config, cycle kv.Cycle, d time.Duration, prepare func(f *table), check func(f *table, u *kv.Maintenance)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := newTable()
 		prepare(f)
-		u := upkeep(t, cfg, f, noMeter())
+		u := newMaintenance(t, cfg, f, noMeter())
 		ctx, cancel := context.WithCancel(t.Context())
 		defer u.Wait()
 		defer cancel()
 		for time.Since(f.began) < d {
-			u.Turn(ctx, cycle)
+			u.StartDue(ctx, cycle)
 			time.Sleep(100 * ms)
 			synctest.Wait()
 		}
@@ -132,11 +132,11 @@ func inBubble(t *testing.T, cfg kv.Config, cycle kv.Cycle, d time.Duration, prep
 
 func busy(f *table) { f.expired, f.held = 1, 1 }
 
-func TestEachGateHasItsTime(t *testing.T) {
+func TestEachTaskHasItsOwnInterval(t *testing.T) {
 	t.Parallel()
 	cfg := usual()
 	cfg.ExpireEvery, cfg.UsageEvery = 2*time.Second, 10*time.Second
-	inBubble(t, cfg, kv.Cycle{}, time.Minute, busy, func(f *table, _ *kv.Upkeep) {
+	inBubble(t, cfg, kv.Cycle{}, time.Minute, busy, func(f *table, _ *kv.Maintenance) {
 		require.Len(t, f.called("expire"), 30)
 		require.Len(t, f.called("measure"), 6)
 		require.Equal(t, 20*time.Second, f.called("measure")[2])
@@ -144,9 +144,9 @@ func TestEachGateHasItsTime(t *testing.T) {
 	})
 }
 
-func TestThePruneRestsWhileNothingIsThere(t *testing.T) {
+func TestPruneIntervalGrowsWhileIdle(t *testing.T) {
 	t.Parallel()
-	inBubble(t, usual(), kv.Cycle{Empty: true}, 3*time.Minute, func(*table) {}, func(f *table, _ *kv.Upkeep) {
+	inBubble(t, usual(), kv.Cycle{Empty: true}, 3*time.Minute, func(*table) {}, func(f *table, _ *kv.Maintenance) {
 		calls := f.called("expire")
 		var gaps []time.Duration
 		for i := 1; i < len(calls); i++ {
@@ -155,10 +155,10 @@ func TestThePruneRestsWhileNothingIsThere(t *testing.T) {
 		require.Equal(t, []time.Duration{1, 2, 4, 8, 16, 30, 30, 30}, seconds(gaps[:8]), "doubled, up to the most")
 		require.Len(t, f.called("measure"), 1, "what is longer than that is left as it is")
 	})
-	inBubble(t, usual(), kv.Cycle{Empty: true}, time.Minute, busy, func(f *table, _ *kv.Upkeep) {
+	inBubble(t, usual(), kv.Cycle{Empty: true}, time.Minute, busy, func(f *table, _ *kv.Maintenance) {
 		require.Len(t, f.called("expire"), 60, "expired keys are there")
 	})
-	inBubble(t, usual(), kv.Cycle{}, time.Minute, func(*table) {}, func(f *table, _ *kv.Upkeep) {
+	inBubble(t, usual(), kv.Cycle{}, time.Minute, func(*table) {}, func(f *table, _ *kv.Maintenance) {
 		require.Len(t, f.called("expire"), 60, "timers are there")
 	})
 }
@@ -170,19 +170,19 @@ func seconds(ds []time.Duration) (out []time.Duration) {
 	return out
 }
 
-func TestTheGatesComeBackWithTheFirstTimer(t *testing.T) {
+func TestFirstTimerResetsIntervals(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newTable()
-		u := upkeep(t, usual(), f, noMeter())
+		u := newMaintenance(t, usual(), f, noMeter())
 		for range 1000 {
-			u.Turn(t.Context(), kv.Cycle{Empty: true})
+			u.StartDue(t.Context(), kv.Cycle{Empty: true})
 			time.Sleep(100 * ms)
 			synctest.Wait()
 		}
 		before := len(f.called("expire"))
 		for range 50 {
-			u.Turn(t.Context(), kv.Cycle{})
+			u.StartDue(t.Context(), kv.Cycle{})
 			time.Sleep(100 * ms)
 			synctest.Wait()
 		}
@@ -190,7 +190,7 @@ func TestTheGatesComeBackWithTheFirstTimer(t *testing.T) {
 	})
 }
 
-func TestAPruneGoesOnUntilNothingIsLeft(t *testing.T) {
+func TestPruneContinuesUntilNothingIsLeft(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		expired, held, calls int
@@ -208,7 +208,7 @@ func TestAPruneGoesOnUntilNothingIsLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			inBubble(t, usual(), kv.Cycle{}, 950*ms, func(f *table) { f.expired, f.held, f.cost["expire"] = tc.expired, tc.held, tc.cost },
-				func(f *table, _ *kv.Upkeep) {
+				func(f *table, _ *kv.Maintenance) {
 					require.Len(t, f.called("expire"), tc.calls)
 					require.Equal(t, 1000, f.asked[0])
 				})
@@ -216,12 +216,12 @@ func TestAPruneGoesOnUntilNothingIsLeft(t *testing.T) {
 	}
 }
 
-func TestTheLadderShedsThePruneFirst(t *testing.T) {
+func TestPruneIsShedFirst(t *testing.T) {
 	t.Parallel()
 	cfg := usual()
 	cfg.UsageEvery = 10 * time.Second
 	for shed, want := range map[kv.Shed][]int{kv.ShedNothing: {30, 3}, kv.ShedPrune: {0, 3}, kv.ShedRollup: {0, 0}} {
-		inBubble(t, cfg, kv.Cycle{Shed: shed}, 30*time.Second, busy, func(f *table, _ *kv.Upkeep) {
+		inBubble(t, cfg, kv.Cycle{Shed: shed}, 30*time.Second, busy, func(f *table, _ *kv.Maintenance) {
 			require.Equal(t, want, []int{len(f.called("expire")), len(f.called("measure"))}, "rung %d", shed)
 		})
 	}
@@ -235,7 +235,7 @@ func TestAPhaseWhoseProcedureIsMissingIsOff(t *testing.T) {
 		inBubble(t, cfg, kv.Cycle{}, 30*time.Second, func(f *table) {
 			busy(f)
 			f.fault[call] = errMissing
-		}, func(f *table, _ *kv.Upkeep) {
+		}, func(f *table, _ *kv.Maintenance) {
 			require.Equal(t, want, []int{len(f.called("expire")), len(f.called("measure"))}, "without %s", call)
 		})
 	}
@@ -246,17 +246,17 @@ func TestOtherFailuresSwitchNothingOff(t *testing.T) {
 	cfg := usual()
 	cfg.UsageEvery = 10 * time.Second
 	inBubble(t, cfg, kv.Cycle{Empty: true}, 30*time.Second, func(f *table) { f.fault["expire"], f.fault["measure"] = errGone, errGone },
-		func(f *table, _ *kv.Upkeep) {
+		func(f *table, _ *kv.Maintenance) {
 			require.Equal(t, []int{30, 3}, []int{len(f.called("expire")), len(f.called("measure"))})
 		})
 }
 
-func TestOneThingAtATime(t *testing.T) {
+func TestTasksDoNotOverlap(t *testing.T) {
 	t.Parallel()
 	inBubble(t, usual(), kv.Cycle{}, 10*time.Second, func(f *table) {
 		busy(f)
 		f.cost["measure"] = 4 * time.Second
-	}, func(f *table, u *kv.Upkeep) {
+	}, func(f *table, u *kv.Maintenance) {
 		require.Zero(t, f.called("measure")[0])
 		require.Equal(t, 4*time.Second, f.called("expire")[0], "the rollup goes first, and nothing beside it")
 		at, ok := u.Next()
@@ -265,15 +265,15 @@ func TestOneThingAtATime(t *testing.T) {
 	})
 }
 
-func TestThereIsNoNextGateWhileSomethingRuns(t *testing.T) {
+func TestNextIsUnsetWhileATaskRuns(t *testing.T) {
 	t.Parallel()
-	inBubble(t, usual(), kv.Cycle{}, time.Second, func(f *table) { f.cost["measure"] = time.Hour }, func(_ *table, u *kv.Upkeep) {
+	inBubble(t, usual(), kv.Cycle{}, time.Second, func(f *table) { f.cost["measure"] = time.Hour }, func(_ *table, u *kv.Maintenance) {
 		_, ok := u.Next()
 		require.False(t, ok)
 	})
 }
 
-// values of all series.
+// values returns the value of every series.
 func values(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
@@ -303,11 +303,11 @@ func values(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 	return out
 }
 
-func TestWhatIsLeftIsToldAlsoWhenNothingWasDeleted(t *testing.T) {
+func TestRemainingKeysAreReportedWithoutDeletions(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
 	f := newTable()
-	u := upkeep(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	f.expired, f.held = 7, 7
 	_, err := u.Once(t.Context(), store.Shards(0))
 	require.NoError(t, err)
@@ -326,13 +326,13 @@ func TestWhatIsLeftIsToldAlsoWhenNothingWasDeleted(t *testing.T) {
 	require.Equal(t, 1.0, values(t, reader)["queen.kv.expired_not_pruned_capped"], "there may be more")
 }
 
-func TestOnlySoManyTenantsHaveGauges(t *testing.T) {
+func TestTenantGaugesAreLimited(t *testing.T) {
 	t.Parallel()
 	for tenants, want := range map[int]int{kv.TenantsMax - 1: kv.TenantsMax - 1, kv.TenantsMax: kv.TenantsMax, kv.TenantsMax + 1: kv.TenantsMax} {
 		reader := sdkmetric.NewManualReader()
 		f := newTable()
 		f.tenants = tenants
-		u := upkeep(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+		u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 		_, err := u.Once(t.Context(), store.Shards(0))
 		require.NoError(t, err)
 		n := 0
@@ -347,12 +347,12 @@ func TestOnlySoManyTenantsHaveGauges(t *testing.T) {
 	}
 }
 
-func TestWhatIsOffShows(t *testing.T) {
+func TestGaugeShowsDisabledTask(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
 	f := newTable()
 	f.fault["expire"] = errMissing
-	u := upkeep(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+	u := newMaintenance(t, usual(), f, sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	_, err := u.Once(t.Context(), store.Shards(0))
 	require.ErrorIs(t, err, errMissing)
 	got := values(t, reader)
@@ -361,13 +361,13 @@ func TestWhatIsOffShows(t *testing.T) {
 	})
 }
 
-func TestUpkeepOfARealTable(t *testing.T) {
+func TestMaintenanceOnRealDatabase(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	reader := sdkmetric.NewManualReader()
 	cfg := usual()
 	cfg.ExpireBatch = 10
-	u := upkeep(t, cfg, store.New(db), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
+	u := newMaintenance(t, cfg, store.New(db), sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
 	exec := func(sql string) {
 		require.NoError(t, db.Do(t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, sql)

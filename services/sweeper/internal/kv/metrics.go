@@ -30,20 +30,21 @@ type metrics struct {
 	duration metric.Float64Histogram
 
 	unpruned, lag atomic.Int64 // rows; nanoseconds
-	capped        atomic.Bool  // there may be more unpruned rows
+	capped        atomic.Bool  // the count of unpruned rows reached its limit
 	phases        map[string]*phaseState
 
+	// mu protects the results of the last rollup, below.
 	mu      sync.Mutex
 	tenants []store.KVTenantUsage
-	known   int // tenants
+	known   int // number of tenants with keys or timers
 	sampled bool
 	tables  []store.TableSize
 }
 
-// phaseState is what the gauges show of a phase.
+// phaseState holds the gauge values of a phase.
 type phaseState struct {
 	off  atomic.Bool
-	done atomic.Int64 // nanoseconds since 1970
+	done atomic.Int64 // last completion, in Unix nanoseconds
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
@@ -51,7 +52,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		phases: map[string]*phaseState{PhasePrune: {}, PhaseRollup: {}},
 		tables: []store.TableSize{{Table: "kv"}, {Table: "log_timers"}},
 	}
-	for _, p := range m.phases { // an age from the start on, so that a phase that never works shows
+	for _, p := range m.phases { // count the age from startup, so that a phase that never succeeds is visible
 		p.done.Store(time.Now().UnixNano())
 	}
 	var err1, err2, err3 error
@@ -61,15 +62,15 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	m.duration, err3 = meter.Float64Histogram("queen.sweeper.upkeep.duration", metric.WithUnit("s"),
 		metric.WithDescription("Duration of prunes and usage rollups."),
 		metric.WithExplicitBucketBoundaries(0.001, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 20, 60))
-	if err := errors.Join(err1, err2, err3, m.alarms(meter), m.sizes(meter), m.occupancy(meter)); err != nil {
+	if err := errors.Join(err1, err2, err3, m.healthGauges(meter), m.sizes(meter), m.usageGauges(meter)); err != nil {
 		return nil, err
 	}
 	m.zero(context.Background())
 	return m, nil
 }
 
-// zero makes every series exist from the start: what appears with its first
-// increment has no rate.
+// zero creates every series at startup, because rate() misses the first increment of a series that
+// did not exist before.
 func (m *metrics) zero(ctx context.Context) {
 	m.pruned.Add(ctx, 0)
 	for phase := range m.phases {
@@ -79,16 +80,16 @@ func (m *metrics) zero(ctx context.Context) {
 	}
 }
 
-// alarms are the gauges that tell of an upkeep that is not made.
-func (m *metrics) alarms(meter metric.Meter) error {
+// healthGauges registers the gauges that show maintenance falling behind.
+func (m *metrics) healthGauges(meter metric.Meter) error {
 	_, err1 := meter.Int64ObservableGauge("queen.kv.expired_not_pruned",
-		metric.WithDescription("Expired keys that were still there after the last prune, up to eight of its budgets."),
+		metric.WithDescription("Expired keys that were still there after the last prune, counted up to eight times the batch size."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(m.unpruned.Load())
 			return nil
 		}))
 	_, err5 := meter.Int64ObservableGauge("queen.kv.expired_not_pruned_capped",
-		metric.WithDescription("1 where there may be more of them than were counted."),
+		metric.WithDescription("1 if more expired keys may remain than were counted."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			var capped int64
 			if m.capped.Load() {
@@ -98,13 +99,13 @@ func (m *metrics) alarms(meter metric.Meter) error {
 			return nil
 		}))
 	_, err2 := meter.Float64ObservableGauge("queen.kv.expiry_lag", metric.WithUnit("s"),
-		metric.WithDescription("For how long the oldest of them had been expired."),
+		metric.WithDescription("Time since the oldest unpruned key expired."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			o.Observe(time.Duration(m.lag.Load()).Seconds())
 			return nil
 		}))
 	_, err3 := meter.Int64ObservableGauge("queen.sweeper.upkeep.off",
-		metric.WithDescription("1 where a part of the upkeep is off until a restart, since the schema does not have what it needs."),
+		metric.WithDescription("1 if a key maintenance task is disabled until a restart because the schema lacks a required object or privilege."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			for phase, state := range m.phases {
 				var off int64
@@ -116,7 +117,7 @@ func (m *metrics) alarms(meter metric.Meter) error {
 			return nil
 		}))
 	_, err4 := meter.Float64ObservableGauge("queen.sweeper.upkeep.age", metric.WithUnit("s"),
-		metric.WithDescription("Time since a part of the upkeep was last made by this process."),
+		metric.WithDescription("Time since this process last completed the prune or the rollup."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			for phase, state := range m.phases {
 				o.Observe(time.Since(time.Unix(0, state.done.Load())).Seconds(), metric.WithAttributes(phaseKey.String(phase)))
@@ -147,8 +148,8 @@ func (m *metrics) eachTable(value func(store.TableSize) int64) metric.Int64Callb
 	}
 }
 
-// occupancy are the only gauges with a tenant. The largest have them.
-func (m *metrics) occupancy(meter metric.Meter) error {
+// usageGauges registers the usage gauges. Only the largest tenants get their own series.
+func (m *metrics) usageGauges(meter metric.Meter) error {
 	_, err1 := meter.Int64ObservableGauge("queen.kv.usage.tenants",
 		metric.WithDescription("Tenants with keys or timers at the last usage rollup."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
@@ -175,9 +176,9 @@ func (m *metrics) occupancy(meter metric.Meter) error {
 		value      func(store.KVTenantUsage) int64
 	}{
 		{"queen.kv.usage.rows", "Live keys of the largest tenants.", func(u store.KVTenantUsage) int64 { return u.KVRows }},
-		{"queen.kv.usage.bytes", "Stored bytes of their values.", func(u store.KVTenantUsage) int64 { return u.KVBytes }},
+		{"queen.kv.usage.bytes", "Stored bytes of the values of the largest tenants.", func(u store.KVTenantUsage) int64 { return u.KVBytes }},
 		{"queen.timers.usage.rows", "Timers of the largest tenants.", func(u store.KVTenantUsage) int64 { return u.TimerRows }},
-		{"queen.timers.usage.bytes", "Bytes of their payloads.", func(u store.KVTenantUsage) int64 { return u.TimerBytes }},
+		{"queen.timers.usage.bytes", "Timer payload bytes of the largest tenants.", func(u store.KVTenantUsage) int64 { return u.TimerBytes }},
 	} {
 		_, err := meter.Int64ObservableGauge(g.name, metric.WithDescription(g.help), metric.WithInt64Callback(
 			func(_ context.Context, o metric.Int64Observer) error {
@@ -223,7 +224,7 @@ func (m *metrics) measured(u store.KVUsage) {
 	defer m.mu.Unlock()
 	m.known = 0
 	for _, t := range u.Tenants {
-		if t.KVRows > 0 || t.TimerRows > 0 { // one that has emptied itself is named once more
+		if t.KVRows > 0 || t.TimerRows > 0 { // a tenant whose usage dropped to zero is listed one last time
 			m.known++
 		}
 	}

@@ -18,72 +18,73 @@ import (
 )
 
 const (
-	// PruneTime is after how long a prune leaves the rest to the next one.
+	// PruneTime is the time limit of one prune. The next prune continues the work.
 	PruneTime = 500 * time.Millisecond
-	// TenantsMax is how many tenants have gauges of their own: the largest.
+	// TenantsMax is the number of largest tenants that get their own gauges.
 	TenantsMax = 200
-	// tenantsCounted is how many tenants a rollup names.
+	// tenantsCounted is the maximum number of tenants that a rollup returns.
 	tenantsCounted = 10_000
-	// errorQuiet is the least time between two lines about a failure.
-	errorQuiet = 30 * time.Second
+	// errorLogInterval is the minimum time between log lines about failures.
+	errorLogInterval = 30 * time.Second
 )
 
-// The things that are done, as metrics and logs name them.
+// These are the phase names in metrics and logs.
 const (
 	PhasePrune  = "prune"
 	PhaseRollup = "rollup"
 )
 
-// Config says how often things are done.
+// Config holds the intervals and the batch size.
 type Config struct {
-	// ExpireEvery is the time between two prunes, ExpireBatch the rows of one call.
+	// ExpireEvery is the interval between prunes, and ExpireBatch is the number of rows per call.
 	ExpireEvery time.Duration
 	ExpireBatch int
-	// UsageEvery is the time between two rollups.
+	// UsageEvery is the interval between rollups.
 	UsageEvery time.Duration
-	// IdleMax is how far either time is doubled while nothing happens, which is so once
-	// nothing did for IdleAfter cycles.
+	// After IdleAfter cycles without timers or expired keys, both intervals keep doubling, up to
+	// IdleMax.
 	IdleMax   time.Duration
 	IdleAfter int
 }
 
-// Store is what the work needs of the database.
+// Store is the part of the store that this package uses.
 type Store interface {
 	KVExpire(ctx context.Context, shards []int16, rows int) (store.KVExpired, error)
 	KVMeasure(ctx context.Context, shards []int16, tenants int) (store.KVUsage, error)
 	SweepTables(ctx context.Context) ([]store.TableSize, error)
 }
 
-// Deps are what an Upkeep works with.
+// Deps are the dependencies of a Maintenance.
 type Deps struct {
 	Store  Store
 	Log    *slog.Logger
 	Meter  metric.Meter
 	Tracer trace.Tracer
-	// Phases count beside the phases of others; nil: nobody does.
+	// Phases records the metrics shared with the timer loop. It may be nil.
 	Phases *phases.Recorder
 }
 
-// Shed says what is left out.
+// Shed selects the tasks to skip under pressure.
 type Shed int
 
-// The rungs of the ladder, from below.
+// These are the levels of Shed, in order of increasing pressure.
 const (
 	ShedNothing Shed = iota
 	ShedPrune
-	ShedRollup // and the prune
+	ShedRollup // skips the prune too
 )
 
-// Cycle is what a cycle knows when it gives the upkeep its turn.
+// Cycle is the state of the timer loop that StartDue needs.
 type Cycle struct {
 	Shards []int16
 	Shed   Shed
-	// Empty says that there are no timers at all.
+	// Empty is set if no timers exist.
 	Empty bool
 }
 
-// Upkeep prunes and measures. Its methods are for one goroutine.
-type Upkeep struct {
+// Maintenance schedules and runs the prune and the rollup. Its methods, except Pruned, must be
+// called from one goroutine.
+type Maintenance struct {
 	cfg     Config
 	db      Store
 	log     *slog.Logger
@@ -94,46 +95,46 @@ type Upkeep struct {
 
 	pruned        atomic.Int64
 	prune, rollup phase
-	empty         int           // cycles in a row in which nothing was there
-	found         bool          // by the last prune
-	running       chan struct{} // closed when what was started is over; nil: nothing was
+	empty         int           // consecutive cycles without timers or expired keys
+	found         bool          // the last prune found expired keys
+	running       chan struct{} // closed when the background run ends; nil if none was started
 	stopped       sync.WaitGroup
 }
 
-// Pruned is how many expired keys were deleted since the process began. It may be asked
-// by any goroutine.
-func (u *Upkeep) Pruned() int64 { return u.pruned.Load() }
+// Pruned returns the number of expired keys deleted since the process started. It is safe for
+// concurrent use.
+func (u *Maintenance) Pruned() int64 { return u.pruned.Load() }
 
-// phase is one of the two things, and its gate.
+// phase is the prune or the rollup, with its schedule.
 type phase struct {
-	name string
-	kind phases.Phase
-	gate gate
-	off  bool // its procedure is missing
+	name     string
+	kind     phases.Phase
+	schedule schedule
+	off      bool // disabled because its procedure is missing
 }
 
-// New returns an Upkeep that has done nothing yet.
-func New(cfg Config, deps Deps) (*Upkeep, error) {
+// New returns a Maintenance whose tasks are both due.
+func New(cfg Config, deps Deps) (*Maintenance, error) {
 	m, err := newMetrics(deps.Meter)
 	if err != nil {
 		return nil, fmt.Errorf("create the metrics of keys: %w", err)
 	}
-	return &Upkeep{
-		cfg: cfg, db: deps.Store, log: deps.Log, metrics: m, tracer: deps.Tracer, phases: deps.Phases, errors: logging.Quiet{Every: errorQuiet},
-		prune:  phase{name: PhasePrune, kind: phases.Prune, gate: gate{every: cfg.ExpireEvery, most: cfg.IdleMax}},
-		rollup: phase{name: PhaseRollup, kind: phases.Rollup, gate: gate{every: cfg.UsageEvery, most: cfg.IdleMax}},
+	return &Maintenance{
+		cfg: cfg, db: deps.Store, log: deps.Log, metrics: m, tracer: deps.Tracer, phases: deps.Phases, errors: logging.Quiet{Every: errorLogInterval},
+		prune:  phase{name: PhasePrune, kind: phases.Prune, schedule: schedule{every: cfg.ExpireEvery, most: cfg.IdleMax}},
+		rollup: phase{name: PhaseRollup, kind: phases.Rollup, schedule: schedule{every: cfg.UsageEvery, most: cfg.IdleMax}},
 	}, nil
 }
 
-// Turn starts what is due, beside the caller, unless something is still under way.
-func (u *Upkeep) Turn(ctx context.Context, c Cycle) {
+// StartDue starts the due tasks in the background, unless the previous run is still in progress.
+func (u *Maintenance) StartDue(ctx context.Context, c Cycle) {
 	if u.busy() {
 		return
 	}
-	u.notice(c.Empty)
+	u.trackIdle(c.Empty)
 	now := time.Now()
-	rollup := u.open(ctx, &u.rollup, now, c.Shed >= ShedRollup)
-	prune := u.open(ctx, &u.prune, now, c.Shed >= ShedPrune)
+	rollup := u.shouldRun(ctx, &u.rollup, now, c.Shed >= ShedRollup)
+	prune := u.shouldRun(ctx, &u.prune, now, c.Shed >= ShedPrune)
 	if !rollup && !prune {
 		return
 	}
@@ -141,41 +142,42 @@ func (u *Upkeep) Turn(ctx context.Context, c Cycle) {
 	u.running = done
 	u.stopped.Go(func() {
 		defer close(done)
-		u.turn(ctx, c.Shards, rollup, prune)
+		u.run(ctx, c.Shards, rollup, prune)
 	})
 }
 
-// Next is when a gate opens. There is none while something is under way: its end is
-// noticed by the next cycle.
-func (u *Upkeep) Next() (at time.Time, ok bool) {
+// Next returns when the next task is due. It returns false while a run is in progress; the next
+// cycle notices when that has ended.
+func (u *Maintenance) Next() (at time.Time, ok bool) {
 	if u.busy() {
 		return time.Time{}, false
 	}
 	for _, p := range []*phase{&u.prune, &u.rollup} {
-		if next := p.gate.next(); !p.off && (!ok || next.Before(at)) {
+		if next := p.schedule.next(); !p.off && (!ok || next.Before(at)) {
 			at, ok = next, true
 		}
 	}
 	return at, ok
 }
 
-// Wait waits for what is under way.
-func (u *Upkeep) Wait() { u.stopped.Wait() }
+// Wait waits for the run in progress.
+func (u *Maintenance) Wait() { u.stopped.Wait() }
 
-// Result is what Once did.
+// Result is the result of Once.
 type Result struct {
 	Expired store.KVExpired // Deleted is the sum of all calls
 	Usage   store.KVUsage
 }
 
-// Once measures and prunes now, whatever the gates say, to the end or until ctx ends.
-func (u *Upkeep) Once(ctx context.Context, shards []int16) (r Result, err error) {
+// Once measures and prunes immediately, ignoring the schedules. It runs to completion or until ctx
+// ends.
+func (u *Maintenance) Once(ctx context.Context, shards []int16) (r Result, err error) {
 	usage, err1 := u.measure(ctx, shards)
 	expired, err2 := u.expire(ctx, shards, 0)
 	return Result{Expired: expired, Usage: usage}, errors.Join(err1, err2)
 }
 
-func (u *Upkeep) busy() bool {
+func (u *Maintenance) busy() bool {
 	if u.running == nil {
 		return false
 	}
@@ -188,23 +190,23 @@ func (u *Upkeep) busy() bool {
 	}
 }
 
-// notice counts the cycles in which nothing was there. The gates come back to their
-// usual times with the first in which something is.
-func (u *Upkeep) notice(empty bool) {
+// trackIdle counts consecutive idle cycles. The first cycle with work resets both intervals.
+func (u *Maintenance) trackIdle(empty bool) {
 	if empty && !u.found {
 		u.empty++
 		return
 	}
 	u.empty = 0
-	u.prune.gate.doublings, u.rollup.gate.doublings = 0, 0
+	u.prune.schedule.doublings, u.rollup.schedule.doublings = 0, 0
 }
 
-// open passes the gate of a phase, if it is open, and tells whether the phase is to run.
-func (u *Upkeep) open(ctx context.Context, p *phase, now time.Time, shed bool) bool {
-	if p.off || now.Before(p.gate.next()) {
+// shouldRun reports whether a phase must run now. It advances the schedule of a due phase even if
+// the phase is shed.
+func (u *Maintenance) shouldRun(ctx context.Context, p *phase, now time.Time, shed bool) bool {
+	if p.off || now.Before(p.schedule.next()) {
 		return false
 	}
-	p.gate.pass(now, u.empty > u.cfg.IdleAfter)
+	p.schedule.start(now, u.empty > u.cfg.IdleAfter)
 	if shed {
 		u.metrics.ran(ctx, p.name, outcomeShed, 0)
 		u.phases.Skipped(ctx, p.kind)

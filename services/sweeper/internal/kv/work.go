@@ -14,15 +14,15 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
-// expire prunes until nothing is left, or for the given time; 0 is no limit. A call that
-// finds less than it may take, or deletes nothing, is the last: what is left is held.
-func (u *Upkeep) expire(ctx context.Context, shards []int16, limit time.Duration) (out store.KVExpired, err error) {
+// expire prunes until no expired key is left or limit has passed; 0 means no limit. It stops after
+// a call that deletes less than a full batch or nothing, because any remaining keys are locked.
+func (u *Maintenance) expire(ctx context.Context, shards []int16, limit time.Duration) (out store.KVExpired, err error) {
 	ctx, span := u.tracer.Start(ctx, "keys "+PhasePrune)
 	defer span.End()
 	began, sum := time.Now(), 0
 	for more := true; more; {
 		if out, err = u.db.KVExpire(ctx, shards, u.cfg.ExpireBatch); err != nil {
-			u.found = true // as far as anybody knows
+			u.found = true // assume that there is work, since the result is unknown
 			return store.KVExpired{Deleted: sum}, u.failed(ctx, &u.prune, began, err)
 		}
 		u.metrics.expired(ctx, out)
@@ -40,9 +40,8 @@ func (u *Upkeep) expire(ctx context.Context, shards []int16, limit time.Duration
 	return out, nil
 }
 
-// turn makes the parts of the upkeep whose gates were open. Failures are logged, and
-// the next turn tries again.
-func (u *Upkeep) turn(ctx context.Context, shards []int16, rollup, prune bool) {
+// run runs the selected tasks. Failures are logged, and the next run tries again.
+func (u *Maintenance) run(ctx context.Context, shards []int16, rollup, prune bool) {
 	if rollup {
 		_, _ = u.measure(ctx, shards)
 	}
@@ -51,8 +50,8 @@ func (u *Upkeep) turn(ctx context.Context, shards []int16, rollup, prune bool) {
 	}
 }
 
-// measure takes the usage of all tenants, and the sizes of the tables.
-func (u *Upkeep) measure(ctx context.Context, shards []int16) (store.KVUsage, error) {
+// measure records the usage of all tenants and the sizes of the tables.
+func (u *Maintenance) measure(ctx context.Context, shards []int16) (store.KVUsage, error) {
 	ctx, span := u.tracer.Start(ctx, "keys "+PhaseRollup)
 	defer span.End()
 	began := time.Now()
@@ -71,31 +70,31 @@ func (u *Upkeep) measure(ctx context.Context, shards []int16) (store.KVUsage, er
 	return usage, nil
 }
 
-func (u *Upkeep) done(ctx context.Context, p *phase, began time.Time, attrs ...slog.Attr) {
+func (u *Maintenance) done(ctx context.Context, p *phase, began time.Time, attrs ...slog.Attr) {
 	elapsed := time.Since(began)
 	u.metrics.ran(ctx, p.name, outcomeDone, elapsed)
 	u.phases.Took(p.kind, elapsed)
-	u.log.LogAttrs(ctx, slog.LevelDebug, "upkeep of keys made",
+	u.log.LogAttrs(ctx, slog.LevelDebug, "key maintenance finished",
 		append(attrs, slog.String(logging.KeyPhase, p.name), slog.Duration(logging.KeyElapsed, elapsed))...)
 }
 
-// failed logs a failure, and switches off a phase whose procedure is missing.
-func (u *Upkeep) failed(ctx context.Context, p *phase, began time.Time, err error) error {
+// failed logs a failure, and disables a phase whose procedure is missing.
+func (u *Maintenance) failed(ctx context.Context, p *phase, began time.Time, err error) error {
 	err = fmt.Errorf("%s: %w", p.name, err)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, err.Error())
-	if ctx.Err() != nil { // it failed because it is being stopped
+	if ctx.Err() != nil { // the error was caused by shutdown
 		return err
 	}
 	u.metrics.ran(ctx, p.name, outcomeFailed, time.Since(began))
 	if store.Classify(err) == store.RetryLater {
 		p.off = true
 		u.metrics.switchOff(p.name)
-		u.log.WarnContext(ctx, "part of the upkeep is off until the sweeper is restarted: the schema does not have what it needs",
+		u.log.WarnContext(ctx, "a key maintenance task is disabled until the sweeper is restarted: the schema lacks a required object or privilege",
 			slog.String(logging.KeyPhase, p.name), logging.Err(err))
 		return err
 	}
 	if left, ok := u.errors.Speak(); ok {
-		u.log.WarnContext(ctx, "upkeep of keys failed and will be tried again", slog.String(logging.KeyPhase, p.name),
+		u.log.WarnContext(ctx, "key maintenance failed and will be retried", slog.String(logging.KeyPhase, p.name),
 			slog.Int(logging.KeyNotLogged, left), logging.Err(err))
 	}
 	return err

@@ -1,5 +1,5 @@
-// Package lateness shows how late the timers of each tenant are fired, as gauges. What all
-// tenants have together is for a histogram.
+// Package lateness exports per-tenant gauges of how late timers fire. Package timers has the
+// histogram over all tenants.
 package lateness
 
 import (
@@ -17,19 +17,19 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-// TenantsMax is how many tenants have series of their own: those that came first. Others
-// are counted, once for each of their timers.
+// TenantsMax is the number of tenants that get their own series, in order of first appearance.
+// Timers of further tenants only increment a counter.
 const TenantsMax = 1024
 
-// Recorder knows the lateness of tenants. It is safe for concurrent use.
+// Recorder tracks lateness per tenant. It is safe for concurrent use.
 type Recorder struct {
 	dropped metric.Int64Counter
 
-	mu      sync.RWMutex
+	mu      sync.RWMutex // protects the tenants map; taken before the lock of a Quantiles
 	tenants map[uuid.UUID]*telemetry.Quantiles
 }
 
-// New returns a Recorder that knows the default tenant only.
+// New returns a Recorder that initially tracks only the default tenant.
 func New(meter metric.Meter) (*Recorder, error) {
 	r := &Recorder{tenants: map[uuid.UUID]*telemetry.Quantiles{store.DefaultTenant(): telemetry.NewQuantiles()}}
 	var errs [2]error
@@ -59,7 +59,7 @@ func (r *Recorder) observe(o metric.Float64Observer) {
 	}
 }
 
-// Fired notes that a timer was fired so late.
+// Fired records the lateness of one fired timer.
 func (r *Recorder) Fired(ctx context.Context, tenant uuid.UUID, late time.Duration) {
 	if lags := r.of(tenant); lags != nil {
 		lags.Observe(late.Seconds())
@@ -68,7 +68,7 @@ func (r *Recorder) Fired(ctx context.Context, tenant uuid.UUID, late time.Durati
 	r.dropped.Add(ctx, 1)
 }
 
-// of is what is known of a tenant, nil when there is no room for another one.
+// of returns the quantiles of a tenant, or nil if the tenant is new and TenantsMax is reached.
 func (r *Recorder) of(tenant uuid.UUID) *telemetry.Quantiles {
 	r.mu.RLock()
 	lags, full := r.tenants[tenant], len(r.tenants) >= TenantsMax

@@ -28,7 +28,7 @@ func setup(t *testing.T) bundle {
 	return b
 }
 
-// values are the medians by tenant, and how many timers were dropped.
+// values returns the median per tenant and the number of dropped timers.
 func (b bundle) values(t *testing.T) (medians map[string]float64, dropped int64) {
 	t.Helper()
 	var rm metricdata.ResourceMetrics
@@ -50,7 +50,7 @@ func (b bundle) values(t *testing.T) (medians map[string]float64, dropped int64)
 	return medians, dropped
 }
 
-func TestTheLatenessOfEachTenant(t *testing.T) {
+func TestLatenessIsRecordedPerTenant(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	other := uuid.New()
@@ -63,7 +63,7 @@ func TestTheLatenessOfEachTenant(t *testing.T) {
 	require.Equal(t, map[string]float64{store.DefaultTenant().String(): 2, other.String(): 0.003}, medians)
 }
 
-func TestTenantsWithoutRoomAreCounted(t *testing.T) {
+func TestTenantsBeyondTheLimitAreCounted(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for range lateness.TenantsMax - 1 {

@@ -1,6 +1,6 @@
-// Package mesh joins a sweeper to the hint pool: brokers tell when a timer is due and
-// that a switch was flipped, and are told which partitions have new messages.
+// Package mesh connects a sweeper to the hint mesh. It receives hints about due timers and changed
+// switches, and sends hints about partitions with new messages.
 //
-// Nothing has to be put right after a hint that was lost. The sweeper probes the
-// database every second, and brokers look for themselves while pops wait.
+// A lost hint needs no recovery. The sweeper probes the database every second, and brokers poll
+// while pops are waiting (invariant lost-hints).
 package mesh

@@ -13,15 +13,15 @@ import (
 	"github.com/queenmq/queen/pkg/lifecycle"
 )
 
-// Sweeper is what hints are for. Neither method blocks.
+// Sweeper receives the hints. Its methods must not block.
 type Sweeper interface {
-	// Due says that a timer is due at an instant of the database's clock.
+	// Due reports that a timer is due at the given database time.
 	Due(at time.Time)
-	// Kick says that a switch was flipped.
+	// Kick reports that a switch has changed.
 	Kick()
 }
 
-// Deps are what a Mesh works with.
+// Deps are the dependencies of a Mesh.
 type Deps struct {
 	ServerID string
 	// Installation identifies the database.
@@ -37,8 +37,8 @@ type Mesh struct {
 	pool    *hints.Pool
 }
 
-// New builds a Mesh. Nothing is bound before its component starts, and nothing at all
-// when the configuration names no peers.
+// New builds a Mesh. It listens only once its component starts, and never if no peers are
+// configured.
 func New(cfg hints.Config, deps Deps) (*Mesh, error) {
 	m := &Mesh{sweeper: deps.Sweeper}
 	var err error
@@ -51,7 +51,7 @@ func New(cfg hints.Config, deps Deps) (*Mesh, error) {
 	return m, nil
 }
 
-// Component returns the pool as a part of the process.
+// Component returns the lifecycle component that runs the mesh.
 func (m *Mesh) Component() lifecycle.Component { return m.pool.Component() }
 
 // Pushed tells the brokers that a partition has count new messages. It never blocks.
@@ -59,7 +59,7 @@ func (m *Mesh) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	m.pool.Send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
 }
 
-// receive does what a broker has hinted at. Whatever else comes is not for sweepers.
+// receive passes on the hints that concern a sweeper and ignores the others.
 func (m *Mesh) receive(h hints.Hint) {
 	switch h.Kind {
 	case hints.TimerDue:

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay(
 
 const timeout = 20 * time.Second
 
-// cycle notes what it is told.
+// cycle is a fake sweeper that records the hints it receives.
 type cycle struct {
 	due  chan time.Time
 	kick chan struct{}
@@ -51,7 +51,7 @@ func await[T any](t *testing.T, from <-chan T) (v T) {
 	return v
 }
 
-func TestBrokerAndSweeperTellEachOther(t *testing.T) {
+func TestBrokerAndSweeperExchangeHints(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t)
 	received := make(chan hints.Hint, 10)
@@ -86,7 +86,7 @@ func TestBrokerAndSweeperTellEachOther(t *testing.T) {
 	require.Empty(t, c.kick)
 }
 
-func TestAloneThereIsNoPool(t *testing.T) {
+func TestMeshIsOffWithoutPeers(t *testing.T) {
 	t.Parallel()
 	m, err := mesh.New(hints.Config{Enabled: true, Port: 6633}, mesh.Deps{
 		ServerID: "s", Installation: installation, Sweeper: cycle{}, Log: logtest.New(t), Meter: noop.Meter{},
@@ -94,5 +94,5 @@ func TestAloneThereIsNoPool(t *testing.T) {
 	require.NoError(t, err)
 	c := m.Component()
 	require.Nil(t, c.Start, "nothing is bound")
-	m.Pushed(uuid.UUID{15: 1}, "q", "p", 3) // and nobody is told
+	m.Pushed(uuid.UUID{15: 1}, "q", "p", 3) // does nothing without peers
 }

@@ -60,7 +60,7 @@ func TestPhasesAreCounted(t *testing.T) {
 	require.Equal(t, want, collected(t, reader))
 }
 
-func TestNobodyNeedsToCount(t *testing.T) {
+func TestNilRecorderDoesNothing(t *testing.T) {
 	t.Parallel()
 	var r *phases.Recorder
 	r.Took(phases.Fire, time.Second)

@@ -1,2 +1,2 @@
-// Package report tells people and programs what a sweep did.
+// Package report formats the result of run-once as a table or as JSON.
 package report

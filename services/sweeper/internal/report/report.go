@@ -12,11 +12,11 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/timers"
 )
 
-// sweep is a report for programs. Counts are exact, times are milliseconds.
+// sweep is the JSON form of a report. Durations are in milliseconds.
 type sweep struct {
 	Began     time.Time `json:"began"`
 	ElapsedMS int64     `json:"elapsedMs"`
-	FireOff   bool      `json:"fireOff"` // an operator has switched the fire off
+	FireOff   bool      `json:"fireOff"` // an operator has disabled firing
 	Timers    fired     `json:"timers"`
 	Keys      pruned    `json:"keys"`
 	Usage     usage     `json:"usage"`
@@ -24,8 +24,8 @@ type sweep struct {
 
 type fired struct {
 	Due          int   `json:"due"`       // when the sweep began
-	DueCapped    bool  `json:"dueCapped"` // there were more than due
-	LateMS       int64 `json:"lateMs"`    // the most overdue of them
+	DueCapped    bool  `json:"dueCapped"` // the count reached its limit
+	LateMS       int64 `json:"lateMs"`    // lateness of the oldest due timer
 	Claimed      int   `json:"claimed"`
 	Fired        int   `json:"fired"`
 	Segments     int   `json:"segments"`
@@ -37,8 +37,8 @@ type fired struct {
 type pruned struct {
 	Pruned         int   `json:"pruned"`
 	Unpruned       int   `json:"unpruned"`
-	UnprunedCapped bool  `json:"unprunedCapped"` // there are more than unpruned
-	LagMS          int64 `json:"lagMs"`          // how long the oldest of them has been expired
+	UnprunedCapped bool  `json:"unprunedCapped"` // the count reached its limit
+	LagMS          int64 `json:"lagMs"`          // time since the oldest remaining key expired
 }
 
 type usage struct {
@@ -65,10 +65,10 @@ func JSON(w io.Writer, r timers.Report) error {
 
 const (
 	header = "WORK\tFIGURE\tVALUE\n"
-	gap    = 2 // blanks between columns
+	gap    = 2 // spaces between columns
 )
 
-// Table writes a row for each figure, and what follows from them in words.
+// Table writes the report as a table, followed by a summary and notes.
 func Table(w io.Writer, r timers.Report) error {
 	table := tabwriter.NewWriter(w, 0, 0, gap, ' ', 0)
 	fmt.Fprint(table, header)
@@ -105,7 +105,7 @@ func rows(r timers.Report) [][3]string {
 	}
 }
 
-// capped is a number up to where somebody counted.
+// capped formats a count that may have reached its limit.
 func capped(n int, more bool) string {
 	if more {
 		return "over " + strconv.Itoa(n)
@@ -115,7 +115,7 @@ func capped(n int, more bool) string {
 
 func short(d time.Duration) string { return d.Round(time.Millisecond).String() }
 
-// summary is one sentence.
+// summary returns a one-line summary.
 func summary(r timers.Report) string {
 	if r.Fired == 0 && r.Pruned == 0 && r.DeadLettered == 0 {
 		return fmt.Sprintf("Nothing was fired or pruned. The sweep took %s.\n", short(r.Elapsed))
@@ -123,14 +123,14 @@ func summary(r timers.Report) string {
 	return fmt.Sprintf("Fired %d timers and pruned %d expired keys. It took %s.\n", r.Fired, r.Pruned, short(r.Elapsed))
 }
 
-// notes tell what a person may have to do something about.
+// notes describes the conditions that may need an operator's attention.
 func notes(r timers.Report) string {
 	var b strings.Builder
 	if r.FireOff {
 		b.WriteString("timers: an operator has switched the fire off (timersFire); they wait.\n")
 	}
 	if r.Stale > 0 {
-		fmt.Fprintf(&b, "timers: %d were not fired because others of their partition had changed hands; they are due again.\n", r.Stale)
+		fmt.Fprintf(&b, "timers: %d were not fired because others of their partition were claimed by another sweeper; they are due again.\n", r.Stale)
 	}
 	if r.Failed > 0 {
 		fmt.Fprintf(&b, "timers: %d failed and are tried again after a pause; the log says why.\n", r.Failed)

@@ -22,7 +22,7 @@ func busy() timers.Report {
 	}
 }
 
-func TestTableHasARowForEachFigureAndSaysWhatFollows(t *testing.T) {
+func TestTableHasAllRowsAndNotes(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	require.NoError(t, report.Table(&out, busy()))
@@ -43,14 +43,14 @@ usage   tenants measured  3 (estimated)
 
 Fired 200 timers and pruned 17 expired keys. It took 35ms.
 timers: an operator has switched the fire off (timersFire); they wait.
-timers: 1 were not fired because others of their partition had changed hands; they are due again.
+timers: 1 were not fired because others of their partition were claimed by another sweeper; they are due again.
 timers: 7 failed and are tried again after a pause; the log says why.
 timers: 2 failed too often and are now dead letters of the group __timer__.
 keys: over 8000 expired ones are left, locked by others or too many for one sweep.
 `, "\n"), out.String())
 }
 
-func TestNothingDueIsSaid(t *testing.T) {
+func TestTableReportsEmptySweep(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	require.NoError(t, report.Table(&out, timers.Report{Elapsed: 3 * time.Millisecond, Tenants: 1}))
@@ -58,7 +58,7 @@ func TestNothingDueIsSaid(t *testing.T) {
 	require.True(t, strings.HasSuffix(out.String(), "\nusage   tenants measured  1\n\nNothing was fired or pruned. The sweep took 3ms.\n"), out.String())
 }
 
-func TestJSONCarriesEveryFigure(t *testing.T) {
+func TestJSONHasEveryField(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	require.NoError(t, report.JSON(&out, busy()))
@@ -67,7 +67,7 @@ func TestJSONCarriesEveryFigure(t *testing.T) {
 		"keys":{"pruned":17,"unpruned":8000,"unprunedCapped":true,"lagMs":90000},"usage":{"tenants":3,"sampled":true}}`, out.String())
 }
 
-// full is a place that takes nothing.
+// full is a writer that always fails.
 type full struct{}
 
 var errFull = errors.New("no space left")

@@ -8,13 +8,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// database is what the cycle needs of the store.
+// database is the part of the store that the sweeper uses.
 type database interface {
 	TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error)
 	TimersClaim(ctx context.Context, c store.TimerClaim) ([]store.ClaimedTimer, error)
 	TimersFire(ctx context.Context, segs []store.FireSegment) ([]store.FireVerdict, error)
 	TimersFail(ctx context.Context, timers []store.HeldTimer, f store.TimerFailure) (store.TimersFailed, error)
-	TimersDeadLetter(ctx context.Context, letters []store.TimerLetter, minAttempts int) (archived, skipped int, err error)
+	TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, minAttempts int) (archived, skipped int, err error)
 	OthersAtWork(ctx context.Context) (bool, error)
 	KVSwitches(ctx context.Context) (store.KVSwitches, error)
 	KVExpire(ctx context.Context, shards []int16, rows int) (store.KVExpired, error)
@@ -22,20 +22,20 @@ type database interface {
 	SweepTables(ctx context.Context) ([]store.TableSize, error)
 }
 
-// besideFires is how many calls may be made beside the fires: one that probes, claims
-// or reads the switches, and one of the upkeep.
-const besideFires = 2
+// extraSlots is the number of calls that may run in addition to the fires: one to probe, claim or
+// read the switches, and one for key maintenance.
+const extraSlots = 2
 
-// admission gives out the slots of this process. A slot is had before a connection is
-// asked for: in the other order, connections would wait for slots that wait for
-// connections.
+// admission limits the concurrent database calls of this process. A call acquires its slot before
+// its connection. In the opposite order, calls holding connections and calls holding slots could
+// wait for each other.
 type admission struct {
 	db    database
 	slots *semaphore.Weighted
 }
 
 func newAdmission(db database, fires int) *admission {
-	return &admission{db: db, slots: semaphore.NewWeighted(int64(fires + besideFires))}
+	return &admission{db: db, slots: semaphore.NewWeighted(int64(fires + extraSlots))}
 }
 
 func admitted[T any](ctx context.Context, a *admission, call func() (T, error)) (T, error) {
@@ -63,9 +63,9 @@ func (a *admission) TimersFail(ctx context.Context, timers []store.HeldTimer, f 
 	return admitted(ctx, a, func() (store.TimersFailed, error) { return a.db.TimersFail(ctx, timers, f) })
 }
 
-func (a *admission) TimersDeadLetter(ctx context.Context, letters []store.TimerLetter, minAttempts int) (archived, skipped int, err error) {
+func (a *admission) TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, minAttempts int) (archived, skipped int, err error) {
 	archived, err = admitted(ctx, a, func() (n int, err error) {
-		n, skipped, err = a.db.TimersDeadLetter(ctx, letters, minAttempts)
+		n, skipped, err = a.db.TimersDeadLetter(ctx, deadLetters, minAttempts)
 		return n, err
 	})
 	return archived, skipped, err

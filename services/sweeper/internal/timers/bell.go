@@ -5,73 +5,95 @@ import (
 	"time"
 )
 
-// farthest bounds how far away an instant is taken to be: hints come over a network.
-const farthest = 24 * time.Hour
-
-// bell ends a pause early. Hints name instants of the database's clock. The answer of a
-// probe carries one too, and so tells where this process stands on it: no clock of this
-// host is ever compared with it.
-type bell struct {
-	ring chan struct{} // holds a token when the pause is to be looked at again
-
-	mu      sync.Mutex
-	base    time.Time // the database's clock when the last probe was answered,
-	local   time.Time // and this process's
-	hint    time.Time // the earliest instant hinted at since, by the local clock; zero: none
-	promise time.Time // when the pause ends; zero outside of one
+// Hints carries hints from the mesh to a Sweeper. It is a separate value so that the
+// mesh can be built before the Sweeper, which announces through the mesh.
+type Hints struct {
+	wakeup *wakeup
+	kick   chan struct{}
 }
 
-func newBell() *bell { return &bell{ring: make(chan struct{}, 1)} }
+// NewHints returns the Hints for one Sweeper.
+func NewHints() *Hints { return &Hints{wakeup: newWakeup(), kick: make(chan struct{}, 1)} }
 
-// due takes a hint. Only one that is earlier than what is promised changes anything.
-func (b *bell) due(at time.Time) {
+// Due reports that a timer is due at the given database time. It never blocks.
+func (h *Hints) Due(at time.Time) { h.wakeup.due(at) }
+
+// Kick requests an immediate read of the operator's switches. It never blocks.
+func (h *Hints) Kick() {
+	select {
+	case h.kick <- struct{}{}:
+	default:
+	}
+}
+
+// maxHintDistance bounds how far in the past or future a hint can be. Hints arrive over the network
+// and may hold any value.
+const maxHintDistance = 24 * time.Hour
+
+// wakeup ends the sleep between cycles early when a hint reports an earlier timer. Hints carry
+// database time. Each probe also returns the database time, which is used to convert hints to local
+// time, so clock skew between the hosts has no effect.
+type wakeup struct {
+	changed chan struct{} // signals that the sleep's end must be recomputed
+
+	// mu protects the fields below.
+	mu       sync.Mutex
+	base     time.Time // database time at the last probe
+	local    time.Time // local time at the last probe
+	hint     time.Time // earliest hint since that probe, in local time; zero if none
+	sleepEnd time.Time // end of the current sleep; zero when not sleeping
+}
+
+func newWakeup() *wakeup { return &wakeup{changed: make(chan struct{}, 1)} }
+
+// due records a hint. It interrupts the sleep only if the timer is due before the sleep ends.
+func (b *wakeup) due(at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	local := time.Now()
 	if !b.base.IsZero() {
-		local = b.local.Add(min(max(at.Sub(b.base), -farthest), farthest))
+		local = b.local.Add(min(max(at.Sub(b.base), -maxHintDistance), maxHintDistance))
 	}
 	b.wake(local)
 }
 
-// now ends the pause.
-func (b *bell) now() {
+// now ends the sleep immediately.
+func (b *wakeup) now() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.wake(time.Now())
 }
 
-func (b *bell) wake(at time.Time) {
+func (b *wakeup) wake(at time.Time) {
 	if !b.hint.IsZero() && !at.Before(b.hint) {
 		return
 	}
 	b.hint = at
-	if !b.promise.IsZero() && at.Before(b.promise) {
+	if !b.sleepEnd.IsZero() && at.Before(b.sleepEnd) {
 		select {
-		case b.ring <- struct{}{}:
+		case b.changed <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// probing forgets what was hinted at so far: the probe that follows sees it.
-func (b *bell) probing() {
+// probing discards earlier hints, because the probe that follows sees their timers.
+func (b *wakeup) probing() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.hint, b.promise = time.Time{}, time.Time{}
+	b.hint, b.sleepEnd = time.Time{}, time.Time{}
 }
 
-// probed notes the database's clock, right after its answer came in: an instant is
-// taken to be a little later than it is, and never earlier.
-func (b *bell) probed(database time.Time) {
+// probed records the database time that a probe has just returned. Because of the response latency,
+// converted hints are slightly late and never early.
+func (b *wakeup) probed(database time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.base, b.local = database, time.Now()
 }
 
-// until is when a pause ends that should last until wake, but for what was hinted at,
-// and not before least.
-func (b *bell) until(wake, least time.Time) time.Time {
+// until returns the end of the sleep: wake, or an earlier hint, but not before least.
+func (b *wakeup) until(wake, least time.Time) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.hint.IsZero() && b.hint.Before(wake) {
@@ -80,6 +102,6 @@ func (b *bell) until(wake, least time.Time) time.Time {
 	if wake.Before(least) {
 		wake = least
 	}
-	b.promise = wake
+	b.sleepEnd = wake
 	return wake
 }

@@ -21,10 +21,9 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkDrain drains a backlog that lies in a hundred partitions, once by the cycle and
-// once by its peer, which claims, packs and fires by turns with claims of the same
-// size. QUEEN_TEST_PG_URL names the server to use: the tests' own writes nothing
-// through to the disk.
+// BenchmarkDrain drains a backlog in 100 partitions, once with the real cycle and once with a
+// sequential baseline that uses the same claim size. Set QUEEN_TEST_PG_URL for realistic results,
+// because the test server runs without fsync.
 func BenchmarkDrain(b *testing.B) {
 	for _, size := range []int{200, 1000} {
 		b.Run(fmt.Sprintf("claims of %d", size), func(b *testing.B) {
@@ -44,7 +43,7 @@ func BenchmarkDrain(b *testing.B) {
 
 				backlog(b, db, timers, 100)
 				began = time.Now()
-				byTurns(b, s, size)
+				drainSequentially(b, s, size)
 				peer += time.Since(began)
 			}
 			b.ReportMetric(float64(timers*b.N)/cycle.Seconds(), "timers/s")
@@ -54,7 +53,7 @@ func BenchmarkDrain(b *testing.B) {
 	}
 }
 
-// BenchmarkDrainByTwo drains a backlog by one sweeper, and then one by two.
+// BenchmarkDrainByTwo compares draining a backlog with one sweeper and with two.
 func BenchmarkDrainByTwo(b *testing.B) {
 	db := pgtest.New(b)
 	sweepers := []*Sweeper{quietSweeper(b, Defaults(), db), quietSweeper(b, Defaults(), db)}
@@ -83,8 +82,8 @@ func BenchmarkDrainByTwo(b *testing.B) {
 	b.ReportMetric(alone.Seconds()/together.Seconds(), "ratio")
 }
 
-// byTurns claims, packs and fires one batch after the other.
-func byTurns(b *testing.B, s *Sweeper, size int) {
+// drainSequentially claims, packs and fires one batch at a time.
+func drainSequentially(b *testing.B, s *Sweeper, size int) {
 	for {
 		claimed, err := s.db.TimersClaim(b.Context(), store.TimerClaim{
 			Shards: store.Shards(0), Lease: time.Minute, Rows: size, PerTenant: s.cfg.FireRatePerTenant,
@@ -93,12 +92,12 @@ func byTurns(b *testing.B, s *Sweeper, size int) {
 		if len(claimed) == 0 {
 			return
 		}
-		batch := make([]*held, len(claimed))
+		batch := make([]*claimedTimer, len(claimed))
 		for i := range claimed {
-			batch[i] = &held{ClaimedTimer: claimed[i]}
+			batch[i] = &claimedTimer{ClaimedTimer: claimed[i]}
 		}
-		volleys, _, _ := s.loader.load(batch)
-		for _, v := range volleys {
+		batches, _, _ := s.builder.build(batch)
+		for _, v := range batches {
 			_, err := s.db.TimersFire(b.Context(), v.segments())
 			require.NoError(b, err)
 		}
@@ -110,19 +109,19 @@ func quietSweeper(tb testing.TB, cfg Config, db *pgdb.DB) *Sweeper {
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(tb, err)
 	s, err := New(cfg, Deps{
-		Store: store.New(db), Packer: packer, Log: slog.New(slog.DiscardHandler), Meter: noop.NewMeterProvider().Meter(""),
+		Store: store.New(db), Packer: packer, Hints: NewHints(), Log: slog.New(slog.DiscardHandler), Meter: noop.NewMeterProvider().Meter(""),
 		Announce: func(uuid.UUID, string, string, int) {},
 	})
 	require.NoError(tb, err)
 	return s
 }
 
-// backlog lays timers that are due, spread over partitions.
+// backlog inserts overdue timers, spread over partitions.
 func backlog(tb testing.TB, db *pgdb.DB, timers, partitions int) {
 	tb.Helper()
 	for _, sql := range []string{
 		fmt.Sprintf(`INSERT INTO queen.log_timers (queue, timer_key, "partition", deliver_at, txn, message_id, payload)
-			SELECT 'q', 'order-' || g, 'lane-' || g %% %d, now() - INTERVAL '10 second' + g * INTERVAL '1 us', 'txn-' || g, gen_random_uuid(),
+			SELECT 'q', 'order-' || g, 'part-' || g %% %d, now() - INTERVAL '10 second' + g * INTERVAL '1 us', 'txn-' || g, gen_random_uuid(),
 				convert_to('{"n":' || g || ',"text":"' || repeat('x', 180) || '"}', 'UTF8') FROM generate_series(1, %d) AS g`, partitions, timers),
 		`VACUUM ANALYZE queen.log_timers`,
 	} {

@@ -9,78 +9,78 @@ import (
 	"github.com/queenmq/queen/pkg/config"
 )
 
-// Floors. Smaller values are raised to them: a sleep of 0 would be a busy wait that
-// holds a connection.
+// These are the lower bounds of the settings. Smaller values are raised to them, because a sleep of
+// 0 would be a busy loop that holds a connection.
 const (
 	SleepFloor = time.Millisecond
 	UsageFloor = time.Second
-	// LeaseFloor leaves a claim the time to be fired.
+	// LeaseFloor leaves enough time to fire a claim.
 	LeaseFloor = 100 * time.Millisecond
 	countFloor = 1
 )
 
-// Upper bounds of the settings.
+// These are the upper bounds of the settings.
 const (
 	waitMax = 24 * time.Hour
-	// ParallelismMax bounds the fires at the same time: each is a connection that
-	// writes, and holds the partitions of its segments against pushes.
+	// ParallelismMax bounds the concurrent fires. Each uses a connection and locks its partitions
+	// against pushes.
 	ParallelismMax = 16
 	rowsMax        = 100_000
 	attemptsMax    = 1000
-	// fireBytesMax is far below what one value of PostgreSQL may hold.
+	// fireBytesMax is well below PostgreSQL's limit on the size of a value.
 	fireBytesMax = 256 << 20
 )
 
 // Config tunes the cycle. The tags are read by pkg/config.
 type Config struct {
-	// MinSleep is the pause between two cycles while there is work.
+	// MinSleep is the sleep between cycles while there is work.
 	MinSleep time.Duration `envconfig:"QUEEN_SWEEPER_MIN_SLEEP_MS" default:"5"`
-	// MaxSleep is the longest time between two probes, idle or not: how late a timer is
-	// of which no hint arrived.
+	// MaxSleep is the longest time between probes, even when idle. It bounds how late a timer fires
+	// when its hint is lost.
 	MaxSleep time.Duration `envconfig:"QUEEN_SWEEPER_MAX_SLEEP_MS" default:"1000"`
-	// IdleMaxSleep is how far the time between two prunes, or two rollups, is doubled
-	// once both tables were empty for IdleAfterCycles cycles.
+	// After both tables have been empty for IdleAfterCycles cycles, the prune and rollup intervals
+	// keep doubling, up to IdleMaxSleep.
 	IdleMaxSleep    time.Duration `envconfig:"QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS" default:"30000"`
 	IdleAfterCycles int           `envconfig:"QUEEN_SWEEPER_IDLE_AFTER_CYCLES" default:"5"`
-	// EmptyClaimMin and EmptyClaimMax are the band of the pause after a claim that took
-	// nothing although timers were due: somebody else is at it.
+	// EmptyClaimMin and EmptyClaimMax bound the random sleep after a claim that returned nothing
+	// although timers were due, which means that another sweeper has them.
 	EmptyClaimMin time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MIN_MS" default:"25"`
 	EmptyClaimMax time.Duration `envconfig:"QUEEN_SWEEPER_EMPTY_CLAIM_MAX_MS" default:"200"`
-	// Lease is how long a claimed timer is this sweeper's own. Claiming stops after half
+	// Lease is how long a claimed timer belongs to this sweeper. A drain stops claiming after half
 	// of it.
 	Lease time.Duration `envconfig:"QUEEN_SWEEPER_LEASE_MS" default:"30000"`
-	// ClaimBatch and CycleMaxRows are how many timers a claim and a cycle take at most,
-	// DueCap is up to where a probe counts.
+	// ClaimBatch and CycleMaxRows limit the timers per claim and per cycle. DueCap limits the due
+	// timers that a probe counts.
 	ClaimBatch   int `envconfig:"QUEEN_SWEEPER_CLAIM_BATCH" default:"200"`
 	CycleMaxRows int `envconfig:"QUEEN_SWEEPER_CYCLE_MAX_ROWS" default:"5000"`
 	DueCap       int `envconfig:"QUEEN_SWEEPER_DUE_CAP" default:"2000"`
-	// MaxFireBytes bounds the frames of one fire, which is one transaction. A timer
-	// that is larger goes alone.
+	// MaxFireBytes bounds the frames of one fire, which is one transaction. A larger timer is fired
+	// alone.
 	MaxFireBytes int64 `envconfig:"QUEEN_SWEEPER_MAX_FIRE_BYTES" default:"8388608"`
-	// Parallelism is how many fires run at the same time.
+	// Parallelism is the number of concurrent fires.
 	Parallelism int `envconfig:"QUEEN_SWEEPER_PARALLELISM" default:"1"`
-	// MaxAttempts is after how many permanent failures a timer is dead-lettered.
+	// MaxAttempts is the number of permanent failures after which a timer is dead-lettered.
 	MaxAttempts int `envconfig:"QUEEN_SWEEPER_MAX_ATTEMPTS" default:"5"`
-	// BackoffMin and BackoffMax are the band of the pause after a permanent failure,
-	// TransientBackoff is the pause after one that says nothing about the timer.
+	// BackoffMin and BackoffMax bound the backoff after a permanent failure. TransientBackoff is
+	// the backoff after a failure that the timer did not cause.
 	BackoffMin       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MIN_MS" default:"1000"`
 	BackoffMax       time.Duration `envconfig:"QUEEN_SWEEPER_BACKOFF_MAX_MS" default:"60000"`
 	TransientBackoff time.Duration `envconfig:"QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS" default:"1000"`
-	// IsolateOnPermanent repeats a fire that failed for good piece by piece, so that
-	// only the timers that cannot be fired pay for it.
+	// IsolateOnPermanent retries a permanently failed fire in smaller parts, so that only the
+	// faulty timers use up an attempt.
 	IsolateOnPermanent bool `envconfig:"QUEEN_SWEEPER_ISOLATE_ON_PERMANENT" default:"true"`
-	// FireRatePerTenant is how many timers of one tenant a claim takes from one shard. It
-	// changes nothing where it is not below the share of a shard: 8, and for claims of more
-	// than 512 a 64th of them.
+	// FireRatePerTenant limits the timers of one tenant that a claim takes from one shard. It has
+	// an effect only if it is below a shard's share of a claim, which is 8, or 1/64 of a claim of
+	// more than 512.
 	FireRatePerTenant int `envconfig:"QUEEN_SWEEPER_FIRE_RATE_PER_TENANT" default:"50"`
-	// ExpireEvery is the time between two prunes of expired keys, ExpireBatch the rows of
-	// one call, UsageEvery the time between two measurements of what tenants use.
+	// ExpireEvery is the interval between prunes of expired keys, and ExpireBatch is the number of
+	// rows per call. UsageEvery is the interval between measurements of tenant usage.
 	ExpireEvery time.Duration `envconfig:"QUEEN_KV_EXPIRE_EVERY_MS" default:"1000"`
 	ExpireBatch int           `envconfig:"QUEEN_KV_EXPIRE_BATCH" default:"1000"`
 	UsageEvery  time.Duration `envconfig:"QUEEN_KV_USAGE_EVERY_MS" default:"300000"`
 }
 
-// Defaults is the configuration of an empty environment.
+// Defaults returns the configuration that applies when no variable is set.
 func Defaults() Config {
 	return Config{
 		MinSleep: 5 * time.Millisecond, MaxSleep: time.Second, IdleMaxSleep: 30 * time.Second, IdleAfterCycles: 5,
@@ -91,8 +91,8 @@ func Defaults() Config {
 	}
 }
 
-// Validate checks the upper bounds, and that no band ends before it begins. What is
-// below a floor is raised to it.
+// Validate checks the upper bounds, and that no minimum exceeds its maximum. Values below a lower
+// bound are not errors, because they are raised to it.
 func (c Config) Validate() error {
 	c = c.Raised()
 	return errors.Join(
@@ -116,12 +116,12 @@ func (c Config) Validate() error {
 		config.MillisBetween("QUEEN_KV_EXPIRE_EVERY_MS", c.ExpireEvery, SleepFloor, waitMax),
 		config.Between("QUEEN_KV_EXPIRE_BATCH", c.ExpireBatch, countFloor, rowsMax),
 		config.MillisBetween("QUEEN_KV_USAGE_EVERY_MS", c.UsageEvery, UsageFloor, waitMax),
-		c.bands(),
+		c.validateRanges(),
 	)
 }
 
-// bands checks that what belongs together is in order.
-func (c Config) bands() error {
+// validateRanges checks that no minimum exceeds its maximum.
+func (c Config) validateRanges() error {
 	return errors.Join(
 		atMost("QUEEN_SWEEPER_MIN_SLEEP_MS", c.MinSleep, "QUEEN_SWEEPER_MAX_SLEEP_MS", c.MaxSleep),
 		atMost("QUEEN_SWEEPER_MAX_SLEEP_MS", c.MaxSleep, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS", c.IdleMaxSleep),
@@ -141,7 +141,7 @@ func atMost(name string, value time.Duration, other string, limit time.Duration)
 	}
 }
 
-// Raise raises what is below a floor to it.
+// Raise raises each value that is below its lower bound to that bound.
 func (c *Config) Raise(f *config.Floors) {
 	f.Wait("QUEEN_SWEEPER_MIN_SLEEP_MS", &c.MinSleep, SleepFloor)
 	f.Wait("QUEEN_SWEEPER_MAX_SLEEP_MS", &c.MaxSleep, SleepFloor)
@@ -165,7 +165,7 @@ func (c *Config) Raise(f *config.Floors) {
 	f.Wait("QUEEN_KV_USAGE_EVERY_MS", &c.UsageEvery, UsageFloor)
 }
 
-// Raised is the configuration with what is below a floor raised to it.
+// Raised returns a copy of the configuration with Raise applied.
 func (c Config) Raised() Config {
 	c.Raise(new(config.Floors))
 	return c

@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/config"
 )
 
-func TestTheDefaultsAreThoseOfTheTags(t *testing.T) {
+func TestDefaultsMatchStructTags(t *testing.T) {
 	t.Parallel()
 	v := reflect.ValueOf(Defaults())
 	for i := range v.NumField() {
@@ -39,7 +39,7 @@ func TestBounds(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		change func(c *Config)
-		names  string // of the variable that is refused, or nothing
+		names  string // the rejected variable, or empty
 	}{
 		"a floor above its ceiling":       {func(c *Config) { c.MinSleep = c.MaxSleep + ms }, "QUEEN_SWEEPER_MIN_SLEEP_MS"},
 		"a floor at its ceiling":          {func(c *Config) { c.MinSleep = c.MaxSleep }, ""},
@@ -95,9 +95,9 @@ func TestBounds(t *testing.T) {
 				require.NoError(t, err)
 				return
 			}
-			var problem *config.ValueError
-			require.ErrorAs(t, err, &problem)
-			require.Equal(t, tc.names, problem.Name)
+			var lastErr *config.ValueError
+			require.ErrorAs(t, err, &lastErr)
+			require.Equal(t, tc.names, lastErr.Name)
 		})
 	}
 }

@@ -27,15 +27,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// hooked is a store whose calls can be met before they are made, and after.
+// hooked wraps a store, records its calls and runs hooks before and after each fire.
 type hooked struct {
 	*store.Store
 	beforeFire func(segs []store.FireSegment)
 	afterFire  func() error
 
-	mu     sync.Mutex
+	mu     sync.Mutex // protects the fields below
 	probes []time.Time
-	fires  []int // bytes of the blobs
+	fires  []int // blob bytes of each fire
 }
 
 func (h *hooked) TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error) {
@@ -63,29 +63,29 @@ func (h *hooked) TimersFire(ctx context.Context, segs []store.FireSegment) ([]st
 	return out, err
 }
 
-// site is a database, and what sweeps it.
-type site struct {
+// fixture is a test database with the announcements of its sweepers.
+type fixture struct {
 	*testing.T
 	db    *pgdb.DB
 	store *store.Store
 
-	mu        sync.Mutex
+	mu        sync.Mutex // protects the fields below
 	announced map[string]int
 }
 
-func newSite(t *testing.T) *site {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	db := pgtest.New(t)
-	return &site{T: t, db: db, store: store.New(db), announced: map[string]int{}}
+	return &fixture{T: t, db: db, store: store.New(db), announced: map[string]int{}}
 }
 
-// sweeper works over the site's database.
-func (s *site) sweeper(cfg Config, change ...func(*hooked)) (*Sweeper, *hooked) {
+// sweeper returns a sweeper on the fixture's database.
+func (s *fixture) sweeper(cfg Config, change ...func(*hooked)) (*Sweeper, *hooked) {
 	s.Helper()
 	return s.measuredSweeper(cfg, noop.NewMeterProvider().Meter(""), change...)
 }
 
-func (s *site) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*hooked)) (*Sweeper, *hooked) {
+func (s *fixture) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*hooked)) (*Sweeper, *hooked) {
 	s.Helper()
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(s, err)
@@ -94,7 +94,7 @@ func (s *site) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*h
 		c(h)
 	}
 	sweeper, err := newSweeper(cfg, Deps{
-		Packer: packer, Log: logtest.New(s), Meter: meter,
+		Packer: packer, Hints: NewHints(), Log: logtest.New(s), Meter: meter,
 		Announce: func(_ uuid.UUID, queue, partition string, n int) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *site) measuredSweeper(cfg Config, meter metric.Meter, change ...func(*h
 	return sweeper, h
 }
 
-func (s *site) exec(sql string, args ...any) {
+func (s *fixture) exec(sql string, args ...any) {
 	s.Helper()
 	require.NoError(s, s.db.Do(s.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, sql, args...)
@@ -113,22 +113,22 @@ func (s *site) exec(sql string, args ...any) {
 	}))
 }
 
-func (s *site) one(dest any, sql string, args ...any) {
+func (s *fixture) one(dest any, sql string, args ...any) {
 	s.Helper()
 	require.NoError(s, s.db.Do(s.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql, args...).Scan(dest)
 	}))
 }
 
-func (s *site) count(sql string, args ...any) (n int) {
+func (s *fixture) count(sql string, args ...any) (n int) {
 	s.Helper()
 	s.one(&n, sql, args...)
 	return n
 }
 
-func (s *site) pending() int { s.Helper(); return s.count(`SELECT count(*) FROM queen.log_timers`) }
+func (s *fixture) pending() int { s.Helper(); return s.count(`SELECT count(*) FROM queen.log_timers`) }
 
-// plan is an operation on a timer of the queue q.
+// plan is one timer operation in the form that TimersApply takes.
 type plan struct {
 	Op          string `json:"op"`
 	Queue       string `json:"queue"`
@@ -145,8 +145,8 @@ func planned(key, payload string) plan {
 	return plan{Op: "schedule", Queue: "q", Key: key, Txn: "txn-" + key, Payload: base64.StdEncoding.EncodeToString([]byte(payload))}
 }
 
-// schedule returns the promised ids by key.
-func (s *site) schedule(sub string, plans ...plan) map[string]uuid.UUID {
+// schedule schedules timers and returns their message ids by key.
+func (s *fixture) schedule(sub string, plans ...plan) map[string]uuid.UUID {
 	s.Helper()
 	ops, err := json.Marshal(plans)
 	require.NoError(s, err)
@@ -164,11 +164,11 @@ func (s *site) schedule(sub string, plans ...plan) map[string]uuid.UUID {
 	return ids
 }
 
-// lay inserts timers without a look at them, due since so many milliseconds.
-func (s *site) lay(n, partitions int) { s.Helper(); backlog(s, s.db, n, partitions) }
+// insertDue inserts n overdue timers directly, spread over the partitions.
+func (s *fixture) insertDue(n, partitions int) { s.Helper(); backlog(s, s.db, n, partitions) }
 
-// log is what every partition of the queue holds.
-func (s *site) log() map[string][]segment.Frame {
+// log returns the stored messages by partition.
+func (s *fixture) log() map[string][]segment.Frame {
 	s.Helper()
 	type row struct {
 		partition string
@@ -202,7 +202,7 @@ func txns(frames []segment.Frame) (out []string) {
 }
 
 // once drains, prunes and measures.
-func (s *site) once(sweeper *Sweeper) Report {
+func (s *fixture) once(sweeper *Sweeper) Report {
 	s.Helper()
 	report, err := sweeper.Once(s.Context())
 	require.NoError(s, err)
@@ -211,39 +211,39 @@ func (s *site) once(sweeper *Sweeper) Report {
 
 func TestTimersBecomeMessages(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	plain, secret, small := planned("a", `{"n": 1}`), planned("b", `{"n": 2}`), planned("c", "")
 	secret.Encrypted, secret.Partition = true, "other"
-	small.PayloadZstd, small.Payload = true, base64.StdEncoding.EncodeToString(squeezed(t, `{"n": 3}`))
+	small.PayloadZstd, small.Payload = true, base64.StdEncoding.EncodeToString(compressed(t, `{"n": 3}`))
 	later := planned("later", "{}")
 	later.DelayMs = 3_600_000
-	ids := s.schedule("somebody", plain, secret, small, later)
+	ids := s.schedule("producer-1", plain, secret, small, later)
 	sweeper, _ := s.sweeper(Defaults())
 	report := s.once(sweeper)
 	require.Equal(t, []int{3, 3, 3, 2}, []int{report.Due, report.Claimed, report.Fired, report.Segments})
 	require.Equal(t, map[string][]segment.Frame{
 		"Default": {
-			{MessageID: ids["a"], TransactionID: "txn-a", ProducerSub: "somebody", Payload: []byte(`{"n": 1}`)},
-			{MessageID: ids["c"], TransactionID: "txn-c", ProducerSub: "somebody", Payload: []byte(`{"n": 3}`)},
+			{MessageID: ids["a"], TransactionID: "txn-a", ProducerSub: "producer-1", Payload: []byte(`{"n": 1}`)},
+			{MessageID: ids["c"], TransactionID: "txn-c", ProducerSub: "producer-1", Payload: []byte(`{"n": 3}`)},
 		},
-		"other": {{MessageID: ids["b"], TransactionID: "txn-b", ProducerSub: "somebody", Payload: []byte(`{"n": 2}`), Encrypted: true}},
+		"other": {{MessageID: ids["b"], TransactionID: "txn-b", ProducerSub: "producer-1", Payload: []byte(`{"n": 2}`), Encrypted: true}},
 	}, s.log())
 	require.Equal(t, map[string]int{"q/Default": 2, "q/other": 1}, s.announced)
 	require.Equal(t, 1, s.pending(), "the one that is due later")
 }
 
-func TestAPartitionIsInTheOrderOfItsInstants(t *testing.T) {
+func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ parallelism, claim, bytes, fires int }{
 		{1, 200, 8 << 20, 6}, // many claims
 		{4, 200, 8 << 20, 6},
 		{1, 1000, 8 << 20, 2},
-		{1, 5000, 40_000, 10}, // one claim, and many fires deliver it
+		{1, 5000, 40_000, 10}, // one claim, delivered by many fires
 		{4, 5000, 40_000, 10},
 	} {
-		s := newSite(t)
+		s := newFixture(t)
 		const timers = 6000
-		s.lay(timers, 7)
+		s.insertDue(timers, 7)
 		cfg := Defaults()
 		cfg.Parallelism, cfg.ClaimBatch, cfg.MaxFireBytes, cfg.FireRatePerTenant = c.parallelism, c.claim, int64(c.bytes), 100
 		sweeper, h := s.sweeper(cfg)
@@ -257,7 +257,7 @@ func TestAPartitionIsInTheOrderOfItsInstants(t *testing.T) {
 				require.NoError(t, err)
 				numbers = append(numbers, n)
 			}
-			require.True(t, slices.IsSorted(numbers), "%+v: lane %s", c, partition)
+			require.True(t, slices.IsSorted(numbers), "%+v: partition %s", c, partition)
 		}
 	}
 }
@@ -265,8 +265,8 @@ func TestAPartitionIsInTheOrderOfItsInstants(t *testing.T) {
 // With one partition, all workers but one have nothing to do.
 func TestWorkersWithoutAPartition(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(20, 1)
+	s := newFixture(t)
+	s.insertDue(20, 1)
 	cfg := Defaults()
 	cfg.Parallelism = 4
 	sweeper, _ := s.sweeper(cfg)
@@ -275,8 +275,8 @@ func TestWorkersWithoutAPartition(t *testing.T) {
 
 func TestAFireIsCappedInBytes(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(100, 1)
+	s := newFixture(t)
+	s.insertDue(100, 1)
 	cfg := Defaults()
 	cfg.MaxFireBytes = 2600 // ten frames of about 250 bytes
 	sweeper, h := s.sweeper(cfg)
@@ -286,9 +286,9 @@ func TestAFireIsCappedInBytes(t *testing.T) {
 	require.Equal(t, len(h.fires), s.count(`SELECT count(DISTINCT xmin::TEXT) FROM queen.log_segments`), "each is a transaction of its own")
 }
 
-func TestABrokenPayloadEndsAmongTheDeadLetters(t *testing.T) {
+func TestBrokenPayloadIsDeadLettered(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	broken := planned("broken", "no zstd")
 	broken.PayloadZstd = true
 	s.schedule("", planned("a", "1"), broken, planned("z", "2"))
@@ -296,8 +296,8 @@ func TestABrokenPayloadEndsAmongTheDeadLetters(t *testing.T) {
 	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 3, ms, ms
 	sweeper, _ := s.sweeper(cfg)
 	report := s.once(sweeper)
-	require.Equal(t, 2, report.Fired, "the others of its segment do not suffer")
-	for report.DeadLettered == 0 { // its backoff is a millisecond
+	require.Equal(t, 2, report.Fired, "the other timers of its segment are fired")
+	for report.DeadLettered == 0 { // the backoff is one millisecond
 		report = s.once(sweeper)
 		require.Zero(t, report.Fired)
 	}
@@ -307,7 +307,7 @@ func TestABrokenPayloadEndsAmongTheDeadLetters(t *testing.T) {
 		AND transaction_id = 'txn-broken' AND error LIKE 'decompress the payload:%' AND payload = '{"$raw": "bm8genN0ZA=="}'`))
 }
 
-func TestADeadLetterHoldsWhatAConsumerWouldHaveGot(t *testing.T) {
+func TestDeadLetterHoldsDecompressedPayload(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		payload string
@@ -317,18 +317,18 @@ func TestADeadLetterHoldsWhatAConsumerWouldHaveGot(t *testing.T) {
 		"JSON":                  {`{"a": 1}`, false, `{"a": 1}`},
 		"compressed JSON":       {`{"a": 1}`, true, `{"a": 1}`},
 		"no JSON":               {`hello`, false, `{"$raw": "aGVsbG8="}`},
-		"what jsonb refuses":    {`{"a": "\u0000"}`, false, `{"$raw": "eyJhIjogIlx1MDAwMCJ9"}`},
-		"compressed and so":     {`{"a": "\u0000"}`, true, `{"$raw": "eyJhIjogIlx1MDAwMCJ9"}`},
+		"rejected by jsonb":     {`{"a": "\u0000"}`, false, `{"$raw": "eyJhIjogIlx1MDAwMCJ9"}`},
+		"compressed, rejected":  {`{"a": "\u0000"}`, true, `{"$raw": "eyJhIjogIlx1MDAwMCJ9"}`},
 		"a number beyond bound": {`1e999999`, false, `{"$raw": "MWU5OTk5OTk="}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t)
+			s := newFixture(t)
 			p := planned("a", tc.payload)
 			if tc.zstd {
-				p.PayloadZstd, p.Payload = true, base64.StdEncoding.EncodeToString(squeezed(t, tc.payload))
+				p.PayloadZstd, p.Payload = true, base64.StdEncoding.EncodeToString(compressed(t, tc.payload))
 			}
-			s.schedule(strings.Repeat("s", segment.MaxIDBytes+1), p) // which no frame holds
+			s.schedule(strings.Repeat("s", segment.MaxIDBytes+1), p) // a producer sub this long cannot be packed
 			cfg := Defaults()
 			cfg.MaxAttempts = 1
 			sweeper, _ := s.sweeper(cfg)
@@ -341,11 +341,12 @@ func TestADeadLetterHoldsWhatAConsumerWouldHaveGot(t *testing.T) {
 	}
 }
 
-// A queue with such a name can neither be born nor hold a dead letter.
-func TestAQueueThatTheLogRejectsHoldsUpNobody(t *testing.T) {
+// A queue with an over-long name cannot be created, so its timers can be neither fired nor
+// dead-lettered.
+func TestInvalidQueueNameDoesNotBlockOtherTimers(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(10, 2)
+	s := newFixture(t)
+	s.insertDue(10, 2)
 	s.exec(`UPDATE queen.log_timers SET queue = repeat('q', 300) WHERE timer_key IN ('order-3', 'order-4')`)
 	cfg := Defaults()
 	cfg.MaxAttempts, cfg.BackoffMin, cfg.BackoffMax = 2, ms, ms
@@ -359,10 +360,10 @@ func TestAQueueThatTheLogRejectsHoldsUpNobody(t *testing.T) {
 	require.Equal(t, 2, s.count(`SELECT count(*) FROM queen.log_timers WHERE claim_token IS NULL AND last_error <> ''`))
 }
 
-func TestALapsedLeaseIsFiredByAnotherSweeperOnce(t *testing.T) {
+func TestExpiredLeaseIsFiredOnceByAnotherSweeper(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(300, 10)
+	s := newFixture(t)
+	s.insertDue(300, 10)
 	other, _ := s.sweeper(Defaults())
 	cfg := Defaults()
 	cfg.Lease = 100 * ms
@@ -371,7 +372,7 @@ func TestALapsedLeaseIsFiredByAnotherSweeperOnce(t *testing.T) {
 	slow, _ := s.sweeper(cfg, func(h *hooked) {
 		h.beforeFire = func([]store.FireSegment) {
 			once.Do(func() {
-				for stolen.Fired < 300 { // as soon as the leases lapse
+				for stolen.Fired < 300 { // succeeds once the leases expire
 					r, err := other.drainAll(t.Context())
 					require.NoError(t, err)
 					stolen.add(r)
@@ -387,7 +388,7 @@ func TestALapsedLeaseIsFiredByAnotherSweeperOnce(t *testing.T) {
 }
 
 // exactlyOnce checks that every timer has become one message.
-func (s *site) exactlyOnce(n int) {
+func (s *fixture) exactlyOnce(n int) {
 	s.Helper()
 	require.Zero(s, s.pending())
 	seen := map[string]bool{}
@@ -402,9 +403,9 @@ func (s *site) exactlyOnce(n int) {
 
 func TestTwoSweepersShareABacklog(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	const timers = 8000
-	s.lay(timers, 50)
+	s.insertDue(timers, 50)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var running sync.WaitGroup
@@ -428,23 +429,23 @@ func TestTwoSweepersShareABacklog(t *testing.T) {
 	}
 }
 
-func TestALostAnswerOfARealFire(t *testing.T) {
+func TestLostResponseOfCommittedFire(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(20, 2)
+	s := newFixture(t)
+	s.insertDue(20, 2)
 	sweeper, h := s.sweeper(Defaults(), func(h *hooked) { h.afterFire = func() error { return errGone } })
 	report, err := sweeper.Once(t.Context())
 	require.ErrorIs(t, err, errGone)
-	require.Equal(t, []int{20, 20, 0}, []int{report.Claimed, report.Fired, report.Failed}, "the rows tell")
+	require.Equal(t, []int{20, 20, 0}, []int{report.Claimed, report.Fired, report.Failed}, "the deleted rows show that the fire committed")
 	require.Len(t, h.fires, 1)
-	require.Equal(t, map[string]int{"q/lane-0": 10, "q/lane-1": 10}, s.announced)
+	require.Equal(t, map[string]int{"q/part-0": 10, "q/part-1": 10}, s.announced)
 	s.exactlyOnce(20)
 }
 
-func TestAStoppedSweeperLeavesItsTimersToOthersAtOnce(t *testing.T) {
+func TestStoppedSweeperReleasesItsTimers(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(2000, 20)
+	s := newFixture(t)
+	s.insertDue(2000, 20)
 	ctx, cancel := context.WithCancel(t.Context())
 	firing := 0
 	sweeper, _ := s.sweeper(Defaults(), func(h *hooked) {
@@ -467,10 +468,10 @@ func TestAStoppedSweeperLeavesItsTimersToOthersAtOnce(t *testing.T) {
 	s.exactlyOnce(2000)
 }
 
-func TestATenantsShareOfAClaim(t *testing.T) {
+func TestClaimLimitsTimersPerTenant(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.lay(2000, 1)
+	s := newFixture(t)
+	s.insertDue(2000, 1)
 	s.exec(`INSERT INTO queen.log_timers (tenant_id, queue, timer_key, deliver_at, txn, message_id, payload)
 		SELECT '00000000-0000-0000-0000-0000000000aa', 'q', 'k' || g, now(), 't' || g, gen_random_uuid(), '' FROM generate_series(1, 64) g`)
 	for share, small := range map[int]bool{1: true, 50: false} {
@@ -480,14 +481,14 @@ func TestATenantsShareOfAClaim(t *testing.T) {
 		_, _ = sweeper.cycle(t.Context())
 		left := s.count(`SELECT count(*) FROM queen.log_timers WHERE tenant_id = '00000000-0000-0000-0000-0000000000aa'`)
 		if small {
-			require.Less(t, left, 64, "one that came last is served beside one with a backlog")
+			require.Less(t, left, 64, "a new tenant is served despite another's backlog")
 		}
 	}
 }
 
-func TestATenantThatEmptiesItselfIsMeasuredAsEmpty(t *testing.T) {
+func TestUsageOfEmptiedTenantDropsToZero(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.exec(`INSERT INTO queen.kv (namespace, key, value, version) SELECT 'n', 'k' || g, '1', g FROM generate_series(1, 5) g`)
 	later := planned("later", "{}")
 	later.DelayMs = 3_600_000
@@ -502,7 +503,7 @@ func TestATenantThatEmptiesItselfIsMeasuredAsEmpty(t *testing.T) {
 	require.Equal(t, 1, s.count(usage, 0, 0))
 }
 
-// series are the values of all series, of a histogram the count.
+// series returns the value of every series; for a histogram, its count.
 func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
@@ -536,7 +537,7 @@ func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 	return out
 }
 
-func TestCountOfWhatIsDueSaysWhereItEnds(t *testing.T) {
+func TestDueGaugeReportsWhenCapped(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
 	m, err := newMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"))
@@ -551,7 +552,7 @@ func TestCountOfWhatIsDueSaysWhereItEnds(t *testing.T) {
 
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	reader := sdkmetric.NewManualReader()
 	meters := sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))
 	cfg := Defaults()
@@ -577,7 +578,7 @@ func TestMetrics(t *testing.T) {
 	}
 	require.EqualValues(t, 1, idle["queen.timers.fire_enabled"])
 
-	s.lay(30, 3)
+	s.insertDue(30, 3)
 	s.exec(`INSERT INTO queen.kv (namespace, key, value, version, expires_at) SELECT 'n', 'k' || g, '1', g, now() - INTERVAL '1 hour' FROM generate_series(1, 5) g`)
 	broken := planned("broken", "no zstd")
 	broken.PayloadZstd = true

@@ -1,83 +1,71 @@
-// Package timers fires the timers that are due, and has expired keys pruned and usage
-// measured in between. Any number of processes do so at the same time: rows are claimed
-// with SKIP LOCKED, nobody is elected, and no advisory lock is taken.
+// Package timers runs the sweeper's loop: it fires due timers, and schedules the pruning of expired
+// keys and the measurement of usage. Any number of processes can run it at once. Rows are claimed
+// with SKIP LOCKED, so there is no leader and no advisory lock.
 //
-// # A cycle
+// # Cycle
 //
-//	probe -> drain -> upkeep -> pause
-//	 |        |        |         |
-//	 |        |        |         +-- until the next timer, a hint, a gate; MaxSleep at most
-//	 |        |        +-- package kv, beside the loop: rollup, then prune, each on its gate
-//	 |        +-- claim and fire, while something is due
-//	 +-- one read-only call: the database's clock, when the next timer is due, how many are
+//	probe -> drain -> key maintenance -> sleep
 //
-// The pause is a function of four bands and nothing else: work (MinSleep), an empty claim
-// (jitter), the next timer, and idle (MaxSleep, for the probe never rests for longer).
-// Hints of brokers make it shorter, and are no more than hints. Their instants are of the
-// database's clock, and the last probe tells where this process stands on it: a host whose
-// clock is wrong fires neither sooner nor later.
+// The probe is one read-only call that returns the database time, the time of the next timer and
+// the number of due timers. The drain claims and fires them. Key maintenance (package kv) runs in
+// the background.
 //
-// # A drain
+// The sleep depends on the cycle's outcome: MinSleep while there is work, a random time after an
+// empty claim, otherwise until the next timer, and never more than MaxSleep. A hint from a broker
+// can shorten it, but correctness does not depend on hints. All due times are database times, so a
+// wrong clock on this host has no effect.
 //
-// While more is due than they take, claims are gathered, up to FireClaims of them or
-// MaxFireBytes, packed into one segment for each partition, and fired in calls of FirePartitions
-// segments, or fewer where the bytes are too many. The next batch is claimed while the
-// last is fired. Nothing more is claimed after CycleMaxRows, or half of the lease, or when
-// the fire is switched off.
+// # Drain
 //
-// What a fire costs is partitions: gathering five claims of 200 makes it cheaper by half.
+// A drain collects up to FireClaims claims or MaxFireBytes, packs one segment per partition, and
+// fires at most FirePartitions segments per call. Collecting claims pays because the cost of a fire
+// depends mostly on its number of partitions. The next batch is claimed while the previous one is
+// fired. Claiming stops after CycleMaxRows timers, after half of the lease, or when an operator
+// disables firing.
 //
-// # Beside others
+// # Yielding to other work
 //
-// A backlog has time, and a push has not. A drain that has worked for RestLook asks whether
-// sessions other than those of sweepers execute something. While they do, it makes one call
-// at a time, of one partition or of a quarter of a claim, and rests after each for RestFactor
-// times as long. An empty machine is used as it is; nothing rests before the first fire of
-// a drain, nor after half of its lease, nor once timers have been late for RestTime: then
-// they are fired as if nobody else was there, until they are hardly late.
+// Pushes are more sensitive to latency than a timer backlog. After working for YieldCheckAfter, a
+// drain checks whether sessions other than sweepers are active. While they are, it makes one small
+// call at a time (one partition, or a quarter of a claim) and then sleeps YieldFactor times as long
+// as the call took. It does not yield before its first fire or after half of its lease. It also
+// stops yielding once timers have been late for YieldLimit, until it has caught up.
 //
-// Measured on 2026-11-30 on two cores (the row beside of make bench-timers, in short
-// blocks, the machine not quite quiet): the p99 of pushes at half of what they reach is 1.8
-// times what it is alone in the median of the rounds, 3 times in the worst, and 4.3 times
-// where a drain does not give way. Beside them about 1,200 timers a second are fired.
+// # Results of a fire
 //
-// # What becomes of a fire
+//	fired      one commit stores the messages and deletes the timers; brokers get a hint
+//	stale      a timer of the segment is no longer leased; the others are released at once
+//	transient  released for TransientBackoff without using an attempt; the drain ends
+//	permanent  retried per segment, then per timer; a timer that still fails uses an
+//	           attempt, backs off, and is dead-lettered after MaxAttempts
+//	schema     (SQLSTATE class 42) uses an attempt, but never dead-letters a timer
+//	unknown    the response was lost; not retried, the release shows which timers fired
 //
-//	fired      the messages are in the log, the timers gone, in one commit; brokers are told
-//	stale      a timer of the segment was not held any more: the others are given back at once
-//	transient  given back for TransientBackoff, no attempt spent, nothing more claimed for now
-//	permanent  repeated one segment a call, then one timer; what still fails spends an attempt,
-//	           backs off, and after MaxAttempts is moved among the dead letters
-//	schema     (SQLSTATE class 42) spends an attempt, but no timer is dead-lettered for it
-//	no answer  nothing is repeated; giving the timers back tells which were fired
-//
-// A timer that cannot be packed, for its zstd is broken or a field too long, is as one that
-// fails permanently, and its segment goes without it.
+// A timer that cannot be packed (invalid zstd, or a field that is too long) counts as a permanent
+// failure and is left out of its segment.
 //
 // # Order
 //
-// While one sweeper drains, a partition gets its timers in the order of their instants, however
-// long the backlog and whatever Parallelism: a claim takes the earliest that are due, the
-// next one what follows, and a partition stays with one worker. It holds for timers that were
-// scheduled before the drain reached their instants, and not for these:
+// With one sweeper, a partition receives its timers in order of due time, for any backlog and any
+// Parallelism: each claim takes the earliest due timers, and a partition always goes to the same
+// worker. This applies to timers that were scheduled before the drain reached their due time. Order
+// is not guaranteed:
 //
-//   - timers that were given back, after a failure or because their batch took long to
-//     pack, or whose lease lapsed;
-//   - those of two sweepers at the same partition, which fire their claims side by side;
-//   - all, from one claim to the next, while a shard holds more than its share of the
-//     earliest quarter of a claim: keys that many queues have in common do that;
-//   - and where FireRatePerTenant is below that share, which is 8 for claims of up to 512,
-//     and a 64th of larger ones.
+//   - for timers whose lease expired, or that were released after a failure or slow packing;
+//   - when two sweepers fire into the same partition concurrently;
+//   - between claims, while one shard holds more than its share of the earliest quarter of
+//     a claim, which happens when many queues use the same timer key;
+//   - when FireRatePerTenant is below that share (8, or 1/64 of a claim of more than 512).
 //
-// # Under pressure
+// # Backpressure
 //
-// While the database fails, pauses double and claims halve with every cycle, and the prune,
-// then the rollup are left out; where timers become later although cycles take all they may,
-// only the latter. The fire never stops but by the operator's switch, which is read each
-// second.
+// While database calls fail, each cycle doubles the sleep and halves the claim size, and first the
+// prune and then the rollup are skipped. If timers fall further behind although cycles reach their
+// limits, only the skipping applies. Firing stops only through the operator's switch, which is read
+// every second.
 //
-// # A stop
+// # Shutdown
 //
-// The fire that is under way is finished, for StopGrace at most, and what is claimed beyond
-// it is given back: another sweeper takes it at once.
+// The fire in progress gets StopGrace to finish. All other claimed timers are released, so that
+// another sweeper can take them immediately.
 package timers

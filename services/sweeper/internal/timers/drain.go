@@ -9,76 +9,77 @@ import (
 )
 
 const (
-	// FireClaims is how many claims are gathered for one fire at most, while more is due
-	// than they take. What a fire costs is partitions: a claim of 200 out of 100 partitions meets nearly
-	// all of them, and so do 1000.
+	// FireClaims is the maximum number of claims collected into one batch. The cost of a fire
+	// depends on its number of partitions, and with 100 partitions a claim of 200 timers touches
+	// nearly as many as five claims do.
 	FireClaims = 5
-	// GatherTime is how long they are gathered, rests apart: the first of them are late
-	// already.
-	GatherTime = 100 * time.Millisecond
-	// StopGrace is how long a stop waits for the fire that is under way.
+	// CollectTimeout bounds the time spent on the claims of one batch, excluding sleeps, because
+	// its first timers are already late.
+	CollectTimeout = 100 * time.Millisecond
+	// StopGrace is how long shutdown waits for the fire in progress.
 	StopGrace = 5 * time.Second
-	// GiveBackTime is how long giving timers back may take.
-	GiveBackTime = 5 * time.Second
-	// giveBackPause is between two tries of that.
-	giveBackPause = 100 * time.Millisecond
+	// ReleaseTimeout bounds the release of timers, including retries.
+	ReleaseTimeout = 5 * time.Second
+	// releaseRetryDelay is the delay between attempts to release timers.
+	releaseRetryDelay = 100 * time.Millisecond
 )
 
-// drain is one turn of claiming and firing.
+// drain is the state of one round of claiming and firing.
 type drain struct {
 	*Sweeper
-	*turns
-	stop  <-chan struct{} // closed: begin nothing more
-	began time.Time
-	taken int  // timers claimed
-	dry   bool // a claim took nothing
+	*throttle
+	stop     <-chan struct{} // closed at shutdown
+	began    time.Time
+	taken    int  // timers claimed
+	noneLeft bool // a claim returned nothing
 
-	mu      sync.Mutex
-	sum     Report
-	failed  bool // the database did not do what it should
-	met     bool // another sweeper, at the same timers
-	problem error
+	// mu protects the fields below, which the claiming goroutine and the workers share.
+	mu        sync.Mutex
+	sum       Report
+	failed    bool // a database call failed
+	contended bool // a fire was stale: another sweeper is working on the same timers
+	lastErr   error
 }
 
-// drain claims and fires until nothing is due, or a bound is met: rows, half of the
-// lease, the end of ctx. Claims run ahead of the fires by one batch.
+// drain claims and fires until nothing is due, CycleMaxRows is reached, half of the lease has
+// passed or ctx ends. Claims run one batch ahead of the fires.
 //
-// The bound of time keeps leases from lapsing before their fire. Without it two sweepers
-// on a slow database would steal each other's timers for ever, and fire none.
+// The time limit keeps leases from expiring before their timers are fired. Without it, two sweepers
+// on a slow database could keep taking over each other's timers and never fire any.
 func (s *Sweeper) drain(ctx context.Context) *drain {
 	d := &drain{Sweeper: s, stop: ctx.Done(), began: time.Now()}
 	var wake context.CancelFunc
-	d.turns, wake = s.turns(ctx)
+	d.throttle, wake = s.newThrottle(ctx)
 	defer wake()
-	work, cancel := lasting(ctx, StopGrace)
+	work, cancel := withGrace(ctx, StopGrace)
 	defer cancel()
 	var workers sync.WaitGroup
-	hands := make([]chan []volley, s.cfg.Parallelism)
-	for i := range hands {
-		hands[i] = make(chan []volley)
+	inboxes := make([]chan []fireBatch, s.cfg.Parallelism)
+	for i := range inboxes {
+		inboxes[i] = make(chan []fireBatch)
 		workers.Go(func() {
-			for volleys := range hands[i] {
-				d.fireAll(work, volleys)
+			for batches := range inboxes[i] {
+				d.fireAll(work, batches)
 			}
 		})
 	}
-	for !d.over() {
-		if batch := d.gather(work); len(batch) > 0 {
-			d.hand(work, hands, batch)
+	for !d.finished() {
+		if batch := d.collect(work); len(batch) > 0 {
+			d.dispatch(work, inboxes, batch)
 		}
 	}
-	for _, h := range hands {
+	for _, h := range inboxes {
 		close(h)
 	}
 	workers.Wait()
 	return d
 }
 
-// lasting is a context that outlives ctx by a grace.
-func lasting(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+// withGrace returns a context that is cancelled a grace period after ctx.
+func withGrace(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	out, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var timer *time.Timer
-	var mu sync.Mutex
+	var mu sync.Mutex // protects timer
 	stop := context.AfterFunc(ctx, func() {
 		mu.Lock()
 		defer mu.Unlock()
@@ -95,13 +96,13 @@ func lasting(ctx context.Context, grace time.Duration) (context.Context, context
 	}
 }
 
-// over tells that nothing more is to be claimed.
-func (d *drain) over() bool {
-	return d.dry || d.stopped() || d.taken >= d.cfg.CycleMaxRows || time.Since(d.began) >= d.cfg.Lease/2 ||
-		!d.switches.fire() || d.obstructed()
+// finished reports whether the drain must stop claiming.
+func (d *drain) finished() bool {
+	return d.noneLeft || d.stopped() || d.taken >= d.cfg.CycleMaxRows || time.Since(d.began) >= d.cfg.Lease/2 ||
+		!d.switches.fire() || d.mustBackOff()
 }
 
-// capped tells that a bound ended the drain, not the lack of timers.
+// capped reports whether the drain reached its row or time limit.
 func (d *drain) capped() bool {
 	return d.taken >= d.cfg.CycleMaxRows || time.Since(d.began) >= d.cfg.Lease/2
 }
@@ -115,41 +116,41 @@ func (d *drain) stopped() bool {
 	}
 }
 
-// obstructed tells of a failure, or of a stale fire: its timers are given back, and
-// this sweeper would claim them again and again.
-func (d *drain) obstructed() bool {
+// mustBackOff reports whether a call failed or a fire was stale. The timers are released in both
+// cases, and the drain would otherwise keep claiming them again.
+func (d *drain) mustBackOff() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.failed || d.met
+	return d.failed || d.contended
 }
 
-// trouble notes a failure after which nothing more is to be claimed for now.
-func (d *drain) trouble(err error) {
+// fail records an error that ends the drain.
+func (d *drain) fail(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.failed, d.problem = true, err
+	d.failed, d.lastErr = true, err
 }
 
-// count adds to what the drain reports.
+// count updates the drain's report under its lock.
 func (d *drain) count(add func(sum *Report)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	add(&d.sum)
 }
 
-// gather claims what one fire is to deliver: a claim that leaves something behind is
-// followed by others, which cost the fire little. Each takes what was due next after the
-// one before, so that one behind the other they are in order. They are not merged by how
-// late they are: that is known to the millisecond, the order of a claim exactly.
-func (d *drain) gather(ctx context.Context) (batch []*held) {
+// collect claims the timers of one batch. While more are due it adds further claims, which make the
+// fire only slightly more expensive. Each claim continues where the previous one ended, so
+// concatenating them keeps the order. Sorting by lateness would not, because lateness has only
+// millisecond precision.
+func (d *drain) collect(ctx context.Context) (batch []*claimedTimer) {
 	var bytes int64
 	var took time.Duration
-	for claims := 0; claims < FireClaims*d.claims() && bytes < d.cfg.MaxFireBytes && took < GatherTime; claims++ {
-		if d.giveWay(); d.over() {
+	for claims := 0; claims < FireClaims*d.claims() && bytes < d.cfg.MaxFireBytes && took < CollectTimeout; claims++ {
+		if d.yield(); d.finished() {
 			break
 		}
-		rows := d.ask()
-		var claim []*held
+		rows := d.claimSize()
+		var claim []*claimedTimer
 		var err error
 		took += d.call(false, func() { claim, err = d.claim(ctx, rows) })
 		if err != nil {
@@ -157,11 +158,11 @@ func (d *drain) gather(ctx context.Context) (batch []*held) {
 			break
 		}
 		if len(claim) == 0 {
-			d.dry = true
+			d.noneLeft = true
 			break
 		}
 		batch = append(batch, claim...)
-		bytes += d.weigh(claim)
+		bytes += d.measure(claim)
 		if len(claim) < rows/store.ClaimPart {
 			break
 		}
@@ -169,27 +170,27 @@ func (d *drain) gather(ctx context.Context) (batch []*held) {
 	return batch
 }
 
-// ask is how many timers to claim. Their payloads are held in memory, and the database
-// gives 32 MiB of them at most: while timers are large, fewer are asked for.
-func (d *drain) ask() int {
+// claimSize returns the number of timers to claim. It is reduced while payloads are large, because
+// they are held in memory and the database returns at most 32 MiB of them.
+func (d *drain) claimSize() int {
 	rows := min(d.pressure.rows(max(d.cfg.ClaimBatch/d.claims(), 1)), d.cfg.CycleMaxRows-d.taken)
-	if d.weight > 0 {
-		rows = min(rows, int(max(d.cfg.MaxFireBytes/d.weight, 1)))
+	if d.avgPayload > 0 {
+		rows = min(rows, int(max(d.cfg.MaxFireBytes/d.avgPayload, 1)))
 	}
 	return rows
 }
 
-// weigh returns the bytes of a claim and remembers those of a timer.
-func (d *drain) weigh(claim []*held) int64 {
+// measure returns the payload bytes of a claim and records the average per timer.
+func (d *drain) measure(claim []*claimedTimer) int64 {
 	var bytes int64
 	for _, h := range claim {
 		bytes += int64(len(h.Payload))
 	}
-	d.weight = bytes / int64(len(claim))
+	d.avgPayload = bytes / int64(len(claim))
 	return bytes
 }
 
-func (d *drain) claim(ctx context.Context, rows int) ([]*held, error) {
+func (d *drain) claim(ctx context.Context, rows int) ([]*claimedTimer, error) {
 	claimed, err := d.db.TimersClaim(ctx, store.TimerClaim{
 		Shards: store.Shards(d.first), Lease: d.cfg.Lease, Rows: rows, PerTenant: d.cfg.FireRatePerTenant,
 	})
@@ -197,9 +198,9 @@ func (d *drain) claim(ctx context.Context, rows int) ([]*held, error) {
 		return nil, err
 	}
 	now := time.Now()
-	out := make([]*held, len(claimed))
+	out := make([]*claimedTimer, len(claimed))
 	for i := range claimed {
-		out[i] = &held{ClaimedTimer: claimed[i], at: now}
+		out[i] = &claimedTimer{ClaimedTimer: claimed[i], at: now}
 	}
 	d.taken += len(out)
 	d.metrics.claimed(ctx, len(out))
@@ -207,26 +208,26 @@ func (d *drain) claim(ctx context.Context, rows int) ([]*held, error) {
 	return out, nil
 }
 
-// hand packs a batch and hands it to the workers. It waits until they have fired the
-// one before.
-func (d *drain) hand(ctx context.Context, hands []chan []volley, batch []*held) {
-	for i, timers := range d.loader.spread(batch, len(hands)) {
-		if len(timers) == 0 { // no partition of this worker is in the batch
+// dispatch packs a batch and sends it to the workers. It blocks until they have fired the previous
+// batch.
+func (d *drain) dispatch(ctx context.Context, inboxes []chan []fireBatch, batch []*claimedTimer) {
+	for i, timers := range d.builder.distribute(batch, len(inboxes)) {
+		if len(timers) == 0 { // the batch has no partition for this worker
 			continue
 		}
-		volleys, misfits, left := d.loader.load(timers)
-		for _, m := range misfits {
-			d.rejected(ctx, []*held{m.timer}, m.err)
+		batches, unpackable, left := d.builder.build(timers)
+		for _, m := range unpackable {
+			d.rejected(ctx, []*claimedTimer{m.timer}, m.err)
 		}
-		if len(volleys) > 0 {
+		if len(batches) > 0 {
 			select {
-			case hands[i] <- volleys:
+			case inboxes[i] <- batches:
 			case <-d.stop:
-				d.giveBack(ctx, timersOf(volleys), stopping)
+				d.unclaim(ctx, timersOf(batches), stopping)
 			}
 		}
 		if len(left) > 0 {
-			d.giveBack(ctx, left, giveBackReason{text: "others of its batch took long to pack"})
+			d.unclaim(ctx, left, unclaimReason{text: "released because its batch took too long to pack"})
 		}
 	}
 }

@@ -21,13 +21,13 @@ func TestBackoffDoublesWithFullJitter(t *testing.T) {
 		require.InDelta(t, most, backoff(time.Second, time.Minute, failures, almost), 1e3, "%d failures, most", failures)
 	}
 	require.Equal(t, 1500*ms, backoff(time.Second, time.Minute, 1, 0.5))
-	require.Equal(t, time.Second, backoff(time.Second, time.Second, 9, almost), "a band without a width")
+	require.Equal(t, time.Second, backoff(time.Second, time.Second, 9, almost), "minimum equals maximum")
 }
 
-// failing makes a call fail as long as it is asked to.
+// failing makes every call with this name return err.
 func (b *bubble) failing(call string, err error) {
 	b.db.set(func(f *fakeDB) {
-		f.fault = func(name string, _ int) error {
+		f.inject = func(name string, _ int) error {
 			if name == call {
 				return err
 			}
@@ -64,7 +64,7 @@ func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 		require.True(b, r.work)
 		require.Equal(b, 1, r.pressure)
 
-		b.db.set(func(f *fakeDB) { f.fault = nil })
+		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.pass(699 * ms)
 		report, _ = b.s.cycle(b.Context())
 		require.Zero(b, report.Claimed)
@@ -74,7 +74,7 @@ func TestATransientFailureSpendsNoAttempt(t *testing.T) {
 	})
 }
 
-func TestAPermanentFailureEndsAmongTheDeadLetters(t *testing.T) {
+func TestPermanentFailureIsDeadLettered(t *testing.T) {
 	t.Parallel()
 	for _, attempts := range []int{1, 2, 5} {
 		cfg := Defaults()
@@ -100,7 +100,7 @@ func TestAPermanentFailureEndsAmongTheDeadLetters(t *testing.T) {
 			}
 			require.Equal(b, []store.TimerLetter{{
 				TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: "t0000"}, Payload: []byte(`{}`), Error: errRejected.Error(),
-			}}, b.db.letters)
+			}}, b.db.deadLetters)
 			require.Zero(b, b.db.left())
 			require.Empty(b, b.announced)
 		})
@@ -120,14 +120,14 @@ func TestADeadLetterThatFailsIsTriedAgain(t *testing.T) {
 			b.pass(5 * time.Minute)
 			require.Greater(b, len(b.calls(callDeadLetter)), 3)
 			require.Equal(b, 1, b.db.left(), "it is not lost")
-			b.db.set(func(f *fakeDB) { f.fault = nil })
+			b.db.set(func(f *fakeDB) { f.inject = nil })
 			b.pass(2 * time.Minute)
 			require.Zero(b, b.db.left())
 		})
 	}
 }
 
-func TestOnlyThePoisonedTimerPays(t *testing.T) {
+func TestIsolationFailsOnlyTheFaultyTimer(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.poison = "t0004"
@@ -140,11 +140,11 @@ func TestOnlyThePoisonedTimerPays(t *testing.T) {
 		require.Equal(b, []int{1}, b.attempts())
 		require.Len(b, b.calls(callFire), 1+4+5, "all, each segment, each timer of the one that fails")
 		require.Equal(b, 4+4, len(b.announced)+1)
-		require.Zero(b, r.pressure, "the database is well")
+		require.Zero(b, r.pressure, "a permanent failure adds no pressure")
 	})
 }
 
-func TestWithoutIsolationAllOfTheFirePay(t *testing.T) {
+func TestWithoutIsolationTheWholeFireFails(t *testing.T) {
 	t.Parallel()
 	cfg := Defaults()
 	cfg.IsolateOnPermanent = false
@@ -158,12 +158,12 @@ func TestWithoutIsolationAllOfTheFirePay(t *testing.T) {
 	})
 }
 
-func TestTroubleEndsAnIsolation(t *testing.T) {
+func TestTransientFailureEndsIsolation(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.poison = "t0009"
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, n int) error {
+			f.inject = func(call string, n int) error {
 				if call == callFire && n >= 4 {
 					return errDeadlock
 				}
@@ -176,14 +176,14 @@ func TestTroubleEndsAnIsolation(t *testing.T) {
 		require.Len(b, b.calls(callFire), 4, "the others are not tried")
 		require.Equal(b, slices.Repeat([]int{0}, 8), b.attempts())
 		for _, f := range b.db.timers {
-			require.False(b, f.held)
+			require.False(b, f.leased)
 			require.Equal(b, b.db.now().Add(time.Second), f.until)
 		}
 	})
 }
 
-// A schema that lacks what the fire needs is no fault of the timers.
-func TestAMisconfigurationCountsAndDeadLettersNothing(t *testing.T) {
+// An incomplete schema is not the timers' fault, so they must not be dead-lettered.
+func TestSchemaErrorUsesAttemptsButNeverDeadLetters(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.failing(callFire, errMissing)
@@ -193,13 +193,13 @@ func TestAMisconfigurationCountsAndDeadLettersNothing(t *testing.T) {
 		require.Greater(b, b.attempts()[0], 8)
 		require.Empty(b, b.calls(callDeadLetter))
 		require.False(b, b.failures()[0].Transient)
-		b.db.set(func(f *fakeDB) { f.fault = nil })
+		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.pass(2 * time.Minute)
 		require.Zero(b, b.db.left(), "they fire once the schema is repaired")
 	})
 }
 
-func TestALostAnswerIsNotRepeated(t *testing.T) {
+func TestFireIsNotRetriedAfterLostResponse(t *testing.T) {
 	t.Parallel()
 	for name, committed := range map[string]bool{"the fire had committed": true, "the fire had not": false} {
 		t.Run(name, func(t *testing.T) {
@@ -219,7 +219,7 @@ func TestALostAnswerIsNotRepeated(t *testing.T) {
 				b.db.add(3, 0)
 				report, r := b.s.cycle(b.Context())
 				require.Len(b, b.calls(callFire), 1)
-				require.Equal(b, []string{"q/p 3"}, b.announced, "consumers look, whatever became of it")
+				require.Equal(b, []string{"q/p 3"}, b.announced, "the partition is announced in both cases")
 				require.Equal(b, 1, r.pressure)
 				if committed {
 					require.Equal(b, []int{3, 0}, []int{report.Fired, report.Failed})
@@ -227,7 +227,7 @@ func TestALostAnswerIsNotRepeated(t *testing.T) {
 				}
 				require.Equal(b, []int{0, 3}, []int{report.Fired, report.Failed})
 				require.Equal(b, []int{0, 0, 0}, b.attempts())
-				b.db.set(func(f *fakeDB) { f.fault = nil })
+				b.db.set(func(f *fakeDB) { f.inject = nil })
 				b.pass(time.Second)
 				_, _ = b.s.cycle(b.Context())
 				require.Zero(b, b.db.left())
@@ -236,11 +236,11 @@ func TestALostAnswerIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestTimersThatCannotBeGivenBackWaitForTheirLease(t *testing.T) {
+func TestUnreleasedTimersWaitForLeaseExpiry(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, n int) error {
+			f.inject = func(call string, n int) error {
 				if call == callFire && n == 1 || call == callFail {
 					return errGone
 				}
@@ -256,25 +256,25 @@ func TestTimersThatCannotBeGivenBackWaitForTheirLease(t *testing.T) {
 	})
 }
 
-func TestAStaleSegmentIsGivenBackAndLeftToOthersForAWhile(t *testing.T) {
+func TestStaleSegmentIsReleasedAndSweeperBacksOff(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
-		b.db.cost[callFire] = ms // the claim that runs ahead is over before anything is given back
+		b.db.cost[callFire] = ms // lets the next claim finish before any timer is released
 		b.db.add(3, 0)
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, _ int) error {
+			f.inject = func(call string, _ int) error {
 				if call == callFire {
-					f.set(func(f *fakeDB) { f.timers = f.timers[1:] }) // somebody else's, by now
+					f.set(func(f *fakeDB) { f.timers = f.timers[1:] }) // another sweeper has taken the first timer
 				}
 				return nil
 			}
 		})
 		report, r := b.s.cycle(b.Context())
 		require.Equal(b, []int{3, 0}, []int{report.Stale, report.Fired})
-		require.True(b, r.missed, "the pause is that of an empty claim")
+		require.True(b, r.emptyClaim, "the pause is that of an empty claim")
 		require.Empty(b, b.announced)
 		for _, f := range b.db.timers {
-			require.False(b, f.held)
+			require.False(b, f.leased)
 			require.False(b, f.visible().After(b.db.now()))
 			require.Zero(b, f.Attempts)
 		}
@@ -297,14 +297,14 @@ func TestLargeTimersAreClaimedFewAtATime(t *testing.T) {
 	})
 }
 
-// What was claimed with one that takes long to pack is not held until it is packed.
-func TestTimersThatABatchHasNoTimeForAreGivenBackAtOnce(t *testing.T) {
+// Timers claimed together with one that packs slowly are released instead of waiting for it.
+func TestTimersAreReleasedAfterPackTimeout(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
-		b.s.loader.time = 0 // for one timer each
+		b.s.builder.timeout = 0 // for one timer each
 		b.db.add(5, 0)
 		for _, f := range b.db.timers {
-			f.PayloadZstd, f.Payload = true, squeezed(b.T, "7")
+			f.PayloadZstd, f.Payload = true, compressed(b.T, "7")
 		}
 		report, _ := b.s.cycle(b.Context())
 		require.Equal(b, []int{5, 0, 0}, []int{report.Fired, report.Stale, report.Failed})
@@ -317,7 +317,7 @@ func TestTimersThatABatchHasNoTimeForAreGivenBackAtOnce(t *testing.T) {
 	})
 }
 
-func TestEveryKnobOfAClaimIsPassedOn(t *testing.T) {
+func TestBatchSizesReachTheStore(t *testing.T) {
 	t.Parallel()
 	cfg := Defaults()
 	cfg.ClaimBatch, cfg.DueCap, cfg.ExpireBatch = 17, 33, 44

@@ -28,7 +28,7 @@ var (
 	errRejected = &pgconn.PgError{Code: "22001", Message: "value too long"}
 )
 
-// Names of the calls.
+// These name the calls that fakeDB records.
 const (
 	callDue        = "due"
 	callClaim      = "claim"
@@ -46,8 +46,8 @@ const (
 type fakeTimer struct {
 	store.ClaimedTimer
 	deliver time.Time
-	until   time.Time // of the lease or of the backoff
-	held    bool
+	until   time.Time // end of the lease or backoff
+	leased  bool
 }
 
 func (f *fakeTimer) visible() time.Time {
@@ -57,43 +57,43 @@ func (f *fakeTimer) visible() time.Time {
 	return f.deliver
 }
 
-// fakeDB plays the part of PostgreSQL by the time of the bubble.
+// fakeDB is an in-memory database that runs on the synctest clock.
 type fakeDB struct {
-	skew time.Duration // of its clock against this host's
+	skew time.Duration // offset of its clock from the local one
 
-	mu       sync.Mutex
-	timers   []*fakeTimer
-	fireOff  bool
-	expired  int // keys
-	calls    []fakeCall
-	cost     map[string]time.Duration
-	fault    func(call string, n int) error // before the call does anything; n counts from 1
-	after    func(call string) error        // after it did
-	poison   string                         // key that no fire may hold
-	others   bool                           // are at work
-	stealing bool                           // claims take nothing, though timers are due
-	fired    []string                       // keys, in the order of their frames
-	letters  []store.TimerLetter
-	failures []store.TimerFailure
-	counts   map[string]int
+	mu          sync.Mutex // protects the fields below
+	timers      []*fakeTimer
+	fireOff     bool
+	expired     int // number of expired keys
+	calls       []fakeCall
+	cost        map[string]time.Duration
+	inject      func(call string, n int) error // injects an error before the call takes effect; n counts from 1
+	after       func(call string) error        // injects an error after the call took effect
+	poison      string                         // any fire that includes this key fails
+	others      bool                           // other sessions are active
+	stealing    bool                           // claims return nothing although timers are due
+	fired       []string                       // keys, in the order of their frames
+	deadLetters []store.TimerLetter
+	failures    []store.TimerFailure
+	counts      map[string]int
 }
 
 type fakeCall struct {
 	name string
 	at   time.Time
-	size int // rows asked for, segments fired
+	size int // rows requested, or segments fired
 }
 
 func newFakeDB() *fakeDB { return &fakeDB{cost: map[string]time.Duration{}, counts: map[string]int{}} }
 
 func (f *fakeDB) now() time.Time { return time.Now().Add(f.skew) }
 
-// begin notes a call and takes its time.
+// begin records a call, waits for its configured duration and applies the injected error.
 func (f *fakeDB) begin(ctx context.Context, name string, size int) error {
 	f.mu.Lock()
 	f.calls = append(f.calls, fakeCall{name, time.Now(), size})
 	f.counts[name]++
-	n, cost, fault := f.counts[name], f.cost[name], f.fault
+	n, cost, inject := f.counts[name], f.cost[name], f.inject
 	f.mu.Unlock()
 	if cost > 0 {
 		select {
@@ -102,8 +102,8 @@ func (f *fakeDB) begin(ctx context.Context, name string, size int) error {
 			return ctx.Err()
 		}
 	}
-	if fault != nil {
-		return fault(name, n)
+	if inject != nil {
+		return inject(name, n)
 	}
 	return ctx.Err()
 }
@@ -115,7 +115,7 @@ func (f *fakeDB) end(name string) error {
 	return nil
 }
 
-// add schedules timers that are due in a while, all of one partition.
+// add schedules n timers in one partition, due after the given delay.
 func (f *fakeDB) add(n int, in time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -160,7 +160,7 @@ func (f *fakeDB) TimersClaim(ctx context.Context, c store.TimerClaim) (out []sto
 		if len(out) == c.Rows || f.stealing || t.visible().After(now) {
 			continue
 		}
-		t.Token, t.held, t.until, t.Late = uuid.New(), true, now.Add(c.Lease), now.Sub(t.deliver)
+		t.Token, t.leased, t.until, t.Late = uuid.New(), true, now.Add(c.Lease), now.Sub(t.deliver)
 		out = append(out, t.ClaimedTimer)
 	}
 	return out, f.end(callClaim)
@@ -190,10 +190,10 @@ func (f *fakeDB) TimersFire(ctx context.Context, segs []store.FireSegment) (out 
 	return out, f.end(callFire)
 }
 
-// rows are those that are held by their tokens.
+// rows returns the timers that are still leased under the given tokens.
 func (f *fakeDB) rows(keys []string, tokens []uuid.UUID) (out []*fakeTimer) {
 	for _, t := range f.timers {
-		if i := slices.Index(keys, t.Key); i >= 0 && t.held && t.Token == tokens[i] && t.until.After(f.now()) {
+		if i := slices.Index(keys, t.Key); i >= 0 && t.leased && t.Token == tokens[i] && t.until.After(f.now()) {
 			out = append(out, t)
 		}
 	}
@@ -212,7 +212,7 @@ func (f *fakeDB) TimersFail(ctx context.Context, timers []store.HeldTimer, why s
 			if t.Key != h.Key || t.Token != h.Token {
 				continue
 			}
-			t.Token, t.held, t.until = uuid.Nil, false, f.now().Add(why.Backoff)
+			t.Token, t.leased, t.until = uuid.Nil, false, f.now().Add(why.Backoff)
 			if !why.Transient {
 				t.Attempts++
 			}
@@ -225,19 +225,19 @@ func (f *fakeDB) TimersFail(ctx context.Context, timers []store.HeldTimer, why s
 	return out, f.end(callFail)
 }
 
-func (f *fakeDB) TimersDeadLetter(ctx context.Context, letters []store.TimerLetter, least int) (archived, skipped int, err error) {
-	if err := f.begin(ctx, callDeadLetter, len(letters)); err != nil {
+func (f *fakeDB) TimersDeadLetter(ctx context.Context, deadLetters []store.TimerLetter, least int) (archived, skipped int, err error) {
+	if err := f.begin(ctx, callDeadLetter, len(deadLetters)); err != nil {
 		return 0, 0, err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, l := range letters {
+	for _, l := range deadLetters {
 		before := len(f.timers)
-		f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return t.Key == l.Key && !t.held && t.Attempts >= least })
+		f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return t.Key == l.Key && !t.leased && t.Attempts >= least })
 		archived += before - len(f.timers)
-		f.letters = append(f.letters, l)
+		f.deadLetters = append(f.deadLetters, l)
 	}
-	return archived, len(letters) - archived, f.end(callDeadLetter)
+	return archived, len(deadLetters) - archived, f.end(callDeadLetter)
 }
 
 func (f *fakeDB) OthersAtWork(ctx context.Context) (bool, error) {
@@ -277,7 +277,7 @@ func (f *fakeDB) SweepTables(ctx context.Context) ([]store.TableSize, error) {
 	return nil, f.begin(ctx, callTables, 0)
 }
 
-// called are the instants of the calls of a name, from began on.
+// called returns the times of the calls with this name, relative to began.
 func (f *fakeDB) called(name string, began time.Time) (out []time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -312,7 +312,7 @@ func (f *fakeDB) set(change func(f *fakeDB)) {
 	change(f)
 }
 
-// bubble is a sweeper over a fake database, in the bubble of a test.
+// bubble is a sweeper on a fakeDB, inside a synctest bubble.
 type bubble struct {
 	*testing.T
 	s         *Sweeper
@@ -323,7 +323,7 @@ type bubble struct {
 	done      chan struct{}
 }
 
-// inBubble runs a test by a clock of its own.
+// inBubble runs a test on the synctest clock.
 func inBubble(t *testing.T, cfg Config, run func(b *bubble)) {
 	t.Helper()
 	inLoggedBubble(t, cfg, logtest.New(t), run)
@@ -335,9 +335,9 @@ func inLoggedBubble(t *testing.T, cfg Config, log *slog.Logger, run func(b *bubb
 		b := &bubble{T: t, db: newFakeDB(), began: time.Now(), done: make(chan struct{})}
 		packer, err := segment.NewPacker(segment.DefaultLevel)
 		require.NoError(t, err)
-		var mu sync.Mutex
+		var mu sync.Mutex // protects b.announced
 		b.s, err = newSweeper(cfg, Deps{
-			Packer: packer, Log: log, Meter: noop.NewMeterProvider().Meter(""),
+			Packer: packer, Hints: NewHints(), Log: log, Meter: noop.NewMeterProvider().Meter(""),
 			Announce: func(_ uuid.UUID, queue, partition string, n int) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -368,13 +368,13 @@ func (b *bubble) stop() {
 	}
 }
 
-// pass lets time go by.
+// pass advances the clock.
 func (b *bubble) pass(d time.Duration) {
-	time.Sleep(d) // of the bubble's clock
+	time.Sleep(d) // synctest time
 	synctest.Wait()
 }
 
-// at is how much time has gone by.
+// at returns the time since the test began.
 func (b *bubble) at() time.Duration { return time.Since(b.began) }
 
 func (b *bubble) calls(name string) []time.Duration { return b.db.called(name, b.began) }

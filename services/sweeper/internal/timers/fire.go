@@ -10,19 +10,19 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/phases"
 )
 
-// fireAll fires volleys one after the other. When the drain is stopped, or the database
-// is in trouble, what is left is given back; false says so.
-func (d *drain) fireAll(ctx context.Context, volleys []volley) bool {
-	for len(volleys) > 0 {
-		d.giveWay()
+// fireAll fires batches in order. On shutdown or a database failure it releases the remaining
+// timers and returns false.
+func (d *drain) fireAll(ctx context.Context, batches []fireBatch) bool {
+	for len(batches) > 0 {
+		d.yield()
 		if d.stopped() {
-			d.giveBack(ctx, timersOf(volleys), stopping)
+			d.unclaim(ctx, timersOf(batches), stopping)
 			return false
 		}
-		var v volley
-		if v, volleys = next(volleys, d.partitions()); !d.fire(ctx, v) {
-			if left := timersOf(volleys); len(left) > 0 {
-				d.giveBack(ctx, left, giveBackReason{text: "the database was in trouble", backoff: d.cfg.TransientBackoff})
+		var v fireBatch
+		if v, batches = next(batches, d.partitions()); !d.fire(ctx, v) {
+			if left := timersOf(batches); len(left) > 0 {
+				d.unclaim(ctx, left, unclaimReason{text: "released after a database failure", backoff: d.cfg.TransientBackoff})
 			}
 			return false
 		}
@@ -30,16 +30,16 @@ func (d *drain) fireAll(ctx context.Context, volleys []volley) bool {
 	return true
 }
 
-// next splits what one call is to fire off volleys.
-func next(volleys []volley, partitions int) (v volley, left []volley) {
-	if v = volleys[0]; len(v) <= partitions {
-		return v, volleys[1:]
+// next splits off the segments for one call, at most the given number of partitions.
+func next(batches []fireBatch, partitions int) (v fireBatch, left []fireBatch) {
+	if v = batches[0]; len(v) <= partitions {
+		return v, batches[1:]
 	}
-	return v[:partitions], append([]volley{v[partitions:]}, volleys[1:]...)
+	return v[:partitions], append([]fireBatch{v[partitions:]}, batches[1:]...)
 }
 
-// fire fires one volley, and reports false when nothing else should be tried now.
-func (d *drain) fire(ctx context.Context, v volley) bool {
+// fire fires one batch. It returns false if no further batch should be attempted.
+func (d *drain) fire(ctx context.Context, v fireBatch) bool {
 	ctx, span := d.startFire(ctx, v)
 	defer span.End()
 	var results []store.FireVerdict
@@ -68,11 +68,11 @@ func (d *drain) fire(ctx context.Context, v volley) bool {
 	return true
 }
 
-// fired notes what a volley has delivered. A segment is stale when one of its timers
-// is not this sweeper's any more, or was locked just then. The others of it are.
-func (d *drain) fired(ctx context.Context, v volley, results []store.FireVerdict) {
+// fired records the results of a batch. A segment is stale if one of its timers was locked or is no
+// longer leased to this sweeper. Its other timers are still leased and must be released.
+func (d *drain) fired(ctx context.Context, v fireBatch, results []store.FireVerdict) {
 	now := time.Now()
-	var stale []*held
+	var stale []*claimedTimer
 	for i := range v {
 		s := &v[i]
 		if !results[i].Fired {
@@ -92,9 +92,9 @@ func (d *drain) fired(ctx context.Context, v volley, results []store.FireVerdict
 	d.metrics.fired(ctx, resultStale, len(stale))
 	d.count(func(sum *Report) {
 		sum.Stale += len(stale)
-		d.met = true
+		d.contended = true
 	})
-	d.giveBack(ctx, stale, giveBackReason{text: "a timer of its segment was held by another sweeper"})
+	d.unclaim(ctx, stale, unclaimReason{text: "a timer of its segment was held by another sweeper"})
 }
 
 func (d *drain) delivered(ctx context.Context, n int) {
@@ -103,17 +103,17 @@ func (d *drain) delivered(ctx context.Context, n int) {
 	d.count(func(sum *Report) { sum.Fired += n })
 }
 
-// lost deals with a fire whose answer did not come. It is not repeated: the rows tell
-// what became of it. Those that are gone were delivered, for while the lease lasts
-// nothing but their fire removes them. Where that cannot be told, announcing costs
-// consumers a look.
-func (d *drain) lost(ctx context.Context, v volley, err error) {
+// lost handles a fire whose response was lost (invariant ambiguous-commits). The fire is not
+// retried. Instead, the release shows the result: a timer that is gone was delivered, because only
+// its fire removes it during the lease. The partitions are announced in any case, which costs
+// consumers one poll at worst.
+func (d *drain) lost(ctx context.Context, v fireBatch, err error) {
 	for i := range v {
 		d.announce(v[i].Tenant, v[i].Queue, v[i].Partition, len(v[i].timers))
 	}
 	timers := v.timers()
-	d.trouble(err)
-	d.complain(ctx, "answer of a fire was lost, the timers tell what became of it", timers, err)
+	d.fail(err)
+	d.logFailure(ctx, "response to a fire was lost; releasing the timers shows whether it committed", timers, err)
 	out, known := d.release(ctx, timers, store.TimerFailure{
 		Backoff: d.cfg.TransientBackoff, Error: err.Error(), Transient: true, MaxAttempts: d.cfg.MaxAttempts,
 	})
@@ -127,11 +127,11 @@ func (d *drain) lost(ctx context.Context, v volley, err error) {
 	}
 }
 
-// isolate repeats a fire that failed for good piece by piece: one segment for each
-// call, and of a segment that fails alone one timer.
-func (d *drain) isolate(ctx context.Context, v volley) bool {
+// isolate retries a permanently failed fire in parts: one segment per call, and one timer per call
+// for a segment that fails alone.
+func (d *drain) isolate(ctx context.Context, v fireBatch) bool {
 	d.metrics.isolations.Add(ctx, 1)
-	var parts []volley
+	var parts []fireBatch
 	if len(v) > 1 {
 		for i := range v {
 			parts = append(parts, v[i:i+1])
@@ -139,9 +139,9 @@ func (d *drain) isolate(ctx context.Context, v volley) bool {
 		return d.fireAll(ctx, parts)
 	}
 	for _, h := range v[0].timers {
-		single, misfits, _ := d.loader.load([]*held{h})
-		for _, m := range misfits {
-			d.rejected(ctx, []*held{m.timer}, m.err)
+		single, unpackable, _ := d.builder.build([]*claimedTimer{h})
+		for _, m := range unpackable {
+			d.rejected(ctx, []*claimedTimer{m.timer}, m.err)
 		}
 		parts = append(parts, single...)
 	}

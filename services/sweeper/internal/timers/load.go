@@ -13,57 +13,57 @@ import (
 )
 
 const (
-	// FirePartitions is into how many partitions one call fires at most. Pushes wait for the partitions
-	// of a call until its commit, and what a call costs is partitions: five calls into 20 each
-	// take as long as one into 100, but hold a partition for a fifth of the time.
+	// FirePartitions is the maximum number of partitions per fire. Pushes to these partitions wait
+	// for its commit. Five calls with 20 partitions take as long as one with 100, but lock each
+	// partition for a fifth of the time.
 	FirePartitions = 20
-	// PayloadMax is up to where a compressed payload is decompressed.
+	// PayloadMax is the maximum decompressed size of a payload.
 	PayloadMax = 64 << 20
-	// LoadTime is after how long no compressed timer of a batch is packed any more, or a
-	// quarter of the lease where that is less. A compressed payload of some KB may take as
-	// long as thousands of plain ones: packing a batch of such would outlast their lease,
-	// again and again, and fire none.
-	LoadTime = time.Second
+	// PackTimeout is the time after which the remaining compressed timers of a batch are released
+	// instead of packed. A quarter of the lease applies if that is shorter. A few KB of compressed
+	// payload can take as long as thousands of plain ones, so without this limit a batch could
+	// outlast its lease on every attempt and never fire.
+	PackTimeout = time.Second
 )
 
-// held is a claimed timer.
-type held struct {
+// claimedTimer is a timer leased to this sweeper.
+type claimedTimer struct {
 	store.ClaimedTimer
-	at time.Time // when the claim was answered, by this process's clock
+	at time.Time // local time at which the claim returned
 }
 
-// late is how late the timer is at an instant.
-func (h *held) late(now time.Time) time.Duration { return h.Late + now.Sub(h.at) }
+// late returns the lateness of the timer at now.
+func (h *claimedTimer) late(now time.Time) time.Duration { return h.Late + now.Sub(h.at) }
 
-// shot is a packed segment and the timers that are its frames.
-type shot struct {
+// timerSegment is a packed segment and the timers it contains.
+type timerSegment struct {
 	store.FireSegment
-	timers []*held
+	timers []*claimedTimer
 }
 
-// volley is what one call fires, in one transaction: at most one shot for each partition,
-// and at most FirePartitions of them.
-type volley []shot
+// fireBatch holds the segments that one call fires in one transaction: at most one per partition,
+// and at most FirePartitions in total.
+type fireBatch []timerSegment
 
-func (v volley) timers() []*held {
+func (v fireBatch) timers() []*claimedTimer {
 	if len(v) == 1 {
 		return v[0].timers
 	}
-	var all []*held
+	var all []*claimedTimer
 	for i := range v {
 		all = append(all, v[i].timers...)
 	}
 	return all
 }
 
-func timersOf(volleys []volley) (all []*held) {
-	for _, v := range volleys {
+func timersOf(batches []fireBatch) (all []*claimedTimer) {
+	for _, v := range batches {
 		all = append(all, v.timers()...)
 	}
 	return all
 }
 
-func (v volley) segments() []store.FireSegment {
+func (v fireBatch) segments() []store.FireSegment {
 	segs := make([]store.FireSegment, len(v))
 	for i := range v {
 		segs[i] = v[i].FireSegment
@@ -71,32 +71,32 @@ func (v volley) segments() []store.FireSegment {
 	return segs
 }
 
-func partitionOf(h *held) segment.Destination {
+func partitionOf(h *claimedTimer) segment.Destination {
 	return segment.Destination{Tenant: h.Tenant, Queue: h.Queue, Partition: h.Partition}
 }
 
-// misfit is a timer that no segment can hold.
-type misfit struct {
-	timer *held
+// packFailure is a timer that cannot be packed.
+type packFailure struct {
+	timer *claimedTimer
 	err   error
 }
 
-// loader packs timers.
-type loader struct {
-	packer *segment.Packer
-	reader *segment.Reader
-	limit  int64 // bytes of the frames of one volley
-	time   time.Duration
-	seed   maphash.Seed
+// batchBuilder packs claimed timers into batches.
+type batchBuilder struct {
+	packer  *segment.Packer
+	reader  *segment.Reader
+	limit   int64 // maximum frame bytes per batch
+	timeout time.Duration
+	seed    maphash.Seed
 }
 
-// spread deals timers out to n workers. A partition is always with the same one: so its
-// frames keep their order, and no two fires of this process want its lock.
-func (l *loader) spread(timers []*held, n int) [][]*held {
+// distribute divides timers among n workers. A partition always goes to the same worker, so its
+// messages stay in order and no two fires of this process compete for its lock.
+func (l *batchBuilder) distribute(timers []*claimedTimer, n int) [][]*claimedTimer {
 	if n == 1 {
-		return [][]*held{timers}
+		return [][]*claimedTimer{timers}
 	}
-	out := make([][]*held, n)
+	out := make([][]*claimedTimer, n)
 	for _, h := range timers {
 		i := maphash.Comparable(l.seed, partitionOf(h)) % uint64(n)
 		out[i] = append(out[i], h)
@@ -104,34 +104,35 @@ func (l *loader) spread(timers []*held, n int) [][]*held {
 	return out
 }
 
-// load packs timers into volleys, in their order. Compressed ones that its time is too
-// short for, of which the first timer is none, are left with what follows in their partitions.
-func (l *loader) load(timers []*held) (volleys []volley, misfits []misfit, left []*held) {
-	began, c := time.Now(), newCharge()
+// build packs timers into batches, keeping their order. Once the timeout has passed, each
+// compressed timer is returned in left, with all later timers of its partition. The first timer is
+// always packed, which guarantees progress.
+func (l *batchBuilder) build(timers []*claimedTimer) (batches []fireBatch, unpackable []packFailure, left []*claimedTimer) {
+	began, c := time.Now(), newOpenBatch()
 	late := map[segment.Destination]bool{}
 	for i, h := range timers {
-		if late[partitionOf(h)] || i > 0 && h.PayloadZstd && time.Since(began) >= l.time {
+		if late[partitionOf(h)] || i > 0 && h.PayloadZstd && time.Since(began) >= l.timeout {
 			late[partitionOf(h)] = true
 			left = append(left, h)
 			continue
 		}
 		f, err := l.frame(h)
 		if err != nil {
-			misfits = append(misfits, misfit{h, err})
+			unpackable = append(unpackable, packFailure{h, err})
 			continue
 		}
 		if size := int64(f.Size()); c.bytes > 0 && c.bytes+size > l.limit {
-			volleys, misfits = l.seal(c, volleys, misfits)
-			c = newCharge()
+			batches, unpackable = l.seal(c, batches, unpackable)
+			c = newOpenBatch()
 		}
 		c.add(h, f)
 	}
-	volleys, misfits = l.seal(c, volleys, misfits)
-	return volleys, misfits, left
+	batches, unpackable = l.seal(c, batches, unpackable)
+	return batches, unpackable, left
 }
 
-// frame is the message of a timer.
-func (l *loader) frame(h *held) (segment.Frame, error) {
+// frame returns the message that a timer delivers.
+func (l *batchBuilder) frame(h *claimedTimer) (segment.Frame, error) {
 	payload, err := l.payload(h)
 	if err != nil {
 		return segment.Frame{}, err
@@ -141,8 +142,8 @@ func (l *loader) frame(h *held) (segment.Frame, error) {
 	}, nil
 }
 
-// payload is what a consumer gets.
-func (l *loader) payload(h *held) ([]byte, error) {
+// payload returns the timer's payload, decompressed if necessary.
+func (l *batchBuilder) payload(h *claimedTimer) ([]byte, error) {
 	if !h.PayloadZstd {
 		return h.Payload, nil
 	}
@@ -153,27 +154,27 @@ func (l *loader) payload(h *held) ([]byte, error) {
 	return payload, nil
 }
 
-// charge is a volley before it is packed.
-type charge struct {
+// openBatch is a batch that has not been packed yet.
+type openBatch struct {
 	bytes      int64
-	partitions []*partitionLoad
-	at         map[segment.Destination]*partitionLoad
+	partitions []*partitionTimers
+	at         map[segment.Destination]*partitionTimers
 }
 
-// partitionLoad is what a volley holds for one partition.
-type partitionLoad struct {
+// partitionTimers holds the timers of an openBatch for one partition.
+type partitionTimers struct {
 	to     segment.Destination
-	timers []*held
+	timers []*claimedTimer
 	frames []segment.Frame
 }
 
-func newCharge() *charge { return &charge{at: map[segment.Destination]*partitionLoad{}} }
+func newOpenBatch() *openBatch { return &openBatch{at: map[segment.Destination]*partitionTimers{}} }
 
-func (c *charge) add(h *held, f segment.Frame) {
+func (c *openBatch) add(h *claimedTimer, f segment.Frame) {
 	where := partitionOf(h)
 	l, ok := c.at[where]
 	if !ok {
-		l = &partitionLoad{to: where}
+		l = &partitionTimers{to: where}
 		c.at[where] = l
 		c.partitions = append(c.partitions, l)
 	}
@@ -181,33 +182,32 @@ func (c *charge) add(h *held, f segment.Frame) {
 	c.bytes += int64(f.Size())
 }
 
-// seal packs a charge and adds it to the volleys, so many partitions in each.
-func (l *loader) seal(c *charge, volleys []volley, misfits []misfit) ([]volley, []misfit) {
-	v := make(volley, 0, len(c.partitions))
+// seal packs an open batch, splits it by FirePartitions and appends the parts to batches.
+func (l *batchBuilder) seal(c *openBatch, batches []fireBatch, unpackable []packFailure) ([]fireBatch, []packFailure) {
+	v := make(fireBatch, 0, len(c.partitions))
 	for _, partition := range c.partitions {
 		s, bad := l.pack(partition)
-		misfits = append(misfits, bad...)
+		unpackable = append(unpackable, bad...)
 		if len(s.timers) > 0 {
 			v = append(v, s)
 		}
 	}
-	return slices.AppendSeq(volleys, slices.Chunk(v, FirePartitions)), misfits
+	return slices.AppendSeq(batches, slices.Chunk(v, FirePartitions)), unpackable
 }
 
-// pack makes a segment of the timers of a partition. When that cannot be, those with which
-// it cannot are left out.
-func (l *loader) pack(in *partitionLoad) (s shot, misfits []misfit) {
+// pack builds the segment for one partition, leaving out timers that cannot be packed.
+func (l *batchBuilder) pack(in *partitionTimers) (s timerSegment, unpackable []packFailure) {
 	packed, err := l.packer.Build(in.to, in.frames)
 	if err != nil {
-		in, misfits = l.sieve(in)
+		in, unpackable = l.dropUnpackable(in)
 		if len(in.frames) == 0 {
-			return s, misfits
+			return s, unpackable
 		}
 		if packed, err = l.packer.Build(in.to, in.frames); err != nil {
 			for _, h := range in.timers {
-				misfits = append(misfits, misfit{h, fmt.Errorf("pack: %w", err)})
+				unpackable = append(unpackable, packFailure{h, fmt.Errorf("pack: %w", err)})
 			}
-			return s, misfits
+			return s, unpackable
 		}
 	}
 	s.FireSegment = store.FireSegment{
@@ -218,18 +218,18 @@ func (l *loader) pack(in *partitionLoad) (s shot, misfits []misfit) {
 		s.Keys[i], s.Tokens[i] = h.Key, h.Token
 	}
 	s.timers = in.timers
-	return s, misfits
+	return s, unpackable
 }
 
-// sieve tries each frame of a partition alone.
-func (l *loader) sieve(in *partitionLoad) (good *partitionLoad, misfits []misfit) {
-	good = &partitionLoad{to: in.to}
+// dropUnpackable packs each frame alone to find those that fail.
+func (l *batchBuilder) dropUnpackable(in *partitionTimers) (good *partitionTimers, unpackable []packFailure) {
+	good = &partitionTimers{to: in.to}
 	for i := range in.frames {
 		if _, err := l.packer.Build(in.to, in.frames[i:i+1]); err != nil {
-			misfits = append(misfits, misfit{in.timers[i], fmt.Errorf("pack: %w", err)})
+			unpackable = append(unpackable, packFailure{in.timers[i], fmt.Errorf("pack: %w", err)})
 			continue
 		}
 		good.timers, good.frames = append(good.timers, in.timers[i]), append(good.frames, in.frames[i])
 	}
-	return good, misfits
+	return good, unpackable
 }

@@ -15,23 +15,23 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func newLoader(t *testing.T, limit int64) *loader {
+func newBuilder(t *testing.T, limit int64) *batchBuilder {
 	t.Helper()
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
 	reader, err := segment.NewReader(PayloadMax)
 	require.NoError(t, err)
-	return &loader{packer: packer, reader: reader, limit: limit, time: time.Hour, seed: maphash.MakeSeed()}
+	return &batchBuilder{packer: packer, reader: reader, limit: limit, timeout: time.Hour, seed: maphash.MakeSeed()}
 }
 
-func timer(key, partition, payload string) *held {
-	return &held{ClaimedTimer: store.ClaimedTimer{
+func timer(key, partition, payload string) *claimedTimer {
+	return &claimedTimer{ClaimedTimer: store.ClaimedTimer{
 		TimerKey:  store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q", Key: key},
 		Partition: partition, Txn: "txn-" + key, MessageID: uuid.New(), Payload: []byte(payload), Token: uuid.New(),
 	}}
 }
 
-// frames are those of a segment.
+// frames returns the first n frames of a segment.
 func frames(t *testing.T, blob []byte, n int) (out []segment.Frame) {
 	t.Helper()
 	reader, err := segment.NewReader(0)
@@ -44,8 +44,8 @@ func frames(t *testing.T, blob []byte, n int) (out []segment.Frame) {
 	return out
 }
 
-func keysOf(volleys []volley) (out []string) {
-	for _, v := range volleys {
+func keysOf(batches []fireBatch) (out []string) {
+	for _, v := range batches {
 		var partitions []string
 		for _, s := range v {
 			partitions = append(partitions, s.Partition+":"+strings.Join(s.Keys, ","))
@@ -57,40 +57,40 @@ func keysOf(volleys []volley) (out []string) {
 
 func TestTimersArePackedByPartition(t *testing.T) {
 	t.Parallel()
-	l := newLoader(t, 1<<20)
+	l := newBuilder(t, 1<<20)
 	a, b, c := timer("a", "x", `1`), timer("b", "y", `2`), timer("c", "x", `3`)
-	c.Encrypted, c.ProducerSub = true, "somebody"
+	c.Encrypted, c.ProducerSub = true, "producer-1"
 	other := timer("a", "x", `4`)
 	other.Tenant = uuid.New()
-	volleys, misfits, _ := l.load([]*held{a, b, c, other})
-	require.Empty(t, misfits)
-	require.Equal(t, []string{"x:a,c y:b x:a"}, keysOf(volleys), "never without the tenant")
-	x := volleys[0][0]
+	batches, unpackable, _ := l.build([]*claimedTimer{a, b, c, other})
+	require.Empty(t, unpackable)
+	require.Equal(t, []string{"x:a,c y:b x:a"}, keysOf(batches), "tenants have separate segments")
+	x := batches[0][0]
 	require.Equal(t, []uuid.UUID{a.Token, c.Token}, x.Tokens)
 	require.Len(t, x.Hashes, 2*segment.HashSize)
 	require.Equal(t, []segment.Frame{
 		{MessageID: a.MessageID, TransactionID: "txn-a", Payload: []byte(`1`)},
-		{MessageID: c.MessageID, TransactionID: "txn-c", Payload: []byte(`3`), Encrypted: true, ProducerSub: "somebody"},
+		{MessageID: c.MessageID, TransactionID: "txn-c", Payload: []byte(`3`), Encrypted: true, ProducerSub: "producer-1"},
 	}, frames(t, x.Blob, 2))
 }
 
-// What is no JSON would spoil the answers that it stands in.
-func TestPayloadsThatAreNoJSONArePackedAsBase64(t *testing.T) {
+// A payload that is not JSON would corrupt the pop responses that embed it.
+func TestNonJSONPayloadsArePackedAsBase64(t *testing.T) {
 	t.Parallel()
-	zipped := timer("c", "x", string(squeezed(t, `{`)))
+	zipped := timer("c", "x", string(compressed(t, `{`)))
 	zipped.PayloadZstd = true
-	volleys, misfits, _ := newLoader(t, 1<<20).load([]*held{timer("a", "x", `1},{"id":2`), timer("b", "x", ` {"a": 1} `), zipped})
-	require.Empty(t, misfits)
+	batches, unpackable, _ := newBuilder(t, 1<<20).build([]*claimedTimer{timer("a", "x", `1},{"id":2`), timer("b", "x", ` {"a": 1} `), zipped})
+	require.Empty(t, unpackable)
 	var got []string
-	for _, f := range frames(t, volleys[0][0].Blob, 3) {
+	for _, f := range frames(t, batches[0][0].Blob, 3) {
 		got = append(got, string(f.Payload))
 	}
 	require.Equal(t, []string{`{"$raw":"MX0seyJpZCI6Mg=="}`, ` {"a": 1} `, `{"$raw":"ew=="}`}, got)
 }
 
-func TestAVolleyIsCappedInBytes(t *testing.T) {
+func TestBatchIsLimitedInBytes(t *testing.T) {
 	t.Parallel()
-	timers := func() (out []*held) {
+	timers := func() (out []*claimedTimer) {
 		for i := range 4 {
 			out = append(out, timer(fmt.Sprint(i), fmt.Sprint("p", i%2), strings.Repeat("7", 100)))
 		}
@@ -103,15 +103,15 @@ func TestAVolleyIsCappedInBytes(t *testing.T) {
 		4*size - 1: {"p0:0,2 p1:1", "p1:3"},
 		2 * size:   {"p0:0 p1:1", "p0:2 p1:3"},
 		2*size - 1: {"p0:0", "p1:1", "p0:2", "p1:3"},
-		1:          {"p0:0", "p1:1", "p0:2", "p1:3"}, // what is larger than the cap goes alone
+		1:          {"p0:0", "p1:1", "p0:2", "p1:3"}, // a timer above the limit is fired alone
 	} {
-		volleys, misfits, _ := newLoader(t, limit).load(timers())
-		require.Empty(t, misfits)
-		require.Equal(t, want, keysOf(volleys), "%d bytes", limit)
+		batches, unpackable, _ := newBuilder(t, limit).build(timers())
+		require.Empty(t, unpackable)
+		require.Equal(t, want, keysOf(batches), "%d bytes", limit)
 	}
 }
 
-func squeezed(t *testing.T, parts ...string) (out []byte) {
+func compressed(t *testing.T, parts ...string) (out []byte) {
 	t.Helper()
 	w, err := zstd.NewWriter(nil)
 	require.NoError(t, err)
@@ -122,21 +122,21 @@ func squeezed(t *testing.T, parts ...string) (out []byte) {
 	return out
 }
 
-func TestAVolleyIsCappedInPartitions(t *testing.T) {
+func TestBatchIsLimitedInPartitions(t *testing.T) {
 	t.Parallel()
 	for partitions, want := range map[int][]int{FirePartitions: {FirePartitions}, FirePartitions + 1: {FirePartitions, 1}, 2*FirePartitions + 3: {FirePartitions, FirePartitions, 3}} {
-		var timers []*held
+		var timers []*claimedTimer
 		for i := range 2 * partitions {
-			timers = append(timers, timer(fmt.Sprint(i), fmt.Sprint("lane-", i%partitions), `{}`))
+			timers = append(timers, timer(fmt.Sprint(i), fmt.Sprint("part-", i%partitions), `{}`))
 		}
-		volleys, misfits, left := newLoader(t, 1<<20).load(timers)
-		require.Empty(t, misfits)
+		batches, unpackable, left := newBuilder(t, 1<<20).build(timers)
+		require.Empty(t, unpackable)
 		require.Empty(t, left)
 		var got []int
-		for _, v := range volleys {
+		for _, v := range batches {
 			got = append(got, len(v))
 			for _, s := range v {
-				require.Len(t, s.timers, 2, "a lane is in one volley")
+				require.Len(t, s.timers, 2, "a partition is in one batch")
 			}
 		}
 		require.Equal(t, want, got)
@@ -146,51 +146,52 @@ func TestAVolleyIsCappedInPartitions(t *testing.T) {
 func TestACompressedPayloadIsDecompressed(t *testing.T) {
 	t.Parallel()
 	h := timer("a", "p", "")
-	h.PayloadZstd, h.Payload = true, squeezed(t, `{"text":`, `"hello"}`)
-	volleys, misfits, _ := newLoader(t, 1<<20).load([]*held{h})
-	require.Empty(t, misfits)
-	require.JSONEq(t, `{"text":"hello"}`, string(frames(t, volleys[0][0].Blob, 1)[0].Payload), "in one frame or several")
+	h.PayloadZstd, h.Payload = true, compressed(t, `{"text":`, `"hello"}`)
+	batches, unpackable, _ := newBuilder(t, 1<<20).build([]*claimedTimer{h})
+	require.Empty(t, unpackable)
+	require.JSONEq(t, `{"text":"hello"}`, string(frames(t, batches[0][0].Blob, 1)[0].Payload), "in one frame or several")
 }
 
-// Otherwise a batch whose packing outlasts its lease would fire nothing, and come back.
+// Without the limit, a batch whose packing outlasts its lease would be claimed repeatedly and never
+// fire.
 func TestABatchIsPackedForALimitedTime(t *testing.T) {
 	t.Parallel()
-	l := newLoader(t, 1<<20)
-	broken, zipped := timer("c", "p", "no zstd"), timer("d", "p", string(squeezed(t, "4")))
+	l := newBuilder(t, 1<<20)
+	broken, zipped := timer("c", "p", "no zstd"), timer("d", "p", string(compressed(t, "4")))
 	broken.PayloadZstd, zipped.PayloadZstd = true, true
-	batch := []*held{timer("a", "p", "1"), timer("b", "p", "2"), broken, zipped, timer("e", "p", "5"), timer("f", "other", "6")}
-	_, _, left := l.load(batch)
+	batch := []*claimedTimer{timer("a", "p", "1"), timer("b", "p", "2"), broken, zipped, timer("e", "p", "5"), timer("f", "other", "6")}
+	_, _, left := l.build(batch)
 	require.Empty(t, left)
-	l.time = 0
-	volleys, misfits, left := l.load(batch)
-	require.Equal(t, []string{"p:a,b other:f"}, keysOf(volleys), "of other lanes none has to wait")
-	require.Empty(t, misfits)
+	l.timeout = 0
+	batches, unpackable, left := l.build(batch)
+	require.Equal(t, []string{"p:a,b other:f"}, keysOf(batches), "other partitions are not delayed")
+	require.Empty(t, unpackable)
 	require.Equal(t, batch[2:5], left)
-	volleys, misfits, left = l.load(left)
-	require.Empty(t, volleys)
-	require.Len(t, misfits, 1, "one at least is tried")
+	batches, unpackable, left = l.build(left)
+	require.Empty(t, batches)
+	require.Len(t, unpackable, 1, "one at least is tried")
 	require.Equal(t, batch[3:5], left)
-	volleys, _, left = l.load(left)
-	require.Equal(t, []string{"p:d,e"}, keysOf(volleys))
+	batches, _, left = l.build(left)
+	require.Equal(t, []string{"p:d,e"}, keysOf(batches))
 	require.Empty(t, left)
 }
 
-func TestWhatCannotBePackedIsLeftOut(t *testing.T) {
+func TestUnpackableTimersAreLeftOut(t *testing.T) {
 	t.Parallel()
 	broken := timer("broken", "p", "no zstd")
 	broken.PayloadZstd = true
 	bomb := timer("bomb", "p", "")
-	bomb.PayloadZstd, bomb.Payload = true, squeezed(t, strings.Repeat("x", PayloadMax+1))
+	bomb.PayloadZstd, bomb.Payload = true, compressed(t, strings.Repeat("x", PayloadMax+1))
 	largest := timer("largest", "p", "")
-	largest.PayloadZstd, largest.Payload = true, squeezed(t, strings.Repeat("x", PayloadMax))
+	largest.PayloadZstd, largest.Payload = true, compressed(t, strings.Repeat("x", PayloadMax))
 	long := timer("long", "p", "{}")
 	long.ProducerSub = strings.Repeat("x", segment.MaxIDBytes+1)
 	longest := timer("longest", "p", "{}")
 	longest.ProducerSub = long.ProducerSub[1:]
-	volleys, misfits, _ := newLoader(t, 1<<30).load([]*held{timer("a", "p", "{}"), broken, long, bomb, largest, longest, timer("z", "p", "{}")})
-	require.Equal(t, []string{"p:a,largest,longest,z"}, keysOf(volleys))
+	batches, unpackable, _ := newBuilder(t, 1<<30).build([]*claimedTimer{timer("a", "p", "{}"), broken, long, bomb, largest, longest, timer("z", "p", "{}")})
+	require.Equal(t, []string{"p:a,largest,longest,z"}, keysOf(batches))
 	errs := map[string]error{}
-	for _, m := range misfits {
+	for _, m := range unpackable {
 		errs[m.timer.Key] = m.err
 	}
 	require.Len(t, errs, 3)
@@ -198,21 +199,21 @@ func TestWhatCannotBePackedIsLeftOut(t *testing.T) {
 	require.ErrorIs(t, errs["bomb"], segment.ErrTooLarge)
 	require.ErrorIs(t, errs["long"], segment.ErrFieldTooLong)
 
-	volleys, misfits, _ = newLoader(t, 1<<30).load([]*held{long})
-	require.Empty(t, volleys)
-	require.Len(t, misfits, 1)
+	batches, unpackable, _ = newBuilder(t, 1<<30).build([]*claimedTimer{long})
+	require.Empty(t, batches)
+	require.Len(t, unpackable, 1)
 }
 
-func TestAPartitionIsWithOneWorker(t *testing.T) {
+func TestPartitionAlwaysGoesToOneWorker(t *testing.T) {
 	t.Parallel()
-	l := newLoader(t, 1<<20)
-	var timers []*held
+	l := newBuilder(t, 1<<20)
+	var timers []*claimedTimer
 	for i := range 1000 {
 		timers = append(timers, timer(fmt.Sprint(i), fmt.Sprint("p", i%50), ""))
 	}
-	require.Len(t, l.spread(timers, 1), 1)
+	require.Len(t, l.distribute(timers, 1), 1)
 	where, total := map[string]int{}, 0
-	for w, part := range l.spread(timers, 4) {
+	for w, part := range l.distribute(timers, 4) {
 		require.NotEmpty(t, part)
 		total += len(part)
 		for _, h := range part {

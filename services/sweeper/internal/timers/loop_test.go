@@ -25,7 +25,7 @@ func TestAnIdleSweeperProbesEachSecond(t *testing.T) {
 
 		b.db.add(1, 0)
 		b.pass(time.Second)
-		require.Zero(b, b.db.left(), "a timer of which nobody told waits for a second at most")
+		require.Zero(b, b.db.left(), "a timer without a hint waits at most one second")
 	})
 }
 
@@ -53,7 +53,7 @@ func TestAHintEndsThePause(t *testing.T) {
 				b.pass(100 * ms)
 				probes := len(b.calls(callDue))
 				b.db.add(1, 300*ms)
-				b.s.Due(b.db.now().Add(300 * ms))
+				b.s.hints.Due(b.db.now().Add(300 * ms))
 				b.pass(299 * ms)
 				require.Len(b, b.calls(callDue), probes)
 				b.pass(ms)
@@ -63,26 +63,26 @@ func TestAHintEndsThePause(t *testing.T) {
 	}
 }
 
-func TestHintsOfLaterInstantsChangeNothing(t *testing.T) {
+func TestHintsForLaterTimersDoNotWakeTheLoop(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.start()
 		probes := len(b.calls(callDue))
 		for i := range 1000 {
-			b.s.Due(b.db.now().Add(7*24*time.Hour + time.Duration(i)))
+			b.s.hints.Due(b.db.now().Add(7*24*time.Hour + time.Duration(i)))
 		}
 		b.pass(999 * ms)
 		require.Len(b, b.calls(callDue), probes)
 	})
 }
 
-func TestHintsCannotMakeASpin(t *testing.T) {
+func TestRepeatedHintsCauseNoBusyLoop(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.start()
 		for range 1000 {
-			b.s.Due(time.Time{})
-			b.s.Due(b.db.now().Add(-time.Hour))
+			b.s.hints.Due(time.Time{})
+			b.s.hints.Due(b.db.now().Add(-time.Hour))
 			b.pass(ms)
 		}
 		require.LessOrEqual(b, len(b.calls(callDue)), 1000/5+2)
@@ -97,7 +97,7 @@ func TestAHintDuringACycleIsNotLost(t *testing.T) {
 		b.pass(100*ms + time.Second + 50*ms) // in the middle of the second probe
 		require.Len(b, b.calls(callDue), 2)
 		b.db.set(func(f *fakeDB) { f.cost[callDue] = 0 })
-		b.s.Due(b.db.now())
+		b.s.hints.Due(b.db.now())
 		b.pass(55 * ms)
 		require.Len(b, b.calls(callDue), 3)
 	})
@@ -124,7 +124,7 @@ func TestAnEmptyClaimBacksOffWithJitter(t *testing.T) {
 	})
 }
 
-func TestAHintWithinAnEmptyClaimWaitsForItsBand(t *testing.T) {
+func TestHintDoesNotShortenEmptyClaimBackoff(t *testing.T) {
 	t.Parallel()
 	cfg := Defaults()
 	cfg.EmptyClaimMin, cfg.EmptyClaimMax = 100*ms, 100*ms
@@ -133,21 +133,21 @@ func TestAHintWithinAnEmptyClaimWaitsForItsBand(t *testing.T) {
 		b.db.add(1, 0)
 		b.start()
 		for range 1000 {
-			b.s.Due(b.db.now())
+			b.s.hints.Due(b.db.now())
 			b.pass(ms)
 		}
 		require.InDelta(b, 10, len(b.calls(callDue)), 1)
 	})
 }
 
-func TestABacklogIsDrainedWithTheLeastPauses(t *testing.T) {
+func TestBacklogIsDrainedWithMinimumSleeps(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.add(6000, 0)
 		b.start()
 		b.pass(10 * ms)
 		require.Zero(b, b.db.left())
-		require.Equal(b, []time.Duration{0, 5 * ms, 10 * ms}, b.calls(callDue), "a cycle of 5000, the rest, and a look")
+		require.Equal(b, []time.Duration{0, 5 * ms, 10 * ms}, b.calls(callDue), "5000 timers, the remainder, and a final probe")
 		sizes := b.db.sizes(callClaim)
 		require.Equal(b, 200, sizes[0])
 		require.Len(b, b.calls(callFire), 6, "five claims for each fire")
@@ -196,7 +196,7 @@ func TestClaimsRunAheadOfTheFireByOneBatch(t *testing.T) {
 	})
 }
 
-func TestSlowClaimsAreNotGatheredForLong(t *testing.T) {
+func TestSlowClaimsEndTheBatchEarly(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.cost[callClaim] = 60 * ms
@@ -218,7 +218,7 @@ func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 		b.pass(time.Minute)
 		require.Equal(b, 3, b.db.left(), "nothing is claimed, and nothing lost")
 		require.Empty(b, b.calls(callClaim))
-		require.InDelta(b, 61, len(b.calls(callDue)), 3, "the probe goes on, at rest")
+		require.InDelta(b, 61, len(b.calls(callDue)), 3, "probes continue at the idle interval")
 		require.InDelta(b, 61, len(b.calls(callExpire)), 3, "and so does the prune")
 		require.Equal(b, 1, strings.Count(lines.String(), "switch was flipped"), "one line for a flip")
 		require.Contains(b, lines.String(), "switch=timersFire enabled=false")
@@ -231,26 +231,26 @@ func TestTheFireIsSwitchedOffAndOn(t *testing.T) {
 	})
 }
 
-func TestAKickHasTheSwitchesReadAtOnce(t *testing.T) {
+func TestKickRefreshesSwitchesImmediately(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.start()
 		b.pass(300 * ms)
 		b.db.set(func(f *fakeDB) { f.fireOff = true })
-		b.s.Kick()
+		b.s.hints.Kick()
 		b.pass(10 * ms)
 		require.False(b, b.s.switches.fire())
 		reads := len(b.calls(callSwitches))
 		for range 100 {
-			b.s.Kick()
+			b.s.hints.Kick()
 			b.pass(ms)
 		}
 		require.LessOrEqual(b, len(b.calls(callSwitches)), reads+12, "kicks cannot make a spin")
 		b.db.add(1, 0)
 		b.db.set(func(f *fakeDB) { f.fireOff = false })
-		b.s.Kick()
+		b.s.hints.Kick()
 		b.pass(20 * ms)
-		require.Zero(b, b.db.left(), "what has waited does not wait for the next probe")
+		require.Zero(b, b.db.left(), "overdue timers fire without waiting for the next probe")
 	})
 }
 
@@ -267,11 +267,11 @@ func TestSwitchingOffEndsADrain(t *testing.T) {
 	})
 }
 
-func TestSwitchesThatCannotBeReadStayAsTheyWere(t *testing.T) {
+func TestUnreadableSwitchesKeepTheirValues(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, _ int) error {
+			f.inject = func(call string, _ int) error {
 				if call == callSwitches {
 					return errMissing
 				}
@@ -285,28 +285,28 @@ func TestSwitchesThatCannotBeReadStayAsTheyWere(t *testing.T) {
 	})
 }
 
-func TestADatabaseThatIsAwayIsAskedLessAndLess(t *testing.T) {
+func TestProbesBackOffWhileDatabaseIsDown(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
-		b.db.set(func(f *fakeDB) { f.fault = func(string, int) error { return errGone } })
+		b.db.set(func(f *fakeDB) { f.inject = func(string, int) error { return errGone } })
 		b.start()
 		b.pass(10 * time.Second)
 		probes := b.calls(callDue)
 		require.Less(b, len(probes), 25)
 		require.Equal(b, time.Second, probes[len(probes)-1]-probes[len(probes)-2])
 
-		b.db.set(func(f *fakeDB) { f.fault = nil })
+		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.db.add(1, 0)
 		b.pass(time.Second)
 		require.Zero(b, b.db.left())
 	})
 }
 
-func TestPressureShedsTheUpkeepAndNeverTheFire(t *testing.T) {
+func TestPressureShrinksClaimsButKeepsFiring(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, _ int) error {
+			f.inject = func(call string, _ int) error {
 				if call == callFire {
 					return errDeadlock
 				}
@@ -327,14 +327,14 @@ func TestPressureShedsTheUpkeepAndNeverTheFire(t *testing.T) {
 	})
 }
 
-func TestTheUpkeepRunsBesideTheLoop(t *testing.T) {
+func TestKeyMaintenanceDoesNotBlockFiring(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.cost[callMeasure] = 4 * time.Second
 		b.start()
 		b.pass(time.Second + 500*ms)
 		b.db.add(1, 0)
-		b.s.Due(b.db.now())
+		b.s.hints.Due(b.db.now())
 		b.pass(10 * ms)
 		require.Zero(b, b.db.left(), "a rollup of seconds holds up no fire")
 		require.Empty(b, b.calls(callExpire), "one thing at a time, the rollup first")
@@ -348,7 +348,7 @@ func TestAMissingProcedureSwitchesThePruneOff(t *testing.T) {
 	log, lines := logtest.NewRecorder()
 	inLoggedBubble(t, Defaults(), log, func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, _ int) error {
+			f.inject = func(call string, _ int) error {
 				if call == callExpire {
 					return errMissing
 				}
@@ -358,7 +358,7 @@ func TestAMissingProcedureSwitchesThePruneOff(t *testing.T) {
 		b.start()
 		b.pass(time.Minute)
 		require.Len(b, b.calls(callExpire), 1)
-		require.Equal(b, 1, strings.Count(lines.String(), "part of the upkeep is off"))
+		require.Equal(b, 1, strings.Count(lines.String(), "key maintenance task is disabled"))
 		b.db.add(1, 0)
 		b.pass(time.Second)
 		require.Zero(b, b.db.left())
@@ -369,7 +369,7 @@ func TestTheFireIsNeverSwitchedOffByErrors(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.set(func(f *fakeDB) {
-			f.fault = func(call string, _ int) error {
+			f.inject = func(call string, _ int) error {
 				if call == callFire || call == callClaim {
 					return errMissing
 				}
@@ -380,13 +380,13 @@ func TestTheFireIsNeverSwitchedOffByErrors(t *testing.T) {
 		b.start()
 		b.pass(time.Hour)
 		require.Greater(b, len(b.calls(callClaim)), 3000, "each second, at the least")
-		b.db.set(func(f *fakeDB) { f.fault = nil })
+		b.db.set(func(f *fakeDB) { f.inject = nil })
 		b.pass(time.Second)
 		require.Zero(b, b.db.left())
 	})
 }
 
-func TestAStopFinishesTheFireAndGivesTheRestBack(t *testing.T) {
+func TestShutdownFinishesFireAndReleasesOtherTimers(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.cost[callFire] = 2 * time.Second
@@ -398,7 +398,7 @@ func TestAStopFinishesTheFireAndGivesTheRestBack(t *testing.T) {
 		require.Equal(b, time.Second, time.Since(began), "no longer than the fire")
 		require.Len(b, b.db.fired, 1000)
 		for _, f := range b.db.timers {
-			require.False(b, f.held)
+			require.False(b, f.leased)
 			require.False(b, f.visible().After(b.db.now()), "others may take it at once")
 			require.Zero(b, f.Attempts)
 		}
@@ -417,12 +417,12 @@ func TestAStopDoesNotWaitForeverForAFire(t *testing.T) {
 		require.Equal(b, StopGrace, time.Since(began))
 		require.Len(b, b.db.timers, 2000)
 		for _, f := range b.db.timers {
-			require.False(b, f.held)
+			require.False(b, f.leased)
 		}
 	})
 }
 
-func TestOnceDrainsAndKeepsUp(t *testing.T) {
+func TestOnceFiresPrunesAndMeasures(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
 		b.db.add(12_000, 0)
@@ -449,13 +449,13 @@ func TestOnceObeysTheSwitch(t *testing.T) {
 	})
 }
 
-func TestOnceReportsWhatFails(t *testing.T) {
+func TestOnceReturnsErrors(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{callSwitches, callDue, callClaim, callFire, callMeasure, callExpire} {
 		inBubble(t, Defaults(), func(b *bubble) {
 			b.db.add(1, 0)
 			b.db.set(func(f *fakeDB) {
-				f.fault = func(name string, _ int) error {
+				f.inject = func(name string, _ int) error {
 					if name == call {
 						return errGone
 					}
@@ -468,7 +468,7 @@ func TestOnceReportsWhatFails(t *testing.T) {
 	}
 }
 
-func TestWhatWasFiredIsToldOnceAMinute(t *testing.T) {
+func TestSummaryIsLoggedOnceAMinute(t *testing.T) {
 	t.Parallel()
 	log, lines := logtest.NewRecorder()
 	inLoggedBubble(t, Defaults(), log, func(b *bubble) {
@@ -487,7 +487,7 @@ func TestWhatWasFiredIsToldOnceAMinute(t *testing.T) {
 	})
 }
 
-func TestSweepersBeginAtShardsOfTheirOwnAndMoveOn(t *testing.T) {
+func TestFirstShardIsRandomAndRotates(t *testing.T) {
 	t.Parallel()
 	firsts := map[int]bool{}
 	for range 50 {
@@ -501,13 +501,13 @@ func TestSweepersBeginAtShardsOfTheirOwnAndMoveOn(t *testing.T) {
 	require.Greater(t, len(firsts), 10)
 }
 
-func TestBellRingsForWhatIsSooner(t *testing.T) {
+func TestWakeupSignalsOnlyEarlierHints(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBell()
-		rung := func() bool {
+		b := newWakeup()
+		signalled := func() bool {
 			select {
-			case <-b.ring:
+			case <-b.changed:
 				return true
 			default:
 				return false
@@ -518,27 +518,27 @@ func TestBellRingsForWhatIsSooner(t *testing.T) {
 		b.probed(database)
 		require.Equal(t, now.Add(time.Second), b.until(now.Add(time.Second), now))
 		b.due(database.Add(2 * time.Second))
-		require.False(t, rung(), "later than promised")
+		require.False(t, signalled(), "after the end of the sleep")
 		b.due(database.Add(time.Second))
-		require.False(t, rung(), "as promised")
+		require.False(t, signalled(), "at the end of the sleep")
 		b.due(database.Add(999 * ms))
-		require.True(t, rung())
+		require.True(t, signalled())
 		require.Equal(t, now.Add(999*ms), b.until(now.Add(time.Second), now))
 		b.due(database.Add(-1000 * time.Hour))
-		require.True(t, rung())
-		require.Equal(t, now.Add(5*ms), b.until(now.Add(time.Second), now.Add(5*ms)), "not before the least")
+		require.True(t, signalled())
+		require.Equal(t, now.Add(5*ms), b.until(now.Add(time.Second), now.Add(5*ms)), "not before the minimum sleep")
 		b.probing()
-		require.Equal(t, now.Add(time.Second), b.until(now.Add(time.Second), now), "the probe saw what was hinted at")
+		require.Equal(t, now.Add(time.Second), b.until(now.Add(time.Second), now), "a probe clears earlier hints")
 	})
 }
 
-func TestLastingOutlivesItsParent(t *testing.T) {
+func TestWithGraceOutlivesItsParent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		parent, end := context.WithCancel(t.Context())
-		ctx, cancel := lasting(parent, time.Second)
+		ctx, cancel := withGrace(parent, time.Second)
 		defer cancel()
-		time.Sleep(time.Hour) // of the bubble's clock
+		time.Sleep(time.Hour) // synctest time
 		require.NoError(t, ctx.Err())
 		end()
 		time.Sleep(999 * ms)

@@ -22,18 +22,18 @@ const (
 
 	resultFired     = "fired"
 	resultStale     = "stale"
-	resultDuplicate = "duplicate" // kept for readers: the fire has no such answer
+	resultDuplicate = "duplicate" // exported for compatibility; a fire never has this result
 )
 
 type metrics struct {
 	cycles, probes, emptyClaims, sleeps metric.Int64Counter
 	claims, fires, failures             metric.Int64Counter
 	deadLettered, isolations, poisoned  metric.Int64Counter
-	lags, durations, turns              metric.Float64Histogram
+	lags, durations, cycleDurations     metric.Float64Histogram
 	tenants                             *lateness.Recorder
 	phases                              *phases.Recorder
 
-	// What the gauges show.
+	// The gauges read these values.
 	dueNow, oldest atomic.Int64 // timers; nanoseconds
 	pressure       atomic.Int64
 	dueCapped, off atomic.Bool
@@ -55,13 +55,13 @@ func newMetrics(meter metric.Meter) (_ *metrics, err error) {
 		{&m.cycles, "queen.sweeper.cycles", "Cycles of the sweeper."},
 		{&m.probes, "queen.sweeper.probes", "Probes for timers that are due."},
 		{&m.emptyClaims, "queen.sweeper.empty_claims", "Cycles in which timers were due and none could be claimed."},
-		{&m.sleeps, "queen.sweeper.sleeps", "Pauses by what they waited for: work, empty_claim, next (timer), idle."},
+		{&m.sleeps, "queen.sweeper.sleeps", "Sleeps between cycles, by reason: work, empty_claim, next (timer), idle."},
 		{&m.claims, "queen.timers.claimed", "Timers claimed."},
-		{&m.fires, "queen.timers.fired", "Timers by the answer of their fire: fired, stale, duplicate."},
-		{&m.failures, "queen.timers.fire_failures", "Timers whose fire failed: transient, permanent, configuration, lost (no answer, and not fired)."},
-		{&m.deadLettered, "queen.timers.dlq", "Timers moved among the dead letters."},
+		{&m.fires, "queen.timers.fired", "Timers by the result of their fire: fired, stale, duplicate."},
+		{&m.failures, "queen.timers.fire_failures", "Timers whose fire failed: transient, permanent, configuration, lost (no response, and not fired)."},
+		{&m.deadLettered, "queen.timers.dlq", "Timers moved to the dead-letter queue."},
 		{&m.poisoned, "queen.timers.poisoned", "Timers that used up their attempts: each becomes a dead letter, or is tried once more where that fails."},
-		{&m.isolations, "queen.timers.isolations", "Fires that failed for good and were repeated piece by piece."},
+		{&m.isolations, "queen.timers.isolations", "Fires that failed permanently and were retried in parts."},
 	} {
 		var err error
 		*c.to, err = meter.Int64Counter(c.name, metric.WithDescription(c.help))
@@ -69,14 +69,14 @@ func newMetrics(meter metric.Meter) (_ *metrics, err error) {
 	}
 	var err1, err2, err3 error
 	m.lags, err1 = meter.Float64Histogram("queen.timers.lateness", metric.WithUnit("s"),
-		metric.WithDescription("How late timers were fired, from the instant they were scheduled for to the commit."),
+		metric.WithDescription("How late timers were fired, from their due time to the commit."),
 		metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.02, 0.03, 0.05, 0.075, 0.1, 0.2, 0.35, 0.5, 0.75, 1, 1.5, 2.5,
 			5, 10, 20, 30, 60, 120, 300, 900, 3600, 14400))
 	m.durations, err2 = meter.Float64Histogram("queen.timers.fire.duration", metric.WithUnit("s"),
 		metric.WithDescription("Duration of the fire calls."),
 		metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10))
-	m.turns, err3 = meter.Float64Histogram("queen.sweeper.cycle.duration", metric.WithUnit("s"),
-		metric.WithDescription("Duration of the cycles: a probe, and the drain of what was due."),
+	m.cycleDurations, err3 = meter.Float64Histogram("queen.sweeper.cycle.duration", metric.WithUnit("s"),
+		metric.WithDescription("Duration of the cycles: a probe and the drain of due timers."),
 		metric.WithExplicitBucketBoundaries(0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30))
 	errs = append(errs, err1, err2, err3, m.gauges(meter))
 	if err := errors.Join(errs...); err != nil {
@@ -86,8 +86,8 @@ func newMetrics(meter metric.Meter) (_ *metrics, err error) {
 	return m, nil
 }
 
-// zero makes every series exist from the start: what appears with its first
-// increment has no rate.
+// zero creates every series at startup, because rate() misses the first increment of a series that
+// did not exist before.
 func (m *metrics) zero(ctx context.Context) {
 	for _, c := range []metric.Int64Counter{m.cycles, m.probes, m.emptyClaims, m.claims, m.deadLettered, m.poisoned, m.isolations} {
 		c.Add(ctx, 0)
@@ -98,7 +98,7 @@ func (m *metrics) zero(ctx context.Context) {
 	for _, class := range []string{classTransient, classPermanent, classConfiguration, classLost} {
 		m.failed(ctx, class, 0)
 	}
-	for _, band := range []string{bandWork, bandMissed, bandNext, bandIdle} {
+	for _, band := range []string{bandWork, bandEmptyClaim, bandNext, bandIdle} {
 		m.sleeps.Add(ctx, 0, metric.WithAttributes(bandKey.String(band)))
 	}
 }
@@ -113,7 +113,7 @@ func (m *metrics) gauges(meter metric.Meter) error {
 		return err
 	}
 	_, err := meter.Float64ObservableGauge("queen.timers.oldest_late", metric.WithUnit("s"),
-		metric.WithDescription("How late the first of the timers that were due at the last probe was."),
+		metric.WithDescription("Lateness of the oldest due timer at the last probe."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			o.Observe(time.Duration(m.oldest.Load()).Seconds())
 			return nil
@@ -121,8 +121,8 @@ func (m *metrics) gauges(meter metric.Meter) error {
 	return errors.Join(err,
 		gauge("queen.timers.due", "Timers that were due at the last probe, up to the cap of its count.", m.dueNow.Load),
 		gauge("queen.timers.due_capped", "1 where more timers may have been due than were counted.", func() int64 { return bit(m.dueCapped.Load()) }),
-		gauge("queen.sweeper.pressure", "How far the sweeper gives way to a database in trouble: 0 not at all, 8 at most.", m.pressure.Load),
-		gauge("queen.timers.fire_enabled", "0 while an operator has switched the fire off.", func() int64 { return bit(!m.off.Load()) }))
+		gauge("queen.sweeper.pressure", "Backoff level after database failures, from 0 (none) to 8.", m.pressure.Load),
+		gauge("queen.timers.fire_enabled", "0 while an operator has disabled firing.", func() int64 { return bit(!m.off.Load()) }))
 }
 
 func bit(on bool) int64 {
@@ -158,18 +158,18 @@ func (m *metrics) took(ctx context.Context, elapsed time.Duration) {
 	m.durations.Record(ctx, elapsed.Seconds())
 }
 
-// turned notes how long a cycle took.
-func (m *metrics) turned(ctx context.Context, elapsed time.Duration) {
-	m.turns.Record(ctx, elapsed.Seconds())
+// cycleTook records the duration of a cycle.
+func (m *metrics) cycleTook(ctx context.Context, elapsed time.Duration) {
+	m.cycleDurations.Record(ctx, elapsed.Seconds())
 	m.phases.Took(phases.Fire, elapsed)
 }
 
-// slept notes the end of a cycle.
-func (m *metrics) slept(ctx context.Context, r rest) {
+// slept records the outcome of a cycle.
+func (m *metrics) slept(ctx context.Context, r outcome) {
 	m.cycles.Add(ctx, 1)
 	m.sleeps.Add(ctx, 1, metric.WithAttributes(bandKey.String(r.band())))
 	m.pressure.Store(int64(r.pressure))
-	if r.missed {
+	if r.emptyClaim {
 		m.emptyClaims.Add(ctx, 1)
 		m.phases.Locked(ctx, phases.Fire)
 	}

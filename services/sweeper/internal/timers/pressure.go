@@ -7,33 +7,31 @@ import (
 )
 
 const (
-	// pressureMax is up to where failures of the database raise the pressure: pauses
-	// are doubled, and claims halved, so many times at most.
+	// pressureMax is the highest pressure level. Each level doubles the sleep and halves the claim
+	// size.
 	pressureMax = 8
-	// claimLeast is the fewest timers that a claim asks for under pressure: the least
-	// share of a shard.
+	// claimLeast is the smallest claim size under pressure. It equals the minimum share of a shard.
 	claimLeast = 8
-	// shedRollupAt is from which pressure on the rollup is left out too; the prune is
-	// from 1 on.
+	// shedRollupAt is the level from which the rollup is skipped. The prune is skipped from level
+	// 1.
 	shedRollupAt = 2
-	// behindPrune and behindRollup are after how many cycles in a row that took all
-	// they may, while timers became later all the same, each is left out.
+	// behindPrune and behindRollup are the numbers of consecutive cycles after which each task is
+	// skipped, counting cycles that reached their limit while lateness still grew.
 	behindPrune  = 3
 	behindRollup = 6
 )
 
-// pressure is what a sweeper feels of the database. Failures say that it is in trouble:
-// then the fire shrinks its claims and lengthens its pauses, but never stops. Timers that
-// become later although cycles take all they may say that this sweeper is too slow: then
-// it leaves out what nobody waits for.
+// pressure tracks overload. After database failures, claims shrink and sleeps grow, but firing
+// never stops. If lateness grows although cycles reach their limit, this sweeper is too slow and
+// skips key maintenance, which is not urgent.
 type pressure struct {
 	level  int
 	behind int
 	late   time.Duration
 }
 
-// felt notes a cycle.
-func (p *pressure) felt(failed, capped bool, late time.Duration) {
+// observe records the result of a cycle.
+func (p *pressure) observe(failed, capped bool, late time.Duration) {
 	if failed {
 		p.level = min(p.level+1, pressureMax)
 	} else {
@@ -47,7 +45,7 @@ func (p *pressure) felt(failed, capped bool, late time.Duration) {
 	p.late = late
 }
 
-// sheds is what is left out, from the bottom of the ladder.
+// sheds returns which key maintenance to skip.
 func (p *pressure) sheds() kv.Shed {
 	switch {
 	case p.level >= shedRollupAt || p.behind >= behindRollup:
@@ -58,5 +56,5 @@ func (p *pressure) sheds() kv.Shed {
 	return kv.ShedNothing
 }
 
-// rows is how many timers a claim asks for instead of so many.
+// rows reduces a claim size of n according to the pressure.
 func (p *pressure) rows(n int) int { return max(n>>p.level, min(n, claimLeast)) }

@@ -9,14 +9,14 @@ import (
 	"github.com/queenmq/queen/services/sweeper/internal/kv"
 )
 
-func TestPressureShedsFromTheBottom(t *testing.T) {
+func TestPressureShedsPruneBeforeRollup(t *testing.T) {
 	t.Parallel()
 	p := &pressure{}
 	require.Equal(t, kv.ShedNothing, p.sheds())
 	var sheds []kv.Shed
 	var rows []int
 	for range 10 {
-		p.felt(true, false, 0)
+		p.observe(true, false, 0)
 		sheds, rows = append(sheds, p.sheds()), append(rows, p.rows(200))
 	}
 	require.Equal(t, kv.ShedPrune, sheds[0], "the prune first")
@@ -26,24 +26,24 @@ func TestPressureShedsFromTheBottom(t *testing.T) {
 	require.Equal(t, pressureMax, p.level)
 
 	for range 6 {
-		p.felt(false, false, 0)
+		p.observe(false, false, 0)
 	}
 	require.Equal(t, kv.ShedRollup, p.sheds())
-	p.felt(false, false, 0)
+	p.observe(false, false, 0)
 	require.Equal(t, kv.ShedPrune, p.sheds())
-	p.felt(false, false, 0)
+	p.observe(false, false, 0)
 	require.Equal(t, kv.ShedNothing, p.sheds())
 	require.Equal(t, 200, p.rows(200))
 }
 
-func TestAFireThatFallsBehindShedsTheRest(t *testing.T) {
+func TestGrowingLatenessShedsKeyMaintenance(t *testing.T) {
 	t.Parallel()
 	p := &pressure{}
 	late := time.Second
 	behind := func(n int) {
 		for range n {
 			late += time.Second
-			p.felt(false, true, late)
+			p.observe(false, true, late)
 		}
 	}
 	behind(2)
@@ -56,9 +56,9 @@ func TestAFireThatFallsBehindShedsTheRest(t *testing.T) {
 	require.Equal(t, kv.ShedRollup, p.sheds())
 	require.Equal(t, 200, p.rows(200), "a backlog is not drained sooner by smaller claims")
 
-	p.felt(false, true, late)
+	p.observe(false, true, late)
 	require.Equal(t, kv.ShedNothing, p.sheds(), "it does not grow any more")
 	behind(3)
-	p.felt(false, false, late+time.Second)
+	p.observe(false, false, late+time.Second)
 	require.Equal(t, kv.ShedNothing, p.sheds(), "the cycle took all there was")
 }

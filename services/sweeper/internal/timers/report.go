@@ -2,32 +2,33 @@ package timers
 
 import "time"
 
-// Report is what a cycle, or a run of several, has done.
+// Report describes the work of one or more cycles.
 type Report struct {
 	Began   time.Time
 	Elapsed time.Duration
 
-	// What the first probe said.
+	// These fields come from the first probe.
 	Due       int
-	DueCapped bool          // more may have been due
-	Late      time.Duration // the first of them
+	DueCapped bool          // the count reached DueCap
+	Late      time.Duration // lateness of the oldest due timer
 
-	FireOff bool // an operator has switched the fire off
-	// Timers, and the segments that were made of them.
+	FireOff bool // an operator has disabled firing
+	// These fields count timers, and the segments built from them.
 	Claimed, Fired, Stale, Failed, DeadLettered int
 	Segments                                    int
 
-	// What the prune did, and left.
+	// These fields describe the prune and the expired keys that remain.
 	Pruned         int
 	Unpruned       int
 	UnprunedCapped bool
 	ExpiryLag      time.Duration
-	// Tenants is how many tenants use something; Sampled tells that it was estimated.
+	// Tenants is the number of tenants with keys or timers. Sampled is set if their usage was
+	// estimated.
 	Tenants int
 	Sampled bool
 }
 
-// add adds what a drain has done.
+// add adds the counts of a drain.
 func (r *Report) add(d Report) {
 	r.Claimed += d.Claimed
 	r.Fired += d.Fired

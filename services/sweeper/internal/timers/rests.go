@@ -8,92 +8,93 @@ import (
 )
 
 const (
-	// RestLook is after how much work a drain looks for others.
-	RestLook = 20 * time.Millisecond
-	// RestMemory is for how long others that were seen at work count as being so.
-	RestMemory = time.Second
-	// RestFactor is for how many times as long as a call the rest after it lasts meanwhile.
-	RestFactor = 2
-	// RestMost bounds a rest.
-	RestMost = 100 * time.Millisecond
-	// RestPartitions is FirePartitions while others are at work. A call waits for partitions that pushes
-	// hold: one that has others already makes pushes of those wait as long.
-	RestPartitions = 1
-	// RestClaims is into how many each claim is divided then: what a push meets is the
-	// length of a call, more than how often one is made.
-	RestClaims = 4
-	// RestLate is from when on timers count as late.
-	RestLate = time.Second
-	// RestTime is for how long they may be so before drains give way no more: others that
-	// never end would make them later and later.
-	RestTime = time.Minute
+	// YieldCheckAfter is how long a drain works between checks for other active sessions.
+	YieldCheckAfter = 20 * time.Millisecond
+	// YieldMemory is how long the database counts as busy after another session was seen.
+	YieldMemory = time.Second
+	// YieldFactor is the sleep after a call on a busy database, as a multiple of the call's
+	// duration.
+	YieldFactor = 2
+	// YieldMax is the longest such sleep.
+	YieldMax = 100 * time.Millisecond
+	// YieldPartitions replaces FirePartitions while the database is busy. A call that waits for one
+	// partition would otherwise block pushes to the partitions it has already locked.
+	YieldPartitions = 1
+	// YieldClaimSplit divides the claim size while the database is busy. The length of a call
+	// affects push latency more than the number of calls does.
+	YieldClaimSplit = 4
+	// LateThreshold is the lateness from which timers count as late.
+	LateThreshold = time.Second
+	// YieldLimit is how long timers may be late before drains stop yielding. Under constant load
+	// they would otherwise fall behind without bound.
+	YieldLimit = time.Minute
 )
 
-// giving is how drains give way.
-var giving = giveway.Config{Look: RestLook, Factor: RestFactor, Most: RestMost, Memory: RestMemory} //nolint:gochecknoglobals // a constant
+// yieldConfig configures how drains yield to other sessions.
+var yieldConfig = giveway.Config{Look: YieldCheckAfter, Factor: YieldFactor, Most: YieldMax, Memory: YieldMemory} //nolint:gochecknoglobals // a constant
 
-// haste tells when drains have given way for long enough.
-type haste struct {
-	late time.Time // since when timers are; zero: they are not
+// lateTracker measures how long timers have been late.
+type lateTracker struct {
+	late time.Time // when timers became late; zero if they are on time
 }
 
-// felt takes what a probe says of the first timer that is due.
-func (h *haste) felt(late time.Duration) {
+// observe records the lateness of the oldest due timer, as reported by a probe.
+func (h *lateTracker) observe(late time.Duration) {
 	switch {
-	case late < RestLate:
+	case late < LateThreshold:
 		h.late = time.Time{}
 	case h.late.IsZero():
 		h.late = time.Now()
 	}
 }
 
-// due tells that no more rests are to be taken.
-func (h *haste) due() bool { return !h.late.IsZero() && time.Since(h.late) >= RestTime }
+// exceeded reports whether drains must stop yielding.
+func (h *lateTracker) exceeded() bool { return !h.late.IsZero() && time.Since(h.late) >= YieldLimit }
 
-// turns has the calls of a drain give way to others. They share their rests: claims and
-// fires in turn disturb others less than side by side.
-type turns struct {
+// throttle makes the calls of a drain yield to other sessions. Claims and fires share one throttle,
+// because they disturb other sessions less in sequence than in parallel.
+type throttle struct {
 	way *giveway.Way
-	ctx context.Context // of the rests
+	ctx context.Context // ends when the drain must stop sleeping
 
-	turn  chan struct{} // holds a token while somebody has it, and what follows
+	turn  chan struct{} // a lock that protects rest and fired; it is held during a sleep, and during a call while yielding
 	rest  *giveway.Rest
-	fired bool // something
+	fired bool // the drain has made its first fire
 }
 
-// turns returns those of a drain, and what ends their rests. These end where claiming
-// does, with half of the lease: so what is left of it is as much as a drain that does not
-// rest has.
-func (s *Sweeper) turns(ctx context.Context) (*turns, context.CancelFunc) {
+// newThrottle returns the throttle of a drain and a function that ends its sleeps. Sleeping stops
+// after half of the lease, as claiming does, so a throttled drain has as much of the lease left for
+// firing as any other.
+func (s *Sweeper) newThrottle(ctx context.Context) (*throttle, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Lease/2)
-	if s.haste.due() {
+	if s.lateTracker.exceeded() {
 		cancel()
 	}
-	return &turns{way: s.way, ctx: ctx, turn: make(chan struct{}, 1), rest: s.way.Rest()}, cancel
+	return &throttle{way: s.way, ctx: ctx, turn: make(chan struct{}, 1), rest: s.way.Rest()}, cancel
 }
 
-// giving tells that the drain gives way.
-func (t *turns) giving() bool { return t.ctx.Err() == nil && t.way.Taken() }
+// yielding reports whether the drain is yielding to other sessions.
+func (t *throttle) yielding() bool { return t.ctx.Err() == nil && t.way.Taken() }
 
-// partitions is how many partitions a call fires at most.
-func (t *turns) partitions() int {
-	if t.giving() {
-		return RestPartitions
+// partitions returns the maximum number of partitions for the next fire.
+func (t *throttle) partitions() int {
+	if t.yielding() {
+		return YieldPartitions
 	}
 	return FirePartitions
 }
 
-// claims is into how many each claim is divided.
-func (t *turns) claims() int {
-	if t.giving() {
-		return RestClaims
+// claims returns the divisor of the claim size.
+func (t *throttle) claims() int {
+	if t.yielding() {
+		return YieldClaimSplit
 	}
 	return 1
 }
 
-// giveWay takes the rest that is owed. Nothing is before the first fire: a few timers
-// are not made to wait.
-func (t *turns) giveWay() {
+// yield sleeps in proportion to the work done since the last sleep. It never sleeps before the
+// first fire, so that a small number of timers is not delayed.
+func (t *throttle) yield() {
 	t.turn <- struct{}{}
 	defer func() { <-t.turn }()
 	if t.fired && t.ctx.Err() == nil {
@@ -101,9 +102,9 @@ func (t *turns) giveWay() {
 	}
 }
 
-// call makes a call. While the drain gives way, it makes one at a time.
-func (t *turns) call(fires bool, do func()) (took time.Duration) {
-	one := t.giving()
+// call runs and times a database call. Calls are serialized while the drain is yielding.
+func (t *throttle) call(fires bool, do func()) (took time.Duration) {
+	one := t.yielding()
 	if one {
 		t.turn <- struct{}{}
 	}

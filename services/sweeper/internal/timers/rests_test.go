@@ -11,41 +11,41 @@ import (
 // callTime is how long a call takes in these tests.
 const callTime = 2 * ms
 
-// besideOthers is a sweeper over a backlog in so many partitions.
-func besideOthers(t *testing.T, cfg Config, timers, partitions int, run func(b *bubble)) {
+// onBusyDatabase runs a test with a timer backlog while other sessions are active.
+func onBusyDatabase(t *testing.T, cfg Config, timers, partitions int, run func(b *bubble)) {
 	t.Helper()
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.others = true
 		b.db.cost[callClaim], b.db.cost[callFire] = callTime, callTime
 		b.db.add(timers, 0)
 		for i, timer := range b.db.timers {
-			timer.Partition = fmt.Sprint("lane-", i%partitions)
+			timer.Partition = fmt.Sprint("part-", i%partitions)
 		}
 		run(b)
 	})
 }
 
-func TestABacklogGivesWayToOthers(t *testing.T) {
+func TestBacklogYieldsToOtherSessions(t *testing.T) {
 	t.Parallel()
 	drained := map[bool]time.Duration{}
 	for _, others := range []bool{false, true} {
-		besideOthers(t, Defaults(), 2000, 100, func(b *bubble) {
+		onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
 			b.db.others = others
 			report, _ := b.s.cycle(b.Context())
 			require.Equal(b, 2000, report.Fired)
 			require.Zero(b, report.Stale)
 			fires := b.calls(callFire)
-			require.Equal(b, FireClaims*callTime, fires[0], "the first volley never waits")
+			require.Equal(b, FireClaims*callTime, fires[0], "the first batch never waits")
 			require.Equal(b, FirePartitions, b.db.sizes(callFire)[0])
 			require.NotEmpty(b, b.calls(callOthers))
 			last, size := len(fires)-1, b.db.sizes(callFire)[len(fires)-1]
 			if others {
-				require.Equal(b, RestPartitions, size)
-				require.Equal(b, callTime*(1+RestFactor), fires[last]-fires[last-1], "each call is followed by a rest")
+				require.Equal(b, YieldPartitions, size)
+				require.Equal(b, callTime*(1+YieldFactor), fires[last]-fires[last-1], "each call is followed by a sleep")
 			} else {
 				require.Equal(b, FirePartitions, size)
 				require.Equal(b, callTime, fires[last]-fires[last-1])
-				require.NotContains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/RestClaims)
+				require.NotContains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/YieldClaimSplit)
 			}
 			drained[others] = report.Elapsed
 		})
@@ -53,9 +53,9 @@ func TestABacklogGivesWayToOthers(t *testing.T) {
 	require.Greater(t, drained[true], 3*drained[false])
 }
 
-func TestCallsDoNotOverlapBesideOthers(t *testing.T) {
+func TestCallsAreSerializedWhileYielding(t *testing.T) {
 	t.Parallel()
-	besideOthers(t, Defaults(), 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
 		_, _ = b.s.cycle(b.Context())
 		var calls []fakeCall
 		for _, c := range b.db.calls {
@@ -67,14 +67,14 @@ func TestCallsDoNotOverlapBesideOthers(t *testing.T) {
 		for i := 1; i < len(calls); i++ {
 			require.GreaterOrEqual(b, calls[i].at.Sub(calls[i-1].at), callTime)
 		}
-		require.Contains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/RestClaims)
+		require.Contains(b, b.db.sizes(callClaim), Defaults().ClaimBatch/YieldClaimSplit)
 	})
 }
 
-// A few timers are delivered as fast as ever.
-func TestAFewTimersDoNotLookForOthers(t *testing.T) {
+// A small number of timers is delivered without any delay.
+func TestSmallDrainDoesNotCheckForOtherSessions(t *testing.T) {
 	t.Parallel()
-	besideOthers(t, Defaults(), FirePartitions, FirePartitions, func(b *bubble) {
+	onBusyDatabase(t, Defaults(), FirePartitions, FirePartitions, func(b *bubble) {
 		report, _ := b.s.cycle(b.Context())
 		require.Equal(b, FirePartitions, report.Fired)
 		require.Len(b, b.calls(callFire), 1)
@@ -83,12 +83,12 @@ func TestAFewTimersDoNotLookForOthers(t *testing.T) {
 	})
 }
 
-func TestARestIsNeverLong(t *testing.T) {
+func TestYieldSleepIsBounded(t *testing.T) {
 	t.Parallel()
 	for cost, want := range map[time.Duration]time.Duration{
-		RestMost/RestFactor - ms: RestMost - RestFactor*ms, RestMost / RestFactor: RestMost, RestMost/RestFactor + ms: RestMost,
+		YieldMax/YieldFactor - ms: YieldMax - YieldFactor*ms, YieldMax / YieldFactor: YieldMax, YieldMax/YieldFactor + ms: YieldMax,
 	} {
-		besideOthers(t, Defaults(), 100, 100, func(b *bubble) {
+		onBusyDatabase(t, Defaults(), 100, 100, func(b *bubble) {
 			b.db.cost[callFire] = cost
 			_, _ = b.s.cycle(b.Context())
 			fires := b.calls(callFire)
@@ -98,12 +98,12 @@ func TestARestIsNeverLong(t *testing.T) {
 	}
 }
 
-// A lease must not lapse because its sweeper rested.
-func TestRestsEndWithHalfOfTheLease(t *testing.T) {
+// Yielding must not make a lease expire.
+func TestYieldingEndsAfterHalfOfTheLease(t *testing.T) {
 	t.Parallel()
 	cfg := Defaults()
 	cfg.Lease = time.Second
-	besideOthers(t, cfg, 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, cfg, 2000, 100, func(b *bubble) {
 		report, _ := b.s.cycle(b.Context())
 		require.Zero(b, report.Stale)
 		require.Equal(b, report.Claimed, report.Fired, "what was claimed is fired")
@@ -123,13 +123,13 @@ func TestRestsEndWithHalfOfTheLease(t *testing.T) {
 	})
 }
 
-func TestAStopEndsARest(t *testing.T) {
+func TestShutdownInterruptsYieldSleep(t *testing.T) {
 	t.Parallel()
-	besideOthers(t, Defaults(), 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
 		b.db.cost[callFire] = 50 * ms
 		b.start()
 		b.pass(500 * ms)
-		for rested := time.Duration(0); rested <= 55*ms || rested > 75*ms; b.pass(ms) { // until a rest has begun
+		for rested := time.Duration(0); rested <= 55*ms || rested > 75*ms; b.pass(ms) { // advance until the drain is sleeping
 			fires := b.calls(callFire)
 			rested = b.at() - fires[len(fires)-1]
 		}
@@ -140,31 +140,31 @@ func TestAStopEndsARest(t *testing.T) {
 	})
 }
 
-// Others that never end would make timers later and later.
-func TestDrainsGiveWayForALimitedTime(t *testing.T) {
+// Under constant load, unlimited yielding would delay timers without bound.
+func TestYieldingEndsWhenTimersStayLate(t *testing.T) {
 	t.Parallel()
 	inBubble(t, Defaults(), func(b *bubble) {
-		h := &b.s.haste
-		h.felt(RestLate - 1)
-		b.pass(2 * RestTime)
-		h.felt(RestLate - 1)
-		require.False(b, h.due(), "timers that are hardly late")
-		h.felt(RestLate)
-		b.pass(RestTime - 1)
-		h.felt(time.Hour)
-		require.False(b, h.due(), "late for less than its time")
+		h := &b.s.lateTracker
+		h.observe(LateThreshold - 1)
+		b.pass(2 * YieldLimit)
+		h.observe(LateThreshold - 1)
+		require.False(b, h.exceeded(), "timers that are hardly late")
+		h.observe(LateThreshold)
+		b.pass(YieldLimit - 1)
+		h.observe(time.Hour)
+		require.False(b, h.exceeded(), "late for less than its time")
 		b.pass(1)
-		require.True(b, h.due())
-		h.felt(RestLate)
-		require.True(b, h.due(), "until timers are hardly late again")
-		h.felt(RestLate - 1)
-		require.False(b, h.due())
+		require.True(b, h.exceeded())
+		h.observe(LateThreshold)
+		require.True(b, h.exceeded(), "until timers are hardly late again")
+		h.observe(LateThreshold - 1)
+		require.False(b, h.exceeded())
 	})
-	besideOthers(t, Defaults(), 2000, 100, func(b *bubble) {
+	onBusyDatabase(t, Defaults(), 2000, 100, func(b *bubble) {
 		for _, timer := range b.db.timers {
-			timer.deliver = timer.deliver.Add(-RestLate)
+			timer.deliver = timer.deliver.Add(-LateThreshold)
 		}
-		b.s.haste.late = time.Now().Add(-RestTime)
+		b.s.lateTracker.late = time.Now().Add(-YieldLimit)
 		_, _ = b.s.cycle(b.Context())
 		fires := b.calls(callFire)
 		last := len(fires) - 1

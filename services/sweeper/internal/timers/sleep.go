@@ -2,52 +2,51 @@ package timers
 
 import "time"
 
-// rest is what a cycle leaves behind, as far as the pause after it depends on it.
-type rest struct {
-	// work says that timers were taken, and that there may be more, or that nobody
-	// knows because the database did not answer.
+// outcome is the result of a cycle that determines the following sleep.
+type outcome struct {
+	// work is set if more timers may be due: some were claimed, or a database call failed.
 	work bool
-	// missed says that timers were due and the claim took none: somebody else is at
-	// them. The jitter is drawn for it beforehand.
-	missed bool
-	jitter time.Duration
-	// next is how far away the next timer is; nil when there is none.
+	// emptyClaim is set if timers were due but another sweeper had them. jitter is the random sleep
+	// for that case.
+	emptyClaim bool
+	jitter     time.Duration
+	// next is the time until the next timer, or nil if there is none.
 	next *time.Duration
-	// off says that the fire is switched off: what is due is none of the pause's business.
+	// off is set if firing is disabled, in which case due timers do not shorten the sleep.
 	off bool
-	// pressure lengthens the pause, doubling it so many times.
+	// pressure is the number of times the sleep is doubled.
 	pressure int
 }
 
-// The bands of the pause, as metrics name them.
+// These are the reasons for a sleep, used as values of the metric label "band".
 const (
-	bandWork   = "work"
-	bandMissed = "empty_claim"
-	bandNext   = "next"
-	bandIdle   = "idle"
+	bandWork       = "work"
+	bandEmptyClaim = "empty_claim"
+	bandNext       = "next"
+	bandIdle       = "idle"
 )
 
-func (r rest) band() string {
+func (r outcome) band() string {
 	switch {
 	case r.work:
 		return bandWork
-	case r.missed:
-		return bandMissed
+	case r.emptyClaim:
+		return bandEmptyClaim
 	case r.next != nil:
 		return bandNext
 	}
 	return bandIdle
 }
 
-// empty tells that there are no timers at all.
-func (r rest) empty() bool { return r.band() == bandIdle && !r.off }
+// empty reports whether no timers exist.
+func (r outcome) empty() bool { return r.band() == bandIdle && !r.off }
 
-// sleep is the pause after a cycle, MaxSleep at most in any band.
-func (c *Config) sleep(r rest) time.Duration {
+// sleep returns the sleep after a cycle. It never exceeds MaxSleep.
+func (c *Config) sleep(r outcome) time.Duration {
 	switch r.band() {
 	case bandWork:
 		return min(c.MinSleep<<r.pressure, c.MaxSleep)
-	case bandMissed:
+	case bandEmptyClaim:
 		return min(max(r.jitter<<r.pressure, c.EmptyClaimMin), c.EmptyClaimMax<<r.pressure, c.MaxSleep)
 	case bandNext:
 		return min(max(*r.next, c.MinSleep<<r.pressure), c.MaxSleep)
@@ -55,10 +54,10 @@ func (c *Config) sleep(r rest) time.Duration {
 	return c.MaxSleep
 }
 
-// least is how soon a hint may end the pause: hints, which anybody may repeat, must not
-// make a spin of the loop.
-func (c *Config) least(r rest) time.Duration {
-	if r.missed {
+// minSleep returns the earliest that a hint may end the sleep, so that repeated hints cannot cause
+// a busy loop.
+func (c *Config) minSleep(r outcome) time.Duration {
+	if r.emptyClaim {
 		return min(c.EmptyClaimMin, c.sleep(r))
 	}
 	return min(c.MinSleep<<r.pressure, c.MaxSleep)

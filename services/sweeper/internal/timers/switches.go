@@ -14,35 +14,35 @@ import (
 // switchEvery is how often the operator's switches are read.
 const switchEvery = time.Second
 
-// switches are the operator's. The sweeper obeys one of them: whether timers fire.
-// What cannot be read stays as it was.
+// switches tracks the operator's switch that enables firing. If it cannot be read, the last known
+// value applies.
 type switches struct {
-	read    func(ctx context.Context) (store.KVSwitches, error)
-	flipped func(fire bool)
-	log     *slog.Logger
-	errors  logging.Quiet
+	read     func(ctx context.Context) (store.KVSwitches, error)
+	onChange func(fire bool)
+	log      *slog.Logger
+	errors   logging.Quiet
 
-	off  atomic.Bool   // the fire
-	kick chan struct{} // holds a token when they are to be read now
+	off  atomic.Bool   // firing is disabled
+	kick chan struct{} // requests an immediate refresh
 }
 
-// fire tells whether timers may be claimed.
+// fire reports whether timers may be claimed.
 func (s *switches) fire() bool { return !s.off.Load() }
 
-// look reads the switches, and tells of a flip.
-func (s *switches) look(ctx context.Context) error {
+// refresh reads the switches and reports a change to the log and to onChange.
+func (s *switches) refresh(ctx context.Context) error {
 	now, err := s.read(ctx)
 	if err != nil {
 		return err
 	}
 	if s.off.Swap(!now.TimersFire) == now.TimersFire {
 		s.log.InfoContext(ctx, "switch was flipped", slog.String(logging.KeySwitch, "timersFire"), slog.Bool(logging.KeyEnabled, now.TimersFire))
-		s.flipped(now.TimersFire)
+		s.onChange(now.TimersFire)
 	}
 	return nil
 }
 
-// run reads the switches each second, and when it is kicked, until ctx ends.
+// run refreshes the switches every second and on request, until ctx ends.
 func (s *switches) run(ctx context.Context) {
 	ticker := time.NewTicker(switchEvery)
 	defer ticker.Stop()
@@ -52,30 +52,22 @@ func (s *switches) run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		case <-s.kick:
-			// One that follows is of the same burst.
+			// Wait briefly, so that a burst of requests causes few reads.
 			lifecycle.Sleep(ctx, kickPause)
 		}
-		s.lookQuietly(ctx)
+		s.refreshOrLog(ctx)
 	}
 }
 
-// kickPause bounds how often kicks, which anybody may repeat, have the switches read.
+// kickPause limits how often hints can cause the switches to be read.
 const kickPause = 10 * time.Millisecond
 
-func (s *switches) lookQuietly(ctx context.Context) {
-	err := s.look(ctx)
+func (s *switches) refreshOrLog(ctx context.Context) {
+	err := s.refresh(ctx)
 	if err == nil || ctx.Err() != nil {
 		return
 	}
 	if left, ok := s.errors.Speak(); ok {
-		s.log.WarnContext(ctx, "switches could not be read and stay as they were", slog.Int(logging.KeyNotLogged, left), logging.Err(err))
-	}
-}
-
-// now has them read.
-func (s *switches) now() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
+		s.log.WarnContext(ctx, "switches could not be read; keeping their last values", slog.Int(logging.KeyNotLogged, left), logging.Err(err))
 	}
 }

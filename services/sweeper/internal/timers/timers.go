@@ -21,22 +21,23 @@ import (
 )
 
 const (
-	// errorQuiet is the least time between two lines about a failure of a kind.
-	errorQuiet = 30 * time.Second
-	// summaryEvery is the least time between two lines about what was fired.
+	// errorLogInterval is the minimum time between log lines for one kind of failure.
+	errorLogInterval = 30 * time.Second
+	// summaryEvery is the minimum time between summary log lines.
 	summaryEvery = time.Minute
 )
 
-// Deps are what a Sweeper works with.
+// Deps are the dependencies of a Sweeper.
 type Deps struct {
 	Store  *store.Store
 	Packer *segment.Packer
-	// Announce is told what has been stored in a partition, after its commit. It never
-	// blocks, and is called from several goroutines.
+	Hints  *Hints
+	// Announce is called for each partition after its messages are committed. It must not block and
+	// must be safe for concurrent use.
 	Announce func(tenant uuid.UUID, queue, partition string, count int)
 	Log      *slog.Logger
 	Meter    metric.Meter
-	Tracers  trace.TracerProvider // nil: no spans
+	Tracers  trace.TracerProvider // nil disables tracing
 }
 
 // Sweeper runs the cycle of one process. Any number of processes may do so.
@@ -44,28 +45,28 @@ type Sweeper struct {
 	cfg      Config
 	db       database
 	announce func(tenant uuid.UUID, queue, partition string, count int)
-	loader   *loader
+	builder  *batchBuilder
 	log      *slog.Logger
 	metrics  *metrics
 	tracer   trace.Tracer
-	upkeep   *kv.Upkeep
-	way      *giveway.Way // to others at work
+	keys     *kv.Maintenance
+	way      *giveway.Way // detects other active sessions
 	switches *switches
-	bell     *bell
-	sums     sums
+	hints    *Hints
+	totals   totals
 
-	// Of the loop alone.
-	first    int // shard at which this cycle begins
-	weight   int64
-	pressure pressure
-	haste    haste
-	summary  summary
+	// Only the loop's goroutine uses these fields.
+	first       int   // shard at which this cycle begins
+	avgPayload  int64 // payload bytes per timer in the last claim
+	pressure    pressure
+	lateTracker lateTracker
+	summary     summary
 
-	quiet sync.Mutex
-	lines map[string]*logging.Quiet
+	logMu     sync.Mutex // protects logLimits and its values
+	logLimits map[string]*logging.Quiet
 }
 
-// New prepares the cycle. Nothing is connected yet.
+// New returns a Sweeper. It does not connect to the database.
 func New(cfg Config, deps Deps) (*Sweeper, error) { return newSweeper(cfg, deps, deps.Store) }
 
 func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
@@ -83,32 +84,25 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 	}
 	s := &Sweeper{
 		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, log: deps.Log, metrics: m,
-		loader: &loader{packer: deps.Packer, reader: reader, limit: cfg.MaxFireBytes, time: min(LoadTime, cfg.Lease/4), seed: maphash.MakeSeed()},
-		tracer: deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
-		bell:   newBell(), first: rand.IntN(store.SweepShards), lines: map[string]*logging.Quiet{},
+		builder: &batchBuilder{packer: deps.Packer, reader: reader, limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed()},
+		tracer:  deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
+		hints:   deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
 	}
-	s.way = giveway.New(giving, s.db.OthersAtWork)
+	s.way = giveway.New(yieldConfig, s.db.OthersAtWork)
 	s.switches = &switches{
-		read: s.db.KVSwitches, flipped: s.flipped, log: deps.Log, errors: logging.Quiet{Every: errorQuiet}, kick: make(chan struct{}, 1),
+		read: s.db.KVSwitches, onChange: s.fireSwitched, log: deps.Log, errors: logging.Quiet{Every: errorLogInterval}, kick: deps.Hints.kick,
 	}
-	s.upkeep, err = kv.New(kv.Config{
+	s.keys, err = kv.New(kv.Config{
 		ExpireEvery: cfg.ExpireEvery, ExpireBatch: cfg.ExpireBatch, UsageEvery: cfg.UsageEvery,
 		IdleMax: cfg.IdleMaxSleep, IdleAfter: cfg.IdleAfterCycles,
 	}, kv.Deps{Store: s.db, Log: deps.Log, Meter: deps.Meter, Tracer: s.tracer, Phases: m.phases})
 	return s, err
 }
 
-// Due is a hint that a timer is due at an instant of the database's clock. It never
-// blocks.
-func (s *Sweeper) Due(at time.Time) { s.bell.due(at) }
-
-// Kick has the operator's switches read now. It never blocks.
-func (s *Sweeper) Kick() { s.switches.now() }
-
-// flipped takes up what has waited.
-func (s *Sweeper) flipped(fire bool) {
+// fireSwitched updates the gauge, and wakes the loop when firing is enabled again.
+func (s *Sweeper) fireSwitched(fire bool) {
 	s.metrics.off.Store(!fire)
 	if fire {
-		s.bell.now()
+		s.hints.wakeup.now()
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Attributes of spans: what was delivered, and what became of it.
+// These are the span attributes of fires and drains.
 const (
 	segmentsKey = attribute.Key("queen.segments")
 	timersKey   = attribute.Key("queen.timers")
@@ -19,7 +19,7 @@ const (
 )
 
 // startFire begins the span of a fire.
-func (d *drain) startFire(ctx context.Context, v volley) (context.Context, trace.Span) {
+func (d *drain) startFire(ctx context.Context, v fireBatch) (context.Context, trace.Span) {
 	ctx, span := d.tracer.Start(ctx, "timers fire")
 	if span.IsRecording() {
 		span.SetAttributes(segmentsKey.Int(len(v)), timersKey.Int(len(v.timers())))
@@ -27,11 +27,11 @@ func (d *drain) startFire(ctx context.Context, v volley) (context.Context, trace
 	return ctx, span
 }
 
-// endDrain says on the span of a drain what it did.
+// endDrain records the results of a drain on its span and ends the span.
 func endDrain(span trace.Span, d *drain) {
 	defer span.End()
 	span.SetAttributes(claimedKey.Int(d.sum.Claimed), firedKey.Int(d.sum.Fired), staleKey.Int(d.sum.Stale), failedKey.Int(d.sum.Failed))
-	if d.problem != nil {
-		span.SetStatus(codes.Error, d.problem.Error())
+	if d.lastErr != nil {
+		span.SetStatus(codes.Error, d.lastErr.Error())
 	}
 }
