@@ -1,17 +1,17 @@
-// Command maintainer keeps Queen's database in shape: it deletes what retention
-// lets go and keeps the statistics true.
+// Command maintainer runs Queen's database maintenance: it applies retention and refreshes the
+// statistics.
 //
 //	maintainer             work until SIGINT or SIGTERM
-//	maintainer run-once    make one retention cycle and print what it did
+//	maintainer run-once    run one retention cycle and print what it did
 //	maintainer version     print the version
 //
-// All settings are environment variables; the README lists them.
+// All settings are environment variables; docs/configuration.md lists them.
 package main
 
 import (
 	"os"
 
-	_ "golang.org/x/crypto/x509roots/fallback" // an image without a system has no authorities to trust
+	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no system CA certificates
 
 	"github.com/queenmq/queen/services/maintainer/command"
 )

@@ -1,5 +1,5 @@
-// Package command is the command line of the maintainer, so that more than one program
-// can offer it.
+// Package command implements the maintainer's command line. The maintainer and queen binaries both
+// use it.
 package command
 
 import (
@@ -14,7 +14,7 @@ import (
 const usage = `usage: maintainer [run-once [--dry-run] [--json] | version]
 
   (no argument)  work until SIGINT or SIGTERM
-  run-once       make one retention cycle now and print what it did
+  run-once       run one retention cycle now and print what it did
     --dry-run    only print what it would delete
     --json       print one JSON object instead of a table
   version        print the version
@@ -24,13 +24,13 @@ const usage = `usage: maintainer [run-once [--dry-run] [--json] | version]
 Exit codes: 0 done, also when nothing was due; 1 failed; 2 wrong arguments;
 3 another maintainer is in the middle of a cycle, nothing was done.
 
-Settings are environment variables; see the README.
+Settings are environment variables; see docs/configuration.md.
 `
 
-// exitBusy says that another maintainer was at it.
+// exitBusy is the exit code when another maintainer is running a cycle.
 const exitBusy = worker.ExitOwn
 
-// Run does what the arguments ask for, and answers the exit code.
+// Run executes the command in args and returns the exit code.
 func Run(args []string, stdout, stderr io.Writer) int {
 	return worker.Program[*config.Config, *app.App]{
 		Name: "maintainer", Usage: usage, Load: config.Load, New: app.New, Once: once, Code: exitCode,

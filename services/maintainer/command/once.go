@@ -24,7 +24,7 @@ func once(flags *flag.FlagSet) func(context.Context, *app.App, io.Writer) error 
 	return func(ctx context.Context, a *app.App, stdout io.Writer) error { return o.cycle(ctx, a, stdout) }
 }
 
-// cycle makes the cycle. What was done is printed also beside a failure.
+// cycle runs the cycle and prints its report, even after a failure.
 func (o onceOptions) cycle(ctx context.Context, a *app.App, stdout io.Writer) error {
 	r, err := a.RunOnce(ctx, o.dry)
 	busy := errors.Is(err, retention.ErrNotLeader)
@@ -39,8 +39,8 @@ func (o onceOptions) cycle(ctx context.Context, a *app.App, stdout io.Writer) er
 	return err
 }
 
-// print writes the report. A table of nothing would say less than the error that
-// follows.
+// print writes the report. If another maintainer was busy it prints no table, because the error
+// explains more than an empty table would.
 func (o onceOptions) print(stdout io.Writer, r retention.Report, busy bool) error {
 	switch {
 	case o.json:

@@ -18,8 +18,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
-// reject has every deletion from a table fail; due gives the purge of the metrics
-// something to delete, and the retention of two queues.
+// reject makes every deletion from a table fail. due adds old metrics rows and two queues with
+// expired segments.
 const (
 	reject = `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`
 	due    = `INSERT INTO queen.queues (name, retention_enabled, retention_seconds) VALUES ('bad', TRUE, 60), ('good', TRUE, 60);
@@ -35,7 +35,7 @@ const (
 	rejectPurge = reject + `; CREATE TRIGGER refuse BEFORE DELETE ON queen.system_metrics FOR EACH ROW EXECUTE FUNCTION public.refuse()`
 )
 
-// prepare makes a database the one that the environment names.
+// prepare creates a database, runs the statements and points the environment at it.
 func prepare(t *testing.T, statements ...string) {
 	t.Helper()
 	cfg := pgtest.NewConfig(t)
@@ -57,7 +57,7 @@ func prepare(t *testing.T, statements ...string) {
 	t.Setenv("PG_DATABASE", cfg.Database)
 }
 
-func TestReportIsPrintedBesideAFailure(t *testing.T) {
+func TestReportIsPrintedDespiteAFailure(t *testing.T) {
 	prepare(t, due, rejectBad)
 	var stdout, stderr bytes.Buffer
 	require.Equal(t, worker.ExitFailed, Run([]string{"run-once", "--json"}, &stdout, &stderr))
@@ -81,23 +81,23 @@ func TestReportIsPrintedBesideAFailure(t *testing.T) {
 	require.Contains(t, stdout.String(), "retention: 1 attempts failed; what they left is tried again in a later cycle.\n")
 }
 
-func TestFailedPurgeOfMetricsIsNoFailure(t *testing.T) {
+func TestFailedMetricsPurgeDoesNotFailTheCommand(t *testing.T) {
 	prepare(t, due, rejectPurge)
 	var stdout, stderr bytes.Buffer
 	require.Equal(t, worker.ExitOK, Run([]string{"run-once"}, &stdout, &stderr))
 	require.Contains(t, stdout.String(), "Deleted 2 segments with 2 messages")
-	require.Contains(t, stdout.String(), "metrics: the purge failed, which is no failure of the cycle; the log says why.\n")
+	require.Contains(t, stdout.String(), "metrics: the purge failed, which does not fail the cycle; the log says why.\n")
 	require.NotContains(t, stdout.String(), "partitions failed")
 	require.NotContains(t, stderr.String(), "maintainer: ")
 	require.Contains(t, stderr.String(), "metrics were not purged")
 }
 
-func TestNothingIsPrintedOfACycleThatDidNotBegin(t *testing.T) {
+func TestNoReportIfCycleDidNotStart(t *testing.T) {
 	prepare(t, `ALTER FUNCTION queen.log_retention_plan_v1() RENAME TO away`)
 	for _, args := range [][]string{{"run-once"}, {"run-once", "--json"}, {"run-once", "--dry-run"}} {
 		var stdout, stderr bytes.Buffer
 		require.Equal(t, worker.ExitFailed, Run(args, &stdout, &stderr))
 		require.Empty(t, stdout.String())
-		require.Contains(t, stderr.String(), "maintainer: make the plan: ")
+		require.Contains(t, stderr.String(), "maintainer: read the plan: ")
 	}
 }

@@ -13,12 +13,10 @@ import (
 // App is one maintainer.
 type App struct {
 	*worker.Worker
-	cfg  *config.Config
-	log  *slog.Logger
 	jobs *jobs
 }
 
-// New assembles a maintainer. Nothing is connected or bound yet.
+// New assembles a maintainer. It does not connect to the database or listen yet.
 func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error) {
 	w, err := worker.New(ctx, worker.Config{
 		Service: "maintainer", Process: cfg.Process, Ops: cfg.Ops, Postgres: cfg.Postgres, Metrics: cfg.Jobs.Metrics, Rates: cfg.Rates,
@@ -26,20 +24,20 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 	if err != nil {
 		return nil, err
 	}
-	a := &App{Worker: w, cfg: cfg, log: log}
-	if a.jobs, err = a.newJobs(); err != nil {
+	j, err := newJobs(w, cfg.Jobs, log)
+	if err != nil {
 		return nil, errors.Join(err, w.Close(ctx))
 	}
-	w.Tell(a.jobs.retention.Rates)
-	return a, nil
+	w.Tell(j.retention.Rates)
+	return &App{Worker: w, jobs: j}, nil
 }
 
 // Run works until ctx ends.
 func (a *App) Run(ctx context.Context) error { return a.Worker.Run(ctx, a.jobs.components()...) }
 
-// RunOnce makes one retention cycle, or with dry only finds out what it would
-// delete. The error is retention.ErrNotLeader when another maintainer is at it. The
-// App is of no use afterwards.
+// RunOnce runs one retention cycle or, if dry is set, reports what one would delete. The error is
+// retention.ErrNotLeader if another maintainer is running a cycle. The App cannot be used
+// afterwards.
 func (a *App) RunOnce(ctx context.Context, dry bool) (r retention.Report, err error) {
 	cycle := a.jobs.retention.Once
 	if dry {

@@ -17,14 +17,13 @@ import (
 	"github.com/queenmq/queen/pkg/worker"
 )
 
-// Config is the configuration of a maintainer. Each part is one block of the log
-// at start.
+// Config is the configuration of a maintainer. Each field is logged as one block at startup.
 type Config struct {
 	Process worker.Process
-	// The operations port differs from the broker's, so that both run on one host.
+	// Each service has its own default operations port, so that all can run on one host.
 	Ops opsserver.Config `defaults:"QUEEN_OPS_ADDR=:6641"`
-	// A maintainer works on few connections: the stats, the metrics, a probe, and
-	// one to spare. The leader's own is not of the pool.
+	// The statistics, the metrics and the health probe use one connection each, and one is spare.
+	// The retention leader's connection is outside the pool.
 	Postgres  pgdb.Config `defaults:"DB_POOL_SIZE=4"`
 	Jobs      Jobs
 	Logging   logging.Config
@@ -34,20 +33,20 @@ type Config struct {
 	floors env.Floors
 }
 
-// Jobs is what a maintainer does.
+// Jobs configures the background loops.
 type Jobs struct {
 	Retention Retention
 	Stats     Stats
-	Metrics   collector.Config // what this process writes about itself
+	Metrics   collector.Config // the metrics that this process stores about itself
 }
 
-// Retention is the cycle that deletes what policy lets go.
+// Retention configures the retention cycle.
 type Retention struct {
 	// Interval is the time from the start of a cycle to the start of the next.
 	Interval time.Duration `envconfig:"RETENTION_INTERVAL" default:"5000"`
-	// BatchSize is the most rows of one step, which is one transaction.
+	// BatchSize is the maximum number of rows per step. Each step is one transaction.
 	BatchSize int `envconfig:"RETENTION_BATCH_SIZE" default:"1000"`
-	// Parallelism is accepted without effect: steps never overlap.
+	// Parallelism is accepted for compatibility and ignored. Steps never overlap.
 	Parallelism int `envconfig:"RETENTION_PARALLELISM" default:"1"`
 	// Cleanup removes partitions that are empty and unused for CleanupDays.
 	Cleanup     bool `envconfig:"QUEEN_PARTITION_CLEANUP_ENABLED" default:"true"`
@@ -56,10 +55,11 @@ type Retention struct {
 	MetricsDays int `envconfig:"METRICS_RETENTION_DAYS" default:"90"`
 }
 
-// Stats is the upkeep of the statistics.
+// Stats configures the refresh of the statistics.
 type Stats struct {
 	Interval time.Duration `envconfig:"STATS_INTERVAL_MS" default:"10000"`
-	// RetainedBytesInterval is for the one figure that needs a look at the segments.
+	// RetainedBytesInterval applies to the retained bytes, the only statistic that requires reading
+	// segments.
 	RetainedBytesInterval time.Duration `envconfig:"RETAINED_BYTES_INTERVAL_MS" default:"600000"`
 }
 
@@ -84,7 +84,8 @@ func Load() (*Config, error) {
 	return c, nil
 }
 
-// Validate checks the upper bounds; what is below a floor is raised to it.
+// Validate checks the upper bounds. Values below a lower bound are not errors, because Load raises
+// them.
 func (r Retention) Validate() error {
 	return errors.Join(
 		env.MillisBetween("RETENTION_INTERVAL", r.Interval, 0, maxWait),
@@ -108,10 +109,10 @@ func (r Retention) CleanupAge() time.Duration { return time.Duration(r.CleanupDa
 // MetricsAge is how long metrics are kept.
 func (r Retention) MetricsAge() time.Duration { return time.Duration(r.MetricsDays) * day }
 
-// Logger is how the process logs.
+// Logger returns the logging configuration.
 func (c *Config) Logger() logging.Config { return c.Logging }
 
-// Show logs the resolved values, one block a subsystem.
+// Show logs the resolved values, one block per subsystem.
 func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "server", &c.Process)
 	env.Show(ctx, log, "operations", &c.Ops)
@@ -122,12 +123,12 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "telemetry", &c.Telemetry)
 }
 
-// Warn logs what looks like a mistake.
+// Warn logs settings that are probably mistakes.
 func (c *Config) Warn(ctx context.Context, log *slog.Logger) {
 	c.Postgres.WarnTrust(ctx, log)
 	c.floors.Warn(ctx, log)
 	if c.Jobs.Retention.Parallelism != 1 {
-		log.WarnContext(ctx, "retention makes one step at a time whatever this variable says",
+		log.WarnContext(ctx, "this variable is ignored: retention runs one step at a time",
 			slog.String(logging.KeyVariable, "RETENTION_PARALLELISM"))
 	}
 	env.WarnUnknown(ctx, log, os.Environ(), c)

@@ -22,8 +22,8 @@ import (
 	"github.com/queenmq/queen/services/maintainer/internal/config"
 )
 
-// cleanEnv leaves nothing but the pairs that could configure a maintainer. The
-// environment is the process's, so these tests cannot run in parallel.
+// cleanEnv clears the maintainer's variables and then sets the given pairs. It changes the process
+// environment, so these tests cannot run in parallel.
 func cleanEnv(t *testing.T, pairs ...string) {
 	t.Helper()
 	configtest.Environment(t, []string{"RETENTION_", "PARTITION_", "STATS_", "RETAINED_"}, pairs...)
@@ -100,7 +100,7 @@ func TestEveryProblemIsNamedAtOnce(t *testing.T) {
 	require.ErrorContains(t, err, "configuration: 14 problems\n")
 }
 
-func TestSmallValuesAreRaisedToTheirFloorsAndSaidSo(t *testing.T) {
+func TestLowSettingsAreRaisedWithAWarning(t *testing.T) {
 	cleanEnv(t, "RETENTION_INTERVAL", "0", "RETENTION_BATCH_SIZE", "0", "PARTITION_CLEANUP_DAYS", "0", "METRICS_RETENTION_DAYS", "0",
 		"STATS_INTERVAL_MS", "999", "RETAINED_BYTES_INTERVAL_MS", "0", "METRICS_FLUSH_MS", "999")
 	got, err := config.Load()
@@ -137,7 +137,7 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 			`METRICS_RETENTION_DAYS=90 STATS_INTERVAL_MS=10000 RETAINED_BYTES_INTERVAL_MS=600000 METRICS_FLUSH_MS=60000`,
 		`msg="config: logging" RUST_LOG=info QUEEN_LOG_JSON=false`,
 		`level=WARN msg="any certificate of PostgreSQL is accepted"`,
-		`level=WARN msg="retention makes one step at a time whatever this variable says" variable=RETENTION_PARALLELISM`,
+		`level=WARN msg="this variable is ignored: retention runs one step at a time" variable=RETENTION_PARALLELISM`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_PARTITION_CLEANUP_ENABLE did_you_mean=QUEEN_PARTITION_CLEANUP_ENABLED`,
 	} {
 		require.Contains(t, lines.String(), want)

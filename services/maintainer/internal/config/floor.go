@@ -7,9 +7,8 @@ import (
 	"github.com/queenmq/queen/pkg/rates"
 )
 
-// Floors. Smaller values are raised to them, as the original system does, so that
-// a 0 does not delete everything that has been quiet for a second, nor turn a loop
-// into a spin.
+// These are the lower bounds of the settings. Smaller values are raised to them, as in the original
+// Queen, so that a 0 neither deletes briefly idle partitions nor causes a busy loop.
 const (
 	leastInterval      = time.Millisecond
 	leastBatch         = 1

@@ -1,2 +1,2 @@
-// Package report tells people and programs what a retention cycle did.
+// Package report formats the result of a retention cycle as a table or as JSON.
 package report

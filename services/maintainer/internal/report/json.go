@@ -9,9 +9,9 @@ import (
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
-// cycle is a report for programs. Counts are exact, times are milliseconds.
+// cycle is the JSON form of a report. Durations are in milliseconds.
 type cycle struct {
-	Led       bool      `json:"led"` // false: another maintainer was at it, and nothing was done
+	Led       bool      `json:"led"` // false if another maintainer held the lock and nothing was done
 	DryRun    bool      `json:"dryRun"`
 	Began     time.Time `json:"began"`
 	ElapsedMS int64     `json:"elapsedMs"`
@@ -22,7 +22,7 @@ type cycle struct {
 type phase struct {
 	Name       string `json:"name"`
 	ElapsedMS  int64  `json:"elapsedMs"`
-	Queues     int64  `json:"queues"` // with something due
+	Queues     int64  `json:"queues"` // queues with something due
 	Partitions int64  `json:"partitions"`
 	Segments   int64  `json:"segments"`
 	Messages   int64  `json:"messages"`
@@ -45,8 +45,8 @@ type queue struct {
 	Held        int64  `json:"held"`
 }
 
-// JSON writes the report as one object on one line. led is false when another
-// maintainer was at it; the report is empty then.
+// JSON writes the report as one object on one line. If led is false, another maintainer held the
+// lock and the report is empty.
 func JSON(w io.Writer, r retention.Report, led, dry bool) error {
 	out := cycle{
 		Led: led, DryRun: dry, Began: r.Began, ElapsedMS: r.Elapsed.Milliseconds(),

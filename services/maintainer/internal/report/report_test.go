@@ -54,7 +54,7 @@ retention: its time was up; the rest is left to the next cycle.
 txns: 1 partitions were locked by others and left to the next cycle.
 txns: 2 attempts failed; what they left is tried again in a later cycle.
 cleanup: it failed and is tried again in a later cycle.
-metrics: the purge failed, which is no failure of the cycle; the log says why.
+metrics: the purge failed, which does not fail the cycle; the log says why.
 `, "\n"), out.String())
 }
 
@@ -65,15 +65,15 @@ func TestDryRunSaysThatNothingWasDeleted(t *testing.T) {
 	require.Contains(t, out.String(), "\nDry run, nothing was deleted. A cycle would now delete 101 segments with 5009 messages (600010 bytes), 6 partitions and")
 }
 
-func TestNothingDueIsSaid(t *testing.T) {
+func TestTableReportsIdleCycle(t *testing.T) {
 	t.Parallel()
 	idle := retention.Report{Elapsed: 3 * time.Millisecond, Phases: []retention.Phase{{Name: retention.PhaseRetention, Elapsed: time.Millisecond}}}
 	var out bytes.Buffer
 	require.NoError(t, report.Table(&out, idle, false))
-	require.Contains(t, out.String(), "\nNothing was due. The look took 3ms.\n")
+	require.Contains(t, out.String(), "\nNothing was due. The check took 3ms.\n")
 }
 
-func TestJSONCarriesEveryFigure(t *testing.T) {
+func TestJSONHasEveryField(t *testing.T) {
 	t.Parallel()
 	r := busy()
 	r.Phases, r.Queues = r.Phases[:2], r.Queues[:1]
@@ -88,7 +88,7 @@ func TestJSONCarriesEveryFigure(t *testing.T) {
 	require.JSONEq(t, `{"led":false,"dryRun":false,"began":"0001-01-01T00:00:00Z","elapsedMs":0,"phases":[],"queues":[]}`, out.String())
 }
 
-// full is a place that takes nothing.
+// full is a writer that always fails.
 type full struct{}
 
 var errFull = errors.New("no space left")

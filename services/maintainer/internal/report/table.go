@@ -13,13 +13,13 @@ import (
 
 const (
 	header = "PHASE\tQUEUE\tPARTITIONS\tSEGMENTS\tMESSAGES\tBYTES\tROWS\tHELD\tTIMED OUT\tTIME\n"
-	blank  = "-" // a figure that a phase or a row does not have
+	blank  = "-" // the column does not apply to this row
 	all    = "(all)"
-	gap    = 2 // blanks between columns
+	gap    = 2 // spaces between columns
 )
 
-// Table writes a row for each phase, one for each queue in it, and what follows
-// from them in words. dry says that the cycle only looked.
+// Table writes one row per phase and one per queue in that phase, followed by a summary and notes.
+// dry marks the report as a dry run.
 func Table(w io.Writer, r retention.Report, dry bool) error {
 	table := tabwriter.NewWriter(w, 0, 0, gap, ' ', 0)
 	fmt.Fprint(table, header)
@@ -38,7 +38,7 @@ func Table(w io.Writer, r retention.Report, dry bool) error {
 	return nil
 }
 
-// deletes tells whether a phase deletes segments, or rows of other kinds.
+// deletes reports whether a phase deletes segments rather than other rows.
 func deletes(phase string) bool {
 	return phase == retention.PhaseRetention || phase == retention.PhaseEviction
 }
@@ -51,7 +51,7 @@ func phaseRow(p retention.Phase) string {
 	return row(p.Name, all, number(p.Partitions), segments, messages, bytes, rows, number(p.Held), number(p.TimedOut), p.Elapsed.Round(time.Millisecond).String())
 }
 
-// queueRow is the part of a queue in a phase, or nothing.
+// queueRow returns the row of a queue in a phase, or "" if it has nothing to show.
 func queueRow(phase string, q retention.Queue) string {
 	switch {
 	case phase == retention.PhaseRetention && (q.Segments > 0 || q.Held > 0):
@@ -68,11 +68,11 @@ func row(cells ...string) string { return strings.Join(cells, "\t") + "\n" }
 
 func number(n int64) string { return strconv.FormatInt(n, 10) }
 
-// summary is one sentence.
+// summary returns a one-line summary.
 func summary(r retention.Report, dry bool) string {
 	took := r.Elapsed.Round(time.Millisecond)
 	if !r.Deleted() {
-		return fmt.Sprintf("Nothing was due. The look took %s.\n", took)
+		return fmt.Sprintf("Nothing was due. The check took %s.\n", took)
 	}
 	verb := "Deleted"
 	if dry {
@@ -85,7 +85,7 @@ func summary(r retention.Report, dry bool) string {
 		r.Phase(retention.PhaseCleanup).Rows, rows, took)
 }
 
-// notes tell what a person may have to do something about.
+// notes describes the conditions that may need an operator's attention.
 func notes(r retention.Report) string {
 	var b strings.Builder
 	for _, p := range r.Phases {
@@ -110,7 +110,7 @@ func failure(p retention.Phase) string {
 	case retention.PhaseRetention, retention.PhaseTxns, retention.PhaseEviction:
 		return fmt.Sprintf("%s: %d attempts failed; what they left is tried again in a later cycle.\n", p.Name, p.Failed)
 	case retention.PhaseMetrics:
-		return p.Name + ": the purge failed, which is no failure of the cycle; the log says why.\n"
+		return p.Name + ": the purge failed, which does not fail the cycle; the log says why.\n"
 	}
 	return p.Name + ": it failed and is tried again in a later cycle.\n"
 }

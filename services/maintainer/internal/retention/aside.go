@@ -7,48 +7,47 @@ import (
 	"github.com/google/uuid"
 )
 
-// aside are the partitions of one phase that could not be worked on: somebody else had
-// their lock, or their step failed. Meeting them again in every cycle would use up
-// the time of the partitions behind them.
-type aside struct {
-	least, most time.Duration // for how long one is left alone, doubling
-	queues      map[uuid.UUID]map[uuid.UUID]asidePartition
+// retryList holds the partitions of one phase whose step failed or timed out on a lock. Retrying
+// them in every cycle would use up the time of the partitions after them.
+type retryList struct {
+	least, most time.Duration // bounds of the doubling delay
+	queues      map[uuid.UUID]map[uuid.UUID]retryEntry
 	n           int
 }
 
-type asidePartition struct {
+type retryEntry struct {
 	delay time.Duration
-	next  time.Time // to try it again
+	next  time.Time // time of the next attempt
 }
 
-func newAside(least, most time.Duration) aside {
-	return aside{least: least, most: most, queues: map[uuid.UUID]map[uuid.UUID]asidePartition{}}
+func newRetryList(least, most time.Duration) retryList {
+	return retryList{least: least, most: most, queues: map[uuid.UUID]map[uuid.UUID]retryEntry{}}
 }
 
-// put leaves a partition alone from now on, for longer than the last time. One for which
-// there is no room will be met again in the next cycle.
-func (a *aside) put(queue, partition uuid.UUID, now time.Time) {
+// put adds a partition to the list or doubles its delay. If the list is full, a new partition is
+// not added and is tried again in the next cycle.
+func (a *retryList) put(queue, partition uuid.UUID, now time.Time) {
 	l, known := a.queues[queue][partition]
 	if !known {
-		if a.n >= AsidePartitions {
+		if a.n >= RetryListMax {
 			return
 		}
 		a.n++
 	}
 	if a.queues[queue] == nil {
-		a.queues[queue] = map[uuid.UUID]asidePartition{}
+		a.queues[queue] = map[uuid.UUID]retryEntry{}
 	}
 	l.delay = min(max(2*l.delay, a.least), a.most)
 	l.next = now.Add(l.delay)
 	a.queues[queue][partition] = l
 }
 
-func (a *aside) has(queue, partition uuid.UUID) bool {
+func (a *retryList) has(queue, partition uuid.UUID) bool {
 	_, ok := a.queues[queue][partition]
 	return ok
 }
 
-func (a *aside) drop(queue, partition uuid.UUID) {
+func (a *retryList) drop(queue, partition uuid.UUID) {
 	if !a.has(queue, partition) {
 		return
 	}
@@ -58,8 +57,8 @@ func (a *aside) drop(queue, partition uuid.UUID) {
 	}
 }
 
-// due are the partitions of a queue whose time has come, the longest overdue one first.
-func (a *aside) due(queue uuid.UUID, now time.Time) (out []uuid.UUID) {
+// due returns the partitions of a queue that are ready for a retry, most overdue first.
+func (a *retryList) due(queue uuid.UUID, now time.Time) (out []uuid.UUID) {
 	partitions := a.queues[queue]
 	for partition := range partitions {
 		if !partitions[partition].next.After(now) {
@@ -75,8 +74,8 @@ func (a *aside) due(queue uuid.UUID, now time.Time) (out []uuid.UUID) {
 	return out
 }
 
-// keep forgets the partitions of all queues but those.
-func (a *aside) keep(due func(queue uuid.UUID) bool) {
+// keep drops the entries of every queue for which due returns false.
+func (a *retryList) keep(due func(queue uuid.UUID) bool) {
 	for queue, partitions := range a.queues {
 		if !due(queue) {
 			a.n -= len(partitions)

@@ -2,29 +2,29 @@ package retention
 
 import "time"
 
-// budget is the time of one phase.
+// budget is the time limit of one phase.
 type budget struct {
 	began   time.Time
-	evictAt time.Time // when an eviction falls due; zero when none is known
+	evictAt time.Time // time of the next eviction; zero if none is known
 }
 
-// over tells whether the phase should yield: one that only looks soon, one that
-// deletes later, unless an eviction is due.
+// over reports whether the phase must stop. The limit is PhaseTime while it is deleting and no
+// eviction is due, and ScanTime otherwise.
 func (b budget) over(deleting bool) bool {
-	limit := LookTime
+	limit := ScanTime
 	if deleting && (b.evictAt.IsZero() || time.Now().Before(b.evictAt)) {
 		limit = PhaseTime
 	}
 	return time.Since(b.began) >= limit
 }
 
-// pace is how many rows a step may delete. Pushes of the partition wait for a step, and
-// one that takes too long is undone: so slow ones are followed by smaller ones.
-type pace struct{ rows, most int }
+// stepSize adapts the number of rows per step. A step blocks pushes to its partition and is rolled
+// back if it times out, so a slow step is followed by smaller ones.
+type stepSize struct{ rows, most int }
 
-func newPace(most int) pace { return pace{rows: most, most: most} }
+func newStepSize(most int) stepSize { return stepSize{rows: most, most: most} }
 
-func (p *pace) took(d time.Duration) {
+func (p *stepSize) took(d time.Duration) {
 	switch {
 	case d > StepTime:
 		p.rows = max(1, p.rows/2)
@@ -33,4 +33,4 @@ func (p *pace) took(d time.Duration) {
 	}
 }
 
-func (p *pace) timedOut() { p.rows = max(1, p.rows/8) }
+func (p *stepSize) timedOut() { p.rows = max(1, p.rows/8) }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Defaults of Config.
+// These are the defaults of Config.
 const (
 	IntervalDefault   = 5 * time.Second
 	BatchSizeDefault  = 1000
@@ -13,81 +13,78 @@ const (
 	MetricsAgeDefault = 90 * 24 * time.Hour
 )
 
-// CleanupAgeMin is the least age at which an empty partition is removed: a
-// setting of 0 must not mean everything that was quiet for a second.
+// CleanupAgeMin is the minimum idle time before an empty partition is removed. It keeps a setting
+// of 0 from removing every partition that is briefly idle.
 const CleanupAgeMin = 24 * time.Hour
 
-// Cadences and bounds.
+// These are the fixed intervals and limits.
 const (
-	// PhaseTime is after how long a phase that deletes leaves the rest to the
-	// next cycle.
+	// PhaseTime is the time limit of a phase that is deleting. The next cycle continues the work.
 	PhaseTime = 2 * time.Second
-	// LookTime is the same of a phase that has found nothing to delete, and what
-	// every phase gets although an eviction is due.
-	LookTime = 500 * time.Millisecond
-	// TurnTime is how long a queue may be worked on while others wait for theirs.
-	TurnTime = 250 * time.Millisecond
-	// EvictPause is the least time between two turns of the eviction alone.
+	// ScanTime is the time limit of a phase that has found nothing to delete, and of any phase
+	// while an eviction is due.
+	ScanTime = 500 * time.Millisecond
+	// QueueSlice is how long a phase works on one queue while others are waiting.
+	QueueSlice = 250 * time.Millisecond
+	// EvictPause is the minimum time between eviction-only runs.
 	EvictPause = time.Second
-	// ClockPeriod is how often partitions are cleaned up and watermarks are
-	// tested, whatever the interval of the cycle.
+	// ClockPeriod is the interval of the partition cleanup and the watermark rescan. It does not
+	// depend on the cycle's interval.
 	ClockPeriod = time.Minute
-	// WalkTime is how long, in each ClockPeriod, the partitions' watermarks are compared
-	// with their first rows: about 6000 partitions, a million in three hours.
-	WalkTime = 50 * time.Millisecond
-	// HeldMin and HeldMax bound how long a partition is left alone that is due and held
-	// by a slow group.
+	// RescanTime is the time per ClockPeriod spent comparing watermarks with the partitions' first
+	// rows. It covers a few thousand partitions.
+	RescanTime = 50 * time.Millisecond
+	// HeldMin and HeldMax bound the delay before rechecking a due partition that a slow group
+	// holds.
 	HeldMin = 5 * time.Second
 	HeldMax = 10 * time.Minute
-	// StepTime is what a step should take at most, since pushes of its partition wait
-	// for it: slower ones are followed by smaller ones.
+	// StepTime is the target duration of a step, which blocks pushes to its partition. A slower
+	// step is followed by smaller ones.
 	StepTime = 200 * time.Millisecond
-	// EvictHeldMax is the same as HeldMax of a partition whose eviction did not succeed:
-	// those have a promise to keep.
+	// EvictHeldMax replaces HeldMax for a failed eviction, which must be retried soon to honor
+	// maxWaitTimeSeconds.
 	EvictHeldMax = 5 * time.Second
-	// AsidePartitions is how many partitions a phase remembers that were locked or failed,
-	// about 100 bytes each.
-	AsidePartitions = 10_000
-	// HastyWait is how long a step waits for its partition once another has waited in
-	// vain in the same run of its phase: who holds one may hold a thousand.
-	HastyWait = 50 * time.Millisecond
-	// RestAfter, RestFactor and RestMost say how steps give way to others: after so
-	// much work, for so many times as long, and never longer (the server ends the
-	// session of a leader that is silent). RestMemory is for how long others that
-	// were seen at work count as being so.
-	RestAfter  = 20 * time.Millisecond
-	RestFactor = 3
-	RestMost   = time.Second
-	RestMemory = time.Second
-	// ErrorQuiet and PurgeQuiet are the least times between two lines about a
-	// cycle that failed, or did not release its lock, and about a metrics purge
-	// that failed.
-	ErrorQuiet = 30 * time.Second
-	PurgeQuiet = time.Minute
+	// RetryListMax is the capacity of each phase's retry list. An entry takes about 100 bytes.
+	RetryListMax = 10_000
+	// ShortLockWait is the lock timeout for the rest of a phase after one step has timed out on a
+	// lock. A transaction that locks one partition may have locked thousands.
+	ShortLockWait = 50 * time.Millisecond
+	// While other sessions are active, a phase sleeps after every YieldAfter of work, for
+	// YieldFactor times as long as it worked. YieldMax limits the sleep, because the server ends
+	// the session of an idle leader. YieldMemory is how long the database counts as busy after
+	// another session was seen.
+	YieldAfter  = 20 * time.Millisecond
+	YieldFactor = 3
+	YieldMax    = time.Second
+	YieldMemory = time.Second
+	// ErrorLogInterval is the minimum time between log lines about failed cycles or lock releases.
+	// PurgeLogInterval is the same for failed metrics purges.
+	ErrorLogInterval = 30 * time.Second
+	PurgeLogInterval = time.Minute
 
-	pagePartitions  = 1000 // partitions of one look, and of one held range
-	walkPartitions  = 1000 // partitions of one step of the safety walk
-	partitionErrors = 10   // failures in a row that may concern all partitions before a phase is given up
-	releaseTime     = 2 * time.Second
-	evictionSlack   = 10 * time.Millisecond // past the instant, so that its partitions are due for certain
+	pagePartitions   = 1000 // partitions per page, and per held range
+	rescanPartitions = 1000 // partitions per step of the watermark rescan
+	partitionErrors  = 10   // consecutive database-wide errors that end a phase
+	releaseTime      = 2 * time.Second
+	evictionSlack    = 10 * time.Millisecond // added to an eviction's time, so that its partitions are certainly due
 )
 
-// Names of the clocks and of the walk's places in queen.system_state.
+// These name the schedules and the rescan positions in queen.system_state.
 const (
-	cleanupClock = "retention_cleanup"
-	walkClock    = "retention_walk"
-	deepPlace    = "retention_walk_deep"
-	shallowPlace = "retention_walk_shallow"
+	cleanupClock    = "retention_cleanup"
+	rescanClock     = "retention_walk"
+	deepPosition    = "retention_walk_deep"
+	shallowPosition = "retention_walk_shallow"
 )
 
-// Config tunes the cycle. Zero values take the defaults, but for Cleanup.
+// Config tunes the cycle. Zero values take the defaults, except for Cleanup.
 type Config struct {
 	// Interval is the time from the start of a cycle to the start of the next.
 	Interval time.Duration
-	// BatchSize is how many rows a step deletes at most, and how many partitions.
+	// BatchSize is the maximum number of rows, or of partitions, that one step deletes.
 	BatchSize int
-	// Cleanup switches on the removal of empty partitions, CleanupAge is how long
-	// they must have been quiet; CleanupAgeMin at least.
+	// Cleanup enables the removal of empty partitions that have been idle for CleanupAge, which is
+	// raised to CleanupAgeMin if it is lower.
 	Cleanup    bool
 	CleanupAge time.Duration
 	// MetricsAge is how long the rows of the metrics tables and the retention

@@ -9,63 +9,62 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// span is a part of the order of a queue's partitions: from behind after to until.
-// Zero keys are the beginning and the cutoff.
-type span struct{ after, until store.LaneKey }
+// keyRange is a range of a queue's partitions in page order, from after (exclusive) to until
+// (inclusive). A zero after means the beginning, and a zero until means the cutoff.
+type keyRange struct{ after, until store.LaneKey }
 
-// course is the way through the partitions of one queue in one cycle.
-type course interface {
-	// next is the span to look at next, of which a page is read; false at the end.
-	// It does not move.
-	next() (span, bool)
-	// seen says that all of a page of that span has been worked on, and how many
-	// of its partitions are still there, due and held.
+// scan selects the pages of one queue that a cycle reads.
+type scan interface {
+	// next returns the range from which to read the next page, or false at the end. It does not
+	// advance the scan.
+	next() (keyRange, bool)
+	// seen advances the scan past a fully processed page. held is the number of its partitions that
+	// remain due but could not be deleted.
 	seen(page store.Page, held int)
-	// touched says that something was deleted in the span.
+	// touched records a deletion in the current range.
 	touched()
 }
 
-// straight goes through everything that is due.
-type straight struct {
+// fullScan reads every due partition.
+type fullScan struct {
 	at   store.LaneKey
 	done bool
 }
 
-func (s *straight) next() (span, bool) { return span{after: s.at}, !s.done }
+func (s *fullScan) next() (keyRange, bool) { return keyRange{after: s.at}, !s.done }
 
-func (s *straight) seen(page store.Page, _ int) {
+func (s *fullScan) seen(page store.Page, _ int) {
 	s.at = page.Last
 	s.done = page.Examined < pagePartitions
 }
 
-func (s *straight) touched() {}
+func (s *fullScan) touched() {}
 
-// The stages of a heldCourse.
+// These are the stages of a heldScan.
 const (
-	aged   = iota // partitions that rule 1 lets go: none of them is held
+	aged   = iota // partitions due by the age rule, which are never held
 	fresh         // partitions that became due since the last cycle
-	ranges        // held ranges whose time has come, the longest overdue one first
+	ranges        // held ranges due for a recheck, most overdue first
 	done
 )
 
-// heldCourse goes through the partitions of a queue for the two retention rules, and
-// keeps the held ranges.
-type heldCourse struct {
-	held    *heldPartitions
-	stage   int
-	rest    int           // the stage after aged
-	at      store.LaneKey // seen up to here, in this stage
-	i       int           // the range in hand, none below 0
-	holding int           // its held partitions so far
+// heldScan reads a queue's partitions for the two retention rules and maintains its held ranges.
+type heldScan struct {
+	held      *heldPartitions
+	stage     int
+	afterAged int           // the stage that follows aged
+	at        store.LaneKey // position reached in this stage
+	i         int           // index of the current range; negative if none
+	holding   int           // held partitions found in the current range
 }
 
-func newHeldCourse(held *heldPartitions, q store.QueuePlan) *heldCourse {
-	c := &heldCourse{held: held, rest: fresh, i: -1}
+func newHeldScan(held *heldPartitions, q store.QueuePlan) *heldScan {
+	c := &heldScan{held: held, afterAged: fresh, i: -1}
 	if !consumes(q) {
-		held.ranges, c.rest = nil, done
+		held.ranges, c.afterAged = nil, done
 	}
 	if q.All == nil {
-		c.stage = c.rest
+		c.stage = c.afterAged
 		held.rebase(store.LaneKey{})
 		return c
 	}
@@ -73,37 +72,37 @@ func newHeldCourse(held *heldPartitions, q store.QueuePlan) *heldCourse {
 	return c
 }
 
-// consumes tells whether rule 2 lets anything go that rule 1 does not.
+// consumes reports whether the consumed rule can delete anything that the age rule cannot.
 func consumes(q store.QueuePlan) bool {
 	return q.Completed != nil && (q.All == nil || q.Completed.After(*q.All))
 }
 
-// lastKeyAt is behind every partition whose oldest segment is of that instant.
+// lastKeyAt returns a key that sorts after every partition whose oldest segment has that time.
 func lastKeyAt(at time.Time) store.LaneKey { return store.LaneKey{At: at, ID: uuid.Max} }
 
-func (c *heldCourse) next() (span, bool) {
+func (c *heldScan) next() (keyRange, bool) {
 	switch c.stage {
 	case aged:
-		return span{after: c.at, until: c.held.floor}, true
+		return keyRange{after: c.at, until: c.held.floor}, true
 	case fresh:
-		return span{after: later(c.at, c.held.top())}, true
+		return keyRange{after: later(c.at, c.held.top())}, true
 	case ranges:
 		if c.i < 0 {
 			c.i = c.held.due(time.Now())
 		}
 		if c.i >= 0 {
-			return span{after: later(c.at, c.held.from(c.i)), until: c.held.ranges[c.i].to}, true
+			return keyRange{after: later(c.at, c.held.from(c.i)), until: c.held.ranges[c.i].to}, true
 		}
 	}
-	return span{}, false
+	return keyRange{}, false
 }
 
-func (c *heldCourse) seen(page store.Page, held int) {
+func (c *heldScan) seen(page store.Page, held int) {
 	c.at = page.Last
 	end := page.Examined < pagePartitions
 	switch c.stage {
 	case aged:
-		c.leave(end, c.rest)
+		c.leave(end, c.afterAged)
 	case fresh:
 		c.held.add(page.Last, held, time.Now())
 		c.leave(end, ranges)
@@ -117,20 +116,20 @@ func (c *heldCourse) seen(page store.Page, held int) {
 	}
 }
 
-// leave begins a stage, or the next range, once a page was the last one.
-func (c *heldCourse) leave(end bool, next int) {
+// leave moves on to the next stage or range if the page was the last one.
+func (c *heldScan) leave(end bool, next int) {
 	if end {
 		c.stage, c.at = next, store.LaneKey{}
 	}
 }
 
-func (c *heldCourse) touched() {
+func (c *heldScan) touched() {
 	if c.stage == ranges && c.i >= 0 {
 		c.held.ranges[c.i].delay = 0
 	}
 }
 
-// before is the order of partitions: PostgreSQL, too, compares the bytes of a UUID.
+// before compares keys in page order. Like PostgreSQL, it compares UUIDs bytewise.
 func before(a, b store.LaneKey) bool {
 	if !a.At.Equal(b.At) {
 		return a.At.Before(b.At)

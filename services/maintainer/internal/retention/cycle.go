@@ -11,51 +11,51 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// cycle is one cycle, or one turn of the eviction, while it goes on.
+// cycle is the state of one cycle or one eviction-only run.
 type cycle struct {
 	*leader
-	plan   store.Plan
-	report Report
-	parts  tally
-	failed []error // what went wrong and did not end the cycle
+	plan    store.Plan
+	report  Report
+	byQueue queueTotals
+	failed  []error // errors that did not end the cycle
 }
 
-// cycle makes one cycle. The report tells what was done also beside an error.
+// cycle runs one cycle. The report is valid even if there is an error.
 func (l *leader) cycle(ctx context.Context) (Report, error) {
 	report, err := l.work(ctx, "retention cycle", (*cycle).all)
 	l.metrics.cycle(ctx, report, outcome(report, err))
 	return report, err
 }
 
-// evict makes one turn of the eviction alone.
+// evict makes one eviction-only run.
 func (l *leader) evict(ctx context.Context) (Report, error) {
-	l.turned = time.Now()
+	l.lastEviction = time.Now()
 	report, err := l.work(ctx, "retention eviction turn", (*cycle).evictions)
-	l.metrics.turn(ctx)
+	l.metrics.evictionRun(ctx)
 	return report, err
 }
 
 func (l *leader) work(ctx context.Context, name string, do func(*cycle, context.Context) error) (Report, error) {
 	ctx, span := l.tracer.Start(ctx, name)
 	defer span.End()
-	c := &cycle{leader: l, report: Report{Began: time.Now()}, parts: tally{}}
+	c := &cycle{leader: l, report: Report{Began: time.Now()}, byQueue: queueTotals{}}
 	err := l.lead(ctx, func(ctx context.Context) error { return do(c, ctx) })
 	err = errors.Join(append(c.failed, err)...)
 	c.report.Elapsed = time.Since(c.report.Began)
-	c.report.Queues = c.parts.sorted()
+	c.report.Queues = c.byQueue.sorted()
 	if err != nil && !errors.Is(err, ErrNotLeader) {
 		span.SetStatus(codes.Error, err.Error())
 	}
 	return c.report, err
 }
 
-// all runs the phases in their order. A phase whose time is up leaves the rest to
-// the next cycle. One that fails is left out: the others do not depend on it.
+// all runs the phases in order. A phase that fails or runs out of time does not stop the others,
+// which do not depend on it.
 func (c *cycle) all(ctx context.Context) error {
 	if err := c.makePlan(ctx); err != nil {
 		return err
 	}
-	if err := c.bear(ctx, c.lookAhead(ctx)); err != nil {
+	if err := c.tolerate(ctx, c.scheduleEviction(ctx)); err != nil {
 		return err
 	}
 	for _, p := range phases {
@@ -66,7 +66,7 @@ func (c *cycle) all(ctx context.Context) error {
 	return nil
 }
 
-// phases are those of a cycle, in their order.
+// phases lists the phases of a cycle in order.
 var phases = []struct {
 	name string
 	run  func(c *cycle, ctx context.Context, out *Phase, b budget) error
@@ -76,7 +76,7 @@ var phases = []struct {
 	{PhaseEviction, (*cycle).sweepEvictions},
 	{PhaseCleanup, (*cycle).cleanUp},
 	{PhaseMetrics, (*cycle).purgeMetrics},
-	{PhaseWalk, (*cycle).walk},
+	{PhaseRescan, (*cycle).rescan},
 }
 
 func (c *cycle) evictions(ctx context.Context) error {
@@ -86,9 +86,9 @@ func (c *cycle) evictions(ctx context.Context) error {
 	return c.phase(ctx, PhaseEviction, (*cycle).sweepEvictions)
 }
 
-// bear notes an error with which the cycle can go on. It returns one that comes with
-// the loss of the session, or with the end of the process.
-func (c *cycle) bear(ctx context.Context, err error) error {
+// tolerate records an error and returns nil, so that the cycle continues. It returns the error
+// instead if the session is lost or the process is stopping.
+func (c *cycle) tolerate(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() == nil && !c.lost() {
 		c.failed = append(c.failed, err)
 		return nil
@@ -98,7 +98,7 @@ func (c *cycle) bear(ctx context.Context, err error) error {
 
 func (c *cycle) makePlan(ctx context.Context) (err error) {
 	if c.plan, err = c.session.Plan(ctx); err != nil {
-		return fmt.Errorf("make the plan: %w", err)
+		return fmt.Errorf("read the plan: %w", err)
 	}
 	c.metrics.plan(c.plan)
 	return nil
@@ -118,12 +118,12 @@ func (c *cycle) phase(ctx context.Context, name string, run func(*cycle, context
 	c.report.Phases = append(c.report.Phases, out)
 	c.metrics.phase(ctx, out)
 	endPhase(span, out, err)
-	return c.bear(ctx, err)
+	return c.tolerate(ctx, err)
 }
 
-// sweep is a phase that goes through partitions.
+// sweep runs a phase that iterates over partitions.
 func (c *cycle) sweep(ctx context.Context, partitions *partitionPhase, out *Phase, b budget) error {
-	s := &sweep{partitionPhase: partitions, budget: b, out: out, parts: c.parts}
+	s := &sweep{partitionPhase: partitions, budget: b, out: out, byQueue: c.byQueue}
 	err := s.run(ctx, c.plan.Queues)
 	if s.failed != nil {
 		c.failed = append(c.failed, fmt.Errorf("%s: %w", partitions.name, s.failed))
@@ -140,21 +140,21 @@ func (c *cycle) sweepRetention(ctx context.Context, out *Phase, b budget) error 
 	err := c.sweep(ctx, &c.retention, out, b)
 	out.Held = c.heldPartitions()
 	for id, h := range c.held {
-		if part, ok := c.parts[id]; ok {
-			part.Held = h.lanes()
+		if part, ok := c.byQueue[id]; ok {
+			part.Held = h.count()
 		}
 	}
 	c.metrics.holds(out.Held)
 	return err
 }
 
-// sweepEvictions is never cut short for an eviction. Those after it are: so it
-// looks ahead once more.
+// sweepEvictions runs the eviction phase, which never stops early for an eviction. The later phases
+// do, so it then reads when the next eviction is due.
 func (c *cycle) sweepEvictions(ctx context.Context, out *Phase, b budget) error {
 	b.evictAt = time.Time{}
 	err := c.sweep(ctx, &c.eviction, out, b)
 	if ctx.Err() != nil || c.lost() {
 		return err
 	}
-	return errors.Join(err, c.lookAhead(ctx))
+	return errors.Join(err, c.scheduleEviction(ctx))
 }

@@ -15,9 +15,9 @@ import (
 )
 
 // busy gives every phase something to do.
-func (b *bench) busy() (*fakeQueue, []*fakePartition) {
+func (b *fixture) busy() (*fakeQueue, []*fakePartition) {
 	q := b.queue(fakeQueue{completed: time.Hour, maxWait: 6 * time.Hour})
-	partitions := b.lanes(q, 3, 5, 2*time.Hour)
+	partitions := b.addPartitions(q, 3, 5, 2*time.Hour)
 	partitions[0].consumed = 4
 	partitions[1].segments[0] = time.Now().Add(-7 * time.Hour)
 	partitions[2].txns = slices.Clone(partitions[2].segments)
@@ -26,7 +26,7 @@ func (b *bench) busy() (*fakeQueue, []*fakePartition) {
 }
 
 func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.busy()
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
@@ -50,15 +50,15 @@ func TestPhasesRunInTheirOrderUnderTheLock(t *testing.T) {
 		require.Equal(t, Phase{Name: PhaseEviction, Queues: 1, Partitions: 1, Segments: 1, Messages: 10, Bytes: 100}, report.Phase(PhaseEviction))
 		require.EqualValues(t, 7, report.Phase(PhaseCleanup).Rows)
 		require.EqualValues(t, 11, report.Phase(PhaseMetrics).Rows)
-		require.EqualValues(t, 3, report.Phase(PhaseWalk).Rows)
+		require.EqualValues(t, 3, report.Phase(PhaseRescan).Rows)
 		require.Equal(t, []Queue{{ID: numbered(1), Name: "q", Segments: 4, Messages: 40, Bytes: 400, Evicted: 10, SidecarRows: 5, Held: 2}}, report.Queues)
 		require.True(t, report.Deleted())
 	})
 }
 
-func TestCycleWithNothingDueLooksAtNoPartition(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
-		b.lanes(b.queue(fakeQueue{}), 10, 10, 30*24*time.Hour) // no policy
+func TestIdleCycleReadsNoPartition(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+		b.addPartitions(b.queue(fakeQueue{}), 10, 10, 30*24*time.Hour) // no policy
 		b.run(90 * time.Second)
 		require.Empty(t, b.db.named("RetentionPage", "RetentionStep", "TxnsPage", "TxnsStep", "EvictPage", "EvictStep"))
 	})
@@ -76,7 +76,7 @@ func TestCadenceIsFromStartToStart(t *testing.T) {
 		"overruns its end": {7 * time.Second, []time.Duration{0, 7 * time.Second}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *bench) {
+			bubble(t, Config{}, func(t *testing.T, b *fixture) {
 				b.db.cost["Plan"] = tc.takes
 				b.run(13 * time.Second)
 				require.Equal(t, tc.want, since(b.began, b.db.named("TryLock"))[:len(tc.want)])
@@ -86,7 +86,7 @@ func TestCadenceIsFromStartToStart(t *testing.T) {
 }
 
 func TestAnOverrunDoesNotAddUp(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "Plan" && time.Since(b.began) < time.Second {
 				time.Sleep(12 * time.Second) // the first cycle only
@@ -99,7 +99,7 @@ func TestAnOverrunDoesNotAddUp(t *testing.T) {
 }
 
 func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.busy()
 		other := &fakeSession{db: b.db}
 		b.db.holder = other
@@ -116,7 +116,7 @@ func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
 }
 
 func TestAnotherReplicaTakesOver(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		other := &fakeSession{db: b.db}
 		b.db.holder = other
 		go func() {
@@ -128,13 +128,13 @@ func TestAnotherReplicaTakesOver(t *testing.T) {
 	})
 }
 
-// TestNoTwoReplicasWorkAtATime runs several over one database.
+// Several replicas share one database.
 func TestNoTwoReplicasWorkAtATime(t *testing.T) {
 	t.Parallel()
 	for _, replicas := range []int{2, 3} {
 		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
-			bubble(t, Config{Interval: 100 * time.Millisecond}, func(t *testing.T, b *bench) {
-				b.lanes(b.queue(fakeQueue{all: time.Hour}), 100, 100, 2*time.Hour)
+			bubble(t, Config{Interval: 100 * time.Millisecond}, func(t *testing.T, b *fixture) {
+				b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 100, 100, 2*time.Hour)
 				b.db.cost["RetentionStep"], b.db.cost["Plan"] = 7*time.Millisecond, 3*time.Millisecond
 				b.db.hook = func(string) error { return nil }
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -169,14 +169,14 @@ func TestNoTwoReplicasWorkAtATime(t *testing.T) {
 	}
 }
 
-// everyCall are the calls of a cycle in which all phases have something to do.
+// everyCall returns the distinct calls of a cycle in which every phase has work.
 func everyCall(t *testing.T) []string {
 	t.Helper()
 	var names []string
 	synctest.Test(t, func(t *testing.T) {
 		log, _ := logtest.NewRecorder()
 		db := newDatabase()
-		b := &bench{Retention: newReplica(t, Config{Cleanup: true}, db, log), t: t, db: db}
+		b := &fixture{Retention: newReplica(t, Config{Cleanup: true}, db, log), t: t, db: db}
 		b.busy()
 		_, err := b.Once(t.Context())
 		require.NoError(t, err)
@@ -189,11 +189,11 @@ func everyCall(t *testing.T) []string {
 	return names
 }
 
-func TestLockIsGivenBackAfterAnErrorAnywhere(t *testing.T) {
+func TestLockIsReleasedAfterAnyError(t *testing.T) {
 	t.Parallel()
 	for _, name := range everyCall(t) {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 				_, partitions := b.busy()
 				b.db.hook = func(call string) error {
 					if call == name && time.Since(b.began) < time.Second {
@@ -219,7 +219,7 @@ func TestLockIsGivenBackAfterAnErrorAnywhere(t *testing.T) {
 				default:
 					require.Contains(t, log, "level=ERROR")
 				}
-				b.run(4 * time.Second) // and the next cycle works
+				b.run(4 * time.Second) // the next cycle succeeds
 				require.Len(t, partitions[0].segments, 1)
 				require.Len(t, partitions[1].segments, 4)
 				require.Empty(t, partitions[2].txns)
@@ -232,7 +232,7 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, name := range everyCall(t) {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 				b.busy()
 				b.db.hook = func(call string) error {
 					if call == name && b.db.opened == 1 {
@@ -267,11 +267,11 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	}
 }
 
-func TestStopAtAnyPointGivesTheLockBack(t *testing.T) {
+func TestShutdownAlwaysReleasesTheLock(t *testing.T) {
 	t.Parallel()
 	for _, name := range everyCall(t) {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 				b.busy()
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
@@ -292,7 +292,7 @@ func TestStopAtAnyPointGivesTheLockBack(t *testing.T) {
 }
 
 func TestStopWhileWaitingEndsAtOnce(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.run(7 * time.Second)
 		require.Equal(t, 7*time.Second, time.Since(b.began))
 		for _, c := range b.db.calls {
@@ -301,8 +301,8 @@ func TestStopWhileWaitingEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestConnectionLostBetweenCyclesCostsNone(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestLostConnectionBetweenCyclesSkipsNoCycle(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		go func() {
 			time.Sleep(7 * time.Second)
 			b.db.named("Plan")[0].session.Close(t.Context())
@@ -315,7 +315,7 @@ func TestConnectionLostBetweenCyclesCostsNone(t *testing.T) {
 }
 
 func TestDatabaseThatIsDownIsTriedAgain(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.down = errLost
 		go func() {
 			time.Sleep(12 * time.Second)
@@ -328,23 +328,23 @@ func TestDatabaseThatIsDownIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestCleanupAndWalkHaveTheirOwnClocks(t *testing.T) {
-	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *bench) {
+func TestCleanupAndRescanHaveTheirOwnSchedules(t *testing.T) {
+	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.width = 1 << 30
-		b.db.cost["WalkStep deep"] = WalkTime
+		b.db.cost["WalkStep deep"] = RescanTime
 		b.run(3*time.Minute - time.Second)
 		minutes := []time.Duration{0, time.Minute, 2 * time.Minute}
 		require.Equal(t, minutes, since(b.began, b.db.named("CleanupStep")))
 		require.Equal(t, minutes, since(b.began, b.db.named("WalkStep deep")))
-		require.Equal(t, minutes, since(b.began.Add(WalkTime), b.db.named("WalkStep")), "one look, as nothing is wrong")
+		require.Equal(t, minutes, since(b.began.Add(RescanTime), b.db.named("WalkStep")), "one step, as nothing is wrong")
 		require.Len(t, b.db.named("PurgeMetrics"), 36, "in every cycle")
 		deep := b.db.named("WalkStep deep")
-		require.Equal(t, []int{0, walkPartitions, 2 * walkPartitions}, []int{partitionNumber(deep[0].partition), partitionNumber(deep[1].partition), partitionNumber(deep[2].partition)})
+		require.Equal(t, []int{0, rescanPartitions, 2 * rescanPartitions}, []int{partitionNumber(deep[0].partition), partitionNumber(deep[1].partition), partitionNumber(deep[2].partition)})
 	})
 }
 
-func TestRule18CleanupIsTheSameClockForAllReplicas(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+func TestReplicasShareTheCleanupSchedule(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		for range 10 {
 			_, err := b.Once(t.Context())
 			require.NoError(t, err)
@@ -355,7 +355,7 @@ func TestRule18CleanupIsTheSameClockForAllReplicas(t *testing.T) {
 }
 
 func TestCleanupSwitchedOff(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.dead = 10
 		b.run(3*time.Minute - time.Second)
 		require.Empty(t, b.db.named("CleanupStep"))
@@ -363,87 +363,87 @@ func TestCleanupSwitchedOff(t *testing.T) {
 	})
 }
 
-func TestCleanupAndWalkGoOnInTheNextCycle(t *testing.T) {
-	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *bench) {
+func TestCleanupAndRescanResumeInTheNextCycle(t *testing.T) {
+	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.dead, b.db.wrong = 195, 9500
 		b.db.cost["CleanupStep"], b.db.cost["WalkStep"] = 150*time.Millisecond, 300*time.Millisecond
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.True(t, report.Phase(PhaseCleanup).Unfinished)
-		require.True(t, report.Phase(PhaseWalk).Unfinished)
+		require.True(t, report.Phase(PhaseRescan).Unfinished)
 		require.LessOrEqual(t, report.Phase(PhaseCleanup).Elapsed, PhaseTime+150*time.Millisecond)
-		require.LessOrEqual(t, report.Phase(PhaseWalk).Elapsed, PhaseTime+300*time.Millisecond)
+		require.LessOrEqual(t, report.Phase(PhaseRescan).Elapsed, PhaseTime+300*time.Millisecond)
 		delete(b.db.clocks, cleanupClock)
-		delete(b.db.clocks, walkClock)
+		delete(b.db.clocks, rescanClock)
 		b.run(30 * time.Second)
 		require.Zero(t, b.db.dead)
 		steps := b.db.named("CleanupStep")
-		require.Equal(t, numbered(10), steps[1].partition, "each behind the last")
+		require.Equal(t, numbered(10), steps[1].partition, "each continues after the previous one")
 		require.Zero(t, b.db.wrong)
 		require.Len(t, b.db.named("WalkStep deep"), 2, "once a minute, however long the other goes on")
 		require.Contains(t, b.lines.String(), "watermarks of partitions were wrong and have been repaired")
 	})
 }
 
-func TestDeepWalkGoesOnForItsTimeInEveryMinute(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestDeepRescanResumesEveryMinute(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.width = 100_000
 		b.db.cost["WalkStep deep"] = 10 * time.Millisecond
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, WalkTime, report.Phase(PhaseWalk).Elapsed)
-		require.False(t, report.Phase(PhaseWalk).Unfinished, "it has all the time it needs")
+		require.Equal(t, RescanTime, report.Phase(PhaseRescan).Elapsed)
+		require.False(t, report.Phase(PhaseRescan).Unfinished, "it has all the time it needs")
 		b.run(20 * time.Minute)
 		steps := b.db.named("WalkStep deep")
-		require.GreaterOrEqual(t, len(steps), 100, "five thousand lanes a minute")
+		require.GreaterOrEqual(t, len(steps), 100, "five thousand partitions a minute")
 		for i, c := range steps[:100] {
-			require.Equal(t, i*walkPartitions, partitionNumber(c.partition), "each behind the last")
+			require.Equal(t, i*rescanPartitions, partitionNumber(c.partition), "each continues after the previous one")
 		}
 	})
 }
 
-func TestDeepWalkEndsAtTheEnd(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
-		b.db.width = 2*walkPartitions + 1
+func TestDeepRescanStopsAtTheLastPartition(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		b.db.width = 2*rescanPartitions + 1
 		_, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.Len(t, b.db.named("WalkStep deep"), 3)
-		require.Equal(t, uuid.Nil, b.db.places[deepPlace], "and begins anew")
+		require.Equal(t, uuid.Nil, b.db.positions[deepPosition], "and begins anew")
 	})
 }
 
-func TestWalkThatCannotGoOnStartsAnew(t *testing.T) {
+func TestFailedRescanRestartsFromTheBeginning(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"Position", "WalkStep deep"} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *bench) {
-				b.db.width, b.db.wrong = 5*walkPartitions, 2
-				bad := numbered(3 * walkPartitions)
-				b.db.places[deepPlace] = bad
+			bubble(t, Config{}, func(t *testing.T, b *fixture) {
+				b.db.width, b.db.wrong = 5*rescanPartitions, 2
+				bad := numbered(3 * rescanPartitions)
+				b.db.positions[deepPosition] = bad
 				b.db.hook = func(call string) error {
 					b.db.mu.Lock()
 					defer b.db.mu.Unlock()
-					if call == name && b.db.places[deepPlace] == bad {
+					if call == name && b.db.positions[deepPosition] == bad {
 						return errBroken
 					}
 					return nil
 				}
 				report, err := b.Once(t.Context())
 				require.ErrorIs(t, err, errBroken)
-				require.ErrorContains(t, err, "walk: walk by "+deepPlace)
-				require.EqualValues(t, 1, report.Phase(PhaseWalk).Failed)
-				require.Zero(t, b.db.wrong, "the other walk is made")
+				require.ErrorContains(t, err, "walk: rescan from "+deepPosition)
+				require.EqualValues(t, 1, report.Phase(PhaseRescan).Failed)
+				require.Zero(t, b.db.wrong, "the shallow rescan still runs")
 				clear(b.db.clocks)
 				_, err = b.Once(t.Context())
 				require.NoError(t, err)
-				require.Equal(t, uuid.Nil, b.db.places[deepPlace])
+				require.Equal(t, uuid.Nil, b.db.positions[deepPosition])
 			})
 		})
 	}
 }
 
-func TestPurgeGoesOnUntilAPortionIsNotFull(t *testing.T) {
-	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *bench) {
+func TestPurgeContinuesUntilABatchIsNotFull(t *testing.T) {
+	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.metrics = 10 * 1000
 		b.db.cost["PurgeMetrics"] = 10 * time.Millisecond
 		report, err := b.Once(t.Context())
@@ -452,7 +452,7 @@ func TestPurgeGoesOnUntilAPortionIsNotFull(t *testing.T) {
 		require.Equal(t, PhaseTime, p.Elapsed)
 		require.EqualValues(t, 2000, p.Rows)
 		require.True(t, p.Unfinished)
-		b.run(12 * time.Second) // each cycle at once after the other
+		b.run(12 * time.Second) // the cycles run back to back
 		require.Zero(t, b.db.metrics)
 		b.db.metrics = 19
 		before := len(b.db.named("PurgeMetrics"))
@@ -463,14 +463,14 @@ func TestPurgeGoesOnUntilAPortionIsNotFull(t *testing.T) {
 	})
 }
 
-func TestPhaseThatFailsLeavesTheOthersTheirs(t *testing.T) {
+func TestFailedPhaseDoesNotStopTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, phase := range map[string]string{
 		"RetentionPage": PhaseRetention, "TxnsStep": PhaseTxns, "EvictPage": PhaseEviction,
-		"CleanupStep": PhaseCleanup, "WalkStep": PhaseWalk, "NextEviction": "look for the next eviction",
+		"CleanupStep": PhaseCleanup, "WalkStep": PhaseRescan, "NextEviction": "read the next eviction time",
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 				b.busy()
 				b.db.hook = func(call string) error { return map[bool]error{true: errBroken}[call == name] }
 				report, err := b.Once(t.Context())
@@ -490,7 +490,7 @@ func TestPhaseThatFailsLeavesTheOthersTheirs(t *testing.T) {
 }
 
 func TestReleaseErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error { return map[bool]error{true: errBroken}[call == "Unlock"] }
 		b.run(58 * time.Second)
 		lines := b.logged("level=WARN")
@@ -502,7 +502,7 @@ func TestReleaseErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
 }
 
 func TestReleaseErrorNamesALostConnection(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "NextEviction" {
 				b.db.calls[0].session.Close(t.Context())
@@ -516,8 +516,8 @@ func TestReleaseErrorNamesALostConnection(t *testing.T) {
 	})
 }
 
-func TestCleanupThatTakesTooLongIsTriedWithLess(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+func TestCleanupTimeoutShrinksTheStep(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "CleanupStep" || call == "WalkStep deep" || call == "WalkStep" {
 				return errSlow
@@ -528,7 +528,7 @@ func TestCleanupThatTakesTooLongIsTriedWithLess(t *testing.T) {
 		report, err := l.cycle(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 1, report.Phase(PhaseCleanup).TimedOut)
-		require.EqualValues(t, 2, report.Phase(PhaseWalk).TimedOut)
+		require.EqualValues(t, 2, report.Phase(PhaseRescan).TimedOut)
 		require.Equal(t, BatchSizeDefault/8, l.cleanup.rows)
 	})
 }

@@ -23,20 +23,20 @@ import (
 	"github.com/queenmq/queen/services/maintainer/internal/retention"
 )
 
-// timeout is how long a test waits for what has to happen.
+// timeout bounds the wait for an expected event.
 const timeout = 90 * time.Second
 
-// bench is a database of its own, whose statements are traced.
-type bench struct {
+// fixture is a test database whose statements are traced.
+type fixture struct {
 	t     *testing.T
 	db    *pgdb.DB
 	store *store.Store
 	trace *trace
 }
 
-func setup(t *testing.T) *bench {
+func setup(t *testing.T) *fixture {
 	t.Helper()
-	b := &bench{t: t, trace: &trace{}}
+	b := &fixture{t: t, trace: &trace{}}
 	db, err := pgdb.Open(t.Context(), pgtest.NewConfig(t), func(c *pgxpool.Config) { c.ConnConfig.Tracer = b.trace })
 	require.NoError(t, err)
 	t.Cleanup(db.Close)
@@ -44,16 +44,16 @@ func setup(t *testing.T) *bench {
 	return b
 }
 
-// replica is one more instance over the database.
-func (b *bench) replica(cfg retention.Config) *retention.Retention {
+// replica returns a new Retention on the database.
+func (b *fixture) replica(cfg retention.Config) *retention.Retention {
 	b.t.Helper()
 	r, err := retention.New(cfg, retention.Deps{Store: b.store, Log: logtest.New(b.t), Meter: noop.Meter{}})
 	require.NoError(b.t, err)
 	return r
 }
 
-// once makes one cycle that must not fail.
-func (b *bench) once(cfg retention.Config) retention.Report {
+// once runs one cycle and requires it to succeed.
+func (b *fixture) once(cfg retention.Config) retention.Report {
 	b.t.Helper()
 	report, err := b.replica(cfg).Once(b.t.Context())
 	require.NoError(b.t, err)
@@ -61,14 +61,14 @@ func (b *bench) once(cfg retention.Config) retention.Report {
 }
 
 // run starts replicas; they end with the returned function.
-func (b *bench) run(replicas int, cfg retention.Config) (stop func()) {
+func (b *fixture) run(replicas int, cfg retention.Config) (stop func()) {
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var running sync.WaitGroup
 	for range replicas {
 		r := b.replica(cfg)
 		running.Go(func() { _ = r.Run(ctx) })
-		cfg.Interval += cfg.Interval / 7 // in step, the same one would be first every time
+		cfg.Interval += cfg.Interval / 7 // with equal intervals, the same replica would always win the lock
 	}
 	return func() {
 		cancel()
@@ -76,7 +76,7 @@ func (b *bench) run(replicas int, cfg retention.Config) (stop func()) {
 	}
 }
 
-func (b *bench) exec(sql string, args ...any) {
+func (b *fixture) exec(sql string, args ...any) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, sql, args...)
@@ -84,7 +84,7 @@ func (b *bench) exec(sql string, args ...any) {
 	}))
 }
 
-func (b *bench) count(sql string, args ...any) (n int64) {
+func (b *fixture) count(sql string, args ...any) (n int64) {
 	b.t.Helper()
 	require.NoError(b.t, b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql, args...).Scan(&n)
@@ -92,14 +92,14 @@ func (b *bench) count(sql string, args ...any) (n int64) {
 	return n
 }
 
-func (b *bench) configure(queue, options string) {
+func (b *fixture) configure(queue, options string) {
 	b.t.Helper()
 	_, err := b.store.Configure(b.t.Context(), store.DefaultTenant(), queue, json.RawMessage(options), false)
 	require.NoError(b.t, err)
 }
 
 // push stores segments of ten messages in a partition.
-func (b *bench) push(queue, partition string, segments int) (pid uuid.UUID) {
+func (b *fixture) push(queue, partition string, segments int) (pid uuid.UUID) {
 	b.t.Helper()
 	for range segments {
 		s := store.PushSegment{
@@ -115,8 +115,8 @@ func (b *bench) push(queue, partition string, segments int) (pid uuid.UUID) {
 	return pid
 }
 
-// age makes everything that a queue holds older.
-func (b *bench) age(queue string, by time.Duration) {
+// age backdates all rows of a queue.
+func (b *fixture) age(queue string, by time.Duration) {
 	b.t.Helper()
 	const partitions = `(SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1)`
 	for _, set := range []string{
@@ -129,26 +129,26 @@ func (b *bench) age(queue string, by time.Duration) {
 	}
 }
 
-// consume puts the cursor of a group behind so many segments of a partition.
-func (b *bench) consume(pid uuid.UUID, group string, segments int) {
+// consume moves a group's cursor past the first segments of a partition.
+func (b *fixture) consume(pid uuid.UUID, group string, segments int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
 		ON CONFLICT (partition_id, consumer_group) DO UPDATE SET committed = excluded.committed`, pid, group, 10*segments-1)
 }
 
-func (b *bench) segments(pid uuid.UUID) int64 {
+func (b *fixture) segments(pid uuid.UUID) int64 {
 	b.t.Helper()
 	return b.count(`SELECT count(*) FROM queen.log_segments WHERE partition_id = $1`, pid)
 }
 
-func (b *bench) sidecar(pid uuid.UUID) int64 {
+func (b *fixture) sidecar(pid uuid.UUID) int64 {
 	b.t.Helper()
 	return b.count(`SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, pid)
 }
 
 // trace notes the statements of sessions as they begin.
 type trace struct {
-	mu         sync.Mutex
+	mu         sync.Mutex // protects the fields below
 	statements []statement
 }
 
@@ -173,7 +173,7 @@ func (tr *trace) forget() {
 	tr.statements = nil
 }
 
-// of are the statements that contain a text.
+// of returns the statements that contain text.
 func (tr *trace) of(text string) (out []statement) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -216,7 +216,7 @@ func TestPhasesOnADatabase(t *testing.T) {
 	require.EqualValues(t, 8, kept.Segments)
 	require.EqualValues(t, 80, kept.Messages)
 	require.EqualValues(t, 800, kept.Bytes)
-	require.EqualValues(t, 1, kept.Held, "the lane nobody has read")
+	require.EqualValues(t, 1, kept.Held, "the unread partition")
 	require.EqualValues(t, 5, report.Phase(retention.PhaseEviction).Segments)
 	require.EqualValues(t, 5+7+4+5+5, report.Phase(retention.PhaseTxns).Rows)
 	for _, name := range []string{retention.PhaseRetention, retention.PhaseEviction} {
@@ -224,7 +224,7 @@ func TestPhasesOnADatabase(t *testing.T) {
 		require.Equal(t, report.Phase(name).Messages, planned.Phase(name).Messages)
 		require.Equal(t, report.Phase(name).Bytes, planned.Phase(name).Bytes)
 	}
-	// A slow step is followed by smaller ones, so their number is not certain.
+	// A slow step is followed by smaller ones, so the number of steps varies.
 	require.EqualValues(t, 20, b.count(`SELECT max(messages_deleted) FROM queen.retention_history`), "a row for each step of two segments at most")
 	require.EqualValues(t, 80+50, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`))
 
@@ -234,7 +234,7 @@ func TestPhasesOnADatabase(t *testing.T) {
 	require.Empty(t, b.trace.of("_step_v1"), "nothing is due but what is held")
 }
 
-func TestCleanupPurgeAndWalkOnADatabase(t *testing.T) {
+func TestCleanupPurgeAndRescanOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
@@ -252,7 +252,7 @@ func TestCleanupPurgeAndWalkOnADatabase(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_partitions WHERE id = $1`, emptied))
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.retention_history WHERE executed_at < now() - interval '90 days'`))
 	require.EqualValues(t, 1, report.Phase(retention.PhaseMetrics).Rows)
-	require.EqualValues(t, 1, report.Phase(retention.PhaseWalk).Rows)
+	require.EqualValues(t, 1, report.Phase(retention.PhaseRescan).Rows)
 
 	b.age("q", time.Hour)
 	report = b.once(retention.Config{Cleanup: true})
@@ -266,7 +266,7 @@ func TestLockedPartitionOnADatabase(t *testing.T) {
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
 	locked, free := b.push("q", "locked", 1), b.push("q", "free", 1)
 	b.age("q", time.Hour)
-	require.NoError(t, b.db.Do(t.Context(), "hold a lane", func(ctx context.Context, conn *pgx.Conn) error {
+	require.NoError(t, b.db.Do(t.Context(), "lock a partition", func(ctx context.Context, conn *pgx.Conn) error {
 		return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(ctx, `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, locked); err != nil {
 				return err
@@ -282,9 +282,8 @@ func TestLockedPartitionOnADatabase(t *testing.T) {
 	require.Zero(t, b.segments(locked))
 }
 
-// TestCycleOnADatabaseThatRejects has partitions that fail, a walk that cannot go on, and
-// a leader that is not bothered.
-func TestCycleOnADatabaseThatRejects(t *testing.T) {
+// Some partitions fail and the rescan position is invalid. The leader must still do all other work.
+func TestCycleContinuesAfterDatabaseErrors(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
@@ -304,21 +303,21 @@ func TestCycleOnADatabaseThatRejects(t *testing.T) {
 
 	report, err := b.replica(retention.Config{BatchSize: 100}).Once(t.Context())
 	require.ErrorContains(t, err, "refused")
-	require.ErrorContains(t, err, "walk by retention_walk_deep")
+	require.ErrorContains(t, err, "rescan from retention_walk_deep")
 	require.Zero(t, b.segments(free))
 	require.Zero(t, b.segments(evicted))
 	require.EqualValues(t, bad, report.Phase(retention.PhaseRetention).Failed)
 	require.EqualValues(t, 1000, report.Phase(retention.PhaseMetrics).Rows)
-	require.EqualValues(t, 1, report.Phase(retention.PhaseWalk).Failed)
+	require.EqualValues(t, 1, report.Phase(retention.PhaseRescan).Failed)
 
 	b.exec(`DROP TRIGGER refuse ON queen.log_segments`)
 	b.exec(`DELETE FROM queen.system_state WHERE key LIKE 'maintenance_clock:%'`)
 	report = b.once(retention.Config{})
 	require.EqualValues(t, bad, report.Phase(retention.PhaseRetention).Segments)
-	require.NotZero(t, report.Phase(retention.PhaseWalk).Partitions)
+	require.NotZero(t, report.Phase(retention.PhaseRescan).Partitions)
 }
 
-func TestStandbyAndDryRunBesideALeader(t *testing.T) {
+func TestStandbyAndDryRunWhileAnotherLeads(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
@@ -340,8 +339,8 @@ func TestStandbyAndDryRunBesideALeader(t *testing.T) {
 	require.Empty(t, b.trace.of("_step_v1"))
 }
 
-// TestReplicasNeverOverlap follows the statements of several replicas over one
-// database: between the plan and the release of one there is none of another.
+// The test traces several replicas on one database. No replica may run a statement between
+// another's plan and its lock release.
 func TestReplicasNeverOverlap(t *testing.T) {
 	t.Parallel()
 	for _, replicas := range []int{2, 3} {
@@ -356,7 +355,7 @@ func TestReplicasNeverOverlap(t *testing.T) {
 			b.age("q", time.Hour)
 			b.trace.forget()
 			stop := b.run(replicas, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1, Cleanup: true})
-			// The end may cut cycles off, so leaders are looked at before it.
+			// Stopping may interrupt cycles, so check the leaders first.
 			for began := time.Now(); len(b.trace.of("pg_advisory_unlock")) <= 40 || len(b.trace.leaders(t)) < 2; time.Sleep(10 * time.Millisecond) {
 				require.Less(t, time.Since(began), timeout, "too few cycles, or only one replica ever led")
 			}
@@ -371,8 +370,8 @@ func TestReplicasNeverOverlap(t *testing.T) {
 	}
 }
 
-// leaders fails the test when the statements of two leaders overlap, and returns
-// who led.
+// leaders returns the number of cycles per backend, and fails the test if the statements of two
+// leaders overlap.
 func (tr *trace) leaders(t *testing.T) map[uint32]int {
 	t.Helper()
 	tr.mu.Lock()
@@ -383,7 +382,7 @@ func (tr *trace) leaders(t *testing.T) map[uint32]int {
 		switch {
 		case strings.Contains(s.sql, "pg_try_advisory_lock"), strings.Contains(s.sql, "set_config('idle_session_timeout', $1"),
 			strings.HasPrefix(s.sql, "SET "), !strings.Contains(s.sql, "queen.") && !strings.Contains(s.sql, "pg_advisory_unlock"):
-			continue // of one that does not lead yet, or of the test
+			continue // a statement of a standby or of the test
 		case strings.Contains(s.sql, "log_retention_plan_v1"):
 			require.Zero(t, leader, "a cycle began before the end of another")
 			leader = s.backend
@@ -398,7 +397,7 @@ func (tr *trace) leaders(t *testing.T) map[uint32]int {
 	return led
 }
 
-// guard has the database note whether whoever deletes holds the leader's lock.
+// guard records, for each deletion, whether its session held the advisory lock.
 const guard = `
 	CREATE TABLE public.deletions (backend INT, held BOOLEAN);
 	CREATE FUNCTION public.note_deletion() RETURNS TRIGGER LANGUAGE plpgsql AS $$
@@ -412,9 +411,8 @@ const guard = `
 const terminateLeader = `SELECT count(pg_terminate_backend(pid)) FROM pg_locks WHERE locktype = 'advisory' AND objid = 737001 AND granted
 	AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
-// TestLeadersThatAreCutOff terminates whoever leads, again and again, while three
-// replicas work.
-func TestLeadersThatAreCutOff(t *testing.T) {
+// The test repeatedly terminates the leader's session while three replicas are running.
+func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.exec(guard)
@@ -433,13 +431,12 @@ func TestLeadersThatAreCutOff(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM queen.log_segments`) == 0 }, timeout, 200*time.Millisecond)
 	stop()
-	require.Zero(t, b.count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "somebody deleted without the lock")
+	require.Zero(t, b.count(`SELECT count(*) FROM public.deletions WHERE NOT held`), "a session deleted without the lock")
 	require.EqualValues(t, partitions*segments, b.count(`SELECT count(*) FROM public.deletions`))
 	require.EqualValues(t, 10*partitions*segments, b.count(`SELECT sum(messages_deleted) FROM queen.retention_history`), "each once")
 }
 
-// TestFailoverWithinAnInterval cuts the connection of a leader in the middle of its
-// cycle; the standby makes the next one.
+// The test terminates the leader's connection in mid-cycle. The standby must run the next cycle.
 func TestFailoverWithinAnInterval(t *testing.T) {
 	t.Parallel()
 	const interval = time.Second
@@ -463,8 +460,8 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 	require.Error(t, err, "the old one can do nothing any more")
 }
 
-// TestSilentLeaderIsReplaced has a leader that says nothing more, as one that was
-// stopped or whose packets vanish.
+// The leader stops sending statements, like a process that is suspended or cut off from the
+// network.
 func TestSilentLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -479,7 +476,7 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, 20*time.Second, 50*time.Millisecond)
 }
 
-func TestEvictionAtItsInstantOnADatabase(t *testing.T) {
+func TestEvictionIsOnTimeOnADatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"maxWaitTimeSeconds": 1}`)

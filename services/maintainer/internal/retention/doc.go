@@ -1,117 +1,102 @@
-// Package retention deletes what the policies of the queues let go, as the leader
-// among any number of replicas.
+// Package retention deletes data according to each queue's retention options. Any number of
+// replicas can run it; an advisory lock elects one leader per cycle.
 //
-// # A cycle
+// # Cycle
 //
-// Every Interval, counted from start to start, a replica tries the session lock
-// 737001 on a connection of its own. Where another replica has it the cycle is
-// skipped. Otherwise the phases follow in this order, and the lock is given back
-// however that ends:
+// Every Interval, measured from start to start, a replica tries to take session lock 737001 on a
+// dedicated connection. If another replica holds it, the cycle is skipped. Otherwise the leader
+// reads a plan, runs these phases in order, and releases the lock:
 //
-//	connect -> try the lock -> plan -> retention -> txns -> eviction -> cleanup -> metrics -> walk -> release
-//	                  |           |       |                                                            ^
-//	                  |           |       +-- a phase fails: the others follow all the same            |
-//	                  |           +-- no plan, and anywhere the session lost or the process told to stop
-//	                  +-- another replica has it: skip
+//	retention  deletes segments by the age rule (retentionSeconds) and, once every group
+//	           has consumed them, by the consumed rule (completedRetentionSeconds)
+//	txns       deletes sidecar rows older than both the dedup and the ack window
+//	eviction   deletes segments that waited longer than maxWaitTimeSeconds
+//	cleanup    deletes empty partitions that were idle for CleanupAge, once a minute
+//	metrics    deletes metrics and history rows older than MetricsAge, in batches
+//	walk       rescans partitions to repair wrong watermarks, once a minute
 //
-//	retention  segments that rule 1 (age) or rule 2 (consumed by every group) lets go
-//	txns       sidecar rows of the hashes, behind the dedup and the ack window
-//	eviction   segments that waited longer than maxWaitTimeSeconds
-//	cleanup    empty partitions that were quiet for CleanupAge, once a minute
-//	metrics    rows of the metrics tables and of the history older than MetricsAge,
-//	           in portions of BatchSize until one is not full
-//	walk       a test of the lanes' watermarks, once a minute: for WalkTime against the
-//	           lanes' first rows, then against their offsets while some are wrong
+// If a phase fails, the later ones still run. The cycle ends early only if the plan cannot be read,
+// the session is lost or the process stops.
 //
-// There is no transaction around a cycle. Every statement commits alone, holds the
-// lock of one partition at most (cleanup apart), and runs on the connection that holds
-// the leader's lock. Whoever loses the connection has lost the lock, and can do
-// nothing more: so two leaders never overlap. The server ends the session of a
-// leader that is silent for ten seconds.
+// A cycle is not a transaction. Each statement commits on its own and, except in cleanup, locks at
+// most one partition. All statements run on the connection that holds the lock, so a leader that
+// loses the lock cannot continue and two leaders never overlap. The server ends the session of a
+// leader that is idle for ten seconds.
 //
-// The plan is one statement with one now() from which all cutoffs come. It names
-// the queues that have something due and reads no segment; the clocks of cleanup
-// and walk are rows of the database, since the lock moves.
+// The plan is one statement, so all cutoffs derive from one now(). It lists the queues that have
+// something due, without reading segments. The schedules of cleanup and walk are stored in the
+// database, because leadership moves between replicas.
 //
-// # Partitions, pages, steps
+// # Pages and steps
 //
-// The first three phases go through the partitions of the queues that the plan names, in
-// the order of the partitions' oldest rows, a page of 1000 at a time; a page says which
-// of its partitions are deletable without reading a segment. Each of those gets steps of
-// BatchSize rows, ascending by id, until one says that it is done. A step that takes
-// longer than StepTime is followed by smaller ones, because pushes of its partition wait
-// for it.
+// The first three phases read the partitions of each planned queue in pages of 1000, ordered by
+// their oldest row. A page shows which partitions have deletable rows without reading segments.
+// These are processed in id order, in steps of at most BatchSize rows. A step blocks pushes to its
+// partition, so one that exceeds StepTime is followed by smaller ones.
 //
-// Queues take turns of TurnTime while others wait. A phase that deletes yields after
-// PhaseTime, one that only looks after LookTime, and the next cycle goes on with the
-// queues behind. A cycle that yielded in the middle of deleting has overrun its time
-// and is followed by another one at once.
+// The work is shared fairly (invariant retention-fairness). A queue gets QueueSlice at a time while
+// others wait. A phase stops after PhaseTime, or after ScanTime if it has found nothing to delete,
+// and the next cycle continues with the following queue. If a phase stopped while it was deleting,
+// the next cycle starts immediately.
 //
-// While other sessions are at work on the database, the first two phases rest three
-// times as long as they work: a backlog has time, and a push has not. Measured on two
-// cores, pushes then keep 0.8 of their throughput or more, and a sweep still deletes
-// about 6000 segments a second.
+// Pushes are more sensitive to latency than a retention backlog. While other sessions are active,
+// the first two phases therefore sleep YieldFactor times as long as they work.
 //
-// What a step meets:
+// A failed step is handled as follows:
 //
-//	its lane is locked, or it takes too long   counted; the lane is put aside
-//	an error                                   the same, and the cycle has failed in the end
-//	ten errors in a row that may come from     the phase ends
-//	the database as a whole (full, no schema)
-//	the session is lost                        the cycle ends
+//	lock or statement timeout      counted; the partition goes on the retry list
+//	other error                    the same, and the cycle is reported as failed
+//	ten consecutive errors that    the phase ends (for example, the disk is full
+//	may affect the whole database  or the schema is missing)
+//	session lost                   the cycle ends
 //
-// A page that cannot be read counts as an error, and leaves its queue to the next
-// cycle.
+// If a page cannot be read, the error is counted and its queue waits for the next cycle.
 //
-// # Partitions put aside
+// # Retry list
 //
-// Each phase remembers up to AsidePartitions partitions that were locked or failed. They are
-// passed over for HeldMin, then twice as long, up to HeldMax; those of the eviction,
-// which has a promise to keep, for EvictPause up to EvictHeldMax. Then they are tried
-// again, behind all other partitions of their queue, so that however many there are no
-// other partition waits for them for long. A step waits a second for its partition; once one
-// has waited in vain, the others of that run wait HastyWait. What finds no room in
-// this memory is met again in every cycle.
+// Each phase remembers up to RetryListMax partitions that were locked or failed. It skips them for
+// HeldMin, doubling up to HeldMax. Eviction has a deadline to meet and uses EvictPause and
+// EvictHeldMax instead. They are retried after all other partitions of their queue, so they cannot
+// starve the others. A step waits one second for its partition's lock; after one lock timeout, the
+// rest of that phase waits only ShortLockWait. Partitions that do not fit on the list are tried in
+// every cycle.
 //
 // # Held partitions
 //
-// A partition that is due by rule 2 alone is held while the slowest group has not
-// consumed its first segment, or no group was ever there. There may be a million of
-// them for as long as an abandoned group exists, so they are not looked at in every
-// cycle. The leader cuts the order of a queue's partitions into ranges:
+// A partition that is due only by the consumed rule is held while its slowest group has not
+// consumed the first segment, or if it has never had a group. An abandoned group can hold a million
+// partitions indefinitely, so they are not checked in every cycle. Instead, the leader divides a
+// queue's partitions, in page order, into ranges:
 //
 //	            aged               held ranges               fresh
-//	|------------------------|------|-------|-----|------------------------| cutoff of rule 2
-//	                  cutoff of rule 1
+//	|------------------------|------|-------|-----|------------------------|
+//	                    age cutoff                           consumed cutoff
 //
-//	aged    looked at in every cycle, first: rule 1 holds nothing back
-//	fresh   looked at in every cycle, next; what is held becomes the topmost range
-//	ranges  each is looked at again after HeldMin, then twice as long, up to HeldMax,
-//	        the longest overdue one first; something deleted in it begins anew, one
-//	        without held lanes goes to its neighbour, small ones of the same
-//	        age become one
+//	aged    checked first in every cycle, because groups cannot hold them
+//	fresh   checked next in every cycle; the held ones form a new last range
+//	ranges  each is rechecked after HeldMin, doubling up to HeldMax, most overdue
+//	        first; a deletion resets its delay; empty and small ranges are merged
 //
-// Ranges leave no gap, so that a partition whose watermark was repaired lands in one. So
-// does a partition whose head was deleted, and waits there for that range's look. A
-// range is about 1000 partitions and 80 bytes: 0.08 bytes a partition, measured over 1,000,000
-// partitions (TestMemoryOfHeldPartitions, which fails above 0.13). All of it is in memory; a
-// new leader starts over.
+// The ranges have no gaps. A partition that moves in the order, because its watermark was repaired
+// or its first segments were deleted, falls into one of them and is found at that range's next
+// check. A range takes about 80 bytes for up to 1000 partitions. This state is only in memory, and
+// a new leader rebuilds it.
 //
 // # Evictions
 //
-// An eviction should not wait for a cycle, nor for a backlog. After its phase the
-// leader asks when the next one falls due. Before the next cycle it gets a turn at
-// that instant, which is lock, plan, eviction, release, at most once a second; within
-// a cycle the other phases yield to it once they have had LookTime. So one comes at
-// most about four seconds late, whatever else there is to do. A cycle that fails
-// leaves the turn in place. In the one cycle of run-once no phase yields to it.
+// An eviction should wait neither for the next cycle nor for a backlog. After the eviction phase,
+// the leader reads when the next eviction is due. If that is before the next cycle, it makes an
+// eviction-only run (lock, plan, eviction, release) at that time, at most once a second. Within a
+// cycle, other phases stop after ScanTime when an eviction is due. An eviction is therefore at most
+// about four seconds late. A failed cycle does not cancel the scheduled run. With run-once, phases
+// do not stop for evictions.
 //
-// # What is told
+// # Logs and metrics
 //
-// A line at info for a cycle that deleted something, at debug for an idle one; the
-// turns of the eviction are told with the next cycle. Errors of cycles, and of the
-// lock's release, have a line every ErrorQuiet at most, those of the metrics purge,
-// which fail no cycle, every PurgeQuiet. Metrics and spans are per phase. Where this
-// replica does not lead, or its cycle ended early, the gauges of what is due show
-// nothing; that of the time since the last success goes on.
+// A cycle is logged at info level if it deleted something, and at debug level otherwise.
+// Eviction-only runs are included in the next cycle's line. Errors of cycles and of the lock
+// release are logged at most once per ErrorLogInterval. Errors of the metrics purge do not fail the
+// cycle and are logged at most once per PurgeLogInterval. Metrics and spans are per phase. The
+// gauges of due work have no value on a replica that is not the leader, or whose cycle ended early;
+// the time since the last success is always exported.
 package retention

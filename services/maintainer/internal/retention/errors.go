@@ -2,5 +2,5 @@ package retention
 
 import "errors"
 
-// ErrNotLeader says that another replica holds the lock: the cycle was skipped.
+// ErrNotLeader reports that the cycle was skipped because another replica holds the lock.
 var ErrNotLeader = errors.New("another replica holds the retention lock (737001)")

@@ -7,29 +7,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEvictionsGetATurnAtTheirInstant(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestEvictionRunsWhenDueBetweenCycles(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
-		b.lanes(q, 1, 1, 3*time.Second)                        // due at 7 s
-		b.lanes(q, 1, 1, 10*time.Second-8*time.Second)         // due at 8 s
-		b.lanes(q, 1, 1, 10*time.Second-8300*time.Millisecond) // 8.3 s
-		b.lanes(q, 1, 1, -4*time.Second)                       // 14 s
+		b.addPartitions(q, 1, 1, 3*time.Second)                        // due at 7 s
+		b.addPartitions(q, 1, 1, 10*time.Second-8*time.Second)         // due at 8 s
+		b.addPartitions(q, 1, 1, 10*time.Second-8300*time.Millisecond) // 8.3 s
+		b.addPartitions(q, 1, 1, -4*time.Second)                       // 14 s
 		b.run(16 * time.Second)
-		var turns []time.Duration
+		var evictionRuns []time.Duration
 		for _, at := range since(b.began, b.db.named("EvictStep")) {
-			turns = append(turns, at-evictionSlack)
+			evictionRuns = append(evictionRuns, at-evictionSlack)
 		}
-		require.Equal(t, []time.Duration{7 * time.Second, 8 * time.Second, 9 * time.Second, 14 * time.Second}, turns, "at most one a second")
+		require.Equal(t, []time.Duration{7 * time.Second, 8 * time.Second, 9 * time.Second, 14 * time.Second}, evictionRuns, "at most one a second")
 		require.Zero(t, q.left())
 		require.Equal(t, []time.Duration{0, 5 * time.Second, 10 * time.Second, 15 * time.Second},
 			since(b.began, b.db.named("PurgeMetrics")), "the cadence stays")
 	})
 }
 
-func TestTurnOfTheEvictionIsThatPhaseAlone(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
-		b.lanes(b.queue(fakeQueue{maxWait: 2 * time.Second}), 1, 1, 0)
-		b.lanes(b.queue(fakeQueue{all: time.Hour}), 1, 1, time.Hour-time.Second)
+func TestEvictionRunSkipsOtherPhases(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+		b.addPartitions(b.queue(fakeQueue{maxWait: 2 * time.Second}), 1, 1, 0)
+		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, time.Hour-time.Second)
 		b.run(4 * time.Second)
 		var names []string
 		for _, c := range b.db.named() {
@@ -41,11 +41,11 @@ func TestTurnOfTheEvictionIsThatPhaseAlone(t *testing.T) {
 	})
 }
 
-func TestTurnsAreToldWithTheNextCycle(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestEvictionRunsAreLoggedWithTheNextCycle(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
 		for i := range 4 {
-			b.lanes(q, 1, 1, 9*time.Second-time.Duration(i)*time.Second)
+			b.addPartitions(q, 1, 1, 9*time.Second-time.Duration(i)*time.Second)
 		}
 		b.run(6 * time.Second)
 		lines := b.logged("msg=swept")
@@ -55,9 +55,9 @@ func TestTurnsAreToldWithTheNextCycle(t *testing.T) {
 	})
 }
 
-func TestReplicaWithoutTheLockMakesNoTurns(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
-		b.lanes(b.queue(fakeQueue{maxWait: 10 * time.Second}), 1, 1, 8*time.Second)
+func TestStandbyMakesNoEvictionRuns(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		b.addPartitions(b.queue(fakeQueue{maxWait: 10 * time.Second}), 1, 1, 8*time.Second)
 		go func() {
 			time.Sleep(time.Second)
 			b.db.mu.Lock()
@@ -73,10 +73,10 @@ func TestReplicaWithoutTheLockMakesNoTurns(t *testing.T) {
 	})
 }
 
-func TestTurnThatFailsIsMadeAgain(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestFailedEvictionRunIsRetried(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
-		b.lanes(q, 1, 1, 8*time.Second)
+		b.addPartitions(q, 1, 1, 8*time.Second)
 		b.db.hook = func(call string) error {
 			if call == "EvictPage" && time.Since(b.began) < 3*time.Second {
 				return errLost
@@ -90,11 +90,11 @@ func TestTurnThatFailsIsMadeAgain(t *testing.T) {
 	})
 }
 
-func TestFailedCycleKeepsTheEvictionsTurn(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestFailedCycleKeepsScheduledEviction(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
-		b.lanes(q, 1, 1, 2*time.Second) // due at 8 s
-		b.lanes(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
+		b.addPartitions(q, 1, 1, 2*time.Second) // due at 8 s
+		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
 		b.db.hook = func(call string) error {
 			if call == "RetentionPage" { // ends the session in every cycle
 				calls := b.db.named("TryLock")
@@ -109,10 +109,10 @@ func TestFailedCycleKeepsTheEvictionsTurn(t *testing.T) {
 	})
 }
 
-// TestEvictionBesideABacklog has a queue with a max wait of ten seconds beside one
-// with a backlog of many minutes, of both kinds, and one with a million partitions held.
-func TestEvictionBesideABacklog(t *testing.T) {
-	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *bench) {
+// A queue with a max wait of ten seconds competes with a backlog of many minutes in the retention,
+// txns, cleanup and rescan phases.
+func TestEvictionIsOnTimeDespiteBacklog(t *testing.T) {
+	bubble(t, Config{Cleanup: true, BatchSize: 10}, func(t *testing.T, b *fixture) {
 		for name, cost := range map[string]time.Duration{
 			"RetentionStep": 150 * time.Millisecond, "TxnsStep": 150 * time.Millisecond, "CleanupStep": 150 * time.Millisecond,
 			"WalkStep": 100 * time.Millisecond, "Plan": 50 * time.Millisecond, "RetentionPage": 20 * time.Millisecond,
@@ -120,7 +120,7 @@ func TestEvictionBesideABacklog(t *testing.T) {
 			b.db.cost[name] = cost
 		}
 		b.db.dead, b.db.wrong = 1<<30, 1<<30
-		for _, l := range b.lanes(b.queue(fakeQueue{all: time.Hour}), 20, 5000, 2*time.Hour) {
+		for _, l := range b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 20, 5000, 2*time.Hour) {
 			l.txns = l.segments
 		}
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
@@ -132,7 +132,7 @@ func TestEvictionBesideABacklog(t *testing.T) {
 			for i := range 900 {
 				time.Sleep(100 * time.Millisecond)
 				if i%7 == 0 && i < 700 {
-					pushed[b.lanes(q, 1, 1, 0)[0]] = time.Now()
+					pushed[b.addPartitions(q, 1, 1, 0)[0]] = time.Now()
 				}
 				b.db.mu.Lock()
 				for l, at := range pushed {
@@ -156,9 +156,9 @@ func TestEvictionBesideABacklog(t *testing.T) {
 }
 
 func TestEvictionThatFailsIsTriedAgainWithinFiveSeconds(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{maxWait: 10 * time.Second})
-		l := b.lanes(q, 1, 1, 11*time.Second)[0]
+		l := b.addPartitions(q, 1, 1, 11*time.Second)[0]
 		l.broken = errBroken
 		b.run(59 * time.Second)
 		steps := since(b.began, b.db.named("EvictStep"))

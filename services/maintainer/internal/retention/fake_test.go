@@ -32,17 +32,18 @@ var (
 	errBroken = &pgconn.PgError{Code: "XX001", Message: "invalid page in block"}
 )
 
-// fakePartition is a partition. Its segments and sidecar rows are their instants.
+// fakePartition represents its segments and sidecar rows by their creation times.
 type fakePartition struct {
 	id       uuid.UUID
 	segments []time.Time
 	txns     []time.Time
-	// consumed is how many of the segments every group has consumed; below 0 no
-	// group has ever been there. A half consumed one counts for the prefilter alone.
+	// consumed is the number of segments that every group has consumed, or negative if there has
+	// never been a group. half marks a partly consumed segment, which a page reports as due but a
+	// step cannot delete.
 	consumed int
 	half     bool
-	locked   bool  // its steps wait for the lock until they give up
-	broken   error // of its steps
+	locked   bool  // its steps time out waiting for the lock
+	broken   error // returned by its steps
 }
 
 type fakeQueue struct {
@@ -54,24 +55,24 @@ type fakeQueue struct {
 	txns                    time.Duration // 0: 15 minutes
 }
 
-// database plays the part of PostgreSQL by the time of the bubble.
+// database is an in-memory database that runs on the synctest clock.
 type database struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // protects the fields below
 	queues []*fakeQueue
-	holder *fakeSession // of the lock
+	holder *fakeSession // holds the advisory lock
 	opened int
-	down   error // of attempts to connect
+	down   error // returned by attempts to connect
 
-	cost    map[string]time.Duration // of each call, by name
-	hook    func(call string) error  // runs before each call
-	calls   []call
-	clocks  map[string]time.Time
-	places  map[string]uuid.UUID
-	dead    int64                    // partitions to clean up
-	wrong   int                      // watermarks to repair
-	metrics int64                    // rows to purge
-	width   int                      // partitions that a deep walk goes through
-	others  func(now time.Time) bool // whether other sessions are at work; nil: never
+	cost      map[string]time.Duration // duration of each call, by name
+	hook      func(call string) error  // runs before each call
+	calls     []call
+	clocks    map[string]time.Time
+	positions map[string]uuid.UUID
+	dead      int64                    // partitions to clean up
+	wrong     int                      // watermarks to repair
+	metrics   int64                    // rows to purge
+	width     int                      // partitions that a deep rescan covers
+	others    func(now time.Time) bool // reports whether other sessions are active; nil means never
 }
 
 type call struct {
@@ -82,10 +83,10 @@ type call struct {
 }
 
 func newDatabase() *database {
-	return &database{cost: map[string]time.Duration{}, clocks: map[string]time.Time{}, places: map[string]uuid.UUID{}}
+	return &database{cost: map[string]time.Duration{}, clocks: map[string]time.Time{}, positions: map[string]uuid.UUID{}}
 }
 
-// named are the calls of a name, all for "".
+// named returns the calls with the given names, or all calls if there are no names.
 func (d *database) named(names ...string) (out []call) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +98,7 @@ func (d *database) named(names ...string) (out []call) {
 	return out
 }
 
-// since are the instants of calls, counted from began.
+// since returns the times of calls, relative to began.
 func since(began time.Time, calls []call) (out []time.Duration) {
 	for _, c := range calls {
 		out = append(out, c.at.Sub(began))
@@ -125,10 +126,10 @@ func (d *database) locked() bool {
 type fakeSession struct {
 	db     *database
 	closed bool
-	waits  time.Duration // for the lock of a partition
+	waits  time.Duration // lock timeout
 }
 
-// enter notes a call and lets its time pass.
+// enter records a call, runs the hook and waits for the call's configured duration.
 func (s *fakeSession) enter(ctx context.Context, name string, partition uuid.UUID) error {
 	d := s.db
 	d.mu.Lock()
@@ -263,7 +264,7 @@ func liveCutoff(q store.QueuePlan) (at time.Time) {
 	return at
 }
 
-// page reads the partitions of a span by the instant of at.
+// page returns the partitions in a key range, ordered by the time that at returns.
 func (s *fakeSession) page(q store.QueuePlan, after, until store.LaneKey, limit int, cutoff time.Time,
 	at func(*fakePartition) time.Time, due func(*fakePartition) bool,
 ) (p store.Page) {
@@ -347,7 +348,7 @@ func (s *fakeSession) lockPartition(ctx context.Context, name string, pid uuid.U
 	return partition, broken
 }
 
-// partition finds a partition; one without segments when there is none.
+// partition returns the partition with this id, or an empty one.
 func (d *database) partition(pid uuid.UUID) *fakePartition {
 	for _, q := range d.queues {
 		for _, l := range q.partitions {
@@ -359,7 +360,7 @@ func (d *database) partition(pid uuid.UUID) *fakePartition {
 	return &fakePartition{}
 }
 
-// cut takes rows off the head, at most rows, while they may go.
+// cut counts the leading rows that may be deleted, up to rows.
 func cut(from []time.Time, rows int, may func(i int, at time.Time) bool) (n int) {
 	for n < len(from) && n < rows && may(n, from[n]) {
 		n++
@@ -524,7 +525,7 @@ func (s *fakeSession) Position(ctx context.Context, name string) (uuid.UUID, err
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	return s.db.places[name], nil
+	return s.db.positions[name], nil
 }
 
 func (s *fakeSession) SetPosition(ctx context.Context, name string, id uuid.UUID) error {
@@ -533,11 +534,11 @@ func (s *fakeSession) SetPosition(ctx context.Context, name string, id uuid.UUID
 	}
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
-	s.db.places[name] = id
+	s.db.positions[name] = id
 	return nil
 }
 
-// numbered is an id that sorts by n.
+// numbered returns an id that sorts by n.
 func numbered(n int) (id uuid.UUID) {
 	binary.BigEndian.PutUint64(id[8:], uint64(n))
 	return id
@@ -545,8 +546,8 @@ func numbered(n int) (id uuid.UUID) {
 
 func partitionNumber(id uuid.UUID) int { return int(binary.BigEndian.Uint64(id[8:])) }
 
-// bench is one replica over a database of its own, in a bubble of time.
-type bench struct {
+// fixture is one replica on a fake database, inside a synctest bubble.
+type fixture struct {
 	*Retention
 	t     *testing.T
 	db    *database
@@ -555,14 +556,14 @@ type bench struct {
 	next  int // number of the next partition or queue
 }
 
-// bubble runs a test in a bubble of time.
-func bubble(t *testing.T, cfg Config, test func(t *testing.T, b *bench)) {
+// bubble runs a test on the synctest clock.
+func bubble(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		db := newDatabase()
 		log, lines := logtest.NewRecorder()
-		test(t, &bench{Retention: newReplica(t, cfg, db, log), t: t, db: db, lines: lines, began: time.Now()})
+		test(t, &fixture{Retention: newReplica(t, cfg, db, log), t: t, db: db, lines: lines, began: time.Now()})
 	})
 }
 
@@ -573,8 +574,8 @@ func newReplica(t *testing.T, cfg Config, db *database, log *slog.Logger) *Reten
 	return r
 }
 
-// run lets Run work for a while and ends it.
-func (b *bench) run(d time.Duration) {
+// run calls Run for the duration d.
+func (b *fixture) run(d time.Duration) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), d)
 	defer cancel()
@@ -582,7 +583,7 @@ func (b *bench) run(d time.Duration) {
 	require.False(b.t, b.db.locked(), "the lock was kept")
 }
 
-func (b *bench) queue(q fakeQueue) *fakeQueue {
+func (b *fixture) queue(q fakeQueue) *fakeQueue {
 	b.next++
 	q.id = numbered(b.next)
 	if q.name == "" {
@@ -594,9 +595,9 @@ func (b *bench) queue(q fakeQueue) *fakeQueue {
 	return &q
 }
 
-// partitions adds n partitions of so many segments each, the oldest of that age and the
-// others a microsecond younger each. Nobody has consumed anything of them.
-func (b *bench) lanes(q *fakeQueue, n, segments int, age time.Duration) (out []*fakePartition) {
+// addPartitions adds n unconsumed partitions with the given number of segments each. The first
+// segment has the given age, and each further one is a microsecond younger.
+func (b *fixture) addPartitions(q *fakeQueue, n, segments int, age time.Duration) (out []*fakePartition) {
 	b.db.mu.Lock()
 	defer b.db.mu.Unlock()
 	for range n {
@@ -611,7 +612,7 @@ func (b *bench) lanes(q *fakeQueue, n, segments int, age time.Duration) (out []*
 	return out
 }
 
-// ago are n instants of that age.
+// ago returns n timestamps of the given age.
 func ago(n int, age time.Duration) (out []time.Time) {
 	for range n {
 		out = append(out, time.Now().Add(-age))

@@ -10,28 +10,27 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// DryRun reports what a cycle would delete if it had all the time it needs and its
-// clocks were due. It takes no lock and deletes nothing, so it may run beside a
-// leader. Partitions that the phases before would empty are not among those to be
-// removed.
+// DryRun reports what a cycle would delete if it had unlimited time and the cleanup were due. It
+// takes no lock and deletes nothing, so it can run while a leader is working. The cleanup count
+// excludes partitions that the earlier phases would empty.
 func (r *Retention) DryRun(ctx context.Context) (Report, error) {
 	l := r.newLeader()
 	defer l.close(ctx)
 	report := Report{Began: time.Now()}
-	f := &forecast{leader: l, parts: tally{}}
+	f := &forecast{leader: l, byQueue: queueTotals{}}
 	err := f.run(ctx, &report)
 	report.Elapsed = time.Since(report.Began)
-	report.Queues = f.parts.sorted()
+	report.Queues = f.byQueue.sorted()
 	return report, err
 }
 
-// phaseFunc is the look at one phase.
+// phaseFunc forecasts one phase.
 type phaseFunc func(ctx context.Context, out *Phase) error
 
-// forecast looks at the partitions as the phases would.
+// forecast reads the same partitions as the phases, without deleting.
 type forecast struct {
 	*leader
-	parts tally
+	byQueue queueTotals
 }
 
 func (f *forecast) run(ctx context.Context, report *Report) error {
@@ -40,21 +39,21 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 	}
 	plan, err := f.session.Plan(ctx)
 	if err != nil {
-		return fmt.Errorf("make the plan: %w", err)
+		return fmt.Errorf("read the plan: %w", err)
 	}
 	for _, p := range []struct {
 		name string
-		look phaseFunc
+		run  phaseFunc
 	}{
-		{PhaseRetention, f.lanes(plan, &f.retention, f.retained)},
-		{PhaseTxns, f.lanes(plan, &f.txns, f.purged)},
-		{PhaseEviction, f.lanes(plan, &f.eviction, f.evicted)},
-		{PhaseCleanup, f.partitions(plan.Now.Add(-f.cfg.CleanupAge))},
+		{PhaseRetention, f.sweep(plan, &f.retention, f.retained)},
+		{PhaseTxns, f.sweep(plan, &f.txns, f.purged)},
+		{PhaseEviction, f.sweep(plan, &f.eviction, f.evicted)},
+		{PhaseCleanup, f.emptyPartitions(plan.Now.Add(-f.cfg.CleanupAge))},
 		{PhaseMetrics, f.metricRows(plan.Now.Add(-f.cfg.MetricsAge))},
 	} {
 		out := Phase{Name: p.name}
 		began := time.Now()
-		if err := p.look(ctx, &out); err != nil {
+		if err := p.run(ctx, &out); err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 		out.Elapsed = time.Since(began)
@@ -63,11 +62,11 @@ func (f *forecast) run(ctx context.Context, report *Report) error {
 	return nil
 }
 
-// partitionForecast says what steps would do to one partition.
+// partitionForecast returns what the steps would delete from one partition.
 type partitionForecast func(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error)
 
-// partitions looks at a phase that goes through partitions.
-func (f *forecast) lanes(plan store.Plan, partitions *partitionPhase, of partitionForecast) phaseFunc {
+// sweep forecasts a phase that iterates over partitions.
+func (f *forecast) sweep(plan store.Plan, partitions *partitionPhase, of partitionForecast) phaseFunc {
 	return func(ctx context.Context, out *Phase) error {
 		for _, q := range plan.Queues {
 			if !partitions.due(q) {
@@ -82,8 +81,8 @@ func (f *forecast) lanes(plan store.Plan, partitions *partitionPhase, of partiti
 	}
 }
 
-// partitions looks at what the cleanup would remove.
-func (f *forecast) partitions(cutoff time.Time) phaseFunc {
+// emptyPartitions forecasts the cleanup phase.
+func (f *forecast) emptyPartitions(cutoff time.Time) phaseFunc {
 	return func(ctx context.Context, out *Phase) error {
 		after := store.LaneKey{}
 		for more := f.cfg.Cleanup; more; {
@@ -99,7 +98,7 @@ func (f *forecast) partitions(cutoff time.Time) phaseFunc {
 	}
 }
 
-// metricRows looks at what the purge of the metrics would remove.
+// metricRows forecasts the metrics purge.
 func (f *forecast) metricRows(cutoff time.Time) phaseFunc {
 	return func(ctx context.Context, out *Phase) (err error) {
 		out.Rows, err = f.session.ForecastMetrics(ctx, cutoff)
@@ -107,12 +106,13 @@ func (f *forecast) metricRows(cutoff time.Time) phaseFunc {
 	}
 }
 
-// queue goes through the partitions of one queue and adds up what would go.
+// queue adds up the forecasts for the partitions of one queue.
 func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q store.QueuePlan, of partitionForecast, out *Phase) error {
-	// Straight on, whatever the phase does: a look that takes long meets no range again.
-	way, part := &straight{}, f.parts.of(q)
+	// Always use a full scan. With a heldScan, a slow dry run would count a range again when its
+	// recheck became due.
+	scan, part := &fullScan{}, f.byQueue.of(q)
 	for {
-		s, ok := way.next()
+		s, ok := scan.next()
 		if !ok {
 			return nil
 		}
@@ -126,19 +126,19 @@ func (f *forecast) queue(ctx context.Context, partitions *partitionPhase, q stor
 				return err
 			}
 			out.Partitions++
-			partitions.book(out, part, step)
+			partitions.record(out, part, step)
 		}
 		held := page.Examined - len(page.Due)
 		if partitions == &f.retention {
 			out.Held += int64(held)
 			part.Held += int64(held)
 		}
-		way.seen(page, held)
+		scan.seen(page, held)
 	}
 }
 
 func (f *forecast) retained(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
-	return f.ask(ctx, partition, q.All, q.Completed)
+	return f.segments(ctx, partition, q.All, q.Completed)
 }
 
 func (f *forecast) purged(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
@@ -146,14 +146,14 @@ func (f *forecast) purged(ctx context.Context, q store.QueuePlan, partition uuid
 	return store.Step{Deleted: rows}, err
 }
 
-// evicted is what is left for the eviction of what the rules before it take: both
-// take from the head of the partition.
+// evicted forecasts the eviction of one partition. It subtracts what retention would delete first,
+// because both delete from the start of the partition.
 func (f *forecast) evicted(ctx context.Context, q store.QueuePlan, partition uuid.UUID) (store.Step, error) {
-	all, err := f.ask(ctx, partition, q.MaxWait, nil)
+	all, err := f.segments(ctx, partition, q.MaxWait, nil)
 	if err != nil || q.All == nil && q.Completed == nil {
 		return all, err
 	}
-	before, err := f.ask(ctx, partition, q.All, q.Completed)
+	before, err := f.segments(ctx, partition, q.All, q.Completed)
 	return store.Step{
 		Deleted:  max(0, all.Deleted-before.Deleted),
 		Messages: max(0, all.Messages-before.Messages),
@@ -161,7 +161,7 @@ func (f *forecast) evicted(ctx context.Context, q store.QueuePlan, partition uui
 	}, err
 }
 
-func (f *forecast) ask(ctx context.Context, partition uuid.UUID, all, completed *time.Time) (store.Step, error) {
+func (f *forecast) segments(ctx context.Context, partition uuid.UUID, all, completed *time.Time) (store.Step, error) {
 	c, err := f.session.Forecast(ctx, partition, all, completed)
 	return store.Step{Deleted: c.Segments, Messages: c.Messages, Bytes: c.Bytes}, err
 }

@@ -7,24 +7,24 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// heldRange is a part of the order of a queue's partitions in which some were due and
-// held when it was last looked at. It begins where the range before it ends.
+// heldRange is a range of a queue's partitions in which some were due but held at the last check.
+// It begins where the previous range ends.
 type heldRange struct {
 	to         store.LaneKey
-	partitions int // held ones; at most about pagePartitions
+	partitions int // number of held partitions; at most about pagePartitions
 	delay      time.Duration
-	next       time.Time // to look at it again
+	next       time.Time // time of the next check
 }
 
-// heldPartitions are the held ranges of one queue. There is no gap between them: a
-// partition whose watermark was repaired lands in one of them, or above them all, and
-// is found either way.
+// heldPartitions holds the ranges of one queue. They have no gaps, so a partition whose watermark
+// was repaired falls either into a range or after all of them, and is found in both cases.
 type heldPartitions struct {
 	floor  store.LaneKey // where the first range begins
 	ranges []heldRange
 }
 
-// rebase moves the floor. What lies below it is looked at in every cycle anyway.
+// rebase moves the floor and drops the ranges below it, since those partitions are checked in every
+// cycle.
 func (h *heldPartitions) rebase(floor store.LaneKey) {
 	h.floor = floor
 	below := slices.IndexFunc(h.ranges, func(r heldRange) bool { return before(floor, r.to) })
@@ -34,7 +34,7 @@ func (h *heldPartitions) rebase(floor store.LaneKey) {
 	h.ranges = slices.Delete(h.ranges, 0, below)
 }
 
-// top is where the fresh partitions begin.
+// top returns the key at which the fresh partitions begin.
 func (h *heldPartitions) top() store.LaneKey { return h.from(len(h.ranges)) }
 
 func (h *heldPartitions) from(i int) store.LaneKey {
@@ -44,8 +44,8 @@ func (h *heldPartitions) from(i int) store.LaneKey {
 	return h.ranges[i-1].to
 }
 
-// due is the range whose time came first, below 0 when none has come. Where there is
-// no time for all, none is left out for ever.
+// due returns the index of the most overdue range, or -1 if none is due. This order keeps any range
+// from starving when there is no time for all of them.
 func (h *heldPartitions) due(now time.Time) int {
 	first := -1
 	for i := range h.ranges {
@@ -56,7 +56,7 @@ func (h *heldPartitions) due(now time.Time) int {
 	return first
 }
 
-// add takes in a range above all others.
+// add appends a range after all others.
 func (h *heldPartitions) add(to store.LaneKey, partitions int, now time.Time) {
 	if partitions == 0 {
 		return
@@ -64,7 +64,8 @@ func (h *heldPartitions) add(to store.LaneKey, partitions int, now time.Time) {
 	h.ranges = append(h.ranges, heldRange{to: to, partitions: partitions, delay: HeldMin, next: now.Add(HeldMin)})
 }
 
-// settle says what was found in a range. An empty one goes to its neighbour above.
+// settle records how many held partitions a check found in a range. An empty range is absorbed by
+// the next one.
 func (h *heldPartitions) settle(i, partitions int, now time.Time) {
 	if partitions == 0 {
 		h.ranges = slices.Delete(h.ranges, i, i+1)
@@ -77,8 +78,7 @@ func (h *heldPartitions) settle(i, partitions int, now time.Time) {
 	h.merge(i)
 }
 
-// merge joins a range with the one below it, where both are small and wait
-// equally long.
+// merge joins a range with the previous one if both are small and have the same delay.
 func (h *heldPartitions) merge(i int) {
 	if i == 0 {
 		return
@@ -95,8 +95,8 @@ func (h *heldPartitions) merge(i int) {
 	h.ranges = slices.Delete(h.ranges, i, i+1)
 }
 
-// partitions is how many partitions are held.
-func (h *heldPartitions) lanes() (n int64) {
+// count returns the number of held partitions.
+func (h *heldPartitions) count() (n int64) {
 	for i := range h.ranges {
 		n += int64(h.ranges[i].partitions)
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestRule18HeldPartitionsAreLookedAtLessAndLess(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestHeldPartitionChecksBackOff(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
-		l.consumed, l.half = 0, true // each look makes a step, which deletes nothing
+		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
+		l.consumed, l.half = 0, true // each check runs a step that deletes nothing
 		b.run(40 * time.Minute)
 		var waits []time.Duration
 		steps := since(b.began, b.db.named("RetentionStep"))
@@ -32,10 +32,10 @@ func TestRule18HeldPartitionsAreLookedAtLessAndLess(t *testing.T) {
 	})
 }
 
-func TestPartitionNobodyHasReadIsHeldWithoutAStep(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestUnreadPartitionIsHeldWithoutAStep(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		b.lanes(q, 1500, 1, 2*time.Hour)
+		b.addPartitions(q, 1500, 1, 2*time.Hour)
 		b.run(time.Minute)
 		require.Empty(t, b.db.named("RetentionStep"))
 		require.Equal(t, 1500, q.left())
@@ -43,54 +43,54 @@ func TestPartitionNobodyHasReadIsHeldWithoutAStep(t *testing.T) {
 	})
 }
 
-func TestDeletionMakesARangeLookedAtSoonAgain(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestDeletionResetsRangeDelay(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		partitions := b.lanes(q, 2, 5, 2*time.Hour)
+		partitions := b.addPartitions(q, 2, 5, 2*time.Hour)
 		for _, l := range partitions {
 			l.consumed, l.half = 0, true
 		}
 		go func() {
-			time.Sleep(11 * time.Minute) // after the look at 635 s; the next is at 1235 s
+			time.Sleep(11 * time.Minute) // between the checks at 635 s and 1235 s
 			b.db.mu.Lock()
 			partitions[0].consumed = 2
 			b.db.mu.Unlock()
 		}()
 		b.run(21 * time.Minute)
-		looks := map[uuid.UUID][]time.Duration{}
+		checks := map[uuid.UUID][]time.Duration{}
 		for _, c := range b.db.named("RetentionStep") {
 			if at := c.at.Sub(b.began); at > 1200*time.Second {
-				looks[c.partition] = append(looks[c.partition], at)
+				checks[c.partition] = append(checks[c.partition], at)
 			}
 		}
-		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1250 * time.Second}, looks[partitions[1].id], "its neighbour")
-		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1245 * time.Second, 1250 * time.Second}, looks[partitions[0].id], "fresh at 1240, one range with its neighbour from 1245 on")
+		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1250 * time.Second}, checks[partitions[1].id], "its neighbour")
+		require.Equal(t, []time.Duration{1235 * time.Second, 1240 * time.Second, 1245 * time.Second, 1250 * time.Second}, checks[partitions[0].id], "fresh at 1240, one range with its neighbour from 1245 on")
 		require.Len(t, partitions[0].segments, 3)
 	})
 }
 
 func TestFreshPartitionsDoNotWaitForHeldOnes(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		b.lanes(q, 2500, 1, 2*time.Hour) // held
+		b.addPartitions(q, 2500, 1, 2*time.Hour) // held
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond
 		go func() {
 			time.Sleep(20 * time.Minute)
-			fresh := b.lanes(q, 1, 3, time.Hour-2*time.Second)[0] // due in two seconds
+			fresh := b.addPartitions(q, 1, 3, time.Hour-2*time.Second)[0] // due in two seconds
 			b.db.mu.Lock()
 			fresh.consumed = 3
 			b.db.mu.Unlock()
 		}()
 		b.run(20*time.Minute + 6*time.Second)
 		require.Equal(t, 2500, q.left())
-		require.Less(t, len(b.db.named("RetentionPage")), 250+3*8+10, "one a cycle for the fresh ones, and eight looks at each range")
+		require.Less(t, len(b.db.named("RetentionPage")), 250+3*8+10, "one a cycle for the fresh ones, and eight checks of each range")
 	})
 }
 
-func TestRuleOneDoesNotWaitForHeldRanges(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestAgeRuleDoesNotWaitForHeldRanges(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour, all: 3 * time.Hour})
-		b.lanes(q, 1, 1, 2*time.Hour) // held for another hour
+		b.addPartitions(q, 1, 1, 2*time.Hour) // held for another hour
 		gone := time.Duration(0)
 		go func() {
 			for gone == 0 {
@@ -109,9 +109,9 @@ func TestRuleOneDoesNotWaitForHeldRanges(t *testing.T) {
 }
 
 func TestReleasedPartitionsAreFoundWithinTenMinutes(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		partitions := b.lanes(q, 2200, 2, 2*time.Hour)
+		partitions := b.addPartitions(q, 2200, 2, 2*time.Hour)
 		go func() {
 			time.Sleep(33 * time.Minute) // the abandoned group is deleted
 			b.db.mu.Lock()
@@ -125,17 +125,17 @@ func TestReleasedPartitionsAreFoundWithinTenMinutes(t *testing.T) {
 	})
 }
 
-func TestLookingYieldsAndGoesOn(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestScanStopsAtItsLimitAndResumes(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		b.lanes(q, 9000, 1, 2*time.Hour)
+		b.addPartitions(q, 9000, 1, 2*time.Hour)
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond
 		l := b.newLeader()
 		report, err := l.cycle(t.Context())
 		require.NoError(t, err)
 		p := report.Phase(PhaseRetention)
 		require.True(t, p.Unfinished)
-		require.Equal(t, LookTime, p.Elapsed)
+		require.Equal(t, ScanTime, p.Elapsed)
 		require.EqualValues(t, 5000, p.Held)
 		time.Sleep(time.Second)
 		report, err = l.cycle(t.Context())
@@ -147,9 +147,9 @@ func TestLookingYieldsAndGoesOn(t *testing.T) {
 }
 
 func TestRangesOfQueuesWithNothingDueAreForgotten(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		b.lanes(q, 10, 1, 2*time.Hour)
+		b.addPartitions(q, 10, 1, 2*time.Hour)
 		l := b.newLeader()
 		_, err := l.cycle(t.Context())
 		require.NoError(t, err)
@@ -165,10 +165,10 @@ func TestRangesOfQueuesWithNothingDueAreForgotten(t *testing.T) {
 	})
 }
 
-func TestCompletedWindowBeyondTheOtherHoldsNothing(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestConsumedRuleLongerThanAgeRuleHoldsNothing(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: 3 * time.Hour, all: time.Hour})
-		b.lanes(q, 10, 1, 2*time.Hour)
+		b.addPartitions(q, 10, 1, 2*time.Hour)
 		l := b.newLeader()
 		_, err := l.cycle(t.Context())
 		require.NoError(t, err)
@@ -177,28 +177,28 @@ func TestCompletedWindowBeyondTheOtherHoldsNothing(t *testing.T) {
 	})
 }
 
-// key is a place in the order, n seconds after the beginning.
+// key returns the page key for n seconds after the epoch.
 func key(n int) store.LaneKey {
 	return store.LaneKey{At: time.Unix(int64(n), 0), ID: numbered(n)}
 }
 
-// TestEveryDuePartitionIsLookedAtInTime has partitions come and go at random, and checks that
-// none that is due is left alone for much longer than HeldMax.
-func TestEveryDuePartitionIsLookedAtInTime(t *testing.T) {
+// Partitions appear and disappear at random. No due partition may go unchecked for much longer than
+// HeldMax.
+func TestEveryDuePartitionIsCheckedInTime(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		// The bubble has a clock of its own, but a test cannot fail from within.
+		// A rapid test cannot fail from inside a synctest bubble, so the problem is returned.
 		var problem string
 		cycles := drawCycles(rt)
-		synctest.Test(t, func(*testing.T) { problem = walkHeld(cycles) })
+		synctest.Test(t, func(*testing.T) { problem = simulateHeld(cycles) })
 		if problem != "" {
 			rt.Fatal(problem)
 		}
 	})
 }
 
-// heldCycle is what happens before one look: so many more partitions may be due, a partition
-// comes or goes, and time passes.
+// heldCycle describes one simulated cycle: how far the cutoff advances, which partition appears or
+// disappears, and how much time passes.
 type heldCycle struct {
 	more, partition int
 	arrives         bool
@@ -209,29 +209,29 @@ func drawCycles(t *rapid.T) []heldCycle {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) heldCycle {
 		return heldCycle{
 			more:      rapid.IntRange(0, 300).Draw(t, "more"),
-			partition: rapid.IntRange(0, 1<<20).Draw(t, "lane"),
+			partition: rapid.IntRange(0, 1<<20).Draw(t, "partition"),
 			arrives:   rapid.IntRange(0, 3).Draw(t, "arrives") > 0,
 			pause:     time.Duration(rapid.IntRange(1, 60).Draw(t, "seconds")) * time.Second,
 		}
 	}), 1, 200).Draw(t, "cycles")
 }
 
-func walkHeld(cycles []heldCycle) (problem string) {
+func simulateHeld(cycles []heldCycle) (problem string) {
 	held := &heldPartitions{}
-	seen := map[int]time.Time{} // the due partitions, and when they were looked at
+	seen := map[int]time.Time{} // last check of each due partition
 	cutoff := 1
 	for _, c := range cycles {
 		cutoff += c.more
-		// Anywhere: a repaired watermark may be of any age.
+		// Use any position, because a repaired watermark can have any age.
 		if partition := c.partition % cutoff; !c.arrives {
 			delete(seen, partition)
 		} else if _, ok := seen[partition]; !ok {
 			seen[partition] = time.Now()
 		}
-		lookAtHeld(held, seen, cutoff)
+		checkHeld(held, seen, cutoff)
 		for partition, at := range seen {
 			if time.Since(at) > HeldMax+time.Minute {
-				return fmt.Sprintf("lane %d was left alone for %s", partition, time.Since(at))
+				return fmt.Sprintf("partition %d was not checked for %s", partition, time.Since(at))
 			}
 		}
 		for i := range held.ranges {
@@ -244,12 +244,12 @@ func walkHeld(cycles []heldCycle) (problem string) {
 	return ""
 }
 
-// lookAtHeld plays one cycle over partitions that are all held.
-func lookAtHeld(held *heldPartitions, seen map[int]time.Time, cutoff int) {
+// checkHeld simulates one cycle over partitions that are all held.
+func checkHeld(held *heldPartitions, seen map[int]time.Time, cutoff int) {
 	now := time.Unix(int64(cutoff), 0)
-	way := newHeldCourse(held, store.QueuePlan{Completed: &now})
+	scan := newHeldScan(held, store.QueuePlan{Completed: &now})
 	for {
-		s, ok := way.next()
+		s, ok := scan.next()
 		if !ok {
 			return
 		}
@@ -261,15 +261,15 @@ func lookAtHeld(held *heldPartitions, seen map[int]time.Time, cutoff int) {
 			page.Examined, page.Last = page.Examined+1, key(n)
 			seen[n] = time.Now()
 		}
-		way.seen(page, page.Examined)
+		scan.seen(page, page.Examined)
 	}
 }
 
-// TestNoRangeIsLeftOut has time for fewer looks than fall due.
-func TestNoRangeIsLeftOut(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+// Each cycle has time for fewer checks than are due.
+func TestNoRangeStarves(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		b.lanes(q, 12000, 1, 2*time.Hour)
+		b.addPartitions(q, 12000, 1, 2*time.Hour)
 		b.db.cost["RetentionPage"] = 100 * time.Millisecond // five ranges a cycle
 		b.run(19 * time.Second)
 		require.Contains(t, b.logged("msg=swept")[2], "backed_off=12000", "all are found before any is looked at again")
@@ -279,34 +279,34 @@ func TestNoRangeIsLeftOut(t *testing.T) {
 	})
 }
 
-// hold makes the ranges of so many held partitions.
+// hold builds the ranges for a number of held partitions.
 func hold(partitions int) *heldPartitions {
 	h := &heldPartitions{}
 	cutoff := time.Unix(int64(partitions), 0)
-	way := newHeldCourse(h, store.QueuePlan{Completed: &cutoff})
+	scan := newHeldScan(h, store.QueuePlan{Completed: &cutoff})
 	for at := 0; ; {
-		if _, ok := way.next(); !ok {
+		if _, ok := scan.next(); !ok {
 			return h
 		}
 		n := min(pagePartitions, partitions-at)
 		at += n
-		way.seen(store.Page{Examined: n, Last: key(at)}, n)
+		scan.seen(store.Page{Examined: n, Last: key(at)}, n)
 	}
 }
 
-// TestMemoryOfHeldPartitions holds a leader to about 0.1 bytes for each held partition.
+// A leader must use only about 0.1 bytes per held partition.
 func TestMemoryOfHeldPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions = 1_000_000
 	h := hold(partitions)
 	perPartition := float64(cap(h.ranges)) * float64(unsafe.Sizeof(heldRange{})) / partitions
-	t.Logf("%d ranges, %.3f bytes a lane", len(h.ranges), perPartition)
-	require.EqualValues(t, partitions, h.lanes())
+	t.Logf("%d ranges, %.3f bytes per partition", len(h.ranges), perPartition)
+	require.EqualValues(t, partitions, h.count())
 	require.Less(t, perPartition, 0.13)
 }
 
-// TestRangesOfATrickleStayFew adds a few held partitions in every cycle for a day.
-func TestRangesOfATrickleStayFew(t *testing.T) {
+// The test adds a few held partitions in every cycle for a day.
+func TestSmallRangesAreMerged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := &heldPartitions{}
@@ -320,8 +320,8 @@ func TestRangesOfATrickleStayFew(t *testing.T) {
 			h.add(store.LaneKey{At: now, ID: uuid.Nil}, 3, now)
 			time.Sleep(IntervalDefault)
 		}
-		require.EqualValues(t, total, h.lanes())
-		t.Logf("%d ranges of %d lanes", len(h.ranges), total)
+		require.EqualValues(t, total, h.count())
+		t.Logf("%d ranges of %d partitions", len(h.ranges), total)
 		require.Less(t, len(h.ranges), 2*total/pagePartitions+40)
 	})
 }

@@ -10,22 +10,22 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// journal writes the log lines of the cycles.
-type journal struct {
+// cycleLog writes the log lines of the cycles.
+type cycleLog struct {
 	log    *slog.Logger
 	errors logging.Quiet
-	// evicted is what the eviction's own turns did since the last cycle. It is
-	// told with the next one: turns may come every second.
+	// evicted sums the eviction-only runs since the last cycle. They can happen every second, so
+	// they are logged with the next cycle.
 	evicted Phase
-	turned  map[uuid.UUID]struct{} // the queues that they worked on
+	queues  map[uuid.UUID]struct{} // queues processed since the last line
 }
 
-func newJournal(log *slog.Logger) *journal {
-	return &journal{log: log, turned: map[uuid.UUID]struct{}{}, errors: logging.Quiet{Every: ErrorQuiet}}
+func newCycleLog(log *slog.Logger) *cycleLog {
+	return &cycleLog{log: log, queues: map[uuid.UUID]struct{}{}, errors: logging.Quiet{Every: ErrorLogInterval}}
 }
 
-// cycle tells of one cycle: at info when something was deleted, at debug else.
-func (j *journal) cycle(ctx context.Context, r Report, err error) {
+// cycle logs one cycle, at info level if it deleted something and at debug level otherwise.
+func (j *cycleLog) cycle(ctx context.Context, r Report, err error) {
 	if errors.Is(err, ErrNotLeader) {
 		j.log.DebugContext(ctx, "cycle skipped, another replica leads")
 		return
@@ -37,11 +37,11 @@ func (j *journal) cycle(ctx context.Context, r Report, err error) {
 	if r.Deleted() || evicted.deleted() {
 		level = slog.LevelInfo
 	} else if err != nil {
-		return // its line is there, or was left out
+		return // failed has already handled the error
 	}
 	j.note(r)
-	queues := len(j.turned)
-	j.evicted, j.turned = Phase{}, map[uuid.UUID]struct{}{}
+	queues := len(j.queues)
+	j.evicted, j.queues = Phase{}, map[uuid.UUID]struct{}{}
 	retention, txns := r.Phase(PhaseRetention), r.Phase(PhaseTxns)
 	var timedOut int64
 	for _, p := range r.Phases {
@@ -58,13 +58,14 @@ func (j *journal) cycle(ctx context.Context, r Report, err error) {
 		slog.Int64(logging.KeyBackedOff, retention.Held),
 		slog.Int64(logging.KeyTimedOut, timedOut),
 		slog.Int64(logging.KeyElapsedMs, r.Elapsed.Milliseconds()))
-	if n := r.Phase(PhaseWalk).Rows; n > 0 {
+	if n := r.Phase(PhaseRescan).Rows; n > 0 {
 		j.log.WarnContext(ctx, "watermarks of partitions were wrong and have been repaired", slog.Int64(logging.KeyCount, n))
 	}
 }
 
-// turn tells of nothing but errors, and keeps what was evicted for the next cycle.
-func (j *journal) turn(ctx context.Context, r Report, err error) {
+// evictionRun logs the error of an eviction-only run and keeps its counts for the next cycle's
+// line.
+func (j *cycleLog) evictionRun(ctx context.Context, r Report, err error) {
 	j.evicted.add(r.Phase(PhaseEviction))
 	j.note(r)
 	if !errors.Is(err, ErrNotLeader) {
@@ -73,13 +74,13 @@ func (j *journal) turn(ctx context.Context, r Report, err error) {
 }
 
 // note remembers which queues were worked on.
-func (j *journal) note(r Report) {
+func (j *cycleLog) note(r Report) {
 	for _, q := range r.Queues {
-		j.turned[q.ID] = struct{}{}
+		j.queues[q.ID] = struct{}{}
 	}
 }
 
-func (j *journal) failed(ctx context.Context, err error) {
+func (j *cycleLog) failed(ctx context.Context, err error) {
 	if err == nil || ctx.Err() != nil { // stopping is no failure
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// logged are the lines with that message.
-func (b *bench) logged(message string) (out []string) {
+// logged returns the log lines that contain message.
+func (b *fixture) logged(message string) (out []string) {
 	for _, line := range strings.Split(b.lines.String(), "\n") {
 		if strings.Contains(line, message) {
 			out = append(out, line)
@@ -20,7 +20,7 @@ func (b *bench) logged(message string) (out []string) {
 }
 
 func TestSweptLineNamesWhatWasDeleted(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.busy()
 		b.db.cost["Plan"] = 42 * time.Millisecond
 		b.run(6 * time.Second)
@@ -33,41 +33,41 @@ func TestSweptLineNamesWhatWasDeleted(t *testing.T) {
 }
 
 func TestSweptLineCountsTheQueuesThatWereReached(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.cost["RetentionStep"] = PhaseTime / 2
 		for range 7 {
-			b.lanes(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
+			b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
 		}
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.EqualValues(t, 7, report.Phase(PhaseRetention).Queues, "were due")
 		require.Len(t, report.Queues, 2)
-		newJournal(b.log).cycle(t.Context(), report, nil)
+		newCycleLog(b.log).cycle(t.Context(), report, nil)
 		require.Len(t, b.logged("msg=swept queues=2 segments_deleted=2"), 1)
 	})
 }
 
-func TestIdleCycleSpeaksAtDebug(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+func TestIdleCycleLogsAtDebug(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		b.run(31 * time.Second)
 		require.Len(t, b.logged("level=DEBUG msg=swept"), 7)
 		require.Empty(t, b.logged("level=INFO"))
 	})
 }
 
-func TestEachDeletionAloneIsWorthALine(t *testing.T) {
+func TestAnyDeletionIsLoggedAtInfo(t *testing.T) {
 	t.Parallel()
-	for field, arrange := range map[string]func(b *bench){
-		"segments_deleted":   func(b *bench) { b.lanes(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour) },
-		"max_wait_evicted":   func(b *bench) { b.lanes(b.queue(fakeQueue{maxWait: time.Hour}), 1, 1, 2*time.Hour) },
-		"partitions_deleted": func(b *bench) { b.db.dead = 1 },
-		"metrics_purged":     func(b *bench) { b.db.metrics = 1 },
-		"txns_purged": func(b *bench) {
-			b.lanes(b.queue(fakeQueue{}), 1, 0, 0)[0].txns = []time.Time{time.Now().Add(-time.Hour)}
+	for field, arrange := range map[string]func(b *fixture){
+		"segments_deleted":   func(b *fixture) { b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour) },
+		"max_wait_evicted":   func(b *fixture) { b.addPartitions(b.queue(fakeQueue{maxWait: time.Hour}), 1, 1, 2*time.Hour) },
+		"partitions_deleted": func(b *fixture) { b.db.dead = 1 },
+		"metrics_purged":     func(b *fixture) { b.db.metrics = 1 },
+		"txns_purged": func(b *fixture) {
+			b.addPartitions(b.queue(fakeQueue{}), 1, 0, 0)[0].txns = []time.Time{time.Now().Add(-time.Hour)}
 		},
 	} {
 		t.Run(field, func(t *testing.T) {
-			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+			bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 				arrange(b)
 				b.run(6 * time.Second)
 				lines := b.logged("level=INFO msg=swept")
@@ -81,7 +81,7 @@ func TestEachDeletionAloneIsWorthALine(t *testing.T) {
 }
 
 func TestCycleErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "Plan" {
 				return errBroken
@@ -94,13 +94,13 @@ func TestCycleErrorsAreLoggedOnceInThirtySeconds(t *testing.T) {
 		require.Contains(t, lines[0], "not_logged=0")
 		require.Contains(t, lines[1], "not_logged=5")
 		require.Contains(t, lines[1], "time=2000-01-01T00:00:30.000Z")
-		require.Contains(t, lines[1], "make the plan: ")
+		require.Contains(t, lines[1], "read the plan: ")
 		require.Empty(t, b.logged("msg=swept"), "a failed cycle has swept nothing")
 	})
 }
 
 func TestPurgeErrorsAreLoggedOnceAMinute(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.hook = func(call string) error {
 			if call == "PurgeMetrics" {
 				return errBroken
@@ -118,8 +118,8 @@ func TestPurgeErrorsAreLoggedOnceAMinute(t *testing.T) {
 	})
 }
 
-func TestWhatWasDeletedBeforeAnErrorIsLogged(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestDeletionsBeforeAnErrorAreLogged(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.busy()
 		b.db.hook = func(call string) error {
 			if call == "TxnsPage" {

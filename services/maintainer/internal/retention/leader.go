@@ -14,32 +14,33 @@ import (
 	"github.com/queenmq/queen/pkg/worker/giveway"
 )
 
-// leader is what a replica keeps from cycle to cycle: its connection, and what it
-// remembers of the partitions. All of it may be lost.
+// leader is the state that a replica keeps between cycles: its connection and what it has learned
+// about partitions. Losing this state is safe.
 type leader struct {
 	*Retention
 	session session // nil: not connected
 
 	retention, txns, eviction partitionPhase
-	cleanup                   pace
+	cleanup                   stepSize
 	held                      map[uuid.UUID]*heldPartitions // by queue
 
-	// single says that no cycle follows: what yields to an eviction would be left undone.
-	single  bool
-	evictAt time.Time // when the next eviction falls due; zero when none is known
-	turned  time.Time // the last turn of the eviction alone
-	// The work of these went beyond one cycle and goes on without asking the clock;
-	// the cleanup from where it stopped.
-	cleaning, walking bool
-	cleaned           store.LaneKey
+	// single is set if no further cycle follows. Phases then do not stop for an eviction, since
+	// their work would stay undone.
+	single       bool
+	evictAt      time.Time // time of the next eviction; zero if none is known
+	lastEviction time.Time // start of the last eviction-only run
+	// cleaning and rescanning are set while that work is unfinished, so that the next cycle
+	// continues it regardless of the schedule. cleaned is the position of the cleanup.
+	cleaning, rescanning bool
+	cleaned              store.LaneKey
 
 	purgeErrors, releaseErrors logging.Quiet
 }
 
 func (r *Retention) newLeader() *leader {
 	l := &leader{
-		Retention: r, held: map[uuid.UUID]*heldPartitions{}, cleanup: newPace(r.cfg.BatchSize),
-		purgeErrors: logging.Quiet{Every: PurgeQuiet}, releaseErrors: logging.Quiet{Every: ErrorQuiet},
+		Retention: r, held: map[uuid.UUID]*heldPartitions{}, cleanup: newStepSize(r.cfg.BatchSize),
+		purgeErrors: logging.Quiet{Every: PurgeLogInterval}, releaseErrors: logging.Quiet{Every: ErrorLogInterval},
 	}
 	l.retention, l.txns, l.eviction = l.retentionPhase(), l.txnsPhase(), l.evictionPhase()
 	return l
@@ -67,9 +68,8 @@ func (l *leader) close(ctx context.Context) {
 	l.session = nil
 }
 
-// lead does some work under the lock, and gives the lock back however it ends.
-// Every statement of the work runs on the connection that holds it, so that a
-// leader without the lock can do nothing more.
+// lead runs work under the lock and always releases the lock afterwards. Every statement runs on
+// the connection that holds the lock, so a leader that loses it cannot continue.
 func (l *leader) lead(ctx context.Context, work func(context.Context) error) error {
 	got, err := l.tryLock(ctx)
 	l.metrics.leads(got)
@@ -77,7 +77,7 @@ func (l *leader) lead(ctx context.Context, work func(context.Context) error) err
 		return err
 	}
 	if !got {
-		l.evictAt = time.Time{} // whoever leads sees to it
+		l.evictAt = time.Time{} // the leader handles evictions
 		return ErrNotLeader
 	}
 	defer l.release(ctx)
@@ -88,21 +88,21 @@ func (l *leader) lead(ctx context.Context, work func(context.Context) error) err
 	return nil
 }
 
-// lost tells that the session is gone, and the lock with it.
+// lost reports whether the session, and therefore the lock, is gone.
 func (l *leader) lost() bool { return l.session == nil || l.session.Closed() }
 
 func (l *leader) setLockWait(ctx context.Context, wait time.Duration) error {
 	return l.session.SetLockWait(ctx, wait)
 }
 
-// rest has a phase give way to others.
-func (l *leader) rest() *giveway.Rest {
-	cfg := giveway.Config{Look: RestAfter, Piece: RestAfter, Factor: RestFactor, Most: RestMost, Memory: RestMemory}
+// newThrottle returns the throttle with which a phase yields to other sessions.
+func (l *leader) newThrottle() *giveway.Rest {
+	cfg := giveway.Config{Look: YieldAfter, Piece: YieldAfter, Factor: YieldFactor, Most: YieldMax, Memory: YieldMemory}
 	return giveway.New(cfg, func(ctx context.Context) (bool, error) { return l.session.OthersAtWork(ctx) }).Rest()
 }
 
-// tryLock tries the lock on the connection of the last cycle, and on a new one where
-// that has been lost meanwhile.
+// tryLock tries to take the lock on the previous cycle's connection, and on a new connection if
+// that one is broken.
 func (l *leader) tryLock(ctx context.Context) (got bool, err error) {
 	for used := l.session != nil; ; used = false {
 		if err := l.connect(ctx); err != nil {
@@ -118,8 +118,7 @@ func (l *leader) tryLock(ctx context.Context) (got bool, err error) {
 	}
 }
 
-// release gives the lock back. Where that fails the connection is closed, and the
-// lock goes with it.
+// release releases the lock. If that fails it closes the connection, which also releases the lock.
 func (l *leader) release(ctx context.Context) {
 	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTime)
 	defer cancel()
@@ -129,7 +128,7 @@ func (l *leader) release(ctx context.Context) {
 		return
 	}
 	l.close(ctx)
-	if ctx.Err() != nil { // a statement was cut off, and the session with it
+	if ctx.Err() != nil { // shutdown cancelled a statement, which ended the session
 		return
 	}
 	left, ok := l.releaseErrors.Speak()
@@ -142,23 +141,23 @@ func (l *leader) release(ctx context.Context) {
 	}
 }
 
-// turnAt is when the eviction should get a turn of its own.
-func (l *leader) turnAt() (time.Time, bool) {
+// nextEvictionRun returns the time of the next eviction-only run, if one is needed.
+func (l *leader) nextEvictionRun() (time.Time, bool) {
 	if l.evictAt.IsZero() {
 		return time.Time{}, false
 	}
 	at := l.evictAt
-	if soonest := l.turned.Add(EvictPause); at.Before(soonest) {
+	if soonest := l.lastEviction.Add(EvictPause); at.Before(soonest) {
 		at = soonest
 	}
 	return at, true
 }
 
-// lookAhead asks when the next eviction falls due.
-func (l *leader) lookAhead(ctx context.Context) error {
+// scheduleEviction reads when the next eviction is due.
+func (l *leader) scheduleEviction(ctx context.Context) error {
 	wait, err := l.session.NextEviction(ctx)
 	if err != nil {
-		return fmt.Errorf("look for the next eviction: %w", err)
+		return fmt.Errorf("read the next eviction time: %w", err)
 	}
 	l.evictAt = time.Time{}
 	if wait != nil && !l.single {
@@ -177,7 +176,7 @@ func (l *leader) heldOf(q store.QueuePlan) *heldPartitions {
 	return h
 }
 
-// forget drops what is remembered of queues that have nothing due any more.
+// forget drops the held ranges of queues that have nothing due.
 func (l *leader) forget(plan store.Plan) {
 	due := make(map[uuid.UUID]struct{}, len(plan.Queues))
 	for _, q := range plan.Queues {
@@ -193,7 +192,7 @@ func (l *leader) forget(plan store.Plan) {
 
 func (l *leader) heldPartitions() (n int64) {
 	for _, h := range l.held {
-		n += h.lanes()
+		n += h.count()
 	}
 	return n
 }

@@ -13,28 +13,28 @@ import (
 )
 
 type metrics struct {
-	sums sums
+	totals totals
 
-	cycles, turns                       metric.Int64Counter
+	cycles, evictionRuns                metric.Int64Counter
 	segments, messages, bytes           metric.Int64Counter
 	sidecar, partitions, rows, repaired metric.Int64Counter
 	timeouts, failures                  metric.Int64Counter
 	phases, durations                   metric.Float64Histogram
 
-	// What the gauges show.
+	// The gauges read these values.
 	leading   atomic.Int64
-	held      atomic.Int64 // unknown where this replica does not lead
+	held      atomic.Int64 // unknown unless this replica is the leader
 	oldest    atomic.Int64 // nanoseconds, or unknown
-	succeeded atomic.Int64 // nanoseconds since 1970
+	succeeded atomic.Int64 // last success, in Unix nanoseconds
 }
 
-// unknown is a value that is not shown.
+// unknown marks a gauge that has no value.
 const unknown = -1
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
 	m := &metrics{}
 	m.leads(false)
-	m.succeeded.Store(time.Now().UnixNano()) // from the start on, so that cycles that never succeed show
+	m.succeeded.Store(time.Now().UnixNano()) // count from startup, so that cycles that never succeed are visible
 	var errs []error
 	for _, c := range []struct {
 		to         *metric.Int64Counter
@@ -42,7 +42,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		opts       []metric.Int64CounterOption
 	}{
 		{&m.cycles, "cycles", "Retention cycles, by outcome.", nil},
-		{&m.turns, "eviction_turns", "Evictions that were made between two cycles.", nil},
+		{&m.evictionRuns, "eviction_turns", "Eviction-only runs between cycles.", nil},
 		{&m.segments, "segments", "Segments deleted, by phase.", nil},
 		{&m.messages, "messages", "Messages deleted, by phase.", nil},
 		{&m.bytes, "bytes", "Stored bytes of the segments deleted, by phase.", []metric.Int64CounterOption{metric.WithUnit("By")}},
@@ -71,13 +71,13 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	return m, nil
 }
 
-// zero makes every series exist from the start: what appears with its first
-// increment has no rate.
+// zero creates every series at startup, because rate() misses the first increment of a series that
+// did not exist before.
 func (m *metrics) zero(ctx context.Context) {
 	for _, outcome := range []string{outcomeSkipped, outcomeFailed, outcomeSwept, outcomeIdle} {
 		m.cycles.Add(ctx, 0, metric.WithAttributes(attribute.String("outcome", outcome)))
 	}
-	m.turns.Add(ctx, 0)
+	m.evictionRuns.Add(ctx, 0)
 	for _, p := range phases {
 		m.count(ctx, Phase{Name: p.name})
 	}
@@ -89,7 +89,7 @@ func buckets() metric.HistogramOption {
 
 func (m *metrics) gauges(meter metric.Meter) error {
 	_, err1 := meter.Int64ObservableGauge("queen.retention.leader",
-		metric.WithDescription("1 while the last cycle was this replica's own, 0 while another had the lock or the cycle broke off."),
+		metric.WithDescription("1 while the last cycle was this replica's own, 0 while another had the lock or the cycle was aborted."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(m.leading.Load())
 			return nil
@@ -111,7 +111,7 @@ func (m *metrics) gauges(meter metric.Meter) error {
 			return nil
 		}))
 	_, err4 := meter.Float64ObservableGauge("queen.retention.since_success", metric.WithUnit("s"),
-		metric.WithDescription("Time since this replica last made a cycle without an error, or skipped one because another replica was at it."),
+		metric.WithDescription("Time since this replica last ran a cycle without an error, or skipped one because another replica held the lock."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			o.Observe(time.Since(time.Unix(0, m.succeeded.Load())).Seconds())
 			return nil
@@ -119,8 +119,8 @@ func (m *metrics) gauges(meter metric.Meter) error {
 	return errors.Join(err1, err2, err3, err4)
 }
 
-// leads notes whether the lock was had, and kept to the end of the cycle. A replica
-// that does not lead knows nothing of what is due.
+// leads records whether this replica took the lock and kept it for the whole cycle. Otherwise it
+// clears the gauges of due work, which only the leader knows.
 func (m *metrics) leads(got bool) {
 	if got {
 		m.leading.Store(1)
@@ -151,10 +151,10 @@ func (m *metrics) cycle(ctx context.Context, r Report, outcome string) {
 	}
 }
 
-func (m *metrics) turn(ctx context.Context) { m.turns.Add(ctx, 1) }
+func (m *metrics) evictionRun(ctx context.Context) { m.evictionRuns.Add(ctx, 1) }
 
 func (m *metrics) phase(ctx context.Context, p Phase) {
-	m.sums.add(p)
+	m.totals.add(p)
 	m.phases.Record(ctx, p.Elapsed.Seconds(), metric.WithAttributes(attribute.String("phase", p.Name)))
 	m.count(ctx, p)
 }
@@ -174,7 +174,7 @@ func (m *metrics) count(ctx context.Context, p Phase) {
 		m.partitions.Add(ctx, p.Rows)
 	case PhaseMetrics:
 		m.rows.Add(ctx, p.Rows)
-	case PhaseWalk:
+	case PhaseRescan:
 		m.repaired.Add(ctx, p.Rows)
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// sums are what this replica has done since it began.
-type sums struct {
+// totals counts this replica's work since it started.
+type totals struct {
 	segments, messages, bytes, evicted   atomic.Int64
 	sidecar, partitions, timeouts, fails atomic.Int64
 }
 
-func (s *sums) add(p Phase) {
+func (s *totals) add(p Phase) {
 	s.timeouts.Add(p.TimedOut)
 	s.fails.Add(p.Failed)
 	switch p.Name {
@@ -33,9 +33,9 @@ func (s *sums) add(p Phase) {
 	}
 }
 
-// Rates tells what was deleted.
+// Rates adds the deletion totals to the periodic statistics log line.
 func (r *Retention) Rates(s *rates.Sample) {
-	m := &r.metrics.sums
+	m := &r.metrics.totals
 	s.Total(logging.KeySegmentsRate, m.segments.Load())
 	s.Total(logging.KeyMessagesRate, m.messages.Load())
 	s.Total(logging.KeyEvictedRate, m.evicted.Load())

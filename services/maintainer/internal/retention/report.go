@@ -10,53 +10,53 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Names of the phases, in their order.
+// These are the phase names, in execution order.
 const (
 	PhaseRetention = "retention"
 	PhaseTxns      = "txns"
 	PhaseEviction  = "eviction"
 	PhaseCleanup   = "cleanup"
 	PhaseMetrics   = "metrics"
-	PhaseWalk      = "walk"
+	PhaseRescan    = "walk"
 )
 
-// Report is what one cycle did, or with DryRun what one would do.
+// Report describes what one cycle did or, from DryRun, would do.
 type Report struct {
 	Began   time.Time
 	Elapsed time.Duration
-	Phases  []Phase // those that ran, in their order
-	Queues  []Queue // those whose partitions were looked at, ascending by name
+	Phases  []Phase // the phases that ran, in order
+	Queues  []Queue // the queues that were examined, sorted by name
 }
 
-// Phase is what one phase of a cycle did.
+// Phase is the result of one phase of a cycle.
 type Phase struct {
 	Name       string
 	Elapsed    time.Duration
-	Queues     int64 // with something due
-	Partitions int64 // that a step was made on
+	Queues     int64 // queues with something due
+	Partitions int64 // partitions on which a step ran
 	// Segments, Messages and Bytes are what retention and eviction deleted.
 	Segments, Messages, Bytes int64
-	// Rows are the sidecar rows of txns, the partitions of cleanup, the rows of
-	// metrics and the watermarks that walk repaired.
+	// Rows counts, depending on the phase, deleted sidecar rows, deleted partitions, deleted
+	// metrics rows or repaired watermarks.
 	Rows     int64
 	Held     int64 // partitions that are due and held by a slow group
-	TimedOut int64 // steps that did not get their lock, or took too long
-	Failed   int64 // partitions whose step failed, and 1 for a phase that was given up
-	// Unfinished says that the rest was left to the next cycle.
+	TimedOut int64 // steps that hit a lock or statement timeout
+	Failed   int64 // failed steps, plus 1 if the phase was aborted
+	// Unfinished is set if the phase left work for the next cycle.
 	Unfinished bool
 }
 
-// Queue is the part of one queue in a cycle.
+// Queue is the result of a cycle for one queue.
 type Queue struct {
 	ID                        uuid.UUID
 	Name                      string
 	Segments, Messages, Bytes int64 // deleted by the two retention rules
 	Evicted                   int64 // messages that waited too long
 	SidecarRows               int64
-	Held                      int64 // partitions
+	Held                      int64 // held partitions
 }
 
-// Phase returns what the phase of that name did; nothing when it did not run.
+// Phase returns the result of the named phase, with zero counts if it did not run.
 func (r Report) Phase(name string) Phase {
 	i := slices.IndexFunc(r.Phases, func(p Phase) bool { return p.Name == name })
 	if i < 0 {
@@ -65,19 +65,19 @@ func (r Report) Phase(name string) Phase {
 	return r.Phases[i]
 }
 
-// Deleted tells whether the cycle deleted anything.
+// Deleted reports whether the cycle deleted anything.
 func (r Report) Deleted() bool {
-	return slices.ContainsFunc(r.Phases, func(p Phase) bool { return p.Name != PhaseWalk && p.deleted() })
+	return slices.ContainsFunc(r.Phases, func(p Phase) bool { return p.Name != PhaseRescan && p.deleted() })
 }
 
-// backlog tells whether a phase yielded in the middle of deleting.
+// backlog reports whether a phase ran out of time while it was deleting.
 func (r Report) backlog() bool {
 	return slices.ContainsFunc(r.Phases, func(p Phase) bool { return p.Unfinished && p.deleted() })
 }
 
 func (p Phase) deleted() bool { return p.Segments > 0 || p.Rows > 0 }
 
-// add counts what a phase of the same name did at another time.
+// add adds the counts of another run of the same phase.
 func (p *Phase) add(other Phase) {
 	p.Partitions += other.Partitions
 	p.Segments += other.Segments
@@ -87,10 +87,10 @@ func (p *Phase) add(other Phase) {
 	p.Failed += other.Failed
 }
 
-// tally collects the parts of the queues while a cycle goes on.
-type tally map[uuid.UUID]*Queue
+// queueTotals collects the per-queue results during a cycle.
+type queueTotals map[uuid.UUID]*Queue
 
-func (t tally) of(q store.QueuePlan) *Queue {
+func (t queueTotals) of(q store.QueuePlan) *Queue {
 	part, ok := t[q.Queue]
 	if !ok {
 		part = &Queue{ID: q.Queue, Name: q.Name}
@@ -99,7 +99,7 @@ func (t tally) of(q store.QueuePlan) *Queue {
 	return part
 }
 
-func (t tally) sorted() []Queue {
+func (t queueTotals) sorted() []Queue {
 	out := make([]Queue, 0, len(t))
 	for _, part := range t {
 		out = append(out, *part)

@@ -16,15 +16,15 @@ import (
 )
 
 func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour, maxWait: 3 * time.Hour})
-		partitions := b.lanes(q, 3, 10, 4*time.Hour) // all too old
-		partitions[0].consumed = 4                   // of which rule 2 takes four before
+		partitions := b.addPartitions(q, 3, 10, 4*time.Hour) // all too old
+		partitions[0].consumed = 4                           // the consumed rule deletes these four first
 		partitions[1].txns = ago(3, time.Hour)
 		b.db.dead, b.db.metrics = 1500, 2500
-		young := b.lanes(q, 1, 5, 2*time.Hour)[0]
+		young := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
 		young.consumed = 5
-		b.db.holder = &fakeSession{db: b.db} // a leader at work
+		b.db.holder = &fakeSession{db: b.db} // another replica is the leader
 		report, err := b.DryRun(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, Phase{Name: PhaseRetention, Queues: 1, Partitions: 2, Segments: 9, Messages: 90, Bytes: 900, Held: 2}, report.Phase(PhaseRetention))
@@ -38,8 +38,8 @@ func TestDryRunDeletesNothingAndTakesNoLock(t *testing.T) {
 	})
 }
 
-func TestDryRunWithoutCleanupLooksAtNoPartition(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestDryRunSkipsDisabledCleanup(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.dead = 3
 		report, err := b.DryRun(t.Context())
 		require.NoError(t, err)
@@ -48,11 +48,11 @@ func TestDryRunWithoutCleanupLooksAtNoPartition(t *testing.T) {
 	})
 }
 
-func TestDryRunSaysWhatACycleThenDoes(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestDryRunMatchesTheNextCycle(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		for i := range 3 {
 			q := b.queue(fakeQueue{all: time.Duration(i) * time.Hour, completed: 90 * time.Minute, maxWait: 5 * time.Hour})
-			for j, l := range b.lanes(q, 1200, 6, 2*time.Hour) {
+			for j, l := range b.addPartitions(q, 1200, 6, 2*time.Hour) {
 				l.consumed = j%5 - 1
 				if j%100 == 0 {
 					l.segments[0] = time.Now().Add(-6 * time.Hour)
@@ -72,9 +72,9 @@ func TestDryRunSaysWhatACycleThenDoes(t *testing.T) {
 }
 
 func TestDryRunThatTakesLongCountsNothingTwice(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		for _, l := range b.lanes(q, 2500, 2, 2*time.Hour)[:500] {
+		for _, l := range b.addPartitions(q, 2500, 2, 2*time.Hour)[:500] {
 			l.consumed = 2
 		}
 		b.db.cost["RetentionPage"] = HeldMin + time.Second
@@ -88,9 +88,9 @@ func TestDryRunThatTakesLongCountsNothingTwice(t *testing.T) {
 	})
 }
 
-func TestDryRunNamesWhatFailed(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
-		b.lanes(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
+func TestDryRunReturnsErrors(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
+		b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1, 2*time.Hour)
 		for _, name := range []string{"Plan", "RetentionPage", "Forecast", "ForecastCleanup", "ForecastMetrics"} {
 			b.db.hook = func(call string) error {
 				if call == name {
@@ -108,9 +108,9 @@ func TestDryRunNamesWhatFailed(t *testing.T) {
 }
 
 func TestQueuesOfAReportAreInOrder(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
-		for _, name := range []string{"b", "a", "c", "a"} { // of two tenants
-			b.lanes(b.queue(fakeQueue{name: name, all: time.Hour}), 1, 1, 2*time.Hour)
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		for _, name := range []string{"b", "a", "c", "a"} { // two tenants use the name "a"
+			b.addPartitions(b.queue(fakeQueue{name: name, all: time.Hour}), 1, 1, 2*time.Hour)
 		}
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
@@ -124,7 +124,7 @@ func TestQueuesOfAReportAreInOrder(t *testing.T) {
 	})
 }
 
-// series are the values of the metrics of a reader, by name and label.
+// series returns the values of a reader's metrics, by name and label.
 func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
@@ -154,7 +154,7 @@ func series(t *testing.T, reader sdkmetric.Reader) map[string]float64 {
 }
 
 func TestMetricsOfACycle(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
 		log, _ := logtest.NewRecorder()
 		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open)
@@ -221,13 +221,13 @@ func TestMetricsOfACycle(t *testing.T) {
 		} {
 			require.InDelta(t, want, got[name], 0.01, name)
 		}
-		require.NotContains(t, got, "queen.retention.oldest_due", "of that the leader knows")
+		require.NotContains(t, got, "queen.retention.oldest_due", "only the leader exports it")
 		require.NotContains(t, got, "queen.retention.held_lanes")
 	})
 }
 
 func TestSeriesExistFromTheStart(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
 		_, err := newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open)
 		require.NoError(t, err)
@@ -255,7 +255,7 @@ func TestSeriesExistFromTheStart(t *testing.T) {
 }
 
 func TestSpansOfACycle(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
@@ -279,7 +279,7 @@ func TestSpansOfACycle(t *testing.T) {
 }
 
 func TestAStepIsASpanThatNamesItsPartition(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		_, partitions := b.busy()
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()

@@ -15,16 +15,16 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Deps are what a Retention works with.
+// Deps are the dependencies of a Retention.
 type Deps struct {
 	Store   *store.Store
 	Log     *slog.Logger
 	Meter   metric.Meter
-	Tracers trace.TracerProvider // nil: no spans
+	Tracers trace.TracerProvider // nil disables tracing
 }
 
-// Retention runs the cycle of one replica. Its methods may be called at any time
-// and beside each other: the lock keeps their work apart.
+// Retention runs the cycles of one replica. Its methods are safe for concurrent use, because the
+// advisory lock serializes their work.
 type Retention struct {
 	cfg     Config
 	open    opener
@@ -33,7 +33,7 @@ type Retention struct {
 	tracer  trace.Tracer
 }
 
-// New prepares the cycle. Nothing is connected yet.
+// New returns a Retention. It does not connect to the database.
 func New(cfg Config, deps Deps) (*Retention, error) {
 	return newRetention(cfg, deps, sessions(deps.Store))
 }
@@ -52,13 +52,12 @@ func newRetention(cfg Config, deps Deps, open opener) (*Retention, error) {
 	}, nil
 }
 
-// Run makes a cycle every Interval until ctx ends. Errors are logged and never
-// end it. A cycle that left work behind in the middle of deleting overran its
-// time, and is followed by the next one at once.
+// Run runs a cycle every Interval until ctx ends. Errors are logged and do not stop it. If a cycle
+// runs out of time while deleting, the next one starts immediately.
 func (r *Retention) Run(ctx context.Context) error {
 	l := r.newLeader()
 	defer l.close(ctx)
-	j := newJournal(r.log)
+	j := newCycleLog(r.log)
 	for ctx.Err() == nil {
 		began := time.Now()
 		report, err := l.cycle(ctx)
@@ -67,16 +66,16 @@ func (r *Retention) Run(ctx context.Context) error {
 		if err == nil && report.backlog() {
 			next = time.Now()
 		}
-		r.rest(ctx, l, j, next)
+		r.waitForCycle(ctx, l, j, next)
 	}
 	return nil
 }
 
-// rest waits for the next cycle. Evictions that fall due before it get a turn of
-// their own at that instant.
-func (r *Retention) rest(ctx context.Context, l *leader, j *journal, next time.Time) {
+// waitForCycle sleeps until the next cycle, and makes an eviction-only run whenever an eviction
+// becomes due before then.
+func (r *Retention) waitForCycle(ctx context.Context, l *leader, j *cycleLog, next time.Time) {
 	for ctx.Err() == nil {
-		at, ok := l.turnAt()
+		at, ok := l.nextEvictionRun()
 		if !ok || !at.Before(next) {
 			lifecycle.Sleep(ctx, time.Until(next))
 			return
@@ -85,12 +84,12 @@ func (r *Retention) rest(ctx context.Context, l *leader, j *journal, next time.T
 			return
 		}
 		report, err := l.evict(ctx)
-		j.turn(ctx, report, err)
+		j.evictionRun(ctx, report, err)
 	}
 }
 
-// Once makes one cycle now and reports what it did, also when it failed on its
-// way. The error is ErrNotLeader when another replica is in the middle of one.
+// Once runs one cycle immediately. The report is valid even if there is an error. The error is
+// ErrNotLeader if another replica is running a cycle.
 func (r *Retention) Once(ctx context.Context) (Report, error) {
 	l := r.newLeader()
 	l.single = true
@@ -98,7 +97,7 @@ func (r *Retention) Once(ctx context.Context) (Report, error) {
 	return l.cycle(ctx)
 }
 
-// The outcomes of a cycle.
+// These are the outcomes of a cycle, used as metric label values.
 const (
 	outcomeSkipped = "skipped" // another replica leads
 	outcomeFailed  = "failed"

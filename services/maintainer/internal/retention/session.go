@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// session is what a cycle asks of the one connection that holds the lock; see
+// session is the connection that holds the lock and runs all statements of a cycle; see
 // store.MaintenanceSession.
 type session interface {
 	Close(ctx context.Context)
@@ -40,19 +40,19 @@ type session interface {
 	SetPosition(ctx context.Context, name string, id uuid.UUID) error
 }
 
-// opener connects.
+// opener opens a session.
 type opener func(ctx context.Context) (session, error)
 
 func sessions(s *store.Store) opener {
 	return func(ctx context.Context) (session, error) {
 		m, err := s.Maintenance(ctx)
 		if err != nil {
-			return nil, err // not a nil pointer in an interface
+			return nil, err // avoids a non-nil interface that holds a nil pointer
 		}
 		return m, nil
 	}
 }
 
-// gaveUp tells that the server gave a statement up, which did nothing: it did not
-// get a row lock in time, or took too long altogether.
-func gaveUp(err error) bool { return store.Locked(err) || store.TimedOut(err) }
+// isTimeout reports whether the server cancelled a statement because of a lock or statement
+// timeout. Such a statement has no effect.
+func isTimeout(err error) bool { return store.Locked(err) || store.TimedOut(err) }

@@ -13,61 +13,61 @@ import (
 	"github.com/queenmq/queen/pkg/worker/giveway"
 )
 
-// partitionPhase is one of the phases that go through the partitions of queues.
+// partitionPhase describes a phase that iterates over the partitions of queues.
 type partitionPhase struct {
 	name string
 	due  func(q store.QueuePlan) bool
-	way  func(q store.QueuePlan) course
-	page func(ctx context.Context, q store.QueuePlan, s span) (store.Page, error)
+	scan func(q store.QueuePlan) scan
+	page func(ctx context.Context, q store.QueuePlan, s keyRange) (store.Page, error)
 	step func(ctx context.Context, q store.QueuePlan, partition uuid.UUID, rows int) (store.Step, error)
-	// book adds a step to the parts of the phase and of the queue.
-	book func(p *Phase, q *Queue, s store.Step)
+	// record adds the result of a step to the totals of the phase and the queue.
+	record func(p *Phase, q *Queue, s store.Step)
 
-	pace pace
-	// last is the queue at which the phase yielded; the next cycle begins behind
-	// it. Nil when it came to its end.
+	stepSize stepSize
+	// last is the queue at which the phase ran out of time, or uuid.Nil if it finished. The next
+	// cycle starts after it.
 	last uuid.UUID
-	// aside are partitions that gave trouble. They are tried again behind all others of
-	// their queue.
-	aside aside
-	// lockWait says how long steps wait for their partitions.
+	// retryList holds partitions that were locked or failed. They are retried after all other
+	// partitions of their queue.
+	retryList retryList
+	// lockWait sets the lock timeout of the steps.
 	lockWait func(ctx context.Context, wait time.Duration) error
-	// rest gives way to others; nil does not.
-	rest *giveway.Rest
-	// lost tells that the session is gone.
+	// throttle yields to other sessions. It is nil for a phase that never yields.
+	throttle *giveway.Rest
+	// lost reports whether the session is gone.
 	lost func() bool
 }
 
-// sweep is one run of a partition phase. Queues take turns, so that the backlog of one
-// does not hold up the others.
+// sweep is one run of a partitionPhase. It serves queues round-robin, so that one queue's backlog
+// does not delay the others.
 type sweep struct {
 	*partitionPhase
-	budget budget
-	out    *Phase
-	parts  tally
-	failed error // the first error that did not end the run
-	doubts int   // failures in a row that may concern all partitions
-	hasty  bool  // steps do not wait long for their partitions
+	budget    budget
+	out       *Phase
+	byQueue   queueTotals
+	failed    error // the first error that did not end the run
+	errorRun  int   // consecutive errors that may affect the whole database
+	shortWait bool  // ShortLockWait is in effect
 }
 
-// visit is the state of one queue in a sweep.
-type visit struct {
-	plan store.QueuePlan
-	way  course
-	skip map[uuid.UUID]struct{} // partitions of the page in hand that were tried in vain
-	late []uuid.UUID            // partitions that were put aside, and whose time has come
+// queueState is the progress of one queue in a sweep.
+type queueState struct {
+	plan    store.QueuePlan
+	scan    scan
+	skip    map[uuid.UUID]struct{} // partitions of the current page from which nothing could be deleted
+	retries []uuid.UUID            // partitions of the retry list that are due
 }
 
-// run goes through the queues until all is done or the time is up. Errors that
-// concern one partition or one queue end up in failed; any other one ends the run.
+// run processes the queues until all are done or the time is up. The first error that affects only
+// one partition or queue is kept in failed; any other error ends the run.
 func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
-	defer s.calm(ctx)
-	waiting := s.visits(queues)
+	defer s.restoreLockWait(ctx)
+	waiting := s.orderQueues(queues)
 	s.out.Queues = int64(len(waiting))
 	for len(waiting) > 0 {
 		v := waiting[0]
 		waiting = waiting[1:]
-		more, err := s.turn(ctx, v, len(waiting) > 0)
+		more, err := s.sweepQueue(ctx, v, len(waiting) > 0)
 		if more {
 			waiting = append(waiting, v)
 		}
@@ -76,7 +76,7 @@ func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
 		}
 		if len(waiting) > 0 && s.budget.over(s.busy()) {
 			s.out.Unfinished = true
-			s.yield(waiting)
+			s.deferSkipped(waiting)
 			return nil
 		}
 	}
@@ -84,90 +84,90 @@ func (s *sweep) run(ctx context.Context, queues []store.QueuePlan) error {
 	return nil
 }
 
-// busy tells that the run did more than look: it deleted, or tried to.
+// busy reports whether the run has deleted something or tried to.
 func (s *sweep) busy() bool { return s.out.deleted() || s.out.TimedOut > 0 || s.out.Failed > 0 }
 
-// visits puts the queues in order: by id, beginning behind the last one.
-func (s *sweep) visits(queues []store.QueuePlan) []*visit {
-	var out []*visit
+// orderQueues returns the due queues in id order, starting after s.last and wrapping around.
+func (s *sweep) orderQueues(queues []store.QueuePlan) []*queueState {
+	var out []*queueState
 	due := map[uuid.UUID]struct{}{}
 	for _, q := range queues {
 		if s.due(q) {
 			due[q.Queue] = struct{}{}
-			out = append(out, &visit{plan: q, way: s.way(q), skip: map[uuid.UUID]struct{}{}, late: s.aside.due(q.Queue, time.Now())})
+			out = append(out, &queueState{plan: q, scan: s.scan(q), skip: map[uuid.UUID]struct{}{}, retries: s.retryList.due(q.Queue, time.Now())})
 		}
 	}
-	s.aside.keep(func(queue uuid.UUID) bool {
+	s.retryList.keep(func(queue uuid.UUID) bool {
 		_, ok := due[queue]
 		return ok
 	})
-	slices.SortFunc(out, func(a, b *visit) int { return bytes.Compare(a.plan.Queue[:], b.plan.Queue[:]) })
-	first := slices.IndexFunc(out, func(v *visit) bool { return bytes.Compare(v.plan.Queue[:], s.last[:]) > 0 })
+	slices.SortFunc(out, func(a, b *queueState) int { return bytes.Compare(a.plan.Queue[:], b.plan.Queue[:]) })
+	first := slices.IndexFunc(out, func(v *queueState) bool { return bytes.Compare(v.plan.Queue[:], s.last[:]) > 0 })
 	if first > 0 {
 		out = append(out[first:], out[:first]...)
 	}
 	return out
 }
 
-// turn works on one queue, page by page, and reports whether there is more.
-func (s *sweep) turn(ctx context.Context, v *visit, others bool) (more bool, err error) {
-	until := time.Now().Add(TurnTime)
-	up := func() bool { return others && !time.Now().Before(until) }
+// sweepQueue processes one queue page by page for one time slice, and reports whether work remains.
+func (s *sweep) sweepQueue(ctx context.Context, v *queueState, others bool) (more bool, err error) {
+	until := time.Now().Add(QueueSlice)
+	sliceOver := func() bool { return others && !time.Now().Before(until) }
 	for {
-		part, ok := v.way.next()
+		part, ok := v.scan.next()
 		if !ok {
-			return s.again(ctx, v, up)
+			return s.retry(ctx, v, sliceOver)
 		}
-		s.parts.of(v.plan)
+		s.byQueue.of(v.plan)
 		page, err := s.page(ctx, v.plan, part)
-		if gaveUp(err) && ctx.Err() == nil {
+		if isTimeout(err) && ctx.Err() == nil {
 			s.out.TimedOut++
 			return false, nil
 		}
 		if err != nil {
-			return false, s.judge(ctx, fmt.Errorf("look for lanes of queue %q: %w", v.plan.Name, err))
+			return false, s.countError(ctx, fmt.Errorf("read partitions of queue %q: %w", v.plan.Name, err))
 		}
-		held, whole, err := s.lanes(ctx, v, page.Due, up)
+		held, whole, err := s.sweepPage(ctx, v, page.Due, sliceOver)
 		if err != nil || !whole {
 			return true, err
 		}
-		v.way.seen(page, page.Examined-len(page.Due)+held)
+		v.scan.seen(page, page.Examined-len(page.Due)+held)
 		clear(v.skip)
-		if up() || s.budget.over(s.busy()) {
-			_, more = v.way.next()
-			return more || len(v.late) > 0, nil
+		if sliceOver() || s.budget.over(s.busy()) {
+			_, more = v.scan.next()
+			return more || len(v.retries) > 0, nil
 		}
 	}
 }
 
-// again tries the partitions that were put aside earlier, behind all others of their
-// queue: none of these has to wait for them.
-func (s *sweep) again(ctx context.Context, v *visit, up func() bool) (more bool, err error) {
-	stop := func() bool { return up() || s.budget.over(true) }
-	for len(v.late) > 0 {
-		partition := v.late[0]
-		v.late = v.late[1:]
+// retry processes the queue's due entries of the retry list. It runs last, so that they cannot
+// delay the queue's other partitions.
+func (s *sweep) retry(ctx context.Context, v *queueState, sliceOver func() bool) (more bool, err error) {
+	stop := func() bool { return sliceOver() || s.budget.over(true) }
+	for len(v.retries) > 0 {
+		partition := v.retries[0]
+		v.retries = v.retries[1:]
 		_, unfinished, err := s.partition(ctx, v, partition, stop)
 		if err != nil {
 			return true, err
 		}
 		if unfinished {
-			v.late = append([]uuid.UUID{partition}, v.late...)
+			v.retries = append([]uuid.UUID{partition}, v.retries...)
 		}
 		if stop() {
 			break
 		}
 	}
-	return len(v.late) > 0, nil
+	return len(v.retries) > 0, nil
 }
 
-// partitions works on the partitions of a page. It counts those from which nothing could be
-// deleted; whole is false when time was up before the end. A page with partitions to
-// work on always gets on by one at least.
-func (s *sweep) lanes(ctx context.Context, v *visit, due []uuid.UUID, up func() bool) (held int, whole bool, err error) {
-	stop := func() bool { return up() || s.budget.over(true) }
+// sweepPage processes the due partitions of a page. held counts those from which nothing could be
+// deleted, and whole is false if time ran out. It always processes at least one partition, which
+// guarantees progress.
+func (s *sweep) sweepPage(ctx context.Context, v *queueState, due []uuid.UUID, sliceOver func() bool) (held int, whole bool, err error) {
+	stop := func() bool { return sliceOver() || s.budget.over(true) }
 	for i, partition := range due {
-		if _, tried := v.skip[partition]; tried || s.aside.has(v.plan.Queue, partition) {
+		if _, tried := v.skip[partition]; tried || s.retryList.has(v.plan.Queue, partition) {
 			held++
 			continue
 		}
@@ -186,30 +186,30 @@ func (s *sweep) lanes(ctx context.Context, v *visit, due []uuid.UUID, up func() 
 	return held, true, nil
 }
 
-// partition makes the steps of one partition until nothing is left to delete or the time is
-// up, in which case there may be more.
-func (s *sweep) partition(ctx context.Context, v *visit, partition uuid.UUID, stop func() bool) (deleted, more bool, err error) {
+// partition runs steps on one partition until nothing is left to delete or the time is up. more is
+// true in the latter case.
+func (s *sweep) partition(ctx context.Context, v *queueState, partition uuid.UUID, stop func() bool) (deleted, more bool, err error) {
 	s.out.Partitions++
 	for {
 		began := time.Now()
 		step, err := traced(ctx, s.name, v.plan, partition, func(ctx context.Context) (store.Step, error) {
-			return s.step(ctx, v.plan, partition, s.pace.rows)
+			return s.step(ctx, v.plan, partition, s.stepSize.rows)
 		})
 		if err != nil {
 			return deleted, false, s.rejected(ctx, v, partition, err)
 		}
-		s.doubts = 0
+		s.errorRun = 0
 		took := time.Since(began)
-		s.pace.took(took)
-		s.book(s.out, s.parts.of(v.plan), step)
+		s.stepSize.took(took)
+		s.record(s.out, s.byQueue.of(v.plan), step)
 		if step.Deleted > 0 {
 			deleted = true
-			v.way.touched()
-			s.giveWay(ctx, took)
+			v.scan.touched()
+			s.yield(ctx, took)
 		}
-		// The contract says done when nothing was deleted; nobody relies on it.
+		// A step that deletes nothing should report Done. Checking both rules out an endless loop.
 		if step.Done || step.Deleted == 0 {
-			s.aside.drop(v.plan.Queue, partition)
+			s.retryList.drop(v.plan.Queue, partition)
 			return deleted, false, nil
 		}
 		if stop() {
@@ -218,41 +218,42 @@ func (s *sweep) partition(ctx context.Context, v *visit, partition uuid.UUID, st
 	}
 }
 
-// giveWay rests after a step that deleted, where the phase has the time.
-func (s *sweep) giveWay(ctx context.Context, took time.Duration) {
-	if s.rest != nil {
-		s.rest.Worked(took)
-		s.rest.Take(ctx)
+// yield sleeps after a step that deleted rows, if the phase is throttled and other sessions are
+// active.
+func (s *sweep) yield(ctx context.Context, took time.Duration) {
+	if s.throttle != nil {
+		s.throttle.Worked(took)
+		s.throttle.Take(ctx)
 	}
 }
 
-// rejected deals with the error of a step. Where the other partitions may fare better it
-// is counted, and the partition put aside; otherwise it is returned.
-func (s *sweep) rejected(ctx context.Context, v *visit, partition uuid.UUID, err error) error {
+// rejected handles the error of a step. If other partitions may still succeed, it counts the error
+// and puts the partition on the retry list. Otherwise it returns the error.
+func (s *sweep) rejected(ctx context.Context, v *queueState, partition uuid.UUID, err error) error {
 	err = fmt.Errorf("partition %s of queue %q: %w", partition, v.plan.Name, err)
-	if gaveUp(err) && ctx.Err() == nil {
+	if isTimeout(err) && ctx.Err() == nil {
 		s.out.TimedOut++
 		if store.TimedOut(err) {
-			s.pace.timedOut()
+			s.stepSize.timedOut()
 		} else {
-			s.hurry(ctx)
+			s.shortenLockWait(ctx)
 		}
-	} else if err := s.judge(ctx, err); err != nil {
+	} else if err := s.countError(ctx, err); err != nil {
 		return err
 	}
-	s.aside.put(v.plan.Queue, partition, time.Now())
+	s.retryList.put(v.plan.Queue, partition, time.Now())
 	return nil
 }
 
-// judge counts an error of one partition or of one queue. It returns one that ends the
-// run: without the session nothing can be done, and errors in a row that may come
-// from the database as a whole are not worth a statement for each partition.
-func (s *sweep) judge(ctx context.Context, err error) error {
+// countError counts an error of one partition or queue. It returns the error if the run must end:
+// when the session is lost, or after so many consecutive database-wide errors that trying each
+// remaining partition is pointless.
+func (s *sweep) countError(ctx context.Context, err error) error {
 	if ctx.Err() != nil || s.lost() {
 		return err
 	}
 	if store.Classify(err) != store.Permanent {
-		if s.doubts++; s.doubts >= partitionErrors {
+		if s.errorRun++; s.errorRun >= partitionErrors {
 			return err
 		}
 	}
@@ -263,27 +264,28 @@ func (s *sweep) judge(ctx context.Context, err error) error {
 	return nil
 }
 
-// hurry has the steps that follow wait less for their partitions, so that many locked
-// ones do not use up the time of the others. Where it cannot be set they wait.
-func (s *sweep) hurry(ctx context.Context) {
-	if !s.hasty {
-		s.hasty = s.lockWait(ctx, HastyWait) == nil
+// shortenLockWait lowers the lock timeout of the following steps, so that many locked partitions do
+// not use up the phase's time. If that fails, the timeout stays unchanged.
+func (s *sweep) shortenLockWait(ctx context.Context) {
+	if !s.shortWait {
+		s.shortWait = s.lockWait(ctx, ShortLockWait) == nil
 	}
 }
 
-// calm undoes hurry; so does the lock of the next cycle.
-func (s *sweep) calm(ctx context.Context) {
-	if s.hasty && ctx.Err() == nil && !s.lost() {
-		s.hasty = s.lockWait(ctx, store.StepLockWait) != nil
+// restoreLockWait undoes shortenLockWait. Taking the lock in the next cycle also resets the
+// timeout.
+func (s *sweep) restoreLockWait(ctx context.Context) {
+	if s.shortWait && ctx.Err() == nil && !s.lost() {
+		s.shortWait = s.lockWait(ctx, store.StepLockWait) != nil
 	}
 }
 
-// yield puts aside what was tried in vain on pages that were not finished: the next
-// run begins those pages anew.
-func (s *sweep) yield(waiting []*visit) {
+// deferSkipped moves the skipped partitions of unfinished pages to the retry list, because the next
+// run reads those pages again from their start.
+func (s *sweep) deferSkipped(waiting []*queueState) {
 	for _, v := range waiting {
 		for partition := range v.skip {
-			s.aside.put(v.plan.Queue, partition, time.Now())
+			s.retryList.put(v.plan.Queue, partition, time.Now())
 		}
 	}
 }

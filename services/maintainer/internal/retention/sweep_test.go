@@ -12,9 +12,9 @@ import (
 )
 
 func TestStepsGoOnUntilThePartitionIsDone(t *testing.T) {
-	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *bench) {
+	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		partitions := b.lanes(q, 3, 25, 2*time.Hour)
+		partitions := b.addPartitions(q, 3, 25, 2*time.Hour)
 		partitions[1].txns = ago(15, time.Hour)
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
@@ -33,9 +33,9 @@ func TestStepsGoOnUntilThePartitionIsDone(t *testing.T) {
 }
 
 func TestStepThatDeletesNothingEndsItsPartition(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
+		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
 		l.consumed, l.half = 0, true
 		_, err := b.Once(t.Context())
 		require.NoError(t, err)
@@ -43,10 +43,10 @@ func TestStepThatDeletesNothingEndsItsPartition(t *testing.T) {
 	})
 }
 
-func TestRule18PhasesYieldAndGoOn(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestPhasesStopAtTheirLimitAndResume(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		partitions := b.lanes(q, 100, 1, 2*time.Hour)
+		partitions := b.addPartitions(q, 100, 1, 2*time.Hour)
 		for _, l := range partitions {
 			l.txns = ago(1, time.Hour)
 		}
@@ -59,32 +59,32 @@ func TestRule18PhasesYieldAndGoOn(t *testing.T) {
 			require.EqualValues(t, 20, p.Partitions, name)
 			require.Equal(t, PhaseTime, p.Elapsed, name)
 		}
-		b.run(18 * time.Second) // four more cycles, each at once after the other
+		b.run(18 * time.Second) // four more cycles, back to back
 		require.Zero(t, q.left())
 		require.Equal(t, []time.Duration{4 * time.Second, 8 * time.Second, 12 * time.Second, 16 * time.Second, 21 * time.Second},
 			since(b.began, b.db.named("Plan"))[1:])
 	})
 }
 
-func TestOnePageBeforeAPhaseYieldsHoweverSlow(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestSlowPhaseStillMakesProgress(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		b.db.cost["RetentionPage"], b.db.cost["RetentionStep"] = 3*time.Second, 3*time.Second
 		q := b.queue(fakeQueue{all: time.Hour})
-		b.lanes(q, 5, 1, 2*time.Hour)
+		b.addPartitions(q, 5, 1, 2*time.Hour)
 		b.run(time.Minute)
 		require.Zero(t, q.left())
 	})
 }
 
 func TestBacklogOfOneQueueDoesNotHoldUpTheOthers(t *testing.T) {
-	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *bench) {
+	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *fixture) {
 		b.db.cost["RetentionStep"] = 20 * time.Millisecond
 		big := b.queue(fakeQueue{name: "big", all: time.Hour})
-		b.lanes(big, 10, 4000, 2*time.Hour)
+		b.addPartitions(big, 10, 4000, 2*time.Hour)
 		var small []*fakeQueue
 		for range 4 {
 			q := b.queue(fakeQueue{name: "small", all: time.Hour})
-			b.lanes(q, 3, 5, 2*time.Hour)
+			b.addPartitions(q, 3, 5, 2*time.Hour)
 			small = append(small, q)
 		}
 		_, err := b.Once(t.Context())
@@ -98,11 +98,11 @@ func TestBacklogOfOneQueueDoesNotHoldUpTheOthers(t *testing.T) {
 	})
 }
 
-func TestNextCycleBeginsBehindTheQueueThatWasCutShort(t *testing.T) {
-	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *bench) {
-		b.db.cost["RetentionStep"] = time.Second // beyond the time of a turn
+func TestNextCycleStartsAfterTheInterruptedQueue(t *testing.T) {
+	bubble(t, Config{BatchSize: 10}, func(t *testing.T, b *fixture) {
+		b.db.cost["RetentionStep"] = time.Second // longer than QueueSlice
 		for range 6 {
-			b.lanes(b.queue(fakeQueue{all: time.Hour}), 1, 1000, 2*time.Hour)
+			b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 1, 1000, 2*time.Hour)
 		}
 		b.run(7 * time.Second)
 		served := map[uuid.UUID]int{}
@@ -114,9 +114,9 @@ func TestNextCycleBeginsBehindTheQueueThatWasCutShort(t *testing.T) {
 }
 
 func TestLockedPartitionIsCountedAndLeftToTheNextCycle(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		partitions := b.lanes(q, 3, 5, 2*time.Hour)
+		partitions := b.addPartitions(q, 3, 5, 2*time.Hour)
 		partitions[0].locked = true
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
@@ -131,9 +131,9 @@ func TestLockedPartitionIsCountedAndLeftToTheNextCycle(t *testing.T) {
 }
 
 func TestLockedPartitionsDoNotUseUpTheTimeOfTheOthers(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		partitions := b.lanes(q, 20, 5, 2*time.Hour)
+		partitions := b.addPartitions(q, 20, 5, 2*time.Hour)
 		for _, l := range partitions[:4] { // each costs a second
 			l.locked = true
 		}
@@ -143,11 +143,11 @@ func TestLockedPartitionsDoNotUseUpTheTimeOfTheOthers(t *testing.T) {
 }
 
 func TestHeldPartitionThatWasLockedIsTriedAgain(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{completed: time.Hour})
-		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
+		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
 		go func() {
-			time.Sleep(20 * time.Minute) // by now it is looked at every ten minutes
+			time.Sleep(20 * time.Minute) // by then it is checked every ten minutes
 			b.db.mu.Lock()
 			l.consumed, l.locked = 5, true
 			b.db.mu.Unlock()
@@ -162,9 +162,9 @@ func TestHeldPartitionThatWasLockedIsTriedAgain(t *testing.T) {
 }
 
 func TestBrokenPartitionDoesNotHoldUpTheOthers(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour, maxWait: 3 * time.Hour})
-		partitions := b.lanes(q, 5, 5, 4*time.Hour)
+		partitions := b.addPartitions(q, 5, 5, 4*time.Hour)
 		partitions[0].broken = errBroken
 		report, err := b.Once(t.Context())
 		require.ErrorIs(t, err, errBroken)
@@ -176,19 +176,19 @@ func TestBrokenPartitionDoesNotHoldUpTheOthers(t *testing.T) {
 	})
 }
 
-// errFull may concern every partition.
+// errFull is an error that may affect every partition.
 var errFull = &pgconn.PgError{Code: "53100", Message: "disk full"}
 
-func TestPhaseIsGivenUpWhenTheDatabaseMayBeTheReason(t *testing.T) {
+func TestRepeatedDatabaseWideErrorsAbortThePhase(t *testing.T) {
 	t.Parallel()
 	for partitions, gone := range map[int]bool{partitionErrors - 1: true, partitionErrors: false} {
 		t.Run("", func(t *testing.T) {
-			bubble(t, Config{}, func(t *testing.T, b *bench) {
+			bubble(t, Config{}, func(t *testing.T, b *fixture) {
 				q := b.queue(fakeQueue{all: time.Hour})
-				for _, l := range b.lanes(q, partitions, 5, 4*time.Hour) {
+				for _, l := range b.addPartitions(q, partitions, 5, 4*time.Hour) {
 					l.broken = errFull
 				}
-				b.lanes(q, 1, 5, 4*time.Hour)
+				b.addPartitions(q, 1, 5, 4*time.Hour)
 				b.db.metrics = 1
 				report, err := b.Once(t.Context())
 				require.ErrorIs(t, err, errFull)
@@ -201,9 +201,9 @@ func TestPhaseIsGivenUpWhenTheDatabaseMayBeTheReason(t *testing.T) {
 }
 
 func TestErrorsThatAreNotInARowDoNotEndAPhase(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		for i, l := range b.lanes(q, 4*partitionErrors, 5, 4*time.Hour) {
+		for i, l := range b.addPartitions(q, 4*partitionErrors, 5, 4*time.Hour) {
 			if i%2 == 0 {
 				l.broken = errFull
 			}
@@ -214,15 +214,15 @@ func TestErrorsThatAreNotInARowDoNotEndAPhase(t *testing.T) {
 	})
 }
 
-func TestManyBrokenPartitionsHoldUpNobody(t *testing.T) {
-	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *bench) {
+func TestManyBrokenPartitionsDoNotBlockOthers(t *testing.T) {
+	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		for _, l := range b.lanes(q, pagePartitions+100, 1, 4*time.Hour) {
+		for _, l := range b.addPartitions(q, pagePartitions+100, 1, 4*time.Hour) {
 			l.broken = errBroken
 		}
-		free := b.lanes(q, 1, 5, 2*time.Hour)[0] // behind them all
+		free := b.addPartitions(q, 1, 5, 2*time.Hour)[0] // sorts after all the broken ones
 		next := b.queue(fakeQueue{all: time.Hour})
-		b.lanes(next, 1, 5, 2*time.Hour)
+		b.addPartitions(next, 1, 5, 2*time.Hour)
 		b.db.dead, b.db.metrics = 3, 3
 		report, err := b.Once(t.Context())
 		require.ErrorIs(t, err, errBroken)
@@ -234,13 +234,13 @@ func TestManyBrokenPartitionsHoldUpNobody(t *testing.T) {
 }
 
 func TestManyLockedPartitionsDoNotStarveTheOneBehind(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		locked := b.lanes(q, pagePartitions+100, 1, 4*time.Hour)
+		locked := b.addPartitions(q, pagePartitions+100, 1, 4*time.Hour)
 		for _, l := range locked {
 			l.locked = true
 		}
-		free := b.lanes(q, 1, 5, 2*time.Hour)[0]
+		free := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
 		b.run(5 * time.Minute)
 		require.Empty(t, free.segments)
 		for _, l := range locked {
@@ -251,24 +251,24 @@ func TestManyLockedPartitionsDoNotStarveTheOneBehind(t *testing.T) {
 	})
 }
 
-func TestQueueOfLockedPartitionsLeavesRunOnceToTheNext(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
-		for _, l := range b.lanes(b.queue(fakeQueue{all: time.Hour}), 20, 1, 2*time.Hour) {
+func TestRunOnceGetsPastAQueueOfLockedPartitions(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		for _, l := range b.addPartitions(b.queue(fakeQueue{all: time.Hour}), 20, 1, 2*time.Hour) {
 			l.locked = true
 		}
-		b.lanes(b.queue(fakeQueue{maxWait: time.Hour}), 1, 1, 2*time.Hour) // due, and would have its turn
+		b.addPartitions(b.queue(fakeQueue{maxWait: time.Hour}), 1, 1, 2*time.Hour) // a due eviction must not stop the phase
 		next := b.queue(fakeQueue{all: time.Hour})
-		b.lanes(next, 3, 5, 2*time.Hour)
+		b.addPartitions(next, 3, 5, 2*time.Hour)
 		_, err := b.Once(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, next.left())
 	})
 }
 
-func TestPartitionThatFailsIsLeftAloneForLongerAndLonger(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestFailingPartitionBacksOff(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		l := b.lanes(q, 1, 5, 2*time.Hour)[0]
+		l := b.addPartitions(q, 1, 5, 2*time.Hour)[0]
 		l.broken = errBroken
 		b.run(40 * time.Minute)
 		var waits []time.Duration
@@ -283,62 +283,62 @@ func TestPartitionThatFailsIsLeftAloneForLongerAndLonger(t *testing.T) {
 	})
 }
 
-func TestStepsWaitLessBehindALockedPartition(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestLockTimeoutShortensLaterLockWaits(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		for _, l := range b.lanes(q, 3, 1, 2*time.Hour) {
+		for _, l := range b.addPartitions(q, 3, 1, 2*time.Hour) {
 			l.locked, l.txns = true, l.segments
 		}
 		report, err := b.Once(t.Context())
 		require.NoError(t, err)
 		for _, name := range []string{PhaseRetention, PhaseTxns} {
-			require.Equal(t, store.StepLockWait+2*HastyWait, report.Phase(name).Elapsed, name)
+			require.Equal(t, store.StepLockWait+2*ShortLockWait, report.Phase(name).Elapsed, name)
 		}
 		require.Len(t, b.db.named("SetLockWait"), 4, "each phase waits for its first one again")
 	})
 }
 
-func TestPartitionsPutAsideAreBounded(t *testing.T) {
+func TestRetryListIsBounded(t *testing.T) {
 	t.Parallel()
-	a, now := newAside(HeldMin, HeldMax), time.Now()
-	for i := range AsidePartitions {
+	a, now := newRetryList(HeldMin, HeldMax), time.Now()
+	for i := range RetryListMax {
 		a.put(numbered(i%3), numbered(i), now)
 	}
-	require.Equal(t, AsidePartitions, a.n)
-	a.put(numbered(0), numbered(AsidePartitions), now)
-	require.False(t, a.has(numbered(0), numbered(AsidePartitions)), "no room")
+	require.Equal(t, RetryListMax, a.n)
+	a.put(numbered(0), numbered(RetryListMax), now)
+	require.False(t, a.has(numbered(0), numbered(RetryListMax)), "no room")
 	a.put(numbered(0), numbered(0), now)
 	require.Empty(t, a.due(numbered(0), now.Add(HeldMin-1)))
-	require.Len(t, a.due(numbered(0), now.Add(HeldMin)), AsidePartitions/3, "but the one that failed twice")
-	require.Equal(t, numbered(0), a.due(numbered(0), now.Add(2*HeldMin))[AsidePartitions/3], "the longest overdue first")
+	require.Len(t, a.due(numbered(0), now.Add(HeldMin)), RetryListMax/3, "but the one that failed twice")
+	require.Equal(t, numbered(0), a.due(numbered(0), now.Add(2*HeldMin))[RetryListMax/3], "the longest overdue first")
 	a.drop(numbered(0), numbered(0))
 	a.drop(numbered(0), numbered(0))
-	require.Equal(t, AsidePartitions-1, a.n)
-	a.put(numbered(0), numbered(AsidePartitions), now)
-	require.True(t, a.has(numbered(0), numbered(AsidePartitions)))
+	require.Equal(t, RetryListMax-1, a.n)
+	a.put(numbered(0), numbered(RetryListMax), now)
+	require.True(t, a.has(numbered(0), numbered(RetryListMax)))
 	a.keep(func(queue uuid.UUID) bool { return queue == numbered(1) })
 	require.Len(t, a.queues[numbered(1)], a.n)
 	require.Len(t, a.queues, 1)
 }
 
-func TestQueuesThatHaveNothingDueAreNotPutAside(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+func TestRetryListDropsQueuesWithNothingDue(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		q := b.queue(fakeQueue{all: time.Hour})
-		b.lanes(q, 1, 5, 2*time.Hour)[0].broken = errBroken
+		b.addPartitions(q, 1, 5, 2*time.Hour)[0].broken = errBroken
 		l := b.newLeader()
 		_, err := l.cycle(t.Context())
 		require.Error(t, err)
-		require.Equal(t, 1, l.retention.aside.n)
+		require.Equal(t, 1, l.retention.retryList.n)
 		q.all = 0
 		_, err = l.cycle(t.Context())
 		require.NoError(t, err)
-		require.Zero(t, l.retention.aside.n)
+		require.Zero(t, l.retention.retryList.n)
 	})
 }
 
 func TestSlowStepsBecomeSmaller(t *testing.T) {
 	t.Parallel()
-	p := newPace(1000)
+	p := newStepSize(1000)
 	p.took(StepTime)
 	require.Equal(t, 1000, p.rows)
 	p.took(StepTime + 1)
@@ -360,9 +360,9 @@ func TestSlowStepsBecomeSmaller(t *testing.T) {
 }
 
 func TestSlowPageLeavesItsQueueToTheNextCycle(t *testing.T) {
-	bubble(t, Config{}, func(t *testing.T, b *bench) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		slow := b.queue(fakeQueue{all: time.Hour})
-		b.lanes(slow, 1, 1, 2*time.Hour)
+		b.addPartitions(slow, 1, 1, 2*time.Hour)
 		b.db.hook = func(call string) error {
 			if call == "RetentionPage" {
 				return errSlow

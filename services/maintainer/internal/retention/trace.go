@@ -14,7 +14,7 @@ import (
 
 const traceScope = "github.com/queenmq/queen/services/maintainer/internal/retention"
 
-// Attributes of spans: what a phase or a step did.
+// These are the span attributes of phases and steps.
 const (
 	partitionsKey = attribute.Key("queen.lanes")
 	segmentsKey   = attribute.Key("queen.segments")
@@ -24,7 +24,7 @@ const (
 	partitionKey  = attribute.Key("queen.partition_id")
 )
 
-// endPhase says on the span of a phase what it did.
+// endPhase records the results of a phase on its span and ends the span.
 func endPhase(span trace.Span, p Phase, err error) {
 	defer span.End()
 	span.SetAttributes(partitionsKey.Int64(p.Partitions), segmentsKey.Int64(p.Segments), messagesKey.Int64(p.Messages), rowsKey.Int64(p.Rows), heldKey.Int64(p.Held))
@@ -33,7 +33,7 @@ func endPhase(span trace.Span, p Phase, err error) {
 	}
 }
 
-// traced makes a step under a span that names its partition, where the phase is recorded.
+// traced runs a step in a span that names its partition, if the phase's span is being recorded.
 func traced(
 	ctx context.Context, phase string, q store.QueuePlan, partition uuid.UUID, step func(ctx context.Context) (store.Step, error),
 ) (store.Step, error) {

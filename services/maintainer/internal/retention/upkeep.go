@@ -13,14 +13,14 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// cleanUp removes partitions that are empty and were quiet for long enough.
+// cleanUp removes empty partitions that have been idle for CleanupAge.
 func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	if !c.cfg.Cleanup {
 		return nil
 	}
 	due, err := c.session.ClockDue(ctx, cleanupClock, ClockPeriod)
 	if err != nil {
-		return fmt.Errorf("ask the clock: %w", err)
+		return fmt.Errorf("read the schedule: %w", err)
 	}
 	if !due && !c.cleaning {
 		return nil
@@ -29,13 +29,13 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	for {
 		began := time.Now()
 		step, err := c.session.CleanupStep(ctx, cutoff, c.cleaned, c.cleanup.rows)
-		if gaveUp(err) && ctx.Err() == nil {
+		if isTimeout(err) && ctx.Err() == nil {
 			out.TimedOut++
 			c.cleanup.timedOut()
 			return nil
 		}
 		if err != nil {
-			c.cleaning, c.cleaned = false, store.LaneKey{} // anew in a minute
+			c.cleaning, c.cleaned = false, store.LaneKey{} // start over in the next ClockPeriod
 			return err
 		}
 		c.cleanup.took(time.Since(began))
@@ -52,8 +52,8 @@ func (c *cycle) cleanUp(ctx context.Context, out *Phase, b budget) error {
 	}
 }
 
-// purgeMetrics removes old rows of the metrics tables, portion by portion. Its failure
-// is no failure of the cycle, unless the session went with it.
+// purgeMetrics deletes old rows of the metrics tables in batches. An error fails the cycle only if
+// the session was lost.
 func (c *cycle) purgeMetrics(ctx context.Context, out *Phase, b budget) error {
 	cutoff := c.plan.Now.Add(-c.cfg.MetricsAge)
 	for {
@@ -62,7 +62,7 @@ func (c *cycle) purgeMetrics(ctx context.Context, out *Phase, b budget) error {
 		if err != nil {
 			return c.notPurged(ctx, out, err)
 		}
-		if rows < int64(c.cfg.BatchSize) { // none of the tables had a full portion
+		if rows < int64(c.cfg.BatchSize) { // no table had a full batch
 			return nil
 		}
 		if b.over(true) {
@@ -83,65 +83,67 @@ func (c *cycle) notPurged(ctx context.Context, out *Phase, err error) error {
 	return nil
 }
 
-// walk looks for partitions whose watermark is wrong, so that no phase sees them.
-func (c *cycle) walk(ctx context.Context, out *Phase, b budget) error {
-	due, err := c.session.ClockDue(ctx, walkClock, ClockPeriod)
+// rescan finds and repairs wrong watermarks, which would hide their partitions from the other
+// phases.
+func (c *cycle) rescan(ctx context.Context, out *Phase, b budget) error {
+	due, err := c.session.ClockDue(ctx, rescanClock, ClockPeriod)
 	if err != nil {
-		return fmt.Errorf("ask the clock: %w", err)
+		return fmt.Errorf("read the schedule: %w", err)
 	}
-	if !due && !c.walking {
+	if !due && !c.rescanning {
 		return nil
 	}
 	var deep error
 	if due {
-		if deep = c.walkFrom(ctx, deepPlace, func(at uuid.UUID) (uuid.UUID, error) { return c.walkDeep(ctx, out, b, at) }); c.lost() {
+		if deep = c.rescanFrom(ctx, deepPosition, func(at uuid.UUID) (uuid.UUID, error) { return c.rescanDeep(ctx, out, b, at) }); c.lost() {
 			return deep
 		}
 	}
-	c.walking = false
-	return errors.Join(deep, c.walkFrom(ctx, shallowPlace, func(at uuid.UUID) (uuid.UUID, error) { return c.walkShallow(ctx, out, b, at) }))
+	c.rescanning = false
+	return errors.Join(deep, c.rescanFrom(ctx, shallowPosition, func(at uuid.UUID) (uuid.UUID, error) { return c.rescanShallow(ctx, out, b, at) }))
 }
 
-// walkFrom goes on from a place, and keeps the one that was reached. After an error
-// of PostgreSQL that is the beginning: a place that cannot be read, or gone on from,
-// must not fail for ever.
-func (c *cycle) walkFrom(ctx context.Context, place string, steps func(at uuid.UUID) (uuid.UUID, error)) error {
-	at, err := c.session.Position(ctx, place)
+// rescanFrom resumes from a stored position and stores the one it reaches. After a PostgreSQL error
+// it resets the position to the beginning, so that a bad position cannot fail forever.
+func (c *cycle) rescanFrom(ctx context.Context, position string, steps func(at uuid.UUID) (uuid.UUID, error)) error {
+	at, err := c.session.Position(ctx, position)
 	if err == nil {
 		at, err = steps(at)
 	}
 	if err != nil {
-		err, at = fmt.Errorf("walk by %s: %w", place, err), uuid.Nil
+		err, at = fmt.Errorf("rescan from %s: %w", position, err), uuid.Nil
 		if ctx.Err() != nil || c.lost() {
 			return err
 		}
 	}
-	if keep := c.session.SetPosition(ctx, place, at); keep != nil {
-		err = errors.Join(err, fmt.Errorf("keep %s: %w", place, keep))
+	if keep := c.session.SetPosition(ctx, position, at); keep != nil {
+		err = errors.Join(err, fmt.Errorf("save %s: %w", position, keep))
 	}
 	return err
 }
 
-// walkDeep reads a segment of every partition, once around, for WalkTime at most.
-func (c *cycle) walkDeep(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
+// rescanDeep compares each partition's watermark with its first row, until the last partition or
+// for RescanTime.
+func (c *cycle) rescanDeep(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
 	for {
-		w, ok, err := c.walkStep(ctx, out, at, true)
+		w, ok, err := c.rescanStep(ctx, out, at, true)
 		if err != nil || !ok {
 			return at, err
 		}
 		if at = w.Last; w.End {
 			return uuid.Nil, nil
 		}
-		if time.Since(b.began) >= WalkTime {
+		if time.Since(b.began) >= RescanTime {
 			return at, nil
 		}
 	}
 }
 
-// walkShallow reads the partitions alone, and goes on while it finds something.
-func (c *cycle) walkShallow(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
+// rescanShallow checks watermarks against offsets, reading only partition rows. It continues while
+// it finds something to repair.
+func (c *cycle) rescanShallow(ctx context.Context, out *Phase, b budget, at uuid.UUID) (uuid.UUID, error) {
 	for {
-		w, ok, err := c.walkStep(ctx, out, at, false)
+		w, ok, err := c.rescanStep(ctx, out, at, false)
 		if err != nil || !ok {
 			return at, err
 		}
@@ -152,16 +154,16 @@ func (c *cycle) walkShallow(ctx context.Context, out *Phase, b budget, at uuid.U
 			return at, nil
 		}
 		if b.over(true) {
-			out.Unfinished, c.walking = true, true
+			out.Unfinished, c.rescanning = true, true
 			return at, nil
 		}
 	}
 }
 
-// walkStep makes one step; ok is false when the server gave it up.
-func (c *cycle) walkStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w store.Walk, ok bool, err error) {
-	w, err = c.session.WalkStep(ctx, at, walkPartitions, deep)
-	if gaveUp(err) && ctx.Err() == nil {
+// rescanStep runs one step. ok is false if the step timed out or failed.
+func (c *cycle) rescanStep(ctx context.Context, out *Phase, at uuid.UUID, deep bool) (w store.Walk, ok bool, err error) {
+	w, err = c.session.WalkStep(ctx, at, rescanPartitions, deep)
+	if isTimeout(err) && ctx.Err() == nil {
 		out.TimedOut++
 		return w, false, nil
 	}

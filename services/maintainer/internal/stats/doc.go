@@ -1,7 +1,7 @@
-// Package stats keeps queen.stats true: it refreshes the figures of all queues,
-// namespaces and tasks, and now and then measures the bytes they retain.
+// Package stats keeps queen.stats up to date. It refreshes the statistics of all queues, namespaces
+// and tasks, and less often measures their retained bytes.
 //
-// Every replica runs it. A lock of the database makes them take turns, and the
-// clocks are in the database too, so that two replicas do no more than one, and
-// either goes on when the other is gone.
+// Every replica runs it. A database lock serializes the replicas and the schedules are stored in
+// the database, so two replicas do no more work than one, and either can continue without the
+// other.
 package stats

@@ -10,16 +10,16 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Walk is a measurement of the retained bytes.
-type Walk = walk
+// Measurement exports the measurement interface to the tests.
+type Measurement = measurement
 
-// Work stands in for the database.
+// Work replaces the database calls.
 type Work struct {
 	Refresh func(ctx context.Context, every time.Duration) (store.StatsTurn, Summary, error)
-	Begin   func(ctx context.Context, every time.Duration) (Walk, store.StatsTurn, error)
+	Begin   func(ctx context.Context, every time.Duration) (Measurement, store.StatsTurn, error)
 }
 
-// NewWith is New with other work.
+// NewWith is like New, but uses work instead of a database.
 func NewWith(cfg Config, log *slog.Logger, meter metric.Meter, work Work) (*Reconciler, error) {
 	r, err := New(cfg, Deps{Log: log, Meter: meter})
 	if err != nil {

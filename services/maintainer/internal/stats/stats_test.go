@@ -28,7 +28,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 var errBroken = errors.New("broken")
 
-// turn is one answer of the database.
+// turn is one scripted response of the database.
 type turn struct {
 	state store.StatsState
 	wait  time.Duration
@@ -41,8 +41,7 @@ func (a turn) answer() store.StatsTurn {
 	return store.StatsTurn{State: a.state, Since: a.since, Wait: a.wait}
 }
 
-// script answers with its turns, the last one again and again, and notes when each
-// was asked for.
+// script returns its responses in order, repeating the last one, and records the time of each call.
 type script struct {
 	turns []turn
 	began time.Time
@@ -55,11 +54,11 @@ func (s *script) next() turn {
 	}
 	s.asked = append(s.asked, time.Since(s.began))
 	answer := s.turns[min(len(s.asked), len(s.turns))-1]
-	time.Sleep(answer.takes) // of the bubble's clock
+	time.Sleep(answer.takes) // synctest time
 	return answer
 }
 
-// steps is a walk of some steps.
+// steps is a fake measurement with a fixed number of steps.
 type steps struct {
 	*script
 	left int
@@ -75,11 +74,11 @@ func (s *steps) Step(context.Context) (store.StatsTurn, error) {
 	return a.answer(), a.err
 }
 
-func never(context.Context, time.Duration) (stats.Walk, store.StatsTurn, error) {
+func never(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, error) {
 	return nil, store.StatsTurn{State: store.StatsEarly, Since: 1000 * time.Hour, Wait: 1000 * time.Hour}, nil
 }
 
-// run lets a Reconciler work for so long, in the time of a bubble.
+// run runs a Reconciler for the given length of synctest time.
 func run(t *testing.T, cfg stats.Config, meter metric.Meter, work stats.Work, length time.Duration) {
 	t.Helper()
 	r, err := stats.NewWith(cfg, logtest.New(t), meter, work)
@@ -145,7 +144,7 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 			Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
 				return store.StatsTurn{}, stats.Summary{}, errBroken
 			},
-			Begin: func(context.Context, time.Duration) (stats.Walk, store.StatsTurn, error) {
+			Begin: func(context.Context, time.Duration) (stats.Measurement, store.StatsTurn, error) {
 				return nil, store.StatsTurn{}, errBroken
 			},
 		})
@@ -158,32 +157,32 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 	})
 }
 
-func TestAMeasurementRestsBetweenItsSteps(t *testing.T) {
+func TestMeasurementSleepsBetweenSteps(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const s = time.Second
-		var walks []*steps
+		var measurements []*steps
 		var began time.Time
 		refreshes := &script{turns: []turn{{state: store.StatsDone}}}
 		run(t, stats.Config{Interval: s, RetainedBytesInterval: time.Minute}, noop.Meter{}, stats.Work{
 			Refresh: func(context.Context, time.Duration) (store.StatsTurn, stats.Summary, error) {
 				return refreshes.next().answer(), stats.Summary{}, nil
 			},
-			Begin: func(_ context.Context, every time.Duration) (stats.Walk, store.StatsTurn, error) {
+			Begin: func(_ context.Context, every time.Duration) (stats.Measurement, store.StatsTurn, error) {
 				require.Equal(t, time.Minute, every)
 				require.NotEmpty(t, refreshes.asked, "the first refresh makes the rows")
 				if began.IsZero() {
 					began = time.Now()
 				}
-				walks = append(walks, &steps{left: 3, script: &script{began: began, turns: []turn{
+				measurements = append(measurements, &steps{left: 3, script: &script{began: began, turns: []turn{
 					{state: store.StatsDone, takes: s / 10}, {state: store.StatsBusy}, {err: errBroken}, {state: store.StatsDone, takes: s / 10},
 				}}})
-				return walks[len(walks)-1], store.StatsTurn{State: store.StatsDone}, nil
+				return measurements[len(measurements)-1], store.StatsTurn{State: store.StatsDone}, nil
 			},
 		}, 62*s)
-		require.Len(t, walks, 2, "the next one a minute after the start of the first")
-		require.Equal(t, time.Minute, walks[1].asked[0])
-		asked := walks[0].asked
+		require.Len(t, measurements, 2, "the next one a minute after the start of the first")
+		require.Equal(t, time.Minute, measurements[1].asked[0])
+		asked := measurements[0].asked
 		require.Len(t, asked, 5)
 		require.Equal(t, []time.Duration{0, s / 2, s/2 + s}, asked[:3], "four times the work, or a moment until the lock is free")
 		require.InDelta(t, s/10, asked[3]-asked[2], float64(s/90), "a step that failed is made again")
@@ -192,7 +191,7 @@ func TestAMeasurementRestsBetweenItsSteps(t *testing.T) {
 	})
 }
 
-func TestMetricsTellWhatWasDone(t *testing.T) {
+func TestMetricsRecordOutcomesAndAges(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdkmetric.NewManualReader()
@@ -214,14 +213,14 @@ func TestMetricsTellWhatWasDone(t *testing.T) {
 			switch data := m.Data.(type) {
 			case metricdata.Sum[int64]:
 				for _, p := range data.DataPoints {
-					partition, _ := p.Attributes.Value("lane")
+					job, _ := p.Attributes.Value("lane")
 					outcome, _ := p.Attributes.Value("outcome")
-					turns[partition.AsString()+" "+outcome.AsString()] = p.Value
+					turns[job.AsString()+" "+outcome.AsString()] = p.Value
 				}
 			case metricdata.Gauge[float64]:
 				for _, p := range data.DataPoints {
-					partition, _ := p.Attributes.Value("lane")
-					ages[partition.AsString()] = p.Value
+					job, _ := p.Attributes.Value("lane")
+					ages[job.AsString()] = p.Value
 				}
 			case metricdata.Histogram[float64]:
 				duration = data.DataPoints[0]
@@ -230,13 +229,14 @@ func TestMetricsTellWhatWasDone(t *testing.T) {
 		require.Equal(t, map[string]int64{"refresh done": 1, "refresh busy": 1, "refresh early": 2, "refresh failed": 1, "retained_bytes done": 0, "retained_bytes busy": 0, "retained_bytes early": 1, "retained_bytes failed": 0}, turns)
 		require.EqualValues(t, 1, duration.Count)
 		require.InDelta(t, 0.1, duration.Sum, 0.001)
-		// At 11 s another replica's refresh was 4 s old; what is older than that is no news.
+		// At 11 s, another replica's refresh was 4 s old. Reports of older refreshes do not change
+		// the age.
 		require.InDelta(t, 30-7, ages["refresh"], 0.5)
 		require.InDelta(t, 30, ages["retained_bytes"], 0.5, "never, as far as is known")
 	})
 }
 
-// replicas are Reconcilers over one database.
+// replicas returns n Reconcilers on one database.
 func replicas(t *testing.T, cfg stats.Config, n int) (*pgdb.DB, []*stats.Reconciler) {
 	t.Helper()
 	db := pgtest.New(t)
@@ -249,7 +249,7 @@ func replicas(t *testing.T, cfg stats.Config, n int) (*pgdb.DB, []*stats.Reconci
 	return db, list
 }
 
-func TestOnceRefreshesWhateverTheClockSays(t *testing.T) {
+func TestOnceIgnoresTheSchedule(t *testing.T) {
 	t.Parallel()
 	db, list := replicas(t, stats.Config{}, 1)
 	for range 2 {
@@ -263,7 +263,7 @@ func TestOnceRefreshesWhateverTheClockSays(t *testing.T) {
 	require.False(t, done)
 }
 
-// Two replicas do together what one would do, and what they keep is right.
+// Two replicas together do the work of one, and the statistics are correct.
 func TestReplicasTakeTurns(t *testing.T) {
 	t.Parallel()
 	db, list := replicas(t, stats.Config{Interval: time.Hour, RetainedBytesInterval: time.Hour}, 2)
@@ -291,7 +291,7 @@ func TestReplicasTakeTurns(t *testing.T) {
 	}
 }
 
-// shown is what the one queue retains, by the statistics.
+// shown returns the retained messages and bytes of the only queue, according to the statistics.
 func shown(t *testing.T, s *store.Store) (messages, bytes int64) {
 	t.Helper()
 	doc, err := s.StatusQueues(t.Context(), store.StatusFilter{Tenant: store.DefaultTenant()})

@@ -1,8 +1,7 @@
-// Package watch looks at the database, and shows what alerts are made of: the state of
-// PostgreSQL itself, the backlogs of queues, and the lag of consumer groups.
+// Package watch polls the database and exports the gauges that alerts use: the health of
+// PostgreSQL, queue backlogs and consumer group lag.
 //
-// Every replica looks for itself and shows the same, so that alerts do not depend on
-// who leads: aggregate with max. What is shown is a look, and goes when none has
-// succeeded for some minutes. A look at the lag of groups reads all partitions; it takes
-// a twentieth of the time at most.
+// Every replica polls and exports the same values, so alerts do not depend on the leader; aggregate
+// them with max. A gauge disappears if no poll has succeeded for several minutes. Polling the group
+// lag reads all partitions, so it is limited to a twentieth of the time.
 package watch

@@ -17,23 +17,23 @@ import (
 )
 
 const (
-	// Every is the time between two looks.
+	// Every is the interval between polls.
 	Every = 10 * time.Second
-	// LagEvery is the time between two looks at the lag of groups.
+	// LagEvery is the interval between polls of the group lag.
 	LagEvery = 30 * time.Second
-	// restAfterLag is the pause after a look at the lag, in multiples of what it took.
-	restAfterLag = 20
-	// Stale is how long what was seen is shown.
+	// sleepAfterLag is the minimum delay after a lag poll, as a multiple of its duration.
+	sleepAfterLag = 20
+	// Stale is how long a sample is exported.
 	Stale = 5 * time.Minute
-	// groupsPerQueue is how many series of groups there are for each queue that has
-	// series of its own, on average.
+	// groupsPerQueue multiplied by Config.MaxQueues is the number of groups that get their own
+	// series.
 	groupsPerQueue = 2
 )
 
-// Other is the name under which groups are added up that have no series of their own.
+// Other is the label under which the groups without their own series are summed.
 const Other = "other"
 
-// Store is what a Watch needs of the database.
+// Store is the part of the store that a Watch uses.
 type Store interface {
 	DatabaseHealth(ctx context.Context) (store.DatabaseHealth, error)
 	QueueBacklogs(ctx context.Context, maxQueues int) ([]store.QueueBacklog, error)
@@ -41,44 +41,45 @@ type Store interface {
 	RetentionSwitchedOff(ctx context.Context) (queues int64, err error)
 }
 
-// Config bounds what is shown.
+// Config limits the number of series.
 type Config struct {
-	MaxQueues int // with series of their own
+	MaxQueues int // queues that get their own series
 }
 
-// Deps are what a Watch works with.
+// Deps are the dependencies of a Watch.
 type Deps struct {
 	Store Store
 	Log   *slog.Logger
 	Meter metric.Meter
 }
 
-// Watch looks at the database.
+// Watch polls the database.
 type Watch struct {
-	cfg     Config
-	db      Store
-	log     *slog.Logger
-	nextLag time.Time
-	blind   sync.Once // tells of what the role may not see
+	cfg        Config
+	db         Store
+	log        *slog.Logger
+	nextLag    time.Time
+	roleNotice sync.Once // logs once that the role lacks pg_monitor
 
+	// mu protects the samples below, which polls write and the gauge callbacks read.
 	mu       sync.Mutex
 	up       bool
-	health   sight[store.DatabaseHealth]
-	backlogs sight[[]store.QueueBacklog]
-	lags     sight[[]store.GroupLag]
-	off      sight[int64] // queues whose retention is switched off
+	health   sample[store.DatabaseHealth]
+	backlogs sample[[]store.QueueBacklog]
+	lags     sample[[]store.GroupLag]
+	off      sample[int64] // queues whose retention is switched off
 }
 
-// sight is what a look has seen.
-type sight[T any] struct {
-	seen T
-	at   time.Time // zero: nothing was seen yet
+// sample is the result of the last successful poll.
+type sample[T any] struct {
+	value T
+	at    time.Time // zero before the first success
 }
 
-// fresh tells whether it is to be shown.
-func (s *sight[T]) fresh() bool { return !s.at.IsZero() && time.Since(s.at) < Stale }
+// fresh reports whether the sample is recent enough to export.
+func (s *sample[T]) fresh() bool { return !s.at.IsZero() && time.Since(s.at) < Stale }
 
-// New returns a Watch that has seen nothing yet.
+// New returns a Watch and registers its gauges.
 func New(cfg Config, deps Deps) (*Watch, error) {
 	w := &Watch{cfg: cfg, db: deps.Store, log: deps.Log}
 	if err := w.register(deps.Meter); err != nil {
@@ -87,33 +88,33 @@ func New(cfg Config, deps Deps) (*Watch, error) {
 	return w, nil
 }
 
-// Run looks until ctx ends. No error ends it.
+// Run polls until ctx ends. Errors do not stop it.
 func (w *Watch) Run(ctx context.Context) error {
-	return lifecycle.Loop{Name: "watch", Interval: Every, RunOnce: w.Look, Log: w.log}.Run(ctx)
+	return lifecycle.Loop{Name: "watch", Interval: Every, RunOnce: w.Poll, Log: w.log}.Run(ctx)
 }
 
-// Look looks once; at the lag of groups when it is time for that.
-func (w *Watch) Look(ctx context.Context) error {
-	return errors.Join(w.lookAtHealth(ctx), w.lookAtQueues(ctx), w.lookAtGroups(ctx))
+// Poll polls once. It includes the group lag only when that is due.
+func (w *Watch) Poll(ctx context.Context) error {
+	return errors.Join(w.pollHealth(ctx), w.pollQueues(ctx), w.pollGroups(ctx))
 }
 
-func (w *Watch) lookAtHealth(ctx context.Context) error {
+func (w *Watch) pollHealth(ctx context.Context) error {
 	h, err := w.db.DatabaseHealth(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.up = err == nil
 	if err == nil {
-		w.health = sight[store.DatabaseHealth]{h, time.Now()}
+		w.health = sample[store.DatabaseHealth]{h, time.Now()}
 	}
 	if err == nil && h.WALBytes == nil {
-		w.blind.Do(func() {
-			w.log.InfoContext(ctx, "the database role is no member of pg_monitor: sessions of other roles and the size of the write-ahead log are not seen")
+		w.roleNotice.Do(func() {
+			w.log.InfoContext(ctx, "the database role is not a member of pg_monitor: sessions of other roles and the size of the write-ahead log are not seen")
 		})
 	}
 	return err
 }
 
-func (w *Watch) lookAtQueues(ctx context.Context) error {
+func (w *Watch) pollQueues(ctx context.Context) error {
 	all, err := w.db.QueueBacklogs(ctx, w.cfg.MaxQueues)
 	if err != nil {
 		return err
@@ -121,32 +122,31 @@ func (w *Watch) lookAtQueues(ctx context.Context) error {
 	off, err := w.db.RetentionSwitchedOff(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.backlogs = sight[[]store.QueueBacklog]{all, time.Now()}
+	w.backlogs = sample[[]store.QueueBacklog]{all, time.Now()}
 	if err == nil {
-		w.off = sight[int64]{off, time.Now()}
+		w.off = sample[int64]{off, time.Now()}
 	}
 	return err
 }
 
-func (w *Watch) lookAtGroups(ctx context.Context) error {
+func (w *Watch) pollGroups(ctx context.Context) error {
 	began := time.Now()
 	if began.Before(w.nextLag) {
 		return nil
 	}
 	all, err := w.db.GroupLags(ctx, w.cfg.MaxQueues)
 	now := time.Now()
-	w.nextLag = began.Add(max(LagEvery, (1+restAfterLag)*now.Sub(began)))
+	w.nextLag = began.Add(max(LagEvery, (1+sleepAfterLag)*now.Sub(began)))
 	if err != nil {
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.lags = sight[[]store.GroupLag]{bounded(all, groupsPerQueue*w.cfg.MaxQueues), now}
+	w.lags = sample[[]store.GroupLag]{bounded(all, groupsPerQueue*w.cfg.MaxQueues), now}
 	return nil
 }
 
-// bounded keeps the series of the groups that lag most, and adds up the others of each
-// queue.
+// bounded keeps the groups with the largest lag, and sums the rest of each queue under Other.
 func bounded(all []store.GroupLag, most int) []store.GroupLag {
 	slices.SortFunc(all, func(a, b store.GroupLag) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Group, b.Group))
@@ -162,7 +162,7 @@ func bounded(all []store.GroupLag, most int) []store.GroupLag {
 		}
 		others[g.Queue] += g.Messages
 	}
-	for i := range kept { // one that is called so is of them
+	for i := range kept { // a group that is really named "other" is merged with the sum
 		if n, ok := others[kept[i].Queue]; ok && kept[i].Group == Other {
 			kept[i].Messages += n
 			delete(others, kept[i].Queue)

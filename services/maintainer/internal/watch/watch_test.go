@@ -22,15 +22,15 @@ import (
 
 var errAway = errors.New("away")
 
-// database answers what a test says.
+// database is a fake store that returns the values set by the test.
 type database struct {
 	health  store.DatabaseHealth
 	queues  []store.QueueBacklog
 	groups  []store.GroupLag
 	off     int64
 	err     error
-	lagging time.Duration // that a look at the lag takes
-	lags    int           // looks
+	lagging time.Duration // duration of a lag poll
+	lags    int           // number of lag polls
 }
 
 func (d *database) DatabaseHealth(context.Context) (store.DatabaseHealth, error) {
@@ -71,7 +71,7 @@ func on(t *testing.T, maxQueues int, test func(t *testing.T, b *bundle)) {
 	})
 }
 
-// collect is what somebody sees who collects now.
+// collect returns the current metric values.
 func (b *bundle) collect(t *testing.T) map[string]float64 {
 	t.Helper()
 	var rm metricdata.ResourceMetrics
@@ -99,7 +99,7 @@ func (b *bundle) collect(t *testing.T) map[string]float64 {
 	return got
 }
 
-func TestWhatWasSeenIsShown(t *testing.T) {
+func TestGaugesExportTheLastSample(t *testing.T) {
 	on(t, 10, func(t *testing.T, b *bundle) {
 		require.Equal(t, map[string]float64{"queen.postgres.up": 0}, b.collect(t), "nothing was seen yet")
 		wal := int64(16)
@@ -111,7 +111,7 @@ func TestWhatWasSeenIsShown(t *testing.T) {
 		b.db.queues = []store.QueueBacklog{{Queue: "q", Partitions: 17, Pending: 18, Processing: 19, RetainedBytes: 20, OldestPendingSeconds: 21.5}}
 		b.db.groups = []store.GroupLag{{Queue: "q", Group: "g", Messages: 22}}
 		b.db.off = 23
-		require.NoError(t, b.Look(t.Context()))
+		require.NoError(t, b.Poll(t.Context()))
 		want := map[string]float64{
 			"queen.postgres.up": 1, "queen.postgres.oldest_snapshot": 1, "queen.postgres.longest_transaction": 2,
 			"queen.postgres.long_transactions": 3, "queen.postgres.longest_idle_transaction": 4, "queen.postgres.idle_transactions": 5,
@@ -126,12 +126,12 @@ func TestWhatWasSeenIsShown(t *testing.T) {
 		require.Equal(t, want, b.collect(t))
 
 		b.db.health.WALBytes = nil
-		require.NoError(t, b.Look(t.Context()))
+		require.NoError(t, b.Poll(t.Context()))
 		delete(want, "queen.postgres.wal_size")
-		require.Equal(t, want, b.collect(t), "a role that may not look")
+		require.Equal(t, want, b.collect(t), "a role without pg_monitor")
 
 		b.db.err = errAway
-		require.ErrorIs(t, b.Look(t.Context()), errAway)
+		require.ErrorIs(t, b.Poll(t.Context()), errAway)
 		want["queen.postgres.up"] = 0
 		time.Sleep(watch.Stale - 1)
 		require.Equal(t, want, b.collect(t))
@@ -140,11 +140,11 @@ func TestWhatWasSeenIsShown(t *testing.T) {
 	})
 }
 
-func TestALookAtTheLagTakesATwentiethOfTheTime(t *testing.T) {
+func TestLagPollsTakeATwentiethOfTheTime(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		takes time.Duration
-		looks int // in an hour
+		polls int // polls per hour
 	}{{0, 120}, {time.Second, 120}, {10 * time.Second, 17}} {
 		t.Run(fmt.Sprint(tc.takes), func(t *testing.T) {
 			on(t, 10, func(t *testing.T, b *bundle) {
@@ -152,7 +152,7 @@ func TestALookAtTheLagTakesATwentiethOfTheTime(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
 				require.NoError(t, b.Run(ctx))
-				require.InEpsilon(t, tc.looks, b.db.lags, 0.35)
+				require.InEpsilon(t, tc.polls, b.db.lags, 0.35)
 			})
 		})
 	}
@@ -163,7 +163,7 @@ func TestTheGroupsThatLagMostAreShown(t *testing.T) {
 		lags := func(groups ...store.GroupLag) map[string]float64 {
 			b.db.groups = groups
 			time.Sleep(watch.LagEvery)
-			require.NoError(t, b.Look(t.Context()))
+			require.NoError(t, b.Poll(t.Context()))
 			got := map[string]float64{}
 			for name, n := range b.collect(t) {
 				if label, ok := strings.CutPrefix(name, "queen.consumer_group.lag_messages "); ok {
