@@ -144,7 +144,7 @@ func TestShowMasksSecretsAndWarnNamesMistakes(t *testing.T) {
 	}
 }
 
-func TestTheReadmeDescribesEveryVariable(t *testing.T) {
+func TestEveryVariableIsDocumented(t *testing.T) {
 	t.Parallel()
-	configtest.Documented(t, "../../../../README.md", &config.Config{})
+	configtest.Documented(t, "../../../../docs/configuration.md", &config.Config{})
 }

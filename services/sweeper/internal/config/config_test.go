@@ -248,7 +248,7 @@ func TestWarnAcceptsDefaultsAndReportsOpenMesh(t *testing.T) {
 	require.Contains(t, lines.String(), "the hint pool is open to everybody")
 }
 
-func TestTheReadmeDescribesEveryVariable(t *testing.T) {
+func TestEveryVariableIsDocumented(t *testing.T) {
 	t.Parallel()
-	configtest.Documented(t, "../../../../README.md", &config.Config{})
+	configtest.Documented(t, "../../../../docs/configuration.md", &config.Config{})
 }
