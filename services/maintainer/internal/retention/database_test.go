@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
@@ -439,7 +440,7 @@ func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 // The test terminates the leader's connection in mid-cycle. The standby must run the next cycle.
 func TestFailoverWithinAnInterval(t *testing.T) {
 	t.Parallel()
-	const interval = time.Second
+	interval := longtest.Pick(100*time.Millisecond, time.Second)
 	b := setup(t)
 	leader, err := b.store.Maintenance(t.Context())
 	require.NoError(t, err)
@@ -455,7 +456,9 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 	require.EqualValues(t, 1, b.count(terminateLeader))
 	require.Eventually(t, func() bool { return len(b.trace.of("log_retention_plan_v1")) > 0 }, timeout, 10*time.Millisecond)
 	took := b.trace.of("log_retention_plan_v1")[0].at.Sub(cut)
-	require.Less(t, took, interval+time.Second, "a second for a busy machine")
+	if longtest.Enabled() {
+		require.Less(t, took, interval+time.Second, "allows one second for a busy machine")
+	}
 	_, err = leader.Plan(t.Context())
 	require.Error(t, err, "the old one can do nothing any more")
 }
@@ -464,6 +467,7 @@ func TestFailoverWithinAnInterval(t *testing.T) {
 // network.
 func TestSilentLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t) // waits for the server's idle timeout of ten seconds
 	b := setup(t)
 	leader, err := b.store.Maintenance(t.Context())
 	require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 )
@@ -178,17 +179,24 @@ func TestABatchIsPackedForALimitedTime(t *testing.T) {
 
 func TestUnpackableTimersAreLeftOut(t *testing.T) {
 	t.Parallel()
+	limit := longtest.Pick(1<<20, PayloadMax)
+	builder := newBuilder(t, 1<<30)
+	if limit != PayloadMax {
+		var err error
+		builder.reader, err = segment.NewReader(limit)
+		require.NoError(t, err)
+	}
 	broken := timer("broken", "p", "no zstd")
 	broken.PayloadZstd = true
 	bomb := timer("bomb", "p", "")
-	bomb.PayloadZstd, bomb.Payload = true, compressed(t, strings.Repeat("x", PayloadMax+1))
+	bomb.PayloadZstd, bomb.Payload = true, compressed(t, strings.Repeat("x", limit+1))
 	largest := timer("largest", "p", "")
-	largest.PayloadZstd, largest.Payload = true, compressed(t, strings.Repeat("x", PayloadMax))
+	largest.PayloadZstd, largest.Payload = true, compressed(t, strings.Repeat("x", limit))
 	long := timer("long", "p", "{}")
 	long.ProducerSub = strings.Repeat("x", segment.MaxIDBytes+1)
 	longest := timer("longest", "p", "{}")
 	longest.ProducerSub = long.ProducerSub[1:]
-	batches, unpackable, _ := newBuilder(t, 1<<30).build([]*claimedTimer{timer("a", "p", "{}"), broken, long, bomb, largest, longest, timer("z", "p", "{}")})
+	batches, unpackable, _ := builder.build([]*claimedTimer{timer("a", "p", "{}"), broken, long, bomb, largest, longest, timer("z", "p", "{}")})
 	require.Equal(t, []string{"p:a,largest,longest,z"}, keysOf(batches))
 	errs := map[string]error{}
 	for _, m := range unpackable {
@@ -199,7 +207,7 @@ func TestUnpackableTimersAreLeftOut(t *testing.T) {
 	require.ErrorIs(t, errs["bomb"], segment.ErrTooLarge)
 	require.ErrorIs(t, errs["long"], segment.ErrFieldTooLong)
 
-	batches, unpackable, _ = newBuilder(t, 1<<30).build([]*claimedTimer{long})
+	batches, unpackable, _ = builder.build([]*claimedTimer{long})
 	require.Empty(t, batches)
 	require.Len(t, unpackable, 1)
 }

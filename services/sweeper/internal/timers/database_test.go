@@ -21,6 +21,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/segment"
@@ -234,15 +235,15 @@ func TestTimersBecomeMessages(t *testing.T) {
 
 func TestPartitionReceivesTimersInDueOrder(t *testing.T) {
 	t.Parallel()
+	timers := longtest.Pick(2000, 6000)
 	for _, c := range []struct{ parallelism, claim, bytes, fires int }{
-		{1, 200, 8 << 20, 6}, // many claims
-		{4, 200, 8 << 20, 6},
-		{1, 1000, 8 << 20, 2},
+		{1, 200, 8 << 20, timers / 1000}, // many claims
+		{4, 200, 8 << 20, timers / 1000},
+		{1, 1000, 8 << 20, (timers + 4999) / 5000},
 		{1, 5000, 40_000, 10}, // one claim, delivered by many fires
 		{4, 5000, 40_000, 10},
 	} {
 		s := newFixture(t)
-		const timers = 6000
 		s.insertDue(timers, 7)
 		cfg := Defaults()
 		cfg.Parallelism, cfg.ClaimBatch, cfg.MaxFireBytes, cfg.FireRatePerTenant = c.parallelism, c.claim, int64(c.bytes), 100
@@ -404,7 +405,7 @@ func (s *fixture) exactlyOnce(n int) {
 func TestTwoSweepersShareABacklog(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
-	const timers = 8000
+	timers := longtest.Pick(3000, 8000)
 	s.insertDue(timers, 50)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -425,7 +426,7 @@ func TestTwoSweepersShareABacklog(t *testing.T) {
 	}
 	require.Equal(t, timers, total)
 	for _, h := range hooks {
-		require.Less(t, len(h.probes), timers/50, "no spin")
+		require.Less(t, len(h.probes), 160, "no spin")
 	}
 }
 

@@ -284,11 +284,11 @@ func TestStaleSegmentIsReleasedAndSweeperBacksOff(t *testing.T) {
 func TestLargeTimersAreClaimedFewAtATime(t *testing.T) {
 	t.Parallel()
 	cfg := Defaults()
-	cfg.MaxFireBytes = 1 << 20
+	cfg.MaxFireBytes = 64 << 10
 	inBubble(t, cfg, func(b *bubble) {
 		b.db.add(500, 0)
 		for _, f := range b.db.timers {
-			f.Payload = []byte(`"` + string(make([]byte, 64<<10)) + `"`)
+			f.Payload = []byte(`"` + string(make([]byte, 4<<10)) + `"`)
 		}
 		report, _ := b.s.cycle(b.Context())
 		require.Equal(b, 500, report.Fired)

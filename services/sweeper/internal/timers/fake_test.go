@@ -185,16 +185,20 @@ func (f *fakeDB) TimersFire(ctx context.Context, segs []store.FireSegment) (out 
 		}
 		out = append(out, store.FireVerdict{Fired: true})
 		f.fired = append(f.fired, s.Keys...)
-		f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return slices.Contains(rows, t) })
+		f.timers = slices.DeleteFunc(f.timers, func(t *fakeTimer) bool { return rows[t] })
 	}
 	return out, f.end(callFire)
 }
 
 // rows returns the timers that are still leased under the given tokens.
-func (f *fakeDB) rows(keys []string, tokens []uuid.UUID) (out []*fakeTimer) {
+func (f *fakeDB) rows(keys []string, tokens []uuid.UUID) map[*fakeTimer]bool {
+	byKey, out := make(map[string]uuid.UUID, len(keys)), map[*fakeTimer]bool{}
+	for i, key := range keys {
+		byKey[key] = tokens[i]
+	}
 	for _, t := range f.timers {
-		if i := slices.Index(keys, t.Key); i >= 0 && t.leased && t.Token == tokens[i] && t.until.After(f.now()) {
-			out = append(out, t)
+		if t.leased && t.Token == byKey[t.Key] && t.until.After(f.now()) {
+			out[t] = true
 		}
 	}
 	return out
