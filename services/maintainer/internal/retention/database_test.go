@@ -349,7 +349,7 @@ func TestReplicasNeverOverlap(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-			const partitions, segments = 20, 10
+			partitions, segments := 20, longtest.Pick(3, 10)
 			for i := range partitions {
 				b.push("q", fmt.Sprint(i), segments)
 			}
@@ -418,15 +418,18 @@ func TestTerminatedLeadersNeverDeleteWithoutTheLock(t *testing.T) {
 	b := setup(t)
 	b.exec(guard)
 	b.configure("q", `{"retentionEnabled": true, "retentionSeconds": 60}`)
-	const partitions, segments = 20, 50
+	partitions, segments := 20, longtest.Pick(15, 50)
 	for i := range partitions {
 		b.push("q", fmt.Sprint(i), segments)
 	}
 	b.age("q", time.Hour)
 	stop := b.run(3, retention.Config{Interval: 20 * time.Millisecond, BatchSize: 1})
 	defer stop()
-	for terminated := int64(0); terminated < 8; {
+	for terminated := int64(0); terminated < longtest.Pick[int64](3, 8); {
 		before := b.count(`SELECT count(*) FROM public.deletions`)
+		if before == int64(partitions*segments) {
+			break // the replicas have finished, so no further deletion will follow
+		}
 		require.Eventually(t, func() bool { return b.count(`SELECT count(*) FROM public.deletions`) > before }, timeout, time.Millisecond)
 		terminated += b.count(terminateLeader)
 	}

@@ -152,7 +152,7 @@ func TestFailuresAreLoggedOnceInThirtySeconds(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
 		defer cancel()
 		require.NoError(t, r.Run(ctx))
-		require.Equal(t, 2, strings.Count(lines.String(), "statistics could not be kept"))
+		require.Equal(t, 2, strings.Count(lines.String(), "statistics update failed"))
 		require.Equal(t, 1, strings.Count(lines.String(), "not_logged=0"))
 	})
 }

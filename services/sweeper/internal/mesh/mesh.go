@@ -54,7 +54,7 @@ func New(cfg hints.Config, deps Deps) (*Mesh, error) {
 // Component returns the lifecycle component that runs the mesh.
 func (m *Mesh) Component() lifecycle.Component { return m.pool.Component() }
 
-// Pushed tells the brokers that a partition has count new messages. It never blocks.
+// Pushed sends the brokers a hint that a partition has count new messages. It never blocks.
 func (m *Mesh) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	m.pool.Send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
 }
