@@ -12,11 +12,11 @@ import (
 	"github.com/google/ko/pkg/build"
 )
 
-// user is nobody in particular; the chart sets the same.
+// user is an unprivileged uid and gid. The chart sets the same.
 const user = "65532:65532"
 
-// tags leave out the pages of gRPC's own traces, which nobody serves: their templates
-// call methods by name, so that the linker could drop none. A sixth of a program.
+// tags omits gRPC's trace pages, which Queen does not serve. Their templates call methods by name,
+// which stops the linker from dropping unused methods and makes a binary about a sixth larger.
 const tags = "grpcnotrace"
 
 const (
@@ -25,14 +25,14 @@ const (
 	buildVar = "github.com/queenmq/queen/pkg/buildinfo."
 )
 
-// compile builds an image's program for each platform and puts it on nothing.
+// compile builds an image's program for each platform, on an empty base image.
 func compile(ctx context.Context, o options, i image) (build.Result, error) {
 	opts := []build.Option{
 		build.WithBaseImages(func(context.Context, string) (name.Reference, build.Result, error) { return nothing(o) }),
 		build.WithPlatforms(o.platforms...),
 		build.WithCreationTime(v1.Time{Time: o.created}),
 		build.WithTrimpath(true),
-		// The revision is linked in, and the builder may see no repository.
+		// The revision is set by the linker, and the source may not be in a repository.
 		build.WithDefaultFlags([]string{"-buildvcs=false", "-tags=" + tags}),
 		build.WithLdflags([]string{"-s", "-w", "-X " + buildVar + "version=" + o.version, "-X " + buildVar + "commit=" + o.revision}),
 		build.WithDisabledSBOM(),
@@ -56,7 +56,7 @@ func compile(ctx context.Context, o options, i image) (build.Result, error) {
 	return b.Build(ctx, path)
 }
 
-// describe is what an image says of itself, in the keys of the OCI.
+// describe returns an image's OCI labels.
 func describe(o options, i image) map[string]string {
 	const key = "org.opencontainers.image."
 	return map[string]string{
@@ -66,7 +66,7 @@ func describe(o options, i image) map[string]string {
 	}
 }
 
-// nothing is an image without files, for each platform.
+// scratch returns an empty base image for each platform.
 func nothing(o options) (name.Reference, build.Result, error) {
 	ref, err := name.ParseReference("scratch", name.WithDefaultRegistry(""))
 	if err != nil {

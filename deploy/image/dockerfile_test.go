@@ -16,8 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// stages reads a Dockerfile and answers its stages by name, and what the linter of the
-// engine says of it.
+// stages parses a Dockerfile and returns its stages by name, and the warnings of BuildKit's linter.
 func stages(t *testing.T, text string) (byName map[string]instructions.Stage, warnings []string) {
 	t.Helper()
 	parsed, err := parser.Parse(strings.NewReader(text))
@@ -37,12 +36,12 @@ func stages(t *testing.T, text string) (byName map[string]instructions.Stage, wa
 	return byName, warnings
 }
 
-// described is what a stage and those below it make of nothing.
+// described is the image configuration that results from a stage and its bases.
 type described struct {
 	labels     map[string]string
 	user       string
 	entrypoint []string
-	others     []string // instructions that nobody expects
+	others     []string // unexpected instructions
 }
 
 func follow(t *testing.T, byName map[string]instructions.Stage, name string) described {
@@ -72,7 +71,7 @@ func follow(t *testing.T, byName map[string]instructions.Stage, name string) des
 	return d
 }
 
-// TestTheDockerfileMakesTheSameImages as this program does.
+// The Dockerfile must produce the same images as this program.
 func TestTheDockerfileMakesTheSameImages(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(workspace, "deploy", "Dockerfile"))
 	require.NoError(t, err)
@@ -86,7 +85,7 @@ func TestTheDockerfileMakesTheSameImages(t *testing.T) {
 		require.Equal(t, want, d.labels, name)
 		require.Equal(t, user, d.user, name)
 		require.Equal(t, []string{"/ko-app/" + name}, d.entrypoint)
-		require.Empty(t, d.others, "%s: such as a health check, which is the orchestrator's", name)
+		require.Empty(t, d.others, "%s: no other instruction is allowed; health checks belong to the orchestrator", name)
 	}
 	require.Subset(t, slices.Collect(maps.Keys(byName)), []string{"build", "base"})
 	for _, flag := range []string{"CGO_ENABLED=0", "-trimpath", "-buildvcs=false", "-tags=" + tags, "-s -w"} {
@@ -94,7 +93,7 @@ func TestTheDockerfileMakesTheSameImages(t *testing.T) {
 	}
 }
 
-func TestTheLinterOfDockerfilesLooks(t *testing.T) {
+func TestDockerfileLinterReportsWarnings(t *testing.T) {
 	_, warnings := stages(t, "from scratch AS a\nMAINTAINER nobody\n")
 	require.NotEmpty(t, warnings)
 }

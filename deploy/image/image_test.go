@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What a pull of one image may transfer, and what its program may take on disk. Without
-// the tags of the build a program takes up to 32 MB.
+// These limit an image's download size and its program's size on disk. A program built without the
+// build tags would exceed the second.
 const (
 	maxPulled   = 25_000_000
 	maxUnpacked = 29_000_000
@@ -29,7 +29,7 @@ const workspace = "../.."
 
 var host = "linux/" + runtime.GOARCH
 
-// images builds images and answers their folder.
+// images builds images and returns their folder.
 func images(t *testing.T, source string, args ...string) string {
 	t.Helper()
 	t.Setenv("GOWORK", "") // run sets it
@@ -39,7 +39,7 @@ func images(t *testing.T, source string, args ...string) string {
 	return out
 }
 
-// read is the only image or index of a layout.
+// read returns the only image or index of a layout.
 func read(t *testing.T, folder string) (v1.ImageIndex, v1.Descriptor) {
 	t.Helper()
 	index, err := layout.ImageIndexFromPath(folder)
@@ -132,7 +132,7 @@ func regular(t *testing.T, r io.Reader) [][]byte {
 		}
 		require.NoError(t, err)
 		if h.Typeflag == tar.TypeReg {
-			require.Equal(t, int64(0o555), h.Mode&0o777, "everybody may run it, nobody may write it")
+			require.Equal(t, int64(0o555), h.Mode&0o777, "the program is executable and read-only")
 			data, err := io.ReadAll(tr)
 			require.NoError(t, err)
 			files = append(files, data)
@@ -155,8 +155,8 @@ func checkTar(t *testing.T, path, tag string, img v1.Image) {
 	require.Equal(t, want, got)
 }
 
-// TestTheSameSourceGivesTheSameDigest wherever it lies, with a repository or without,
-// and another revision another one.
+// The digest does not depend on the source's location or on the presence of a repository, but it
+// does depend on the revision.
 func TestTheSameSourceGivesTheSameDigest(t *testing.T) {
 	elsewhere := t.TempDir()
 	for _, part := range []string{"go.work", "go.work.sum", "sql", "pkg", "services", "charts/tests"} {
@@ -190,7 +190,7 @@ func copyTo(t *testing.T, dir, part string) {
 	require.NoError(t, os.WriteFile(to, data, 0o600))
 }
 
-// TestSeveralPlatformsMakeAnIndex of a small program, since it is the packing that counts.
+// The test uses a small program, because only the packaging matters here.
 func TestSeveralPlatformsMakeAnIndex(t *testing.T) {
 	small := t.TempDir()
 	for name, text := range map[string]string{

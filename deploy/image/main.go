@@ -1,6 +1,6 @@
-// Command image builds the container images without a container engine and without a
-// registry: each is one static binary on nothing, as an OCI layout and as a tar that
-// `docker load`, `ctr images import` and `kind load image-archive` take.
+// Command image builds the container images without a container engine or a registry. Each image is
+// one static binary on an empty base. It is written as an OCI layout and as a tar for `docker
+// load`, `ctr images import` and `kind load image-archive`.
 //
 //	image -source DIR -out DIR [-platforms linux/amd64,linux/arm64] [-version V] [-revision R] [-created SECONDS]
 //	image ... NAME=IMPORTPATH ...     other images than those of the services
@@ -35,11 +35,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	// The programs are those of the workspace, whatever the settings of the caller.
+	// Build from the workspace, whatever the caller's GOWORK is.
 	if err := os.Setenv("GOWORK", filepath.Join(o.source, "go.work")); err != nil {
 		return err
 	}
-	log.SetOutput(io.Discard) // ko remarks on tags and changes of the repository, which count for nothing here
+	log.SetOutput(io.Discard) // ko logs irrelevant notes about git tags and uncommitted changes
 	for _, image := range images {
 		fmt.Fprintf(stderr, "building %s for %s\n", image.name, strings.Join(o.platforms, ", "))
 		built, err := compile(ctx, o, image)
@@ -57,7 +57,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return nil
 }
 
-// options are what all images of a run have in common.
+// options apply to all images of a run.
 type options struct {
 	source    string // the workspace
 	out       string
@@ -67,7 +67,7 @@ type options struct {
 	created   time.Time
 }
 
-// image is one to be built.
+// image describes one image to build.
 type image struct {
 	name  string // without registry and tag
 	path  string // import path of its only program
@@ -77,7 +77,7 @@ type image struct {
 
 const prefix = "github.com/queenmq/queen/"
 
-// services are the images of a release.
+// services returns the images of a release.
 func services() []image {
 	return []image{
 		{"queenmq/queen-broker", prefix + "services/broker", "Queen broker", "HTTP service of Queen, a partitioned message queue on PostgreSQL"},
@@ -123,7 +123,7 @@ func parse(args []string, stderr io.Writer) (options, []image, error) {
 	return o, images, err
 }
 
-// named reads NAME=IMPORTPATH; without any it is the services.
+// named parses NAME=IMPORTPATH arguments. Without any it returns the services.
 func named(args []string) ([]image, error) {
 	if len(args) == 0 {
 		return services(), nil

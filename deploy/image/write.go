@@ -18,8 +18,8 @@ import (
 // refName is the key under which a layout keeps an image's tag.
 const refName = "org.opencontainers.image.ref.name"
 
-// write puts an image into out/NAME, an OCI layout of all platforms, and into
-// out/NAME.tar, which holds that of the first. It answers a line for each.
+// write stores an image as an OCI layout of all platforms in out/NAME, and as a tar of the first
+// platform in out/NAME.tar. It returns the lines to print.
 func write(o options, i image, built build.Result) ([]string, error) {
 	first, err := firstOf(built)
 	if err != nil {
@@ -50,7 +50,7 @@ func write(o options, i image, built build.Result) ([]string, error) {
 	}, nil
 }
 
-// firstOf is the image of the first platform.
+// firstOf returns the image of the first platform.
 func firstOf(r build.Result) (v1.Image, error) {
 	switch r := r.(type) {
 	case v1.Image:
@@ -65,7 +65,7 @@ func firstOf(r build.Result) (v1.Image, error) {
 	return nil, fmt.Errorf("neither image nor index: %T", r)
 }
 
-// pulled is what a pull of the image transfers, in bytes.
+// pulled returns the download size of an image in bytes.
 func pulled(img v1.Image) (int64, error) {
 	m, err := img.Manifest()
 	if err != nil {

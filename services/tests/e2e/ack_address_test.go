@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestGhostIDChargesNothing(t *testing.T) {
+func TestAckOfAnUnknownIDSpendsNoRetry(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 2, `{"retryLimit":0}`)
 	for _, status := range []string{"completed", "failed", "retry", "dlq"} {
@@ -24,7 +24,7 @@ func TestGhostIDChargesNothing(t *testing.T) {
 	require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
 }
 
-func TestGhostBesideRealItemsFailsAlone(t *testing.T) {
+func TestUnknownIDInABatchFailsOnlyItsOwnItem(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 2, "")
 	ghost := p.Messages[0].Ack("failed")
@@ -60,8 +60,8 @@ func TestAckWithoutALeaseAnywhereIsUnbounded(t *testing.T) {
 	require.Equal(t, numbers(3, 4), b.Pop(t, q, "").Payloads())
 }
 
-// Segments stand in for the sidecar only below txns_start.
-func TestHashesLostAboveThePurgeMarkAreUnresolvable(t *testing.T) {
+// An ack falls back from the sidecar to the segments only below txns_start.
+func TestHashesLostAboveThePurgeWatermarkAreUnresolvable(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 2, "")
 	b.DB.Exec(t, `DELETE FROM queen.log_txns WHERE partition_id = $1`, p.PartitionID)
@@ -72,9 +72,9 @@ func TestHashesLostAboveThePurgeMarkAreUnresolvable(t *testing.T) {
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "").Payloads(), "they are delivered again")
 }
 
-func TestAckNamesALease(t *testing.T) {
+func TestAckChecksItsLeaseID(t *testing.T) {
 	t.Parallel()
-	t.Run("a wrong one is refused and moves nothing", func(t *testing.T) {
+	t.Run("a wrong lease is rejected and moves nothing", func(t *testing.T) {
 		t.Parallel()
 		b, q, p := leased(t, 2, "")
 		for _, lease := range []string{"nonsense", "019a0000-0000-7000-8000-000000000000", zeroUUID} {
@@ -87,7 +87,7 @@ func TestAckNamesALease(t *testing.T) {
 		require.Equal(t, int64(-1), b.DB.Committed(t, q, "p", harness.QueueMode))
 		b.AckOK(t, "", p.Acks("completed")...)
 	})
-	t.Run("an expired one is refused, and lease-less it succeeds", func(t *testing.T) {
+	t.Run("an expired lease is rejected, and the ack succeeds without it", func(t *testing.T) {
 		t.Parallel()
 		b, q, p := leased(t, 2, "")
 		b.DB.ExpireLeases(t, q)
@@ -102,16 +102,16 @@ func TestAckNamesALease(t *testing.T) {
 		b.RequireNone(t, harness.PopPath(q, ""))
 		require.Equal(t, int64(1), b.DB.Committed(t, q, "p", harness.QueueMode))
 	})
-	t.Run("one that another consumer took over is refused", func(t *testing.T) {
+	t.Run("a lease that another consumer took over is rejected", func(t *testing.T) {
 		t.Parallel()
 		b, q, p := leased(t, 2, "")
 		b.DB.ExpireLeases(t, q)
 		again := b.Pop(t, q, "")
 		require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", p.Acks("completed")...)))
-		require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", p.Acks("failed")...)), "a late nack cannot wedge the partition")
+		require.Equal(t, all(2, result{err: leaseText}), results(b.Ack(t, "", p.Acks("failed")...)), "a late nack cannot block the partition")
 		b.AckOK(t, "", again.Acks("completed")...)
 	})
-	t.Run("without one the holder is overruled", func(t *testing.T) {
+	t.Run("an ack without a lease overrides the holder", func(t *testing.T) {
 		t.Parallel()
 		b, q, p := leased(t, 3, "")
 		ack := p.Messages[1].Ack("completed")
@@ -185,7 +185,7 @@ func TestAckOfAnUnknownAddress(t *testing.T) {
 	require.Equal(t, "consumer not found", got[0].ErrorText())
 	require.False(t, got[1].Success)
 	require.NotEmpty(t, got[1].ErrorText())
-	require.True(t, got[2].Success, "the others do not suffer")
+	require.True(t, got[2].Success, "the other items are not affected")
 	require.Equal(t, "consumer not found", b.Ack(t, "stranger", p.Messages[0].Ack("completed"))[0].ErrorText(), "a group that never popped")
 	require.Nil(t, b.DB.Cursor(t, q, "p", "stranger"))
 }

@@ -30,11 +30,11 @@ func TestRetryBudget(t *testing.T) {
 				require.Equal(t, released, nack(t, b, q, "failed"))
 			}
 			require.Equal(t, dead, nack(t, b, q, "failed"))
-			require.Equal(t, limit, b.DLQ(t, q, "")[0].RetryCount, "what was consumed of the budget")
+			require.Equal(t, limit, b.DLQ(t, q, "")[0].RetryCount, "the retries spent")
 			b.RequireNone(t, harness.PopPath(q, ""))
 		})
 	}
-	t.Run("an unconfigured queue has three", func(t *testing.T) {
+	t.Run("an unconfigured queue allows three retries", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		b.PushEach(t, q, "p", 1)
@@ -73,7 +73,7 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		require.Equal(t, dead, nack(t, b, q, "failed"))
 	})
-	t.Run("so does passing the message that spent it", func(t *testing.T) {
+	t.Run("passing the message that spent it resets it", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		b.Configure(t, q, `{"retryLimit":1}`)
@@ -86,7 +86,7 @@ func TestRetryBudget(t *testing.T) {
 		letter := b.DLQ(t, q, "")[0]
 		require.Equal(t, []any{"1", 1}, []any{string(letter.Data), letter.RetryCount})
 	})
-	t.Run("also by a pop with autoAck", func(t *testing.T) {
+	t.Run("a pop with autoAck resets it", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		b.Configure(t, q, `{"retryLimit":1}`)
@@ -96,7 +96,7 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		require.Equal(t, dead, nack(t, b, q, "failed"))
 	})
-	t.Run("or by retention", func(t *testing.T) {
+	t.Run("retention resets it", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		b.Configure(t, q, `{"retryLimit":1}`)
@@ -126,7 +126,7 @@ func TestRetryBudget(t *testing.T) {
 			b.Configure(t, q, options)
 			b.PushEach(t, q, "p", 2)
 			nack(t, b, q, "failed")
-			nack(t, b, q, "failed") // the end of the first message
+			nack(t, b, q, "failed") // exhausts the first message's retries
 			require.Equal(t, 0, b.DB.Cursor(t, q, "p", harness.QueueMode).RetryCount)
 			require.Equal(t, released, nack(t, b, q, "failed"))
 			require.Equal(t, []string{"1"}, b.Pop(t, q, "").Payloads())
@@ -186,7 +186,7 @@ func TestAckIsVisibleToTheNextPop(t *testing.T) {
 	b.RequireNone(t, harness.PopPath(q, "batch=1"))
 }
 
-func TestAckSurvivesTheBrokerThatPopped(t *testing.T) {
+func TestAckWorksOnAnotherBroker(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	peer := b.Sibling(t)
@@ -200,6 +200,6 @@ func TestAckSurvivesTheBrokerThatPopped(t *testing.T) {
 	b.DB.ExpireLeases(t, q)
 	again := b.Pop(t, q, "batch=2")
 	require.Len(t, again.Messages, 2)
-	require.Equal(t, all(4, result{err: leaseText}), results(peer.Ack(t, "", p.Acks("completed")...)), "a remembered batch is checked again")
+	require.Equal(t, all(4, result{err: leaseText}), results(peer.Ack(t, "", p.Acks("completed")...)), "a cached batch is validated again")
 	require.Equal(t, int64(3), b.DB.Committed(t, q, "p", harness.QueueMode))
 }

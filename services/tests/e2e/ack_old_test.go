@@ -22,8 +22,8 @@ func evict(t *testing.T, b *harness.Broker, partitionID string, below int) {
 		UPDATE queen.log_partitions SET log_start = $2 WHERE id = $1`, partitionID, below)
 }
 
-// leasedIDs is a queue without deduplication whose messages have the given ids, a segment
-// each, and their offsets as payloads. The first n are leased.
+// leasedIDs creates a queue without deduplication and pushes one segment for each id, with its
+// offset as the payload. It leases the first n messages.
 func leasedIDs(t *testing.T, n string, ids ...string) (*harness.Broker, string, harness.Popped) {
 	t.Helper()
 	b, q := shared(t)
@@ -34,8 +34,9 @@ func leasedIDs(t *testing.T, n string, ids ...string) (*harness.Broker, string, 
 	return b, q, b.Pop(t, q, "batch="+n)
 }
 
-// ackRoutes send acks in one request, require that all succeed, and report which were filed
-// as dead letters ("dlq"), had no effect ("unapplied"), or neither ("").
+// ackRoutes returns one function for each way to send acks. Each sends them in one request,
+// requires success, and reports for every ack whether it was dead-lettered ("dlq"), had no effect
+// ("unapplied"), or neither ("").
 func ackRoutes() map[string]func(*testing.T, *harness.Broker, ...harness.Ack) []string {
 	word := func(dlq bool, applied *bool) string {
 		switch {
@@ -91,7 +92,7 @@ func TestOldMessagesTakeEveryStatus(t *testing.T) {
 			p = b.Pop(t, q, "batch=4")
 			purge(t, b, p.PartitionID, 3)
 			send(t, b, p.Messages[0].Ack("completed"))
-			purge(t, b, p.PartitionID, 5) // goes on under the lease
+			purge(t, b, p.PartitionID, 5) // the purge continues while the lease is live
 			require.Equal(t, []string{"dlq"}, send(t, b, p.Messages[1].Ack("dlq")))
 
 			send(t, b, b.Pop(t, q, "batch=4").Acks("completed")...)

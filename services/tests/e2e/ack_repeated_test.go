@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// at gives an ack an offset.
+// at returns the ack with an explicit offset.
 func at(a harness.Ack, offset int64) harness.Ack {
 	a.Offset = &offset
 	return a
@@ -50,7 +50,7 @@ func TestEachAckOfARepeatedIDSettlesItsOwnMessage(t *testing.T) {
 	}
 }
 
-func TestAnOffsetHasToFitItsID(t *testing.T) {
+func TestAckOffsetMustMatchItsID(t *testing.T) {
 	t.Parallel()
 	const (
 		other   = "invalid offset: the message at %d has another transactionId"
@@ -94,6 +94,6 @@ func TestItemsWithoutALeaseStopAtAFailedItemToo(t *testing.T) {
 		results(b.Ack(t, "", acks...)))
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "batch=2").Payloads())
 
-	// The lease of the first item has ended, which does not concern the second.
+	// The first item's lease has ended, which does not affect the second item.
 	require.Equal(t, []result{{err: leaseText}, {success: true, released: true}}, results(b.Ack(t, "", acks...)))
 }

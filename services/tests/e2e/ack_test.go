@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// leased is a queue with n messages, all of them leased to one consumer.
+// leased creates a queue with n messages and leases all of them to one consumer.
 func leased(t *testing.T, n int, options string) (*harness.Broker, string, harness.Popped) {
 	t.Helper()
 	b, q := shared(t)
@@ -23,7 +23,7 @@ func leased(t *testing.T, n int, options string) (*harness.Broker, string, harne
 	return b, q, p
 }
 
-// result is what an ack item reports, without its identity.
+// result is the outcome of one ack item, without its ids.
 type result struct {
 	success, released, dlq, noop bool
 	unapplied                    bool
@@ -38,7 +38,7 @@ func results(results []harness.AckResult) []result {
 	return out
 }
 
-// statusesOf acknowledges message i with status i; "" leaves it out.
+// statusesOf builds an ack with statuses[i] for message i. An empty status skips the message.
 func statusesOf(p harness.Popped, statuses ...string) []harness.Ack {
 	var acks []harness.Ack
 	for i, s := range statuses {
@@ -57,7 +57,7 @@ func all(n int, v result) []result {
 	return out
 }
 
-func TestAckAnswersTheDocumentedShape(t *testing.T) {
+func TestAckResponseHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, _, p := leased(t, 2, "")
 	m := p.Messages[0]
@@ -73,16 +73,15 @@ func TestAckAnswersTheDocumentedShape(t *testing.T) {
 	require.JSONEq(t, `[]`, string(a.Body))
 }
 
-// TestAckBranches acknowledges parts of a batch of five and checks the verdicts,
-// where the cursor stands, whether the lease survives, the budget spent, and
-// what is delivered next.
+// TestAckBranches acks parts of a batch of five. It checks the results, the cursor position,
+// whether the lease survives, the retries spent, and the next delivery.
 func TestAckBranches(t *testing.T) {
 	t.Parallel()
 	ok := result{success: true}
 	released := result{success: true, released: true}
 	dead := result{success: true, released: true, dlq: true}
 	behind := result{success: true, released: true, unapplied: true}
-	// Messages that a dead-lettered one above them took along were not consumed.
+	// Messages that the cursor skips because a later one is dead-lettered do not count as consumed.
 	skipped := map[string]int64{"dlq alone passes those below it": 2, "dlq last": 3}
 	cases := map[string]struct {
 		options   string
@@ -91,7 +90,7 @@ func TestAckBranches(t *testing.T) {
 		committed int64
 		held      bool // the lease survives
 		retries   int
-		next      []string // payloads after whatever lease is left has expired
+		next      []string // payloads delivered after any remaining lease has expired
 		dlq       []string
 	}{
 		"all completed":                   {"", []string{"completed", "completed", "completed", "completed", "completed"}, all(5, released), 4, false, 0, nil, nil},
@@ -226,7 +225,7 @@ func TestRepeatedFullAckIsANoop(t *testing.T) {
 	b.AckOK(t, "", p.Acks("completed")...)
 	lease := p.Acks("completed")
 	for _, r := range b.Ack(t, "", lease...) {
-		require.False(t, r.Success, "the lease is over, so naming it is refused")
+		require.False(t, r.Success, "the lease has ended, so an ack that names it is rejected")
 		require.Equal(t, leaseText, r.ErrorText())
 	}
 	for i := range lease {
@@ -307,7 +306,7 @@ func TestFullBatchWithRepeatedIDsIsStillResolvedInOrder(t *testing.T) {
 		b.PushQueued(t, harness.Item{Queue: q, TransactionID: id, Payload: i})
 	}
 	p := b.Pop(t, q, "batch=3")
-	// Two of the three ids name the whole set of hashes, but not the last copy.
+	// Two of the three ids cover every distinct hash, but not the last copy.
 	b.AckOK(t, "", p.Messages[0].Ack("completed"), p.Messages[1].Ack("completed"))
 	row := b.DB.Cursor(t, q, "Default", harness.QueueMode)
 	require.Equal(t, int64(1), row.Committed)

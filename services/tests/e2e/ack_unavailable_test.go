@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestAcksThatTheDatabaseCannotTakeAreUnavailable(t *testing.T) {
+func TestAckReturns503WhenTheDatabaseFails(t *testing.T) {
 	t.Parallel()
 	b, q := harness.StartOne(t), queueName(t)
 	b.PushTogether(t, q, "p", 2)

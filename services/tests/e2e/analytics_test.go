@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestAnalyticsOfAnInstallation does a known amount of work and reads it back from every
-// route that tells what was done.
+// TestAnalyticsOfAnInstallation does a known amount of work and reads it back from every analytics
+// route.
 func TestAnalyticsOfAnInstallation(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "METRICS_FLUSH_MS=1000", "QUEEN_SERVER_ID=here")
@@ -27,7 +27,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	require.Len(t, p.Messages, 4)
 	b.AckOK(t, "g", p.Messages[0].Ack("completed"), p.Messages[1].Ack("completed"))
 	b.AckOK(t, "g", p.Messages[2].Ack("dlq"))
-	require.Len(t, b.Pop(t, q, "batch=1&consumerGroup=g").Messages, 1) // and is held under a lease
+	require.Len(t, b.Pop(t, q, "batch=1&consumerGroup=g").Messages, 1) // stays leased
 	b.Pop(t, "orders.other", "").RequireEmpty(t)
 	waiting, cancel := context.WithCancel(t.Context())
 	gone := make(chan struct{})
@@ -37,7 +37,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	}()
 	defer func() { cancel(); <-gone }()
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		assert.NotEmpty(c, b.Get(t, "/api/v1/analytics/queue-parked-replicas").Object(t)["series"]) // a point a minute
+		assert.NotEmpty(c, b.Get(t, "/api/v1/analytics/queue-parked-replicas").Object(t)["series"]) // one point per minute
 		assert.Equal(c, int64(6), countedOf(t, b.DB, q).PushMessages)
 		assert.Equal(c, int64(5), countedOf(t, b.DB, q).PopMessages)
 		assert.Equal(c, int64(3), countedOf(t, b.DB, q).AckSuccess)
@@ -58,7 +58,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 	checkRejections(t, b)
 }
 
-// requireNothingYet asks for series that have no points.
+// requireNothingYet checks the responses for series that have no points.
 func requireNothingYet(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	a := b.Get(t, "/api/v1/analytics/queue-lag")
@@ -79,7 +79,7 @@ func checkOverview(t *testing.T, b *harness.Broker) {
 	lag := d["lag"].(object)
 	require.Equal(t, object{"avg": 3.0, "median": 3.0, "min": 3.0, "max": 3.0}, lag["offset"], "of the one queue that is behind")
 	requireKeys(t, lag["time"].(object), "avg", "median", "min", "max")
-	require.Equal(t, object{"ingestedPerSecond": 0.02, "processedPerSecond": 0.01}, d["throughput"], "of five minutes")
+	require.Equal(t, object{"ingestedPerSecond": 0.02, "processedPerSecond": 0.01}, d["throughput"], "averaged over five minutes")
 }
 
 func checkStatus(t *testing.T, b *harness.Broker, q string) {
@@ -119,11 +119,11 @@ func checkStatus(t *testing.T, b *harness.Broker, q string) {
 	require.InDelta(t, 6, sumOf(shown(t, b, "/api/v1/status?namespace=orders&task=eu")["throughput"].([]any), "pushMessages"), 0)
 	filtered := shown(t, b, "/api/v1/status?namespace=nobody")["throughput"].([]any)
 	require.InDelta(t, 0, sumOf(filtered, "pushMessages"), 0)
-	require.NotEmpty(t, filtered, "the health of the replicas stays")
+	require.NotEmpty(t, filtered, "replica health is still reported")
 	require.Equal(t, 360.0, shown(t, b, "/api/v1/status?from="+time.Now().Add(-8*24*time.Hour).UTC().Format(time.RFC3339))["bucketMinutes"])
 }
 
-// workerPoint are the keys of a point of worker metrics.
+// workerPoint returns the keys of one point of worker metrics.
 func workerPoint() []string {
 	return []string{
 		"timestamp", "pushMessages", "popMessages", "ackMessages", "pushRequests", "popRequests", "ackRequests", "ackSuccess", "ackFailed", "dlqCount",
@@ -179,7 +179,7 @@ func checkParked(t *testing.T, b *harness.Broker, idle string) {
 	point := d["series"].([]any)[0].(object)
 	requireKeys(t, point, "bucket", "queueName", "hostname", "workerId", "parkedCount")
 	require.Positive(t, point["parkedCount"])
-	require.Empty(t, shown(t, b, "/api/v1/analytics/queue-parked-replicas?queue=orders.eu")["series"], "nobody waited for it")
+	require.Empty(t, shown(t, b, "/api/v1/analytics/queue-parked-replicas?queue=orders.eu")["series"], "no pop waited on this queue")
 }
 
 func checkProcesses(t *testing.T, b *harness.Broker, q string) {
@@ -235,14 +235,14 @@ func checkWorkload(t *testing.T, b *harness.Broker, q string) {
 	requireKeys(t, row, "key", "queues", "window", "series", "now")
 	require.Equal(t, []any{"orders", 2.0}, values(row, "key", "queues"))
 	require.Equal(t, []any{6.0, 5.0, 3.0, 0.0}, values(row["window"], "pushMessages", "popMessages", "ackSuccess", "conflated"))
-	// Who consumes without naming a group counts as one.
+	// Consumers without a named group count as one group.
 	require.Equal(t, []any{3.0, 1.0, 1.0, 2.0}, values(row["now"], "pending", "processing", "deadLetter", "groups"))
 	require.Len(t, row["series"].(object)["push"], len(d["buckets"].([]any)))
 	require.Equal(t, 3.0, d["tenant"].(object)["queues"])
 	named := shown(t, b, "/api/v1/analytics/workload?groupBy=queue&queue="+q)
 	require.Len(t, named["rows"], 1)
 	require.Equal(t, []any{q, "orders", "eu"}, values(named["rows"].([]any)[0], "key", "namespace", "task"))
-	require.Equal(t, 3.0, named["tenant"].(object)["queues"], "the tenant is all of it")
+	require.Equal(t, 3.0, named["tenant"].(object)["queues"], "the tenant totals ignore the filter")
 	require.Len(t, shown(t, b, "/api/v1/analytics/workload?groupBy=task&task=eu")["rows"], 1)
 }
 
@@ -266,7 +266,7 @@ func checkLiveness(t *testing.T, b *harness.Broker, q string) {
 	require.Equal(t, []any{q, "orders", "eu", 1.0, 1.0, 1.0, 1.0, 1.0, 3.0},
 		values(row, "queue", "namespace", "task", "partitions", "live1h", "live24h", "live7d", "created24h", "pending"))
 	require.Len(t, shown(t, b, "/api/v1/analytics/partition-liveness")["rows"], 3)
-	require.Empty(t, shown(t, b, "/api/v1/analytics/partition-liveness?namespace=")["rows"], "an empty label is one")
+	require.Empty(t, shown(t, b, "/api/v1/analytics/partition-liveness?namespace=")["rows"], "an empty label is a filter too")
 }
 
 func checkVolume(t *testing.T, b *harness.Broker, q string) {
@@ -307,7 +307,7 @@ func checkPostgres(t *testing.T, b *harness.Broker) {
 		"deadTuples": {"table", "deadTuples", "deadPercentage", "lastVacuum", "lastAutovacuum"},
 		"hotUpdates": {"table", "totalUpdates", "hotUpdatePercentage"},
 	} {
-		for _, entry := range d[list].([]any) { // as soon as PostgreSQL has counted any
+		for _, entry := range d[list].([]any) { // empty until PostgreSQL has collected statistics
 			requireKeys(t, entry.(object), keys...)
 		}
 	}
@@ -331,7 +331,7 @@ func checkRejections(t *testing.T, b *harness.Broker) {
 	} {
 		require.Equal(t, text, errorOf(t, b, "/api/v1/"+path, http.StatusBadRequest), path)
 	}
-	for _, path := range []string{ // what a route does not know is not looked at
+	for _, path := range []string{ // A route does not validate parameters that it does not use.
 		"status?groupBy=x&workerId=x", "analytics/queue-lag?groupBy=x&workerId=-1", "analytics/queue-ops?hostname=%00&limit=x",
 		"analytics/retention?workerId=x", "analytics/system-metrics?groupBy=x&queue=%00", "analytics/workload?workerId=x",
 	} {

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// stuckAfter is how long a partition may offer something to readers that are parked.
+	// stuckAfter is how long a partition may have deliverable messages while consumers are waiting.
 	stuckAfter = 5 * time.Second
 
-	// chaosRounds of all faults are run when there is time.
+	// chaosRounds is the number of rounds of faults.
 	chaosRounds = 8
 
-	// chaosStride pushes are acknowledged between two faults at least.
+	// chaosStride is the minimum number of acknowledged pushes between two faults.
 	chaosStride = 2000
 )
 
-// TestChaos kills three brokers and restarts their PostgreSQL, again and again, under
-// the load W1 of the benchmark with nacks: 64 pushers send single messages as fast as
-// they are answered, which takes the whole machine. Every acknowledged push reaches every
-// group, each partition in order; after the last fault no partition is stuck and nothing is left behind.
+// TestChaos repeatedly kills three brokers and restarts their PostgreSQL under the benchmark's W1
+// load, with nacks added. 64 producers send single messages in a closed loop, which saturates the
+// machine. Every acknowledged push must reach every group, in order within each partition. After
+// the last fault no partition may be stuck and nothing may have leaked.
 func TestChaos(t *testing.T) {
 	rng, seed := seeded(t)
 	t.Logf("seed %d", seed)
@@ -41,13 +41,13 @@ func TestChaos(t *testing.T) {
 	x := startLoad(t, stage.Broker, queueName(t), rng, loadOptions{
 		pushers: 64, readers: 16, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100, steady: true}, limit: limit,
 	})
-	x.advance(chaosStride, progressLimit) // partitions and connections are new
+	x.advance(chaosStride, progressLimit) // warm up partitions and connections
 	t.Logf("%.0f pushes a second before the first fault", 4*chaosStride/x.advance(4*chaosStride, progressLimit).Seconds())
 	c := &chaos{t: t, stage: stage, rng: rng, load: x}
 	for range rounds {
 		c.round()
 	}
-	stage.DB.Pool.Reset() // the suite's own sessions are gone too
+	stage.DB.Pool.Reset() // the restarts also ended the test's own sessions
 	x.advance(chaosStride, progressLimit)
 	x.drainPushes()
 	x.requireNothingStuck(progressLimit)
@@ -56,7 +56,7 @@ func TestChaos(t *testing.T) {
 	t.Logf("%d pushes, %d deliveries, %d acks", x.l.pushedCount(), len(x.l.deliveries), len(x.l.acks))
 }
 
-// chaos is the order of faults of one run.
+// chaos injects the faults of one run.
 type chaos struct {
 	t     *testing.T
 	stage *harness.Stage
@@ -86,7 +86,7 @@ func (c *chaos) round() {
 	began := time.Now()
 	for _, f := range faults {
 		c.load.advance(chaosStride, progressLimit)
-		select { // the moment is the point of the test
+		select { // a random moment is what the test needs
 		case <-c.t.Context().Done():
 		case <-time.After(c.millis(900)):
 		}
@@ -104,7 +104,7 @@ func (c *chaos) millis(below int) time.Duration {
 type restarts struct {
 	brokers []*harness.Broker
 	wg      sync.WaitGroup
-	turn    []sync.Mutex // of each broker: killed again only once it is back
+	turn    []sync.Mutex // turn[i] is held from the kill of broker i until it is back
 	mu      sync.Mutex
 	err     error
 }
@@ -135,10 +135,11 @@ func (r *restarts) wait() error {
 	return r.err
 }
 
-// offer is what a partition has for a group, and since which event.
+// offer identifies deliverable messages of a partition for a group. since changes whenever the
+// cursor, the log or the lease changes.
 type offer struct{ partition, group, since string }
 
-// offers are the partitions with something to deliver and no live lease.
+// offers returns the partitions that have deliverable messages and no live lease.
 func (x *load) offers() map[offer]bool {
 	x.t.Helper()
 	rows, err := x.b.DB.Pool.Query(x.t.Context(), `
@@ -160,9 +161,8 @@ func (x *load) offers() map[offer]bool {
 	return out
 }
 
-// requireNothingStuck waits until every group has committed everything, while
-// readers of every group are parked all the time, and requires that no partition
-// offers the same thing for long.
+// requireNothingStuck waits until every group has committed everything. Consumers of every group
+// are waiting throughout, so no partition may keep the same deliverable messages for long.
 func (x *load) requireNothingStuck(within time.Duration) {
 	x.t.Helper()
 	first := map[offer]time.Time{}

@@ -9,14 +9,14 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// requireNothingLeft requires that checks removed all that they had made.
+// requireNothingLeft requires that the check command removed everything it created.
 func requireNothingLeft(t *testing.T, db *harness.Database) {
 	t.Helper()
 	require.Zero(t, harness.Value[int](t, db, `SELECT (SELECT count(*) FROM queen.queues WHERE name LIKE 'queen-check-%')
 		+ (SELECT count(*) FROM queen.log_timers WHERE queue LIKE 'queen-check-%') + (SELECT count(*) FROM queen.kv WHERE namespace LIKE 'queen-check-%')`))
 }
 
-// steps are the statuses of a report in JSON.
+// steps returns the status of each step in a JSON report.
 func steps(t *testing.T, end harness.Ended) map[string]string {
 	t.Helper()
 	var report struct {
@@ -48,7 +48,7 @@ func TestCheckOfAHealthyInstallation(t *testing.T) {
 	}, steps(t, end))
 }
 
-func TestCheckWithoutASweeperTellsOfIt(t *testing.T) {
+func TestCheckReportsAMissingSweeper(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	end := harness.Check(t, "", b.URL, "--timeout", "2s")
@@ -57,7 +57,7 @@ func TestCheckWithoutASweeperTellsOfIt(t *testing.T) {
 	requireNothingLeft(t, b.DB)
 }
 
-func TestCheckInMaintenanceSaysWhatIsHeldBack(t *testing.T) {
+func TestCheckReportsMaintenanceModes(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	pushesHeld(t, b)
@@ -73,10 +73,10 @@ func TestCheckInMaintenanceSaysWhatIsHeldBack(t *testing.T) {
 	requireNothingLeft(t, b.DB)
 }
 
-func TestCheckThatIsInterruptedRemovesWhatItMade(t *testing.T) {
+func TestInterruptedCheckCleansUp(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
-	end := harness.Check(t, "ok       ack", b.URL) // while it waits for its timer
+	end := harness.Check(t, "ok       ack", b.URL) // interrupt it while it waits for its timer
 	require.Equal(t, 1, end.Code, end)
 	require.Regexp(t, `\nFAILED   timer .*interrupted\n`, end.Stdout)
 	require.Regexp(t, `\nok       cleanup .*removed what was left\n`, end.Stdout)

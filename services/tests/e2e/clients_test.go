@@ -14,10 +14,10 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// The tests of this file send what the existing clients send, byte for byte
-// where that matters, and read only what they read.
+// The tests in this file send the requests of the existing clients, byte for byte where that
+// matters, and read only the members that those clients read.
 
-// asJS and asGo are the headers of the two clients, on every request.
+// asJS and asGo return the headers that the two clients send with every request.
 func asJS() []string {
 	return []string{"Content-Type", "application/json", "Accept-Encoding", "gzip, deflate"}
 }
@@ -44,7 +44,7 @@ func TestJavaScriptClient(t *testing.T) {
 
 	create := fmt.Sprintf(`{"queue":%q,"namespace":null,"task":null,"options":{"leaseTime":300,"retryLimit":3,"priority":0,"delayedProcessing":0,
 		"windowBuffer":0,"maxSize":0,"retentionSeconds":0,"completedRetentionSeconds":0,"encryptionEnabled":false}}`, q)
-	for range 3 { // the suites create the same queue again and again
+	for range 3 { // the clients' test suites create the same queue repeatedly
 		a := call("POST", "/api/v1/configure", create)
 		require.Equal(t, http.StatusOK, a.Status, a)
 		require.Equal(t, true, a.Object(t)["configured"])
@@ -105,7 +105,7 @@ func TestJavaScriptSingleAckAndBatchOfOne(t *testing.T) {
 	require.Equal(t, true, a.Objects(t)[0]["success"])
 }
 
-func TestJavaScriptAutopilotOmitsTheKnobs(t *testing.T) {
+func TestJavaScriptAutopilotOmitsBatchAndPartitions(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushTogether(t, q, "p1", 3)
@@ -125,7 +125,7 @@ func TestGoClient(t *testing.T) {
 	a = call("POST", "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"options":{}}`, q+"-raw"))
 	require.Equal(t, http.StatusOK, a.Status, a)
 
-	// Its encoder escapes markup inside names and payloads alike.
+	// The Go client's encoder escapes HTML characters in both names and payloads.
 	a = call("POST", "/api/v1/push", fmt.Sprintf(`{"items":[{"partition":"x y/z \u0026 co","payload":{"html":"\u003cb\u003e"},"queue":%q,"transactionId":"t\u003c1\u003e"}]}`, q))
 	require.Equal(t, http.StatusCreated, a.Status, a)
 	require.Equal(t, "t<1>", a.Objects(t)[0]["transaction_id"])
@@ -188,14 +188,14 @@ func TestClientTransaction(t *testing.T) {
 	require.Equal(t, true, a.Object(t)["success"], a)
 }
 
-// TestConsumeLoopDrainsFullBatches is the clients' load shape: they end only if
-// every pop of a filled partition returns exactly the batch.
+// TestConsumeLoopDrainsFullBatches reproduces the clients' load tests, which finish only if every
+// pop of a filled partition returns exactly one full batch.
 func TestConsumeLoopDrainsFullBatches(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	const total, workers, batch, pushers = 10000, 10, 100, 4
 	var wg sync.WaitGroup
-	for w := range pushers { // requests of several sizes, so that segments are uneven
+	for w := range pushers { // vary the request size so that segments are uneven
 		wg.Go(func() {
 			sizes := []int{1, 37, 212, 250}
 			for sent := 0; sent < total/pushers; {
@@ -248,7 +248,7 @@ func TestConsumeLoopDrainsFullBatches(t *testing.T) {
 	}
 	wg.Wait()
 	require.Len(t, got, total)
-	last := map[int]int{} // of each pusher
+	last := map[int]int{} // per producer
 	for _, text := range got {
 		var n int
 		_, err := fmt.Sscan(text, &n)
@@ -351,7 +351,7 @@ func TestManualAcksOfAThousand(t *testing.T) {
 	b.RequireNone(t, harness.PopPath(q, "batch=1000"))
 }
 
-func TestLateAckDoesNotWedgeThePartition(t *testing.T) {
+func TestLateAckDoesNotBlockThePartition(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.Configure(t, q, `{"leaseTime":1}`)
@@ -361,7 +361,7 @@ func TestLateAckDoesNotWedgeThePartition(t *testing.T) {
 	for _, r := range b.Ack(t, "", p.Acks("completed")...) {
 		require.False(t, r.Success)
 	}
-	for _, r := range b.Ack(t, "", p.Acks("failed")...) { // what a client does next
+	for _, r := range b.Ack(t, "", p.Acks("failed")...) { // a client then sends a nack
 		require.False(t, r.Success)
 	}
 	again := b.Pop(t, q, "batch=2&wait=true&timeout=20000&leaseSeconds=60")

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// worker is one client of a load: what it does is random, what it saw goes
-// into the ledger.
+// worker is one client in a load test. It acts at random and records what it observes in the
+// ledger.
 type worker struct {
 	t       *testing.T
 	b       *harness.Client
@@ -23,19 +23,19 @@ type worker struct {
 	queue   string
 	group   string
 	rng     *rand.Rand
-	timeout bool // failed requests are repeated: the broker is being killed
+	timeout bool // retry failed requests, because the test kills the broker
 	habits  habits
 }
 
-// habits are how a worker pops.
+// popStyle controls how a worker pops and acks.
 type habits struct {
 	lease int // seconds
-	wait  int // milliseconds that a poll is parked at most
-	batch int // at most
-	// steady workers ask the queue for a whole batch of one partition every time, and settle it.
+	wait  int // long-poll timeout in milliseconds
+	batch int // maximum batch size
+	// A steady worker always requests a full batch from one partition and acks all of it.
 	steady bool
-	// careful is closed when no lease is to be left to expire any more: each costs its partition
-	// seconds, and a backlog would take minutes. nil: never.
+	// After careful is closed the worker lets no more leases expire. Each expiry stalls a partition
+	// for seconds, so draining a backlog would take minutes. It may be nil.
 	careful <-chan struct{}
 }
 
@@ -84,7 +84,7 @@ func (w *worker) push(ctx context.Context, name string, partitions []string, siz
 	}
 }
 
-// pause keeps a client from hammering a broker that is away.
+// pause delays a retry, so that a client does not spin while the broker is down.
 func pause(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -92,7 +92,7 @@ func pause(ctx context.Context) {
 	}
 }
 
-// nextPop is the path of a pop.
+// nextPop returns the path of the next pop.
 func (w *worker) nextPop(partitions []string) string {
 	query := fmt.Sprintf("leaseSeconds=%d&wait=true&timeout=%d&consumerGroup=%s", w.habits.lease, w.habits.wait, w.group)
 	if w.habits.steady {
@@ -119,13 +119,13 @@ func (w *worker) consume(ctx context.Context, partitions []string) {
 			continue
 		}
 		deliveries := w.l.delivered(w.group, asked, false, p)
-		if len(deliveries) > 0 && (w.rng.IntN(25) > 0 || !w.habits.careless()) { // one in 25 dies with its lease
+		if len(deliveries) > 0 && (w.rng.IntN(25) > 0 || !w.habits.careless()) { // abandon one lease in 25
 			w.settle(ctx, deliveries)
 		}
 	}
 }
 
-// settle acknowledges all partitions of a pop in one request, in a random way each.
+// settle acks all partitions of a pop in one request, choosing an outcome at random for each.
 func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 	var acks []harness.Ack
 	type claim struct{ partition, id string }
@@ -169,10 +169,9 @@ func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 	}
 }
 
-// TestGroupsSeeEverythingInOrderUnderTurmoil runs 32 pushers and 32 consumers
-// in three groups over 50 partitions, with nacks, partial acks, leases that run out
-// and consumers that die.
-func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
+// TestGroupsSeeEverythingInOrderUnderConcurrentLoad runs 32 producers and 32 consumers in three
+// groups over 50 partitions, with nacks, partial acks and abandoned leases.
+func TestGroupsSeeEverythingInOrderUnderConcurrentLoad(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.Configure(t, q, `{"retryLimit":1000000}`)
@@ -209,9 +208,9 @@ func TestGroupsSeeEverythingInOrderUnderTurmoil(t *testing.T) {
 	}
 }
 
-// TestAutoAckUnderTurmoilDeliversOnce has many consumers of one group commit at
-// delivery: at most once, and with nobody dying, exactly once.
-func TestAutoAckUnderTurmoilDeliversOnce(t *testing.T) {
+// Auto-ack commits at delivery, so delivery is at most once. With many consumers in one group and
+// no failures it must be exactly once.
+func TestAutoAckUnderConcurrentLoadDeliversOnce(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	names := partitions(10)
@@ -255,9 +254,9 @@ func TestAutoAckUnderTurmoilDeliversOnce(t *testing.T) {
 	}
 }
 
-// TestQueueLifecycleUnderTurmoil creates, uses and deletes one queue from many
-// clients at once: nothing may fail but what cannot be helped.
-func TestQueueLifecycleUnderTurmoil(t *testing.T) {
+// Many clients create, use and delete one queue at the same time. No request may fail with a server
+// error.
+func TestQueueLifecycleUnderConcurrentLoad(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ctx := t.Context()

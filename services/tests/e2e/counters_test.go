@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// counted is what the brokers have written of a queue, over all minutes.
+// counted holds the counters that the brokers have stored for a queue, summed over all minutes.
 type counted struct {
 	PushRequests, PushMessages, PopRequests, PopMessages, PopEmpty int64
 	AckRequests, AckSuccess, AckFailed, Transactions               int64
@@ -52,7 +52,7 @@ func TestBrokersWriteWhatTheyCount(t *testing.T) {
 	require.Len(t, popped.Messages, 10)
 	pop("").RequireEmpty(t)
 	acks := popped.Acks("completed")
-	one.AckOK(t, "", acks[:9]...) // another broker than the one that delivered
+	one.AckOK(t, "", acks[:9]...) // not the broker that delivered them
 	two.AckOK(t, "", acks[9:]...)
 	two.PushTogether(t, q, "c", 3)
 	require.Len(t, pop("autoAck=true").Messages, 3)
@@ -66,7 +66,7 @@ func TestBrokersWriteWhatTheyCount(t *testing.T) {
 	require.Equal(t, int64(2), harness.Value[int64](t, one.DB, `SELECT count(DISTINCT hostname) FROM queen.system_metrics
 		WHERE metrics @> '{"database": {}}' AND (metrics #>> '{memory,rss_bytes}')::bigint > 1000000`))
 
-	// A pop that waits is seen at its broker.
+	// A waiting pop is recorded under its own broker.
 	idle := q + "-idle"
 	waiting, cancel := context.WithCancel(t.Context())
 	gone := make(chan struct{})
@@ -81,7 +81,7 @@ func TestBrokersWriteWhatTheyCount(t *testing.T) {
 	cancel()
 	<-gone
 
-	// What was counted since the last flush is written at the end.
+	// Counts since the last flush are written at shutdown.
 	one.PushTogether(t, q, "a", 5)
 	one.Terminate(t)
 	two.Terminate(t)

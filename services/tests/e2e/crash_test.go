@@ -11,14 +11,13 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestBrokerMayEndAtAnyMoment ends a broker under load again and again, and
-// checks that no acknowledged push is lost, no committed ack is undone, nothing
-// is stored twice and the order holds.
+// TestBrokerMayEndAtAnyMoment repeatedly stops a broker under load. It checks that no acknowledged
+// push is lost, no committed ack is undone, nothing is stored twice and the order holds.
 func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(t *testing.T, b *harness.Broker){
-		"killed":   func(_ *testing.T, b *harness.Broker) { b.Kill() },
-		"asked to": func(t *testing.T, b *harness.Broker) { b.Terminate(t) },
+		"killed":        func(_ *testing.T, b *harness.Broker) { b.Kill() },
+		"asked to stop": func(t *testing.T, b *harness.Broker) { b.Terminate(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -27,7 +26,7 @@ func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 8, habits: defaultHabits(), limit: 110 * time.Second})
 			for range 5 {
 				x.advance(50, progressLimit)
-				select { // the moment is the point of the test
+				select { // a random moment is what the test needs
 				case <-t.Context().Done():
 				case <-time.After(time.Duration(rng.IntN(300)) * time.Millisecond):
 				}
@@ -39,7 +38,8 @@ func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 	}
 }
 
-// TestCommittedAckOutlivesAKill acknowledges, kills at once, and looks.
+// The broker is killed immediately after each ack, and the next pop must continue after the acked
+// batch.
 func TestCommittedAckOutlivesAKill(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
@@ -55,7 +55,7 @@ func TestCommittedAckOutlivesAKill(t *testing.T) {
 	b.RequireNone(t, harness.PopPath(q, ""))
 }
 
-// TestDeadLetterOutlivesAKill checks the two steps of the hand-off.
+// Both effects of dead-lettering must survive a kill: the dead letter and the cursor move.
 func TestDeadLetterOutlivesAKill(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
@@ -69,9 +69,8 @@ func TestDeadLetterOutlivesAKill(t *testing.T) {
 	require.Equal(t, numbers(1, 2), b.Pop(t, q, "").Payloads())
 }
 
-// TestUnansweredPushMayBeSentAgain kills the broker while pushes are under way
-// and sends them again, as clients do.
-func TestUnansweredPushMayBeSentAgain(t *testing.T) {
+// The broker is killed while pushes are in flight, and the test resends them as a client would.
+func TestPushWithoutAResponseMayBeSentAgain(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	q := queueName(t)

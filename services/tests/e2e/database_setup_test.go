@@ -14,11 +14,11 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// requireNoServiceStarts runs each service and migrate, and requires that all end with a
-// message and leave the database empty.
+// requireNoServiceStarts runs each service and migrate. All must exit with the given message and
+// leave the database empty.
 func requireNoServiceStarts(t *testing.T, db *harness.Database, env []string, message string) {
 	t.Helper()
-	// A service that waited instead would outlast the test.
+	// With this setting, a service that waits instead of exiting makes the test time out.
 	env = append(env, "QUEEN_BOOT_DB_WAIT_MS=600000")
 	for name, ended := range map[string]harness.Ended{
 		"broker":     harness.RunBroker(t, db, env),
@@ -105,7 +105,7 @@ func TestAPoolLargerThanItsPoolerLeavesRoomForOthers(t *testing.T) {
 	pooler := harness.StartPgBouncer(t, db, "default_pool_size = 6")
 	b := harness.StartOn(t, db, append(pooler, "DB_POOL_SIZE=40")...)
 	b.Configure(t, "q", `{}`)
-	// While the table is locked, each request wants a connection of its own.
+	// While the table is locked, each request needs its own connection.
 	lock, err := db.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = lock.Rollback(t.Context()) }()
@@ -122,14 +122,14 @@ func TestAPoolLargerThanItsPoolerLeavesRoomForOthers(t *testing.T) {
 			return err
 		})
 	}
-	harness.Eventually(t, 30*time.Second, "more connections are wanted than the pooler has", func() bool {
+	harness.Eventually(t, 30*time.Second, "the broker needs more connections than the pooler has", func() bool {
 		return b.Metric(t, "queen_db_pool_active")+b.Metric(t, "queen_db_pool_waiting") > 6
 	})
 	require.Equal(t, http.StatusOK, b.Get(t, "/api/v1/timers/q").Status, "the pool for keys and timers has a connection of its own")
 	require.NoError(t, lock.Rollback(t.Context()))
 	require.NoError(t, requests.Wait())
 	require.Equal(t, 12, harness.Value[int](t, db, `SELECT count(*) FROM queen.log_segments`))
-	// The broker has given connections back, so that another service can start.
+	// The broker has released connections, so another service can start.
 	harness.StartSweeper(t, db, pooler...)
 }
 
@@ -187,7 +187,7 @@ func TestADatabaseThatIsNotUTF8(t *testing.T) {
 			db := harness.NewBareDatabase(t, "TEMPLATE template0 LOCALE 'C' ENCODING "+encoding)
 			requireNoServiceStarts(t, db, nil, "ENCODING 'UTF8'")
 
-			// An installation that exists is upgraded, and finds the names that it has stored.
+			// An existing installation is upgraded and still finds the names it has stored.
 			tables, err := os.ReadFile("../../../sql/schema.sql")
 			require.NoError(t, err)
 			db.Exec(t, string(tables))

@@ -21,22 +21,22 @@ import (
 
 const (
 	outageTime = 10 * time.Second
-	// longOutage is beyond requestBound: every request has to be answered in it.
+	// longOutage exceeds requestBound, so every request must get its response during the outage.
 	longOutage = 40 * time.Second
 
-	// outageRecovery is how soon after an outage pushes have to be stored again:
-	// a connection attempt that was under way takes 5 s to be given up.
+	// outageRecovery is how soon after an outage pushes must succeed again. A connection attempt
+	// that is in progress takes 5 s to time out.
 	outageRecovery = 10 * time.Second
 
-	// requestBound is when existing clients give up. A statement that gets no answer takes
-	// 2 s here and 3 s to cancel; the step behind it has 10 s for admission and attempts,
-	// of which the last may wait 5 s for a connection.
+	// requestBound is the timeout of the existing clients. In this test a stalled statement takes 2
+	// s to time out and 3 s to cancel. The next step has 10 s for admission and retries, and its
+	// last attempt may wait 5 s for a connection.
 	requestBound = 30 * time.Second
 )
 
-// TestDatabaseFailsForAWhile puts brokers under load, lets PostgreSQL fail in
-// one way for a while, and checks that nothing acknowledged is lost, that no
-// request hangs, and that brokers recover and leave nothing behind.
+// TestDatabaseFailsForAWhile puts brokers under load and makes PostgreSQL fail temporarily. It
+// checks that nothing acknowledged is lost, no request hangs, and the brokers recover without
+// leaks.
 func TestDatabaseFailsForAWhile(t *testing.T) {
 	t.Parallel()
 	outage := outageTime
@@ -46,8 +46,8 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 	for name, c := range map[string]struct {
 		fail, heal func(t *testing.T, s *harness.Stage)
 	}{
-		"it only reads": {setReadOnly, setReadWrite},
-		"it answers nothing": {
+		"it is read-only": {setReadOnly, setReadWrite},
+		"it does not respond": {
 			func(_ *testing.T, s *harness.Stage) { s.Proxy.Stall() },
 			func(_ *testing.T, s *harness.Stage) { s.Proxy.Heal() },
 		},
@@ -67,7 +67,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 			c.fail(t, s)
 			select {
 			case <-t.Context().Done():
-			case <-time.After(outage): // what is tested is an outage of that length
+			case <-time.After(outage): // the duration of the outage is part of the test
 			}
 			stored := x.l.pushedCount()
 			c.heal(t, s)
@@ -80,8 +80,8 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 	}
 }
 
-// setReadOnly makes the server of the database behave like a demoted primary:
-// new sessions only read, and there are only new ones.
+// setReadOnly makes the server behave like a demoted primary: it ends the brokers' sessions, and
+// new sessions are read-only.
 func setReadOnly(t *testing.T, s *harness.Stage) {
 	t.Helper()
 	alterDatabase(t, s.DB, "SET default_transaction_read_only = on")
@@ -89,8 +89,8 @@ func setReadOnly(t *testing.T, s *harness.Stage) {
 		WHERE datname = current_database() AND application_name = 'queen-broker'`)
 }
 
-// setReadWrite promotes it again. Sessions that only read remain, as they do on
-// a server that was demoted: brokers must not keep them.
+// setReadWrite promotes the server again. Existing sessions stay read-only, as they do on a demoted
+// server, so the brokers must discard them.
 func setReadWrite(t *testing.T, s *harness.Stage) {
 	t.Helper()
 	alterDatabase(t, s.DB, "RESET default_transaction_read_only")
@@ -106,8 +106,7 @@ func alterDatabase(t *testing.T, db *harness.Database, change string) {
 	require.NoError(t, tx.Commit(t.Context()))
 }
 
-// TestBootOutlivesARestartOfTheDatabase cuts the connection on which a starting
-// broker looks at the schema.
+// The test cuts the connection on which a starting broker checks the schema.
 func TestBootOutlivesARestartOfTheDatabase(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
@@ -118,9 +117,9 @@ func TestBootOutlivesARestartOfTheDatabase(t *testing.T) {
 	s.PushEach(t, queueName(t), "", 1)
 }
 
-// TestRule17ConnectionsNoticeADeadPeer looks at the timers of the kernel: both
-// ends of every session probe a silent peer after 5 s.
-func TestRule17ConnectionsNoticeADeadPeer(t *testing.T) {
+// Invariant connection-timeouts: both ends of every session send TCP keepalives after 5 s of
+// silence. The test reads the kernel's socket timers.
+func TestSessionsSendKeepalivesInBothDirections(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("needs /proc/net/tcp")
@@ -167,7 +166,7 @@ type socket struct {
 const (
 	keepaliveTimer = "02"
 	established    = "01"
-	ticks          = 100 // of a second, in which the kernel shows times
+	ticks          = 100 // the kernel reports times in hundredths of a second
 )
 
 // sockets lists the established connections of this machine.
@@ -199,9 +198,9 @@ func hexPort(t *testing.T, address string) string {
 	return fmt.Sprint(int(raw[0])<<8 | int(raw[1]))
 }
 
-// TestRule17AStatementEndsWithItsClient ends the client of a statement that waits
-// for a lock, with a statement deadline that would not end it for a minute.
-func TestRule17AStatementEndsWithItsClient(t *testing.T) {
+// Invariant connection-timeouts: a statement that waits for a lock ends when its client disappears,
+// long before its one-minute deadline.
+func TestStatementEndsWhenItsClientDisappears(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(s *harness.Stage){
 		"the broker is killed":    func(s *harness.Stage) { s.Kill() },
@@ -218,9 +217,9 @@ func TestRule17AStatementEndsWithItsClient(t *testing.T) {
 	}
 }
 
-// TestRule17TheServerEndsAStatementByItself keeps the broker from telling the
-// server to cancel: the server's own limit is 5 s later.
-func TestRule17TheServerEndsAStatementByItself(t *testing.T) {
+// Invariant connection-timeouts: if the broker's cancel request cannot reach the server, the
+// server's own statement timeout fires 5 s later.
+func TestServerTimesOutAStatementThatCannotBeCancelled(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000"}})
 	waiting := stuckPop(t, s.Broker)
@@ -230,7 +229,7 @@ func TestRule17TheServerEndsAStatementByItself(t *testing.T) {
 	waiting.cancel()
 }
 
-// stuckRequest is a request whose statement waits for a lock of the test.
+// stuckRequest is a request whose statement waits for a lock that the test holds.
 type stuckRequest struct{ cancel context.CancelFunc }
 
 // stuckPop sends a pop whose claim has to wait.

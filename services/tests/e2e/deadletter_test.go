@@ -61,13 +61,13 @@ func TestDeadLetterReason(t *testing.T) {
 		acks func(p harness.Popped) []harness.Ack
 		want string
 	}{
-		"the poison's own": {func(p harness.Popped) []harness.Ack {
+		"the reason of the dead-lettered item": {func(p harness.Popped) []harness.Ack {
 			return []harness.Ack{named(p.Messages[2], "dlq", "other"), named(p.Messages[1], "dlq", "own"), named(p.Messages[0], "completed", "ok")}
 		}, "own"},
-		"else the first of the group": {func(p harness.Popped) []harness.Ack {
+		"otherwise the first reason in the request": {func(p harness.Popped) []harness.Ack {
 			return []harness.Ack{p.Messages[0].Ack("dlq"), named(p.Messages[1], "failed", "first"), named(p.Messages[2], "failed", "second")}
 		}, "first"},
-		"else a fixed text": {func(p harness.Popped) []harness.Ack { return []harness.Ack{p.Messages[0].Ack("dlq")} }, "Retries exhausted"},
+		"else a fixed text": {func(p harness.Popped) []harness.Ack { return []harness.Ack{p.Messages[0].Ack("dlq")} }, "otherwise a default text"},
 		"any text": {func(p harness.Popped) []harness.Ack {
 			return []harness.Ack{named(p.Messages[0], "dlq", "zażółć \"quoted\" \\ \n\t<b>&")}
 		}, "zażółć \"quoted\" \\ \n\t<b>&"},
@@ -105,7 +105,7 @@ func TestDLQOnFirstDeliveryIsFiledAtOnce(t *testing.T) {
 	require.Zero(t, rows[0].RetryCount)
 	b.RequireNone(t, harness.PopPath(q, ""))
 	b.PushEach(t, q, "p", 1)
-	require.Len(t, b.Pop(t, q, "").Messages, 1, "the lane goes on")
+	require.Len(t, b.Pop(t, q, "").Messages, 1, "the partition continues")
 }
 
 func TestTailOfADeadLetteredBatchIsDeliverableAtOnce(t *testing.T) {
@@ -150,7 +150,7 @@ func TestDeadLetterTakesAnyPayload(t *testing.T) {
 	plain := map[string]string{
 		"null": `null`, "text": `"x"`, "number": `-12.5e3`, "array": `[1,{"a":[]}]`, "empty": `{}`, "unicode": `"日本 🐝"`,
 	}
-	odd := map[string]string{ // what jsonb refuses
+	odd := map[string]string{ // payloads that jsonb rejects
 		"NUL": `{"a":"x\u0000y"}`, "lone surrogate": `"\ud800 tail"`, "huge exponent": `1e999999`, "very deep": strings.Repeat("[", 511) + strings.Repeat("]", 511),
 	}
 	file := func(t *testing.T, payload string) (listed, stored string) {
@@ -178,7 +178,7 @@ func TestDeadLetterTakesAnyPayload(t *testing.T) {
 			t.Parallel()
 			listed, stored := file(t, payload)
 			require.JSONEq(t, stored, listed)
-			if stored != payload { // jsonb takes deep nesting
+			if stored != payload { // jsonb accepts deep nesting
 				require.JSONEq(t, `{"$raw":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}`, stored)
 			}
 		})
@@ -204,7 +204,7 @@ func TestDLQListing(t *testing.T) {
 	require.Equal(t, 3, count("&limit=3"))
 	require.Equal(t, 2, count("&limit=3&offset=6"))
 	require.Zero(t, count("&offset=100"))
-	require.Contains(t, []int{4, 8}, count("&partition=p1"), "tolerated; filtering is expected by its name")
+	require.Contains(t, []int{4, 8}, count("&partition=p1"), "the parameter is accepted")
 	require.Equal(t, 8, count("&from="+url.QueryEscape("2001-01-01T00:00:00Z")+"&to="+url.QueryEscape("2999-01-01T00:00:00+01:00")))
 	require.Equal(t, 8, count("&from=&to=&consumerGroup=&future=1"))
 
@@ -223,11 +223,11 @@ func TestDLQListing(t *testing.T) {
 	require.JSONEq(t, `{"messages":[],"pagination":{"limit":100,"offset":0},"total":0}`, string(a.Body))
 }
 
-// A page is bounded by what it takes to show, however well its payloads compress.
+// A page is bounded by its decoded size, however well its payloads compress.
 func TestAPageOfDeadLettersEndsWhereItIsFull(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const letters = 12 // of which eight fill a page
+	const letters = 12 // eight of them fill a page
 	for range letters {
 		b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: strings.Repeat("ab", 500_000)})
 	}

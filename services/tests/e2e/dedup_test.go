@@ -111,7 +111,7 @@ func TestConcurrentPushesOfOneIDStoreOne(t *testing.T) {
 			} else {
 				require.Equal(t, "duplicate", r.Status)
 			}
-			require.Equal(t, results[0].MessageID, r.MessageID, "everybody learns the winner's id")
+			require.Equal(t, results[0].MessageID, r.MessageID, "every response has the winner's id")
 		}
 		require.Equal(t, 1, queued)
 		p := b.PopPartition(t, q, fmt.Sprint(round), "")
@@ -168,7 +168,7 @@ func TestIDIsFreeAgainAfterTheWindow(t *testing.T) {
 	require.Equal(t, "duplicate", b.Push(t, item)[0].Status, "still inside the window")
 	age(t, b, q, 16)
 	b.PushQueued(t, item)
-	require.Equal(t, "duplicate", b.Push(t, item)[0].Status, "of the second one")
+	require.Equal(t, "duplicate", b.Push(t, item)[0].Status, "a duplicate of the second push")
 }
 
 func TestIDIsFreeAgainAfterTheSidecarIsPurged(t *testing.T) {
@@ -222,7 +222,7 @@ func TestWindowChangeTakesEffectAtOnce(t *testing.T) {
 	require.Equal(t, "duplicate", b.Push(t, item)[0].Status)
 }
 
-func TestMintedIDIsADuplicateWhenSentBack(t *testing.T) {
+func TestGeneratedIDIsADuplicateWhenSentBack(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	id := b.PushQueued(t, harness.Item{Queue: q, Payload: 1})[0]
@@ -231,7 +231,7 @@ func TestMintedIDIsADuplicateWhenSentBack(t *testing.T) {
 	require.Equal(t, id, r[0].MessageID)
 }
 
-func TestRecreatedPartitionHasNoMemory(t *testing.T) {
+func TestRecreatedPartitionForgetsOldIDs(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	item := harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1}
@@ -249,7 +249,7 @@ func statuses(results []harness.PushResult) []string {
 	return out
 }
 
-// age moves everything stored on a queue into the past.
+// age moves the timestamps of everything stored in a queue into the past.
 func age(t *testing.T, b *harness.Broker, queue string, seconds int) {
 	t.Helper()
 	for _, table := range []string{"log_txns", "log_segments"} {

@@ -12,8 +12,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// strayVariables are what a shell, a platform or a file saved on Windows leaves in the
-// environment.
+// strayVariables returns variables that a shell, a hosting platform or a file saved on Windows can
+// leave in the environment.
 func strayVariables() []string {
 	return []string{
 		"DATABASE_URL=postgres://me:sesame@127.0.0.1/mine", "PG_PASS=sesame", "PGSSLMODE=verify-full", "PGSERVICE=none", "PGPORT=abc",
@@ -30,7 +30,7 @@ func requireStrayWarnings(t *testing.T, log string) {
 	require.NotContains(t, log, "sesame")
 }
 
-func TestStrayVariablesAreReportedAndEndNoBoot(t *testing.T) {
+func TestStrayVariablesAreReportedAndDoNotStopTheBoot(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	out, err := b.Run(t, strayVariables(), "migrate")

@@ -19,15 +19,15 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// flood sends prepared pushes over its own connections, at the expense of as
-// little processor time as possible: the broker runs on the same cores.
+// flood sends prebuilt push requests over raw connections. It uses as little processor time as
+// possible, because the broker runs on the same cores.
 type flood struct {
 	address  string
 	requests [][]byte
 }
 
-// newFlood prepares pushes of one item each, spread over some partitions. The ids are
-// left to the broker, so that each is a message of its own.
+// newFlood builds single-item pushes spread over some partitions. They carry no ids, so none is a
+// duplicate.
 func newFlood(b *harness.Broker, queue string, partitions, payload int) *flood {
 	f := &flood{address: strings.TrimPrefix(b.URL, "http://")}
 	for partition := range partitions {
@@ -38,10 +38,10 @@ func newFlood(b *harness.Broker, queue string, partitions, payload int) *flood {
 	return f
 }
 
-// tally is what the answers said.
+// tally counts responses by outcome.
 type tally struct {
 	sent, accepted, rejected int
-	unexpected               []string // other answers, and refusals without Retry-After
+	unexpected               []string // other responses, and rejections without Retry-After
 	slowest                  time.Duration
 }
 
@@ -53,7 +53,7 @@ func (t *tally) add(other tally) {
 	t.slowest = max(t.slowest, other.slowest)
 }
 
-// closed lets a number of workers send one push after another.
+// closed runs a closed loop: each worker sends its next push after the previous response.
 func (f *flood) closed(t *testing.T, workers int, duration time.Duration) tally {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), duration)
@@ -61,8 +61,7 @@ func (f *flood) closed(t *testing.T, workers int, duration time.Duration) tally 
 	return f.run(t, workers, func() bool { return ctx.Err() == nil })
 }
 
-// open sends at a rate that does not depend on the answers, as long as a
-// connection is free.
+// open runs an open loop: it sends at a fixed rate, provided that a connection is free.
 func (f *flood) open(t *testing.T, connections int, perSecond float64, duration time.Duration) tally {
 	t.Helper()
 	due := make(chan struct{}, int(perSecond*duration.Seconds())+1)
@@ -77,7 +76,7 @@ func (f *flood) open(t *testing.T, connections int, perSecond float64, duration 
 	}()
 	return f.run(t, connections, func() bool {
 		_, more := <-due
-		return more && time.Since(began) < duration // what nobody could send in time is not sent
+		return more && time.Since(began) < duration // drop requests that are still queued at the end
 	})
 }
 
@@ -101,7 +100,7 @@ func (f *flood) run(t *testing.T, workers int, next func() bool) tally {
 	return all
 }
 
-// answerLimit is beyond every deadline of the broker.
+// responseLimit is longer than every deadline in the broker.
 const answerLimit = time.Minute
 
 func (f *flood) worker(number int, next func() bool) (tally, error) {
@@ -129,7 +128,7 @@ func (f *flood) worker(number int, next func() bool) (tally, error) {
 	return own, nil
 }
 
-// answer reads one response.
+// readResponse reads one response and counts it.
 func (t *tally) answer(r *bufio.Reader) error {
 	res, err := http.ReadResponse(r, nil)
 	if err != nil {
@@ -151,7 +150,7 @@ func (t *tally) answer(r *bufio.Reader) error {
 	return nil
 }
 
-// resident is the memory a broker occupies.
+// resident returns the resident memory of a broker in bytes.
 func resident(t *testing.T, b *harness.Broker) int64 {
 	t.Helper()
 	a := b.Get(t, "/metrics")

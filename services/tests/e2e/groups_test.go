@@ -30,7 +30,7 @@ func seekPartitionPath(group, queue, partition string) string {
 	return groupPath(group, "queues", queue, "partitions", partition, "seek")
 }
 
-// groupsOf are the elements of the listing that concern a queue.
+// groupsOf returns the entries of the group listing for one queue.
 func groupsOf(t *testing.T, b *harness.Broker, queue string) (found []object) {
 	t.Helper()
 	a := b.Get(t, groupsPath)
@@ -43,7 +43,7 @@ func groupsOf(t *testing.T, b *harness.Broker, queue string) (found []object) {
 	return found
 }
 
-// ageSegments makes all segments of a partition older, with the watermark that says so.
+// ageSegments backdates all segments of a partition, and its oldest_live_at watermark.
 func ageSegments(t *testing.T, b *harness.Broker, pid string, by time.Duration) {
 	t.Helper()
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - make_interval(secs => $2) WHERE partition_id = $1`, pid, by.Seconds())
@@ -51,7 +51,7 @@ func ageSegments(t *testing.T, b *harness.Broker, pid string, by time.Duration) 
 		WHERE id = $1`, pid)
 }
 
-// soonPop is what a client's loop sends next.
+// soonPop returns the query that a client's consume loop sends.
 func soonPop(group string, batch int) string {
 	return fmt.Sprintf("consumerGroup=%s&batch=%d&wait=true&timeout=5000&subscriptionMode=all&partitions=100", group, batch)
 }
@@ -61,7 +61,7 @@ func TestGroupsAreListed(t *testing.T) {
 	b, q := shared(t)
 	b.PushEach(t, q, "a", 3)
 	b.PushEach(t, q, "b", 2)
-	require.Empty(t, groupsOf(t, b, q), "nobody has read it")
+	require.Empty(t, groupsOf(t, b, q), "no group has read it")
 
 	b.AckOK(t, "g", b.Pop(t, q, soonPop("g", 10)).Acks("completed")...)
 	b.PopPartition(t, q, "a", "consumerGroup=idle&batch=1")
@@ -79,7 +79,7 @@ func TestGroupsAreListed(t *testing.T) {
 		"name": "idle", "topics": []any{q}, "queueName": q, "members": 1.0, "partitionCursors": 1.0, "partitionsWithLag": 1.0,
 		"totalLag": 3.0, "state": "Dead", "storage": "segments", "conflation": false,
 		"subscriptionMode": nil, "subscriptionTimestamp": nil, "subscriptionCreatedAt": nil,
-	}, without(got[2], "maxTimeLag"), "a pop of one partition registers nobody")
+	}, without(got[2], "maxTimeLag"), "a single-partition pop does not register the group")
 	require.Equal(t, object{"members": 1.0, "totalLag": 1.0, "state": "Stable"}, part(got[0], "members", "totalLag", "state"))
 }
 
@@ -105,7 +105,7 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	for i, age := range []time.Duration{2 * time.Hour, time.Hour, 9 * time.Hour} {
 		ageSegments(t, b, b.DB.PartitionID(t, q, partitions(3)[i]), age)
 	}
-	// Of the first partition two are consumed, which are older still.
+	// The two consumed messages of the first partition are even older.
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '5 hours' WHERE partition_id = $1 AND base_offset < 2`,
 		b.DB.PartitionID(t, q, "lane-00"))
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = now() - interval '7 hours' WHERE id = $1`, b.DB.PartitionID(t, q, "lane-00"))
@@ -130,7 +130,7 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	require.NotEmpty(t, second["workerId"])
 	require.Equal(t, object{"offsetLag": 0.0, "timeLagSeconds": 0.0}, part(third, "offsetLag", "timeLagSeconds"))
 
-	// What retention has removed is no lag.
+	// Messages that retention has removed do not count as lag.
 	pid := b.DB.PartitionID(t, q, "lane-01")
 	b.DB.Exec(t, `DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset < 3`, pid)
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET log_start = 3 WHERE id = $1`, pid)
@@ -251,7 +251,7 @@ func TestSubscriptionIsMoved(t *testing.T) {
 
 	a = b.Post(t, groupPath(g+"-none", "subscription"), `{"subscriptionTimestamp":"2030-01-02"}`)
 	require.Equal(t, http.StatusOK, a.Status, a)
-	require.Equal(t, 0.0, a.Object(t)["rowsUpdated"], "nobody has registered")
+	require.Equal(t, 0.0, a.Object(t)["rowsUpdated"], "no group has registered")
 	for body, text := range map[string]string{
 		`{}`:                             "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
 		`{"subscriptionTimestamp":""}`:   "bad body: missing field `subscriptionTimestamp`: an RFC 3339 instant is needed",
@@ -266,7 +266,7 @@ func TestSubscriptionIsMoved(t *testing.T) {
 	}
 }
 
-func TestSeekAnswers(t *testing.T) {
+func TestSeekResponses(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "p/1", 3)
@@ -290,7 +290,7 @@ func TestSeekAnswers(t *testing.T) {
 				"seekToEnd", want["seekToEnd"], "targetTimestamp", want["targetTimestamp"]), a.Object(t), body)
 		}
 	}
-	// Whoever says nothing about one partition means its end.
+	// A seek of one partition without a target goes to the end.
 	for i, body := range []string{``, `{}`, " \n"} {
 		g := fmt.Sprintf("silent-%d", i)
 		a := send(t, b, nil, http.MethodPost, seekPartitionPath(g, q, "p/1"), body)
@@ -348,9 +348,9 @@ func TestSeekRejections(t *testing.T) {
 	}
 }
 
-// The suites of the clients: everything is consumed, the group goes back an hour, and
-// everything comes again within the three seconds that a consumer stays idle, although
-// the mark of the last empty look lies in the future.
+// This reproduces a test of the clients. A group consumes everything and seeks back an hour.
+// Everything must be redelivered within the consumer's three-second idle timeout, although the
+// watermark of the last empty scan is in the future.
 func TestSeekBackDeliversAgain(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
@@ -363,7 +363,7 @@ func TestSeekBackDeliversAgain(t *testing.T) {
 		for len(got) < 10 {
 			p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&batch=10&wait=true&timeout=3000"))
 			require.NoError(t, err)
-			require.NotEmpty(t, p.Messages, "%d have come", len(got))
+			require.NotEmpty(t, p.Messages, "only %d arrived", len(got))
 			for _, m := range p.Payloads() {
 				got[m] = true
 			}
@@ -383,7 +383,7 @@ func TestSeekBackDeliversAgain(t *testing.T) {
 	consume()
 }
 
-// On one broker a seek is seen by the very next pop, whether it waits or not.
+// On a single broker the very next pop sees a seek, whether or not it waits.
 func TestSeekIsSeenByTheNextPop(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, deafWait...)
@@ -425,7 +425,7 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 				w.requireParked(t, 150*time.Millisecond)
 				require.Equal(t, http.StatusOK, b.Post(t, path, epoch).Status)
 				require.Equal(t, numbers(0, 3), w.answer(t).Payloads())
-				require.Less(t, w.took, 20*time.Second, "nothing woke it")
+				require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 			}
 		}
 	})
@@ -448,7 +448,7 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 		require.Equal(t, http.StatusOK, b.Post(t, seekPath("g", q), body).Status)
 		require.Equal(t, numbers(2, 4), next(t, q, "consumerGroup=g&batch=10").Payloads())
 	})
-	t.Run("and so is a deletion", func(t *testing.T) {
+	t.Run("a group deletion is seen too", func(t *testing.T) {
 		t.Parallel()
 		q := queueName(t)
 		b.PushEach(t, q, "p", 3)
@@ -466,7 +466,7 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 	})
 }
 
-func TestMeshSeekWakesAPopBehindAnotherBroker(t *testing.T) {
+func TestMeshSeekWakesAPopOnAnotherBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 2, deafWait...)
 	q := queueName(t)
@@ -491,7 +491,7 @@ func TestMeshSeekWakesAPopBehindAnotherBroker(t *testing.T) {
 		a := change(here)
 		require.Equal(t, http.StatusOK, a.Status, a)
 		require.Equal(t, numbers(0, 2), w.answer(t).Payloads())
-		require.Less(t, w.took, 3*time.Second, "change %d: a consumer does not stay idle for longer", i)
+		require.Less(t, w.took, 3*time.Second, "change %d: a consumer's idle timeout is 3 s", i)
 	}
 }
 
@@ -512,7 +512,7 @@ func TestGroupsAreDeleted(t *testing.T) {
 		require.Equal(t, http.StatusOK, a.Status, a)
 		return a.Object(t)
 	}
-	// The suites delete before they use, and go on only after a 2xx.
+	// The clients' test suites delete a group before using it, and continue only after a 2xx.
 	require.Equal(t, object{"success": true, "consumerGroup": g, "deletedPartitions": 0.0, "metadataDeleted": true}, remove(groupPath(g)+"?deleteMetadata=true"))
 	require.Equal(t, object{"success": true, "consumerGroup": g, "queueName": q, "deletedPartitions": 0.0, "metadataDeleted": false},
 		remove(groupPath(g, "queues", q)+"?deleteMetadata=false"))

@@ -51,7 +51,7 @@ func TestChangesOfAHalfClosedClientAreCarriedOut(t *testing.T) {
 	require.False(t, b.DB.HasQueue(t, q))
 }
 
-func TestAReadThatIsGivenUpIsNoSuccess(t *testing.T) {
+func TestCancelledReadIsNotReportedAsSuccess(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	release := lockTable(t, b, "queues")

@@ -14,7 +14,7 @@ import (
 
 const putNew = `{"value":"new","forever":true}`
 
-// conditionalKey is one key on the common broker.
+// conditionalKey is one key on the shared broker.
 type conditionalKey struct {
 	*harness.Broker
 	path string
@@ -56,7 +56,7 @@ func TestKVConditionalHeaders(t *testing.T) {
 		state  string
 		header []string
 		read   int    // status of GET and HEAD
-		reason string // of the 412 of a write, "" when it is carried out
+		reason string // reason in a write's 412 response, or "" if the write succeeds
 	}{
 		{"live", []string{match, `"TAG"`}, 200, ""},
 		{"live", []string{match, `*`}, 200, ""},
@@ -173,7 +173,7 @@ func TestKVConditionalWritesAreAtomic(t *testing.T) {
 func TestKVValueLimitCountsCompactJSON(t *testing.T) {
 	t.Parallel()
 	b, ns := harness.Shared(t), namespace()
-	// Each makes a value of 65,536 compact bytes, and one more for every digit of extra.
+	// Each function builds a value of 65,536 compact bytes, plus one byte for each digit in extra.
 	for name, value := range map[string]func(extra string) string{
 		"digits":    func(extra string) string { return `[10` + extra + strings.Repeat(",1", 32766) + `]` },
 		"indented":  func(extra string) string { return "[\n  10" + extra + strings.Repeat(",\n  1", 32766) + "\n]" },

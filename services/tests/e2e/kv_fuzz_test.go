@@ -16,8 +16,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// What the routes of keys may answer to anything at all, while nobody has switched
-// them off, no quota is set, and the server is well.
+// These are the only error reasons that the key routes may return for any input, provided that they
+// are enabled, no quota is set and the database is healthy.
 var (
 	kvBadRequests = []string{
 		"kv_bad_body", "kv_bad_expect", "kv_bad_key", "kv_bad_namespace", "kv_bad_request", "kv_bad_ttl", "kv_duplicate_key_in_call",
@@ -27,11 +27,11 @@ var (
 	kvTooLarge = []string{"kv_key_too_large", "kv_value_too_large"}
 )
 
-// listed tells what is wrong with an answer, or nothing.
+// checkAllowed returns an error if the response is not one of the allowed ones.
 func listed(a harness.Answer) error {
 	var o object
 	body := json.NewDecoder(bytes.NewReader(a.Body))
-	body.UseNumber() // a counter has any size
+	body.UseNumber() // a counter can exceed a float64
 	if err := body.Decode(&o); err != nil {
 		return fmt.Errorf("no JSON object: %s", a)
 	}
@@ -42,12 +42,12 @@ func listed(a harness.Answer) error {
 	case a.Status == http.StatusRequestEntityTooLarge && o["error"] == "payload_too_large" && slices.Contains(kvTooLarge, reason):
 	case a.Status == http.StatusNotFound && o["code"] == "no_such_route": // a path without a key
 	default:
-		return fmt.Errorf("not among what may be answered: %s", a)
+		return fmt.Errorf("not an allowed response: %s", a)
 	}
 	return nil
 }
 
-// FuzzKVRequest sends anything as a batch. Its seeds are a part of every run.
+// FuzzKVRequest sends arbitrary bytes as a batch. Its seed corpus runs with the ordinary tests.
 func FuzzKVRequest(f *testing.F) {
 	for _, seed := range []string{
 		``, `null`, `{}`, `[]`, `[[]]`, `[null]`, `{"operations":null}`, `{"operations":[],"operations":[{}]}`, `[] []`, "\xff", `"\ud800"`, `[{"op":7}]`,
@@ -75,7 +75,7 @@ func FuzzKVRequest(f *testing.F) {
 	})
 }
 
-// TestKVRandomRequests walks through requests that are nearly right, on every route.
+// TestKVRandomRequests sends random, nearly valid requests to every key route.
 func TestKVRandomRequests(t *testing.T) {
 	t.Parallel()
 	b := harness.Shared(t)
@@ -114,11 +114,11 @@ func TestKVRandomRequests(t *testing.T) {
 	}
 	t.Logf("%v", all)
 	for _, status := range []int{http.StatusOK, http.StatusBadRequest, http.StatusRequestEntityTooLarge} {
-		require.Positive(t, all[status], "the walk gets everywhere")
+		require.Positive(t, all[status], "the random requests reach every status")
 	}
 }
 
-// mutator makes requests up.
+// mutator generates random requests.
 type mutator struct {
 	*rand.Rand
 	ns string
@@ -126,13 +126,13 @@ type mutator struct {
 
 func pickOne[T any](m *mutator, list ...T) T { return list[m.IntN(len(list))] }
 
-// odd is a JSON value that hardly fits anywhere.
+// odd returns a JSON value that is invalid for most members.
 func (m *mutator) odd() json.RawMessage {
 	return json.RawMessage(pickOne(m, `null`, `true`, `false`, `0`, `-1`, `1.5`, `1e400`, `1e-400`, `9223372036854775808`, `""`, `"x"`, `"\u0000"`, `"\ud800"`, `[]`, `{}`,
 		`["a",1]`, `{"a":"\u0000"}`, `"`+strings.Repeat("v", 600)+`"`, `"`+strings.Repeat("v", 66000)+`"`, `"á/%2F b"`))
 }
 
-// operation is right four times out of five, member by member.
+// operation returns a random operation. One in five has an invalid or missing member.
 func (m *mutator) operation() object {
 	key := func() string { return pickOne(m, "a", "b", "c/d", "é", "n") }
 	op := object{
@@ -182,7 +182,7 @@ func (m *mutator) request() (method, path string, body []byte) {
 	return http.MethodPost, kvPath, m.damage(text)
 }
 
-// routed is a request of one key.
+// routed returns a request to a single-key route.
 func (m *mutator) routed() (method, path string, body []byte) {
 	op := m.operation()
 	for _, name := range []string{"op", "ns", "key"} {
@@ -206,7 +206,7 @@ func (m *mutator) routed() (method, path string, body []byte) {
 	return method, path, m.damage(text)
 }
 
-// damage breaks a text at times.
+// damage corrupts one text in eight.
 func (m *mutator) damage(text []byte) []byte {
 	if m.IntN(8) > 0 {
 		return text

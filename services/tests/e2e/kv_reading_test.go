@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// keysAndTimers returns a function that sends a request to the common broker. In its path and
-// body, NAME stands for a namespace and a queue of the test's own.
+// keysAndTimers returns a function that sends a request to the shared broker. In its path and body,
+// NAME is replaced by a namespace or queue name unique to the test.
 func keysAndTimers(t *testing.T) func(method, path, body string) harness.Answer {
 	t.Helper()
 	b, name := harness.Shared(t), namespace()

@@ -23,18 +23,18 @@ const kvPath = "/api/v1/kv"
 // object is a JSON object.
 type object = map[string]any
 
-// namespace is unique.
+// namespace returns a unique namespace.
 func namespace() string { return "ns-" + strings.ToLower(cryptorand.Text()) }
 
-// surface is one way in which clients send operations on keys.
+// surface is one of the ways in which clients send key operations.
 type surface struct {
 	name   string
 	header []string
-	// path has one get, put or delete go to a route of its own, which is how the Go
-	// client does it; escape is what becomes of the key in it.
+	// With path set, a single get, put or delete uses the single-key route, as the Go client does.
+	// escape encodes the key for that path.
 	path   bool
 	escape func(string) string
-	// bare leaves the envelope of a batch out.
+	// bare sends a batch as a plain array, without the envelope.
 	bare bool
 }
 
@@ -51,7 +51,7 @@ func surfaces() []surface {
 	}
 }
 
-// eachSurface runs a test of the common broker once for every way in.
+// eachSurface runs a test on the shared broker once for every surface.
 func eachSurface(t *testing.T, test func(t *testing.T, k *keyspace)) {
 	t.Helper()
 	t.Parallel()
@@ -63,14 +63,14 @@ func eachSurface(t *testing.T, test func(t *testing.T, k *keyspace)) {
 	}
 }
 
-// keyspace is a namespace of the common broker and one way to it.
+// keyspace is a namespace on the shared broker, accessed through one surface.
 type keyspace struct {
 	*harness.Broker
 	surface
 	ns string
 }
 
-// send carries out operations in one batch and answers the response as it is.
+// send sends the operations as one batch and returns the raw response.
 func (k *keyspace) send(t *testing.T, ops ...object) harness.Answer {
 	t.Helper()
 	for _, op := range ops {
@@ -100,7 +100,7 @@ func (k *keyspace) batch(t *testing.T, ops ...object) []object {
 	return answer.Results
 }
 
-// do carries out one operation the way the client does, and answers its result.
+// do sends one operation the way the client does, and returns its result.
 func (k *keyspace) do(t *testing.T, op object) object {
 	t.Helper()
 	method := map[any]string{"get": http.MethodGet, "put": http.MethodPut, "delete": http.MethodDelete}[op["op"]]
@@ -132,7 +132,7 @@ func put(key string, value any, more ...any) object {
 	return plus(op, more...)
 }
 
-// plus adds members, names and values in turn.
+// plus adds members to op, given as alternating names and values.
 func plus(op object, more ...any) object {
 	for i := 0; i+1 < len(more); i += 2 {
 		op[more[i].(string)] = more[i+1]
@@ -157,7 +157,7 @@ func incr(key string, delta any, more ...any) object {
 	return plus(object{"op": "incr", "key": key, "delta": delta, "forever": true}, more...)
 }
 
-// requireApplied requires a write that took place and answers the version.
+// requireApplied requires that a write was applied, and returns the new version.
 func requireApplied(t *testing.T, r object, key string, value any) float64 {
 	t.Helper()
 	require.Equal(t, object{"applied": true, "key": key, "value": value}, part(r, "applied", "key", "value"), r)
@@ -167,14 +167,14 @@ func requireApplied(t *testing.T, r object, key string, value any) float64 {
 	return version
 }
 
-// requireLost requires a write that was refused, and what it was told.
+// requireLost requires that a write was rejected with the given reason and current state.
 func requireLost(t *testing.T, r object, reason, key string, value, version any) {
 	t.Helper()
 	require.Equal(t, object{"applied": false, "reason": reason, "key": key, "value": value, "version": version},
 		part(r, "applied", "reason", "key", "value", "version"), r)
 }
 
-// part is some members of an object; a missing one is missing.
+// part returns the named members of an object, leaving out those that it lacks.
 func part(o object, names ...string) object {
 	out := object{}
 	for _, name := range names {
@@ -203,7 +203,7 @@ func TestKVClientPutGetDelete(t *testing.T) {
 		require.InDelta(t, 60, left.Seconds(), 30)
 		requireInstant(t, r["updatedAt"])
 
-		require.Equal(t, version, requireApplied(t, k.do(t, del("user-1")), "user-1", object{"a": 1.0}), "what was removed")
+		require.Equal(t, version, requireApplied(t, k.do(t, del("user-1")), "user-1", object{"a": 1.0}), "the version that was deleted")
 		require.Equal(t, object{"found": false, "key": "user-1"}, part(k.do(t, fetch("user-1")), "found", "key", "value", "version", "expiresAt"))
 		requireLost(t, k.do(t, del("user-1")), "absent", "user-1", nil, 0.0)
 
@@ -294,7 +294,7 @@ func TestKVClientCounters(t *testing.T) {
 		for range 2 {
 			requireLost(t, k.do(t, incr("c", 1, "max", 3)), "limit", "c", 3.0, version)
 		}
-		require.Equal(t, version, k.do(t, fetch("c"))["version"], "a refused call leaves a live counter alone")
+		require.Equal(t, version, k.do(t, fetch("c"))["version"], "a rejected call does not change a live counter")
 		requireApplied(t, k.do(t, incr("c", -5, "min", -2)), "c", -2.0)
 		requireLost(t, k.do(t, incr("first", 4, "max", 3)), "limit", "first", 0.0, 0.0)
 		require.Equal(t, false, k.do(t, fetch("first"))["found"], "nothing is created")
@@ -472,7 +472,7 @@ func TestKVClientPathBodies(t *testing.T) {
 	}
 }
 
-// requireRejection requires the envelope of the families of keys and timers.
+// requireRejection requires the error envelope of the key and timer routes.
 func requireRejection(t *testing.T, a harness.Answer, status int, code, reason string) {
 	t.Helper()
 	require.Equal(t, status, a.Status, a)
@@ -565,7 +565,7 @@ func TestKVReadBudget(t *testing.T) {
 		}
 		k.batch(t, ops...)
 	}
-	// 4 MiB are 65 values; the one that crosses the line is still there.
+	// 65 values fill 4 MiB. The value that crosses the limit is still returned.
 	page := k.batch(t, object{"op": "getPrefix", "prefix": "k"})[0]
 	require.Len(t, rowsOf(t, page), 65)
 	require.Equal(t, object{"truncated": true, "nextAfter": "k064"}, part(page, "truncated", "nextAfter"))
@@ -601,7 +601,7 @@ func TestKVConsole(t *testing.T) {
 
 	b.DB.Exec(t, `UPDATE queen.kv SET expires_at = now() - interval '1 second' WHERE namespace = $1 AND key = 'a/2'`, k.ns)
 	require.Equal(t, []any{"a/1", "b"}, column(rowsOf(t, list(`{"namespace":"NS"}`)), "key"))
-	if all := rowsOf(t, list(`{"namespace":"NS","includeExpired":true}`)); len(all) == 3 { // a sweeper may have been sooner
+	if all := rowsOf(t, list(`{"namespace":"NS","includeExpired":true}`)); len(all) == 3 { // a sweeper may have pruned it already
 		require.Equal(t, []any{false, true, false}, column(all, "expired"))
 	}
 	require.Empty(t, rowsOf(t, list(`{"namespace":"nobody-has-this"}`)))
@@ -622,7 +622,7 @@ func TestKVConsole(t *testing.T) {
 	require.True(t, slices.IsSortedFunc(names, func(a, b any) int { return strings.Compare(a.(string), b.(string)) }))
 }
 
-// One of many that create a key at once has it, on any broker.
+// When many clients create one key at the same time, exactly one wins, on any broker.
 func TestKVClientOneWinner(t *testing.T) {
 	t.Parallel()
 	k := &keyspace{Broker: harness.Shared(t), surface: surfaces()[0], ns: namespace()}
@@ -649,6 +649,6 @@ func TestKVClientOneWinner(t *testing.T) {
 		}
 	}
 	require.Equal(t, 1, won)
-	require.Equal(t, slices.Repeat(values[:2], racers), values, "everybody knows the winner")
+	require.Equal(t, slices.Repeat(values[:2], racers), values, "every response names the winner")
 	require.False(t, bytes.Contains(k.Get(t, kvPath+"/"+k.ns+"/k").Body, []byte(`"found":false`)))
 }

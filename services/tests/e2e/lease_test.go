@@ -22,7 +22,7 @@ func requireGone(t *testing.T, e harness.Extended) {
 	require.Nil(t, e.LeaseExpiresAt)
 }
 
-func TestExtendAnswersTheDocumentedShape(t *testing.T) {
+func TestExtendResponseHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, _, p := leased(t, 1, "")
 	a := b.Post(t, "/api/v1/lease/"+p.LeaseID+"/extend", `{"seconds":500}`)
@@ -53,7 +53,7 @@ func TestExtendNeverRejectsABody(t *testing.T) {
 			b, q := shared(t)
 			b.PushEach(t, q, "p", 1)
 			p := b.Pop(t, q, "leaseSeconds=1000")
-			// Leave less of the lease than is asked for, so that the extension decides.
+			// Shorten the lease to less than the request, so that the extension sets the expiry.
 			before := harness.Value[time.Time](t, b.DB, `UPDATE queen.log_consumers SET lease_expires_at = now() + $2::interval
 				WHERE partition_id = $1 RETURNING now()`, p.PartitionID, want-time.Millisecond)
 			e := b.Extend(t, p.LeaseID, body)
@@ -125,7 +125,7 @@ func TestExtendCoversEveryPartitionOfThePop(t *testing.T) {
 		require.Greater(t, time.Until(*b.DB.Cursor(t, q, partition, harness.QueueMode).ExpiresAt), 200*time.Second)
 	}
 
-	// The answer names the earliest expiry, and rows that are over do not count.
+	// The response has the earliest expiry, and expired rows are not counted.
 	b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() + interval '1 hour' WHERE partition_id = $1`, b.DB.PartitionID(t, q, partitions(3)[0]))
 	b.DB.Exec(t, `UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 hour' WHERE partition_id = $1`, b.DB.PartitionID(t, q, partitions(3)[1]))
 	e = b.Extend(t, p.LeaseID, `{"seconds":600}`)

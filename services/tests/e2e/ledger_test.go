@@ -12,17 +12,15 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// ledger records what many clients of one queue did, and decides afterwards
-// whether the broker kept its promises. Time is a counter that every event
-// takes a number from, so it needs no clock and no assumption about speed:
+// ledger records what the clients of one queue did, and afterwards checks the delivery guarantees.
+// Events are ordered by a shared counter, so the checks need no clock and do not depend on speed:
 //
-//   - A delivery is one unbroken run of the partition's log.
-//   - It starts above everything whose ack was answered with success before
-//     the pop was sent: a committed ack is never undone.
-//   - It starts at most one above the highest message for which an ack was
-//     sent before the delivery arrived: nothing is skipped, so that the first
-//     deliveries of a partition are in order, and whatever follows a redelivery
-//     continues from there.
+//   - A delivery is one contiguous range of the partition's log.
+//   - It starts above every message whose ack succeeded before the pop was sent,
+//     so a committed ack is never undone.
+//   - It starts at most one above the highest message for which an ack was sent
+//     before the delivery arrived. So nothing is skipped: first deliveries are in
+//     order, and a partition continues from the point of a redelivery.
 type ledger struct {
 	clock atomic.Int64
 
@@ -35,7 +33,7 @@ type ledger struct {
 
 type delivery struct {
 	group, partition string
-	asked, arrived   int64 // when the pop was sent and answered
+	asked, arrived   int64 // ticks at which the pop was sent and its response arrived
 	auto             bool  // committed by the delivery itself
 	messages         []harness.Message
 }
@@ -43,7 +41,7 @@ type delivery struct {
 // ackEvent is an attempt to complete everything up to a message.
 type ackEvent struct {
 	group, partition, id string
-	sent, done           int64 // done 0: never answered with success
+	sent, done           int64 // done is 0 if the ack never returned success
 }
 
 func newLedger() *ledger {
@@ -52,7 +50,7 @@ func newLedger() *ledger {
 
 func (l *ledger) tick() int64 { return l.clock.Add(1) }
 
-// pushing notes what is about to be sent.
+// pushing records items that are about to be sent.
 func (l *ledger) pushing(items []harness.Item) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,7 +62,7 @@ func (l *ledger) pushing(items []harness.Item) {
 	}
 }
 
-// stored notes what the broker has acknowledged.
+// stored records items that the broker has acknowledged.
 func (l *ledger) stored(items []harness.Item) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,7 +71,7 @@ func (l *ledger) stored(items []harness.Item) {
 	}
 }
 
-// delivered notes a pop's answer, partition by partition.
+// delivered records a pop response as one delivery per partition.
 func (l *ledger) delivered(group string, asked int64, auto bool, p harness.Popped) []delivery {
 	arrived := l.tick()
 	var out []delivery
@@ -89,7 +87,7 @@ func (l *ledger) delivered(group string, asked int64, auto bool, p harness.Poppe
 	return out
 }
 
-// acked notes that everything up to a message was completed, or may have been.
+// acked records that everything up to a message was completed, or may have been.
 func (l *ledger) acked(group, partition, id string, sent int64, success bool) {
 	event := ackEvent{group: group, partition: partition, id: id, sent: sent}
 	if success {
@@ -110,8 +108,8 @@ func (l *ledger) pushedCount() int {
 	return n
 }
 
-// offsets reads the logs of all partitions with a group of its own, checks that they
-// hold what was pushed exactly once, and answers the place of every message.
+// offsets reads every partition with a separate group, checks that each pushed message is stored
+// exactly once, and returns the offset of every message.
 func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[string]map[string]int {
 	t.Helper()
 	places := map[string]map[string]int{}
@@ -125,7 +123,7 @@ func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[stri
 			for _, m := range p.Messages {
 				_, twice := places[partition][m.TransactionID]
 				require.False(t, twice, "stored twice in %s", partition)
-				require.True(t, l.attempted[partition][m.TransactionID], "invented in %s: %s", partition, m.TransactionID)
+				require.True(t, l.attempted[partition][m.TransactionID], "never pushed to %s: %s", partition, m.TransactionID)
 				if payload, ok := pushed[m.TransactionID]; ok {
 					require.Equal(t, `"`+payload+`"`, string(m.Data))
 				}
@@ -140,7 +138,7 @@ func (l *ledger) offsets(t *testing.T, b *harness.Broker, queue string) map[stri
 	return places
 }
 
-// verify decides. Every group must have had every message at least once.
+// verify checks the recorded events. Every group must have received every message at least once.
 func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups ...string) {
 	t.Helper()
 	type reader struct{ group, partition string }
@@ -162,7 +160,7 @@ func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups .
 		require.True(t, ok, "%v got a message that is not in the log: %s", r, d.messages[0].TransactionID)
 		for i, m := range d.messages {
 			place, ok := places[d.partition][m.TransactionID]
-			require.True(t, ok && place == first+i, "%v got a broken run: message %d of a delivery from %d is %d", r, i, first, place)
+			require.True(t, ok && place == first+i, "%v got a gap: message %d of a delivery from %d is %d", r, i, first, place)
 			seen[r][place] = true
 		}
 		committed, possible := -1, -1
@@ -174,7 +172,7 @@ func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups .
 				possible = max(possible, a.place)
 			}
 		}
-		require.Greater(t, first, committed, "%v got again what it had committed", r)
+		require.Greater(t, first, committed, "%v received a message that it had committed", r)
 		require.LessOrEqual(t, first, possible+1, "%v skipped messages", r)
 	}
 	for _, group := range groups {
@@ -184,7 +182,7 @@ func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups .
 	}
 }
 
-// caughtUp tells whether the groups have committed everything on a queue.
+// caughtUp reports whether the groups have committed every message of a queue.
 func caughtUp(t *testing.T, b *harness.Broker, queue string, groups ...string) bool {
 	t.Helper()
 	return harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_partitions p JOIN queen.queues q ON q.id = p.queue_id
@@ -193,7 +191,7 @@ func caughtUp(t *testing.T, b *harness.Broker, queue string, groups ...string) b
 		WHERE q.name = $1 AND coalesce(c.committed, -1) < p.last_offset`, queue, groups) == 0
 }
 
-// sortedPartitions orders the partitions of a map, so that failures read the same twice.
+// sortedPartitions returns the sorted keys of a map, so that failure output is stable.
 func sortedPartitions[V any](m map[string]V) []string {
 	out := make([]string, 0, len(m))
 	for partition := range m {

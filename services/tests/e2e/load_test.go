@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// load is pushers and consumers of one queue that go on through whatever
-// happens to the brokers and to PostgreSQL.
+// load runs producers and consumers on one queue. They keep retrying through failures of the
+// brokers and of PostgreSQL.
 type load struct {
 	t          *testing.T
 	b          *harness.Broker
@@ -23,20 +23,20 @@ type load struct {
 	groups     []string
 	partitions []string
 	cancel     context.CancelFunc
-	enough     context.CancelFunc // ends the pushing
+	enough     context.CancelFunc // stops the producers
 	pushers    sync.WaitGroup
 	readers    sync.WaitGroup
 }
 
-// loadOptions size a load.
+// loadOptions sets the size of a load.
 type loadOptions struct {
 	pushers, readers int
-	pushSize         int // at most
+	pushSize         int // maximum items per push
 	habits           habits
-	limit            time.Duration // of everything
+	limit            time.Duration // timeout of the whole load
 }
 
-// client is that of one worker.
+// client returns the HTTP client for one worker.
 func (o loadOptions) client(b *harness.Broker) *harness.Client {
 	if o.habits.steady {
 		return b.ForLoad()
@@ -46,8 +46,8 @@ func (o loadOptions) client(b *harness.Broker) *harness.Client {
 
 const progressLimit = 60 * time.Second
 
-// startLoad configures the queue, so that no nack ends in a dead letter, and
-// starts the clients. Two groups share the readers.
+// startLoad starts the clients, with the consumers split between two groups. It sets a retry limit
+// so high that no nack leads to a dead letter.
 func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o loadOptions) *load {
 	t.Helper()
 	b.Configure(t, queue, `{"retryLimit":1000000}`)
@@ -76,7 +76,7 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 	return x
 }
 
-// stop ends all clients.
+// stop stops all clients and waits for them.
 func (x *load) stop() {
 	x.enough()
 	x.cancel()
@@ -84,8 +84,7 @@ func (x *load) stop() {
 	x.readers.Wait()
 }
 
-// advance waits until n more pushes are acknowledged, and answers how long
-// that took.
+// advance waits until n more pushes are acknowledged, and returns how long that took.
 func (x *load) advance(n int, within time.Duration) time.Duration {
 	x.t.Helper()
 	began, before := time.Now(), x.l.pushedCount()
@@ -93,14 +92,14 @@ func (x *load) advance(n int, within time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// drainPushes lets the pushers end what they have begun.
+// drainPushes stops the producers after their current push.
 func (x *load) drainPushes() {
 	x.enough()
 	x.pushers.Wait()
 }
 
-// finish ends the pushing, waits until every group has committed everything, and
-// judges what the clients saw.
+// finish stops the producers, waits until every group has committed everything, and verifies the
+// ledger.
 func (x *load) finish() {
 	x.t.Helper()
 	x.drainPushes()
@@ -108,7 +107,7 @@ func (x *load) finish() {
 	x.judge()
 }
 
-// judge ends the readers and decides whether the promises were kept.
+// verify stops the consumers and checks the delivery guarantees.
 func (x *load) judge() {
 	x.t.Helper()
 	x.stop()
@@ -116,15 +115,15 @@ func (x *load) judge() {
 	require.Empty(x.t, x.b.DLQ(x.t, x.queue, ""))
 }
 
-// footprint is what an idle broker uses.
+// footprint is the resource use of an idle broker.
 type footprint struct{ goroutines, heap float64 }
 
 const (
-	// spareGoroutines are what an idle broker may have more of than before a
-	// load: idle connections of clients and of the pool, timers that run out. A
-	// leak of one a request is far beyond.
+	// spareGoroutines is how many more goroutines an idle broker may have after a load, for idle
+	// client and pool connections and pending timers. A leak of one goroutine per request would far
+	// exceed it.
 	spareGoroutines = 60
-	// heapLimit bounds what a broker keeps after a small load.
+	// heapLimit bounds a broker's heap after a small load.
 	heapLimit = 256 << 20
 )
 
@@ -137,13 +136,13 @@ func footprints(t *testing.T, b *harness.Broker) []footprint {
 	return out
 }
 
-// requireNoLeak requires that brokers without a load come back to about what
-// they used before it, and that no session of theirs is stuck.
+// requireNoLeak requires that idle brokers return to about their resource use before the load, and
+// that none of their sessions is stuck.
 func requireNoLeak(t *testing.T, b *harness.Broker, before []footprint) {
 	t.Helper()
 	b.CloseIdle()
 	var now []footprint
-	harness.Eventually(t, 30*time.Second, "no session is at work", func() bool {
+	harness.Eventually(t, 30*time.Second, "no session is busy", func() bool {
 		return harness.Value[int](t, b.DB, `SELECT count(*) FROM pg_stat_activity
 			WHERE datname = current_database() AND pid <> pg_backend_pid() AND application_name = 'queen-broker'
 			AND (state IN ('active', 'idle in transaction') AND clock_timestamp() - state_change > interval '3 seconds')`) == 0
@@ -165,5 +164,5 @@ func requireNoLeak(t *testing.T, b *harness.Broker, before []footprint) {
 	})
 }
 
-// sessionsOf is how many sessions n brokers of the suite may have: their pools.
+// sessionsOf returns the combined pool size of n test brokers.
 func sessionsOf(n int) int { return 12 * n }

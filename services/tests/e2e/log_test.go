@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// lines are those of a log of JSON with a message.
+// lines returns the lines of a JSON log that have the given message.
 func lines(t *testing.T, log, message string) (out []object) {
 	t.Helper()
 	for text := range strings.Lines(log) {
@@ -25,7 +25,7 @@ func lines(t *testing.T, log, message string) (out []object) {
 	return out
 }
 
-// addUp adds a figure of lines up.
+// addUp sums one numeric key over log lines.
 func addUp(lines []object, key string) (sum float64) {
 	for _, line := range lines {
 		sum += line[key].(float64)
@@ -47,7 +47,7 @@ func TestLogs(t *testing.T) {
 	for _, block := range []string{"server", "postgres", "engine", "kv", "rates", "telemetry"} {
 		require.Len(t, lines(t, b.Log(), "config: "+block), 1, block)
 	}
-	require.EqualValues(t, 1000, lines(t, b.Log(), "config: rates")[0]["QUEEN_LOG_RATES_MS"], "the least")
+	require.EqualValues(t, 1000, lines(t, b.Log(), "config: rates")[0]["QUEEN_LOG_RATES_MS"], "raised to the minimum")
 	require.Regexp(t, "^<set", lines(t, b.Log(), "config: mesh")[0]["QUEEN_SYNC_SECRET"])
 
 	b.PushQueued(t, harness.Item{Queue: q, Payload: payload})
@@ -72,7 +72,7 @@ func TestLogs(t *testing.T) {
 	log := b.Log()
 	require.LessOrEqual(t, len(lines(t, log, "queue rates")), len(lines(t, log, "rates")), "one queue a line")
 
-	// Whoever does nothing says nothing.
+	// An idle broker logs no rates.
 	quiet := time.Now().Add(2500 * time.Millisecond)
 	var before int
 	require.Eventually(t, func() bool {

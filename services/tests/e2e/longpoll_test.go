@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// parked is a long poll under way.
+// parked is a long poll in progress.
 type parked struct {
 	done  chan struct{}
 	began time.Time
@@ -34,18 +34,18 @@ func park(ctx context.Context, b *harness.Broker, path string) *parked {
 	return w
 }
 
-// requireParked requires that the poll is not answered for a while, which also
-// gives it the time to reach the broker.
+// requireParked requires that the poll gets no response for the given time, which also lets it
+// reach the broker.
 func (w *parked) requireParked(t *testing.T, while time.Duration) {
 	t.Helper()
 	select {
 	case <-w.done:
-		require.Fail(t, "answered too early", "%v %s", w.err, w.p.Answer)
+		require.Fail(t, "returned too early", "%v %s", w.err, w.p.Answer)
 	case <-time.After(while):
 	}
 }
 
-// answer waits for the outcome.
+// wait waits for the poll's response.
 func (w *parked) answer(t *testing.T) harness.Popped {
 	t.Helper()
 	<-w.done
@@ -53,8 +53,8 @@ func (w *parked) answer(t *testing.T) harness.Popped {
 	return w.p
 }
 
-// awaitRegistered waits until a poll has registered its group: only what is pushed
-// after that is new to it.
+// awaitRegistered waits until a poll has registered its group. Only messages pushed after that are
+// new to the group.
 func awaitRegistered(t *testing.T, b *harness.Broker, queue, group string) {
 	t.Helper()
 	harness.Eventually(t, 20*time.Second, "the group is registered", func() bool {
@@ -63,8 +63,8 @@ func awaitRegistered(t *testing.T, b *harness.Broker, queue, group string) {
 	})
 }
 
-// TestLongPollIsWoken runs on a broker whose parked pops do not look again by
-// themselves for half a minute: only a wake can answer them sooner.
+// TestLongPollIsWoken uses a broker whose parked pops poll only every 30 s, so an earlier response
+// proves that the pop was woken.
 func TestLongPollIsWoken(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "POP_WAIT_INITIAL_INTERVAL_MS=30000", "POP_WAIT_MAX_INTERVAL_MS=60000")
@@ -72,7 +72,7 @@ func TestLongPollIsWoken(t *testing.T) {
 	soon := func(t *testing.T, w *parked, want ...string) {
 		t.Helper()
 		require.Equal(t, want, w.answer(t).Payloads())
-		require.Less(t, w.took, 20*time.Second, "nothing woke it")
+		require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 	}
 	for route, path := range map[string]func(q string) string{
 		"wildcard":  func(q string) string { return harness.PopPath(q, wait) },
@@ -135,14 +135,14 @@ func TestLongPollIsWoken(t *testing.T) {
 	})
 }
 
-func TestParkedPollLooksAgainByItself(t *testing.T) {
+func TestParkedPopPollsAgainWithoutAWake(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "", 1)
 	b.Pop(t, q, "")
 	w := park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=40000"))
 	w.requireParked(t, 1200*time.Millisecond)
-	b.DB.ExpireLeases(t, q) // nobody tells the broker
+	b.DB.ExpireLeases(t, q) // the broker is not notified
 	require.Equal(t, numbers(0, 1), w.answer(t).Payloads())
 	require.Less(t, w.took, 20*time.Second)
 }
@@ -180,7 +180,7 @@ func TestLongPollEndsAtItsTimeout(t *testing.T) {
 	}
 	w := park(t.Context(), b, harness.PopPath(q, "wait=false&timeout=20000"))
 	w.answer(t).RequireEmpty(t)
-	require.Less(t, w.took, 10*time.Second, "wait=false looks once")
+	require.Less(t, w.took, 10*time.Second, "wait=false polls once")
 }
 
 func TestLongPollTimeoutDefaultsFromTheEnvironment(t *testing.T) {
@@ -192,7 +192,7 @@ func TestLongPollTimeoutDefaultsFromTheEnvironment(t *testing.T) {
 	require.Less(t, w.took, 20*time.Second)
 }
 
-func TestLongPollAnswersAtOnceWhenSomethingIsThere(t *testing.T) {
+func TestLongPollReturnsAtOnceWhenAMessageIsReady(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "", 1)
@@ -228,14 +228,14 @@ func TestDisconnectedLongPollLeasesNothing(t *testing.T) {
 		<-w.done
 		require.ErrorIs(t, w.err, context.Canceled)
 	}
-	// A broker that has not noticed yet could still claim for the dead: poll
-	// with a group of its own until the closing must have been seen.
+	// Until the broker notices the disconnects it could still claim for those polls. Give it time
+	// by polling with another group.
 	w := park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=1000&consumerGroup=other"))
 	w.answer(t).RequireEmpty(t)
 	b.PushEach(t, q, "", 1)
 	p := b.Pop(t, q, "wait=true&timeout=5000&consumerGroup=g")
 	require.Equal(t, numbers(0, 1), p.Payloads())
-	require.Equal(t, 1, p.Messages[0].DeliveryAttempt, "nobody else ever leased it")
+	require.Equal(t, 1, p.Messages[0].DeliveryAttempt, "it was not leased before")
 }
 
 func TestManyLongPollsShareThePushes(t *testing.T) {
@@ -312,7 +312,7 @@ func TestStopLeavesLeasesToExpire(t *testing.T) {
 	require.Equal(t, numbers(1, 2), b.Pop(t, q, "").Payloads())
 }
 
-func TestHealthAnswersWhatItPromises(t *testing.T) {
+func TestHealthHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	a := b.Get(t, "/health")

@@ -32,21 +32,21 @@ const (
 	leaseText      = "invalid or expired lease"
 )
 
-// shared answers the common broker and a queue name of this test alone.
+// shared returns the shared broker and a queue name unique to this test.
 func shared(t *testing.T) (*harness.Broker, string) {
 	t.Helper()
 	return harness.Shared(t), queueName(t)
 }
 
-// queueName is unique and holds no dot, so that it derives no task.
+// queueName returns a unique name. It has no dot, so the broker derives no task from it.
 func queueName(t *testing.T) string {
 	t.Helper()
 	name := regexp.MustCompile(`[^A-Za-z0-9]+`).ReplaceAllString(t.Name(), "-")
 	return name[:min(len(name), 80)] + "-" + cryptorand.Text()[:8]
 }
 
-// seeded is a source of randomness; its seed is printed with a failure.
-// QUEEN_TEST_SEED repeats a run.
+// seeded returns a random source whose seed is printed if the test fails. Set QUEEN_TEST_SEED to
+// repeat a run.
 func seeded(t *testing.T) (*rand.Rand, uint64) {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
@@ -63,7 +63,7 @@ func seeded(t *testing.T) (*rand.Rand, uint64) {
 	return rand.New(rand.NewPCG(seed, 1)), seed
 }
 
-// numbers are the JSON texts of from to to-1, the payloads of PushEach.
+// numbers returns the integers in [from, to) as JSON texts, which are the payloads of PushEach.
 func numbers(from, to int) []string {
 	out := make([]string, 0, max(0, to-from))
 	for i := from; i < to; i++ {
@@ -72,7 +72,7 @@ func numbers(from, to int) []string {
 	return out
 }
 
-// partitions are n partition names.
+// partitions returns n partition names.
 func partitions(n int) []string {
 	out := make([]string, n)
 	for i := range out {
@@ -99,7 +99,7 @@ func requireKeys(t testing.TB, object map[string]any, keys ...string) {
 	require.Equal(t, keys, got)
 }
 
-// repeat is a text of n bytes that does not compress to nothing.
+// repeat returns n bytes of repeated English text.
 func repeat(n int) string {
 	const unit = "the quick brown fox jumps over the lazy dog 0123456789 "
 	return strings.Repeat(unit, n/len(unit)+1)[:n]

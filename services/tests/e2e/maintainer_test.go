@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// maintenance is far beyond what a cycle takes to come round.
+	// maintenance is the timeout for anything that needs a maintainer cycle.
 	maintenance = 20 * time.Second
 
-	// maintainerMemory is the most resident memory of a maintainer.
+	// maintainerMemory is the limit on a maintainer's peak resident memory.
 	maintainerMemory = 40 << 20
 
 	leaderLock = 737001
 )
 
-// keepsOneSecond deletes messages that are older than a second, read or not.
+// keepsOneSecond configures a queue to delete messages after one second, consumed or not.
 const keepsOneSecond = `{"retentionEnabled":true,"retentionSeconds":1}`
 
-// totalMessages is how many messages a queue holds, read or not.
+// totalMessages returns how many messages a queue holds, consumed or not.
 func totalMessages(t *testing.T, b *harness.Broker, q string) int {
 	t.Helper()
 	a := b.Get(t, "/api/v1/resources/queues/"+q)
@@ -41,8 +41,8 @@ func totalMessages(t *testing.T, b *harness.Broker, q string) int {
 	return *detail.Totals.Total
 }
 
-// backdate makes what a queue holds older, in the segments and in what is remembered of
-// the oldest of them.
+// backdate ages a queue's segments and sidecar rows, and the partition watermarks that track the
+// oldest of them.
 func backdate(t *testing.T, db *harness.Database, q string, by time.Duration) {
 	t.Helper()
 	const partitions = `SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`
@@ -62,8 +62,8 @@ func leaderLocks(t *testing.T, db *harness.Database) int {
 		WHERE locktype = 'advisory' AND objid = $1 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, leaderLock)
 }
 
-// awaitNoLeader waits for the lock of a maintainer that was stopped. Where that cut a
-// statement off, the lock goes with the session, which the server ends in its own time.
+// awaitNoLeader waits until a stopped maintainer's lock is free. If the stop interrupted a
+// statement, the lock is released only when the server ends the session.
 func awaitNoLeader(t *testing.T, db *harness.Database) {
 	t.Helper()
 	harness.Eventually(t, 10*time.Second, "the lock is free", func() bool { return leaderLocks(t, db) == 0 })
@@ -78,7 +78,7 @@ func TestMaintainerDeletesWhatAConfigureAllows(t *testing.T) {
 	b.PushEach(t, kept, "p", 3)
 	b.PushEach(t, going, "p", 3)
 	harness.Eventually(t, maintenance, "the messages are deleted", func() bool { return totalMessages(t, b, going) == 0 })
-	require.Equal(t, 3, totalMessages(t, b, kept), "without retention nothing goes")
+	require.Equal(t, 3, totalMessages(t, b, kept), "nothing is deleted without retention")
 	b.RequireNone(t, harness.PopPath(going, ""))
 	require.Equal(t, 3, harness.Value[int](t, b.DB, `SELECT sum(messages_deleted) FROM queen.retention_history WHERE retention_type = 'retention'`))
 	harness.Eventually(t, maintenance, "the sweep is logged", func() bool { return strings.Contains(m.Log(), "msg=swept") })
@@ -93,8 +93,8 @@ func TestMaintainerDeletesWhatAConfigureAllows(t *testing.T) {
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, going), "offsets go on")
 }
 
-// TestMaintainerKeepsTheBooks looks at what the other jobs write.
-func TestMaintainerKeepsTheBooks(t *testing.T) {
+// The test checks the output of the jobs other than retention.
+func TestMaintainerWritesStatisticsAndMetrics(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
 	q := queueName(t)
@@ -104,7 +104,7 @@ func TestMaintainerKeepsTheBooks(t *testing.T) {
 		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT 1 FROM queen.stats AS s JOIN queen.queues AS q ON q.id = s.queue_id
 			WHERE q.name = $1 AND s.stat_type = 'queue' AND s.pending_messages = 3 AND s.retained_bytes > 0)`, q)
 	})
-	harness.Eventually(t, maintenance, "the process has told of itself", func() bool {
+	harness.Eventually(t, maintenance, "the process has stored its metrics", func() bool {
 		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT 1 FROM queen.system_metrics WHERE service = 'maintainer' AND hostname = $1)`,
 			strings.TrimPrefix(m.URL, "http://"))
 	})
@@ -116,7 +116,7 @@ func TestMaintainerKeepsTheBooks(t *testing.T) {
 func TestMaintainerWaitsForTheSchema(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)
-	// Waiting for a schema is not bounded by the wait for the server.
+	// The timeout for reaching the server does not apply to waiting for the schema.
 	m := harness.LaunchMaintainer(t, db, "QUEEN_BOOT_DB_WAIT_MS=1")
 	harness.Eventually(t, maintenance, "it says what it waits for", func() bool {
 		ready, why := m.Ready(t)
@@ -130,14 +130,14 @@ func TestMaintainerWaitsForTheSchema(t *testing.T) {
 		ready, _ := m.Ready(t)
 		return ready
 	})
-	// For a moment the statistics may be between two statements.
+	// The statistics job may briefly be between two statements.
 	harness.Eventually(t, maintenance, "no transaction is left open", func() bool {
 		return !harness.Value[bool](t, db, `SELECT EXISTS (SELECT 1 FROM pg_stat_activity
 			WHERE datname = current_database() AND state = 'idle in transaction')`)
 	})
 }
 
-// TestMaintainerIsUnreadyWithoutItsDatabase cuts it off after it was ready.
+// The database connection is cut after the maintainer has become ready.
 func TestMaintainerIsUnreadyWithoutItsDatabase(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
@@ -176,7 +176,7 @@ func TestMaintainerWarnsAboutWhatItDoesNotRead(t *testing.T) {
 		"RETENTION_PARALLELISM=4", "PARTITION_CLEANUP_DAYS=0", "QUEEN_PARTITION_CLEANUP_ENABLE=0",
 		"PG_PASSWORD=tell-nobody", "PG_HOST=127.0.0.1", "PG_PORT=1", "QUEEN_BOOT_DB_WAIT_MS=1",
 	})
-	require.Equal(t, 1, r.Code, "the database stays away")
+	require.Equal(t, 1, r.Code, "the database is unreachable")
 	require.Contains(t, r.Stderr, "variable=RETENTION_PARALLELISM")
 	require.Contains(t, r.Stderr, "variable=PARTITION_CLEANUP_DAYS requested=0 effective=1")
 	require.Contains(t, r.Stderr, "did_you_mean=QUEEN_PARTITION_CLEANUP_ENABLED")
@@ -228,7 +228,7 @@ func requireRow(t *testing.T, table, phase, queue, segments, messages string) {
 	require.Fail(t, "no such row", "%s of %s in\n%s", phase, queue, table)
 }
 
-func TestRunOnceAnswersPrograms(t *testing.T) {
+func TestRunOncePrintsJSON(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
 	q := queueName(t)
@@ -259,7 +259,7 @@ func TestRunOnceAnswersPrograms(t *testing.T) {
 	require.Equal(t, q, report.Queues[0].Name)
 }
 
-// TestRunOnceLeavesTheWorkToALeader holds the lock as a leader does.
+// The test holds the leader lock itself.
 func TestRunOnceLeavesTheWorkToALeader(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
@@ -286,8 +286,7 @@ func TestRunOnceNeedsTheSchema(t *testing.T) {
 	require.Contains(t, r.Stderr, "check schema (brokers or `broker migrate` apply it)")
 }
 
-// TestMaintainerStopsInTheMiddleOfAStep asks it to stop while a step waits for a
-// partition.
+// The maintainer is asked to stop while a step waits for a partition lock.
 func TestMaintainerStopsInTheMiddleOfAStep(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
@@ -310,8 +309,8 @@ func TestMaintainerStopsInTheMiddleOfAStep(t *testing.T) {
 	require.Equal(t, 3, totalMessages(t, b, q))
 }
 
-// TestMaintainerStaysSmall looks at the most memory it has had, after many cycles
-// over a hundred partitions and some reads of its metrics.
+// TestMaintainerStaysSmall checks the peak memory after many cycles over a hundred partitions and
+// several metric scrapes.
 func TestMaintainerStaysSmall(t *testing.T) {
 	t.Parallel()
 	if harness.Race() {

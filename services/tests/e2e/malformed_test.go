@@ -11,13 +11,13 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// odd is one malformed or unusual request. In path and body, QUEUE stands for
-// a queue of its own that must not exist afterwards.
+// odd is one malformed or unusual request. In path and body, QUEUE is replaced by a unique queue
+// name, and that queue must not exist afterwards.
 type odd struct {
 	method, path, body string
 	status             int
-	// want is the whole body where the contract fixes it; prefix is how the
-	// error text begins where it fixes only that.
+	// want is the whole body, where the contract fixes it. prefix is the start of the error text,
+	// where the contract fixes only that.
 	want, prefix string
 }
 
@@ -37,8 +37,8 @@ const (
 	queuesPath   = "/api/v1/resources/queues"
 )
 
-// TestMalformedRequests checks that every route answers what the contract says
-// to a request it cannot take, never with 500, and stores nothing.
+// TestMalformedRequests checks that every route gives the documented response to an invalid
+// request, never a 500, and stores nothing.
 func TestMalformedRequests(t *testing.T) {
 	t.Parallel()
 	for _, group := range [][]odd{
@@ -58,7 +58,7 @@ func TestMalformedRequests(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, c.status, a.Status, a)
 				c.requireBody(t, a)
-				require.False(t, b.DB.HasQueue(t, q), "a refused request leaves nothing behind")
+				require.False(t, b.DB.HasQueue(t, q), "a rejected request stores nothing")
 			})
 		}
 	}
@@ -82,19 +82,19 @@ func (c odd) requireBody(t *testing.T, a harness.Answer) {
 	}
 }
 
-// bad is a refused request whose error begins with "bad body: ".
+// bad is a request that must be rejected with an error that begins with "bad body: ".
 func bad(path, body string) odd {
 	return odd{method: http.MethodPost, path: path, body: body, status: http.StatusBadRequest, prefix: badBody}
 }
 
-// rejected is a refused request with an error text of any kind.
+// rejected is a request that must be rejected with any error text.
 func rejected(path, body string) odd {
 	return odd{method: http.MethodPost, path: path, body: body, status: http.StatusBadRequest}
 }
 
 func get(path string, status int) odd { return odd{method: http.MethodGet, path: path, status: status} }
 
-// notJSON sends texts that are no JSON object to every route that reads one.
+// notJSON sends bodies that are not JSON objects to every route that expects one.
 func notJSON() []odd {
 	texts := []string{
 		"", " ", "{", "}", `{"items"`, "not json", "\xff\xfe", "\xef\xbb\xbf{}", `{"items":[]} trailing`, `{}{}`, `{'items':[]}`,
@@ -106,7 +106,7 @@ func notJSON() []odd {
 	for _, path := range []string{pushPath, ackPath, batchPath, confPath} {
 		for _, text := range texts {
 			if path == ackPath && text == "null" {
-				continue // an absent everything
+				continue // null is read as an object without members
 			}
 			out = append(out, bad(path, text))
 		}
@@ -197,7 +197,7 @@ func badAcks() []odd {
 	} {
 		out = append(out, rejected(ackPath, body))
 	}
-	// Well-formed but hopeless acknowledgements are answered item by item.
+	// Well-formed acks that cannot succeed get a 200 with a result for each item.
 	for _, members := range []string{
 		ghost, ghost + `,"status":"nonsense"`,
 		ghost + `,"leaseId":"nonsense"`, `"transactionId":"t","partitionId":"not-a-uuid"`, `"transactionId":"t","partitionId":"; DROP TABLE"`,
@@ -230,7 +230,7 @@ func badTransactions() []odd {
 		c.prefix = unknownOp
 		out = append(out, c)
 	}
-	// Well-formed but hopeless bundles are processed and rolled back.
+	// Well-formed transactions that cannot succeed are run and rolled back.
 	for _, members := range []string{
 		`"type":"ack","transactionId":"t","partitionId":"not-a-uuid"`,
 		`"type":"ack","transactionId":"t","partitionId":"019a0000-0000-7000-8000-000000000000"`,

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// smallPodMemory is what the chart's formula gives for startSmallPod.
+	// smallPodMemory is the result of the chart's memory formula for the settings of startSmallPod.
 	smallPodMemory = 432 << 20
 
 	responseMemory = `queen_pop_memory_bytes{budget="responses"}`
@@ -32,7 +32,7 @@ func startSmallPod(t *testing.T) *harness.Broker {
 		"QUEEN_MAX_INFLIGHT_BYTES=67108864", "QUEEN_MAX_PARKED_POPS=1024")
 }
 
-// incompressible is a text of n bytes that is stored at about that size.
+// incompressible returns n bytes of text that barely compress.
 func incompressible(n int) string {
 	raw := make([]byte, n/4*3)
 	_, _ = rand.Read(raw)
@@ -48,7 +48,7 @@ func pushPayloads(t *testing.T, b *harness.Broker, queue string, n int, payload 
 	b.PushQueued(t, items...)
 }
 
-// popWithoutReading reads only the head of a response.
+// popWithoutReading sends a pop and reads only the response headers.
 func popWithoutReading(t *testing.T, b *harness.Broker, path string) *rawConn {
 	t.Helper()
 	c := dial(t, b)
@@ -65,7 +65,7 @@ func requirePopMemoryFree(t *testing.T, b *harness.Broker) {
 	})
 }
 
-func TestConsumersThatDoNotReadStayWithinTheBudgetAndStopNobody(t *testing.T) {
+func TestStalledConsumersStayWithinTheBudgetAndBlockNoOtherPop(t *testing.T) {
 	t.Parallel()
 	b, q := startSmallPod(t), queueName(t)
 	pushPayloads(t, b, q, 170, func() string { return strings.Repeat("x", 100_000) })
@@ -80,7 +80,8 @@ func TestConsumersThatDoNotReadStayWithinTheBudgetAndStopNobody(t *testing.T) {
 	require.Equal(t, numbers(0, 100), small.Payloads())
 	b.AckOK(t, "", small.Acks("completed")...)
 
-	// A message beyond what a pop has set aside costs its claim, but no delivery attempt.
+	// A message larger than the pop's memory reservation makes the claim start again, but does not
+	// count as a delivery attempt.
 	large := incompressible(1 << 20)
 	for route, path := range map[string]string{
 		"wildcard": harness.PopPath(q+"-wildcard", "consumerGroup=g"),
@@ -119,7 +120,7 @@ func TestParkedPopsGiveTheirMemoryBack(t *testing.T) {
 	requirePopMemoryFree(t, b)
 	pushPayloads(t, b, q, 10, func() string { return incompressible(200_000) })
 	for g, w := range waiting {
-		// The next pop of the group waits for this lease, and may claim with its ack.
+		// The group's next pop waits for this lease to end.
 		leased = append(leased, w.answer(t))
 		waiting[g] = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=60000&batch=5&consumerGroup="+leased[g].ConsumerGroup))
 	}
@@ -131,7 +132,7 @@ func TestParkedPopsGiveTheirMemoryBack(t *testing.T) {
 	requirePopMemoryFree(t, b)
 }
 
-// tinyItems is n push items, spread over some partitions.
+// tinyItems returns n push items as JSON, spread over some partitions.
 func tinyItems(queue string, n, partitions int) string {
 	var text strings.Builder
 	for i := range n {
@@ -154,7 +155,7 @@ func TestPeakMemoryOfASmallPodStaysWithinTheFormula(t *testing.T) {
 		t.Skip("takes a minute, and the race detector takes memory of its own: needs QUEEN_TEST_LONG=1")
 	}
 	b, q := startSmallPod(t), "q"
-	// call requires one of some statuses, and discards the response.
+	// call requires one of the given statuses and discards the response.
 	call := func(method, path, body string, statuses ...int) {
 		req, err := http.NewRequestWithContext(t.Context(), method, b.URL+path, strings.NewReader(body))
 		if err != nil {

@@ -20,21 +20,21 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// relays is the network between the hint pools of several brokers: each is
-// reached through a relay of its own, which knows senders by their port.
+// relays simulates the network between the mesh members. Each broker is reached through its own
+// relay, which identifies senders by their port.
 type relays struct {
 	list []*relay
 	wg   sync.WaitGroup
-	// garbled has datagrams lost, repeated and overtaken at random.
+	// garbled makes the relays drop, duplicate and reorder datagrams at random.
 	garbled atomic.Bool
 
 	mu   sync.Mutex
-	side map[string]int // by the port of a sender
+	side map[string]int // keyed by the sender's port
 	cut  bool
 	deaf bool
 }
 
-// relay stands before one broker.
+// relay forwards mesh traffic to one broker.
 type relay struct {
 	net    *relays
 	target string // where the broker listens
@@ -46,7 +46,7 @@ type relay struct {
 
 func port(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
 
-// newRelays stands before brokers that will listen at the targets.
+// newRelays starts a relay for each address at which a broker will listen.
 func newRelays(t *testing.T, targets []string) *relays {
 	t.Helper()
 	n := &relays{side: make(map[string]int)}
@@ -78,8 +78,8 @@ func listenBoth(t *testing.T) (net.PacketConn, net.Listener) {
 	}
 }
 
-// split puts every broker on a side; nothing passes from one to the other.
-// Streams do not say who sends, so none passes at all meanwhile.
+// split assigns every broker to a side and blocks traffic between the sides. TCP streams do not
+// identify their sender, so all of them are blocked.
 func (n *relays) split(sides ...int) {
 	n.mu.Lock()
 	for i, r := range n.list {
@@ -92,11 +92,11 @@ func (n *relays) split(sides ...int) {
 	}
 }
 
-// join lets everything pass.
+// join lets all traffic pass.
 func (n *relays) join() { n.set(false, false) }
 
-// deafen loses every datagram, which all hints are, and lets streams pass, by
-// which the members still find each other alive.
+// dropDatagrams drops all datagrams, and therefore all hints. TCP streams still pass, so the
+// members continue to see each other as alive.
 func (n *relays) deafen() { n.set(false, true) }
 
 func (n *relays) set(cut, deaf bool) {
@@ -217,13 +217,13 @@ func (r *relay) hangUp() {
 	}
 }
 
-// meshed are brokers with a network of the test's between their hint pools.
+// meshed is a set of brokers whose mesh traffic passes through relays.
 type meshed struct {
 	brokers []*harness.Broker
 	net     *relays
 }
 
-// startMeshed starts n brokers on one database and waits until they are one pool.
+// startMeshed starts n brokers on one database and waits until they form one mesh.
 func startMeshed(t *testing.T, n int, env ...string) *meshed {
 	t.Helper()
 	targets := make([]string, n)

@@ -30,11 +30,10 @@ func (m *meshed) requireAlive(t *testing.T, want ...int) {
 	})
 }
 
-// deafWait is for brokers whose parked pops do not look again by themselves for
-// half a minute.
+// slowPolling configures a broker whose parked pops poll only every 30 s.
 var deafWait = []string{"POP_WAIT_INITIAL_INTERVAL_MS=30000", "POP_WAIT_MAX_INTERVAL_MS=60000"}
 
-func TestMeshPushWakesAPopBehindAnotherBroker(t *testing.T) {
+func TestMeshPushWakesAPopOnAnotherBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 3, deafWait...)
 	const wait = "wait=true&timeout=45000&autoAck=true"
@@ -52,12 +51,12 @@ func TestMeshPushWakesAPopBehindAnotherBroker(t *testing.T) {
 		took = append(took, time.Since(pushed))
 	}
 	slices.Sort(took)
-	t.Logf("from a push to its delivery behind another broker: median %s, most %s", took[len(took)/2], took[len(took)-1])
-	// Any net under a lost hint is a second or two wide.
+	t.Logf("from a push to its delivery on another broker: median %s, maximum %s", took[len(took)/2], took[len(took)-1])
+	// The fallback for a lost hint takes one to two seconds, so a faster delivery came from a hint.
 	require.Less(t, took[len(took)/2], 500*time.Millisecond)
 }
 
-func TestMeshAckFreesThePartitionBehindAnotherBroker(t *testing.T) {
+func TestMeshAckFreesThePartitionOnAnotherBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 3, deafWait...)
 	q := queueName(t)
@@ -70,8 +69,8 @@ func TestMeshAckFreesThePartitionBehindAnotherBroker(t *testing.T) {
 		m.brokers[0].AckOK(t, "g", p.Acks("completed")...)
 		got := w.answer(t)
 		require.Equal(t, numbers(i+1, i+2), got.Payloads())
-		require.Less(t, w.took, 20*time.Second, "nothing woke it")
-		// Handed back, so that the next round begins with it.
+		require.Less(t, w.took, 20*time.Second, "the pop was not woken")
+		// Release the message, so that the next round begins with it.
 		m.brokers[1].AckOK(t, "g", got.Acks("retry")...)
 	}
 }
@@ -86,12 +85,12 @@ func TestMeshQueueChangesReachEveryBroker(t *testing.T) {
 		require.Len(t, m.brokers[1].Pop(t, q, "batch=2&wait=true&timeout=20000&autoAck=true").Messages, 1)
 		return time.Since(began) > 1500*time.Millisecond
 	}
-	held() // remembers that there is no window
+	held() // makes the broker cache the settings without a wait time
 	m.brokers[0].Configure(t, q, `{"minPopWaitTime":2500}`)
 	harness.Eventually(t, 20*time.Second, "the other broker holds its pops", held)
 }
 
-func TestMeshNotifyWakesBehindEveryBroker(t *testing.T) {
+func TestMeshNotifyWakesPopsOnEveryBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 2, deafWait...)
 	q := queueName(t)
@@ -99,12 +98,12 @@ func TestMeshNotifyWakesBehindEveryBroker(t *testing.T) {
 	m.brokers[1].Pop(t, q, "")
 	w := park(t.Context(), m.brokers[1], harness.PopPartitionPath(q, "p", "wait=true&timeout=45000"))
 	w.requireParked(t, 300*time.Millisecond)
-	m.brokers[1].DB.ExpireLeases(t, q) // nobody tells the broker
+	m.brokers[1].DB.ExpireLeases(t, q) // the broker is not notified
 	a := m.brokers[0].Post(t, "/internal/api/notify", mustJSON(t, map[string]string{"queue": q, "partition": "p"}))
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.Equal(t, `{"status":"ok"}`, string(a.Body))
 	require.Equal(t, numbers(0, 1), w.answer(t).Payloads())
-	require.Less(t, w.took, 20*time.Second, "nothing woke it")
+	require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 	require.Equal(t, http.StatusBadRequest, m.brokers[0].Post(t, "/internal/api/notify", `{"partition":"p"}`).Status)
 }
 
@@ -142,16 +141,15 @@ func TestMeshStatistics(t *testing.T) {
 		string(alone.Get(t, "/api/v1/system/shared-state").Body))
 }
 
-// stuck is how long a message may wait although somebody waits for it: the
-// re-check that finds it when its hint was lost, and the time that a slow machine
-// needs.
+// stuck is how long a message may stay undelivered while a pop waits for it: the fallback poll
+// after a lost hint, plus slack for a slow machine.
 const stuck = 2*time.Second + 4*time.Second
 
-// stream pushes behind every broker in turn, pops what was pushed behind one only
-// behind the next one, and knows how long every message took.
+// stream pushes to every broker in turn, consumes each broker's messages from the next broker, and
+// records when each message arrived.
 type stream struct {
 	m     *meshed
-	queue string // prefix; the pushing broker has a number
+	queue string // prefix, followed by the number of the pushing broker
 	next  int
 
 	mu      sync.Mutex
@@ -161,7 +159,7 @@ type stream struct {
 
 func (s *stream) queueOf(pushing int) string { return fmt.Sprintf("%s-%d", s.queue, pushing) }
 
-// consume pops what was pushed behind one broker until ctx ends.
+// consume pops the messages pushed to one broker until ctx ends.
 func (s *stream) consume(ctx context.Context, pushing int) error {
 	b := s.m.brokers[(pushing+1)%len(s.m.brokers)]
 	for ctx.Err() == nil {
@@ -195,7 +193,7 @@ func (s *stream) run(t *testing.T, phase string, done func() bool) {
 		})
 		stored[payload] = time.Now()
 		s.next++
-		time.Sleep(40 * time.Millisecond) // a stream, not a burst
+		time.Sleep(40 * time.Millisecond) // spread the pushes over time
 	}
 	var most time.Duration
 	harness.Eventually(t, 30*time.Second, phase+": everything arrives", func() bool {
@@ -222,8 +220,8 @@ func (m *meshed) alive(t *testing.T) (list []int) {
 	return list
 }
 
-// TestMeshSplitsAndHeals cuts the pool in two while messages flow, loses every
-// hint, and heals: hints may get lost, messages may not, nor be late.
+// TestMeshSplitsAndHeals splits the mesh while messages flow, heals it, and then drops every hint.
+// Hints may be lost, but messages may be neither lost nor late.
 func TestMeshSplitsAndHeals(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 3)
@@ -258,8 +256,8 @@ func TestMeshSplitsAndHeals(t *testing.T) {
 	require.Len(t, s.arrived, s.next)
 }
 
-// TestMeshLosesRepeatsAndReordersHints has each partition written, leased and acknowledged behind
-// all brokers, while what they tell each other of it arrives anyhow.
+// Each partition is written, leased and acked through all brokers, while their hints are dropped,
+// duplicated and reordered.
 func TestMeshLosesRepeatsAndReordersHints(t *testing.T) {
 	t.Parallel()
 	m, q := startMeshed(t, 3), queueName(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// messagePage is an answer of the listing of messages.
+// messagePage is a response of the message listing.
 type messagePage struct {
 	Messages []listedMessage `json:"messages"`
 	Mode     json.RawMessage `json:"mode"`
@@ -111,7 +111,7 @@ func TestMessagesAreListedNewestFirstInPages(t *testing.T) {
 		if after = page.Next; after == "" {
 			break
 		}
-		b.PushQueued(t, harness.Item{Queue: q, Partition: "p0", Payload: "late"}) // changes no page
+		b.PushQueued(t, harness.Item{Queue: q, Partition: "p0", Payload: "late"}) // must not shift later pages
 	}
 	require.Equal(t, want, got)
 }
@@ -214,12 +214,13 @@ func TestStatusOfAMessage(t *testing.T) {
 	require.InDelta(t, 0, detail["retryCount"], 0)
 }
 
-// A long payload is shown by its beginning in a listing, and whole alone.
+// The listing shows only the beginning of a long payload. The single-message route returns all of
+// it.
 func TestLongPayloadsAreShownByTheirBeginning(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	const bound = 32 << 10
-	for i, size := range []int{bound - 2, bound - 1} { // and two quotes
+	for i, size := range []int{bound - 2, bound - 1} { // plus two quotes
 		id := b.PushQueued(t, harness.Item{Queue: q, Partition: fmt.Sprint("p", i), Payload: repeat(size)})[0]
 		m := browse(t, b, q, "&partition="+fmt.Sprint("p", i)).Messages[0]
 		require.True(t, m.PayloadAvailable)
@@ -257,10 +258,10 @@ func TestMessagesWithoutTheirSegmentOrSidecar(t *testing.T) {
 
 	b.DB.Exec(t, `DELETE FROM queen.log_txns WHERE partition_id = $1::uuid AND base_offset < 2`, pid)
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET txns_start = 2 WHERE id = $1::uuid`, pid)
-	require.Equal(t, []string{"2"}, browse(t, b, q, "").payloads(), "what the sidecar forgot is not listed")
+	require.Equal(t, []string{"2"}, browse(t, b, q, "").payloads(), "messages purged from the sidecar are not listed")
 	a = b.Get(t, messagePath(pid, ids[1]))
 	require.Equal(t, http.StatusOK, a.Status, a)
-	require.InDelta(t, 1, a.Object(t)["payload"], 0, "and is found all the same")
+	require.InDelta(t, 1, a.Object(t)["payload"], 0, "but they can still be fetched")
 
 	b.DB.Exec(t, `UPDATE queen.log_segments SET blob = 'damaged' WHERE partition_id = $1::uuid AND base_offset = 2`, pid)
 	a = b.Get(t, messagePath(pid, ids[2]))

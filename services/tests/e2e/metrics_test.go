@@ -23,14 +23,15 @@ const (
 	histogram = dto.MetricType_HISTOGRAM
 )
 
-// family is what dashboards and alerts rely on: a name, a type, and the names of labels.
+// family is the part of a metric that dashboards and alerts rely on: its name, type and label
+// names.
 type family struct {
 	name   string
 	kind   dto.MetricType
-	labels string // sorted, one blank between two
+	labels string // sorted and separated by spaces
 }
 
-// ofAll are the families of every process.
+// ofAll returns the families that every process exports.
 func ofAll() []family {
 	return []family{
 		{"queen_process_resident_memory_bytes", gauge, ""},
@@ -167,8 +168,8 @@ func ofMaintainers() []family {
 	}...)
 }
 
-// forced is what the linter would have otherwise, about names and labels that dashboards
-// made for the original system rely on.
+// forced returns the expected linter findings. These names and labels cannot change, because
+// dashboards made for the original Queen rely on them.
 func forced() map[string]string {
 	const (
 		millis       = `use base unit "seconds" instead of "milliseconds"`
@@ -190,7 +191,7 @@ func forced() map[string]string {
 	}
 }
 
-// seriesOf are the series of a family by the values of their labels, in order of their names.
+// seriesOf maps the label values of each series, ordered by label name, to the value of the series.
 func seriesOf(f *dto.MetricFamily) map[string]float64 {
 	out := map[string]float64{}
 	for _, m := range f.GetMetric() {
@@ -222,7 +223,7 @@ func requireFamilies(t *testing.T, got map[string]*dto.MetricFamily, want []fami
 	}
 }
 
-// lint returns what the rules of promtool say against families, each thing once.
+// lint returns the distinct promtool findings for each family.
 func lint(t *testing.T, families map[string]*dto.MetricFamily) (problems map[string]string) {
 	t.Helper()
 	found, err := promlint.NewWithMetricFamilies(slices.Collect(maps.Values(families))).Lint()
@@ -240,8 +241,8 @@ func lint(t *testing.T, families map[string]*dto.MetricFamily) (problems map[str
 	return problems
 }
 
-// TestMetricsOfAnInstallationAtWork has one process of each kind, does a known amount of
-// work, and reads all that they show.
+// The test runs one process of each kind, does a known amount of work, and checks all their
+// metrics.
 func TestMetricsOfAnInstallationAtWork(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "METRICS_FLUSH_MS=1000")
@@ -265,7 +266,7 @@ func TestMetricsOfAnInstallationAtWork(t *testing.T) {
 	}()
 	defer func() { cancel(); <-gone }()
 
-	m := harness.StartMaintainer(t, b.DB, b.DB.Monitor(t)...) // it looks at once, and then every ten seconds
+	m := harness.StartMaintainer(t, b.DB, b.DB.Monitor(t)...) // it polls at startup and then every ten seconds
 
 	var broker, sweeper, maintainer map[string]*dto.MetricFamily
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
@@ -281,7 +282,7 @@ func TestMetricsOfAnInstallationAtWork(t *testing.T) {
 		}
 		rates := seriesOf(broker["queen_queue_metrics_age_seconds"])
 		assert.Contains(c, rates, q)
-		assert.Contains(c, rates, idle, "somebody waits for it")
+		assert.Contains(c, rates, idle, "a pop is waiting on it")
 	}, sweeping, 50*time.Millisecond)
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		sweeper = harness.Families(t, s.Client)
@@ -310,8 +311,8 @@ func TestMetricsOfAnInstallationAtWork(t *testing.T) {
 	require.Equal(t, forced(), lint(t, all))
 }
 
-// TestMetricsAreBoundedAndOutliveTheDatabase has one queue more than may have series of
-// their own, and then a table that cannot be read.
+// The test first exceeds the limit on queues with their own series, and then makes a table
+// unreadable.
 func TestMetricsAreBoundedAndOutliveTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "QUEEN_METRICS_MAX_QUEUES=1", "METRICS_FLUSH_MS=1000")

@@ -7,8 +7,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// model is what one queue should look like: logs as lists of transaction ids
-// (the offset is the index) and one cursor per partition and group.
+// model is the expected state of one queue: each log as a list of transaction ids indexed by
+// offset, and one cursor per partition and group.
 type model struct {
 	partitions map[string][]string
 	cursors    map[reader]*cursor
@@ -27,7 +27,7 @@ type cursor struct {
 	batchEnd      int // -1: none
 	worker        string
 	live          bool // the lease has not run out
-	retries       int  // the most that a message above the cursor has spent
+	retries       int  // highest retry count of any message above the cursor
 	attemptOffset int  // -1: none
 	attempts      int
 	consumed      int
@@ -46,7 +46,7 @@ func newCursor(committed int) *cursor {
 
 func (c *cursor) String() string { return fmt.Sprintf("%+v", *c) }
 
-// push answers which ids are new, and appends them.
+// push appends the ids that are new, and reports which those are.
 func (m *model) push(partition string, ids []string) []bool {
 	fresh := make([]bool, len(ids))
 	for i, id := range ids {
@@ -57,9 +57,9 @@ func (m *model) push(partition string, ids []string) []bool {
 	return fresh
 }
 
-// seed makes the cursor of a group on its first contact with a partition. Groups
-// with a record have had all partitions of that moment seeded, so whatever comes
-// later is new to them in full.
+// seed creates a group's cursor on its first contact with a partition. A registered group was
+// seeded on all partitions that existed at the time, so it reads any later partition from the
+// start.
 func (m *model) seed(r reader, tail bool) *cursor {
 	if m.cursors[r] == nil {
 		committed := -1
@@ -82,7 +82,7 @@ func (m *model) register(group string, tail bool) {
 	m.registered[group] = true
 }
 
-// pending is what a pop of a partition could deliver now.
+// pending returns how many messages a pop of the partition could deliver now.
 func (m *model) pending(r reader) int {
 	c := m.cursors[r]
 	switch {
@@ -113,7 +113,7 @@ func (m *model) deliver(r reader, n int, worker string, auto bool) (ids []string
 	return ids, c.attempts
 }
 
-// item is one acknowledgement: what is sent, and what should be answered.
+// item is one ack together with its expected result.
 type item struct {
 	id, status string
 
@@ -122,8 +122,7 @@ type item struct {
 	err            string
 }
 
-// ack settles the items of one partition, lease and group, and answers whether the
-// lease has ended.
+// ack applies the items of one partition, lease and group, and reports whether the lease has ended.
 func (m *model) ack(r reader, lease string, items []item) (released bool) {
 	c := m.cursors[r]
 	switch {
@@ -166,7 +165,7 @@ func (m *model) ack(r reader, lease string, items []item) (released bool) {
 		items[head].dlq = true
 		return released
 	}
-	// Only an ack that acts writes the row.
+	// The row is written only if the ack changes something.
 	if !released && newest == before {
 		return false
 	}
@@ -187,7 +186,8 @@ func reject(items []item, text string) {
 
 func rank(status string) int { return slices.Index([]string{"", "retry", "failed", "dlq"}, status) }
 
-// resolve finds an item's offset if it can act, and sets its verdict.
+// resolve sets an item's expected result. It returns the item's offset, or -1 if the item has no
+// effect.
 func (m *model) resolve(r reader, c *cursor, it *item) int {
 	at := slices.Index(m.partitions[r.partition], it.id)
 	switch {
@@ -204,7 +204,7 @@ func (m *model) resolve(r reader, c *cursor, it *item) int {
 	return -1
 }
 
-// settle ends an ack: what the head signal does to the lease and the budget.
+// settle applies the first non-completed status of an ack to the lease and the retry budget.
 func (m *model) settle(r reader, c *cursor, signal string, at int) (released bool) {
 	if c.batchEnd < 0 {
 		return false

@@ -21,7 +21,7 @@ const (
 	noFiles = `"failedFiles":{"count":0,"totalBytes":0,"totalMB":0,"failoverCount":0,"qos0Count":0}`
 )
 
-// switchMode turns a mode on or off and requires the answer.
+// switchMode turns a mode on or off and requires the given response.
 func switchMode(t *testing.T, b *harness.Broker, path string, on bool, want string) {
 	t.Helper()
 	a := b.Post(t, path, fmt.Sprintf(`{"enabled":%t}`, on))
@@ -52,7 +52,7 @@ func popsFree(t *testing.T, b *harness.Broker) {
 	switchMode(t, b, popMaintenancePath, false, `{"popMaintenanceMode":false,"message":"Pop maintenance mode DISABLED. Normal operation."}`)
 }
 
-// requireModes requires what the answers that show the modes say of them.
+// requireModes checks the modes on every route that reports them.
 func requireModes(t *testing.T, b *harness.Broker, push, pop bool) {
 	t.Helper()
 	require.JSONEq(t, fmt.Sprintf(`{"maintenanceMode":%t,"popMaintenanceMode":%t,"bufferedMessages":0,"bufferHealthy":true,`+
@@ -83,7 +83,7 @@ func TestPushMaintenance(t *testing.T) {
 	require.Equal(t, 1.0, b.Metric(t, "queen_maintenance_mode_enabled"))
 	require.JSONEq(t, `{"enabled":true}`, harness.Value[string](t, b.DB, `SELECT value::TEXT FROM queen.system_state WHERE key = 'maintenance_mode'`))
 	a := b.Post(t, "/api/v1/push", fmt.Sprintf(`{"items":[{"queue":%[1]q,"partition":"p","transactionId":"mine","payload":1},{"queue":"%[1]s-new","payload":2}]}`, q))
-	require.Equal(t, http.StatusInternalServerError, a.Status, "there is no spool that would take them")
+	require.Equal(t, http.StatusInternalServerError, a.Status, "no spool is configured")
 	var items []struct {
 		Index         int
 		MessageID     string `json:"message_id"`
@@ -103,7 +103,7 @@ func TestPushMaintenance(t *testing.T) {
 	requireUUIDv7(t, items[1].TransactionID)
 	require.False(t, b.DB.HasQueue(t, q+"-new"), "no push reaches the database")
 
-	// All else goes on.
+	// Everything except pushes keeps working.
 	p := b.Pop(t, q, "batch=1")
 	require.Equal(t, numbers(0, 1), p.Payloads())
 	b.AckOK(t, "", p.Acks("completed")...)
@@ -138,7 +138,7 @@ func TestPopMaintenance(t *testing.T) {
 	requireModes(t, b, false, true)
 	for _, w := range waiting {
 		require.Equal(t, http.StatusNoContent, w.answer(t).Status)
-		require.Less(t, w.took, 20*time.Second, "it was not told")
+		require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 	}
 	require.Equal(t, 1.0, b.Metric(t, "queen_pop_maintenance_mode_enabled"))
 	b.AckOK(t, "", held.Acks("retry")...)
@@ -175,8 +175,8 @@ func TestModesNeedABoolean(t *testing.T) {
 	}
 }
 
-// What a broker remembers of a queue is read again also when it hears of no change.
-func TestSettingsThatChangedUnheardOfAreReadAgain(t *testing.T) {
+// A broker reloads its cached queue settings periodically, even without a hint.
+func TestQueueSettingsAreReloadedWithoutAHint(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "QUEEN_CACHE_REFRESH_INTERVAL_MS=1000")
 	other := b.Sibling(t)
@@ -187,16 +187,16 @@ func TestSettingsThatChangedUnheardOfAreReadAgain(t *testing.T) {
 		require.Len(t, b.Pop(t, q, "batch=2&wait=true&timeout=20000&autoAck=true").Messages, 1)
 		return time.Since(began) > 1500*time.Millisecond
 	}
-	held() // remembers that nothing is to gather
+	held() // makes the broker cache the settings without a wait time
 	other.Configure(t, q, `{"minPopWaitTime":1600}`)
 	harness.Eventually(t, 15*time.Second, "its pops are held", held)
 }
 
-// A mode is a matter of all brokers, whether they hear of it or not.
+// A mode applies to all brokers, including those that receive no hint.
 func TestModesReachEveryBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 2)
-	deaf := m.brokers[0].Sibling(t) // in no pool
+	deaf := m.brokers[0].Sibling(t) // not in the mesh
 	w := park(t.Context(), deaf, harness.PopPath(queueName(t), "wait=true&timeout=45000"))
 	w.requireParked(t, 300*time.Millisecond)
 	popsHeld(t, m.brokers[0])
@@ -212,8 +212,8 @@ func TestModesReachEveryBroker(t *testing.T) {
 		require.Equal(t, http.StatusNoContent, b.Get(t, harness.PopPath("q", "")).Status)
 		require.Equal(t, http.StatusInternalServerError, b.Post(t, "/api/v1/push", `{"items":[{"queue":"q","payload":1}]}`).Status)
 	}
-	t.Logf("a broker that hears of a mode follows after %s, one that does not after %s", seen[m.brokers[1]], seen[deaf])
-	require.Equal(t, http.StatusNoContent, w.answer(t).Status, "pops that wait are told behind every broker")
+	t.Logf("a broker in the mesh follows after %s, one outside it after %s", seen[m.brokers[1]], seen[deaf])
+	require.Equal(t, http.StatusNoContent, w.answer(t).Status, "waiting pops are released on every broker")
 	popsFree(t, deaf)
 	pushesFree(t, deaf)
 	harness.Eventually(t, 20*time.Second, "the modes end", func() bool {
@@ -245,7 +245,7 @@ func TestModesWithoutTheDatabase(t *testing.T) {
 
 	s.Proxy.Heal()
 	harness.Eventually(t, 30*time.Second, "healthy again", func() bool { return b.Get(t, "/health").Status == http.StatusOK })
-	requireModes(t, b, true, true) // nobody has decided otherwise on record
+	requireModes(t, b, true, true) // the database holds no newer setting
 	pushesFree(t, b)
 	popsFree(t, b)
 }
@@ -315,8 +315,8 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// TestSilentAnnouncementsBlockNobody: an announced length is no reason to keep room.
-func TestSilentAnnouncementsBlockNobody(t *testing.T) {
+// A declared Content-Length must not reserve memory before the body arrives.
+func TestStalledUploadsDoNotBlockOtherPushes(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	for range 6 {
@@ -326,5 +326,5 @@ func TestSilentAnnouncementsBlockNobody(t *testing.T) {
 	began := time.Now()
 	b.PushQueued(t, harness.Item{Queue: q, Payload: strings.Repeat("a", 8<<20)})
 	b.PushTogether(t, q, "p", 3)
-	require.Less(t, time.Since(began), 9*time.Second, "less than a request waits for room")
+	require.Less(t, time.Since(began), 9*time.Second, "shorter than the wait for a memory reservation")
 }

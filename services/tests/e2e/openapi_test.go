@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What the description says is compared with every answer of the suite, by the client.
+// The harness client checks the content of the description against every response in the suite.
 func TestBrokersServeTheDescriptionOfTheirRoutes(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)

@@ -27,7 +27,7 @@ func lockTable(t *testing.T, b *harness.Broker, table string) (release func()) {
 	return release
 }
 
-// waitingStatements counts what still waits for a lock in the database.
+// waitingStatements counts the statements that are waiting for a lock.
 func waitingStatements(t *testing.T, b *harness.Broker) int {
 	t.Helper()
 	return harness.Value[int](t, b.DB, `SELECT count(*) FROM pg_stat_activity
@@ -85,11 +85,12 @@ func TestPushWaitsOutAShortLock(t *testing.T) {
 	go func() {
 		r, err := b.TryPush(t.Context(), harness.Item{Queue: q, Partition: "p", TransactionID: "late", Payload: 1})
 		if err == nil && r[0].Status != "queued" {
-			err = fmt.Errorf("push answered %+v", r[0])
+			err = fmt.Errorf("push returned %+v", r[0])
 		}
 		done <- err
 	}()
-	// The pause between two tries is too short to be seen: they are told apart by when they began.
+	// The pause between two attempts is too short to observe, so attempts are distinguished by
+	// their start time.
 	waitsSince := func() *time.Time {
 		return harness.Value[*time.Time](t, b.DB, `SELECT min(query_start) FROM pg_stat_activity
 			WHERE datname = current_database() AND wait_event_type = 'Lock' AND state = 'active'`)
@@ -104,7 +105,7 @@ func TestPushWaitsOutAShortLock(t *testing.T) {
 		return since == nil || since.After(*first)
 	})
 	release()
-	require.NoError(t, <-done, "one statement deadline is not the push's")
+	require.NoError(t, <-done, "a statement timeout does not end the push")
 	require.Equal(t, numbers(0, 2), b.Pop(t, q, "").Payloads(), "stored once")
 }
 
@@ -135,7 +136,8 @@ func TestCutConnectionsAreSurvived(t *testing.T) {
 		}
 	}
 	<-done
-	// The last cut may have come after the last push, and a pop that meets a cut connection fails.
+	// The last cut may have come after the last push, and a pop fails on a cut connection, so read
+	// through a new broker.
 	peer := b.Sibling(t)
 	for w := range pushers {
 		got := drain(t, peer, harness.PopPartitionPath(q, fmt.Sprint(w), "batch=1000"))
@@ -189,7 +191,7 @@ func TestDatabaseOutage(t *testing.T) {
 		require.NotEmpty(t, unavailable(b.Post(t, path, body)).ErrorText(t))
 	}
 	unavailable(b.Get(t, "/api/v1/resources/queues"))
-	require.Equal(t, http.StatusBadRequest, b.Post(t, "/api/v1/push", `{`).Status, "what needs no database is still answered")
+	require.Equal(t, http.StatusBadRequest, b.Post(t, "/api/v1/push", `{`).Status, "requests that need no database still work")
 
 	require.NoError(t, server.Restart(t.Context(), "fast"))
 	harness.Eventually(t, 30*time.Second, "healthy again", func() bool { return b.Get(t, "/health").Status == http.StatusOK })
@@ -212,7 +214,7 @@ func TestParkedPollsOutliveAnOutage(t *testing.T) {
 	harness.Eventually(t, 30*time.Second, "healthy again", func() bool { return b.Get(t, "/health").Status == http.StatusOK })
 	b.PushEach(t, q, "", 1)
 	<-w.done
-	if w.err != nil { // an outage may also be reported; the client polls again
+	if w.err != nil { // the pop may also report the outage, and a client then polls again
 		require.Equal(t, http.StatusServiceUnavailable, w.p.Status)
 		w = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=50000"))
 	}
@@ -260,6 +262,6 @@ func TestPasswordNeverReachesTheLog(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	out, err := b.Run(t, []string{"PG_PASSWORD=tell-nobody", "PG_HOST=127.0.0.1", "PG_PORT=1", "QUEEN_BOOT_DB_WAIT_MS=300"})
-	require.Error(t, err, "gives up when the database stays away")
+	require.Error(t, err, "it gives up when the database is unreachable")
 	require.NotContains(t, out, "tell-nobody")
 }

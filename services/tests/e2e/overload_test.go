@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// requireOverloaded requires the answer that existing clients repeat.
+// requireOverloaded requires the 429 response that existing clients retry.
 func requireOverloaded(t *testing.T, a harness.Answer) {
 	t.Helper()
 	require.Equal(t, http.StatusTooManyRequests, a.Status, a)
@@ -89,8 +89,8 @@ func TestWaitingForTheDatabaseIsBounded(t *testing.T) {
 	b.AckOK(t, "", p.Acks("completed")...)
 }
 
-// consume pops and acks a few messages at a time until the returned function is
-// called, which answers how that went. It tries nothing twice.
+// consume pops and acks a few messages at a time, without retries. The returned function stops it
+// and returns its counts.
 func consume(t *testing.T, b *harness.Broker, queue string) (finish func() tally) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -99,7 +99,7 @@ func consume(t *testing.T, b *harness.Broker, queue string) (finish func() tally
 		var own tally
 		for ctx.Err() == nil {
 			own.consumeOnce(context.WithoutCancel(ctx), b, queue)
-			time.Sleep(20 * time.Millisecond) // a consumer that does something with them
+			time.Sleep(20 * time.Millisecond) // simulate processing
 		}
 		result <- own
 	}()
@@ -139,10 +139,9 @@ func (t *tally) consumeOnce(ctx context.Context, b *harness.Broker, queue string
 	}
 }
 
-// Twenty times what the broker can do arrive for a while: 15 seconds, or a whole
-// minute with QUEEN_TEST_LONG=1. Each push transaction is made to last at least
-// 100 ms, so that it is the database that sets the pace and not the processor,
-// which the load, the broker and PostgreSQL share here.
+// The broker receives twenty times its capacity. Each push transaction is slowed to at least 100
+// ms, so that the database is the bottleneck and not the processor, which the load, the broker and
+// PostgreSQL share here.
 func TestTwentyTimesTheCapacityIsRejectedInBounds(t *testing.T) {
 	duration := 15 * time.Second
 	if harness.Long() {
@@ -157,15 +156,15 @@ func TestTwentyTimesTheCapacityIsRejectedInBounds(t *testing.T) {
 	f := newFlood(b, q, 16, 1500)
 
 	consumed := consume(t, b, q)
-	first := f.closed(t, 24, time.Second) // makes the partitions
+	first := f.closed(t, 24, time.Second) // creates the partitions
 	const measured = 5 * time.Second
 	before := f.closed(t, 24, measured)
 	require.Empty(t, before.unexpected)
 	most := float64(before.accepted) / measured.Seconds()
 	require.Positive(t, most)
 
-	// The first part brings everything that is bounded to its bound.
-	planned := 22 * most // what is not sent in time is not sent
+	// The warm-up fills every bounded buffer.
+	planned := 22 * most // some headroom, because late requests are dropped
 	warm := f.open(t, 160, planned, duration/3)
 	memory := resident(t, b)
 	over := f.open(t, 160, planned, duration)
@@ -175,7 +174,7 @@ func TestTwentyTimesTheCapacityIsRejectedInBounds(t *testing.T) {
 	offered, accepted := float64(over.sent)/duration.Seconds(), float64(over.accepted)/duration.Seconds()
 	require.Empty(t, served.unexpected, "pops and acks get through")
 	require.Positive(t, served.accepted)
-	t.Logf("at most %.0f/s; offered %.0f/s, accepted %.0f/s, slowest answer %s; consumed %d, slowest %s; memory %d MiB and %d KiB more",
+	t.Logf("at most %.0f/s; offered %.0f/s, accepted %.0f/s, slowest response %s; consumed %d, slowest %s; memory %d MiB and %d KiB more",
 		most, offered, accepted, over.slowest, served.accepted, served.slowest, memory>>20, grown>>10)
 	require.Empty(t, warm.unexpected)
 	require.Empty(t, over.unexpected)
@@ -184,7 +183,7 @@ func TestTwentyTimesTheCapacityIsRejectedInBounds(t *testing.T) {
 	require.Positive(t, over.rejected)
 	require.Less(t, over.slowest, 20*time.Second, "10 s in a queue and the deadline of a push")
 	require.Less(t, served.slowest, 20*time.Second)
-	if !harness.Race() { // most of the memory is the detector's then
+	if !harness.Race() { // the race detector's memory would dominate
 		require.Less(t, grown, memory/4+16<<20, "memory stays flat")
 	}
 	require.Equal(t, over.sent, over.accepted+over.rejected)

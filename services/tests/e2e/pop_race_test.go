@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// popRoute is the path of the n-th pop from a queue whose namespace is its name.
+// popRoute returns the path of the n-th pop from a queue whose namespace equals its name.
 type popRoute func(q string, n int, query string) string
 
 func popRoutes() map[string]popRoute {
@@ -22,7 +22,7 @@ func popRoutes() map[string]popRoute {
 	}
 }
 
-// requireAllServed makes n pops at once, each of which has to get a message of its own.
+// requireAllServed sends n pops at once and requires that each gets a different message.
 func requireAllServed(t *testing.T, b *harness.Broker, n int, path func(n int) string) {
 	t.Helper()
 	popped := make([]harness.Popped, n)
@@ -76,7 +76,7 @@ func TestSimultaneousPopsOfNewPartitionsAreAllServed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			all, q := shared(t)
-			b := all.Each[0] // another broker hears of a push a moment later
+			b := all.Each[0] // other brokers learn of a push slightly later
 			pushToPartitions(t, b, q, 0, 1)
 			require.Len(t, b.Pop(t, q, "consumerGroup=g").Messages, 1)
 			for round, query := range []string{"partitions=1", "partitions=10", "autoAck=true"} {
@@ -88,7 +88,7 @@ func TestSimultaneousPopsOfNewPartitionsAreAllServed(t *testing.T) {
 	}
 }
 
-// An auto-acking pop leaves no lease, so the others are owed the messages behind its own.
+// An auto-ack pop leaves no lease, so the other pops must get the messages after its own.
 func TestSimultaneousAutoAckPopsOfOnePartitionAreAllServed(t *testing.T) {
 	t.Parallel()
 	const pops = 8

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestPopAnswerHasTheDocumentedShape(t *testing.T) {
+func TestPopResponseHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	r := b.Push(t, harness.Item{Queue: q, Partition: "acct-9", TransactionID: "inv-7", Payload: map[string]int{"n": 7}})[0]
@@ -64,7 +64,7 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 		partitions, each int
 		query            string
 		want             int
-		claimed          int // 0: not said
+		claimed          int // 0: not checked
 	}{
 		"default is 200":                       {1, 250, "", 200, 1},
 		"absent when zero":                     {1, 250, "batch=0", 200, 1},
@@ -108,14 +108,14 @@ func TestBatchIsTheWholeBudget(t *testing.T) {
 	}
 }
 
-// requireGroupedInOrder requires the messages of a partition together, in
-// order, without a gap from 0, all under one lease.
+// requireGroupedInOrder requires that each partition's messages are adjacent, in order and
+// contiguous from 0, and that all share one lease.
 func requireGroupedInOrder(t *testing.T, p harness.Popped) {
 	t.Helper()
 	next, last := map[string]int{}, ""
 	for _, m := range p.Messages {
 		if m.Partition != last {
-			require.NotContains(t, next, m.Partition, "a partition's messages stand together")
+			require.NotContains(t, next, m.Partition, "a partition's messages are adjacent")
 			last = m.Partition
 		}
 		require.Equal(t, fmt.Sprint(next[m.Partition]), string(m.Data))
@@ -227,7 +227,7 @@ func TestLeaseLength(t *testing.T) {
 	}
 }
 
-// labelled gives a queue a namespace of its own behind the broker's back.
+// labelled gives a queue a unique namespace directly in the database.
 func labelled(t *testing.T, b *harness.Broker, queue string) string {
 	t.Helper()
 	b.DB.Exec(t, `UPDATE queen.queues SET namespace = name WHERE name = $1`, queue)
@@ -293,7 +293,7 @@ func TestDeliveryAttemptCountsRedeliveriesOfOneBatchStart(t *testing.T) {
 	b.AckOK(t, "", p.Acks("failed")...)
 	p = attempt(3)
 	b.AckOK(t, "", p.Messages[0].Ack("completed"), p.Messages[1].Ack("retry"))
-	p = attempt(1) // another start
+	p = attempt(1) // the batch starts at a new offset
 	require.Equal(t, numbers(1, 3), p.Payloads())
 	b.AckOK(t, "", p.Acks("retry")...)
 	p = attempt(2)
@@ -372,11 +372,11 @@ func TestDrainedQueueShowsOldPartitionsToANewWrite(t *testing.T) {
 
 func TestPopReplyStaysUnder16MiB(t *testing.T) {
 	t.Parallel()
-	b, q := harness.StartOne(t), queueName(t) // the pops of other tests would make the response shorter
+	b, q := harness.StartOne(t), queueName(t) // other tests' pops would use up the memory budget and shorten the response
 	for i := range 3 {
 		b.PushQueued(t, harness.Item{Queue: q, Payload: fmt.Sprint(i) + repeat(7<<20)})
 	}
-	p := b.Pop(t, q, "batch=10&leaseSeconds=600") // under the race detector the suite reads it for long
+	p := b.Pop(t, q, "batch=10&leaseSeconds=600") // reading the response is slow under the race detector
 	require.Len(t, p.Messages, 2)
 	require.LessOrEqual(t, len(p.Body), 17<<20)
 	b.AckOK(t, "", p.Acks("completed")...)

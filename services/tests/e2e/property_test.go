@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// propertyBudget ends the search for a counterexample: on a slow machine fewer
-	// sequences are tried, and a first one always is.
+	// propertyBudget limits the search for a counterexample. A slow machine tries fewer sequences,
+	// but always at least one.
 	propertyBudget = 15 * time.Second
-	// longPropertyBudget wants more sequences than rapid's default: -rapid.checks.
+	// Using all of longPropertyBudget takes more sequences than rapid's default; set -rapid.checks.
 	longPropertyBudget = 3 * time.Minute
 
 	// modelTimeout is how long a broker may take to find a partition whose lease the
@@ -26,15 +26,14 @@ const (
 	modelTimeout = 20 * time.Second
 )
 
-// TestLogBehavesLikeTheModel drives random sequences of pushes, pops, acks,
-// expiries and configuration changes through HTTP and compares every answer and
-// every cursor with the model.
+// TestLogBehavesLikeTheModel sends random sequences of pushes, pops, acks, expiries and
+// configuration changes over HTTP, and compares every response and every cursor with the model.
 func TestLogBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
 	checkModel(t, harness.Shared(t))
 }
 
-// TestLogBehavesLikeTheModelWithSwitchesOff tries a random choice of switches.
+// The same check runs with a random subset of the optimizations switched off.
 func TestLogBehavesLikeTheModelWithSwitchesOff(t *testing.T) {
 	t.Parallel()
 	rng, seed := seeded(t)
@@ -51,7 +50,7 @@ func TestLogBehavesLikeTheModelAcrossThreeBrokers(t *testing.T) {
 	checkModel(t, harness.StartSetup(t, harness.Setup{Brokers: 3}).Broker)
 }
 
-// switches turn off what makes the engine fast. No answer may depend on them.
+// switches returns the settings that disable optimizations. No response may depend on them.
 func switches() []string {
 	return []string{"QUEEN_HOTLIST=0", "QUEEN_ACK_FUSION=0", "QUEEN_ACK_REGISTRY=0", "QUEEN_DEDUP_CACHE=0"}
 }
@@ -90,7 +89,7 @@ func checkModel(t *testing.T, b *harness.Broker) {
 	t.Logf("%d sequences", run)
 }
 
-// machine applies one random step after the other to the broker and the model.
+// machine applies random steps to both the broker and the model.
 type machine struct {
 	rt    *rapid.T
 	b     *harness.Broker
@@ -101,7 +100,7 @@ type machine struct {
 	held  []lease
 }
 
-// lease is a batch somebody was given once; it may be long over.
+// lease is a batch that was delivered at some point. It may have ended since.
 type lease struct {
 	reader
 	id, partitionID string
@@ -125,7 +124,7 @@ func (s *machine) partition() string { return s.pick("lane", "p0", "p1", "p2") }
 
 func (s *machine) group() string { return s.pick("group", harness.QueueMode, "g1", "g2", "g3") }
 
-// ids are new ones, now and then an old one or a repeat.
+// ids returns n ids. Most are new, and about one in ten repeats an earlier one.
 func (s *machine) ids(partition string, n int) []string {
 	out := make([]string, n)
 	for i := range out {
@@ -180,8 +179,8 @@ func (s *machine) pop() {
 	s.popWide(group, query, batch, s.number("partitions", 1, 4), auto)
 }
 
-// popWide pops from whichever partitions the broker chooses. It may not know all that
-// are ready, and is then asked for the rest, which it has to find.
+// popWide pops from whichever partitions the broker chooses. The broker may not yet know of every
+// ready partition, so popWide keeps asking for the rest until it is found.
 func (s *machine) popWide(group, query string, batch, width int, auto bool) {
 	ready := 0
 	for partition := range s.m.partitions {
@@ -208,13 +207,13 @@ func (s *machine) popWide(group, query string, batch, width int, auto bool) {
 	}
 }
 
-// left is what a partition holds above the last delivery.
+// left returns how many messages a partition holds above the last delivery.
 func (s *machine) left(r reader) int {
 	c := s.m.cursors[r]
 	return len(s.m.partitions[r.partition]) - 1 - max(c.batchEnd, c.committed)
 }
 
-// delivered checks a pop's answer partition by partition.
+// delivered checks a pop response partition by partition.
 func (s *machine) delivered(p harness.Popped, group string, auto bool) {
 	for _, partition := range p.Partitions() {
 		var got []harness.Message
@@ -237,7 +236,7 @@ func (s *machine) delivered(p harness.Popped, group string, auto bool) {
 	}
 }
 
-// someLease is one of the last batches, live or over.
+// someLease picks one of the most recent batches, whether or not its lease has ended.
 func (s *machine) someLease() (lease, bool) {
 	if len(s.held) == 0 {
 		return lease{}, false
@@ -265,7 +264,7 @@ func (s *machine) ack() {
 		named = ""
 	}
 	if named == "" && s.m.cursors[l.reader].batchEnd < 0 {
-		for i := range items { // what a nack of nothing leased reports is not fixed
+		for i := range items { // the result of a nack without any lease is unspecified
 			items[i].status = "completed"
 		}
 	}
@@ -353,8 +352,7 @@ func (s *machine) configure() {
 	require.Equal(s.rt, 200, a.Status, a)
 }
 
-// compare requires that every cursor and every dead letter in the database is
-// the model's.
+// compare requires that every cursor and every dead letter in the database matches the model.
 func (s *machine) compare() {
 	rows, err := s.b.DB.Pool.Query(s.ctx, `
 		SELECT p.name, c.consumer_group, c.committed, coalesce(c.batch_end, -1), coalesce(c.worker_id, ''),
@@ -369,7 +367,7 @@ func (s *machine) compare() {
 		var c cursor
 		require.NoError(s.rt, rows.Scan(&r.partition, &r.group, &c.committed, &c.batchEnd, &c.worker, &c.live, &c.retries, &c.attemptOffset, &c.attempts, &c.consumed))
 		got[r] = true
-		want := s.m.seed(r, false) // a scan may have made a row the model does not know yet
+		want := s.m.seed(r, false) // a scan may have created a row that the model lacks
 		require.Equal(s.rt, want.String(), c.String(), "cursor of %s on %s", r.group, r.partition)
 	}
 	require.NoError(s.rt, rows.Err())

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestPushAnswersOneResultPerItem(t *testing.T) {
+func TestPushReturnsOneResultPerItem(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	other := q + "-other"
@@ -35,11 +35,11 @@ func TestPushAnswersOneResultPerItem(t *testing.T) {
 	}
 	require.Equal(t, []any{q, "inv-7", "queued"}, []any{items[0]["queueName"], items[0]["transaction_id"], items[0]["status"]})
 	require.Equal(t, []any{other, items[1]["message_id"], "queued"}, []any{items[1]["queueName"], items[1]["transaction_id"], items[1]["status"]},
-		"a minted transaction id is the message id")
+		"a generated transaction id is the message id")
 	require.Equal(t, []any{"duplicate", items[0]["message_id"]}, []any{items[2]["status"], items[2]["message_id"]})
 }
 
-func TestPushOfNothingAnswersAnEmptyArray(t *testing.T) {
+func TestPushOfNothingReturnsAnEmptyArray(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
 	a := b.Post(t, "/api/v1/push", `{"items":[]}`)
@@ -66,7 +66,7 @@ func TestPushTreatsEmptyNamesAsAbsent(t *testing.T) {
 			a := b.Post(t, "/api/v1/push", `{"items":[`+item+`,`+item+`]}`)
 			require.Equal(t, http.StatusCreated, a.Status, a)
 			for _, r := range a.Objects(t) {
-				require.Equal(t, "queued", r["status"], "ids that nobody chose never collide")
+				require.Equal(t, "queued", r["status"], "generated ids never collide")
 				require.Equal(t, r["message_id"], r["transaction_id"])
 			}
 		})
@@ -108,7 +108,7 @@ func TestPayloadBytesComeBackUnchanged(t *testing.T) {
 
 			p := b.Pop(t, q, "batch=10")
 			require.Len(t, p.Messages, 1)
-			if got := string(p.Messages[0].Data); got != payload { // megabytes: no diff
+			if got := string(p.Messages[0].Data); got != payload { // too large for a diff
 				require.Fail(t, "other bytes came back", "sent %.200s\ngot  %.200s", payload, got)
 			}
 			require.Positive(t, bytes.Count(p.Body, []byte(payload)), "spliced without any change")
@@ -128,11 +128,11 @@ func TestPushIgnoresWhatItDoesNotRead(t *testing.T) {
 	require.Equal(t, []string{"1", "2", "3"}, p.Payloads())
 	for _, m := range p.Messages {
 		require.Nil(t, m.TraceID, "this route stores no trace id")
-		require.Nil(t, m.ProducerSub, "without authentication nobody is the producer")
+		require.Nil(t, m.ProducerSub, "there is no producer without authentication")
 	}
 }
 
-func TestPushNeverLooksAtTheContentType(t *testing.T) {
+func TestPushIgnoresTheContentType(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	for _, contentType := range []string{"", "text/plain", "application/x-www-form-urlencoded", "application/json; charset=latin1"} {
@@ -178,12 +178,12 @@ func TestPushTakesThousandsOfItemsAtOnce(t *testing.T) {
 	require.Equal(t, numbers(0, 2000), b.Pop(t, q, "batch=5000").Payloads())
 }
 
-func TestRule15ALargePushToOnePartitionIsStoredInPiecesAndInOrder(t *testing.T) {
+func TestLargePushToOnePartitionIsSplitAndStaysInOrder(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	items, want := make([]harness.Item, 20), make([]string, 20)
 	for i := range items {
-		noise := make([]byte, 1<<20) // becomes Base64, and that much again when it is compressed
+		noise := make([]byte, 1<<20) // random bytes stay about 1 MiB after Base64 and compression
 		_, _ = rand.Read(noise)      // never fails
 		want[i] = fmt.Sprint(i)
 		items[i] = harness.Item{Queue: q, TransactionID: want[i], Payload: noise}
@@ -278,7 +278,7 @@ func TestLongestNamesAreAccepted(t *testing.T) {
 	b.AckOK(t, strings.Repeat("g", 1024), p.Acks("completed")...)
 }
 
-func TestBodyOverTheCapAnswers413(t *testing.T) {
+func TestBodyOverTheLimitReturns413(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t, "QUEEN_MAX_BODY_BYTES=100000")
 	q := queueName(t)

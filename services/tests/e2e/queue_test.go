@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// optionDefaults are the options that configure answers when none was given.
+// optionDefaults returns the options that configure reports when none is given.
 func optionDefaults() map[string]any {
 	return map[string]any{
 		"leaseTime": 300.0, "retryLimit": 3.0, "retryDelay": 1000.0, "deadLetterQueue": true, "dlqAfterMaxRetries": true,
@@ -24,7 +24,7 @@ func optionDefaults() map[string]any {
 	}
 }
 
-// allOptions are the same options, none at its default.
+// allOptions sets every option to a non-default value.
 const allOptions = `{"leaseTime":45,"retryLimit":7,"retryDelay":2000,"deadLetterQueue":false,"dlqAfterMaxRetries":false,
 	"delayedProcessing":3,"windowBuffer":4,"minPopWaitTime":500,"retentionEnabled":true,"retentionSeconds":86400,
 	"completedRetentionSeconds":3600,"maxWaitTimeSeconds":7200,"encryptionEnabled":true,"dedupWindowSeconds":120,
@@ -41,7 +41,7 @@ func with(base map[string]any, keyValues ...any) map[string]any {
 	return out
 }
 
-func TestConfigureAnswersTheDocumentedShape(t *testing.T) {
+func TestConfigureResponseHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	a := b.Post(t, "/api/v1/configure", fmt.Sprintf(`{"queue":%q,"namespace":"depot","task":"scan","options":{"leaseTime":45,"retryLimit":2}}`, q))
@@ -167,7 +167,7 @@ func TestConcurrentConfigureOfANewQueue(t *testing.T) {
 		require.Equal(t, http.StatusOK, a.Status, a)
 		ids[a.Object(t)["queueId"]] = true
 	}
-	require.Len(t, ids, 1, "everybody configured the same row")
+	require.Len(t, ids, 1, "all requests configured the same row")
 }
 
 func TestDeleteQueue(t *testing.T) {
@@ -216,7 +216,7 @@ func TestDeletedQueueComesBackEmpty(t *testing.T) {
 	}
 }
 
-func TestDeleteWakesNobodyAndParkedPollsGoOn(t *testing.T) {
+func TestParkedPopKeepsWaitingThroughAQueueDelete(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.PushEach(t, q, "", 1)
@@ -228,9 +228,9 @@ func TestDeleteWakesNobodyAndParkedPollsGoOn(t *testing.T) {
 	require.Equal(t, []string{`"again"`}, w.answer(t).Payloads())
 }
 
-// TestCleanupBehindTheBrokersBack removes rows as client suites do, while the
-// broker may remember them.
-func TestCleanupBehindTheBrokersBack(t *testing.T) {
+// The clients' test suites delete rows directly in the database, while the broker may still have
+// them cached.
+func TestRowsDeletedDirectlyInTheDatabase(t *testing.T) {
 	t.Parallel()
 	clean := func(t *testing.T, b *harness.Broker, q string) {
 		t.Helper()

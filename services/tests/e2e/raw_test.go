@@ -28,7 +28,7 @@ func chunkedPost(t *testing.T, url string, body []byte) int {
 	return res.StatusCode
 }
 
-// hashes are the 16-byte hashes of ids, one after the other.
+// hashes returns the concatenated 16-byte hashes of ids.
 func hashes(ids ...string) []byte {
 	var out []byte
 	for _, id := range ids {
@@ -38,7 +38,7 @@ func hashes(ids ...string) []byte {
 	return out
 }
 
-// rawConn is one keep-alive connection whose bytes the test sees.
+// rawConn is a keep-alive connection on which the test reads and writes raw HTTP.
 type rawConn struct {
 	net.Conn
 	in *bufio.Reader
@@ -95,7 +95,7 @@ func TestEmptyPopIsABare204(t *testing.T) {
 				require.NotContains(t, head, "transfer-encoding:")
 				require.Zero(t, c.in.Buffered(), "no body follows")
 			}
-			// The connection is still in step: the next answer starts at the next byte.
+			// The connection is still usable: the next response starts at the next byte.
 			c.send(t, "GET /health HTTP/1.1\nHost: queen\n\n")
 			require.True(t, strings.HasPrefix(c.head(t), "HTTP/1.1 200"))
 		})
@@ -119,7 +119,7 @@ func TestHalfARequestStoresNothing(t *testing.T) {
 	c := dial(t, b)
 	c.send(t, "POST /api/v1/push HTTP/1.1\nHost: queen\nContent-Length: 1000\n\n"+`{"items":[{"queue":"`+q+`","payload":1}]}`)
 	require.NoError(t, c.Close())
-	// Another request is answered only after the broker could have seen both.
+	// By the time this push returns, the broker has had the chance to process the truncated one.
 	b.PushQueued(t, harness.Item{Queue: q + "-2", Payload: 1})
 	require.False(t, b.DB.HasQueue(t, q))
 }

@@ -95,7 +95,7 @@ func TestUnknownNamesAndWordsAreReported(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t)
 	const counter = `queen_http_request_warnings_total{http_route="/api/v1/push"}`
-	const repeats = 20 // on one connection, so also on the fast path and from the cache of pop queries
+	const repeats = 20 // on one connection, to cover the fast path and the pop query cache too
 	for range repeats {
 		a := b.Post(t, pushPath+"?x=1", `{"items":[{"queue":"q","payload":1,"färg\r\n":1},{"queue":"q","payload":2,"färg\r\n":2}]}`)
 		require.Equal(t, http.StatusCreated, a.Status, a)
@@ -140,7 +140,7 @@ func TestCallsThatDeleteOrSeekTakeOnlyKnownFilters(t *testing.T) {
 		require.NoError(t, err)
 		requireRejected(t, a, c.want)
 	}
-	// The zero time of Go is a bound like any other.
+	// Go's zero time is an ordinary bound, not "unset".
 	require.InDelta(t, 0, b.Delete(t, purge+"&to=0001-01-01T00:00:00Z").Object(t)["deleted"], 0)
 	require.Len(t, b.DLQ(t, q, ""), 1)
 	require.JSONEq(t, "1", string(b.Pop(t, q, "consumerGroup="+q).Messages[0].Data), "the cursor is where it was")

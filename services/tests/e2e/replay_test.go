@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// buried pushes one message and has it dead-lettered for some groups.
+// deadLettered pushes one message and dead-letters it for each of the groups.
 func buried(t *testing.T, payload any, groups ...string) (b *harness.Broker, q, partitionID, txn string) {
 	t.Helper()
 	b, q = shared(t)
@@ -26,7 +26,7 @@ func buried(t *testing.T, payload any, groups ...string) (b *harness.Broker, q, 
 	return b, q, b.DB.PartitionID(t, q, "p"), txn
 }
 
-func TestRetryMovesTheNewestLetter(t *testing.T) {
+func TestRetryReplaysTheNewestDeadLetter(t *testing.T) {
 	t.Parallel()
 	b, q, pid, txn := buried(t, map[string]any{"n": 1}, "a", "b")
 	newest := b.DLQ(t, q, "")[0]
@@ -44,7 +44,7 @@ func TestRetryMovesTheNewestLetter(t *testing.T) {
 		},
 	}, out)
 	rows := b.DLQ(t, q, "")
-	require.Len(t, rows, 1, "that letter only")
+	require.Len(t, rows, 1, "only that dead letter is removed")
 	require.Equal(t, "a", rows[0].ConsumerGroup)
 
 	for _, group := range []string{"a", "b"} {
@@ -60,7 +60,7 @@ func TestReplayWakesAWaitingPop(t *testing.T) {
 	b, q, _, _ := buried(t, "x", "g")
 	letter := b.DLQ(t, q, "")[0]
 	done := make(chan harness.Popped, 1)
-	go func() { // it waits, or comes just in time
+	go func() { // the pop either waits or arrives after the replay
 		p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&wait=true&timeout=20000"))
 		if err != nil {
 			t.Error(err)
@@ -159,7 +159,7 @@ func TestReplayOfADuplicateChangesNothing(t *testing.T) {
 			require.Len(t, b.DLQ(t, q, ""), 1)
 			require.Equal(t, tip, harness.Value[int64](t, b.DB, `SELECT last_offset FROM queen.log_partitions WHERE id = $1::uuid`, pid))
 
-			// Where the window is off, or over, it is no duplicate.
+			// With the dedup window off or expired, the replay is not a duplicate.
 			b.DB.Exec(t, `UPDATE queen.queues SET dedup_window_seconds = 0 WHERE name = $1`, q)
 			a := b.Post(t, "/api/v1/dlq/"+letter.ID+"/replay", `{}`)
 			require.Equal(t, "moved", a.Object(t)["result"], a)
@@ -195,7 +195,7 @@ func TestNothingToReplay(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, b.Delete(t, messagePath(pid, txn)).Status)
 }
 
-func TestLettersOfTimersAreNotReplayed(t *testing.T) {
+func TestDeadLettersOfTimersAreNotReplayed(t *testing.T) {
 	t.Parallel()
 	b, q, pid, txn := buried(t, 1, "g")
 	b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, failed_at)
@@ -208,11 +208,11 @@ func TestLettersOfTimersAreNotReplayed(t *testing.T) {
 	}
 	a := b.Post(t, messagePath(pid, txn)+"/retry", `{}`)
 	require.Equal(t, http.StatusOK, a.Status, a)
-	require.Equal(t, "g", a.Object(t)["consumerGroup"], "one that can be replayed is meant, though it is older")
+	require.Equal(t, "g", a.Object(t)["consumerGroup"], "the replayable dead letter is chosen, although it is older")
 	require.Len(t, b.DLQ(t, q, ""), 2)
 }
 
-func TestConcurrentReplaysMoveALetterOnce(t *testing.T) {
+func TestConcurrentReplaysMoveADeadLetterOnce(t *testing.T) {
 	t.Parallel()
 	b, q, _, _ := buried(t, 1, "g")
 	letter := b.DLQ(t, q, "")[0]
@@ -243,7 +243,7 @@ func TestConcurrentReplaysMoveALetterOnce(t *testing.T) {
 	require.Empty(t, b.DLQ(t, q, ""))
 }
 
-func TestFailedReplaysSayWhatBecameOfTheLetter(t *testing.T) {
+func TestFailedReplayReportsThatTheDeadLetterRemains(t *testing.T) {
 	t.Parallel()
 	b, q, pid, txn := buried(t, 1, "g")
 	letter := b.DLQ(t, q, "")[0]
@@ -264,7 +264,7 @@ func TestFailedReplaysSayWhatBecameOfTheLetter(t *testing.T) {
 	require.Len(t, b.DLQ(t, q, ""), 1)
 }
 
-func TestDeleteOfALetterDeletesThoseOfAllGroups(t *testing.T) {
+func TestDeleteRemovesTheDeadLettersOfAllGroups(t *testing.T) {
 	t.Parallel()
 	b, q, pid, txn := buried(t, 1, "a", "b")
 	other := b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 2})[0]
@@ -277,7 +277,7 @@ func TestDeleteOfALetterDeletesThoseOfAllGroups(t *testing.T) {
 	require.Equal(t, other, rows[0].TransactionID)
 }
 
-func TestPurgeOfLetters(t *testing.T) {
+func TestPurgeOfDeadLetters(t *testing.T) {
 	t.Parallel()
 	b, q, pid, _ := buried(t, 1)
 	fill := func() {
@@ -311,7 +311,7 @@ func TestPurgeOfLetters(t *testing.T) {
 	}
 }
 
-// More letters than one transaction deletes.
+// There are more dead letters than one transaction deletes.
 func TestPurgeGoesInSteps(t *testing.T) {
 	t.Parallel()
 	b, q, pid, _ := buried(t, 1)
@@ -320,14 +320,14 @@ func TestPurgeGoesInSteps(t *testing.T) {
 	require.InDelta(t, 5001, a.Object(t)["deleted"], 0, a)
 }
 
-func TestLettersAreListedInPagesThatStandStill(t *testing.T) {
+func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
 	t.Parallel()
 	b, q, pid, _ := buried(t, 1)
 	insert := func(n int) {
 		b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, failed_at)
 			SELECT $1::uuid, 'g', i, 't' || i, '1', now() FROM generate_series(1, $2::int) AS i`, pid, n)
 	}
-	insert(5) // of one instant
+	insert(5) // all with the same timestamp
 	insert(4)
 	want := b.DLQ(t, q, "")
 	require.Len(t, want, 9)
@@ -358,8 +358,8 @@ func TestLettersAreListedInPagesThatStandStill(t *testing.T) {
 	}
 }
 
-// A page ends early where payloads are large, and says where the next one begins.
-func TestLettersOfAPageAreBounded(t *testing.T) {
+// A page of large payloads ends early and returns the token of the next page.
+func TestDeadLetterPagesAreBoundedInBytes(t *testing.T) {
 	t.Parallel()
 	b, q, pid, _ := buried(t, 1)
 	const insert = `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
@@ -372,9 +372,9 @@ func TestLettersOfAPageAreBounded(t *testing.T) {
 	require.NotContains(t, a.Object(t), "next")
 }
 
-func TestReplaysAreHeldBackWithPushes(t *testing.T) {
+func TestPushMaintenanceAlsoRejectsReplays(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t) // others follow within a second
+	b := harness.StartOne(t) // other brokers would follow only within a second
 	ids := b.PushEach(t, "q", "p", 1)
 	b.AckOK(t, "", b.Pop(t, "q", "").Acks("dlq")...)
 	letter := b.DLQ(t, "q", "")[0]

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// shown answers the body of a GET that must succeed.
+// getObject returns the body of a GET that must succeed.
 func shown(t *testing.T, b *harness.Broker, path string) object {
 	t.Helper()
 	a := b.Get(t, path)
@@ -20,7 +20,7 @@ func shown(t *testing.T, b *harness.Broker, path string) object {
 	return a.Object(t)
 }
 
-// refreshStats reconciles the figures now and answers the summary.
+// refreshStats recomputes the statistics and returns the summary.
 func refreshStats(t *testing.T, b *harness.Broker) object {
 	t.Helper()
 	a := b.Post(t, "/api/v1/stats/refresh", "")
@@ -28,16 +28,16 @@ func refreshStats(t *testing.T, b *harness.Broker) object {
 	return a.Object(t)
 }
 
-// requireMillisecond checks the form of a timestamp of the management routes.
+// requireMillisecond checks the timestamp format of the management routes.
 func requireMillisecond(t *testing.T, value any) {
 	t.Helper()
 	text, ok := value.(string)
-	require.True(t, ok, "%v is no instant", value)
+	require.True(t, ok, "%v is not a timestamp", value)
 	_, err := time.Parse("2006-01-02T15:04:05.000Z", text)
 	require.NoError(t, err)
 }
 
-// errorOf is the error of a GET that must be refused in this way.
+// errorOf returns the error text of a GET that must fail with the given status.
 func errorOf(t *testing.T, b *harness.Broker, path string, status int) string {
 	t.Helper()
 	a := b.Get(t, path)
@@ -49,8 +49,8 @@ func sixFigures(total, pending, processing, completed, dead float64) object {
 	return object{"total": total, "pending": pending, "processing": processing, "completed": completed, "failed": nil, "deadLetter": dead}
 }
 
-// layQueue makes a queue of two partitions: of p1's five messages group g has completed one
-// and dead-lettered one, and holds two under a lease; p2's two messages nobody has seen.
+// setUpQueue creates a queue with two partitions. Of the five messages in p1, group g has completed
+// one, dead-lettered one and leased two. The two messages in p2 are unread.
 func layQueue(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
 	b.Configure(t, q, `{"priority":4,"namespace":"depot","task":"scan","leaseTime":60,"ttl":77}`)
@@ -78,7 +78,7 @@ func TestQueueDepth(t *testing.T) {
 	want["group"] = "g"
 	require.Equal(t, want, shown(t, b, path+"?group=g"))
 	other := shown(t, b, path+"?group=nobody")
-	require.Equal(t, []any{"nobody", 7.0, 0.0, 7.0}, []any{other["group"], other["pending"], other["processing"], other["ready"]}, "all that is retained lies before it")
+	require.Equal(t, []any{"nobody", 7.0, 0.0, 7.0}, []any{other["group"], other["pending"], other["processing"], other["ready"]}, "an unknown group has all retained messages pending")
 	require.Equal(t, shown(t, b, path)["pending"], shown(t, b, path+"?group=")["pending"], "an empty group is none")
 	require.Equal(t, "Queue not found", errorOf(t, b, "/api/v1/resources/queues/"+q+"-unknown/depth", http.StatusNotFound))
 }
@@ -108,22 +108,22 @@ func TestQueueStatusDetail(t *testing.T) {
 	for _, key := range []string{"createdAt", "lastActivity", "oldestMessage", "newestMessage"} {
 		requireMillisecond(t, p1[key])
 	}
-	require.Nil(t, p2["lastActivity"], "no group was there")
+	require.Nil(t, p2["lastActivity"], "no group has read it")
 	require.Equal(t, object{"totalConsumed": 0.0, "batchesConsumed": 0.0}, p2["cursor"])
 	require.Equal(t, "Queue not found", errorOf(t, b, "/api/v1/status/queues/"+url.PathEscape(q+"/unknown"), http.StatusNotFound))
 
-	// The same figures in the other detail.
+	// The resources route reports the same counts.
 	detail := shown(t, b, "/api/v1/resources/queues/"+q)
 	require.Equal(t, sixFigures(7, 5, 2, 1, 1), detail["totals"])
 	require.Equal(t, p1["stats"], detail["partitions"].([]any)[0].(object)["stats"])
 	require.Equal(t, with(optionDefaults(), "priority", 4.0, "leaseTime", 60.0, "ttl", 77.0, "namespace", "depot", "task", "scan"), detail["options"])
 }
 
-func TestReconciledFiguresOfQueues(t *testing.T) {
+func TestRefreshedQueueStatistics(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	layQueue(t, b, q)
-	ns := q + "-ns" // nobody else's
+	ns := q + "-ns" // unique to this test
 	b.Configure(t, q, fmt.Sprintf(`{"namespace":%q,"task":%q}`, ns, ns))
 	b.Configure(t, q+"-2", fmt.Sprintf(`{"namespace":%q}`, ns))
 	sum := refreshStats(t, b)
@@ -140,7 +140,7 @@ func TestReconciledFiguresOfQueues(t *testing.T) {
 	require.Equal(t, object{"total": 7.0, "pending": 5.0, "processing": 2.0, "completed": 1.0, "deadLetter": 1.0}, first["messages"])
 	for query, names := range map[string][]string{
 		"&queue=" + q: {q}, "&task=" + ns: {q}, "&limit=1": {q}, "&limit=1&offset=1": {q + "-2"}, "&offset=2": {},
-		"&from=2026-01-01T00:00:00Z&to=2026-01-02T00:00:00Z": {q, q + "-2"}, // the last figures, whenever
+		"&from=2026-01-01T00:00:00Z&to=2026-01-02T00:00:00Z": {q, q + "-2"}, // the latest statistics, whatever the time range
 	} {
 		got := []string{}
 		for _, queue := range shown(t, b, "/api/v1/status/queues?namespace="+ns+query)["queues"].([]any) {
@@ -162,7 +162,7 @@ func TestReconciledFiguresOfQueues(t *testing.T) {
 	require.Equal(t, object{"task": ns, "queues": 1.0, "partitions": 2.0, "messages": messages}, label("task", "tasks", ns))
 	require.NotNil(t, label("task", "tasks", ""), "queues without a task are under the empty one")
 
-	// In the list pending is as old as the refresh, and with stats=cached all of it.
+	// In the listing, pending dates from the last refresh. With stats=cached all counts do.
 	b.PushEach(t, q, "p3", 1)
 	listed := func(query string) object {
 		for _, entry := range shown(t, b, "/api/v1/resources/queues"+query)["queues"].([]any) {

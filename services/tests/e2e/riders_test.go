@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// bundle runs a transaction and requires that it was processed.
+// transact runs a transaction and requires that it was processed.
 func bundle(t *testing.T, b *harness.Broker, body object) object {
 	t.Helper()
 	a := send(t, b, asJS(), http.MethodPost, txPath, mustJSON(t, body))
@@ -24,7 +24,7 @@ func bundle(t *testing.T, b *harness.Broker, body object) object {
 	return o
 }
 
-// requireCommitted requires a bundle that was committed, and answers its results.
+// requireCommitted requires a committed transaction and returns its results.
 func requireCommitted(t *testing.T, o object) []object {
 	t.Helper()
 	require.Equal(t, true, o["success"], o)
@@ -39,12 +39,12 @@ func requireCommitted(t *testing.T, o object) []object {
 	return results
 }
 
-// in puts an operation on a key into a namespace.
+// in sets the namespace of a key operation.
 func in(ns string, op object) object { return plus(op, "ns", ns) }
 
 func ops(list ...any) []any { return slices.Concat([]any{}, list) }
 
-func TestRiderClientResultsStandInOneArray(t *testing.T) {
+func TestTransactionResultsIncludeKeysAndTimersInOneArray(t *testing.T) {
 	t.Parallel()
 	ns := namespace()
 	for name, first := range map[string]bool{"acks before pushes": true, "acks after pushes": false} {
@@ -86,7 +86,7 @@ func TestRiderClientResultsStandInOneArray(t *testing.T) {
 	}
 }
 
-func TestRiderClientWithoutRidersNothingChanges(t *testing.T) {
+func TestTransactionWithEmptyKeysAndTimersIsUnchanged(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	for _, riders := range []string{``, `,"kv":null,"timers":null`, `,"kv":[],"timers":[]`, `,"kv":[]`} {
@@ -98,7 +98,7 @@ func TestRiderClientWithoutRidersNothingChanges(t *testing.T) {
 	}
 }
 
-func TestRiderClientRidersAlone(t *testing.T) {
+func TestTransactionOfOnlyKeysAndTimers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ns := namespace()
@@ -120,7 +120,7 @@ func TestRiderClientRidersAlone(t *testing.T) {
 	require.EqualValues(t, 2, harness.Value[int64](t, b.DB, `SELECT count(*) FROM queen.kv WHERE namespace = $1`, ns))
 	require.EqualValues(t, 2, harness.Value[int64](t, b.DB, `SELECT count(*) FROM queen.log_timers WHERE queue = $1`, q))
 
-	// A lost precondition looks the same, whatever rides along.
+	// A failed precondition has the same response whatever else the transaction holds.
 	for _, beside := range []object{{}, {"timers": ops(schedule(q, "never", later, 1))}} {
 		o := bundle(t, b, plus(object{"operations": []any{}, "kv": ops(in(ns, fetch("alone")), in(ns, putIfAbsent("alone", 2.0, "required", true)))}, flatten(beside)...))
 		require.Equal(t, object{"success": false, "reason": "kv_precondition", "failedIndex": 1.0, "kvReason": "exists", "value": 1.0, "results": []any{}},
@@ -137,8 +137,8 @@ func flatten(o object) []any {
 	return out
 }
 
-// TestRiderClientGate is how the clients push exactly once per key.
-func TestRiderClientGate(t *testing.T) {
+// This is how the clients push exactly once per key.
+func TestRequiredPutIfAbsentGatesAPush(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ns := namespace()
@@ -154,8 +154,8 @@ func TestRiderClientGate(t *testing.T) {
 	require.EqualValues(t, 0, lastOffsets(t, b, q))
 }
 
-// A lost write that is not required is told and fails nothing.
-func TestRiderClientLostWritesThatAreNotRequired(t *testing.T) {
+// A rejected write that is not required is reported, and the transaction still commits.
+func TestTransactionCommitsDespiteRejectedOptionalWrites(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ns := namespace()
@@ -169,8 +169,8 @@ func TestRiderClientLostWritesThatAreNotRequired(t *testing.T) {
 	require.Len(t, b.Pop(t, q, "").Messages, 1)
 }
 
-// What one worker does with a message, as the documentation shows it.
-func TestRiderClientHandlerStateAndTimer(t *testing.T) {
+// A typical handler acks a message, updates its state and schedules a timer in one transaction.
+func TestTransactionAcksUpdatesStateAndSchedulesATimer(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 3, "")
 	ns := namespace()
@@ -188,7 +188,7 @@ func TestRiderClientHandlerStateAndTimer(t *testing.T) {
 	b.RequireNone(t, harness.PopPath(q, ""))
 }
 
-func TestRiderRejections(t *testing.T) {
+func TestTransactionRejectsInvalidKeysAndTimers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ns := namespace()
@@ -232,7 +232,7 @@ func TestRiderRejections(t *testing.T) {
 		if c.status > 0 {
 			require.Equal(t, c.status, a.Status, "%s: %s", name, a)
 		}
-		// A business outcome is final: clients repeat a 5xx.
+		// These errors are final, so they must not be a 5xx, which clients retry.
 		require.Contains(t, []int{200, 400, 403, 413}, a.Status, "%s: %s", name, a)
 		o := a.Object(t)
 		require.Equal(t, false, o["success"], "%s: %s", name, a)
@@ -253,8 +253,7 @@ func TestRiderRejections(t *testing.T) {
 	requireCommitted(t, bundle(t, b, object{"operations": []any{}, "kv": ops(in(ns, many(255)), in(ns, fetch("k")))}))
 }
 
-// requireNoTrace requires that a transaction on a queue and a namespace has left
-// nothing.
+// requireNoTrace requires that a transaction stored nothing in a queue or a namespace.
 func requireNoTrace(t *testing.T, b *harness.Broker, q, ns string) {
 	t.Helper()
 	require.False(t, b.DB.HasQueue(t, q), "a queue")
@@ -262,7 +261,7 @@ func requireNoTrace(t *testing.T, b *harness.Broker, q, ns string) {
 	require.Zero(t, harness.Value[int](t, b.DB, `SELECT count(*) FROM queen.log_timers WHERE queue = $1`, q), "timers")
 }
 
-// everything is what is in the database of the queues and namespaces of one test.
+// everything selects all database state for the queues and the namespace of one test.
 const everything = `SELECT jsonb_build_object(
 	'kv', (SELECT jsonb_agg(to_jsonb(k) ORDER BY k.key) FROM queen.kv AS k WHERE k.namespace = $2),
 	'timers', (SELECT jsonb_agg(to_jsonb(t) ORDER BY t.queue, t.timer_key) FROM queen.log_timers AS t WHERE t.queue LIKE $1 || '%'),
@@ -276,11 +275,11 @@ const everything = `SELECT jsonb_build_object(
 	'dead', (SELECT count(*) FROM queen.log_dlq AS d JOIN queen.log_partitions AS p ON p.id = d.partition_id JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name LIKE $1 || '%')
 )::text`
 
-// TestRidersThatFailLeaveNoTrace has one transaction fail at each of its steps. All
-// the others of it would have succeeded, and do in the end.
-func TestRidersThatFailLeaveNoTrace(t *testing.T) {
+// One transaction is made to fail at each of its steps in turn. Its other steps are valid, as the
+// final commit shows.
+func TestFailedTransactionLeavesNoTrace(t *testing.T) {
 	t.Parallel()
-	// The common database sees pops and leases of these queues by nobody else.
+	// The database is shared, but no other test touches these queues.
 	b, q, p := leased(t, 3, "")
 	ns := namespace()
 	requireCommitted(t, bundle(t, b, object{
@@ -320,13 +319,14 @@ func TestRidersThatFailLeaveNoTrace(t *testing.T) {
 		"timers: one beyond the horizon":  {add("timers", schedule(q+"-t", "k", 7776000001, 1)), "timer_horizon_exceeded"},
 		"timers: one named twice":         {add("timers", cancel(q+"-t", "made")), ""},
 		"push: an id that is known":       {add("operations", push(harness.Item{Queue: q + "-to", TransactionID: "known", Payload: 1})), "duplicate"},
-		"ack: a message nobody knows":     {add("operations", ack(unknown)), "ack_rejected"},
-		"ack: a partition nobody knows":   {add("operations", ack(foreign)), "ack_rejected"},
+		"ack: an unknown message":         {add("operations", ack(unknown)), "ack_rejected"},
+		"ack: an unknown partition":       {add("operations", ack(foreign)), "ack_rejected"},
 		"ack: a lease that is not theirs": {add("operations", ack(other)), "ack_rejected"},
 	} {
 		body := good()
 		if name == "kv: a lost required write" {
-			// "doc2" is free: it has to be taken for the write to be lost.
+			// "doc2" does not exist, so its write succeeds. The counter's limit fails the
+			// transaction instead.
 			body["kv"] = ops(in(ns, put("doc", "new")), in(ns, incr("count", 1, "max", 5, "required", true)))
 		}
 		c.spoil(body)
@@ -344,11 +344,10 @@ func TestRidersThatFailLeaveNoTrace(t *testing.T) {
 	require.NotEqual(t, before, harness.Value[string](t, b.DB, everything, q, ns))
 }
 
-// TestRidersInOppositeOrdersDoNotDeadlock runs transactions that touch the same
-// keys, timers, partitions and cursors, each in an order of its own, beside batches on
-// the routes. The server's own count of deadlocks judges, since a broker repeats
-// what lost one.
-func TestRidersInOppositeOrdersDoNotDeadlock(t *testing.T) {
+// Concurrent transactions touch the same keys, timers and partitions, each in a different order.
+// The test checks the server's deadlock counter, because a broker retries a deadlock victim and the
+// response would not show it.
+func TestKeysAndTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
 	q, ns := queueName(t), namespace()
@@ -390,7 +389,7 @@ func TestRidersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	for _, one := range b.Each { // sessions report when they end
+	for _, one := range b.Each { // a session flushes its statistics when it ends
 		one.Terminate(t)
 	}
 	harness.Eventually(t, arrival, "their sessions have ended", func() bool {

@@ -14,25 +14,25 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// answerLost waits until the proxy has swallowed an answer.
+// awaitDropped waits until the proxy has dropped a response.
 func answerLost(t *testing.T, lost <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-lost:
 	case <-time.After(20 * time.Second):
-		require.Fail(t, "no answer was lost")
+		require.Fail(t, "no response was dropped")
 	}
 }
 
-// storedMessages counts what the partitions of a queue hold.
+// storedMessages counts the messages in all partitions of a queue.
 func storedMessages(t *testing.T, b *harness.Broker, queue string) int {
 	t.Helper()
 	return harness.Value[int](t, b.DB, `SELECT coalesce(sum(p.last_offset + 1), 0)::int
 		FROM queen.log_partitions p JOIN queen.queues q ON q.id = p.queue_id WHERE q.name = $1`, queue)
 }
 
-// TestRule06AnAmbiguousPushIsStoredOnce loses the answer of a commit.
-func TestRule06AnAmbiguousPushIsStoredOnce(t *testing.T) {
+// Invariant ambiguous-commits: the response to a commit is lost, and the push is still stored once.
+func TestAmbiguousPushIsStoredOnce(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	for i, ids := range [][]string{{"", ""}, {"a", "b"}, {"a", ""}} {
@@ -45,13 +45,13 @@ func TestRule06AnAmbiguousPushIsStoredOnce(t *testing.T) {
 		require.Equal(t, numbers(0, 3), p.Payloads(), "stored once, in order: %q", ids)
 		for i, r := range results {
 			require.Equal(t, "queued", r.Status, "%q: %+v", ids, r)
-			require.Equal(t, p.Messages[i+1].ID, r.MessageID, "answered with the id that is stored")
+			require.Equal(t, p.Messages[i+1].ID, r.MessageID, "the response has the stored id")
 			require.Equal(t, p.Messages[i+1].TransactionID, r.TransactionID)
 		}
 	}
 }
 
-func TestRule06ARealDuplicateStaysOne(t *testing.T) {
+func TestDuplicateInAnAmbiguousPushIsStillADuplicate(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	q := queueName(t)
@@ -65,7 +65,7 @@ func TestRule06ARealDuplicateStaysOne(t *testing.T) {
 	require.Equal(t, numbers(0, 2), s.PopPartition(t, q, "p", "").Payloads())
 }
 
-func TestRule06WithoutAWindowNothingIsSentAgain(t *testing.T) {
+func TestAmbiguousPushIsNotResentWithoutADedupWindow(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	q := queueName(t)
@@ -74,14 +74,14 @@ func TestRule06WithoutAWindowNothingIsSentAgain(t *testing.T) {
 	lost := s.Proxy.LoseAnswer("log_push_multi")
 	r := s.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1})[0]
 	answerLost(t, lost)
-	require.Equal(t, "failed", r.Status, "nobody can tell: %+v", r)
+	require.Equal(t, "failed", r.Status, "the outcome is unknown: %+v", r)
 	require.NotEmpty(t, r.Error)
 	require.Equal(t, 2, storedMessages(t, s.Broker, q))
 }
 
-// TestRule06AnAmbiguousAckMayBeSentAgain loses the answer of an ack: the client
-// hears of an error or of success, and sending the ack again changes nothing.
-func TestRule06AnAmbiguousAckMayBeSentAgain(t *testing.T) {
+// Invariant ambiguous-commits: the database's response to an ack is lost. The client gets either an
+// error or a success, and resending the ack changes nothing.
+func TestAmbiguousAckMayBeSentAgain(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	q := queueName(t)
@@ -100,8 +100,8 @@ func TestRule06AnAmbiguousAckMayBeSentAgain(t *testing.T) {
 	require.Equal(t, numbers(2, 4), s.PopPartition(t, q, "p", "").Payloads())
 }
 
-// sabotage makes the first n statements that write to a table fail with an
-// SQLSTATE. What they counted outlives their rollback.
+// sabotage makes the first n statements that write to a table fail with an SQLSTATE. It counts them
+// in a sequence, which survives their rollback.
 func sabotage(t *testing.T, db *harness.Database, table, state string, n int) {
 	t.Helper()
 	for _, sql := range []string{
@@ -130,9 +130,9 @@ func attempts(t *testing.T, db *harness.Database) int {
 	return harness.Value[int](t, db, `SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM sabotage.attempts`)
 }
 
-// TestRule10OneTableOfSQLSTATEs fails writes with one SQLSTATE after the other:
-// what passes by itself is tried again by name, what stays is not.
-func TestRule10OneTableOfSQLSTATEs(t *testing.T) {
+// Invariant sqlstate-classes: a write that fails with a transient SQLSTATE is retried, and one that
+// fails with a permanent SQLSTATE is not.
+func TestOnlyTransientSQLSTATEsAreRetried(t *testing.T) {
 	t.Parallel()
 	const fails = 2
 	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=8000")
@@ -153,7 +153,7 @@ func TestRule10OneTableOfSQLSTATEs(t *testing.T) {
 		began := time.Now()
 		r := b.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1})[0]
 		require.Equal(t, "failed", r.Status, state)
-		require.Less(t, time.Since(began), 4*time.Second, "%s stays, whatever is tried", state)
+		require.Less(t, time.Since(began), 4*time.Second, "%s is permanent", state)
 		require.LessOrEqual(t, attempts(t, b.DB), 2, state)
 		require.Zero(t, storedMessages(t, b, q), state)
 	}
@@ -170,16 +170,15 @@ func TestRule10OneTableOfSQLSTATEs(t *testing.T) {
 	}
 }
 
-// TestRule11ALostHintCostsTwoSeconds has two brokers that never tell each other
-// anything.
-func TestRule11ALostHintCostsTwoSeconds(t *testing.T) {
+// Invariant lost-hints: the two brokers are not in a mesh, so every hint is lost.
+func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
-	const slack = time.Second // of a busy machine
+	const slack = time.Second // for a busy machine
 	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Apart: true})
 	writer, readerSide := s.Each[0], s.Each[1]
 	q := queueName(t)
 	for i := range 6 {
-		partition := fmt.Sprint(i % 2) // the first two are new to the ring, the others known
+		partition := fmt.Sprint(i % 2) // new to the hot list in the first two rounds, known afterwards
 		w := park(t.Context(), readerSide, harness.PopPath(q, "wait=true&timeout=30000&autoAck=true&consumerGroup=g"))
 		w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
 		writer.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
@@ -189,9 +188,9 @@ func TestRule11ALostHintCostsTwoSeconds(t *testing.T) {
 	}
 }
 
-// TestRule11ALostHintOfAnOperatorCostsTwoSeconds makes an old message deliverable behind
-// the back of the broker at which a pop waits.
-func TestRule11ALostHintOfAnOperatorCostsTwoSeconds(t *testing.T) {
+// Invariant lost-hints: an admin call on one broker makes an old message deliverable, while a pop
+// waits on another broker that gets no hint.
+func TestLostAdminHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
 	const slack, start = time.Second, `{"timestamp":"2000-01-01T00:00:00Z"}`
 	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Apart: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=600000"}})
@@ -218,8 +217,8 @@ func TestRule11ALostHintOfAnOperatorCostsTwoSeconds(t *testing.T) {
 	}
 }
 
-// pushLoop pushes to partitions of its own, one after the other, and answers how long
-// each push took, until the context ends. A pusher rests after each answer.
+// pushLoop runs one producer for each of n partitions until ctx ends, and returns the sorted push
+// latencies. A producer sleeps for rest after each response.
 func pushLoop(ctx context.Context, t *testing.T, b *harness.Broker, queue string, n int, rest time.Duration) []time.Duration {
 	var mu sync.Mutex
 	var took []time.Duration
@@ -249,10 +248,10 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 	return sorted[min(len(sorted)-1, len(sorted)*p/100)]
 }
 
-// A group that subscribes from now on is answered before it has all its cursors, and
-// served what is new, and only that, while they are being made: by the next broker when
-// the first is killed.
-func TestRule12AGroupSubscribesToAMillionPartitions(t *testing.T) {
+// Invariant seeding-in-sql: the first pop of a group that subscribes from now on returns before all
+// its cursors exist. While they are being created the group receives new messages and no old ones.
+// If the broker is killed, the next one continues the seeding.
+func TestGroupSubscribesToAMillionPartitions(t *testing.T) {
 	if !harness.Long() {
 		t.Skip("takes a minute; QUEEN_TEST_LONG=1 runs it")
 	}
@@ -284,10 +283,9 @@ func TestRule12AGroupSubscribesToAMillionPartitions(t *testing.T) {
 	require.True(t, caughtUp(t, b, q, "g"))
 }
 
-// TestRule13NoBundleWaitsForOnePartition locks one partition and pushes to it and to
-// others, which must not notice. With QUEEN_TEST_LONG=1 it has the machine to itself,
-// and allows nothing for the noise of other tests.
-func TestRule13NoBundleWaitsForOnePartition(t *testing.T) {
+// Invariant no-head-of-line-blocking: while one partition is locked, pushes to other partitions
+// must not slow down. The long form runs alone and allows no slack for noise from other tests.
+func TestLockedPartitionDoesNotDelayOtherPushes(t *testing.T) {
 	if !harness.Long() {
 		t.Parallel()
 	}
@@ -297,12 +295,12 @@ func TestRule13NoBundleWaitsForOnePartition(t *testing.T) {
 	}
 }
 
-// holdOnePartition compares pushers that rest for a time with and without the lock. Those that
-// do not rest leave thousands of versions of their partitions' rows, which any open transaction
-// makes PostgreSQL keep and read: they are compared with one that locks nothing.
+// holdOnePartition compares push latency with and without the lock. Producers that never rest leave
+// thousands of row versions, which PostgreSQL must keep and read while any transaction is open.
+// Their baseline is therefore measured beside an open transaction that locks nothing.
 func holdOnePartition(t *testing.T, rest time.Duration) {
 	const free = 8
-	// More pushes than one would be refused after ten seconds behind it.
+	// Only one push can wait for ten seconds. Others queued behind it would be rejected.
 	period, waiting, noise := 10*time.Second, 1, time.Duration(0)
 	if !harness.Long() {
 		period, waiting, noise = 2500*time.Millisecond, 3, 1500*time.Millisecond
@@ -319,7 +317,7 @@ func holdOnePartition(t *testing.T, rest time.Duration) {
 	}
 	warm, cancel := context.WithTimeout(t.Context(), period/4)
 	defer cancel()
-	pushLoop(warm, t, b, q, free, rest) // partitions and caches are new: the first pushes may take all of it
+	pushLoop(warm, t, b, q, free, rest) // warm up partitions and caches; this may complete no push at all
 	before := measure(period)
 	if rest == 0 {
 		t.Logf("p99 %s without any open transaction", percentile(before, 99))
@@ -335,7 +333,7 @@ func holdOnePartition(t *testing.T, rest time.Duration) {
 		go func() {
 			r, err := b.TryPush(t.Context(), harness.Item{Queue: q, Partition: "held", Payload: 1 + i})
 			if err == nil && r[0].Status != "queued" {
-				err = fmt.Errorf("push answered %+v", r[0])
+				err = fmt.Errorf("push returned %+v", r[0])
 			}
 			done <- err
 		}()

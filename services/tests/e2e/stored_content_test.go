@@ -50,7 +50,7 @@ func TestAStoredPayloadNeverBreaksAResponse(t *testing.T) {
 			b.AckOK(t, "", p.Messages[0].Ack("dlq"))
 			replayed := b.Post(t, "/api/v1/dlq/"+b.DLQ(t, q, "")[0].ID+"/replay", `{}`)
 			require.Equal(t, http.StatusOK, replayed.Status, replayed)
-			if payload != "" { // a dead letter does not tell an empty payload from none
+			if payload != "" { // a dead letter does not distinguish an empty payload from none
 				require.Equal(t, []string{"1", raw}, b.PopPartition(t, q, "p", "").Payloads())
 			}
 		})
@@ -74,7 +74,8 @@ func TestADamagedSegmentIsANamedError(t *testing.T) {
 	b, q := shared(t)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "damaged", Payload: 1111})
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "sound", Payload: 7})
-	// The payload's last digit stands before the four bytes of the checksum. It stays JSON.
+	// Change the payload's last digit, which precedes the four checksum bytes. The payload stays
+	// valid JSON.
 	b.DB.Exec(t, `UPDATE queen.log_segments SET blob = set_byte(blob, length(blob) - 5, ascii('2'))`+ofPartition, q, "damaged")
 
 	a := b.Get(t, harness.PopPartitionPath(q, "damaged", "consumerGroup=alone"))

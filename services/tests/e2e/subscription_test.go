@@ -57,7 +57,7 @@ func TestFirstPopDecidesWhereAGroupStarts(t *testing.T) {
 				b.PushEach(t, q, "", 3)
 				got := drain(t, b, path(q, c.query+"&batch=2"))
 				b.PushQueued(t, harness.Item{Queue: q, Payload: 3})
-				// Later pops carry no intent at all.
+				// Later pops carry no subscription parameters.
 				group := ""
 				if strings.HasPrefix(c.query, "consumerGroup=g") {
 					group = "consumerGroup=g&"
@@ -73,7 +73,7 @@ func TestFirstPopDecidesWhereAGroupStarts(t *testing.T) {
 func drain(t *testing.T, b *harness.Broker, path string) []string {
 	t.Helper()
 	var got []string
-	for empty := 0; empty < 8; { // one broker may not have heard yet what another stored
+	for empty := 0; empty < 8; { // one broker may not know yet what another has stored
 		p, err := b.TryPop(t.Context(), path+"&autoAck=true")
 		require.NoError(t, err)
 		if len(p.Messages) > 0 {
@@ -157,7 +157,7 @@ func TestGroupNewSeesEverythingAfterItRegistered(t *testing.T) {
 				b.PushEach(t, q, partition, 2)
 			}
 			b.RequireNone(t, harness.PopPath(q, "consumerGroup=g&partitions=0&"+intent))
-			for _, partition := range partitions(5) { // two of them are born only now
+			for _, partition := range partitions(5) { // two of them are new
 				b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
 			}
 			got := drain(t, b, harness.PopPath(q, "consumerGroup=g&partitions=0"))
@@ -304,7 +304,7 @@ func TestManyFirstContactsOfOnePartitionDeliverOnce(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	got = append(got, b.PopPartition(t, q, "p", "consumerGroup=g").Payloads()...) // all may have lost the election
+	got = append(got, b.PopPartition(t, q, "p", "consumerGroup=g").Payloads()...) // every concurrent pop may have returned empty
 	require.Equal(t, numbers(0, 5), got)
 }
 
@@ -352,7 +352,7 @@ func TestSubscriptionOfManyPartitionsToManyWorkers(t *testing.T) {
 	var wg sync.WaitGroup
 	for range workers {
 		wg.Go(func() {
-			for { // a worker ends when it has been idle for a while
+			for { // a worker stops after an idle timeout
 				p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&subscriptionMode=new&batch=1&wait=true&timeout=3000"))
 				if err != nil || len(p.Messages) == 0 {
 					if err != nil {

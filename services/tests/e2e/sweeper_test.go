@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// sweeping is far beyond what a cycle takes to come round.
+	// sweeping is the timeout for anything that needs a sweeper cycle.
 	sweeping = 20 * time.Second
 
-	// sweeperMemory is the most resident memory of an idle sweeper.
+	// sweeperMemory is the limit on an idle sweeper's peak resident memory.
 	sweeperMemory = 40 << 20
 )
 
-// scheduleInDatabase schedules one timer for now where no broker sees it.
+// scheduleInDatabase schedules a timer that is due now, without going through a broker.
 func scheduleInDatabase(t *testing.T, db *harness.Database, q, key string) {
 	t.Helper()
 	db.Exec(t, `SELECT queen.log_timers_apply_v1(jsonb_build_array(jsonb_build_object('op', 'schedule', 'queue', $1::TEXT, 'timerKey', $2::TEXT,
@@ -52,7 +52,7 @@ func TestSweeperFiresAndPrunes(t *testing.T) {
 	require.Equal(t, "reminder", m[0].TransactionID)
 	require.JSONEq(t, `{"n":1}`, string(m[0].Data))
 	harness.Eventually(t, sweeping, "it is counted", func() bool { return s.Metric(t, `queen_timers_fired_total{result="fired"}`) == 1 })
-	harness.Eventually(t, sweeping, "the process has told of itself", func() bool {
+	harness.Eventually(t, sweeping, "the process has stored its metrics", func() bool {
 		return harness.Value[bool](t, b.DB, `SELECT EXISTS (SELECT 1 FROM queen.system_metrics WHERE service = 'sweeper' AND hostname = $1)`,
 			strings.TrimPrefix(s.URL, "http://"))
 	})
@@ -60,8 +60,8 @@ func TestSweeperFiresAndPrunes(t *testing.T) {
 	require.NotContains(t, s.Log(), "level=ERROR")
 }
 
-// TestFiredTimerWakesAParkedPopThroughThePool has the sweeper and every broker joined.
-func TestFiredTimerWakesAParkedPopThroughThePool(t *testing.T) {
+// The sweepers and all brokers are in one mesh.
+func TestFiredTimerWakesAParkedPopThroughTheMesh(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Sweepers: 2})
 	q := queueName(t)
@@ -69,7 +69,7 @@ func TestFiredTimerWakesAParkedPopThroughThePool(t *testing.T) {
 	go func() { popped <- stage.Pop(t, q, "wait=true&timeout=20000") }()
 	scheduleInDatabase(t, stage.DB, q, "reminder")
 	require.Len(t, (<-popped).Messages, 1)
-	harness.Eventually(t, sweeping, "the brokers were told", func() bool {
+	harness.Eventually(t, sweeping, "a sweeper sent a hint", func() bool {
 		const pushed = `queen_mesh_hints_sent_total{kind="pushed"}`
 		return stage.Sweepers[0].Metric(t, pushed)+stage.Sweepers[1].Metric(t, pushed) > 0
 	})
@@ -100,7 +100,7 @@ func TestRunOnceSweepsAtOnce(t *testing.T) {
 func TestSweeperWaitsForTheSchema(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)
-	// Waiting for a schema is not bounded by the wait for the server.
+	// The timeout for reaching the server does not apply to waiting for the schema.
 	s := harness.LaunchSweeper(t, db, "QUEEN_BOOT_DB_WAIT_MS=1")
 	harness.Eventually(t, sweeping, "it says what it waits for", func() bool {
 		ready, why := s.Ready(t)

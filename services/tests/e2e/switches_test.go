@@ -9,10 +9,9 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestSwitchesChangeNoAnswer runs one scenario of every kind against a broker
-// with each accelerator off, and with all of them off. The whole suite runs that
-// way in `make test-engine`.
-func TestSwitchesChangeNoAnswer(t *testing.T) {
+// TestSwitchesChangeNoResponse runs one scenario of every kind against a broker with each
+// optimization off, and with all of them off. `make test-engine` runs the whole suite that way.
+func TestSwitchesChangeNoResponse(t *testing.T) {
 	t.Parallel()
 	settings := map[string][]string{"everything off": switches()}
 	for _, s := range switches() {
@@ -72,7 +71,7 @@ func fullAckScenario(t *testing.T, b *harness.Broker, q string) {
 	}
 }
 
-// inPartition are the transaction ids that a pop delivered of one partition.
+// inPartition returns the transaction ids that a pop delivered from one partition.
 func inPartition(p harness.Popped, partition string) []string {
 	var out []string
 	for _, m := range p.Messages {
@@ -91,7 +90,7 @@ func partialAckScenario(t *testing.T, b *harness.Broker, q string) {
 		require.False(t, r.LeaseReleased)
 	}
 	b.RequireNone(t, harness.PopPartitionPath(q, "p", ""))
-	require.True(t, b.AckOK(t, "", p.Acks("completed")[4])[0].LeaseReleased, "the last one stands for all before it")
+	require.True(t, b.AckOK(t, "", p.Acks("completed")[4])[0].LeaseReleased, "an ack completes all earlier messages")
 	require.Equal(t, numbers(5, 6), b.PopPartition(t, q, "p", "").Payloads())
 	require.Equal(t, int64(5), b.DB.Cursor(t, q, "p", harness.QueueMode).TotalConsumed)
 }

@@ -19,13 +19,13 @@ import (
 const (
 	timersPath = "/api/v1/timers"
 
-	// arrival is how long the suites of the clients wait for a fired message.
+	// arrival is how long the clients' test suites wait for a fired message.
 	arrival = 60 * time.Second
-	// later is so far away that no test sees it.
+	// later is a delay in milliseconds that no test outlasts.
 	later = 3_600_000
 )
 
-// schedule is what the clients send; more replaces or adds members.
+// schedule builds a schedule operation as the clients send it. more replaces or adds members.
 func schedule(queue, key string, delayMs int, data any, more ...any) object {
 	text, err := json.Marshal(data)
 	if err != nil {
@@ -41,7 +41,7 @@ func cancel(queue, key string, more ...any) object {
 	return plus(object{"op": "cancel", "queue": queue, "timerKey": key}, more...)
 }
 
-// timers carries out operations and requires a result for each.
+// timers sends timer operations and requires a result for each.
 func timers(t *testing.T, b *harness.Broker, header []string, ops ...object) []object {
 	t.Helper()
 	a := send(t, b, header, http.MethodPost, timersPath, mustJSON(t, object{"operations": ops}))
@@ -60,7 +60,7 @@ func timerPath(queue, key string, escape func(string) string) string {
 	return timersPath + "/" + url.PathEscape(queue) + "/" + escape(key)
 }
 
-// eachClient runs a test of the common broker as either client.
+// eachClient runs a test on the shared broker once as each client.
 func eachClient(t *testing.T, test func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string)) {
 	t.Helper()
 	t.Parallel()
@@ -102,7 +102,7 @@ func TestTimersClientScheduleAndPeek(t *testing.T) {
 			requireInstant(t, peek["createdAt"])
 			requireInstant(t, peek["updatedAt"])
 		}
-		require.False(t, b.DB.HasQueue(t, q), "the queue is born at the fire")
+		require.False(t, b.DB.HasQueue(t, q), "the queue is created only when the timer fires")
 		a := send(t, b, header, "GET", timerPath(q, "none/such", escape), "")
 		require.Equal(t, http.StatusOK, a.Status)
 		require.JSONEq(t, mustJSON(t, object{"found": false, "queue": q, "timerKey": "none/such"}), string(a.Body))
@@ -200,7 +200,7 @@ func TestTimersRejections(t *testing.T) {
 	for _, c := range []struct {
 		body         string
 		status       int
-		code, reason string // no reason: whatever the procedure says, which begins with QTIMER
+		code, reason string // without a reason, any procedure error that begins with QTIMER is accepted
 	}{
 		{``, 400, "timers_bad_request", "timers_bad_body"},
 		{`{`, 400, "timers_bad_request", "timers_bad_body"},
@@ -248,8 +248,7 @@ func TestTimersRejections(t *testing.T) {
 	}
 }
 
-// arrived polls as the suites do, until so many messages have come, and acknowledges
-// them.
+// arrived polls with auto-ack until n messages have arrived, and returns them.
 func arrived(t *testing.T, b *harness.Broker, q string, n int) []harness.Message {
 	t.Helper()
 	var got []harness.Message
@@ -263,12 +262,12 @@ func arrived(t *testing.T, b *harness.Broker, q string, n int) []harness.Message
 	return got
 }
 
-// TestTimersClientArrive shares one sweeper among what waits for deliveries.
+// The subtests of TestTimersClientArrive share one sweeper.
 func TestTimersClientArrive(t *testing.T) {
 	t.Parallel()
 	b := harness.Shared(t)
 	harness.StartSweeper(t, b.DB)
-	t.Run("as what was promised", func(t *testing.T) {
+	t.Run("with the scheduled ids and payload", func(t *testing.T) {
 		eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string) {
 			data := object{"order": 7.0, "list": []any{nil, "é<&>"}}
 			r := timers(t, b, header, schedule(q, "k/1", 50, data, "partition", "lane"))[0]
@@ -281,7 +280,7 @@ func TestTimersClientArrive(t *testing.T) {
 			a := send(t, b, header, "GET", timerPath(q, "k/1", escape), "")
 			require.Equal(t, false, a.Object(t)["found"])
 			a = send(t, b, header, "DELETE", timerPath(q, "k/1", escape)+"?txn=x", "")
-			require.Equal(t, "absent", a.Object(t)["status"], "a delivered timer looks like none")
+			require.Equal(t, "absent", a.Object(t)["status"], "a delivered timer is absent")
 			require.Equal(t, "scheduled", timers(t, b, header, schedule(q, "k/1", later, 1))[0]["status"])
 		})
 	})
@@ -298,7 +297,7 @@ func TestTimersClientArrive(t *testing.T) {
 		r := timers(t, b, asJS(), schedule(q, "k", 0, 2, "txn", "second"))
 		m := arrived(t, b, q, 1)[0]
 		require.Equal(t, []any{r[0]["messageId"], "second", "2"}, []any{m.ID, m.TransactionID, string(m.Data)})
-		// Nothing keeps a transaction id from being scheduled again.
+		// A transaction id can be scheduled again.
 		r = timers(t, b, asJS(), schedule(q, "k", 0, 3, "txn", "second"))
 		require.Equal(t, r[0]["messageId"], arrived(t, b, q, 1)[0].ID)
 	})
@@ -374,8 +373,8 @@ func messageIDs(messages []harness.Message) []any {
 	return out
 }
 
-// lastOffsets sums up how many messages the partitions of a queue have, less one for each
-// partition.
+// lastOffsets sums the last offsets of a queue's partitions. Each is the partition's message count
+// minus one.
 func lastOffsets(t *testing.T, b *harness.Broker, q string) int64 {
 	t.Helper()
 	return harness.Value[int64](t, b.DB, `SELECT COALESCE(sum(p.last_offset), -1)::bigint FROM queen.log_partitions AS p

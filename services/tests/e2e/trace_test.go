@@ -14,32 +14,33 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// wanted is the traceparent of a caller who wants the request recorded. n makes the
+// sampledTrace returns a trace id and a traceparent header with the sampled flag set. n makes the
 // traces of a test distinct.
 func wanted(n int) (trace, header string) {
 	trace = fmt.Sprintf("4bf92f3577b34da6a3ce%012x", n)
 	return trace, "00-" + trace + "-00f067aa0ba902b7-01"
 }
 
-// named describes a span of a trace by the beginning of its name.
+// named matches a span of a trace by a prefix of its name.
 func named(trace, name string) func(harness.Span) bool {
 	return func(s harness.Span) bool { return s.Trace == trace && strings.HasPrefix(s.Name, name) }
 }
 
-// called describes the call of a procedure below a span.
+// called matches a child span that calls the procedure.
 func called(parent harness.Span, procedure string) func(harness.Span) bool {
 	return func(s harness.Span) bool {
 		return s.Parent == parent.ID && strings.Contains(s.Attributes["db.query.text"], "queen."+procedure)
 	}
 }
 
-// TestTraces runs a broker that records nothing by itself: only what a caller wants.
+// TestTraces runs a broker with a sampling ratio of 0, so it records only traces that the caller
+// has sampled.
 func TestTraces(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCollector(t)
 	b := harness.StartOne(t, slices.Concat(c.Env(), []string{
 		"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0",
-		"QUEEN_ACK_FUSION=1", "QUEEN_ACK_REGISTRY=1", // without them an ack has no flush to be linked with
+		"QUEEN_ACK_FUSION=1", "QUEEN_ACK_REGISTRY=1", // without them an ack has no flush span to link to
 	})...)
 	call := func(t *testing.T, n int, method, path string, body any) (trace string, answer harness.Answer) {
 		t.Helper()
@@ -62,7 +63,7 @@ func TestTraces(t *testing.T) {
 	t.Run("one push is one trace with its flush linked", func(t *testing.T) {
 		t.Parallel()
 		q := queueName(t)
-		b.PushQueued(t, harness.Item{Queue: q, Payload: 1}) // nobody wants to see this one
+		b.PushQueued(t, harness.Item{Queue: q, Payload: 1}) // not sampled
 		trace := push(t, 1, q)
 		request := c.Await(t, "the request", named(trace, "POST /api/v1/push"))
 		flush := c.Await(t, "the flush", named(trace, "push flush"))
@@ -74,7 +75,7 @@ func TestTraces(t *testing.T) {
 		require.Equal(t, []string{flush.ID}, request.Links)
 		require.Equal(t, q, request.Attributes["messaging.destination.name"])
 		for _, s := range c.Spans(t) {
-			require.True(t, strings.HasPrefix(s.Trace, "4bf92f3577b34da6a3ce"), "the sampler has left out what nobody wants: %+v", s)
+			require.True(t, strings.HasPrefix(s.Trace, "4bf92f3577b34da6a3ce"), "only sampled traces are exported: %+v", s)
 			require.NotContains(t, fmt.Sprint(s), "confidential")
 		}
 	})
@@ -116,7 +117,7 @@ func TestTraces(t *testing.T) {
 		require.Equal(t, []string{flush.ID}, request.Links)
 		c.Await(t, "the call", func(s harness.Span) bool { return s.Parent == flush.ID })
 	})
-	t.Run("a parked pop is one trace until its answer", func(t *testing.T) {
+	t.Run("a parked pop is one trace until its response", func(t *testing.T) {
 		t.Parallel()
 		q := queueName(t)
 		trace, header := wanted(4)
@@ -128,13 +129,13 @@ func TestTraces(t *testing.T) {
 			}
 			done <- a
 		}()
-		c.Await(t, "its first look", func(s harness.Span) bool { return s.Trace == trace && s.Attributes["db.query.text"] != "" })
+		c.Await(t, "its first poll", func(s harness.Span) bool { return s.Trace == trace && s.Attributes["db.query.text"] != "" })
 		looks := len(c.Spans(t))
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1})
 		require.Equal(t, http.StatusOK, (<-done).Status)
 		request := c.Await(t, "the pop", named(trace, "GET /api/v1/pop/queue/:queue"))
 		require.Equal(t, "200", request.Attributes["http.response.status_code"])
-		require.Greater(t, len(c.Spans(t)), looks+1, "the look after the wake is there too")
+		require.Greater(t, len(c.Spans(t)), looks+1, "the poll after the wake is traced too")
 	})
 	t.Run("keys, timers and transactions", func(t *testing.T) {
 		t.Parallel()
@@ -156,8 +157,8 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// checkShared reports whether any flush carried several of some pushes, and requires
-// that every flush is linked with all that it carried.
+// checkShared reports whether any flush carried more than one of the pushes. It requires that every
+// flush links to all requests that it carried.
 func checkShared(t *testing.T, c *harness.Collector, q string, first, pushes int) (shared bool) {
 	t.Helper()
 	for n := range pushes {

@@ -15,7 +15,7 @@ import (
 
 const tracesPath = "/api/v1/traces"
 
-// traced records a trace of a message and answers its id.
+// traced records a message trace and returns its id.
 func traced(t *testing.T, b *harness.Broker, partitionID, txn string, more ...any) string {
 	t.Helper()
 	a := b.Post(t, tracesPath, mustJSON(t, plus(object{"transactionId": txn, "partitionId": partitionID, "data": object{"step": 1}}, more...)))
@@ -72,7 +72,7 @@ func TestTraceAsTheClientsSendIt(t *testing.T) {
 	require.Equal(t, "info", harness.Value[string](t, b.DB, `SELECT event_type FROM queen.message_traces WHERE id = $1::uuid AND message_id IS NULL`, odd))
 
 	b.DeleteQueue(t, q)
-	require.Len(t, b.Get(t, tracesPath+"/"+pid+"/a%2Fb").Object(t)["traces"], 2, "by address they stay")
+	require.Len(t, b.Get(t, tracesPath+"/"+pid+"/a%2Fb").Object(t)["traces"], 2, "they can still be read by message")
 	require.JSONEq(t, `{"traces":[],"total":0,"pagination":{"limit":100,"offset":0}}`, string(b.Get(t, tracesPath+"/by-name/"+url.PathEscape(name)).Body))
 }
 
@@ -129,7 +129,7 @@ func TestBadTracesAreRejected(t *testing.T) {
 		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":null}`:                                           true,
 		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":"\u0000","traceNames":["` + repeat(1024) + `"]}`: true,
 	} {
-		require.Equal(t, http.StatusCreated, b.Post(t, tracesPath, body).Status, "nobody asks whether the message exists")
+		require.Equal(t, http.StatusCreated, b.Post(t, tracesPath, body).Status, "the message need not exist")
 	}
 	for path, want := range map[string]string{
 		tracesPath + "/names?limit=0":               "limit must be a whole number from 1 to 1000",

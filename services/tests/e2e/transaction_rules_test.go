@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-func TestTransactionRepeatsInsideTheBundle(t *testing.T) {
+func TestTransactionDeduplicatesItsOwnPushes(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	item := harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1}
@@ -123,7 +123,7 @@ func TestConcurrentTransactionsOverTheSamePartitionsDoNotDeadlock(t *testing.T) 
 		wg.Go(func() {
 			for r := range rounds {
 				items := make([]harness.Item, width)
-				for i := range items { // every worker another order
+				for i := range items { // each worker uses a different order
 					partition := (i*(1+2*(w%2)) + w + r) % width
 					items[i] = harness.Item{Queue: q, Partition: partitions(width)[partition], Payload: w}
 				}
@@ -170,7 +170,7 @@ func TestConcurrentTransactionsOnOneAckCommitOnce(t *testing.T) {
 	require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)
 }
 
-func TestTransactionKeepsUnknownRidersOut(t *testing.T) {
+func TestTransactionIgnoresUnknownMembers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	answer := b.TransactRaw(t, fmt.Sprintf(`{"future":1,"requiredLeases":[],"operations":[{"type":"push","queue":%q,"payload":1}]}`, q))

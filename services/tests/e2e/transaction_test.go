@@ -11,14 +11,14 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// tx is a bundle of operations.
+// tx builds a transaction from operations.
 func tx(ops ...any) harness.Transaction { return harness.Transaction{Operations: ops} }
 
 func push(items ...harness.Item) any { return harness.PushOp(items...) }
 
 func ack(a harness.Ack) any { return harness.AckOp(a) }
 
-func TestTransactionAnswersTheDocumentedShape(t *testing.T) {
+func TestTransactionResponseHasTheDocumentedShape(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 1, "")
 	m := p.Messages[0]
@@ -176,8 +176,8 @@ func TestTransactionChain(t *testing.T) {
 	require.Equal(t, []string{`"x"`}, b.Pop(t, name(3), "").Payloads())
 }
 
-// TestTransactionRollsBack runs a bundle with one bad part beside a push and a
-// good ack, and checks that nothing at all has happened.
+// TestTransactionRollsBack runs a transaction with one bad operation beside a valid push and ack,
+// and checks that nothing has changed.
 func TestTransactionRollsBack(t *testing.T) {
 	t.Parallel()
 	type world struct {
@@ -188,7 +188,7 @@ func TestTransactionRollsBack(t *testing.T) {
 	cases := map[string]struct {
 		bad    func(t *testing.T, w world) (any, []string)
 		reason string
-		text   func(w world) string // exact; nil: only what clients look for
+		text   func(w world) string // the exact error; if nil, only the substring that clients match is checked
 	}{
 		"duplicate of history": {func(t *testing.T, w world) (any, []string) {
 			w.b.PushQueued(t, harness.Item{Queue: w.q + "-old", Partition: "lane", TransactionID: "seen", Payload: 0})
@@ -259,7 +259,7 @@ func TestTransactionOfAnExpiredLease(t *testing.T) {
 		require.Equal(t, again.LeaseID, *b.DB.Cursor(t, q, "p", harness.QueueMode).Worker)
 		b.Commit(t, tx(ack(again.Messages[0].Ack("completed"))))
 	})
-	t.Run("named by nobody", func(t *testing.T) {
+	t.Run("not named at all", func(t *testing.T) {
 		t.Parallel()
 		b, q, p := leased(t, 1, "")
 		b.DB.ExpireLeases(t, q)
@@ -299,7 +299,7 @@ func TestTransactionAckBelowTheCursorIsNoFailure(t *testing.T) {
 	require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)
 }
 
-func TestTransactionRetryOfACommittedBundleIsADuplicate(t *testing.T) {
+func TestRetryOfACommittedTransactionIsADuplicate(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 1, "")
 	bundle := tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", TransactionID: "once", Payload: 1}))

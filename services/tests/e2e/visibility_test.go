@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// createdAt is the commit instant of a message.
+// createdAt returns the commit time of a message.
 func createdAt(t *testing.T, m harness.Message) time.Time {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339Nano, m.CreatedAt)
@@ -91,7 +91,7 @@ func TestDelayHidesASuffixAndNeverSkips(t *testing.T) {
 	b.Configure(t, q, `{"delayedProcessing":600}`)
 	b.PushEach(t, q, "", 4)
 	pid := b.DB.PartitionID(t, q, "Default")
-	// The first and the last are old enough; the two between them are not.
+	// The first and last segments are old enough. The two between them are not.
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '1 hour'
 		WHERE partition_id = $1 AND base_offset IN (0, 3)`, pid)
 	p := b.Pop(t, q, "")
@@ -148,7 +148,7 @@ func TestWindowBufferDeliversAPartitionThatIsWrittenSteadily(t *testing.T) {
 					defer pending.Add(-1)
 					for err == nil && got[i].Status != http.StatusOK {
 						got[i], err = b.TryPop(t.Context(), route(q, 0, "batch=1000&"+query))
-						time.Sleep(50 * time.Millisecond) // the pace of a client
+						time.Sleep(50 * time.Millisecond) // a client's polling interval
 					}
 					return err
 				})
@@ -178,7 +178,7 @@ func TestWindowBufferHoldsEachPartitionByItself(t *testing.T) {
 	require.Equal(t, []string{"quiet"}, p.Partitions())
 }
 
-func TestMinPopWaitTimeGathersABatch(t *testing.T) {
+func TestMinPopWaitTimeWaitsForAFullBatch(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.Configure(t, q, `{"minPopWaitTime":30000}`)
@@ -199,7 +199,7 @@ func TestMinPopWaitTimeGathersABatch(t *testing.T) {
 	for i := 1; i < 3; i++ {
 		select {
 		case p := <-held:
-			require.Fail(t, "answered an under-full batch", "%s", p.Answer)
+			require.Fail(t, "returned before the batch was full", "%s", p.Answer)
 		case <-time.After(300 * time.Millisecond):
 		}
 		b.PushQueued(t, harness.Item{Queue: q, Payload: i})

@@ -9,7 +9,7 @@ import (
 	"net/http"
 )
 
-// call sends one JSON request and decodes the answer, which must carry want.
+// call sends one JSON request and decodes the response, whose status must be want.
 func call(ctx context.Context, method, target string, body any, want int, into any) error {
 	var r io.Reader
 	if body != nil {

@@ -32,7 +32,7 @@ func (s *stack) startChild(name string, env []string) (*child, error) {
 	return &child{name: name, process: p, log: log}, nil
 }
 
-// waitReady waits until a URL of the service answers 200.
+// waitReady waits until a URL of the service returns 200.
 func (c *child) waitReady(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("no answer within %s", readyTimeout))
 	defer cancel()
@@ -47,12 +47,12 @@ func (c *child) explain(err error) error {
 	return fmt.Errorf("%w\n%s", err, c.log.tail(2000))
 }
 
-// ended says that the service ended though nobody asked it to.
+// ended returns the error for a service that exited unexpectedly.
 func (c *child) ended() error {
-	return c.explain(fmt.Errorf("the %s ended by itself: %w", c.name, c.process.Err()))
+	return c.explain(fmt.Errorf("the %s exited unexpectedly: %w", c.name, c.process.Err()))
 }
 
-// stop ends the service; one that was never started has ended.
+// stop stops the service. It does nothing for a service that was never started.
 func (c *child) stop() {
 	if c != nil {
 		_ = c.process.Stop()

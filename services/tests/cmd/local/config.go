@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// config is what a person may set for the local stack.
+// config holds the settings of the local stack.
 type config struct {
 	root     string // top of the repository
 	dir      string // private folder: data, logs, binaries
 	httpPort int
 	opsPort  int // of the broker
 	reset    bool
-	given    string // PG_URL or PG_HOST, which names a server to use instead of a private one
+	given    string // PG_URL or PG_HOST, if one of them names an external server
 
 	maintainerOpsPort int
 	sweeperOpsPort    int
 
-	// Where broker and sweeper tell each other of timers.
+	// These are the mesh ports, over which broker and sweeper exchange hints.
 	brokerMeshPort, sweeperMeshPort int
 }
 
@@ -45,7 +45,7 @@ const (
 	variableSweeperMeshPort   = "SWEEPER_MESH_PORT"
 )
 
-// ports are those that the stack listens on.
+// ports returns the stack's listening ports by variable name.
 func (c config) ports() map[string]int {
 	return map[string]int{
 		variablePort: c.httpPort, variableOpsPort: c.opsPort,
@@ -86,7 +86,7 @@ func loadConfig(getenv func(string) string) (config, error) {
 		problems = append(problems, fmt.Errorf("RESET=%q: 1 (start empty) or 0 (keep the data) is allowed", v))
 	}
 	if cfg.reset && cfg.given != "" {
-		problems = append(problems, fmt.Errorf("RESET=1 empties only a private database; it does not go together with %s", cfg.given))
+		problems = append(problems, fmt.Errorf("RESET=1 empties only a private database and cannot be combined with %s", cfg.given))
 	}
 	root, err := repositoryRoot()
 	if err != nil {
@@ -97,7 +97,7 @@ func loadConfig(getenv func(string) string) (config, error) {
 	return cfg, errors.Join(problems...)
 }
 
-// firstSet is the first of the variables that says something.
+// firstSet returns the name of the first variable that is not blank.
 func firstSet(getenv func(string) string, names ...string) string {
 	for _, name := range names {
 		if strings.TrimSpace(getenv(name)) != "" {
@@ -107,7 +107,7 @@ func firstSet(getenv func(string) string, names ...string) string {
 	return ""
 }
 
-// repositoryRoot finds the folder that holds go.work, upwards from here.
+// repositoryRoot returns the nearest parent folder that holds go.work.
 func repositoryRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// console is the one writer to the terminal: progress of the stack itself, and
-// whole log lines of its processes, each with the name of its source.
+// console serializes output to the terminal: the stack's progress messages, and whole log lines of
+// its processes, each prefixed with the process name.
 type console struct {
 	mu  sync.Mutex
 	out io.Writer
@@ -17,7 +17,7 @@ type console struct {
 
 func newConsole(out io.Writer) *console { return &console{out: out} }
 
-// step tells what the stack does now.
+// step prints a progress message.
 func (c *console) step(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -30,8 +30,7 @@ func (c *console) print(text string) {
 	fmt.Fprint(c.out, text)
 }
 
-// processLog takes a process's output: everything goes to a file, and to the
-// terminal once it is followed.
+// processLog writes a process's output to a file, and also to the terminal after follow is called.
 type processLog struct {
 	name    string
 	console *console

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// lockFolder takes the stack's lock file. The kernel drops the lock when its
-// holder dies, so a file left behind by a killed run is no obstacle.
+// lockFolder locks the stack's lock file. The kernel releases the lock when its holder dies, so a
+// file left by a killed run does no harm.
 func lockFolder(path string) (func(), error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Command local runs the whole of Queen on this machine: it finds or provides
-// PostgreSQL, builds and starts the services, proves the stack with a first
-// message, and follows the logs until it is interrupted. `make run` calls it.
+// Command local runs all of Queen on this machine. It finds or installs PostgreSQL, builds and
+// starts the services, checks the stack with a first message, and follows the logs until it is
+// interrupted. `make run` calls it.
 package main
 
 import (

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// checkPort tells early, and by name, that a port cannot be had.
+// checkPort fails early if a port is in use, and names the variable that changes it.
 func checkPort(ctx context.Context, port int, variable string) error {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))

@@ -14,8 +14,7 @@ const (
 	proofQueue     = "welcome"
 	retentionQueue = "welcome-retention"
 
-	// retentionTimeout is far beyond the second that the message may wait and the
-	// cycle after it.
+	// retentionTimeout is much longer than the message's one second of retention plus one cycle.
 	retentionTimeout = time.Minute
 	pollPause        = 50 * time.Millisecond
 )
@@ -46,8 +45,8 @@ type ackResult struct {
 	Error   *string `json:"error"`
 }
 
-// proveStack pushes, pops and acknowledges one message, in a partition of its own
-// so that what earlier runs left behind cannot disturb it.
+// checkMessage pushes, pops and acks one message. It uses a new partition, so that data from
+// earlier runs cannot interfere.
 func proveStack(ctx context.Context, base string, c *console) error {
 	partition := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
 
@@ -84,8 +83,8 @@ func proveStack(ctx context.Context, base string, c *console) error {
 	return nil
 }
 
-// proveRetention pushes a message into a queue that keeps messages for one second
-// and waits until the maintainer has removed it.
+// checkRetention pushes a message to a queue that keeps messages for one second, and waits until
+// the maintainer has removed it.
 func proveRetention(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, retentionTimeout, fmt.Errorf("the message is still there after %s", retentionTimeout))
 	defer cancel()
@@ -107,6 +106,6 @@ func proveRetention(ctx context.Context, base string, c *console) error {
 	if err != nil {
 		return fmt.Errorf("read the queue: %w", err)
 	}
-	c.step("a message that may wait for 1 s was removed after %s", short(gone.Sub(began)))
+	c.step("a message with a maximum wait of 1 s was removed after %s", short(gone.Sub(began)))
 	return nil
 }

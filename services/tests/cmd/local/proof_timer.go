@@ -13,11 +13,11 @@ const (
 	timerQueue = "welcome-timers"
 	keyPath    = "/api/v1/kv/welcome/hello"
 
-	// sweepTimeout is far beyond what a sweeper takes to come round.
+	// sweepTimeout is much longer than a sweeper cycle.
 	sweepTimeout = 30 * time.Second
 )
 
-// timerDelay leaves the pop below the time to be parked.
+// timerDelay gives the pop in checkTimer time to start waiting.
 const timerDelay = 500 * time.Millisecond
 
 type timerResults struct {
@@ -29,7 +29,7 @@ type timerResults struct {
 	} `json:"results"`
 }
 
-// proveTimer schedules a message and waits for it as a consumer does.
+// checkTimer schedules a message and waits for it as a consumer would.
 func proveTimer(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, sweepTimeout, fmt.Errorf("no message after %s", sweepTimeout))
 	defer cancel()
@@ -72,8 +72,8 @@ type keyPage struct {
 	} `json:"rows"`
 }
 
-// proveKey writes a key that lives for a second and waits until it is hidden, and
-// then until its row is gone.
+// checkKey writes a key with a TTL of one second, and waits until it is hidden and then until its
+// row is pruned.
 func proveKey(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, sweepTimeout, fmt.Errorf("the key is still there after %s", sweepTimeout))
 	defer cancel()
@@ -86,7 +86,7 @@ func proveKey(ctx context.Context, base string, c *console) error {
 	if err := call(ctx, http.MethodGet, base+keyPath, nil, http.StatusOK, &got); err != nil {
 		return fmt.Errorf("get: %w", err)
 	}
-	expired := !got.Found && time.Since(sent) >= time.Second // on a slow machine, before it was read
+	expired := !got.Found && time.Since(sent) >= time.Second // on a slow machine it may expire before the read
 	if !put.Applied || !expired && (!got.Found || got.Version != put.Version) {
 		return fmt.Errorf("get: unexpected answer %+v after %+v", got, put)
 	}
@@ -113,7 +113,7 @@ func proveKey(ctx context.Context, base string, c *console) error {
 
 func short(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }
 
-// until asks until the answer is yes, and returns when that was.
+// until polls until done returns true, and returns the time at which it did.
 func until(ctx context.Context, done func() (bool, error)) (time.Time, error) {
 	for {
 		ok, err := done()

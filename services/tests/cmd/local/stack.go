@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/process"
 )
 
-// stack is everything that `make run` starts, stopped in reverse order.
+// stack is everything that `make run` starts.
 type stack struct {
 	cfg      config
 	console  *console
@@ -32,7 +32,7 @@ func newStack(cfg config, c *console) *stack {
 	}
 }
 
-// start brings the stack up and proves it, service by service.
+// start brings the stack up and checks each service.
 func (s *stack) start(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{s.prepare, s.startPostgres, s.build, s.startServices, s.prove} {
 		if err := step(ctx); err != nil {
@@ -43,8 +43,7 @@ func (s *stack) start(ctx context.Context) error {
 	return nil
 }
 
-// prove has a first message go through, one that nobody wants go away, and a timer
-// and a key have their time.
+// check exercises a message, retention, a timer and a key.
 func (s *stack) prove(ctx context.Context) error {
 	for _, proof := range []struct {
 		name, service string
@@ -106,7 +105,7 @@ func (s *stack) startPostgres(ctx context.Context) error {
 	return nil
 }
 
-// services are built and started in this order, which is also that of the log.
+// services returns the services in build and start order.
 func services() []string { return []string{broker, maintainer, sweeper} }
 
 const (
@@ -131,8 +130,8 @@ func (s *stack) build(ctx context.Context) error {
 	return nil
 }
 
-// startServices starts them at once: the others wait for the schema that the broker
-// applies.
+// startServices starts all services at once. The maintainer and sweeper wait for the broker to
+// apply the schema.
 func (s *stack) startServices(ctx context.Context) (err error) {
 	s.console.step("starting the services")
 	for _, name := range services() {
@@ -175,7 +174,7 @@ func (s *stack) env(service string) []string {
 	return append(env, s.meshEnv(s.cfg.brokerMeshPort, s.cfg.sweeperMeshPort, s.cfg.opsPort)...)
 }
 
-// meshEnv joins a service to the other one that has to do with timers.
+// meshEnv returns the settings that join the broker and the sweeper in a mesh.
 func (s *stack) meshEnv(own, other, opsPort int) []string {
 	return []string{
 		"QUEEN_OPS_ADDR=" + loopback(opsPort), "QUEEN_MESH_PEERS=" + loopback(other), "QUEEN_MESH_PORT=" + strconv.Itoa(own),
@@ -183,8 +182,8 @@ func (s *stack) meshEnv(own, other, opsPort int) []string {
 	}
 }
 
-// serviceEnv is the caller's environment, so that any setting can be tried, with
-// the database of this stack on top.
+// serviceEnv returns the caller's environment, so that any setting can be tried, plus this stack's
+// database settings.
 func (s *stack) serviceEnv() []string {
 	env := os.Environ()
 	if s.pg != nil {
@@ -195,7 +194,7 @@ func (s *stack) serviceEnv() []string {
 	return env
 }
 
-// follow shows the logs until the person interrupts or a service ends.
+// follow prints the logs until the user interrupts or a service exits.
 func (s *stack) follow(ctx context.Context) error {
 	for _, name := range services() {
 		s.children[name].log.follow()
@@ -213,7 +212,7 @@ func (s *stack) follow(ctx context.Context) error {
 	}
 }
 
-// stop ends what start started, in reverse order.
+// stop stops everything in the reverse order of start.
 func (s *stack) stop() {
 	for _, name := range slices.Backward(services()) {
 		s.children[name].stop()

@@ -2,7 +2,7 @@ package main
 
 import "fmt"
 
-// welcome is what the person sees once everything works.
+// welcome returns the text that is printed once the stack is ready.
 func welcome(base string, cfg config) string {
 	return fmt.Sprintf(`
   Queen is ready:  %[1]s

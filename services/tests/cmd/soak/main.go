@@ -1,12 +1,12 @@
-// Command soak loads an installation of Queen over HTTP, checks that it loses nothing,
-// keeps the order of every partition and delivers nothing twice beyond the rules of leases, and
-// prints a verdict as JSON:
+// Command soak runs a load against a Queen installation over HTTP. It checks that nothing is lost,
+// that every partition keeps its order, and that nothing is redelivered except as leases allow. It
+// prints the result as JSON:
 //
 //	soak -urls http://queen:6632 -for 60s
 //
-// It needs nothing but the network. Its exit code is 0 only if the verdict is good, 1 if
-// not, and 2 for arguments that it does not understand. SIGTERM or an interrupt ends the
-// load early; what was pushed is still judged.
+// It needs only network access. The exit code is 0 if all checks pass, 1 if any fails, and 2 for
+// invalid arguments. SIGTERM or an interrupt ends the load early, and the messages pushed until
+// then are still checked.
 package main
 
 import (
@@ -47,7 +47,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	cfg.Progress = func(v soak.Result) { fmt.Fprintln(stderr, line(&v)) }
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // the second signal ends it at once
+	context.AfterFunc(ctx, stop) // a second signal exits at once
 	v, err := soak.Run(ctx, cfg)
 	if err != nil {
 		fmt.Fprintln(stderr, "soak: "+err.Error())
@@ -96,7 +96,7 @@ func parse(args []string, stderr io.Writer) (soak.Config, error) {
 	return cfg, cfg.Validate()
 }
 
-// line is how far it is.
+// line formats a progress report.
 func line(v *soak.Result) string {
 	errs := int64(0)
 	for _, kinds := range v.Errors {
@@ -104,6 +104,6 @@ func line(v *soak.Result) string {
 			errs += n
 		}
 	}
-	return fmt.Sprintf("%6.1fs  pushed %d, delivered %d, %d to go; lost answers and refusals %d, unexpected %d, out of order %d, duplicates %d",
+	return fmt.Sprintf("%6.1fs pushed %d, delivered %d, %d to go; connection errors %d, unexpected %d, out of order %d, duplicates %d",
 		v.Seconds, v.Pushed, v.Delivered, v.Rest, errs, len(v.Unexpected), v.OutOfOrder, v.Duplicates)
 }

@@ -39,8 +39,8 @@ func TestArguments(t *testing.T) {
 	require.NotEmpty(t, cfg.Queue)
 }
 
-// TestABadResultIsTold runs against a server that stores nothing.
-func TestABadResultIsTold(t *testing.T) {
+// The test runs against a server that stores nothing.
+func TestFailedRunIsReported(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {

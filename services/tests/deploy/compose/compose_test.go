@@ -1,5 +1,5 @@
-// Package compose_test holds deploy/compose.yaml and what it mounts to the services as
-// they are: names of variables, ports, files.
+// Package compose_test checks deploy/compose.yaml and the files that it mounts against the
+// services' variables, ports and files.
 package compose_test
 
 import (
@@ -26,10 +26,10 @@ const (
 	file = root + "/deploy/compose.yaml"
 )
 
-// everything are the profiles of the file.
+// everything lists all profiles of the file.
 var everything = []string{"scale"}
 
-// project loads the file as the engine does: unknown keys are errors.
+// project loads the file as Docker Compose does, with unknown keys as errors.
 func project(t *testing.T, profiles []string, env ...string) *types.Project {
 	t.Helper()
 	options, err := cli.NewProjectOptions([]string{file},
@@ -47,7 +47,7 @@ func TestProfilesHaveTheirServices(t *testing.T) {
 	require.ElementsMatch(t, append([]string{"broker-2", "broker-3", "proxy"}, always...), project(t, everything).ServiceNames())
 }
 
-// ours tells the services of Queen from the others.
+// ours reports whether a service runs one of Queen's images.
 func ours(s types.ServiceConfig) bool { return strings.HasPrefix(s.Image, "queenmq/") }
 
 func TestServicesAreRestricted(t *testing.T) {
@@ -75,7 +75,7 @@ func TestServicesAreRestricted(t *testing.T) {
 	require.Equal(t, 5, n)
 }
 
-// relative is a path below the root.
+// relative returns a path relative to the repository root.
 func relative(t *testing.T, path string) string {
 	t.Helper()
 	if !filepath.IsAbs(path) {
@@ -88,7 +88,7 @@ func relative(t *testing.T, path string) string {
 	return rel
 }
 
-// stages are the targets of the Dockerfile.
+// stages returns the targets of the Dockerfile.
 func stages(t *testing.T) []string {
 	t.Helper()
 	var names []string
@@ -105,7 +105,7 @@ func text(t *testing.T, path string) string {
 	return string(data)
 }
 
-// TestVariablesAreThoseOfTheServices as the README describes them.
+// Every variable in the file must be described in the manual.
 func TestVariablesAreThoseOfTheServices(t *testing.T) {
 	t.Parallel()
 	readme := text(t, root+"/README.md")
@@ -120,7 +120,7 @@ func TestVariablesAreThoseOfTheServices(t *testing.T) {
 	}
 }
 
-// TestInstancesDiffer in their name, and share what all must have alike.
+// Instances have distinct server ids and the same mesh secret.
 func TestInstancesDiffer(t *testing.T) {
 	t.Parallel()
 	seen := map[string]string{}
@@ -140,7 +140,7 @@ func TestInstancesDiffer(t *testing.T) {
 	require.Len(t, secrets, 1)
 }
 
-// TestConnectionsFit counts what the services may open against what PostgreSQL allows.
+// The services' pools together must fit within PostgreSQL's max_connections.
 func TestConnectionsFit(t *testing.T) {
 	t.Parallel()
 	p := project(t, everything)
@@ -168,8 +168,8 @@ func number(t *testing.T, v string) int {
 	return n
 }
 
-// TestBrokersMayStopInPeace: the engine kills after a time that has room for the stop.
-func TestBrokersMayStopInPeace(t *testing.T) {
+// The stop grace period must exceed a broker's shutdown delay plus its shutdown timeout.
+func TestGracePeriodCoversTheBrokerShutdown(t *testing.T) {
 	t.Parallel()
 	for name, s := range project(t, everything).Services {
 		if !strings.HasPrefix(name, "broker") {
@@ -194,8 +194,8 @@ func TestWhatIsMountedExists(t *testing.T) {
 	}
 }
 
-// TestVariablesOfTheFileHaveDefaults, and stand in the example, so that a trial needs
-// no settings and an operator finds them all.
+// Every variable has a default and appears in env.example, so that a trial needs no settings and an
+// operator can find them all.
 func TestVariablesOfTheFileHaveDefaults(t *testing.T) {
 	t.Parallel()
 	example := text(t, root+"/deploy/env.example")
@@ -210,7 +210,7 @@ func TestVariablesOfTheFileHaveDefaults(t *testing.T) {
 	require.Equal(t, "other", *p.Services["broker"].Environment["PG_PASSWORD"])
 }
 
-// TestPrometheusScrapesEveryService by names that resolve and ports that answer.
+// The scrape configuration must use host names and ports that exist.
 func TestPrometheusScrapesEveryService(t *testing.T) {
 	t.Parallel()
 	c, err := config.LoadFile(root+"/deploy/prometheus/prometheus.yaml", false, nil)
@@ -269,8 +269,8 @@ func TestGrafanaFindsSourceAndDashboards(t *testing.T) {
 	require.FileExists(t, root+"/deploy/grafana/"+filepath.Base(home))
 }
 
-// TestTheProxyServesEveryBroker at the ports they have, waits longer than pops do, and
-// repeats nothing that was sent.
+// The proxy lists every broker at its port, waits longer than a long poll, and never retries a
+// request that was already sent.
 func TestTheProxyServesEveryBroker(t *testing.T) {
 	t.Parallel()
 	cfg := text(t, root+"/deploy/proxy/haproxy.cfg")

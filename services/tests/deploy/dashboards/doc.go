@@ -1,4 +1,4 @@
-// Package dashboards holds what operators look at to its word: every query of the Grafana
-// dashboards and every alert rule in deploy/ is evaluated by Prometheus' own engine over
-// samples scraped from running services, and alerts have to tell planted faults.
+// Package dashboards tests the Grafana dashboards and alert rules in deploy/. Prometheus' own
+// engine evaluates every query over samples scraped from running services, and the alerts must
+// detect injected faults.
 package dashboards

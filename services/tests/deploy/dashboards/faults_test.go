@@ -23,7 +23,7 @@ func (i *installation) push(t *testing.T, queue string, n int) {
 	i.PushQueued(t, items...)
 }
 
-// consume takes everything of a queue, and acknowledges it with a status.
+// consume pops all messages of a queue and acks them with the given status.
 func (i *installation) consume(t *testing.T, queue, status string) {
 	t.Helper()
 	for {
@@ -35,7 +35,7 @@ func (i *installation) consume(t *testing.T, queue, status string) {
 	}
 }
 
-func TestASlowConsumerIsTold(t *testing.T) {
+func TestSlowConsumerRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.push(t, "parcels", 10)
@@ -43,13 +43,13 @@ func TestASlowConsumerIsTold(t *testing.T) {
 	i.awaitCalm(t)
 
 	i.push(t, "parcels", 10)
-	// What is not consumed gets old; the test does not wait for that.
+	// Backdate the unconsumed messages instead of waiting for them to age.
 	i.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '90 seconds'`)
 	i.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = oldest_live_at - interval '90 seconds'`)
 	i.awaitAlert(t, "QueenConsumerLag")
 }
 
-func TestAPoisonMessageIsTold(t *testing.T) {
+func TestPoisonMessageRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.Configure(t, "orders", `{"retryLimit":1,"dlqAfterMaxRetries":true}`)
@@ -62,8 +62,8 @@ func TestAPoisonMessageIsTold(t *testing.T) {
 	i.awaitAlert(t, "QueenDeadLetters")
 }
 
-// A server that is out of disk, or a standby, refuses writes and answers everything else.
-func TestAServerThatRejectsWritesIsTold(t *testing.T) {
+// A server that is out of disk, or is a standby, rejects writes and serves everything else.
+func TestServerThatRejectsWritesRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.push(t, "orders", 1)
@@ -83,7 +83,7 @@ func TestAServerThatRejectsWritesIsTold(t *testing.T) {
 	i.awaitAlert(t, "QueenWritesFail")
 }
 
-func TestRetentionThatIsSwitchedOffIsTold(t *testing.T) {
+func TestDisabledRetentionRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.Configure(t, "logs", `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -93,8 +93,8 @@ func TestRetentionThatIsSwitchedOffIsTold(t *testing.T) {
 	i.awaitAlert(t, "QueenRetentionSwitchedOff")
 }
 
-// A maintainer that is told to make a cycle once a day.
-func TestRetentionThatHardlyRunsIsTold(t *testing.T) {
+// The maintainer is configured to run one cycle a day.
+func TestRareRetentionCyclesRaiseAnAlert(t *testing.T) {
 	t.Parallel()
 	if !harness.Long() {
 		t.Skip("takes more than a minute; QUEEN_TEST_LONG=1 runs it")
@@ -110,8 +110,9 @@ func TestRetentionThatHardlyRunsIsTold(t *testing.T) {
 	i.awaitAlert(t, "QueenRetentionMissing")
 }
 
-// A lock that somebody else holds has every replica believe that another one works.
-func TestRetentionThatIsLockedOutIsTold(t *testing.T) {
+// While an unrelated session holds the leader lock, every replica assumes that another one is
+// working.
+func TestBlockedRetentionRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	if !harness.Long() {
 		t.Skip("takes more than two minutes; QUEEN_TEST_LONG=1 runs it")
@@ -123,14 +124,14 @@ func TestRetentionThatIsLockedOutIsTold(t *testing.T) {
 	defer conn.Release()
 	_, err = conn.Exec(t.Context(), `SELECT pg_advisory_lock(737001)`)
 	require.NoError(t, err)
-	// The cycles before have to be out of sight.
+	// The earlier cycles must first leave the alert's time range.
 	harness.Eventually(t, soon+time.Minute, "retention is missed", func() bool { return len(i.ask(i.alerts["QueenRetentionMissing"])) > 0 })
 	_, err = conn.Exec(t.Context(), `SELECT pg_advisory_unlock(737001)`)
 	require.NoError(t, err)
 	harness.Eventually(t, soon, "a cycle is made", func() bool { return len(i.ask(i.alerts["QueenRetentionMissing"])) == 0 })
 }
 
-func TestASweeperThatIsDownIsTold(t *testing.T) {
+func TestStoppedSweeperRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.awaitCalm(t)
@@ -138,7 +139,7 @@ func TestASweeperThatIsDownIsTold(t *testing.T) {
 	i.awaitAlert(t, "QueenSweeperDown")
 }
 
-func TestAPoolThatIsTooSmallIsTold(t *testing.T) {
+func TestExhaustedPoolRaisesAnAlert(t *testing.T) {
 	t.Parallel()
 	i := install(t, "DB_POOL_SIZE=2")
 	i.awaitCalm(t)
@@ -151,7 +152,7 @@ func TestAPoolThatIsTooSmallIsTold(t *testing.T) {
 		clients.Go(func() {
 			queue := fmt.Sprintf("load-%d", c)
 			for ctx.Err() == nil {
-				// Refusals are part of the fault.
+				// Rejections are expected here.
 				_, _ = i.TryPush(ctx, harness.Item{Queue: queue, Payload: payload})
 				_, _ = i.TryPop(ctx, harness.PopPath(queue, "autoAck=true"))
 			}

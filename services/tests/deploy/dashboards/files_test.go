@@ -19,7 +19,7 @@ const (
 	alertFile      = "../../../../deploy/prometheus/alerts.yaml"
 )
 
-// dashboard is the part of a dashboard that has a meaning here.
+// dashboard holds the dashboard fields that the tests check.
 type dashboard struct {
 	UID        string `json:"uid"`
 	Title      string `json:"title"`
@@ -62,7 +62,7 @@ func readDashboards(t *testing.T) []dashboard {
 	return all
 }
 
-// query is what a panel asks when nothing is chosen.
+// query returns a panel's query with all instances selected.
 func query(expr string) string { return strings.ReplaceAll(expr, "$instance", ".*") }
 
 func newParser() parser.Parser { return parser.NewParser(parser.Options{}) }

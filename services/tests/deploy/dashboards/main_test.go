@@ -12,10 +12,10 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// soon is by when an alert has to tell a fault.
+// soon is the time within which an alert must detect a fault.
 const soon = 2 * time.Minute
 
-// installation is what an operator runs, and the Prometheus that watches it.
+// installation is one process of each service, and a Prometheus that scrapes them.
 type installation struct {
 	*harness.Broker
 	maintainer *harness.Maintainer
@@ -41,11 +41,10 @@ func install(t *testing.T, brokerEnv ...string) *installation {
 	return i
 }
 
-// awaitCalm waits until every alert can be evaluated, and requires that none of them
-// tells of anything.
+// awaitCalm waits until every alert can be evaluated, and requires that none fires.
 func (i *installation) awaitCalm(t *testing.T) {
 	t.Helper()
-	harness.Eventually(t, soon, "everybody is scraped, and the first looks are over", func() bool {
+	harness.Eventually(t, soon, "every service is scraped and has finished its first polls", func() bool {
 		return len(i.ask(`queen_admission_budget`)) > 0 && len(i.ask(`queen_dlq_depth`)) > 0 && len(i.ask(`queen_stats_age_seconds < 60`)) > 0 &&
 			len(i.ask(`queen_postgres_up == 1`)) > 0 && len(i.ask(`rate(queen_sweeper_cycles_total[2m]) > 0`)) > 0
 	})
@@ -54,16 +53,16 @@ func (i *installation) awaitCalm(t *testing.T) {
 	}
 }
 
-// slowCommits has an answer once a commit has taken longer than QueenCommitSlow allows.
+// slowCommits returns a result once any commit has exceeded the threshold of QueenCommitSlow.
 const slowCommits = `sum(queen_commit_duration_seconds_count) > sum(queen_commit_duration_seconds_bucket{le="0.25"})`
 
-// requireSilent requires that an alert tells of nothing. Among the few commits of a test
-// one that the machine has held up is the p99, and the alert is right to tell of it.
+// requireSilent requires that an alert does not fire. QueenCommitSlow is excused if a commit really
+// was slow: a test makes so few commits that one delayed by a busy machine is the p99.
 func (i *installation) requireSilent(t *testing.T, name string) {
 	t.Helper()
 	told := i.ask(i.alerts[name])
 	if name == "QueenCommitsNotDurable" {
-		// The server of the tests runs without fsync, unless it is somebody else's.
+		// The test server runs without fsync, unless it is an external one.
 		require.Equal(t, harness.Value[bool](t, i.DB, `SELECT current_setting('fsync') = 'off'`), len(told) > 0, name)
 		return
 	}
@@ -72,8 +71,8 @@ func (i *installation) requireSilent(t *testing.T, name string) {
 	}
 }
 
-// awaitAlert waits until an alert tells, and requires that no other one does but those
-// that follow from the fault.
+// awaitAlert waits until an alert fires, and requires that no alert fires except that one and
+// others.
 func (i *installation) awaitAlert(t *testing.T, name string, others ...string) {
 	t.Helper()
 	require.Contains(t, i.alerts, name)

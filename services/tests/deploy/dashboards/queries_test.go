@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// mayBeEmpty are panels that show nothing while nothing is wrong, or where the role may
-// not look.
+// mayBeEmpty lists the panels that are empty on a healthy system, or when the role lacks the
+// privilege to read their data.
 func mayBeEmpty() map[string]bool {
 	return map[string]bool{
 		"Failures by route": true, "Dead letters by queue": true, "Stored bytes by queue": true, "Write-ahead log kept": true,
@@ -20,9 +20,9 @@ func mayBeEmpty() map[string]bool {
 	}
 }
 
-// TestEveryQueryHasAnAnswer evaluates dashboards and alerts over an installation that
-// has done a little of everything.
-func TestEveryQueryHasAnAnswer(t *testing.T) {
+// TestEveryQueryReturnsData evaluates the dashboards and alerts over an installation that has used
+// every feature.
+func TestEveryQueryReturnsData(t *testing.T) {
 	t.Parallel()
 	i := install(t)
 	i.everything(t)
@@ -63,12 +63,12 @@ func TestEveryQueryHasAnAnswer(t *testing.T) {
 	}
 }
 
-// unknownUntilItHappens are metrics that are not there while the thing has not happened.
+// unknownUntilItHappens lists the metrics that are exported only after their first event.
 func unknownUntilItHappens() map[string]bool {
 	return map[string]bool{"queen_postgres_wal_size_bytes": true, "queen_dlq_depth_by_queue": true, "queen_queue_retained_bytes": true}
 }
 
-// requireKnown makes sure that an expression names no metric that nobody exports.
+// requireKnown requires that some service exports every metric in an expression.
 func requireKnown(t *testing.T, names map[string]bool, expr, where string) {
 	t.Helper()
 	e, err := newParser().ParseExpr(expr)
@@ -80,14 +80,14 @@ func requireKnown(t *testing.T, names map[string]bool, expr, where string) {
 		}
 		for _, m := range v.LabelMatchers {
 			if m.Name == model.MetricNameLabel && !unknownUntilItHappens()[m.Value] {
-				require.True(t, names[m.Value], "%s: nobody exports %s", where, m.Value)
+				require.True(t, names[m.Value], "%s: no service exports %s", where, m.Value)
 			}
 		}
 		return nil
 	})
 }
 
-// everything is a little of all that an installation does.
+// everything uses each main feature once.
 func (i *installation) everything(t *testing.T) {
 	t.Helper()
 	i.push(t, "mixed", 20)

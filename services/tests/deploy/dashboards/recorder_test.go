@@ -22,10 +22,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// every is the interval of scrapes: shorter than usual, for tests to be short.
+// every is the scrape interval. It is short to keep the tests quick.
 const every = time.Second
 
-// target is what is scraped.
+// target is one endpoint to scrape.
 type target struct{ job, instance, url string }
 
 // recorder is a Prometheus server: it scrapes targets into its storage and evaluates
@@ -79,8 +79,8 @@ func (r *recorder) run(ctx context.Context) {
 	}
 }
 
-// scrape reads every target once. What a target does not show any more becomes stale,
-// all of it when it does not answer.
+// scrape reads every target once. Series that a target no longer exports are marked stale, and all
+// of them if it does not respond.
 func (r *recorder) scrape(ctx context.Context) {
 	r.mu.Lock()
 	targets := slices.Clone(r.targets)
@@ -166,7 +166,7 @@ func fetch(ctx context.Context, url string) (text []byte, kind string, err error
 	return text, resp.Header.Get("Content-Type"), nil
 }
 
-// ask evaluates an expression now.
+// eval evaluates an expression at the current time.
 func (r *recorder) ask(expr string) promql.Vector {
 	r.t.Helper()
 	q, err := r.engine.NewInstantQuery(r.t.Context(), r.db, nil, expr, time.Now())
@@ -187,7 +187,7 @@ func (r *recorder) watch(more target) {
 	r.targets = append(r.targets, more)
 }
 
-// metricNames are the names that were seen of all targets.
+// metricNames returns the metric names in the last scrape of all targets.
 func (r *recorder) metricNames() map[string]bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

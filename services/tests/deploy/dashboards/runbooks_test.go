@@ -34,13 +34,13 @@ var (
 	placeholder = regexp.MustCompile(`<[^>]+>|\{[^}]+\}`)
 )
 
-// runbook is the text of a runbook in one line.
+// runbook returns an alert's runbook annotation as one line.
 func runbook(rule rulefmt.Rule) string {
 	return strings.Join(strings.Fields(rule.Annotations["runbook"]), " ")
 }
 
-// TestRunbooksNameWhatExists reads runbooks for routes, settings, alerts, dashboards and
-// panels. Their SQL runs in TestEveryQueryHasAnAnswer.
+// TestRunbooksNameWhatExists checks the routes, settings, alerts, dashboards and panels that
+// runbooks mention. Their SQL runs in TestEveryQueryReturnsData.
 func TestRunbooksNameWhatExists(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(readmeFile)
@@ -72,7 +72,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 	require.Greater(t, named, 40, "the patterns find what there is")
 }
 
-// anchors are the links to the headings of a page, as platforms make them of its text.
+// anchors returns the link anchors that Markdown renderers derive from a page's headings.
 func anchors(text string) []string {
 	var all []string
 	for _, m := range heading.FindAllStringSubmatch(text, -1) {
@@ -81,8 +81,7 @@ func anchors(text string) []string {
 	return all
 }
 
-// TestAlertsNameTheirPages: every page and heading is there, and a page and its alerts
-// name each other.
+// Every linked page and heading exists, and each page and its alerts refer to each other.
 func TestAlertsNameTheirPages(t *testing.T) {
 	t.Parallel()
 	alerts := readAlerts(t)
@@ -119,8 +118,8 @@ func TestAlertsNameTheirPages(t *testing.T) {
 	}
 }
 
-// describedRoutes are the methods and paths of the broker, with * for what varies, and
-// those of the operations listeners.
+// describedRoutes returns the methods and paths of the broker and of the operations listeners, with
+// * for path parameters.
 func describedRoutes(t *testing.T) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(descriptionFile)

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// command runs a block of the runbook with its variables, and the server's own programs.
+// command runs a shell block of a runbook with the given variables and the server's own programs.
 func command(t *testing.T, stage *harness.Stage, block string, variables ...string) {
 	t.Helper()
 	bin := filepath.Dir(stage.Server.Program("pg_dump"))
@@ -23,8 +23,8 @@ func command(t *testing.T, stage *harness.Stage, block string, variables ...stri
 	require.NoError(t, err, string(out))
 }
 
-// TestBackupAndRestore dumps an installation under load, restores it into an empty
-// database of another server by the commands of the runbook, and goes on there.
+// TestBackupAndRestore uses the runbook's commands to dump an installation under load and restore
+// it on another server, and then continues the work there.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	source := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
@@ -38,7 +38,7 @@ func TestBackupAndRestore(t *testing.T) {
 	require.Len(t, steps, 2)
 	command(t, source, steps[0], "SOURCE="+source.Server.URL("postgres"), "DUMP="+dump)
 	stop()
-	// What happens after the dump is not in it.
+	// These changes come after the dump, so the restore loses them.
 	late := source.Pop(t, "orders", "batch=10&consumerGroup=g&partitions=1")
 	source.AckOK(t, "g", late.Acks("completed")...)
 	source.Push(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: "lost", Payload: "lost"})
@@ -55,8 +55,8 @@ func TestBackupAndRestore(t *testing.T) {
 	goesOn(t, target.Broker, ids, late.IDs())
 }
 
-// prepare puts something of everything into an installation. It answers the ids of the
-// messages of one partition, of which a group has consumed the first ten.
+// prepare stores every kind of data in an installation. It returns the message ids of one
+// partition, of which a group has consumed the first ten.
 func prepare(t *testing.T, b *harness.Broker) []string {
 	t.Helper()
 	ids := make([]string, 30)
@@ -82,7 +82,7 @@ func prepare(t *testing.T, b *harness.Broker) []string {
 	return ids
 }
 
-// load pushes beside until it is stopped.
+// load pushes in the background until stop is called.
 func load(t *testing.T, b *harness.Broker) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -111,10 +111,10 @@ func load(t *testing.T, b *harness.Broker) (stop func()) {
 	}
 }
 
-// goesOn requires that everything of the dump is there, and that work goes on.
+// requireRestored requires that all dumped data is present and that the installation works.
 func goesOn(t *testing.T, b *harness.Broker, ids, again []string) {
 	t.Helper()
-	// Repeats are found, and what came after the dump is not there.
+	// Duplicates are still detected, and the push after the dump is gone.
 	repeat := b.Push(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: ids[3], Payload: "again"})
 	require.Equal(t, "duplicate", repeat[0].Status)
 	b.PushQueued(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: "after", Payload: "after"})
@@ -136,7 +136,7 @@ func goesOn(t *testing.T, b *harness.Broker, ids, again []string) {
 	require.NoError(t, err)
 	require.Equal(t, 200, a.Status, a.String())
 
-	// Before a maintainer runs: in the middle of its cycle, run-once would be turned away.
+	// Do this before a maintainer starts, because run-once fails while another cycle is running.
 	require.Equal(t, 0, harness.Maintain(t, b.DB, nil, "run-once").Code)
 	harness.StartMaintainer(t, b.DB)
 	harness.StartSweeper(t, b.DB)
@@ -144,7 +144,7 @@ func goesOn(t *testing.T, b *harness.Broker, ids, again []string) {
 	require.Equal(t, []string{"k"}, fired.IDs())
 }
 
-// catalogue is everything about the schemas that a restore could change, as text.
+// catalogue returns, as text, every schema property that a restore could change.
 func catalogue(t *testing.T, db *harness.Database) string {
 	t.Helper()
 	var all strings.Builder

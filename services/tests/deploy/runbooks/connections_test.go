@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	crowdSize = 20 // producers at once
+	crowdSize = 20 // concurrent producers
 	poolSize  = 4  // connections of the broker
 )
 
-// crowd are producers of a partition each.
+// producerGroup is a set of producers with one partition each.
 type crowd []*producer
 
 func gather(t *testing.T, b *harness.Broker) crowd {
@@ -30,7 +30,8 @@ func gather(t *testing.T, b *harness.Broker) crowd {
 	return c
 }
 
-// rejected waits until a push of each has been refused so many more times with a text.
+// rejected waits until every producer has been rejected with text the given number of additional
+// times.
 func (c crowd) rejected(t *testing.T, text string, times int) {
 	t.Helper()
 	for _, p := range c {
@@ -40,7 +41,7 @@ func (c crowd) rejected(t *testing.T, text string, times int) {
 	}
 }
 
-// goesOn waits until a message more of each is stored.
+// awaitProgress waits until every producer has stored one more message.
 func (c crowd) goesOn(t *testing.T) {
 	t.Helper()
 	for _, p := range c {
@@ -54,7 +55,7 @@ func (c crowd) stop() {
 	}
 }
 
-// TestAReadOnlyServerIsNotReconnectedForEveryPush: the pool is renewed once a second.
+// The broker resets its pool at most once a second.
 func TestAReadOnlyServerIsNotReconnectedForEveryPush(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Server: true, Brokers: 1, Proxy: true, Env: []string{
@@ -74,9 +75,9 @@ func TestAReadOnlyServerIsNotReconnectedForEveryPush(t *testing.T) {
 	producers.goesOn(t)
 }
 
-// TestAServerWithoutConnectionsIsNotStormed and what its clients are told: a broker that
-// gets no connection asks for one now and then, and goes on by itself.
-func TestAServerWithoutConnectionsIsNotStormed(t *testing.T) {
+// A broker that cannot get a connection retries with backoff, returns 503 to its clients, and
+// recovers by itself.
+func TestServerWithoutFreeConnectionsIsRetriedWithBackoff(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Server: true, Brokers: 1, Proxy: true, MaxConnections: 40, Env: []string{
 		"QUEEN_PUSH_DEADLINE_MS=200", "DB_POOL_SIZE=" + strconv.Itoa(poolSize),
@@ -96,7 +97,7 @@ func TestAServerWithoutConnectionsIsNotStormed(t *testing.T) {
 	a = stage.Get(t, "/api/v1/kv/carts/one")
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	require.Equal(t, "1", a.Header.Get("Retry-After"))
-	// Two pools, each with pauses of half a second to a second, after eight short ones.
+	// Each of the two pools makes eight quick attempts and then waits 0.5 to 1 s between attempts.
 	most := 2 * (8 + 2*int(time.Since(began)/time.Second+1))
 	require.LessOrEqual(t, stage.Proxy.Taken()-before, most, "within %s", time.Since(began))
 
@@ -106,7 +107,7 @@ func TestAServerWithoutConnectionsIsNotStormed(t *testing.T) {
 	require.Equal(t, http.StatusOK, stage.Get(t, "/api/v1/kv/carts/one").Status)
 }
 
-// occupy takes all connections that a server has.
+// occupy takes all of a server's connections.
 func occupy(t *testing.T, stage *harness.Stage) (release func()) {
 	t.Helper()
 	var held []*pgx.Conn

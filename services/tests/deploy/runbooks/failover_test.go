@@ -23,13 +23,13 @@ import (
 
 const timeout = 30 * time.Second
 
-// producer pushes numbered messages into one partition, each until it is answered 201.
+// producer pushes numbered messages to one partition, and retries each until it gets a 201.
 type producer struct {
 	queue, partition string
 
 	mu         sync.Mutex
-	answered   int      // messages 0 to answered-1 are stored
-	rejections []string // what the others were told, until somebody has read it
+	answered   int      // messages 0 to stored-1 are stored
+	rejections []string // error responses that no call to rejected has consumed yet
 	cancel     context.CancelFunc
 	done       chan struct{}
 }
@@ -70,14 +70,14 @@ func (p *producer) count() int {
 	return p.answered
 }
 
-// goesOn waits until so many more messages are stored.
+// awaitProgress waits until the given number of additional messages is stored.
 func (p *producer) goesOn(t *testing.T, more int) {
 	t.Helper()
 	from := p.count()
 	require.Eventually(t, func() bool { return p.count() >= from+more }, timeout, 10*time.Millisecond, "pushes do not go on")
 }
 
-// rejected waits until a push is refused with a text, which no earlier call has seen.
+// rejected waits for a rejection that contains text and that no earlier call has seen.
 func (p *producer) rejected(t *testing.T, text string) {
 	t.Helper()
 	var told []string
@@ -92,7 +92,7 @@ func (p *producer) rejected(t *testing.T, text string) {
 		}
 		told = p.rejections
 		return false
-	}, timeout, 10*time.Millisecond, "no push was refused with %q, but with %v", text, told)
+	}, timeout, 10*time.Millisecond, "no push was rejected with %q; the rejections were %v", text, told)
 }
 
 func (p *producer) stop() {
@@ -100,7 +100,7 @@ func (p *producer) stop() {
 	<-p.done
 }
 
-// standby is a second server that has everything of the first, synchronously.
+// standby starts a synchronous standby of the installation's server.
 func standby(t *testing.T, stage *harness.Stage) *pglocal.Server {
 	t.Helper()
 	seed, err := pglocal.MakeScratch("queen-standby-seed-")
@@ -137,8 +137,8 @@ type workers struct {
 	sweeper    *harness.Sweeper
 }
 
-// work schedules a timer that is due, keeps it from being fired for as long as the
-// server lives, and starts who is to fire it.
+// work schedules a due timer, locks it so that it cannot fire on this server, and starts a
+// maintainer and a sweeper.
 func work(t *testing.T, stage *harness.Stage) workers {
 	t.Helper()
 	a := stage.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"reminders","timerKey":"k","txn":"k","delayMs":1,"payload":"e30="}]}`)
@@ -154,7 +154,7 @@ func work(t *testing.T, stage *harness.Stage) workers {
 	return w
 }
 
-// leads waits until the maintainer has made further cycles as the leader.
+// leads waits until the maintainer has completed more cycles as the leader.
 func (w workers) leads(t *testing.T) {
 	t.Helper()
 	cycles := func() float64 {
@@ -162,10 +162,10 @@ func (w workers) leads(t *testing.T) {
 			w.maintainer.Metric(t, `queen_retention_cycles_total{outcome="swept"}`)
 	}
 	from := cycles()
-	harness.Eventually(t, timeout, "somebody leads", func() bool { return cycles() >= from+2 })
+	harness.Eventually(t, timeout, "the maintainer leads", func() bool { return cycles() >= from+2 })
 }
 
-// goOn requires that both are ready and at work, the same processes as before.
+// requireWorking requires that both workers are ready and working, without having been restarted.
 func (w workers) goOn(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	w.leads(t)
@@ -179,10 +179,10 @@ func (w workers) goOn(t *testing.T, b *harness.Broker) {
 	})
 }
 
-// TestFailover makes the primary read-only and writable again, and then moves the
-// address to a standby: producers are refused with words meanwhile, nothing is started
-// again, nothing that was answered is missing, and the order holds. A maintainer leads
-// on the new primary, and a timer that was scheduled on the old one fires.
+// TestFailover makes the primary read-only, makes it writable again, and then moves the address to
+// a standby. Producers get clear errors meanwhile, no service restarts, no acknowledged message is
+// lost, and the order holds. A maintainer leads on the new primary, and a timer that was scheduled
+// on the old one fires.
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1, Proxy: true, Env: []string{"QUEEN_PUSH_DEADLINE_MS=500"}})
@@ -220,7 +220,7 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// readOnly has a server refuse writes, or take them again.
+// readOnly switches a server's read-only mode on or off.
 func readOnly(t *testing.T, db *harness.Database, on bool) {
 	t.Helper()
 	statement := "ALTER SYSTEM RESET default_transaction_read_only"
@@ -239,7 +239,7 @@ func promote(t *testing.T, server *pglocal.Server) {
 	var done bool
 	require.NoError(t, conn.QueryRow(t.Context(), "SELECT pg_promote(true, 30)").Scan(&done))
 	require.True(t, done)
-	// Nobody follows it: it must not wait for somebody who does.
+	// The new primary has no standby, so it must not wait for one.
 	_, err = conn.Exec(t.Context(), "ALTER SYSTEM RESET synchronous_standby_names")
 	require.NoError(t, err)
 	_, err = conn.Exec(t.Context(), "SELECT pg_reload_conf()")

@@ -1,5 +1,5 @@
-// Package operations_test does what the runbooks of deploy/runbooks say, with real
-// servers and services, and holds their text to what exists.
+// Package runbooks_test carries out the runbooks in deploy/runbooks against real servers and
+// services, and checks that the names in their text exist.
 package runbooks_test
 
 import (
@@ -22,7 +22,7 @@ const (
 	alerts   = "../../../../deploy/prometheus/alerts.yaml"
 )
 
-// page is the text of one runbook.
+// page returns the text of one runbook.
 func page(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(runbooks, name+".md"))
@@ -30,7 +30,7 @@ func page(t *testing.T, name string) string {
 	return string(text)
 }
 
-// pages are all runbooks.
+// pages returns the names of all runbooks.
 func pages(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(runbooks, "*.md"))
@@ -43,7 +43,7 @@ func pages(t *testing.T) []string {
 	return names
 }
 
-// blocks are the fenced blocks of a language in a page.
+// blocks returns a page's fenced code blocks of one language.
 func blocks(t *testing.T, name, language string) []string {
 	t.Helper()
 	fence := regexp.MustCompile("(?ms)^ *```" + language + "\n(.*?)^ *```")

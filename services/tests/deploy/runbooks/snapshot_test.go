@@ -12,8 +12,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// reader is a session of somebody's report, which has looked at the database and holds
-// its snapshot since.
+// reader opens a reporting session that reads once and then keeps its snapshot.
 func reader(t *testing.T, stage *harness.Stage) *pgx.Conn {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), stage.Server.URL("postgres")+"&application_name=report")
@@ -26,7 +25,7 @@ func reader(t *testing.T, stage *harness.Stage) *pgx.Conn {
 	return conn
 }
 
-// rows are what a statement of a runbook answers.
+// rows returns the result of a runbook's statement.
 func rows(t *testing.T, db *harness.Database, statement string) []map[string]any {
 	t.Helper()
 	answer, err := db.Pool.Query(t.Context(), statement)
@@ -36,7 +35,7 @@ func rows(t *testing.T, db *harness.Database, statement string) []map[string]any
 	return all
 }
 
-// gauge is a metric without labels as the first look of a new maintainer has it.
+// gauge waits until a maintainer exports a gauge without labels, and returns its value.
 func gauge(t *testing.T, m *harness.Maintainer, name string) (value float64) {
 	t.Helper()
 	harness.Eventually(t, timeout, name+" is there", func() bool {
@@ -49,7 +48,7 @@ func gauge(t *testing.T, m *harness.Maintainer, name string) (value float64) {
 	return value
 }
 
-// vacuumed waits until vacuum, as the runbook has it, leaves dead rows of cursors, or none.
+// vacuumed repeats the runbook's vacuum until the presence of dead cursor rows matches dead.
 func vacuumed(t *testing.T, db *harness.Database, statement string, dead bool) {
 	t.Helper()
 	harness.Eventually(t, timeout, fmt.Sprintf("vacuum leaves dead rows: %t", dead), func() bool {
@@ -59,8 +58,8 @@ func vacuumed(t *testing.T, db *harness.Database, statement string, dead bool) {
 	})
 }
 
-// TestAnOldSnapshotIsFoundAndEnded by the statements of the runbook, and is seen in the
-// metrics that it names.
+// The runbook's statements find and end an old snapshot, and the metrics that it names show that
+// snapshot.
 func TestAnOldSnapshotIsFoundAndEnded(t *testing.T) {
 	t.Parallel()
 	steps := blocks(t, "old-snapshot", "sql")
@@ -95,7 +94,7 @@ func TestAnOldSnapshotIsFoundAndEnded(t *testing.T) {
 	vacuumed(t, stage.DB, vacuum, false)
 	m.Terminate(t)
 	m.Restart(t)
-	// A look may meet a slow statement that is older than the session was.
+	// A single poll may see a slow statement that is older than the session was.
 	harness.Eventually(t, timeout, "the metrics fall", func() bool {
 		return gauge(t, m, "queen_postgres_oldest_snapshot_seconds") < held && gauge(t, m, "queen_postgres_longest_idle_transaction_seconds") < idle
 	})

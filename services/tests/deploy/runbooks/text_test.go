@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestRunbooksNameWhatExists: alerts, metrics and settings.
+// The alerts, metrics and settings that runbooks mention must exist.
 func TestRunbooksNameWhatExists(t *testing.T) {
 	t.Parallel()
 	rules, err := os.ReadFile(alerts)
@@ -45,7 +45,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 	require.Greater(t, named, 15)
 }
 
-// TestTheSQLOfRunbooksRuns on a server of its own, which it changes.
+// The runbooks' SQL changes server settings, so the test uses a private server.
 func TestTheSQLOfRunbooksRuns(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})

@@ -16,7 +16,7 @@ import (
 // exitUsage is the exit code of every binary for arguments that it does not know.
 const exitUsage = 2
 
-// program runs a binary to its end.
+// program runs a binary until it exits.
 type program func(args ...string) harness.Ended
 
 // commandLines finds the subcommands and flags of a program. It tries the words of the
@@ -32,7 +32,7 @@ func commandLines(p program) [][]string {
 		}
 		lines = append(lines, []string{word})
 		for _, example := range distinct(source{help, p(word, "--help").Stdout}.find(`(--[a-z-]+(?: \w+)?)`)) {
-			// The word behind a flag is its value only if the flag needs one.
+			// The word after a flag is its value only if the flag needs one.
 			withValue := append([]string{word}, strings.Fields(example)...)
 			if accepts(withValue[:2]...) {
 				lines = append(lines, withValue[:2])
@@ -57,8 +57,8 @@ func commandBreaks(lines [][]string, p program) []string {
 
 func TestSubcommandsAndFlags(t *testing.T) {
 	t.Parallel()
-	// Every command fails right after it has read its arguments: the database setting is
-	// invalid, and `check` meets a server that is no broker.
+	// Every command fails right after parsing its arguments: the database setting is invalid, and
+	// `check` connects to a server that is not a broker.
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
 	env := []string{"PG_PORT=invalid", "QUEEN_URL=" + server.URL, "PORT=" + server.URL[strings.LastIndex(server.URL, ":")+1:]}

@@ -46,7 +46,7 @@ func functions(t *testing.T, db *harness.Database) []function {
 	return all
 }
 
-// accepts reports whether a call with all the parameters of old can mean f.
+// accepts reports whether a call with all the parameters of old can resolve to f.
 func (f function) accepts(old function) bool {
 	n := len(old.Parameters)
 	return f.Name == old.Name && f.Required <= n && n <= len(f.Parameters) && slices.Equal(f.Parameters[:n], old.Parameters)
@@ -69,8 +69,8 @@ func functionBreaks(before, after []function) []string {
 	return breaks
 }
 
-// TestSQLFunctions looks at two databases. A function that was deleted from sql/ is missing
-// only in a new one, and a forgotten DROP leaves an overload only in an upgraded one.
+// TestSQLFunctions checks two databases. A function that was deleted from sql/ is missing only in a
+// new one, and a forgotten DROP leaves an overload only in an upgraded one.
 func TestSQLFunctions(t *testing.T) {
 	t.Parallel()
 	upgraded, fresh := harness.NewDatabase(t), harness.NewDatabase(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// generationChange begins the one incompatible change that every release makes.
+// generationChange is the prefix of the one incompatible change that every release makes.
 const generationChange = "./schema.Generation: value changed from "
 
 // apidiff returns the binary of the tool, in the version that .tools/go.mod pins.

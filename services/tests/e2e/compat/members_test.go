@@ -62,9 +62,9 @@ func lookup(t *testing.T, document object, ref string) any {
 	return node
 }
 
-// addSchema records what a JSON schema says of path and of everything below it. The
-// alternatives of anyOf and oneOf are merged, so a member may move between them. visiting
-// holds the references that led here, and ends a recursive schema.
+// addSchema records what a JSON schema defines for path and everything below it. The alternatives
+// of anyOf and oneOf are merged, so a member may move between them. visiting holds the references
+// followed so far, which stops the recursion on a recursive schema.
 func (m members) addSchema(t *testing.T, document object, path string, node any, visiting ...string) {
 	t.Helper()
 	schema := asObject(node)
@@ -88,7 +88,7 @@ func (m members) addSchema(t *testing.T, document object, path string, node any,
 	}
 }
 
-// texts prints one value, or each of a list.
+// texts formats one value, or each value of a list.
 func texts(node any) []string {
 	list := asList(node)
 	if list == nil && node != nil {

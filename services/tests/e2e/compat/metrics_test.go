@@ -16,9 +16,9 @@ import (
 // metrics are the metrics of one service.
 type metrics struct {
 	scraped map[string]family
-	// declared holds the names of the source's instruments, with underscores and without the
-	// suffixes for unit and type. A counter is not scraped until it has counted something, so
-	// this is all that is known of those that count errors and rare events.
+	// declared holds the instrument names found in the source, with underscores and without unit or
+	// type suffixes. A counter is not exported until its first increment, so this is the only way
+	// to see counters of errors and rare events.
 	declared []string
 }
 

@@ -29,7 +29,7 @@ func TestTheReleaseServesBesideTheNewVersion(t *testing.T) {
 				released.Migrate(t, db, true)
 			}
 			old := released.start(t, db, mesh[:2])
-			// From here on the release holds statements that it prepared on its own schema.
+			// From here on the release holds statements that it prepared against the old schema.
 			exchange(t, old.broker, old.broker, "before")
 
 			upgraded := &stack{}
@@ -115,8 +115,8 @@ func roundTrip(ctx context.Context, b *harness.Broker, number string) error {
 	return err
 }
 
-// exchange writes through one broker and reads through another. It needs a running sweeper
-// and maintainer. name is unique in the database and begins the names of its queues and keys.
+// exchange writes through one broker and reads through another. It needs a running sweeper and
+// maintainer. name must be unique in the database; it prefixes the queue and key names.
 func exchange(t *testing.T, from, to *harness.Broker, name string) {
 	t.Helper()
 	t.Log("exchange", name)
@@ -135,7 +135,7 @@ func exchangeMessages(t *testing.T, from, to *harness.Broker, queue string) {
 	}
 	require.Equal(t, "duplicate", to.Push(t, pushed[0])[0].Status)
 
-	// A lease of either broker is honoured by both, and settled through either.
+	// Both brokers respect a lease from either, and either can ack it.
 	popped := pop(t, to, queue, "consumerGroup=g&batch=1")
 	require.Equal(t, payloads[:1], popped.Payloads())
 	from.PopPartition(t, queue, "p", "consumerGroup=g").RequireEmpty(t)
@@ -146,7 +146,7 @@ func exchangeMessages(t *testing.T, from, to *harness.Broker, queue string) {
 	require.Equal(t, payloads[1:3], popped.Payloads())
 	from.AckOK(t, "g", popped.Acks("completed")...)
 
-	// Both count the failures of a message together.
+	// Both brokers share one retry count for a message.
 	for attempt, b := range []*harness.Broker{from, to} {
 		popped = b.PopPartition(t, queue, "p", "consumerGroup=g")
 		require.Equal(t, payloads[3:], popped.Payloads())

@@ -25,7 +25,8 @@ func (v version) startUsed(t *testing.T) *stack {
 	db, mesh := harness.NewDatabaseFor(t, true), harness.Mesh(t, 2)
 	s := &stack{broker: v.StartBroker(t, db, slices.Concat(settings, mesh[0])...)}
 	fill(t, s.broker)
-	// Workers look at the database when they start, and then only at long intervals.
+	// Workers poll the database at startup and then only at long intervals, so start them after the
+	// data exists.
 	s.startWorkers(t, v, mesh[1])
 	exchange(t, s.broker, s.broker, "used")
 	return s
@@ -37,9 +38,9 @@ func (s *stack) scrape(t *testing.T, service string) metricFamilies {
 	return harness.Families(t, clients[service])
 }
 
-// TestWhatServicesShow runs each version by itself under the same traffic, and compares
-// their routes, variables and metrics.
-func TestWhatServicesShow(t *testing.T) {
+// The test runs each version alone under the same traffic, and compares their routes, variables and
+// metrics.
+func TestRoutesVariablesAndMetricsAreKept(t *testing.T) {
 	t.Parallel()
 	before, after := released.startUsed(t), current.startUsed(t)
 

@@ -13,7 +13,7 @@ import (
 // It supplies the names that a running service does not always show.
 type source []string
 
-// source asks the go command for the files, so it does not matter where packages lie.
+// source gets the file list from the go command, so it works with any package layout.
 func (v version) source(t *testing.T, service string) source {
 	t.Helper()
 	const files = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}`

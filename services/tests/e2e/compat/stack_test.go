@@ -44,7 +44,7 @@ func (s *stack) stopWorkers(t *testing.T) {
 	s.sweeper.Terminate(t)
 }
 
-// logs returns what each service has written.
+// logs returns the output of each service.
 func (s *stack) logs() map[string]string {
 	return map[string]string{"broker": s.broker.Log(), "maintainer": s.maintainer.Log(), "sweeper": s.sweeper.Log()}
 }
@@ -102,5 +102,5 @@ func pop(t *testing.T, b *harness.Broker, queue, query string) harness.Popped {
 	return popped
 }
 
-// payload is the JSON text of one of those items.
+// payload returns the JSON text of an item built by items.
 func payload(item harness.Item) string { return fmt.Sprintf("%s", item.Payload) }

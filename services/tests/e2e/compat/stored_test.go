@@ -21,12 +21,12 @@ const options = `{"leaseTime":3600,"retryLimit":7,"deadLetterQueue":true,"dlqAft
 
 const oneDayMs = 86_400_000
 
-// stored is what fill has put into a database.
+// stored records what fill has put into a database.
 type stored struct {
 	items    []harness.Item       // of the queue orders
 	results  []harness.PushResult // one for each item
 	lease    harness.Popped       // the group "holder" has not acknowledged it
-	dueTimer string               // message id promised for a timer that is due
+	dueTimer string               // message id of a timer that is due
 }
 
 // noise is a JSON string that does not compress.
@@ -39,7 +39,7 @@ func noise(n int) string {
 // repetitive is a JSON string that compresses well.
 func repetitive(n int) string { return `"` + strings.Repeat("repeat ", n/7) + `"` }
 
-// fill stores some of everything through a broker. No sweeper may run meanwhile.
+// fill stores every kind of data through a broker. No sweeper may run meanwhile.
 func fill(t *testing.T, b *harness.Broker) stored {
 	t.Helper()
 	var s stored
@@ -88,7 +88,7 @@ func fillCursors(t *testing.T, b *harness.Broker) harness.Popped {
 	return take("holder", 4)
 }
 
-// views reads what is stored, through requests that change nothing.
+// views reads the stored data through requests that change nothing.
 func (s stored) views(t *testing.T, b *harness.Broker) object {
 	t.Helper()
 	paths := []string{
@@ -233,7 +233,7 @@ func (s stored) requireMessages(t *testing.T, b *harness.Broker) {
 	}
 }
 
-// requireCursors requires that every group goes on where fillCursors has left it.
+// requireCursors requires that every group continues where fillCursors left it.
 func requireCursors(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	for group, want := range map[string][]string{

@@ -16,7 +16,7 @@ const variableName = `[A-Z][A-Z0-9_]+`
 type variables struct {
 	logged   []string // settings that the service shows at boot, and their aliases
 	declared []string // settings and aliases in the tags of the source; not all are logged
-	direct   []string // read past the configuration, with Getenv or LookupEnv
+	direct   []string // read with Getenv or LookupEnv, outside the configuration
 	quoted   []string // every string of the source that could name a variable
 }
 

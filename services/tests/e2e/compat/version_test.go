@@ -84,7 +84,7 @@ func export(ctx context.Context, repository, revision, cache string) (string, er
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
-	// The folder gets its name last, so that an interrupted run leaves no partial tree.
+	// Rename the folder last, so that an interrupted run leaves no partial tree.
 	partial, err := os.MkdirTemp(cache, "partial-")
 	if err != nil {
 		return "", err

@@ -10,18 +10,17 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// untouched is beyond the default window of the cleanup.
+// untouched is longer than the default cleanup window.
 const untouched = 31 * 24 * time.Hour
 
-// abandonPartitions moves everything that a queue's partitions know of time, and their
-// messages, far into the past.
+// abandonPartitions backdates a queue's messages and all timestamps of its partitions by longAgo.
 func abandonPartitions(t *testing.T, db *harness.Database, queue string) {
 	t.Helper()
 	ageAll(t, db, queue)
 	quieten(t, db, queue, longAgo)
 }
 
-// quieten moves the last push and all group activity of a queue's partitions into the
+// backdateActivity moves the last push and all group activity of a queue's partitions into the
 // past.
 func quieten(t *testing.T, db *harness.Database, queue string, by time.Duration) {
 	t.Helper()
@@ -33,8 +32,8 @@ func quieten(t *testing.T, db *harness.Database, queue string, by time.Duration)
 		WHERE partition_id IN `+mine, queue, by)
 }
 
-// emptied fills a partition that retention may empty, lets a group read it, and makes
-// it silent for the given time.
+// emptied prepares a partition that retention can empty: it pushes and consumes messages, ages
+// them, and marks the partition as idle for the given time.
 func (c *cell) emptied(t *testing.T, silent time.Duration) {
 	t.Helper()
 	c.Configure(t, c.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -49,22 +48,22 @@ func (c *cell) partitions(t *testing.T) int {
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, c.queue)
 }
 
-// TestEmptyPartitionIsRemovedAfterItsWindow has one cycle empty the partition and remove it.
+// One cycle both empties the partition and removes it.
 func TestEmptyPartitionIsRemovedAfterItsWindow(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.emptied(t, untouched)
 	pid := x.pid(t, partition)
-	agePartitions(t, x.DB, []string{pid}, 2, -longAgo, sidecar) // which no window lets go
+	agePartitions(t, x.DB, []string{pid}, 2, -longAgo, sidecar) // keep the sidecar rows inside their window
 	x.cycle(t)
-	require.Zero(t, x.partitions(t), "what the same cycle has emptied may go")
+	require.Zero(t, x.partitions(t), "a partition may be removed in the cycle that emptied it")
 	for _, table := range []string{"log_segments", "log_txns", "log_consumers"} {
 		require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.`+table), table)
 	}
 	require.Equal(t, []event{{byAge, 3}, {byCleanup, 0}}, history(t, x.DB, pid), "the history outlives the lane")
 }
 
-// TestRecreatedPartitionIsANewPartition pushes after the removal.
+// The test pushes to a partition after its removal.
 func TestRecreatedPartitionIsANewPartition(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -83,8 +82,7 @@ func TestRecreatedPartitionIsANewPartition(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// TestGroupEntersARecreatedPartitionByItsSubscription has one group that started at
-// the begin of the queue and one that started at its end.
+// One group subscribed from the start of the queue and the other from its end.
 func TestGroupEntersARecreatedPartitionByItsSubscription(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -101,7 +99,7 @@ func TestGroupEntersARecreatedPartitionByItsSubscription(t *testing.T) {
 	}
 }
 
-// TestPartitionIsKept gives an empty partition one reason to stay each.
+// Each case gives an empty partition one possible reason to be kept.
 func TestPartitionIsKept(t *testing.T) {
 	t.Parallel()
 	consumers := func(set string) func(*testing.T, *cell) {
@@ -114,7 +112,7 @@ func TestPartitionIsKept(t *testing.T) {
 		kept bool
 		what func(t *testing.T, x *cell)
 	}{
-		"nothing speaks for it": {false, func(*testing.T, *cell) {}},
+		"no reason to keep it": {false, func(*testing.T, *cell) {}},
 		"a push inside the window": {true, func(t *testing.T, x *cell) {
 			x.DB.Exec(t, `UPDATE queen.log_partitions SET last_write_at = now() - interval '29 days' WHERE id = $1`, x.pid(t, partition))
 		}},
@@ -161,7 +159,7 @@ func TestPartitionIsKept(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// TestCleanupWindow is PARTITION_CLEANUP_DAYS, 30 unless set, at least one.
+// The window is PARTITION_CLEANUP_DAYS, with a default of 30 and a minimum of 1.
 func TestCleanupWindow(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
@@ -188,15 +186,16 @@ func TestCleanupWindow(t *testing.T) {
 	}
 }
 
-// forgetClocks makes everything due that a maintainer does on a clock of its own.
+// forgetClocks deletes the stored last-run times, so that all of a maintainer's periodic jobs are
+// due.
 func forgetClocks(t *testing.T, db *harness.Database) {
 	t.Helper()
 	db.Exec(t, `DELETE FROM queen.system_state WHERE key LIKE 'maintenance_clock%'`)
 }
 
-// TestCleanupDoesNotAskTheQueue removes an empty partition of a queue without
-// retention, and keeps one that holds something.
-func TestCleanupDoesNotAskTheQueue(t *testing.T) {
+// Cleanup removes an empty partition even if its queue has no retention, and keeps one that has
+// messages.
+func TestCleanupIgnoresTheQueuesRetentionOptions(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.push(t, 2)
@@ -209,8 +208,8 @@ func TestCleanupDoesNotAskTheQueue(t *testing.T) {
 	require.Equal(t, "full", harness.Value[string](t, x.DB, `SELECT name FROM queen.log_partitions`))
 }
 
-// TestCleanupTakesBatches removes more partitions than a batch holds, in one cycle,
-// each batch one transaction with one history row for every partition.
+// One cycle removes more partitions than fit in a batch. Each batch is one transaction and writes
+// one history row per partition.
 func TestCleanupTakesBatches(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -232,8 +231,8 @@ func TestCleanupTakesBatches(t *testing.T) {
 	require.Equal(t, 11, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history WHERE retention_type = $1 AND messages_deleted = 0`, byCleanup))
 }
 
-// TestCleanupRunsOnceAMinute finds another empty partition right after a cleanup, by
-// the same process and by others: the minute is of the database.
+// A partition that becomes removable right after a cleanup has to wait for the next one, in every
+// process, because the last-run time is stored in the database.
 func TestCleanupRunsOnceAMinute(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -258,8 +257,7 @@ func TestCleanupRunsOnceAMinute(t *testing.T) {
 	harness.Eventually(t, 20*time.Second, "the second lane is removed", func() bool { return x.partitions(t) == 0 })
 }
 
-// TestCleanupSkipsAPartitionThatIsHeld holds the row of one of two partitions as a pusher
-// does: the cycle does not wait for it.
+// The test locks one of two partition rows, as a push does. The cycle must not wait for it.
 func TestCleanupSkipsAPartitionThatIsHeld(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -280,8 +278,8 @@ func TestCleanupSkipsAPartitionThatIsHeld(t *testing.T) {
 	require.Less(t, took, 5*time.Second, "a cycle beside a held lane")
 }
 
-// TestTimeSeriesCountsMessagesOnly reads what the retention view of the dashboard
-// reads, before and after something was deleted and partitions were removed.
+// The test reads the dashboard's retention time series before and after messages are deleted and
+// partitions are removed.
 func TestTimeSeriesCountsMessagesOnly(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -300,7 +298,6 @@ func TestTimeSeriesCountsMessagesOnly(t *testing.T) {
 	require.EqualValues(t, 1, events)
 }
 
-// TestHistoryIsIndexedByTime looks into the catalogue.
 func TestHistoryIsIndexedByTime(t *testing.T) {
 	t.Parallel()
 	x := shared(t)

@@ -10,12 +10,12 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// suiteWait is what the suites of the existing clients allow after the last push
-// for data with a window of ten seconds.
+// suiteWait is how long after the last push the existing clients' test suites wait for data with a
+// ten-second window to disappear.
 const suiteWait = 15 * time.Second
 
-// TestClientSuites does what the suites of the existing clients do about
-// retention, with the sweep that they are meant to be run with.
+// TestClientSuites reproduces the retention tests of the existing clients, with the sweep interval
+// that those tests expect.
 func TestClientSuites(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
@@ -73,9 +73,9 @@ func TestClientSuites(t *testing.T) {
 		x.AckOK(t, "g", p.Messages[1].Ack("completed"))
 		require.EqualValues(t, 1, b.DB.Committed(t, x.queue, partition, "g"))
 		x.AckOK(t, "g", p.Messages[3].Ack("completed"))
-		require.EqualValues(t, 3, b.DB.Committed(t, x.queue, partition, "g"), "one that is younger settles all before it")
+		require.EqualValues(t, 3, b.DB.Committed(t, x.queue, partition, "g"), "acking a younger message completes all before it")
 	})
-	t.Run("a group's mark of the last empty look does not hide messages", func(t *testing.T) {
+	t.Run("a group's empty-scan watermark does not hide messages", func(t *testing.T) {
 		t.Parallel()
 		x := start(t, `{"maxWaitTimeSeconds":10}`)
 		x.push(t, 2)
@@ -90,8 +90,8 @@ func TestClientSuites(t *testing.T) {
 	})
 }
 
-// requireGone waits as the suites do and requires that n messages have left by a
-// rule with a window of ten seconds, none of them before it had passed.
+// requireGone waits as the clients' suites do. It requires that the rule removed n messages, and
+// none before the ten-second window had passed.
 func (c *cell) requireGone(t *testing.T, n int64, rule string) {
 	t.Helper()
 	pid := c.pid(t, partition)
@@ -107,9 +107,8 @@ func (c *cell) requireGone(t *testing.T, n int64, rule string) {
 	requireSound(t, c.DB)
 }
 
-// TestEvictionIsPunctualWhateverTheInterval pushes for four seconds to a queue
-// that lets nothing wait for longer than ten. The maintainer that comes then has
-// to make turns between its cycles where these are too far apart.
+// The test pushes for four seconds to a queue with a maximum wait of ten seconds. If the
+// maintainer's cycles are too far apart, it must run extra evictions between them.
 func TestEvictionIsPunctualWhateverTheInterval(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []string{"2000", "", "60000"} {
@@ -133,8 +132,7 @@ func TestEvictionIsPunctualWhateverTheInterval(t *testing.T) {
 	}
 }
 
-// TestEvictionIsPunctualBesideABacklog lets another queue hold more than a cycle
-// gets through.
+// Another queue has a larger backlog than one cycle can delete.
 func TestEvictionIsPunctualBesideABacklog(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -150,8 +148,8 @@ func TestEvictionIsPunctualBesideABacklog(t *testing.T) {
 	require.Positive(t, left, "the backlog was there all the time")
 }
 
-// makeBacklog writes old segments to n partitions of a queue, past the broker: one push
-// each makes the partition and the first segment.
+// makeBacklog fills n partitions of a queue with old segments. One push creates each partition and
+// its first segment, and SQL copies that segment.
 func makeBacklog(t *testing.T, x *cell, n, rows int) {
 	t.Helper()
 	items := make([]harness.Item, n)

@@ -19,9 +19,9 @@ const (
 	longCrashRounds = 100
 )
 
-// TestMaintainerMayEndAtAnyMoment kills a maintainer under load again and again,
-// and sometimes its PostgreSQL instead. After each time, and at the end, the
-// partitions' notes, their rows and the history agree.
+// TestMaintainerMayEndAtAnyMoment repeatedly kills a maintainer under load, and sometimes its
+// PostgreSQL instead. After each kill the partition watermarks, the rows and the history must
+// agree.
 func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
@@ -40,8 +40,8 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		})
 	}
 	load.loop(ctx, "consume", 10*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
-		if partition := l.partition(rng); partition < "lane-04" { // the others age
-			_, _ = x.TryPop(ctx, harness.PopPartitionPath(l.queue, partition, "batch=50&autoAck=true&consumerGroup=g")) // the server may be away
+		if partition := l.partition(rng); partition < "lane-04" { // the other partitions are left to age
+			_, _ = x.TryPop(ctx, harness.PopPartitionPath(l.queue, partition, "batch=50&autoAck=true&consumerGroup=g")) // the server may be down
 		}
 		return nil
 	})
@@ -55,11 +55,11 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	}
 	rng := seeded(t)
 	for i := range rounds {
-		select { // the moment is the point of the test
+		select { // a random moment is what the test needs
 		case <-t.Context().Done():
 		case <-time.After(time.Duration(rng.IntN(1200)) * time.Millisecond):
 		}
-		if i%5 == 4 { // the maintainer has to get over it by itself
+		if i%5 == 4 { // the maintainer must recover without a restart
 			require.NoError(t, stage.Server.Restart(t.Context(), pglocal.ModeImmediate))
 			x.DB.Pool.Reset()
 			requireSound(t, x.DB)
@@ -95,13 +95,13 @@ func requireSweeping(t *testing.T, db *harness.Database) {
 	harness.Eventually(t, 20*time.Second, "sweeping goes on", func() bool { return swept() > before })
 }
 
-// partition is one of the ledger's partitions.
+// partition returns one of the ledger's partitions at random.
 func (l *ledger) partition(rng *rand.Rand) string {
 	return fmt.Sprintf("lane-%02d", rng.IntN(l.partitions))
 }
 
-// pushThrough repeats a push, whatever happens to the server, until it is
-// acknowledged: the ids keep it from being stored twice.
+// pushThrough retries pushes until they are acknowledged, even across server restarts. The ids
+// prevent duplicates.
 func pushThrough(ctx context.Context, b *harness.Broker, l *ledger, rng *rand.Rand) error {
 	items := l.items(rng, 6)
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
@@ -112,13 +112,13 @@ func pushThrough(ctx context.Context, b *harness.Broker, l *ledger, rng *rand.Ra
 			return nil
 		}
 	}
-	return fmt.Errorf("%d messages are not stored for a minute", len(items))
+	return fmt.Errorf("%d messages were not stored within a minute", len(items))
 }
 
-// letHashesGetOld moves what a partition has of its sidecar for some time behind its
-// window. A push that is tried again is younger: its hashes are still needed.
+// letHashesGetOld backdates a partition's older sidecar rows beyond their window. It spares the
+// last few seconds, because a retried push still needs those hashes.
 func letHashesGetOld(ctx context.Context, db *harness.Database, partition string) {
-	// One statement, so that a crash leaves all of it or nothing.
+	// A single statement keeps the change atomic across a crash.
 	_, _ = db.Pool.Exec(ctx, `
 		WITH mine AS (
 			SELECT p.id FROM queen.log_partitions AS p WHERE p.name = $1 ORDER BY p.id FOR NO KEY UPDATE

@@ -14,8 +14,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestPhasesFollowTheirOrder gives each phase something to do and looks at the
-// order in which one session did it all.
+// The test gives each phase some work, and checks that one session ran the phases in order.
 func TestPhasesFollowTheirOrder(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -51,13 +50,13 @@ func TestPhasesFollowTheirOrder(t *testing.T) {
 	requireLockFree(t, x.DB)
 }
 
-// requireLockFree requires that the leader's lock can be had.
+// requireLockFree requires that no session holds the leader lock.
 func requireLockFree(t *testing.T, db *harness.Database) {
 	t.Helper()
 	require.Empty(t, harness.Value[[]int](t, db, `SELECT COALESCE(array_agg(pid), '{}') FROM (`+holder+`) AS h`))
 }
 
-// hold takes the leader's lock in a session of the test until the answer is called.
+// hold takes the leader lock in a test session, until the returned function is called.
 func hold(t *testing.T, db *harness.Database) (release func()) {
 	t.Helper()
 	conn, err := db.Pool.Acquire(t.Context())
@@ -71,7 +70,7 @@ func hold(t *testing.T, db *harness.Database) (release func()) {
 	}
 }
 
-// TestReplicaWithoutTheLockSkipsTheCycle holds the lock elsewhere for some time.
+// The test holds the leader lock itself for a while.
 func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -79,9 +78,9 @@ func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
 	x.push(t, 3)
 	x.age(t, 2, longAgo)
 	release := hold(t, x.DB)
-	require.NotZero(t, runOnce(t, x.DB).Code, "one cycle was asked for and not made")
+	require.NotZero(t, runOnce(t, x.DB).Code, "run-once fails without the lock")
 	harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100")
-	select { // some cycles are skipped, also turns of the eviction
+	select { // several cycles and evictions are skipped
 	case <-t.Context().Done():
 	case <-time.After(1500 * time.Millisecond):
 	}
@@ -91,8 +90,7 @@ func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
 	harness.Eventually(t, 5*time.Second, "the next cycle sweeps", func() bool { return x.marks(t).start == 3 })
 }
 
-// TestLockIsReleasedOnEveryExit ends a cycle by its end, by an error, and by a
-// signal in its middle.
+// The test ends a cycle in three ways: normally, by an error, and by a signal.
 func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -114,7 +112,7 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	swept := func() int { return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) }
 	harness.Eventually(t, 10*time.Second, "the cycle is under way", func() bool { return swept() > 2 })
 	m.Terminate(t)
-	// A step that was cut off keeps its session, and the lock, until the server notices.
+	// An interrupted step keeps its session, and so the lock, until the server notices.
 	harness.Eventually(t, 5*time.Second, "the lock is free", func() bool {
 		return !harness.Value[bool](t, x.DB, `SELECT EXISTS (`+holder+`)`)
 	})
@@ -122,16 +120,15 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// slowSteps makes every step that deletes messages take time.
+// slowSteps adds a pause to every step that deletes messages.
 func slowSteps(t *testing.T, db *harness.Database, pause time.Duration) {
 	t.Helper()
 	db.Exec(t, fmt.Sprintf(`CREATE FUNCTION public.slow() RETURNS trigger LANGUAGE plpgsql AS $f$ BEGIN PERFORM pg_sleep(%g); RETURN NULL; END $f$`, pause.Seconds()))
 	db.Exec(t, `CREATE TRIGGER slow AFTER INSERT ON queen.retention_history FOR EACH STATEMENT EXECUTE FUNCTION public.slow()`)
 }
 
-// TestCadenceIsMeasuredFromTheStart has one partition fall due in each interval and
-// makes its step take half of it, or more than all of it. A pause after each
-// cycle would add up.
+// One partition becomes due in each interval, and its step takes half an interval or more than a
+// whole one. If the interval were measured from the end of a cycle, the delays would accumulate.
 func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 	t.Parallel()
 	const interval, cycles = 500 * time.Millisecond, 9
@@ -142,12 +139,12 @@ func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 			x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 			slowSteps(t, x.DB, step)
 			m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=500", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
-			dueInTurn(t, x, cycles, max(interval, step)) // not before: a start may take longer than all of them
+			dueInTurn(t, x, cycles, max(interval, step)) // after the start, which could otherwise outlast all the due times
 			harness.Eventually(t, 30*time.Second, "all are gone", func() bool {
 				return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.retention_history`) == cycles
 			})
-			// By how much a cycle that follows a step misses its time. A busy machine
-			// delays some; a pause would delay all.
+			// off holds how far each cycle after a step is from its scheduled start. A busy machine
+			// delays some cycles, whereas a pause would delay all of them.
 			var off []time.Duration
 			all := loggedCycles(t, m)
 			for i, c := range all[:len(all)-1] {
@@ -162,13 +159,14 @@ func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 	}
 }
 
-// loggedCycle is when a cycle ran.
+// loggedCycle is the start time and duration of one cycle.
 type loggedCycle struct {
 	began time.Time
 	took  time.Duration
 }
 
-// loggedCycles are those of a maintainer that also logs the idle ones, in their order.
+// loggedCycles returns a maintainer's cycles in order. The maintainer must log at debug level,
+// which includes idle cycles.
 func loggedCycles(t *testing.T, m *harness.Maintainer) []loggedCycle {
 	t.Helper()
 	var all []loggedCycle
@@ -186,8 +184,8 @@ func loggedCycles(t *testing.T, m *harness.Maintainer) []loggedCycle {
 	return all
 }
 
-// dueInTurn pushes one message to each of n partitions, of which the retention of an
-// hour lets one go after every step of time, the first one in 2 s.
+// dueInTurn pushes one message to each of n partitions and backdates them so that, under a
+// retention of one hour, the first expires in 2 s and the others follow at intervals of every.
 func dueInTurn(t *testing.T, x *cell, n int, every time.Duration) {
 	t.Helper()
 	for i := range n {
@@ -201,7 +199,7 @@ func dueInTurn(t *testing.T, x *cell, n int, every time.Duration) {
 	}
 }
 
-// TestDefaultCadenceIsFiveSeconds sets no interval and watches two cycles.
+// The test sets no interval and measures the time between two cycles.
 func TestDefaultCadenceIsFiveSeconds(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -227,7 +225,7 @@ func TestDefaultCadenceIsFiveSeconds(t *testing.T) {
 // logLine is one line of a maintainer's log.
 type logLine map[string]any
 
-// logged are the lines about retention, by level.
+// logged returns the retention log lines by level.
 func logged(t *testing.T, m *harness.Maintainer) map[string][]logLine {
 	t.Helper()
 	lines := map[string][]logLine{}
@@ -242,9 +240,8 @@ func logged(t *testing.T, m *harness.Maintainer) map[string][]logLine {
 	return lines
 }
 
-// TestLogSpeaksOfCyclesThatDeleted lets a cycle delete something in each phase
-// and many others nothing.
-func TestLogSpeaksOfCyclesThatDeleted(t *testing.T) {
+// One cycle deletes something in each phase, and many others delete nothing.
+func TestOnlyCyclesThatDeleteAreLogged(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -259,7 +256,7 @@ func TestLogSpeaksOfCyclesThatDeleted(t *testing.T) {
 	harness.Eventually(t, 20*time.Second, "many idle cycles", func() bool { return len(logged(t, m)["DEBUG"]) >= 10 })
 	lines := logged(t, m)["INFO"]
 	lines = slices.DeleteFunc(lines, func(l logLine) bool { return l["segments_deleted"] == nil })
-	require.Len(t, lines, 1, "an idle cycle says nothing")
+	require.Len(t, lines, 1, "an idle cycle logs nothing")
 	require.Contains(t, lines[0]["msg"], "swept")
 	for key, want := range map[string]float64{"queues": 2, "segments_deleted": 3, "txns_purged": 5, "max_wait_evicted": 2, "partitions_deleted": 2} {
 		require.Equal(t, want, lines[0][key], "%s of %v", key, lines[0])
@@ -270,8 +267,7 @@ func TestLogSpeaksOfCyclesThatDeleted(t *testing.T) {
 	require.Empty(t, logged(t, m)["WARN"])
 }
 
-// TestFailingCycleIsReportedOnce breaks the second phase for many cycles, and
-// repairs it: the connection is still good.
+// The second phase fails for many cycles and is then repaired. The connection must remain usable.
 func TestFailingCycleIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -288,14 +284,13 @@ func TestFailingCycleIsReportedOnce(t *testing.T) {
 		x.age(t, 3+i, longAgo)
 		harness.Eventually(t, 10*time.Second, "the first phase goes on", func() bool { return x.marks(t).start == int64(4+i) })
 	}
-	require.Len(t, logged(t, m)["ERROR"], 1, "a line in 30 s")
+	require.Len(t, logged(t, m)["ERROR"], 1, "at most one line in 30 s")
 	x.DB.Exec(t, `ALTER FUNCTION queen.away(UUID, TIMESTAMPTZ, INT) RENAME TO log_txns_purge_step_v1`)
 	harness.Eventually(t, 30*time.Second, "the second phase works again", func() bool { return x.marks(t).txns == 8 })
 	requireSound(t, x.DB)
 }
 
-// TestMetricsPurge trims by age, in portions, and its failure is no failure of
-// the cycle.
+// The metrics purge deletes by age and in batches. Its failure does not fail the cycle.
 func TestMetricsPurge(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -308,7 +303,7 @@ func TestMetricsPurge(t *testing.T) {
 	left := func(table string) int { return harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.`+table) }
 	fill()
 	traceChanges(t, x.DB)
-	for range 3 { // one portion of each table in a cycle
+	for range 3 { // one batch of each table per cycle
 		x.cycle(t, "RETENTION_BATCH_SIZE=4")
 	}
 	for _, table := range []string{"retention_history", "system_metrics"} {
@@ -327,10 +322,10 @@ func TestMetricsPurge(t *testing.T) {
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
 	harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return x.marks(t).start == 3 && len(logged(t, m)["DEBUG"]) >= 5 })
 	lines := logged(t, m)
-	require.Len(t, append(lines["WARN"], lines["ERROR"]...), 1, "a line a minute")
+	require.Len(t, append(lines["WARN"], lines["ERROR"]...), 1, "at most one line per minute")
 }
 
-// TestParallelismHasNoEffect asks for eight steps at once.
+// RETENTION_PARALLELISM=8 is accepted, but one session runs all steps.
 func TestParallelismHasNoEffect(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -348,8 +343,8 @@ func TestParallelismHasNoEffect(t *testing.T) {
 	}
 }
 
-// TestRunOnceTellsWhatItDid and what it would do.
-func TestRunOnceTellsWhatItDid(t *testing.T) {
+// run-once reports what it deleted, and with --dry-run what it would delete.
+func TestRunOnceReportsWhatItDid(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -370,8 +365,8 @@ func TestRunOnceTellsWhatItDid(t *testing.T) {
 	require.NotContains(t, x.cycle(t), x.queue, "nothing was left")
 }
 
-// TestHeldPartitionGoesSoonAfterItsGroupMovesOn keeps the data of a partition due for some
-// cycles, so that it is not looked at in each, and then releases it.
+// A slow group holds due data for several cycles, so the maintainer backs off from the partition.
+// Then the group catches up.
 func TestHeldPartitionGoesSoonAfterItsGroupMovesOn(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -385,8 +380,7 @@ func TestHeldPartitionGoesSoonAfterItsGroupMovesOn(t *testing.T) {
 	harness.Eventually(t, 7*time.Second, "so is the rest", func() bool { return x.marks(t).start == 4 })
 }
 
-// TestPartitionThatIsLockedWaitsForALaterCycle keeps the row of one of two partitions locked
-// for some cycles.
+// One of two partition rows stays locked for several cycles.
 func TestPartitionThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -410,9 +404,9 @@ func TestPartitionThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	require.Empty(t, logged(t, m)["ERROR"], "that is no failure")
 }
 
-// TestWrongNotesAreRepaired spoils what partition rows note of their oldest rows, as
-// an older binary does that does not know of them.
-func TestWrongNotesAreRepaired(t *testing.T) {
+// The test corrupts the oldest_live_at and oldest_txn_at watermarks, as an older binary that does
+// not maintain them would.
+func TestWrongWatermarksAreRepaired(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	wrong := []string{"NULL", "now()", "now() + interval '1 day'", "now() - interval '1000 days'"}
@@ -427,7 +421,7 @@ func TestWrongNotesAreRepaired(t *testing.T) {
 	for i, c := range cells {
 		x.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = `+wrong[i]+`, oldest_txn_at = `+wrong[i]+` WHERE id = $1`, c.pid(t, partition))
 	}
-	for range 2 { // the walk comes at the end of a cycle
+	for range 2 { // the rescan runs at the end of a cycle
 		forgetClocks(t, x.DB)
 		x.cycle(t)
 	}

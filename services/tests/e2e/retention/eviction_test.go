@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestMaxWaitTakesWhatIsLeased evicts messages that a worker holds a lease on.
+// Eviction also removes messages that a consumer has leased.
 func TestMaxWaitTakesWhatIsLeased(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -30,8 +30,7 @@ func TestMaxWaitTakesWhatIsLeased(t *testing.T) {
 	require.Len(t, p.Messages, 3)
 }
 
-// TestLeaseOnEvictedMessagesCanStillBeSettled acknowledges what is gone: the
-// worker did the work.
+// A consumer may ack messages that were evicted while it processed them.
 func TestLeaseOnEvictedMessagesCanStillBeSettled(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -45,8 +44,7 @@ func TestLeaseOnEvictedMessagesCanStillBeSettled(t *testing.T) {
 	require.Equal(t, numbers(2, 3), x.Pop(t, x.queue, "consumerGroup=g&batch=10").Payloads())
 }
 
-// TestEvictedMessageCannotBeDeadLettered asks for the dead letter of a message
-// whose segment is gone.
+// The test tries to dead-letter a message whose segment is gone.
 func TestEvictedMessageCannotBeDeadLettered(t *testing.T) {
 	t.Parallel()
 	for name, options := range map[string]string{
@@ -71,8 +69,7 @@ func TestEvictedMessageCannotBeDeadLettered(t *testing.T) {
 	}
 }
 
-// TestDeadLettersOutliveEveryRule files a dead letter and then lets every rule
-// take what it can; only the deletion of the queue removes it.
+// No retention rule removes a dead letter. Only deleting the queue does.
 func TestDeadLettersOutliveEveryRule(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -93,7 +90,7 @@ func TestDeadLettersOutliveEveryRule(t *testing.T) {
 	require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.log_dlq`))
 }
 
-// TestQueuesAreNeverRemoved sweeps a queue whose only partition goes.
+// The queue remains after its only partition is removed.
 func TestQueuesAreNeverRemoved(t *testing.T) {
 	t.Parallel()
 	x := own(t)

@@ -20,13 +20,13 @@ const (
 	longHuntTime = 2 * time.Minute
 )
 
-// TestNoDeadlockAndNoLostWrite lets everything that locks partitions meet on the same
-// ones: bundled pushes, transactions, consumers, seeks, the sweep, evictions, the
-// removal of empty partitions, the deletion of queues, and the statistics.
+// TestNoDeadlockAndNoLostWrite runs every operation that locks partitions against the same
+// partitions: bundled pushes, transactions, consumers, seeks, retention, eviction, partition
+// cleanup, queue deletion and the statistics refresh.
 //
-// One queue loses messages by the two rules, one by eviction and with that its
-// partitions, and one is deleted again and again. Of the first two every message is
-// accounted for at the end.
+// One queue loses messages to the two retention rules. A second loses messages to eviction and then
+// its partitions to cleanup. A third is deleted repeatedly. At the end every message of the first
+// two must be accounted for.
 func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
@@ -52,7 +52,7 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	case <-t.Context().Done():
 	case <-time.After(length):
 	}
-	harness.Eventually(t, time.Minute, "every kind of removal has been met", func() bool { return h.sawEveryKind(t) })
+	harness.Eventually(t, time.Minute, "every kind of removal has happened", func() bool { return h.sawEveryKind(t) })
 	harness.Eventually(t, time.Minute, "a lane has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
 	x.stop()
 	x.requireTurns()
@@ -81,7 +81,7 @@ func (h *hunt) start(ctx context.Context, x *turmoil) {
 	x.loop(ctx, "read a queue", 100*time.Millisecond, h.readQueue)
 }
 
-// push sends one request for partitions of all queues.
+// push sends one request to each of a random subset of the queues.
 func (h *hunt) push(ctx context.Context, rng *rand.Rand) error {
 	for _, l := range h.ledgers() {
 		if rng.IntN(2) == 0 {
@@ -121,7 +121,7 @@ func (h *hunt) transact(ctx context.Context, rng *rand.Rand) error {
 			l.kept.Add(int64(pushed[l]))
 		}
 	}
-	if !answer.Success && answer.Reason != "ack_rejected" { // a seek took the lease away
+	if !answer.Success && answer.Reason != "ack_rejected" { // a seek may have ended the lease
 		return fmt.Errorf("transaction: %s", answer.Answer)
 	}
 	return nil
@@ -138,12 +138,12 @@ func (h *hunt) consumeSome(ctx context.Context, rng *rand.Rand) error {
 	if rng.IntN(4) == 0 {
 		acks[len(acks)-1].Status = "failed"
 	}
-	_, err = h.TryAck(ctx, group, acks...) // a refusal is no fault: much may have happened
+	_, err = h.TryAck(ctx, group, acks...) // a rejected ack is expected after a seek or a delete
 	return err
 }
 
-// seek moves the cursors of a group as the administrative call does: partitions first,
-// ascending, then the cursors.
+// seek moves a group's cursors in the lock order of the admin call: partitions ascending, then
+// cursors.
 func (h *hunt) seek(ctx context.Context, rng *rand.Rand) error {
 	tx, err := h.DB.Pool.Begin(ctx)
 	if err != nil {
@@ -178,7 +178,7 @@ func (h *hunt) deleteQueue(ctx context.Context, _ *rand.Rand) error {
 	return err
 }
 
-// removePartitions is the step of the cleanup with a window of a second.
+// removePartitions runs the cleanup step with a window of one second.
 func (h *hunt) removePartitions(ctx context.Context, rng *rand.Rand) error {
 	_, err := h.DB.Pool.Exec(ctx, `SELECT queen.log_partition_cleanup_step_v1(clock_timestamp() - interval '1 second', $1)`, 1+rng.IntN(10))
 	return err
@@ -194,12 +194,12 @@ func (h *hunt) readQueue(ctx context.Context, rng *rand.Rand) error {
 	return err
 }
 
-// judge looks for deadlocks, lost writes and wrong notes.
+// verify checks for deadlocks, lost writes and wrong watermarks.
 func (h *hunt) judge(t *testing.T) {
 	t.Helper()
 	log, err := os.ReadFile(harness.Value[string](t, h.DB, `SHOW data_directory`) + ".log")
 	require.NoError(t, err)
-	_, report, found := strings.Cut(string(log), "deadlock detected") // the whole log would be cut off before it
+	_, report, found := strings.Cut(string(log), "deadlock detected") // print only the report, since test output truncates a whole log
 	require.False(t, found, "deadlock detected%.6000s", report)
 	require.Zero(t, harness.Value[int](t, h.DB, `SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`))
 	h.aged.requireNothingLost(t, h.DB)
@@ -211,14 +211,15 @@ func (h *hunt) judge(t *testing.T) {
 	}
 }
 
-// madeAgain counts the partitions that were made after one of their name was removed.
+// madeAgain counts the partitions that were recreated after a removal.
 func (h *hunt) madeAgain(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, h.DB, `SELECT count(*) - count(DISTINCT x.name) FROM public.lanes AS x JOIN queen.queues AS q ON q.id = x.queue_id
 		WHERE q.name = $1`, h.fleeting.queue)
 }
 
-// sawEveryKind waits on a busy machine, too, where sweeps follow each other slowly.
+// sawEveryKind reports whether the history has a row of every type. On a busy machine that can take
+// longer than the planned run.
 func (h *hunt) sawEveryKind(t *testing.T) bool {
 	t.Helper()
 	kinds := h.kinds(t)
@@ -237,8 +238,7 @@ func (h *hunt) kinds(t *testing.T) map[string]int {
 		SELECT retention_type, count(*) AS n FROM queen.retention_history GROUP BY 1) AS k`)
 }
 
-// TestPushThatMeetsACleanupIsStoredUnderANewID holds a push between the look-up of
-// its partition and the lock on it while the partition is removed.
+// The partition is removed while a push waits between looking it up and locking it.
 func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -271,15 +271,15 @@ func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// TestPushesGoOnWhileTheirPartitionIsSwept pushes to a partition all the time while a
-// backlog of it is deleted.
+// The test pushes to a partition continuously while its backlog is being deleted.
 func TestPushesGoOnWhileTheirPartitionIsSwept(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	makeBacklog(t, x, 1, 20000)
 	first := func() int64 { return harness.Value[int64](t, x.DB, `SELECT log_start FROM queen.log_partitions`) }
-	// The sweep begins with the pushes, and has more steps than a slow machine needs for ten.
+	// The sweep starts together with the pushes, and has enough steps to outlast ten pushes even on
+	// a slow machine.
 	release := hold(t, x.DB)
 	harness.StartMaintainer(t, x.DB, "RETENTION_BATCH_SIZE=100")
 	release()

@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// leaderInterval is the cadence of the replicas whose leader fails.
+	// leaderInterval is the cycle interval of the replicas in the failover tests.
 	leaderInterval = 2 * time.Second
 	// failoverSlack is what a busy machine may add to a failover.
 	failoverSlack = 1500 * time.Millisecond
-	// silentLimit is how soon a leader is replaced that neither works nor ends.
+	// silentLimit is how soon a leader that hangs must be replaced.
 	silentLimit = 20 * time.Second
 )
 
-// trio is three maintainers on one database that always has something for them
-// to do. Each has a role and a way to the database of its own.
+// trio is three maintainers on one database that always has work for them. Each has its own role
+// and its own proxy.
 type trio struct {
 	*cell
 	members []*replica
-	stop    func() // ends the pushing
+	stop    func() // stops the pushes
 }
 
 type replica struct {
@@ -38,8 +38,7 @@ type replica struct {
 	proxy *harness.Proxy
 }
 
-// startTrio runs them on a server of their own, whose log holds every statement
-// of theirs.
+// startTrio runs the maintainers on a private server that logs all their statements.
 func startTrio(t *testing.T) *trio {
 	t.Helper()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
@@ -88,7 +87,7 @@ func (x *trio) feed(t *testing.T) {
 	t.Cleanup(x.stop)
 }
 
-// leader waits until a replica is in a cycle, and answers it and its session.
+// leader waits until a replica is in a cycle, and returns it with its session's pid.
 func (x *trio) leader(t *testing.T) (*replica, int) {
 	t.Helper()
 	var session int
@@ -106,14 +105,14 @@ func (x *trio) leader(t *testing.T) (*replica, int) {
 	return nil, 0
 }
 
-// leads tells whether a session has the lock.
+// leads reports whether a session holds the lock.
 func (x *trio) leads(t *testing.T, session int) bool {
 	t.Helper()
 	return harness.Value[bool](t, x.DB, `SELECT EXISTS (SELECT FROM (`+holder+`) AS h WHERE h.pid = $1)`, session)
 }
 
-// successor waits until another session than the one that failed has the lock,
-// and answers how long that took since then.
+// successor waits until a session other than the failed one holds the lock, and returns the time
+// elapsed since the failure.
 func (x *trio) successor(t *testing.T, failed int, since time.Time, limit time.Duration) time.Duration {
 	t.Helper()
 	harness.Eventually(t, limit+10*time.Second, "another session leads", func() bool {
@@ -122,8 +121,8 @@ func (x *trio) successor(t *testing.T, failed int, since time.Time, limit time.D
 	return time.Since(since)
 }
 
-// judge ends everything and requires that no two cycles ran at once, by the lock
-// and by the server's log, and that all rows are as they should be.
+// verify stops everything. It requires that no two cycles overlapped, judging by both the lock and
+// the server log, and that all rows are consistent.
 func (x *trio) judge(t *testing.T) {
 	t.Helper()
 	x.stop()
@@ -144,17 +143,18 @@ func (x *trio) judge(t *testing.T) {
 var (
 	statementLine = regexp.MustCompile(`^(\d+) replica\d LOG:  (?:execute [^:]*|statement): (.*)`)
 	stepCall      = regexp.MustCompile(`queen\.log_(retention|txns_purge|evict_max_wait|partition_cleanup)_step_v1`)
-	// A session tells why it ends before its lock goes, and of its disconnection after that.
+	// A session logs why it ends before it releases its lock, and logs its disconnection
+	// afterwards.
 	endLine = regexp.MustCompile(`^(\d+) replica\d (?:FATAL:|LOG:  (?:could not receive data|disconnection:))`)
 )
 
-// requireNoOverlap reads the statements of all replicas in the order in which the
-// server began them: between two steps of a session, unless it unlocked in
-// between, no other session may have made one.
+// requireNoOverlap reads the statements of all replicas in the order in which the server started
+// them. Between two steps of one session no other session may run a step, unless the first session
+// unlocked in between.
 func requireNoOverlap(t *testing.T, log string) {
 	t.Helper()
 	inCycle, steps := "", 0
-	for line := range strings.Lines(strings.ReplaceAll(log, "\n\t", " ")) { // a statement of several lines
+	for line := range strings.Lines(strings.ReplaceAll(log, "\n\t", " ")) { // join multi-line statements
 		if m := endLine.FindStringSubmatch(line); m != nil && m[1] == inCycle {
 			inCycle = ""
 		}
@@ -174,9 +174,9 @@ func requireNoOverlap(t *testing.T, log string) {
 	require.Positive(t, steps, "the log shows the steps")
 }
 
-// TestRule17ALeaderIsReplaced lets the leader fail in the middle of a cycle in each way
-// there is, twice.
-func TestRule17ALeaderIsReplaced(t *testing.T) {
+// Invariant connection-timeouts: a leader that fails in the middle of a cycle is replaced in time,
+// for each kind of failure.
+func TestFailedLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
 	quick := leaderInterval + failoverSlack
 	for name, c := range map[string]struct {
@@ -209,7 +209,7 @@ func TestRule17ALeaderIsReplaced(t *testing.T) {
 				leader, session := x.leader(t)
 				since := time.Now()
 				c.fail(t, x, leader, session)
-				for c.limit == silentLimit && !x.leads(t, session) { // its cycle was over
+				for c.limit == silentLimit && !x.leads(t, session) { // its cycle had already ended
 					c.heal(t, leader)
 					leader, session = x.leader(t)
 					since = time.Now()
@@ -237,7 +237,7 @@ func (x *trio) advance(t *testing.T, n int) {
 	harness.Eventually(t, 30*time.Second, "sweeping goes on", func() bool { return least() >= before+int64(n) })
 }
 
-// requireLeads ends the others: the one that is left must be able to lead.
+// requireLeads kills the other replicas and requires that the remaining one can lead.
 func (x *trio) requireLeads(t *testing.T, one *replica, others []*replica) {
 	t.Helper()
 	for _, r := range others {
@@ -250,7 +250,7 @@ func (x *trio) requireLeads(t *testing.T, one *replica, others []*replica) {
 	x.advance(t, 3)
 }
 
-// TestReplicasShareTheWorkWithoutDoingItTwice sweeps a backlog with three at once.
+// Three replicas sweep one backlog at the same time.
 func TestReplicasShareTheWorkWithoutDoingItTwice(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t)
@@ -258,9 +258,8 @@ func TestReplicasShareTheWorkWithoutDoingItTwice(t *testing.T) {
 	x.judge(t)
 }
 
-// TestLeaderThatLosesItsSessionStopsAtOnce takes the session away in the middle
-// of a cycle whose only other session is the test's: not one more step is made
-// before the next cycle.
+// The leader's session is terminated in the middle of a cycle, and the test takes the lock. The
+// leader must not run another step until it has the lock again.
 func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -288,7 +287,7 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	harness.Eventually(t, 20*time.Second, "it leads again", func() bool { return len(changes(t, x.DB, "DELETE log_segments")) == 60 })
 	requireOneLeader(t, x.DB)
 	requireSound(t, x.DB)
-	require.NotEmpty(t, append(logged(t, m)["WARN"], logged(t, m)["ERROR"]...), "the log tells")
+	require.NotEmpty(t, append(logged(t, m)["WARN"], logged(t, m)["ERROR"]...), "the failure is logged")
 }
 
 // holdNext ends a session and takes the lock that it held.

@@ -16,8 +16,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// seeded is a source of randomness; its seed is printed with a failure.
-// QUEEN_TEST_SEED repeats a run.
+// seeded returns a random source whose seed is printed if the test fails. Set QUEEN_TEST_SEED to
+// repeat a run.
 func seeded(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
@@ -34,7 +34,7 @@ func seeded(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 1))
 }
 
-// turmoil is many clients and more at once, each in a loop until stop.
+// workload runs many operations concurrently, each in a loop until stop.
 type turmoil struct {
 	t      *testing.T
 	cancel context.CancelFunc
@@ -43,7 +43,7 @@ type turmoil struct {
 	turns  sync.Map // name -> *atomic.Int64
 }
 
-// newTurmoil answers the life of its loops, too.
+// newWorkload also returns the context that its loops should use.
 func newTurmoil(t *testing.T) (context.Context, *turmoil) {
 	t.Helper()
 	x := &turmoil{t: t, rng: seeded(t)}
@@ -58,8 +58,8 @@ func (x *turmoil) stop() {
 	x.loops.Wait()
 }
 
-// loop repeats something with a source of randomness of its own. An error fails
-// the test, unless the end came in between.
+// loop repeats an operation with its own random source. An error fails the test unless the workload
+// is stopping.
 func (x *turmoil) loop(ctx context.Context, name string, pause time.Duration, do func(ctx context.Context, rng *rand.Rand) error) {
 	rng := rand.New(rand.NewPCG(x.rng.Uint64(), 2))
 	count, _ := x.turns.LoadOrStore(name, new(atomic.Int64))
@@ -78,7 +78,7 @@ func (x *turmoil) loop(ctx context.Context, name string, pause time.Duration, do
 	})
 }
 
-// requireTurns requires that every loop made some turns.
+// requireProgress requires that every loop completed at least one iteration.
 func (x *turmoil) requireTurns() {
 	x.t.Helper()
 	x.turns.Range(func(name, count any) bool {
@@ -94,10 +94,10 @@ type ledger struct {
 	queue      string
 	partitions int
 	kept       atomic.Int64 // acknowledged
-	again      atomic.Int64 // refused and tried again
+	again      atomic.Int64 // rejected and retried
 }
 
-// items are up to n messages for random partitions, with ids to try again with.
+// items returns up to n messages for random partitions. They have ids, so retries are safe.
 func (l *ledger) items(rng *rand.Rand, n int) []harness.Item {
 	items := make([]harness.Item, 1+rng.IntN(n))
 	for i := range items {
@@ -107,9 +107,9 @@ func (l *ledger) items(rng *rand.Rand, n int) []harness.Item {
 	return items
 }
 
-// push stores all of the items, those that are refused by another try.
+// push stores all the items, retrying those that are rejected.
 func (l *ledger) push(ctx context.Context, b *harness.Broker, items []harness.Item) error {
-	// What was sent is counted whatever the end of the test does to the answer.
+	// Wait for the response even when the test is stopping, so that every stored item is counted.
 	ctx = context.WithoutCancel(ctx)
 	for range 10 {
 		results, err := b.TryPush(ctx, items...)
@@ -131,10 +131,10 @@ func (l *ledger) push(ctx context.Context, b *harness.Broker, items []harness.It
 		l.again.Add(int64(len(rejected)))
 		items = rejected
 	}
-	return fmt.Errorf("%d messages are refused for good", len(items))
+	return fmt.Errorf("%d messages were rejected on every attempt", len(items))
 }
 
-// followPartitions notes every partition that is ever made, of which queue it was.
+// followPartitions records every partition that is created, with its queue.
 func followPartitions(t *testing.T, db *harness.Database) {
 	t.Helper()
 	db.Exec(t, `CREATE TABLE public.lanes (id UUID, queue_id UUID, name TEXT)`)
@@ -144,8 +144,8 @@ func followPartitions(t *testing.T, db *harness.Database) {
 	db.Exec(t, `CREATE TRIGGER zz_lanes AFTER INSERT ON queen.log_partitions FOR EACH ROW EXECUTE FUNCTION public.note_lane()`)
 }
 
-// requireNothingLost requires that each message whose push was acknowledged is
-// still there, or that the history tells of its removal.
+// requireNothingLost requires that each acknowledged message either still exists or has its removal
+// recorded in the history.
 func (l *ledger) requireNothingLost(t *testing.T, db *harness.Database) {
 	t.Helper()
 	var live, removed int64

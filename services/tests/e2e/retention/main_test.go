@@ -1,9 +1,8 @@
-// Package retention_test drives built maintainers beside built brokers and
-// checks what a client can observe of retention, and what stands in the
-// database afterwards.
+// Package retention_test runs built maintainers beside built brokers. It checks what a client can
+// observe of retention and what remains in the database afterwards.
 //
-// Data gets old in two ways. A test that is about time waits; all others move
-// the instants that the database holds into the past and let one cycle run.
+// Only tests about timing wait for data to age. All others backdate the timestamps in the database
+// and run one cycle.
 package retention_test
 
 import (
@@ -28,43 +27,42 @@ func TestMain(m *testing.M) {
 // partition is the partition that a test uses where one is enough.
 const partition = "lane"
 
-// ages that are far beyond and far within every window that a test sets.
+// longAgo exceeds every window that a test sets, unless the test says otherwise.
 const (
 	longAgo = 1000 * time.Hour
 	hour    = 3600 // the usual window in seconds
 )
 
-// cell is a broker whose database only the test itself has swept.
+// fixture is a broker and a queue on which a test runs retention cycles.
 type cell struct {
 	*harness.Broker
 	queue string
-	sweep *sync.Mutex // of the database: one cycle at a time
+	sweep *sync.Mutex // allows one cycle at a time on the database
 }
 
-// sharedSweeps keeps the cycles of the common database apart.
+// sharedSweeps serializes the cycles on the shared database.
 var sharedSweeps sync.Mutex
 
-// shared is the common broker and a queue of this test alone. Other tests sweep
-// that database too, at any moment.
+// shared returns the shared broker with a queue unique to this test. Other tests may run cycles on
+// that database at any moment.
 func shared(t *testing.T) *cell {
 	t.Helper()
 	return &cell{Broker: harness.Shared(t), queue: queueName(t), sweep: &sharedSweeps}
 }
 
-// own is a broker with a database of its own, which is swept only when the test
-// says so.
+// own returns a broker with a private database, on which only this test runs cycles.
 func own(t *testing.T, env ...string) *cell {
 	t.Helper()
 	return &cell{Broker: harness.Start(t, env...), queue: queueName(t), sweep: new(sync.Mutex)}
 }
 
-// another is another queue in the same database.
+// another returns a fixture for a new queue in the same database.
 func (c *cell) another(t *testing.T) *cell {
 	t.Helper()
 	return &cell{Broker: c.Broker, queue: queueName(t), sweep: c.sweep}
 }
 
-// queueName is unique and holds no dot, so that it derives no task.
+// queueName returns a unique name. It has no dot, so the broker derives no task from it.
 func queueName(t *testing.T) string {
 	t.Helper()
 	name := regexp.MustCompile(`[^A-Za-z0-9]+`).ReplaceAllString(t.Name(), "-")
@@ -72,20 +70,20 @@ func queueName(t *testing.T) string {
 }
 
 const (
-	// timeUp is what a cycle says of a phase that left work to the next one.
+	// timeUp is printed for a phase that left work for the next cycle.
 	timeUp = "its time was up"
-	// leastTime is how long a phase has at least.
+	// leastTime is the minimum time budget of a phase.
 	leastTime = 500 * time.Millisecond
 )
 
-// cycle runs one cycle to its end and answers what it printed. Where the machine is so
-// slow that a phase runs out of time, another follows.
+// cycle runs one cycle and returns its output. If the machine is so slow that a phase runs out of
+// time, it runs another.
 func (c *cell) cycle(t *testing.T, env ...string) string {
 	t.Helper()
 	c.sweep.Lock()
 	defer c.sweep.Unlock()
 	printed := ""
-	harness.Eventually(t, time.Minute, "a cycle gets through", func() bool {
+	harness.Eventually(t, time.Minute, "a cycle completes", func() bool {
 		began := time.Now()
 		end := runOnce(t, c.DB, env...)
 		require.Zero(t, end.Code, "%+v", end)
@@ -97,13 +95,13 @@ func (c *cell) cycle(t *testing.T, env ...string) string {
 	return printed
 }
 
-// runOnce is cycle for a test that expects something else than its success.
+// runOnce runs one cycle without requiring success.
 func runOnce(t *testing.T, db *harness.Database, env ...string) harness.Ended {
 	t.Helper()
 	return harness.Maintain(t, db, env, "run-once")
 }
 
-// push stores n messages, each a segment of its own.
+// push stores n messages, one segment each.
 func (c *cell) push(t *testing.T, n int) []string {
 	t.Helper()
 	return c.PushEach(t, c.queue, partition, n)
@@ -123,7 +121,7 @@ func (c *cell) consume(t *testing.T, group string, n int) {
 	require.Len(t, p.Messages, n)
 }
 
-// lease lets a group take up to n messages and keep them.
+// lease pops n messages for a group without acking them.
 func (c *cell) lease(t *testing.T, group string, n int) harness.Popped {
 	t.Helper()
 	p := c.PopPartition(t, c.queue, partition, "batch="+strconv.Itoa(n)+"&consumerGroup="+group)
@@ -144,7 +142,7 @@ func (c *cell) all(t *testing.T, group string) []string {
 	}
 }
 
-// numbers are the JSON texts of from to to-1, the payloads of push.
+// numbers returns the integers in [from, to) as JSON texts, which are the payloads of push.
 func numbers(from, to int) []string {
 	out := make([]string, 0, max(0, to-from))
 	for i := from; i < to; i++ {

@@ -19,12 +19,12 @@ const (
 	modelRounds = 25
 	longRounds  = 300
 
-	// tick is by how much data gets older at a time. No window is near a multiple
-	// of it, so that the time a run takes decides nothing.
+	// tick is the step, in seconds, by which data is aged. No window is near a multiple of it, so
+	// the real duration of a run cannot affect the result.
 	tick = 400
 )
 
-// model is what one queue of one partition should hold, at ages in seconds.
+// model is the expected state of a queue with one partition. Ages are in seconds.
 type model struct {
 	start, last, txns int
 	live, hashes      []segment
@@ -54,7 +54,7 @@ func (m *model) grow(older int) {
 	}
 }
 
-// consume answers how many of up to n messages a group gets.
+// consume returns how many of up to n messages a group receives.
 func (m *model) consume(group string, n int) int {
 	committed, known := m.cursors[group]
 	if !known {
@@ -69,7 +69,7 @@ func (m *model) consume(group string, n int) int {
 	return max(n, 0)
 }
 
-// firstYoung is the base of the first segment that is not older than a window.
+// firstYoung returns the base offset of the first segment that is inside the window.
 func (m *model) firstYoung(list []segment, window int) int {
 	if i := slices.IndexFunc(list, func(s segment) bool { return s.age < window }); i >= 0 {
 		return list[i].base
@@ -77,7 +77,7 @@ func (m *model) firstYoung(list []segment, window int) int {
 	return m.last + 1
 }
 
-// cycle is what a cycle does to the partition.
+// cycle applies one retention cycle to the partition.
 func (m *model) cycle() {
 	boundary, rule := m.start, byAge
 	if m.enabled && m.age > 0 {
@@ -100,7 +100,7 @@ func (m *model) cycle() {
 	}
 }
 
-// cut takes the whole segments below a boundary.
+// cut removes the whole segments below a boundary.
 func (m *model) cut(boundary int, rule string) {
 	for len(m.live) > 0 && m.live[0].end < boundary {
 		m.removed[rule] += int64(m.live[0].end - m.live[0].base + 1)
@@ -119,10 +119,10 @@ func (m *model) configure(rng *rand.Rand) string {
 		m.enabled, m.age, m.consumed, m.wait, m.dedup)
 }
 
-// TestRetentionBehavesLikeTheModel does random things to several queues and lets
-// a cycle run after each round: what is left is exactly what the model has left.
-// So nothing unconsumed is lost to the rule of the consumed, the watermark is the
-// first live segment or one above the last offset, and no offset comes twice.
+// TestRetentionBehavesLikeTheModel applies random operations to several queues and runs a cycle
+// after each round. The remaining data must match the model exactly. That shows that the
+// completed-retention rule removes nothing unconsumed, that the watermark is the first live offset
+// or the last offset plus one, and that no offset is reused.
 func TestRetentionBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -153,7 +153,7 @@ func TestRetentionBehavesLikeTheModel(t *testing.T) {
 	}
 }
 
-// act does one random thing to the queue and to its model.
+// act applies one random operation to the queue and to its model.
 func (c *cell) act(t *testing.T, rng *rand.Rand, m *model) {
 	t.Helper()
 	group := "g" + strconv.Itoa(rng.IntN(3))
@@ -180,7 +180,8 @@ func (c *cell) act(t *testing.T, rng *rand.Rand, m *model) {
 func (c *cell) requireModel(t *testing.T, m *model, round int) {
 	t.Helper()
 	require.Equal(t, marks{start: int64(m.start), last: int64(m.last), txns: int64(m.txns)}, c.marks(t), "round %d, %s: %+v", round, c.queue, m)
-	// A step of a few rows names the rule by its own boundary; the sum is the same.
+	// A small step attributes its rows to a rule by its own boundary, so only the sum over the
+	// rules is compared.
 	var want, got int64
 	for _, n := range m.removed {
 		want += n

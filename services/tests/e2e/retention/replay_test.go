@@ -10,14 +10,13 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestInstantBeforeTheRetainedWindowStartsAtItsBegin subscribes at instants
-// before, inside and after what retention has left.
-func TestInstantBeforeTheRetainedWindowStartsAtItsBegin(t *testing.T) {
+// Groups subscribe at times before, inside and after the retained range.
+func TestSubscriptionBeforeTheRetainedRangeStartsAtItsBeginning(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	x.push(t, 6)
-	// 0 to 2 are long gone, 3 is half an hour old, 4 twenty minutes, 5 young.
+	// Offsets 0 to 2 have expired, 3 is 30 minutes old, 4 is 20 minutes old, and 5 is new.
 	x.age(t, 4, 20*time.Minute)
 	x.age(t, 3, 10*time.Minute)
 	x.age(t, 2, longAgo)
@@ -46,8 +45,8 @@ func TestInstantBeforeTheRetainedWindowStartsAtItsBegin(t *testing.T) {
 	}
 }
 
-// TestEmptiedPartitionIsEmptyToEveryGroup subscribes to a partition of which nothing is
-// left, from the begin and from an instant, and then pushes.
+// Groups subscribe in every mode to a partition that retention has emptied, and then a message is
+// pushed.
 func TestEmptiedPartitionIsEmptyToEveryGroup(t *testing.T) {
 	t.Parallel()
 	x := shared(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// The names that a history row gives to the rule that removed something.
+// These are the values of retention_type in the history.
 const (
 	byAge      = "retention"
 	byConsumed = "completed_retention"
@@ -18,9 +18,9 @@ const (
 	byCleanup  = "__partition_deleted__"
 )
 
-// TestRules pushes the segments 0 to 5, lets groups consume, makes the segments
-// up to an offset old, and runs one cycle.
-func TestRules(t *testing.T) {
+// Each case pushes segments 0 to 5, lets groups consume, backdates the segments up to an offset,
+// and runs one cycle.
+func TestRetentionRules(t *testing.T) {
 	t.Parallel()
 	none := map[string]int64{}
 	cases := map[string]struct {
@@ -33,12 +33,12 @@ func TestRules(t *testing.T) {
 		"nothing is configured":                           {`{}`, map[string]int{"g": 6}, 5, 0, none},
 		"windows without the switch":                      {`{"retentionSeconds":3600,"completedRetentionSeconds":3600}`, map[string]int{"g": 6}, 5, 0, none},
 		"the switch without a window":                     {`{"retentionEnabled":true}`, map[string]int{"g": 6}, 5, 0, none},
-		"age takes what nobody has read":                  {`{"retentionEnabled":true,"retentionSeconds":3600}`, nil, 3, 4, map[string]int64{byAge: 4}},
+		"age removes unread messages":                     {`{"retentionEnabled":true,"retentionSeconds":3600}`, nil, 3, 4, map[string]int64{byAge: 4}},
 		"age takes what a group has not read yet":         {`{"retentionEnabled":true,"retentionSeconds":3600}`, map[string]int{"g": 1}, 3, 4, map[string]int64{byAge: 4}},
 		"age spares what is young":                        {`{"retentionEnabled":true,"retentionSeconds":3600}`, map[string]int{"g": 6}, -1, 0, none},
 		"age takes everything":                            {`{"retentionEnabled":true,"retentionSeconds":3600}`, nil, 5, 6, map[string]int64{byAge: 6}},
 		"a window beyond the age spares everything":       {`{"retentionEnabled":true,"retentionSeconds":36000000}`, nil, 5, 0, none},
-		"consumed goes":                                   {`{"retentionEnabled":true,"completedRetentionSeconds":3600}`, map[string]int{"g": 6}, 3, 4, map[string]int64{byConsumed: 4}},
+		"consumed messages are removed":                   {`{"retentionEnabled":true,"completedRetentionSeconds":3600}`, map[string]int{"g": 6}, 3, 4, map[string]int64{byConsumed: 4}},
 		"consumed and young stays":                        {`{"retentionEnabled":true,"completedRetentionSeconds":3600}`, map[string]int{"g": 6}, -1, 0, none},
 		"consumed stops at the slowest group":             {`{"retentionEnabled":true,"completedRetentionSeconds":3600}`, map[string]int{"a": 6, "b": 2}, 5, 2, map[string]int64{byConsumed: 2}},
 		"consumed stops at readers without a group":       {`{"retentionEnabled":true,"completedRetentionSeconds":3600}`, map[string]int{"a": 6, harness.QueueMode: 3}, 5, 3, map[string]int64{byConsumed: 3}},
@@ -46,8 +46,8 @@ func TestRules(t *testing.T) {
 		"what no group has popped stays":                  {`{"retentionEnabled":true,"completedRetentionSeconds":3600}`, nil, 5, 0, none},
 		"both rules, age reaches further":                 {`{"retentionEnabled":true,"retentionSeconds":3600,"completedRetentionSeconds":3600}`, map[string]int{"g": 2}, 3, 4, map[string]int64{byAge: 4}},
 		"both rules, consumed reaches further":            {`{"retentionEnabled":true,"retentionSeconds":36000000,"completedRetentionSeconds":3600}`, map[string]int{"g": 3}, 4, 3, map[string]int64{byConsumed: 3}},
-		"both rules, nobody reads":                        {`{"retentionEnabled":true,"retentionSeconds":3600,"completedRetentionSeconds":3600}`, nil, 2, 3, map[string]int64{byAge: 3}},
-		"max wait takes what nobody has read":             {`{"maxWaitTimeSeconds":3600}`, nil, 3, 4, map[string]int64{byMaxWait: 4}},
+		"both rules, no consumer":                         {`{"retentionEnabled":true,"retentionSeconds":3600,"completedRetentionSeconds":3600}`, nil, 2, 3, map[string]int64{byAge: 3}},
+		"max wait removes unread messages":                {`{"maxWaitTimeSeconds":3600}`, nil, 3, 4, map[string]int64{byMaxWait: 4}},
 		"max wait works with the switch off":              {`{"maxWaitTimeSeconds":3600,"retentionEnabled":false,"retentionSeconds":60,"completedRetentionSeconds":60}`, map[string]int{"g": 6}, 2, 3, map[string]int64{byMaxWait: 3}},
 		"max wait spares what is young":                   {`{"maxWaitTimeSeconds":3600}`, map[string]int{"g": 6}, -1, 0, none},
 		"max wait after the other rules, on what remains": {`{"retentionEnabled":true,"completedRetentionSeconds":3600,"maxWaitTimeSeconds":3600}`, map[string]int{"g": 2}, 4, 5, map[string]int64{byConsumed: 2, byMaxWait: 3}},
@@ -66,12 +66,12 @@ func TestRules(t *testing.T) {
 			x.requireStart(t, c.start)
 			require.Equal(t, c.removed, x.removed(t))
 			require.EqualValues(t, 5, x.marks(t).last, "offsets are never renumbered")
-			require.Equal(t, numbers(c.start, 6), x.all(t, "auditor"), "what is left is what it was")
+			require.Equal(t, numbers(c.start, 6), x.all(t, "auditor"), "the remaining messages are unchanged")
 		})
 	}
 }
 
-// TestSurvivorsAreNotRewritten compares the row versions of what stays.
+// The test compares the row versions of the remaining segments.
 func TestSurvivorsAreNotRewritten(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -90,8 +90,8 @@ func TestSurvivorsAreNotRewritten(t *testing.T) {
 	require.Equal(t, before, versions())
 }
 
-// TestCapInsideASegmentKeepsIt commits the middle of a segment of four.
-func TestCapInsideASegmentKeepsIt(t *testing.T) {
+// The cursor is in the middle of a segment of four messages.
+func TestPartlyConsumedSegmentIsKept(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"completedRetentionSeconds":3600}`)
@@ -105,14 +105,14 @@ func TestCapInsideASegmentKeepsIt(t *testing.T) {
 	require.Equal(t, numbers(0, 4), x.all(t, "auditor")[:4], "the covering segment is whole")
 	require.Equal(t, []event{{byConsumed, 2}}, history(t, x.DB, x.pid(t, partition)))
 
-	x.consume(t, "g", 2) // and the auditor has read everything
+	x.consume(t, "g", 2) // the auditor has read everything too
 	x.cycle(t)
 	x.requireStart(t, 6)
 	require.Equal(t, []event{{byConsumed, 2}, {byConsumed, 4}}, history(t, x.DB, x.pid(t, partition)), "frames are counted, not rows")
 }
 
-// TestSegmentLeavesWhenItsWindowHasEnded waits for real: a segment has one
-// instant for all its messages and never goes before the window has passed.
+// This test waits in real time. All messages of a segment share one timestamp, and the segment must
+// not be removed before its window has passed.
 func TestSegmentLeavesWhenItsWindowHasEnded(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -130,8 +130,7 @@ func TestSegmentLeavesWhenItsWindowHasEnded(t *testing.T) {
 	require.GreaterOrEqual(t, removed.Sub(stored), 3*time.Second)
 }
 
-// TestAbandonedGroupHoldsTheData reads with two groups, of which one stops, and
-// then deletes that one, as the administrative call does.
+// One of two groups stops reading. The test then deletes its cursor, as the admin call does.
 func TestAbandonedGroupHoldsTheData(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -150,8 +149,7 @@ func TestAbandonedGroupHoldsTheData(t *testing.T) {
 	x.requireStart(t, 4)
 }
 
-// TestGroupThatHasNotSeenAPartitionYetLosesNothing lets a group be away when a partition
-// appears that another group then consumes.
+// A partition appears while one group is inactive, and another group consumes it.
 func TestGroupThatHasNotSeenAPartitionYetLosesNothing(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -171,8 +169,7 @@ func TestGroupThatHasNotSeenAPartitionYetLosesNothing(t *testing.T) {
 	x.requireStart(t, 2)
 }
 
-// TestGroupThatWasAwayReadsOn leaves a group behind the watermark, by each rule
-// that does not ask for it.
+// Each rule that ignores cursors moves the watermark past an inactive group.
 func TestGroupThatWasAwayReadsOn(t *testing.T) {
 	t.Parallel()
 	for name, options := range map[string]string{
@@ -197,8 +194,7 @@ func TestGroupThatWasAwayReadsOn(t *testing.T) {
 	}
 }
 
-// TestOffsetsGoOnAfterEverythingIsGone pushes into a partition that retention has
-// emptied.
+// The test pushes to a partition that retention has emptied.
 func TestOffsetsGoOnAfterEverythingIsGone(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -216,8 +212,8 @@ func TestOffsetsGoOnAfterEverythingIsGone(t *testing.T) {
 	require.Equal(t, numbers(0, 2), x.all(t, "g"))
 }
 
-// TestBacklogIsSweptInBatches gives a step less than the backlog: the cycle
-// calls it until it is done, one bounded transaction each.
+// The backlog is larger than one step. The cycle repeats the step until it is done, with one
+// bounded transaction each.
 func TestBacklogIsSweptInBatches(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -244,9 +240,8 @@ func TestBacklogIsSweptInBatches(t *testing.T) {
 	require.Len(t, transactions, len(gone), "every step commits by itself")
 }
 
-// TestHistoryIsOfTheSameTransaction looks at the transaction that each row comes
-// from.
-func TestHistoryIsOfTheSameTransaction(t *testing.T) {
+// The test compares the transaction ids of the deletions and the history rows.
+func TestHistoryIsWrittenInTheDeletingTransaction(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
@@ -264,8 +259,7 @@ func TestHistoryIsOfTheSameTransaction(t *testing.T) {
 	}
 }
 
-// TestFailedStepLeavesNeitherDeletionNorHistory refuses the history row of one
-// partition: its deletion is undone with it, and the other partitions go.
+// A trigger rejects the history row, which must roll back the deletion too.
 func TestFailedStepLeavesNeitherDeletionNorHistory(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -274,7 +268,7 @@ func TestFailedStepLeavesNeitherDeletionNorHistory(t *testing.T) {
 	x.age(t, 2, longAgo)
 	x.DB.Exec(t, `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`)
 	x.DB.Exec(t, `CREATE TRIGGER refuse BEFORE INSERT ON queen.retention_history FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
-	require.NotZero(t, runOnce(t, x.DB).Code, "a cycle that failed says so")
+	require.NotZero(t, runOnce(t, x.DB).Code, "a failed cycle exits with an error")
 	x.requireStart(t, 0)
 	require.Empty(t, history(t, x.DB, x.pid(t, partition)))
 	x.DB.Exec(t, `DROP TRIGGER refuse ON queen.retention_history`)
@@ -282,7 +276,7 @@ func TestFailedStepLeavesNeitherDeletionNorHistory(t *testing.T) {
 	x.requireStart(t, 3)
 }
 
-// TestIdleCycleLeavesNoTrace runs a second cycle behind one that did its work.
+// A second cycle runs after one that did all the work.
 func TestIdleCycleLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -296,7 +290,7 @@ func TestIdleCycleLeavesNoTrace(t *testing.T) {
 	require.Equal(t, []event{{byAge, 2}}, history(t, x.DB, x.pid(t, partition)))
 }
 
-// TestPartitionsAreSweptAscendingById looks at the order of the history.
+// The order of the history rows shows the order of the sweep.
 func TestPartitionsAreSweptAscendingById(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -312,8 +306,7 @@ func TestPartitionsAreSweptAscendingById(t *testing.T) {
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, x.queue))
 }
 
-// TestTwoTenantsWithOneQueueNameKeepTheirOwnWindows gives another tenant a queue
-// of the same name with no retention, and of it an old partition.
+// Another tenant has a queue of the same name, with an old partition and no retention.
 func TestTwoTenantsWithOneQueueNameKeepTheirOwnWindows(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -337,7 +330,7 @@ func TestTwoTenantsWithOneQueueNameKeepTheirOwnWindows(t *testing.T) {
 	require.Equal(t, []event{{byMaxWait, 1}}, history(t, x.DB, pid))
 }
 
-// TestConfigureReplacesTheRetentionOptions leaves the switch out the second time.
+// The second configure call omits retentionEnabled.
 func TestConfigureReplacesTheRetentionOptions(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -352,8 +345,8 @@ func TestConfigureReplacesTheRetentionOptions(t *testing.T) {
 	x.requireStart(t, 3)
 }
 
-// TestRetentionIsOffUnlessAskedFor reads the options of queues that nobody gave
-// any, and of one with all that the page of retention shows.
+// The test reads the options of an implicit queue, a plainly configured one, and one with every
+// retention option set.
 func TestRetentionIsOffUnlessAskedFor(t *testing.T) {
 	t.Parallel()
 	x := shared(t)

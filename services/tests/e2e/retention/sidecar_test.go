@@ -19,9 +19,9 @@ func (c *cell) hashes(t *testing.T) int {
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, c.pid(t, partition))
 }
 
-// TestSidecarWindow is the greatest of the dedup window, the window of consumed
-// messages, and 900 s, whether retention is on or off. Rows 0 to 2 are a little
-// older than it, the rest is a little younger.
+// The sidecar window is the maximum of the dedup window, the completed-retention window and 900 s,
+// whether retention is on or off. Rows 0 to 2 are slightly older than the window and the rest
+// slightly younger.
 func TestSidecarWindow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -42,20 +42,20 @@ func TestSidecarWindow(t *testing.T) {
 			x.Configure(t, x.queue, c.options)
 			x.push(t, 5)
 			pid := []string{x.pid(t, partition)}
-			// A minute is what the test may take.
+			// The margin of a minute covers the duration of the test.
 			agePartitions(t, x.DB, pid, 4, time.Duration(c.seconds-60)*time.Second, sidecar)
 			agePartitions(t, x.DB, pid, 2, time.Minute, sidecar)
 			x.cycle(t)
-			require.Equal(t, marks{start: 0, last: 4, txns: 3}, x.marks(t), "the watermark stands on the boundary")
+			require.Equal(t, marks{start: 0, last: 4, txns: 3}, x.marks(t), "the watermark is at the boundary")
 			require.Equal(t, 2, x.hashes(t))
 			requireSound(t, x.DB)
-			require.Empty(t, history(t, x.DB, pid[0]), "no message went")
+			require.Empty(t, history(t, x.DB, pid[0]), "no message was removed")
 			require.Equal(t, numbers(0, 5), x.all(t, "g"))
 		})
 	}
 }
 
-// TestSidecarIsPurgedInBatches takes more rows than a step.
+// There are more rows than one step deletes.
 func TestSidecarIsPurgedInBatches(t *testing.T) {
 	t.Parallel()
 	x := own(t)
@@ -77,8 +77,7 @@ func TestSidecarIsPurgedInBatches(t *testing.T) {
 	require.Len(t, transactions, len(rows))
 }
 
-// TestSidecarRowsAreWholeSegments ages a segment of five messages: its one row
-// goes as it is.
+// A segment of five messages has one sidecar row, which is deleted whole.
 func TestSidecarRowsAreWholeSegments(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -90,8 +89,7 @@ func TestSidecarRowsAreWholeSegments(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// TestSidecarDoesNotGrowWithTheBacklog keeps a thousand messages and the hashes
-// of the last two only.
+// A thousand messages remain, but only the last two keep their hashes.
 func TestSidecarDoesNotGrowWithTheBacklog(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -106,9 +104,8 @@ func TestSidecarDoesNotGrowWithTheBacklog(t *testing.T) {
 	require.Len(t, x.all(t, "g"), 1002)
 }
 
-// TestLateAckBeyondTheWindowNeedsALease delivers two messages and purges their hashes.
-// The first is acknowledged under the lease. The second is rejected once the lease has
-// expired, and comes again.
+// Two messages are delivered and their hashes are purged. The first is acked under the lease. The
+// ack of the second is rejected after the lease has expired, and the message is redelivered.
 func TestLateAckBeyondTheWindowNeedsALease(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -128,8 +125,7 @@ func TestLateAckBeyondTheWindowNeedsALease(t *testing.T) {
 	require.Equal(t, numbers(1, 3), x.Pop(t, x.queue, "consumerGroup=g&batch=10").Payloads())
 }
 
-// TestLateAckInsideTheWindowResolves raises the dedup window
-// beyond the age of the messages.
+// The dedup window is longer than the age of the messages.
 func TestLateAckInsideTheWindowResolves(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -143,7 +139,7 @@ func TestLateAckInsideTheWindowResolves(t *testing.T) {
 	require.EqualValues(t, 0, x.DB.Committed(t, x.queue, partition, "g"))
 }
 
-// TestHashThatOutlivesItsMessageIsHarmless evicts messages whose hashes stay.
+// Retention removes messages while their hashes remain.
 func TestHashThatOutlivesItsMessageIsHarmless(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -164,7 +160,7 @@ func TestHashThatOutlivesItsMessageIsHarmless(t *testing.T) {
 	require.Equal(t, numbers(1, 2), x.Pop(t, x.queue, "consumerGroup=g").Payloads())
 }
 
-// TestPurgedIdMayComeAgain pushes an id whose hash was purged.
+// An id can be pushed again after its hash is purged.
 func TestPurgedIdMayComeAgain(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
@@ -181,7 +177,7 @@ func TestPurgedIdMayComeAgain(t *testing.T) {
 	requireSound(t, x.DB)
 }
 
-// TestSidecarIsPurgedOfEveryPartition includes partitions of queues that nobody configured.
+// The purge includes partitions of queues that were never configured.
 func TestSidecarIsPurgedOfEveryPartition(t *testing.T) {
 	t.Parallel()
 	x := shared(t)

@@ -11,14 +11,14 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// pid is the id of a partition of the test's queue.
+// pid returns the id of a partition of the test's queue.
 func (c *cell) pid(t *testing.T, partition string) string {
 	t.Helper()
 	return c.DB.PartitionID(t, c.queue, partition)
 }
 
-// sides are the tables that a partition keeps messages in, and where its row notes the
-// oldest of each.
+// segments and sidecar each name a table of a partition's rows, and the partition column that
+// tracks the oldest of them.
 var segments, sidecar = side{"queen.log_segments", "oldest_live_at"}, side{"queen.log_txns", "oldest_txn_at"}
 
 type side struct{ table, note string }
@@ -38,8 +38,8 @@ func ageAll(t *testing.T, db *harness.Database, queue string) {
 	agePartitions(t, db, pids, math.MaxInt32, longAgo, segments, sidecar)
 }
 
-// agePartitions holds the partitions as every writer does: nobody sees the rows moved and
-// the note of the oldest not.
+// agePartitions backdates rows under the partition lock, like any writer, so that the rows and
+// their watermark change together.
 func agePartitions(t *testing.T, db *harness.Database, pids []string, upTo int, by time.Duration, sides ...side) {
 	t.Helper()
 	tx, err := db.Pool.Begin(t.Context())
@@ -60,7 +60,7 @@ func agePartitions(t *testing.T, db *harness.Database, pids []string, upTo int, 
 	require.NoError(t, tx.Commit(t.Context()))
 }
 
-// marks are the two ends of a partition's log and the start of its sidecar.
+// watermarks holds both ends of a partition's log and the start of its sidecar.
 type marks struct{ start, last, txns int64 }
 
 func (c *cell) marks(t *testing.T) marks {
@@ -102,7 +102,7 @@ func history(t *testing.T, db *harness.Database, pid string) []event {
 	return events
 }
 
-// removed sums up what each rule took from the test's partition.
+// removed sums the messages that each rule removed from the test's partition.
 func (c *cell) removed(t *testing.T) map[string]int64 {
 	t.Helper()
 	sum := map[string]int64{}
@@ -112,8 +112,8 @@ func (c *cell) removed(t *testing.T) map[string]int64 {
 	return sum
 }
 
-// unsound lists the partitions whose notes and rows contradict each other. One
-// statement, one snapshot: it may look while everything is at work.
+// unsound lists the partitions whose watermarks and rows disagree. It is one statement with one
+// snapshot, so it can run under load.
 const unsound = `
 WITH lane AS (
 	SELECT p.id, p.name, p.log_start, p.txns_start, p.last_offset, p.oldest_live_at, p.oldest_txn_at,
@@ -149,8 +149,8 @@ FROM (SELECT DISTINCT partition_id FROM queen.log_txns) AS t
 WHERE NOT EXISTS (SELECT 1 FROM queen.log_partitions AS p WHERE p.id = t.partition_id)
 LIMIT 10`
 
-// requireSound requires of every partition of a database that its notes are exact,
-// that its rows have no hole, and that the history tells what is missing.
+// requireSound requires, for every partition of a database, that its watermarks are exact, its rows
+// have no gap, and the history accounts for what is missing.
 func requireSound(t *testing.T, db *harness.Database) {
 	t.Helper()
 	rows, err := db.Pool.Query(t.Context(), unsound)

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// leaderLock is the session lock of the one maintainer that is in a cycle.
+// leaderLock is the advisory lock that a maintainer holds during a cycle.
 const leaderLock = 737001
 
 // holder is a query for the sessions that hold the leader's lock.
@@ -29,8 +29,8 @@ type change struct {
 	Leader      *int // the session that held the leader's lock then
 }
 
-// traceChanges notes every statement that removes rows from the tables of
-// retention, and every row of its history.
+// traceChanges records every statement that deletes from a table under retention, and every insert
+// into the history.
 func traceChanges(t *testing.T, db *harness.Database) {
 	t.Helper()
 	db.Exec(t, `CREATE TABLE public.changes (n BIGSERIAL, what TEXT, type TEXT, rows BIGINT, session INT, xid BIGINT, at TIMESTAMPTZ, leader INT)`)
@@ -57,7 +57,7 @@ func traceChanges(t *testing.T, db *harness.Database) {
 		FOR EACH STATEMENT EXECUTE FUNCTION public.note_change()`)
 }
 
-// changes lists what was noted, in order: of one kind, or all for "".
+// changes returns the recorded changes of one kind in order, or all of them if what is empty.
 func changes(t *testing.T, db *harness.Database, what string) []change {
 	t.Helper()
 	rows, err := db.Pool.Query(t.Context(), `SELECT what, type, rows, session, xid, at, leader FROM public.changes WHERE $1 IN ('', what) ORDER BY n`, what)
@@ -73,7 +73,7 @@ func changes(t *testing.T, db *harness.Database, what string) []change {
 	return all
 }
 
-// phase is the part of a cycle that a change belongs to.
+// phase returns the phase of a cycle that a change belongs to.
 func (c change) phase() string {
 	switch c.Type {
 	case byAge, byConsumed:
@@ -85,7 +85,7 @@ func (c change) phase() string {
 	}
 	switch c.What {
 	case "DELETE log_txns":
-		return "sidecar" // of a cleanup, too, if there is something left
+		return "sidecar" // a cleanup may also delete leftover sidecar rows
 	case "DELETE log_partitions":
 		return "cleanup"
 	case "DELETE retention_history", "DELETE system_metrics":
@@ -94,7 +94,7 @@ func (c change) phase() string {
 	return c.What
 }
 
-// requireOneLeader requires of everything noted that its session held the lock.
+// requireOneLeader requires that every recorded change was made by the session that held the lock.
 func requireOneLeader(t *testing.T, db *harness.Database) {
 	t.Helper()
 	for _, c := range changes(t, db, "") {

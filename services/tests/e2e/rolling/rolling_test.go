@@ -1,7 +1,7 @@
-// Package rolling_test replaces the processes of an installation one by one under load,
-// as Kubernetes does: a process is told to stop and turns unready, a little later no new
-// connection comes to it, it ends, and another one takes its place. Clients lose nothing,
-// get nothing twice and see no answer that they would not repeat.
+// Package rolling_test replaces the processes of an installation one by one under load, as
+// Kubernetes does. A process gets SIGTERM and turns unready, stops receiving new connections
+// shortly afterwards, exits, and is replaced. Clients must lose nothing, receive nothing twice, and
+// see only errors that they retry.
 package rolling_test
 
 import (
@@ -24,19 +24,19 @@ import (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 const (
-	// delay is for how long a broker serves on in these tests: several times what the
-	// endpoints take to follow.
+	// delay is the brokers' shutdown delay in these tests. It is several times longer than the
+	// endpoints need to update.
 	delay = 2 * time.Second
-	// idle is for how long clients keep a connection that they do not use. It has to be
-	// shorter than the delay: HTTP/1.1 has no way to close a connection that rests without
-	// hitting a request that is sent at that moment.
+	// idle is how long clients keep an unused connection. It must be shorter than delay, because an
+	// HTTP/1.1 server cannot close an idle connection without racing a request that is being sent
+	// on it.
 	idle = delay / 8
 
-	// timeout bounds what has to happen sooner or later.
+	// timeout bounds every wait for a condition.
 	timeout = 30 * time.Second
 
 	brokers = 3
-	// rounds of replacing everything are made when there is time.
+	// rounds is how often the long tests replace every process.
 	rounds = 10
 )
 
@@ -97,7 +97,7 @@ func (i *installation) load() {
 	})
 }
 
-// finish ends the load and answers what came of it.
+// finish stops the load and returns its result.
 func (i *installation) finish() soak.Result {
 	i.t.Helper()
 	i.stop()
@@ -108,13 +108,13 @@ func (i *installation) finish() soak.Result {
 	return v
 }
 
-// replaceBroker has a broker stop and another one take its place.
+// replaceBroker stops a broker and starts its replacement.
 func (i *installation) replaceBroker(b *harness.Broker) {
 	i.t.Helper()
 	began := time.Now()
 	b.Terminate(i.t)
 	ended := time.Since(began)
-	harness.Eventually(i.t, timeout, "the broker is no endpoint", func() bool { return !i.service.has(b) })
+	harness.Eventually(i.t, timeout, "the broker has left the endpoints", func() bool { return !i.service.has(b) })
 	b.Restart(i.t)
 	harness.Eventually(i.t, timeout, "the broker is an endpoint", func() bool { return i.service.has(b) })
 	i.t.Logf("%s: %s ended after %v, and another took its place after %v", began.Format(time.StampMilli), b.URL, ended.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
@@ -134,7 +134,7 @@ func (i *installation) replaceAll() {
 	}
 }
 
-// requireNothingLost requires what holds however a process ends.
+// requireNothingLost checks the guarantees that hold however a process stops.
 func requireNothingLost(t *testing.T, v soak.Result) {
 	t.Helper()
 	require.True(t, v.OK)
@@ -143,7 +143,7 @@ func requireNothingLost(t *testing.T, v soak.Result) {
 	require.Positive(t, v.Timers.Scheduled)
 	require.Equal(t, v.Timers.Scheduled, v.Timers.Delivered)
 	require.Positive(t, v.Counters.Value)
-	require.Zero(t, v.Redelivered, "a delivery that was answered is acknowledged in time")
+	require.Zero(t, v.Redelivered, "every received delivery is acked in time")
 }
 
 func turns() int {
@@ -161,7 +161,7 @@ func TestReplacingEveryProcessIsNotNoticed(t *testing.T) {
 	}
 	v := i.finish()
 	requireNothingLost(t, v)
-	require.Empty(t, v.Errors, "every request was answered")
+	require.Empty(t, v.Errors, "every request got a response")
 	require.Zero(t, v.Reclaimed, "every delivery arrived")
 	for what, statuses := range v.Answers {
 		for status := range statuses {
@@ -172,11 +172,11 @@ func TestReplacingEveryProcessIsNotNoticed(t *testing.T) {
 	}
 }
 
-// isKey tells requests about keys and timers. Where the machine is slow they are refused
-// after a short while instead of waiting, whatever happens to brokers.
+// isKey reports whether a kind of request is about keys or timers. On a slow machine those are
+// rejected after a short wait, regardless of restarts.
 func isKey(what string) bool { return slices.Contains([]string{"count", "read", "timer"}, what) }
 
-func TestReplacingEveryProcessWithoutDelayIsRepeatedByClients(t *testing.T) {
+func TestReplacingEveryProcessWithoutDelayCausesOnlyRetryableErrors(t *testing.T) {
 	t.Parallel()
 	i := install(t, 0)
 	for range turns() {
@@ -205,7 +205,7 @@ func TestTheSecondSignalEndsADelayedStop(t *testing.T) {
 	select {
 	case <-b.Ended():
 	case <-time.After(timeout):
-		require.Fail(t, "it goes on")
+		require.Fail(t, "the broker did not stop")
 	}
 	require.ErrorContains(t, b.Err(), "terminated")
 }

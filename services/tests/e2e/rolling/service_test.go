@@ -13,24 +13,24 @@ import (
 )
 
 const (
-	// probeEvery is how often readiness is looked at.
+	// probeEvery is the interval of the readiness probe.
 	probeEvery = 50 * time.Millisecond
-	// lag is how much later the last client follows a change of the endpoints.
+	// lag is how long a change of the endpoints takes to reach the clients.
 	lag = 300 * time.Millisecond
 )
 
-// errNoEndpoint says that no broker is ready.
+// errNoEndpoint is returned when no broker is ready.
 var errNoEndpoint = errors.New("no endpoint is ready")
 
-// endpoints is what a Kubernetes Service is to its clients: a new connection goes to one
-// of the brokers that were ready a moment ago, and stays there for as long as it lasts.
+// endpoints simulates a Kubernetes Service. A new connection goes to one of the brokers that were
+// ready a moment ago, and stays with that broker until it closes.
 type endpoints struct {
 	mu    sync.Mutex
 	ready []string
 	turn  int
 }
 
-// DialContext opens a connection to the next broker, whatever the address says.
+// DialContext connects to the next ready broker and ignores the address.
 func (e *endpoints) DialContext(ctx context.Context, network, _ string) (net.Conn, error) {
 	e.mu.Lock()
 	if len(e.ready) == 0 {
@@ -54,14 +54,14 @@ func (e *endpoints) set(address string, ready bool) {
 	}
 }
 
-// has tells whether new connections may go to a broker.
+// has reports whether new connections may go to a broker.
 func (e *endpoints) has(b *harness.Broker) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Contains(e.ready, addressOf(b))
 }
 
-// follow keeps the endpoints as the broker's readiness was, a while ago, until ctx ends.
+// follow updates the endpoints from a broker's readiness, delayed by lag, until ctx ends.
 func (e *endpoints) follow(ctx context.Context, b *harness.Broker) {
 	for was := false; wait(ctx, probeEvery); {
 		if is, _ := b.Ready(ctx); is != was {

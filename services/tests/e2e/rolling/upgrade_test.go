@@ -13,7 +13,7 @@ import (
 // newer is a generation that no build under test has.
 const newer = 1000
 
-// record is all that is recorded of the schema.
+// record selects the whole content of queen.schema_files.
 const record = `SELECT string_agg(f::text, ' ' ORDER BY name) FROM queen.schema_files AS f`
 
 func exec(t *testing.T, db *harness.Database, sql string) {
@@ -22,16 +22,16 @@ func exec(t *testing.T, db *harness.Database, sql string) {
 	require.NoError(t, err)
 }
 
-// admit has the record say that a newer version applied its files, one of which nobody
-// else knows, and which versions it admits.
+// admit makes the database look as if a newer version had applied its schema, including a file
+// unknown to this one. least is the minimum compatible generation.
 func admit(t *testing.T, db *harness.Database, least int) {
 	t.Helper()
 	exec(t, db, fmt.Sprintf(`UPDATE queen.schema_files SET sha256 = 'newer', generation = %d, min_compatible = %d`, newer, least))
 	exec(t, db, fmt.Sprintf(`INSERT INTO queen.schema_files VALUES ('099_unheard_of.sql', 'newer', %d, %d) ON CONFLICT DO NOTHING`, newer, least))
 }
 
-// TestAnOlderVersionBesideANewerSchema: what is admitted serves and applies nothing; what
-// is not is unready while it runs, and ends when it starts. Both say why.
+// A binary that the newer schema admits keeps serving and applies nothing. One that is not admitted
+// turns unready if it is running and exits if it is starting, and in both cases says why.
 func TestAnOlderVersionBesideANewerSchema(t *testing.T) {
 	t.Parallel()
 	b := harness.StartSetup(t, harness.Setup{Brokers: 1, Ops: true, Owner: true}).Broker
@@ -77,8 +77,8 @@ func TestAnOlderVersionBesideANewerSchema(t *testing.T) {
 	require.Contains(t, out, rejection)
 }
 
-// TestANewerVersionWaitsForItsSchema: sweepers and maintainers may be replaced before
-// brokers. They do nothing until the schema is theirs.
+// Sweepers and maintainers may be upgraded before the brokers. They do nothing until the schema has
+// reached their generation.
 func TestANewerVersionWaitsForItsSchema(t *testing.T) {
 	t.Parallel()
 	db := harness.NewDatabase(t)

@@ -11,16 +11,15 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// clocks are the functions by which PostgreSQL tells the time: their code, and whether
-// they tell another one within a statement.
+// clocks lists PostgreSQL's time functions with their internal names and volatility.
 var clocks = map[string]struct{ code, volatility string }{
 	"now": {"now", "STABLE"}, "transaction_timestamp": {"now", "STABLE"},
 	"statement_timestamp": {"statement_timestamp", "STABLE"}, "clock_timestamp": {"clock_timestamp", "VOLATILE"},
 }
 
-// shiftClock moves the clock of one database against that of this machine, and with it
-// against those of all services. The planner puts the bodies of such functions in the
-// place of their calls, so that this also reaches defaults and procedures.
+// shiftClock moves the clock of one database relative to this machine's, and so relative to all
+// services. The planner inlines the replacement functions, so the shift also reaches column
+// defaults and procedures.
 func shiftClock(t *testing.T, db *harness.Database, by time.Duration) {
 	t.Helper()
 	db.Exec(t, `CREATE SCHEMA machine`)
@@ -36,8 +35,8 @@ func shiftClock(t *testing.T, db *harness.Database, by time.Duration) {
 	}
 }
 
-// The clocks of broker and sweeper are wrong by an hour against that of the database.
-// It alone decides: when a timer is due, how long a lease lasts, when a key expires.
+// The broker's and sweeper's clocks differ from the database's by an hour. Only the database clock
+// may decide when a timer is due, how long a lease lasts and when a key expires.
 func TestClockOfTheHostIsWrong(t *testing.T) {
 	t.Parallel()
 	for name, by := range map[string]time.Duration{"an hour behind": time.Hour, "an hour ahead": -time.Hour} {
@@ -51,7 +50,7 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			future := c.promise(t, schedule(c.queue, "future", "lane", 1500))[0]
 			at, err := time.Parse(time.RFC3339Nano, future["deliverAt"].(string))
 			require.NoError(t, err)
-			require.WithinDuration(t, time.Now().Add(by), at, time.Minute, "an instant of the database")
+			require.WithinDuration(t, time.Now().Add(by), at, time.Minute, "the time comes from the database")
 			c.promise(t, c.backlog(t, 100, 5)...)
 			harness.Eventually(t, timeout, "what is due is fired", func() bool { return c.stored(t) >= 100 })
 			peek := c.Get(t, timerPath(c.queue, "future")).Object(t)
@@ -61,7 +60,7 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 			c.requireOrder(t)
 			require.False(t, harness.Value[time.Time](t, c.DB, `SELECT max(created_at) FROM queen.log_segments`).Before(at))
 
-			// A lease is one of the database too.
+			// Leases use the database clock too.
 			proxy := harness.NewProxy(t, c.DB)
 			for _, s := range stage.Sweepers {
 				s.Kill()

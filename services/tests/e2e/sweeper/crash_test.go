@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// A sweeper that ends between its claim and its fire leaves a lease behind, and
-// nothing else: when it has run out, another one fires.
+// A sweeper that is killed between its claim and its fire leaves only a lease. When that expires,
+// another sweeper fires the timers.
 func TestSweeperKilledBetweenClaimAndFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -34,8 +34,9 @@ func TestSweeperKilledBetweenClaimAndFire(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// One that ends after its fire, without having heard of it, leaves nothing to do.
-func TestSweeperKilledBetweenFireAndAnswer(t *testing.T) {
+// A sweeper that is killed after its fire commits, but before it gets the response, leaves nothing
+// to redo.
+func TestSweeperKilledBetweenFireAndResponse(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
@@ -49,9 +50,9 @@ func TestSweeperKilledBetweenFireAndAnswer(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// One that lives on and does not know whether its fire has happened does not fire
-// again. What it has not fired goes back at once, not at the end of the lease.
-func TestSweeperLosesTheAnswerOfAFire(t *testing.T) {
+// A sweeper that does not know whether its fire committed does not fire again. It releases unfired
+// timers at once, without waiting for the lease to end.
+func TestSweeperLosesTheResponseToAFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
@@ -72,7 +73,7 @@ func TestSweeperLosesTheAnswerOfAFire(t *testing.T) {
 	})
 }
 
-// A sweeper whose connections are reset in the middle of a fire.
+// The sweeper's connections are reset in the middle of a fire.
 func TestSweeperLosesItsConnectionInAFire(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -92,7 +93,7 @@ func TestSweeperLosesItsConnectionInAFire(t *testing.T) {
 	require.Less(t, time.Since(began), 20*time.Second, "long before the lease ends")
 }
 
-// PostgreSQL goes down while a fire waits in it for a partition, and comes back.
+// PostgreSQL restarts while a fire waits for a partition lock.
 func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{pglocal.ModeFast, pglocal.ModeImmediate} {
@@ -126,7 +127,7 @@ func holdPartitions(t *testing.T, c *cell) func() {
 	return func() { _ = tx.Rollback(t.Context()) } // the session may be gone
 }
 
-// awaitWaiting waits until so many fires wait for a lock.
+// awaitWaiting waits until the given number of fires are waiting for a lock.
 func awaitWaiting(t *testing.T, c *cell, fires int) {
 	t.Helper()
 	harness.Eventually(t, timeout, "fires wait for a lock", func() bool {
@@ -135,7 +136,7 @@ func awaitWaiting(t *testing.T, c *cell, fires int) {
 	})
 }
 
-// renamed gives operations keys of their own.
+// renamed prefixes the timer keys of the operations.
 func renamed(prefix string, ops []object) []object {
 	for _, op := range ops {
 		op["timerKey"] = prefix + op["timerKey"].(string)
@@ -143,9 +144,9 @@ func renamed(prefix string, ops []object) []object {
 	return ops
 }
 
-// A broker that ends after a schedule was committed and before it has answered: the
-// timer stands, and a client that asks again replaces it.
-func TestBrokerKilledBetweenScheduleAndAnswer(t *testing.T) {
+// The broker is killed after a schedule commits and before it responds. The timer exists, and a
+// client that retries replaces it.
+func TestBrokerKilledBetweenScheduleAndResponse(t *testing.T) {
 	t.Parallel()
 	for name, again := range map[string]bool{"the client gives up": false, "the client asks again": true} {
 		t.Run(name, func(t *testing.T) {
@@ -185,8 +186,9 @@ func TestBrokerKilledBetweenScheduleAndAnswer(t *testing.T) {
 	}
 }
 
-// The same for a transaction, which a precondition makes safe to repeat.
-func TestBrokerKilledBetweenATransactionAndItsAnswer(t *testing.T) {
+// The broker is killed after a transaction commits and before it responds. A precondition makes the
+// retry safe.
+func TestBrokerKilledBetweenTransactionAndResponse(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	c := newCell(stage.Broker)
@@ -213,9 +215,9 @@ func TestBrokerKilledBetweenATransactionAndItsAnswer(t *testing.T) {
 	require.Equal(t, 2, c.stored(t))
 }
 
-// A claim whose answer is lost keeps its timers from everybody until its lease ends,
-// and no longer.
-func TestSweeperLosesTheAnswerOfAClaim(t *testing.T) {
+// If the response to a claim is lost, its timers stay unavailable until the lease ends, and no
+// longer.
+func TestSweeperLosesTheResponseToAClaim(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
@@ -225,5 +227,5 @@ func TestSweeperLosesTheAnswerOfAClaim(t *testing.T) {
 	harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
 	await(t, lost, "the answer of the claim")
 	c.requireOnce(t)
-	require.Greater(t, time.Since(began), 900*time.Millisecond, "nobody else touches them before")
+	require.Greater(t, time.Since(began), 900*time.Millisecond, "they are not fired before the lease ends")
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// quickAttempts lets timers fail for good soon.
+// quickAttempts makes failing timers exhaust their attempts quickly.
 var quickAttempts = []string{
 	"QUEEN_SWEEPER_MAX_ATTEMPTS=2", "QUEEN_SWEEPER_BACKOFF_MIN_MS=10", "QUEEN_SWEEPER_BACKOFF_MAX_MS=50", "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10",
 }
 
-// breakPartition has every message for one partition raise an SQLSTATE.
+// breakPartition makes every insert into one partition raise an SQLSTATE.
 func breakPartition(t *testing.T, db *harness.Database, partition, state string) (repair func()) {
 	t.Helper()
 	db.Exec(t, `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $f$
@@ -31,8 +31,8 @@ func breakPartition(t *testing.T, db *harness.Database, partition, state string)
 	return func() { db.Exec(t, `DROP TRIGGER refuse ON queen.log_segments`) }
 }
 
-// One partition that refuses its messages for good costs the others nothing, and each of
-// its timers ends among the dead letters once its attempts are used up.
+// A partition that permanently rejects messages does not affect the others. Each of its timers is
+// dead-lettered when its attempts are exhausted.
 func TestPoisonedPartitionIsIsolated(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -66,7 +66,7 @@ func TestPoisonedPartitionIsIsolated(t *testing.T) {
 	require.Len(t, c.DLQ(t, c.queue, ""), 2)
 }
 
-// One timer that cannot be read fails alone: the others of its partition are delivered.
+// An unreadable timer fails alone, and the other timers of its partition are delivered.
 func TestPoisonedTimerFailsAlone(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -82,7 +82,7 @@ func TestPoisonedTimerFailsAlone(t *testing.T) {
 	require.Equal(t, "txn-bad", letters[0].TransactionID)
 }
 
-// Compressed payloads arrive as what was compressed.
+// Compressed payloads are delivered decompressed.
 func TestCompressedPayloads(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -98,8 +98,7 @@ func TestCompressedPayloads(t *testing.T) {
 	require.Equal(t, []string{`{"a":[1,2,3]}`}, c.PopPartition(t, c.queue, "lane", "").Payloads())
 }
 
-// Failures that say nothing about a timer spend none of its attempts, however many
-// there are.
+// Failures that are not caused by a timer spend none of its attempts, however many there are.
 func TestTransientFailuresSpendNoAttempt(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -114,8 +113,8 @@ func TestTransientFailuresSpendNoAttempt(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// A schema without what a fire needs delays timers and kills none, and the fire does
-// not switch itself off.
+// A missing fire procedure only delays timers. None is dead-lettered, and firing does not disable
+// itself.
 func TestMissingFireProcedureOnlyDelays(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -123,7 +122,7 @@ func TestMissingFireProcedureOnlyDelays(t *testing.T) {
 	c.DB.Exec(t, `ALTER FUNCTION queen.log_timers_fire_v1 `+args+` RENAME TO log_timers_gone`)
 	c.promise(t, c.backlog(t, 20, 4)...)
 	s := harness.StartSweeper(t, c.DB, quickAttempts...)
-	harness.Eventually(t, timeout, "more fail than the attempts of all", func() bool {
+	harness.Eventually(t, timeout, "there are more failures than all timers have attempts", func() bool {
 		return s.Metric(t, `queen_timers_fire_failures_total{class="configuration"}`) > 60
 	})
 	require.Equal(t, 20, c.pending(t))
@@ -132,7 +131,7 @@ func TestMissingFireProcedureOnlyDelays(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// A batch beyond the bytes of a fire becomes several, each a transaction of its own.
+// A batch over the byte limit of a fire is split into several transactions.
 func TestFireIsCappedInBytes(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]struct {
@@ -157,8 +156,8 @@ func TestFireIsCappedInBytes(t *testing.T) {
 	}
 }
 
-// Queues that do not exist yet are born by the fire, with the labels of their names.
-func TestQueuesAreBornAtTheFire(t *testing.T) {
+// A fire creates a missing queue, with labels derived from its name.
+func TestFireCreatesMissingQueues(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	c.queue = "billing.invoices." + c.queue

@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// A fire that arrives after its lease has ended, and after somebody else has fired,
-// finds nothing that is its own.
+// A fire that arrives after its lease has ended, and after another sweeper has fired the timers,
+// has no effect.
 func TestLateFireIsStale(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -28,15 +28,15 @@ func TestLateFireIsStale(t *testing.T) {
 	harness.StartSweeper(t, c.DB, shortLease)
 	c.fired(t)
 	held.Release()
-	harness.Eventually(t, timeout, "the late fire is told", func() bool {
+	harness.Eventually(t, timeout, "the late fire is counted as stale", func() bool {
 		return metricOf(t, late, `queen_timers_fired_total{result="stale"}`) == float64(claims)
 	})
 	require.Zero(t, metricOf(t, late, `queen_timers_fired_total{result="fired"}`))
 	c.requireOnce(t)
 }
 
-// A sweeper that was stopped for longer than its lease does no harm when it goes on
-// before anybody else has come: its fire is stale, and it claims again.
+// A sweeper stalls for longer than its lease and resumes before any other takes over. Its fire is
+// stale, and it claims the timers again.
 func TestLateFireWithoutARivalClaimsAgain(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -56,8 +56,8 @@ const (
 	thieves       = 3
 )
 
-// TestSweepersStealLapsedLeases stops sweepers in the middle of whatever they do, for
-// longer than their leases last, while timers are scheduled, moved and cancelled.
+// TestSweepersStealLapsedLeases pauses sweepers at random for longer than their leases, while
+// timers are scheduled, rescheduled and cancelled.
 func TestSweepersStealLapsedLeases(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -91,7 +91,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 	for ctx.Err() == nil {
 		victim := all[rng.IntN(len(all))]
 		victim.Pause(t)
-		pass(ctx, 100+rng.IntN(300)) // the moment is the point of the test
+		pass(ctx, 100+rng.IntN(300)) // a random moment is what the test needs
 		victim.Resume(t)
 		pass(ctx, rng.IntN(60))
 		pauses++
@@ -111,7 +111,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// pass lets so many milliseconds pass.
+// pass sleeps for millis milliseconds or until ctx ends.
 func pass(ctx context.Context, millis int) {
 	select {
 	case <-ctx.Done():
@@ -119,16 +119,16 @@ func pass(ctx context.Context, millis int) {
 	}
 }
 
-// feeder schedules timers, and changes its mind about some.
+// feeder schedules timers, and reschedules or cancels some of them.
 type feeder struct {
 	*cell
 	prefix    string
 	rng       *rand.Rand
-	word      map[string]promise // what the last word on each key was
+	word      map[string]promise // the latest schedule of each key
 	delivered []promise
 }
 
-// feed sends one request and keeps the books by what it is answered.
+// feed sends one request and updates the expected deliveries from the response.
 func (f *feeder) feed(ctx context.Context) error {
 	var ops []object
 	for i := range 8 {
@@ -153,7 +153,7 @@ func (f *feeder) feed(ctx context.Context) error {
 		key := ops[i]["timerKey"].(string)
 		last, known := f.word[key]
 		switch r.Status {
-		case "scheduled": // so the one before it, if any, was delivered
+		case "scheduled": // so the key's previous timer, if any, was delivered
 			if known {
 				f.delivered = append(f.delivered, last)
 			}
@@ -164,7 +164,7 @@ func (f *feeder) feed(ctx context.Context) error {
 			delete(f.word, key)
 		case "absent", "too_late":
 		default:
-			return fmt.Errorf("%v answered %+v", ops[i], r)
+			return fmt.Errorf("%v returned %+v", ops[i], r)
 		}
 	}
 	return nil

@@ -1,9 +1,8 @@
-// Package sweeper_test drives built sweepers beside built brokers and checks that
-// every timer becomes exactly one message, whatever happens to the processes, the
-// connections and the server in between.
+// Package sweeper_test runs built sweepers beside built brokers. It checks that every timer becomes
+// exactly one message, despite failures of processes, connections and the server.
 //
-// Faults come at a known place: the proxy between a service and PostgreSQL keeps the
-// statement, or its answer, until the test has done its damage.
+// Faults are injected at known points: a proxy between a service and PostgreSQL holds back a
+// statement or its response until the test has caused the failure.
 package sweeper_test
 
 import (
@@ -33,11 +32,11 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	// timeout bounds what has to happen sooner or later.
+	// timeout bounds every wait for a condition.
 	timeout = 30 * time.Second
-	// later is so far away, in milliseconds, that no test sees it.
+	// later is a delay in milliseconds that no test outlasts.
 	later = 3_600_000
-	// shortLease lets a test see the end of a lease that nobody fires under.
+	// shortLease lets a test wait for an abandoned lease to expire.
 	shortLease = "QUEEN_SWEEPER_LEASE_MS=1000"
 
 	timersPath   = "/api/v1/timers"
@@ -45,7 +44,7 @@ const (
 	switchesPath = "/api/v1/system/kv-timers"
 )
 
-// The statements of a sweeper by what their texts hold.
+// These procedure names identify statements at the proxy.
 const (
 	claimCall = "log_timers_claim_v1"
 	fireCall  = "log_timers_fire_v1"
@@ -56,15 +55,15 @@ const (
 // object is a JSON object.
 type object = map[string]any
 
-// cell is a broker with a database of its own, a queue, and what was promised to
-// arrive in it.
+// fixture is a broker with a private database, a queue, and the timers expected to arrive in that
+// queue.
 type cell struct {
 	*harness.Broker
 	queue    string
 	promises []promise
 }
 
-// promise is a timer that a broker has taken.
+// promise is a timer that a broker has accepted.
 type promise struct {
 	id, partition string
 	deliver       time.Time
@@ -74,19 +73,19 @@ func newCell(b *harness.Broker) *cell {
 	return &cell{Broker: b, queue: "q-" + cryptorand.Text()[:8]}
 }
 
-// own is a broker of the test's own.
+// own returns a fixture with a new broker and database.
 func own(t *testing.T, env ...string) *cell {
 	t.Helper()
 	return newCell(harness.StartOne(t, env...))
 }
 
-// through is the way to the database of a service behind a proxy.
+// through returns the settings that make a service connect through a proxy.
 func through(p *harness.Proxy) []string {
 	host, port, _ := strings.Cut(p.Addr(), ":")
 	return []string{"PG_HOST=" + host, "PG_PORT=" + port}
 }
 
-// schedule is one operation.
+// schedule builds one schedule operation.
 func schedule(queue, key, partition string, delayMs int) object {
 	return object{
 		"op": "schedule", "queue": queue, "timerKey": key, "partition": partition, "delayMs": delayMs, "txn": "txn-" + key,
@@ -103,7 +102,7 @@ func (c *cell) operate(ctx context.Context, ops ...object) (harness.Answer, erro
 	return c.Call(ctx, http.MethodPost, timersPath, body, "Content-Type", "application/json")
 }
 
-// promise schedules timers and notes what the broker promises.
+// promise schedules timers and records them as expected deliveries.
 func (c *cell) promise(t *testing.T, ops ...object) []object {
 	t.Helper()
 	var all []object
@@ -132,13 +131,13 @@ func (c *cell) note(t *testing.T, result object, partition string) {
 	c.promises = append(c.promises, promise{id: result["messageId"].(string), partition: partition, deliver: at})
 }
 
-// backlog is n timers that are due, in an order of their own, spread over partitions.
+// backlog builds n overdue timers in random order, spread over partitions.
 func (c *cell) backlog(t *testing.T, n, partitions int) []object {
 	t.Helper()
 	return c.late(evenKeys(t, c.DB, n), partitions)
 }
 
-// late are timers of these keys, due 10 ms one after the other, in a random order.
+// late builds overdue timers for the keys, due 10 ms apart and in random order.
 func (c *cell) late(keys []string, partitions int) []object {
 	n := len(keys)
 	ops := make([]object, n)
@@ -149,8 +148,8 @@ func (c *cell) late(keys []string, partitions int) []object {
 	return ops
 }
 
-// evenKeys are n keys of timers, as many in one shard as in another: a claim takes all
-// of them up to its rows, since no shard has more than its share.
+// evenKeys returns n timer keys spread evenly over the shards. No shard exceeds its share of a
+// claim, so one claim takes them all, up to its row limit.
 func evenKeys(t *testing.T, db *harness.Database, n int) []string {
 	t.Helper()
 	return harness.Value[[]string](t, db, `SELECT array_agg(k.key ORDER BY random()) FROM (
@@ -166,19 +165,19 @@ func (c *cell) pending(t *testing.T) int {
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_timers WHERE queue LIKE $1 || '%'`, c.queue)
 }
 
-// claimed counts those under a lease.
+// claimed counts the timers that are under a live lease.
 func (c *cell) claimed(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL AND claimed_until > clock_timestamp()`)
 }
 
-// endLeases lets the leases of all claims run out now.
+// endLeases expires the leases of all claims.
 func (c *cell) endLeases(t *testing.T) {
 	t.Helper()
 	c.DB.Exec(t, `UPDATE queen.log_timers SET claimed_until = now() WHERE claim_token IS NOT NULL`)
 }
 
-// stored counts the messages that the partitions of the test's queue have been given.
+// stored counts the messages ever written to the test's queue.
 func (c *cell) stored(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT COALESCE(sum(p.last_offset + 1), 0)::int FROM queen.log_partitions AS p
@@ -191,8 +190,8 @@ func (c *cell) fired(t *testing.T) {
 	harness.Eventually(t, timeout, "every timer is fired", func() bool { return c.pending(t) == 0 })
 }
 
-// messages reads all partitions of the test's queue, each from its beginning. A broker
-// whose server was away may refuse at first: then all is read once more.
+// messages reads all partitions of the test's queue from the start. A broker may return errors just
+// after a server restart, in which case everything is read again.
 func (c *cell) messages(t *testing.T) map[string][]string {
 	t.Helper()
 	partitions := harness.Value[[]string](t, c.DB, `SELECT COALESCE(array_agg(p.name), '{}') FROM queen.log_partitions AS p
@@ -213,7 +212,7 @@ func (c *cell) messages(t *testing.T) map[string][]string {
 	return out
 }
 
-// read is one partition by a group that has read nothing yet.
+// read returns the message ids of one partition. group must be new.
 func (c *cell) read(ctx context.Context, partition, group string) (ids []string, err error) {
 	for {
 		p, err := c.TryPop(ctx, harness.PopPartitionPath(c.queue, partition, "autoAck=true&batch=1000&subscriptionMode=all&consumerGroup="+group))
@@ -246,8 +245,7 @@ func (c *cell) requireOnce(t *testing.T) {
 	require.Equal(t, len(want), c.stored(t), "no offset without a message")
 }
 
-// requireOrder requires of every partition that its messages came in the order of their
-// instants.
+// requireOrder requires that every partition received its messages in order of their due times.
 func (c *cell) requireOrder(t *testing.T) {
 	t.Helper()
 	at := map[string]time.Time{}
@@ -259,7 +257,7 @@ func (c *cell) requireOrder(t *testing.T) {
 	}
 }
 
-// flip sets the switches of an operator.
+// flip sets the operator switches for keys and timers.
 func (c *cell) flip(t *testing.T, body string) object {
 	t.Helper()
 	a := c.Post(t, switchesPath, body)
@@ -269,7 +267,7 @@ func (c *cell) flip(t *testing.T, body string) object {
 	return o
 }
 
-// metricOf reads one series that may not be there yet.
+// metricOf reads one series, or returns 0 if it does not exist yet.
 func metricOf(t *testing.T, s *harness.Sweeper, name string) float64 {
 	t.Helper()
 	a := s.Get(t, "/metrics/prometheus")
@@ -296,7 +294,7 @@ func timerPath(queue, key string) string {
 	return timersPath + "/" + url.PathEscape(queue) + "/" + url.PathEscape(key)
 }
 
-// seeded is a source of randomness; its seed is printed with a failure.
+// seeded returns a random source whose seed is printed if the test fails.
 func seeded(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
@@ -327,7 +325,7 @@ func marshal(t *testing.T, v any) string {
 	return string(text)
 }
 
-// noise is a text that does not compress.
+// noise returns n random characters, which barely compress.
 func noise(rng *rand.Rand, n int) string {
 	text := make([]byte, n)
 	for i := range text {

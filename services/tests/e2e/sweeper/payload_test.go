@@ -11,9 +11,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// Nobody reads the payload of a timer before it is delivered. One that is no JSON comes
-// as {"$raw": base64}: it does not spoil the answer with those beside it, and forges no
-// part of it.
+// A timer's payload is not validated before delivery. One that is not JSON is delivered as {"$raw":
+// base64}, so it can neither break the pop response nor inject members into it.
 func TestPayloadsThatAreNotJSON(t *testing.T) {
 	t.Parallel()
 	c := own(t)

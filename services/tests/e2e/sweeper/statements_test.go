@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestStatementsOfASweeper reads in the server's log what a sweeper has said to it,
-// from its start to its end, with timers, keys and failures to deal with.
+// The test reads all of a sweeper's statements from the server log, in a run with timers, keys and
+// failures.
 func TestStatementsOfASweeper(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
@@ -46,7 +46,7 @@ func TestStatementsOfASweeper(t *testing.T) {
 		require.Contains(t, said, call)
 	}
 	require.NotRegexp(t, `(?i)\b(LISTEN|NOTIFY|pg_notify|pg_advisory\w*|pg_try_advisory\w*)\b`, said)
-	// Its own clock is no argument: the claims leave the instant to the database.
+	// The sweeper never passes its own clock, so the database decides the time.
 	for _, call := range []string{probeCall, claimCall} {
 		require.Regexp(t, call+`\(\$1, NULL,`, said)
 	}

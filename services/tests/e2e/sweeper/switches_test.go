@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// requirePaused requires a refusal that may be repeated later.
+// requirePaused requires a retryable 503 with the given code.
 func requirePaused(t *testing.T, a harness.Answer, code string) {
 	t.Helper()
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
@@ -21,8 +21,8 @@ func requirePaused(t *testing.T, a harness.Answer, code string) {
 	require.Positive(t, seconds)
 }
 
-// Switched off, nothing is fired and nothing is lost; switched on again, the oldest
-// come first.
+// While firing is off nothing is fired and nothing is lost. When it is back on, the oldest timers
+// fire first.
 func TestFireSwitchBesideABacklog(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 2})
@@ -31,7 +31,7 @@ func TestFireSwitchBesideABacklog(t *testing.T) {
 		pick(c.flip(t, `{"timersFire":false}`), "kvEnabled", "timersScheduleEnabled", "timersFireEnabled"))
 	probes := map[*harness.Sweeper]float64{}
 	for _, s := range sweepers {
-		harness.Eventually(t, timeout, "the sweeper is told", func() bool { return s.Metric(t, "queen_timers_fire_enabled") == 0 })
+		harness.Eventually(t, timeout, "the sweeper sees the switch", func() bool { return s.Metric(t, "queen_timers_fire_enabled") == 0 })
 	}
 	c.promise(t, c.backlog(t, 200, 8)...)
 	for _, s := range sweepers {
@@ -53,8 +53,8 @@ func TestFireSwitchBesideABacklog(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// A partition gets the timers of a backlog in the order of their instants, from the first
-// claim to the last: this one takes eight claims and more.
+// A backlog reaches each partition in order of due time, even across claims. This one needs at
+// least eight claims.
 func TestBacklogIsFiredInOrder(t *testing.T) {
 	t.Parallel()
 	const timers, partitions = 1600, 8
@@ -73,16 +73,16 @@ func TestBacklogIsFiredInOrder(t *testing.T) {
 	c.requireOrder(t)
 }
 
-// The other half: scheduling stops, and what was promised before is kept.
+// With scheduling off, new timers are rejected and existing ones still fire.
 func TestScheduleSwitch(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1})
 	c := newCell(stage.Broker)
 	c.promise(t, schedule(c.queue, "pending", "lane", 400), schedule(c.queue, "far", "lane", later))
 	c.flip(t, `{"timersSchedule":false}`)
-	for _, b := range stage.Each { // each of them, one of which was not asked
+	for _, b := range stage.Each { // including the one that did not receive the switch request
 		one := &cell{Broker: b, queue: c.queue}
-		harness.Eventually(t, timeout, "the broker is told", func() bool {
+		harness.Eventually(t, timeout, "the broker sees the switch", func() bool {
 			a, err := one.operate(t.Context(), schedule(c.queue, "probe", "lane", later))
 			require.NoError(t, err)
 			return a.Status == http.StatusServiceUnavailable
@@ -100,7 +100,7 @@ func TestScheduleSwitch(t *testing.T) {
 		require.NotEqual(t, true, a.Object(t)["success"], a)
 		require.False(t, c.DB.HasQueue(t, c.queue+"-pushed"))
 	}
-	c.DB.Exec(t, `DELETE FROM queen.log_timers WHERE timer_key = 'probe'`) // before the brokers knew
+	c.DB.Exec(t, `DELETE FROM queen.log_timers WHERE timer_key = 'probe'`) // scheduled before the brokers saw the switch
 	require.Equal(t, "cancelled", c.Delete(t, timerPath(c.queue, "far")).Object(t)["status"])
 	c.promises = c.promises[:1]
 	c.requireOnce(t)
@@ -117,7 +117,7 @@ func TestScheduleSwitch(t *testing.T) {
 	})
 }
 
-// Keys are switched off for everybody but the prune.
+// Switching keys off blocks all requests, but pruning continues.
 func TestKVSwitch(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -136,7 +136,7 @@ func TestKVSwitch(t *testing.T) {
 	requirePaused(t, c.Post(t, "/api/v1/kv", `[{"op":"get","ns":"switched","key":"k"}]`), "kv_disabled")
 	a := c.Post(t, txPath, fmt.Sprintf(`{"operations":[{"type":"push","items":[{"queue":%q,"payload":1}]}],
 		"kv":[{"op":"get","ns":"switched","key":"k"}]}`, c.queue))
-	require.Equal(t, http.StatusForbidden, a.Status, "for good: %s", a)
+	require.Equal(t, http.StatusForbidden, a.Status, "not retryable: %s", a)
 	require.Contains(t, string(a.Body), "kv_disabled")
 	require.False(t, c.DB.HasQueue(t, c.queue))
 	c.PushQueued(t, harness.Item{Queue: c.queue, Payload: 1})
@@ -162,7 +162,7 @@ func TestSwitchesAreChangedOneByOne(t *testing.T) {
 		return pick(a.Object(t), "kvEnabled", "timersScheduleEnabled", "timersFireEnabled")
 	}
 	want := object{"kvEnabled": true, "timersScheduleEnabled": true, "timersFireEnabled": true}
-	require.Equal(t, want, read(), "a row that is missing is on")
+	require.Equal(t, want, read(), "a missing row means on")
 	for field, name := range map[string]string{"kv": "kvEnabled", "timersSchedule": "timersScheduleEnabled", "timersFire": "timersFireEnabled"} {
 		c.flip(t, `{"`+field+`":false}`)
 		want[name] = false
@@ -180,7 +180,7 @@ func TestSwitchesAreChangedOneByOne(t *testing.T) {
 	}())
 }
 
-// pick is some members of an object.
+// pick returns the named members of an object.
 func pick(o object, names ...string) object {
 	out := object{}
 	for _, name := range names {

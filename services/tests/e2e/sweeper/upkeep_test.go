@@ -38,8 +38,8 @@ func (c *cell) found(t *testing.T, key string) bool {
 	return c.Get(t, "/api/v1/kv/ns/"+key).Object(t)["found"].(bool)
 }
 
-// An expired key is gone for readers at once; its row follows, and takes the ones
-// beside it that are alive nowhere.
+// An expired key is invisible to readers at once. Its row is pruned later, and live keys are
+// untouched.
 func TestPruneFollowsWhatReadersSee(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -51,13 +51,13 @@ func TestPruneFollowsWhatReadersSee(t *testing.T) {
 	s := harness.StartSweeper(t, c.DB, "QUEEN_KV_EXPIRE_BATCH=7")
 	harness.Eventually(t, timeout, "the rows go", func() bool { return c.keys(t) == 10 })
 	require.True(t, c.found(t, "alive-1"))
-	harness.Eventually(t, timeout, "it is told", func() bool {
+	harness.Eventually(t, timeout, "the metrics show it", func() bool {
 		return s.Metric(t, "queen_kv_pruned_total") == 50 && s.Metric(t, "queen_kv_expired_not_pruned") == 0
 	})
 }
 
-// A prune waits for nobody, and what it could not take is told even when it took
-// nothing: reads are as right as ever, and only the table grows.
+// A prune skips locked rows and reports them, even if it deleted nothing. Reads stay correct, and
+// the only effect is that the table grows.
 func TestUnprunedKeysRaiseAnAlarm(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -80,8 +80,8 @@ func TestUnprunedKeysRaiseAnAlarm(t *testing.T) {
 	harness.Eventually(t, timeout, "the rest goes", func() bool { return c.keys(t) == 0 })
 }
 
-// What tenants use is measured by sweepers and enforced by brokers: a tenant at its
-// limit is blocked, and one that has emptied itself is not.
+// Sweepers measure tenant usage and brokers enforce it. A tenant at its limit is blocked until it
+// deletes its data.
 func TestQuotaFollowsWhatIsMeasured(t *testing.T) {
 	t.Parallel()
 	c := own(t, "QUEEN_KV_QUOTA_REFRESH_MS=1000")
@@ -118,7 +118,7 @@ func TestQuotaFollowsWhatIsMeasured(t *testing.T) {
 	harness.Eventually(t, timeout, "and may write again", func() bool { return write().Status == http.StatusOK })
 }
 
-// Both of them may be missing: keys and timers work without.
+// Keys and timers keep working when the prune and rollup procedures are missing.
 func TestUpkeepWithoutItsProceduresSwitchesItselfOff(t *testing.T) {
 	t.Parallel()
 	c := own(t)

@@ -12,12 +12,12 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// A sweeper that would sleep for long is woken by a schedule on any broker, by either
-// way in, and tells all of them what it has fired.
+// A schedule on any broker, by the timer route or in a transaction, wakes a sleeping sweeper. The
+// sweeper then notifies all brokers of what it fired.
 func TestScheduleWakesASleepingSweeper(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, SweeperEnv: []string{
-		// Nothing else ends its pause.
+		// Only a hint can end its sleep.
 		"QUEEN_SWEEPER_MAX_SLEEP_MS=3600000", "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=3600000", "QUEEN_KV_EXPIRE_EVERY_MS=3600000", "QUEEN_KV_USAGE_EVERY_MS=3600000",
 	}})
 	c := newCell(stage.Broker)
@@ -36,7 +36,7 @@ func TestScheduleWakesASleepingSweeper(t *testing.T) {
 	}
 }
 
-// park waits at an address.
+// park starts a long poll in the background.
 func park(t *testing.T, b *harness.Broker, path string) <-chan harness.Popped {
 	t.Helper()
 	popped := make(chan harness.Popped, 1)
@@ -51,8 +51,8 @@ func park(t *testing.T, b *harness.Broker, path string) <-chan harness.Popped {
 	return popped
 }
 
-// Nobody depends on hints: without them a timer of any broker is found within the
-// longest pause of a sweeper, however long nothing has happened.
+// Hints are optional. Without them a sweeper finds any broker's timer within its maximum sleep,
+// however long it has been idle.
 func TestTimersNeedNoHints(t *testing.T) {
 	t.Parallel()
 	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, Apart: true, SweeperEnv: []string{"QUEEN_SWEEPER_IDLE_AFTER_CYCLES=1"}})
@@ -66,11 +66,11 @@ func TestTimersNeedNoHints(t *testing.T) {
 		require.Equal(t, r[0]["messageId"], (<-popped).Messages[0].ID)
 		took := time.Since(began)
 		t.Logf("arrived after %s", took)
-		require.Less(t, took, 5*time.Second, "1.1 s on a machine that has time")
+		require.Less(t, took, 5*time.Second, "1.1 s on an idle machine")
 	}
 }
 
-// However idle, a sweeper never sleeps beyond its longest pause.
+// An idle sweeper never sleeps longer than its maximum sleep.
 func TestIdleSweeperKeepsProbing(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -78,12 +78,12 @@ func TestIdleSweeperKeepsProbing(t *testing.T) {
 		"QUEEN_KV_EXPIRE_EVERY_MS=3600000", "QUEEN_KV_USAGE_EVERY_MS=3600000", "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=3600000")
 	began, before := time.Now(), s.Metric(t, "queen_sweeper_probes_total")
 	harness.Eventually(t, timeout, "probes go on", func() bool { return s.Metric(t, "queen_sweeper_probes_total") >= before+20 })
-	require.Greater(t, time.Since(began), 800*time.Millisecond, "and are no spin")
+	require.Greater(t, time.Since(began), 800*time.Millisecond, "without spinning")
 	require.Zero(t, metricOf(t, s, `queen_sweeper_sleeps_total{band="work"}`))
 }
 
-// Timers that are due and in other hands make no spin of a sweeper.
-func TestEmptyClaimsAreNoSpin(t *testing.T) {
+// Due timers that another session has locked do not make a sweeper spin.
+func TestEmptyClaimsDoNotSpin(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	c.promise(t, c.backlog(t, 30, 3)...)
@@ -101,7 +101,7 @@ func TestEmptyClaimsAreNoSpin(t *testing.T) {
 	c.requireOnce(t)
 }
 
-// Sweepers share a backlog; one that ends in the middle of it leaves nothing orphaned.
+// Sweepers share a backlog, and killing one midway orphans no timer.
 func TestSweepersShareABacklog(t *testing.T) {
 	t.Parallel()
 	c := own(t)
@@ -113,7 +113,8 @@ func TestSweepersShareABacklog(t *testing.T) {
 		harness.Eventually(t, timeout, "it sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") >= 1500 })
 		all = append(all, s)
 	}
-	// Each reads the switch at a moment of its own: the first must not be done by then.
+	// Each sweeper sees the switch at a different moment. The lock keeps the first from finishing
+	// before the others start.
 	tx, err := c.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	defer func() { _ = tx.Rollback(context.WithoutCancel(t.Context())) }()
@@ -137,7 +138,7 @@ func TestSweepersShareABacklog(t *testing.T) {
 	}
 }
 
-// What is scheduled and what is fired stands in the metrics from the start.
+// The timer and key metrics are exported from startup, before any activity.
 func TestMetricsAreThereWhenIdle(t *testing.T) {
 	t.Parallel()
 	c := own(t)

@@ -18,14 +18,14 @@ import (
 	v3 "github.com/pb33f/libopenapi/datamodel/high/v3"
 )
 
-// What a request answers that no route takes.
+// These are the responses to a request that matches no route or no method.
 const (
 	noSuchRoute  = `{"error":"Not Found","code":"no_such_route"}`
 	wrongMethod  = `{"error":"method not allowed"}`
 	allowMissing = "a refused method is answered without the allowed ones"
 )
 
-// Contract is the description of the routes. It is safe for concurrent use.
+// Contract checks responses against an OpenAPI description. It is safe for concurrent use.
 type Contract struct {
 	check responses.ResponseBodyValidator
 	paths []path
@@ -37,30 +37,31 @@ func Parse(text []byte) (*Contract, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the description of the routes: %w", err)
 	}
-	// This one compiles all schemas ahead. Compiling is what it must not do twice at once.
+	// This validator compiles all schemas in advance, because compiling is not safe for concurrent
+	// use.
 	v := validator.NewValidatorFromV3Model(doc, config.WithFormatAssertions(),
 		config.WithBodyDecoder("application/json", content.DecoderFunc(decodeJSON)))
 	c := &Contract{check: v.GetResponseBodyValidator()}
 	for template, item := range doc.Paths.PathItems.FromOldest() {
 		c.paths = append(c.paths, newPath(template, item))
 	}
-	// '{' sorts behind every letter, so that a literal segment is found before a name.
+	// '{' sorts after every letter, so literal segments match before parameters.
 	slices.SortFunc(c.paths, func(a, b path) int { return strings.Compare(a.template, b.template) })
 	return c, nil
 }
 
-// Answer is one response.
+// Response is one HTTP response.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Verify compares the answer to a request with the description.
+// Verify compares the response to a request with the description.
 func (c *Contract) Verify(req *http.Request, a Answer) error {
 	p := c.find(req.URL.EscapedPath())
 	if bare, ok := strings.CutSuffix(req.URL.EscapedPath(), "/"); ok {
-		// One trailing slash is allowed unless the path ends in a name of the user's.
+		// One trailing slash is allowed unless the path ends in a parameter.
 		if literal := c.find(bare); literal != nil && !strings.HasSuffix(literal.template, "}") && (p == nil || a.Status != http.StatusNotFound) {
 			p = literal
 		}
@@ -74,7 +75,7 @@ func (c *Contract) Verify(req *http.Request, a Answer) error {
 		}
 		return a.mustBe(req, http.StatusMethodNotAllowed, wrongMethod)
 	case a.Status == http.StatusNoContent && len(a.Body) > 0:
-		return errors.New("an answer without content has a body")
+		return errors.New("a 204 response has a body")
 	}
 	res := &http.Response{StatusCode: a.Status, Header: a.Header, Body: io.NopCloser(bytes.NewReader(a.Body))}
 	if req.Method == http.MethodHead {
@@ -105,7 +106,7 @@ func (a Answer) mustBe(req *http.Request, status int, body string) error {
 type path struct {
 	template string
 	segments []string
-	rest     int // the segment that takes all that the others leave, 0 for none
+	rest     int // index of the segment that matches the rest of the path, or 0
 	item     *v3.PathItem
 }
 
@@ -123,7 +124,7 @@ func newPath(template string, item *v3.PathItem) path {
 	return p
 }
 
-// find is the path that a request goes to, nil for none.
+// find returns the path that matches a request, or nil.
 func (c *Contract) find(escaped string) *path {
 	segments := strings.Split(escaped, "/")
 	for i := range c.paths {
@@ -151,7 +152,7 @@ func (p *path) matches(segments []string) bool {
 	return true
 }
 
-// decodeJSON reads payloads that hold larger numbers than a machine does.
+// decodeJSON decodes a body that may hold numbers beyond the range of a float64.
 func decodeJSON(in *content.DecodeInput) (any, error) {
 	d := json.NewDecoder(in.Body)
 	d.UseNumber()

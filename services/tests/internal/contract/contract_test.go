@@ -82,7 +82,7 @@ components:
 
 const id = `"id":"019a0000-0000-7000-8000-000000000000"`
 
-func TestAnswersAreComparedWithTheDescription(t *testing.T) {
+func TestResponsesAreComparedWithTheDescription(t *testing.T) {
 	t.Parallel()
 	c, err := contract.Parse([]byte(description))
 	require.NoError(t, err)
@@ -94,7 +94,7 @@ func TestAnswersAreComparedWithTheDescription(t *testing.T) {
 		status       int
 		header       http.Header
 		body         string
-		fault        string // "" for none
+		fault        string // expected error, or "" for none
 	}{
 		"as described":                   {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1}`, ""},
 		"any value where any is allowed": {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1,"note":{"a":[1e999999999]}}`, ""},
@@ -125,7 +125,7 @@ func TestAnswersAreComparedWithTheDescription(t *testing.T) {
 		"no such route, in other words":  {"GET", "/bread", 404, json, `{"error":"Not Found"}`, "only 404"},
 		"a route that is not described":  {"GET", "/bread", 200, json, `{}`, "only 404"},
 		"a refused method":               {"POST", "/fruit/all", 405, allow, `{"error":"method not allowed"}`, ""},
-		"a refused method without help":  {"POST", "/fruit/all", 405, json, `{"error":"method not allowed"}`, "allowed ones"},
+		"a refused method without help":  {"POST", "/fruit/all", 405, json, `{"error":"method not allowed"}`, "a rejected method without an Allow header"},
 		"a described method is refused":  {"GET", "/fruit/all", 405, allow, `{"error":"method not allowed"}`, "405"},
 		"a method that is not described": {"POST", "/fruit/all", 200, json, `{"fruit":[]}`, "POST"},
 	} {

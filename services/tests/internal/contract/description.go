@@ -10,11 +10,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// openCopy ends the name of a schema's copy that others are made of.
+// openCopy is the name suffix of a schema's open copy, which allOf compositions refer to.
 const openCopy = ".open"
 
-// parse reads a description and closes its schemas: a member that is not described is
-// allowed to clients, who must ignore it, but not to the broker under test.
+// parse reads a description and closes its schemas. Clients must ignore undescribed members, but
+// the broker under test must not send any.
 func parse(text []byte) (*v3.Document, error) {
 	var description struct {
 		Components struct {
@@ -60,8 +60,8 @@ func build(whole map[string]any) (*v3.Document, error) {
 	return &model.Model, nil
 }
 
-// closeSchemas lets the objects below a node have no members but those that they name.
-// The parts of a composed one stay open, since each of them names only some.
+// closeSchemas forbids undeclared members in all objects below a node. The parts of an allOf stay
+// open, because each declares only some of the members.
 func closeSchemas(node any) {
 	switch n := node.(type) {
 	case map[string]any:

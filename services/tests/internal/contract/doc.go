@@ -1,2 +1,2 @@
-// Package contract compares answers of a broker with the description of its routes.
+// Package contract checks a broker's responses against its OpenAPI description.
 package contract

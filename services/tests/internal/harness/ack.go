@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Ack is one acknowledgement. Empty texts are left out of the request.
+// Ack is one acknowledgement. Empty strings are omitted from the request.
 type Ack struct {
 	TransactionID string `json:"transactionId"`
 	PartitionID   string `json:"partitionId"`
@@ -23,7 +23,7 @@ type Ack struct {
 	ConsumerGroup string `json:"consumerGroup,omitempty"`
 }
 
-// AckResult is the verdict on one acknowledgement.
+// AckResult is the result of one acknowledgement.
 type AckResult struct {
 	Index         int     `json:"index"`
 	TransactionID string  `json:"transactionId"`
@@ -36,7 +36,7 @@ type AckResult struct {
 	Detail        string  `json:"detail"`
 }
 
-// ErrorText is the reason of a refusal, or "".
+// ErrorText returns the reason for a rejection, or "".
 func (r AckResult) ErrorText() string {
 	if r.Error == nil {
 		return ""
@@ -44,8 +44,8 @@ func (r AckResult) ErrorText() string {
 	return *r.Error
 }
 
-// TryAck sends a batch for a group ("" for none); an answer other than 200, or 503
-// with the results, is an error.
+// TryAck sends a batch for a group ("" for none). Any response other than a 200, or a 503 with
+// results, is an error.
 func (c *Client) TryAck(ctx context.Context, group string, acks ...Ack) ([]AckResult, error) {
 	request := map[string]any{"acknowledgments": acks}
 	if group != "" {
@@ -72,7 +72,7 @@ func (c *Client) TryAck(ctx context.Context, group string, acks ...Ack) ([]AckRe
 	return results, nil
 }
 
-// Ack sends a batch for a group ("" for none) and requires one verdict each.
+// Ack sends a batch for a group ("" for none) and requires one result for each item.
 func (c *Client) Ack(t testing.TB, group string, acks ...Ack) []AckResult {
 	t.Helper()
 	results, err := c.TryAck(t.Context(), group, acks...)
@@ -80,7 +80,7 @@ func (c *Client) Ack(t testing.TB, group string, acks ...Ack) []AckResult {
 	for i, r := range results {
 		require.Equal(t, i, r.Index)
 		require.Equal(t, acks[i].TransactionID, r.TransactionID)
-		require.Equal(t, r.Success, r.Error == nil, "an accepted item has no error and a refused one has: %+v", r)
+		require.Equal(t, r.Success, r.Error == nil, "exactly the rejected items have an error: %+v", r)
 	}
 	return results
 }
@@ -95,7 +95,7 @@ func (c *Client) AckOK(t testing.TB, group string, acks ...Ack) []AckResult {
 	return results
 }
 
-// AckOne uses the single route.
+// AckOne sends one ack to the single-ack route.
 func (c *Client) AckOne(t testing.TB, ack Ack) AckResult {
 	t.Helper()
 	body, err := json.Marshal(ack)
@@ -104,11 +104,11 @@ func (c *Client) AckOne(t testing.TB, ack Ack) AckResult {
 	require.Equal(t, http.StatusOK, a.Status, a)
 	var results []AckResult
 	a.Into(t, &results)
-	require.Len(t, results, 1, "the single route answers an array of one: %s", a)
+	require.Len(t, results, 1, "the single-ack route returns an array of one: %s", a)
 	return results[0]
 }
 
-// Extended is the answer to a lease extension.
+// Extended is the response to a lease extension.
 type Extended struct {
 	LeaseID        string  `json:"leaseId"`
 	Success        bool    `json:"success"`
@@ -118,7 +118,7 @@ type Extended struct {
 	LeaseExpiresAt *string `json:"lease_expires_at"`
 }
 
-// Extend prolongs a lease with the given body.
+// Extend sends a lease extension with the given body.
 func (c *Client) Extend(t testing.TB, leaseID, body string) Extended {
 	t.Helper()
 	a := c.Post(t, "/api/v1/lease/"+url.PathEscape(leaseID)+"/extend", body)

@@ -12,7 +12,7 @@ import (
 // (broker, maintainer, sweeper). It lets a test run several versions on one database.
 type Binaries string
 
-// Path is the binary of a service.
+// Path returns the path of a service's binary.
 func (b Binaries) Path(service string) string { return filepath.Join(string(b), service) }
 
 func (b Binaries) binary(service string) func() (string, error) {
@@ -55,14 +55,14 @@ func (b Binaries) Migrate(t testing.TB, db *Database, grant bool) {
 	require.NoError(t, s.migrate(t.Context(), &Database{ownerEnv: db.ownerEnv, owned: !grant}))
 }
 
-// Run runs a service to its end. env holds its only settings.
+// Run runs a service until it exits. env holds its only settings.
 func (b Binaries) Run(t testing.TB, service string, env []string, args ...string) Ended {
 	t.Helper()
 	return execute(t, b.Path(service), slices.Concat(cleanEnvironment(), env), args...)
 }
 
-// NewDatabaseFor makes a database without the schema. Services connect to it as its owner
-// or as a role that owns nothing, whatever QUEEN_TEST_OWNER says.
+// NewDatabaseFor creates a database without the schema. Services connect as its owner or as the
+// runtime role, regardless of QUEEN_TEST_OWNER.
 func NewDatabaseFor(t testing.TB, owner bool) *Database {
 	t.Helper()
 	db := NewDatabase(t)

@@ -22,53 +22,52 @@ import (
 type Broker struct {
 	*Client
 	DB *Database
-	// Each are the brokers that the client speaks to in turn: only itself, if it
-	// is one.
+	// Each lists the brokers that the client uses in turn. For a single broker it holds the broker
+	// itself.
 	Each []*Broker
 
-	*service // nil for several
+	*service // nil for several brokers
 
-	ops string // base address of the operations listener, where there is one
+	ops string // base URL of the operations listener, if any
 
-	// joining is what makes one more process a member of the brokers' pool.
+	// joining holds the mesh settings for each sweeper of the setup.
 	joining [][]string
 }
 
 // Setup says what to start for a test.
 type Setup struct {
-	// Brokers is the number of them on one database; 0 takes what the run says.
+	// Brokers is the number of brokers on the database. 0 means QUEEN_TEST_BROKERS.
 	Brokers int
 	// Server gives the test a PostgreSQL server of its own.
 	Server bool
-	// MaxConnections is the number of connections of that server; 0 takes what is plenty.
+	// MaxConnections is max_connections for that server. 0 means a generous default.
 	MaxConnections int
-	// Owner has the services run as the owner of the schema, which brokers apply when
-	// they start. Without it they run as a role that owns nothing.
+	// Owner runs the services as the owner of the schema, and brokers then apply the schema at
+	// startup. Otherwise they run as a role that owns nothing.
 	Owner bool
 	// Proxy puts a proxy between the brokers and PostgreSQL.
 	Proxy bool
-	// Sweepers is the number of sweepers on the database. They and the brokers tell
-	// each other of timers.
+	// Sweepers is the number of sweepers on the database. They join the brokers' mesh.
 	Sweepers int
 	// Ops gives every broker an operations listener, which Ready needs.
 	Ops bool
-	// Apart keeps brokers and sweepers from telling each other anything.
+	// NoMesh starts brokers and sweepers without a mesh, so they exchange no hints.
 	Apart bool
 	// Env holds NAME=value for every broker, SweeperEnv for every sweeper.
 	Env, SweeperEnv []string
 }
 
-// Stage is what Setup asked for.
+// Installation is the set of processes that StartSetup started.
 type Stage struct {
 	*Broker
-	Server *pglocal.Server // of the test's own, or nil
+	Server *pglocal.Server // the test's private server, or nil
 	Proxy  *Proxy          // or nil
 
 	Sweepers []*Sweeper
 }
 
-// Shared is the installation of the whole test binary, of as many brokers as the
-// run says. Tests keep out of each other's way by queue name.
+// Shared returns the installation that all tests of a package share, with QUEEN_TEST_BROKERS
+// brokers. Tests isolate themselves by queue name.
 func Shared(t testing.TB) *Broker {
 	t.Helper()
 	b, err := current.shared()
@@ -100,21 +99,21 @@ func (s *suite) startShared() (*Broker, error) {
 	return b, nil
 }
 
-// Start runs brokers of the test's own, as many as the run says, on a database
-// of their own. env entries are NAME=value.
+// Start runs QUEEN_TEST_BROKERS brokers on a new database until the test ends. env entries are
+// NAME=value.
 func Start(t testing.TB, env ...string) *Broker {
 	t.Helper()
 	return StartSetup(t, Setup{Env: env}).Broker
 }
 
-// StartOne is Start for a test of one broker: it ends the broker, looks into it,
-// or says what is true of one broker only.
+// StartOne is Start with exactly one broker. Use it if the test stops the broker, inspects it, or
+// checks something that holds only for a single broker.
 func StartOne(t testing.TB, env ...string) *Broker {
 	t.Helper()
 	return StartSetup(t, Setup{Brokers: 1, Env: env}).Broker
 }
 
-// StartSetup runs what the setup says until the test ends.
+// StartSetup runs the processes of a setup until the test ends.
 func StartSetup(t testing.TB, setup Setup) *Stage {
 	t.Helper()
 	stage := &Stage{}
@@ -135,7 +134,7 @@ func StartSetup(t testing.TB, setup Setup) *Stage {
 	return stage
 }
 
-// awaitPool waits until every sweeper knows everybody else.
+// awaitMesh waits until every sweeper sees all other mesh members.
 func (s *Stage) awaitPool(t testing.TB, setup Setup) {
 	t.Helper()
 	if setup.Apart {
@@ -146,7 +145,7 @@ func (s *Stage) awaitPool(t testing.TB, setup Setup) {
 	}
 }
 
-// database makes the database of a stage, on the suite's server or its own.
+// database creates the installation's database, on the suite's server or on a private one.
 func (s *Stage) database(t testing.TB, setup Setup) *Database {
 	t.Helper()
 	if setup.Server {
@@ -169,8 +168,7 @@ func (s *Stage) database(t testing.TB, setup Setup) *Database {
 	})
 }
 
-// NewDatabase makes a database of the test's own on the suite's server, without the
-// schema.
+// NewDatabase creates a database without the schema on the suite's server.
 func NewDatabase(t testing.TB) *Database {
 	t.Helper()
 	return newDatabase(t, func(ctx context.Context, pg *postgres) (*Database, error) {
@@ -202,7 +200,7 @@ func Migrate(t testing.TB, db *Database) {
 	require.NoError(t, current.migrate(t.Context(), db))
 }
 
-// Sibling runs another broker on the same database, which nobody tells anything.
+// Sibling runs another broker on the same database, outside the mesh.
 func (b *Broker) Sibling(t testing.TB, env ...string) *Broker {
 	t.Helper()
 	peer, err := current.newBrokers(t.Context(), b.DB, Setup{Brokers: 1, Env: slices.Concat([]string{"DB_POOL_SIZE=12"}, env)})
@@ -221,15 +219,15 @@ func (b *Broker) cleanup(t testing.TB) {
 	})
 }
 
-// watch prints what the brokers wrote during the test if the test fails.
+// watch prints the brokers' output if the test fails.
 func (b *Broker) watch(t testing.TB) {
 	for _, one := range b.Each {
 		one.log.watch(t, one.URL)
 	}
 }
 
-// newBrokers starts the brokers of a setup. The first one is up before the
-// others start: it applies the schema for all.
+// newBrokers starts the brokers of a setup one after the other, so that only the first applies the
+// schema.
 func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Broker, error) {
 	run, err := s.run()
 	if err != nil {
@@ -264,7 +262,7 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	return all, nil
 }
 
-// meshEnvironment joins n processes; one has nobody to talk to.
+// meshEnvironment returns the mesh settings for n processes. A single process gets none.
 func meshEnvironment(n int) ([][]string, error) {
 	out := make([][]string, n)
 	if n == 1 {
@@ -309,7 +307,7 @@ func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []str
 	}
 	env = slices.Concat(cleanEnvironment(), db.brokerEnv(), []string{
 		"PORT=" + strconv.Itoa(port), "QUEEN_BIND_ADDR=127.0.0.1", "QUEEN_OPS_ADDR=" + address,
-		// Tests are one tenant, and come all at once.
+		// All tests share one tenant and run at once, so lift the rate limits.
 		"QUEEN_KV_READ_RATE=1000000", "QUEEN_KV_READ_BURST=1000000", "QUEEN_KV_WRITE_RATE=1000000", "QUEEN_KV_WRITE_BURST=1000000", "QUEEN_KV_CELL_RATE=0",
 	}, env)
 	b := &Broker{DB: db, ops: "http://" + address, Client: s.brokerClient(url), service: newService("broker", path, url+"/health", env)}
@@ -317,30 +315,30 @@ func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []str
 	return b, b.boot(ctx)
 }
 
-// brokerClient is a client of brokers, whose answers must be what is described.
+// brokerClient returns a client that checks every response against the OpenAPI description.
 func (s *suite) brokerClient(urls ...string) *Client {
 	c := NewClient(urls...)
 	c.verify = s.verify
 	return c
 }
 
-// Ready tells whether the one broker, of a Setup with Ops, says that requests may be sent
-// to it, and why not. One that does not listen is not ready.
+// Ready reports whether a single broker is ready, and otherwise why not. It needs a Setup with Ops.
+// A broker that is not listening is not ready.
 func (b *Broker) Ready(ctx context.Context) (bool, string) { return ready(ctx, NewClient(b.ops)) }
 
-// Restart starts the one broker again on the same port.
+// Restart starts a single broker again on the same port.
 func (b *Broker) Restart(t testing.TB) {
 	t.Helper()
 	require.NoError(t, b.TryRestart(t.Context()))
 }
 
-// TryRestart is Restart for a goroutine beside the test's own.
+// TryRestart is Restart for use outside the test's goroutine.
 func (b *Broker) TryRestart(ctx context.Context) error {
 	b.CloseIdle()
 	return b.boot(ctx)
 }
 
-// stop ends every broker and reports what went wrong in any of them.
+// stop stops every broker and returns their errors.
 func (b *Broker) stop() error {
 	if b.Client != nil {
 		b.CloseIdle()
@@ -353,8 +351,7 @@ func (b *Broker) stop() error {
 	return errors.Join(problems...)
 }
 
-// cleanEnvironment is the caller's environment without anything that would
-// configure a service: the suite decides that alone.
+// cleanEnvironment returns the caller's environment without any variable that configures a service.
 func cleanEnvironment() []string {
 	prefixes := []string{"PG", "QUEEN_", "POP_", "DB_", "DEFAULT_", "JWT_", "LOG_", "OTEL_", "PORT=", "FILE_BUFFER_DIR=",
 		"RETENTION_", "PARTITION_", "METRICS_", "STATS_", "RETAINED_"}

@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// checkGrace is how long `broker check` may take to clean up once it was interrupted.
+// checkGrace is how long `broker check` may take to clean up after an interrupt.
 const checkGrace = 20 * time.Second
 
-// Check runs `broker check`, without any variable of a database, to its end. It is
-// asked to stop (SIGTERM) as soon as its output holds interruptAt, unless that is empty.
+// Check runs `broker check` without database settings until it exits. If interruptAt is not empty,
+// the command gets SIGTERM as soon as its output contains that text.
 func Check(t testing.TB, interruptAt string, args ...string) Ended {
 	t.Helper()
 	path, err := current.broker()
@@ -41,7 +41,7 @@ func Check(t testing.TB, interruptAt string, args ...string) Ended {
 	return Ended{Code: cmd.ProcessState.ExitCode(), Stdout: out.text.String(), Stderr: stderr.String()}
 }
 
-// trigger keeps what is written, and pulls when it holds a mark.
+// trigger collects output and calls fire when the output contains match.
 type trigger struct {
 	mu   sync.Mutex
 	text strings.Builder

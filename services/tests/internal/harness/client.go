@@ -23,15 +23,14 @@ const (
 	overloadPause    = 500 * time.Millisecond
 )
 
-// Client speaks to one broker, or to several in turn. It is safe for concurrent
-// use.
+// Client sends requests to one broker, or to several in turn. It is safe for concurrent use.
 type Client struct {
 	// URL is the base address of the first broker, without a trailing slash.
 	URL  string
 	urls []string
 	next atomic.Uint64
 	http *http.Client
-	// verify looks at every answer; nil where there is nothing to compare them with.
+	// verify checks every response. It is nil if there is no description to check against.
 	verify func(*http.Request, Answer)
 
 	slowest atomic.Pointer[Timing]
@@ -46,36 +45,35 @@ func NewClient(urls ...string) *Client {
 	}}
 }
 
-// ForLoad makes a client over the same connections that goes round the brokers by itself,
-// as one that is given their URLs does. Its answers are not held to the OpenAPI document,
-// which costs more than serving them.
+// ForLoad returns a client that shares the connections but has its own round-robin position. It
+// skips the OpenAPI check, which costs more than serving the request.
 func (c *Client) ForLoad() *Client { return &Client{URL: c.URL, urls: c.urls, http: c.http} }
 
-// turn is the address that the next request goes to.
+// turn returns the address for the next request.
 func (c *Client) turn() string {
 	return c.urls[(c.next.Add(1)-1)%uint64(len(c.urls))]
 }
 
-// CloseIdle drops the kept connections.
+// CloseIdle closes the idle connections.
 func (c *Client) CloseIdle() { c.http.CloseIdleConnections() }
 
-// Answer is one response.
+// Response is one HTTP response.
 type Answer struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Timing is how long a request took, and which one it was.
+// Timing is the duration of one request.
 type Timing struct {
 	Took    time.Duration
 	Request string // method and path
-	Status  int    // 0: no answer came
+	Status  int    // 0 if there was no response
 }
 
 func (t Timing) String() string { return fmt.Sprintf("%s (%s: %d)", t.Took, t.Request, t.Status) }
 
-// Slowest is the longest request so far.
+// Slowest returns the slowest request so far.
 func (c *Client) Slowest() Timing { return *cmp.Or(c.slowest.Load(), new(Timing)) }
 
 func (c *Client) note(req *http.Request, status int, took time.Duration) {
@@ -117,8 +115,7 @@ func (c *Client) exchange(req *http.Request) (a Answer, err error) {
 	return Answer{Status: res.StatusCode, Header: res.Header, Body: text}, err
 }
 
-// callAgain is Call for a client that repeats what an overloaded broker has
-// refused, as the existing clients do, within the same number of attempts.
+// callAgain is Call with retries on 429. It makes as many attempts as the existing clients do.
 func (c *Client) callAgain(ctx context.Context, method, path string, body []byte) (Answer, error) {
 	for attempt := 1; ; attempt++ {
 		a, err := c.Call(ctx, method, path, body)
@@ -157,7 +154,7 @@ func (c *Client) Delete(t testing.TB, path string) Answer {
 	return a
 }
 
-// String shows an answer in a failure message.
+// String formats a response for a failure message.
 func (a Answer) String() string {
 	return fmt.Sprintf("%d %.1000s", a.Status, a.Body)
 }
@@ -168,7 +165,7 @@ func (a Answer) Into(t testing.TB, v any) {
 	require.NoError(t, json.Unmarshal(a.Body, v), "body: %s", a)
 }
 
-// Object is the body as a JSON object.
+// Object decodes the body as a JSON object.
 func (a Answer) Object(t testing.TB) map[string]any {
 	t.Helper()
 	var v map[string]any
@@ -176,7 +173,7 @@ func (a Answer) Object(t testing.TB) map[string]any {
 	return v
 }
 
-// Objects is the body as a JSON array of objects.
+// Objects decodes the body as a JSON array of objects.
 func (a Answer) Objects(t testing.TB) []map[string]any {
 	t.Helper()
 	var v []map[string]any
@@ -184,7 +181,7 @@ func (a Answer) Objects(t testing.TB) []map[string]any {
 	return v
 }
 
-// ErrorText is the error of an error envelope, which has no other member but detail.
+// ErrorText returns the error of an error envelope, which may have no other member except detail.
 func (a Answer) ErrorText(t testing.TB) string {
 	t.Helper()
 	require.Equal(t, "application/json", mediaType(a.Header), "error answers are JSON")
@@ -196,7 +193,7 @@ func (a Answer) ErrorText(t testing.TB) string {
 	return text
 }
 
-// mediaType is Content-Type without its parameters.
+// mediaType returns Content-Type without its parameters.
 func mediaType(h http.Header) string {
 	value := h.Get("Content-Type")
 	if i := bytes.IndexByte([]byte(value), ';'); i >= 0 {

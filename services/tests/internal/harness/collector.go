@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Collector is where services send their spans (OTLP over HTTP).
+// Collector receives the services' spans by OTLP over HTTP.
 type Collector struct {
 	url string
 
@@ -46,7 +46,7 @@ func StartCollector(t testing.TB) *Collector {
 	return c
 }
 
-// Env makes a service send its spans here soon.
+// Env returns the settings that make a service export its spans here with a short delay.
 func (c *Collector) Env() []string {
 	return []string{
 		"OTEL_TRACES_EXPORTER=otlp", "OTEL_METRICS_EXPORTER=none", "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf",
@@ -54,7 +54,7 @@ func (c *Collector) Env() []string {
 	}
 }
 
-// Await waits until there is a span as described, and returns the first.
+// Await waits for a span that matches, and returns the first one.
 func (c *Collector) Await(t testing.TB, what string, like func(Span) bool) Span {
 	t.Helper()
 	var found Span
@@ -72,7 +72,7 @@ func (c *Collector) Await(t testing.TB, what string, like func(Span) bool) Span 
 
 const spanTimeout = 20 * time.Second
 
-// Spans are all that have come so far.
+// Spans returns all spans received so far.
 func (c *Collector) Spans(t testing.TB) []Span {
 	t.Helper()
 	c.mu.Lock()

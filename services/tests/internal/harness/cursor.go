@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pollEvery is the pause between two looks of Eventually.
+// pollEvery is the polling interval of Eventually.
 const pollEvery = 20 * time.Millisecond
 
-// Eventually looks until done answers true, and fails after the limit.
+// Eventually polls until done returns true, and fails the test after the limit.
 func Eventually(t testing.TB, limit time.Duration, what string, done func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); !done(); {
@@ -32,10 +32,10 @@ type Cursor struct {
 	TotalConsumed int64
 }
 
-// QueueMode is the group of consumers that name none.
+// QueueMode is the group of consumers that do not name a group.
 const QueueMode = "__QUEUE_MODE__"
 
-// Cursor reads the row of a group on a partition; absent rows are nil.
+// Cursor reads the row of a group on a partition. It returns nil if there is none.
 func (d *Database) Cursor(t testing.TB, queue, partition, group string) *Cursor {
 	t.Helper()
 	rows, err := d.Pool.Query(t.Context(), `
@@ -57,7 +57,7 @@ func (d *Database) Cursor(t testing.TB, queue, partition, group string) *Cursor 
 	return &c
 }
 
-// Committed is the cursor of a group on a partition, which must exist.
+// Committed returns the committed offset of a group on a partition. The cursor must exist.
 func (d *Database) Committed(t testing.TB, queue, partition, group string) int64 {
 	t.Helper()
 	c := d.Cursor(t, queue, partition, group)
@@ -65,7 +65,7 @@ func (d *Database) Committed(t testing.TB, queue, partition, group string) int64
 	return c.Committed
 }
 
-// ExpireLeases lets every lease on a queue run out, and answers how many.
+// ExpireLeases expires every lease on a queue and returns how many there were.
 func (d *Database) ExpireLeases(t testing.TB, queue string) int64 {
 	t.Helper()
 	return d.Exec(t, `
@@ -74,7 +74,7 @@ func (d *Database) ExpireLeases(t testing.TB, queue string) int64 {
 		WHERE p.id = c.partition_id AND q.name = $1 AND c.lease_expires_at IS NOT NULL`, queue)
 }
 
-// PartitionID is the id of a partition by name.
+// PartitionID returns the id of a partition.
 func (d *Database) PartitionID(t testing.TB, queue, partition string) string {
 	t.Helper()
 	return Value[string](t, d, `
@@ -82,7 +82,7 @@ func (d *Database) PartitionID(t testing.TB, queue, partition string) string {
 		WHERE q.name = $1 AND p.name = $2`, queue, partition)
 }
 
-// HasQueue tells whether the queue's row exists.
+// HasQueue reports whether the queue's row exists.
 func (d *Database) HasQueue(t testing.TB, queue string) bool {
 	t.Helper()
 	return Value[bool](t, d, `SELECT EXISTS (SELECT 1 FROM queen.queues WHERE name = $1)`, queue)

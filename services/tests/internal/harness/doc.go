@@ -1,5 +1,5 @@
-// Package harness runs built services against a private PostgreSQL for the
-// end-to-end suite and talks to them as a foreign client would: plain HTTP,
-// with every expected shape written down here by hand. It knows none of the
-// broker's own types, so a wrong one cannot hide itself.
+// Package harness runs the built services against a private PostgreSQL for the end-to-end suites.
+// It talks to them as an external client would, over plain HTTP and with its own request and
+// response types. It does not import the broker's types, so a mistake in those cannot cancel itself
+// out.
 package harness

@@ -8,9 +8,8 @@ import (
 // Maintainer is one running maintainer.
 type Maintainer struct{ *worker }
 
-// StartMaintainer runs a maintainer on a database until the test ends, and waits
-// until it is ready. env entries are NAME=value. Its cycles follow each other every
-// 100 ms unless they say otherwise.
+// StartMaintainer runs a maintainer on a database until the test ends, and waits until it is ready.
+// env entries are NAME=value. The cycle interval defaults to 100 ms.
 func StartMaintainer(t testing.TB, db *Database, env ...string) *Maintainer {
 	t.Helper()
 	m := newMaintainer(t, db, env)
@@ -18,7 +17,7 @@ func StartMaintainer(t testing.TB, db *Database, env ...string) *Maintainer {
 	return m
 }
 
-// LaunchMaintainer is StartMaintainer that does not wait for anything.
+// LaunchMaintainer is StartMaintainer without the wait for readiness.
 func LaunchMaintainer(t testing.TB, db *Database, env ...string) *Maintainer {
 	t.Helper()
 	m := newMaintainer(t, db, env)
@@ -26,7 +25,7 @@ func LaunchMaintainer(t testing.TB, db *Database, env ...string) *Maintainer {
 	return m
 }
 
-// Maintain runs the binary on a database with the given arguments to its end.
+// Maintain runs the maintainer binary with the given arguments until it exits.
 func Maintain(t testing.TB, db *Database, env []string, args ...string) Ended {
 	t.Helper()
 	m := newMaintainer(t, db, env)

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Metric reads one series from the one broker. A series with labels is named with
-// them, as it stands in the text.
+// Metric reads one series from a single broker. name includes the labels, exactly as they appear in
+// the text format.
 func (b *Broker) Metric(t testing.TB, name string) float64 {
 	t.Helper()
 	return metric(t, b.Client, name)
@@ -42,7 +42,7 @@ func scrape(t testing.TB, c *Client) []byte {
 	return a.Body
 }
 
-// Families are the metrics of a process as a scraper reads them, by name.
+// Families scrapes a process and returns its metric families by name.
 func Families(t testing.TB, c *Client) map[string]*dto.MetricFamily {
 	t.Helper()
 	parser := expfmt.NewTextParser(model.UTF8Validation)

@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	// outputKept bounds what is remembered of a broker's output.
+	// outputKept bounds how much of a process's output is kept.
 	outputKept = 8 << 20
 	// outputShown is how much of it a failed test prints.
 	outputShown = 6000
 )
 
-// outputLog collects the output of one broker.
+// outputLog collects the output of one process.
 type outputLog struct {
 	mu      sync.Mutex
-	dropped int // bytes that fell out at the front
+	dropped int // bytes discarded from the front
 	data    []byte
 }
 
@@ -37,21 +37,20 @@ func (o *outputLog) position() int {
 	return o.dropped + len(o.data)
 }
 
-// text is everything written since a position.
+// text returns everything written since a position.
 func (o *outputLog) text(since int) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return string(o.data[max(0, min(since-o.dropped, len(o.data))):])
 }
 
-// tail is the last part of text.
+// tail returns the last part of text.
 func (o *outputLog) tail(since int) string {
 	text := o.text(since)
 	return text[max(0, len(text)-outputShown):]
 }
 
-// watch prints what the broker of that name wrote during the test if the test
-// fails.
+// watch prints the output written during the test if the test fails.
 func (o *outputLog) watch(t testing.TB, name string) {
 	since := o.position()
 	t.Cleanup(func() {

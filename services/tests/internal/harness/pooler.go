@@ -16,14 +16,14 @@ import (
 	"github.com/queenmq/queen/services/tests/internal/process"
 )
 
-// StartPgBouncer runs PgBouncer in front of a database until the test ends, and returns
-// the environment that makes a service connect through it. settings are lines of its
-// configuration; all else is stock. Without PgBouncer the test is skipped, except in CI.
+// StartPgBouncer runs PgBouncer in front of a database until the test ends, and returns the
+// environment that makes a service connect through it. settings are lines added to an otherwise
+// default configuration. If PgBouncer is not installed the test is skipped, except in CI.
 func StartPgBouncer(t testing.TB, db *Database, settings ...string) []string {
 	t.Helper()
 	path, err := exec.LookPath("pgbouncer")
 	if err != nil {
-		path, err = exec.LookPath("/usr/sbin/pgbouncer") // not on the PATH of Debian's users
+		path, err = exec.LookPath("/usr/sbin/pgbouncer") // not on a Debian user's PATH
 	}
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs pgbouncer")
@@ -47,7 +47,7 @@ auth_file = %s
 `, db.Name, host, serverPort, port, users, strings.Join(settings, "\n")), 0o600))
 
 	args := []string{ini}
-	if os.Geteuid() == 0 { // it does not run as root, and reads its files before it changes user
+	if os.Geteuid() == 0 { // PgBouncer does not run as root; it reads its files before it changes user
 		args = []string{"--user=nobody", ini}
 	}
 	log := &outputLog{}
@@ -59,7 +59,7 @@ auth_file = %s
 	return []string{"PG_HOST=127.0.0.1", "PG_PORT=" + strconv.Itoa(port)}
 }
 
-// setting is the value of a variable that services of the database get.
+// setting returns the value of one of the database's connection variables.
 func (d *Database) setting(name string) (value string) {
 	for _, entry := range d.env {
 		if v, ok := strings.CutPrefix(entry, name+"="); ok {

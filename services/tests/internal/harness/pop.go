@@ -29,7 +29,7 @@ type Message struct {
 	DeliveryAttempt int             `json:"deliveryAttempt"`
 }
 
-// Popped is the answer to one pop; it is empty after a 204.
+// Popped is the response to one pop. It is empty after a 204.
 type Popped struct {
 	Answer            `json:"-"`
 	Success           bool      `json:"success"`
@@ -42,18 +42,17 @@ type Popped struct {
 	PartitionsClaimed int       `json:"partitionsClaimed"`
 }
 
-// PopPath is the address of a pop of one queue. query is what follows the
-// question mark.
+// PopPath returns the path of a pop from a queue, with the given query string.
 func PopPath(queue, query string) string {
 	return "/api/v1/pop/queue/" + url.PathEscape(queue) + "?" + query
 }
 
-// PopPartitionPath is the address of a pop of one partition.
+// PopPartitionPath returns the path of a pop from one partition.
 func PopPartitionPath(queue, partition, query string) string {
 	return "/api/v1/pop/queue/" + url.PathEscape(queue) + "/partition/" + url.PathEscape(partition) + "?" + query
 }
 
-// TryPop pops by address; an answer other than 200 and 204 is an error.
+// TryPop sends a pop to a path. Any status other than 200 and 204 is an error.
 func (c *Client) TryPop(ctx context.Context, path string) (Popped, error) {
 	a, err := c.callAgain(ctx, http.MethodGet, path, nil)
 	if err != nil {
@@ -77,17 +76,16 @@ func (c *Client) pop(t testing.TB, path string) Popped {
 	return p
 }
 
-// popTimeout is how long Pop is repeated while nothing is delivered: a broker
-// picks partitions from memory, and may not have heard yet what another broker
-// stored or what the test changed in the database.
+// popTimeout is how long Pop retries while nothing is delivered. A broker picks partitions from
+// memory, and may not know yet what another broker stored or what the test changed in the database.
 const popTimeout = 5 * time.Second
 
-// hintTime is what brokers get to hear of each other's writes before a pop of
-// theirs is compared with all that was written.
+// hintTime is how long Pop waits for hints to reach all brokers, so that a test can expect
+// everything it has written.
 const hintTime = 100 * time.Millisecond
 
-// Pop pops from whichever partitions of a queue the broker chooses. The test
-// expects something there; RequireNone looks for nothing.
+// Pop pops from whichever partitions of a queue the broker chooses. Use it when messages are
+// expected, and RequireNone when they are not.
 func (c *Client) Pop(t testing.TB, queue, query string) Popped {
 	t.Helper()
 	if len(c.urls) > 1 {
@@ -127,7 +125,7 @@ func (p Popped) RequireEmpty(t testing.TB) {
 	require.Equal(t, http.StatusNoContent, p.Status, "nothing to deliver: %s", p.Answer)
 }
 
-// Payloads are the delivered JSON texts in order.
+// Payloads returns the delivered JSON texts in order.
 func (p Popped) Payloads() []string {
 	out := make([]string, len(p.Messages))
 	for i, m := range p.Messages {
@@ -136,7 +134,7 @@ func (p Popped) Payloads() []string {
 	return out
 }
 
-// IDs are the delivered transaction ids in order.
+// IDs returns the delivered transaction ids in order.
 func (p Popped) IDs() []string {
 	out := make([]string, len(p.Messages))
 	for i, m := range p.Messages {
@@ -145,7 +143,7 @@ func (p Popped) IDs() []string {
 	return out
 }
 
-// Partitions are the distinct partition names in order of appearance.
+// Partitions returns the distinct partition names in order of appearance.
 func (p Popped) Partitions() []string {
 	var out []string
 	seen := map[string]bool{}
@@ -158,7 +156,7 @@ func (p Popped) Partitions() []string {
 	return out
 }
 
-// Acks acknowledges every delivered message with one status.
+// Acks builds an ack with the given status for every delivered message.
 func (p Popped) Acks(status string) []Ack {
 	out := make([]Ack, len(p.Messages))
 	for i, m := range p.Messages {
@@ -167,7 +165,7 @@ func (p Popped) Acks(status string) []Ack {
 	return out
 }
 
-// Ack is the acknowledgement of the message under its lease.
+// Ack builds an ack for the message under its lease.
 func (m Message) Ack(status string) Ack {
 	return Ack{TransactionID: m.TransactionID, PartitionID: m.PartitionID, Status: status, LeaseID: m.LeaseID}
 }

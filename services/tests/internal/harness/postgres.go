@@ -32,15 +32,15 @@ type postgres struct {
 // Database is one database of that server.
 type Database struct {
 	Name string
-	// Pool is the suite's own way in, past the broker.
+	// Pool gives tests direct access to the database.
 	Pool     *pgxpool.Pool
 	address  string   // of the server
 	env      []string // how a service connects
-	ownerEnv []string // how whoever owns the schema connects
-	owned    bool     // services are the owner, too
+	ownerEnv []string // how the schema's owner connects
+	owned    bool     // services connect as the owner
 }
 
-// asOwner has services connect as the owner of the schema, and brokers apply it.
+// asOwner makes services connect as the owner of the schema, and brokers apply it.
 func (d *Database) asOwner() { d.env, d.owned = d.ownerEnv, true }
 
 func (s *suite) startPostgres() (*postgres, error) {
@@ -69,10 +69,10 @@ func (s *suite) startPostgres() (*postgres, error) {
 	return &postgres{url: url, admin: admin}, nil
 }
 
-// plentyOfConnections is for many tests at once.
+// plentyOfConnections is enough for many tests at once.
 const plentyOfConnections = 600
 
-// startServer runs a private server whose data need not survive the machine.
+// startServer runs a private server without durability.
 func (s *suite) startServer(ctx context.Context, name string, connections int) (*pglocal.Server, error) {
 	server, err := pglocal.Start(ctx, pglocal.Options{
 		Dir: filepath.Join(s.data, name), Fast: true,
@@ -127,7 +127,7 @@ func (d *Database) proxied(p *Proxy) {
 	d.env = append(d.env, "PG_HOST="+host, "PG_PORT="+port)
 }
 
-// drop removes a database, whoever is still connected to it.
+// drop removes a database even if sessions are still connected.
 func (p *postgres) drop(ctx context.Context, db *Database) error {
 	db.Pool.Close()
 	_, err := p.admin.Exec(ctx, "DROP DATABASE IF EXISTS "+pgx.Identifier{db.Name}.Sanitize()+" WITH (FORCE)")
@@ -137,9 +137,9 @@ func (p *postgres) drop(ctx context.Context, db *Database) error {
 	return nil
 }
 
-// checkDeadlocks reports that transactions locked each other out, which the
-// order of locks forbids. The broker repeats such a transaction, so that no
-// answer shows it. Its sessions must have ended: they report when they do.
+// checkDeadlocks returns an error if the database has had a deadlock, which invariant lock-order
+// forbids. The broker retries a deadlock victim, so no response would show it. The broker's
+// sessions must have ended, because a session flushes its statistics when it ends.
 func (d *Database) checkDeadlocks(ctx context.Context) error {
 	var n int
 	err := d.Pool.QueryRow(ctx, `SELECT deadlocks FROM pg_stat_database WHERE datname = current_database()`).Scan(&n)
@@ -149,7 +149,7 @@ func (d *Database) checkDeadlocks(ctx context.Context) error {
 	return err
 }
 
-// Exec runs one statement past the broker and answers the rows it touched.
+// Exec runs one statement directly and returns the number of affected rows.
 func (d *Database) Exec(t testing.TB, sql string, args ...any) int64 {
 	t.Helper()
 	tag, err := d.Pool.Exec(t.Context(), sql, args...)
@@ -163,7 +163,7 @@ func (d *Database) Row(t testing.TB, sql string, args, dst []any) {
 	require.NoError(t, d.Pool.QueryRow(t.Context(), sql, args...).Scan(dst...), sql)
 }
 
-// Value is the only value of a query.
+// Value returns the single value of a query.
 func Value[T any](t testing.TB, d *Database, sql string, args ...any) T {
 	t.Helper()
 	var v T

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Proxy stands between services and PostgreSQL and can be told to fail. It
-// forwards bytes as they are; LoseAnswer and the holds look into them.
+// Proxy is a TCP proxy between services and PostgreSQL that injects failures. It forwards bytes
+// unchanged, and parses them only for DropResponse and the Hold methods.
 type Proxy struct {
 	ln     net.Listener
 	target string
@@ -32,17 +32,17 @@ type proxyState int
 
 const (
 	forwarding proxyState = iota
-	stalled               // bytes stay where they are, as when packets are dropped
+	stalled               // no bytes are forwarded, as when packets are dropped
 	rejecting             // connections are reset
 	closed
 )
 
-// order says what is to become of the next statement whose text holds sql.
+// rule says what to do with the next statement whose text contains sql.
 type order struct {
 	sql    string
 	do     fate
-	caught chan struct{} // closed once it has become of one
-	free   chan struct{} // closed when what is held may go on
+	caught chan struct{} // closed when the rule has been applied
+	free   chan struct{} // closed to release what is held
 }
 
 type fate int
@@ -53,19 +53,19 @@ const (
 	holdAnswer
 )
 
-// Held is a statement, or its answer, that the proxy keeps to itself.
+// Held is a statement or a response that the proxy holds back.
 type Held struct {
-	// Caught is closed once the proxy has it.
+	// Caught is closed once the proxy is holding it.
 	Caught <-chan struct{}
 
 	free func()
 }
 
-// Release lets it go on, now or once it is caught.
+// Release lets it pass, now or as soon as it is caught.
 func (h *Held) Release() { h.free() }
 
-// NewProxy is another way to the server of a database, until the test ends. Who
-// goes it is a matter of PG_HOST and PG_PORT.
+// NewProxy runs a proxy to the server of a database until the test ends. A service uses it if its
+// PG_HOST and PG_PORT point to Addr.
 func NewProxy(t testing.TB, db *Database) *Proxy {
 	t.Helper()
 	p, err := newProxy(t.Context(), db.address)
@@ -86,11 +86,11 @@ func newProxy(ctx context.Context, target string) (*Proxy, error) {
 	return p, nil
 }
 
-// Addr is where brokers connect.
+// Addr returns the address that the proxy listens on.
 func (p *Proxy) Addr() string { return p.ln.Addr().String() }
 
-// Stall stops every byte in both directions. Connections stay open, and new ones
-// are taken and never answered.
+// Stall stops forwarding in both directions. Connections stay open, and new ones are accepted but
+// get no response.
 func (p *Proxy) Stall() { p.become(stalled) }
 
 // Cut resets every connection, and each new one, until Heal.
@@ -99,12 +99,10 @@ func (p *Proxy) Cut() {
 	p.reset()
 }
 
-// Heal lets everything flow again. What a stall held back arrives now, as after
-// a retransmission.
+// Heal resumes forwarding. Bytes held back by a stall are delivered, as after a retransmission.
 func (p *Proxy) Heal() { p.become(forwarding) }
 
-// Move leads every further connection to another server, as an address does after a
-// failover. Those that are open stay where they are.
+// Move sends new connections to another server, as a failover does. Open connections are not moved.
 func (p *Proxy) Move(target string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +115,7 @@ func (p *Proxy) address() string {
 	return p.target
 }
 
-// Close ends the proxy and whatever goes through it.
+// Close stops the proxy and closes its connections.
 func (p *Proxy) Close() {
 	p.become(closed)
 	_ = p.ln.Close()
@@ -125,31 +123,31 @@ func (p *Proxy) Close() {
 	p.wg.Wait()
 }
 
-// Open counts the connections that go through.
+// Open returns the number of open connections.
 func (p *Proxy) Open() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.links)
 }
 
-// Taken counts the connections that clients have opened so far, whatever became of them.
+// Taken returns the number of connections accepted so far, including those that were reset.
 func (p *Proxy) Taken() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.taken
 }
 
-// LoseAnswer cuts the next connection on which the server has answered a
-// statement whose text holds sql, without passing the answer on: the statement
-// has been committed and its client does not know. The channel is closed then.
+// DropResponse waits for the next statement whose text contains sql, and cuts its connection
+// instead of forwarding the response. The statement has then committed without its client knowing.
+// The returned channel is closed at that moment.
 func (p *Proxy) LoseAnswer(sql string) <-chan struct{} { return p.arm(sql, loseAnswer).caught }
 
-// HoldStatement keeps the next statement whose text holds sql from the server: its
-// client waits and the server knows nothing, until Release.
+// HoldStatement holds back the next statement whose text contains sql. Until Release, its client
+// waits and the server has not seen it.
 func (p *Proxy) HoldStatement(sql string) *Held { return p.hold(sql, holdStatement) }
 
-// HoldAnswer keeps the answer of the next statement whose text holds sql from its
-// client: the statement has been committed and its client waits, until Release.
+// HoldResponse holds back the response to the next statement whose text contains sql. The statement
+// has committed, and its client waits until Release.
 func (p *Proxy) HoldAnswer(sql string) *Held { return p.hold(sql, holdAnswer) }
 
 func (p *Proxy) hold(sql string, do fate) *Held {
@@ -186,7 +184,7 @@ func (p *Proxy) reset() {
 	}
 }
 
-// pass waits until bytes may flow; false tells that they never will.
+// pass waits until bytes may be forwarded. It returns false if the connection must end instead.
 func (p *Proxy) pass() bool {
 	p.mu.Lock()
 	opened := p.opened
@@ -258,8 +256,8 @@ type link struct {
 	end        sync.Once
 
 	mu      sync.Mutex
-	waiting *order // what is to become of the answer that is on its way
-	held    []byte // of it
+	waiting *order // the rule for the response in progress
+	held    []byte // the part of that response received so far
 }
 
 func (l *link) reset() {
@@ -272,8 +270,8 @@ func (l *link) reset() {
 	}
 }
 
-// copy forwards one direction until either side ends; see tells what of a chunk
-// goes on, and ends the connection with an error.
+// copy forwards one direction until either side closes. see returns the part of a chunk to forward,
+// or an error to end the connection.
 func (l *link) copy(dst, src net.Conn, see func([]byte) ([]byte, error)) {
 	defer l.reset()
 	buffer := make([]byte, 32<<10)
@@ -292,14 +290,14 @@ func (l *link) copy(dst, src net.Conn, see func([]byte) ([]byte, error)) {
 			}
 		}
 		if err != nil {
-			l.proxy.pass() // the end of a connection is held back too
+			l.proxy.pass() // a stall also delays the close
 			return
 		}
 	}
 }
 
-// asked looks at what the client sends: a Bind of the statement that an order
-// names marks the connection.
+// fromClient inspects what the client sends. A Bind of a statement that matches a rule applies that
+// rule.
 func (l *link) asked(chunk []byte) ([]byte, error) {
 	var held *order
 	mark := func(sql string) {
@@ -327,8 +325,7 @@ func (l *link) asked(chunk []byte) ([]byte, error) {
 	return chunk, nil
 }
 
-// keep waits until what an order holds may go on; false tells that the connection
-// has ended instead.
+// keep waits until the rule is released. It returns false if the connection ends first.
 func (l *link) keep(o *order) bool {
 	close(o.caught)
 	select {
@@ -339,8 +336,8 @@ func (l *link) keep(o *order) bool {
 	}
 }
 
-// mark takes the order that names a statement, and answers it if the statement
-// itself is to be held.
+// match consumes the first rule that matches a statement. It returns the rule if the statement
+// itself must be held, and otherwise saves it for the response.
 func (l *link) mark(sql string) *order {
 	p := l.proxy
 	p.mu.Lock()
@@ -362,8 +359,8 @@ func (l *link) mark(sql string) *order {
 
 var errLost = errors.New("the answer is lost")
 
-// answered holds the answer of a marked statement back until the server is ready
-// for the next one outside a transaction, which is when it has committed.
+// fromServer buffers the response to a matched statement until the server reports that it is idle
+// outside a transaction, which means that it has committed.
 func (l *link) answered(chunk []byte) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -371,7 +368,7 @@ func (l *link) answered(chunk []byte) ([]byte, error) {
 		return chunk, nil
 	}
 	l.held = append(l.held, chunk...)
-	const ready = "Z\x00\x00\x00\x05" // and the state of the transaction
+	const ready = "Z\x00\x00\x00\x05" // ReadyForQuery, followed by the transaction status
 	text := string(l.held)
 	switch {
 	case strings.HasSuffix(text, ready+"I"):
@@ -384,7 +381,7 @@ func (l *link) answered(chunk []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// judge does with a whole answer what was ordered.
+// applyRule drops or holds a complete response. The caller holds l.mu.
 func (l *link) judge() ([]byte, error) {
 	o, out := l.waiting, l.held
 	l.waiting, l.held = nil, nil
@@ -392,7 +389,7 @@ func (l *link) judge() ([]byte, error) {
 		close(o.caught)
 		return nil, errLost
 	}
-	l.mu.Unlock() // the client may go on asking
+	l.mu.Unlock() // the client may send more meanwhile
 	kept := l.keep(o)
 	l.mu.Lock()
 	if !kept {
@@ -401,13 +398,13 @@ func (l *link) judge() ([]byte, error) {
 	return out, nil
 }
 
-// frontend cuts the client's side of the protocol into messages.
+// frontend splits the client's byte stream into protocol messages.
 type frontend struct {
-	started bool // the start-up message, which has no kind, is over
+	started bool // the startup message, which has no type byte, has been read
 	rest    []byte
 }
 
-// feed calls see with every message that is complete.
+// feed calls see for every complete message.
 func (f *frontend) feed(chunk []byte, see func(kind byte, body []byte)) {
 	f.rest = append(f.rest, chunk...)
 	for {

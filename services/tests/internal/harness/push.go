@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Item is one message to push. Empty texts are left out of the request.
+// Item is one message to push. Empty strings are omitted from the request.
 type Item struct {
 	Queue         string `json:"queue"`
 	Partition     string `json:"partition,omitempty"`
@@ -18,7 +18,7 @@ type Item struct {
 	Payload       any    `json:"payload"`
 }
 
-// PushResult is the verdict on one item.
+// PushResult is the result for one item.
 type PushResult struct {
 	Index         int    `json:"index"`
 	MessageID     string `json:"message_id"`
@@ -52,7 +52,7 @@ func (c *Client) TryPush(ctx context.Context, items ...Item) ([]PushResult, erro
 	return results, nil
 }
 
-// Push pushes items and requires one verdict for each.
+// Push pushes items and requires one result for each.
 func (c *Client) Push(t testing.TB, items ...Item) []PushResult {
 	t.Helper()
 	results, err := c.TryPush(t.Context(), items...)
@@ -64,8 +64,7 @@ func (c *Client) Push(t testing.TB, items ...Item) []PushResult {
 	return results
 }
 
-// PushQueued pushes items, requires all of them stored, and answers their
-// transaction ids.
+// PushQueued pushes items, requires that all are stored, and returns their transaction ids.
 func (c *Client) PushQueued(t testing.TB, items ...Item) []string {
 	t.Helper()
 	ids := make([]string, len(items))

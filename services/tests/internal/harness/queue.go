@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Configure sets a queue's options (a JSON object) and answers the body.
+// Configure sets a queue's options, given as a JSON object, and returns the response body.
 func (c *Client) Configure(t testing.TB, queue, options string) map[string]any {
 	t.Helper()
 	body, err := json.Marshal(map[string]any{"queue": queue, "options": json.RawMessage(options)})
@@ -21,7 +21,7 @@ func (c *Client) Configure(t testing.TB, queue, options string) map[string]any {
 	return object
 }
 
-// DeleteQueue removes a queue and answers the body.
+// DeleteQueue deletes a queue and returns the response body.
 func (c *Client) DeleteQueue(t testing.TB, queue string) map[string]any {
 	t.Helper()
 	a := c.Delete(t, "/api/v1/resources/queues/"+url.PathEscape(queue))

@@ -16,21 +16,22 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// variableOwner lets services run as the owner of the schema, as an installation does
-// that knows one role only.
+// variableOwner makes services run as the owner of the schema, as in an installation with only one
+// role.
 const variableOwner = "QUEEN_TEST_OWNER"
 
-// runtimeRole is whom the services of this test binary run as: it owns nothing.
+// runtimeRole returns the role that this test binary's services run as. It owns nothing.
 func runtimeRole() string { return "queen_runtime_" + strconv.Itoa(os.Getpid()) }
 
 const runtimePassword = "runtime"
 
-// runtimeEnv is what makes a service connect as that role.
+// runtimeEnv returns the settings that make a service connect as that role.
 func runtimeEnv() []string {
 	return []string{"PG_USER=" + runtimeRole(), "PG_PASSWORD=" + runtimePassword}
 }
 
-// brokerEnv is env for a broker, which applies no schema where it cannot.
+// brokerEnv returns a broker's database settings. A broker that is not the owner does not apply the
+// schema.
 func (d *Database) brokerEnv() []string {
 	if d.owned {
 		return d.env
@@ -38,8 +39,8 @@ func (d *Database) brokerEnv() []string {
 	return slices.Concat(d.env, []string{"QUEEN_APPLY_SCHEMA=0"})
 }
 
-// Monitor makes a role that may also see what PostgreSQL shows to members of
-// pg_monitor alone, and answers what has a service connect as it.
+// Monitor creates a runtime role that is also a member of pg_monitor, and returns the settings that
+// make a service connect as it.
 func (d *Database) Monitor(t testing.TB) []string {
 	t.Helper()
 	if d.owned {
@@ -55,7 +56,7 @@ func (d *Database) Monitor(t testing.TB) []string {
 	return []string{"PG_USER=" + name, "PG_PASSWORD=" + runtimePassword}
 }
 
-// createRuntimeRole makes the role on a server.
+// createRuntimeRole creates the runtime role on a server.
 func createRuntimeRole(ctx context.Context, admin *pgxpool.Pool) error {
 	role := pgx.Identifier{runtimeRole()}.Sanitize()
 	_, err := admin.Exec(ctx, "CREATE ROLE "+role+" LOGIN PASSWORD '"+runtimePassword+"'")
@@ -65,7 +66,7 @@ func createRuntimeRole(ctx context.Context, admin *pgxpool.Pool) error {
 	return nil
 }
 
-// migrate applies the schema as its owner, and lets the services' role use it.
+// migrate applies the schema as its owner and grants access to the runtime role.
 func (s *suite) migrate(ctx context.Context, db *Database) error {
 	path, err := s.broker()
 	if err != nil {
@@ -84,7 +85,7 @@ func (s *suite) migrate(ctx context.Context, db *Database) error {
 	return nil
 }
 
-// makeTemplate migrates a database for others to be copies of.
+// makeTemplate migrates a database from which the tests' databases are copied.
 func (s *suite) makeTemplate() (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
@@ -97,12 +98,12 @@ func (s *suite) makeTemplate() (string, error) {
 		return "", err
 	}
 	s.onClose(func() { s.fault(pg.drop(context.Background(), db)) })
-	db.Pool.Close() // nobody may be connected to what is copied
+	db.Pool.Close() // a template must have no connections
 	return db.Name, s.migrate(ctx, db)
 }
 
-// createReady makes a database on which services can start: with the schema, unless
-// they apply it themselves.
+// createReady creates a database on which services can start. It has the schema unless the brokers
+// apply it themselves.
 func (s *suite) createReady(ctx context.Context, pg *postgres, owner bool) (*Database, error) {
 	if owner || s.owner() {
 		db, err := pg.create(ctx, "")
@@ -118,8 +119,8 @@ func (s *suite) createReady(ctx context.Context, pg *postgres, owner bool) (*Dat
 	return pg.create(ctx, "TEMPLATE "+pgx.Identifier{template}.Sanitize())
 }
 
-// NewBareDatabase makes a database without the schema, to which services connect as a
-// superuser, and in which brokers apply it. options are those of CREATE DATABASE.
+// NewBareDatabase creates a database without the schema. Services connect to it as a superuser, and
+// brokers apply the schema. options are those of CREATE DATABASE.
 func NewBareDatabase(t testing.TB, options string) *Database {
 	t.Helper()
 	db := newDatabase(t, func(ctx context.Context, pg *postgres) (*Database, error) { return pg.create(ctx, options) })
@@ -127,8 +128,8 @@ func NewBareDatabase(t testing.TB, options string) *Database {
 	return db
 }
 
-// AsSchemaOwner has services connect as a role that may connect, owns the two empty
-// schemas, and has no other right.
+// AsSchemaOwner makes services connect as a role that may connect and owns the two empty schemas,
+// but has no other privilege.
 func (d *Database) AsSchemaOwner(t testing.TB) {
 	t.Helper()
 	name := d.Name + "_owner"
@@ -149,7 +150,7 @@ func StartOn(t testing.TB, db *Database, env ...string) *Broker {
 	return (&Broker{DB: db}).Sibling(t, env...)
 }
 
-// RunBroker runs the broker's binary on a database with the given arguments to its end.
+// RunBroker runs the broker binary with the given arguments until it exits.
 func RunBroker(t testing.TB, db *Database, env []string, args ...string) Ended {
 	t.Helper()
 	path, err := current.broker()

@@ -20,11 +20,11 @@ import (
 
 const bootTimeout = 90 * time.Second
 
-// service is one process under test. It may be started again, on the same port.
+// service is one process under test. It can be restarted on the same port.
 type service struct {
 	name  string
 	path  string // of the binary
-	ready string // URL that answers 200 once it is up
+	ready string // URL that returns 200 once it is up
 	env   []string
 	proc  *process.Process
 	log   *outputLog
@@ -56,47 +56,46 @@ func (s *service) boot(ctx context.Context) error {
 	return nil
 }
 
-// Kill ends the one process as a power cut would (SIGKILL).
+// Kill kills the process with SIGKILL.
 func (s *service) Kill() { s.proc.Kill() }
 
-// Pause stops the one process where it is (SIGSTOP), until Resume or its end.
+// Pause suspends the process with SIGSTOP.
 func (s *service) Pause(t testing.TB) {
 	t.Helper()
 	require.NoError(t, s.proc.Pause())
 }
 
-// Resume lets a paused process go on.
+// Resume continues a paused process.
 func (s *service) Resume(t testing.TB) {
 	t.Helper()
 	require.NoError(t, s.proc.Resume())
 }
 
-// PID is the process id of the one process.
+// PID returns the process id.
 func (s *service) PID() int { return s.proc.PID() }
 
-// Terminate asks the one process to stop (SIGTERM) and requires a clean exit.
+// Terminate stops the process with SIGTERM and requires a clean exit.
 func (s *service) Terminate(t testing.TB) {
 	t.Helper()
 	require.NoError(t, s.proc.Stop())
 }
 
-// TryTerminate is Terminate for a goroutine beside the test's own.
+// TryTerminate is Terminate for use outside the test's goroutine.
 func (s *service) TryTerminate() error { return s.proc.Stop() }
 
-// Signal sends a signal to the one process.
+// Signal sends a signal to the process.
 func (s *service) Signal(t testing.TB, sig os.Signal) {
 	t.Helper()
 	require.NoError(t, s.proc.Signal(sig))
 }
 
-// Ended is closed once the process has ended, and Err then tells how.
+// Ended returns a channel that is closed when the process has exited.
 func (s *service) Ended() <-chan struct{} { return s.proc.Done() }
 
-// Err is how the process ended; a clean exit is nil.
+// Err returns the process's exit error, which is nil for a clean exit.
 func (s *service) Err() error { return s.proc.Err() }
 
-// PeakMemory is the most resident memory that the one process has had, in bytes, or
-// 0 where the system does not tell.
+// PeakMemory returns the process's peak resident memory in bytes, or 0 on a system without /proc.
 func (s *service) PeakMemory(t testing.TB) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))
@@ -114,11 +113,11 @@ func (s *service) PeakMemory(t testing.TB) int64 {
 	return 0
 }
 
-// Log is what the one process has written, all starts together.
+// Log returns the output of the process, across restarts.
 func (s *service) Log() string { return s.log.text(0) }
 
-// Run starts the binary once more with the given arguments and environment on
-// top, waits for its end, and answers its output.
+// Run runs the same binary with extra environment and arguments until it exits, and returns its
+// output.
 func (s *service) Run(t testing.TB, env []string, args ...string) (string, error) {
 	t.Helper()
 	r := execute(t, s.path, slices.Concat(s.env, env), args...)
@@ -128,13 +127,13 @@ func (s *service) Run(t testing.TB, env []string, args ...string) (string, error
 	return r.Stdout + r.Stderr, nil
 }
 
-// Ended is how a command ended.
+// Ended is the exit code and output of a command.
 type Ended struct {
 	Code           int
 	Stdout, Stderr string
 }
 
-// execute runs a binary to its end.
+// execute runs a binary until it exits.
 func execute(t testing.TB, path string, env []string, args ...string) Ended {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), bootTimeout)
@@ -152,8 +151,7 @@ func execute(t testing.TB, path string, env []string, args ...string) Ended {
 	return Ended{Code: cmd.ProcessState.ExitCode(), Stdout: stdout.String(), Stderr: stderr.String()}
 }
 
-// stop ends the process and reports what went wrong in it. One that was killed on
-// purpose has ended already.
+// stop stops the process, unless it has already exited, and reports any crash in its log.
 func (s *service) stop() error {
 	return errors.Join(s.end(), checkLog(s.name, s.log.text(0)))
 }

@@ -20,23 +20,22 @@ import (
 )
 
 const (
-	// startTimeout bounds whatever has to come up: building, initdb, first boot.
+	// startTimeout bounds building, initdb and the first boot.
 	startTimeout = 5 * time.Minute
 
-	// parallelTests is the number of tests in flight at once. They mostly wait
-	// for a server, so the number of processors (the default) is too few.
+	// parallelTests is the number of tests that run at once. They mostly wait for a server, so the
+	// default of one per processor is too few.
 	parallelTests = "12"
 
 	dataPattern = "queen-e2e-data-"
 )
 
-// What a run may change of the installations under test.
+// These variables change the installations under test.
 const (
-	// variableBrokers is the number of brokers behind one client, where a test
-	// does not fix it.
+	// variableBrokers is the number of brokers behind one client, unless a test sets it.
 	variableBrokers = "QUEEN_TEST_BROKERS"
-	// variableBrokerEnv holds NAME=value for every broker, separated by blanks. A
-	// test's own settings win.
+	// variableBrokerEnv holds space-separated NAME=value settings for every broker. A test's own
+	// settings take precedence.
 	variableBrokerEnv = "QUEEN_TEST_BROKER_ENV"
 	// variableLong makes tests with a choice take their time.
 	variableLong = "QUEEN_TEST_LONG"
@@ -44,14 +43,15 @@ const (
 	maxBrokers = 9
 )
 
-// suite is what one test binary shares: the built services, the PostgreSQL
-// server, and the brokers for every test that needs no configuration of its own.
+// suite holds what the tests of one binary share: the built services, the PostgreSQL server, and
+// the brokers for tests that need no configuration of their own.
 type suite struct {
 	dir string
-	// data is where servers keep theirs, dir what is built or written by the services.
+	// data holds the PostgreSQL servers' files, and dir the built binaries.
 	data string
 
-	// Read while tests run: what is read before is no part of go test's cache key.
+	// The environment is read lazily, because go test's cache ignores what is read before the tests
+	// start.
 	run func() (run, error)
 
 	broker     func() (string, error) // path of the binary
@@ -64,17 +64,16 @@ type suite struct {
 
 	mu         sync.Mutex
 	closers    []func() // run last to first
-	faults     []error  // noticed while stopping
-	deviations int      // from the description of the routes
+	faults     []error  // found outside any test
+	deviations int      // responses that differ from the OpenAPI description
 }
 
-// current is the one suite of a test binary: the testing package offers no other
-// way from TestMain to a test.
+// current is the test binary's suite. It is global because the testing package has no other way to
+// pass state from TestMain to a test.
 var current *suite
 
-// Main runs the tests of a package and stops what they started. It answers the
-// exit code, which is not zero when a service crashed or reported a data race,
-// even if every assertion held.
+// Main runs the tests of a package, stops what they started, and returns the exit code. The code is
+// non-zero if a service crashed or reported a data race, even if every assertion held.
 func Main(m *testing.M) int {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f != nil && !flagGiven("test.parallel") {
@@ -108,13 +107,13 @@ func flagGiven(name string) bool {
 	return given
 }
 
-// owner tells whether services run as the owner of the schema.
+// owner reports whether services run as the owner of the schema.
 func (s *suite) owner() bool { return os.Getenv(variableOwner) == "1" }
 
 // Long tells whether the run has time for long tests.
 func Long() bool { return os.Getenv(variableLong) == "1" }
 
-// run is what the environment says of all installations.
+// run holds the settings from the environment that apply to all installations.
 type run struct {
 	brokers   int
 	brokerEnv []string
@@ -145,11 +144,11 @@ func newSuite(dir, data string) *suite {
 	return s
 }
 
-// maxDeviations is how many a run reports.
+// maxDeviations is the maximum number of deviations that a run reports.
 const maxDeviations = 20
 
-// verify compares an answer of a broker with the description of its routes. A deviation
-// is a fault of the run, since the test at hand may look at something else.
+// verify checks a broker's response against the OpenAPI description. A deviation fails the whole
+// run and not the current test, which may be about something else.
 func (s *suite) verify(req *http.Request, a Answer) {
 	c, err := s.contract()
 	if err == nil {
@@ -161,11 +160,11 @@ func (s *suite) verify(req *http.Request, a Answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.deviations++; s.deviations <= maxDeviations {
-		s.faults = append(s.faults, fmt.Errorf("%s %s answered %s\nwhich is not what %s says:\n%w", req.Method, req.URL, a, descriptionPath, err))
+		s.faults = append(s.faults, fmt.Errorf("%s %s returned %s\nwhich does not match %s:\n%w", req.Method, req.URL, a, descriptionPath, err))
 	}
 }
 
-// descriptionPath is where the description of the broker's routes lies in the workspace.
+// descriptionPath is the broker's OpenAPI file, relative to the workspace.
 const descriptionPath = "services/broker/internal/httpapi/openapi.yaml"
 
 func readContract() (*contract.Contract, error) {
@@ -203,11 +202,11 @@ func (s *suite) close() []error {
 	return s.faults
 }
 
-// Race tells whether the services are built with the race detector.
+// Race reports whether the services are built with the race detector.
 func Race() bool { return os.Getenv("QUEEN_TEST_RACE") == "1" }
 
-// build compiles a service. The variable names a ready binary; QUEEN_TEST_RACE=1
-// builds it with the race detector.
+// build returns the path of a service's binary: the one that the variable names, or else a new
+// build. QUEEN_TEST_RACE=1 builds it with the race detector.
 func (s *suite) build(service, variable string) (string, error) {
 	if path := os.Getenv(variable); path != "" {
 		return filepath.Abs(path)
@@ -226,7 +225,7 @@ func (s *suite) build(service, variable string) (string, error) {
 	return out, process.Build(ctx, root, "./services/"+service, out, flags...)
 }
 
-// workspaceRoot is the folder of go.work above this package.
+// workspaceRoot returns the nearest parent folder that holds go.work.
 func workspaceRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -244,12 +243,12 @@ func workspaceRoot() (string, error) {
 	}
 }
 
-// crashMarks are lines that a healthy service never writes.
+// crashTexts returns texts that a healthy service never logs.
 func crashMarks() []string {
 	return []string{"WARNING: DATA RACE", "panic:", "fatal error:", "goroutine stack exceeds"}
 }
 
-// checkLog reports a crash or a race that no assertion may have noticed.
+// checkLog reports a crash or a data race that the assertions may have missed.
 func checkLog(service, text string) error {
 	for _, mark := range crashMarks() {
 		if i := strings.Index(text, mark); i >= 0 {

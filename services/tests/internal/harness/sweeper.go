@@ -11,8 +11,8 @@ import (
 // Sweeper is one running sweeper.
 type Sweeper struct{ *worker }
 
-// StartSweeper runs a sweeper on a database until the test ends, and waits until it is
-// ready. env entries are NAME=value. No broker knows of it; those of a Setup do.
+// StartSweeper runs a sweeper on a database until the test ends, and waits until it is ready. env
+// entries are NAME=value. Unlike the sweepers of a Setup, it joins no mesh.
 func StartSweeper(t testing.TB, db *Database, env ...string) *Sweeper {
 	t.Helper()
 	s := newSweeper(t, db, env)
@@ -20,7 +20,7 @@ func StartSweeper(t testing.TB, db *Database, env ...string) *Sweeper {
 	return s
 }
 
-// LaunchSweeper is StartSweeper that does not wait for anything.
+// LaunchSweeper is StartSweeper without the wait for readiness.
 func LaunchSweeper(t testing.TB, db *Database, env ...string) *Sweeper {
 	t.Helper()
 	s := newSweeper(t, db, env)
@@ -28,7 +28,7 @@ func LaunchSweeper(t testing.TB, db *Database, env ...string) *Sweeper {
 	return s
 }
 
-// Sweep runs the binary on a database with the given arguments to its end.
+// Sweep runs the sweeper binary with the given arguments until it exits.
 func Sweep(t testing.TB, db *Database, env []string, args ...string) Ended {
 	t.Helper()
 	s := newSweeper(t, db, env)
@@ -40,7 +40,7 @@ func newSweeper(t testing.TB, db *Database, env []string) *Sweeper {
 	return &Sweeper{newWorker(t, "sweeper", current.sweeper, db, env...)}
 }
 
-// AwaitPeers waits until the sweeper is joined to so many brokers and sweepers.
+// AwaitPeers waits until the sweeper sees the given numbers of brokers and sweepers in its mesh.
 func (s *Sweeper) AwaitPeers(t testing.TB, brokers, sweepers int) {
 	t.Helper()
 	for role, want := range map[string]int{"broker": brokers, "sweeper": sweepers} {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Transaction is one bundle. Operations holds what PushOp and AckOp made.
+// Transaction is one transaction request. Operations holds values from PushOp and AckOp.
 type Transaction struct {
 	Operations     []any    `json:"operations"`
 	RequiredLeases []string `json:"requiredLeases,omitempty"`
@@ -30,7 +30,7 @@ type TxResult struct {
 	Error         *string `json:"error"`
 }
 
-// TxAnswer is the outcome of a bundle.
+// TxResponse is the response to a transaction.
 type TxAnswer struct {
 	Answer        `json:"-"`
 	TransactionID string     `json:"transactionId"`
@@ -40,12 +40,12 @@ type TxAnswer struct {
 	Results       []TxResult `json:"results"`
 }
 
-// PushOp is a push operation in the form with items.
+// PushOp builds a push operation with a list of items.
 func PushOp(items ...Item) any {
 	return map[string]any{"type": "push", "items": items}
 }
 
-// AckOp is an ack operation.
+// AckOp builds an ack operation.
 func AckOp(ack Ack) any {
 	return struct {
 		Type string `json:"type"`
@@ -53,7 +53,7 @@ func AckOp(ack Ack) any {
 	}{"ack", ack}
 }
 
-// TryTransact runs a bundle; an answer other than 200 is an error.
+// TryTransact sends a transaction. Any status other than 200 is an error.
 func (c *Client) TryTransact(ctx context.Context, tx Transaction) (TxAnswer, error) {
 	body, err := json.Marshal(tx)
 	if err != nil {
@@ -70,7 +70,7 @@ func (c *Client) TryTransact(ctx context.Context, tx Transaction) (TxAnswer, err
 	return answer, decode(a, &answer)
 }
 
-// Transact runs a bundle and requires a processed answer.
+// Transact sends a transaction and requires that it was processed, whether or not it committed.
 func (c *Client) Transact(t testing.TB, tx Transaction) TxAnswer {
 	t.Helper()
 	answer, err := c.TryTransact(t.Context(), tx)
@@ -79,7 +79,7 @@ func (c *Client) Transact(t testing.TB, tx Transaction) TxAnswer {
 	return answer
 }
 
-// Commit runs a bundle and requires that it was committed.
+// Commit sends a transaction and requires that it committed.
 func (c *Client) Commit(t testing.TB, tx Transaction) TxAnswer {
 	t.Helper()
 	answer := c.Transact(t, tx)
@@ -91,14 +91,14 @@ func (c *Client) Commit(t testing.TB, tx Transaction) TxAnswer {
 	return answer
 }
 
-// Reject runs a bundle and requires that it was rolled back for a reason.
+// Reject sends a transaction and requires that it was rolled back for the given reason.
 func (c *Client) Reject(t testing.TB, reason string, tx Transaction) TxAnswer {
 	t.Helper()
 	answer := c.Transact(t, tx)
 	require.False(t, answer.Success, "%s", answer.Answer)
 	require.Equal(t, reason, answer.Reason, "%s", answer.Answer)
 	require.NotEmpty(t, answer.Error)
-	require.Contains(t, string(answer.Body), `"results":[]`, "a rolled back bundle has no results")
+	require.Contains(t, string(answer.Body), `"results":[]`, "a rolled back transaction has no results")
 	return answer
 }
 

@@ -11,9 +11,9 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// worker is one running service without clients.
+// worker is a running maintainer or sweeper.
 type worker struct {
-	*Client // of its operations listener
+	*Client // for its operations listener
 	DB      *Database
 
 	*service
@@ -37,7 +37,7 @@ func (w *worker) start(t testing.TB) {
 	require.NoError(t, w.boot(t.Context()))
 }
 
-// startBlind is start that does not wait for anything.
+// startNoWait is start without the wait for readiness.
 func (w *worker) startBlind(t testing.TB) {
 	t.Helper()
 	w.cleanup(t)
@@ -62,21 +62,20 @@ func (w *worker) Restart(t testing.TB) {
 	require.NoError(t, w.boot(t.Context()))
 }
 
-// Metric reads one series. A series with labels is named with them, as it stands in
-// the text.
+// Metric reads one series. name includes the labels, exactly as they appear in the text format.
 func (w *worker) Metric(t testing.TB, name string) float64 {
 	t.Helper()
 	return metric(t, w.Client, name)
 }
 
-// Ready tells whether the worker is ready, or why it is not. One that does not listen
-// is not.
+// Ready reports whether the worker is ready, and otherwise why not. A worker that is not listening
+// is not ready.
 func (w *worker) Ready(t testing.TB) (bool, string) {
 	t.Helper()
 	return ready(t.Context(), w.Client)
 }
 
-// ready asks an operations listener.
+// ready queries the readiness route of an operations listener.
 func ready(ctx context.Context, c *Client) (bool, string) {
 	a, err := c.Call(ctx, http.MethodGet, "/ready", nil)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package process builds and runs the service binaries for whatever drives
-// them from outside: the local stack, the load driver and the test suite.
+// Package process builds and runs the service binaries for the local stack, the benchmark and the
+// test suites.
 package process
 
 import (
@@ -30,13 +30,12 @@ type Process struct {
 	err  error         // valid after done
 }
 
-// Start runs a binary in a process group of its own, so that an interrupt typed
-// at the terminal reaches only the parent, which then stops its children in
-// order. On Linux the child is told to stop when its parent dies. Output of
-// both streams goes to log.
+// Start runs a binary in its own process group, so that an interrupt at the terminal reaches only
+// the parent, which then stops its children in order. On Linux the child gets SIGTERM when its
+// parent dies. Both output streams go to log.
 func Start(name, path string, env []string, log io.Writer, args ...string) (*Process, error) {
 	p := &Process{name: name, done: make(chan struct{})}
-	// The caller stops the process; no context ends it.
+	// The caller stops the process, so it needs no context.
 	p.cmd = exec.CommandContext(context.Background(), path, args...)
 	p.cmd.Env = env
 	p.cmd.Stdout, p.cmd.Stderr = log, log
@@ -59,20 +58,20 @@ func (p *Process) wait(started chan<- error) {
 	close(p.done)
 }
 
-// PID is the process id.
+// PID returns the process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // Done is closed once the process has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Err tells how the process ended; it waits for the end. A clean exit is nil.
+// Err waits for the process to exit and returns its error, which is nil for a clean exit.
 func (p *Process) Err() error {
 	<-p.done
 	return p.err
 }
 
-// Stop asks the process to end and waits; past StopGrace it is killed. A paused
-// process goes on for it.
+// Stop sends SIGTERM and waits, and kills the process after StopGrace. It resumes a paused process
+// so that it can handle the signal.
 func (p *Process) Stop() error {
 	select {
 	case <-p.done:
@@ -96,10 +95,10 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// Pause stops the process where it is (SIGSTOP), until Resume.
+// Pause suspends the process with SIGSTOP.
 func (p *Process) Pause() error { return p.cmd.Process.Signal(syscall.SIGSTOP) }
 
-// Resume lets a paused process go on (SIGCONT).
+// Resume continues a paused process with SIGCONT.
 func (p *Process) Resume() error { return p.cmd.Process.Signal(syscall.SIGCONT) }
 
 // Signal sends any signal.
@@ -119,7 +118,7 @@ func Build(ctx context.Context, root, pkg, out string, flags ...string) error {
 	return nil
 }
 
-// WaitHealthy polls a health URL until it answers 200, the process ends, or ctx ends.
+// WaitHealthy polls a health URL until it returns 200, the process exits, or ctx ends.
 func (p *Process) WaitHealthy(ctx context.Context, url string) error {
 	for {
 		if healthy(ctx, url) {

@@ -8,57 +8,57 @@ import (
 	"time"
 )
 
-// book is what one group may and did receive of a queue, partition by partition. Messages of a
-// partition are numbered from 1.
+// groupLog tracks, for each partition, what one group should receive and what it has received. The
+// messages of a partition are numbered from 1.
 type book struct {
-	name       string // in the words of a problem
+	name       string // used in problem reports
 	lease      time.Duration
 	partitions []partition
 	tally      *tally
-	// delivered counts messages once.
+	// delivered counts each message once.
 	delivered, acknowledged *atomic.Int64
 }
 
-// partition is the state of one of them.
+// partition is a group's state on one partition.
 type partition struct {
 	mu        sync.Mutex
-	stored    int // the highest number whose push was answered
+	stored    int // the highest number whose push succeeded
 	delivered int // the highest number that was delivered
 	commits   []commit
 	last      *delivery
 }
 
-// commit is an acknowledgement that was answered with success.
+// commit is an ack that succeeded.
 type commit struct {
 	upTo int
 	at   time.Time
 }
 
-// delivery is the part of a pop's answer that concerns one partition.
+// delivery is the part of a pop response that belongs to one partition.
 type delivery struct {
 	partition int
 	first     int
 	upTo      int
 	size      int
-	asked     time.Time // when the pop was sent: its lease began later
-	unknown   bool      // an acknowledgement of it was sent and not answered
+	asked     time.Time // when the pop was sent; its lease began later
+	unknown   bool      // an ack for it was sent but got no response
 }
 
-// memory is for how long commits are told apart: longer than any pop is under way.
+// memory is how long individual commits are kept. It is longer than any pop lasts.
 const memory = 2 * time.Minute
 
 func newBook(name string, cfg *Config, t *tally) *book {
 	return &book{name: name, lease: cfg.Lease, partitions: make([]partition, cfg.Partitions), tally: t, delivered: &t.delivered, acknowledged: &t.acknowledged}
 }
 
-// store notes that everything up to a number is there.
+// store records that all messages up to a number are stored.
 func (b *book) store(l, upTo int) {
 	b.partitions[l].mu.Lock()
 	defer b.partitions[l].mu.Unlock()
 	b.partitions[l].stored = upTo
 }
 
-// deliver judges a delivery, in the order of the messages.
+// deliver checks a delivery. numbers are in the order received.
 func (b *book) deliver(l int, numbers []int, asked, arrived time.Time) *delivery {
 	d := &delivery{partition: l, first: numbers[0], upTo: slices.Max(numbers), size: len(numbers), asked: asked}
 	s := &b.partitions[l]
@@ -82,7 +82,7 @@ func (b *book) deliver(l int, numbers []int, asked, arrived time.Time) *delivery
 	return d
 }
 
-// judgeRepeat decides whether the first n messages might come again.
+// checkRepeat decides whether the first n messages were allowed to be redelivered.
 func (b *book) judgeRepeat(s *partition, d *delivery, n int, arrived time.Time) {
 	before := s.committed(d.asked)
 	held := arrived.Sub(s.last.asked)
@@ -96,7 +96,7 @@ func (b *book) judgeRepeat(s *partition, d *delivery, n int, arrived time.Time) 
 	}
 }
 
-// committed is what was acknowledged, and answered, before a time.
+// committed returns the highest number whose ack had succeeded before a time.
 func (s *partition) committed(before time.Time) int {
 	for i := len(s.commits) - 1; i >= 0; i-- {
 		if s.commits[i].at.Before(before) {
@@ -106,7 +106,7 @@ func (s *partition) committed(before time.Time) int {
 	return 0
 }
 
-// done is what was acknowledged, and answered.
+// done returns the highest number whose ack has succeeded.
 func (s *partition) done() int {
 	if n := len(s.commits); n > 0 {
 		return s.commits[n-1].upTo
@@ -114,14 +114,14 @@ func (s *partition) done() int {
 	return 0
 }
 
-// lose notes that an acknowledgement of a delivery may have happened or not.
+// lose records that the outcome of a delivery's ack is unknown.
 func (b *book) lose(d *delivery) {
 	b.partitions[d.partition].mu.Lock()
 	defer b.partitions[d.partition].mu.Unlock()
 	d.unknown = true
 }
 
-// acknowledge notes that everything up to the end of a delivery is done with.
+// acknowledge records that everything up to the end of a delivery is acked.
 func (b *book) acknowledge(d *delivery) {
 	s := &b.partitions[d.partition]
 	s.mu.Lock()
@@ -131,14 +131,14 @@ func (b *book) acknowledge(d *delivery) {
 		b.acknowledged.Add(int64(d.upTo - done))
 		s.commits = append(s.commits, commit{d.upTo, now})
 	}
-	old := 0 // the newest that every pop under way has been asked after
+	old := 0 // the newest commit that precedes every pop in flight
 	for old+1 < len(s.commits) && now.Sub(s.commits[old+1].at) > memory {
 		old++
 	}
 	s.commits = slices.Delete(s.commits, 0, old)
 }
 
-// rest is what is not done with yet.
+// rest returns the number of stored messages that are not yet acked.
 func (b *book) rest() (messages int) {
 	for i := range b.partitions {
 		s := &b.partitions[i]
@@ -149,8 +149,8 @@ func (b *book) rest() (messages int) {
 	return messages
 }
 
-// close judges the end: what was stored and never delivered is lost, and what was
-// delivered must have been stored. A number that is still being sent may be either.
+// close makes the final checks. A stored message that was never delivered is lost, and a delivered
+// message must have been pushed. A message whose push is still in flight may be in either state.
 func (b *book) close(attempted func(partition int) int) {
 	for i := range b.partitions {
 		s := &b.partitions[i]

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reader is a book of one partition and a clock that a test moves.
+// reader is the log of one partition, with a clock that the test advances.
 type reader struct {
 	*book
 	t   *testing.T
@@ -21,20 +21,20 @@ func newReader(t *testing.T) *reader {
 	return r
 }
 
-// get delivers, a second after it was asked for.
+// get delivers messages one second after their pop was sent.
 func (r *reader) get(numbers ...int) *delivery {
 	r.now = r.now.Add(2 * time.Second)
 	return r.deliver(0, numbers, r.now.Add(-time.Second), r.now)
 }
 
-// ack acknowledges by the clock of the test.
+// ack acknowledges a delivery at the test's clock time.
 func (r *reader) ack(d *delivery) {
 	r.acknowledge(d)
 	s := &r.partitions[0]
 	s.commits[len(s.commits)-1].at = r.now
 }
 
-func TestBookKnowsWhatMayBeDelivered(t *testing.T) {
+func TestGroupLogClassifiesDeliveries(t *testing.T) {
 	t.Parallel()
 	type counts struct{ disordered, duplicates, redelivered, delivered int64 }
 	for name, tc := range map[string]struct {
@@ -90,7 +90,7 @@ func TestBookKnowsWhatMayBeDelivered(t *testing.T) {
 	}
 }
 
-func TestBookEndsWithWhatWasStored(t *testing.T) {
+func TestGroupLogFinalChecks(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
 	r.store(0, 3)
@@ -101,15 +101,15 @@ func TestBookEndsWithWhatWasStored(t *testing.T) {
 
 	r.ack(r.get(2, 3))
 	require.Zero(t, r.rest())
-	r.get(4) // sent, and not answered
+	r.get(4) // pushed, but without a response
 	r.close(func(int) int { return 4 })
 	require.EqualValues(t, 2, r.tally.lost.Load())
 	require.Zero(t, r.tally.outOfOrder.Load())
 	r.close(func(int) int { return 3 })
-	require.EqualValues(t, 1, r.tally.outOfOrder.Load(), "it was invented")
+	require.EqualValues(t, 1, r.tally.outOfOrder.Load(), "it was never pushed")
 }
 
-func TestBookForgetsCommitsThatNoPopNeeds(t *testing.T) {
+func TestGroupLogForgetsOldCommits(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
 	s := &r.partitions[0]

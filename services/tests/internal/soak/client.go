@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	answerTimeout = 30 * time.Second // beyond what a pop waits
+	answerTimeout = 30 * time.Second // in addition to a pop's wait time
 	maxReply      = 64 << 20
 
 	pauseMin = 10 * time.Millisecond
@@ -28,22 +28,22 @@ const (
 
 // The kinds of errors.
 const (
-	kindRejected = "refused" // nobody listens: nothing has happened
+	kindRejected = "refused" // connection refused: the request was not sent
 	kindReset    = "reset"
-	kindClosed   = "closed" // the connection ended without an answer
+	kindClosed   = "closed" // the connection closed without a response
 	kindTimeout  = "timeout"
 	kindOther    = "other"
 )
 
-// closedIdle is what the transport says of a kept connection that the server closed. It
-// has no value for it.
+// closedIdle is the text of net/http's error for an idle connection that the server closed. The
+// error value is not exported.
 const closedIdle = "server closed idle connection"
 
-// errGivenUp says that a request had no usable answer for as long as it was repeated.
+// errGivenUp means that a request got no usable response before its retries timed out.
 var errGivenUp = errors.New("given up")
 
-// client sends requests as the users' clients do: it repeats what was not answered, and
-// what the answer says to repeat.
+// client sends requests as application clients do. It retries after transport errors and after
+// retryable statuses.
 type client struct {
 	cfg   *Config
 	tally *tally
@@ -60,24 +60,24 @@ func newClient(cfg *Config, t *tally) *client {
 	}}
 }
 
-// request is what is asked for.
+// request is one HTTP request and its expected status.
 type request struct {
-	what         string // in the verdict
+	what         string // kind of request, as named in the result
 	method, path string
 	body         []byte
-	status       int // that is wanted; 204 is as good
+	status       int // expected status; 204 is accepted too
 }
 
-// reply is an answer of the wanted status.
+// reply is a response with the expected status.
 type reply struct {
 	status int
 	body   []byte
-	asked  time.Time // when the attempt was sent that was answered
-	// lost is how many attempts before it may have been carried out.
+	asked  time.Time // when the successful attempt was sent
+	// lost is the number of earlier attempts that may have taken effect.
 	lost int
 }
 
-// ask sends a request until it is answered as wanted. Its context ends the repetitions.
+// send retries a request until it gets the expected status, the timeout passes or ctx ends.
 func (c *client) ask(ctx context.Context, r request) (reply, error) {
 	began, lost := time.Now(), 0
 	for attempt := 0; ; attempt++ {
@@ -109,25 +109,25 @@ func (c *client) ask(ctx context.Context, r request) (reply, error) {
 			c.tally.problem("%s was given up after %v", r.what, time.Since(began).Round(time.Millisecond))
 			return reply{lost: lost}, errGivenUp
 		}
-		if attempt+1 >= len(c.cfg.URLs) { // each of them was tried
+		if attempt+1 >= len(c.cfg.URLs) { // every URL has been tried
 			sleep(ctx, min(pauseMin<<min(attempt, 10), pauseMax))
 		}
 	}
 }
 
-// reasonOf is the code of an error, or its text where it has none.
+// reasonOf returns the code of an error response, or its text if it has no code.
 func reasonOf(body []byte) string {
 	var e struct{ Error, Code string }
-	_ = json.Unmarshal(body, &e) // what is no such object has no reason
+	_ = json.Unmarshal(body, &e) // any other body has no reason
 	return cmp.Or(e.Code, e.Error)
 }
 
-// once sends a request once.
+// once makes one attempt.
 func (c *client) once(ctx context.Context, r request) (reply, error) {
 	target := c.cfg.URLs[(c.next.Add(1)-1)%uint64(len(c.cfg.URLs))] + r.path
 	var conns []string
-	// The transport repeats some requests by itself when a kept connection turns out to
-	// be closed. Clients of other languages do not.
+	// Go's transport retries some requests by itself when a reused connection turns out to be
+	// closed. Clients in other languages do not, so count those as errors.
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) {
 		conns = append(conns, fmt.Sprintf("%v to %v, idle for %v", i.Conn.LocalAddr(), i.Conn.RemoteAddr(), i.IdleTime))
 	}})
@@ -156,7 +156,7 @@ func (c *client) once(ctx context.Context, r request) (reply, error) {
 	return reply{status: res.StatusCode, body: body, asked: asked, lost: lost}, nil
 }
 
-// kindOf is empty where there is no error.
+// kindOf classifies an error. It returns "" for nil.
 func kindOf(err error) string {
 	var timeout net.Error
 	switch {
@@ -175,14 +175,14 @@ func kindOf(err error) string {
 	return kindOther
 }
 
-// renew gives up idle connections now and then.
+// renew closes idle connections periodically.
 func (c *client) renew(ctx context.Context) {
 	for c.cfg.Renew > 0 && sleep(ctx, c.cfg.Renew) {
 		c.http.CloseIdleConnections()
 	}
 }
 
-// sleep waits for about so long, and reports false when ctx has ended.
+// sleep waits for a random time between d/2 and d, and returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d/2 + rand.N(d/2+1))
 	defer t.Stop()

@@ -13,7 +13,8 @@ import (
 	"github.com/queenmq/queen/pkg/freeport"
 )
 
-// plan answers one request after the other: a status, or a connection that ends (0).
+// plan returns a server that responds with the given statuses in order. Status 0 closes the
+// connection.
 func plan(t *testing.T, statuses ...int) (*httptest.Server, *atomic.Int64) {
 	t.Helper()
 	var n atomic.Int64
@@ -39,7 +40,7 @@ func ask(t *testing.T, timeout time.Duration, urls ...string) (reply, Result, er
 	return got, tally.result(), err
 }
 
-func TestClientRepeatsWhatClientsRepeat(t *testing.T) {
+func TestClientRetriesRetryableStatuses(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusCreated)
 	got, v, err := ask(t, time.Minute, srv.URL)
@@ -50,7 +51,7 @@ func TestClientRepeatsWhatClientsRepeat(t *testing.T) {
 	require.Equal(t, map[string]int64{"push 429 busy": 1, "push 503 busy": 1}, v.Deferred)
 }
 
-func TestClientKnowsWhenSomethingMayHaveHappened(t *testing.T) {
+func TestClientCountsAttemptsThatMayHaveTakenEffect(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, 0, 0, http.StatusCreated)
 	got, v, err := ask(t, time.Minute, srv.URL)
@@ -70,7 +71,7 @@ func TestClientGoesToTheNextAddress(t *testing.T) {
 	require.Equal(t, map[string]map[string]int64{"push": {kindRejected: 1}}, v.Errors)
 }
 
-func TestClientTellsOfAnswersThatNobodyExpects(t *testing.T) {
+func TestClientReportsUnexpectedStatuses(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusInternalServerError, http.StatusCreated)
 	_, v, err := ask(t, time.Minute, srv.URL)
@@ -89,7 +90,7 @@ func TestClientGivesUp(t *testing.T) {
 	require.EqualValues(t, 1, v.Unanswered)
 }
 
-func TestClientSeesRepetitionsOfTheTransport(t *testing.T) {
+func TestClientCountsRetriesOfTheTransport(t *testing.T) {
 	t.Parallel()
 	var n atomic.Int64
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

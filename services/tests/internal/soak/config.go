@@ -10,46 +10,45 @@ import (
 	"time"
 )
 
-// Config is the load and where it goes.
+// Config describes a load and its target.
 type Config struct {
-	// URLs are base addresses. A request goes to the next one, and after an error to
-	// the one after it.
+	// URLs are base addresses. Requests and retries use them round-robin.
 	URLs  []string
-	Queue string // its name; a run needs one of its own
+	Queue string // must be unique to the run
 
 	For        time.Duration // how long messages are pushed
 	Partitions int
-	Rate       float64 // messages per second; 0: as fast as they are answered
+	Rate       float64 // messages per second; 0 means unlimited
 
 	Pushers   int
 	Groups    int
-	Consumers int // of each group
-	Batch     int // messages of a pop at most
-	Claim     int // partitions of a pop at most
+	Consumers int // per group
+	Batch     int // maximum messages per pop
+	Claim     int // maximum partitions per pop
 	Lease     time.Duration
 	Poll      time.Duration // how long a pop waits
 
 	// Timers schedules a message for each partition, which needs a sweeper.
 	Timers bool
-	// Counters is how many clients increment one key; 0 leaves it alone.
+	// Counters is how many clients increment one key. 0 disables the counter.
 	Counters int
 
-	// Keep leaves queues and key behind also when the verdict is good.
+	// Keep leaves the queues and the key in place even after a successful run.
 	Keep bool
 
-	// Timeout is how long a request is repeated, and how long the end may be waited for
-	// without progress.
+	// Timeout is how long a request is retried, and how long the final drain may go without
+	// progress.
 	Timeout time.Duration
-	// Renew is how often idle connections are given up, so that brokers that have come
-	// since get some; 0: never.
+	// Renew is how often idle connections are closed, so that new brokers receive traffic too. 0
+	// means never.
 	Renew time.Duration
-	// Dial opens connections, where not the system does.
+	// Dial, if set, replaces the default dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Progress is told every few seconds how far it is; nil: nobody is.
+	// Progress, if set, is called with an interim result every few seconds.
 	Progress func(Result)
 }
 
-// Default is the load of the command without flags.
+// Default returns the load that the command runs without flags.
 func Default() Config {
 	return Config{
 		For: time.Minute, Partitions: 200, Rate: 1000, Pushers: 64, Groups: 1, Consumers: 8, Batch: 100, Claim: 8,
@@ -57,7 +56,7 @@ func Default() Config {
 	}
 }
 
-// What a load may be at most: one process has to keep up with it.
+// These limits keep a load within what one process can generate.
 const (
 	maxPartitions = 100_000
 	maxClients    = 10_000
@@ -65,7 +64,7 @@ const (
 	maxTime       = 7 * 24 * time.Hour
 )
 
-// Validate names what cannot be run.
+// Validate reports every invalid setting.
 func (c *Config) Validate() error {
 	problems := []error{
 		between("lanes", c.Partitions, 1, maxPartitions), between("pushers", c.Pushers, 1, maxClients), between("groups", c.Groups, 1, maxClients),
@@ -87,7 +86,7 @@ func (c *Config) Validate() error {
 		problems = append(problems, errors.New("queue: a name is needed"))
 	}
 	if c.Timeout <= c.Lease {
-		problems = append(problems, fmt.Errorf("patience=%v: more than the lease (%v) is allowed, which a lost answer takes", c.Timeout, c.Lease))
+		problems = append(problems, fmt.Errorf("patience=%v: more than the lease (%v) is needed, because a lost response delays its messages that long", c.Timeout, c.Lease))
 	}
 	return errors.Join(problems...)
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// message is what a consumer needs of a delivered one.
+// message holds the members of a delivered message that a consumer needs.
 type message struct {
 	TransactionID string  `json:"transactionId"`
 	PartitionID   string  `json:"partitionId"`
@@ -59,7 +59,7 @@ func (c *consumer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		got, err := c.client.ask(ctx, request{"pop", http.MethodGet, c.path, nil, http.StatusOK})
 		if err != nil || got.status == http.StatusNoContent {
-			sleep(ctx, pauseMin) // a broker that is about to end answers at once
+			sleep(ctx, pauseMin) // a stopping broker returns at once
 			continue
 		}
 		arrived := time.Now()
@@ -78,7 +78,7 @@ func (c *consumer) run(ctx context.Context) {
 	}
 }
 
-// note has the book judge every partition of an answer.
+// note passes each partition of a pop response to the group's log for checking.
 func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delivery, error) {
 	var out []*delivery
 	for from := 0; from < len(messages); {
@@ -91,7 +91,7 @@ func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delive
 		}
 		partition, err := strconv.Atoi(strings.TrimPrefix(messages[from].Partition, partitionPrefix))
 		if err != nil || partition < 0 || partition >= len(c.book.partitions) {
-			return nil, fmt.Errorf("%s: a lane that nobody pushed to: %q", c.book.name, messages[from].Partition)
+			return nil, fmt.Errorf("%s: a partition that was never pushed to: %q", c.book.name, messages[from].Partition)
 		}
 		out = append(out, c.book.deliver(partition, numbers, asked, arrived))
 		from = to
@@ -99,8 +99,8 @@ func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delive
 	return out, nil
 }
 
-// settle acknowledges an answer as a whole. A delivery whose lease has ended meanwhile
-// comes again.
+// settle acks all messages of a pop response. A delivery whose lease has expired meanwhile is
+// redelivered.
 func (c *consumer) settle(ctx context.Context, messages []message, deliveries []*delivery) {
 	acks := make([]ack, len(messages))
 	for i, m := range messages {
@@ -134,7 +134,7 @@ func (c *consumer) settle(ctx context.Context, messages []message, deliveries []
 	}
 }
 
-// conclude notes what became of the acknowledgement of one delivery.
+// conclude records the outcome of the ack of one delivery.
 func (c *consumer) conclude(d *delivery, results []ackResult, unsure bool) {
 	for _, r := range results {
 		if r.Success {

@@ -17,7 +17,7 @@ func counterPath(cfg *Config) string {
 	return "/api/v1/kv/" + url.PathEscape(cfg.Queue) + "/" + counterKey
 }
 
-// counter increments a key and knows between which values it has to be.
+// counter increments a key and tracks the bounds on its value.
 type counter struct {
 	cfg    *Config
 	client *client
@@ -31,8 +31,7 @@ func (c *counter) run(ctx context.Context) {
 	}
 }
 
-// increment counts once, and may have done so once more for each attempt that was not
-// answered.
+// increment adds one. Each attempt without a response may have added another.
 func (c *counter) increment(ctx context.Context) {
 	body, err := json.Marshal(map[string]any{"operations": []any{map[string]any{
 		"op": "incr", "ns": c.cfg.Queue, "key": counterKey, "delta": 1, "forever": true,
@@ -58,8 +57,8 @@ func (c *counter) increment(ctx context.Context) {
 	c.tally.incremented.Add(1)
 }
 
-// judge reads the key. Every increment that was answered is in it, and of the others at
-// most as many as there were.
+// verify reads the key. It must include every confirmed increment, plus at most the number of
+// unconfirmed ones.
 func (c *counter) judge(ctx context.Context) {
 	got, err := c.client.ask(ctx, request{"read", http.MethodGet, counterPath(c.cfg), nil, http.StatusOK})
 	if err != nil {

@@ -1,17 +1,17 @@
-// Package soak loads an installation as its users do and judges what came of it: many
-// partitions with numbered messages, groups that read and acknowledge them, a timer for each
-// partition and a counter. It speaks plain HTTP to a base address and knows nothing of what
-// runs behind it, so that it can run beside three processes as well as in a cluster.
+// Package soak runs a realistic load against an installation and verifies the outcome. The load has
+// many partitions with numbered messages, groups that consume and ack them, a timer for each
+// partition, and a counter. It uses only HTTP and a base address, so it works against local
+// processes and against a cluster.
 //
-// A partition is pushed to by one goroutine, one message after the other, so that its order
-// is known, and each message is sent again under its transaction id until it is answered.
-// What was delivered is judged at once, by the number alone:
+// One goroutine pushes to each partition, one message at a time, so the order is known. It resends
+// a message under the same transaction id until it gets a response. Each delivery is checked
+// immediately, using only the message numbers:
 //
-//   - a delivery of a partition is one run of numbers;
-//   - it goes on where the deliveries of the group ended, or repeats some of them;
-//   - it repeats nothing that the group had acknowledged when it asked;
-//   - it repeats something only once the lease on it has ended, or where the answer to
-//     an acknowledgement did not arrive.
+//   - a delivery from a partition is a contiguous range;
+//   - it continues where the group's last delivery ended, or repeats part of it;
+//   - it repeats nothing that the group had acked before sending the pop;
+//   - it repeats a message only after its lease has expired, or if the response to
+//     an ack was lost.
 //
-// In the end every group must have had everything that was stored, and nothing else.
+// At the end every group must have received everything that was stored, and nothing else.
 package soak

@@ -13,7 +13,7 @@ import (
 // The statuses of a pushed message.
 const (
 	statusQueued    = "queued"
-	statusDuplicate = "duplicate" // it is there already
+	statusDuplicate = "duplicate" // it was already stored
 )
 
 // padding gives messages the size of small events.
@@ -32,7 +32,7 @@ type item struct {
 	Payload       payload `json:"payload"`
 }
 
-// pushers push to the partitions, each to its own.
+// pushers holds the state of the producers. Each partition has one producer.
 type pushers struct {
 	cfg       *Config
 	client    *client
@@ -58,7 +58,7 @@ func (p *pushers) run(ctx context.Context, worker int) {
 	}
 }
 
-// pace waits for the time of the next message of all pushers.
+// throttle waits until the combined rate limit allows the next message.
 func (p *pushers) pace(ctx context.Context) bool {
 	if p.cfg.Rate > 0 {
 		at := time.Duration(float64(p.turn.Add(1)-1) / p.cfg.Rate * float64(time.Second))
@@ -74,8 +74,8 @@ func (p *pushers) pace(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// push sends one message until it is stored. It reports false where it gave up, and the
-// partition cannot go on.
+// push sends one message until it is stored. It returns false if it gives up, and the partition
+// then cannot continue.
 func (p *pushers) push(ctx context.Context, partition, n int) bool {
 	p.attempted[partition].Store(int64(n))
 	body, err := json.Marshal(map[string][]item{"items": {{
@@ -109,7 +109,7 @@ func (p *pushers) push(ctx context.Context, partition, n int) bool {
 	}
 }
 
-// statusOf is what became of the only message of a push.
+// statusOf returns the status of the only item in a push response.
 func statusOf(body []byte) string {
 	var results []struct {
 		Status string `json:"status"`

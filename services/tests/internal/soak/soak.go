@@ -19,14 +19,14 @@ type run struct {
 	cfg     *Config
 	tally   *tally
 	client  *client
-	books   []*book    // of the groups
+	books   []*book    // one per group
 	timers  *scheduler // nil without timers
 	pushers *pushers
 	began   time.Time
 }
 
-// Run loads an installation, waits until everything is delivered and acknowledged, and
-// judges. When ctx ends, nothing more is pushed, and the rest goes on as always.
+// Run generates the load, waits until everything is delivered and acked, and verifies the outcome.
+// Cancelling ctx stops only the pushes.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	if err := cfg.Validate(); err != nil {
 		return Result{}, err
@@ -60,7 +60,7 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 
 func groupName(g int) string { return "group-" + strconv.Itoa(g) }
 
-// load pushes, schedules and counts until the time is over.
+// load pushes, schedules timers and increments the counter for the configured time.
 func (r *run) load(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.For)
 	defer cancel()
@@ -92,7 +92,7 @@ func (r *run) consume(ctx context.Context, wg *sync.WaitGroup) {
 	}
 }
 
-// rest is what the groups have not acknowledged yet.
+// rest returns the number of messages that the groups have not yet acked.
 func (r *run) rest() int {
 	n := 0
 	for _, b := range r.books {
@@ -104,7 +104,7 @@ func (r *run) rest() int {
 	return n
 }
 
-// drain waits until everything is acknowledged, or nothing moves.
+// drain waits until everything is acked or progress stops.
 func (r *run) drain() {
 	least, since := r.rest(), time.Now()
 	for {
@@ -134,7 +134,7 @@ func (r *run) judge(ctx context.Context) {
 	}
 }
 
-// remove deletes what the run has made.
+// remove deletes the run's queues and key.
 func (r *run) remove(ctx context.Context) {
 	paths := []string{"/api/v1/resources/queues/" + url.PathEscape(r.cfg.Queue)}
 	if r.timers != nil {
@@ -144,7 +144,7 @@ func (r *run) remove(ctx context.Context) {
 		paths = append(paths, counterPath(r.cfg))
 	}
 	for _, path := range paths {
-		_, _ = r.client.ask(ctx, request{"delete", http.MethodDelete, path, nil, http.StatusOK}) // counted
+		_, _ = r.client.ask(ctx, request{"delete", http.MethodDelete, path, nil, http.StatusOK}) // send has counted any error
 	}
 }
 
@@ -156,7 +156,7 @@ func (r *run) result() Result {
 	return v
 }
 
-// progress tells now and then how far it is.
+// progress reports an interim result periodically.
 func (r *run) progress(ctx context.Context) {
 	if r.cfg.Progress == nil {
 		return

@@ -8,59 +8,58 @@ import (
 	"time"
 )
 
-// Result is what came of a run.
+// Result is the outcome of a run.
 type Result struct {
 	OK      bool    `json:"ok"`
 	Seconds float64 `json:"seconds"`
 
-	Pushed       int64 `json:"pushed"`       // stored, by an answer
-	Delivered    int64 `json:"delivered"`    // of all groups, each message once
-	Acknowledged int64 `json:"acknowledged"` // of all groups
+	Pushed       int64 `json:"pushed"`       // confirmed as stored
+	Delivered    int64 `json:"delivered"`    // summed over groups, without redeliveries
+	Acknowledged int64 `json:"acknowledged"` // summed over groups
 	Rest         int64 `json:"rest"`         // stored and not yet acknowledged
 
 	Lost        int64 `json:"lost"`        // stored and never delivered to a group
-	OutOfOrder  int64 `json:"outOfOrder"`  // deliveries that are no continuation
+	OutOfOrder  int64 `json:"outOfOrder"`  // deliveries with a gap or in the wrong order
 	Duplicates  int64 `json:"duplicates"`  // delivered again although no lease had ended
-	Redelivered int64 `json:"redelivered"` // delivered again as leases allow
-	Reclaimed   int64 `json:"reclaimed"`   // messages of a second or later lease, by what brokers say: also those of which no delivery arrived
-	Unanswered  int64 `json:"unanswered"`  // requests that were given up
+	Redelivered int64 `json:"redelivered"` // delivered again after a lease ended
+	Reclaimed   int64 `json:"reclaimed"`   // messages with a deliveryAttempt above 1, even if the first delivery never arrived
+	Unanswered  int64 `json:"unanswered"`  // requests that timed out after retries
 
 	Timers   Timers   `json:"timers"`
 	Counters Counters `json:"counters"`
 
-	// Answers are counted by what was asked for and status, Errors by what was asked
-	// for and kind: what there is instead of an answer. Both include what was repeated.
+	// Responses counts responses by request kind and status. Errors counts transport errors by
+	// request kind and error kind. Both include retried attempts.
 	Answers map[string]map[string]int64 `json:"answers"`
 	Errors  map[string]map[string]int64 `json:"errors"`
-	// Deferred is what brokers asked to repeat, and why.
+	// Deferred counts retryable responses by reason.
 	Deferred map[string]int64 `json:"deferred"`
-	// Unexpected is what clients do not repeat by themselves.
+	// Unexpected counts outcomes that clients do not retry automatically.
 	Unexpected map[string]int64 `json:"unexpected"`
-	// SlowestMS is the longest time from the first attempt to the answer.
+	// SlowestMS is the longest time from the first attempt to the response.
 	SlowestMS map[string]int64 `json:"slowestMs"`
-	// Incidents are the first errors in words, Problems the first that are held against
-	// the installation.
+	// Incidents describes the first transport errors, and Problems the first violations.
 	Incidents []string `json:"incidents"`
 	Problems  []string `json:"problems"`
 }
 
-// Timers is what came of the scheduled messages. They are judged as the others are.
+// Timers counts the scheduled messages. They are checked like all other messages.
 type Timers struct {
 	Scheduled int64 `json:"scheduled"`
 	Delivered int64 `json:"delivered"`
 }
 
-// Counters is what came of the increments of one key.
+// Counters counts the increments of the key.
 type Counters struct {
 	Answered int64 `json:"answered"`
-	Unknown  int64 `json:"unknown"` // sent and not answered
+	Unknown  int64 `json:"unknown"` // sent without a response
 	Value    int64 `json:"value"`
 }
 
-// maxProblems are told in words.
+// maxProblems is the maximum number of incidents and problems that are described.
 const maxProblems = 20
 
-// tally counts while a run is under way.
+// tally accumulates the counts of a run.
 type tally struct {
 	pushed, delivered, acknowledged    atomic.Int64
 	lost, outOfOrder                   atomic.Int64
@@ -121,7 +120,7 @@ func (t *tally) took(what string, d time.Duration) {
 	t.slowest[what] = max(t.slowest[what], d.Milliseconds())
 }
 
-// surprised notes something that clients do not repeat by themselves.
+// unexpectedly records an outcome that clients do not retry automatically.
 func (t *tally) surprised(what, format string, args ...any) {
 	t.mu.Lock()
 	t.unexpected[what]++
@@ -152,7 +151,7 @@ func (t *tally) problem(format string, args ...any) {
 	}
 }
 
-// result is what the counters say.
+// result returns a snapshot of the counts.
 func (t *tally) result() Result {
 	v := Result{
 		Pushed: t.pushed.Load(), Delivered: t.delivered.Load(), Acknowledged: t.acknowledged.Load(),

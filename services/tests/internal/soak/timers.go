@@ -8,20 +8,21 @@ import (
 	"time"
 )
 
-// timersAtOnce are scheduled by one request.
+// timersAtOnce is the number of timers scheduled in one request.
 const timersAtOnce = 100
 
-// Timers of a round are due after what a request takes, over some time.
+// The timers of a round are due from timersAfter on, which leaves time for the request, and are
+// spread over timersOver.
 const (
 	timersAfter = time.Second
 	timersOver  = 3 * time.Second
 )
 
-// timerQueue is where the messages of timers go.
+// timerQueue returns the queue that the timers deliver to.
 func timerQueue(cfg *Config) string { return cfg.Queue + "-timers" }
 
-// timer is a scheduled message. The transaction id keeps a repeated request from having
-// it delivered twice.
+// timer is a scheduled message. Its transaction id prevents a second delivery if the request is
+// retried.
 type timer struct {
 	Op        string `json:"op"`
 	Queue     string `json:"queue"`
@@ -32,13 +33,14 @@ type timer struct {
 	Payload   []byte `json:"payload"`
 }
 
-// scheduler schedules a message for each partition, and the next ones when all have come.
+// scheduler schedules one message for each partition, and starts the next round when all have
+// arrived.
 type scheduler struct {
 	cfg    *Config
 	client *client
 	tally  *tally
 	book   *book
-	rounds int // begun
+	rounds int // rounds started
 }
 
 func (s *scheduler) run(ctx context.Context) {
@@ -55,7 +57,7 @@ func (s *scheduler) run(ctx context.Context) {
 	}
 }
 
-// schedule reports false where the partitions cannot go on.
+// schedule returns false if the partitions cannot continue.
 func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
 	message, err := json.Marshal(payload{N: s.rounds})
 	if err != nil {
