@@ -83,8 +83,8 @@ func TestRetryBudget(t *testing.T) {
 		b.AckOK(t, "", p.Messages[0].Ack("completed"))
 		require.Equal(t, released, results(b.Ack(t, "", p.Messages[1].Ack("failed"))))
 		require.Equal(t, dead, nack(t, b, q, "failed"))
-		letter := b.DLQ(t, q, "")[0]
-		require.Equal(t, []any{"1", 1}, []any{string(letter.Data), letter.RetryCount})
+		deadLetter := b.DLQ(t, q, "")[0]
+		require.Equal(t, []any{"1", 1}, []any{string(deadLetter.Data), deadLetter.RetryCount})
 	})
 	t.Run("a pop with autoAck resets it", func(t *testing.T) {
 		t.Parallel()
@@ -104,8 +104,8 @@ func TestRetryBudget(t *testing.T) {
 		require.Equal(t, released, nack(t, b, q, "failed"))
 		evict(t, b, b.DB.PartitionID(t, q, "p"), 1)
 		require.Equal(t, dead, nack(t, b, q, "dlq"))
-		letter := b.DLQ(t, q, "")[0]
-		require.Equal(t, []any{"1", 0}, []any{string(letter.Data), letter.RetryCount})
+		deadLetter := b.DLQ(t, q, "")[0]
+		require.Equal(t, []any{"1", 0}, []any{string(deadLetter.Data), deadLetter.RetryCount})
 	})
 	t.Run("messages that fail in turn each spend their own", func(t *testing.T) {
 		t.Parallel()

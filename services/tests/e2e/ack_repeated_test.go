@@ -30,9 +30,9 @@ func TestEachAckOfARepeatedIDSettlesItsOwnMessage(t *testing.T) {
 				acks := statusesOf(p, "", "completed", "completed", "dlq", "dlq")
 				acks[2].Error, acks[3].Error = "mine", "another's"
 				require.Equal(t, []string{"", "", "dlq", "unapplied"}, send(t, b, acks...))
-				letters := b.DLQ(t, q, "")
-				require.Equal(t, []string{"3"}, deadPayloads(letters))
-				require.Equal(t, "mine", letters[0].ErrorMessage)
+				deadLetters := b.DLQ(t, q, "")
+				require.Equal(t, []string{"3"}, deadPayloads(deadLetters))
+				require.Equal(t, "mine", deadLetters[0].ErrorMessage)
 
 				p = b.Pop(t, q, "batch=2")
 				send(t, b, append(p.Acks("completed"), p.Messages[0].Ack("completed"))...)

@@ -18,7 +18,7 @@ import (
 func TestAnalyticsOfAnInstallation(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "METRICS_FLUSH_MS=1000", "QUEEN_SERVER_ID=here")
-	require.Equal(t, -1.0, shown(t, b, "/api/v1/resources/overview")["statsAge"], "nothing was reconciled yet")
+	require.Equal(t, -1.0, getObject(t, b, "/api/v1/resources/overview")["statsAge"], "nothing was reconciled yet")
 	requireNothingYet(t, b)
 
 	const q, idle = "orders.eu", "idle.eu"
@@ -41,7 +41,7 @@ func TestAnalyticsOfAnInstallation(t *testing.T) {
 		assert.Equal(c, int64(6), countedOf(t, b.DB, q).PushMessages)
 		assert.Equal(c, int64(5), countedOf(t, b.DB, q).PopMessages)
 		assert.Equal(c, int64(3), countedOf(t, b.DB, q).AckSuccess)
-		assert.Equal(c, int64(1), countedOf(t, b.DB, q).LanesCreated)
+		assert.Equal(c, int64(1), countedOf(t, b.DB, q).PartitionsCreated)
 	}, 20*time.Second, 100*time.Millisecond)
 	refreshStats(t, b)
 
@@ -63,15 +63,15 @@ func requireNothingYet(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	a := b.Get(t, "/api/v1/analytics/queue-lag")
 	require.Equal(t, "[]", string(a.Body), "a bare array")
-	require.Equal(t, []any{}, shown(t, b, "/api/v1/analytics/queue-ops")["series"])
-	d := shown(t, b, "/api/v1/analytics/retention")
+	require.Equal(t, []any{}, getObject(t, b, "/api/v1/analytics/queue-ops")["series"])
+	d := getObject(t, b, "/api/v1/analytics/retention")
 	require.Equal(t, []any{}, d["series"])
 	require.Equal(t, object{"retentionMsgs": 0.0, "completedRetentionMsgs": 0.0, "evictionMsgs": 0.0, "totalMsgs": 0.0, "eventCount": 0.0}, d["totals"])
 }
 
 func checkOverview(t *testing.T, b *harness.Broker) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/resources/overview")
+	d := getObject(t, b, "/api/v1/resources/overview")
 	requireMillisecond(t, d["timestamp"])
 	require.InDelta(t, 0, d["statsAge"], 60)
 	require.Equal(t, []any{3.0, 1.0, 2.0, 2.0}, []any{d["queues"], d["partitions"], d["namespaces"], d["tasks"]})
@@ -84,7 +84,7 @@ func checkOverview(t *testing.T, b *harness.Broker) {
 
 func checkStatus(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/status")
+	d := getObject(t, b, "/api/v1/status")
 	requireKeys(t, d, "timeRange", "bucketMinutes", "pointCount", "throughput", "queues", "messages", "leases", "deadLetterQueue", "workers", "errors", "statsAge")
 	requireKeys(t, d["timeRange"].(object), "from", "to")
 	require.Equal(t, 1.0, d["bucketMinutes"])
@@ -115,12 +115,12 @@ func checkStatus(t *testing.T, b *harness.Broker, q string) {
 	for _, key := range []string{"avgEventLoopLagMs", "maxEventLoopLagMs"} {
 		require.Contains(t, worker, key)
 	}
-	require.InDelta(t, 6, sumOf(shown(t, b, "/api/v1/status?queue="+q)["throughput"].([]any), "pushMessages"), 0)
-	require.InDelta(t, 6, sumOf(shown(t, b, "/api/v1/status?namespace=orders&task=eu")["throughput"].([]any), "pushMessages"), 0)
-	filtered := shown(t, b, "/api/v1/status?namespace=nobody")["throughput"].([]any)
+	require.InDelta(t, 6, sumOf(getObject(t, b, "/api/v1/status?queue="+q)["throughput"].([]any), "pushMessages"), 0)
+	require.InDelta(t, 6, sumOf(getObject(t, b, "/api/v1/status?namespace=orders&task=eu")["throughput"].([]any), "pushMessages"), 0)
+	filtered := getObject(t, b, "/api/v1/status?namespace=nobody")["throughput"].([]any)
 	require.InDelta(t, 0, sumOf(filtered, "pushMessages"), 0)
 	require.NotEmpty(t, filtered, "replica health is still reported")
-	require.Equal(t, 360.0, shown(t, b, "/api/v1/status?from="+time.Now().Add(-8*24*time.Hour).UTC().Format(time.RFC3339))["bucketMinutes"])
+	require.Equal(t, 360.0, getObject(t, b, "/api/v1/status?from="+time.Now().Add(-8*24*time.Hour).UTC().Format(time.RFC3339))["bucketMinutes"])
 }
 
 // workerPoint returns the keys of one point of worker metrics.
@@ -155,10 +155,10 @@ func checkQueueSeries(t *testing.T, b *harness.Broker, q string) {
 	}
 	require.InDelta(t, 5, popped, 0)
 
-	ops := shown(t, b, "/api/v1/analytics/queue-ops")
+	ops := getObject(t, b, "/api/v1/analytics/queue-ops")
 	requireKeys(t, ops, "timeRange", "bucketMinutes", "series", "queues")
 	require.Contains(t, ops["queues"], q)
-	one := shown(t, b, "/api/v1/analytics/queue-ops?queue="+q)
+	one := getObject(t, b, "/api/v1/analytics/queue-ops?queue="+q)
 	require.Equal(t, []any{q}, one["queues"])
 	series := one["series"].([]any)
 	requireKeys(t, series[0].(object), "bucket", "queueName", "pushRequests", "pushMessages", "popMessages", "popEmpty", "ackRequests", "ackSuccess",
@@ -168,23 +168,23 @@ func checkQueueSeries(t *testing.T, b *harness.Broker, q string) {
 		require.InDelta(t, want, sumOf(series, key), 0.001, key)
 	}
 	old := "&from=2026-01-01T00:00:00Z&to=2026-01-01T01:00:00Z"
-	require.Empty(t, shown(t, b, "/api/v1/analytics/queue-ops?queue="+q+old)["series"])
+	require.Empty(t, getObject(t, b, "/api/v1/analytics/queue-ops?queue="+q+old)["series"])
 }
 
 func checkParked(t *testing.T, b *harness.Broker, idle string) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/analytics/queue-parked-replicas?queue="+idle)
+	d := getObject(t, b, "/api/v1/analytics/queue-parked-replicas?queue="+idle)
 	requireKeys(t, d, "timeRange", "bucketMinutes", "series", "replicas")
 	require.Equal(t, []any{object{"hostname": "here", "workerId": 0.0}}, d["replicas"])
 	point := d["series"].([]any)[0].(object)
 	requireKeys(t, point, "bucket", "queueName", "hostname", "workerId", "parkedCount")
 	require.Positive(t, point["parkedCount"])
-	require.Empty(t, shown(t, b, "/api/v1/analytics/queue-parked-replicas?queue=orders.eu")["series"], "no pop waited on this queue")
+	require.Empty(t, getObject(t, b, "/api/v1/analytics/queue-parked-replicas?queue=orders.eu")["series"], "no pop waited on this queue")
 }
 
 func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	w := shown(t, b, "/api/v1/analytics/worker-metrics?hostname=here&workerId=0")
+	w := getObject(t, b, "/api/v1/analytics/worker-metrics?hostname=here&workerId=0")
 	requireKeys(t, w, "timeRange", "bucketMinutes", "pointCount", "timeSeries", "workers", "queues", "summary")
 	points := w["timeSeries"].([]any)
 	requireKeys(t, points[0].(object), workerPoint()...)
@@ -192,10 +192,10 @@ func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	require.Equal(t, []any{6.0, 5.0, 3.0, 1.0}, values(w["summary"], "pushMessages", "popMessages", "ackMessages", "dlqCount"))
 	require.Equal(t, []any{q, 6.0, 5.0, 3.0}, values(w["queues"].([]any)[0], "queueName", "pushMessages", "popMessages", "ackMessages"))
 	require.Equal(t, []any{"here", 6.0}, values(w["workers"].([]any)[0], "hostname", "pushMessages"))
-	require.Empty(t, shown(t, b, "/api/v1/analytics/worker-metrics?hostname=elsewhere")["timeSeries"])
-	require.InDelta(t, 6, sumOf(shown(t, b, "/api/v1/analytics/worker-metrics?queue="+q)["timeSeries"].([]any), "pushMessages"), 0)
+	require.Empty(t, getObject(t, b, "/api/v1/analytics/worker-metrics?hostname=elsewhere")["timeSeries"])
+	require.InDelta(t, 6, sumOf(getObject(t, b, "/api/v1/analytics/worker-metrics?queue="+q)["timeSeries"].([]any), "pushMessages"), 0)
 
-	s := shown(t, b, "/api/v1/analytics/system-metrics?hostname=here")
+	s := getObject(t, b, "/api/v1/analytics/system-metrics?hostname=here")
 	requireKeys(t, s, "timeRange", "bucketMinutes", "pointCount", "replicaCount", "replicas")
 	require.Equal(t, 1.0, s["replicaCount"])
 	replica := s["replicas"].([]any)[0].(object)
@@ -210,13 +210,13 @@ func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	for _, leaf := range [][2]string{
 		{"cpu", "user_us"}, {"cpu", "system_us"}, {"memory", "rss_bytes"}, {"database", "pool_size"}, {"database", "pool_idle"}, {"database", "pool_active"},
 	} {
-		figures := metrics[leaf[0]].(object)[leaf[1]].(object)
-		requireKeys(t, figures, "avg", "min", "max", "last")
-		require.LessOrEqual(t, figures["min"], figures["max"], leaf)
+		stats := metrics[leaf[0]].(object)[leaf[1]].(object)
+		requireKeys(t, stats, "avg", "min", "max", "last")
+		require.LessOrEqual(t, stats["min"], stats["max"], leaf)
 	}
 	require.Positive(t, metrics["memory"].(object)["rss_bytes"].(object)["last"])
 	requireKeys(t, metrics["uptime_seconds"].(object), "avg", "min", "max", "last")
-	require.Empty(t, shown(t, b, "/api/v1/analytics/system-metrics?workerId=9")["replicas"])
+	require.Empty(t, getObject(t, b, "/api/v1/analytics/system-metrics?workerId=9")["replicas"])
 }
 
 func values(of any, keys ...string) (out []any) {
@@ -228,7 +228,7 @@ func values(of any, keys ...string) (out []any) {
 
 func checkWorkload(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/analytics/workload")
+	d := getObject(t, b, "/api/v1/analytics/workload")
 	requireKeys(t, d, "timeRange", "bucketMinutes", "groupBy", "buckets", "rows", "tenant")
 	require.Equal(t, "namespace", d["groupBy"])
 	row := d["rows"].([]any)[0].(object)
@@ -239,16 +239,16 @@ func checkWorkload(t *testing.T, b *harness.Broker, q string) {
 	require.Equal(t, []any{3.0, 1.0, 1.0, 2.0}, values(row["now"], "pending", "processing", "deadLetter", "groups"))
 	require.Len(t, row["series"].(object)["push"], len(d["buckets"].([]any)))
 	require.Equal(t, 3.0, d["tenant"].(object)["queues"])
-	named := shown(t, b, "/api/v1/analytics/workload?groupBy=queue&queue="+q)
+	named := getObject(t, b, "/api/v1/analytics/workload?groupBy=queue&queue="+q)
 	require.Len(t, named["rows"], 1)
 	require.Equal(t, []any{q, "orders", "eu"}, values(named["rows"].([]any)[0], "key", "namespace", "task"))
 	require.Equal(t, 3.0, named["tenant"].(object)["queues"], "the tenant totals ignore the filter")
-	require.Len(t, shown(t, b, "/api/v1/analytics/workload?groupBy=task&task=eu")["rows"], 1)
+	require.Len(t, getObject(t, b, "/api/v1/analytics/workload?groupBy=task&task=eu")["rows"], 1)
 }
 
 func checkSignatures(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/analytics/dlq-signatures?queue="+q)
+	d := getObject(t, b, "/api/v1/analytics/dlq-signatures?queue="+q)
 	requireKeys(t, d, "queue", "rowsNow", "sample", "retryCounts", "groups", "oldest", "newest", "avgBytes", "signatures", "byDay")
 	require.Equal(t, []any{q, 1.0, 1.0, []any{object{"group": "g", "n": 1.0}}}, values(d, "queue", "rowsNow", "sample", "groups"))
 	require.Len(t, d["signatures"], 1)
@@ -258,34 +258,34 @@ func checkSignatures(t *testing.T, b *harness.Broker, q string) {
 
 func checkLiveness(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/analytics/partition-liveness?limit=1")
+	d := getObject(t, b, "/api/v1/analytics/partition-liveness?limit=1")
 	requireMillisecond(t, d["capturedAt"])
 	row := d["rows"].([]any)[0].(object)
 	requireMillisecond(t, row["oldestWriteAt"])
 	requireMillisecond(t, row["newestWriteAt"])
 	require.Equal(t, []any{q, "orders", "eu", 1.0, 1.0, 1.0, 1.0, 1.0, 3.0},
 		values(row, "queue", "namespace", "task", "partitions", "live1h", "live24h", "live7d", "created24h", "pending"))
-	require.Len(t, shown(t, b, "/api/v1/analytics/partition-liveness")["rows"], 3)
-	require.Empty(t, shown(t, b, "/api/v1/analytics/partition-liveness?namespace=")["rows"], "an empty label is a filter too")
+	require.Len(t, getObject(t, b, "/api/v1/analytics/partition-liveness")["rows"], 3)
+	require.Empty(t, getObject(t, b, "/api/v1/analytics/partition-liveness?namespace=")["rows"], "an empty label is a filter too")
 }
 
 func checkVolume(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/status/analytics?queue="+q)
+	d := getObject(t, b, "/api/v1/status/analytics?queue="+q)
 	requireKeys(t, d, "dataPoints", "interval", "from", "to")
 	require.Equal(t, "hour", d["interval"])
 	points := d["dataPoints"].([]any)
 	require.Len(t, points, 25, "a day and the hour it began in")
 	require.InDelta(t, 6, sumOf(points, "messages"), 0)
 	requireMillisecond(t, points[0].(object)["timestamp"])
-	require.Equal(t, "minute", shown(t, b, "/api/v1/status/analytics?interval=minute")["interval"])
-	require.Equal(t, "hour", shown(t, b, "/api/v1/status/analytics?interval=fortnight")["interval"])
-	require.InDelta(t, 0, sumOf(shown(t, b, "/api/v1/status/analytics?namespace=nobody")["dataPoints"].([]any), "messages"), 0)
+	require.Equal(t, "minute", getObject(t, b, "/api/v1/status/analytics?interval=minute")["interval"])
+	require.Equal(t, "hour", getObject(t, b, "/api/v1/status/analytics?interval=fortnight")["interval"])
+	require.InDelta(t, 0, sumOf(getObject(t, b, "/api/v1/status/analytics?namespace=nobody")["dataPoints"].([]any), "messages"), 0)
 }
 
 func checkPostgres(t *testing.T, b *harness.Broker) {
 	t.Helper()
-	d := shown(t, b, "/api/v1/analytics/postgres-stats")
+	d := getObject(t, b, "/api/v1/analytics/postgres-stats")
 	requireKeys(t, d, "timestamp", "database", "databaseCache", "tableCache", "indexCache", "cacheSummary", "deadTuples", "hotUpdates", "activeQueries",
 		"autovacuumStatus", "bufferConfig", "bufferUsage", "tableSizes")
 	requireMillisecond(t, d["timestamp"])

@@ -32,36 +32,36 @@ const (
 func TestChaos(t *testing.T) {
 	rng, seed := seeded(t)
 	t.Logf("seed %d", seed)
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 3, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=3000", "QUEEN_PUSH_DEADLINE_MS=4000"}})
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 3, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=3000", "QUEEN_PUSH_DEADLINE_MS=4000"}})
 	rounds, limit := 1, 3*time.Minute
 	if harness.Long() {
 		rounds, limit = chaosRounds, 20*time.Minute
 	}
-	before := footprints(t, stage.Broker)
-	x := startLoad(t, stage.Broker, queueName(t), rng, loadOptions{
-		pushers: 64, readers: 16, pushSize: 1, habits: habits{lease: 3, wait: 2000, batch: 100, steady: true}, limit: limit,
+	before := footprints(t, inst.Broker)
+	x := startLoad(t, inst.Broker, queueName(t), rng, loadOptions{
+		pushers: 64, readers: 16, pushSize: 1, popStyle: popStyle{lease: 3, wait: 2000, batch: 100, steady: true}, limit: limit,
 	})
 	x.advance(chaosStride, progressLimit) // warm up partitions and connections
 	t.Logf("%.0f pushes a second before the first fault", 4*chaosStride/x.advance(4*chaosStride, progressLimit).Seconds())
-	c := &chaos{t: t, stage: stage, rng: rng, load: x}
+	c := &chaos{t: t, inst: inst, rng: rng, load: x}
 	for range rounds {
 		c.round()
 	}
-	stage.DB.Pool.Reset() // the restarts also ended the test's own sessions
+	inst.DB.Pool.Reset() // the restarts also ended the test's own sessions
 	x.advance(chaosStride, progressLimit)
 	x.drainPushes()
 	x.requireNothingStuck(progressLimit)
-	x.judge()
-	requireNoLeak(t, stage.Broker, before)
+	x.verify()
+	requireNoLeak(t, inst.Broker, before)
 	t.Logf("%d pushes, %d deliveries, %d acks", x.l.pushedCount(), len(x.l.deliveries), len(x.l.acks))
 }
 
 // chaos injects the faults of one run.
 type chaos struct {
-	t     *testing.T
-	stage *harness.Stage
-	rng   *rand.Rand
-	load  *load
+	t    *testing.T
+	inst *harness.Installation
+	rng  *rand.Rand
+	load *load
 }
 
 // round kills each broker twice and restarts PostgreSQL twice, in a random order
@@ -72,15 +72,15 @@ func (c *chaos) round() {
 		run  func()
 	}
 	var faults []fault
-	restarts := newRestarts(c.stage.Each)
-	for i := range c.stage.Each {
+	restarts := newRestarts(c.inst.Each)
+	for i := range c.inst.Each {
 		for range 2 {
 			delay := c.millis(1200)
 			faults = append(faults, fault{fmt.Sprintf("broker %d killed, back after %s", i, delay), func() { restarts.kill(c.t.Context(), i, delay) }})
 		}
 	}
 	for _, mode := range []string{pglocal.ModeFast, pglocal.ModeImmediate} {
-		faults = append(faults, fault{"PostgreSQL restarted, " + mode, func() { require.NoError(c.t, c.stage.Server.Restart(c.t.Context(), mode)) }})
+		faults = append(faults, fault{"PostgreSQL restarted, " + mode, func() { require.NoError(c.t, c.inst.Server.Restart(c.t.Context(), mode)) }})
 	}
 	c.rng.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	began := time.Now()
@@ -105,7 +105,7 @@ type restarts struct {
 	brokers []*harness.Broker
 	wg      sync.WaitGroup
 	turn    []sync.Mutex // turn[i] is held from the kill of broker i until it is back
-	mu      sync.Mutex
+	mu      sync.Mutex   // protects err
 	err     error
 }
 
@@ -177,7 +177,7 @@ func (x *load) requireNothingStuck(within time.Duration) {
 			if first[o].IsZero() {
 				first[o] = now
 			}
-			require.Less(x.t, now.Sub(first[o]), stuckAfter, "lane %s is stuck for %s at %s", o.partition, o.group, o.since)
+			require.Less(x.t, now.Sub(first[o]), stuckAfter, "partition %s is stuck for %s at %s", o.partition, o.group, o.since)
 		}
 		return len(open) == 0 && caughtUp(x.t, x.b, x.queue, x.groups...)
 	})

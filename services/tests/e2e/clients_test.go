@@ -26,7 +26,7 @@ func asGo() []string {
 	return []string{"Content-Type", "application/json", "Accept", "application/json", "Accept-Encoding", "gzip", "Authorization", "Bearer x.y.z"}
 }
 
-func send(t *testing.T, b *harness.Broker, header []string, method, path, body string) harness.Answer {
+func send(t *testing.T, b *harness.Broker, header []string, method, path, body string) harness.Response {
 	t.Helper()
 	var raw []byte
 	if body != "" {
@@ -40,7 +40,7 @@ func send(t *testing.T, b *harness.Broker, header []string, method, path, body s
 func TestJavaScriptClient(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	call := func(method, path, body string) harness.Answer { return send(t, b, asJS(), method, path, body) }
+	call := func(method, path, body string) harness.Response { return send(t, b, asJS(), method, path, body) }
 
 	create := fmt.Sprintf(`{"queue":%q,"namespace":null,"task":null,"options":{"leaseTime":300,"retryLimit":3,"priority":0,"delayedProcessing":0,
 		"windowBuffer":0,"maxSize":0,"retentionSeconds":0,"completedRetentionSeconds":0,"encryptionEnabled":false}}`, q)
@@ -118,7 +118,7 @@ func TestJavaScriptAutopilotOmitsBatchAndPartitions(t *testing.T) {
 func TestGoClient(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	call := func(method, path, body string) harness.Answer { return send(t, b, asGo(), method, path, body) }
+	call := func(method, path, body string) harness.Response { return send(t, b, asGo(), method, path, body) }
 
 	a := call("POST", "/api/v1/configure", fmt.Sprintf(`{"options":{"leaseTime":30,"retryLimit":1,"dlqAfterMaxRetries":true},"queue":%q}`, q))
 	require.Equal(t, http.StatusOK, a.Status, a)

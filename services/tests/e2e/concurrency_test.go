@@ -17,18 +17,18 @@ import (
 // worker is one client in a load test. It acts at random and records what it observes in the
 // ledger.
 type worker struct {
-	t       *testing.T
-	b       *harness.Client
-	l       *ledger
-	queue   string
-	group   string
-	rng     *rand.Rand
-	timeout bool // retry failed requests, because the test kills the broker
-	habits  habits
+	t        *testing.T
+	b        *harness.Client
+	l        *ledger
+	queue    string
+	group    string
+	rng      *rand.Rand
+	timeout  bool // retry failed requests, because the test kills the broker
+	popStyle popStyle
 }
 
 // popStyle controls how a worker pops and acks.
-type habits struct {
+type popStyle struct {
 	lease int // seconds
 	wait  int // long-poll timeout in milliseconds
 	batch int // maximum batch size
@@ -39,7 +39,7 @@ type habits struct {
 	careful <-chan struct{}
 }
 
-func (h habits) careless() bool {
+func (h popStyle) careless() bool {
 	select {
 	case <-h.careful:
 		return false
@@ -48,10 +48,10 @@ func (h habits) careless() bool {
 	}
 }
 
-func defaultHabits() habits { return habits{lease: 1, wait: 300, batch: 40} }
+func defaultPopStyle() popStyle { return popStyle{lease: 1, wait: 300, batch: 40} }
 
 func newWorker(t *testing.T, b *harness.Client, l *ledger, queue, group string, seed uint64, timeout bool) *worker {
-	return &worker{t: t, b: b, l: l, queue: queue, group: group, rng: rand.New(rand.NewPCG(seed, 7)), timeout: timeout, habits: defaultHabits()}
+	return &worker{t: t, b: b, l: l, queue: queue, group: group, rng: rand.New(rand.NewPCG(seed, 7)), timeout: timeout, popStyle: defaultPopStyle()}
 }
 
 // push sends a batch to random partitions until it is acknowledged. Some items
@@ -94,11 +94,11 @@ func pause(ctx context.Context) {
 
 // nextPop returns the path of the next pop.
 func (w *worker) nextPop(partitions []string) string {
-	query := fmt.Sprintf("leaseSeconds=%d&wait=true&timeout=%d&consumerGroup=%s", w.habits.lease, w.habits.wait, w.group)
-	if w.habits.steady {
-		return harness.PopPath(w.queue, fmt.Sprintf("%s&batch=%d", query, w.habits.batch))
+	query := fmt.Sprintf("leaseSeconds=%d&wait=true&timeout=%d&consumerGroup=%s", w.popStyle.lease, w.popStyle.wait, w.group)
+	if w.popStyle.steady {
+		return harness.PopPath(w.queue, fmt.Sprintf("%s&batch=%d", query, w.popStyle.batch))
 	}
-	query += fmt.Sprintf("&batch=%d&partitions=%d", 1+w.rng.IntN(w.habits.batch), 1+w.rng.IntN(4))
+	query += fmt.Sprintf("&batch=%d&partitions=%d", 1+w.rng.IntN(w.popStyle.batch), 1+w.rng.IntN(4))
 	if w.rng.IntN(5) == 0 {
 		return harness.PopPartitionPath(w.queue, partitions[w.rng.IntN(len(partitions))], query)
 	}
@@ -119,7 +119,7 @@ func (w *worker) consume(ctx context.Context, partitions []string) {
 			continue
 		}
 		deliveries := w.l.delivered(w.group, asked, false, p)
-		if len(deliveries) > 0 && (w.rng.IntN(25) > 0 || !w.habits.careless()) { // abandon one lease in 25
+		if len(deliveries) > 0 && (w.rng.IntN(25) > 0 || !w.popStyle.careless()) { // abandon one lease in 25
 			w.settle(ctx, deliveries)
 		}
 	}
@@ -138,7 +138,7 @@ func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 		case 1:
 			upTo, signal = w.rng.IntN(len(d.messages)), "retry"
 		case 2:
-			if w.habits.careless() {
+			if w.popStyle.careless() {
 				upTo = 1 + w.rng.IntN(len(d.messages)) // the rest expires
 			}
 		}
@@ -265,7 +265,7 @@ func TestQueueLifecycleUnderConcurrentLoad(t *testing.T) {
 		rng := rand.New(rand.NewPCG(uint64(i), 3))
 		wg.Go(func() {
 			for range 25 {
-				var a harness.Answer
+				var a harness.Response
 				var err error
 				switch rng.IntN(6) {
 				case 0:
@@ -274,14 +274,14 @@ func TestQueueLifecycleUnderConcurrentLoad(t *testing.T) {
 					a, err = b.Call(ctx, "POST", "/api/v1/configure", fmt.Appendf(nil, `{"queue":%q}`, q))
 				case 2:
 					p, popErr := b.TryPop(ctx, harness.PopPath(q, "consumerGroup=g&partitions=3"))
-					a, err = p.Answer, popErr
+					a, err = p.Response, popErr
 					if len(p.Messages) > 0 {
 						_, err = b.TryAck(ctx, "g", p.Acks("completed")...)
 					}
 				case 3:
-					var answer harness.TxAnswer
-					answer, err = b.TryTransact(ctx, tx(push(harness.Item{Queue: q, Partition: fmt.Sprint(rng.IntN(3)), Payload: 1})))
-					a = answer.Answer
+					var response harness.TxResponse
+					response, err = b.TryTransact(ctx, tx(push(harness.Item{Queue: q, Partition: fmt.Sprint(rng.IntN(3)), Payload: 1})))
+					a = response.Response
 				default:
 					var results []harness.PushResult
 					results, err = b.TryPush(ctx, harness.Item{Queue: q, Partition: fmt.Sprint(rng.IntN(3)), Payload: 1})

@@ -15,7 +15,7 @@ import (
 type counted struct {
 	PushRequests, PushMessages, PopRequests, PopMessages, PopEmpty int64
 	AckRequests, AckSuccess, AckFailed, Transactions               int64
-	LanesCreated                                                   int64
+	PartitionsCreated                                              int64
 }
 
 func countedOf(t *testing.T, db *harness.Database, q string) (c counted) {
@@ -26,7 +26,7 @@ func countedOf(t *testing.T, db *harness.Database, q string) (c counted) {
 			coalesce(sum(m.transactions), 0)::bigint, coalesce(sum(m.partitions_created), 0)::bigint
 		FROM queen.queue_lag_metrics AS m JOIN queen.queues AS q ON q.id = m.queue_id WHERE q.name = $1`, []any{q}, []any{
 		&c.PushRequests, &c.PushMessages, &c.PopRequests, &c.PopMessages, &c.PopEmpty,
-		&c.AckRequests, &c.AckSuccess, &c.AckFailed, &c.Transactions, &c.LanesCreated,
+		&c.AckRequests, &c.AckSuccess, &c.AckFailed, &c.Transactions, &c.PartitionsCreated,
 	})
 	return c
 }
@@ -60,7 +60,7 @@ func TestBrokersWriteWhatTheyCount(t *testing.T) {
 		harness.Item{Queue: q, Partition: "d", Payload: 1}, harness.Item{Queue: q, Partition: "a", Payload: 2})}})
 	want := counted{
 		PushRequests: 7, PushMessages: 15, PopRequests: 3, PopMessages: 13, PopEmpty: 1,
-		AckRequests: 2, AckSuccess: 13, Transactions: 1, LanesCreated: 4,
+		AckRequests: 2, AckSuccess: 13, Transactions: 1, PartitionsCreated: 4,
 	}
 	require.EventuallyWithT(t, func(c *assert.CollectT) { assert.Equal(c, want, countedOf(t, one.DB, q)) }, 20*time.Second, 50*time.Millisecond)
 	require.Equal(t, int64(2), harness.Value[int64](t, one.DB, `SELECT count(DISTINCT hostname) FROM queen.system_metrics

@@ -23,7 +23,7 @@ func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 			t.Parallel()
 			b := harness.StartOne(t)
 			rng, _ := seeded(t)
-			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 8, habits: defaultHabits(), limit: 110 * time.Second})
+			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 8, popStyle: defaultPopStyle(), limit: 110 * time.Second})
 			for range 5 {
 				x.advance(50, progressLimit)
 				select { // a random moment is what the test needs

@@ -44,16 +44,16 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 		outage = longOutage
 	}
 	for name, c := range map[string]struct {
-		fail, heal func(t *testing.T, s *harness.Stage)
+		fail, heal func(t *testing.T, s *harness.Installation)
 	}{
 		"it is read-only": {setReadOnly, setReadWrite},
 		"it does not respond": {
-			func(_ *testing.T, s *harness.Stage) { s.Proxy.Stall() },
-			func(_ *testing.T, s *harness.Stage) { s.Proxy.Heal() },
+			func(_ *testing.T, s *harness.Installation) { s.Proxy.Stall() },
+			func(_ *testing.T, s *harness.Installation) { s.Proxy.Heal() },
 		},
 		"it resets connections": {
-			func(_ *testing.T, s *harness.Stage) { s.Proxy.Cut() },
-			func(_ *testing.T, s *harness.Stage) { s.Proxy.Heal() },
+			func(_ *testing.T, s *harness.Installation) { s.Proxy.Cut() },
+			func(_ *testing.T, s *harness.Installation) { s.Proxy.Heal() },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -61,7 +61,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 			s := harness.StartSetup(t, harness.Setup{Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000", "QUEEN_PUSH_DEADLINE_MS=3000"}})
 			rng, _ := seeded(t)
 			before := footprints(t, s.Broker)
-			x := startLoad(t, s.Broker, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 4, habits: defaultHabits(), limit: 3 * time.Minute})
+			x := startLoad(t, s.Broker, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 4, popStyle: defaultPopStyle(), limit: 3 * time.Minute})
 			x.advance(100, progressLimit)
 
 			c.fail(t, s)
@@ -82,7 +82,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 
 // setReadOnly makes the server behave like a demoted primary: it ends the brokers' sessions, and
 // new sessions are read-only.
-func setReadOnly(t *testing.T, s *harness.Stage) {
+func setReadOnly(t *testing.T, s *harness.Installation) {
 	t.Helper()
 	alterDatabase(t, s.DB, "SET default_transaction_read_only = on")
 	s.DB.Exec(t, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -91,7 +91,7 @@ func setReadOnly(t *testing.T, s *harness.Stage) {
 
 // setReadWrite promotes the server again. Existing sessions stay read-only, as they do on a demoted
 // server, so the brokers must discard them.
-func setReadWrite(t *testing.T, s *harness.Stage) {
+func setReadWrite(t *testing.T, s *harness.Installation) {
 	t.Helper()
 	alterDatabase(t, s.DB, "RESET default_transaction_read_only")
 }
@@ -111,9 +111,9 @@ func TestBootOutlivesARestartOfTheDatabase(t *testing.T) {
 	t.Parallel()
 	s := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
 	s.Terminate(t)
-	lost := s.Proxy.LoseAnswer("queen.schema_files")
+	lost := s.Proxy.DropResponse("queen.schema_files")
 	s.Restart(t)
-	answerLost(t, lost)
+	awaitDropped(t, lost)
 	s.PushEach(t, queueName(t), "", 1)
 }
 
@@ -202,9 +202,9 @@ func hexPort(t *testing.T, address string) string {
 // long before its one-minute deadline.
 func TestStatementEndsWhenItsClientDisappears(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(s *harness.Stage){
-		"the broker is killed":    func(s *harness.Stage) { s.Kill() },
-		"the connection is reset": func(s *harness.Stage) { s.Proxy.Cut() },
+	for name, end := range map[string]func(s *harness.Installation){
+		"the broker is killed":    func(s *harness.Installation) { s.Kill() },
+		"the connection is reset": func(s *harness.Installation) { s.Proxy.Cut() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -227,18 +227,18 @@ func TestDLQListing(t *testing.T) {
 func TestAPageOfDeadLettersEndsWhereItIsFull(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const letters = 12 // eight of them fill a page
-	for range letters {
+	const deadLetters = 12 // eight of them fill a page
+	for range deadLetters {
 		b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: strings.Repeat("ab", 500_000)})
 	}
-	for range letters {
+	for range deadLetters {
 		b.AckOK(t, "", b.PopPartition(t, q, "p", "batch=1").Acks("dlq")...)
 	}
 	first := b.Get(t, "/api/v1/dlq?limit=1000&queue="+q).Object(t)
 	require.EqualValues(t, 8, first["total"])
 	require.Len(t, first["messages"], 8)
 	rest := b.Get(t, "/api/v1/dlq?limit=1000&queue="+q+"&after="+first["next"].(string)).Object(t)
-	require.EqualValues(t, letters-8, rest["total"])
+	require.EqualValues(t, deadLetters-8, rest["total"])
 	require.NotContains(t, rest, "next")
 }
 

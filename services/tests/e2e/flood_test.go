@@ -31,7 +31,7 @@ type flood struct {
 func newFlood(b *harness.Broker, queue string, partitions, payload int) *flood {
 	f := &flood{address: strings.TrimPrefix(b.URL, "http://")}
 	for partition := range partitions {
-		body := fmt.Sprintf(`{"items":[{"queue":%q,"partition":"lane-%d","payload":%q}]}`, queue, partition, repeat(payload))
+		body := fmt.Sprintf(`{"items":[{"queue":%q,"partition":"part-%d","payload":%q}]}`, queue, partition, repeat(payload))
 		f.requests = append(f.requests, fmt.Appendf(nil,
 			"POST /api/v1/push HTTP/1.1\r\nHost: queen\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
 	}
@@ -101,7 +101,7 @@ func (f *flood) run(t *testing.T, workers int, next func() bool) tally {
 }
 
 // responseLimit is longer than every deadline in the broker.
-const answerLimit = time.Minute
+const responseLimit = time.Minute
 
 func (f *flood) worker(number int, next func() bool) (tally, error) {
 	var own tally
@@ -113,14 +113,14 @@ func (f *flood) worker(number int, next func() bool) (tally, error) {
 	r := bufio.NewReader(conn)
 	for i := number; next(); i++ {
 		began := time.Now()
-		if err := conn.SetDeadline(began.Add(answerLimit)); err != nil {
+		if err := conn.SetDeadline(began.Add(responseLimit)); err != nil {
 			return own, err
 		}
 		if _, err := conn.Write(f.requests[i%len(f.requests)]); err != nil {
 			return own, err
 		}
 		own.sent++
-		if err := own.answer(r); err != nil {
+		if err := own.readResponse(r); err != nil {
 			return own, err
 		}
 		own.slowest = max(own.slowest, time.Since(began))
@@ -129,7 +129,7 @@ func (f *flood) worker(number int, next func() bool) (tally, error) {
 }
 
 // readResponse reads one response and counts it.
-func (t *tally) answer(r *bufio.Reader) error {
+func (t *tally) readResponse(r *bufio.Reader) error {
 	res, err := http.ReadResponse(r, nil)
 	if err != nil {
 		return err

@@ -99,16 +99,16 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	for _, partition := range partitions(3) {
 		b.PushEach(t, q, partition, 4)
 	}
-	b.AckOK(t, "g", b.PopPartition(t, q, "lane-00", "consumerGroup=g&batch=2").Acks("completed")...)
-	b.PopPartition(t, q, "lane-01", "consumerGroup=g&batch=1")
-	b.AckOK(t, "g", b.PopPartition(t, q, "lane-02", "consumerGroup=g&batch=4").Acks("completed")...)
+	b.AckOK(t, "g", b.PopPartition(t, q, "part-00", "consumerGroup=g&batch=2").Acks("completed")...)
+	b.PopPartition(t, q, "part-01", "consumerGroup=g&batch=1")
+	b.AckOK(t, "g", b.PopPartition(t, q, "part-02", "consumerGroup=g&batch=4").Acks("completed")...)
 	for i, age := range []time.Duration{2 * time.Hour, time.Hour, 9 * time.Hour} {
 		ageSegments(t, b, b.DB.PartitionID(t, q, partitions(3)[i]), age)
 	}
 	// The two consumed messages of the first partition are even older.
 	b.DB.Exec(t, `UPDATE queen.log_segments SET created_at = created_at - interval '5 hours' WHERE partition_id = $1 AND base_offset < 2`,
-		b.DB.PartitionID(t, q, "lane-00"))
-	b.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = now() - interval '7 hours' WHERE id = $1`, b.DB.PartitionID(t, q, "lane-00"))
+		b.DB.PartitionID(t, q, "part-00"))
+	b.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = now() - interval '7 hours' WHERE id = $1`, b.DB.PartitionID(t, q, "part-00"))
 
 	g := groupsOf(t, b, q)[0]
 	require.Equal(t, object{"partitionsWithLag": 2.0, "totalLag": 6.0, "state": "Lagging"}, part(g, "partitionsWithLag", "totalLag", "state"))
@@ -123,7 +123,7 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	first, second, third := rows[0].(object), rows[1].(object), rows[2].(object)
 	require.InDelta(t, 7200, first["timeLagSeconds"], 60)
 	require.Equal(t, object{
-		"partition": "lane-00", "workerId": nil, "lastConsumedAt": nil, "totalConsumed": 2.0, "offsetLag": 2.0, "leaseActive": false,
+		"partition": "part-00", "workerId": nil, "lastConsumedAt": nil, "totalConsumed": 2.0, "offsetLag": 2.0, "leaseActive": false,
 	}, without(first, "timeLagSeconds"))
 	require.InDelta(t, 3600, second["timeLagSeconds"], 60)
 	require.Equal(t, object{"totalConsumed": 0.0, "offsetLag": 4.0, "leaseActive": true}, part(second, "totalConsumed", "offsetLag", "leaseActive"))
@@ -131,7 +131,7 @@ func TestGroupLagIsThatOfTheOldestMessage(t *testing.T) {
 	require.Equal(t, object{"offsetLag": 0.0, "timeLagSeconds": 0.0}, part(third, "offsetLag", "timeLagSeconds"))
 
 	// Messages that retention has removed do not count as lag.
-	pid := b.DB.PartitionID(t, q, "lane-01")
+	pid := b.DB.PartitionID(t, q, "part-01")
 	b.DB.Exec(t, `DELETE FROM queen.log_segments WHERE partition_id = $1 AND base_offset < 3`, pid)
 	b.DB.Exec(t, `UPDATE queen.log_partitions SET log_start = 3 WHERE id = $1`, pid)
 	require.Equal(t, 3.0, groupsOf(t, b, q)[0]["totalLag"])
@@ -165,7 +165,7 @@ func TestGroupDetailsArePaged(t *testing.T) {
 	path := groupPath(q)
 	require.Equal(t, append(partitions(3), "x"), names(path))
 	require.Equal(t, partitions(3)[:2], names(path+"?limit=2"))
-	require.Equal(t, partitions(3)[1:], names(path+"?queue="+q+"&after=lane-00"))
+	require.Equal(t, partitions(3)[1:], names(path+"?queue="+q+"&after=part-00"))
 	require.Equal(t, []string{"x"}, names(path+"?queue="+other))
 	require.JSONEq(t, `{}`, string(b.Get(t, groupPath(q+"-none")).Body), "an unknown group is empty")
 	for query, text := range map[string]string{
@@ -203,10 +203,10 @@ func TestLaggingPartitions(t *testing.T) {
 		}
 		return found
 	}
-	require.Equal(t, []string{"lane-01", "lane-00"}, names(""), "an hour by default, the worst first")
-	require.Equal(t, []string{"lane-01", "lane-00", "lane-02"}, names("?minLagSeconds=60"))
-	require.Equal(t, []string{"lane-01"}, names("?minLagSeconds=7200"))
-	require.Equal(t, []string{"lane-01"}, names("?minLagSeconds=0&limit=1"))
+	require.Equal(t, []string{"part-01", "part-00"}, names(""), "an hour by default, the worst first")
+	require.Equal(t, []string{"part-01", "part-00", "part-02"}, names("?minLagSeconds=60"))
+	require.Equal(t, []string{"part-01"}, names("?minLagSeconds=7200"))
+	require.Equal(t, []string{"part-01"}, names("?minLagSeconds=0&limit=1"))
 	require.JSONEq(t, `[]`, string(b.Get(t, groupsPath+"/lagging?minLagSeconds=2147483647").Body))
 
 	row := b.Get(t, groupsPath+"/lagging").Objects(t)[0]
@@ -215,7 +215,7 @@ func TestLaggingPartitions(t *testing.T) {
 	require.WithinDuration(t, time.Now().Add(-3*time.Hour), requireInstant(t, row["oldest_unconsumed_at"]), time.Minute)
 	require.NotEmpty(t, row["worker_id"])
 	require.Equal(t, object{
-		"consumer_group": "g", "queue_name": q, "partition_name": "lane-01", "partition_id": ids[1], "offset_lag": 3.0, "last_consumed_at": nil,
+		"consumer_group": "g", "queue_name": q, "partition_name": "part-01", "partition_id": ids[1], "offset_lag": 3.0, "last_consumed_at": nil,
 	}, without(row, "time_lag_seconds", "lag_hours", "oldest_unconsumed_at", "worker_id"))
 
 	for query, text := range map[string]string{
@@ -386,7 +386,7 @@ func TestSeekBackDeliversAgain(t *testing.T) {
 // On a single broker the very next pop sees a seek, whether or not it waits.
 func TestSeekIsSeenByTheNextPop(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, deafWait...)
+	b := harness.StartOne(t, slowPolling...)
 	const epoch = `{"timestamp":"1970-01-01T00:00:00Z"}`
 	next := func(t *testing.T, queue, query string) harness.Popped {
 		t.Helper()
@@ -424,7 +424,7 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 				w := park(t.Context(), b, wait+"consumerGroup=g&batch=3&autoAck=true&wait=true&timeout=45000")
 				w.requireParked(t, 150*time.Millisecond)
 				require.Equal(t, http.StatusOK, b.Post(t, path, epoch).Status)
-				require.Equal(t, numbers(0, 3), w.answer(t).Payloads())
+				require.Equal(t, numbers(0, 3), w.wait(t).Payloads())
 				require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 			}
 		}
@@ -468,18 +468,18 @@ func TestSeekIsSeenByTheNextPop(t *testing.T) {
 
 func TestMeshSeekWakesAPopOnAnotherBroker(t *testing.T) {
 	t.Parallel()
-	m := startMeshed(t, 2, deafWait...)
+	m := startMeshed(t, 2, slowPolling...)
 	q := queueName(t)
 	m.brokers[0].PushEach(t, q, "p", 2)
-	for i, change := range []func(b *harness.Broker) harness.Answer{
-		func(b *harness.Broker) harness.Answer {
+	for i, change := range []func(b *harness.Broker) harness.Response{
+		func(b *harness.Broker) harness.Response {
 			return b.Post(t, seekPath("g", q), `{"timestamp":"1970-01-01T00:00:00Z"}`)
 		},
-		func(b *harness.Broker) harness.Answer {
+		func(b *harness.Broker) harness.Response {
 			return b.Post(t, seekPartitionPath("g", q, "p"), `{"timestamp":"1970-01-01T00:00:00Z"}`)
 		},
-		func(b *harness.Broker) harness.Answer { return b.Delete(t, groupPath("g", "queues", q)) },
-		func(b *harness.Broker) harness.Answer { return b.Delete(t, groupPath("g")) },
+		func(b *harness.Broker) harness.Response { return b.Delete(t, groupPath("g", "queues", q)) },
+		func(b *harness.Broker) harness.Response { return b.Delete(t, groupPath("g")) },
 	} {
 		there, here := m.brokers[i%2], m.brokers[(i+1)%2]
 		harness.Eventually(t, 20*time.Second, "the rest is taken", func() bool {
@@ -490,7 +490,7 @@ func TestMeshSeekWakesAPopOnAnotherBroker(t *testing.T) {
 		w.requireParked(t, 200*time.Millisecond)
 		a := change(here)
 		require.Equal(t, http.StatusOK, a.Status, a)
-		require.Equal(t, numbers(0, 2), w.answer(t).Payloads())
+		require.Equal(t, numbers(0, 2), w.wait(t).Payloads())
 		require.Less(t, w.took, 3*time.Second, "change %d: a consumer's idle timeout is 3 s", i)
 	}
 }

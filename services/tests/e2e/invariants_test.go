@@ -15,7 +15,7 @@ import (
 )
 
 // awaitDropped waits until the proxy has dropped a response.
-func answerLost(t *testing.T, lost <-chan struct{}) {
+func awaitDropped(t *testing.T, lost <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-lost:
@@ -38,9 +38,9 @@ func TestAmbiguousPushIsStoredOnce(t *testing.T) {
 	for i, ids := range [][]string{{"", ""}, {"a", "b"}, {"a", ""}} {
 		q := fmt.Sprintf("%s-%d", queueName(t), i)
 		s.PushQueued(t, harness.Item{Queue: q, Partition: "p", TransactionID: "first", Payload: 0})
-		lost := s.Proxy.LoseAnswer("log_push_multi")
+		lost := s.Proxy.DropResponse("log_push_multi")
 		results := s.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: ids[0], Payload: 1}, harness.Item{Queue: q, Partition: "p", TransactionID: ids[1], Payload: 2})
-		answerLost(t, lost)
+		awaitDropped(t, lost)
 		p := s.PopPartition(t, q, "p", "")
 		require.Equal(t, numbers(0, 3), p.Payloads(), "stored once, in order: %q", ids)
 		for i, r := range results {
@@ -57,9 +57,9 @@ func TestDuplicateInAnAmbiguousPushIsStillADuplicate(t *testing.T) {
 	q := queueName(t)
 	item := harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 0}
 	first := s.Push(t, item)[0]
-	lost := s.Proxy.LoseAnswer("log_push_multi")
+	lost := s.Proxy.DropResponse("log_push_multi")
 	again := s.Push(t, item, harness.Item{Queue: q, Partition: "p", TransactionID: "b", Payload: 1})
-	answerLost(t, lost)
+	awaitDropped(t, lost)
 	require.Equal(t, []string{"duplicate", "queued"}, []string{again[0].Status, again[1].Status})
 	require.Equal(t, first.MessageID, again[0].MessageID)
 	require.Equal(t, numbers(0, 2), s.PopPartition(t, q, "p", "").Payloads())
@@ -71,9 +71,9 @@ func TestAmbiguousPushIsNotResentWithoutADedupWindow(t *testing.T) {
 	q := queueName(t)
 	s.Configure(t, q, `{"dedupWindowSeconds":0}`)
 	s.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 0})
-	lost := s.Proxy.LoseAnswer("log_push_multi")
+	lost := s.Proxy.DropResponse("log_push_multi")
 	r := s.Push(t, harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1})[0]
-	answerLost(t, lost)
+	awaitDropped(t, lost)
 	require.Equal(t, "failed", r.Status, "the outcome is unknown: %+v", r)
 	require.NotEmpty(t, r.Error)
 	require.Equal(t, 2, storedMessages(t, s.Broker, q))
@@ -87,11 +87,11 @@ func TestAmbiguousAckMayBeSentAgain(t *testing.T) {
 	q := queueName(t)
 	s.PushTogether(t, q, "p", 4)
 	p := s.PopPartition(t, q, "p", "batch=2")
-	lost := s.Proxy.LoseAnswer("log_ack")
+	lost := s.Proxy.DropResponse("log_ack")
 	for _, r := range s.Ack(t, "", p.Acks("completed")...) {
 		require.True(t, r.Success || r.ErrorText() != "", "%+v", r)
 	}
-	answerLost(t, lost)
+	awaitDropped(t, lost)
 	require.Equal(t, int64(1), s.DB.Committed(t, q, "p", harness.QueueMode))
 	for _, a := range p.Acks("completed") {
 		a.LeaseID = "" // the lease is over
@@ -174,7 +174,7 @@ func TestOnlyTransientSQLSTATEsAreRetried(t *testing.T) {
 func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
 	const slack = time.Second // for a busy machine
-	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Apart: true})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 2, NoMesh: true})
 	writer, readerSide := s.Each[0], s.Each[1]
 	q := queueName(t)
 	for i := range 6 {
@@ -183,7 +183,7 @@ func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 		w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
 		writer.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
 		pushed := time.Now()
-		require.Equal(t, numbers(i, i+1), w.answer(t).Payloads())
+		require.Equal(t, numbers(i, i+1), w.wait(t).Payloads())
 		require.Less(t, w.began.Add(w.took).Sub(pushed), 2*time.Second+slack)
 	}
 }
@@ -193,16 +193,16 @@ func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 func TestLostAdminHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
 	const slack, start = time.Second, `{"timestamp":"2000-01-01T00:00:00Z"}`
-	s := harness.StartSetup(t, harness.Setup{Brokers: 2, Apart: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=600000"}})
+	s := harness.StartSetup(t, harness.Setup{Brokers: 2, NoMesh: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=600000"}})
 	operator, readerSide := s.Each[0], s.Each[1]
 	for q, c := range map[string]struct {
 		options string
 		change  func(q string)
 	}{
-		"seek":      {`{}`, func(q string) { operator.Post(t, groupPath("g", "queues", q, "seek"), start) }},
-		"seek-lane": {`{}`, func(q string) { operator.Post(t, seekPartitionPath("g", q, "p"), start) }},
-		"delete":    {`{}`, func(q string) { operator.Delete(t, groupPath("g", "queues", q)+"?deleteMetadata=false") }},
-		"configure": {`{"delayedProcessing":3600}`, func(q string) { operator.Configure(t, q, `{"delayedProcessing":0}`) }},
+		"seek":           {`{}`, func(q string) { operator.Post(t, groupPath("g", "queues", q, "seek"), start) }},
+		"seek-partition": {`{}`, func(q string) { operator.Post(t, seekPartitionPath("g", q, "p"), start) }},
+		"delete":         {`{}`, func(q string) { operator.Delete(t, groupPath("g", "queues", q)+"?deleteMetadata=false") }},
+		"configure":      {`{"delayedProcessing":3600}`, func(q string) { operator.Configure(t, q, `{"delayedProcessing":0}`) }},
 	} {
 		operator.Configure(t, q, c.options)
 		operator.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 0})
@@ -212,7 +212,7 @@ func TestLostAdminHintCostsAtMostTwoSeconds(t *testing.T) {
 		w.requireParked(t, 300*time.Millisecond)
 		c.change(q)
 		changed := time.Now()
-		require.Equal(t, numbers(0, 1), w.answer(t).Payloads(), q)
+		require.Equal(t, numbers(0, 1), w.wait(t).Payloads(), q)
 		require.Less(t, w.began.Add(w.took).Sub(changed), 2*time.Second+slack, q)
 	}
 }
@@ -269,16 +269,16 @@ func TestGroupSubscribesToAMillionPartitions(t *testing.T) {
 	for i, partition := range []string{"first", "l500000", "last", "new"} {
 		b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
 		require.Equal(t, []string{fmt.Sprint(i)}, b.Pop(t, q, group+"&wait=true&timeout=60000").Payloads(), partition)
-		t.Logf("lane %s after %s", partition, time.Since(began))
+		t.Logf("partition %s after %s", partition, time.Since(began))
 	}
-	owed := func() bool {
+	seeding := func() bool {
 		return harness.Value[bool](t, b.DB, `SELECT seed_page IS NOT NULL FROM queen.consumer_groups_metadata`)
 	}
-	require.True(t, owed())
+	require.True(t, seeding())
 	b.Kill()
 	require.NoError(t, b.TryRestart(t.Context()))
 	b.RequireNone(t, harness.PopPath(q, group))
-	harness.Eventually(t, 5*time.Minute, "all pages are seeded", func() bool { return !owed() })
+	harness.Eventually(t, 5*time.Minute, "all pages are seeded", func() bool { return !seeding() })
 	t.Logf("all cursors after %s", time.Since(began))
 	require.True(t, caughtUp(t, b, q, "g"))
 }
@@ -338,14 +338,14 @@ func holdOnePartition(t *testing.T, rest time.Duration) {
 			done <- err
 		}()
 	}
-	harness.Eventually(t, 10*time.Second, "a push waits for the lane", func() bool { return waitingStatements(t, b) > 0 })
+	harness.Eventually(t, 10*time.Second, "a push waits for the partition", func() bool { return waitingStatements(t, b) > 0 })
 	during := measure(period)
-	require.Empty(t, done, "the lane is still held")
+	require.Empty(t, done, "the partition is still held")
 	unlock()
 	for range waiting {
 		require.NoError(t, <-done)
 	}
-	t.Logf("p50 %s and p99 %s before, %s and %s while one lane is locked", percentile(before, 50), percentile(before, 99), percentile(during, 50), percentile(during, 99))
+	t.Logf("p50 %s and p99 %s before, %s and %s while one partition is locked", percentile(before, 50), percentile(before, 99), percentile(during, 50), percentile(during, 99))
 	require.Less(t, percentile(during, 99), 2*percentile(before, 99)+noise)
 	require.Less(t, percentile(during, 50), 2*percentile(before, 50)+noise/5)
 	p := b.PopPartition(t, q, "held", "")

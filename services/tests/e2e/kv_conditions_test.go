@@ -35,7 +35,7 @@ func newConditionalKey(t *testing.T, state string) conditionalKey {
 }
 
 // call sends a request in whose body and headers TAG stands for the key's version.
-func (k conditionalKey) call(t *testing.T, method, body string, header ...string) harness.Answer {
+func (k conditionalKey) call(t *testing.T, method, body string, header ...string) harness.Response {
 	t.Helper()
 	sent := asGo()
 	for _, h := range header {
@@ -150,16 +150,16 @@ func TestKVConditionalWritesAreAtomic(t *testing.T) {
 		{"live", "If-Match", `*`, writers}, {"absent", "If-None-Match", `"x"`, writers},
 	} {
 		k := newConditionalKey(t, c.state)
-		answers, errs := make([]harness.Answer, writers), make([]error, writers)
+		responses, errs := make([]harness.Response, writers), make([]error, writers)
 		var wg sync.WaitGroup
 		for i := range writers {
 			wg.Go(func() {
-				answers[i], errs[i] = k.Call(t.Context(), http.MethodPut, k.path, []byte(putNew), c.header, strings.ReplaceAll(c.value, "TAG", k.tag))
+				responses[i], errs[i] = k.Call(t.Context(), http.MethodPut, k.path, []byte(putNew), c.header, strings.ReplaceAll(c.value, "TAG", k.tag))
 			})
 		}
 		wg.Wait()
 		winners := 0
-		for i, a := range answers {
+		for i, a := range responses {
 			require.NoError(t, errs[i])
 			if a.Status != http.StatusPreconditionFailed {
 				requireApplied(t, a.Object(t), "k", "new")

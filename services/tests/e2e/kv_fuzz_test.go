@@ -28,7 +28,7 @@ var (
 )
 
 // checkAllowed returns an error if the response is not one of the allowed ones.
-func listed(a harness.Answer) error {
+func checkAllowed(a harness.Response) error {
 	var o object
 	body := json.NewDecoder(bytes.NewReader(a.Body))
 	body.UseNumber() // a counter can exceed a float64
@@ -71,7 +71,7 @@ func FuzzKVRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		a, err := b.Call(t.Context(), http.MethodPost, kvPath, body, "Content-Type", "application/json")
 		require.NoError(t, err)
-		require.NoError(t, listed(a), "%.500q", body)
+		require.NoError(t, checkAllowed(a), "%.500q", body)
 	})
 }
 
@@ -79,35 +79,35 @@ func FuzzKVRequest(f *testing.F) {
 func TestKVRandomRequests(t *testing.T) {
 	t.Parallel()
 	b := harness.Shared(t)
-	const walkers = 4
+	const clients = 4
 	steps := 250
 	if harness.Long() {
 		steps = 20000
 	}
 	rng, _ := seeded(t)
 	var wg sync.WaitGroup
-	answers := make([]map[int]int, walkers)
-	for w := range walkers {
+	responses := make([]map[int]int, clients)
+	for w := range clients {
 		m := &mutator{Rand: rand.New(rand.NewPCG(rng.Uint64(), 3)), ns: namespace()}
-		answers[w] = map[int]int{}
+		responses[w] = map[int]int{}
 		wg.Go(func() {
 			for range steps {
 				method, path, body := m.request()
 				a, err := b.Call(t.Context(), method, path, body, "Content-Type", "application/json")
 				if err == nil {
-					err = listed(a)
+					err = checkAllowed(a)
 				}
 				if err != nil {
 					t.Errorf("%s %s %.2000q: %v", method, path, body, err)
 					return
 				}
-				answers[w][a.Status]++
+				responses[w][a.Status]++
 			}
 		})
 	}
 	wg.Wait()
 	all := map[int]int{}
-	for _, by := range answers {
+	for _, by := range responses {
 		for status, n := range by {
 			all[status] += n
 		}

@@ -13,10 +13,10 @@ import (
 
 // keysAndTimers returns a function that sends a request to the shared broker. In its path and body,
 // NAME is replaced by a namespace or queue name unique to the test.
-func keysAndTimers(t *testing.T) func(method, path, body string) harness.Answer {
+func keysAndTimers(t *testing.T) func(method, path, body string) harness.Response {
 	t.Helper()
 	b, name := harness.Shared(t), namespace()
-	return func(method, path, body string) harness.Answer {
+	return func(method, path, body string) harness.Response {
 		t.Helper()
 		return send(t, b, asGo(), method, "/api/v1/"+strings.ReplaceAll(path, "NAME", name), strings.ReplaceAll(body, "NAME", name))
 	}

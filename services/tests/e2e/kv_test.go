@@ -71,7 +71,7 @@ type keyspace struct {
 }
 
 // send sends the operations as one batch and returns the raw response.
-func (k *keyspace) send(t *testing.T, ops ...object) harness.Answer {
+func (k *keyspace) send(t *testing.T, ops ...object) harness.Response {
 	t.Helper()
 	for _, op := range ops {
 		op["ns"] = k.ns
@@ -88,16 +88,16 @@ func (k *keyspace) batch(t *testing.T, ops ...object) []object {
 	t.Helper()
 	a := k.send(t, ops...)
 	require.Equal(t, http.StatusOK, a.Status, a)
-	var answer struct {
+	var response struct {
 		Results []object `json:"results"`
 	}
-	a.Into(t, &answer)
-	require.Len(t, answer.Results, len(ops), a)
-	for i, r := range answer.Results {
+	a.Into(t, &response)
+	require.Len(t, response.Results, len(ops), a)
+	for i, r := range response.Results {
 		require.InDelta(t, i, r["index"], 0, a)
 		require.Equal(t, ops[i]["op"], r["op"], a)
 	}
-	return answer.Results
+	return response.Results
 }
 
 // do sends one operation the way the client does, and returns its result.
@@ -214,7 +214,7 @@ func TestKVClientPutGetDelete(t *testing.T) {
 
 func TestKVClientKeysWithSlashes(t *testing.T) {
 	eachSurface(t, func(t *testing.T, k *keyspace) {
-		all := []string{"a/b", "a/b/", "/a", "a//b", "a/../b", "a b?c#d", "p%2Fq", "ключ/é", "@p/orders/lane-1/group/name", "<&>\"\\", "a+b", "..."}
+		all := []string{"a/b", "a/b/", "/a", "a//b", "a/../b", "a b?c#d", "p%2Fq", "ключ/é", "@p/orders/part-1/group/name", "<&>\"\\", "a+b", "..."}
 		for _, key := range all {
 			version := requireApplied(t, k.do(t, put(key, key)), key, key)
 			for _, s := range surfaces() {
@@ -443,7 +443,7 @@ func TestKVClientUnknownMembersAreIgnored(t *testing.T) {
 func TestKVClientPathBodies(t *testing.T) {
 	t.Parallel()
 	b, ns := harness.Shared(t), namespace()
-	call := func(method, key, body string) harness.Answer {
+	call := func(method, key, body string) harness.Response {
 		return send(t, b, asGo(), method, kvPath+"/"+ns+"/"+key, body)
 	}
 	require.Equal(t, true, call("PUT", "k", `{"value":null,"forever":true}`).Object(t)["applied"])
@@ -473,7 +473,7 @@ func TestKVClientPathBodies(t *testing.T) {
 }
 
 // requireRejection requires the error envelope of the key and timer routes.
-func requireRejection(t *testing.T, a harness.Answer, status int, code, reason string) {
+func requireRejection(t *testing.T, a harness.Response, status int, code, reason string) {
 	t.Helper()
 	require.Equal(t, status, a.Status, a)
 	require.True(t, strings.HasPrefix(a.Header.Get("Content-Type"), "application/json"), a)
@@ -610,15 +610,15 @@ func TestKVConsole(t *testing.T) {
 	requireRejection(t, b.Post(t, "/api/v1/resources/kv/list?limit=1", `{"namespace":"x"}`), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
 	requireRejection(t, b.Get(t, "/api/v1/resources/kv/namespaces?limit=1"), http.StatusBadRequest, "kv_bad_request", "kv_no_query_string")
 
-	var answer struct {
+	var response struct {
 		Namespaces []object `json:"namespaces"`
 	}
-	b.Get(t, "/api/v1/resources/kv/namespaces").Into(t, &answer)
-	names := column(answer.Namespaces, "namespace")
+	b.Get(t, "/api/v1/resources/kv/namespaces").Into(t, &response)
+	names := column(response.Namespaces, "namespace")
 	i := slices.Index(names, any(k.ns))
 	require.GreaterOrEqual(t, i, 0)
-	requireKeys(t, answer.Namespaces[i], "namespace", "keys")
-	require.GreaterOrEqual(t, answer.Namespaces[i]["keys"], 2.0)
+	requireKeys(t, response.Namespaces[i], "namespace", "keys")
+	require.GreaterOrEqual(t, response.Namespaces[i]["keys"], 2.0)
 	require.True(t, slices.IsSortedFunc(names, func(a, b any) int { return strings.Compare(a.(string), b.(string)) }))
 }
 
@@ -627,7 +627,7 @@ func TestKVClientOneWinner(t *testing.T) {
 	t.Parallel()
 	k := &keyspace{Broker: harness.Shared(t), surface: surfaces()[0], ns: namespace()}
 	const racers = 12
-	answers := make(chan harness.Answer, racers)
+	responses := make(chan harness.Response, racers)
 	for i := range racers {
 		go func() {
 			body := fmt.Sprintf(`{"operations":[{"op":"putIfAbsent","ns":%q,"key":"k","value":%d,"forever":true}]}`, k.ns, i)
@@ -635,13 +635,13 @@ func TestKVClientOneWinner(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			answers <- a
+			responses <- a
 		}()
 	}
 	won := 0
 	var values []any
 	for range racers {
-		a := <-answers
+		a := <-responses
 		require.Equal(t, http.StatusOK, a.Status, a)
 		r := a.Object(t)["results"].([]any)[0].(object)
 		if values = append(values, r["value"], r["version"]); r["applied"] == true {

@@ -24,7 +24,7 @@ import (
 type ledger struct {
 	clock atomic.Int64
 
-	mu         sync.Mutex
+	mu         sync.Mutex                   // protects pushed, attempted, deliveries and acks
 	pushed     map[string]map[string]string // partition -> transaction id -> payload, of acknowledged pushes
 	attempted  map[string]map[string]bool   // partition -> transaction id, of every push ever sent
 	deliveries []delivery
@@ -177,7 +177,7 @@ func (l *ledger) verify(t *testing.T, places map[string]map[string]int, groups .
 	}
 	for _, group := range groups {
 		for partition, log := range places {
-			require.Len(t, seen[reader{group, partition}], len(log), "group %s, lane %s", group, partition)
+			require.Len(t, seen[reader{group, partition}], len(log), "group %s, partition %s", group, partition)
 		}
 	}
 }

@@ -32,13 +32,13 @@ type load struct {
 type loadOptions struct {
 	pushers, readers int
 	pushSize         int // maximum items per push
-	habits           habits
+	popStyle         popStyle
 	limit            time.Duration // timeout of the whole load
 }
 
 // client returns the HTTP client for one worker.
 func (o loadOptions) client(b *harness.Broker) *harness.Client {
-	if o.habits.steady {
+	if o.popStyle.steady {
 		return b.ForLoad()
 	}
 	return b.Client
@@ -61,7 +61,7 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 		x.pushers.Go(func() {
 			for n := 0; pushing.Err() == nil; n++ {
 				w.push(ctx, fmt.Sprintf("%d-%d", i, n), x.partitions, 1+w.rng.IntN(o.pushSize))
-				if !o.habits.steady {
+				if !o.popStyle.steady {
 					pause(pushing) // consumers that let leases expire have to keep up
 				}
 			}
@@ -69,8 +69,8 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 	}
 	for i := range o.readers {
 		w := newWorker(t, o.client(b), x.l, queue, x.groups[i%len(x.groups)], rng.Uint64(), true)
-		w.habits = o.habits
-		w.habits.careful = pushing.Done()
+		w.popStyle = o.popStyle
+		w.popStyle.careful = pushing.Done()
 		x.readers.Go(func() { w.consume(ctx, x.partitions) })
 	}
 	return x
@@ -104,11 +104,11 @@ func (x *load) finish() {
 	x.t.Helper()
 	x.drainPushes()
 	harness.Eventually(x.t, progressLimit, "every group has committed everything", func() bool { return caughtUp(x.t, x.b, x.queue, x.groups...) })
-	x.judge()
+	x.verify()
 }
 
 // verify stops the consumers and checks the delivery guarantees.
-func (x *load) judge() {
+func (x *load) verify() {
 	x.t.Helper()
 	x.stop()
 	x.l.verify(x.t, x.l.offsets(x.t, x.b, x.queue), x.groups...)

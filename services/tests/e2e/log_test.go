@@ -58,12 +58,12 @@ func TestLogs(t *testing.T) {
 		r := lines(t, b.Log(), "rates")
 		return addUp(r, "push_s") > 20 && addUp(r, "pop_s") > 0 && addUp(r, "ack_s") > 0 && len(lines(t, b.Log(), "sizes")) > 0
 	}, arrival, 10*time.Millisecond)
-	told := lines(t, b.Log(), "rates")
+	logged := lines(t, b.Log(), "rates")
 	for _, key := range []string{
 		"push_s", "pop_s", "ack_s", "push_ms_p50", "push_ms_p99", "parked", "pool_waiting",
 		"adm_budget", "adm_mode", "adm_lanes", "trains_s", "cycle_ms", "oldest_wait_ms", "adm_last",
 	} {
-		require.Contains(t, told[0], key)
+		require.Contains(t, logged[0], key)
 	}
 	require.Contains(t, lines(t, b.Log(), "sizes")[0], "rss_gb")
 	for _, line := range lines(t, b.Log(), "queue rates") {

@@ -40,13 +40,13 @@ func (w *parked) requireParked(t *testing.T, while time.Duration) {
 	t.Helper()
 	select {
 	case <-w.done:
-		require.Fail(t, "returned too early", "%v %s", w.err, w.p.Answer)
+		require.Fail(t, "returned too early", "%v %s", w.err, w.p.Response)
 	case <-time.After(while):
 	}
 }
 
 // wait waits for the poll's response.
-func (w *parked) answer(t *testing.T) harness.Popped {
+func (w *parked) wait(t *testing.T) harness.Popped {
 	t.Helper()
 	<-w.done
 	require.NoError(t, w.err)
@@ -71,7 +71,7 @@ func TestLongPollIsWoken(t *testing.T) {
 	const wait = "wait=true&timeout=45000"
 	soon := func(t *testing.T, w *parked, want ...string) {
 		t.Helper()
-		require.Equal(t, want, w.answer(t).Payloads())
+		require.Equal(t, want, w.wait(t).Payloads())
 		require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 	}
 	for route, path := range map[string]func(q string) string{
@@ -123,7 +123,7 @@ func TestLongPollIsWoken(t *testing.T) {
 			})
 		}
 	}
-	t.Run("by a push beside a leased lane", func(t *testing.T) {
+	t.Run("by a push beside a leased partition", func(t *testing.T) {
 		t.Parallel()
 		q := queueName(t)
 		b.PushEach(t, q, "held", 1)
@@ -143,7 +143,7 @@ func TestParkedPopPollsAgainWithoutAWake(t *testing.T) {
 	w := park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=40000"))
 	w.requireParked(t, 1200*time.Millisecond)
 	b.DB.ExpireLeases(t, q) // the broker is not notified
-	require.Equal(t, numbers(0, 1), w.answer(t).Payloads())
+	require.Equal(t, numbers(0, 1), w.wait(t).Payloads())
 	require.Less(t, w.took, 20*time.Second)
 }
 
@@ -161,7 +161,7 @@ func TestLongPollWakesForAnotherBrokersPush(t *testing.T) {
 		w.requireParked(t, 300*time.Millisecond)
 		pushed := time.Now()
 		peer.PushQueued(t, harness.Item{Queue: fmt.Sprintf("%s-%d", q, i), Partition: "p", Payload: i})
-		require.NotEmpty(t, w.answer(t).Messages)
+		require.NotEmpty(t, w.wait(t).Messages)
 		require.Less(t, time.Since(pushed), 10*time.Second, "re-checked at least every second")
 	}
 }
@@ -174,12 +174,12 @@ func TestLongPollEndsAtItsTimeout(t *testing.T) {
 		"/api/v1/pop?wait=true&timeout=1500&namespace=" + q,
 	} {
 		w := park(t.Context(), b, path)
-		w.answer(t).RequireEmpty(t)
+		w.wait(t).RequireEmpty(t)
 		require.GreaterOrEqual(t, w.took, time.Second)
 		require.Less(t, w.took, 10*time.Second)
 	}
 	w := park(t.Context(), b, harness.PopPath(q, "wait=false&timeout=20000"))
-	w.answer(t).RequireEmpty(t)
+	w.wait(t).RequireEmpty(t)
 	require.Less(t, w.took, 10*time.Second, "wait=false polls once")
 }
 
@@ -187,7 +187,7 @@ func TestLongPollTimeoutDefaultsFromTheEnvironment(t *testing.T) {
 	t.Parallel()
 	b := harness.StartOne(t, "DEFAULT_TIMEOUT=700", "POP_DEFAULT_TIMEOUT_MS=50000")
 	w := park(t.Context(), b, harness.PopPath(queueName(t), "wait=true"))
-	w.answer(t).RequireEmpty(t)
+	w.wait(t).RequireEmpty(t)
 	require.GreaterOrEqual(t, w.took, 500*time.Millisecond)
 	require.Less(t, w.took, 20*time.Second)
 }
@@ -208,7 +208,7 @@ func TestLongPollFirstContactKeepsItsPlace(t *testing.T) {
 	awaitRegistered(t, b, q, "g")
 	w.requireParked(t, 500*time.Millisecond)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "born-later", Payload: "new"})
-	require.Equal(t, []string{`"new"`}, w.answer(t).Payloads())
+	require.Equal(t, []string{`"new"`}, w.wait(t).Payloads())
 }
 
 func TestDisconnectedLongPollLeasesNothing(t *testing.T) {
@@ -231,7 +231,7 @@ func TestDisconnectedLongPollLeasesNothing(t *testing.T) {
 	// Until the broker notices the disconnects it could still claim for those polls. Give it time
 	// by polling with another group.
 	w := park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=1000&consumerGroup=other"))
-	w.answer(t).RequireEmpty(t)
+	w.wait(t).RequireEmpty(t)
 	b.PushEach(t, q, "", 1)
 	p := b.Pop(t, q, "wait=true&timeout=5000&consumerGroup=g")
 	require.Equal(t, numbers(0, 1), p.Payloads())
@@ -252,7 +252,7 @@ func TestManyLongPollsShareThePushes(t *testing.T) {
 	}
 	var got []string
 	for _, w := range polls {
-		got = append(got, w.answer(t).Payloads()...)
+		got = append(got, w.wait(t).Payloads()...)
 		require.Less(t, w.took, 30*time.Second)
 	}
 	require.ElementsMatch(t, numbers(0, n), got)
@@ -292,7 +292,7 @@ func TestGracefulStopWakesParkedPolls(t *testing.T) {
 	harness.Eventually(t, 20*time.Second, "all of them are parked", func() bool { return b.Metric(t, "queen_pop_parked") == float64(len(polls)) })
 	b.Terminate(t)
 	for _, w := range polls {
-		w.answer(t).RequireEmpty(t)
+		w.wait(t).RequireEmpty(t)
 		require.Less(t, w.took, 40*time.Second)
 	}
 	b.Restart(t)

@@ -76,7 +76,7 @@ func numbers(from, to int) []string {
 func partitions(n int) []string {
 	out := make([]string, n)
 	for i := range out {
-		out[i] = fmt.Sprintf("lane-%02d", i)
+		out[i] = fmt.Sprintf("part-%02d", i)
 	}
 	return out
 }

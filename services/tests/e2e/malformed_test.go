@@ -64,7 +64,7 @@ func TestMalformedRequests(t *testing.T) {
 	}
 }
 
-func (c odd) requireBody(t *testing.T, a harness.Answer) {
+func (c odd) requireBody(t *testing.T, a harness.Response) {
 	t.Helper()
 	switch {
 	case c.want != "":

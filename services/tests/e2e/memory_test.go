@@ -121,13 +121,13 @@ func TestParkedPopsGiveTheirMemoryBack(t *testing.T) {
 	pushPayloads(t, b, q, 10, func() string { return incompressible(200_000) })
 	for g, w := range waiting {
 		// The group's next pop waits for this lease to end.
-		leased = append(leased, w.answer(t))
+		leased = append(leased, w.wait(t))
 		waiting[g] = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=60000&batch=5&consumerGroup="+leased[g].ConsumerGroup))
 	}
 	harness.Eventually(t, 30*time.Second, "all are parked again", allParked)
 	for g, w := range waiting {
 		b.AckOK(t, leased[g].ConsumerGroup, leased[g].Acks("completed")...)
-		require.EqualValues(t, len(leased[g].Messages), w.answer(t).Messages[0].Offset)
+		require.EqualValues(t, len(leased[g].Messages), w.wait(t).Messages[0].Offset)
 	}
 	requirePopMemoryFree(t, b)
 }

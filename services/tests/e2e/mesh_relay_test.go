@@ -28,10 +28,10 @@ type relays struct {
 	// garbled makes the relays drop, duplicate and reorder datagrams at random.
 	garbled atomic.Bool
 
-	mu   sync.Mutex
-	side map[string]int // keyed by the sender's port
-	cut  bool
-	deaf bool
+	mu      sync.Mutex     // protects side, cut and dropAll
+	side    map[string]int // keyed by the sender's port
+	cut     bool
+	dropAll bool
 }
 
 // relay forwards mesh traffic to one broker.
@@ -40,7 +40,7 @@ type relay struct {
 	target string // where the broker listens
 	udp    net.PacketConn
 	tcp    net.Listener
-	mu     sync.Mutex
+	mu     sync.Mutex // protects conns
 	conns  map[net.Conn]bool
 }
 
@@ -85,7 +85,7 @@ func (n *relays) split(sides ...int) {
 	for i, r := range n.list {
 		n.side[port(r.target)] = sides[i]
 	}
-	n.cut, n.deaf = true, false
+	n.cut, n.dropAll = true, false
 	n.mu.Unlock()
 	for _, r := range n.list {
 		r.hangUp()
@@ -97,18 +97,18 @@ func (n *relays) join() { n.set(false, false) }
 
 // dropDatagrams drops all datagrams, and therefore all hints. TCP streams still pass, so the
 // members continue to see each other as alive.
-func (n *relays) deafen() { n.set(false, true) }
+func (n *relays) dropDatagrams() { n.set(false, true) }
 
-func (n *relays) set(cut, deaf bool) {
+func (n *relays) set(cut, dropAll bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut, n.deaf = cut, deaf
+	n.cut, n.dropAll = cut, dropAll
 }
 
 func (n *relays) passes(sender, target string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.deaf && (!n.cut || n.side[port(sender)] == n.side[port(target)])
+	return !n.dropAll && (!n.cut || n.side[port(sender)] == n.side[port(target)])
 }
 
 func (n *relays) streamsPass() bool {

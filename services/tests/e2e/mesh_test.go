@@ -31,11 +31,11 @@ func (m *meshed) requireAlive(t *testing.T, want ...int) {
 }
 
 // slowPolling configures a broker whose parked pops poll only every 30 s.
-var deafWait = []string{"POP_WAIT_INITIAL_INTERVAL_MS=30000", "POP_WAIT_MAX_INTERVAL_MS=60000"}
+var slowPolling = []string{"POP_WAIT_INITIAL_INTERVAL_MS=30000", "POP_WAIT_MAX_INTERVAL_MS=60000"}
 
 func TestMeshPushWakesAPopOnAnotherBroker(t *testing.T) {
 	t.Parallel()
-	m := startMeshed(t, 3, deafWait...)
+	m := startMeshed(t, 3, slowPolling...)
 	const wait = "wait=true&timeout=45000&autoAck=true"
 	q := queueName(t)
 	var took []time.Duration
@@ -47,7 +47,7 @@ func TestMeshPushWakesAPopOnAnotherBroker(t *testing.T) {
 		w.requireParked(t, 150*time.Millisecond)
 		pushed := time.Now()
 		m.brokers[i%3].PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: i})
-		require.Equal(t, numbers(i, i+1), w.answer(t).Payloads())
+		require.Equal(t, numbers(i, i+1), w.wait(t).Payloads())
 		took = append(took, time.Since(pushed))
 	}
 	slices.Sort(took)
@@ -58,7 +58,7 @@ func TestMeshPushWakesAPopOnAnotherBroker(t *testing.T) {
 
 func TestMeshAckFreesThePartitionOnAnotherBroker(t *testing.T) {
 	t.Parallel()
-	m := startMeshed(t, 3, deafWait...)
+	m := startMeshed(t, 3, slowPolling...)
 	q := queueName(t)
 	m.brokers[0].PushEach(t, q, "p", 3)
 	for i := range 2 {
@@ -67,7 +67,7 @@ func TestMeshAckFreesThePartitionOnAnotherBroker(t *testing.T) {
 		w := park(t.Context(), m.brokers[1], harness.PopPartitionPath(q, "p", "wait=true&timeout=45000&consumerGroup=g&batch=1"))
 		w.requireParked(t, 300*time.Millisecond)
 		m.brokers[0].AckOK(t, "g", p.Acks("completed")...)
-		got := w.answer(t)
+		got := w.wait(t)
 		require.Equal(t, numbers(i+1, i+2), got.Payloads())
 		require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 		// Release the message, so that the next round begins with it.
@@ -92,7 +92,7 @@ func TestMeshQueueChangesReachEveryBroker(t *testing.T) {
 
 func TestMeshNotifyWakesPopsOnEveryBroker(t *testing.T) {
 	t.Parallel()
-	m := startMeshed(t, 2, deafWait...)
+	m := startMeshed(t, 2, slowPolling...)
 	q := queueName(t)
 	m.brokers[1].PushEach(t, q, "p", 1)
 	m.brokers[1].Pop(t, q, "")
@@ -102,7 +102,7 @@ func TestMeshNotifyWakesPopsOnEveryBroker(t *testing.T) {
 	a := m.brokers[0].Post(t, "/internal/api/notify", mustJSON(t, map[string]string{"queue": q, "partition": "p"}))
 	require.Equal(t, http.StatusOK, a.Status, a)
 	require.Equal(t, `{"status":"ok"}`, string(a.Body))
-	require.Equal(t, numbers(0, 1), w.answer(t).Payloads())
+	require.Equal(t, numbers(0, 1), w.wait(t).Payloads())
 	require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 	require.Equal(t, http.StatusBadRequest, m.brokers[0].Post(t, "/internal/api/notify", `{"partition":"p"}`).Status)
 }
@@ -152,7 +152,7 @@ type stream struct {
 	queue string // prefix, followed by the number of the pushing broker
 	next  int
 
-	mu      sync.Mutex
+	mu      sync.Mutex // protects arrived and twice
 	arrived map[string]time.Time
 	twice   []string
 }
@@ -189,7 +189,7 @@ func (s *stream) run(t *testing.T, phase string, done func() bool) {
 	for n := 0; n < 30 || !done(); n++ {
 		payload, pushing := strconv.Itoa(s.next), s.next%len(s.m.brokers)
 		s.m.brokers[pushing].PushQueued(t, harness.Item{
-			Queue: s.queueOf(pushing), Partition: fmt.Sprint("lane-", s.next%7), Payload: s.next,
+			Queue: s.queueOf(pushing), Partition: fmt.Sprint("part-", s.next%7), Payload: s.next,
 		})
 		stored[payload] = time.Now()
 		s.next++
@@ -245,7 +245,7 @@ func TestMeshSplitsAndHeals(t *testing.T) {
 	s.run(t, "cut in two", seen(0, 1, 1))
 	m.net.join()
 	s.run(t, "healed", seen(2, 2, 2))
-	m.net.deafen()
+	m.net.dropDatagrams()
 	s.run(t, "every hint lost", func() bool { return true })
 	t.Logf("members alive although no datagram passes: %v", m.alive(t))
 	m.net.join()

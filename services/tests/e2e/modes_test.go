@@ -121,7 +121,7 @@ func TestPushMaintenance(t *testing.T) {
 
 func TestPopMaintenance(t *testing.T) {
 	t.Parallel()
-	b := harness.StartOne(t, deafWait...)
+	b := harness.StartOne(t, slowPolling...)
 	q := queueName(t)
 	b.Configure(t, q, `{"namespace":"`+q+`"}`)
 	b.PushEach(t, q, "p", 1)
@@ -137,7 +137,7 @@ func TestPopMaintenance(t *testing.T) {
 	popsHeld(t, b)
 	requireModes(t, b, false, true)
 	for _, w := range waiting {
-		require.Equal(t, http.StatusNoContent, w.answer(t).Status)
+		require.Equal(t, http.StatusNoContent, w.wait(t).Status)
 		require.Less(t, w.took, 20*time.Second, "the pop was not woken")
 	}
 	require.Equal(t, 1.0, b.Metric(t, "queen_pop_maintenance_mode_enabled"))
@@ -196,13 +196,13 @@ func TestQueueSettingsAreReloadedWithoutAHint(t *testing.T) {
 func TestModesReachEveryBroker(t *testing.T) {
 	t.Parallel()
 	m := startMeshed(t, 2)
-	deaf := m.brokers[0].Sibling(t) // not in the mesh
-	w := park(t.Context(), deaf, harness.PopPath(queueName(t), "wait=true&timeout=45000"))
+	outsider := m.brokers[0].Sibling(t) // not in the mesh
+	w := park(t.Context(), outsider, harness.PopPath(queueName(t), "wait=true&timeout=45000"))
 	w.requireParked(t, 300*time.Millisecond)
 	popsHeld(t, m.brokers[0])
 	pushesHeld(t, m.brokers[0])
 	seen := map[*harness.Broker]time.Duration{}
-	for _, b := range []*harness.Broker{m.brokers[1], deaf} {
+	for _, b := range []*harness.Broker{m.brokers[1], outsider} {
 		began := time.Now()
 		harness.Eventually(t, 20*time.Second, "the modes arrive", func() bool {
 			state := b.Get(t, sharedStatePath).Object(t)
@@ -212,10 +212,10 @@ func TestModesReachEveryBroker(t *testing.T) {
 		require.Equal(t, http.StatusNoContent, b.Get(t, harness.PopPath("q", "")).Status)
 		require.Equal(t, http.StatusInternalServerError, b.Post(t, "/api/v1/push", `{"items":[{"queue":"q","payload":1}]}`).Status)
 	}
-	t.Logf("a broker in the mesh follows after %s, one outside it after %s", seen[m.brokers[1]], seen[deaf])
-	require.Equal(t, http.StatusNoContent, w.answer(t).Status, "waiting pops are released on every broker")
-	popsFree(t, deaf)
-	pushesFree(t, deaf)
+	t.Logf("a broker in the mesh follows after %s, one outside it after %s", seen[m.brokers[1]], seen[outsider])
+	require.Equal(t, http.StatusNoContent, w.wait(t).Status, "waiting pops are released on every broker")
+	popsFree(t, outsider)
+	pushesFree(t, outsider)
 	harness.Eventually(t, 20*time.Second, "the modes end", func() bool {
 		state := m.brokers[0].Get(t, sharedStatePath).Object(t)
 		return state["maintenance_mode"] == false && state["pop_maintenance_mode"] == false

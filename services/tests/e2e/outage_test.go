@@ -53,7 +53,7 @@ func TestStatementDeadline(t *testing.T) {
 	a := b.Post(t, "/api/v1/lease/"+p.LeaseID+"/extend", `{}`)
 	require.Equal(t, http.StatusInternalServerError, a.Status, a)
 	require.Regexp(t, `^renew failed: `, a.ErrorText(t))
-	harness.Eventually(t, 10*time.Second, "the server is told to cancel", func() bool { return waitingStatements(t, b) == 0 })
+	harness.Eventually(t, 10*time.Second, "the server cancels the statement", func() bool { return waitingStatements(t, b) == 0 })
 	release()
 	b.AckOK(t, "", p.Acks("completed")...)
 	require.Equal(t, []string{"1"}, b.Pop(t, q, "").Payloads())
@@ -63,7 +63,7 @@ func TestStatementDeadline(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "failed", results[0].Status)
 	require.NotEmpty(t, results[0].Error)
-	harness.Eventually(t, 10*time.Second, "the server is told to cancel", func() bool { return waitingStatements(t, b) == 0 })
+	harness.Eventually(t, 10*time.Second, "the server cancels the statement", func() bool { return waitingStatements(t, b) == 0 })
 	release()
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "p", TransactionID: "late", Payload: 9})
 
@@ -160,7 +160,7 @@ func TestDatabaseOutage(t *testing.T) {
 	requireKeys(t, health, "status", "database", "engine", "version")
 	require.Equal(t, []any{"unhealthy", "disconnected"}, []any{health["status"], health["database"]})
 
-	unavailable := func(a harness.Answer) harness.Answer {
+	unavailable := func(a harness.Response) harness.Response {
 		t.Helper()
 		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 		require.Equal(t, "1", a.Header.Get("Retry-After"))
@@ -218,7 +218,7 @@ func TestParkedPollsOutliveAnOutage(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, w.p.Status)
 		w = park(t.Context(), b, harness.PopPath(q, "wait=true&timeout=50000"))
 	}
-	require.Equal(t, numbers(0, 1), w.answer(t).Payloads())
+	require.Equal(t, numbers(0, 1), w.wait(t).Payloads())
 }
 
 func TestTwoBrokersBootAtOnce(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 )
 
 // requireOverloaded requires the 429 response that existing clients retry.
-func requireOverloaded(t *testing.T, a harness.Answer) {
+func requireOverloaded(t *testing.T, a harness.Response) {
 	t.Helper()
 	require.Equal(t, http.StatusTooManyRequests, a.Status, a)
 	require.NotEmpty(t, a.ErrorText(t))
@@ -60,7 +60,7 @@ func TestWaitingForTheDatabaseIsBounded(t *testing.T) {
 	harness.Eventually(t, 10*time.Second, "the slot is taken", func() bool { return waitingStatements(t, b) > 0 })
 
 	type call struct{ method, path, body string }
-	answers := make(chan harness.Answer)
+	responses := make(chan harness.Response)
 	calls := []call{
 		{"GET", harness.PopPath(q, "consumerGroup=h"), ""},
 		{"POST", "/api/v1/push", fmt.Sprintf(`{"items":[{"queue":%q,"payload":1}]}`, q+"-2")},
@@ -77,15 +77,15 @@ func TestWaitingForTheDatabaseIsBounded(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			answers <- a
+			responses <- a
 		}()
 	}
 	for range calls {
-		requireOverloaded(t, <-answers)
+		requireOverloaded(t, <-responses)
 	}
 	require.False(t, b.DB.HasQueue(t, q+"-2"), "nothing stored")
 	release()
-	require.Equal(t, numbers(0, 2), first.answer(t).Payloads())
+	require.Equal(t, numbers(0, 2), first.wait(t).Payloads())
 	b.AckOK(t, "", p.Acks("completed")...)
 }
 
@@ -108,7 +108,7 @@ func consume(t *testing.T, b *harness.Broker, queue string) (finish func() tally
 }
 
 func (t *tally) consumeOnce(ctx context.Context, b *harness.Broker, queue string) {
-	call := func(method, path string, body []byte) (harness.Answer, bool) {
+	call := func(method, path string, body []byte) (harness.Response, bool) {
 		began := time.Now()
 		a, err := b.Call(ctx, method, path, body)
 		t.slowest = max(t.slowest, time.Since(began))

@@ -120,7 +120,7 @@ func (s *machine) number(name string, low, high int) int {
 	return rapid.IntRange(low, high).Draw(s.rt, name)
 }
 
-func (s *machine) partition() string { return s.pick("lane", "p0", "p1", "p2") }
+func (s *machine) partition() string { return s.pick("part", "p0", "p1", "p2") }
 
 func (s *machine) group() string { return s.pick("group", harness.QueueMode, "g1", "g2", "g3") }
 
@@ -171,7 +171,7 @@ func (s *machine) pop() {
 			s.m.seed(reader{partition, group}, tail)
 			want = min(batch, s.m.pending(reader{partition, group}))
 		}
-		require.Len(s.rt, p.Messages, want, "lane %s, group %s", partition, group)
+		require.Len(s.rt, p.Messages, want, "partition %s, group %s", partition, group)
 		s.delivered(p, group, auto)
 		return
 	}
@@ -197,13 +197,13 @@ func (s *machine) popWide(group, query string, batch, width int, auto bool) {
 			return
 		}
 		for _, partition := range p.Partitions() {
-			require.Zero(s.rt, s.left(reader{partition, group}), "lane %s was not emptied", partition)
+			require.Zero(s.rt, s.left(reader{partition, group}), "partition %s was not emptied", partition)
 		}
 		batch, width, ready = batch-len(p.Messages), width-p.PartitionsClaimed, ready-p.PartitionsClaimed
 		if width == 0 || ready == 0 {
 			return
 		}
-		require.True(s.rt, time.Now().Before(deadline), "a budget is left over: %d ready lanes were not found", ready)
+		require.True(s.rt, time.Now().Before(deadline), "a budget is left over: %d ready partitions were not found", ready)
 	}
 }
 
@@ -223,12 +223,12 @@ func (s *machine) delivered(p harness.Popped, group string, auto bool) {
 			}
 		}
 		r := reader{partition, group}
-		require.LessOrEqual(s.rt, len(got), s.m.pending(r), "lane %s, group %s", partition, group)
+		require.LessOrEqual(s.rt, len(got), s.m.pending(r), "partition %s, group %s", partition, group)
 		ids, attempt := s.m.deliver(r, len(got), p.LeaseID, auto)
 		for i, m := range got {
-			require.Equal(s.rt, ids[i], m.TransactionID, "message %d of lane %s for %s", i, partition, group)
+			require.Equal(s.rt, ids[i], m.TransactionID, "message %d of partition %s for %s", i, partition, group)
 			require.Equal(s.rt, `"`+ids[i]+`"`, string(m.Data))
-			require.Equal(s.rt, attempt, m.DeliveryAttempt, "attempt of lane %s for %s", partition, group)
+			require.Equal(s.rt, attempt, m.DeliveryAttempt, "attempt of partition %s for %s", partition, group)
 		}
 		if !auto {
 			s.held = append(s.held, lease{r, p.LeaseID, got[0].PartitionID, ids})
@@ -317,17 +317,17 @@ func (s *machine) transact() {
 		ops = append(ops, push(harness.Item{Queue: s.queue, Partition: partition, TransactionID: id, Payload: id}))
 	}
 	ops = append(ops, ack(harness.Ack{TransactionID: acked, PartitionID: l.partitionID, LeaseID: l.id, ConsumerGroup: l.group}))
-	answer, err := s.b.TryTransact(s.ctx, tx(ops...))
+	response, err := s.b.TryTransact(s.ctx, tx(ops...))
 	require.NoError(s.rt, err)
 
 	c := s.m.cursors[l.reader]
 	switch {
 	case slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(s.m.partitions[partition], id) }):
-		require.Equal(s.rt, "duplicate", answer.Reason, "%s", answer.Answer)
+		require.Equal(s.rt, "duplicate", response.Reason, "%s", response.Response)
 	case c.worker != l.id || !c.live:
-		require.Equal(s.rt, "ack_rejected", answer.Reason, "%s", answer.Answer)
+		require.Equal(s.rt, "ack_rejected", response.Reason, "%s", response.Response)
 	default:
-		require.True(s.rt, answer.Success, "%s", answer.Answer)
+		require.True(s.rt, response.Success, "%s", response.Response)
 		s.m.push(partition, ids)
 		s.m.ack(l.reader, l.id, []item{{id: acked, status: "completed"}})
 	}

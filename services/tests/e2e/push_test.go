@@ -240,7 +240,7 @@ func TestNamesAndIDsMayHoldAnyText(t *testing.T) {
 			id := b.PushQueued(t, harness.Item{Queue: queue, Partition: text, TransactionID: text, Payload: text})[0]
 			require.Equal(t, text, id)
 			p := b.PopPartition(t, queue, text, "consumerGroup=g")
-			require.Len(t, p.Messages, 1, "%s", p.Answer)
+			require.Len(t, p.Messages, 1, "%s", p.Response)
 			require.Equal(t, []string{queue, text, text}, []string{p.Queue, p.Partition, p.Messages[0].TransactionID})
 			b.AckOK(t, "g", p.Acks("completed")...)
 			b.RequireNone(t, harness.PopPartitionPath(queue, text, "consumerGroup=g"))

@@ -151,19 +151,19 @@ func TestEmptyQueueNameIsLegal(t *testing.T) {
 func TestConcurrentConfigureOfANewQueue(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	answers := make(chan harness.Answer, 8)
+	responses := make(chan harness.Response, 8)
 	for i := range 8 {
 		go func() {
 			a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/configure", fmt.Appendf(nil, `{"queue":%q,"options":{"leaseTime":%d}}`, q, i+1))
 			if err != nil {
 				t.Error(err)
 			}
-			answers <- a
+			responses <- a
 		}()
 	}
 	ids := map[any]bool{}
 	for range 8 {
-		a := <-answers
+		a := <-responses
 		require.Equal(t, http.StatusOK, a.Status, a)
 		ids[a.Object(t)["queueId"]] = true
 	}
@@ -225,7 +225,7 @@ func TestParkedPopKeepsWaitingThroughAQueueDelete(t *testing.T) {
 	w.requireParked(t, 300*time.Millisecond)
 	b.DeleteQueue(t, q)
 	b.PushQueued(t, harness.Item{Queue: q, Payload: "again"})
-	require.Equal(t, []string{`"again"`}, w.answer(t).Payloads())
+	require.Equal(t, []string{`"again"`}, w.wait(t).Payloads())
 }
 
 // The clients' test suites delete rows directly in the database, while the broker may still have

@@ -15,7 +15,7 @@ import (
 )
 
 // deadLettered pushes one message and dead-letters it for each of the groups.
-func buried(t *testing.T, payload any, groups ...string) (b *harness.Broker, q, partitionID, txn string) {
+func deadLettered(t *testing.T, payload any, groups ...string) (b *harness.Broker, q, partitionID, txn string) {
 	t.Helper()
 	b, q = shared(t)
 	txn = b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: payload})[0]
@@ -28,7 +28,7 @@ func buried(t *testing.T, payload any, groups ...string) (b *harness.Broker, q, 
 
 func TestRetryReplaysTheNewestDeadLetter(t *testing.T) {
 	t.Parallel()
-	b, q, pid, txn := buried(t, map[string]any{"n": 1}, "a", "b")
+	b, q, pid, txn := deadLettered(t, map[string]any{"n": 1}, "a", "b")
 	newest := b.DLQ(t, q, "")[0]
 	require.Equal(t, "b", newest.ConsumerGroup)
 	a := b.Post(t, messagePath(pid, txn)+"/retry", `{}`)
@@ -57,8 +57,8 @@ func TestRetryReplaysTheNewestDeadLetter(t *testing.T) {
 
 func TestReplayWakesAWaitingPop(t *testing.T) {
 	t.Parallel()
-	b, q, _, _ := buried(t, "x", "g")
-	letter := b.DLQ(t, q, "")[0]
+	b, q, _, _ := deadLettered(t, "x", "g")
+	deadLetter := b.DLQ(t, q, "")[0]
 	done := make(chan harness.Popped, 1)
 	go func() { // the pop either waits or arrives after the replay
 		p, err := b.TryPop(t.Context(), harness.PopPath(q, "consumerGroup=g&wait=true&timeout=20000"))
@@ -67,10 +67,10 @@ func TestReplayWakesAWaitingPop(t *testing.T) {
 		}
 		done <- p
 	}()
-	a := b.Post(t, "/api/v1/dlq/"+letter.ID+"/replay", "")
+	a := b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", "")
 	require.Equal(t, http.StatusOK, a.Status, a)
 	p := <-done
-	require.Equal(t, []string{"dlq:" + letter.ID}, p.IDs())
+	require.Equal(t, []string{"dlq:" + deadLetter.ID}, p.IDs())
 }
 
 func TestReplayRestoresTheBytes(t *testing.T) {
@@ -103,21 +103,21 @@ func TestReplayToAnotherPartition(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, q, _, _ := buried(t, 1, "g")
+			b, q, _, _ := deadLettered(t, 1, "g")
 			queue := q
 			if c.queue != "" {
 				queue = "other-" + q
 			}
-			letter := b.DLQ(t, q, "")[0]
-			a := b.Post(t, "/api/v1/dlq/"+letter.ID+"/replay", strings.ReplaceAll(c.body, "OTHER", "other-"+q))
+			deadLetter := b.DLQ(t, q, "")[0]
+			a := b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", strings.ReplaceAll(c.body, "OTHER", "other-"+q))
 			require.Equal(t, http.StatusOK, a.Status, a)
 			require.Equal(t, queue, a.Object(t)["queue"])
 			require.Equal(t, c.partition, a.Object(t)["partition"])
-			require.Equal(t, []string{"dlq:" + letter.ID}, b.PopPartition(t, queue, c.partition, "consumerGroup=g").IDs())
+			require.Equal(t, []string{"dlq:" + deadLetter.ID}, b.PopPartition(t, queue, c.partition, "consumerGroup=g").IDs())
 			require.Empty(t, b.DLQ(t, q, ""))
 		})
 	}
-	b, q, _, _ := buried(t, 1, "g")
+	b, q, _, _ := deadLettered(t, 1, "g")
 	path := "/api/v1/dlq/" + b.DLQ(t, q, "")[0].ID + "/replay"
 	for body, want := range map[string]string{
 		`{"queue":" "}`:          "queue must not be blank; leave it out to keep that of the dead letter",
@@ -138,19 +138,19 @@ func TestReplayOfADuplicateChangesNothing(t *testing.T) {
 	for name, far := range map[string]bool{"near": false, "beyond the first page of the search": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, q, pid, txn := buried(t, 1, "g")
-			letter := b.DLQ(t, q, "")[0]
-			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", TransactionID: "dlq:" + letter.ID, Payload: "twin"})
+			b, q, pid, txn := deadLettered(t, 1, "g")
+			deadLetter := b.DLQ(t, q, "")[0]
+			b.PushQueued(t, harness.Item{Queue: q, Partition: "p", TransactionID: "dlq:" + deadLetter.ID, Payload: "twin"})
 			if far {
 				b.PushEach(t, q, "p", 70)
 			}
 			tip := harness.Value[int64](t, b.DB, `SELECT last_offset FROM queen.log_partitions WHERE id = $1::uuid`, pid)
-			for _, path := range []string{messagePath(pid, txn) + "/retry", "/api/v1/dlq/" + letter.ID + "/replay"} {
+			for _, path := range []string{messagePath(pid, txn) + "/retry", "/api/v1/dlq/" + deadLetter.ID + "/replay"} {
 				a := b.Post(t, path, `{}`)
 				require.Equal(t, http.StatusOK, a.Status, a)
 				out := a.Object(t)
 				require.Equal(t, map[string]any{
-					"index": 0.0, "message_id": zeroUUID, "transaction_id": "dlq:" + letter.ID, "queueName": q, "status": "duplicate", "offset": 1.0,
+					"index": 0.0, "message_id": zeroUUID, "transaction_id": "dlq:" + deadLetter.ID, "queueName": q, "status": "duplicate", "offset": 1.0,
 				}, out["replayedAs"])
 				require.Equal(t, true, out["success"])
 				require.Equal(t, "duplicate", out["result"])
@@ -161,7 +161,7 @@ func TestReplayOfADuplicateChangesNothing(t *testing.T) {
 
 			// With the dedup window off or expired, the replay is not a duplicate.
 			b.DB.Exec(t, `UPDATE queen.queues SET dedup_window_seconds = 0 WHERE name = $1`, q)
-			a := b.Post(t, "/api/v1/dlq/"+letter.ID+"/replay", `{}`)
+			a := b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{}`)
 			require.Equal(t, "moved", a.Object(t)["result"], a)
 		})
 	}
@@ -169,12 +169,12 @@ func TestReplayOfADuplicateChangesNothing(t *testing.T) {
 
 func TestNothingToReplay(t *testing.T) {
 	t.Parallel()
-	b, q, pid, txn := buried(t, 1, "g")
+	b, q, pid, txn := deadLettered(t, 1, "g")
 	live := b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 2})[0]
 	for _, at := range [][2]string{{pid, live}, {pid, "never"}, {zeroUUID, txn}, {"nonsense", txn}} {
-		for _, answer := range []harness.Answer{b.Post(t, messagePath(at[0], at[1])+"/retry", `{}`), b.Delete(t, messagePath(at[0], at[1]))} {
-			require.Equal(t, http.StatusNotFound, answer.Status, answer)
-			out := answer.Object(t)
+		for _, response := range []harness.Response{b.Post(t, messagePath(at[0], at[1])+"/retry", `{}`), b.Delete(t, messagePath(at[0], at[1]))} {
+			require.Equal(t, http.StatusNotFound, response.Status, response)
+			out := response.Object(t)
 			require.NotEmpty(t, out["message"])
 			delete(out, "message")
 			require.Equal(t, map[string]any{"success": false, "partitionId": at[0], "transactionId": at[1], "error": "Message not found"}, out)
@@ -188,16 +188,16 @@ func TestNothingToReplay(t *testing.T) {
 		delete(out, "message")
 		require.Equal(t, map[string]any{"success": false, "result": "gone", "dlqId": id, "error": "Message not found"}, out)
 	}
-	letter := b.DLQ(t, q, "")[0]
+	deadLetter := b.DLQ(t, q, "")[0]
 	b.DB.Exec(t, `UPDATE queen.queues SET tenant_id = gen_random_uuid() WHERE name = $1`, q)
-	require.Equal(t, http.StatusNotFound, b.Post(t, "/api/v1/dlq/"+letter.ID+"/replay", `{}`).Status, "of another tenant")
+	require.Equal(t, http.StatusNotFound, b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{}`).Status, "of another tenant")
 	require.Equal(t, http.StatusNotFound, b.Post(t, messagePath(pid, txn)+"/retry", `{}`).Status)
 	require.Equal(t, http.StatusNotFound, b.Delete(t, messagePath(pid, txn)).Status)
 }
 
 func TestDeadLettersOfTimersAreNotReplayed(t *testing.T) {
 	t.Parallel()
-	b, q, pid, txn := buried(t, 1, "g")
+	b, q, pid, txn := deadLettered(t, 1, "g")
 	b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, failed_at)
 		VALUES ($1::uuid, '__timer__', -1, 'timer', '1', now()), ($1::uuid, '__timer__', -1, $2, '1', now() + interval '1 minute')`, pid, txn)
 	id := harness.Value[string](t, b.DB, `SELECT id::text FROM queen.log_dlq WHERE transaction_id = 'timer' AND partition_id = $1::uuid`, pid)
@@ -214,13 +214,13 @@ func TestDeadLettersOfTimersAreNotReplayed(t *testing.T) {
 
 func TestConcurrentReplaysMoveADeadLetterOnce(t *testing.T) {
 	t.Parallel()
-	b, q, _, _ := buried(t, 1, "g")
-	letter := b.DLQ(t, q, "")[0]
+	b, q, _, _ := deadLettered(t, 1, "g")
+	deadLetter := b.DLQ(t, q, "")[0]
 	var wg sync.WaitGroup
 	results := make(chan int, 8)
 	for i := range 8 {
 		wg.Go(func() {
-			a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/dlq/"+letter.ID+"/replay", []byte(fmt.Sprintf(`{"partition":"to-%d"}`, i%3)))
+			a, err := b.Call(t.Context(), http.MethodPost, "/api/v1/dlq/"+deadLetter.ID+"/replay", []byte(fmt.Sprintf(`{"partition":"to-%d"}`, i%3)))
 			if err != nil {
 				t.Error(err)
 			}
@@ -245,20 +245,20 @@ func TestConcurrentReplaysMoveADeadLetterOnce(t *testing.T) {
 
 func TestFailedReplayReportsThatTheDeadLetterRemains(t *testing.T) {
 	t.Parallel()
-	b, q, pid, txn := buried(t, 1, "g")
-	letter := b.DLQ(t, q, "")[0]
-	b.DB.Exec(t, `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS
-		$$ BEGIN IF OLD.transaction_id = TG_ARGV[0] THEN RAISE EXCEPTION 'refused by the test'; END IF; RETURN OLD; END $$`)
-	defer func() { b.DB.Exec(t, `DROP FUNCTION public.refuse() CASCADE`) }()
-	b.DB.Exec(t, fmt.Sprintf(`CREATE TRIGGER refuse BEFORE DELETE ON queen.log_dlq FOR EACH ROW EXECUTE FUNCTION public.refuse('%s')`, txn))
-	for _, path := range []string{messagePath(pid, txn) + "/retry", "/api/v1/dlq/" + letter.ID + "/replay"} {
+	b, q, pid, txn := deadLettered(t, 1, "g")
+	deadLetter := b.DLQ(t, q, "")[0]
+	b.DB.Exec(t, `CREATE FUNCTION public.reject() RETURNS trigger LANGUAGE plpgsql AS
+		$$ BEGIN IF OLD.transaction_id = TG_ARGV[0] THEN RAISE EXCEPTION 'rejected by the test'; END IF; RETURN OLD; END $$`)
+	defer func() { b.DB.Exec(t, `DROP FUNCTION public.reject() CASCADE`) }()
+	b.DB.Exec(t, fmt.Sprintf(`CREATE TRIGGER reject BEFORE DELETE ON queen.log_dlq FOR EACH ROW EXECUTE FUNCTION public.reject('%s')`, txn))
+	for _, path := range []string{messagePath(pid, txn) + "/retry", "/api/v1/dlq/" + deadLetter.ID + "/replay"} {
 		a := b.Post(t, path, `{}`)
 		require.Equal(t, http.StatusInternalServerError, a.Status, a)
 		out := a.Object(t)
 		require.Equal(t, false, out["success"])
 		require.Equal(t, false, out["dlqRowRemoved"])
 		require.Contains(t, out["error"], "dlq replay failed: ")
-		require.Contains(t, out["error"], "refused by the test")
+		require.Contains(t, out["error"], "rejected by the test")
 	}
 	require.Equal(t, int64(0), harness.Value[int64](t, b.DB, `SELECT last_offset FROM queen.log_partitions WHERE id = $1::uuid`, pid), "nothing was pushed")
 	require.Len(t, b.DLQ(t, q, ""), 1)
@@ -266,7 +266,7 @@ func TestFailedReplayReportsThatTheDeadLetterRemains(t *testing.T) {
 
 func TestDeleteRemovesTheDeadLettersOfAllGroups(t *testing.T) {
 	t.Parallel()
-	b, q, pid, txn := buried(t, 1, "a", "b")
+	b, q, pid, txn := deadLettered(t, 1, "a", "b")
 	other := b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: 2})[0]
 	b.AckOK(t, "a", b.Pop(t, q, "consumerGroup=a").Acks("dlq")...)
 	a := b.Delete(t, messagePath(pid, txn))
@@ -279,7 +279,7 @@ func TestDeleteRemovesTheDeadLettersOfAllGroups(t *testing.T) {
 
 func TestPurgeOfDeadLetters(t *testing.T) {
 	t.Parallel()
-	b, q, pid, _ := buried(t, 1)
+	b, q, pid, _ := deadLettered(t, 1)
 	fill := func() {
 		b.DB.Exec(t, `DELETE FROM queen.log_dlq WHERE partition_id = $1::uuid`, pid)
 		b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, failed_at)
@@ -314,7 +314,7 @@ func TestPurgeOfDeadLetters(t *testing.T) {
 // There are more dead letters than one transaction deletes.
 func TestPurgeGoesInSteps(t *testing.T) {
 	t.Parallel()
-	b, q, pid, _ := buried(t, 1)
+	b, q, pid, _ := deadLettered(t, 1)
 	b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", payload) SELECT $1::uuid, 'g', i, '1' FROM generate_series(1, 5001) AS i`, pid)
 	a := b.Delete(t, "/api/v1/dlq?queue="+q)
 	require.InDelta(t, 5001, a.Object(t)["deleted"], 0, a)
@@ -322,7 +322,7 @@ func TestPurgeGoesInSteps(t *testing.T) {
 
 func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
 	t.Parallel()
-	b, q, pid, _ := buried(t, 1)
+	b, q, pid, _ := deadLettered(t, 1)
 	insert := func(n int) {
 		b.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload, failed_at)
 			SELECT $1::uuid, 'g', i, 't' || i, '1', now() FROM generate_series(1, $2::int) AS i`, pid, n)
@@ -361,7 +361,7 @@ func TestDeadLetterPagesAreStableUnderInserts(t *testing.T) {
 // A page of large payloads ends early and returns the token of the next page.
 func TestDeadLetterPagesAreBoundedInBytes(t *testing.T) {
 	t.Parallel()
-	b, q, pid, _ := buried(t, 1)
+	b, q, pid, _ := deadLettered(t, 1)
 	const insert = `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
 		SELECT $1::uuid, 'g', 1, 't', to_jsonb((SELECT string_agg(md5(i::text || j::text), '') FROM generate_series(1, 100000) AS i)) FROM generate_series(1, $2::int) AS j`
 	b.DB.Exec(t, insert, pid, 4)
@@ -377,13 +377,13 @@ func TestPushMaintenanceAlsoRejectsReplays(t *testing.T) {
 	b := harness.StartOne(t) // other brokers would follow only within a second
 	ids := b.PushEach(t, "q", "p", 1)
 	b.AckOK(t, "", b.Pop(t, "q", "").Acks("dlq")...)
-	letter := b.DLQ(t, "q", "")[0]
+	deadLetter := b.DLQ(t, "q", "")[0]
 	held := func(on bool) {
 		a := b.Post(t, "/api/v1/system/maintenance", fmt.Sprintf(`{"enabled":%t}`, on))
 		require.Equal(t, http.StatusOK, a.Status, a)
 	}
 	held(true)
-	for _, path := range []string{messagePath(letter.PartitionID, ids[0]) + "/retry", "/api/v1/dlq/" + letter.ID + "/replay"} {
+	for _, path := range []string{messagePath(deadLetter.PartitionID, ids[0]) + "/retry", "/api/v1/dlq/" + deadLetter.ID + "/replay"} {
 		a := b.Post(t, path, `{}`)
 		require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 		require.Equal(t, "maintenance", a.Object(t)["result"])
@@ -391,5 +391,5 @@ func TestPushMaintenanceAlsoRejectsReplays(t *testing.T) {
 	}
 	require.Len(t, b.DLQ(t, "q", ""), 1)
 	held(false)
-	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/dlq/"+letter.ID+"/replay", `{}`).Status)
+	require.Equal(t, http.StatusOK, b.Post(t, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{}`).Status)
 }

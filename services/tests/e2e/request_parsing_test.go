@@ -19,14 +19,14 @@ const (
 )
 
 // requireUnderstood checks that a request was served without a warning.
-func requireUnderstood(t *testing.T, a harness.Answer, status int) {
+func requireUnderstood(t *testing.T, a harness.Response, status int) {
 	t.Helper()
 	require.Equal(t, status, a.Status, a)
 	require.Empty(t, a.Header.Get(warningHeader))
 }
 
 // requireRejected checks that a request got a 400 whose error has the given parts.
-func requireRejected(t *testing.T, a harness.Answer, parts ...string) {
+func requireRejected(t *testing.T, a harness.Response, parts ...string) {
 	t.Helper()
 	require.Equal(t, http.StatusBadRequest, a.Status, a)
 	for _, part := range parts {

@@ -13,7 +13,7 @@ import (
 )
 
 // getObject returns the body of a GET that must succeed.
-func shown(t *testing.T, b *harness.Broker, path string) object {
+func getObject(t *testing.T, b *harness.Broker, path string) object {
 	t.Helper()
 	a := b.Get(t, path)
 	require.Equal(t, http.StatusOK, a.Status, "%s: %s", path, a)
@@ -45,13 +45,13 @@ func errorOf(t *testing.T, b *harness.Broker, path string, status int) string {
 	return a.ErrorText(t)
 }
 
-func sixFigures(total, pending, processing, completed, dead float64) object {
+func messageCounts(total, pending, processing, completed, dead float64) object {
 	return object{"total": total, "pending": pending, "processing": processing, "completed": completed, "failed": nil, "deadLetter": dead}
 }
 
 // setUpQueue creates a queue with two partitions. Of the five messages in p1, group g has completed
 // one, dead-lettered one and leased two. The two messages in p2 are unread.
-func layQueue(t *testing.T, b *harness.Broker, q string) {
+func setUpQueue(t *testing.T, b *harness.Broker, q string) {
 	t.Helper()
 	b.Configure(t, q, `{"priority":4,"namespace":"depot","task":"scan","leaseTime":60,"ttl":77}`)
 	b.PushTogether(t, q, "p1", 5)
@@ -65,7 +65,7 @@ func layQueue(t *testing.T, b *harness.Broker, q string) {
 func TestQueueDepth(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	layQueue(t, b, q)
+	setUpQueue(t, b, q)
 	path := "/api/v1/resources/queues/" + q + "/depth"
 	partition := func(name string, pending, processing float64) object {
 		return object{"partition": name, "pending": pending, "processing": processing, "ready": pending - processing}
@@ -74,20 +74,20 @@ func TestQueueDepth(t *testing.T) {
 		"queue": q, "group": nil, "pending": 5.0, "processing": 2.0, "ready": 3.0, "partitionsPending": 2.0, "partitionsReady": 2.0,
 		"conflation": false, "effectivePending": 5.0, "effectiveReady": 3.0, "partitions": []any{partition("p1", 3, 2), partition("p2", 2, 0)},
 	}
-	require.Equal(t, want, shown(t, b, path))
+	require.Equal(t, want, getObject(t, b, path))
 	want["group"] = "g"
-	require.Equal(t, want, shown(t, b, path+"?group=g"))
-	other := shown(t, b, path+"?group=nobody")
+	require.Equal(t, want, getObject(t, b, path+"?group=g"))
+	other := getObject(t, b, path+"?group=nobody")
 	require.Equal(t, []any{"nobody", 7.0, 0.0, 7.0}, []any{other["group"], other["pending"], other["processing"], other["ready"]}, "an unknown group has all retained messages pending")
-	require.Equal(t, shown(t, b, path)["pending"], shown(t, b, path+"?group=")["pending"], "an empty group is none")
+	require.Equal(t, getObject(t, b, path)["pending"], getObject(t, b, path+"?group=")["pending"], "an empty group is none")
 	require.Equal(t, "Queue not found", errorOf(t, b, "/api/v1/resources/queues/"+q+"-unknown/depth", http.StatusNotFound))
 }
 
 func TestQueueStatusDetail(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	layQueue(t, b, q)
-	d := shown(t, b, "/api/v1/status/queues/"+q+"?includePartitions=true")
+	setUpQueue(t, b, q)
+	d := getObject(t, b, "/api/v1/status/queues/"+q+"?includePartitions=true")
 	requireKeys(t, d, "queue", "partitions", "totals")
 	queue := d["queue"].(object)
 	requireMillisecond(t, queue["createdAt"])
@@ -97,12 +97,12 @@ func TestQueueStatusDetail(t *testing.T) {
 		"priority": 4.0, "encryptionActive": false,
 		"config": object{"leaseTime": 60.0, "retryLimit": 3.0, "retryDelay": 1000.0, "ttl": 77.0, "maxQueueSize": 0.0, "deadLetterQueue": true},
 	}, queue)
-	require.Equal(t, object{"messages": sixFigures(7, 5, 2, 1, 1)}, d["totals"])
+	require.Equal(t, object{"messages": messageCounts(7, 5, 2, 1, 1)}, d["totals"])
 	partitions := d["partitions"].([]any)
 	require.Len(t, partitions, 2)
 	p1, p2 := partitions[0].(object), partitions[1].(object)
 	requireKeys(t, p1, "id", "name", "createdAt", "messages", "stats", "cursor", "lastActivity", "oldestMessage", "newestMessage")
-	require.Equal(t, []any{"p1", sixFigures(5, 3, 2, 1, 1), p1["messages"]}, []any{p1["name"], p1["stats"], p1["stats"]})
+	require.Equal(t, []any{"p1", messageCounts(5, 3, 2, 1, 1), p1["messages"]}, []any{p1["name"], p1["stats"], p1["stats"]})
 	require.Equal(t, 0.0, p1["cursor"].(object)["batchesConsumed"])
 	require.Positive(t, p1["cursor"].(object)["totalConsumed"])
 	for _, key := range []string{"createdAt", "lastActivity", "oldestMessage", "newestMessage"} {
@@ -113,8 +113,8 @@ func TestQueueStatusDetail(t *testing.T) {
 	require.Equal(t, "Queue not found", errorOf(t, b, "/api/v1/status/queues/"+url.PathEscape(q+"/unknown"), http.StatusNotFound))
 
 	// The resources route reports the same counts.
-	detail := shown(t, b, "/api/v1/resources/queues/"+q)
-	require.Equal(t, sixFigures(7, 5, 2, 1, 1), detail["totals"])
+	detail := getObject(t, b, "/api/v1/resources/queues/"+q)
+	require.Equal(t, messageCounts(7, 5, 2, 1, 1), detail["totals"])
 	require.Equal(t, p1["stats"], detail["partitions"].([]any)[0].(object)["stats"])
 	require.Equal(t, with(optionDefaults(), "priority", 4.0, "leaseTime", 60.0, "ttl", 77.0, "namespace", "depot", "task", "scan"), detail["options"])
 }
@@ -122,7 +122,7 @@ func TestQueueStatusDetail(t *testing.T) {
 func TestRefreshedQueueStatistics(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	layQueue(t, b, q)
+	setUpQueue(t, b, q)
 	ns := q + "-ns" // unique to this test
 	b.Configure(t, q, fmt.Sprintf(`{"namespace":%q,"task":%q}`, ns, ns))
 	b.Configure(t, q+"-2", fmt.Sprintf(`{"namespace":%q}`, ns))
@@ -130,7 +130,7 @@ func TestRefreshedQueueStatistics(t *testing.T) {
 	require.Equal(t, "segments", sum["engine"])
 	require.Positive(t, sum["segPartitions"])
 
-	page := shown(t, b, "/api/v1/status/queues?namespace="+ns)
+	page := getObject(t, b, "/api/v1/status/queues?namespace="+ns)
 	require.Equal(t, object{"limit": 100.0, "offset": 0.0}, page["pagination"])
 	queues := page["queues"].([]any)
 	require.Len(t, queues, 2)
@@ -143,14 +143,14 @@ func TestRefreshedQueueStatistics(t *testing.T) {
 		"&from=2026-01-01T00:00:00Z&to=2026-01-02T00:00:00Z": {q, q + "-2"}, // the latest statistics, whatever the time range
 	} {
 		got := []string{}
-		for _, queue := range shown(t, b, "/api/v1/status/queues?namespace="+ns+query)["queues"].([]any) {
+		for _, queue := range getObject(t, b, "/api/v1/status/queues?namespace="+ns+query)["queues"].([]any) {
 			got = append(got, queue.(object)["name"].(string))
 		}
 		require.Equal(t, names, got, query)
 	}
 
 	label := func(kind, kinds, name string) object {
-		for _, entry := range shown(t, b, "/api/v1/resources/"+kinds)[kinds].([]any) {
+		for _, entry := range getObject(t, b, "/api/v1/resources/"+kinds)[kinds].([]any) {
 			if e := entry.(object); e[kind] == name {
 				return e
 			}
@@ -165,7 +165,7 @@ func TestRefreshedQueueStatistics(t *testing.T) {
 	// In the listing, pending dates from the last refresh. With stats=cached all counts do.
 	b.PushEach(t, q, "p3", 1)
 	listed := func(query string) object {
-		for _, entry := range shown(t, b, "/api/v1/resources/queues"+query)["queues"].([]any) {
+		for _, entry := range getObject(t, b, "/api/v1/resources/queues"+query)["queues"].([]any) {
 			if e := entry.(object); e["name"] == q {
 				return e
 			}

@@ -16,7 +16,7 @@ import (
 
 // sampledTrace returns a trace id and a traceparent header with the sampled flag set. n makes the
 // traces of a test distinct.
-func wanted(n int) (trace, header string) {
+func sampledTrace(n int) (trace, header string) {
 	trace = fmt.Sprintf("4bf92f3577b34da6a3ce%012x", n)
 	return trace, "00-" + trace + "-00f067aa0ba902b7-01"
 }
@@ -42,9 +42,9 @@ func TestTraces(t *testing.T) {
 		"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG=0",
 		"QUEEN_ACK_FUSION=1", "QUEEN_ACK_REGISTRY=1", // without them an ack has no flush span to link to
 	})...)
-	call := func(t *testing.T, n int, method, path string, body any) (trace string, answer harness.Answer) {
+	call := func(t *testing.T, n int, method, path string, body any) (trace string, response harness.Response) {
 		t.Helper()
-		trace, header := wanted(n)
+		trace, header := sampledTrace(n)
 		var text []byte
 		if body != nil {
 			text = []byte(mustJSON(t, body))
@@ -120,8 +120,8 @@ func TestTraces(t *testing.T) {
 	t.Run("a parked pop is one trace until its response", func(t *testing.T) {
 		t.Parallel()
 		q := queueName(t)
-		trace, header := wanted(4)
-		done := make(chan harness.Answer, 1)
+		trace, header := sampledTrace(4)
+		done := make(chan harness.Response, 1)
 		go func() {
 			a, err := b.Call(t.Context(), http.MethodGet, harness.PopPath(q, "wait=true&timeout=20000"), nil, "traceparent", header)
 			if err != nil {
@@ -130,12 +130,12 @@ func TestTraces(t *testing.T) {
 			done <- a
 		}()
 		c.Await(t, "its first poll", func(s harness.Span) bool { return s.Trace == trace && s.Attributes["db.query.text"] != "" })
-		looks := len(c.Spans(t))
+		polls := len(c.Spans(t))
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1})
 		require.Equal(t, http.StatusOK, (<-done).Status)
 		request := c.Await(t, "the pop", named(trace, "GET /api/v1/pop/queue/:queue"))
 		require.Equal(t, "200", request.Attributes["http.response.status_code"])
-		require.Greater(t, len(c.Spans(t)), looks+1, "the poll after the wake is traced too")
+		require.Greater(t, len(c.Spans(t)), polls+1, "the poll after the wake is traced too")
 	})
 	t.Run("keys, timers and transactions", func(t *testing.T) {
 		t.Parallel()
@@ -162,7 +162,7 @@ func TestTraces(t *testing.T) {
 func checkShared(t *testing.T, c *harness.Collector, q string, first, pushes int) (shared bool) {
 	t.Helper()
 	for n := range pushes {
-		trace, _ := wanted(first + n)
+		trace, _ := sampledTrace(first + n)
 		request := c.Await(t, "a request", named(trace, "POST /api/v1/push"))
 		require.Equal(t, q, request.Attributes["messaging.destination.name"])
 		require.Len(t, request.Links, 1, "one part goes with one flush")

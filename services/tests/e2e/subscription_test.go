@@ -161,7 +161,7 @@ func TestGroupNewSeesEverythingAfterItRegistered(t *testing.T) {
 				b.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: partition})
 			}
 			got := drain(t, b, harness.PopPath(q, "consumerGroup=g&partitions=0"))
-			require.ElementsMatch(t, []string{`"lane-00"`, `"lane-01"`, `"lane-02"`, `"lane-03"`, `"lane-04"`}, got)
+			require.ElementsMatch(t, []string{`"part-00"`, `"part-01"`, `"part-02"`, `"part-03"`, `"part-04"`}, got)
 		})
 	}
 }

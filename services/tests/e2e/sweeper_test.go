@@ -63,15 +63,15 @@ func TestSweeperFiresAndPrunes(t *testing.T) {
 // The sweepers and all brokers are in one mesh.
 func TestFiredTimerWakesAParkedPopThroughTheMesh(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Sweepers: 2})
+	inst := harness.StartSetup(t, harness.Setup{Sweepers: 2})
 	q := queueName(t)
 	popped := make(chan harness.Popped, 1)
-	go func() { popped <- stage.Pop(t, q, "wait=true&timeout=20000") }()
-	scheduleInDatabase(t, stage.DB, q, "reminder")
+	go func() { popped <- inst.Pop(t, q, "wait=true&timeout=20000") }()
+	scheduleInDatabase(t, inst.DB, q, "reminder")
 	require.Len(t, (<-popped).Messages, 1)
 	harness.Eventually(t, sweeping, "a sweeper sent a hint", func() bool {
 		const pushed = `queen_mesh_hints_sent_total{kind="pushed"}`
-		return stage.Sweepers[0].Metric(t, pushed)+stage.Sweepers[1].Metric(t, pushed) > 0
+		return inst.Sweepers[0].Metric(t, pushed)+inst.Sweepers[1].Metric(t, pushed) > 0
 	})
 }
 

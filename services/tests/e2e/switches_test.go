@@ -164,7 +164,7 @@ func longPollScenario(t *testing.T, b *harness.Broker, q string) {
 		w := park(t.Context(), b, path)
 		w.requireParked(t, 300*time.Millisecond)
 		b.PushQueued(t, harness.Item{Queue: q, Partition: "p", Payload: i})
-		p := w.answer(t)
+		p := w.wait(t)
 		require.Equal(t, numbers(i, i+1), p.Payloads())
 		b.AckOK(t, "", p.Acks("completed")...)
 	}

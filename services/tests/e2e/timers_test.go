@@ -46,12 +46,12 @@ func timers(t *testing.T, b *harness.Broker, header []string, ops ...object) []o
 	t.Helper()
 	a := send(t, b, header, http.MethodPost, timersPath, mustJSON(t, object{"operations": ops}))
 	require.Equal(t, http.StatusOK, a.Status, a)
-	var answer struct {
+	var response struct {
 		Results []object `json:"results"`
 	}
-	a.Into(t, &answer)
-	require.Len(t, answer.Results, len(ops), a)
-	return answer.Results
+	a.Into(t, &response)
+	require.Len(t, response.Results, len(ops), a)
+	return response.Results
 }
 
 // timerPath is the route of one timer. JavaScript escapes the slash in a key, Go
@@ -80,7 +80,7 @@ func TestTimersClientScheduleAndPeek(t *testing.T) {
 	eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string) {
 		for _, key := range []string{"k/1", "k", "a b?c#d", "ключ", "p%2Fq", "/k"} {
 			began := time.Now()
-			r := timers(t, b, header, schedule(q, key, later, object{"n": key}, "partition", "lane"))[0]
+			r := timers(t, b, header, schedule(q, key, later, object{"n": key}, "partition", "part"))[0]
 			id := r["messageId"].(string)
 			requireUUIDv7(t, id)
 			require.Equal(t, object{"ok": true, "status": "scheduled", "queue": q, "timerKey": key, "txn": "txn-" + key},
@@ -92,7 +92,7 @@ func TestTimersClientScheduleAndPeek(t *testing.T) {
 			require.Equal(t, http.StatusOK, a.Status, a)
 			peek := a.Object(t)
 			require.Equal(t, object{
-				"found": true, "queue": q, "timerKey": key, "partition": "lane", "deliverAt": r["deliverAt"], "txn": "txn-" + key, "messageId": id,
+				"found": true, "queue": q, "timerKey": key, "partition": "part", "deliverAt": r["deliverAt"], "txn": "txn-" + key, "messageId": id,
 				"payloadZstd": false, "encrypted": false, "producerSub": nil, "attempts": 0.0, "lastError": nil, "claimed": false,
 			}, part(peek, "found", "queue", "timerKey", "partition", "deliverAt", "txn", "messageId", "payloadZstd", "encrypted",
 				"producerSub", "attempts", "lastError", "claimed"), a)
@@ -270,9 +270,9 @@ func TestTimersClientArrive(t *testing.T) {
 	t.Run("with the scheduled ids and payload", func(t *testing.T) {
 		eachClient(t, func(t *testing.T, b *harness.Broker, q string, header []string, escape func(string) string) {
 			data := object{"order": 7.0, "list": []any{nil, "é<&>"}}
-			r := timers(t, b, header, schedule(q, "k/1", 50, data, "partition", "lane"))[0]
+			r := timers(t, b, header, schedule(q, "k/1", 50, data, "partition", "part"))[0]
 			m := arrived(t, b, q, 1)[0]
-			require.Equal(t, []any{r["messageId"], r["txn"], "lane"}, []any{m.ID, m.TransactionID, m.Partition})
+			require.Equal(t, []any{r["messageId"], r["txn"], "part"}, []any{m.ID, m.TransactionID, m.Partition})
 			require.JSONEq(t, mustJSON(t, data), string(m.Data))
 			require.Nil(t, m.ProducerSub)
 			require.Nil(t, m.TraceID)
@@ -313,7 +313,7 @@ func TestTimersClientArrive(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		for _, path := range []string{
-			harness.PopPath(q, "wait=true&timeout=30000&autoAck=true"), harness.PopPartitionPath(q, "lane", "wait=true&timeout=30000&autoAck=true"),
+			harness.PopPath(q, "wait=true&timeout=30000&autoAck=true"), harness.PopPartitionPath(q, "part", "wait=true&timeout=30000&autoAck=true"),
 		} {
 			popped := make(chan harness.Popped, 1)
 			go func() {
@@ -323,11 +323,11 @@ func TestTimersClientArrive(t *testing.T) {
 				}
 				popped <- p
 			}()
-			timers(t, b, asJS(), schedule(q, "k", 300, 1, "partition", "lane"))
+			timers(t, b, asJS(), schedule(q, "k", 300, 1, "partition", "part"))
 			require.Len(t, (<-popped).Messages, 1)
 		}
 	})
-	t.Run("in the order of their instants within a lane", func(t *testing.T) {
+	t.Run("in the order of their instants within a partition", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
 		ops := make([]object, 60)
@@ -345,7 +345,7 @@ func TestTimersClientArrive(t *testing.T) {
 	t.Run("from a transaction", func(t *testing.T) {
 		t.Parallel()
 		b, q := shared(t)
-		a := bundle(t, b, object{"operations": []any{}, "timers": []any{schedule(q, "k", 0, 1)}})
+		a := transact(t, b, object{"operations": []any{}, "timers": []any{schedule(q, "k", 0, 1)}})
 		require.Equal(t, true, a["success"], a)
 		m := arrived(t, b, q, 1)[0]
 		require.Equal(t, a["results"].([]any)[0].(object)["messageId"], m.ID)

@@ -15,7 +15,7 @@ import (
 )
 
 // transact runs a transaction and requires that it was processed.
-func bundle(t *testing.T, b *harness.Broker, body object) object {
+func transact(t *testing.T, b *harness.Broker, body object) object {
 	t.Helper()
 	a := send(t, b, asJS(), http.MethodPost, txPath, mustJSON(t, body))
 	require.Equal(t, http.StatusOK, a.Status, a)
@@ -58,7 +58,7 @@ func TestTransactionResultsIncludeKeysAndTimersInOneArray(t *testing.T) {
 			} else {
 				operations = append(operations, done)
 			}
-			o := bundle(t, b, object{
+			o := transact(t, b, object{
 				"operations": operations, "requiredLeases": []string{p.LeaseID},
 				"timers": ops(schedule(q+"-timers", key, later, 1), cancel(q+"-timers", "never", "txn", "x")),
 				"kv":     ops(in(ns, put(key, 1.0)), in(ns, fetch(key)), in(ns, putIfAbsent(key+" 2", 2.0, "ttlSeconds", 60))),
@@ -89,8 +89,8 @@ func TestTransactionResultsIncludeKeysAndTimersInOneArray(t *testing.T) {
 func TestTransactionWithEmptyKeysAndTimersIsUnchanged(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	for _, riders := range []string{``, `,"kv":null,"timers":null`, `,"kv":[],"timers":[]`, `,"kv":[]`} {
-		a := b.Post(t, txPath, fmt.Sprintf(`{"operations":[{"type":"push","items":[{"queue":%q,"payload":1}]}]%s}`, q, riders))
+	for _, extra := range []string{``, `,"kv":null,"timers":null`, `,"kv":[],"timers":[]`, `,"kv":[]`} {
+		a := b.Post(t, txPath, fmt.Sprintf(`{"operations":[{"type":"push","items":[{"queue":%q,"payload":1}]}]%s}`, q, extra))
 		require.Equal(t, http.StatusOK, a.Status, a)
 		results := requireCommitted(t, a.Object(t))
 		require.Len(t, results, 1)
@@ -107,7 +107,7 @@ func TestTransactionOfOnlyKeysAndTimers(t *testing.T) {
 		{"operations": []any{}, "timers": ops(schedule(q, "alone", later, 1))},
 		{"operations": []any{}, "kv": ops(in(ns, incr("both", 1))), "timers": ops(schedule(q, "both", later, 1))},
 	} {
-		o := bundle(t, b, body)
+		o := transact(t, b, body)
 		results := requireCommitted(t, o)
 		requireKeys(t, o, "transactionId", "success", "results")
 		requireUUIDv7(t, o["transactionId"].(string))
@@ -122,7 +122,7 @@ func TestTransactionOfOnlyKeysAndTimers(t *testing.T) {
 
 	// A failed precondition has the same response whatever else the transaction holds.
 	for _, beside := range []object{{}, {"timers": ops(schedule(q, "never", later, 1))}} {
-		o := bundle(t, b, plus(object{"operations": []any{}, "kv": ops(in(ns, fetch("alone")), in(ns, putIfAbsent("alone", 2.0, "required", true)))}, flatten(beside)...))
+		o := transact(t, b, plus(object{"operations": []any{}, "kv": ops(in(ns, fetch("alone")), in(ns, putIfAbsent("alone", 2.0, "required", true)))}, flatten(beside)...))
 		require.Equal(t, object{"success": false, "reason": "kv_precondition", "failedIndex": 1.0, "kvReason": "exists", "value": 1.0, "results": []any{}},
 			part(o, "success", "reason", "failedIndex", "kvReason", "value", "results"), o)
 	}
@@ -145,8 +145,8 @@ func TestRequiredPutIfAbsentGatesAPush(t *testing.T) {
 	gate := func(value int) object {
 		return object{"operations": ops(push(harness.Item{Queue: q, Payload: value})), "kv": ops(in(ns, putIfAbsent("gate", float64(value), "required", true)))}
 	}
-	version := requireCommitted(t, bundle(t, b, gate(1)))[1]["version"]
-	o := bundle(t, b, gate(2))
+	version := requireCommitted(t, transact(t, b, gate(1)))[1]["version"]
+	o := transact(t, b, gate(2))
 	require.Equal(t, object{
 		"success": false, "reason": "kv_precondition", "failedIndex": 1.0, "kvReason": "exists", "version": version, "value": 1.0, "results": []any{},
 	}, part(o, "success", "reason", "failedIndex", "kvReason", "version", "value", "results"), o)
@@ -159,8 +159,8 @@ func TestTransactionCommitsDespiteRejectedOptionalWrites(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	ns := namespace()
-	requireCommitted(t, bundle(t, b, object{"operations": []any{}, "kv": ops(in(ns, put("k", 1.0)))}))
-	results := requireCommitted(t, bundle(t, b, object{
+	requireCommitted(t, transact(t, b, object{"operations": []any{}, "kv": ops(in(ns, put("k", 1.0)))}))
+	results := requireCommitted(t, transact(t, b, object{
 		"operations": ops(push(harness.Item{Queue: q, Payload: 1})),
 		"kv":         ops(in(ns, putIfAbsent("k", 2.0)), in(ns, del("none")), in(ns, put("other", 1.0, "expect", 5)), in(ns, incr("c", 2, "max", 1))),
 	}))
@@ -178,7 +178,7 @@ func TestTransactionAcksUpdatesStateAndSchedulesATimer(t *testing.T) {
 	for i, m := range p.Messages {
 		a := m.Ack("completed")
 		a.LeaseID = ""
-		results := requireCommitted(t, bundle(t, b, object{
+		results := requireCommitted(t, transact(t, b, object{
 			"operations": ops(ack(a)), "requiredLeases": []string{p.LeaseID},
 			"kv": ops(in(ns, incr(key, 1))), "timers": ops(schedule(q+"-remind", "user", later, i, "txn", m.TransactionID)),
 		}))
@@ -247,10 +247,10 @@ func TestTransactionRejectsInvalidKeysAndTimers(t *testing.T) {
 	}
 	requireNoTrace(t, b, q, ns)
 
-	results := requireCommitted(t, bundle(t, b, object{"operations": []any{}, "kv": kvOps(64, keyed)}))
+	results := requireCommitted(t, transact(t, b, object{"operations": []any{}, "kv": kvOps(64, keyed)}))
 	require.Len(t, results, 64)
-	requireCommitted(t, bundle(t, b, object{"operations": []any{}, "kv": ops(in(ns, many(256)))}))
-	requireCommitted(t, bundle(t, b, object{"operations": []any{}, "kv": ops(in(ns, many(255)), in(ns, fetch("k")))}))
+	requireCommitted(t, transact(t, b, object{"operations": []any{}, "kv": ops(in(ns, many(256)))}))
+	requireCommitted(t, transact(t, b, object{"operations": []any{}, "kv": ops(in(ns, many(255)), in(ns, fetch("k")))}))
 }
 
 // requireNoTrace requires that a transaction stored nothing in a queue or a namespace.
@@ -282,7 +282,7 @@ func TestFailedTransactionLeavesNoTrace(t *testing.T) {
 	// The database is shared, but no other test touches these queues.
 	b, q, p := leased(t, 3, "")
 	ns := namespace()
-	requireCommitted(t, bundle(t, b, object{
+	requireCommitted(t, transact(t, b, object{
 		"operations": ops(push(harness.Item{Queue: q + "-to", TransactionID: "known", Payload: 0})),
 		"kv":         ops(in(ns, put("doc", "old")), in(ns, incr("count", 5)), in(ns, put("doomed", 1.0))),
 		"timers":     ops(schedule(q+"-t", "moved", later, 1), schedule(q+"-t", "cancelled", later, 1)),
@@ -339,7 +339,7 @@ func TestFailedTransactionLeavesNoTrace(t *testing.T) {
 		}
 		require.JSONEq(t, before, harness.Value[string](t, b.DB, everything, q, ns), name)
 	}
-	results := requireCommitted(t, bundle(t, b, good()))
+	results := requireCommitted(t, transact(t, b, good()))
 	require.Len(t, results, 11)
 	require.NotEqual(t, before, harness.Value[string](t, b.DB, everything, q, ns))
 }
@@ -364,7 +364,7 @@ func TestKeysAndTimersInOppositeOrdersDoNotDeadlock(t *testing.T) {
 		for _, n := range order {
 			kv = append(kv, in(ns, incr(fmt.Sprintf("k%d", n), 1)))
 			ts = append(ts, schedule(q+"-t", fmt.Sprintf("k%d", n), later, i))
-			op = append(op, push(harness.Item{Queue: q, Partition: fmt.Sprintf("lane-%d", n), Payload: i}))
+			op = append(op, push(harness.Item{Queue: q, Partition: fmt.Sprintf("part-%d", n), Payload: i}))
 		}
 		body := object{"operations": op, "kv": kv, "timers": ts}
 		switch i % 4 {

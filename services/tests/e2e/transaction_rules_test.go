@@ -17,10 +17,10 @@ func TestTransactionDeduplicatesItsOwnPushes(t *testing.T) {
 	item := harness.Item{Queue: q, Partition: "p", TransactionID: "a", Payload: 1}
 	elsewhere := item
 	elsewhere.Partition = "other"
-	answer := b.Commit(t, tx(push(item, harness.Item{Queue: q, Partition: "p", Payload: 2}), push(elsewhere), push(item)))
+	response := b.Commit(t, tx(push(item, harness.Item{Queue: q, Partition: "p", Payload: 2}), push(elsewhere), push(item)))
 	require.Equal(t, []bool{false, false, false, true},
-		[]bool{answer.Results[0].Duplicate, answer.Results[1].Duplicate, answer.Results[2].Duplicate, answer.Results[3].Duplicate})
-	require.Equal(t, answer.Results[0].MessageID, answer.Results[3].MessageID)
+		[]bool{response.Results[0].Duplicate, response.Results[1].Duplicate, response.Results[2].Duplicate, response.Results[3].Duplicate})
+	require.Equal(t, response.Results[0].MessageID, response.Results[3].MessageID)
 	require.Equal(t, []string{"1", "2"}, b.PopPartition(t, q, "p", "").Payloads())
 	require.Len(t, b.PopPartition(t, q, "other", "").Messages, 1)
 }
@@ -38,10 +38,10 @@ func TestTransactionPushWithoutDeduplication(t *testing.T) {
 func TestPushAndTransactionShareTheWindow(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	answer := b.Commit(t, tx(push(harness.Item{Queue: q, TransactionID: "a", Payload: 1}, harness.Item{Queue: q, Payload: 2})))
-	r := b.Push(t, harness.Item{Queue: q, TransactionID: "a", Payload: 3}, harness.Item{Queue: q, TransactionID: answer.Results[1].TransactionID, Payload: 4})
+	response := b.Commit(t, tx(push(harness.Item{Queue: q, TransactionID: "a", Payload: 1}, harness.Item{Queue: q, Payload: 2})))
+	r := b.Push(t, harness.Item{Queue: q, TransactionID: "a", Payload: 3}, harness.Item{Queue: q, TransactionID: response.Results[1].TransactionID, Payload: 4})
 	require.Equal(t, []string{"duplicate", "duplicate"}, statuses(r))
-	require.Equal(t, []string{answer.Results[0].MessageID, answer.Results[1].MessageID}, []string{r[0].MessageID, r[1].MessageID})
+	require.Equal(t, []string{response.Results[0].MessageID, response.Results[1].MessageID}, []string{r[0].MessageID, r[1].MessageID})
 }
 
 func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
@@ -60,8 +60,8 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 		p := b.Pop(t, q, "")
 		last := p.Messages[0].Ack("dlq")
 		last.Error = "poison"
-		answer := b.Commit(t, tx(ack(last)))
-		require.True(t, answer.Results[0].DLQ)
+		response := b.Commit(t, tx(ack(last)))
+		require.True(t, response.Results[0].DLQ)
 		harness.Eventually(t, 10*time.Second, "the dead letter", func() bool { return len(b.DLQ(t, q, "")) == 1 })
 		require.Equal(t, "poison", b.DLQ(t, q, "")[0].ErrorMessage)
 		b.RequireNone(t, harness.PopPath(q, ""))
@@ -99,8 +99,8 @@ func TestTransactionalNacksKeepTheirMeaning(t *testing.T) {
 		b.Configure(t, q, `{"retryLimit":0,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`)
 		b.PushEach(t, q, "p", 2)
 		p := b.Pop(t, q, "batch=2")
-		answer := b.Commit(t, tx(ack(p.Messages[0].Ack("failed"))))
-		require.False(t, answer.Results[0].DLQ)
+		response := b.Commit(t, tx(ack(p.Messages[0].Ack("failed"))))
+		require.False(t, response.Results[0].DLQ)
 		require.Equal(t, numbers(1, 2), b.Pop(t, q, "").Payloads())
 		require.Empty(t, b.DLQ(t, q, ""))
 	})
@@ -127,9 +127,9 @@ func TestConcurrentTransactionsOverTheSamePartitionsDoNotDeadlock(t *testing.T) 
 					partition := (i*(1+2*(w%2)) + w + r) % width
 					items[i] = harness.Item{Queue: q, Partition: partitions(width)[partition], Payload: w}
 				}
-				answer, err := b.TryTransact(t.Context(), tx(push(items...)))
-				if err != nil || !answer.Success {
-					t.Errorf("worker %d: %v %s", w, err, answer.Answer)
+				response, err := b.TryTransact(t.Context(), tx(push(items...)))
+				if err != nil || !response.Success {
+					t.Errorf("worker %d: %v %s", w, err, response.Response)
 				}
 			}
 		})
@@ -146,12 +146,12 @@ func TestConcurrentTransactionsOverTheSamePartitionsDoNotDeadlock(t *testing.T) 
 func TestConcurrentTransactionsOnOneAckCommitOnce(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 1, "")
-	answers := make([]harness.TxAnswer, 6)
+	responses := make([]harness.TxResponse, 6)
 	var wg sync.WaitGroup
-	for i := range answers {
+	for i := range responses {
 		wg.Go(func() {
 			var err error
-			answers[i], err = b.TryTransact(t.Context(), tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", Payload: i})))
+			responses[i], err = b.TryTransact(t.Context(), tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", Payload: i})))
 			if err != nil {
 				t.Error(err)
 			}
@@ -159,7 +159,7 @@ func TestConcurrentTransactionsOnOneAckCommitOnce(t *testing.T) {
 	}
 	wg.Wait()
 	won := 0
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Success {
 			won++
 		} else {
@@ -173,7 +173,7 @@ func TestConcurrentTransactionsOnOneAckCommitOnce(t *testing.T) {
 func TestTransactionIgnoresUnknownMembers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	answer := b.TransactRaw(t, fmt.Sprintf(`{"future":1,"requiredLeases":[],"operations":[{"type":"push","queue":%q,"payload":1}]}`, q))
-	require.True(t, answer.Success, "%s", answer.Answer)
+	response := b.TransactRaw(t, fmt.Sprintf(`{"future":1,"requiredLeases":[],"operations":[{"type":"push","queue":%q,"payload":1}]}`, q))
+	require.True(t, response.Success, "%s", response.Response)
 	require.Len(t, b.Pop(t, q, "").Messages, 1)
 }

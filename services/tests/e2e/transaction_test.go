@@ -65,8 +65,8 @@ func TestTransactionPushForms(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, q := shared(t)
-			answer := b.TransactRaw(t, `{"operations":[`+strings.ReplaceAll(c.op, `"Q"`, `"`+q+`"`)+`]}`)
-			require.True(t, answer.Success, "%s", answer.Answer)
+			response := b.TransactRaw(t, `{"operations":[`+strings.ReplaceAll(c.op, `"Q"`, `"`+q+`"`)+`]}`)
+			require.True(t, response.Success, "%s", response.Response)
 			p := b.Pop(t, q, "")
 			require.Equal(t, []string{c.payload}, p.Payloads())
 			require.Equal(t, c.partition, p.Partition)
@@ -79,9 +79,9 @@ func TestTransactionStoresATraceID(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	const trace = "2f1b2c3d-0000-4000-8000-000000000001"
-	answer := b.TransactRaw(t, fmt.Sprintf(`{"operations":[{"type":"push","items":[
+	response := b.TransactRaw(t, fmt.Sprintf(`{"operations":[{"type":"push","items":[
 		{"queue":%[1]q,"payload":1,"traceId":%[2]q},{"queue":%[1]q,"payload":2}]}]}`, q, trace))
-	require.True(t, answer.Success, "%s", answer.Answer)
+	require.True(t, response.Success, "%s", response.Response)
 	p := b.Pop(t, q, "")
 	require.Equal(t, trace, *p.Messages[0].TraceID)
 	require.Nil(t, p.Messages[1].TraceID)
@@ -90,10 +90,10 @@ func TestTransactionStoresATraceID(t *testing.T) {
 func TestTransactionOfAnEmptyPushCommitsNothing(t *testing.T) {
 	t.Parallel()
 	b, _ := shared(t)
-	answer := b.TransactRaw(t, `{"operations":[{"type":"push","items":[]}]}`)
-	require.True(t, answer.Success, "%s", answer.Answer)
-	require.Empty(t, answer.Results)
-	require.Contains(t, string(answer.Body), `"results":[]`)
+	response := b.TransactRaw(t, `{"operations":[{"type":"push","items":[]}]}`)
+	require.True(t, response.Success, "%s", response.Response)
+	require.Empty(t, response.Results)
+	require.Contains(t, string(response.Body), `"results":[]`)
 }
 
 func TestTransactionMovesMessagesBetweenQueues(t *testing.T) {
@@ -191,10 +191,10 @@ func TestTransactionRollsBack(t *testing.T) {
 		text   func(w world) string // the exact error; if nil, only the substring that clients match is checked
 	}{
 		"duplicate of history": {func(t *testing.T, w world) (any, []string) {
-			w.b.PushQueued(t, harness.Item{Queue: w.q + "-old", Partition: "lane", TransactionID: "seen", Payload: 0})
-			return push(harness.Item{Queue: w.q + "-old", Partition: "lane", TransactionID: "seen", Payload: 1}), nil
+			w.b.PushQueued(t, harness.Item{Queue: w.q + "-old", Partition: "part", TransactionID: "seen", Payload: 0})
+			return push(harness.Item{Queue: w.q + "-old", Partition: "part", TransactionID: "seen", Payload: 1}), nil
 		}, "duplicate", func(w world) string {
-			return `QDUP duplicate messages in queue "` + w.q + `-old" partition "lane"; transaction rolled back`
+			return `QDUP duplicate messages in queue "` + w.q + `-old" partition "part"; transaction rolled back`
 		}},
 		"ack of an unknown id": {func(_ *testing.T, w world) (any, []string) {
 			a := w.p.Messages[1].Ack("completed")
@@ -232,10 +232,10 @@ func TestTransactionRollsBack(t *testing.T) {
 			w := world{b, q, p}
 			bad, leases := c.bad(t, w)
 			good := []any{push(harness.Item{Queue: q + "-to", Payload: 1}), ack(p.Messages[0].Ack("completed"))}
-			answer := b.Reject(t, c.reason, harness.Transaction{Operations: append(good, bad), RequiredLeases: leases})
-			require.Contains(t, answer.Error, "rolled back")
+			response := b.Reject(t, c.reason, harness.Transaction{Operations: append(good, bad), RequiredLeases: leases})
+			require.Contains(t, response.Error, "rolled back")
 			if c.text != nil {
-				require.Equal(t, c.text(w), answer.Error)
+				require.Equal(t, c.text(w), response.Error)
 			}
 			require.False(t, b.DB.HasQueue(t, q+"-to"), "not even the queue is left behind")
 			row := b.DB.Cursor(t, q, "p", harness.QueueMode)
@@ -290,10 +290,10 @@ func TestTransactionAckBelowTheCursorIsNoFailure(t *testing.T) {
 	t.Parallel()
 	b, q, p := leased(t, 3, "")
 	b.AckOK(t, "", p.Messages[1].Ack("completed"))
-	answer := b.Commit(t, tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", Payload: 1})))
-	require.Len(t, answer.Results, 2)
-	answer = b.Commit(t, tx(ack(p.Messages[0].Ack("failed"))))
-	require.False(t, answer.Results[0].DLQ)
+	response := b.Commit(t, tx(ack(p.Messages[0].Ack("completed")), push(harness.Item{Queue: q + "-to", Payload: 1})))
+	require.Len(t, response.Results, 2)
+	response = b.Commit(t, tx(ack(p.Messages[0].Ack("failed"))))
+	require.False(t, response.Results[0].DLQ)
 	row := b.DB.Cursor(t, q, "p", harness.QueueMode)
 	require.Equal(t, []any{int64(1), 0, true}, []any{row.Committed, row.RetryCount, row.Worker != nil})
 	require.Len(t, b.Pop(t, q+"-to", "").Messages, 1)

@@ -199,7 +199,7 @@ func TestMinPopWaitTimeWaitsForAFullBatch(t *testing.T) {
 	for i := 1; i < 3; i++ {
 		select {
 		case p := <-held:
-			require.Fail(t, "returned before the batch was full", "%s", p.Answer)
+			require.Fail(t, "returned before the batch was full", "%s", p.Response)
 		case <-time.After(300 * time.Millisecond):
 		}
 		b.PushQueued(t, harness.Item{Queue: q, Payload: i})

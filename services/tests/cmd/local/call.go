@@ -34,7 +34,7 @@ func call(ctx context.Context, method, target string, body any, want int, into a
 		return err
 	}
 	if res.StatusCode != want {
-		return fmt.Errorf("%s %s answered %s: %s", method, target, res.Status, text)
+		return fmt.Errorf("%s %s returned %s: %s", method, target, res.Status, text)
 	}
 	return json.Unmarshal(text, into)
 }

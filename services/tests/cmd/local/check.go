@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	proofQueue     = "welcome"
+	welcomeQueue   = "welcome"
 	retentionQueue = "welcome-retention"
 
 	// retentionTimeout is much longer than the message's one second of retention plus one cycle.
@@ -47,27 +47,27 @@ type ackResult struct {
 
 // checkMessage pushes, pops and acks one message. It uses a new partition, so that data from
 // earlier runs cannot interfere.
-func proveStack(ctx context.Context, base string, c *console) error {
+func checkMessage(ctx context.Context, base string, c *console) error {
 	partition := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
 
 	var pushed []pushResult
 	body := map[string]any{"items": []any{map[string]any{
-		"queue": proofQueue, "partition": partition, "payload": map[string]string{"hello": "queen"},
+		"queue": welcomeQueue, "partition": partition, "payload": map[string]string{"hello": "queen"},
 	}}}
 	if err := call(ctx, http.MethodPost, base+"/api/v1/push", body, http.StatusCreated, &pushed); err != nil {
 		return fmt.Errorf("push: %w", err)
 	}
 	if len(pushed) != 1 || pushed[0].Status != "queued" {
-		return fmt.Errorf("push: unexpected answer %+v", pushed)
+		return fmt.Errorf("push: unexpected response %+v", pushed)
 	}
 
 	var popped popResult
-	popURL := base + "/api/v1/pop/queue/" + proofQueue + "/partition/" + url.PathEscape(partition) + "?batch=1"
+	popURL := base + "/api/v1/pop/queue/" + welcomeQueue + "/partition/" + url.PathEscape(partition) + "?batch=1"
 	if err := call(ctx, http.MethodGet, popURL, nil, http.StatusOK, &popped); err != nil {
 		return fmt.Errorf("pop: %w", err)
 	}
 	if len(popped.Messages) != 1 || popped.Messages[0].ID != pushed[0].MessageID {
-		return fmt.Errorf("pop: unexpected answer %+v", popped)
+		return fmt.Errorf("pop: unexpected response %+v", popped)
 	}
 	m := popped.Messages[0]
 
@@ -77,7 +77,7 @@ func proveStack(ctx context.Context, base string, c *console) error {
 		return fmt.Errorf("ack: %w", err)
 	}
 	if len(acked) != 1 || !acked[0].Success {
-		return fmt.Errorf("ack: unexpected answer %+v", acked)
+		return fmt.Errorf("ack: unexpected response %+v", acked)
 	}
 	c.step("first message pushed, popped (%s) and acknowledged", m.Data)
 	return nil
@@ -85,7 +85,7 @@ func proveStack(ctx context.Context, base string, c *console) error {
 
 // checkRetention pushes a message to a queue that keeps messages for one second, and waits until
 // the maintainer has removed it.
-func proveRetention(ctx context.Context, base string, c *console) error {
+func checkRetention(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, retentionTimeout, fmt.Errorf("the message is still there after %s", retentionTimeout))
 	defer cancel()
 	body := map[string]any{"queue": retentionQueue, "options": map[string]any{"maxWaitTimeSeconds": 1}}

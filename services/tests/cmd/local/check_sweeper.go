@@ -30,7 +30,7 @@ type timerResults struct {
 }
 
 // checkTimer schedules a message and waits for it as a consumer would.
-func proveTimer(ctx context.Context, base string, c *console) error {
+func checkTimer(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, sweepTimeout, fmt.Errorf("no message after %s", sweepTimeout))
 	defer cancel()
 	partition := "run-" + strconv.FormatInt(time.Now().UnixMilli(), 10)
@@ -44,7 +44,7 @@ func proveTimer(ctx context.Context, base string, c *console) error {
 	}
 	began := time.Now()
 	if len(scheduled.Results) != 1 || !scheduled.Results[0].OK {
-		return fmt.Errorf("schedule: unexpected answer %+v", scheduled)
+		return fmt.Errorf("schedule: unexpected response %+v", scheduled)
 	}
 	var popped popResult
 	target := fmt.Sprintf("%s/api/v1/pop/queue/%s/partition/%s?autoAck=true&wait=true&timeout=%d",
@@ -54,7 +54,7 @@ func proveTimer(ctx context.Context, base string, c *console) error {
 	}
 	late := time.Since(began) - timerDelay
 	if len(popped.Messages) != 1 || popped.Messages[0].ID != scheduled.Results[0].MessageID {
-		return fmt.Errorf("pop: unexpected answer %+v", popped)
+		return fmt.Errorf("pop: unexpected response %+v", popped)
 	}
 	c.step("a message scheduled for %s later arrived %s after its time", timerDelay, late.Round(time.Millisecond))
 	return nil
@@ -74,7 +74,7 @@ type keyPage struct {
 
 // checkKey writes a key with a TTL of one second, and waits until it is hidden and then until its
 // row is pruned.
-func proveKey(ctx context.Context, base string, c *console) error {
+func checkKey(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, sweepTimeout, fmt.Errorf("the key is still there after %s", sweepTimeout))
 	defer cancel()
 	var put, got keyResult
@@ -88,7 +88,7 @@ func proveKey(ctx context.Context, base string, c *console) error {
 	}
 	expired := !got.Found && time.Since(sent) >= time.Second // on a slow machine it may expire before the read
 	if !put.Applied || !expired && (!got.Found || got.Version != put.Version) {
-		return fmt.Errorf("get: unexpected answer %+v after %+v", got, put)
+		return fmt.Errorf("get: unexpected response %+v after %+v", got, put)
 	}
 	hidden, err := until(ctx, func() (bool, error) {
 		var r keyResult

@@ -34,7 +34,7 @@ func (s *stack) startChild(name string, env []string) (*child, error) {
 
 // waitReady waits until a URL of the service returns 200.
 func (c *child) waitReady(ctx context.Context, url string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("no answer within %s", readyTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("no response within %s", readyTimeout))
 	defer cancel()
 	return c.explain(c.process.WaitHealthy(ctx, url))
 }

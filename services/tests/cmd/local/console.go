@@ -11,7 +11,7 @@ import (
 // console serializes output to the terminal: the stack's progress messages, and whole log lines of
 // its processes, each prefixed with the process name.
 type console struct {
-	mu  sync.Mutex
+	mu  sync.Mutex // protects out
 	out io.Writer
 }
 
@@ -36,7 +36,7 @@ type processLog struct {
 	console *console
 	file    *os.File
 
-	mu       sync.Mutex
+	mu       sync.Mutex // protects partial and followed
 	partial  []byte
 	followed bool
 }

@@ -34,7 +34,7 @@ func newStack(cfg config, c *console) *stack {
 
 // start brings the stack up and checks each service.
 func (s *stack) start(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{s.prepare, s.startPostgres, s.build, s.startServices, s.prove} {
+	for _, step := range []func(context.Context) error{s.prepare, s.startPostgres, s.build, s.startServices, s.check} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -44,18 +44,18 @@ func (s *stack) start(ctx context.Context) error {
 }
 
 // check exercises a message, retention, a timer and a key.
-func (s *stack) prove(ctx context.Context) error {
-	for _, proof := range []struct {
+func (s *stack) check(ctx context.Context) error {
+	for _, step := range []struct {
 		name, service string
-		prove         func(ctx context.Context, base string, c *console) error
+		check         func(ctx context.Context, base string, c *console) error
 	}{
-		{"first message", broker, proveStack},
-		{"retention", maintainer, proveRetention},
-		{"timer", sweeper, proveTimer},
-		{"key", sweeper, proveKey},
+		{"first message", broker, checkMessage},
+		{"retention", maintainer, checkRetention},
+		{"timer", sweeper, checkTimer},
+		{"key", sweeper, checkKey},
 	} {
-		if err := proof.prove(ctx, s.url, s.console); err != nil {
-			return s.children[proof.service].explain(fmt.Errorf("%s: %w", proof.name, err))
+		if err := step.check(ctx, s.url, s.console); err != nil {
+			return s.children[step.service].explain(fmt.Errorf("%s: %w", step.name, err))
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ func parse(args []string, stderr io.Writer) (soak.Config, error) {
 	flags.StringVar(&cfg.Queue, "queue", "soak-"+strconv.FormatInt(time.Now().UnixNano(), 36), "name of the queue, which must be new")
 	flags.DurationVar(&cfg.For, "for", cfg.For, "how long to push")
 	flags.IntVar(&cfg.Partitions, "lanes", cfg.Partitions, "partitions")
-	flags.Float64Var(&cfg.Rate, "rate", cfg.Rate, "messages per second, 0: as many as are answered")
+	flags.Float64Var(&cfg.Rate, "rate", cfg.Rate, "messages per second, 0: unlimited")
 	flags.IntVar(&cfg.Pushers, "pushers", cfg.Pushers, "clients that push")
 	flags.IntVar(&cfg.Groups, "groups", cfg.Groups, "consumer groups, each of which reads everything")
 	flags.IntVar(&cfg.Consumers, "consumers", cfg.Consumers, "consumers of each group")

@@ -105,7 +105,7 @@ func TestRareRetentionCyclesRaiseAnAlert(t *testing.T) {
 	lazy := harness.StartMaintainer(t, i.DB, "STATS_INTERVAL_MS=1000", "RETENTION_INTERVAL=86400000")
 	i.watch(target{"queen-maintainer", "lazy", lazy.URL + "/metrics"})
 	harness.Eventually(t, soon, "nothing is absent any more", func() bool {
-		return len(i.ask(`queen_stats_age_seconds{instance="lazy"}`)) > 0 && len(i.ask(`queen_retention_since_success_seconds{instance="lazy"}`)) > 0
+		return len(i.eval(`queen_stats_age_seconds{instance="lazy"}`)) > 0 && len(i.eval(`queen_retention_since_success_seconds{instance="lazy"}`)) > 0
 	})
 	i.awaitAlert(t, "QueenRetentionMissing")
 }
@@ -125,10 +125,10 @@ func TestBlockedRetentionRaisesAnAlert(t *testing.T) {
 	_, err = conn.Exec(t.Context(), `SELECT pg_advisory_lock(737001)`)
 	require.NoError(t, err)
 	// The earlier cycles must first leave the alert's time range.
-	harness.Eventually(t, soon+time.Minute, "retention is missed", func() bool { return len(i.ask(i.alerts["QueenRetentionMissing"])) > 0 })
+	harness.Eventually(t, soon+time.Minute, "retention is missed", func() bool { return len(i.eval(i.alerts["QueenRetentionMissing"])) > 0 })
 	_, err = conn.Exec(t.Context(), `SELECT pg_advisory_unlock(737001)`)
 	require.NoError(t, err)
-	harness.Eventually(t, soon, "a cycle is made", func() bool { return len(i.ask(i.alerts["QueenRetentionMissing"])) == 0 })
+	harness.Eventually(t, soon, "a cycle is made", func() bool { return len(i.eval(i.alerts["QueenRetentionMissing"])) == 0 })
 }
 
 func TestStoppedSweeperRaisesAnAlert(t *testing.T) {

@@ -26,10 +26,10 @@ type installation struct {
 
 func install(t *testing.T, brokerEnv ...string) *installation {
 	t.Helper()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: brokerEnv})
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: brokerEnv})
 	i := &installation{
-		Broker: stage.Broker, sweeper: stage.Sweepers[0], alerts: map[string]string{},
-		maintainer: harness.StartMaintainer(t, stage.DB, "STATS_INTERVAL_MS=1000"),
+		Broker: inst.Broker, sweeper: inst.Sweepers[0], alerts: map[string]string{},
+		maintainer: harness.StartMaintainer(t, inst.DB, "STATS_INTERVAL_MS=1000"),
 	}
 	for name, rule := range readAlerts(t) {
 		i.alerts[name] = rule.Expr
@@ -45,8 +45,8 @@ func install(t *testing.T, brokerEnv ...string) *installation {
 func (i *installation) awaitCalm(t *testing.T) {
 	t.Helper()
 	harness.Eventually(t, soon, "every service is scraped and has finished its first polls", func() bool {
-		return len(i.ask(`queen_admission_budget`)) > 0 && len(i.ask(`queen_dlq_depth`)) > 0 && len(i.ask(`queen_stats_age_seconds < 60`)) > 0 &&
-			len(i.ask(`queen_postgres_up == 1`)) > 0 && len(i.ask(`rate(queen_sweeper_cycles_total[2m]) > 0`)) > 0
+		return len(i.eval(`queen_admission_budget`)) > 0 && len(i.eval(`queen_dlq_depth`)) > 0 && len(i.eval(`queen_stats_age_seconds < 60`)) > 0 &&
+			len(i.eval(`queen_postgres_up == 1`)) > 0 && len(i.eval(`rate(queen_sweeper_cycles_total[2m]) > 0`)) > 0
 	})
 	for name := range i.alerts {
 		i.requireSilent(t, name)
@@ -60,14 +60,14 @@ const slowCommits = `sum(queen_commit_duration_seconds_count) > sum(queen_commit
 // was slow: a test makes so few commits that one delayed by a busy machine is the p99.
 func (i *installation) requireSilent(t *testing.T, name string) {
 	t.Helper()
-	told := i.ask(i.alerts[name])
+	firing := i.eval(i.alerts[name])
 	if name == "QueenCommitsNotDurable" {
 		// The test server runs without fsync, unless it is an external one.
-		require.Equal(t, harness.Value[bool](t, i.DB, `SELECT current_setting('fsync') = 'off'`), len(told) > 0, name)
+		require.Equal(t, harness.Value[bool](t, i.DB, `SELECT current_setting('fsync') = 'off'`), len(firing) > 0, name)
 		return
 	}
-	if name != "QueenCommitSlow" || len(i.ask(slowCommits)) == 0 {
-		require.Empty(t, told, name)
+	if name != "QueenCommitSlow" || len(i.eval(slowCommits)) == 0 {
+		require.Empty(t, firing, name)
 	}
 }
 
@@ -76,7 +76,7 @@ func (i *installation) requireSilent(t *testing.T, name string) {
 func (i *installation) awaitAlert(t *testing.T, name string, others ...string) {
 	t.Helper()
 	require.Contains(t, i.alerts, name)
-	harness.Eventually(t, soon, name, func() bool { return len(i.ask(i.alerts[name])) > 0 })
+	harness.Eventually(t, soon, name, func() bool { return len(i.eval(i.alerts[name])) > 0 })
 	expected := map[string]bool{name: true}
 	for _, o := range others {
 		expected[o] = true

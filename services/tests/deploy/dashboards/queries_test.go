@@ -29,8 +29,8 @@ func TestEveryQueryReturnsData(t *testing.T) {
 	i.awaitCalm(t)
 	i.everything(t)
 	harness.Eventually(t, soon, "the collectors have flushed and the statistics are made", func() bool {
-		return len(i.ask(`queen_queue_pending_messages`)) > 0 && len(i.ask(`queen_consumer_group_lag_messages`)) > 0 &&
-			len(i.ask(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0
+		return len(i.eval(`queen_queue_pending_messages`)) > 0 && len(i.eval(`queen_consumer_group_lag_messages`)) > 0 &&
+			len(i.eval(`rate(queen_process_push_messages_total[1m]) > 0`)) > 0
 	})
 	names := i.metricNames()
 	for _, d := range readDashboards(t) {
@@ -41,14 +41,14 @@ func TestEveryQueryReturnsData(t *testing.T) {
 			require.Regexp(t, `label_values\(([a-z_]+), instance\)`, string(v.Query))
 		}
 		for _, p := range d.Panels {
-			answers := 0
+			responses := 0
 			for _, target := range p.Targets {
 				expr := query(target.Expr)
 				requireKnown(t, names, expr, d.Title+": "+p.Title)
-				answers += len(i.ask(expr))
+				responses += len(i.eval(expr))
 			}
 			if p.Type != "row" && !mayBeEmpty()[p.Title] {
-				require.Positive(t, answers, "%s: %s", d.Title, p.Title)
+				require.Positive(t, responses, "%s: %s", d.Title, p.Title)
 			}
 		}
 	}

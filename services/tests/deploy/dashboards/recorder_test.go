@@ -35,7 +35,7 @@ type recorder struct {
 	db     *tsdb.DB
 	engine *promql.Engine
 
-	mu      sync.Mutex
+	mu      sync.Mutex // protects targets and seen
 	targets []target
 	seen    map[target]map[string]labels.Labels // series of the last scrape
 	stop    context.CancelFunc
@@ -167,7 +167,7 @@ func fetch(ctx context.Context, url string) (text []byte, kind string, err error
 }
 
 // eval evaluates an expression at the current time.
-func (r *recorder) ask(expr string) promql.Vector {
+func (r *recorder) eval(expr string) promql.Vector {
 	r.t.Helper()
 	q, err := r.engine.NewInstantQuery(r.t.Context(), r.db, nil, expr, time.Now())
 	require.NoError(r.t, err, expr)

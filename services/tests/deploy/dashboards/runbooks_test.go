@@ -19,19 +19,19 @@ const (
 	pageFiles       = repository + "deploy/runbooks/*.md"
 )
 
-// How runbooks write what they name.
+// These patterns find the names that runbooks mention.
 //
 //nolint:gochecknoglobals // patterns, never changed
 var (
-	quotedSQL   = regexp.MustCompile("`([^`]+)`")
-	namedRoute  = regexp.MustCompile(`\b(GET|POST|PUT|DELETE)\s(/[^\s?:,;)]*[^\s?:,;).])`)
-	namedFlag   = regexp.MustCompile(`\b[A-Z]+(?:_[A-Z0-9]+)+\b`)
-	namedAlert  = regexp.MustCompile(`\bQueen[A-Z][A-Za-z]+\b`)
-	namedBoard  = regexp.MustCompile(`(?i)dashboard "([^"]+)"((?:,? (?:and )?"[^"]+")*)`)
-	quotedTitle = regexp.MustCompile(`"([^"]+)"`)
-	namedPage   = regexp.MustCompile(`deploy/runbooks/[^\s()]*`)
-	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	placeholder = regexp.MustCompile(`<[^>]+>|\{[^}]+\}`)
+	quotedSQL      = regexp.MustCompile("`([^`]+)`")
+	namedRoute     = regexp.MustCompile(`\b(GET|POST|PUT|DELETE)\s(/[^\s?:,;)]*[^\s?:,;).])`)
+	namedFlag      = regexp.MustCompile(`\b[A-Z]+(?:_[A-Z0-9]+)+\b`)
+	namedAlert     = regexp.MustCompile(`\bQueen[A-Z][A-Za-z]+\b`)
+	namedDashboard = regexp.MustCompile(`(?i)dashboard "([^"]+)"((?:,? (?:and )?"[^"]+")*)`)
+	quotedTitle    = regexp.MustCompile(`"([^"]+)"`)
+	namedPage      = regexp.MustCompile(`deploy/runbooks/[^\s()]*`)
+	heading        = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	placeholder    = regexp.MustCompile(`<[^>]+>|\{[^}]+\}`)
 )
 
 // runbook returns an alert's runbook annotation as one line.
@@ -45,7 +45,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(readmeFile)
 	require.NoError(t, err)
-	routes, panels, alerts := describedRoutes(t), panelsByBoard(t), readAlerts(t)
+	routes, panels, alerts := describedRoutes(t), panelsByDashboard(t), readAlerts(t)
 	named := 0
 	for name, rule := range alerts {
 		text := runbook(rule)
@@ -61,7 +61,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 			require.Contains(t, alerts, other, name)
 			named++
 		}
-		for _, m := range namedBoard.FindAllStringSubmatch(text, -1) {
+		for _, m := range namedDashboard.FindAllStringSubmatch(text, -1) {
 			require.Contains(t, panels, m[1], name)
 			for _, title := range quotedTitle.FindAllStringSubmatch(m[2], -1) {
 				require.Contains(t, panels[m[1]], title[1], "%s: %s", name, m[1])
@@ -137,14 +137,14 @@ func describedRoutes(t *testing.T) map[string]bool {
 	return routes
 }
 
-func panelsByBoard(t *testing.T) map[string]map[string]bool {
+func panelsByDashboard(t *testing.T) map[string]map[string]bool {
 	t.Helper()
-	boards := map[string]map[string]bool{}
+	dashboards := map[string]map[string]bool{}
 	for _, d := range readDashboards(t) {
-		boards[d.Title] = map[string]bool{}
+		dashboards[d.Title] = map[string]bool{}
 		for _, p := range d.Panels {
-			boards[d.Title][p.Title] = true
+			dashboards[d.Title][p.Title] = true
 		}
 	}
-	return boards
+	return dashboards
 }

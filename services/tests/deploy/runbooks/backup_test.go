@@ -14,9 +14,9 @@ import (
 )
 
 // command runs a shell block of a runbook with the given variables and the server's own programs.
-func command(t *testing.T, stage *harness.Stage, block string, variables ...string) {
+func command(t *testing.T, inst *harness.Installation, block string, variables ...string) {
 	t.Helper()
-	bin := filepath.Dir(stage.Server.Program("pg_dump"))
+	bin := filepath.Dir(inst.Server.Program("pg_dump"))
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", block)
 	cmd.Env = append(variables, "PATH="+bin+":/usr/bin:/bin")
 	out, err := cmd.CombinedOutput()
@@ -41,7 +41,7 @@ func TestBackupAndRestore(t *testing.T) {
 	// These changes come after the dump, so the restore loses them.
 	late := source.Pop(t, "orders", "batch=10&consumerGroup=g&partitions=1")
 	source.AckOK(t, "g", late.Acks("completed")...)
-	source.Push(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: "lost", Payload: "lost"})
+	source.Push(t, harness.Item{Queue: "orders", Partition: "part", TransactionID: "lost", Payload: "lost"})
 
 	target := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
 	target.Terminate(t)
@@ -52,7 +52,7 @@ func TestBackupAndRestore(t *testing.T) {
 	target.Restart(t)
 	require.Equal(t, want, catalogue(t, target.DB), "the schema is not what a fresh one is")
 
-	goesOn(t, target.Broker, ids, late.IDs())
+	requireRestored(t, target.Broker, ids, late.IDs())
 }
 
 // prepare stores every kind of data in an installation. It returns the message ids of one
@@ -62,13 +62,13 @@ func prepare(t *testing.T, b *harness.Broker) []string {
 	ids := make([]string, 30)
 	for i := range ids {
 		ids[i] = fmt.Sprintf("order-%02d", i)
-		b.PushQueued(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: ids[i], Payload: i})
+		b.PushQueued(t, harness.Item{Queue: "orders", Partition: "part", TransactionID: ids[i], Payload: i})
 	}
 	first := b.Pop(t, "orders", "batch=10&consumerGroup=g&partitions=1")
 	require.Equal(t, ids[:10], first.IDs())
 	b.AckOK(t, "g", first.Acks("completed")...)
 
-	b.PushQueued(t, harness.Item{Queue: "poison", Partition: "lane", TransactionID: "bad", Payload: "bad"})
+	b.PushQueued(t, harness.Item{Queue: "poison", Partition: "part", TransactionID: "bad", Payload: "bad"})
 	bad := b.Pop(t, "poison", "batch=1&consumerGroup=g")
 	b.AckOK(t, "g", bad.Acks("dlq")...)
 
@@ -112,12 +112,12 @@ func load(t *testing.T, b *harness.Broker) (stop func()) {
 }
 
 // requireRestored requires that all dumped data is present and that the installation works.
-func goesOn(t *testing.T, b *harness.Broker, ids, again []string) {
+func requireRestored(t *testing.T, b *harness.Broker, ids, again []string) {
 	t.Helper()
 	// Duplicates are still detected, and the push after the dump is gone.
-	repeat := b.Push(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: ids[3], Payload: "again"})
+	repeat := b.Push(t, harness.Item{Queue: "orders", Partition: "part", TransactionID: ids[3], Payload: "again"})
 	require.Equal(t, "duplicate", repeat[0].Status)
-	b.PushQueued(t, harness.Item{Queue: "orders", Partition: "lane", TransactionID: "after", Payload: "after"})
+	b.PushQueued(t, harness.Item{Queue: "orders", Partition: "part", TransactionID: "after", Payload: "after"})
 	var got []string
 	for len(got) < 21 {
 		p := b.Pop(t, "orders", "batch=10&consumerGroup=g&partitions=1")
@@ -127,8 +127,8 @@ func goesOn(t *testing.T, b *harness.Broker, ids, again []string) {
 	require.Equal(t, append(ids[10:], "after"), got, "in order, those that were consumed after the dump among them")
 	require.Equal(t, again, got[:10])
 
-	letters := b.Get(t, "/api/v1/dlq?queue=poison")
-	require.Contains(t, letters.String(), "bad")
+	deadLetters := b.Get(t, "/api/v1/dlq?queue=poison")
+	require.Contains(t, deadLetters.String(), "bad")
 	key := b.Get(t, "/api/v1/kv/carts/one").Object(t)
 	require.EqualValues(t, 1, key["value"])
 	written := b.Get(t, "/api/v1/kv/carts/one").Object(t)["version"]

@@ -27,9 +27,9 @@ const timeout = 30 * time.Second
 type producer struct {
 	queue, partition string
 
-	mu         sync.Mutex
-	answered   int      // messages 0 to stored-1 are stored
-	rejections []string // error responses that no call to rejected has consumed yet
+	mu         sync.Mutex // protects stored and rejections
+	stored     int        // messages 0 to stored-1 are stored
+	rejections []string   // error responses that no call to rejected has consumed yet
 	cancel     context.CancelFunc
 	done       chan struct{}
 }
@@ -58,7 +58,7 @@ func (p *producer) push(ctx context.Context, b *harness.Broker) {
 	case err != nil:
 		p.rejections = append(p.rejections, err.Error())
 	case a.Status == http.StatusCreated && !strings.Contains(a.String(), `"failed"`):
-		p.answered++
+		p.stored++
 	default:
 		p.rejections = append(p.rejections, a.String())
 	}
@@ -67,11 +67,11 @@ func (p *producer) push(ctx context.Context, b *harness.Broker) {
 func (p *producer) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.answered
+	return p.stored
 }
 
 // awaitProgress waits until the given number of additional messages is stored.
-func (p *producer) goesOn(t *testing.T, more int) {
+func (p *producer) awaitProgress(t *testing.T, more int) {
 	t.Helper()
 	from := p.count()
 	require.Eventually(t, func() bool { return p.count() >= from+more }, timeout, 10*time.Millisecond, "pushes do not go on")
@@ -80,7 +80,7 @@ func (p *producer) goesOn(t *testing.T, more int) {
 // rejected waits for a rejection that contains text and that no earlier call has seen.
 func (p *producer) rejected(t *testing.T, text string) {
 	t.Helper()
-	var told []string
+	var seen []string
 	require.Eventually(t, func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -90,9 +90,9 @@ func (p *producer) rejected(t *testing.T, text string) {
 				return true
 			}
 		}
-		told = p.rejections
+		seen = p.rejections
 		return false
-	}, timeout, 10*time.Millisecond, "no push was rejected with %q; the rejections were %v", text, told)
+	}, timeout, 10*time.Millisecond, "no push was rejected with %q; the rejections were %v", text, seen)
 }
 
 func (p *producer) stop() {
@@ -101,14 +101,14 @@ func (p *producer) stop() {
 }
 
 // standby starts a synchronous standby of the installation's server.
-func standby(t *testing.T, stage *harness.Stage) *pglocal.Server {
+func standby(t *testing.T, inst *harness.Installation) *pglocal.Server {
 	t.Helper()
 	seed, err := pglocal.MakeScratch("queen-standby-seed-")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(seed) })
 	data := filepath.Join(seed, "data")
-	out, err := exec.CommandContext(t.Context(), stage.Server.Program("pg_basebackup"),
-		"--pgdata="+data, "--dbname="+stage.Server.URL("postgres"), "--wal-method=stream", "--checkpoint=fast").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), inst.Server.Program("pg_basebackup"),
+		"--pgdata="+data, "--dbname="+inst.Server.URL("postgres"), "--wal-method=stream", "--checkpoint=fast").CombinedOutput()
 	require.NoError(t, err, string(out))
 	require.NoError(t, os.WriteFile(filepath.Join(data, "standby.signal"), nil, 0o600))
 	dir, err := pglocal.MakeScratch("queen-standby-")
@@ -117,16 +117,16 @@ func standby(t *testing.T, stage *harness.Stage) *pglocal.Server {
 	server, err := pglocal.Start(t.Context(), pglocal.Options{
 		Dir: filepath.Join(dir, pglocal.ScratchData), Fast: true, Seed: data,
 		Settings: map[string]string{
-			"max_connections":  harness.Value[string](t, stage.DB, "SHOW max_connections"),
-			"primary_conninfo": stage.Server.URL("postgres") + "&application_name=second",
+			"max_connections":  harness.Value[string](t, inst.DB, "SHOW max_connections"),
+			"primary_conninfo": inst.Server.URL("postgres") + "&application_name=second",
 		},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, server.StopImmediate(context.Background())) })
-	stage.DB.Exec(t, "ALTER SYSTEM SET synchronous_standby_names = 'second'")
-	stage.DB.Exec(t, "SELECT pg_reload_conf()")
+	inst.DB.Exec(t, "ALTER SYSTEM SET synchronous_standby_names = 'second'")
+	inst.DB.Exec(t, "SELECT pg_reload_conf()")
 	require.Eventually(t, func() bool {
-		return harness.Value[bool](t, stage.DB, "SELECT EXISTS (SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync')")
+		return harness.Value[bool](t, inst.DB, "SELECT EXISTS (SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync')")
 	}, timeout, 20*time.Millisecond, "the standby does not follow")
 	return server
 }
@@ -139,17 +139,17 @@ type workers struct {
 
 // work schedules a due timer, locks it so that it cannot fire on this server, and starts a
 // maintainer and a sweeper.
-func work(t *testing.T, stage *harness.Stage) workers {
+func work(t *testing.T, inst *harness.Installation) workers {
 	t.Helper()
-	a := stage.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"reminders","timerKey":"k","txn":"k","delayMs":1,"payload":"e30="}]}`)
+	a := inst.Post(t, "/api/v1/timers", `{"operations":[{"op":"schedule","queue":"reminders","timerKey":"k","txn":"k","delayMs":1,"payload":"e30="}]}`)
 	require.Equal(t, http.StatusOK, a.Status, a)
-	holder, err := stage.DB.Pool.Begin(t.Context())
+	holder, err := inst.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = holder.Rollback(context.Background()) })
 	tag, err := holder.Exec(t.Context(), "SELECT FROM queen.log_timers WHERE timer_key = 'k' FOR UPDATE")
 	require.NoError(t, err)
 	require.EqualValues(t, 1, tag.RowsAffected())
-	w := workers{harness.StartMaintainer(t, stage.DB), harness.StartSweeper(t, stage.DB)}
+	w := workers{harness.StartMaintainer(t, inst.DB), harness.StartSweeper(t, inst.DB)}
 	w.leads(t)
 	return w
 }
@@ -166,7 +166,7 @@ func (w workers) leads(t *testing.T) {
 }
 
 // requireWorking requires that both workers are ready and working, without having been restarted.
-func (w workers) goOn(t *testing.T, b *harness.Broker) {
+func (w workers) requireWorking(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	w.leads(t)
 	require.EqualValues(t, 1, w.maintainer.Metric(t, "queen_retention_leader"))
@@ -185,35 +185,35 @@ func (w workers) goOn(t *testing.T, b *harness.Broker) {
 // on the old one fires.
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1, Proxy: true, Env: []string{"QUEEN_PUSH_DEADLINE_MS=500"}})
-	if _, err := exec.LookPath(stage.Server.Program("pg_basebackup")); err != nil {
+	inst := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1, Proxy: true, Env: []string{"QUEEN_PUSH_DEADLINE_MS=500"}})
+	if _, err := exec.LookPath(inst.Server.Program("pg_basebackup")); err != nil {
 		t.Skip("these server binaries come without pg_basebackup")
 	}
-	second := standby(t, stage)
-	p := produce(t, stage.Broker, "orders", "lane")
-	p.goesOn(t, 20)
-	w := work(t, stage)
+	second := standby(t, inst)
+	p := produce(t, inst.Broker, "orders", "part")
+	p.awaitProgress(t, 20)
+	w := work(t, inst)
 
-	readOnly(t, stage.DB, true)
+	readOnly(t, inst.DB, true)
 	p.rejected(t, "read-only")
-	readOnly(t, stage.DB, false)
-	p.goesOn(t, 20)
+	readOnly(t, inst.DB, false)
+	p.awaitProgress(t, 20)
 	w.leads(t)
 
-	require.NoError(t, stage.Server.StopImmediate(t.Context()))
-	stage.Proxy.Move(net.JoinHostPort(second.Host(), strconv.Itoa(second.Port())))
+	require.NoError(t, inst.Server.StopImmediate(t.Context()))
+	inst.Proxy.Move(net.JoinHostPort(second.Host(), strconv.Itoa(second.Port())))
 	promote(t, second)
-	p.goesOn(t, 20)
+	p.awaitProgress(t, 20)
 	p.stop()
-	w.goOn(t, stage.Broker)
+	w.requireWorking(t, inst.Broker)
 
 	want := p.count()
 	var got []string
 	for len(got) < want {
-		popped := stage.Pop(t, "orders", "batch=500&consumerGroup=g&partitions=1&wait=true&timeout=5000")
+		popped := inst.Pop(t, "orders", "batch=500&consumerGroup=g&partitions=1&wait=true&timeout=5000")
 		require.NotEmpty(t, popped.Messages, "only %d of %d are there", len(got), want)
 		got = append(got, popped.IDs()...)
-		stage.AckOK(t, "g", popped.Acks("completed")...)
+		inst.AckOK(t, "g", popped.Acks("completed")...)
 	}
 	for n, id := range got[:want] {
 		require.Equal(t, strconv.Itoa(n), id)

@@ -13,9 +13,9 @@ import (
 )
 
 // reader opens a reporting session that reads once and then keeps its snapshot.
-func reader(t *testing.T, stage *harness.Stage) *pgx.Conn {
+func reader(t *testing.T, inst *harness.Installation) *pgx.Conn {
 	t.Helper()
-	conn, err := pgx.Connect(t.Context(), stage.Server.URL("postgres")+"&application_name=report")
+	conn, err := pgx.Connect(t.Context(), inst.Server.URL("postgres")+"&application_name=report")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
 	_, err = conn.Exec(t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -28,9 +28,9 @@ func reader(t *testing.T, stage *harness.Stage) *pgx.Conn {
 // rows returns the result of a runbook's statement.
 func rows(t *testing.T, db *harness.Database, statement string) []map[string]any {
 	t.Helper()
-	answer, err := db.Pool.Query(t.Context(), statement)
+	response, err := db.Pool.Query(t.Context(), statement)
 	require.NoError(t, err)
-	all, err := pgx.CollectRows(answer, pgx.RowToMap)
+	all, err := pgx.CollectRows(response, pgx.RowToMap)
 	require.NoError(t, err, statement)
 	return all
 }
@@ -70,28 +70,28 @@ func TestAnOldSnapshotIsFoundAndEnded(t *testing.T) {
 	for _, name := range []string{"queen_postgres_oldest_snapshot_seconds", "QueenIdleTransaction", "log_consumers"} {
 		require.Contains(t, page(t, "old-snapshot"), name)
 	}
-	stage := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
-	stage.PushEach(t, "reports", "lane", 5)
-	session := reader(t, stage)
+	inst := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
+	inst.PushEach(t, "reports", "part", 5)
+	session := reader(t, inst)
 	for range 5 {
-		p := stage.Pop(t, "reports", "batch=1&consumerGroup=g&partitions=1")
-		stage.AckOK(t, "g", p.Acks("completed")...)
+		p := inst.Pop(t, "reports", "batch=1&consumerGroup=g&partitions=1")
+		inst.AckOK(t, "g", p.Acks("completed")...)
 	}
 
-	m := harness.StartMaintainer(t, stage.DB)
+	m := harness.StartMaintainer(t, inst.DB)
 	held := gauge(t, m, "queen_postgres_oldest_snapshot_seconds")
 	idle := gauge(t, m, "queen_postgres_longest_idle_transaction_seconds")
 	require.Positive(t, idle)
-	vacuumed(t, stage.DB, vacuum, true)
-	oldest := rows(t, stage.DB, find)[0]
+	vacuumed(t, inst.DB, vacuum, true)
+	oldest := rows(t, inst.DB, find)[0]
 	require.EqualValues(t, session.PgConn().PID(), oldest["pid"])
 	require.Equal(t, []any{"report", "idle in transaction"}, []any{oldest["application_name"], oldest["state"]})
 
-	require.Empty(t, rows(t, stage.DB, end), "a session of less than ten minutes is left alone")
-	ended := rows(t, stage.DB, strings.Replace(end, "'10 minutes'", "'10 milliseconds'", 1))
+	require.Empty(t, rows(t, inst.DB, end), "a session of less than ten minutes is left alone")
+	ended := rows(t, inst.DB, strings.Replace(end, "'10 minutes'", "'10 milliseconds'", 1))
 	require.Equal(t, []map[string]any{{"pg_terminate_backend": true}}, ended)
 	require.Error(t, session.Ping(t.Context()))
-	vacuumed(t, stage.DB, vacuum, false)
+	vacuumed(t, inst.DB, vacuum, false)
 	m.Terminate(t)
 	m.Restart(t)
 	// A single poll may see a slow statement that is older than the session was.

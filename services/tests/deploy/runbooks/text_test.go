@@ -48,7 +48,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 // The runbooks' SQL changes server settings, so the test uses a private server.
 func TestTheSQLOfRunbooksRuns(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
+	inst := harness.StartSetup(t, harness.Setup{Server: true, Owner: true, Brokers: 1})
 	run := 0
 	for _, name := range pages(t) {
 		for _, block := range blocks(t, name, "sql") {
@@ -56,7 +56,7 @@ func TestTheSQLOfRunbooksRuns(t *testing.T) {
 				if strings.TrimSpace(statement) == "" {
 					continue
 				}
-				_, err := stage.DB.Pool.Exec(t.Context(), statement, pgx.QueryExecModeSimpleProtocol)
+				_, err := inst.DB.Pool.Exec(t.Context(), statement, pgx.QueryExecModeSimpleProtocol)
 				require.NoError(t, err, "%s: %s", name, statement)
 				run++
 			}

@@ -106,7 +106,7 @@ func roundTrip(ctx context.Context, b *harness.Broker, number string) error {
 		return err
 	}
 	if !slices.Equal(popped.Payloads(), []string{number}) {
-		return fmt.Errorf("pushed %s and popped %s", number, popped.Answer)
+		return fmt.Errorf("pushed %s and popped %s", number, popped.Response)
 	}
 	results, err := b.TryAck(ctx, "", popped.Acks("completed")...)
 	if err == nil && !results[0].Success {
@@ -153,10 +153,10 @@ func exchangeMessages(t *testing.T, from, to *harness.Broker, queue string) {
 		require.Equal(t, attempt+1, popped.Messages[0].DeliveryAttempt)
 		require.Equal(t, attempt == 1, b.AckOK(t, "g", popped.Acks("failed")...)[0].DLQ)
 	}
-	letters := from.DLQ(t, queue, "")
-	require.Len(t, letters, 1)
-	require.JSONEq(t, payloads[3], string(letters[0].Data))
-	post(t, from, "/api/v1/dlq/"+letters[0].ID+"/replay", `{}`)
+	deadLetters := from.DLQ(t, queue, "")
+	require.Len(t, deadLetters, 1)
+	require.JSONEq(t, payloads[3], string(deadLetters[0].Data))
+	post(t, from, "/api/v1/dlq/"+deadLetters[0].ID+"/replay", `{}`)
 	require.JSONEq(t, payloads[3], string(pop(t, to, queue, "consumerGroup=g&autoAck=true").Messages[0].Data))
 	require.Len(t, get(t, to, "/api/v1/messages?queue="+queue)["messages"], len(payloads)+1)
 }
@@ -172,7 +172,7 @@ func exchangeTransaction(t *testing.T, from, to *harness.Broker, queue string) {
 		"kv":[{"op":"incr","ns":"exchange","key":%[3]q,"delta":1,"forever":true}],
 		"timers":[%s,%s]}`,
 		input.PartitionID, input.LeaseID, queue, timer(queue+"-timers", "due", 0, `"fired"`), timer(queue+"-timers", "later", oneDayMs, `"never"`)))
-	require.True(t, response.Success, response.Answer)
+	require.True(t, response.Success, response.Response)
 
 	require.Equal(t, []string{`"output"`}, to.PopPartition(t, queue, "p", "batch=10").Payloads())
 	require.EqualValues(t, 2, apply(t, to, "/api/v1/kv", fmt.Sprintf(`{"op":"incr","ns":"exchange","key":%q,"delta":1,"forever":true}`, queue))["value"])

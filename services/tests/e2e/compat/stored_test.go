@@ -178,8 +178,8 @@ func TestStoredDataOpensAfterTheUpgrade(t *testing.T) {
 	})
 	t.Run("dead letters", func(t *testing.T) {
 		var replayed []string
-		for _, letter := range b.DLQ(t, "orders", "") {
-			post(t, b, "/api/v1/dlq/"+letter.ID+"/replay", `{"queue":"replayed"}`)
+		for _, deadLetter := range b.DLQ(t, "orders", "") {
+			post(t, b, "/api/v1/dlq/"+deadLetter.ID+"/replay", `{"queue":"replayed"}`)
 			replayed = append(replayed, pop(t, b, "replayed", "autoAck=true").Payloads()...)
 		}
 		require.ElementsMatch(t, []string{`1`, `null`}, replayed)

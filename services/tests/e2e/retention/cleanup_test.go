@@ -17,12 +17,12 @@ const untouched = 31 * 24 * time.Hour
 func abandonPartitions(t *testing.T, db *harness.Database, queue string) {
 	t.Helper()
 	ageAll(t, db, queue)
-	quieten(t, db, queue, longAgo)
+	backdateActivity(t, db, queue, longAgo)
 }
 
 // backdateActivity moves the last push and all group activity of a queue's partitions into the
 // past.
-func quieten(t *testing.T, db *harness.Database, queue string, by time.Duration) {
+func backdateActivity(t *testing.T, db *harness.Database, queue string, by time.Duration) {
 	t.Helper()
 	const mine = `(SELECT p.id FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1)`
 	db.Exec(t, `UPDATE queen.log_partitions SET created_at = created_at - $2::interval, last_write_at = last_write_at - $2::interval
@@ -34,16 +34,16 @@ func quieten(t *testing.T, db *harness.Database, queue string, by time.Duration)
 
 // emptied prepares a partition that retention can empty: it pushes and consumes messages, ages
 // them, and marks the partition as idle for the given time.
-func (c *cell) emptied(t *testing.T, silent time.Duration) {
+func (c *fixture) emptied(t *testing.T, silent time.Duration) {
 	t.Helper()
 	c.Configure(t, c.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	c.push(t, 3)
 	c.consume(t, "g", 3)
 	c.age(t, 2, longAgo)
-	quieten(t, c.DB, c.queue, silent)
+	backdateActivity(t, c.DB, c.queue, silent)
 }
 
-func (c *cell) partitions(t *testing.T) int {
+func (c *fixture) partitions(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_partitions AS p JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, c.queue)
 }
@@ -60,7 +60,7 @@ func TestEmptyPartitionIsRemovedAfterItsWindow(t *testing.T) {
 	for _, table := range []string{"log_segments", "log_txns", "log_consumers"} {
 		require.Zero(t, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.`+table), table)
 	}
-	require.Equal(t, []event{{byAge, 3}, {byCleanup, 0}}, history(t, x.DB, pid), "the history outlives the lane")
+	require.Equal(t, []event{{byAge, 3}, {byCleanup, 0}}, history(t, x.DB, pid), "the history outlives the partition")
 }
 
 // The test pushes to a partition after its removal.
@@ -71,12 +71,12 @@ func TestRecreatedPartitionIsANewPartition(t *testing.T) {
 	pid := x.pid(t, partition)
 	x.DB.Exec(t, `INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 'traced')`, pid)
 	x.cycle(t)
-	require.Zero(t, x.partitions(t), "a trace is no reason to keep a lane")
+	require.Zero(t, x.partitions(t), "a trace is no reason to keep a partition")
 	require.Equal(t, 1, harness.Value[int](t, x.DB, `SELECT count(*) FROM queen.message_traces WHERE partition_id = $1`, pid), "traces stay")
 
 	x.push(t, 2)
 	require.NotEqual(t, pid, x.pid(t, partition))
-	require.Equal(t, marks{start: 0, last: 1, txns: 0}, x.marks(t), "offsets begin at 0")
+	require.Equal(t, watermarks{start: 0, last: 1, txns: 0}, x.watermarks(t), "offsets begin at 0")
 	require.Equal(t, numbers(0, 2), x.Pop(t, x.queue, "consumerGroup=g&batch=10&autoAck=true").Payloads())
 	require.EqualValues(t, 2, x.DB.Cursor(t, x.queue, partition, "g").TotalConsumed, "the count begins anew")
 	requireSound(t, x.DB)
@@ -102,32 +102,32 @@ func TestGroupEntersARecreatedPartitionByItsSubscription(t *testing.T) {
 // Each case gives an empty partition one possible reason to be kept.
 func TestPartitionIsKept(t *testing.T) {
 	t.Parallel()
-	consumers := func(set string) func(*testing.T, *cell) {
-		return func(t *testing.T, x *cell) {
+	consumers := func(set string) func(*testing.T, *fixture) {
+		return func(t *testing.T, x *fixture) {
 			t.Helper()
 			require.EqualValues(t, 1, x.DB.Exec(t, `UPDATE queen.log_consumers SET `+set+` WHERE partition_id = $1`, x.pid(t, partition)))
 		}
 	}
 	cases := map[string]struct {
 		kept bool
-		what func(t *testing.T, x *cell)
+		what func(t *testing.T, x *fixture)
 	}{
-		"no reason to keep it": {false, func(*testing.T, *cell) {}},
-		"a push inside the window": {true, func(t *testing.T, x *cell) {
+		"no reason to keep it": {false, func(*testing.T, *fixture) {}},
+		"a push inside the window": {true, func(t *testing.T, x *fixture) {
 			x.DB.Exec(t, `UPDATE queen.log_partitions SET last_write_at = now() - interval '29 days' WHERE id = $1`, x.pid(t, partition))
 		}},
-		"a creation inside the window": {true, func(t *testing.T, x *cell) {
+		"a creation inside the window": {true, func(t *testing.T, x *fixture) {
 			x.DB.Exec(t, `UPDATE queen.log_partitions SET created_at = now() - interval '29 days' WHERE id = $1`, x.pid(t, partition))
 		}},
-		"a segment": {true, func(t *testing.T, x *cell) {
+		"a segment": {true, func(t *testing.T, x *fixture) {
 			x.push(t, 1)
-			quieten(t, x.DB, x.queue, untouched)
+			backdateActivity(t, x.DB, x.queue, untouched)
 		}},
-		"a dead letter": {true, func(t *testing.T, x *cell) {
+		"a dead letter": {true, func(t *testing.T, x *fixture) {
 			x.DB.Exec(t, `INSERT INTO queen.log_dlq (partition_id, consumer_group, "offset", transaction_id, payload)
 				VALUES ($1, 'g', 0, 'dead', '{}')`, x.pid(t, partition))
 		}},
-		"state of a stream": {true, func(t *testing.T, x *cell) {
+		"state of a stream": {true, func(t *testing.T, x *fixture) {
 			x.DB.Exec(t, `WITH q AS (INSERT INTO queen_streams.queries (name, source_queue, config_hash) VALUES ('s', 'q', 'h') RETURNING id)
 				INSERT INTO queen_streams.state (query_id, partition_id, key, value) SELECT id, $1, 'k', '{}' FROM q`, x.pid(t, partition))
 		}},
@@ -137,12 +137,12 @@ func TestPartitionIsKept(t *testing.T) {
 		"a lease taken inside the window":                  {true, consumers(`lease_acquired_at = now() - interval '29 days'`)},
 		"a group created inside the window":                {true, consumers(`created_at = now() - interval '29 days'`)},
 		"a group that commits at delivery leaves no trace": {false, consumers(`lease_acquired_at = NULL, lease_expires_at = NULL, total_consumed = 9`)},
-		"a trace does not": {false, func(t *testing.T, x *cell) {
+		"a trace does not": {false, func(t *testing.T, x *fixture) {
 			x.DB.Exec(t, `INSERT INTO queen.message_traces (partition_id, transaction_id) VALUES ($1, 'traced')`, x.pid(t, partition))
 		}},
 	}
 	x := own(t)
-	all := map[string]*cell{}
+	all := map[string]*fixture{}
 	for name := range cases {
 		all[name] = x.another(t)
 		all[name].emptied(t, untouched)
@@ -215,7 +215,7 @@ func TestCleanupTakesBatches(t *testing.T) {
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 11 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%02d", i), 1)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%02d", i), 1)
 	}
 	abandonPartitions(t, x.DB, x.queue)
 	traceChanges(t, x.DB)
@@ -238,23 +238,23 @@ func TestCleanupRunsOnceAMinute(t *testing.T) {
 	x := own(t)
 	x.emptied(t, untouched)
 	harness.StartMaintainer(t, x.DB)
-	harness.Eventually(t, 20*time.Second, "the first lane is removed", func() bool { return x.partitions(t) == 0 })
+	harness.Eventually(t, 20*time.Second, "the first partition is removed", func() bool { return x.partitions(t) == 0 })
 	x.push(t, 1)
 	abandonPartitions(t, x.DB, x.queue)
-	harness.Eventually(t, 20*time.Second, "the second lane is emptied", func() bool { return x.marks(t).start == 1 })
+	harness.Eventually(t, 20*time.Second, "the second partition is emptied", func() bool { return x.watermarks(t).start == 1 })
 	for i := range 3 { // some cycles
 		y := x.another(t)
 		y.emptied(t, 0)
-		harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return y.marks(t).start == 3 })
+		harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return y.watermarks(t).start == 3 })
 		require.Equal(t, 1, x.partitions(t), "after cycle %d", i)
 	}
 	harness.StartMaintainer(t, x.DB)
 	y := x.another(t)
 	y.emptied(t, 0)
-	harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return y.marks(t).start == 3 })
+	harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return y.watermarks(t).start == 3 })
 	require.Equal(t, 1, x.partitions(t))
 	forgetClocks(t, x.DB)
-	harness.Eventually(t, 20*time.Second, "the second lane is removed", func() bool { return x.partitions(t) == 0 })
+	harness.Eventually(t, 20*time.Second, "the second partition is removed", func() bool { return x.partitions(t) == 0 })
 }
 
 // The test locks one of two partition rows, as a push does. The cycle must not wait for it.
@@ -275,7 +275,7 @@ func TestCleanupSkipsAPartitionThatIsHeld(t *testing.T) {
 	took := time.Since(began)
 	require.NoError(t, tx.Rollback(t.Context()))
 	require.Equal(t, partition, harness.Value[string](t, x.DB, `SELECT name FROM queen.log_partitions`))
-	require.Less(t, took, 5*time.Second, "a cycle beside a held lane")
+	require.Less(t, took, 5*time.Second, "a cycle beside a held partition")
 }
 
 // The test reads the dashboard's retention time series before and after messages are deleted and

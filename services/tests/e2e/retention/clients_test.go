@@ -20,9 +20,9 @@ func TestClientSuites(t *testing.T) {
 	t.Parallel()
 	b := harness.Start(t)
 	harness.StartMaintainer(t, b.DB, "RETENTION_INTERVAL=2000")
-	start := func(t *testing.T, options string) *cell {
+	start := func(t *testing.T, options string) *fixture {
 		t.Helper()
-		x := &cell{Broker: b, queue: queueName(t)}
+		x := &fixture{Broker: b, queue: queueName(t)}
 		x.Configure(t, x.queue, options)
 		return x
 	}
@@ -37,7 +37,7 @@ func TestClientSuites(t *testing.T) {
 		x := start(t, `{"retentionEnabled":true,"retentionSeconds":300,"completedRetentionSeconds":5}`)
 		x.push(t, 20)
 		x.consume(t, "g", 20)
-		harness.Eventually(t, suiteWait, "they are gone", func() bool { return x.marks(t).start == 20 })
+		harness.Eventually(t, suiteWait, "they are gone", func() bool { return x.watermarks(t).start == 20 })
 		require.Equal(t, map[string]int64{byConsumed: 20}, x.removed(t))
 	})
 	t.Run("eviction after ten seconds", func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestClientSuites(t *testing.T) {
 		p := x.lease(t, "g", 4)
 		agePartitions(t, b.DB, []string{p.PartitionID}, 1, 20*time.Minute, sidecar)
 		agePartitions(t, b.DB, []string{p.PartitionID}, 3, 10*time.Minute, sidecar)
-		harness.Eventually(t, suiteWait, "the window has passed", func() bool { return x.marks(t).txns == 2 })
+		harness.Eventually(t, suiteWait, "the window has passed", func() bool { return x.watermarks(t).txns == 2 })
 		x.AckOK(t, "g", p.Messages[1].Ack("completed"))
 		require.EqualValues(t, 1, b.DB.Committed(t, x.queue, partition, "g"))
 		x.AckOK(t, "g", p.Messages[3].Ack("completed"))
@@ -92,12 +92,12 @@ func TestClientSuites(t *testing.T) {
 
 // requireGone waits as the clients' suites do. It requires that the rule removed n messages, and
 // none before the ten-second window had passed.
-func (c *cell) requireGone(t *testing.T, n int64, rule string) {
+func (c *fixture) requireGone(t *testing.T, n int64, rule string) {
 	t.Helper()
 	pid := c.pid(t, partition)
 	last := harness.Value[time.Time](t, c.DB, `SELECT max(created_at) FROM queen.log_segments WHERE partition_id = $1`, pid)
 	first := harness.Value[time.Time](t, c.DB, `SELECT min(created_at) FROM queen.log_segments WHERE partition_id = $1`, pid)
-	harness.Eventually(t, suiteWait+5*time.Second, "they are gone", func() bool { return c.marks(t).start == n })
+	harness.Eventually(t, suiteWait+5*time.Second, "they are gone", func() bool { return c.watermarks(t).start == n })
 	var began, ended time.Time
 	c.DB.Row(t, `SELECT min(executed_at), max(executed_at) FROM queen.retention_history WHERE partition_id = $1`, []any{pid}, []any{&began, &ended})
 	require.Less(t, ended.Sub(last), suiteWait)
@@ -123,7 +123,7 @@ func TestEvictionIsPunctualWhateverTheInterval(t *testing.T) {
 				<-pushes.C
 			}
 			harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL="+interval)
-			harness.Eventually(t, suiteWait+5*time.Second, "all are evicted", func() bool { return x.marks(t).start == 8 })
+			harness.Eventually(t, suiteWait+5*time.Second, "all are evicted", func() bool { return x.watermarks(t).start == 8 })
 			last := harness.Value[time.Time](t, x.DB, `SELECT last_write_at FROM queen.log_partitions`)
 			ended := harness.Value[time.Time](t, x.DB, `SELECT max(executed_at) FROM queen.retention_history`)
 			require.Less(t, ended.Sub(last), suiteWait)
@@ -150,11 +150,11 @@ func TestEvictionIsPunctualBesideABacklog(t *testing.T) {
 
 // makeBacklog fills n partitions of a queue with old segments. One push creates each partition and
 // its first segment, and SQL copies that segment.
-func makeBacklog(t *testing.T, x *cell, n, rows int) {
+func makeBacklog(t *testing.T, x *fixture, n, rows int) {
 	t.Helper()
 	items := make([]harness.Item, n)
 	for i := range items {
-		items[i] = harness.Item{Queue: x.queue, Partition: fmt.Sprintf("lane-%03d", i), Payload: i}
+		items[i] = harness.Item{Queue: x.queue, Partition: fmt.Sprintf("part-%03d", i), Payload: i}
 	}
 	x.PushQueued(t, items...)
 	for _, table := range []string{"queen.log_segments", "queen.log_txns"} {

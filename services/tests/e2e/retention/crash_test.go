@@ -24,8 +24,8 @@ const (
 // agree.
 func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
-	x := &cell{Broker: stage.Broker, queue: "aged", sweep: new(sync.Mutex)}
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
+	x := &fixture{Broker: inst.Broker, queue: "aged", sweep: new(sync.Mutex)}
 	l := &ledger{queue: x.queue, partitions: 8}
 	fleeting := &ledger{queue: "fleeting", partitions: 8}
 	followPartitions(t, x.DB)
@@ -33,14 +33,14 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	x.Configure(t, fleeting.queue, `{"maxWaitTimeSeconds":1}`)
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=20", "RETENTION_BATCH_SIZE=4")
 
-	ctx, load := newTurmoil(t)
+	ctx, load := newWorkload(t)
 	for range 3 {
 		load.loop(ctx, "push", 10*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
 			return pushThrough(ctx, x.Broker, []*ledger{l, fleeting}[rng.IntN(2)], rng)
 		})
 	}
 	load.loop(ctx, "consume", 10*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
-		if partition := l.partition(rng); partition < "lane-04" { // the other partitions are left to age
+		if partition := l.partition(rng); partition < "part-04" { // the other partitions are left to age
 			_, _ = x.TryPop(ctx, harness.PopPartitionPath(l.queue, partition, "batch=50&autoAck=true&consumerGroup=g")) // the server may be down
 		}
 		return nil
@@ -60,7 +60,7 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		case <-time.After(time.Duration(rng.IntN(1200)) * time.Millisecond):
 		}
 		if i%5 == 4 { // the maintainer must recover without a restart
-			require.NoError(t, stage.Server.Restart(t.Context(), pglocal.ModeImmediate))
+			require.NoError(t, inst.Server.Restart(t.Context(), pglocal.ModeImmediate))
 			x.DB.Pool.Reset()
 			requireSound(t, x.DB)
 			requireSweeping(t, x.DB)
@@ -72,8 +72,8 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	}
 	requireSweeping(t, x.DB)
 	load.stop()
-	load.requireTurns()
-	kinds := (&hunt{cell: x}).kinds(t)
+	load.requireProgress()
+	kinds := (&stress{fixture: x}).kinds(t)
 	t.Logf("%v", kinds)
 	for _, kind := range []string{byAge, byConsumed, byMaxWait} {
 		require.Contains(t, kinds, kind)
@@ -97,7 +97,7 @@ func requireSweeping(t *testing.T, db *harness.Database) {
 
 // partition returns one of the ledger's partitions at random.
 func (l *ledger) partition(rng *rand.Rand) string {
-	return fmt.Sprintf("lane-%02d", rng.IntN(l.partitions))
+	return fmt.Sprintf("part-%02d", rng.IntN(l.partitions))
 }
 
 // pushThrough retries pushes until they are acknowledged, even across server restarts. The ids

@@ -21,9 +21,9 @@ func TestPhasesFollowTheirOrder(t *testing.T) {
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	waiting := x.another(t)
 	waiting.Configure(t, waiting.queue, `{"maxWaitTimeSeconds":3600}`)
-	for _, c := range []*cell{x, waiting} {
+	for _, c := range []*fixture{x, waiting} {
 		for i := range 3 {
-			c.PushEach(t, c.queue, fmt.Sprintf("lane-%d", i), 2)
+			c.PushEach(t, c.queue, fmt.Sprintf("part-%d", i), 2)
 		}
 		abandonPartitions(t, c.DB, c.queue)
 	}
@@ -85,9 +85,9 @@ func TestReplicaWithoutTheLockSkipsTheCycle(t *testing.T) {
 	case <-time.After(1500 * time.Millisecond):
 	}
 	x.requireStart(t, 0)
-	require.EqualValues(t, 0, x.marks(t).txns)
+	require.EqualValues(t, 0, x.watermarks(t).txns)
 	release()
-	harness.Eventually(t, 5*time.Second, "the next cycle sweeps", func() bool { return x.marks(t).start == 3 })
+	harness.Eventually(t, 5*time.Second, "the next cycle sweeps", func() bool { return x.watermarks(t).start == 3 })
 }
 
 // The test ends a cycle in three ways: normally, by an error, and by a signal.
@@ -96,7 +96,7 @@ func TestLockIsReleasedOnEveryExit(t *testing.T) {
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 100 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%d", i), 1)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%d", i), 1)
 	}
 	x.cycle(t)
 	requireLockFree(t, x.DB)
@@ -186,13 +186,13 @@ func loggedCycles(t *testing.T, m *harness.Maintainer) []loggedCycle {
 
 // dueInTurn pushes one message to each of n partitions and backdates them so that, under a
 // retention of one hour, the first expires in 2 s and the others follow at intervals of every.
-func dueInTurn(t *testing.T, x *cell, n int, every time.Duration) {
+func dueInTurn(t *testing.T, x *fixture, n int, every time.Duration) {
 	t.Helper()
 	for i := range n {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%02d", i), 1)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%02d", i), 1)
 	}
 	for i := range n {
-		pid := x.DB.PartitionID(t, x.queue, fmt.Sprintf("lane-%02d", i))
+		pid := x.DB.PartitionID(t, x.queue, fmt.Sprintf("part-%02d", i))
 		due := 2*time.Second + time.Duration(i)*every
 		age := harness.Value[time.Duration](t, x.DB, `SELECT now() - created_at FROM queen.log_segments WHERE partition_id = $1`, pid)
 		agePartitions(t, x.DB, []string{pid}, 0, time.Hour-due-age, segments)
@@ -249,7 +249,7 @@ func TestOnlyCyclesThatDeleteAreLogged(t *testing.T) {
 	waiting.Configure(t, waiting.queue, `{"maxWaitTimeSeconds":3600}`)
 	x.push(t, 3)
 	waiting.push(t, 2)
-	for _, c := range []*cell{x, waiting} {
+	for _, c := range []*fixture{x, waiting} {
 		abandonPartitions(t, c.DB, c.queue)
 	}
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
@@ -277,16 +277,16 @@ func TestFailingCycleIsReportedOnce(t *testing.T) {
 	x.DB.Exec(t, `ALTER FUNCTION queen.log_txns_purge_step_v1(UUID, TIMESTAMPTZ, INT) RENAME TO away`)
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true")
 	harness.Eventually(t, 10*time.Second, "the first phase is done and the second has failed", func() bool {
-		return x.marks(t).start == 3 && len(logged(t, m)["ERROR"]) > 0
+		return x.watermarks(t).start == 3 && len(logged(t, m)["ERROR"]) > 0
 	})
 	for i := range 5 { // five more cycles
 		x.push(t, 1)
 		x.age(t, 3+i, longAgo)
-		harness.Eventually(t, 10*time.Second, "the first phase goes on", func() bool { return x.marks(t).start == int64(4+i) })
+		harness.Eventually(t, 10*time.Second, "the first phase goes on", func() bool { return x.watermarks(t).start == int64(4+i) })
 	}
 	require.Len(t, logged(t, m)["ERROR"], 1, "at most one line in 30 s")
 	x.DB.Exec(t, `ALTER FUNCTION queen.away(UUID, TIMESTAMPTZ, INT) RENAME TO log_txns_purge_step_v1`)
-	harness.Eventually(t, 30*time.Second, "the second phase works again", func() bool { return x.marks(t).txns == 8 })
+	harness.Eventually(t, 30*time.Second, "the second phase works again", func() bool { return x.watermarks(t).txns == 8 })
 	requireSound(t, x.DB)
 }
 
@@ -320,7 +320,7 @@ func TestMetricsPurge(t *testing.T) {
 	x.age(t, 2, longAgo)
 	x.DB.Exec(t, `ALTER TABLE queen.system_metrics RENAME TO away`)
 	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100", "QUEEN_LOG_JSON=true", "LOG_LEVEL=debug")
-	harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return x.marks(t).start == 3 && len(logged(t, m)["DEBUG"]) >= 5 })
+	harness.Eventually(t, 20*time.Second, "cycles go on", func() bool { return x.watermarks(t).start == 3 && len(logged(t, m)["DEBUG"]) >= 5 })
 	lines := logged(t, m)
 	require.Len(t, append(lines["WARN"], lines["ERROR"]...), 1, "at most one line per minute")
 }
@@ -331,7 +331,7 @@ func TestParallelismHasNoEffect(t *testing.T) {
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 10 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%d", i), 1)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%d", i), 1)
 	}
 	ageAll(t, x.DB, x.queue)
 	traceChanges(t, x.DB)
@@ -356,7 +356,7 @@ func TestRunOnceReportsWhatItDid(t *testing.T) {
 		require.Contains(t, end.Stdout, x.queue)
 		require.Regexp(t, `\b5\b`, end.Stdout)
 		x.requireStart(t, 0)
-		require.EqualValues(t, 0, x.marks(t).txns)
+		require.EqualValues(t, 0, x.watermarks(t).txns)
 	}
 	out := x.cycle(t)
 	require.Contains(t, out, x.queue)
@@ -375,9 +375,9 @@ func TestHeldPartitionGoesSoonAfterItsGroupMovesOn(t *testing.T) {
 	x.consume(t, "slow", 1)
 	x.age(t, 3, longAgo)
 	harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=100")
-	harness.Eventually(t, 10*time.Second, "what was consumed is gone", func() bool { return x.marks(t).start == 1 })
+	harness.Eventually(t, 10*time.Second, "what was consumed is gone", func() bool { return x.watermarks(t).start == 1 })
 	x.consume(t, "slow", 3)
-	harness.Eventually(t, 7*time.Second, "so is the rest", func() bool { return x.marks(t).start == 4 })
+	harness.Eventually(t, 7*time.Second, "so is the rest", func() bool { return x.watermarks(t).start == 4 })
 }
 
 // One of two partition rows stays locked for several cycles.
@@ -387,7 +387,7 @@ func TestPartitionThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	other := x.another(t)
 	other.Configure(t, other.queue, `{"maxWaitTimeSeconds":3600}`)
-	for _, c := range []*cell{x, other} {
+	for _, c := range []*fixture{x, other} {
 		c.push(t, 3)
 		c.age(t, 2, longAgo)
 	}
@@ -397,10 +397,10 @@ func TestPartitionThatIsLockedWaitsForALaterCycle(t *testing.T) {
 	_, err = tx.Exec(t.Context(), `SELECT FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, x.pid(t, partition))
 	require.NoError(t, err)
 	m := harness.StartMaintainer(t, x.DB, "QUEEN_LOG_JSON=true")
-	harness.Eventually(t, 15*time.Second, "the other lane is swept", func() bool { return other.marks(t) == marks{start: 3, last: 2, txns: 3} })
-	require.Equal(t, marks{start: 0, last: 2, txns: 0}, x.marks(t))
+	harness.Eventually(t, 15*time.Second, "the other partition is swept", func() bool { return other.watermarks(t) == watermarks{start: 3, last: 2, txns: 3} })
+	require.Equal(t, watermarks{start: 0, last: 2, txns: 0}, x.watermarks(t))
 	require.NoError(t, tx.Rollback(t.Context()))
-	harness.Eventually(t, 15*time.Second, "so is the one that was locked", func() bool { return x.marks(t) == marks{start: 3, last: 2, txns: 3} })
+	harness.Eventually(t, 15*time.Second, "so is the one that was locked", func() bool { return x.watermarks(t) == watermarks{start: 3, last: 2, txns: 3} })
 	require.Empty(t, logged(t, m)["ERROR"], "that is no failure")
 }
 
@@ -410,23 +410,23 @@ func TestWrongWatermarksAreRepaired(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	wrong := []string{"NULL", "now()", "now() + interval '1 day'", "now() - interval '1000 days'"}
-	var cells []*cell
+	var fixtures []*fixture
 	for range wrong {
 		c := x.another(t)
 		c.Configure(t, c.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 		c.push(t, 3)
 		c.age(t, 1, longAgo)
-		cells = append(cells, c)
+		fixtures = append(fixtures, c)
 	}
-	for i, c := range cells {
+	for i, c := range fixtures {
 		x.DB.Exec(t, `UPDATE queen.log_partitions SET oldest_live_at = `+wrong[i]+`, oldest_txn_at = `+wrong[i]+` WHERE id = $1`, c.pid(t, partition))
 	}
 	for range 2 { // the rescan runs at the end of a cycle
 		forgetClocks(t, x.DB)
 		x.cycle(t)
 	}
-	for i, c := range cells {
-		require.Equal(t, marks{start: 2, last: 2, txns: 2}, c.marks(t), wrong[i])
+	for i, c := range fixtures {
+		require.Equal(t, watermarks{start: 2, last: 2, txns: 2}, c.watermarks(t), wrong[i])
 	}
 	requireSound(t, x.DB)
 }

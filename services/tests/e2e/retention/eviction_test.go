@@ -81,9 +81,9 @@ func TestDeadLettersOutliveEveryRule(t *testing.T) {
 	abandonPartitions(t, x.DB, x.queue)
 	x.cycle(t)
 	x.requireStart(t, 2)
-	letters := x.DLQ(t, x.queue, "")
-	require.Len(t, letters, 1)
-	require.Equal(t, "0", string(letters[0].Data), "with its payload")
+	deadLetters := x.DLQ(t, x.queue, "")
+	require.Len(t, deadLetters, 1)
+	require.Equal(t, "0", string(deadLetters[0].Data), "with its payload")
 	require.Equal(t, p.PartitionID, x.pid(t, partition), "and its partition is kept for it")
 
 	x.DeleteQueue(t, x.queue)

@@ -27,7 +27,7 @@ const (
 // trio is three maintainers on one database that always has work for them. Each has its own role
 // and its own proxy.
 type trio struct {
-	*cell
+	*fixture
 	members []*replica
 	stop    func() // stops the pushes
 }
@@ -41,8 +41,8 @@ type replica struct {
 // startTrio runs the maintainers on a private server that logs all their statements.
 func startTrio(t *testing.T) *trio {
 	t.Helper()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
-	x := &trio{cell: &cell{Broker: stage.Broker, queue: queueName(t), sweep: new(sync.Mutex)}}
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
+	x := &trio{fixture: &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(sync.Mutex)}}
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":1}`)
 	traceChanges(t, x.DB)
 	slowSteps(t, x.DB, 40*time.Millisecond) // a cycle is always under way
@@ -72,7 +72,7 @@ func (x *trio) feed(t *testing.T) {
 		for n := 0; ctx.Err() == nil; n++ {
 			items := make([]harness.Item, 12)
 			for i := range items {
-				items[i] = harness.Item{Queue: x.queue, Partition: fmt.Sprintf("lane-%02d", i), Payload: n}
+				items[i] = harness.Item{Queue: x.queue, Partition: fmt.Sprintf("part-%02d", i), Payload: n}
 			}
 			if _, err := x.TryPush(ctx, items...); err != nil && ctx.Err() == nil {
 				t.Errorf("push: %v", err)
@@ -123,7 +123,7 @@ func (x *trio) successor(t *testing.T, failed int, since time.Time, limit time.D
 
 // verify stops everything. It requires that no two cycles overlapped, judging by both the lock and
 // the server log, and that all rows are consistent.
-func (x *trio) judge(t *testing.T) {
+func (x *trio) verify(t *testing.T) {
 	t.Helper()
 	x.stop()
 	for _, r := range x.members {
@@ -222,7 +222,7 @@ func TestFailedLeaderIsReplaced(t *testing.T) {
 				x.advance(t, 3)
 			}
 			x.requireLeads(t, x.members[0], x.members[1:])
-			x.judge(t)
+			x.verify(t)
 		})
 	}
 }
@@ -255,7 +255,7 @@ func TestReplicasShareTheWorkWithoutDoingItTwice(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t)
 	x.advance(t, 20)
-	x.judge(t)
+	x.verify(t)
 }
 
 // The leader's session is terminated in the middle of a cycle, and the test takes the lock. The
@@ -265,7 +265,7 @@ func TestLeaderThatLosesItsSessionStopsAtOnce(t *testing.T) {
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 60 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%02d", i), 1)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%02d", i), 1)
 	}
 	ageAll(t, x.DB, x.queue)
 	traceChanges(t, x.DB)

@@ -35,7 +35,7 @@ func seeded(t *testing.T) *rand.Rand {
 }
 
 // workload runs many operations concurrently, each in a loop until stop.
-type turmoil struct {
+type workload struct {
 	t      *testing.T
 	cancel context.CancelFunc
 	loops  sync.WaitGroup
@@ -44,23 +44,23 @@ type turmoil struct {
 }
 
 // newWorkload also returns the context that its loops should use.
-func newTurmoil(t *testing.T) (context.Context, *turmoil) {
+func newWorkload(t *testing.T) (context.Context, *workload) {
 	t.Helper()
-	x := &turmoil{t: t, rng: seeded(t)}
+	x := &workload{t: t, rng: seeded(t)}
 	ctx, cancel := context.WithCancel(t.Context())
 	x.cancel = cancel
 	t.Cleanup(x.stop)
 	return ctx, x
 }
 
-func (x *turmoil) stop() {
+func (x *workload) stop() {
 	x.cancel()
 	x.loops.Wait()
 }
 
 // loop repeats an operation with its own random source. An error fails the test unless the workload
 // is stopping.
-func (x *turmoil) loop(ctx context.Context, name string, pause time.Duration, do func(ctx context.Context, rng *rand.Rand) error) {
+func (x *workload) loop(ctx context.Context, name string, pause time.Duration, do func(ctx context.Context, rng *rand.Rand) error) {
 	rng := rand.New(rand.NewPCG(x.rng.Uint64(), 2))
 	count, _ := x.turns.LoadOrStore(name, new(atomic.Int64))
 	x.loops.Go(func() {
@@ -79,7 +79,7 @@ func (x *turmoil) loop(ctx context.Context, name string, pause time.Duration, do
 }
 
 // requireProgress requires that every loop completed at least one iteration.
-func (x *turmoil) requireTurns() {
+func (x *workload) requireProgress() {
 	x.t.Helper()
 	x.turns.Range(func(name, count any) bool {
 		n := count.(*atomic.Int64).Load()
@@ -101,7 +101,7 @@ type ledger struct {
 func (l *ledger) items(rng *rand.Rand, n int) []harness.Item {
 	items := make([]harness.Item, 1+rng.IntN(n))
 	for i := range items {
-		items[i] = harness.Item{Queue: l.queue, Partition: fmt.Sprintf("lane-%02d", rng.IntN(l.partitions)),
+		items[i] = harness.Item{Queue: l.queue, Partition: fmt.Sprintf("part-%02d", rng.IntN(l.partitions)),
 			TransactionID: fmt.Sprintf("%016x", rng.Uint64()), Payload: i}
 	}
 	return items
@@ -137,11 +137,11 @@ func (l *ledger) push(ctx context.Context, b *harness.Broker, items []harness.It
 // followPartitions records every partition that is created, with its queue.
 func followPartitions(t *testing.T, db *harness.Database) {
 	t.Helper()
-	db.Exec(t, `CREATE TABLE public.lanes (id UUID, queue_id UUID, name TEXT)`)
-	db.Exec(t, `GRANT INSERT ON public.lanes TO PUBLIC`)
-	db.Exec(t, `CREATE FUNCTION public.note_lane() RETURNS trigger LANGUAGE plpgsql AS $f$
-		BEGIN INSERT INTO public.lanes VALUES (NEW.id, NEW.queue_id, NEW.name); RETURN NULL; END $f$`)
-	db.Exec(t, `CREATE TRIGGER zz_lanes AFTER INSERT ON queen.log_partitions FOR EACH ROW EXECUTE FUNCTION public.note_lane()`)
+	db.Exec(t, `CREATE TABLE public.created_partitions (id UUID, queue_id UUID, name TEXT)`)
+	db.Exec(t, `GRANT INSERT ON public.created_partitions TO PUBLIC`)
+	db.Exec(t, `CREATE FUNCTION public.note_partition() RETURNS trigger LANGUAGE plpgsql AS $f$
+		BEGIN INSERT INTO public.created_partitions VALUES (NEW.id, NEW.queue_id, NEW.name); RETURN NULL; END $f$`)
+	db.Exec(t, `CREATE TRIGGER zz_partitions AFTER INSERT ON queen.log_partitions FOR EACH ROW EXECUTE FUNCTION public.note_partition()`)
 }
 
 // requireNothingLost requires that each acknowledged message either still exists or has its removal
@@ -152,7 +152,7 @@ func (l *ledger) requireNothingLost(t *testing.T, db *harness.Database) {
 	db.Row(t, `
 		SELECT COALESCE((SELECT sum(s.end_offset - s.base_offset + 1) FROM queen.log_segments AS s WHERE s.partition_id = ANY (ids)), 0)::bigint,
 		       COALESCE((SELECT sum(h.messages_deleted) FROM queen.retention_history AS h WHERE h.partition_id = ANY (ids)), 0)::bigint
-		FROM (SELECT array_agg(x.id) AS ids FROM public.lanes AS x JOIN queen.queues AS q ON q.id = x.queue_id WHERE q.name = $1) AS mine`,
+		FROM (SELECT array_agg(x.id) AS ids FROM public.created_partitions AS x JOIN queen.queues AS q ON q.id = x.queue_id WHERE q.name = $1) AS mine`,
 		[]any{l.queue}, []any{&live, &removed})
 	t.Logf("%s: %d acknowledged, %d live, %d removed, %d tried again", l.queue, l.kept.Load(), live, removed, l.again.Load())
 	require.Equal(t, l.kept.Load(), live+removed, l.queue)

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 }
 
 // partition is the partition that a test uses where one is enough.
-const partition = "lane"
+const partition = "part"
 
 // longAgo exceeds every window that a test sets, unless the test says otherwise.
 const (
@@ -34,7 +34,7 @@ const (
 )
 
 // fixture is a broker and a queue on which a test runs retention cycles.
-type cell struct {
+type fixture struct {
 	*harness.Broker
 	queue string
 	sweep *sync.Mutex // allows one cycle at a time on the database
@@ -45,21 +45,21 @@ var sharedSweeps sync.Mutex
 
 // shared returns the shared broker with a queue unique to this test. Other tests may run cycles on
 // that database at any moment.
-func shared(t *testing.T) *cell {
+func shared(t *testing.T) *fixture {
 	t.Helper()
-	return &cell{Broker: harness.Shared(t), queue: queueName(t), sweep: &sharedSweeps}
+	return &fixture{Broker: harness.Shared(t), queue: queueName(t), sweep: &sharedSweeps}
 }
 
 // own returns a broker with a private database, on which only this test runs cycles.
-func own(t *testing.T, env ...string) *cell {
+func own(t *testing.T, env ...string) *fixture {
 	t.Helper()
-	return &cell{Broker: harness.Start(t, env...), queue: queueName(t), sweep: new(sync.Mutex)}
+	return &fixture{Broker: harness.Start(t, env...), queue: queueName(t), sweep: new(sync.Mutex)}
 }
 
 // another returns a fixture for a new queue in the same database.
-func (c *cell) another(t *testing.T) *cell {
+func (c *fixture) another(t *testing.T) *fixture {
 	t.Helper()
-	return &cell{Broker: c.Broker, queue: queueName(t), sweep: c.sweep}
+	return &fixture{Broker: c.Broker, queue: queueName(t), sweep: c.sweep}
 }
 
 // queueName returns a unique name. It has no dot, so the broker derives no task from it.
@@ -78,7 +78,7 @@ const (
 
 // cycle runs one cycle and returns its output. If the machine is so slow that a phase runs out of
 // time, it runs another.
-func (c *cell) cycle(t *testing.T, env ...string) string {
+func (c *fixture) cycle(t *testing.T, env ...string) string {
 	t.Helper()
 	c.sweep.Lock()
 	defer c.sweep.Unlock()
@@ -102,27 +102,27 @@ func runOnce(t *testing.T, db *harness.Database, env ...string) harness.Ended {
 }
 
 // push stores n messages, one segment each.
-func (c *cell) push(t *testing.T, n int) []string {
+func (c *fixture) push(t *testing.T, n int) []string {
 	t.Helper()
 	return c.PushEach(t, c.queue, partition, n)
 }
 
 // together stores n messages as one segment.
-func (c *cell) together(t *testing.T, n int) []string {
+func (c *fixture) together(t *testing.T, n int) []string {
 	t.Helper()
 	ids := c.PushTogether(t, c.queue, partition, n)
 	return ids
 }
 
 // consume lets a group read n messages and commit them.
-func (c *cell) consume(t *testing.T, group string, n int) {
+func (c *fixture) consume(t *testing.T, group string, n int) {
 	t.Helper()
 	p := c.PopPartition(t, c.queue, partition, "autoAck=true&batch="+strconv.Itoa(n)+"&consumerGroup="+group)
 	require.Len(t, p.Messages, n)
 }
 
 // lease pops n messages for a group without acking them.
-func (c *cell) lease(t *testing.T, group string, n int) harness.Popped {
+func (c *fixture) lease(t *testing.T, group string, n int) harness.Popped {
 	t.Helper()
 	p := c.PopPartition(t, c.queue, partition, "batch="+strconv.Itoa(n)+"&consumerGroup="+group)
 	require.Len(t, p.Messages, n)
@@ -130,7 +130,7 @@ func (c *cell) lease(t *testing.T, group string, n int) harness.Popped {
 }
 
 // all reads everything that a group has not read yet.
-func (c *cell) all(t *testing.T, group string) []string {
+func (c *fixture) all(t *testing.T, group string) []string {
 	t.Helper()
 	got := []string{}
 	for {
@@ -152,7 +152,7 @@ func numbers(from, to int) []string {
 }
 
 // requireOptions reads the queue's options and requires these among them.
-func requireOptions(t *testing.T, c *cell, want map[string]any) {
+func requireOptions(t *testing.T, c *fixture, want map[string]any) {
 	t.Helper()
 	a := c.Get(t, "/api/v1/resources/queues/"+c.queue)
 	options, _ := a.Object(t)["options"].(map[string]any)

@@ -127,11 +127,11 @@ func TestRetentionBehavesLikeTheModel(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	rng := seeded(t)
-	cells, models := make([]*cell, modelQueues), make([]*model, modelQueues)
-	for i := range cells {
-		cells[i], models[i] = x.another(t), newModel()
-		cells[i].Configure(t, cells[i].queue, models[i].configure(rng))
-		cells[i].together(t, 1)
+	fixtures, models := make([]*fixture, modelQueues), make([]*model, modelQueues)
+	for i := range fixtures {
+		fixtures[i], models[i] = x.another(t), newModel()
+		fixtures[i].Configure(t, fixtures[i].queue, models[i].configure(rng))
+		fixtures[i].together(t, 1)
 		models[i].push(1)
 	}
 	rounds := modelRounds
@@ -139,14 +139,14 @@ func TestRetentionBehavesLikeTheModel(t *testing.T) {
 		rounds = longRounds
 	}
 	for round := range rounds {
-		for i, c := range cells {
+		for i, c := range fixtures {
 			for range 1 + rng.IntN(4) {
 				c.act(t, rng, models[i])
 			}
 			models[i].cycle()
 		}
 		x.cycle(t, "QUEEN_PARTITION_CLEANUP_ENABLED=false", "RETENTION_BATCH_SIZE="+strconv.Itoa(1+rng.IntN(1000)))
-		for i, c := range cells {
+		for i, c := range fixtures {
 			c.requireModel(t, models[i], round)
 		}
 		requireSound(t, x.DB)
@@ -154,7 +154,7 @@ func TestRetentionBehavesLikeTheModel(t *testing.T) {
 }
 
 // act applies one random operation to the queue and to its model.
-func (c *cell) act(t *testing.T, rng *rand.Rand, m *model) {
+func (c *fixture) act(t *testing.T, rng *rand.Rand, m *model) {
 	t.Helper()
 	group := "g" + strconv.Itoa(rng.IntN(3))
 	switch n := 1 + rng.IntN(5); rng.IntN(9) {
@@ -177,9 +177,9 @@ func (c *cell) act(t *testing.T, rng *rand.Rand, m *model) {
 	}
 }
 
-func (c *cell) requireModel(t *testing.T, m *model, round int) {
+func (c *fixture) requireModel(t *testing.T, m *model, round int) {
 	t.Helper()
-	require.Equal(t, marks{start: int64(m.start), last: int64(m.last), txns: int64(m.txns)}, c.marks(t), "round %d, %s: %+v", round, c.queue, m)
+	require.Equal(t, watermarks{start: int64(m.start), last: int64(m.last), txns: int64(m.txns)}, c.watermarks(t), "round %d, %s: %+v", round, c.queue, m)
 	// A small step attributes its rows to a rule by its own boundary, so only the sum over the
 	// rules is compared.
 	var want, got int64

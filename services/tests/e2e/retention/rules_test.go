@@ -65,7 +65,7 @@ func TestRetentionRules(t *testing.T) {
 			x.cycle(t)
 			x.requireStart(t, c.start)
 			require.Equal(t, c.removed, x.removed(t))
-			require.EqualValues(t, 5, x.marks(t).last, "offsets are never renumbered")
+			require.EqualValues(t, 5, x.watermarks(t).last, "offsets are never renumbered")
 			require.Equal(t, numbers(c.start, 6), x.all(t, "auditor"), "the remaining messages are unchanged")
 		})
 	}
@@ -122,7 +122,7 @@ func TestSegmentLeavesWhenItsWindowHasEnded(t *testing.T) {
 	stored := harness.Value[time.Time](t, x.DB, `SELECT created_at FROM queen.log_segments WHERE partition_id = $1`, pid)
 	harness.Eventually(t, 20*time.Second, "the segment is gone", func() bool {
 		x.cycle(t)
-		return x.marks(t).start > 0
+		return x.watermarks(t).start > 0
 	})
 	x.requireStart(t, 5)
 	require.Equal(t, []event{{byAge, 5}}, history(t, x.DB, pid))
@@ -207,7 +207,7 @@ func TestOffsetsGoOnAfterEverythingIsGone(t *testing.T) {
 	x.PopPartition(t, x.queue, partition, "consumerGroup=g").RequireEmpty(t)
 	x.push(t, 2)
 	require.Equal(t, pid, x.pid(t, partition), "the partition is still the same")
-	require.EqualValues(t, 4, x.marks(t).last)
+	require.EqualValues(t, 4, x.watermarks(t).last)
 	x.requireStart(t, 3)
 	require.Equal(t, numbers(0, 2), x.all(t, "g"))
 }
@@ -246,13 +246,13 @@ func TestHistoryIsWrittenInTheDeletingTransaction(t *testing.T) {
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 5 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%d", i), 3)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%d", i), 3)
 	}
 	ageAll(t, x.DB, x.queue)
 	traceChanges(t, x.DB)
 	x.cycle(t, "RETENTION_BATCH_SIZE=2")
 	deleted, noted := changes(t, x.DB, "DELETE log_segments"), changes(t, x.DB, "INSERT retention_history")
-	require.GreaterOrEqual(t, len(deleted), 10, "two steps for each lane, and more after a slow one")
+	require.GreaterOrEqual(t, len(deleted), 10, "two steps for each partition, and more after a slow one")
 	require.Len(t, noted, len(deleted))
 	for i := range deleted {
 		require.Equal(t, deleted[i].Transaction, noted[i].Transaction)
@@ -266,12 +266,12 @@ func TestFailedStepLeavesNeitherDeletionNorHistory(t *testing.T) {
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	x.push(t, 3)
 	x.age(t, 2, longAgo)
-	x.DB.Exec(t, `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'refused'; END $$`)
-	x.DB.Exec(t, `CREATE TRIGGER refuse BEFORE INSERT ON queen.retention_history FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
+	x.DB.Exec(t, `CREATE FUNCTION public.reject() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'rejected'; END $$`)
+	x.DB.Exec(t, `CREATE TRIGGER reject BEFORE INSERT ON queen.retention_history FOR EACH ROW EXECUTE FUNCTION public.reject()`)
 	require.NotZero(t, runOnce(t, x.DB).Code, "a failed cycle exits with an error")
 	x.requireStart(t, 0)
 	require.Empty(t, history(t, x.DB, x.pid(t, partition)))
-	x.DB.Exec(t, `DROP TRIGGER refuse ON queen.retention_history`)
+	x.DB.Exec(t, `DROP TRIGGER reject ON queen.retention_history`)
 	x.cycle(t)
 	x.requireStart(t, 3)
 }
@@ -296,7 +296,7 @@ func TestPartitionsAreSweptAscendingById(t *testing.T) {
 	x := shared(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	for i := range 20 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%d", i), 1)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%d", i), 1)
 	}
 	ageAll(t, x.DB, x.queue)
 	x.cycle(t)

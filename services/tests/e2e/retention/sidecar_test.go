@@ -14,7 +14,7 @@ import (
 const unresolvedText = "unresolvable: transaction not in the ack window (hash purged or never pushed); if leased, the message redelivers"
 
 // hashes counts the sidecar rows of the test's partition.
-func (c *cell) hashes(t *testing.T) int {
+func (c *fixture) hashes(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_txns WHERE partition_id = $1`, c.pid(t, partition))
 }
@@ -46,7 +46,7 @@ func TestSidecarWindow(t *testing.T) {
 			agePartitions(t, x.DB, pid, 4, time.Duration(c.seconds-60)*time.Second, sidecar)
 			agePartitions(t, x.DB, pid, 2, time.Minute, sidecar)
 			x.cycle(t)
-			require.Equal(t, marks{start: 0, last: 4, txns: 3}, x.marks(t), "the watermark is at the boundary")
+			require.Equal(t, watermarks{start: 0, last: 4, txns: 3}, x.watermarks(t), "the watermark is at the boundary")
 			require.Equal(t, 2, x.hashes(t))
 			requireSound(t, x.DB)
 			require.Empty(t, history(t, x.DB, pid[0]), "no message was removed")
@@ -63,7 +63,7 @@ func TestSidecarIsPurgedInBatches(t *testing.T) {
 	x.age(t, 8, longAgo)
 	traceChanges(t, x.DB)
 	x.cycle(t, "RETENTION_BATCH_SIZE=4")
-	require.EqualValues(t, 9, x.marks(t).txns)
+	require.EqualValues(t, 9, x.watermarks(t).txns)
 	requireSound(t, x.DB)
 	var rows []int
 	transactions := map[int64]bool{}
@@ -85,7 +85,7 @@ func TestSidecarRowsAreWholeSegments(t *testing.T) {
 	x.push(t, 1)
 	x.age(t, 4, longAgo)
 	x.cycle(t)
-	require.Equal(t, marks{start: 0, last: 5, txns: 5}, x.marks(t))
+	require.Equal(t, watermarks{start: 0, last: 5, txns: 5}, x.watermarks(t))
 	requireSound(t, x.DB)
 }
 
@@ -99,7 +99,7 @@ func TestSidecarDoesNotGrowWithTheBacklog(t *testing.T) {
 	x.push(t, 2)
 	x.age(t, 999, longAgo)
 	x.cycle(t)
-	require.Equal(t, marks{start: 0, last: 1001, txns: 1000}, x.marks(t))
+	require.Equal(t, watermarks{start: 0, last: 1001, txns: 1000}, x.watermarks(t))
 	require.Equal(t, 2, x.hashes(t))
 	require.Len(t, x.all(t, "g"), 1002)
 }
@@ -149,7 +149,7 @@ func TestHashThatOutlivesItsMessageIsHarmless(t *testing.T) {
 	p := x.lease(t, "g", 2)
 	x.age(t, 1, 2*hour*time.Second)
 	x.cycle(t)
-	require.Equal(t, marks{start: 2, last: 2, txns: 0}, x.marks(t))
+	require.Equal(t, watermarks{start: 2, last: 2, txns: 0}, x.watermarks(t))
 	requireSound(t, x.DB)
 
 	r := x.Push(t, harness.Item{Queue: x.queue, Partition: partition, TransactionID: id, Payload: 9})[0]
@@ -173,7 +173,7 @@ func TestPurgedIdMayComeAgain(t *testing.T) {
 	x.cycle(t)
 	require.Zero(t, x.hashes(t))
 	x.PushQueued(t, item)
-	require.Equal(t, marks{start: 0, last: 1, txns: 1}, x.marks(t))
+	require.Equal(t, watermarks{start: 0, last: 1, txns: 1}, x.watermarks(t))
 	requireSound(t, x.DB)
 }
 
@@ -182,7 +182,7 @@ func TestSidecarIsPurgedOfEveryPartition(t *testing.T) {
 	t.Parallel()
 	x := shared(t)
 	for i := range 12 {
-		x.PushEach(t, x.queue, fmt.Sprintf("lane-%d", i), 2)
+		x.PushEach(t, x.queue, fmt.Sprintf("part-%d", i), 2)
 	}
 	ageAll(t, x.DB, x.queue)
 	x.cycle(t)

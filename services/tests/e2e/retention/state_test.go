@@ -12,7 +12,7 @@ import (
 )
 
 // pid returns the id of a partition of the test's queue.
-func (c *cell) pid(t *testing.T, partition string) string {
+func (c *fixture) pid(t *testing.T, partition string) string {
 	t.Helper()
 	return c.DB.PartitionID(t, c.queue, partition)
 }
@@ -25,7 +25,7 @@ type side struct{ table, note string }
 
 // age moves the segments and sidecar rows of the test's partition up to an offset
 // into the past.
-func (c *cell) age(t *testing.T, upTo int, by time.Duration) {
+func (c *fixture) age(t *testing.T, upTo int, by time.Duration) {
 	t.Helper()
 	agePartitions(t, c.DB, []string{c.pid(t, partition)}, upTo, by, segments, sidecar)
 }
@@ -61,11 +61,11 @@ func agePartitions(t *testing.T, db *harness.Database, pids []string, upTo int, 
 }
 
 // watermarks holds both ends of a partition's log and the start of its sidecar.
-type marks struct{ start, last, txns int64 }
+type watermarks struct{ start, last, txns int64 }
 
-func (c *cell) marks(t *testing.T) marks {
+func (c *fixture) watermarks(t *testing.T) watermarks {
 	t.Helper()
-	var m marks
+	var m watermarks
 	c.DB.Row(t, `SELECT log_start, last_offset, txns_start FROM queen.log_partitions WHERE id = $1`,
 		[]any{c.pid(t, partition)}, []any{&m.start, &m.last, &m.txns})
 	return m
@@ -73,9 +73,9 @@ func (c *cell) marks(t *testing.T) marks {
 
 // requireStart requires that everything below an offset is gone and the rest is
 // there.
-func (c *cell) requireStart(t *testing.T, want int) {
+func (c *fixture) requireStart(t *testing.T, want int) {
 	t.Helper()
-	require.EqualValues(t, want, c.marks(t).start, "log_start")
+	require.EqualValues(t, want, c.watermarks(t).start, "log_start")
 	requireSound(t, c.DB)
 }
 
@@ -103,7 +103,7 @@ func history(t *testing.T, db *harness.Database, pid string) []event {
 }
 
 // removed sums the messages that each rule removed from the test's partition.
-func (c *cell) removed(t *testing.T) map[string]int64 {
+func (c *fixture) removed(t *testing.T) map[string]int64 {
 	t.Helper()
 	sum := map[string]int64{}
 	for _, e := range history(t, c.DB, c.pid(t, partition)) {
@@ -115,7 +115,7 @@ func (c *cell) removed(t *testing.T) map[string]int64 {
 // unsound lists the partitions whose watermarks and rows disagree. It is one statement with one
 // snapshot, so it can run under load.
 const unsound = `
-WITH lane AS (
+WITH partition AS (
 	SELECT p.id, p.name, p.log_start, p.txns_start, p.last_offset, p.oldest_live_at, p.oldest_txn_at,
 	       s.base, s.born, s.rows, s.frames, s.last, x.base AS tbase, x.born AS tborn, x.rows AS trows, x.frames AS tframes, x.last AS tlast,
 	       COALESCE(h.frames, 0) AS removed
@@ -132,7 +132,7 @@ WITH lane AS (
 		SELECT sum(messages_deleted) AS frames FROM queen.retention_history WHERE partition_id = p.id) AS h
 )
 SELECT l.name || ': ' || v.what || ' ' || to_jsonb(l)
-FROM lane AS l
+FROM partition AS l
 CROSS JOIN LATERAL (VALUES
 	('log_start is not the first segment', log_start IS DISTINCT FROM COALESCE(base, last_offset + 1)),
 	('txns_start is not the first sidecar row', txns_start IS DISTINCT FROM COALESCE(tbase, last_offset + 1)),

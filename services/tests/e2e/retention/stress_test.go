@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	huntTime     = 12 * time.Second
-	longHuntTime = 2 * time.Minute
+	stressTime     = 12 * time.Second
+	longStressTime = 2 * time.Minute
 )
 
 // TestNoDeadlockAndNoLostWrite runs every operation that locks partitions against the same
@@ -29,9 +29,9 @@ const (
 // two must be accounted for.
 func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
-	h := &hunt{
-		cell:     &cell{Broker: stage.Broker, queue: queueName(t), sweep: new(sync.Mutex)},
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
+	h := &stress{
+		fixture:  &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(sync.Mutex)},
 		aged:     &ledger{queue: "aged", partitions: 20},
 		fleeting: &ledger{queue: "fleeting", partitions: 400},
 		doomed:   &ledger{queue: "doomed", partitions: 10},
@@ -42,31 +42,31 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	for range 2 {
 		harness.StartMaintainer(t, h.DB, "RETENTION_INTERVAL=200", "RETENTION_BATCH_SIZE=3", "STATS_INTERVAL_MS=1000", "RETAINED_BYTES_INTERVAL_MS=1000")
 	}
-	ctx, x := newTurmoil(t)
+	ctx, x := newWorkload(t)
 	h.start(ctx, x)
-	length := huntTime
+	length := stressTime
 	if harness.Long() {
-		length = longHuntTime
+		length = longStressTime
 	}
 	select {
 	case <-t.Context().Done():
 	case <-time.After(length):
 	}
 	harness.Eventually(t, time.Minute, "every kind of removal has happened", func() bool { return h.sawEveryKind(t) })
-	harness.Eventually(t, time.Minute, "a lane has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
+	harness.Eventually(t, time.Minute, "a partition has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
 	x.stop()
-	x.requireTurns()
-	h.judge(t)
+	x.requireProgress()
+	h.verify(t)
 }
 
-type hunt struct {
-	*cell
+type stress struct {
+	*fixture
 	aged, fleeting, doomed *ledger
 }
 
-func (h *hunt) ledgers() []*ledger { return []*ledger{h.aged, h.fleeting, h.doomed} }
+func (h *stress) ledgers() []*ledger { return []*ledger{h.aged, h.fleeting, h.doomed} }
 
-func (h *hunt) start(ctx context.Context, x *turmoil) {
+func (h *stress) start(ctx context.Context, x *workload) {
 	for range 4 {
 		x.loop(ctx, "push", 10*time.Millisecond, h.push)
 	}
@@ -76,13 +76,13 @@ func (h *hunt) start(ctx context.Context, x *turmoil) {
 	}
 	x.loop(ctx, "seek", 50*time.Millisecond, h.seek)
 	x.loop(ctx, "delete a queue", 200*time.Millisecond, h.deleteQueue)
-	x.loop(ctx, "remove empty lanes", 50*time.Millisecond, h.removePartitions)
+	x.loop(ctx, "remove empty partitions", 50*time.Millisecond, h.removePartitions)
 	x.loop(ctx, "refresh the statistics", 100*time.Millisecond, h.refresh)
 	x.loop(ctx, "read a queue", 100*time.Millisecond, h.readQueue)
 }
 
 // push sends one request to each of a random subset of the queues.
-func (h *hunt) push(ctx context.Context, rng *rand.Rand) error {
+func (h *stress) push(ctx context.Context, rng *rand.Rand) error {
 	for _, l := range h.ledgers() {
 		if rng.IntN(2) == 0 {
 			continue
@@ -95,7 +95,7 @@ func (h *hunt) push(ctx context.Context, rng *rand.Rand) error {
 }
 
 // transact acknowledges what it popped and pushes to other queues, all or nothing.
-func (h *hunt) transact(ctx context.Context, rng *rand.Rand) error {
+func (h *stress) transact(ctx context.Context, rng *rand.Rand) error {
 	p, err := h.TryPop(ctx, harness.PopPath(h.aged.queue, "batch=4&partitions=2&consumerGroup=mover"))
 	if err != nil {
 		return err
@@ -112,22 +112,22 @@ func (h *hunt) transact(ctx context.Context, rng *rand.Rand) error {
 		pushed[l] = len(items)
 		tx.Operations = append(tx.Operations, harness.PushOp(items...))
 	}
-	answer, err := h.TryTransact(context.WithoutCancel(ctx), tx)
+	response, err := h.TryTransact(context.WithoutCancel(ctx), tx)
 	if err != nil {
 		return err
 	}
 	for _, l := range into {
-		if answer.Success {
+		if response.Success {
 			l.kept.Add(int64(pushed[l]))
 		}
 	}
-	if !answer.Success && answer.Reason != "ack_rejected" { // a seek may have ended the lease
-		return fmt.Errorf("transaction: %s", answer.Answer)
+	if !response.Success && response.Reason != "ack_rejected" { // a seek may have ended the lease
+		return fmt.Errorf("transaction: %s", response.Response)
 	}
 	return nil
 }
 
-func (h *hunt) consumeSome(ctx context.Context, rng *rand.Rand) error {
+func (h *stress) consumeSome(ctx context.Context, rng *rand.Rand) error {
 	l := h.ledgers()[rng.IntN(3)]
 	group := fmt.Sprintf("g%d", rng.IntN(2))
 	p, err := h.TryPop(ctx, harness.PopPath(l.queue, fmt.Sprintf("batch=%d&partitions=4&leaseSeconds=2&consumerGroup=%s", 1+rng.IntN(30), group)))
@@ -144,7 +144,7 @@ func (h *hunt) consumeSome(ctx context.Context, rng *rand.Rand) error {
 
 // seek moves a group's cursors in the lock order of the admin call: partitions ascending, then
 // cursors.
-func (h *hunt) seek(ctx context.Context, rng *rand.Rand) error {
+func (h *stress) seek(ctx context.Context, rng *rand.Rand) error {
 	tx, err := h.DB.Pool.Begin(ctx)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func (h *hunt) seek(ctx context.Context, rng *rand.Rand) error {
 	return tx.Commit(ctx)
 }
 
-func (h *hunt) deleteQueue(ctx context.Context, _ *rand.Rand) error {
+func (h *stress) deleteQueue(ctx context.Context, _ *rand.Rand) error {
 	a, err := h.Call(ctx, "DELETE", "/api/v1/resources/queues/"+h.doomed.queue, nil)
 	if err == nil && a.Status != 200 {
 		err = fmt.Errorf("delete: %s", a)
@@ -179,23 +179,23 @@ func (h *hunt) deleteQueue(ctx context.Context, _ *rand.Rand) error {
 }
 
 // removePartitions runs the cleanup step with a window of one second.
-func (h *hunt) removePartitions(ctx context.Context, rng *rand.Rand) error {
+func (h *stress) removePartitions(ctx context.Context, rng *rand.Rand) error {
 	_, err := h.DB.Pool.Exec(ctx, `SELECT queen.log_partition_cleanup_step_v1(clock_timestamp() - interval '1 second', $1)`, 1+rng.IntN(10))
 	return err
 }
 
-func (h *hunt) refresh(ctx context.Context, _ *rand.Rand) error {
+func (h *stress) refresh(ctx context.Context, _ *rand.Rand) error {
 	_, err := h.DB.Pool.Exec(ctx, `SELECT queen.log_refresh_all_stats_v1()`)
 	return err
 }
 
-func (h *hunt) readQueue(ctx context.Context, rng *rand.Rand) error {
+func (h *stress) readQueue(ctx context.Context, rng *rand.Rand) error {
 	_, err := h.Call(ctx, "GET", "/api/v1/resources/queues/"+h.ledgers()[rng.IntN(3)].queue, nil)
 	return err
 }
 
 // verify checks for deadlocks, lost writes and wrong watermarks.
-func (h *hunt) judge(t *testing.T) {
+func (h *stress) verify(t *testing.T) {
 	t.Helper()
 	log, err := os.ReadFile(harness.Value[string](t, h.DB, `SHOW data_directory`) + ".log")
 	require.NoError(t, err)
@@ -205,22 +205,22 @@ func (h *hunt) judge(t *testing.T) {
 	h.aged.requireNothingLost(t, h.DB)
 	h.fleeting.requireNothingLost(t, h.DB)
 	requireSound(t, h.DB)
-	t.Logf("%d lanes were removed and made again", h.madeAgain(t))
+	t.Logf("%d partitions were removed and made again", h.madeAgain(t))
 	for kind, n := range h.kinds(t) {
 		t.Logf("%s: %d", kind, n)
 	}
 }
 
 // madeAgain counts the partitions that were recreated after a removal.
-func (h *hunt) madeAgain(t *testing.T) int {
+func (h *stress) madeAgain(t *testing.T) int {
 	t.Helper()
-	return harness.Value[int](t, h.DB, `SELECT count(*) - count(DISTINCT x.name) FROM public.lanes AS x JOIN queen.queues AS q ON q.id = x.queue_id
+	return harness.Value[int](t, h.DB, `SELECT count(*) - count(DISTINCT x.name) FROM public.created_partitions AS x JOIN queen.queues AS q ON q.id = x.queue_id
 		WHERE q.name = $1`, h.fleeting.queue)
 }
 
 // sawEveryKind reports whether the history has a row of every type. On a busy machine that can take
 // longer than the planned run.
-func (h *hunt) sawEveryKind(t *testing.T) bool {
+func (h *stress) sawEveryKind(t *testing.T) bool {
 	t.Helper()
 	kinds := h.kinds(t)
 	for _, kind := range []string{byAge, byConsumed, byMaxWait, byCleanup} {
@@ -232,7 +232,7 @@ func (h *hunt) sawEveryKind(t *testing.T) bool {
 }
 
 // kinds counts the history rows of each type.
-func (h *hunt) kinds(t *testing.T) map[string]int {
+func (h *stress) kinds(t *testing.T) map[string]int {
 	t.Helper()
 	return harness.Value[map[string]int](t, h.DB, `SELECT jsonb_object_agg(k.retention_type, k.n) FROM (
 		SELECT retention_type, count(*) AS n FROM queen.retention_history GROUP BY 1) AS k`)
@@ -260,7 +260,7 @@ func TestPushThatMeetsACleanupIsStoredUnderANewID(t *testing.T) {
 		}
 		pushed <- err
 	}()
-	harness.Eventually(t, 10*time.Second, "the push waits for the lane", func() bool {
+	harness.Eventually(t, 10*time.Second, "the push waits for the partition", func() bool {
 		return harness.Value[bool](t, x.DB, `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()
 			AND application_name = 'queen-broker' AND wait_event_type = 'Lock')`)
 	})
@@ -286,7 +286,7 @@ func TestPushesGoOnWhileTheirPartitionIsSwept(t *testing.T) {
 	slowest, pushes := time.Duration(0), 0
 	for first() < 20000 {
 		began := time.Now()
-		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: "lane-000", Payload: 1})
+		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: "part-000", Payload: 1})
 		slowest = max(slowest, time.Since(began))
 		pushes++
 	}

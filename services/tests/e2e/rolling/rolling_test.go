@@ -43,7 +43,7 @@ const (
 // installation is three brokers behind a service, two sweepers and two maintainers, under
 // load.
 type installation struct {
-	*harness.Stage
+	*harness.Installation
 	t           *testing.T
 	service     *endpoints
 	maintainers []*harness.Maintainer
@@ -55,7 +55,7 @@ type installation struct {
 func install(t *testing.T, shutdownDelay time.Duration) *installation {
 	t.Helper()
 	i := &installation{t: t, service: &endpoints{}, result: make(chan soak.Result, 1)}
-	i.Stage = harness.StartSetup(t, harness.Setup{
+	i.Installation = harness.StartSetup(t, harness.Setup{
 		Brokers: brokers, Sweepers: 2, Ops: true,
 		Env: []string{fmt.Sprintf("QUEEN_SHUTDOWN_DELAY_MS=%d", shutdownDelay.Milliseconds())},
 	})

@@ -25,7 +25,7 @@ var errNoEndpoint = errors.New("no endpoint is ready")
 // endpoints simulates a Kubernetes Service. A new connection goes to one of the brokers that were
 // ready a moment ago, and stays with that broker until it closes.
 type endpoints struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // protects ready and turn
 	ready []string
 	turn  int
 }

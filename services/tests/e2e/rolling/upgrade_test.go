@@ -89,8 +89,8 @@ func TestANewerVersionWaitsForItsSchema(t *testing.T) {
 	why := fmt.Sprintf("generation %d is needed, the database has %d", own, own-1)
 	for name, ready := range map[string]func(testing.TB) (bool, string){"maintainer": m.Ready, "sweeper": s.Ready} {
 		harness.Eventually(t, timeout, "the "+name+" says why it is unready", func() bool {
-			_, said := ready(t)
-			return strings.Contains(said, why)
+			_, reason := ready(t)
+			return strings.Contains(reason, why)
 		})
 	}
 	harness.Migrate(t, db)

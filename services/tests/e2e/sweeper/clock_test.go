@@ -42,12 +42,12 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 	for name, by := range map[string]time.Duration{"an hour behind": time.Hour, "an hour ahead": -time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, SweeperEnv: []string{shortLease}})
-			c := newCell(stage.Broker)
+			inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, SweeperEnv: []string{shortLease}})
+			c := newFixture(inst.Broker)
 			shiftClock(t, c.DB, by)
 			c.DB.Exec(t, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE 'queen-%'`)
 
-			future := c.promise(t, schedule(c.queue, "future", "lane", 1500))[0]
+			future := c.promise(t, schedule(c.queue, "future", "part", 1500))[0]
 			at, err := time.Parse(time.RFC3339Nano, future["deliverAt"].(string))
 			require.NoError(t, err)
 			require.WithinDuration(t, time.Now().Add(by), at, time.Minute, "the time comes from the database")
@@ -62,7 +62,7 @@ func TestClockOfTheHostIsWrong(t *testing.T) {
 
 			// Leases use the database clock too.
 			proxy := harness.NewProxy(t, c.DB)
-			for _, s := range stage.Sweepers {
+			for _, s := range inst.Sweepers {
 				s.Kill()
 			}
 			doomed := harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)

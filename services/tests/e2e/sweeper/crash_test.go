@@ -41,9 +41,9 @@ func TestSweeperKilledBetweenFireAndResponse(t *testing.T) {
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
 	s := harness.StartSweeper(t, c.DB, through(proxy)...)
-	held := proxy.HoldAnswer(fireCall)
+	held := proxy.HoldResponse(fireCall)
 	c.promise(t, c.backlog(t, 60, 6)...)
-	await(t, held.Caught, "the answer of the fire")
+	await(t, held.Caught, "the response to the fire")
 	s.Kill()
 	require.Positive(t, c.stored(t))
 	s.Restart(t)
@@ -58,13 +58,13 @@ func TestSweeperLosesTheResponseToAFire(t *testing.T) {
 	proxy := harness.NewProxy(t, c.DB)
 	s := harness.StartSweeper(t, c.DB, append(through(proxy), "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")...)
 	for round := range 3 {
-		lost := proxy.LoseAnswer(fireCall)
+		lost := proxy.DropResponse(fireCall)
 		var ops []object
 		for i := range 40 {
-			ops = append(ops, schedule(c.queue, fmt.Sprintf("round-%d-%02d", round, i), fmt.Sprintf("lane-%d", i%4), 0))
+			ops = append(ops, schedule(c.queue, fmt.Sprintf("round-%d-%02d", round, i), fmt.Sprintf("part-%d", i%4), 0))
 		}
 		c.promise(t, ops...)
-		await(t, lost, "the answer of the fire")
+		await(t, lost, "the response to the fire")
 		c.fired(t)
 	}
 	c.requireOnce(t)
@@ -99,15 +99,15 @@ func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 	for _, mode := range []string{pglocal.ModeFast, pglocal.ModeImmediate} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
-			c := newCell(stage.Broker)
+			inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
+			c := newFixture(inst.Broker)
 			c.promise(t, c.backlog(t, 20, 4)...)
 			harness.StartSweeper(t, c.DB, shortLease, "QUEEN_SWEEPER_TRANSIENT_BACKOFF_MS=10")
 			c.fired(t)
 			release := holdPartitions(t, c)
 			c.promise(t, renamed("again-", c.backlog(t, 60, 4))...)
 			awaitWaiting(t, c, 1)
-			require.NoError(t, stage.Server.Restart(t.Context(), mode))
+			require.NoError(t, inst.Server.Restart(t.Context(), mode))
 			release()
 			c.DB.Pool.Reset()
 			c.requireOnce(t)
@@ -116,7 +116,7 @@ func TestPostgreSQLRestartedDuringAFire(t *testing.T) {
 }
 
 // holdPartitions locks every partition of the test's queue until the function is called.
-func holdPartitions(t *testing.T, c *cell) func() {
+func holdPartitions(t *testing.T, c *fixture) func() {
 	t.Helper()
 	tx, err := c.DB.Pool.Begin(t.Context())
 	require.NoError(t, err)
@@ -128,7 +128,7 @@ func holdPartitions(t *testing.T, c *cell) func() {
 }
 
 // awaitWaiting waits until the given number of fires are waiting for a lock.
-func awaitWaiting(t *testing.T, c *cell, fires int) {
+func awaitWaiting(t *testing.T, c *fixture, fires int) {
 	t.Helper()
 	harness.Eventually(t, timeout, "fires wait for a lock", func() bool {
 		return harness.Value[int](t, c.DB, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()
@@ -151,18 +151,18 @@ func TestBrokerKilledBetweenScheduleAndResponse(t *testing.T) {
 	for name, again := range map[string]bool{"the client gives up": false, "the client asks again": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
-			c := newCell(stage.Broker)
-			ops := []object{schedule(c.queue, "a", "lane", 0), schedule(c.queue, "b", "lane", 1)}
-			held := stage.Proxy.HoldAnswer(applyCall)
-			answer := make(chan error, 1)
+			inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
+			c := newFixture(inst.Broker)
+			ops := []object{schedule(c.queue, "a", "part", 0), schedule(c.queue, "b", "part", 1)}
+			held := inst.Proxy.HoldResponse(applyCall)
+			response := make(chan error, 1)
 			go func() {
 				_, err := c.operate(t.Context(), ops...)
-				answer <- err
+				response <- err
 			}()
-			await(t, held.Caught, "the answer of the schedule")
+			await(t, held.Caught, "the response to the schedule")
 			c.Kill()
-			require.Error(t, <-answer)
+			require.Error(t, <-response)
 			require.Equal(t, 2, c.pending(t))
 			c.Restart(t)
 			if again {
@@ -170,13 +170,13 @@ func TestBrokerKilledBetweenScheduleAndResponse(t *testing.T) {
 				require.NoError(t, err)
 				for _, r := range a.Object(t)["results"].([]any) {
 					require.Equal(t, "rescheduled", r.(object)["status"])
-					c.note(t, r.(object), "lane")
+					c.note(t, r.(object), "part")
 				}
 			} else {
 				for _, key := range []string{"a", "b"} {
 					peek := c.Get(t, timerPath(c.queue, key)).Object(t)
 					require.Equal(t, true, peek["found"])
-					c.note(t, peek, "lane")
+					c.note(t, peek, "part")
 				}
 			}
 			harness.StartSweeper(t, c.DB)
@@ -190,28 +190,28 @@ func TestBrokerKilledBetweenScheduleAndResponse(t *testing.T) {
 // retry safe.
 func TestBrokerKilledBetweenTransactionAndResponse(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
-	c := newCell(stage.Broker)
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Proxy: true})
+	c := newFixture(inst.Broker)
 	body := fmt.Sprintf(`{"operations":[{"type":"push","items":[{"queue":%q,"payload":1}]}],
 		"kv":[{"op":"putIfAbsent","ns":"gates","key":"g","value":true,"forever":true,"required":true}],
-		"timers":[{"op":"schedule","queue":%q,"timerKey":"k","partition":"lane","delayMs":0,"txn":"t","payload":"e30="}]}`, c.queue+"-pushed", c.queue)
-	held := stage.Proxy.HoldAnswer("log_transaction")
-	answer := make(chan error, 1)
+		"timers":[{"op":"schedule","queue":%q,"timerKey":"k","partition":"part","delayMs":0,"txn":"t","payload":"e30="}]}`, c.queue+"-pushed", c.queue)
+	held := inst.Proxy.HoldResponse("log_transaction")
+	response := make(chan error, 1)
 	go func() {
 		_, err := c.Call(t.Context(), http.MethodPost, txPath, []byte(body), "Content-Type", "application/json")
-		answer <- err
+		response <- err
 	}()
-	await(t, held.Caught, "the answer of the transaction")
+	await(t, held.Caught, "the response to the transaction")
 	c.Kill()
-	require.Error(t, <-answer)
+	require.Error(t, <-response)
 	c.Restart(t)
 	o := c.Post(t, txPath, body).Object(t)
 	require.Equal(t, []any{false, "kv_precondition", "exists"}, []any{o["success"], o["reason"], o["kvReason"]}, o)
-	c.note(t, c.Get(t, timerPath(c.queue, "k")).Object(t), "lane")
+	c.note(t, c.Get(t, timerPath(c.queue, "k")).Object(t), "part")
 	require.Equal(t, 1, c.stored(t), "the push happened once")
 	harness.StartSweeper(t, c.DB)
 	c.fired(t)
-	require.Len(t, c.messages(t)["lane"], 1)
+	require.Len(t, c.messages(t)["part"], 1)
 	require.Equal(t, 2, c.stored(t))
 }
 
@@ -222,10 +222,10 @@ func TestSweeperLosesTheResponseToAClaim(t *testing.T) {
 	c := own(t)
 	proxy := harness.NewProxy(t, c.DB)
 	c.promise(t, c.backlog(t, 40, 4)...)
-	lost := proxy.LoseAnswer(claimCall)
+	lost := proxy.DropResponse(claimCall)
 	began := time.Now()
 	harness.StartSweeper(t, c.DB, append(through(proxy), shortLease)...)
-	await(t, lost, "the answer of the claim")
+	await(t, lost, "the response to the claim")
 	c.requireOnce(t)
 	require.Greater(t, time.Since(began), 900*time.Millisecond, "they are not fired before the lease ends")
 }

@@ -20,15 +20,15 @@ var quickAttempts = []string{
 // breakPartition makes every insert into one partition raise an SQLSTATE.
 func breakPartition(t *testing.T, db *harness.Database, partition, state string) (repair func()) {
 	t.Helper()
-	db.Exec(t, `CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $f$
+	db.Exec(t, `CREATE FUNCTION public.reject() RETURNS trigger LANGUAGE plpgsql AS $f$
 		BEGIN
 			IF EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = NEW.partition_id AND p.name = '`+partition+`') THEN
-				RAISE EXCEPTION 'the lane is broken' USING ERRCODE = '`+state+`';
+				RAISE EXCEPTION 'the partition is broken' USING ERRCODE = '`+state+`';
 			END IF;
 			RETURN NEW;
 		END $f$`)
-	db.Exec(t, `CREATE TRIGGER refuse BEFORE INSERT ON queen.log_segments FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
-	return func() { db.Exec(t, `DROP TRIGGER refuse ON queen.log_segments`) }
+	db.Exec(t, `CREATE TRIGGER reject BEFORE INSERT ON queen.log_segments FOR EACH ROW EXECUTE FUNCTION public.reject()`)
+	return func() { db.Exec(t, `DROP TRIGGER reject ON queen.log_segments`) }
 }
 
 // A partition that permanently rejects messages does not affect the others. Each of its timers is
@@ -38,7 +38,7 @@ func TestPoisonedPartitionIsIsolated(t *testing.T) {
 	c := own(t)
 	breakPartition(t, c.DB, "poison", "22000")
 	c.promise(t, c.backlog(t, 60, 6)...)
-	poisoned := &cell{Broker: c.Broker, queue: c.queue}
+	poisoned := &fixture{Broker: c.Broker, queue: c.queue}
 	results := poisoned.promise(t, schedule(c.queue, "p1", "poison", -1000), schedule(c.queue, "p2", "poison", -900))
 	s := harness.StartSweeper(t, c.DB, quickAttempts...)
 	c.fired(t)
@@ -47,9 +47,9 @@ func TestPoisonedPartitionIsIsolated(t *testing.T) {
 	require.Positive(t, s.Metric(t, "queen_timers_isolations_total"))
 	require.GreaterOrEqual(t, s.Metric(t, `queen_timers_fire_failures_total{class="permanent"}`), 4.0, "two attempts each")
 
-	letters := c.DLQ(t, c.queue, "&consumerGroup=__timer__")
-	require.Len(t, letters, 2)
-	for i, l := range letters {
+	deadLetters := c.DLQ(t, c.queue, "&consumerGroup=__timer__")
+	require.Len(t, deadLetters, 2)
+	for i, l := range deadLetters {
 		key := []string{"p1", "p2"}[i]
 		if l.TransactionID != "txn-"+key {
 			key = []string{"p2", "p1"}[i]
@@ -58,7 +58,7 @@ func TestPoisonedPartitionIsIsolated(t *testing.T) {
 			[]any{l.TransactionID, l.Partition, l.ConsumerGroup, l.RetryCount, string(l.Data)})
 		require.Equal(t, results[slices.Index([]string{"p1", "p2"}, key)]["messageId"],
 			harness.Value[string](t, c.DB, `SELECT message_id::text FROM queen.log_dlq WHERE id = $1::uuid`, l.ID))
-		require.Contains(t, l.ErrorMessage, "the lane is broken")
+		require.Contains(t, l.ErrorMessage, "the partition is broken")
 		a := c.Post(t, "/api/v1/messages/"+l.PartitionID+"/"+l.TransactionID+"/retry", `{}`)
 		require.GreaterOrEqual(t, a.Status, 400, "there is nothing to replay into: %s", a)
 		require.Less(t, a.Status, 500, a)
@@ -71,22 +71,22 @@ func TestPoisonedTimerFailsAlone(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	c.promise(t, c.backlog(t, 30, 1)...)
-	bad := schedule(c.queue, "bad", "lane-00", -500_000) // the first in its partition
+	bad := schedule(c.queue, "bad", "part-00", -500_000) // the first in its partition
 	bad["payloadZstd"], bad["payload"] = true, base64.StdEncoding.EncodeToString([]byte("not compressed at all"))
-	(&cell{Broker: c.Broker, queue: c.queue}).promise(t, bad)
+	(&fixture{Broker: c.Broker, queue: c.queue}).promise(t, bad)
 	harness.StartSweeper(t, c.DB, quickAttempts...)
 	c.requireOnce(t)
 	c.requireOrder(t)
-	letters := c.DLQ(t, c.queue, "")
-	require.Len(t, letters, 1)
-	require.Equal(t, "txn-bad", letters[0].TransactionID)
+	deadLetters := c.DLQ(t, c.queue, "")
+	require.Len(t, deadLetters, 1)
+	require.Equal(t, "txn-bad", deadLetters[0].TransactionID)
 }
 
 // Compressed payloads are delivered decompressed.
 func TestCompressedPayloads(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	op := schedule(c.queue, "k", "lane", 0)
+	op := schedule(c.queue, "k", "part", 0)
 	// {"a":[1,2,3]} as one raw block of a zstd frame.
 	frame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x20, 13, 13<<3 | 1, 0, 0}, `{"a":[1,2,3]}`...)
 	op["payloadZstd"], op["payload"] = true, base64.StdEncoding.EncodeToString(frame)
@@ -95,14 +95,14 @@ func TestCompressedPayloads(t *testing.T) {
 	require.Equal(t, []any{true, op["payload"]}, []any{peek["payloadZstd"], peek["payload"]}, "as it is stored")
 	harness.StartSweeper(t, c.DB)
 	c.fired(t)
-	require.Equal(t, []string{`{"a":[1,2,3]}`}, c.PopPartition(t, c.queue, "lane", "").Payloads())
+	require.Equal(t, []string{`{"a":[1,2,3]}`}, c.PopPartition(t, c.queue, "part", "").Payloads())
 }
 
 // Failures that are not caused by a timer spend none of its attempts, however many there are.
 func TestTransientFailuresSpendNoAttempt(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	repair := breakPartition(t, c.DB, "lane-00", "40001")
+	repair := breakPartition(t, c.DB, "part-00", "40001")
 	c.promise(t, c.backlog(t, 40, 4)...)
 	s := harness.StartSweeper(t, c.DB, quickAttempts...)
 	harness.Eventually(t, timeout, "it fails again and again", func() bool {
@@ -142,7 +142,7 @@ func TestFireIsCappedInBytes(t *testing.T) {
 			c := own(t)
 			var ops []object
 			for i, key := range evenKeys(t, c.DB, 20) {
-				op := schedule(c.queue, key, fmt.Sprintf("lane-%02d", i), -1000)
+				op := schedule(c.queue, key, fmt.Sprintf("part-%02d", i), -1000)
 				op["payload"] = base64.StdEncoding.EncodeToString([]byte(`"` + noise(seeded(t), 1000) + `"`))
 				ops = append(ops, op)
 			}
@@ -161,7 +161,7 @@ func TestFireCreatesMissingQueues(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	c.queue = "billing.invoices." + c.queue
-	c.promise(t, schedule(c.queue, "k", "lane", 0))
+	c.promise(t, schedule(c.queue, "k", "part", 0))
 	require.False(t, c.DB.HasQueue(t, c.queue))
 	harness.StartSweeper(t, c.DB)
 	c.requireOnce(t)

@@ -51,9 +51,9 @@ func TestLateFireWithoutARivalClaimsAgain(t *testing.T) {
 }
 
 const (
-	theftTime     = 4 * time.Second
-	longTheftTime = 3 * time.Minute
-	thieves       = 3
+	pauseTestTime     = 4 * time.Second
+	longPauseTestTime = 3 * time.Minute
+	rivals            = 3
 )
 
 // TestSweepersStealLapsedLeases pauses sweepers at random for longer than their leases, while
@@ -62,13 +62,13 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	var all []*harness.Sweeper
-	for range thieves {
+	for range rivals {
 		all = append(all, harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_LEASE_MS=200", "QUEEN_SWEEPER_CLAIM_BATCH=20",
 			"QUEEN_SWEEPER_MAX_FIRE_BYTES=300", "QUEEN_SWEEPER_MAX_SLEEP_MS=100"))
 	}
-	length := theftTime
+	length := pauseTestTime
 	if harness.Long() {
-		length = longTheftTime
+		length = longPauseTestTime
 	}
 	ctx, stop := context.WithTimeout(t.Context(), length)
 	defer stop()
@@ -76,7 +76,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 	var wg sync.WaitGroup
 	feeders := [2]*feeder{}
 	for i := range feeders {
-		f := &feeder{cell: c, prefix: fmt.Sprintf("f%d-", i), rng: rand.New(rand.NewPCG(rng.Uint64(), 2)), word: map[string]promise{}}
+		f := &feeder{fixture: c, prefix: fmt.Sprintf("f%d-", i), rng: rand.New(rand.NewPCG(rng.Uint64(), 2)), latest: map[string]promise{}}
 		feeders[i] = f
 		wg.Go(func() {
 			for ctx.Err() == nil {
@@ -99,7 +99,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 	wg.Wait()
 	for _, f := range feeders {
 		c.promises = append(c.promises, f.delivered...)
-		for _, p := range f.word {
+		for _, p := range f.latest {
 			c.promises = append(c.promises, p)
 		}
 	}
@@ -121,10 +121,10 @@ func pass(ctx context.Context, millis int) {
 
 // feeder schedules timers, and reschedules or cancels some of them.
 type feeder struct {
-	*cell
+	*fixture
 	prefix    string
 	rng       *rand.Rand
-	word      map[string]promise // the latest schedule of each key
+	latest    map[string]promise // the latest schedule of each key
 	delivered []promise
 }
 
@@ -133,7 +133,7 @@ func (f *feeder) feed(ctx context.Context) error {
 	var ops []object
 	for i := range 8 {
 		key := fmt.Sprintf("%s%d", f.prefix, f.rng.IntN(400)*8+i)
-		op := schedule(f.queue, key, fmt.Sprintf("lane-%d", f.rng.IntN(5)), f.rng.IntN(200)-50)
+		op := schedule(f.queue, key, fmt.Sprintf("part-%d", f.rng.IntN(5)), f.rng.IntN(200)-50)
 		if f.rng.IntN(10) == 0 {
 			op = object{"op": "cancel", "queue": f.queue, "timerKey": key}
 		}
@@ -143,25 +143,25 @@ func (f *feeder) feed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var answer struct {
+	var response struct {
 		Results []struct{ Status, MessageID string } `json:"results"`
 	}
-	if err := decode(a, &answer); err != nil {
+	if err := decode(a, &response); err != nil {
 		return err
 	}
-	for i, r := range answer.Results {
+	for i, r := range response.Results {
 		key := ops[i]["timerKey"].(string)
-		last, known := f.word[key]
+		last, known := f.latest[key]
 		switch r.Status {
 		case "scheduled": // so the key's previous timer, if any, was delivered
 			if known {
 				f.delivered = append(f.delivered, last)
 			}
-			f.word[key] = promise{id: r.MessageID, partition: ops[i]["partition"].(string)}
+			f.latest[key] = promise{id: r.MessageID, partition: ops[i]["partition"].(string)}
 		case "rescheduled":
-			f.word[key] = promise{id: r.MessageID, partition: ops[i]["partition"].(string)}
+			f.latest[key] = promise{id: r.MessageID, partition: ops[i]["partition"].(string)}
 		case "cancelled":
-			delete(f.word, key)
+			delete(f.latest, key)
 		case "absent", "too_late":
 		default:
 			return fmt.Errorf("%v returned %+v", ops[i], r)

@@ -57,7 +57,7 @@ type object = map[string]any
 
 // fixture is a broker with a private database, a queue, and the timers expected to arrive in that
 // queue.
-type cell struct {
+type fixture struct {
 	*harness.Broker
 	queue    string
 	promises []promise
@@ -69,14 +69,14 @@ type promise struct {
 	deliver       time.Time
 }
 
-func newCell(b *harness.Broker) *cell {
-	return &cell{Broker: b, queue: "q-" + cryptorand.Text()[:8]}
+func newFixture(b *harness.Broker) *fixture {
+	return &fixture{Broker: b, queue: "q-" + cryptorand.Text()[:8]}
 }
 
 // own returns a fixture with a new broker and database.
-func own(t *testing.T, env ...string) *cell {
+func own(t *testing.T, env ...string) *fixture {
 	t.Helper()
-	return newCell(harness.StartOne(t, env...))
+	return newFixture(harness.StartOne(t, env...))
 }
 
 // through returns the settings that make a service connect through a proxy.
@@ -94,37 +94,37 @@ func schedule(queue, key, partition string, delayMs int) object {
 }
 
 // operate sends operations on timers.
-func (c *cell) operate(ctx context.Context, ops ...object) (harness.Answer, error) {
+func (c *fixture) operate(ctx context.Context, ops ...object) (harness.Response, error) {
 	body, err := json.Marshal(object{"operations": ops})
 	if err != nil {
-		return harness.Answer{}, err
+		return harness.Response{}, err
 	}
 	return c.Call(ctx, http.MethodPost, timersPath, body, "Content-Type", "application/json")
 }
 
 // promise schedules timers and records them as expected deliveries.
-func (c *cell) promise(t *testing.T, ops ...object) []object {
+func (c *fixture) promise(t *testing.T, ops ...object) []object {
 	t.Helper()
 	var all []object
 	for chunk := range slices.Chunk(ops, 250) {
 		a, err := c.operate(t.Context(), chunk...)
 		require.NoError(t, err)
 		require.Equal(t, http.StatusOK, a.Status, a)
-		var answer struct {
+		var response struct {
 			Results []object `json:"results"`
 		}
-		a.Into(t, &answer)
-		require.Len(t, answer.Results, len(chunk))
-		for i, r := range answer.Results {
+		a.Into(t, &response)
+		require.Len(t, response.Results, len(chunk))
+		for i, r := range response.Results {
 			require.Equal(t, "scheduled", r["status"], r)
 			c.note(t, r, chunk[i]["partition"].(string))
 		}
-		all = append(all, answer.Results...)
+		all = append(all, response.Results...)
 	}
 	return all
 }
 
-func (c *cell) note(t *testing.T, result object, partition string) {
+func (c *fixture) note(t *testing.T, result object, partition string) {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339Nano, result["deliverAt"].(string))
 	require.NoError(t, err)
@@ -132,17 +132,17 @@ func (c *cell) note(t *testing.T, result object, partition string) {
 }
 
 // backlog builds n overdue timers in random order, spread over partitions.
-func (c *cell) backlog(t *testing.T, n, partitions int) []object {
+func (c *fixture) backlog(t *testing.T, n, partitions int) []object {
 	t.Helper()
 	return c.late(evenKeys(t, c.DB, n), partitions)
 }
 
 // late builds overdue timers for the keys, due 10 ms apart and in random order.
-func (c *cell) late(keys []string, partitions int) []object {
+func (c *fixture) late(keys []string, partitions int) []object {
 	n := len(keys)
 	ops := make([]object, n)
 	for i, key := range keys {
-		ops[i] = schedule(c.queue, key, fmt.Sprintf("lane-%02d", i%partitions), -10*(n-i))
+		ops[i] = schedule(c.queue, key, fmt.Sprintf("part-%02d", i%partitions), -10*(n-i))
 	}
 	rand.Shuffle(n, func(i, j int) { ops[i], ops[j] = ops[j], ops[i] })
 	return ops
@@ -160,39 +160,39 @@ func evenKeys(t *testing.T, db *harness.Database, n int) []string {
 }
 
 // pending counts the timers of the test's queue.
-func (c *cell) pending(t *testing.T) int {
+func (c *fixture) pending(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_timers WHERE queue LIKE $1 || '%'`, c.queue)
 }
 
 // claimed counts the timers that are under a live lease.
-func (c *cell) claimed(t *testing.T) int {
+func (c *fixture) claimed(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.log_timers WHERE claim_token IS NOT NULL AND claimed_until > clock_timestamp()`)
 }
 
 // endLeases expires the leases of all claims.
-func (c *cell) endLeases(t *testing.T) {
+func (c *fixture) endLeases(t *testing.T) {
 	t.Helper()
 	c.DB.Exec(t, `UPDATE queen.log_timers SET claimed_until = now() WHERE claim_token IS NOT NULL`)
 }
 
 // stored counts the messages ever written to the test's queue.
-func (c *cell) stored(t *testing.T) int {
+func (c *fixture) stored(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT COALESCE(sum(p.last_offset + 1), 0)::int FROM queen.log_partitions AS p
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name LIKE $1 || '%'`, c.queue)
 }
 
 // fired waits until no timer of the test's queue is left.
-func (c *cell) fired(t *testing.T) {
+func (c *fixture) fired(t *testing.T) {
 	t.Helper()
 	harness.Eventually(t, timeout, "every timer is fired", func() bool { return c.pending(t) == 0 })
 }
 
 // messages reads all partitions of the test's queue from the start. A broker may return errors just
 // after a server restart, in which case everything is read again.
-func (c *cell) messages(t *testing.T) map[string][]string {
+func (c *fixture) messages(t *testing.T) map[string][]string {
 	t.Helper()
 	partitions := harness.Value[[]string](t, c.DB, `SELECT COALESCE(array_agg(p.name), '{}') FROM queen.log_partitions AS p
 		JOIN queen.queues AS q ON q.id = p.queue_id WHERE q.name = $1`, c.queue)
@@ -213,7 +213,7 @@ func (c *cell) messages(t *testing.T) map[string][]string {
 }
 
 // read returns the message ids of one partition. group must be new.
-func (c *cell) read(ctx context.Context, partition, group string) (ids []string, err error) {
+func (c *fixture) read(ctx context.Context, partition, group string) (ids []string, err error) {
 	for {
 		p, err := c.TryPop(ctx, harness.PopPartitionPath(c.queue, partition, "autoAck=true&batch=1000&subscriptionMode=all&consumerGroup="+group))
 		if err != nil || len(p.Messages) == 0 {
@@ -227,7 +227,7 @@ func (c *cell) read(ctx context.Context, partition, group string) (ids []string,
 
 // requireOnce requires that no timer is left and that each became exactly one message,
 // in its partition.
-func (c *cell) requireOnce(t *testing.T) {
+func (c *fixture) requireOnce(t *testing.T) {
 	t.Helper()
 	c.fired(t)
 	var want, got []string
@@ -246,7 +246,7 @@ func (c *cell) requireOnce(t *testing.T) {
 }
 
 // requireOrder requires that every partition received its messages in order of their due times.
-func (c *cell) requireOrder(t *testing.T) {
+func (c *fixture) requireOrder(t *testing.T) {
 	t.Helper()
 	at := map[string]time.Time{}
 	for _, p := range c.promises {
@@ -258,7 +258,7 @@ func (c *cell) requireOrder(t *testing.T) {
 }
 
 // flip sets the operator switches for keys and timers.
-func (c *cell) flip(t *testing.T, body string) object {
+func (c *fixture) flip(t *testing.T, body string) object {
 	t.Helper()
 	a := c.Post(t, switchesPath, body)
 	require.Equal(t, http.StatusOK, a.Status, a)
@@ -311,9 +311,9 @@ func seeded(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 1))
 }
 
-func decode(a harness.Answer, v any) error {
+func decode(a harness.Response, v any) error {
 	if a.Status != http.StatusOK {
-		return fmt.Errorf("answered %s", a)
+		return fmt.Errorf("returned %s", a)
 	}
 	return json.Unmarshal(a.Body, v)
 }

@@ -20,7 +20,7 @@ func TestPayloadsThatAreNotJSON(t *testing.T) {
 	var ops []object
 	var want []string
 	for i, text := range texts {
-		op := schedule(c.queue, fmt.Sprint(i), "lane", i-100)
+		op := schedule(c.queue, fmt.Sprint(i), "part", i-100)
 		op["payload"] = base64.StdEncoding.EncodeToString([]byte(text))
 		op["encrypted"] = i%2 == 0
 		ops = append(ops, op)
@@ -30,7 +30,7 @@ func TestPayloadsThatAreNotJSON(t *testing.T) {
 	c.promise(t, ops...)
 	harness.StartSweeper(t, c.DB, quickAttempts...)
 	c.requireOnce(t)
-	require.Equal(t, want, c.PopPartition(t, c.queue, "lane", "batch=100").Payloads())
+	require.Equal(t, want, c.PopPartition(t, c.queue, "part", "batch=100").Payloads())
 	require.Empty(t, c.DLQ(t, c.queue, ""))
 }
 
@@ -59,16 +59,16 @@ func TestPayloadsThatAPushWouldReject(t *testing.T) {
 		}
 	}
 	c.promise(t, delivered...)
-	(&cell{Broker: c.Broker, queue: c.queue}).promise(t, dead...)
+	(&fixture{Broker: c.Broker, queue: c.queue}).promise(t, dead...)
 	require.Len(t, c.Get(t, "/api/v1/timers/"+c.queue).Object(t)["rows"], 2*len(want))
 	harness.StartSweeper(t, c.DB, quickAttempts...)
 	c.fired(t)
 	require.Equal(t, want, c.PopPartition(t, c.queue, "sound", "batch=100").Payloads())
-	var letters []string
+	var deadLetters []string
 	for _, l := range c.DLQ(t, c.queue, "") {
-		letters = append(letters, strings.ReplaceAll(string(l.Data), " ", ""))
+		deadLetters = append(deadLetters, strings.ReplaceAll(string(l.Data), " ", ""))
 	}
-	require.ElementsMatch(t, want, letters)
+	require.ElementsMatch(t, want, deadLetters)
 }
 
 // zstdFrame holds a text of at most 64 KiB as one raw block.

@@ -15,8 +15,8 @@ import (
 // failures.
 func TestStatementsOfASweeper(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
-	c := newCell(stage.Broker)
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
+	c := newFixture(inst.Broker)
 	c.DB.Exec(t, `CREATE ROLE sweeper SUPERUSER LOGIN`)
 	c.DB.Exec(t, `ALTER ROLE sweeper SET log_statement = 'all'`)
 	c.DB.Exec(t, `ALTER SYSTEM SET log_line_prefix = '%u|'`)
@@ -26,7 +26,7 @@ func TestStatementsOfASweeper(t *testing.T) {
 	c.expire(t, "")
 	c.put(t, "alive", 1) // the timers may be gone before the first rollup
 	c.promise(t, c.backlog(t, 40, 4)...)
-	(&cell{Broker: c.Broker, queue: c.queue}).promise(t, schedule(c.queue, "p", "poison", 0))
+	(&fixture{Broker: c.Broker, queue: c.queue}).promise(t, schedule(c.queue, "p", "poison", 0))
 	s := harness.StartSweeper(t, c.DB, append(quickAttempts, "PG_USER=sweeper", "QUEEN_KV_USAGE_EVERY_MS=1000")...)
 	c.requireOnce(t)
 	harness.Eventually(t, timeout, "everything was done once", func() bool {
@@ -36,21 +36,21 @@ func TestStatementsOfASweeper(t *testing.T) {
 	s.Terminate(t)
 	log, err := os.ReadFile(harness.Value[string](t, c.DB, `SHOW data_directory`) + ".log")
 	require.NoError(t, err)
-	said := ""
+	statements := ""
 	for line := range strings.Lines(string(log)) {
 		if strings.HasPrefix(line, "sweeper|") || strings.HasPrefix(line, "\t") {
-			said += line
+			statements += line
 		}
 	}
 	for _, call := range []string{probeCall, claimCall, fireCall, "log_timers_fail_v1", "log_timers_dlq_v1", "kv_expire_step_v1", "kv_usage_step_v1"} {
-		require.Contains(t, said, call)
+		require.Contains(t, statements, call)
 	}
-	require.NotRegexp(t, `(?i)\b(LISTEN|NOTIFY|pg_notify|pg_advisory\w*|pg_try_advisory\w*)\b`, said)
+	require.NotRegexp(t, `(?i)\b(LISTEN|NOTIFY|pg_notify|pg_advisory\w*|pg_try_advisory\w*)\b`, statements)
 	// The sweeper never passes its own clock, so the database decides the time.
 	for _, call := range []string{probeCall, claimCall} {
-		require.Regexp(t, call+`\(\$1, NULL,`, said)
+		require.Regexp(t, call+`\(\$1, NULL,`, statements)
 	}
-	for _, parameters := range regexp.MustCompile(`parameters: .*`).FindAllString(said, -1) {
+	for _, parameters := range regexp.MustCompile(`parameters: .*`).FindAllString(statements, -1) {
 		require.NotRegexp(t, `'\d{4}-\d\d-\d\d \d\d:`, parameters, "an instant")
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // requirePaused requires a retryable 503 with the given code.
-func requirePaused(t *testing.T, a harness.Answer, code string) {
+func requirePaused(t *testing.T, a harness.Response, code string) {
 	t.Helper()
 	require.Equal(t, http.StatusServiceUnavailable, a.Status, a)
 	require.Equal(t, code, a.Object(t)["error"], a)
@@ -25,8 +25,8 @@ func requirePaused(t *testing.T, a harness.Answer, code string) {
 // fire first.
 func TestFireSwitchBesideABacklog(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 2})
-	c, sweepers := newCell(stage.Broker), stage.Sweepers
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 2})
+	c, sweepers := newFixture(inst.Broker), inst.Sweepers
 	require.Equal(t, object{"kvEnabled": true, "timersScheduleEnabled": true, "timersFireEnabled": false},
 		pick(c.flip(t, `{"timersFire":false}`), "kvEnabled", "timersScheduleEnabled", "timersFireEnabled"))
 	probes := map[*harness.Sweeper]float64{}
@@ -76,18 +76,18 @@ func TestBacklogIsFiredInOrder(t *testing.T) {
 // With scheduling off, new timers are rejected and existing ones still fire.
 func TestScheduleSwitch(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1})
-	c := newCell(stage.Broker)
-	c.promise(t, schedule(c.queue, "pending", "lane", 400), schedule(c.queue, "far", "lane", later))
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1})
+	c := newFixture(inst.Broker)
+	c.promise(t, schedule(c.queue, "pending", "part", 400), schedule(c.queue, "far", "part", later))
 	c.flip(t, `{"timersSchedule":false}`)
-	for _, b := range stage.Each { // including the one that did not receive the switch request
-		one := &cell{Broker: b, queue: c.queue}
+	for _, b := range inst.Each { // including the one that did not receive the switch request
+		one := &fixture{Broker: b, queue: c.queue}
 		harness.Eventually(t, timeout, "the broker sees the switch", func() bool {
-			a, err := one.operate(t.Context(), schedule(c.queue, "probe", "lane", later))
+			a, err := one.operate(t.Context(), schedule(c.queue, "probe", "part", later))
 			require.NoError(t, err)
 			return a.Status == http.StatusServiceUnavailable
 		})
-		a, err := one.operate(t.Context(), schedule(c.queue, "new", "lane", 0), object{"op": "cancel", "queue": c.queue, "timerKey": "far"})
+		a, err := one.operate(t.Context(), schedule(c.queue, "new", "part", 0), object{"op": "cancel", "queue": c.queue, "timerKey": "far"})
 		require.NoError(t, err)
 		requirePaused(t, a, "timers_disabled")
 		require.Contains(t, a.Header.Get("x-queen-timers-hint"), "DELETE")
@@ -106,8 +106,8 @@ func TestScheduleSwitch(t *testing.T) {
 	c.requireOnce(t)
 	c.flip(t, `{"timersSchedule":true}`)
 	harness.Eventually(t, timeout, "both brokers schedule again", func() bool {
-		for _, b := range stage.Each {
-			a, err := (&cell{Broker: b}).operate(t.Context(), schedule("other", "k", "lane", later))
+		for _, b := range inst.Each {
+			a, err := (&fixture{Broker: b}).operate(t.Context(), schedule("other", "k", "part", later))
 			require.NoError(t, err)
 			if a.Status != http.StatusOK {
 				return false
@@ -121,7 +121,7 @@ func TestScheduleSwitch(t *testing.T) {
 func TestKVSwitch(t *testing.T) {
 	t.Parallel()
 	c := own(t)
-	put := func() harness.Answer {
+	put := func() harness.Response {
 		a, err := c.Call(t.Context(), http.MethodPut, "/api/v1/kv/switched/k", []byte(`{"value":1,"ttlSeconds":3600}`), "Content-Type", "application/json")
 		require.NoError(t, err)
 		return a

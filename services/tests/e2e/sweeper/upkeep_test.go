@@ -12,7 +12,7 @@ import (
 )
 
 // put writes n keys that live for an hour.
-func (c *cell) put(t *testing.T, prefix string, n int) {
+func (c *fixture) put(t *testing.T, prefix string, n int) {
 	t.Helper()
 	ops := make([]object, n)
 	for i := range ops {
@@ -23,17 +23,17 @@ func (c *cell) put(t *testing.T, prefix string, n int) {
 	require.Equal(t, http.StatusOK, a.Status, a)
 }
 
-func (c *cell) expire(t *testing.T, prefix string) {
+func (c *fixture) expire(t *testing.T, prefix string) {
 	t.Helper()
 	c.DB.Exec(t, `UPDATE queen.kv SET expires_at = now() - interval '5 seconds' WHERE key LIKE $1 || '%'`, prefix)
 }
 
-func (c *cell) keys(t *testing.T) int {
+func (c *fixture) keys(t *testing.T) int {
 	t.Helper()
 	return harness.Value[int](t, c.DB, `SELECT count(*) FROM queen.kv`)
 }
 
-func (c *cell) found(t *testing.T, key string) bool {
+func (c *fixture) found(t *testing.T, key string) bool {
 	t.Helper()
 	return c.Get(t, "/api/v1/kv/ns/"+key).Object(t)["found"].(bool)
 }
@@ -88,21 +88,21 @@ func TestQuotaFollowsWhatIsMeasured(t *testing.T) {
 	c.DB.Exec(t, `INSERT INTO queen.kv_quota (tenant_id, max_rows, max_timers) VALUES ('00000000-0000-0000-0000-000000000001', 10, 2)`)
 	harness.StartSweeper(t, c.DB, "QUEEN_KV_USAGE_EVERY_MS=1000")
 	c.put(t, "k", 10)
-	c.promise(t, schedule(c.queue, "a", "lane", later), schedule(c.queue, "b", "lane", later))
+	c.promise(t, schedule(c.queue, "a", "part", later), schedule(c.queue, "b", "part", later))
 	usage := func(rows, timers int) func() bool {
 		return func() bool {
 			return harness.Value[bool](t, c.DB, `SELECT EXISTS (SELECT FROM queen.kv_usage WHERE kv_rows = $1 AND timer_rows = $2)`, rows, timers)
 		}
 	}
 	harness.Eventually(t, timeout, "the rollup counts", usage(10, 2))
-	write := func() harness.Answer {
+	write := func() harness.Response {
 		return c.Post(t, "/api/v1/kv", `[{"op":"put","ns":"ns","key":"one-more","value":1,"forever":true}]`)
 	}
 	harness.Eventually(t, timeout, "the tenant is at its limits", func() bool { return write().Status == http.StatusForbidden })
 	a := write()
 	require.Equal(t, "kv_quota_exceeded", a.Object(t)["error"], a)
 	harness.Eventually(t, timeout, "of timers too", func() bool {
-		a, err := c.operate(t.Context(), schedule(c.queue, "c", "lane", later))
+		a, err := c.operate(t.Context(), schedule(c.queue, "c", "part", later))
 		require.NoError(t, err)
 		return a.Status == http.StatusForbidden && a.Object(t)["error"] == "timers_quota_exceeded"
 	})

@@ -16,21 +16,21 @@ import (
 // sweeper then notifies all brokers of what it fired.
 func TestScheduleWakesASleepingSweeper(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, SweeperEnv: []string{
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, SweeperEnv: []string{
 		// Only a hint can end its sleep.
 		"QUEEN_SWEEPER_MAX_SLEEP_MS=3600000", "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=3600000", "QUEEN_KV_EXPIRE_EVERY_MS=3600000", "QUEEN_KV_USAGE_EVERY_MS=3600000",
 	}})
-	c := newCell(stage.Broker)
-	for i, b := range stage.Each {
+	c := newFixture(inst.Broker)
+	for i, b := range inst.Each {
 		// The sweeper may know of a broker before the broker knows of it.
 		harness.Eventually(t, timeout, "the broker knows the sweeper", func() bool { return b.Metric(t, `queen_mesh_members{role="sweeper"}`) == 1 })
-		one := &cell{Broker: b, queue: fmt.Sprintf("%s-%d", c.queue, i)}
-		popped := park(t, stage.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true&batch=2"))
-		r := one.promise(t, schedule(one.queue, "route", "lane", 0))
+		one := &fixture{Broker: b, queue: fmt.Sprintf("%s-%d", c.queue, i)}
+		popped := park(t, inst.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true&batch=2"))
+		r := one.promise(t, schedule(one.queue, "route", "part", 0))
 		require.Equal(t, r[0]["messageId"], (<-popped).Messages[0].ID)
 
-		popped = park(t, stage.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true&batch=2"))
-		a := b.Post(t, txPath, marshal(t, object{"operations": []any{}, "timers": []any{schedule(one.queue, "rider", "lane", 200)}}))
+		popped = park(t, inst.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true&batch=2"))
+		a := b.Post(t, txPath, marshal(t, object{"operations": []any{}, "timers": []any{schedule(one.queue, "in-transaction", "part", 200)}}))
 		require.Equal(t, true, a.Object(t)["success"], a)
 		require.Len(t, (<-popped).Messages, 1)
 	}
@@ -43,7 +43,7 @@ func park(t *testing.T, b *harness.Broker, path string) <-chan harness.Popped {
 	go func() {
 		p, err := b.TryPop(t.Context(), path)
 		if err != nil || len(p.Messages) == 0 {
-			t.Errorf("%v %s", err, p.Answer)
+			t.Errorf("%v %s", err, p.Response)
 			p.Messages = make([]harness.Message, 1)
 		}
 		popped <- p
@@ -55,14 +55,14 @@ func park(t *testing.T, b *harness.Broker, path string) <-chan harness.Popped {
 // however long it has been idle.
 func TestTimersNeedNoHints(t *testing.T) {
 	t.Parallel()
-	stage := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, Apart: true, SweeperEnv: []string{"QUEEN_SWEEPER_IDLE_AFTER_CYCLES=1"}})
-	s := stage.Sweepers[0]
+	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Sweepers: 1, NoMesh: true, SweeperEnv: []string{"QUEEN_SWEEPER_IDLE_AFTER_CYCLES=1"}})
+	s := inst.Sweepers[0]
 	harness.Eventually(t, timeout, "it has nothing to do", func() bool { return metricOf(t, s, `queen_sweeper_sleeps_total{band="idle"}`) >= 3 })
-	for i, b := range stage.Each {
-		one := &cell{Broker: b, queue: fmt.Sprintf("apart-%d", i)}
-		popped := park(t, stage.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true"))
+	for i, b := range inst.Each {
+		one := &fixture{Broker: b, queue: fmt.Sprintf("apart-%d", i)}
+		popped := park(t, inst.Each[1-i], harness.PopPath(one.queue, "wait=true&timeout=30000&autoAck=true"))
 		began := time.Now()
-		r := one.promise(t, schedule(one.queue, "k", "lane", 0))
+		r := one.promise(t, schedule(one.queue, "k", "part", 0))
 		require.Equal(t, r[0]["messageId"], (<-popped).Messages[0].ID)
 		took := time.Since(began)
 		t.Logf("arrived after %s", took)
@@ -156,7 +156,7 @@ func TestMetricsAreThereWhenIdle(t *testing.T) {
 	} {
 		require.Contains(t, text, name)
 	}
-	c.promise(t, schedule(c.queue, "k", "lane", -1500))
+	c.promise(t, schedule(c.queue, "k", "part", -1500))
 	c.requireOnce(t)
 	harness.Eventually(t, timeout, "the lag of a fire is noted", func() bool {
 		return metricOf(t, s, `queen_timers_lateness_seconds_count`) == 1 && metricOf(t, s, `queen_timers_lateness_seconds_sum`) >= 1.5

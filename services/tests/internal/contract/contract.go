@@ -22,7 +22,7 @@ import (
 const (
 	noSuchRoute  = `{"error":"Not Found","code":"no_such_route"}`
 	wrongMethod  = `{"error":"method not allowed"}`
-	allowMissing = "a refused method is answered without the allowed ones"
+	allowMissing = "a 405 response has no Allow header"
 )
 
 // Contract checks responses against an OpenAPI description. It is safe for concurrent use.
@@ -51,14 +51,14 @@ func Parse(text []byte) (*Contract, error) {
 }
 
 // Response is one HTTP response.
-type Answer struct {
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
 // Verify compares the response to a request with the description.
-func (c *Contract) Verify(req *http.Request, a Answer) error {
+func (c *Contract) Verify(req *http.Request, a Response) error {
 	p := c.find(req.URL.EscapedPath())
 	if bare, ok := strings.CutSuffix(req.URL.EscapedPath(), "/"); ok {
 		// One trailing slash is allowed unless the path ends in a parameter.
@@ -92,7 +92,7 @@ func (c *Contract) Verify(req *http.Request, a Answer) error {
 	return errors.Join(errs...)
 }
 
-func (a Answer) mustBe(req *http.Request, status int, body string) error {
+func (a Response) mustBe(req *http.Request, status int, body string) error {
 	if req.Method == http.MethodHead {
 		body = ""
 	}

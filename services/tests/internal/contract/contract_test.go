@@ -94,49 +94,49 @@ func TestResponsesAreComparedWithTheDescription(t *testing.T) {
 		status       int
 		header       http.Header
 		body         string
-		fault        string // expected error, or "" for none
+		wantErr      string // expected error, or "" for none
 	}{
-		"as described":                   {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1}`, ""},
-		"any value where any is allowed": {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1,"note":{"a":[1e999999999]}}`, ""},
-		"a member is missing":            {"GET", "/fruit/plum", 200, json, `{` + id + `}`, "size"},
-		"a member is of another type":    {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":"1"}`, "string"},
-		"a member is out of range":       {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":0}`, "minimum"},
-		"a text is of another format":    {"GET", "/fruit/plum", 200, json, `{"id":"plum","size":1}`, "uuid"},
-		"a member is not described":      {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1,"colour":"blue"}`, "colour"},
-		"no JSON":                        {"GET", "/fruit/plum", 200, json, `{`, "decoded"},
-		"more than JSON":                 {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1}{}`, "follows"},
-		"another type of content":        {"GET", "/fruit/plum", 200, http.Header{"Content-Type": {"text/html"}}, `{` + id + `,"size":1}`, "text/html"},
-		"another status":                 {"GET", "/fruit/plum", 201, json, `{` + id + `,"size":1}`, "201"},
-		"nothing":                        {"GET", "/fruit/plum", 204, nil, ``, ""},
-		"nothing with a body":            {"GET", "/fruit/plum", 204, json, `{}`, "body"},
-		"only the head":                  {"HEAD", "/fruit/plum", 200, json, ``, ""},
-		"a header":                       {"GET", "/fruit/plum", 429, later, `{"error":"full"}`, ""},
-		"a header is missing":            {"GET", "/fruit/plum", 429, json, `{"error":"full"}`, "Retry-After"},
-		"a name that is escaped":         {"GET", "/fruit/a%2Fb", 200, json, `{` + id + `,"size":1}`, ""},
-		"a literal goes before a name":   {"GET", "/fruit/all", 200, json, `{"fruit":[]}`, ""},
-		"composed":                       {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1,"ripe":true}]}`, ""},
-		"composed, a member too much":    {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1,"ripe":true,"colour":"blue"}]}`, "colour"},
-		"composed, a member too few":     {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1}]}`, "ripe"},
-		"the rest of the path":           {"DELETE", "/baskets/a/b/c%2Fd//e", 204, nil, ``, ""},
-		"the middle of the path":         {"POST", "/cellars/a/b/open", 204, nil, ``, ""},
-		"no end of the path":             {"POST", "/cellars/a/b/close", 204, nil, ``, "only 404"},
-		"too little of a path":           {"DELETE", "/baskets/a", 204, nil, ``, "only 404"},
-		"no such route":                  {"GET", "/bread", 404, json, `{"error":"Not Found","code":"no_such_route"}`, ""},
-		"no such route, in other words":  {"GET", "/bread", 404, json, `{"error":"Not Found"}`, "only 404"},
-		"a route that is not described":  {"GET", "/bread", 200, json, `{}`, "only 404"},
-		"a refused method":               {"POST", "/fruit/all", 405, allow, `{"error":"method not allowed"}`, ""},
-		"a refused method without help":  {"POST", "/fruit/all", 405, json, `{"error":"method not allowed"}`, "a rejected method without an Allow header"},
-		"a described method is refused":  {"GET", "/fruit/all", 405, allow, `{"error":"method not allowed"}`, "405"},
-		"a method that is not described": {"POST", "/fruit/all", 200, json, `{"fruit":[]}`, "POST"},
+		"as described":                    {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1}`, ""},
+		"any value where any is allowed":  {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1,"note":{"a":[1e999999999]}}`, ""},
+		"a member is missing":             {"GET", "/fruit/plum", 200, json, `{` + id + `}`, "size"},
+		"a member is of another type":     {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":"1"}`, "string"},
+		"a member is out of range":        {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":0}`, "minimum"},
+		"a text is of another format":     {"GET", "/fruit/plum", 200, json, `{"id":"plum","size":1}`, "uuid"},
+		"a member is not described":       {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1,"colour":"blue"}`, "colour"},
+		"no JSON":                         {"GET", "/fruit/plum", 200, json, `{`, "decoded"},
+		"more than JSON":                  {"GET", "/fruit/plum", 200, json, `{` + id + `,"size":1}{}`, "follows"},
+		"another type of content":         {"GET", "/fruit/plum", 200, http.Header{"Content-Type": {"text/html"}}, `{` + id + `,"size":1}`, "text/html"},
+		"another status":                  {"GET", "/fruit/plum", 201, json, `{` + id + `,"size":1}`, "201"},
+		"nothing":                         {"GET", "/fruit/plum", 204, nil, ``, ""},
+		"nothing with a body":             {"GET", "/fruit/plum", 204, json, `{}`, "body"},
+		"only the head":                   {"HEAD", "/fruit/plum", 200, json, ``, ""},
+		"a header":                        {"GET", "/fruit/plum", 429, later, `{"error":"full"}`, ""},
+		"a header is missing":             {"GET", "/fruit/plum", 429, json, `{"error":"full"}`, "Retry-After"},
+		"a name that is escaped":          {"GET", "/fruit/a%2Fb", 200, json, `{` + id + `,"size":1}`, ""},
+		"a literal goes before a name":    {"GET", "/fruit/all", 200, json, `{"fruit":[]}`, ""},
+		"composed":                        {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1,"ripe":true}]}`, ""},
+		"composed, a member too much":     {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1,"ripe":true,"colour":"blue"}]}`, "colour"},
+		"composed, a member too few":      {"GET", "/fruit/all", 200, json, `{"fruit":[{` + id + `,"size":1}]}`, "ripe"},
+		"the rest of the path":            {"DELETE", "/baskets/a/b/c%2Fd//e", 204, nil, ``, ""},
+		"the middle of the path":          {"POST", "/cellars/a/b/open", 204, nil, ``, ""},
+		"no end of the path":              {"POST", "/cellars/a/b/close", 204, nil, ``, "only 404"},
+		"too little of a path":            {"DELETE", "/baskets/a", 204, nil, ``, "only 404"},
+		"no such route":                   {"GET", "/bread", 404, json, `{"error":"Not Found","code":"no_such_route"}`, ""},
+		"no such route, in other words":   {"GET", "/bread", 404, json, `{"error":"Not Found"}`, "only 404"},
+		"a route that is not described":   {"GET", "/bread", 200, json, `{}`, "only 404"},
+		"a rejected method":               {"POST", "/fruit/all", 405, allow, `{"error":"method not allowed"}`, ""},
+		"a rejected method without Allow": {"POST", "/fruit/all", 405, json, `{"error":"method not allowed"}`, "no Allow header"},
+		"a described method is rejected":  {"GET", "/fruit/all", 405, allow, `{"error":"method not allowed"}`, "405"},
+		"a method that is not described":  {"POST", "/fruit/all", 200, json, `{"fruit":[]}`, "POST"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := c.Verify(httptest.NewRequestWithContext(t.Context(), tc.method, tc.path, nil), contract.Answer{Status: tc.status, Header: tc.header, Body: []byte(tc.body)})
-			if tc.fault == "" {
+			err := c.Verify(httptest.NewRequestWithContext(t.Context(), tc.method, tc.path, nil), contract.Response{Status: tc.status, Header: tc.header, Body: []byte(tc.body)})
+			if tc.wantErr == "" {
 				require.NoError(t, err)
 				return
 			}
-			require.ErrorContains(t, err, tc.fault)
+			require.ErrorContains(t, err, tc.wantErr)
 		})
 	}
 }

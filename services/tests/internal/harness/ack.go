@@ -60,14 +60,14 @@ func (c *Client) TryAck(ctx context.Context, group string, acks ...Ack) ([]AckRe
 		return nil, err
 	}
 	if a.Status != http.StatusOK && a.Status != http.StatusServiceUnavailable {
-		return nil, fmt.Errorf("ack answered %s", a)
+		return nil, fmt.Errorf("ack returned %s", a)
 	}
 	var results []AckResult
 	if err := decode(a, &results); err != nil {
 		return nil, err
 	}
 	if len(results) != len(acks) {
-		return nil, fmt.Errorf("ack of %d items answered %s", len(acks), a)
+		return nil, fmt.Errorf("ack of %d items returned %s", len(acks), a)
 	}
 	return results, nil
 }

@@ -52,13 +52,13 @@ type Setup struct {
 	// Ops gives every broker an operations listener, which Ready needs.
 	Ops bool
 	// NoMesh starts brokers and sweepers without a mesh, so they exchange no hints.
-	Apart bool
+	NoMesh bool
 	// Env holds NAME=value for every broker, SweeperEnv for every sweeper.
 	Env, SweeperEnv []string
 }
 
 // Installation is the set of processes that StartSetup started.
-type Stage struct {
+type Installation struct {
 	*Broker
 	Server *pglocal.Server // the test's private server, or nil
 	Proxy  *Proxy          // or nil
@@ -92,9 +92,9 @@ func (s *suite) startShared() (*Broker, error) {
 		return nil, err
 	}
 	s.onClose(func() {
-		s.fault(b.stop())
-		s.fault(db.checkDeadlocks(context.Background()))
-		s.fault(pg.drop(context.Background(), db))
+		s.recordError(b.stop())
+		s.recordError(db.checkDeadlocks(context.Background()))
+		s.recordError(pg.drop(context.Background(), db))
 	})
 	return b, nil
 }
@@ -114,30 +114,30 @@ func StartOne(t testing.TB, env ...string) *Broker {
 }
 
 // StartSetup runs the processes of a setup until the test ends.
-func StartSetup(t testing.TB, setup Setup) *Stage {
+func StartSetup(t testing.TB, setup Setup) *Installation {
 	t.Helper()
-	stage := &Stage{}
-	db := stage.database(t, setup)
+	inst := &Installation{}
+	db := inst.database(t, setup)
 	if setup.Proxy {
-		stage.Proxy = NewProxy(t, db)
-		db.proxied(stage.Proxy)
+		inst.Proxy = NewProxy(t, db)
+		db.proxied(inst.Proxy)
 	}
 	setup.Env = slices.Concat([]string{"DB_POOL_SIZE=12"}, setup.Env)
 	b, err := current.newBrokers(t.Context(), db, setup)
 	require.NoError(t, err)
 	b.cleanup(t)
-	stage.Broker = b
+	inst.Broker = b
 	for i := range setup.Sweepers {
-		stage.Sweepers = append(stage.Sweepers, StartSweeper(t, db, slices.Concat(b.joining[i], setup.SweeperEnv)...))
+		inst.Sweepers = append(inst.Sweepers, StartSweeper(t, db, slices.Concat(b.joining[i], setup.SweeperEnv)...))
 	}
-	stage.awaitPool(t, setup)
-	return stage
+	inst.awaitMesh(t, setup)
+	return inst
 }
 
 // awaitMesh waits until every sweeper sees all other mesh members.
-func (s *Stage) awaitPool(t testing.TB, setup Setup) {
+func (s *Installation) awaitMesh(t testing.TB, setup Setup) {
 	t.Helper()
-	if setup.Apart {
+	if setup.NoMesh {
 		return
 	}
 	for _, sweeper := range s.Sweepers {
@@ -146,7 +146,7 @@ func (s *Stage) awaitPool(t testing.TB, setup Setup) {
 }
 
 // database creates the installation's database, on the suite's server or on a private one.
-func (s *Stage) database(t testing.TB, setup Setup) *Database {
+func (s *Installation) database(t testing.TB, setup Setup) *Database {
 	t.Helper()
 	if setup.Server {
 		var err error
@@ -237,7 +237,7 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	setup.Env = slices.Concat(run.brokerEnv, setup.Env)
 	all := &Broker{DB: db}
 	mesh := make([][]string, n+setup.Sweepers)
-	if !setup.Apart {
+	if !setup.NoMesh {
 		if mesh, err = meshEnvironment(len(mesh)); err != nil {
 			return nil, err
 		}

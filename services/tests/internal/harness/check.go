@@ -30,7 +30,7 @@ func Check(t testing.TB, interruptAt string, args ...string) Ended {
 	cmd.Env = cleanEnvironment()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = checkGrace
-	out := &trigger{mark: interruptAt, pull: cancel}
+	out := &trigger{match: interruptAt, fire: cancel}
 	var stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = out, &stderr
 	err = cmd.Run()
@@ -43,10 +43,10 @@ func Check(t testing.TB, interruptAt string, args ...string) Ended {
 
 // trigger collects output and calls fire when the output contains match.
 type trigger struct {
-	mu   sync.Mutex
-	text strings.Builder
-	mark string
-	pull func()
+	mu    sync.Mutex // protects text
+	text  strings.Builder
+	match string
+	fire  func()
 }
 
 // Write implements io.Writer.
@@ -54,8 +54,8 @@ func (w *trigger) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.text.Write(p)
-	if w.mark != "" && strings.Contains(w.text.String(), w.mark) {
-		w.pull()
+	if w.match != "" && strings.Contains(w.text.String(), w.match) {
+		w.fire()
 	}
 	return len(p), nil
 }

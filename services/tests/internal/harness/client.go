@@ -31,7 +31,7 @@ type Client struct {
 	next atomic.Uint64
 	http *http.Client
 	// verify checks every response. It is nil if there is no description to check against.
-	verify func(*http.Request, Answer)
+	verify func(*http.Request, Response)
 
 	slowest atomic.Pointer[Timing]
 }
@@ -58,7 +58,7 @@ func (c *Client) turn() string {
 func (c *Client) CloseIdle() { c.http.CloseIdleConnections() }
 
 // Response is one HTTP response.
-type Answer struct {
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
@@ -84,14 +84,14 @@ func (c *Client) note(req *http.Request, status int, took time.Duration) {
 
 // Call sends one request. A nil body sends none; header entries alternate
 // between name and value.
-func (c *Client) Call(ctx context.Context, method, path string, body []byte, header ...string) (Answer, error) {
+func (c *Client) Call(ctx context.Context, method, path string, body []byte, header ...string) (Response, error) {
 	var reader io.Reader
 	if body != nil {
 		reader = bytes.NewReader(body)
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.turn()+path, reader)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
@@ -103,20 +103,20 @@ func (c *Client) Call(ctx context.Context, method, path string, body []byte, hea
 	return a, err
 }
 
-func (c *Client) exchange(req *http.Request) (a Answer, err error) {
+func (c *Client) exchange(req *http.Request) (a Response, err error) {
 	began := time.Now()
 	defer func() { c.note(req, a.Status, time.Since(began)) }()
 	res, err := c.http.Do(req)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	defer func() { _ = res.Body.Close() }()
 	text, err := io.ReadAll(res.Body)
-	return Answer{Status: res.StatusCode, Header: res.Header, Body: text}, err
+	return Response{Status: res.StatusCode, Header: res.Header, Body: text}, err
 }
 
 // callAgain is Call with retries on 429. It makes as many attempts as the existing clients do.
-func (c *Client) callAgain(ctx context.Context, method, path string, body []byte) (Answer, error) {
+func (c *Client) callAgain(ctx context.Context, method, path string, body []byte) (Response, error) {
 	for attempt := 1; ; attempt++ {
 		a, err := c.Call(ctx, method, path, body)
 		if err != nil || a.Status != http.StatusTooManyRequests || attempt == overloadAttempts {
@@ -131,7 +131,7 @@ func (c *Client) callAgain(ctx context.Context, method, path string, body []byte
 }
 
 // Get sends a GET without a body.
-func (c *Client) Get(t testing.TB, path string) Answer {
+func (c *Client) Get(t testing.TB, path string) Response {
 	t.Helper()
 	a, err := c.Call(t.Context(), http.MethodGet, path, nil)
 	require.NoError(t, err, "GET %s", path)
@@ -139,7 +139,7 @@ func (c *Client) Get(t testing.TB, path string) Answer {
 }
 
 // Post sends a JSON text as it is.
-func (c *Client) Post(t testing.TB, path, body string) Answer {
+func (c *Client) Post(t testing.TB, path, body string) Response {
 	t.Helper()
 	a, err := c.Call(t.Context(), http.MethodPost, path, []byte(body), "Content-Type", "application/json")
 	require.NoError(t, err, "POST %s", path)
@@ -147,7 +147,7 @@ func (c *Client) Post(t testing.TB, path, body string) Answer {
 }
 
 // Delete sends a DELETE without a body.
-func (c *Client) Delete(t testing.TB, path string) Answer {
+func (c *Client) Delete(t testing.TB, path string) Response {
 	t.Helper()
 	a, err := c.Call(t.Context(), http.MethodDelete, path, nil)
 	require.NoError(t, err, "DELETE %s", path)
@@ -155,18 +155,18 @@ func (c *Client) Delete(t testing.TB, path string) Answer {
 }
 
 // String formats a response for a failure message.
-func (a Answer) String() string {
+func (a Response) String() string {
 	return fmt.Sprintf("%d %.1000s", a.Status, a.Body)
 }
 
 // Into decodes the body.
-func (a Answer) Into(t testing.TB, v any) {
+func (a Response) Into(t testing.TB, v any) {
 	t.Helper()
 	require.NoError(t, json.Unmarshal(a.Body, v), "body: %s", a)
 }
 
 // Object decodes the body as a JSON object.
-func (a Answer) Object(t testing.TB) map[string]any {
+func (a Response) Object(t testing.TB) map[string]any {
 	t.Helper()
 	var v map[string]any
 	a.Into(t, &v)
@@ -174,7 +174,7 @@ func (a Answer) Object(t testing.TB) map[string]any {
 }
 
 // Objects decodes the body as a JSON array of objects.
-func (a Answer) Objects(t testing.TB) []map[string]any {
+func (a Response) Objects(t testing.TB) []map[string]any {
 	t.Helper()
 	var v []map[string]any
 	a.Into(t, &v)
@@ -182,9 +182,9 @@ func (a Answer) Objects(t testing.TB) []map[string]any {
 }
 
 // ErrorText returns the error of an error envelope, which may have no other member except detail.
-func (a Answer) ErrorText(t testing.TB) string {
+func (a Response) ErrorText(t testing.TB) string {
 	t.Helper()
-	require.Equal(t, "application/json", mediaType(a.Header), "error answers are JSON")
+	require.Equal(t, "application/json", mediaType(a.Header), "error responses are JSON")
 	body := a.Object(t)
 	delete(body, "detail")
 	require.Len(t, body, 1, "an error envelope has exactly one key: %s", a)
@@ -202,7 +202,7 @@ func mediaType(h http.Header) string {
 	return value
 }
 
-func decode(a Answer, v any) error {
+func decode(a Response, v any) error {
 	if err := json.Unmarshal(a.Body, v); err != nil {
 		return fmt.Errorf("decode %s: %w", a, err)
 	}

@@ -22,9 +22,9 @@ import (
 type Collector struct {
 	url string
 
-	mu    sync.Mutex
+	mu    sync.Mutex // protects spans and err
 	spans []Span
-	fault error
+	err   error
 }
 
 // Span is one span that a service has sent. Ids are hexadecimal, as in traceparent.
@@ -77,7 +77,7 @@ func (c *Collector) Spans(t testing.TB) []Span {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	require.NoError(t, c.fault)
+	require.NoError(t, c.err)
 	return slices.Clone(c.spans)
 }
 
@@ -90,7 +90,7 @@ func (c *Collector) take(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		c.fault = err
+		c.err = err
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}

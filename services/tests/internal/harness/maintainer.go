@@ -21,7 +21,7 @@ func StartMaintainer(t testing.TB, db *Database, env ...string) *Maintainer {
 func LaunchMaintainer(t testing.TB, db *Database, env ...string) *Maintainer {
 	t.Helper()
 	m := newMaintainer(t, db, env)
-	m.startBlind(t)
+	m.startNoWait(t)
 	return m
 }
 

@@ -14,8 +14,8 @@ const (
 
 // outputLog collects the output of one process.
 type outputLog struct {
-	mu      sync.Mutex
-	dropped int // bytes discarded from the front
+	mu      sync.Mutex // protects dropped and data
+	dropped int        // bytes discarded from the front
 	data    []byte
 }
 

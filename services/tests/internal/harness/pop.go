@@ -31,7 +31,7 @@ type Message struct {
 
 // Popped is the response to one pop. It is empty after a 204.
 type Popped struct {
-	Answer            `json:"-"`
+	Response          `json:"-"`
 	Success           bool      `json:"success"`
 	Queue             string    `json:"queue"`
 	Partition         string    `json:"partition"`
@@ -58,14 +58,14 @@ func (c *Client) TryPop(ctx context.Context, path string) (Popped, error) {
 	if err != nil {
 		return Popped{}, err
 	}
-	p := Popped{Answer: a}
+	p := Popped{Response: a}
 	switch a.Status {
 	case http.StatusNoContent:
 		return p, nil
 	case http.StatusOK:
 		return p, decode(a, &p)
 	default:
-		return p, fmt.Errorf("GET %s answered %s", path, a)
+		return p, fmt.Errorf("GET %s returned %s", path, a)
 	}
 }
 
@@ -122,7 +122,7 @@ func (c *Client) Discover(t testing.TB, query string) Popped {
 // RequireEmpty requires that nothing was delivered.
 func (p Popped) RequireEmpty(t testing.TB) {
 	t.Helper()
-	require.Equal(t, http.StatusNoContent, p.Status, "nothing to deliver: %s", p.Answer)
+	require.Equal(t, http.StatusNoContent, p.Status, "nothing to deliver: %s", p.Response)
 }
 
 // Payloads returns the delivered JSON texts in order.

@@ -64,7 +64,7 @@ func (s *suite) startPostgres() (*postgres, error) {
 	}
 	s.onClose(func() {
 		_, err := admin.Exec(context.Background(), "DROP ROLE "+pgx.Identifier{runtimeRole()}.Sanitize())
-		s.fault(err)
+		s.recordError(err)
 	})
 	return &postgres{url: url, admin: admin}, nil
 }
@@ -84,7 +84,7 @@ func (s *suite) startServer(ctx context.Context, name string, connections int) (
 	s.onClose(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		s.fault(server.Stop(ctx))
+		s.recordError(server.Stop(ctx))
 	})
 	return server, nil
 }

@@ -20,11 +20,11 @@ type Proxy struct {
 	target string
 	wg     sync.WaitGroup
 
-	mu     sync.Mutex
+	mu     sync.Mutex // protects target and the fields below
 	state  proxyState
 	opened chan struct{} // closed while bytes flow
 	links  map[*link]bool
-	armed  []*order
+	armed  []*rule
 	taken  int
 }
 
@@ -38,19 +38,19 @@ const (
 )
 
 // rule says what to do with the next statement whose text contains sql.
-type order struct {
+type rule struct {
 	sql    string
-	do     fate
+	do     action
 	caught chan struct{} // closed when the rule has been applied
 	free   chan struct{} // closed to release what is held
 }
 
-type fate int
+type action int
 
 const (
-	loseAnswer fate = iota
+	dropResponse action = iota
 	holdStatement
-	holdAnswer
+	holdResponse
 )
 
 // Held is a statement or a response that the proxy holds back.
@@ -140,7 +140,7 @@ func (p *Proxy) Taken() int {
 // DropResponse waits for the next statement whose text contains sql, and cuts its connection
 // instead of forwarding the response. The statement has then committed without its client knowing.
 // The returned channel is closed at that moment.
-func (p *Proxy) LoseAnswer(sql string) <-chan struct{} { return p.arm(sql, loseAnswer).caught }
+func (p *Proxy) DropResponse(sql string) <-chan struct{} { return p.arm(sql, dropResponse).caught }
 
 // HoldStatement holds back the next statement whose text contains sql. Until Release, its client
 // waits and the server has not seen it.
@@ -148,17 +148,17 @@ func (p *Proxy) HoldStatement(sql string) *Held { return p.hold(sql, holdStateme
 
 // HoldResponse holds back the response to the next statement whose text contains sql. The statement
 // has committed, and its client waits until Release.
-func (p *Proxy) HoldAnswer(sql string) *Held { return p.hold(sql, holdAnswer) }
+func (p *Proxy) HoldResponse(sql string) *Held { return p.hold(sql, holdResponse) }
 
-func (p *Proxy) hold(sql string, do fate) *Held {
+func (p *Proxy) hold(sql string, do action) *Held {
 	o := p.arm(sql, do)
 	return &Held{Caught: o.caught, free: sync.OnceFunc(func() { close(o.free) })}
 }
 
-func (p *Proxy) arm(sql string, do fate) *order {
+func (p *Proxy) arm(sql string, do action) *rule {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o := &order{sql: sql, do: do, caught: make(chan struct{}), free: make(chan struct{})}
+	o := &rule{sql: sql, do: do, caught: make(chan struct{}), free: make(chan struct{})}
 	p.armed = append(p.armed, o)
 	return o
 }
@@ -224,8 +224,8 @@ func (p *Proxy) serve(client net.Conn) {
 	}
 	defer p.leave(l)
 	var wg sync.WaitGroup
-	wg.Go(func() { l.copy(l.server, l.client, l.asked) })
-	wg.Go(func() { l.copy(l.client, l.server, l.answered) })
+	wg.Go(func() { l.copy(l.server, l.client, l.fromClient) })
+	wg.Go(func() { l.copy(l.client, l.server, l.fromServer) })
 	wg.Wait()
 }
 
@@ -255,9 +255,9 @@ type link struct {
 	ended      chan struct{}
 	end        sync.Once
 
-	mu      sync.Mutex
-	waiting *order // the rule for the response in progress
-	held    []byte // the part of that response received so far
+	mu      sync.Mutex // protects waiting and held; taken after Proxy.mu
+	waiting *rule      // the rule for the response in progress
+	held    []byte     // the part of that response received so far
 }
 
 func (l *link) reset() {
@@ -298,10 +298,10 @@ func (l *link) copy(dst, src net.Conn, see func([]byte) ([]byte, error)) {
 
 // fromClient inspects what the client sends. A Bind of a statement that matches a rule applies that
 // rule.
-func (l *link) asked(chunk []byte) ([]byte, error) {
-	var held *order
-	mark := func(sql string) {
-		if o := l.mark(sql); o != nil {
+func (l *link) fromClient(chunk []byte) ([]byte, error) {
+	var held *rule
+	match := func(sql string) {
+		if o := l.match(sql); o != nil {
 			held = o
 		}
 	}
@@ -314,9 +314,9 @@ func (l *link) asked(chunk []byte) ([]byte, error) {
 		case 'B': // Bind: portal, statement name
 			_, rest, _ := strings.Cut(string(body), "\x00")
 			name, _, _ := strings.Cut(rest, "\x00")
-			mark(l.statements[name])
+			match(l.statements[name])
 		case 'Q': // simple query
-			mark(string(body))
+			match(string(body))
 		}
 	})
 	if held != nil && !l.keep(held) {
@@ -326,7 +326,7 @@ func (l *link) asked(chunk []byte) ([]byte, error) {
 }
 
 // keep waits until the rule is released. It returns false if the connection ends first.
-func (l *link) keep(o *order) bool {
+func (l *link) keep(o *rule) bool {
 	close(o.caught)
 	select {
 	case <-o.free:
@@ -338,11 +338,11 @@ func (l *link) keep(o *order) bool {
 
 // match consumes the first rule that matches a statement. It returns the rule if the statement
 // itself must be held, and otherwise saves it for the response.
-func (l *link) mark(sql string) *order {
+func (l *link) match(sql string) *rule {
 	p := l.proxy
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.armed, func(o *order) bool { return strings.Contains(sql, o.sql) })
+	i := slices.IndexFunc(p.armed, func(o *rule) bool { return strings.Contains(sql, o.sql) })
 	if i < 0 {
 		return nil
 	}
@@ -357,11 +357,11 @@ func (l *link) mark(sql string) *order {
 	return nil
 }
 
-var errLost = errors.New("the answer is lost")
+var errLost = errors.New("the response was dropped")
 
 // fromServer buffers the response to a matched statement until the server reports that it is idle
 // outside a transaction, which means that it has committed.
-func (l *link) answered(chunk []byte) ([]byte, error) {
+func (l *link) fromServer(chunk []byte) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting == nil {
@@ -372,7 +372,7 @@ func (l *link) answered(chunk []byte) ([]byte, error) {
 	text := string(l.held)
 	switch {
 	case strings.HasSuffix(text, ready+"I"):
-		return l.judge()
+		return l.applyRule()
 	case strings.HasSuffix(text, ready+"T"), strings.HasSuffix(text, ready+"E"):
 		out := l.held
 		l.held = nil
@@ -382,10 +382,10 @@ func (l *link) answered(chunk []byte) ([]byte, error) {
 }
 
 // applyRule drops or holds a complete response. The caller holds l.mu.
-func (l *link) judge() ([]byte, error) {
+func (l *link) applyRule() ([]byte, error) {
 	o, out := l.waiting, l.held
 	l.waiting, l.held = nil, nil
-	if o.do == loseAnswer {
+	if o.do == dropResponse {
 		close(o.caught)
 		return nil, errLost
 	}

@@ -40,14 +40,14 @@ func (c *Client) TryPush(ctx context.Context, items ...Item) ([]PushResult, erro
 		return nil, err
 	}
 	if a.Status != http.StatusCreated && a.Status != http.StatusServiceUnavailable {
-		return nil, fmt.Errorf("push answered %s", a)
+		return nil, fmt.Errorf("push returned %s", a)
 	}
 	var results []PushResult
 	if err := decode(a, &results); err != nil {
 		return nil, err
 	}
 	if len(results) != len(items) {
-		return nil, fmt.Errorf("push of %d items answered %s", len(items), a)
+		return nil, fmt.Errorf("push of %d items returned %s", len(items), a)
 	}
 	return results, nil
 }

@@ -97,7 +97,7 @@ func (s *suite) makeTemplate() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s.onClose(func() { s.fault(pg.drop(context.Background(), db)) })
+	s.onClose(func() { s.recordError(pg.drop(context.Background(), db)) })
 	db.Pool.Close() // a template must have no connections
 	return db.Name, s.migrate(ctx, db)
 }

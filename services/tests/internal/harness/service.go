@@ -47,7 +47,7 @@ func (s *service) boot(ctx context.Context) error {
 	if err := s.launch(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("no answer within %s", bootTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, bootTimeout, fmt.Errorf("no response within %s", bootTimeout))
 	defer cancel()
 	if err := s.proc.WaitHealthy(ctx, s.ready); err != nil {
 		s.proc.Kill()

@@ -62,10 +62,10 @@ type suite struct {
 	shared     func() (*Broker, error)
 	contract   func() (*contract.Contract, error)
 
-	mu         sync.Mutex
-	closers    []func() // run last to first
-	faults     []error  // found outside any test
-	deviations int      // responses that differ from the OpenAPI description
+	mu         sync.Mutex // protects closers, errs and deviations
+	closers    []func()   // run last to first
+	errs       []error    // found outside any test
+	deviations int        // responses that differ from the OpenAPI description
 }
 
 // current is the test binary's suite. It is global because the testing package has no other way to
@@ -94,8 +94,8 @@ func Main(m *testing.M) int {
 	defer func() { _ = os.RemoveAll(data) }()
 	current = newSuite(dir, data)
 	code := m.Run()
-	for _, fault := range current.close() {
-		fmt.Fprintln(os.Stderr, "FAIL:", fault)
+	for _, recordError := range current.close() {
+		fmt.Fprintln(os.Stderr, "FAIL:", recordError)
 		code = max(code, 1)
 	}
 	return code
@@ -149,10 +149,10 @@ const maxDeviations = 20
 
 // verify checks a broker's response against the OpenAPI description. A deviation fails the whole
 // run and not the current test, which may be about something else.
-func (s *suite) verify(req *http.Request, a Answer) {
+func (s *suite) verify(req *http.Request, a Response) {
 	c, err := s.contract()
 	if err == nil {
-		err = c.Verify(req, contract.Answer(a))
+		err = c.Verify(req, contract.Response(a))
 	}
 	if err == nil {
 		return
@@ -160,7 +160,7 @@ func (s *suite) verify(req *http.Request, a Answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.deviations++; s.deviations <= maxDeviations {
-		s.faults = append(s.faults, fmt.Errorf("%s %s returned %s\nwhich does not match %s:\n%w", req.Method, req.URL, a, descriptionPath, err))
+		s.errs = append(s.errs, fmt.Errorf("%s %s returned %s\nwhich does not match %s:\n%w", req.Method, req.URL, a, descriptionPath, err))
 	}
 }
 
@@ -186,20 +186,20 @@ func (s *suite) onClose(fn func()) {
 	s.closers = append(s.closers, fn)
 }
 
-func (s *suite) fault(err error) {
+func (s *suite) recordError(err error) {
 	if err == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.faults = append(s.faults, err)
+	s.errs = append(s.errs, err)
 }
 
 func (s *suite) close() []error {
 	for i := len(s.closers) - 1; i >= 0; i-- {
 		s.closers[i]()
 	}
-	return s.faults
+	return s.errs
 }
 
 // Race reports whether the services are built with the race detector.
@@ -244,15 +244,15 @@ func workspaceRoot() (string, error) {
 }
 
 // crashTexts returns texts that a healthy service never logs.
-func crashMarks() []string {
+func crashTexts() []string {
 	return []string{"WARNING: DATA RACE", "panic:", "fatal error:", "goroutine stack exceeds"}
 }
 
 // checkLog reports a crash or a data race that the assertions may have missed.
 func checkLog(service, text string) error {
-	for _, mark := range crashMarks() {
-		if i := strings.Index(text, mark); i >= 0 {
-			return fmt.Errorf("the %s's log holds %q:\n%s", service, mark, text[i:min(len(text), i+4000)])
+	for _, match := range crashTexts() {
+		if i := strings.Index(text, match); i >= 0 {
+			return fmt.Errorf("the %s's log holds %q:\n%s", service, match, text[i:min(len(text), i+4000)])
 		}
 	}
 	return nil

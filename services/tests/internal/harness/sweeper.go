@@ -24,7 +24,7 @@ func StartSweeper(t testing.TB, db *Database, env ...string) *Sweeper {
 func LaunchSweeper(t testing.TB, db *Database, env ...string) *Sweeper {
 	t.Helper()
 	s := newSweeper(t, db, env)
-	s.startBlind(t)
+	s.startNoWait(t)
 	return s
 }
 

@@ -31,8 +31,8 @@ type TxResult struct {
 }
 
 // TxResponse is the response to a transaction.
-type TxAnswer struct {
-	Answer        `json:"-"`
+type TxResponse struct {
+	Response      `json:"-"`
 	TransactionID string     `json:"transactionId"`
 	Success       bool       `json:"success"`
 	Reason        string     `json:"reason"`
@@ -54,60 +54,60 @@ func AckOp(ack Ack) any {
 }
 
 // TryTransact sends a transaction. Any status other than 200 is an error.
-func (c *Client) TryTransact(ctx context.Context, tx Transaction) (TxAnswer, error) {
+func (c *Client) TryTransact(ctx context.Context, tx Transaction) (TxResponse, error) {
 	body, err := json.Marshal(tx)
 	if err != nil {
-		return TxAnswer{}, err
+		return TxResponse{}, err
 	}
 	a, err := c.callAgain(ctx, http.MethodPost, "/api/v1/transaction", body)
 	if err != nil {
-		return TxAnswer{}, err
+		return TxResponse{}, err
 	}
 	if a.Status != http.StatusOK {
-		return TxAnswer{}, fmt.Errorf("transaction answered %s", a)
+		return TxResponse{}, fmt.Errorf("transaction returned %s", a)
 	}
-	answer := TxAnswer{Answer: a}
-	return answer, decode(a, &answer)
+	response := TxResponse{Response: a}
+	return response, decode(a, &response)
 }
 
 // Transact sends a transaction and requires that it was processed, whether or not it committed.
-func (c *Client) Transact(t testing.TB, tx Transaction) TxAnswer {
+func (c *Client) Transact(t testing.TB, tx Transaction) TxResponse {
 	t.Helper()
-	answer, err := c.TryTransact(t.Context(), tx)
+	response, err := c.TryTransact(t.Context(), tx)
 	require.NoError(t, err)
-	require.NotEmpty(t, answer.TransactionID)
-	return answer
+	require.NotEmpty(t, response.TransactionID)
+	return response
 }
 
 // Commit sends a transaction and requires that it committed.
-func (c *Client) Commit(t testing.TB, tx Transaction) TxAnswer {
+func (c *Client) Commit(t testing.TB, tx Transaction) TxResponse {
 	t.Helper()
-	answer := c.Transact(t, tx)
-	require.True(t, answer.Success, "%s", answer.Answer)
-	for i, r := range answer.Results {
+	response := c.Transact(t, tx)
+	require.True(t, response.Success, "%s", response.Response)
+	for i, r := range response.Results {
 		require.Equal(t, i, r.Index)
 		require.True(t, r.Success)
 	}
-	return answer
+	return response
 }
 
 // Reject sends a transaction and requires that it was rolled back for the given reason.
-func (c *Client) Reject(t testing.TB, reason string, tx Transaction) TxAnswer {
+func (c *Client) Reject(t testing.TB, reason string, tx Transaction) TxResponse {
 	t.Helper()
-	answer := c.Transact(t, tx)
-	require.False(t, answer.Success, "%s", answer.Answer)
-	require.Equal(t, reason, answer.Reason, "%s", answer.Answer)
-	require.NotEmpty(t, answer.Error)
-	require.Contains(t, string(answer.Body), `"results":[]`, "a rolled back transaction has no results")
-	return answer
+	response := c.Transact(t, tx)
+	require.False(t, response.Success, "%s", response.Response)
+	require.Equal(t, reason, response.Reason, "%s", response.Response)
+	require.NotEmpty(t, response.Error)
+	require.Contains(t, string(response.Body), `"results":[]`, "a rolled back transaction has no results")
+	return response
 }
 
 // TransactRaw sends a body as it is.
-func (c *Client) TransactRaw(t testing.TB, body string) TxAnswer {
+func (c *Client) TransactRaw(t testing.TB, body string) TxResponse {
 	t.Helper()
 	a := c.Post(t, "/api/v1/transaction", body)
 	require.Equal(t, http.StatusOK, a.Status, a)
-	answer := TxAnswer{Answer: a}
-	a.Into(t, &answer)
-	return answer
+	response := TxResponse{Response: a}
+	a.Into(t, &response)
+	return response
 }

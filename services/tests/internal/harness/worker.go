@@ -38,7 +38,7 @@ func (w *worker) start(t testing.TB) {
 }
 
 // startNoWait is start without the wait for readiness.
-func (w *worker) startBlind(t testing.TB) {
+func (w *worker) startNoWait(t testing.TB) {
 	t.Helper()
 	w.cleanup(t)
 	require.NoError(t, w.launch())

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	answerTimeout = 30 * time.Second // in addition to a pop's wait time
-	maxReply      = 64 << 20
+	responseTimeout = 30 * time.Second // in addition to a pop's wait time
+	maxReply        = 64 << 20
 
 	pauseMin = 10 * time.Millisecond
 	pauseMax = 500 * time.Millisecond
@@ -53,7 +53,7 @@ type client struct {
 
 func newClient(cfg *Config, t *tally) *client {
 	return &client{cfg: cfg, tally: t, http: &http.Client{
-		Timeout: cfg.Poll + answerTimeout,
+		Timeout: cfg.Poll + responseTimeout,
 		Transport: &http.Transport{
 			MaxIdleConnsPerHost: maxClients, DialContext: cfg.Dial, DisableCompression: true, Proxy: nil,
 		},
@@ -72,13 +72,13 @@ type request struct {
 type reply struct {
 	status int
 	body   []byte
-	asked  time.Time // when the successful attempt was sent
+	sent   time.Time // when the successful attempt was sent
 	// lost is the number of earlier attempts that may have taken effect.
 	lost int
 }
 
 // send retries a request until it gets the expected status, the timeout passes or ctx ends.
-func (c *client) ask(ctx context.Context, r request) (reply, error) {
+func (c *client) send(ctx context.Context, r request) (reply, error) {
 	began, lost := time.Now(), 0
 	for attempt := 0; ; attempt++ {
 		got, err := c.once(ctx, r)
@@ -92,14 +92,14 @@ func (c *client) ask(ctx context.Context, r request) (reply, error) {
 				lost++
 			}
 			if kind == kindTimeout || kind == kindOther {
-				c.tally.surprised(r.what+" "+kind, "%v", err)
+				c.tally.unexpectedly(r.what+" "+kind, "%v", err)
 			}
 		case got.status == r.status || got.status == http.StatusNoContent:
 			c.tally.took(r.what, time.Since(began))
 			got.lost += lost
 			return got, nil
 		case got.status != http.StatusTooManyRequests && got.status != http.StatusServiceUnavailable:
-			c.tally.surprised(fmt.Sprintf("%s %d", r.what, got.status), "%.200s", got.body)
+			c.tally.unexpectedly(fmt.Sprintf("%s %d", r.what, got.status), "%.200s", got.body)
 			lost++
 		default:
 			c.tally.deferred(fmt.Sprintf("%s %d %s", r.what, got.status, reasonOf(got.body)))
@@ -138,7 +138,7 @@ func (c *client) once(ctx context.Context, r request) (reply, error) {
 	if len(r.body) > 0 {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	asked := time.Now()
+	sent := time.Now()
 	res, err := c.http.Do(req)
 	lost := max(len(conns)-1, 0)
 	for _, conn := range conns[:lost] {
@@ -152,8 +152,8 @@ func (c *client) once(ctx context.Context, r request) (reply, error) {
 	if err != nil {
 		return reply{}, err
 	}
-	c.tally.answered(r.what, res.StatusCode)
-	return reply{status: res.StatusCode, body: body, asked: asked, lost: lost}, nil
+	c.tally.responded(r.what, res.StatusCode)
+	return reply{status: res.StatusCode, body: body, sent: sent, lost: lost}, nil
 }
 
 // kindOf classifies an error. It returns "" for nil.

@@ -30,31 +30,31 @@ func plan(t *testing.T, statuses ...int) (*httptest.Server, *atomic.Int64) {
 	return srv, &n
 }
 
-func ask(t *testing.T, timeout time.Duration, urls ...string) (reply, Result, error) {
+func send(t *testing.T, timeout time.Duration, urls ...string) (reply, Result, error) {
 	t.Helper()
 	cfg := Config{URLs: urls, Timeout: timeout}
 	tally := newTally()
 	c := newClient(&cfg, tally)
 	defer c.http.CloseIdleConnections()
-	got, err := c.ask(t.Context(), request{"push", http.MethodPost, "/", []byte("{}"), http.StatusCreated})
+	got, err := c.send(t.Context(), request{"push", http.MethodPost, "/", []byte("{}"), http.StatusCreated})
 	return got, tally.result(), err
 }
 
 func TestClientRetriesRetryableStatuses(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusCreated)
-	got, v, err := ask(t, time.Minute, srv.URL)
+	got, v, err := send(t, time.Minute, srv.URL)
 	require.NoError(t, err)
 	require.Zero(t, got.lost, "nothing happened before")
 	require.True(t, v.OK)
-	require.Equal(t, map[string]map[string]int64{"push": {"429": 1, "503": 1, "201": 1}}, v.Answers)
+	require.Equal(t, map[string]map[string]int64{"push": {"429": 1, "503": 1, "201": 1}}, v.Responses)
 	require.Equal(t, map[string]int64{"push 429 busy": 1, "push 503 busy": 1}, v.Deferred)
 }
 
 func TestClientCountsAttemptsThatMayHaveTakenEffect(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, 0, 0, http.StatusCreated)
-	got, v, err := ask(t, time.Minute, srv.URL)
+	got, v, err := send(t, time.Minute, srv.URL)
 	require.NoError(t, err)
 	require.Equal(t, 2, got.lost)
 	require.True(t, v.OK)
@@ -64,7 +64,7 @@ func TestClientCountsAttemptsThatMayHaveTakenEffect(t *testing.T) {
 func TestClientGoesToTheNextAddress(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusCreated)
-	got, v, err := ask(t, time.Minute, "http://"+freeport.Address(freeport.For(t)), srv.URL)
+	got, v, err := send(t, time.Minute, "http://"+freeport.Address(freeport.For(t)), srv.URL)
 	require.NoError(t, err)
 	require.Zero(t, got.lost)
 	require.True(t, v.OK)
@@ -74,7 +74,7 @@ func TestClientGoesToTheNextAddress(t *testing.T) {
 func TestClientReportsUnexpectedStatuses(t *testing.T) {
 	t.Parallel()
 	srv, _ := plan(t, http.StatusInternalServerError, http.StatusCreated)
-	_, v, err := ask(t, time.Minute, srv.URL)
+	_, v, err := send(t, time.Minute, srv.URL)
 	require.NoError(t, err)
 	require.False(t, v.OK)
 	require.Equal(t, map[string]int64{"push 500": 1}, v.Unexpected)
@@ -83,7 +83,7 @@ func TestClientReportsUnexpectedStatuses(t *testing.T) {
 func TestClientGivesUp(t *testing.T) {
 	t.Parallel()
 	srv, n := plan(t, http.StatusServiceUnavailable)
-	_, v, err := ask(t, time.Second, srv.URL)
+	_, v, err := send(t, time.Second, srv.URL)
 	require.ErrorIs(t, err, errGivenUp)
 	require.Greater(t, n.Load(), int64(1))
 	require.False(t, v.OK)
@@ -105,7 +105,7 @@ func TestClientCountsRetriesOfTheTransport(t *testing.T) {
 	c := newClient(&cfg, tally)
 	defer c.http.CloseIdleConnections()
 	for want := range 2 {
-		got, err := c.ask(context.WithoutCancel(t.Context()), request{"pop", http.MethodGet, "/", nil, http.StatusOK})
+		got, err := c.send(context.WithoutCancel(t.Context()), request{"pop", http.MethodGet, "/", nil, http.StatusOK})
 		require.NoError(t, err)
 		require.Equal(t, want, got.lost)
 	}

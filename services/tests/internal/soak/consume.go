@@ -35,21 +35,21 @@ type ackResult struct {
 
 // consumer pops and acknowledges for a group.
 type consumer struct {
-	cfg    *Config
-	client *client
-	tally  *tally
-	book   *book
-	group  string
-	path   string
+	cfg      *Config
+	client   *client
+	tally    *tally
+	groupLog *groupLog
+	group    string
+	path     string
 }
 
-func newConsumer(cfg *Config, c *client, t *tally, b *book, queue, group string) *consumer {
+func newConsumer(cfg *Config, c *client, t *tally, b *groupLog, queue, group string) *consumer {
 	q := url.Values{
 		"consumerGroup": {group}, "subscriptionMode": {"all"}, "batch": {strconv.Itoa(cfg.Batch)}, "partitions": {strconv.Itoa(cfg.Claim)},
 		"leaseSeconds": {strconv.Itoa(int(cfg.Lease / time.Second))}, "wait": {"true"}, "timeout": {strconv.FormatInt(cfg.Poll.Milliseconds(), 10)},
 	}
 	return &consumer{
-		cfg: cfg, client: c, tally: t, book: b, group: group,
+		cfg: cfg, client: c, tally: t, groupLog: b, group: group,
 		path: "/api/v1/pop/queue/" + url.PathEscape(queue) + "?" + q.Encode(),
 	}
 }
@@ -57,7 +57,7 @@ func newConsumer(cfg *Config, c *client, t *tally, b *book, queue, group string)
 // run consumes until ctx ends.
 func (c *consumer) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		got, err := c.client.ask(ctx, request{"pop", http.MethodGet, c.path, nil, http.StatusOK})
+		got, err := c.client.send(ctx, request{"pop", http.MethodGet, c.path, nil, http.StatusOK})
 		if err != nil || got.status == http.StatusNoContent {
 			sleep(ctx, pauseMin) // a stopping broker returns at once
 			continue
@@ -67,11 +67,11 @@ func (c *consumer) run(ctx context.Context) {
 			Messages []message `json:"messages"`
 		}
 		if err := json.Unmarshal(got.body, &popped); err != nil || len(popped.Messages) == 0 {
-			c.tally.surprised("pop unreadable", "%v: %.200s", err, got.body)
+			c.tally.unexpectedly("pop unreadable", "%v: %.200s", err, got.body)
 			continue
 		}
-		if deliveries, err := c.note(popped.Messages, got.asked, arrived); err != nil {
-			c.tally.surprised("pop unreadable", "%v", err)
+		if deliveries, err := c.note(popped.Messages, got.sent, arrived); err != nil {
+			c.tally.unexpectedly("pop unreadable", "%v", err)
 		} else {
 			c.settle(context.WithoutCancel(ctx), popped.Messages, deliveries)
 		}
@@ -79,7 +79,7 @@ func (c *consumer) run(ctx context.Context) {
 }
 
 // note passes each partition of a pop response to the group's log for checking.
-func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delivery, error) {
+func (c *consumer) note(messages []message, sent, arrived time.Time) ([]*delivery, error) {
 	var out []*delivery
 	for from := 0; from < len(messages); {
 		to, numbers := from, []int(nil)
@@ -90,10 +90,10 @@ func (c *consumer) note(messages []message, asked, arrived time.Time) ([]*delive
 			}
 		}
 		partition, err := strconv.Atoi(strings.TrimPrefix(messages[from].Partition, partitionPrefix))
-		if err != nil || partition < 0 || partition >= len(c.book.partitions) {
-			return nil, fmt.Errorf("%s: a partition that was never pushed to: %q", c.book.name, messages[from].Partition)
+		if err != nil || partition < 0 || partition >= len(c.groupLog.partitions) {
+			return nil, fmt.Errorf("%s: a partition that was never pushed to: %q", c.groupLog.name, messages[from].Partition)
 		}
-		out = append(out, c.book.deliver(partition, numbers, asked, arrived))
+		out = append(out, c.groupLog.deliver(partition, numbers, sent, arrived))
 		from = to
 	}
 	return out, nil
@@ -108,13 +108,13 @@ func (c *consumer) settle(ctx context.Context, messages []message, deliveries []
 	}
 	body, err := json.Marshal(map[string]any{"consumerGroup": c.group, "acknowledgments": acks})
 	if err != nil {
-		c.tally.surprised("ack", "encode: %v", err)
+		c.tally.unexpectedly("ack", "encode: %v", err)
 		return
 	}
-	got, err := c.client.ask(ctx, request{"ack", http.MethodPost, "/api/v1/ack/batch", body, http.StatusOK})
+	got, err := c.client.send(ctx, request{"ack", http.MethodPost, "/api/v1/ack/batch", body, http.StatusOK})
 	if err != nil || got.lost > 0 {
 		for _, d := range deliveries {
-			c.book.lose(d)
+			c.groupLog.lose(d)
 		}
 	}
 	var results []ackResult
@@ -123,7 +123,7 @@ func (c *consumer) settle(ctx context.Context, messages []message, deliveries []
 	}
 	if err != nil || len(results) != len(messages) {
 		if err == nil || got.status != 0 {
-			c.tally.surprised("ack unreadable", "%v: %.200s", err, got.body)
+			c.tally.unexpectedly("ack unreadable", "%v: %.200s", err, got.body)
 		}
 		return
 	}
@@ -140,12 +140,12 @@ func (c *consumer) conclude(d *delivery, results []ackResult, unsure bool) {
 		if r.Success {
 			continue
 		}
-		if held := time.Since(d.asked); held < c.book.lease && !unsure {
-			c.tally.surprised("ack refused", "%s: lane %d from %d after %v: %s", c.book.name, d.partition, d.first, held, text(r.Error))
+		if held := time.Since(d.sent); held < c.groupLog.lease && !unsure {
+			c.tally.unexpectedly("ack rejected", "%s: partition %d from %d after %v: %s", c.groupLog.name, d.partition, d.first, held, text(r.Error))
 		}
 		return
 	}
-	c.book.acknowledge(d)
+	c.groupLog.acknowledge(d)
 }
 
 func text(s *string) string {

@@ -37,21 +37,21 @@ func (c *counter) increment(ctx context.Context) {
 		"op": "incr", "ns": c.cfg.Queue, "key": counterKey, "delta": 1, "forever": true,
 	}}})
 	if err != nil {
-		c.tally.surprised("count", "encode: %v", err)
+		c.tally.unexpectedly("count", "encode: %v", err)
 		return
 	}
-	got, err := c.client.ask(ctx, request{"count", http.MethodPost, "/api/v1/kv", body, http.StatusOK})
+	got, err := c.client.send(ctx, request{"count", http.MethodPost, "/api/v1/kv", body, http.StatusOK})
 	c.tally.unknown.Add(int64(got.lost))
 	if err != nil {
 		return
 	}
-	var answer struct {
+	var response struct {
 		Results []struct {
 			Applied bool `json:"applied"`
 		} `json:"results"`
 	}
-	if err := json.Unmarshal(got.body, &answer); err != nil || len(answer.Results) != 1 || !answer.Results[0].Applied {
-		c.tally.surprised("count unreadable", "%v: %.200s", err, got.body)
+	if err := json.Unmarshal(got.body, &response); err != nil || len(response.Results) != 1 || !response.Results[0].Applied {
+		c.tally.unexpectedly("count unreadable", "%v: %.200s", err, got.body)
 		return
 	}
 	c.tally.incremented.Add(1)
@@ -59,21 +59,21 @@ func (c *counter) increment(ctx context.Context) {
 
 // verify reads the key. It must include every confirmed increment, plus at most the number of
 // unconfirmed ones.
-func (c *counter) judge(ctx context.Context) {
-	got, err := c.client.ask(ctx, request{"read", http.MethodGet, counterPath(c.cfg), nil, http.StatusOK})
+func (c *counter) verify(ctx context.Context) {
+	got, err := c.client.send(ctx, request{"read", http.MethodGet, counterPath(c.cfg), nil, http.StatusOK})
 	if err != nil {
 		return
 	}
-	var answer struct {
+	var response struct {
 		Value int64 `json:"value"`
 	}
-	if err := json.Unmarshal(got.body, &answer); err != nil {
-		c.tally.surprised("read unreadable", "%v: %.200s", err, got.body)
+	if err := json.Unmarshal(got.body, &response); err != nil {
+		c.tally.unexpectedly("read unreadable", "%v: %.200s", err, got.body)
 		return
 	}
-	c.tally.value.Store(answer.Value)
+	c.tally.value.Store(response.Value)
 	least, more := c.tally.incremented.Load(), c.tally.unknown.Load()
-	if answer.Value < least || answer.Value > least+more {
-		c.tally.surprised("counter", "it is %d after %d answered increments and %d without an answer", answer.Value, least, more)
+	if response.Value < least || response.Value > least+more {
+		c.tally.unexpectedly("counter", "it is %d after %d confirmed increments and %d without a response", response.Value, least, more)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // groupLog tracks, for each partition, what one group should receive and what it has received. The
 // messages of a partition are numbered from 1.
-type book struct {
+type groupLog struct {
 	name       string // used in problem reports
 	lease      time.Duration
 	partitions []partition
@@ -21,9 +21,9 @@ type book struct {
 
 // partition is a group's state on one partition.
 type partition struct {
-	mu        sync.Mutex
-	stored    int // the highest number whose push succeeded
-	delivered int // the highest number that was delivered
+	mu        sync.Mutex // protects stored, delivered, commits and last
+	stored    int        // the highest number whose push succeeded
+	delivered int        // the highest number that was delivered
 	commits   []commit
 	last      *delivery
 }
@@ -40,41 +40,41 @@ type delivery struct {
 	first     int
 	upTo      int
 	size      int
-	asked     time.Time // when the pop was sent; its lease began later
+	sent      time.Time // when the pop was sent; its lease began later
 	unknown   bool      // an ack for it was sent but got no response
 }
 
 // memory is how long individual commits are kept. It is longer than any pop lasts.
 const memory = 2 * time.Minute
 
-func newBook(name string, cfg *Config, t *tally) *book {
-	return &book{name: name, lease: cfg.Lease, partitions: make([]partition, cfg.Partitions), tally: t, delivered: &t.delivered, acknowledged: &t.acknowledged}
+func newGroupLog(name string, cfg *Config, t *tally) *groupLog {
+	return &groupLog{name: name, lease: cfg.Lease, partitions: make([]partition, cfg.Partitions), tally: t, delivered: &t.delivered, acknowledged: &t.acknowledged}
 }
 
 // store records that all messages up to a number are stored.
-func (b *book) store(l, upTo int) {
+func (b *groupLog) store(l, upTo int) {
 	b.partitions[l].mu.Lock()
 	defer b.partitions[l].mu.Unlock()
 	b.partitions[l].stored = upTo
 }
 
 // deliver checks a delivery. numbers are in the order received.
-func (b *book) deliver(l int, numbers []int, asked, arrived time.Time) *delivery {
-	d := &delivery{partition: l, first: numbers[0], upTo: slices.Max(numbers), size: len(numbers), asked: asked}
+func (b *groupLog) deliver(l int, numbers []int, sent, arrived time.Time) *delivery {
+	d := &delivery{partition: l, first: numbers[0], upTo: slices.Max(numbers), size: len(numbers), sent: sent}
 	s := &b.partitions[l]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, n := range numbers {
 		if n != d.first+i {
-			b.tally.disordered(1, "%s: a delivery of lane %d from %d on has %d in place %d", b.name, l, d.first, n, i)
+			b.tally.disordered(1, "%s: a delivery of partition %d from %d on has %d in place %d", b.name, l, d.first, n, i)
 			break
 		}
 	}
 	if d.first > s.delivered+1 {
-		b.tally.disordered(1, "%s: lane %d goes on with %d after %d", b.name, l, d.first, s.delivered)
+		b.tally.disordered(1, "%s: partition %d goes on with %d after %d", b.name, l, d.first, s.delivered)
 	}
 	if d.first <= s.delivered {
-		b.judgeRepeat(s, d, min(d.upTo, s.delivered)-d.first+1, arrived)
+		b.checkRepeat(s, d, min(d.upTo, s.delivered)-d.first+1, arrived)
 	}
 	b.delivered.Add(int64(max(d.upTo-s.delivered, 0)))
 	s.delivered = max(s.delivered, d.upTo)
@@ -83,14 +83,14 @@ func (b *book) deliver(l int, numbers []int, asked, arrived time.Time) *delivery
 }
 
 // checkRepeat decides whether the first n messages were allowed to be redelivered.
-func (b *book) judgeRepeat(s *partition, d *delivery, n int, arrived time.Time) {
-	before := s.committed(d.asked)
-	held := arrived.Sub(s.last.asked)
+func (b *groupLog) checkRepeat(s *partition, d *delivery, n int, arrived time.Time) {
+	before := s.committed(d.sent)
+	held := arrived.Sub(s.last.sent)
 	switch {
 	case d.first <= before:
-		b.tally.duplicated(n, "%s: lane %d delivers %d again, although %d was acknowledged before", b.name, d.partition, d.first, before)
+		b.tally.duplicated(n, "%s: partition %d delivers %d again, although %d was acknowledged before", b.name, d.partition, d.first, before)
 	case held < b.lease && !s.last.unknown:
-		b.tally.duplicated(n, "%s: lane %d delivers %d again after %v, within the lease of %v", b.name, d.partition, d.first, held, b.lease)
+		b.tally.duplicated(n, "%s: partition %d delivers %d again after %v, within the lease of %v", b.name, d.partition, d.first, held, b.lease)
 	default:
 		b.tally.redelivered.Add(int64(n))
 	}
@@ -115,14 +115,14 @@ func (s *partition) done() int {
 }
 
 // lose records that the outcome of a delivery's ack is unknown.
-func (b *book) lose(d *delivery) {
+func (b *groupLog) lose(d *delivery) {
 	b.partitions[d.partition].mu.Lock()
 	defer b.partitions[d.partition].mu.Unlock()
 	d.unknown = true
 }
 
 // acknowledge records that everything up to the end of a delivery is acked.
-func (b *book) acknowledge(d *delivery) {
+func (b *groupLog) acknowledge(d *delivery) {
 	s := &b.partitions[d.partition]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +139,7 @@ func (b *book) acknowledge(d *delivery) {
 }
 
 // rest returns the number of stored messages that are not yet acked.
-func (b *book) rest() (messages int) {
+func (b *groupLog) rest() (messages int) {
 	for i := range b.partitions {
 		s := &b.partitions[i]
 		s.mu.Lock()
@@ -151,20 +151,20 @@ func (b *book) rest() (messages int) {
 
 // close makes the final checks. A stored message that was never delivered is lost, and a delivered
 // message must have been pushed. A message whose push is still in flight may be in either state.
-func (b *book) close(attempted func(partition int) int) {
+func (b *groupLog) close(attempted func(partition int) int) {
 	for i := range b.partitions {
 		s := &b.partitions[i]
 		s.mu.Lock()
 		if n := s.stored - s.delivered; n > 0 {
-			b.tally.missed(n, "%s: lane %d ends with %d, although %d was stored", b.name, i, s.delivered, s.stored)
+			b.tally.missed(n, "%s: partition %d ends with %d, although %d was stored", b.name, i, s.delivered, s.stored)
 		}
 		if most := attempted(i); s.delivered > most {
-			b.tally.disordered(1, "%s: lane %d delivered %d, although only %d was sent", b.name, i, s.delivered, most)
+			b.tally.disordered(1, "%s: partition %d delivered %d, although only %d was sent", b.name, i, s.delivered, most)
 		}
 		s.mu.Unlock()
 	}
 }
 
-const partitionPrefix = "lane-"
+const partitionPrefix = "part-"
 
 func partitionName(l int) string { return partitionPrefix + strconv.Itoa(l) }

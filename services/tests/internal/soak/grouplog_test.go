@@ -9,14 +9,14 @@ import (
 
 // reader is the log of one partition, with a clock that the test advances.
 type reader struct {
-	*book
+	*groupLog
 	t   *testing.T
 	now time.Time
 }
 
 func newReader(t *testing.T) *reader {
 	r := &reader{t: t, now: time.Now()}
-	r.book = newBook("g", &Config{Partitions: 1, Lease: 10 * time.Second}, newTally())
+	r.groupLog = newGroupLog("g", &Config{Partitions: 1, Lease: 10 * time.Second}, newTally())
 	r.store(0, 100)
 	return r
 }
@@ -38,7 +38,7 @@ func TestGroupLogClassifiesDeliveries(t *testing.T) {
 	t.Parallel()
 	type counts struct{ disordered, duplicates, redelivered, delivered int64 }
 	for name, tc := range map[string]struct {
-		story func(r *reader)
+		steps func(r *reader)
 		want  counts
 	}{
 		"one after the other": {func(r *reader) { r.ack(r.get(1, 2)); r.ack(r.get(3)) }, counts{delivered: 3}},
@@ -57,7 +57,7 @@ func TestGroupLogClassifiesDeliveries(t *testing.T) {
 			r.now = r.now.Add(7*time.Second - time.Millisecond)
 			r.get(1, 2)
 		}, counts{duplicates: 2, delivered: 2}},
-		"again where an answer was lost": {func(r *reader) { r.lose(r.get(1, 2)); r.get(1, 2) }, counts{redelivered: 2, delivered: 2}},
+		"again where a response was lost": {func(r *reader) { r.lose(r.get(1, 2)); r.get(1, 2) }, counts{redelivered: 2, delivered: 2}},
 		"again although acknowledged": {func(r *reader) {
 			r.ack(r.get(1, 2))
 			r.now = r.now.Add(time.Minute)
@@ -65,24 +65,24 @@ func TestGroupLogClassifiesDeliveries(t *testing.T) {
 		}, counts{duplicates: 1, delivered: 3}},
 		"acknowledged after the pop was sent": {func(r *reader) {
 			d := r.get(1, 2)
-			asked := r.now
+			sent := r.now
 			r.now = r.now.Add(time.Minute)
 			r.ack(d)
-			r.deliver(0, []int{1, 2}, asked, r.now)
+			r.deliver(0, []int{1, 2}, sent, r.now)
 		}, counts{redelivered: 2, delivered: 2}},
 		"acknowledged in part before the pop was sent": {func(r *reader) {
 			r.ack(r.get(1, 2))
 			d := r.get(3, 4)
-			asked := r.now
+			sent := r.now
 			r.now = r.now.Add(time.Minute)
 			r.ack(d)
-			r.deliver(0, []int{2, 3, 4}, asked, r.now)
+			r.deliver(0, []int{2, 3, 4}, sent, r.now)
 		}, counts{duplicates: 3, delivered: 4}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newReader(t)
-			tc.story(r)
+			tc.steps(r)
 			require.Equal(t, tc.want, counts{
 				r.tally.outOfOrder.Load(), r.tally.duplicates.Load(), r.tally.redelivered.Load(), r.tally.delivered.Load(),
 			}, r.tally.problems)

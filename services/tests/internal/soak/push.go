@@ -37,21 +37,21 @@ type pushers struct {
 	cfg       *Config
 	client    *client
 	tally     *tally
-	books     []*book
+	logs      []*groupLog
 	attempted []atomic.Int64 // the highest number of each partition that was ever sent
 	turn      atomic.Int64
 	began     time.Time
 }
 
-func newPushers(cfg *Config, c *client, t *tally, books []*book) *pushers {
-	return &pushers{cfg: cfg, client: c, tally: t, books: books, attempted: make([]atomic.Int64, cfg.Partitions), began: time.Now()}
+func newPushers(cfg *Config, c *client, t *tally, logs []*groupLog) *pushers {
+	return &pushers{cfg: cfg, client: c, tally: t, logs: logs, attempted: make([]atomic.Int64, cfg.Partitions), began: time.Now()}
 }
 
 // run pushes to every n-th partition, one message to each in turn, until ctx ends.
 func (p *pushers) run(ctx context.Context, worker int) {
 	for n := 1; ; n++ {
 		for partition := worker; partition < p.cfg.Partitions; partition += p.cfg.Pushers {
-			if !p.pace(ctx) || !p.push(context.WithoutCancel(ctx), partition, n) {
+			if !p.throttle(ctx) || !p.push(context.WithoutCancel(ctx), partition, n) {
 				return
 			}
 		}
@@ -59,7 +59,7 @@ func (p *pushers) run(ctx context.Context, worker int) {
 }
 
 // throttle waits until the combined rate limit allows the next message.
-func (p *pushers) pace(ctx context.Context) bool {
+func (p *pushers) throttle(ctx context.Context) bool {
 	if p.cfg.Rate > 0 {
 		at := time.Duration(float64(p.turn.Add(1)-1) / p.cfg.Rate * float64(time.Second))
 		if wait := at - time.Since(p.began); wait > 0 {
@@ -83,11 +83,11 @@ func (p *pushers) push(ctx context.Context, partition, n int) bool {
 		Payload: payload{N: n, D: strings.Repeat("x", padding)},
 	}}})
 	if err != nil {
-		p.tally.surprised("push", "encode: %v", err)
+		p.tally.unexpectedly("push", "encode: %v", err)
 		return false
 	}
 	for lost, until := 0, time.Now().Add(p.cfg.Timeout); ; {
-		got, err := p.client.ask(ctx, request{"push", http.MethodPost, "/api/v1/push", body, http.StatusCreated})
+		got, err := p.client.send(ctx, request{"push", http.MethodPost, "/api/v1/push", body, http.StatusCreated})
 		if err != nil {
 			return false
 		}
@@ -95,12 +95,12 @@ func (p *pushers) push(ctx context.Context, partition, n int) bool {
 		status := statusOf(got.body)
 		if status == statusQueued || status == statusDuplicate && lost > 0 {
 			p.tally.pushed.Add(1)
-			for _, b := range p.books {
+			for _, b := range p.logs {
 				b.store(partition, n)
 			}
 			return true
 		}
-		p.tally.surprised("push "+status, "lane %d, %d: %.200s", partition, n, got.body)
+		p.tally.unexpectedly("push "+status, "partition %d, %d: %.200s", partition, n, got.body)
 		if status == statusDuplicate || time.Now().After(until) {
 			return false
 		}

@@ -19,8 +19,8 @@ type run struct {
 	cfg     *Config
 	tally   *tally
 	client  *client
-	books   []*book    // one per group
-	timers  *scheduler // nil without timers
+	logs    []*groupLog // one per group
+	timers  *scheduler  // nil without timers
 	pushers *pushers
 	began   time.Time
 }
@@ -35,23 +35,23 @@ func Run(ctx context.Context, cfg Config) (Result, error) {
 	r.client = newClient(&cfg, r.tally)
 	defer r.client.http.CloseIdleConnections()
 	for g := range cfg.Groups {
-		r.books = append(r.books, newBook(groupName(g), &cfg, r.tally))
+		r.logs = append(r.logs, newGroupLog(groupName(g), &cfg, r.tally))
 	}
 	if cfg.Timers {
-		b := newBook("timers", &cfg, r.tally)
+		b := newGroupLog("timers", &cfg, r.tally)
 		b.delivered, b.acknowledged = &r.tally.fired, &r.tally.done
-		r.timers = &scheduler{cfg: &cfg, client: r.client, tally: r.tally, book: b}
+		r.timers = &scheduler{cfg: &cfg, client: r.client, tally: r.tally, groupLog: b}
 	}
-	attending, leave := context.WithCancel(context.WithoutCancel(ctx))
-	var attendants sync.WaitGroup
-	attendants.Go(func() { r.client.renew(attending) })
-	attendants.Go(func() { r.progress(attending) })
-	r.consume(attending, &attendants)
+	background, stopTasks := context.WithCancel(context.WithoutCancel(ctx))
+	var tasks sync.WaitGroup
+	tasks.Go(func() { r.client.renew(background) })
+	tasks.Go(func() { r.progress(background) })
+	r.consume(background, &tasks)
 	r.load(ctx)
 	r.drain()
-	leave()
-	attendants.Wait()
-	r.judge(context.WithoutCancel(ctx))
+	stopTasks()
+	tasks.Wait()
+	r.verify(context.WithoutCancel(ctx))
 	if !cfg.Keep && r.result().OK {
 		r.remove(context.WithoutCancel(ctx))
 	}
@@ -65,7 +65,7 @@ func (r *run) load(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.For)
 	defer cancel()
 	var wg sync.WaitGroup
-	r.pushers = newPushers(r.cfg, r.client, r.tally, r.books)
+	r.pushers = newPushers(r.cfg, r.client, r.tally, r.logs)
 	for i := range r.cfg.Pushers {
 		wg.Go(func() { r.pushers.run(ctx, i) })
 	}
@@ -80,14 +80,14 @@ func (r *run) load(ctx context.Context) {
 
 // consume starts the groups.
 func (r *run) consume(ctx context.Context, wg *sync.WaitGroup) {
-	for _, b := range r.books {
+	for _, b := range r.logs {
 		for range r.cfg.Consumers {
 			c := newConsumer(r.cfg, r.client, r.tally, b, r.cfg.Queue, b.name)
 			wg.Go(func() { c.run(ctx) })
 		}
 	}
 	if r.timers != nil {
-		c := newConsumer(r.cfg, r.client, r.tally, r.timers.book, timerQueue(r.cfg), r.timers.book.name)
+		c := newConsumer(r.cfg, r.client, r.tally, r.timers.groupLog, timerQueue(r.cfg), r.timers.groupLog.name)
 		wg.Go(func() { c.run(ctx) })
 	}
 }
@@ -95,11 +95,11 @@ func (r *run) consume(ctx context.Context, wg *sync.WaitGroup) {
 // rest returns the number of messages that the groups have not yet acked.
 func (r *run) rest() int {
 	n := 0
-	for _, b := range r.books {
+	for _, b := range r.logs {
 		n += b.rest()
 	}
 	if r.timers != nil {
-		n += r.timers.book.rest()
+		n += r.timers.groupLog.rest()
 	}
 	return n
 }
@@ -122,15 +122,15 @@ func (r *run) drain() {
 	}
 }
 
-func (r *run) judge(ctx context.Context) {
-	for _, b := range r.books {
+func (r *run) verify(ctx context.Context) {
+	for _, b := range r.logs {
 		b.close(func(partition int) int { return int(r.pushers.attempted[partition].Load()) })
 	}
 	if r.timers != nil {
-		r.timers.book.close(func(int) int { return r.timers.rounds })
+		r.timers.groupLog.close(func(int) int { return r.timers.rounds })
 	}
 	if r.cfg.Counters > 0 {
-		(&counter{r.cfg, r.client, r.tally}).judge(ctx)
+		(&counter{r.cfg, r.client, r.tally}).verify(ctx)
 	}
 }
 
@@ -144,7 +144,7 @@ func (r *run) remove(ctx context.Context) {
 		paths = append(paths, counterPath(r.cfg))
 	}
 	for _, path := range paths {
-		_, _ = r.client.ask(ctx, request{"delete", http.MethodDelete, path, nil, http.StatusOK}) // send has counted any error
+		_, _ = r.client.send(ctx, request{"delete", http.MethodDelete, path, nil, http.StatusOK}) // send has counted any error
 	}
 }
 

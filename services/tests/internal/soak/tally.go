@@ -30,8 +30,8 @@ type Result struct {
 
 	// Responses counts responses by request kind and status. Errors counts transport errors by
 	// request kind and error kind. Both include retried attempts.
-	Answers map[string]map[string]int64 `json:"answers"`
-	Errors  map[string]map[string]int64 `json:"errors"`
+	Responses map[string]map[string]int64 `json:"answers"`
+	Errors    map[string]map[string]int64 `json:"errors"`
 	// Deferred counts retryable responses by reason.
 	Deferred map[string]int64 `json:"deferred"`
 	// Unexpected counts outcomes that clients do not retry automatically.
@@ -68,8 +68,8 @@ type tally struct {
 	scheduled, fired, done             atomic.Int64 // timers
 	incremented, unknown, value        atomic.Int64
 
-	mu         sync.Mutex
-	answers    map[string]map[string]int64
+	mu         sync.Mutex // protects the fields below
+	responses  map[string]map[string]int64
 	errors     map[string]map[string]int64
 	unexpected map[string]int64
 	later      map[string]int64
@@ -81,7 +81,7 @@ type tally struct {
 
 func newTally() *tally {
 	return &tally{
-		answers: map[string]map[string]int64{}, errors: map[string]map[string]int64{},
+		responses: map[string]map[string]int64{}, errors: map[string]map[string]int64{},
 		unexpected: map[string]int64{}, later: map[string]int64{}, slowest: map[string]int64{}, incidents: []string{}, problems: []string{}, began: time.Now(),
 	}
 }
@@ -93,10 +93,10 @@ func count(m map[string]map[string]int64, what, kind string) {
 	m[what][kind]++
 }
 
-func (t *tally) answered(what string, status int) {
+func (t *tally) responded(what string, status int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	count(t.answers, what, fmt.Sprint(status))
+	count(t.responses, what, fmt.Sprint(status))
 }
 
 func (t *tally) failed(what, kind string, format string, args ...any) {
@@ -121,7 +121,7 @@ func (t *tally) took(what string, d time.Duration) {
 }
 
 // unexpectedly records an outcome that clients do not retry automatically.
-func (t *tally) surprised(what, format string, args ...any) {
+func (t *tally) unexpectedly(what, format string, args ...any) {
 	t.mu.Lock()
 	t.unexpected[what]++
 	t.mu.Unlock()
@@ -157,14 +157,14 @@ func (t *tally) result() Result {
 		Pushed: t.pushed.Load(), Delivered: t.delivered.Load(), Acknowledged: t.acknowledged.Load(),
 		Lost: t.lost.Load(), OutOfOrder: t.outOfOrder.Load(), Duplicates: t.duplicates.Load(),
 		Redelivered: t.redelivered.Load(), Reclaimed: t.reclaimed.Load(), Unanswered: t.unanswered.Load(),
-		Timers:   Timers{Scheduled: t.scheduled.Load(), Delivered: t.fired.Load()},
-		Counters: Counters{Answered: t.incremented.Load(), Unknown: t.unknown.Load(), Value: t.value.Load()},
-		Answers:  map[string]map[string]int64{}, Errors: map[string]map[string]int64{},
+		Timers:    Timers{Scheduled: t.scheduled.Load(), Delivered: t.fired.Load()},
+		Counters:  Counters{Answered: t.incremented.Load(), Unknown: t.unknown.Load(), Value: t.value.Load()},
+		Responses: map[string]map[string]int64{}, Errors: map[string]map[string]int64{},
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for what, m := range t.answers {
-		v.Answers[what] = maps.Clone(m)
+	for what, m := range t.responses {
+		v.Responses[what] = maps.Clone(m)
 	}
 	for what, m := range t.errors {
 		v.Errors[what] = maps.Clone(m)

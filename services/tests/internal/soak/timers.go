@@ -36,11 +36,11 @@ type timer struct {
 // scheduler schedules one message for each partition, and starts the next round when all have
 // arrived.
 type scheduler struct {
-	cfg    *Config
-	client *client
-	tally  *tally
-	book   *book
-	rounds int // rounds started
+	cfg      *Config
+	client   *client
+	tally    *tally
+	groupLog *groupLog
+	rounds   int // rounds started
 }
 
 func (s *scheduler) run(ctx context.Context) {
@@ -51,7 +51,7 @@ func (s *scheduler) run(ctx context.Context) {
 				return
 			}
 		}
-		for s.book.rest() > 0 && sleep(ctx, restEvery) {
+		for s.groupLog.rest() > 0 && sleep(ctx, restEvery) {
 			continue
 		}
 	}
@@ -61,7 +61,7 @@ func (s *scheduler) run(ctx context.Context) {
 func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
 	message, err := json.Marshal(payload{N: s.rounds})
 	if err != nil {
-		s.tally.surprised("timer", "encode: %v", err)
+		s.tally.unexpectedly("timer", "encode: %v", err)
 		return false
 	}
 	var timers []timer
@@ -72,29 +72,29 @@ func (s *scheduler) schedule(ctx context.Context, from, to int) bool {
 	}
 	body, err := json.Marshal(map[string]any{"operations": timers})
 	if err != nil {
-		s.tally.surprised("timer", "encode: %v", err)
+		s.tally.unexpectedly("timer", "encode: %v", err)
 		return false
 	}
-	got, err := s.client.ask(ctx, request{"timer", http.MethodPost, "/api/v1/timers", body, http.StatusOK})
+	got, err := s.client.send(ctx, request{"timer", http.MethodPost, "/api/v1/timers", body, http.StatusOK})
 	if err != nil {
 		return false
 	}
-	var answer struct {
+	var response struct {
 		Results []struct {
 			OK bool `json:"ok"`
 		} `json:"results"`
 	}
-	if err := json.Unmarshal(got.body, &answer); err != nil || len(answer.Results) != len(timers) {
-		s.tally.surprised("timer unreadable", "%v: %.200s", err, got.body)
+	if err := json.Unmarshal(got.body, &response); err != nil || len(response.Results) != len(timers) {
+		s.tally.unexpectedly("timer unreadable", "%v: %.200s", err, got.body)
 		return false
 	}
-	for i, r := range answer.Results {
+	for i, r := range response.Results {
 		if !r.OK {
-			s.tally.surprised("timer refused", "%.200s", got.body)
+			s.tally.unexpectedly("timer rejected", "%.200s", got.body)
 			return false
 		}
 		s.tally.scheduled.Add(1)
-		s.book.store(from+i, s.rounds)
+		s.groupLog.store(from+i, s.rounds)
 	}
 	return true
 }
