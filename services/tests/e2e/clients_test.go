@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -193,7 +194,8 @@ func TestClientTransaction(t *testing.T) {
 func TestConsumeLoopDrainsFullBatches(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const total, workers, batch, pushers = 10000, 10, 100, 4
+	const workers, batch, pushers = 10, 100, 4
+	total := longtest.Pick(2000, 10000)
 	var wg sync.WaitGroup
 	for w := range pushers { // vary the request size so that segments are uneven
 		wg.Go(func() {
@@ -306,7 +308,8 @@ func TestConsumeLoopInEachMode(t *testing.T) {
 func TestConsumersOfOnePartitionSeeGrowingMessages(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	b.PushTogether(t, q, "Default", 200)
+	total := longtest.Pick(60, 200)
+	b.PushTogether(t, q, "Default", total)
 	var mu sync.Mutex
 	var got []string
 	var wg sync.WaitGroup
@@ -330,13 +333,13 @@ func TestConsumersOfOnePartitionSeeGrowingMessages(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	require.Equal(t, numbers(0, 200), got)
+	require.Equal(t, numbers(0, total), got)
 }
 
 func TestManualAcksOfAThousand(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const total = 10000
+	total := longtest.Pick(2000, 10000)
 	for range total / 1000 {
 		b.PushTogether(t, q, "Default", 1000)
 	}

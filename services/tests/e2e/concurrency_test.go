@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -170,20 +171,21 @@ func (w *worker) settle(ctx context.Context, deliveries []delivery) {
 }
 
 // TestGroupsSeeEverythingInOrderUnderConcurrentLoad runs 32 producers and 32 consumers in three
-// groups over 50 partitions, with nacks, partial acks and abandoned leases.
+// groups over many partitions, with nacks, partial acks and abandoned leases.
 func TestGroupsSeeEverythingInOrderUnderConcurrentLoad(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
 	b.Configure(t, q, `{"retryLimit":1000000}`)
-	l, names, groups := newLedger(), partitions(50), []string{"g0", "g1", "g2"}
+	l, names, groups := newLedger(), partitions(longtest.Pick(16, 50)), []string{"g0", "g1", "g2"}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
 	defer cancel()
 
+	pushes := longtest.Pick(3, 25)
 	var pushers, consumers sync.WaitGroup
 	for i := range 32 {
 		w := newWorker(t, b.Client, l, q, "", uint64(i), false)
 		pushers.Go(func() {
-			for n := range 25 {
+			for n := range pushes {
 				if !w.push(ctx, fmt.Sprintf("%d-%d", i, n), names, 1+w.rng.IntN(14)) {
 					return
 				}
@@ -197,7 +199,7 @@ func TestGroupsSeeEverythingInOrderUnderConcurrentLoad(t *testing.T) {
 	cancel()
 	consumers.Wait()
 
-	require.Greater(t, l.pushedCount(), 32*25)
+	require.Greater(t, l.pushedCount(), 32*pushes)
 	l.verify(t, l.offsets(t, b, q), groups...)
 	require.Empty(t, b.DLQ(t, q, ""))
 	for _, group := range groups {
@@ -264,7 +266,7 @@ func TestQueueLifecycleUnderConcurrentLoad(t *testing.T) {
 	for i := range 8 {
 		rng := rand.New(rand.NewPCG(uint64(i), 3))
 		wg.Go(func() {
-			for range 25 {
+			for range longtest.Pick(10, 25) {
 				var a harness.Response
 				var err error
 				switch rng.IntN(6) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -23,8 +24,8 @@ func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 			t.Parallel()
 			b := harness.StartOne(t)
 			rng, _ := seeded(t)
-			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 8, popStyle: defaultPopStyle(), limit: 110 * time.Second})
-			for range 5 {
+			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: longtest.Pick(2, 6), readers: longtest.Pick(4, 6), pushSize: 8, popStyle: defaultPopStyle(), limit: 110 * time.Second})
+			for range longtest.Pick(2, 5) {
 				x.advance(50, progressLimit)
 				select { // a random moment is what the test needs
 				case <-t.Context().Done():

@@ -16,11 +16,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 const (
-	outageTime = 10 * time.Second
+	// shortOutage exceeds the statement timeout and the push deadline of the test.
+	shortOutage = 4 * time.Second
 	// longOutage exceeds requestBound, so every request must get its response during the outage.
 	longOutage = 40 * time.Second
 
@@ -39,10 +41,7 @@ const (
 // leaks.
 func TestDatabaseFailsForAWhile(t *testing.T) {
 	t.Parallel()
-	outage := outageTime
-	if harness.Long() {
-		outage = longOutage
-	}
+	outage := longtest.Pick(shortOutage, longOutage)
 	for name, c := range map[string]struct {
 		fail, heal func(t *testing.T, s *harness.Installation)
 	}{
@@ -61,7 +60,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 			s := harness.StartSetup(t, harness.Setup{Proxy: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=2000", "QUEEN_PUSH_DEADLINE_MS=3000"}})
 			rng, _ := seeded(t)
 			before := footprints(t, s.Broker)
-			x := startLoad(t, s.Broker, queueName(t), rng, loadOptions{pushers: 6, readers: 6, pushSize: 4, popStyle: defaultPopStyle(), limit: 3 * time.Minute})
+			x := startLoad(t, s.Broker, queueName(t), rng, loadOptions{pushers: longtest.Pick(2, 6), readers: longtest.Pick(4, 6), pushSize: 4, popStyle: defaultPopStyle(), limit: 3 * time.Minute})
 			x.advance(100, progressLimit)
 
 			c.fail(t, s)

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -170,21 +170,24 @@ func TestOnlyTransientSQLSTATEsAreRetried(t *testing.T) {
 	}
 }
 
+// lostHintLimit returns the two seconds that a lost hint may cost, plus slack for a busy machine.
+// Even the larger slack is far below the 30 s after which a full rescan would find the message.
+func lostHintLimit() time.Duration { return 2*time.Second + longtest.Pick(6*time.Second, time.Second) }
+
 // Invariant lost-hints: the two brokers are not in a mesh, so every hint is lost.
 func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
-	const slack = time.Second // for a busy machine
 	s := harness.StartSetup(t, harness.Setup{Brokers: 2, NoMesh: true})
 	writer, readerSide := s.Each[0], s.Each[1]
 	q := queueName(t)
-	for i := range 6 {
+	for i := range longtest.Pick(3, 6) {
 		partition := fmt.Sprint(i % 2) // new to the hot list in the first two rounds, known afterwards
 		w := park(t.Context(), readerSide, harness.PopPath(q, "wait=true&timeout=30000&autoAck=true&consumerGroup=g"))
 		w.requireParked(t, time.Duration(200+150*i)*time.Millisecond)
 		writer.PushQueued(t, harness.Item{Queue: q, Partition: partition, Payload: i})
 		pushed := time.Now()
 		require.Equal(t, numbers(i, i+1), w.wait(t).Payloads())
-		require.Less(t, w.began.Add(w.took).Sub(pushed), 2*time.Second+slack)
+		require.Less(t, w.began.Add(w.took).Sub(pushed), lostHintLimit())
 	}
 }
 
@@ -192,7 +195,7 @@ func TestLostPushHintCostsAtMostTwoSeconds(t *testing.T) {
 // waits on another broker that gets no hint.
 func TestLostAdminHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
-	const slack, start = time.Second, `{"timestamp":"2000-01-01T00:00:00Z"}`
+	const start = `{"timestamp":"2000-01-01T00:00:00Z"}`
 	s := harness.StartSetup(t, harness.Setup{Brokers: 2, NoMesh: true, Env: []string{"QUEEN_HOTLIST_RESEED_MS=600000"}})
 	operator, readerSide := s.Each[0], s.Each[1]
 	for q, c := range map[string]struct {
@@ -213,7 +216,7 @@ func TestLostAdminHintCostsAtMostTwoSeconds(t *testing.T) {
 		c.change(q)
 		changed := time.Now()
 		require.Equal(t, numbers(0, 1), w.wait(t).Payloads(), q)
-		require.Less(t, w.began.Add(w.took).Sub(changed), 2*time.Second+slack, q)
+		require.Less(t, w.began.Add(w.took).Sub(changed), lostHintLimit(), q)
 	}
 }
 
@@ -252,9 +255,7 @@ func percentile(sorted []time.Duration, p int) time.Duration {
 // its cursors exist. While they are being created the group receives new messages and no old ones.
 // If the broker is killed, the next one continues the seeding.
 func TestGroupSubscribesToAMillionPartitions(t *testing.T) {
-	if !harness.Long() {
-		t.Skip("takes a minute; QUEEN_TEST_LONG=1 runs it")
-	}
+	longtest.Skip(t)
 	b := harness.StartOne(t)
 	q := queueName(t)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "first", Payload: "old"})
@@ -283,28 +284,32 @@ func TestGroupSubscribesToAMillionPartitions(t *testing.T) {
 	require.True(t, caughtUp(t, b, q, "g"))
 }
 
-// Invariant no-head-of-line-blocking: while one partition is locked, pushes to other partitions
-// must not slow down. The long form runs alone and allows no slack for noise from other tests.
-func TestLockedPartitionDoesNotDelayOtherPushes(t *testing.T) {
-	if !harness.Long() {
-		t.Parallel()
+// Invariant no-head-of-line-blocking: pushes to other partitions complete while one partition is
+// locked, and the pushes that wait for it are stored once.
+func TestLockedPartitionDoesNotBlockOtherPushes(t *testing.T) {
+	t.Parallel()
+	b, q := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000"), queueName(t)
+	b.PushQueued(t, harness.Item{Queue: q, Partition: "held", Payload: 0})
+	release := holdPartition(t, b, q, 3)
+	for range 5 {
+		pushToPartitions(t, b, q, 0, 8)
 	}
-	t.Run("below capacity", func(t *testing.T) { holdOnePartition(t, 25*time.Millisecond) })
-	if harness.Long() {
-		t.Run("at full speed", func(t *testing.T) { holdOnePartition(t, 0) })
-	}
+	release()
 }
 
-// holdOnePartition compares push latency with and without the lock. Producers that never rest leave
+// The same invariant, measured: the lock at most doubles the latency of other pushes. The test does
+// not run in parallel with others, because it allows no slack for their noise.
+func TestLockedPartitionDoesNotDelayOtherPushes(t *testing.T) {
+	longtest.Skip(t)
+	t.Run("below capacity", func(t *testing.T) { compareLatency(t, 25*time.Millisecond) })
+	t.Run("at full speed", func(t *testing.T) { compareLatency(t, 0) })
+}
+
+// compareLatency compares push latency with and without the lock. Producers that never rest leave
 // thousands of row versions, which PostgreSQL must keep and read while any transaction is open.
 // Their baseline is therefore measured beside an open transaction that locks nothing.
-func holdOnePartition(t *testing.T, rest time.Duration) {
-	const free = 8
-	// Only one push can wait for ten seconds. Others queued behind it would be rejected.
-	period, waiting, noise := 10*time.Second, 1, time.Duration(0)
-	if !harness.Long() {
-		period, waiting, noise = 2500*time.Millisecond, 3, 1500*time.Millisecond
-	}
+func compareLatency(t *testing.T, rest time.Duration) {
+	const free, period = 8, 10 * time.Second
 	b := harness.StartOne(t, "QUEEN_PUSH_DEADLINE_MS=30000")
 	q := queueName(t)
 	b.PushQueued(t, harness.Item{Queue: q, Partition: "held", Payload: 0})
@@ -327,6 +332,19 @@ func holdOnePartition(t *testing.T, rest time.Duration) {
 		b.DB.Exec(t, `VACUUM queen.log_partitions`)
 	}
 
+	// Only one push can wait for ten seconds. Others queued behind it would be rejected.
+	release := holdPartition(t, b, q, 1)
+	during := measure(period)
+	release()
+	t.Logf("p50 %s and p99 %s before, %s and %s while one partition is locked", percentile(before, 50), percentile(before, 99), percentile(during, 50), percentile(during, 99))
+	require.Less(t, percentile(during, 99), 2*percentile(before, 99))
+	require.Less(t, percentile(during, 50), 2*percentile(before, 50))
+}
+
+// holdPartition locks the partition "held", which has one message, and starts pushes that wait for
+// it. release requires that they are still waiting, unlocks, and requires that each is stored once.
+func holdPartition(t *testing.T, b *harness.Broker, q string, waiting int) (release func()) {
+	t.Helper()
 	unlock := keepOpen(t, b.DB, `SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR UPDATE`, b.DB.PartitionID(t, q, "held"))
 	done := make(chan error, waiting)
 	for i := range waiting {
@@ -339,18 +357,14 @@ func holdOnePartition(t *testing.T, rest time.Duration) {
 		}()
 	}
 	harness.Eventually(t, 10*time.Second, "a push waits for the partition", func() bool { return waitingStatements(t, b) > 0 })
-	during := measure(period)
-	require.Empty(t, done, "the partition is still held")
-	unlock()
-	for range waiting {
-		require.NoError(t, <-done)
+	return func() {
+		require.Empty(t, done, "the partition is still locked")
+		unlock()
+		for range waiting {
+			require.NoError(t, <-done)
+		}
+		require.ElementsMatch(t, numbers(0, 1+waiting), b.PopPartition(t, q, "held", "").Payloads(), "each once")
 	}
-	t.Logf("p50 %s and p99 %s before, %s and %s while one partition is locked", percentile(before, 50), percentile(before, 99), percentile(during, 50), percentile(during, 99))
-	require.Less(t, percentile(during, 99), 2*percentile(before, 99)+noise)
-	require.Less(t, percentile(during, 50), 2*percentile(before, 50)+noise/5)
-	p := b.PopPartition(t, q, "held", "")
-	require.Equal(t, http.StatusOK, p.Status)
-	require.ElementsMatch(t, numbers(0, 1+waiting), p.Payloads(), "each once")
 }
 
 // keepOpen runs a statement in a transaction that stays open until end is called.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -80,10 +81,7 @@ func TestKVRandomRequests(t *testing.T) {
 	t.Parallel()
 	b := harness.Shared(t)
 	const clients = 4
-	steps := 250
-	if harness.Long() {
-		steps = 20000
-	}
+	steps := longtest.Pick(250, 20000)
 	rng, _ := seeded(t)
 	var wg sync.WaitGroup
 	responses := make([]map[int]int, clients)

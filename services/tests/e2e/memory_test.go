@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -151,8 +152,9 @@ func TestPushToMorePartitionsThanAreWrittenAtOnceStoresAll(t *testing.T) {
 }
 
 func TestPeakMemoryOfASmallPodStaysWithinTheFormula(t *testing.T) {
-	if !harness.Long() || harness.Race() {
-		t.Skip("takes a minute, and the race detector takes memory of its own: needs QUEEN_TEST_LONG=1")
+	longtest.Skip(t)
+	if harness.Race() {
+		t.Skip("the race detector needs memory of its own")
 	}
 	b, q := startSmallPod(t), "q"
 	// call requires one of the given statuses and discards the response.

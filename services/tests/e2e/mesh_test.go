@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -39,7 +40,7 @@ func TestMeshPushWakesAPopOnAnotherBroker(t *testing.T) {
 	const wait = "wait=true&timeout=45000&autoAck=true"
 	q := queueName(t)
 	var took []time.Duration
-	for i := range 15 {
+	for i := range longtest.Pick(9, 15) {
 		paths := []string{
 			harness.PopPath(q, wait), harness.PopPartitionPath(q, "p", wait), "/api/v1/pop?" + wait + "&namespace=" + q,
 		}
@@ -186,7 +187,7 @@ func (s *stream) consume(ctx context.Context, pushing int) error {
 func (s *stream) run(t *testing.T, phase string, done func() bool) {
 	t.Helper()
 	stored := make(map[string]time.Time)
-	for n := 0; n < 30 || !done(); n++ {
+	for n := 0; n < longtest.Pick(9, 30) || !done(); n++ {
 		payload, pushing := strconv.Itoa(s.next), s.next%len(s.m.brokers)
 		s.m.brokers[pushing].PushQueued(t, harness.Item{
 			Queue: s.queueOf(pushing), Partition: fmt.Sprint("part-", s.next%7), Payload: s.next,

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -143,10 +144,8 @@ func (t *tally) consumeOnce(ctx context.Context, b *harness.Broker, queue string
 // ms, so that the database is the bottleneck and not the processor, which the load, the broker and
 // PostgreSQL share here.
 func TestTwentyTimesTheCapacityIsRejectedInBounds(t *testing.T) {
-	duration := 15 * time.Second
-	if harness.Long() {
-		duration = time.Minute
-	}
+	longtest.Skip(t)
+	const duration = time.Minute
 	b := harness.StartOne(t, "DB_POOL_SIZE=4", "QUEEN_MAX_BODY_BYTES=16384", "QUEEN_MAX_INFLIGHT_BYTES=16384",
 		"QUEEN_ADMISSION_MAX_WAITING=32", "GOMAXPROCS=2")
 	q := queueName(t)

@@ -11,13 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 const (
 	// propertyBudget limits the search for a counterexample. A slow machine tries fewer sequences,
 	// but always at least one.
-	propertyBudget = 15 * time.Second
+	propertyBudget = 2 * time.Second
 	// Using all of longPropertyBudget takes more sequences than rapid's default; set -rapid.checks.
 	longPropertyBudget = 3 * time.Minute
 
@@ -58,10 +59,7 @@ func switches() []string {
 func checkModel(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	prefix := queueName(t)
-	budget := propertyBudget
-	if harness.Long() {
-		budget = longPropertyBudget
-	}
+	budget := longtest.Pick(propertyBudget, longPropertyBudget)
 	deadline := time.Now().Add(budget)
 	run := 0
 	rapid.Check(t, func(rt *rapid.T) {

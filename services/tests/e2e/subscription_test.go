@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -336,7 +337,8 @@ func TestDefaultSubscriptionModeOfTheBroker(t *testing.T) {
 func TestSubscriptionOfManyPartitionsToManyWorkers(t *testing.T) {
 	t.Parallel()
 	b, q := shared(t)
-	const partitionsN, workers = 400, 10
+	const workers = 10
+	partitionsN := longtest.Pick(100, 400)
 	push := func(payload string) {
 		items := make([]harness.Item, partitionsN)
 		for i := range items {

@@ -108,13 +108,13 @@ func text(t *testing.T, path string) string {
 // Every variable in the file must be described in the manual.
 func TestVariablesAreThoseOfTheServices(t *testing.T) {
 	t.Parallel()
-	readme := text(t, root+"/README.md")
+	settings := text(t, root+"/docs/configuration.md")
 	for name, s := range project(t, everything).Services {
 		if !ours(s) {
 			continue
 		}
 		for variable, value := range s.Environment {
-			require.Contains(t, readme, "`"+variable+"`", "%s of %s", variable, name)
+			require.Contains(t, settings, "`"+variable+"`", "%s of %s", variable, name)
 			require.NotNil(t, value, "%s of %s has no value", variable, name)
 		}
 	}

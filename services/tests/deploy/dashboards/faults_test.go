@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -96,9 +97,7 @@ func TestDisabledRetentionRaisesAnAlert(t *testing.T) {
 // The maintainer is configured to run one cycle a day.
 func TestRareRetentionCyclesRaiseAnAlert(t *testing.T) {
 	t.Parallel()
-	if !harness.Long() {
-		t.Skip("takes more than a minute; QUEEN_TEST_LONG=1 runs it")
-	}
+	longtest.Skip(t)
 	i := install(t)
 	i.awaitCalm(t)
 	i.maintainer.Terminate(t)
@@ -114,9 +113,7 @@ func TestRareRetentionCyclesRaiseAnAlert(t *testing.T) {
 // working.
 func TestBlockedRetentionRaisesAnAlert(t *testing.T) {
 	t.Parallel()
-	if !harness.Long() {
-		t.Skip("takes more than two minutes; QUEEN_TEST_LONG=1 runs it")
-	}
+	longtest.Skip(t)
 	i := install(t)
 	i.awaitCalm(t)
 	conn, err := i.DB.Pool.Acquire(t.Context())

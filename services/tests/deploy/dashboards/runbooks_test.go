@@ -14,7 +14,7 @@ import (
 
 const (
 	descriptionFile = "../../../../services/broker/internal/httpapi/openapi.yaml"
-	readmeFile      = "../../../../README.md"
+	settingsFile    = "../../../../docs/configuration.md"
 	repository      = "../../../../"
 	pageFiles       = repository + "deploy/runbooks/*.md"
 )
@@ -43,7 +43,7 @@ func runbook(rule rulefmt.Rule) string {
 // runbooks mention. Their SQL runs in TestEveryQueryReturnsData.
 func TestRunbooksNameWhatExists(t *testing.T) {
 	t.Parallel()
-	readme, err := os.ReadFile(readmeFile)
+	settings, err := os.ReadFile(settingsFile)
 	require.NoError(t, err)
 	routes, panels, alerts := describedRoutes(t), panelsByDashboard(t), readAlerts(t)
 	named := 0
@@ -54,7 +54,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 			named++
 		}
 		for _, flag := range namedFlag.FindAllString(text, -1) {
-			require.Contains(t, string(readme), "`"+flag+"`", name)
+			require.Contains(t, string(settings), "`"+flag+"`", name)
 			named++
 		}
 		for _, other := range namedAlert.FindAllString(text, -1) {

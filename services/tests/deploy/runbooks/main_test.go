@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 const (
 	runbooks = "../../../../deploy/runbooks"
-	readme   = "../../../../README.md"
+	docs     = "../../../../docs"
 	alerts   = "../../../../deploy/prometheus/alerts.yaml"
 )
 
@@ -28,6 +28,20 @@ func page(t *testing.T, name string) string {
 	text, err := os.ReadFile(filepath.Join(runbooks, name+".md"))
 	require.NoError(t, err)
 	return string(text)
+}
+
+// manual returns the text of all pages of the manual.
+func manual(t *testing.T) string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(docs, "*.md"))
+	require.NoError(t, err)
+	var all strings.Builder
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		all.Write(text)
+	}
+	return all.String()
 }
 
 // pages returns the names of all runbooks.

@@ -17,9 +17,8 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 	t.Parallel()
 	rules, err := os.ReadFile(alerts)
 	require.NoError(t, err)
-	settings, err := os.ReadFile(readme)
-	require.NoError(t, err)
-	known := string(rules) + string(settings)
+	settings := manual(t)
+	known := string(rules) + settings
 	named := 0
 	for _, name := range pages(t) {
 		text := page(t, name)
@@ -35,7 +34,7 @@ func TestRunbooksNameWhatExists(t *testing.T) {
 			named++
 		}
 		for _, m := range regexp.MustCompile("`((?:QUEEN|PG|DB)_[A-Z_]+)`").FindAllStringSubmatch(text, -1) {
-			require.Contains(t, string(settings), "`"+m[1]+"`", name)
+			require.Contains(t, settings, "`"+m[1]+"`", name)
 			named++
 		}
 		for _, m := range regexp.MustCompile(`\]\(([a-z-]+)\.md\)`).FindAllStringSubmatch(text, -1) {

@@ -104,7 +104,7 @@ func export(ctx context.Context, repository, revision, cache string) (string, er
 // build passes neither -trimpath nor -race, so that both versions share the compiled
 // dependencies with the other tests.
 func (v version) build(ctx context.Context) error {
-	command := []string{"go", "build", "-buildvcs=false", "-o", string(v.Binaries) + "/", "./services/queen"}
+	command := []string{"go", "build", "-buildvcs=false", "-ldflags=-w", "-o", string(v.Binaries) + "/", "./services/queen"}
 	for _, service := range services {
 		command = append(command, "./services/"+service)
 	}

@@ -7,12 +7,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 // suiteWait is how long after the last push the existing clients' test suites wait for data with a
 // ten-second window to disappear.
 const suiteWait = 15 * time.Second
+
+// window returns the age in seconds at which these tests expect messages to be removed. The long
+// tests use the clients' own value.
+func window() int { return longtest.Pick(3, 10) }
+
+// withWindow inserts the window into queue options.
+func withWindow(options string) string { return fmt.Sprintf(options, window()) }
 
 // TestClientSuites reproduces the retention tests of the existing clients, with the sweep interval
 // that those tests expect.
@@ -26,11 +34,11 @@ func TestClientSuites(t *testing.T) {
 		x.Configure(t, x.queue, options)
 		return x
 	}
-	t.Run("unconsumed messages of ten seconds", func(t *testing.T) {
+	t.Run("unconsumed messages after the window", func(t *testing.T) {
 		t.Parallel()
-		x := start(t, `{"retentionEnabled":true,"retentionSeconds":10,"completedRetentionSeconds":5}`)
-		x.push(t, 100)
-		x.requireGone(t, 100, byAge)
+		x := start(t, withWindow(`{"retentionEnabled":true,"retentionSeconds":%d,"completedRetentionSeconds":5}`))
+		x.push(t, longtest.Pick(10, 100))
+		x.requireGone(t, longtest.Pick[int64](10, 100), byAge)
 	})
 	t.Run("consumed messages of five seconds", func(t *testing.T) {
 		t.Parallel()
@@ -40,22 +48,22 @@ func TestClientSuites(t *testing.T) {
 		harness.Eventually(t, suiteWait, "they are gone", func() bool { return x.watermarks(t).start == 20 })
 		require.Equal(t, map[string]int64{byConsumed: 20}, x.removed(t))
 	})
-	t.Run("eviction after ten seconds", func(t *testing.T) {
+	t.Run("eviction after the window", func(t *testing.T) {
 		t.Parallel()
-		x := start(t, `{"maxWaitTimeSeconds":10}`)
-		x.push(t, 100)
-		x.requireGone(t, 100, byMaxWait)
+		x := start(t, withWindow(`{"maxWaitTimeSeconds":%d}`))
+		x.push(t, longtest.Pick(10, 100))
+		x.requireGone(t, longtest.Pick[int64](10, 100), byMaxWait)
 	})
 	t.Run("eviction of what is leased", func(t *testing.T) {
 		t.Parallel()
-		x := start(t, `{"maxWaitTimeSeconds":10,"leaseTime":300}`)
+		x := start(t, withWindow(`{"maxWaitTimeSeconds":%d,"leaseTime":300}`))
 		x.push(t, 5)
 		x.lease(t, "g", 5)
 		x.requireGone(t, 5, byMaxWait)
 	})
 	t.Run("a consumer reads on across an eviction", func(t *testing.T) {
 		t.Parallel()
-		x := start(t, `{"maxWaitTimeSeconds":10}`)
+		x := start(t, withWindow(`{"maxWaitTimeSeconds":%d}`))
 		x.push(t, 3)
 		x.consume(t, "g", 1)
 		x.requireGone(t, 3, byMaxWait)
@@ -77,7 +85,7 @@ func TestClientSuites(t *testing.T) {
 	})
 	t.Run("a group's empty-scan watermark does not hide messages", func(t *testing.T) {
 		t.Parallel()
-		x := start(t, `{"maxWaitTimeSeconds":10}`)
+		x := start(t, withWindow(`{"maxWaitTimeSeconds":%d}`))
 		x.push(t, 2)
 		x.consume(t, "g", 2)
 		x.RequireNone(t, harness.PopPath(x.queue, "consumerGroup=g"))
@@ -91,7 +99,7 @@ func TestClientSuites(t *testing.T) {
 }
 
 // requireGone waits as the clients' suites do. It requires that the rule removed n messages, and
-// none before the ten-second window had passed.
+// none before the window had passed.
 func (c *fixture) requireGone(t *testing.T, n int64, rule string) {
 	t.Helper()
 	pid := c.pid(t, partition)
@@ -101,21 +109,21 @@ func (c *fixture) requireGone(t *testing.T, n int64, rule string) {
 	var began, ended time.Time
 	c.DB.Row(t, `SELECT min(executed_at), max(executed_at) FROM queen.retention_history WHERE partition_id = $1`, []any{pid}, []any{&began, &ended})
 	require.Less(t, ended.Sub(last), suiteWait)
-	require.GreaterOrEqual(t, began.Sub(first), 10*time.Second)
+	require.GreaterOrEqual(t, began.Sub(first), time.Duration(window())*time.Second)
 	require.Equal(t, map[string]int64{rule: n}, c.removed(t))
 	c.PopPartition(t, c.queue, partition, "batch=100&consumerGroup="+queueName(t)).RequireEmpty(t)
 	requireSound(t, c.DB)
 }
 
-// The test pushes for four seconds to a queue with a maximum wait of ten seconds. If the
-// maintainer's cycles are too far apart, it must run extra evictions between them.
+// The test pushes for four seconds to a queue with a maximum wait. If the maintainer's cycles are
+// too far apart, it must run extra evictions between them.
 func TestEvictionIsPunctualWhateverTheInterval(t *testing.T) {
 	t.Parallel()
-	for _, interval := range []string{"2000", "", "60000"} {
+	for _, interval := range longtest.Pick([]string{"60000"}, []string{"2000", "", "60000"}) {
 		t.Run(interval, func(t *testing.T) {
 			t.Parallel()
 			x := own(t)
-			x.Configure(t, x.queue, `{"maxWaitTimeSeconds":10}`)
+			x.Configure(t, x.queue, fmt.Sprintf(`{"maxWaitTimeSeconds":%d}`, max(window(), 5)))
 			pushes := time.NewTicker(500 * time.Millisecond)
 			defer pushes.Stop()
 			for range 8 {
@@ -139,7 +147,7 @@ func TestEvictionIsPunctualBesideABacklog(t *testing.T) {
 	backlog := x.another(t)
 	backlog.Configure(t, backlog.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	makeBacklog(t, backlog, 200, 100)
-	x.Configure(t, x.queue, `{"maxWaitTimeSeconds":10}`)
+	x.Configure(t, x.queue, withWindow(`{"maxWaitTimeSeconds":%d}`))
 	slowSteps(t, x.DB, 30*time.Millisecond)
 	harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=2000", "RETENTION_BATCH_SIZE=10")
 	x.push(t, 20)

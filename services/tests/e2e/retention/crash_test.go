@@ -4,19 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pglocal"
 	"github.com/queenmq/queen/services/tests/internal/harness"
-)
-
-const (
-	crashRounds     = 15
-	longCrashRounds = 100
 )
 
 // TestMaintainerMayEndAtAnyMoment repeatedly kills a maintainer under load, and sometimes its
@@ -25,21 +20,21 @@ const (
 func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 	t.Parallel()
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
-	x := &fixture{Broker: inst.Broker, queue: "aged", sweep: new(sync.Mutex)}
+	x := &fixture{Broker: inst.Broker, queue: "aged", sweep: new(cycles)}
 	l := &ledger{queue: x.queue, partitions: 8}
 	fleeting := &ledger{queue: "fleeting", partitions: 8}
 	followPartitions(t, x.DB)
 	x.Configure(t, l.queue, `{"retentionEnabled":true,"retentionSeconds":2,"completedRetentionSeconds":1}`)
 	x.Configure(t, fleeting.queue, `{"maxWaitTimeSeconds":1}`)
-	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL=20", "RETENTION_BATCH_SIZE=4")
+	m := harness.StartMaintainer(t, x.DB, "RETENTION_INTERVAL="+longtest.Pick("100", "20"), "RETENTION_BATCH_SIZE=4")
 
 	ctx, load := newWorkload(t)
 	for range 3 {
-		load.loop(ctx, "push", 10*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
+		load.loop(ctx, "push", loopPause(10), func(ctx context.Context, rng *rand.Rand) error {
 			return pushThrough(ctx, x.Broker, []*ledger{l, fleeting}[rng.IntN(2)], rng)
 		})
 	}
-	load.loop(ctx, "consume", 10*time.Millisecond, func(ctx context.Context, rng *rand.Rand) error {
+	load.loop(ctx, "consume", loopPause(10), func(ctx context.Context, rng *rand.Rand) error {
 		if partition := l.partition(rng); partition < "part-04" { // the other partitions are left to age
 			_, _ = x.TryPop(ctx, harness.PopPartitionPath(l.queue, partition, "batch=50&autoAck=true&consumerGroup=g")) // the server may be down
 		}
@@ -49,12 +44,8 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		letHashesGetOld(ctx, x.DB, l.partition(rng))
 		return nil
 	})
-	rounds := crashRounds
-	if harness.Long() {
-		rounds = longCrashRounds
-	}
 	rng := seeded(t)
-	for i := range rounds {
+	for i := range longtest.Pick(5, 100) {
 		select { // a random moment is what the test needs
 		case <-t.Context().Done():
 		case <-time.After(time.Duration(rng.IntN(1200)) * time.Millisecond):
@@ -71,14 +62,13 @@ func TestMaintainerMayEndAtAnyMoment(t *testing.T) {
 		m.Restart(t)
 	}
 	requireSweeping(t, x.DB)
+	harness.Eventually(t, time.Minute, "every rule has removed something, and hashes were purged", func() bool {
+		kinds := (&stress{fixture: x}).kinds(t)
+		return kinds[byAge] > 0 && kinds[byConsumed] > 0 && kinds[byMaxWait] > 0 &&
+			harness.Value[int64](t, x.DB, `SELECT max(txns_start) FROM queen.log_partitions`) > 0
+	})
 	load.stop()
 	load.requireProgress()
-	kinds := (&stress{fixture: x}).kinds(t)
-	t.Logf("%v", kinds)
-	for _, kind := range []string{byAge, byConsumed, byMaxWait} {
-		require.Contains(t, kinds, kind)
-	}
-	require.Positive(t, harness.Value[int64](t, x.DB, `SELECT max(txns_start) FROM queen.log_partitions`))
 	m.Kill()
 	requireSound(t, x.DB)
 	l.requireNothingLost(t, x.DB)

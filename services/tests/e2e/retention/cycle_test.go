@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -131,6 +132,7 @@ func slowSteps(t *testing.T, db *harness.Database, pause time.Duration) {
 // whole one. If the interval were measured from the end of a cycle, the delays would accumulate.
 func TestCadenceIsMeasuredFromTheStart(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	const interval, cycles = 500 * time.Millisecond, 9
 	for name, step := range map[string]time.Duration{"half an interval": interval / 2, "one and a half": 3 * interval / 2} {
 		t.Run(name, func(t *testing.T) {
@@ -202,6 +204,7 @@ func dueInTurn(t *testing.T, x *fixture, n int, every time.Duration) {
 // The test sets no interval and measures the time between two cycles.
 func TestDefaultCadenceIsFiveSeconds(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
 	dueInTurn(t, x, 15, time.Second)

@@ -12,13 +12,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
 const (
 	// leaderInterval is the cycle interval of the replicas in the failover tests.
 	leaderInterval = 2 * time.Second
-	// failoverSlack is what a busy machine may add to a failover.
+	// failoverSlack is the margin on a failover in the long tests.
 	failoverSlack = 1500 * time.Millisecond
 	// silentLimit is how soon a leader that hangs must be replaced.
 	silentLimit = 20 * time.Second
@@ -42,7 +43,7 @@ type replica struct {
 func startTrio(t *testing.T) *trio {
 	t.Helper()
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Server: true})
-	x := &trio{fixture: &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(sync.Mutex)}}
+	x := &trio{fixture: &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(cycles)}}
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":1}`)
 	traceChanges(t, x.DB)
 	slowSteps(t, x.DB, 40*time.Millisecond) // a cycle is always under way
@@ -79,7 +80,7 @@ func (x *trio) feed(t *testing.T) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(100 * time.Millisecond):
+			case <-time.After(longtest.Pick[time.Duration](300, 100) * time.Millisecond):
 			}
 		}
 	})
@@ -178,7 +179,7 @@ func requireNoOverlap(t *testing.T, log string) {
 // for each kind of failure.
 func TestFailedLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
-	quick := leaderInterval + failoverSlack
+	quick := leaderInterval + longtest.Pick(10*time.Second, failoverSlack)
 	for name, c := range map[string]struct {
 		limit time.Duration
 		fail  func(t *testing.T, x *trio, leader *replica, session int)
@@ -205,7 +206,7 @@ func TestFailedLeaderIsReplaced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := startTrio(t)
-			for range 2 {
+			for range longtest.Pick(1, 2) {
 				leader, session := x.leader(t)
 				since := time.Now()
 				c.fail(t, x, leader, session)
@@ -254,7 +255,7 @@ func (x *trio) requireLeads(t *testing.T, one *replica, others []*replica) {
 func TestReplicasShareTheWorkWithoutDoingItTwice(t *testing.T) {
 	t.Parallel()
 	x := startTrio(t)
-	x.advance(t, 20)
+	x.advance(t, longtest.Pick(5, 20))
 	x.verify(t)
 }
 

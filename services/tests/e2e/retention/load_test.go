@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -56,6 +57,12 @@ func newWorkload(t *testing.T) (context.Context, *workload) {
 func (x *workload) stop() {
 	x.cancel()
 	x.loops.Wait()
+}
+
+// loopPause returns the mean pause of a loop. The quick tests run at a fifth of the rate, so that
+// they do not starve the tests beside them.
+func loopPause(millis time.Duration) time.Duration {
+	return longtest.Pick(5*millis, millis) * time.Millisecond
 }
 
 // loop repeats an operation with its own random source. An error fails the test unless the workload

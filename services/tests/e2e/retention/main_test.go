@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,11 +38,19 @@ const (
 type fixture struct {
 	*harness.Broker
 	queue string
-	sweep *sync.Mutex // allows one cycle at a time on the database
+	sweep *cycles
+}
+
+// cycles coordinates the cycles that tests run on one database.
+type cycles struct {
+	begun atomic.Int64 // number of the last cycle that has started
+
+	mu        sync.Mutex // held during a cycle; protects completed
+	completed int64      // number of the last cycle that has completed
 }
 
 // sharedSweeps serializes the cycles on the shared database.
-var sharedSweeps sync.Mutex
+var sharedSweeps cycles
 
 // shared returns the shared broker with a queue unique to this test. Other tests may run cycles on
 // that database at any moment.
@@ -53,7 +62,7 @@ func shared(t *testing.T) *fixture {
 // own returns a broker with a private database, on which only this test runs cycles.
 func own(t *testing.T, env ...string) *fixture {
 	t.Helper()
-	return &fixture{Broker: harness.Start(t, env...), queue: queueName(t), sweep: new(sync.Mutex)}
+	return &fixture{Broker: harness.Start(t, env...), queue: queueName(t), sweep: new(cycles)}
 }
 
 // another returns a fixture for a new queue in the same database.
@@ -80,8 +89,14 @@ const (
 // time, it runs another.
 func (c *fixture) cycle(t *testing.T, env ...string) string {
 	t.Helper()
-	c.sweep.Lock()
-	defer c.sweep.Unlock()
+	before := c.sweep.begun.Load()
+	c.sweep.mu.Lock()
+	defer c.sweep.mu.Unlock()
+	if c.sweep.completed > before && len(env) == 0 {
+		// Another test on the shared database ran a whole cycle while this one waited.
+		return ""
+	}
+	number := c.sweep.begun.Add(1)
 	printed := ""
 	harness.Eventually(t, time.Minute, "a cycle completes", func() bool {
 		began := time.Now()
@@ -92,6 +107,7 @@ func (c *fixture) cycle(t *testing.T, env ...string) string {
 		require.False(t, unfinished && time.Since(began) < leastTime, "a phase gave up before its time: %s", end.Stdout)
 		return !unfinished
 	})
+	c.sweep.completed = number
 	return printed
 }
 

@@ -11,12 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/queenmq/queen/services/tests/internal/harness"
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 const (
 	modelQueues = 12
-	modelRounds = 25
+	modelRounds = 8
 	longRounds  = 300
 
 	// tick is the step, in seconds, by which data is aged. No window is near a multiple of it, so
@@ -134,11 +134,7 @@ func TestRetentionBehavesLikeTheModel(t *testing.T) {
 		fixtures[i].together(t, 1)
 		models[i].push(1)
 	}
-	rounds := modelRounds
-	if harness.Long() {
-		rounds = longRounds
-	}
-	for round := range rounds {
+	for round := range longtest.Pick(modelRounds, longRounds) {
 		for i, c := range fixtures {
 			for range 1 + rng.IntN(4) {
 				c.act(t, rng, models[i])

@@ -6,18 +6,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
-)
-
-const (
-	stressTime     = 12 * time.Second
-	longStressTime = 2 * time.Minute
 )
 
 // TestNoDeadlockAndNoLostWrite runs every operation that locks partitions against the same
@@ -31,9 +26,9 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	t.Parallel()
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
 	h := &stress{
-		fixture:  &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(sync.Mutex)},
+		fixture:  &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(cycles)},
 		aged:     &ledger{queue: "aged", partitions: 20},
-		fleeting: &ledger{queue: "fleeting", partitions: 400},
+		fleeting: &ledger{queue: "fleeting", partitions: longtest.Pick(100, 400)},
 		doomed:   &ledger{queue: "doomed", partitions: 10},
 	}
 	followPartitions(t, h.DB)
@@ -44,13 +39,9 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	}
 	ctx, x := newWorkload(t)
 	h.start(ctx, x)
-	length := stressTime
-	if harness.Long() {
-		length = longStressTime
-	}
 	select {
 	case <-t.Context().Done():
-	case <-time.After(length):
+	case <-time.After(longtest.Pick(3*time.Second, 2*time.Minute)):
 	}
 	harness.Eventually(t, time.Minute, "every kind of removal has happened", func() bool { return h.sawEveryKind(t) })
 	harness.Eventually(t, time.Minute, "a partition has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
@@ -68,17 +59,17 @@ func (h *stress) ledgers() []*ledger { return []*ledger{h.aged, h.fleeting, h.do
 
 func (h *stress) start(ctx context.Context, x *workload) {
 	for range 4 {
-		x.loop(ctx, "push", 10*time.Millisecond, h.push)
+		x.loop(ctx, "push", loopPause(10), h.push)
 	}
 	for range 2 {
-		x.loop(ctx, "transaction", 20*time.Millisecond, h.transact)
-		x.loop(ctx, "consume", 10*time.Millisecond, h.consumeSome)
+		x.loop(ctx, "transaction", loopPause(20), h.transact)
+		x.loop(ctx, "consume", loopPause(10), h.consumeSome)
 	}
-	x.loop(ctx, "seek", 50*time.Millisecond, h.seek)
-	x.loop(ctx, "delete a queue", 200*time.Millisecond, h.deleteQueue)
-	x.loop(ctx, "remove empty partitions", 50*time.Millisecond, h.removePartitions)
-	x.loop(ctx, "refresh the statistics", 100*time.Millisecond, h.refresh)
-	x.loop(ctx, "read a queue", 100*time.Millisecond, h.readQueue)
+	x.loop(ctx, "seek", loopPause(50), h.seek)
+	x.loop(ctx, "delete a queue", loopPause(200), h.deleteQueue)
+	x.loop(ctx, "remove empty partitions", loopPause(50), h.removePartitions)
+	x.loop(ctx, "refresh the statistics", loopPause(100), h.refresh)
+	x.loop(ctx, "read a queue", loopPause(100), h.readQueue)
 }
 
 // push sends one request to each of a random subset of the queues.
@@ -292,6 +283,6 @@ func TestPushesGoOnWhileTheirPartitionIsSwept(t *testing.T) {
 	}
 	t.Logf("%d pushes, the slowest took %s", pushes, slowest)
 	require.Greater(t, pushes, 10)
-	require.Less(t, slowest, 2*time.Second)
+	require.Less(t, slowest, longtest.Pick(10*time.Second, 2*time.Second))
 	requireSound(t, x.DB)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 	"github.com/queenmq/queen/services/tests/internal/soak"
 )
@@ -80,7 +81,7 @@ func install(t *testing.T, shutdownDelay time.Duration) *installation {
 func (i *installation) load() {
 	cfg := soak.Default()
 	cfg.URLs, cfg.Queue, cfg.Dial = []string{"http://queen"}, "soak", i.service.DialContext
-	cfg.For, cfg.Partitions, cfg.Rate, cfg.Lease, cfg.Renew = time.Hour, 200, 400, 20*time.Second, idle
+	cfg.For, cfg.Partitions, cfg.Rate, cfg.Lease, cfg.Renew = time.Hour, longtest.Pick(20, 200), longtest.Pick(80.0, 400), 20*time.Second, idle
 	var ctx context.Context
 	ctx, i.stop = context.WithCancel(context.WithoutCancel(i.t.Context()))
 	var running sync.WaitGroup
@@ -146,24 +147,17 @@ func requireNothingLost(t *testing.T, v soak.Result) {
 	require.Zero(t, v.Redelivered, "every received delivery is acked in time")
 }
 
-func turns() int {
-	if harness.Long() {
-		return rounds
-	}
-	return 1
-}
-
 func TestReplacingEveryProcessIsNotNoticed(t *testing.T) {
 	t.Parallel()
 	i := install(t, delay)
-	for range turns() {
+	for range longtest.Pick(1, rounds) {
 		i.replaceAll()
 	}
 	v := i.finish()
 	requireNothingLost(t, v)
 	require.Empty(t, v.Errors, "every request got a response")
 	require.Zero(t, v.Reclaimed, "every delivery arrived")
-	for what, statuses := range v.Answers {
+	for what, statuses := range v.Responses {
 		for status := range statuses {
 			if !isKey(what) {
 				require.Contains(t, []string{"200", "201", "204"}, status, what)
@@ -179,7 +173,7 @@ func isKey(what string) bool { return slices.Contains([]string{"count", "read", 
 func TestReplacingEveryProcessWithoutDelayCausesOnlyRetryableErrors(t *testing.T) {
 	t.Parallel()
 	i := install(t, 0)
-	for range turns() {
+	for range longtest.Pick(1, rounds) {
 		i.replaceAll()
 	}
 	v := i.finish()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -51,7 +52,7 @@ func TestLateFireWithoutARivalClaimsAgain(t *testing.T) {
 }
 
 const (
-	pauseTestTime     = 4 * time.Second
+	pauseTestTime     = 2 * time.Second
 	longPauseTestTime = 3 * time.Minute
 	rivals            = 3
 )
@@ -66,11 +67,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 		all = append(all, harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_LEASE_MS=200", "QUEEN_SWEEPER_CLAIM_BATCH=20",
 			"QUEEN_SWEEPER_MAX_FIRE_BYTES=300", "QUEEN_SWEEPER_MAX_SLEEP_MS=100"))
 	}
-	length := pauseTestTime
-	if harness.Long() {
-		length = longPauseTestTime
-	}
-	ctx, stop := context.WithTimeout(t.Context(), length)
+	ctx, stop := context.WithTimeout(t.Context(), longtest.Pick(pauseTestTime, longPauseTestTime))
 	defer stop()
 	rng := seeded(t)
 	var wg sync.WaitGroup

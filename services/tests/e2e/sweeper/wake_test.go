@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -106,11 +107,12 @@ func TestSweepersShareABacklog(t *testing.T) {
 	t.Parallel()
 	c := own(t)
 	c.flip(t, `{"timersFire":false}`)
-	c.promise(t, c.backlog(t, 1500, 20)...)
+	timers := longtest.Pick(400, 1500)
+	c.promise(t, c.backlog(t, timers, 20)...)
 	var all []*harness.Sweeper
 	for range 3 {
 		s := harness.StartSweeper(t, c.DB, "QUEEN_SWEEPER_CLAIM_BATCH=20", "QUEEN_SWEEPER_MAX_FIRE_BYTES=200", shortLease)
-		harness.Eventually(t, timeout, "it sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") >= 1500 })
+		harness.Eventually(t, timeout, "it sees the backlog", func() bool { return s.Metric(t, "queen_timers_due") >= float64(timers) })
 		all = append(all, s)
 	}
 	// Each sweeper sees the switch at a different moment. The lock keeps the first from finishing

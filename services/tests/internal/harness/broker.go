@@ -149,8 +149,9 @@ func (s *Installation) awaitMesh(t testing.TB, setup Setup) {
 func (s *Installation) database(t testing.TB, setup Setup) *Database {
 	t.Helper()
 	if setup.Server {
-		var err error
-		s.Server, err = current.startServer(t.Context(), "postgres-"+strconv.FormatInt(time.Now().UnixNano(), 36), setup.MaxConnections)
+		seed, err := current.seed()
+		require.NoError(t, err)
+		s.Server, err = current.startServer(t.Context(), "postgres-"+strconv.FormatInt(time.Now().UnixNano(), 36), seed, setup.MaxConnections)
 		require.NoError(t, err)
 		db, err := openDatabase(t.Context(), s.Server.URL("postgres"), "postgres")
 		require.NoError(t, err)

@@ -48,7 +48,7 @@ func (s *suite) startPostgres() (*postgres, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	if url == "" {
-		server, err := s.startServer(ctx, "postgres", 0)
+		server, err := s.startServer(ctx, "postgres", "", 0)
 		if err != nil {
 			return nil, err
 		}
@@ -72,10 +72,23 @@ func (s *suite) startPostgres() (*postgres, error) {
 // plentyOfConnections is enough for many tests at once.
 const plentyOfConnections = 600
 
-// startServer runs a private server without durability.
-func (s *suite) startServer(ctx context.Context, name string, connections int) (*pglocal.Server, error) {
+// makeSeed initializes one cluster and returns its data folder. Copying that is much cheaper than
+// running initdb for every test that needs a private server.
+func (s *suite) makeSeed() (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
+	server, err := s.startServer(ctx, "seed", "", 0)
+	if err != nil {
+		return "", err
+	}
+	return server.DataDir(), server.Stop(ctx)
+}
+
+// startServer runs a private server without durability. Its data is a copy of seed, or a new
+// cluster if seed is empty.
+func (s *suite) startServer(ctx context.Context, name, seed string, connections int) (*pglocal.Server, error) {
 	server, err := pglocal.Start(ctx, pglocal.Options{
-		Dir: filepath.Join(s.data, name), Fast: true,
+		Dir: filepath.Join(s.data, name), Fast: true, Seed: seed,
 		Settings: map[string]string{"max_connections": strconv.Itoa(cmp.Or(connections, plentyOfConnections))},
 	})
 	if err != nil {
@@ -92,7 +105,7 @@ func (s *suite) startServer(ctx context.Context, name string, connections int) (
 // create makes a database; options are those of CREATE DATABASE.
 func (p *postgres) create(ctx context.Context, options string) (*Database, error) {
 	name := "queen_e2e_" + strconv.Itoa(os.Getpid()) + "_" + strconv.FormatInt(p.number.Add(1), 10)
-	if _, err := p.admin.Exec(ctx, "CREATE DATABASE "+pgx.Identifier{name}.Sanitize()+" "+options); err != nil {
+	if _, err := p.admin.Exec(ctx, "CREATE DATABASE "+pgx.Identifier{name}.Sanitize()+" STRATEGY file_copy "+options); err != nil {
 		return nil, fmt.Errorf("create a database: %w", err)
 	}
 	return openDatabase(ctx, p.url, name)

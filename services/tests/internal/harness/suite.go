@@ -37,8 +37,6 @@ const (
 	// variableBrokerEnv holds space-separated NAME=value settings for every broker. A test's own
 	// settings take precedence.
 	variableBrokerEnv = "QUEEN_TEST_BROKER_ENV"
-	// variableLong makes tests with a choice take their time.
-	variableLong = "QUEEN_TEST_LONG"
 
 	maxBrokers = 9
 )
@@ -57,6 +55,7 @@ type suite struct {
 	broker     func() (string, error) // path of the binary
 	maintainer func() (string, error)
 	sweeper    func() (string, error)
+	seed       func() (string, error) // data folder that private servers are copied from
 	postgres   func() (*postgres, error)
 	template   func() (string, error) // database with the schema, to copy
 	shared     func() (*Broker, error)
@@ -110,9 +109,6 @@ func flagGiven(name string) bool {
 // owner reports whether services run as the owner of the schema.
 func (s *suite) owner() bool { return os.Getenv(variableOwner) == "1" }
 
-// Long tells whether the run has time for long tests.
-func Long() bool { return os.Getenv(variableLong) == "1" }
-
 // run holds the settings from the environment that apply to all installations.
 type run struct {
 	brokers   int
@@ -137,6 +133,7 @@ func newSuite(dir, data string) *suite {
 	s.broker = sync.OnceValues(func() (string, error) { return s.build("broker", "QUEEN_BROKER_BIN") })
 	s.maintainer = sync.OnceValues(func() (string, error) { return s.build("maintainer", "QUEEN_MAINTAINER_BIN") })
 	s.sweeper = sync.OnceValues(func() (string, error) { return s.build("sweeper", "QUEEN_SWEEPER_BIN") })
+	s.seed = sync.OnceValues(s.makeSeed)
 	s.postgres = sync.OnceValues(s.startPostgres)
 	s.template = sync.OnceValues(s.makeTemplate)
 	s.shared = sync.OnceValues(s.startShared)
@@ -215,7 +212,7 @@ func (s *suite) build(service, variable string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var flags []string
+	flags := []string{"-ldflags=-w"} // debug information doubles the link time
 	if Race() {
 		flags = append(flags, "-race")
 	}
