@@ -180,7 +180,7 @@ func newEngine(cfg *config.Config, db *boot.Database, tel *telemetry.Telemetry, 
 		return nil, err
 	}
 	e.announcer.Caches = append(e.announcer.Caches, e.pops)
-	if e.acks, err = newAck(cfg, s, e.pops, tel, log); err != nil {
+	if e.acks, err = newAck(cfg, s, tel, log); err != nil {
 		return nil, err
 	}
 	e.transactions, err = transact.New(transact.Config{KV: kvLimits(cfg)}, transact.Deps{
@@ -286,18 +286,18 @@ func newPop(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.L
 	}
 	return pop.New(popConfig(cfg), pop.Deps{
 		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Partitions: s.partitions, HotList: s.hot, Batches: s.batches, Fusion: fuser, Tails: s.tails, Registry: s.registry,
-		Following: s.fuser.Following, Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
+		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: s.ids, Counters: s.counters, OnPark: s.lookout.Kick, Suspended: s.modes.PopMaintenance,
 		Meter: tel.Meters.Meter(serviceName + "/pop"), Logger: log,
 	})
 }
 
 // newAck builds the ack path. What acks share is in the fuser.
-func newAck(cfg *config.Config, s *shared, pops *pop.Service, tel *telemetry.Telemetry, log *slog.Logger) (*ack.Service, error) {
+func newAck(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.Logger) (*ack.Service, error) {
 	var batches ack.Batches = &ackfusion.Direct{Store: s.store, Admission: s.gate, Batches: s.batches}
 	if cfg.Acks.Fusion {
 		fuser, err := ackfusion.New(ackfusion.Config{Shards: cfg.Acks.FusionShards, Hold: cfg.Acks.FusionHold}, ackfusion.Deps{
-			Store: s.store, Admission: s.gate, Batches: s.batches, Riders: pops, Meter: tel.Meters.Meter(serviceName + "/ackfusion"), Logger: log,
+			Store: s.store, Admission: s.gate, Batches: s.batches, Meter: tel.Meters.Meter(serviceName + "/ackfusion"), Logger: log,
 		})
 		if err != nil {
 			return nil, err

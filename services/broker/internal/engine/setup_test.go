@@ -69,7 +69,6 @@ type engine struct {
 	tails    *tails.Cache
 	registry *leases.Registry
 	whole    atomic.Int64 // acks that took the fast path
-	handed   atomic.Int64 // partitions that went from an ack to a waiting pop in one update
 }
 
 // counting counts the batches that are committed without a look at their hashes.
@@ -151,7 +150,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	}
 	e.pop, err = pop.New(is.pops, pop.Deps{
 		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Tails: e.tails, Registry: e.registry, IDs: ids,
-		Following: fuser.Following, Counters: counters, Meter: noop.Meter{}, Logger: logger,
+		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{
@@ -173,26 +172,6 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	return e
 }
 
-// riding counts the handovers of partitions.
-type riding struct {
-	ackfusion.Store
-	handed *atomic.Int64
-}
-
-func (r riding) AckAndPop(
-	ctx context.Context, rows []store.AckRow, wait bool, next store.Next,
-) ([]store.AckOutcome, store.NextServed, error) {
-	out, served, err := r.Store.AckAndPop(ctx, rows, wait, next)
-	for _, last := range served.Handed {
-		if last != store.Refused {
-			r.handed.Add(1)
-		}
-	}
-	return out, served, err
-}
-
-func (e *engine) riding() ackfusion.Store { return riding{e.store, &e.handed} }
-
 // loop runs a loop until the test ends.
 func (e *engine) loop(loop func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
@@ -209,7 +188,7 @@ func (e *engine) batches(gate *admission.Gate, plain bool) ack.Batches {
 		return &ackfusion.Direct{Store: e.store, Admission: gate}
 	}
 	fuser, err := ackfusion.New(ackfusion.Config{}, ackfusion.Deps{
-		Store: e.riding(), Admission: gate, Riders: e.pop, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+		Store: e.store, Admission: gate, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(e.t, err)
 	return fuser

@@ -80,12 +80,6 @@ type fakeStore struct {
 	rejected map[uuid.UUID]string
 }
 
-func (f *fakeStore) AckAndPop(
-	context.Context, []store.AckRow, bool, store.Next,
-) ([]store.AckOutcome, store.NextServed, error) {
-	panic("nobody rides")
-}
-
 func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, _ bool) ([]store.AckOutcome, error) {
 	f.whole = append(f.whole, rows)
 	if len(f.wholeErr) > 0 {

@@ -87,10 +87,6 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 		switch v := verdicts[i]; v.State {
 		case ackfusion.Committed:
 			g.accept(results, &wholeBatch)
-			if v.Handed { // nobody else is to look at the partition
-				s.Registry.Released(g.partition, g.group, g.lease)
-				continue
-			}
 			s.released(tenant, g, true)
 		case ackfusion.Rejected:
 			s.piecemeal.Add(g.lease, struct{}{})

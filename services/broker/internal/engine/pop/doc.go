@@ -39,17 +39,6 @@
 // one look. An announcement during a look leads to another look. A wake that was
 // not answered is handed to the next waiter.
 //
-// A resting pop of one partition may also be seized by the acks of a batch: it rides in
-// their transaction, which ends the lease of a partition and leases it anew. It is
-// answered, or looks for itself when it rode in vain:
-//
-//	resting --seized--> riding --served--> answered
-//	                       '----nothing, failed--> looking
-//
-// A ride whose whole batch is in memory, of a segment that was delivered in part or one
-// that this broker has just written (package tails), is a handover: the update that
-// commits the batch before it leases its own, if the segment is still stored.
-//
 // What nothing announces, a lease that expires or a hint that is lost, is found by
 // a re-check that all pops parked on the same topic share: for single partitions
 // one statement asks about all of a broker's topics, pops that the hot list serves
@@ -60,7 +49,7 @@
 //
 // Segments are decoded into pooled buffers and spliced into the reply. One of
 // which only a part was delivered is kept decoded for the next pop of the partition,
-// which then tells the database that it need not be sent; a small one only where that
-// spares the next pop its claim. Nor are large segments sent to a pop of several partitions
+// which then tells the database that it need not be sent.
+// Nor are large segments sent to a pop of several partitions
 // that this broker has just written itself (package tails).
 package pop

@@ -30,23 +30,10 @@ func (o outcome) String() string {
 	return [outcomes]string{"delivered", "empty", "refused", "failed", "gone"}[o]
 }
 
-// boarded is how a pop fared that rode in the transaction of an ack.
-type boarded int
-
-const (
-	byHand  boarded = iota // its messages were in memory
-	byClaim                // they were claimed
-	inVain
-	boardings
-)
-
-func (b boarded) String() string { return [boardings]string{"handed_over", "claimed", "in_vain"}[b] }
-
 // metrics counts pops, and what is done for them.
 type metrics struct {
 	requests, claims   [routes][outcomes]*telemetry.Counter
 	messages           [routes]*telemetry.Counter
-	rides              [boardings]*telemetry.Counter
 	checked, unchecked *telemetry.Counter // shared re-checks that were answered, and that failed
 	fills, fillMicros  *telemetry.Counter // waits for batches to fill
 	targeted, wildcard *telemetry.Counter
@@ -68,7 +55,6 @@ func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
 	claims := counters("queen.pop.claims", "Claims made in the database by how they ended.")
 	messages := counters("queen.pop.messages", "Messages delivered.")
 	rechecks := counters("queen.pop.rechecks", "Statements on behalf of all parked pops, by whether they failed.")
-	rides := counters("queen.pop.rides", "Waiting pops that were to lease a lane in the transaction of its ack, by how they fared.")
 	const ended = attribute.Key("outcome")
 	m := &metrics{
 		checked: rechecks.With(ended.String("answered")), unchecked: rechecks.With(ended.String(failed.String())),
@@ -84,8 +70,10 @@ func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
 			m.requests[r][o], m.claims[r][o] = requests.With(route, ended.String(o.String())), claims.With(route, ended.String(o.String()))
 		}
 	}
-	for b := range boardings {
-		m.rides[b] = rides.With(ended.String(b.String()))
+	// No pop is counted here. The series stay so that existing queries keep working.
+	retired := counters("queen.pop.rides", "Always 0: pops do not claim in the transaction of an ack.")
+	for _, o := range []string{"handed_over", "claimed", "in_vain"} {
+		retired.With(ended.String(o))
 	}
 	return m, err
 }
@@ -147,18 +135,6 @@ func (m *metrics) claimed(r Route, partitions int, err error) {
 		o = delivered
 	}
 	m.claims[r][o].Add(1)
-}
-
-// rode counts a ride.
-func (m *metrics) rode(byHandover, served bool) {
-	b := inVain
-	switch {
-	case served && byHandover:
-		b = byHand
-	case served:
-		b = byClaim
-	}
-	m.rides[b].Add(1)
 }
 
 func (m *metrics) rechecked(err error) {

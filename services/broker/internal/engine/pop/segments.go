@@ -17,7 +17,7 @@ import (
 
 const (
 	// keptFrames is from how many frames on a segment is worth keeping: small ones
-	// are decoded sooner than looked up, unless they make a handover.
+	// are decoded sooner than looked up.
 	keptFrames = 32
 	// keptPops is for how many pops like the one at hand frames are kept ahead,
 	// and leastKept how many bytes of them at least. Reading a segment of 10,000
@@ -176,7 +176,7 @@ func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 	if p.segments == nil || p.req.Route == Discover || left <= 0 {
 		return 0
 	}
-	if next := p.mayRide() && left >= p.budget(); s.Count < keptFrames && !next {
+	if s.Count < keptFrames {
 		return 0
 	}
 	size, known, err := segment.DecodedSize(s.Blob)

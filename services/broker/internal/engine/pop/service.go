@@ -23,7 +23,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
-	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
@@ -97,8 +96,6 @@ type Deps struct {
 	Fusion *popfusion.Fuser
 	// Tails knows what was written last; nil: nothing.
 	Tails *tails.Cache
-	// Following knows what is about to be written: pushfusion.Fuser.Following. nil: nothing.
-	Following func(partition pushfusion.Key, offset int64) <-chan struct{}
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
 	// Replies lends the memory of responses, which the caller returns by Replies.Sent;

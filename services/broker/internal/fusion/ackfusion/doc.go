@@ -9,31 +9,11 @@
 //	  └────────── nothing waits ◀──────────────┴─── rows wait ◀── landed or stuck
 //
 // A row that comes while the shard is idle is flown at once, by the goroutine that
-// brought it, unless others are about to come (below). What comes during a flight waits
+// brought it. What comes during a flight waits
 // and flies together afterwards, so that bundles grow with the time a commit takes. Rows
 // are taken when the slot is had, not before: those that came in the meantime fly too.
 // Rows of one partition, group and lease are one row, up to the larger end. A row that names
 // its batch by hashes, since another broker has delivered it, is folded with none.
-//
-// Pops that wait for the partitions of the rows may ride along (Riders): they claim in
-// the same transaction, after the rows have released their leases. A partition is handed
-// to the next consumer with one commit that way. A row whose partition was handed on is
-// told so, since nobody else need look there. Where the broker has the next messages
-// in memory, one update ends the lease and makes the new one (a handover). A row whose
-// handover is refused flies again by itself, without riders.
-//
-// A flight of eight partitions costs little more than one of a single partition, so a busy shard
-// waits, briefly, for three things:
-//
-//	gather    for acks. Consumers that were served together acknowledge together: the
-//	          first waits for as many as were handed lanes, or came together the last time,
-//	          while one comes within the time that a flight takes
-//	muster    after handovers, for the pops of the consumers that were answered then
-//	stand by  for a push. The ack of one message, behind which the next one is about to be
-//	          written while a pop waits for it, keeps out of the flights until then
-//
-// Gathering and mustering happen ever less often while nobody comes. A consumer that is
-// alone waits for nobody.
 //
 // The slot of admission belongs to the flight; the requests that wait are bounded
 // by Gate.Enter and withdrawn after its MaxWait.

@@ -33,8 +33,6 @@ const (
 type Result struct {
 	State State
 	Err   error
-	// Handed says that a waiting pop has leased the partition anew.
-	Handed bool
 }
 
 // ErrOverloaded refuses what changed nothing.
@@ -43,30 +41,6 @@ var ErrOverloaded = admission.ErrOverloaded
 // Store is the part of the store that fusion needs.
 type Store interface {
 	AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
-	AckAndPop(ctx context.Context, rows []store.AckRow, wait bool, next store.Next) ([]store.AckOutcome, store.NextServed, error)
-}
-
-// Riders knows pops that wait for the partitions of acks.
-type Riders interface {
-	// Board returns the pops that may ride with these rows, nil for none.
-	Board(rows []store.AckRow) Rides
-	// Muster waits, within limit, for a pop for each of the rows, and reports whether
-	// they have come.
-	Muster(rows []store.AckRow, limit time.Duration) bool
-	// Coming returns a channel that is closed when what a pop waits for behind the batch
-	// of a row is written; nil unless that is under way.
-	Coming(row *store.AckRow) <-chan struct{}
-}
-
-// Rides are pops that claim in the transaction that ends the leases they wait for.
-type Rides interface {
-	// Next are their claims.
-	Next() store.Next
-	// Requests adds theirs to those that share the transaction.
-	Requests(set *dbcall.SpanSet)
-	// Land tells them what they got. It is called once, and returns the rows, by
-	// number, whose partitions are leased anew.
-	Land(served store.NextServed, err error) (handed []int)
 }
 
 // Config holds the settings of a Fuser. Zero values take the defaults.
@@ -100,10 +74,8 @@ type Deps struct {
 	Store     Store
 	Admission *admission.Gate
 	Batches   *dbcall.Recorder
-	// Riders has waiting pops claim along; nil: they claim afterwards.
-	Riders Riders
-	Meter  metric.Meter
-	Logger *slog.Logger
+	Meter     metric.Meter
+	Logger    *slog.Logger
 }
 
 // Fuser commits full-batch acks. It is safe for concurrent use.
@@ -170,15 +142,8 @@ func (f *Fuser) enqueue(batches []store.AckRow, span trace.Span) (rows []*row, l
 		if span != nil {
 			r.spans = []trace.Span{span}
 		}
-		if f.Riders != nil && len(batches) == 1 {
-			r.coming = f.Riders.Coming(&r.batch)
-		}
 		var lead bool
-		if r.coming != nil {
-			rows[i], lead = r, s.standBy(r)
-		} else {
-			rows[i], lead = s.add(r, i == 0)
-		}
+		rows[i], lead = s.add(r)
 		if lead {
 			leads = append(leads, s)
 		}

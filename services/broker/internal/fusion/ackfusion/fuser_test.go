@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,7 +20,6 @@ import (
 
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -32,13 +30,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type call struct {
 	rows  []store.AckRow
 	wait  bool
-	pops  []store.MultiPop
 	reply chan answer
 }
 
 type answer struct {
 	errors map[byte]string // by partition
-	served [][]store.PopServed
 	err    error
 }
 
@@ -52,26 +48,19 @@ func (c *call) partitions() (partitions []byte) {
 // fakeStore shows every call to the test.
 type fakeStore struct{ calls chan *call }
 
-func (f *fakeStore) AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
-	out, _, err := f.AckAndPop(ctx, rows, wait, store.Next{})
-	return out, err
-}
-
-func (f *fakeStore) AckAndPop(
-	_ context.Context, rows []store.AckRow, wait bool, next store.Next,
-) ([]store.AckOutcome, store.NextServed, error) {
-	c := &call{rows, wait, next.Pops, make(chan answer)}
+func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
+	c := &call{rows, wait, make(chan answer)}
 	f.calls <- c
 	a := <-c.reply
 	if a.err != nil {
-		return nil, store.NextServed{}, a.err
+		return nil, a.err
 	}
 	out := make([]store.AckOutcome, len(rows))
 	for i, r := range rows {
 		text := a.errors[r.PartitionID[0]]
 		out[i] = store.AckOutcome{OK: text == "", Error: text, Released: text == ""}
 	}
-	return out, store.NextServed{Pops: a.served}, nil
+	return out, nil
 }
 
 type bundle struct {
@@ -207,6 +196,22 @@ func TestRowsOfOneLeaseAreOneRowUpToTheLargerEnd(t *testing.T) {
 		for _, r := range rs {
 			require.Equal(t, committed(1), r.results)
 		}
+	})
+}
+
+func TestRowsByHashesAreNotFolded(t *testing.T) {
+	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
+		b.ack(row(0))
+		b.ack(row(1))
+		for i := range byte(2) {
+			named := row(1)
+			named.Hashes = [][16]byte{{i}}
+			b.ack(named)
+		}
+		b.next().answer(answer{})
+		c := b.next()
+		require.Equal(t, []byte{1, 1, 1}, c.partitions())
+		c.answer(answer{})
 	})
 }
 
@@ -434,12 +439,6 @@ type counting struct {
 	rows, calls  atomic.Int64
 }
 
-func (c *counting) AckAndPop(
-	context.Context, []store.AckRow, bool, store.Next,
-) ([]store.AckOutcome, store.NextServed, error) {
-	panic("nobody rides")
-}
-
 func (c *counting) AckWhole(_ context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
 	c.most.Store(max(c.most.Load(), c.flying.Add(1)))
 	defer c.flying.Add(-1)
@@ -537,203 +536,6 @@ func BenchmarkAckOfOneBatch(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-}
-
-// riders are pops that wait for the partitions they are given.
-type riders struct {
-	partitions []byte
-	landed     []error
-	coming     map[byte]chan struct{} // pushes under way, by partition
-	late       time.Duration          // how long they take to come back
-}
-
-func (r *riders) Coming(row *store.AckRow) <-chan struct{} { return r.coming[row.PartitionID[0]] }
-
-func (r *riders) Muster(_ []store.AckRow, limit time.Duration) bool {
-	time.Sleep(min(r.late, limit))
-	return r.late <= limit
-}
-
-func (r *riders) Board(rows []store.AckRow) ackfusion.Rides {
-	var rides ride
-	for i := range rows {
-		if slices.Contains(r.partitions, rows[i].PartitionID[0]) {
-			rides.rows = append(rides.rows, i)
-		}
-	}
-	if rides.rows == nil {
-		return nil
-	}
-	rides.riders = r
-	return &rides
-}
-
-type ride struct {
-	*riders
-	rows []int
-}
-
-func (r *ride) Next() store.Next {
-	return store.Next{Pops: []store.MultiPop{{Queue: "q", Claims: make([]store.PopClaim, len(r.rows))}}}
-}
-
-func (r *ride) Requests(*dbcall.SpanSet) {}
-
-func (r *ride) Land(served store.NextServed, err error) (handed []int) {
-	r.landed = append(r.landed, err)
-	if err != nil {
-		return nil
-	}
-	for i, row := range r.rows {
-		if served.Pops[0][i].Segments != nil {
-			handed = append(handed, row)
-		}
-	}
-	return handed
-}
-
-func TestWaitingPopsRideWithTheAcks(t *testing.T) {
-	ready := &riders{partitions: []byte{2, 3}}
-	got := store.PopServed{Popped: store.Popped{Segments: make([]store.PoppedSegment, 1)}}
-	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-		b.fuser.Riders = ready
-		first := b.ack(row(1))
-		c := b.next()
-		require.Nil(t, c.pops, "nobody waits for this lane")
-		rest := b.ack(row(1), row(2), row(3))
-		c.answer(answer{})
-		require.Equal(t, committed(1), first.results)
-
-		c = b.next()
-		require.Len(t, c.pops[0].Claims, 2)
-		c.answer(answer{served: [][]store.PopServed{{got, {}}}})
-		require.Equal(t, []ackfusion.Result{{}, {Handed: true}, {}}, rest.results, "the third lane had nothing")
-		require.Equal(t, []error{nil}, ready.landed)
-
-		failed := b.ack(row(2))
-		b.next().answer(answer{err: context.DeadlineExceeded})
-		require.Equal(t, []ackfusion.Result{{State: ackfusion.Unknown, Err: context.DeadlineExceeded}}, failed.results)
-		require.Equal(t, context.DeadlineExceeded, ready.landed[1])
-
-		// An abort is tried again with the same riders, who land once.
-		again := b.ack(row(3))
-		b.next().answer(answer{err: &pgconn.PgError{Severity: "ERROR", Code: "40P01"}})
-		time.Sleep(100 * time.Millisecond)
-		c = b.next()
-		require.Len(t, c.pops[0].Claims, 1)
-		c.answer(answer{served: [][]store.PopServed{{got}}})
-		require.Equal(t, []ackfusion.Result{{Handed: true}}, again.results)
-		require.Len(t, ready.landed, 3)
-	})
-}
-
-// Those who were served are about to acknowledge: the first of them waits for the
-// others, once.
-func TestTheAcksOfThoseWhoWereServedFlyTogether(t *testing.T) {
-	t.Parallel()
-	const took = 3 * time.Millisecond
-	got := store.PopServed{Popped: store.Popped{Segments: make([]store.PoppedSegment, 1)}}
-	ready := func() *riders { return &riders{partitions: []byte{1, 2, 3}} } // they note their landings
-	// hand makes a flight that hands three partitions on.
-	hand := func(b *bundle) {
-		b.ack(row(1), row(2), row(3))
-		c := b.next()
-		time.Sleep(took)
-		c.answer(answer{served: [][]store.PopServed{{got, got, got}}})
-	}
-	t.Run("all come", func(t *testing.T) {
-		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready()
-			hand(b)
-			b.fuser.Riders = &riders{}
-			began := time.Now()
-			first, second := b.ack(row(1)), b.ack(row(2))
-			require.True(t, b.idle())
-			time.Sleep(time.Millisecond)
-			third := b.ack(row(3))
-			c := b.next()
-			require.Equal(t, []byte{1, 2, 3}, c.partitions())
-			require.Equal(t, time.Millisecond, time.Since(began))
-			c.answer(answer{})
-			for _, r := range []*request{first, second, third} {
-				require.Equal(t, committed(1), r.results)
-			}
-			time.Sleep(time.Second)
-			b.ack(row(4))
-			b.next().answer(answer{}) // nobody was served, and the shard has rested: no wait
-		})
-	})
-	t.Run("some take their time", func(t *testing.T) {
-		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready()
-			hand(b)
-			first := b.ack(row(1))
-			time.Sleep(took - 1)
-			require.True(t, b.idle())
-			time.Sleep(time.Nanosecond)
-			c := b.next()
-			require.Equal(t, []byte{1}, c.partitions(), "no longer than a flight takes")
-			c.answer(answer{served: [][]store.PopServed{{got}}})
-			require.True(t, first.done)
-			// From now on it waits ever less often: not for 1, 2, 4, 8, 16 and 16 flights
-			// after one in vain. Every other flight hands two partitions on.
-			var between []int
-			for flights := 0; len(between) < 6; flights += 2 {
-				b.ack(row(1), row(2))
-				b.next().answer(answer{served: [][]store.PopServed{{got, got}}})
-				b.ack(row(1))
-				if b.idle() {
-					time.Sleep(took)
-					between, flights = append(between, flights+1), -2
-				}
-				b.next().answer(answer{served: [][]store.PopServed{{got}}})
-			}
-			require.Equal(t, []int{1, 3, 5, 9, 17, 17}, between)
-		})
-	})
-	t.Run("one alone waits for nobody", func(t *testing.T) {
-		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready()
-			for range 10 {
-				b.ack(row(1))
-				c := b.next()
-				time.Sleep(took)
-				c.answer(answer{served: [][]store.PopServed{{got}}})
-			}
-		})
-	})
-	t.Run("the wait has a bound", func(t *testing.T) {
-		on(t, ackfusion.Config{Hold: time.Second}, func(t *testing.T, b *bundle) {
-			b.fuser.Riders = ready()
-			b.ack(row(1), row(2))
-			c := b.next()
-			time.Sleep(time.Second)
-			c.answer(answer{served: [][]store.PopServed{{got, got}}})
-			b.ack(row(1))
-			time.Sleep(5*time.Millisecond - 1)
-			require.True(t, b.idle())
-			time.Sleep(time.Nanosecond)
-			b.next().answer(answer{served: [][]store.PopServed{{got}}})
-		})
-	})
-}
-
-// A row that a bundle left alone, because it was locked or its partition could not be
-// handed over, flies again without riders: they would meet the same.
-func TestARowThatWasLeftAloneFliesWithoutRiders(t *testing.T) {
-	ready := &riders{partitions: []byte{1, 2}}
-	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
-		b.fuser.Riders = ready
-		r := b.ack(row(1), row(2))
-		c := b.next()
-		require.Len(t, c.pops[0].Claims, 2)
-		c.answer(answer{errors: map[byte]string{1: store.AckBusy}, served: [][]store.PopServed{{{}, {}}}})
-		c = b.next()
-		require.Equal(t, []byte{1}, c.partitions())
-		require.Nil(t, c.pops)
-		c.answer(answer{})
-		require.Equal(t, committed(2), r.results)
-	})
 }
 
 // acquire takes a slot if there is one.

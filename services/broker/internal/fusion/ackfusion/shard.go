@@ -25,9 +25,7 @@ type key struct {
 type row struct {
 	batch  store.AckRow
 	since  time.Time
-	plain  bool            // nobody rides with it
-	coming <-chan struct{} // closed when what follows the batch is written; mostly nil
-	spans  []trace.Span    // of the recorded requests that wait for it
+	spans  []trace.Span // of the recorded requests that wait for it
 	done   chan struct{}
 	result Result
 }
@@ -43,19 +41,16 @@ func (r *row) settle(v Result) {
 type shard struct {
 	*Fuser
 
-	mu       sync.Mutex
-	queue    []*row       // in order of arrival
-	waiting  map[key]*row // those of them that others may be folded into
-	standing []*row       // that stand by until more is written to their partitions
-	flying   bool         // a flight gathers rows, or is under way and not stuck
-	flight   uint64       // which one
-	pace     pace
+	mu      sync.Mutex
+	queue   []*row       // in order of arrival
+	waiting map[key]*row // those of them that others may be folded into
+	flying  bool         // a flight gathers rows, or is under way and not stuck
+	flight  uint64       // which one
 }
 
 // add puts a row among those that wait, or returns the one that it is folded into, and
-// tells whether the caller has to lead a flight. first says that it is the first one of
-// its request.
-func (s *shard) add(r *row, first bool) (_ *row, lead bool) {
+// tells whether the caller has to lead a flight.
+func (s *shard) add(r *row) (_ *row, lead bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.batch.Hashes == nil { // other hashes under the same lease deserve another verdict
@@ -69,11 +64,6 @@ func (s *shard) add(r *row, first bool) (_ *row, lead bool) {
 		s.waiting[r.key()] = r
 	}
 	s.queue = append(s.queue, r)
-	if first {
-		s.pace.came(!s.flying)
-	} else if s.pace.handing { // partitions are expected then, not requests
-		s.pace.excuse()
-	}
 	lead, s.flying = !s.flying, true
 	return r, lead
 }
@@ -129,8 +119,6 @@ func (s *shard) lead(ctx context.Context) {
 
 // fly makes one flight, and tells whether the caller is to make another one.
 func (s *shard) fly(ctx context.Context) (more bool) {
-	s.gather()
-	s.muster()
 	release, err := s.Admission.AcquireShared(ctx, admission.Ack)
 	rows, flight := s.take()
 	if err != nil {
@@ -154,13 +142,11 @@ func (s *shard) commit(ctx context.Context, rows []*row) {
 	if len(rows) == 0 { // all were withdrawn
 		return
 	}
-	began := time.Now()
-	out, handed, err := s.call(ctx, rows)
-	s.landed(len(handed), time.Since(began))
+	out, err := s.call(ctx, rows)
 	switch {
 	case err == nil:
 		for i, r := range rows {
-			s.conclude(ctx, r, &out[i], slices.Contains(handed, i))
+			s.conclude(ctx, r, &out[i])
 		}
 	case store.Ambiguous(err):
 		settle(rows, Result{State: Unknown, Err: err})
@@ -173,36 +159,24 @@ func (s *shard) commit(ctx context.Context, rows []*row) {
 	}
 }
 
-// call moves the cursors. Pops that wait for the partitions ride along.
-func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, handed []int, err error) {
+// call moves the cursors.
+func (s *shard) call(ctx context.Context, rows []*row) (out []store.AckOutcome, err error) {
 	moves := movesOf(rows)
-	var rides Rides
-	if s.Riders != nil && (len(rows) > 1 || !rows[0].plain) {
-		rides = s.Riders.Board(moves)
-	}
-	ctx, span := startFlush(ctx, rows, rides)
+	ctx, span := startFlush(ctx, rows)
 	defer span.End()
-	var served store.NextServed
 	err = dbcall.Retry(ctx, s.deadline(rows), func(ctx context.Context) error {
 		var err error
 		began := time.Now()
-		if rides == nil {
-			out, err = s.Store.AckWhole(ctx, moves, len(rows) == 1)
-		} else {
-			out, served, err = s.Store.AckAndPop(ctx, moves, len(rows) == 1, rides.Next())
-		}
+		out, err = s.Store.AckWhole(ctx, moves, len(rows) == 1)
 		s.Batches.Fired(ctx, dbcall.Ack, len(moves), time.Since(began))
 		return err
 	})
-	if rides != nil {
-		handed = rides.Land(served, err)
-	}
 	dbcall.FailSpan(ctx, err)
 	if err == nil {
 		s.Admission.Commit()
 		s.metrics.committed(ctx, len(rows))
 	}
-	return out, handed, err
+	return out, err
 }
 
 // leastRetry is how long a flight may be repeated however long its rows have waited: a
@@ -227,15 +201,12 @@ func movesOf(rows []*row) []store.AckRow {
 const rowsKey = attribute.Key("queen.rows")
 
 // startFlush begins the span of a transaction.
-func startFlush(ctx context.Context, rows []*row, rides Rides) (context.Context, trace.Span) {
+func startFlush(ctx context.Context, rows []*row) (context.Context, trace.Span) {
 	var requests dbcall.SpanSet
 	for _, r := range rows {
 		for _, span := range r.spans {
 			requests.Add(span)
 		}
-	}
-	if rides != nil {
-		rides.Requests(&requests)
 	}
 	ctx, span := requests.Start(ctx, "ack flush")
 	if span.IsRecording() {
@@ -244,12 +215,11 @@ func startFlush(ctx context.Context, rows []*row, rides Rides) (context.Context,
 	return ctx, span
 }
 
-func (s *shard) conclude(ctx context.Context, r *row, out *store.AckOutcome, handed bool) {
+func (s *shard) conclude(ctx context.Context, r *row, out *store.AckOutcome) {
 	switch {
 	case out.OK:
-		r.settle(Result{State: Committed, Handed: handed})
+		r.settle(Result{State: Committed})
 	case out.Error == store.AckBusy:
-		r.plain = true
 		go s.alone(ctx, r)
 	default:
 		r.settle(Result{State: Rejected})

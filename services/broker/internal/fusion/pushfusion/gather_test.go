@@ -176,18 +176,3 @@ func TestAPartitionIsIdleAfterASecond(t *testing.T) {
 		}
 	})
 }
-
-func TestWhatFollowsAnOffsetIsKnownWhileItIsWritten(t *testing.T) {
-	gathering(t, 0, func(t *testing.T, r *rig) {
-		partition := part("a").Key
-		r.lingers(part("a", "0", "1"))
-		require.Nil(t, r.fuser.Following(partition, 1), "nothing is under way")
-		r.push(part("a", "2"))
-		synctest.Wait()
-		require.Nil(t, r.fuser.Following(partition, 0), "what follows is there already")
-		written := r.fuser.Following(partition, 1)
-		require.NotNil(t, written)
-		<-written
-		require.Len(t, r.db.partitions["a"], 3)
-	})
-}

@@ -15,7 +15,6 @@ type partition struct {
 	waiting  []*Part
 	bytes    int // of them
 	inFlight bool
-	landed   chan struct{} // closed when its next flight is over; nil: nobody asks
 }
 
 // shard holds the partitions of some queues. Its lock is held for bookkeeping only.
@@ -207,10 +206,6 @@ func (s *shard) land(flights []*flight) {
 	for _, fl := range flights {
 		l := fl.partition
 		l.inFlight = false
-		if l.landed != nil {
-			close(l.landed)
-			l.landed = nil
-		}
 		if len(l.waiting) == 0 {
 			delete(s.partitions, l.Key)
 			continue
@@ -243,24 +238,4 @@ func (f *Fuser) known(l Key) uuid.UUID {
 func (f *Fuser) idle(l Key) bool {
 	seen, ok := f.seen.Peek(f.hash(l))
 	return !ok || time.Since(seen.at) >= idleAfter
-}
-
-// Following tells of messages that are about to be written right behind an offset: the
-// channel is closed once they are announced, or have failed. It is nil when there are
-// none. Nobody may wait for it without a limit, as parts can be withdrawn.
-func (f *Fuser) Following(name Key, offset int64) <-chan struct{} {
-	s := f.shardOf(name.Queue)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l := s.partitions[name]
-	if l == nil {
-		return nil
-	}
-	if seen, _ := f.seen.Peek(f.hash(name)); seen.next != offset+1 {
-		return nil
-	}
-	if l.landed == nil {
-		l.landed = make(chan struct{})
-	}
-	return l.landed
 }

@@ -17,8 +17,6 @@ const (
 type class struct {
 	users      int
 	head, tail *Waiter // the idle ones, longest waiting first
-	idle       int     // how many they are
-	musters    []*muster
 	// missed counts the wakes that came while no waiter was idle. As many of the
 	// busy ones look again before they rest.
 	missed int
@@ -72,8 +70,6 @@ func (c *class) push(w *Waiter) {
 		c.tail.next = w
 	}
 	c.tail = w
-	c.idle++
-	c.report()
 }
 
 func (c *class) remove(w *Waiter) {
@@ -88,5 +84,4 @@ func (c *class) remove(w *Waiter) {
 		w.next.prev = w.prev
 	}
 	w.prev, w.next = nil, nil
-	c.idle--
 }

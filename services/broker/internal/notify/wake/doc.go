@@ -11,6 +11,5 @@
 // them are busy it is kept for the first that wants to rest, which then looks
 // once more. A waiter that ends without having answered its wake hands it on.
 //
-// An idle waiter costs no goroutine: Woken is a callback. Seize
-// takes an idle waiter without waking it, for somebody who does its work.
+// An idle waiter costs no goroutine: Woken is a callback.
 package wake

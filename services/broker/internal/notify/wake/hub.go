@@ -128,26 +128,6 @@ func (h *Hub) Rouse() {
 	}
 }
 
-// Seize takes the waiter of a topic that has been idle longest, without waking it:
-// the caller does its work. There is none when it does not suit, and when nobody is
-// idle. suits is called with the hub locked.
-func (h *Hub) Seize(t Topic, suits func(Sleeper) bool) Sleeper {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	g := h.gates[place{t.Tenant, t.Queue}]
-	if g == nil || h.closed {
-		return nil
-	}
-	c := g.find(t)
-	if c == nil || c.head == nil || !suits(c.head.owner) {
-		return nil
-	}
-	w := c.head
-	c.remove(w)
-	w.idle, w.reason = false, 0
-	return w.owner
-}
-
 // Done is closed when the hub is.
 func (h *Hub) Done() <-chan struct{} { return h.done }
 

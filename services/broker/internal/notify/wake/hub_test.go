@@ -389,28 +389,3 @@ func TestAFreedPartitionWakesOneOfItsGroupEveryTime(t *testing.T) {
 		require.Equal(t, 1, count(all), "only the lane is known")
 	})
 }
-
-func TestSeizeTakesOneThatSuitsWithoutWakingIt(t *testing.T) {
-	t.Parallel()
-	h := wake.NewHub()
-	tp := topic("q", "", "a")
-	yes := func(wake.Sleeper) bool { return true }
-	require.Nil(t, h.Seize(tp, yes), "nobody is there")
-	ws := register(h, 2, tp)
-	require.Nil(t, h.Seize(tp, func(wake.Sleeper) bool { return false }))
-	require.Nil(t, h.Seize(topic("q", "", "b"), yes))
-	require.NotNil(t, h.Seize(tp, yes))
-	require.Zero(t, count(ws))
-	h.Found(tp)
-	require.True(t, woken(ws[1]), "the first one is busy")
-	require.Nil(t, h.Seize(tp, yes), "nobody is idle")
-
-	h.Wake(tenant, "q", "p")
-	require.True(t, ws[0].Rest(), "what came meanwhile is not lost")
-	require.False(t, ws[0].Rest())
-	ws[0].Close()
-	ws[1].Close()
-	idle(h, tp)
-	h.Close()
-	require.Nil(t, h.Seize(tp, yes), "closed")
-}

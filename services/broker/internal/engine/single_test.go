@@ -76,21 +76,20 @@ func (r *relay) settle(m message) {
 	}
 }
 
-// TestMessagesTakenOneByOneGoFromHandToHand lets more consumers than partitions take single
+// TestSingleMessagesKeepTheirOrderAmongManyConsumers lets more consumers than partitions take single
 // messages, with and without what was pushed in memory, and with failures in between.
-func TestMessagesTakenOneByOneGoFromHandToHand(t *testing.T) {
+func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 	t.Parallel()
 	const partitions, rounds = 3, 40
 	for name, c := range map[string]struct {
 		shape
-		least  int64 // handovers
 		reject func(n int) bool
 	}{
-		"accelerated":         {shape{}, partitions * rounds / 4, nil},
-		"with failures":       {shape{}, partitions * rounds / 8, func(n int) bool { return n%7 == 0 }},
-		"no segment cache":    {shape{pops: pop.Config{SegmentCache: -1}}, 0, nil},
-		"no accelerators":     {shape{plain: true}, 0, nil},
-		"no hot list, either": {shape{plain: true, cold: true}, 0, nil},
+		"accelerated":         {shape{}, nil},
+		"with failures":       {shape{}, func(n int) bool { return n%7 == 0 }},
+		"no segment cache":    {shape{pops: pop.Config{SegmentCache: -1}}, nil},
+		"no accelerators":     {shape{plain: true}, nil},
+		"no hot list, either": {shape{plain: true, cold: true}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -119,18 +118,11 @@ func TestMessagesTakenOneByOneGoFromHandToHand(t *testing.T) {
 			r.run(ctx, 3*partitions)
 			pushing.Wait()
 			require.Equal(t, want, r.got)
-			require.GreaterOrEqual(t, e.handed.Load(), c.least)
-			if c.least == 0 {
-				require.Zero(t, e.handed.Load())
-			}
-			t.Logf("%d of %d messages were handed over", e.handed.Load(), partitions*rounds)
 		})
 	}
 }
 
-// A handover does not ask for the record of its group. That the record has gone is found out
-// all the same, and the partitions go on in their order meanwhile.
-func TestRule12HandoversDoNotStandInForTheRecord(t *testing.T) {
+func TestADeletedSubscriptionIsRegisteredAgainUnderTraffic(t *testing.T) {
 	t.Parallel()
 	const messages = 200
 	e := setup(t)
@@ -159,5 +151,4 @@ func TestRule12HandoversDoNotStandInForTheRecord(t *testing.T) {
 	e.queued(item("q", "late", "late"))
 	consuming.Wait()
 	require.Equal(t, want, r.got)
-	require.Positive(t, e.handed.Load())
 }
