@@ -3,7 +3,6 @@ package ack
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,6 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -50,7 +50,7 @@ const maxKeep = 24 * 60 * 60
 func (s *Service) cursors(ctx context.Context, leaseID string) ([]store.CursorKey, error) {
 	known, ok := s.Registry.Partitions(leaseID)
 	if !ok {
-		return s.finder.find(ctx, leaseID, s.deadline)
+		return s.finder.Do(ctx, leaseID, s.Admission.Patience())
 	}
 	at := make([]store.CursorKey, len(known))
 	for i, l := range known {
@@ -67,100 +67,32 @@ func partitionsOf(at []store.CursorKey) []leases.Partition {
 	return out
 }
 
-// finder searches leases that the registry does not know. A search reads every
-// cursor, so there is one at a time, for all who have asked by then, and after it
-// a pause of twice its length: however many unknown leases are asked for, it takes
-// a third of one connection.
-type finder struct {
-	store     Store
-	admission *admission.Gate
+// maxSearchPause bounds the pause after a search for leases.
+const maxSearchPause = 5 * time.Second
 
-	mu      sync.Mutex
-	next    *search // gathers those who ask, nil while nobody does
-	running bool
-}
-
-// searchPause is the longest pause after a search.
-const searchPause = 5 * time.Second
-
-// search is one pass over the cursors.
-type search struct {
-	workers []string
-	done    chan struct{}
-	found   map[string][]store.CursorKey
-	err     error
-}
-
-// find returns the cursors at which a worker holds live leases.
-func (f *finder) find(ctx context.Context, worker string, timeout time.Duration) ([]store.CursorKey, error) {
-	s := f.join(ctx, worker, timeout)
-	for queued := f.admission.Patience(); ; queued = nil {
-		select {
-		case <-s.done:
-			return s.found[worker], s.err
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-queued:
-			if !f.begun(s) {
-				return nil, ErrOverloaded
-			}
-		}
+// findLeases looks up the cursors of leases that the registry does not know. The search reads
+// every cursor, so one search serves all waiting requests and is followed by a pause of twice
+// its duration. Unknown leases thus never take more than a third of one connection.
+func (s *Service) findLeases(batch []*fusion.Waiter[string, []store.CursorKey]) {
+	began := time.Now()
+	workers := make([]string, len(batch))
+	for i, w := range batch {
+		workers[i] = w.In
 	}
-}
-
-// begun says that a search no longer waits for the one before it.
-func (f *finder) begun(s *search) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.next != s
-}
-
-// join adds a worker to the next search, which begins after it was asked for.
-func (f *finder) join(ctx context.Context, worker string, timeout time.Duration) *search {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.next == nil {
-		f.next = &search{done: make(chan struct{})}
+	slices.Sort(workers)
+	ctx := context.Background()
+	var found map[string][]store.CursorKey
+	release, err := s.Admission.Acquire(ctx, admission.Ack)
+	if err == nil {
+		workers = slices.Compact(workers)
+		err = dbcall.RetryRead(ctx, began.Add(s.deadline), func(ctx context.Context) (err error) {
+			found, err = s.Store.FindLeases(ctx, workers)
+			return err
+		})
+		release()
 	}
-	if !slices.Contains(f.next.workers, worker) {
-		f.next.workers = append(f.next.workers, worker)
+	for _, w := range batch {
+		w.Finish(found[w.In], err)
 	}
-	if !f.running {
-		f.running = true
-		go f.run(context.WithoutCancel(ctx), timeout)
-	}
-	return f.next
-}
-
-// run searches until nobody asks any more.
-func (f *finder) run(ctx context.Context, timeout time.Duration) {
-	for {
-		f.mu.Lock()
-		s := f.next
-		f.next = nil
-		f.running = s != nil
-		f.mu.Unlock()
-		if s == nil {
-			return
-		}
-		began := time.Now()
-		s.found, s.err = f.search(ctx, s.workers, timeout)
-		close(s.done)
-		time.Sleep(min(2*time.Since(began), searchPause))
-	}
-}
-
-func (f *finder) search(ctx context.Context, workers []string, timeout time.Duration) (found map[string][]store.CursorKey, err error) {
-	deadline := time.Now().Add(timeout)
-	release, err := f.admission.Acquire(ctx, admission.Ack)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	err = dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
-		var err error
-		found, err = f.store.FindLeases(ctx, workers)
-		return err
-	})
-	return found, err
+	time.Sleep(min(2*time.Since(began), maxSearchPause))
 }

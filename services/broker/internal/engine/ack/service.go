@@ -22,6 +22,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -83,7 +84,7 @@ type Service struct {
 	Deps
 	deadline time.Duration
 	metrics  *metrics
-	finder   finder
+	finder   *fusion.Batcher[string, []store.CursorKey]
 	// piecemeal are leases under which an ack was no whole batch: nor will the next one be.
 	piecemeal *lru.Cache[string, struct{}]
 	// failures keeps an outage from filling the log; the metrics count them all.
@@ -100,11 +101,12 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the memory of leases: %w", err)
 	}
-	return &Service{
+	s := &Service{
 		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, piecemeal: piecemeal,
-		finder:   finder{store: deps.Store, admission: deps.Admission},
 		failures: rate.Sometimes{Interval: time.Second},
-	}, nil
+	}
+	s.finder = fusion.NewBatcher(fusion.Policy[string, []store.CursorKey]{Flush: s.findLeases})
+	return s, nil
 }
 
 // Ack carries out the acknowledgements of one request and returns one result for

@@ -10,10 +10,10 @@ import (
 
 	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
+	"github.com/queenmq/queen/services/broker/internal/fusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
@@ -78,12 +78,17 @@ type Deps struct {
 	Logger    *slog.Logger
 }
 
+type (
+	waiter  = fusion.Waiter[store.AckRow, Result]
+	batcher = fusion.Batcher[store.AckRow, Result]
+)
+
 // Fuser commits full-batch acks. It is safe for concurrent use.
 type Fuser struct {
 	Deps
 	cfg     Config
 	metrics *metrics
-	shards  []*shard
+	shards  []*batcher
 }
 
 // New builds a Fuser. It fails only when an instrument cannot be created.
@@ -96,21 +101,27 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	if f.metrics, err = newMetrics(deps.Meter, deps.Logger); err != nil {
 		return nil, fmt.Errorf("create ack fusion metrics: %w", err)
 	}
-	f.shards = make([]*shard, f.cfg.Shards)
-	for i := range f.shards {
-		f.shards[i] = &shard{Fuser: f, waiting: make(map[key]*row)}
+	for range f.cfg.Shards {
+		f.shards = append(f.shards, fusion.NewBatcher(fusion.Policy[store.AckRow, Result]{
+			StuckAfter: stuckTicks * f.cfg.Hold, Acquire: f.acquire, Flush: f.flush,
+			Accept: func(batch []*waiter, _ *waiter) bool { return len(batch) < f.cfg.MaxRows },
+		}))
 	}
 	return f, nil
 }
 
-func (f *Fuser) shardOf(partition uuid.UUID) *shard {
-	// Ids are random at their end, whatever their version.
-	return f.shards[binary.BigEndian.Uint32(partition[12:])%uint32(len(f.shards))]
+func (f *Fuser) acquire() (release func(), err error) {
+	return f.Admission.AcquireShared(context.Background(), admission.Ack)
 }
 
-// Ack commits the batches of one request and returns a verdict for each. An error
-// (ErrOverloaded, or the context's) means that nothing was changed. A client that
-// leaves after that does not stop its acks.
+func (f *Fuser) shardOf(partition uuid.UUID) int {
+	// The last bytes of an id are random in every UUID version.
+	return int(binary.BigEndian.Uint32(partition[12:]) % uint32(len(f.shards)))
+}
+
+// Ack commits the batches of one request and returns a result for each. An error
+// (ErrOverloaded, or the context's) means that nothing was changed. Once the acks are enqueued,
+// a client that disconnects does not stop them.
 func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Result, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -120,49 +131,21 @@ func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Result, erro
 		return nil, err
 	}
 	defer leave()
+	waiters, byShard := make([]*waiter, len(batches)), make(map[int][]*waiter)
+	for i, row := range batches {
+		waiters[i] = fusion.NewWaiter[store.AckRow, Result](ctx, row)
+		shard := f.shardOf(row.PartitionID)
+		byShard[shard] = append(byShard[shard], waiters[i])
+	}
+	for shard, together := range byShard {
+		f.shards[shard].Add(together...)
+	}
+	results, timeout := make([]Result, len(batches)), f.Admission.Patience()
 	ctx = context.WithoutCancel(ctx)
-	rows, leads := f.enqueue(batches, dbcall.RecordedSpan(ctx))
-	for i, s := range leads {
-		if i < len(leads)-1 {
-			go s.lead(ctx)
-		} else if s.fly(ctx) { // one flight only: this request has an answer then
-			go s.lead(ctx)
+	for i, w := range waiters {
+		if results[i], err = f.shards[f.shardOf(w.In.PartitionID)].Wait(ctx, w, timeout); err != nil {
+			results[i] = Result{State: Failed, Err: err}
 		}
 	}
-	return f.await(rows), nil
-}
-
-// enqueue has the batches of a request wait, and names the shards whose flights the
-// caller has to lead.
-func (f *Fuser) enqueue(batches []store.AckRow, span trace.Span) (rows []*row, leads []*shard) {
-	rows = make([]*row, len(batches))
-	now := time.Now()
-	for i := range batches {
-		s, r := f.shardOf(batches[i].PartitionID), &row{batch: batches[i], since: now, done: make(chan struct{})}
-		if span != nil {
-			r.spans = []trace.Span{span}
-		}
-		var lead bool
-		rows[i], lead = s.add(r)
-		if lead {
-			leads = append(leads, s)
-		}
-	}
-	return rows, leads
-}
-
-// await collects the verdicts, and withdraws rows that nobody takes in time.
-func (f *Fuser) await(rows []*row) []Result {
-	results := make([]Result, len(rows))
-	timeout := f.Admission.Patience()
-	for i, r := range rows {
-		select {
-		case <-r.done:
-		case <-timeout:
-			f.shardOf(r.batch.PartitionID).withdraw(r)
-			<-r.done
-		}
-		results[i] = r.result
-	}
-	return results
+	return results, nil
 }

@@ -97,13 +97,13 @@ const (
 	// maxBytes bounds the decoded bytes of one flight, which are in memory at once
 	// (design rule 15).
 	maxBytes = 32 << 20
-	// A group of which shunAfter flights in a row have missed goes alone, for leastShun to
-	// maxShun.
-	leastShun = 10 * time.Millisecond
-	maxShun   = time.Second
-	shunAfter = 4
-	// groups bounds the groups of which the pace is remembered.
-	groups = 16384
+	// A group of which backoffAfter flights in a row have missed goes alone, for minBackoff to
+	// maxBackoff.
+	minBackoff   = 10 * time.Millisecond
+	maxBackoff   = time.Second
+	backoffAfter = 4
+	// maxGroups bounds the groups of which the pace is remembered.
+	maxGroups = 16384
 )
 
 // Deps are what a Fuser works with.
@@ -119,7 +119,7 @@ type Fuser struct {
 	Deps
 	cfg     Config
 	metrics *metrics
-	shards  *lru.Cache[Key, *shard]
+	groups  *lru.Cache[Key, *group]
 }
 
 // New builds a Fuser. It fails only when an instrument cannot be created.
@@ -131,21 +131,21 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
 		return nil, fmt.Errorf("create pop fusion metrics: %w", err)
 	}
-	if f.shards, err = lru.New[Key, *shard](groups); err != nil {
+	if f.groups, err = lru.New[Key, *group](maxGroups); err != nil {
 		return nil, fmt.Errorf("create the groups of pop fusion: %w", err)
 	}
 	return f, nil
 }
 
-// shard finds the group. One that is forgotten while it is in use merely shares
+// group finds the group. One that is forgotten while it is in use merely shares
 // less.
-func (f *Fuser) shard(k Key) *shard {
-	if s, ok := f.shards.Get(k); ok {
+func (f *Fuser) group(k Key) *group {
+	if s, ok := f.groups.Get(k); ok {
 		return s
 	}
 	k.Queue, k.Group = strings.Clone(k.Queue), strings.Clone(k.Group)
-	s := &shard{Fuser: f, key: k}
-	if other, existed, _ := f.shards.PeekOrAdd(k, s); existed {
+	s := newGroup(f, k)
+	if other, existed, _ := f.groups.PeekOrAdd(k, s); existed {
 		return other
 	}
 	return s
@@ -156,10 +156,10 @@ func (f *Fuser) Fuses(k Key) bool {
 	if f == nil {
 		return false
 	}
-	s := f.shard(k)
+	s := f.group(k)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !time.Now().Before(s.shunned)
+	return !time.Now().Before(s.aloneUntil)
 }
 
 // Do claims one partition together with others. An error means that nothing was claimed,
@@ -170,19 +170,7 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer leave()
-	t := &ticket{claim: c, span: dbcall.RecordedSpan(ctx), ready: make(chan struct{})}
-	s := f.shard(k)
-	s.add(t)
-	select {
-	case <-t.ready:
-	case <-ctx.Done():
-		s.withdraw(t, ctx.Err())
-		<-t.ready
-	case <-f.Admission.Patience():
-		s.withdraw(t, ErrOverloaded)
-		<-t.ready
-	}
-	return t.outcome, t.err
+	return f.group(k).shared.Do(ctx, c, f.Admission.Patience())
 }
 
 // Pace waits for the departure of a pop that goes alone. Call landed, exactly once,
@@ -191,22 +179,14 @@ func (f *Fuser) Pace(ctx context.Context, k Key) (landed func(took, want int), e
 	if f == nil {
 		return func(int, int) {}, nil
 	}
-	t := &ticket{alone: true, ready: make(chan struct{})}
-	s := f.shard(k)
-	s.add(t)
-	select {
-	case <-t.ready:
-	case <-ctx.Done():
-		s.withdraw(t, ctx.Err())
-		<-t.ready
-	}
-	if t.err != nil {
-		return nil, t.err
+	g := f.group(k)
+	if _, err := g.alone.Do(ctx, Claim{}, nil); err != nil {
+		return nil, err
 	}
 	started := time.Now()
 	return func(took, want int) {
 		if want > 0 {
-			s.keepPace(time.Since(started), took >= want)
+			g.throttle(time.Since(started), took >= want)
 		}
 	}, nil
 }
