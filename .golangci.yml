@@ -13,6 +13,7 @@ linters:
     - errcheck
     - errname
     - errorlint
+    - forbidigo
     - gochecknoinits
     - goconst
     - govet
@@ -34,6 +35,10 @@ linters:
     - usetesting
     - wastedassign
   settings:
+    forbidigo:
+      analyze-types: true
+      forbid:
+        - {pattern: ^segment\.Packer\.Pack$, msg: "writers pack segments through Packer.Build"}
     goconst:
       min-occurrences: 5
       min-len: 4
@@ -231,6 +236,8 @@ linters:
     rules:
       - path: _test\.go
         linters: [goconst, noctx, unparam, bodyclose]
+      - path: (_test\.go|pkg/segment/|services/tests/)
+        linters: [forbidigo]
       - path: (_test\.go|services/tests/)
         text: key should be a constant
         linters: [sloglint]

@@ -76,7 +76,7 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 		return Moved{}, err
 	}
 	txn := ReplayPrefix + m.Letter.ID.String()
-	blob, hash, err := s.Packer.Pack([]segment.Frame{{
+	packed, err := s.Packer.Build(segment.Destination{Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition}, []segment.Frame{{
 		MessageID: id, TransactionID: txn, ProducerSub: m.ProducerSub, Payload: m.Letter.Payload,
 	}})
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 	var out store.Replayed
 	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
 		out, err = s.Store.DLQReplay(ctx, store.Replay{
-			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: hash, Blob: blob,
+			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed.Hashes, Blob: packed.Blob,
 		})
 		return err
 	})

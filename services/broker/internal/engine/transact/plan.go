@@ -105,7 +105,7 @@ func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 		})
 	}
 	for _, l := range segments {
-		blob, hashes, err := b.Packer.Pack(l.frames)
+		packed, err := b.Packer.Build(segment.Destination{Tenant: b.tx.Tenant, Queue: l.queue, Partition: l.partition}, l.frames)
 		if err != nil {
 			return fmt.Errorf("pack segment: %w", err)
 		}
@@ -114,7 +114,7 @@ func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 			verified = store.VerifiedNone
 		}
 		b.tx.Pushes = append(b.tx.Pushes, store.TxPush{
-			Queue: l.queue, Partition: l.partition, Count: len(l.frames), Hashes: hashes, Blob: blob, Verified: verified,
+			Queue: l.queue, Partition: l.partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Verified: verified,
 		})
 	}
 	return nil

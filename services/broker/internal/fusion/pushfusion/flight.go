@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 )
@@ -136,13 +137,13 @@ func (w *writer) pack(fl *flight) error {
 	for _, m := range fl.messages {
 		*frames = append(*frames, m.Frame)
 	}
-	blob, hashes, err := w.Packer.Pack(*frames)
+	packed, err := w.Packer.Build(segment.Destination(fl.partition.Key), *frames)
 	if err != nil {
 		return err
 	}
 	fl.segment = store.PushSegment{
 		Tenant: fl.partition.Tenant, Queue: fl.partition.Queue, Partition: fl.partition.Partition,
-		Count: len(fl.messages), Hashes: hashes, Blob: blob,
+		Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob,
 	}
 	fl.packed = true
 	return nil
