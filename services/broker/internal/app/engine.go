@@ -21,7 +21,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
@@ -85,7 +84,6 @@ type shared struct {
 	late       *ack.LateResolver
 	letters    *deadletter.Filer
 	marks      *dedup.Cache     // nil when switched off
-	tails      *tails.Cache     // nil when switched off
 	registry   *leases.Registry // of the batches that pops have delivered under leases
 	counters   *collector.Counters
 	batches    *dbcall.Recorder
@@ -126,11 +124,6 @@ func newShared(cfg *config.Config, db *pgdb.DB, tel *telemetry.Telemetry, log *s
 	s.registry = leases.New(leases.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
 	if err := s.heat(cfg, tel, log); err != nil {
 		return nil, err
-	}
-	if n := segmentCache(cfg); n > 0 {
-		if s.tails, err = tails.New(n / tailsShare); err != nil {
-			return nil, err
-		}
 	}
 	return s, s.remember(cfg, tel, log)
 }
@@ -254,7 +247,7 @@ func newPush(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.
 	s.fuser, err = pushfusion.New(pushfusion.Config{
 		Shards: cfg.Fusion.Shards, MaxInflight: cfg.Fusion.MaxInflight, BundleMax: cfg.Fusion.BundleMax, MaxGather: cfg.Fusion.MaxGather,
 	}, pushfusion.Deps{
-		Store: s.store, Packer: s.packer, Reader: s.reader, Admission: s.gate, Announcer: s.announcer, Marks: s.marks, Tails: s.tails, Batches: s.batches,
+		Store: s.store, Packer: s.packer, Reader: s.reader, Admission: s.gate, Announcer: s.announcer, Marks: s.marks, Batches: s.batches,
 		Meter: tel.Meters.Meter(serviceName + "/fusion"), Logger: log,
 	})
 	if err != nil {
@@ -265,9 +258,6 @@ func newPush(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.
 		Meter: tel.Meters.Meter(serviceName + "/push"),
 	})
 }
-
-// tailsShare is the part of the segment cache for what was written last.
-const tailsShare = 4
 
 // segmentCache is the memory for segments, in bytes; 0: none.
 func segmentCache(cfg *config.Config) int64 { return int64(cfg.Flow.SegmentCacheMB) << 20 }
@@ -285,7 +275,7 @@ func newPop(cfg *config.Config, s *shared, tel *telemetry.Telemetry, log *slog.L
 		}
 	}
 	return pop.New(popConfig(cfg), pop.Deps{
-		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Partitions: s.partitions, HotList: s.hot, Batches: s.batches, Fusion: fuser, Tails: s.tails, Registry: s.registry,
+		Store: s.store, Reader: s.reader, Admission: s.gate, Hub: s.hub, Partitions: s.partitions, HotList: s.hot, Batches: s.batches, Fusion: fuser, Registry: s.registry,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: s.ids, Counters: s.counters, OnPark: s.lookout.Kick, Suspended: s.modes.PopMaintenance,
 		Meter: tel.Meters.Meter(serviceName + "/pop"), Logger: log,
@@ -331,7 +321,7 @@ func popConfig(cfg *config.Config) pop.Config {
 	return pop.Config{
 		InitialInterval: cfg.Flow.InitialInterval, BackoffThreshold: cfg.Flow.Threshold,
 		BackoffMultiplier: cfg.Flow.Multiplier, MaxInterval: cfg.Flow.MaxInterval, PendingGate: cfg.Flow.PendingGate,
-		MaxParked: cfg.Flow.MaxParked, SegmentCache: cmp.Or(segmentCache(cfg)-segmentCache(cfg)/tailsShare, -1),
+		MaxParked: cfg.Flow.MaxParked, SegmentCache: cmp.Or(segmentCache(cfg), -1),
 		SettingsAge: cfg.Engine.SettingsAge(),
 	}
 }

@@ -24,7 +24,6 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
@@ -66,7 +65,6 @@ type engine struct {
 	// collector writes what the engine has counted, when it is told to.
 	collector *collector.Collector
 
-	tails    *tails.Cache
 	registry *leases.Registry
 	whole    atomic.Int64 // acks that took the fast path
 }
@@ -134,10 +132,8 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	for _, wrap := range wraps {
 		pushStore = wrap(pushStore)
 	}
-	e.tails, err = tails.New(1 << 20)
-	require.NoError(t, err)
 	fuser, err := pushfusion.New(pushfusion.Config{MaxGather: 10 * time.Millisecond}, pushfusion.Deps{
-		Store: pushStore, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer, Tails: e.tails,
+		Store: pushStore, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
@@ -149,7 +145,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 		require.NoError(t, err)
 	}
 	e.pop, err = pop.New(is.pops, pop.Deps{
-		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Tails: e.tails, Registry: e.registry, IDs: ids,
+		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Registry: e.registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)

@@ -197,25 +197,6 @@ func (c *Checkout) Partitions() []string {
 	return c.names
 }
 
-// IDs are those of the candidates, uuid.Nil where one is not known. There are none once
-// they are checked in.
-func (c *Checkout) IDs() []uuid.UUID {
-	if c == nil || c.taken == nil {
-		return nil
-	}
-	q := c.ring.queue
-	q.mu.RLock()
-	defer q.mu.RUnlock()
-	if c.ring.dropped.Load() {
-		return nil
-	}
-	ids := make([]uuid.UUID, len(*c.taken))
-	for i := range ids {
-		ids[i] = q.table.id((*c.taken)[i].partition)
-	}
-	return ids
-}
-
 // SkipWindow says that the ring has applied the windowBuffer of every candidate.
 func (c *Checkout) SkipWindow() bool { return c != nil && c.skip }
 

@@ -50,6 +50,4 @@
 // Segments are decoded into pooled buffers and spliced into the reply. One of
 // which only a part was delivered is kept decoded for the next pop of the partition,
 // which then tells the database that it need not be sent.
-// Nor are large segments sent to a pop of several partitions
-// that this broker has just written itself (package tails).
 package pop

@@ -23,7 +23,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
@@ -43,7 +42,6 @@ type bundle struct {
 	partitions *partitions.Memo
 	packer     *segment.Packer
 	log        *bytes.Buffer
-	tails      *tails.Cache
 	list       *hotlist.List
 
 	mu     sync.Mutex // pops that are served together tell of their batches at once
@@ -113,15 +111,13 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
 		require.NoError(t, err)
 		b.run(t, b.list.Run)
 	}
-	b.tails, err = tails.New(1 << 20)
-	require.NoError(t, err)
 	var fuser *popfusion.Fuser
 	if kind == fused {
 		fuser, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: b.store, Admission: b.gate, Meter: noop.Meter{}})
 		require.NoError(t, err)
 	}
 	b.svc, err = pop.New(cfg, pop.Deps{
-		Store: b.store, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: fuser, Tails: b.tails, Registry: b,
+		Store: b.store, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: fuser, Registry: b,
 		IDs: mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	require.NoError(t, err)

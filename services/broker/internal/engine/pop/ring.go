@@ -226,8 +226,8 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, err error) {
 	defer c.Abandon()
 	err = p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
-		names, own := c.Partitions(), p.writtenTo(c.IDs())
-		args.Known = append(p.known(names...), own.keys...)
+		names := c.Partitions()
+		args.Known = p.known(names...)
 		result, err := p.Store.PopList(ctx, p.req.Queue, names, c.SkipWindow(), args)
 		if err != nil {
 			return nil, err
@@ -235,9 +235,6 @@ func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, e
 		// Without any verdict the queue is not there.
 		unseeded = result.Unseeded || len(result.States) == 0
 		c.Return(p.results(&result))
-		for i := range result.Claimed {
-			p.complete(&result.Claimed[i], &own)
-		}
 		return result.Claimed, nil
 	})
 	if unseeded {

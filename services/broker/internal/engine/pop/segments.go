@@ -74,15 +74,14 @@ func newSegments(limit int64) (*segments, error) {
 	return s, nil
 }
 
-// CachedBytes is about how much memory segments take, of which a part was delivered
-// or which were written last.
+// CachedBytes is about how much memory segments take of which a part was delivered.
 func (s *Service) CachedBytes() int64 {
 	if s.segments == nil {
-		return s.Tails.Bytes()
+		return 0
 	}
 	s.segments.mu.Lock()
 	defer s.segments.mu.Unlock()
-	return s.segments.bytes + s.Tails.Bytes()
+	return s.segments.bytes
 }
 
 // at returns the frames that a group reads next, if they are remembered and enough

@@ -19,7 +19,6 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
-	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
@@ -94,8 +93,6 @@ type Deps struct {
 	Batches *dbcall.Recorder
 	// Fusion lets pops of one partition share transactions; nil: each has its own.
 	Fusion *popfusion.Fuser
-	// Tails knows what was written last; nil: nothing.
-	Tails *tails.Cache
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
 	// Replies lends the memory of responses, which the caller returns by Replies.Sent;

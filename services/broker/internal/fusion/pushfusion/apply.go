@@ -13,7 +13,6 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
-	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 )
 
 // apply gives the flights of an answered bundle their verdicts. It returns those
@@ -31,7 +30,7 @@ func (w *writer) apply(flights []*flight, results []store.PushVerdict) (again, h
 		v := &results[i]
 		switch {
 		case v.Status == store.PushQueued:
-			w.stored(fl, v)
+			w.stored(fl)
 			over = append(over, fl)
 		case v.Status == store.PushBusy:
 			fl.submitted = false // the database has not looked at it
@@ -73,11 +72,10 @@ func (w *writer) sighted(fl *flight, v *store.PushVerdict) {
 }
 
 // stored settles the messages of a committed segment and announces them.
-func (w *writer) stored(fl *flight, v *store.PushVerdict) {
+func (w *writer) stored(fl *flight) {
 	for _, m := range fl.messages {
 		m.Outcome = Queued
 	}
-	w.Tails.Wrote(v.PartitionID, tails.Segment{Base: v.BaseOffset, Count: fl.segment.Count, CreatedAt: v.CreatedAt, Blob: fl.segment.Blob})
 	w.Announcer.Pushed(fl.partition.Tenant, fl.partition.Queue, fl.partition.Partition, len(fl.messages))
 	fl.messages = nil
 }

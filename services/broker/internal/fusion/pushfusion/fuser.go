@@ -21,7 +21,6 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
-	"github.com/queenmq/queen/services/broker/internal/cache/tails"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -108,11 +107,9 @@ type Deps struct {
 	Admission *admission.Gate
 	Announcer Announcer
 	Marks     Marks // nil vouches for nothing
-	// Tails is told of every segment; nil: nobody reads right behind the writers.
-	Tails   *tails.Cache
-	Batches *dbcall.Recorder
-	Meter   metric.Meter
-	Logger  *slog.Logger
+	Batches   *dbcall.Recorder
+	Meter     metric.Meter
+	Logger    *slog.Logger
 }
 
 // Fuser stores parts. It is safe for concurrent use.
