@@ -97,9 +97,9 @@ func (f *fuser) accept(batch []*waiter, w *waiter) bool {
 		if len(batch) == maxBatchOps || w.In.tenant != batch[0].In.tenant {
 			return false
 		}
-		size := len(w.In.ops)
+		size := len(elements(w.In.ops))
 		for _, other := range batch {
-			size += len(other.In.ops)
+			size += len(elements(other.In.ops))
 		}
 		if size > maxBatchBytes {
 			return false

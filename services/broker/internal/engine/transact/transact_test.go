@@ -532,7 +532,7 @@ func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
 // silentWindows is a database that answers no read of a dedup window.
 type silentWindows struct{ dedup.Store }
 
-func (silentWindows) Partition(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {
+func (silentWindows) Lane(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {
 	<-ctx.Done()
 	return store.LaneState{}, false, ctx.Err()
 }
