@@ -45,7 +45,7 @@ type App struct {
 	log     *slog.Logger
 	tel     *telemetry.Telemetry
 	db      *boot.Database
-	keys    *keys
+	keysDB  *boot.Database
 	engine  *engine
 	server  *httpapi.Server
 	ops     *opsserver.Server
@@ -82,29 +82,31 @@ func (a *App) assemble(ctx context.Context) (err error) {
 	if err := a.db.Observe(a.tel.Meters.Meter(serviceName)); err != nil {
 		return err
 	}
-	if a.engine, err = newEngine(a.cfg, a.db, a.tel, a.log); err != nil {
+	if a.keysDB, err = openKeysPool(ctx, a.cfg, a.tel, a.log); err != nil {
 		return err
 	}
-	if a.keys, err = newKeys(ctx, a.cfg, a.engine, a.tel, a.log); err != nil {
-		return err
+	defer func() {
+		if err != nil {
+			a.keysDB.Close()
+		}
+	}()
+	if a.engine, err = newEngine(a.cfg, a.db, a.keysDB, a.tel, a.log); err != nil {
+		return fmt.Errorf("build the engine: %w", err)
 	}
-	a.engine.announcer.Switches = append(a.engine.announcer.Switches, a.keys.quotas)
-	if err := a.listeners(); err != nil {
-		a.keys.db.Close()
-		return err
-	}
-	return nil
+	return a.listeners()
 }
 
 // listeners builds the client and the operations listener.
 func (a *App) listeners() error {
-	deps := a.engine.deps()
-	a.keys.addTo(&deps)
-	deps.Database = a.db
-	deps.Log = a.log
-	deps.Meter = a.tel.Meters.Meter(serviceName + "/httpapi")
-	deps.Prometheus = a.tel.Handler(a.log)
-	deps.Propagator = a.tel.Propagator
+	e := a.engine
+	deps := httpapi.Deps{
+		Push: e.pushes, Pop: e.pops, Ack: e.acks, Transaction: e.transactions, Keys: e.keys, Timers: e.timers,
+		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Traces: e.store, Database: a.db,
+		Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
+		GroupNews: e.announcer, QueueChanged: e.announcer.QueueChanged, FlagsChanged: e.announcer.FlagsChanged,
+		Notify: e.announcer.Wake, MeshStats: e.mesh.Stats,
+		Log: a.log, Meter: e.meter("httpapi"), Prometheus: a.tel.Handler(a.log), Propagator: a.tel.Propagator,
+	}
 	if a.tel.Tracing {
 		deps.Tracers = a.tel.Tracers
 	}
@@ -175,26 +177,26 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(a.ops.Component())
 	// The pool exists already, so it is closed also when nobody answers behind it.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: a.db.Disconnect})
-	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keys.db.Disconnect})
+	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keysDB.Disconnect})
 	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect})
-	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keys.db) }})
+	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keysDB) }})
 	g.Add(lifecycle.Component{Name: "schema", Start: a.prepareSchema})
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
 	}.Run})
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
-	g.Add(lifecycle.Component{Name: "quotas", Start: a.keys.quotas.Start, Run: a.keys.quotas.Run})
+	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
 	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
 	// It stops after all that counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(lifecycle.Component{Name: "admission", Run: a.engine.gate.Run})
-	g.Add(a.engine.mesh.Component())
+	g.Add(a.engine.mesh.Component(&a.engine.announcer.Local))
 	if a.engine.hot != nil {
 		g.Add(lifecycle.Component{Name: "hot list", Run: a.engine.hot.Run})
 	}
 	g.Add(lifecycle.Component{Name: "parked pops", Run: a.engine.pops.Run})
-	g.Add(lifecycle.Component{Name: "lookout", Run: a.engine.lookout.Run})
+	g.Add(lifecycle.Component{Name: "lookout", Run: a.engine.timerPoller.Run})
 	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
 	err := g.Run(ctx)
 	if err == nil {
@@ -256,7 +258,7 @@ func (a *App) Migrate(ctx context.Context) error {
 	if err == nil {
 		err = a.db.InstallSchema(ctx, a.cfg.Server.RuntimeRoles()...)
 	}
-	a.keys.db.Close()
+	a.keysDB.Close()
 	a.db.Close()
 	return errors.Join(err, a.tel.Shutdown(context.WithoutCancel(ctx)))
 }

@@ -49,7 +49,7 @@ func (e *engine) traffic(s *rates.Sample) {
 func (a *App) tellSizes(ctx context.Context) {
 	e := a.engine
 	a.log.InfoContext(ctx, "sizes", slog.Float64(logging.KeyRSSGB, math.Round(float64(collector.ResidentBytes())/(1<<30)*1000)/1000),
-		slog.Int64(logging.KeyDedupBytes, e.marks.Bytes()), slog.Int64(logging.KeyRegistryBytes, e.registry.Bytes()), slog.Int64(logging.KeySegmentCacheBytes, e.pops.CachedBytes()))
+		slog.Int64(logging.KeyDedupBytes, e.dedup.Bytes()), slog.Int64(logging.KeyRegistryBytes, e.registry.Bytes()), slog.Int64(logging.KeySegmentCacheBytes, e.pops.CachedBytes()))
 }
 
 // tellQueues logs what moved in the busiest queues.

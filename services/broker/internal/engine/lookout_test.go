@@ -35,10 +35,11 @@ func (p *probing) TimersDue(ctx context.Context, shards []int16, limit int) (sto
 // watchOut runs a lookout in the engine, without any sweeper.
 func (e *engine) watchOut() *probing {
 	p := &probing{Store: e.store}
-	l, err := timerpoll.New(timerpoll.Deps{Store: p, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
+	l, err := timerpoll.New(timerpoll.Deps{
+		Store: p, Waiting: e.pop.Waiting, FirstParked: e.pop.FirstParked(), Looks: []func(context.Context) error{e.hot.Look, e.pop.Look},
+		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+	})
 	require.NoError(e.t, err)
-	l.Waiting, l.Looks = e.pop.Waiting, []func(context.Context) error{e.hot.Look, e.pop.Look}
-	e.pop.OnPark = l.Kick
 	e.loop(l.Run)
 	return p
 }

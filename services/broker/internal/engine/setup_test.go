@@ -24,6 +24,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
@@ -117,9 +118,10 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	require.NoError(t, err)
 	hub, ids, letters := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
 	late := ack.NewLateResolver(e.store, reader)
+	options := settings.New(settings.Config{}, e.store)
 	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Partitions: memo}}
 	if !is.cold {
-		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Waker: hub, Meter: noop.Meter{}, Logger: logger})
+		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
 		require.NoError(t, err)
 		announcer.HotList = e.hot
 	}
@@ -133,7 +135,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 		pushStore = wrap(pushStore)
 	}
 	fuser, err := pushfusion.New(pushfusion.Config{MaxGather: 10 * time.Millisecond}, pushfusion.Deps{
-		Store: pushStore, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
+		Store: pushStore, Settings: options, Packer: packer, Reader: reader, Admission: gate, Announcer: announcer,
 		Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
@@ -145,7 +147,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 		require.NoError(t, err)
 	}
 	e.pop, err = pop.New(is.pops, pop.Deps{
-		Store: e.store, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Registry: e.registry, IDs: ids,
+		Store: e.store, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Registry: e.registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
 var tenant = uuid.UUID{15: 1}
@@ -33,7 +34,7 @@ func setup(t testing.TB, cfg Config) *bench {
 	b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	l, err := New(cfg, Deps{
-		Store: b.store, Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
+		Store: b.store, Settings: settings.New(settings.Config{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
 	})
 	require.NoError(t, err)
 	b.List = l

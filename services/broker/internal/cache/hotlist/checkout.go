@@ -159,7 +159,7 @@ func (c *Checkout) collect(k, batch int, now int64) {
 
 // take checks out the oldest ready partition of a shard, unless its window is somebody
 // else's business than that of the partitions already taken. It returns its marks.
-func (s *sub) take(c *Checkout, now int64, o *settings) (marks int, ok bool) {
+func (s *sub) take(c *Checkout, now int64, o *deferral) (marks int, ok bool) {
 	i := s.head
 	if i == none {
 		return 0, false
@@ -173,7 +173,7 @@ func (s *sub) take(c *Checkout, now int64, o *settings) (marks int, ok bool) {
 }
 
 // checkOut moves a partition to those in hand. It returns its marks.
-func (s *sub) checkOut(c *Checkout, i int32, now int64, o *settings) (marks uint32) {
+func (s *sub) checkOut(c *Checkout, i int32, now int64, o *deferral) (marks uint32) {
 	x := s.slots.at(i)
 	t := taken{since: x.at, partition: s.partition(i), marks: x.marks, fresh: x.flags & (fresh | listed), judge: none}
 	s.leave(x)
@@ -314,13 +314,13 @@ func (c *Checkout) checkIn(t *taken, n int, v *Result, abandoned bool) {
 // resultContext is what a verdict is applied under.
 type resultContext struct {
 	now     int64
-	o       *settings
+	o       *deferral
 	skipped bool          // the ring had applied the window
 	until   time.Duration // how long the lease lasts from now
 }
 
 // back returns to a slot what the check-out took along.
-func (s *sub) back(i int32, t *taken, o *settings) {
+func (s *sub) back(i int32, t *taken, o *deferral) {
 	x := s.slots.at(i)
 	x.marks = add(x.marks, t.marks)
 	x.flags |= t.fresh

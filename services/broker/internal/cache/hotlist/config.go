@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
 // Defaults of Config.
@@ -20,7 +21,6 @@ const (
 	WindowBatchDefault = 100
 	AttentionDefault   = 5 * time.Second
 	TopRingsDefault    = 10
-	SettingsAgeDefault = 30 * time.Second
 )
 
 // Cadences and bounds.
@@ -93,8 +93,6 @@ type Config struct {
 	// parked pop.
 	Attention time.Duration
 	TopRings  int // rings that the report names
-	// SettingsAge is when the settings of a queue are read again.
-	SettingsAge time.Duration
 }
 
 func (c Config) withDefaults() Config {
@@ -103,13 +101,11 @@ func (c Config) withDefaults() Config {
 	c.WindowBatch = min(cmp.Or(c.WindowBatch, WindowBatchDefault), math.MaxInt32)
 	c.Attention = cmp.Or(c.Attention, AttentionDefault)
 	c.TopRings = cmp.Or(c.TopRings, TopRingsDefault)
-	c.SettingsAge = cmp.Or(c.SettingsAge, SettingsAgeDefault)
 	return c
 }
 
 // Store is the part of the store that the list reads.
 type Store interface {
-	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 	HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]store.PartitionRef, error)
 	HotlistWatch(ctx context.Context, rings []store.HotlistRing, doubts [][]string, within time.Duration, limit int) ([]store.HotlistSight, error)
 }
@@ -129,8 +125,9 @@ type Peers interface {
 
 // Deps are what a List works with.
 type Deps struct {
-	Store Store
-	Waker Waker
+	Store    Store
+	Settings *settings.Cache
+	Waker    Waker
 	// Admit takes the slot of one page of a walk; nil admits everything.
 	Admit  func(ctx context.Context) (release func(), err error)
 	Peers  Peers // nil: there are no other brokers

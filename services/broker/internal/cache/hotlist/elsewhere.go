@@ -68,7 +68,7 @@ func (l *List) Shared(tenant uuid.UUID, queue, group string) bool {
 // so when all of the marks were taken none of them means anything any more; rows
 // and moved cursors count nothing, and stay. With a deferral marks mean more than
 // that, and a partition that is checked out hears from its own claim.
-func (s *sub) elsewhere(i int32, t *Taking, now int64, o *settings) {
+func (s *sub) elsewhere(i int32, t *Taking, now int64, o *deferral) {
 	x := s.slot(i)
 	if o.defers() || x.state == idle || x.state == inflight {
 		return

@@ -66,7 +66,9 @@ func New(cfg Config, deps Deps) (*List, error) {
 }
 
 // now is the time since the list began, never 0.
-func (l *List) now() int64 { return int64(l.deps.Now().Sub(l.start)) + 1 }
+func (l *List) now() int64 { return l.at(l.deps.Now()) }
+
+func (l *List) at(t time.Time) int64 { return max(int64(t.Sub(l.start)), 0) + 1 }
 
 func (l *List) queue(tenant uuid.UUID, name string) *queue {
 	l.mu.RLock()

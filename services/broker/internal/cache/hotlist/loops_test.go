@@ -15,6 +15,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/logtest"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
@@ -23,7 +24,7 @@ func live(t *testing.T, cfg Config, test func(t *testing.T, b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{heard: make(chan struct{}, 1)}}
-		l, err := New(cfg, Deps{Store: b.store, Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
+		l, err := New(cfg, Deps{Store: b.store, Settings: settings.New(settings.Config{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		require.NoError(t, err)
 		b.List = l
 		ctx, cancel := context.WithCancel(t.Context())
@@ -325,7 +326,7 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	hub := wake.NewHub()
 	defer hub.Close()
 	db := &sharedDatabase{left: map[string]int{}}
-	l, err := New(Config{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}, Deps{Store: db, Waker: hub, Meter: noop.Meter{}, Logger: logtest.New(t)})
+	l, err := New(Config{IdleSweep: 20 * time.Millisecond, Reseed: time.Second}, Deps{Store: db, Settings: settings.New(settings.Config{}, db), Waker: hub, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	var background, work sync.WaitGroup

@@ -16,7 +16,7 @@ type queue struct {
 	list   *List
 	serial uint32 // tells the atlas this queue from others, former ones included
 	used   atomic.Bool
-	config atomic.Pointer[settings]
+	config atomic.Pointer[deferral]
 	bell   bell
 
 	mu    sync.RWMutex
@@ -26,12 +26,12 @@ type queue struct {
 
 func newQueue(l *List, k key, serial uint32) *queue {
 	q := &queue{key: k, list: l, serial: serial, table: newTable(l.seed)}
-	q.config.Store(&settings{})
+	q.config.Store(&deferral{})
 	q.used.Store(true)
 	return q
 }
 
-func (q *queue) options() *settings { return q.config.Load() }
+func (q *queue) options() *deferral { return q.config.Load() }
 
 func (q *queue) find(group string) *ring {
 	q.mu.RLock()

@@ -69,7 +69,7 @@ func (r *ring) mark(partition int32, m mark) bool {
 }
 
 // promote is sub.promote under the lock; it reports whether the partition became ready.
-func (r *ring) promote(partition int32, now int64, o *settings, heard bool) bool {
+func (r *ring) promote(partition int32, now int64, o *deferral, heard bool) bool {
 	s, i := r.sub(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()

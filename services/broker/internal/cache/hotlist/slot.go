@@ -79,7 +79,7 @@ func (s *sub) slot(i int32) *slot {
 }
 
 // times returns the deferral times of a partition, nil when its queue has no deferral.
-func (s *sub) times(i int32, o *settings) *seen {
+func (s *sub) times(i int32, o *deferral) *seen {
 	if !o.defers() {
 		return nil
 	}
@@ -181,7 +181,7 @@ type mark struct {
 	kind  kind
 	count uint32
 	now   int64
-	o     *settings
+	o     *deferral
 }
 
 type kind uint8
@@ -236,7 +236,7 @@ func (s *sub) free(i int32, now int64) {
 // place puts a partition that has nothing but fresh marks where the queue's deferral
 // wants it. Without a first mark nobody knows how long it has been waiting, so it
 // is ready and SQL decides.
-func (s *sub) place(i int32, now int64, o *settings) {
+func (s *sub) place(i int32, now int64, o *deferral) {
 	x := s.slots.at(i)
 	due := int64(math.MinInt64)
 	if t := s.times(i, o); t != nil && t.first != 0 {
@@ -255,7 +255,7 @@ func (s *sub) place(i int32, now int64, o *settings) {
 }
 
 // released says whether the ring has applied the window of a partition.
-func (s *sub) released(i int32, now int64, o *settings) bool {
+func (s *sub) released(i int32, now int64, o *deferral) bool {
 	if !o.windowed() || !o.trusted(now) {
 		return false
 	}
@@ -264,7 +264,7 @@ func (s *sub) released(i int32, now int64, o *settings) bool {
 }
 
 // promote acts on the end of a lease whose batch was settled.
-func (s *sub) promote(i int32, now int64, o *settings) {
+func (s *sub) promote(i int32, now int64, o *deferral) {
 	x := s.slot(i)
 	switch {
 	case x.state == inflight:

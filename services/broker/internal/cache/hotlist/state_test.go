@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
 const (
@@ -256,7 +257,7 @@ func TestSkipWindowOnlyAfterTheRingHasAppliedIt(t *testing.T) {
 			b.Changed(tenant, "q")
 			require.NoError(b.t, b.queueOf().refresh(b.t.Context()))
 		}, true},
-		{"settings of long ago", windowed, func(b *bench) { b.push(100); b.pass(3 * SettingsAgeDefault) }, false},
+		{"settings of long ago", windowed, func(b *bench) { b.push(100); b.pass(3 * settings.MaxAgeDefault) }, false},
 		{"what a released batch left", windowed, func(b *bench) { b.push(100); b.result(autoAckedTo(5)) }, true},
 		{"what a batch left that SQL judged", windowed, func(b *bench) { b.rows(); b.result(autoAckedTo(5)) }, false},
 		{"marks after a look in vain", windowed, func(b *bench) {
@@ -306,11 +307,14 @@ func TestChangedDeferralReleasesWhatWaitsForTheOldOne(t *testing.T) {
 func TestTimeOfSettingsIsConfigured(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
-	b.cfg.SettingsAge = 5 * time.Second
+	b.deps.Settings = settings.New(settings.Config{MaxAge: 5 * time.Second, Now: b.now}, b.store)
+	b.Changed(tenant, "q")
+	require.NoError(t, b.queueOf().refresh(t.Context()))
+
 	for i, d := range []time.Duration{5*time.Second - 1, 1} {
 		b.advance(d)
 		require.NoError(t, b.queueOf().refresh(t.Context()))
-		require.Equal(t, 1+i, b.store.reads)
+		require.Equal(t, 2+i, b.store.reads)
 	}
 }
 
@@ -318,7 +322,7 @@ func TestSettingsAreReadAgainAfterTheirTime(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
 	refresh := func() { require.NoError(t, b.queueOf().refresh(t.Context())) }
-	b.advance(SettingsAgeDefault - 1)
+	b.advance(settings.MaxAgeDefault - 1)
 	refresh()
 	require.Equal(t, 1, b.store.reads)
 	b.advance(1)

@@ -170,15 +170,14 @@ func TestALookAsksForEachGroupOfAQueueOnce(t *testing.T) {
 func TestTheFirstPopThatWaitsIsTold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		told := 0
 		b := setup(t, calm)
-		b.svc.OnPark = func() { told++ }
 		first := b.start(t.Context(), wildcard(query(true, time.Second)))
+		<-b.svc.FirstParked()
 		second := b.start(t.Context(), wildcard(query(true, 2*time.Second)))
-		require.Equal(t, 1, told)
+		require.Empty(t, b.svc.FirstParked())
 		<-first
 		<-second
 		<-b.start(t.Context(), wildcard(query(true, time.Second)))
-		require.Equal(t, 2, told)
+		require.Len(t, b.svc.FirstParked(), 1)
 	})
 }

@@ -2,19 +2,12 @@ package pop
 
 import (
 	"context"
-	"fmt"
-	"sync"
 	"time"
-
-	"github.com/google/uuid"
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
 const (
-	// holdQueues bounds the queues whose setting is remembered.
-	holdQueues = 16384
 	// maxHold is the largest window a queue may ask for.
 	maxHold = time.Minute
 	// holdLooks is how often a hold asks whether the batch is full, within bounds.
@@ -22,31 +15,6 @@ const (
 	minHoldLook = 20 * time.Millisecond
 	maxHoldLook = 250 * time.Millisecond
 )
-
-// holds remembers the minPopWaitTime of queues.
-type holds struct {
-	windows *lru.Cache[holdKey, *window]
-}
-
-type holdKey struct {
-	tenant uuid.UUID
-	queue  string
-}
-
-// window is the setting of one queue.
-type window struct {
-	mu    sync.Mutex
-	read  time.Time
-	value time.Duration
-}
-
-func newHolds() (*holds, error) {
-	windows, err := lru.New[holdKey, *window](holdQueues)
-	if err != nil {
-		return nil, fmt.Errorf("create window cache: %w", err)
-	}
-	return &holds{windows: windows}, nil
-}
 
 // lookAfterHold gives the messages of a queue with minPopWaitTime time to gather
 // before they are claimed: until the batch is full, the window has passed or the
@@ -136,38 +104,14 @@ func (p *poll) window(ctx context.Context) time.Duration {
 	if p.req.Route != Wildcard || p.req.Query.Batch <= 1 {
 		return 0
 	}
-	key := holdKey{p.req.Tenant, p.req.Queue}
-	w, ok := p.holds.windows.Get(key)
-	if !ok {
-		w = &window{}
-		if other, existed, _ := p.holds.windows.PeekOrAdd(key, w); existed {
-			w = other
+	q, refresh := p.Settings.Last(p.req.Tenant, p.req.Queue)
+	if refresh {
+		if release, err := p.admit(ctx); err == nil {
+			defer release()
+			if fresh, err := p.Settings.Read(pgdb.Until(ctx, time.Now()), p.req.Tenant, p.req.Queue); err == nil {
+				q = fresh
+			}
 		}
 	}
-	w.mu.Lock()
-	value, stale := w.value, time.Since(w.read) >= p.cfg.SettingsAge
-	if stale {
-		w.read = time.Now()
-	}
-	w.mu.Unlock()
-	if !stale {
-		return value
-	}
-	release, err := p.admit(ctx)
-	if err != nil {
-		return value
-	}
-	defer release()
-	settings, found, err := p.Store.QueueSettings(pgdb.Until(ctx, time.Now()), p.req.Tenant, p.req.Queue)
-	if err != nil {
-		return value
-	}
-	value = 0
-	if found {
-		value = min(time.Duration(settings.MinPopWaitMillis)*time.Millisecond, maxHold)
-	}
-	w.mu.Lock()
-	w.value = value
-	w.mu.Unlock()
-	return value
+	return min(time.Duration(q.MinPopWaitMillis)*time.Millisecond, maxHold)
 }

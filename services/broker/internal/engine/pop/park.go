@@ -78,8 +78,11 @@ func (p *Parked) park(ctx context.Context) error {
 		p.parked.Add(-1)
 		return ErrOverloaded
 	}
-	if parked == 1 && p.OnPark != nil {
-		p.OnPark()
+	if parked == 1 {
+		select {
+		case p.firstParked <- struct{}{}:
+		default:
+		}
 	}
 	p.noted = p.Counters.Park(p.queue())
 	left := p.cfg.timeout(p.req.Query.Timeout)

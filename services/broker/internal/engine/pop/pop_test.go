@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
@@ -104,9 +105,10 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
 	require.NoError(t, err)
 	b.partitions, err = partitions.NewMemo(16)
 	require.NoError(t, err)
+	options := settings.New(settings.Config{}, b.store)
 	if kind >= ringed {
 		b.list, err = hotlist.New(hotlist.Config{}, hotlist.Deps{
-			Store: b.store, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+			Store: b.store, Settings: options, Waker: b.hub, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 		})
 		require.NoError(t, err)
 		b.run(t, b.list.Run)
@@ -117,7 +119,7 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
 		require.NoError(t, err)
 	}
 	b.svc, err = pop.New(cfg, pop.Deps{
-		Store: b.store, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: fuser, Registry: b,
+		Store: b.store, Settings: options, Reader: reader, Admission: b.gate, Hub: b.hub, Partitions: b.partitions, HotList: b.list, Fusion: fuser, Registry: b,
 		IDs: mint.NewSource(), Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: slog.New(slog.NewTextHandler(b.log, nil)),
 	})
 	require.NoError(t, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
@@ -78,7 +79,6 @@ type Store interface {
 	PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (bool, error)
 	DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (bool, error)
 	HotlistRecent(ctx context.Context, rings []store.HotlistRing, within time.Duration, limit int) ([]store.HotlistRow, error)
-	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 }
 
 // Deps are what a Service works with.
@@ -88,6 +88,7 @@ type Deps struct {
 	Admission  *admission.Gate
 	Hub        *wake.Hub
 	Partitions *partitions.Memo
+	Settings   *settings.Cache
 	// HotList serves queue-wide pops from memory; nil: the database searches.
 	HotList *hotlist.List
 	Batches *dbcall.Recorder
@@ -101,9 +102,6 @@ type Deps struct {
 	// Decoding bounds the large segments that are being fetched and decoded; nil: no bound.
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
-	// OnPark is called when a pop begins to wait while none did. It may be nil, and
-	// must not block.
-	OnPark func()
 	// Suspended says that nothing may be delivered, and that the database is not to be asked:
 	// pops find nothing then. Hub.Rouse tells those that wait. nil: that never happens.
 	Suspended func() bool
@@ -122,16 +120,16 @@ type Registry interface {
 // Service serves pops. It is safe for concurrent use.
 type Service struct {
 	Deps
-	cfg      Config
-	metrics  *metrics
-	holds    *holds
-	rechecks *rechecks
-	contacts *contacts
-	unseeded chan struct{} // a pop was told that cursors are owed
-	segments *segments
-	sizes    *lru.Cache[source, sizes]
-	scratch  sync.Pool // *rendering
-	parked   atomic.Int64
+	cfg         Config
+	metrics     *metrics
+	rechecks    *rechecks
+	contacts    *contacts
+	unseeded    chan struct{} // a pop was told that cursors are owed
+	firstParked chan struct{}
+	segments    *segments
+	sizes       *lru.Cache[source, sizes]
+	scratch     sync.Pool // *rendering
+	parked      atomic.Int64
 }
 
 // New builds a Service. It fails only when an instrument cannot be created.
@@ -147,16 +145,13 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if s.sizes, err = newSizes(); err != nil {
 		return nil, err
 	}
-	if s.holds, err = newHolds(); err != nil {
-		return nil, err
-	}
 	if s.contacts, err = newContacts(); err != nil {
 		return nil, err
 	}
 	if s.segments, err = newSegments(s.cfg.SegmentCache); err != nil {
 		return nil, err
 	}
-	s.unseeded = make(chan struct{}, 1)
+	s.unseeded, s.firstParked = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.rechecks = newRechecks(s.cfg, deps.HotList != nil)
 	return s, nil
 }
@@ -166,6 +161,9 @@ func (s *Service) suspended() bool { return s.Suspended != nil && s.Suspended() 
 
 // Waiting is how many pops wait.
 func (s *Service) Waiting() int { return int(s.parked.Load()) }
+
+// FirstParked signals that a pop began to wait while no other did.
+func (s *Service) FirstParked() <-chan struct{} { return s.firstParked }
 
 // Close ends every parked pop, present and future, with an empty answer.
 func (s *Service) Close() { s.Hub.Close() }

@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
@@ -63,7 +64,7 @@ func setupWith(t testing.TB, cfg push.Config, meter metric.Meter, backend pushfu
 	b.gate, err = admission.New(admission.Config{Slots: 2, MaxWait: wait}, noop.Meter{})
 	require.NoError(t, err)
 	fuser, err := pushfusion.New(pushfusion.Config{}, pushfusion.Deps{
-		Store: backend, Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
+		Store: backend, Settings: settings.New(settings.Config{}, backend.(settings.Store)), Packer: packer, Reader: b.reader, Admission: b.gate, Announcer: b,
 		Meter: meter, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)

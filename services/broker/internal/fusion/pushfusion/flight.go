@@ -114,11 +114,12 @@ func (fl *flight) fold(open bool) {
 }
 
 // windowOpen tells whether the queue of a flight has a dedup window. A queue that
-// does not exist yet will have the default one.
+// does not exist yet will have the default one. A cached value would drop messages after the
+// window was switched off on another broker, so this always reads.
 func (w *writer) windowOpen(fl *flight) (open bool, err error) {
 	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
-		settings, found, err := w.Store.QueueSettings(ctx, fl.partition.Tenant, fl.partition.Queue)
-		open = !found || settings.DedupWindow > 0
+		q, err := w.Settings.Read(ctx, fl.partition.Tenant, fl.partition.Queue)
+		open = !q.Exists || q.DedupWindow > 0
 		return err
 	})
 	return open, err

@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -61,7 +62,6 @@ const rememberedPartitions = 32 << 10
 type Store interface {
 	PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error)
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
-	QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (store.QueueSettings, bool, error)
 }
 
 // Announcer hears of committed messages.
@@ -102,6 +102,7 @@ type Config struct {
 // Deps are what a Fuser works with.
 type Deps struct {
 	Store     Store
+	Settings  *settings.Cache
 	Packer    *segment.Packer
 	Reader    *segment.Reader
 	Admission *admission.Gate

@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
@@ -152,7 +153,7 @@ func setup(t testing.TB, gated bool, cfg pushfusion.Config, gate admission.Confi
 	r.gate, err = admission.New(gate, noop.Meter{})
 	require.NoError(t, err)
 	r.fuser, err = pushfusion.New(cfg, pushfusion.Deps{
-		Store: r.db, Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
+		Store: r.db, Settings: settings.New(settings.Config{}, r.db), Packer: packer, Reader: r.db.reader, Admission: r.gate, Announcer: r,
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)

@@ -10,7 +10,7 @@ import (
 )
 
 // Announcer announces what this broker has committed. It is safe for concurrent
-// use; its fields are set before the first.
+// use.
 type Announcer struct {
 	Local
 	// Peers is nil while there is no pool.
@@ -63,13 +63,6 @@ func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
 	a.Marked(tenant, queue, partition, 1)
 	if a.Peers != nil && queue != "" {
 		a.Peers.Pushed(tenant, queue, partition, 1)
-	}
-}
-
-// Taken announces what a claim of this broker took. Here the hot list knows.
-func (a *Announcer) Taken(t hotlist.Taking) {
-	if a.Peers != nil {
-		a.Peers.Taken(t)
 	}
 }
 

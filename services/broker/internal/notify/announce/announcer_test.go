@@ -244,17 +244,14 @@ func (silent) Wake(uuid.UUID, string, string) {}
 
 func (silent) FreePinned(uuid.UUID, string, string, string) {}
 
-func TestClaimsAreToldToThePeersAlone(t *testing.T) {
+func TestAPeersClaimReachesOnlyTheHotList(t *testing.T) {
 	t.Parallel()
 	c := &calls{}
 	taking := hotlist.Taking{Queue: "q", Partition: "p", Group: "g"}
 	a := &announce.Announcer{Local: announce.Local{HotList: hotList{c}, Waker: waker{c}}, Peers: peers{c}}
-	a.Taken(taking)
-	require.Equal(t, []string{"peers taken q/p of g"}, c.take())
 	a.Local.Taken(taking)
 	require.Equal(t, []string{"hot taken q/p of g"}, c.take())
 	a.Peers, a.HotList = nil, nil
-	a.Taken(taking)
 	a.Local.Taken(taking)
 	require.Empty(t, c.take())
 }

@@ -29,8 +29,6 @@ type MeshDeps struct {
 	ServerID string
 	// Installation identifies the database.
 	Installation func(ctx context.Context) (uuid.UUID, error)
-	// Local is what hints of others set off.
-	Local *Local
 	// Maintenance is what the statistics show of it; nil: none.
 	Maintenance func() wire.Maintenance
 	Log         *slog.Logger
@@ -39,9 +37,10 @@ type MeshDeps struct {
 
 // Mesh is this broker's membership in the pool. It is safe for concurrent use.
 type Mesh struct {
-	cfg  hints.Config
-	deps MeshDeps
-	pool *hints.Pool
+	cfg   hints.Config
+	deps  MeshDeps
+	pool  *hints.Pool
+	local *Local // receives the hints of peers
 }
 
 // NewMesh builds a Mesh. Nothing is bound before its component starts.
@@ -57,8 +56,12 @@ func NewMesh(cfg hints.Config, deps MeshDeps) (*Mesh, error) {
 	return m, nil
 }
 
-// Component returns the pool as a part of the process.
-func (m *Mesh) Component() lifecycle.Component { return m.pool.Component() }
+// Component returns the pool as a part of the process that applies the hints of peers to local.
+// local cannot be given to NewMesh, because the hot list in it sends to Peers.
+func (m *Mesh) Component(local *Local) lifecycle.Component {
+	m.local = local
+	return m.pool.Component()
+}
 
 // Peers returns what announcements go to, nil while there is no pool.
 func (m *Mesh) Peers() Peers {
@@ -73,7 +76,7 @@ func (m *Mesh) Sweepers() bool { return m.pool.Count(hints.Sweeper) > 0 }
 
 // receive does here what a peer has announced.
 func (m *Mesh) receive(h hints.Hint) {
-	local := m.deps.Local
+	local := m.local
 	switch h.Kind {
 	case hints.Pushed:
 		// Folded like our own: by then it may be known who has taken them.

@@ -80,11 +80,11 @@ func start(t *testing.T, port int, peers string) *broker {
 	b.announcer.Local = announce.Local{HotList: b, Waker: b, Switches: []announce.Switches{b}}
 	var err error
 	b.Mesh, err = announce.NewMesh(config(port, peers), announce.MeshDeps{
-		ServerID: fmt.Sprint("broker-", port), Local: &b.announcer.Local, Log: logtest.New(t), Meter: noop.Meter{}, Installation: installation,
+		ServerID: fmt.Sprint("broker-", port), Log: logtest.New(t), Meter: noop.Meter{}, Installation: installation,
 	})
 	require.NoError(t, err)
 	b.announcer.Peers = b.Peers()
-	hintstest.Start(t, b.Component())
+	hintstest.Start(t, b.Component(&b.announcer.Local))
 	return b
 }
 
@@ -115,7 +115,7 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 		{func(a *announce.Announcer) { a.Wake(tenant, "q", "") }, []string{"quiet q/ 1"}},
 		{
 			func(a *announce.Announcer) {
-				a.Taken(hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})
+				a.Peers.Taken(hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})
 			},
 			[]string{fmt.Sprintf("taken %+v", hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})},
 		},

@@ -48,20 +48,21 @@ type Store interface {
 
 // Deps are what a Lookout works with.
 type Deps struct {
-	Store  Store
-	Meter  metric.Meter
-	Logger *slog.Logger
-}
-
-// Lookout is safe for concurrent use. Its exported fields are set before Run.
-type Lookout struct {
+	Store Store
 	// Linked says whether a sweeper tells this broker of what it fires; nil: none does.
 	Linked func() bool
 	// Waiting is how many pops wait.
 	Waiting func() int
 	// Looks find what was written lately, and wake the pops that it concerns.
 	Looks []func(ctx context.Context) error
+	// FirstParked signals that a pop began to wait while no other did.
+	FirstParked <-chan struct{}
+	Meter       metric.Meter
+	Logger      *slog.Logger
+}
 
+// Lookout is safe for concurrent use.
+type Lookout struct {
 	deps    Deps
 	metrics *metrics
 	start   time.Time
@@ -108,15 +109,14 @@ func (l *Lookout) expect(in time.Duration) {
 		}
 		if l.until.CompareAndSwap(was, until) {
 			if was <= now {
-				l.Kick()
+				l.kick()
 			}
 			return
 		}
 	}
 }
 
-// Kick tells that a pop has been parked while none was.
-func (l *Lookout) Kick() {
+func (l *Lookout) kick() {
 	select {
 	case l.kicked <- struct{}{}:
 	default:
@@ -133,6 +133,7 @@ func (l *Lookout) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-l.kicked:
+		case <-l.deps.FirstParked:
 		case <-t.C:
 		}
 	}
@@ -141,9 +142,9 @@ func (l *Lookout) Run(ctx context.Context) error {
 // turn does what is due now, and returns when to come back.
 func (l *Lookout) turn(ctx context.Context) time.Duration {
 	switch {
-	case l.Waiting() == 0:
+	case l.deps.Waiting() == 0:
 		return never // the first pop that is parked kicks
-	case l.Linked != nil && l.Linked():
+	case l.deps.Linked != nil && l.deps.Linked():
 		return ProbeEvery
 	}
 	if l.now() >= l.probing {
@@ -182,7 +183,7 @@ func (l *Lookout) look(ctx context.Context) (next time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var errs []error
-	for _, look := range l.Looks {
+	for _, look := range l.deps.Looks {
 		errs = append(errs, look(ctx))
 	}
 	err := errors.Join(errs...)

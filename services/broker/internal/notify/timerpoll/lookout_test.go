@@ -21,8 +21,9 @@ import (
 // bench is a lookout in a bubble of its own time.
 type bench struct {
 	*timerpoll.Lookout
-	t     *testing.T
-	began time.Time
+	t      *testing.T
+	began  time.Time
+	parked chan struct{}
 
 	mu      sync.Mutex
 	timers  []time.Time // in the database
@@ -69,13 +70,13 @@ func (b *bench) set(change func()) {
 func live(t *testing.T, test func(t *testing.T, b *bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, began: time.Now()}
+		b := &bench{t: t, began: time.Now(), parked: make(chan struct{}, 1)}
 		var err error
-		b.Lookout, err = timerpoll.New(timerpoll.Deps{Store: b, Meter: noop.Meter{}, Logger: logtest.New(t)})
+		b.Lookout, err = timerpoll.New(timerpoll.Deps{
+			Store: b, Linked: b.linked.Load, Waiting: func() int { return int(b.waiting.Load()) }, FirstParked: b.parked,
+			Looks: []func(context.Context) error{b.look}, Meter: noop.Meter{}, Logger: logtest.New(t),
+		})
 		require.NoError(t, err)
-		b.Linked = b.linked.Load
-		b.Waiting = func() int { return int(b.waiting.Load()) }
-		b.Looks = []func(context.Context) error{b.look}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- b.Run(ctx) }()
@@ -88,7 +89,7 @@ func live(t *testing.T, test func(t *testing.T, b *bench)) {
 
 func (b *bench) park() {
 	if b.waiting.Add(1) == 1 {
-		b.Kick()
+		b.parked <- struct{}{}
 	}
 	synctest.Wait()
 }
