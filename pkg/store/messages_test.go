@@ -264,6 +264,7 @@ func TestPagesAreStableWhileMessagesArrive(t *testing.T) {
 // limited.
 func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	b := setup(t)
 	b.queued(fresh("q", "p", 1))
 	b.exec(`UPDATE queen.log_txns SET created_at = now() - INTERVAL '30 minutes'`)
@@ -287,6 +288,7 @@ func TestThePartitionsOfAPageAreBounded(t *testing.T) {
 // Paging still works when more partitions were written in one second than are merged exactly.
 func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	b := setup(t)
 	b.queued(fresh("q", "p", 1))
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, last_write_at)
@@ -295,7 +297,7 @@ func TestListingPagesManyPartitionsWrittenInOneSecond(t *testing.T) {
 		SELECT p.id, 0, 0, p.last_write_at, decode(repeat('00', 16), 'hex') FROM queen.log_partitions AS p WHERE p.name <> 'p'`)
 	seen := map[string]bool{}
 	f := store.MessageFilter{Limit: 1000}
-	for range longtest.Pick(2, 4) {
+	for range 4 {
 		page := b.list(f)
 		require.Equal(t, 1000, page.Total)
 		for _, place := range page.places() {

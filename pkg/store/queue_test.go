@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -409,6 +410,7 @@ func TestTimestampFormats(t *testing.T) {
 // Details list the first 10,000 partitions and report that there are more.
 func TestDetailsListABoundedNumberOfPartitions(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	const shown = 10_000
 	b := setup(t)
 	b.configure("q", `{}`, false)

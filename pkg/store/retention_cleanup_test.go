@@ -38,7 +38,7 @@ func (b *retentionBench) exists(pid uuid.UUID) bool {
 }
 
 // This lists what does and does not keep an empty partition. The cutoff is 30 days.
-func TestCleanupKeepsPartitionsInUse(t *testing.T) {
+func TestCleanupKeepsPartitionsInUse(t *testing.T) { //nolint:tparallel // the cases share a database
 	t.Parallel()
 	cases := map[string]struct {
 		sql  string // $1 is the partition
@@ -63,10 +63,10 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) {
 		"a group that came before it":          {`INSERT INTO queen.log_consumers (partition_id, consumer_group, created_at) VALUES ($1, 'h', now() - interval '31 days')`, true},
 		"a group that only acks automatically": {`UPDATE queen.log_consumers SET total_consumed = 10, lease_acquired_at = NULL WHERE partition_id = $1`, true},
 	}
+	b := setupRetention(t)
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setupRetention(t)
+			b := b.reset(t)
 			pid := b.dead("q", "p")
 			b.exec(tc.sql, pid)
 			var dead *bool
@@ -78,7 +78,6 @@ func TestCleanupKeepsPartitionsInUse(t *testing.T) {
 			require.True(t, c.Done)
 		})
 	}
-	b := setupRetention(t)
 	require.Equal(t, int64(1), b.count(`SELECT count(*) WHERE queen.log_partition_dead_v1(gen_random_uuid(), now()) IS NULL`), "one that does not exist")
 }
 

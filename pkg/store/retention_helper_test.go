@@ -28,6 +28,14 @@ func setupRetention(t *testing.T) *retentionBench {
 	return b
 }
 
+// reset deletes the queue q and returns the bench for a sequential subtest, which saves a clone.
+func (b *retentionBench) reset(t *testing.T) *retentionBench {
+	t.Helper()
+	sub := &retentionBench{bench: &bench{t: t, db: b.db, store: b.store}, m: b.m}
+	sub.exec(`SELECT queen.delete_queue_v1('q')`)
+	return sub
+}
+
 // session opens a maintenance session that is closed with the test.
 func (b *retentionBench) session() *store.MaintenanceSession {
 	b.t.Helper()

@@ -9,12 +9,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
 // The all cutoff deletes by age alone, and the completed cutoff stops at the slowest group. The
 // rule that deletes more wins.
-func TestRetentionStepRules(t *testing.T) {
+func TestRetentionStepRules(t *testing.T) { //nolint:tparallel // the cases share a database
 	t.Parallel()
 	const old, fresh = time.Hour, time.Minute
 	type cursors map[string]int64
@@ -48,10 +49,10 @@ func TestRetentionStepRules(t *testing.T) {
 		"no rows asked for":                            {ages: []time.Duration{old, old}, all: ago(10 * time.Minute), rows: -1, left: []int64{10}, event: "retention 10"},
 		"a recent segment stops the scan":              {ages: []time.Duration{old, fresh, old}, all: ago(10 * time.Minute), left: []int64{10, 20}, done: true, event: "retention 10"},
 	}
+	shared := setupRetention(t)
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setupRetention(t)
+			b := shared.reset(t)
 			pid := b.fill("q", "p", 10, tc.ages...)
 			for group, at := range tc.cursors {
 				b.cursor(pid, group, at)
@@ -135,6 +136,7 @@ func TestSidecarPurgeStep(t *testing.T) {
 // A step also ends at 32 MiB of blobs, including the segment that reaches the limit.
 func TestAStepIsBoundedByBytes(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	b := setupRetention(t)
 	const mib = 1 << 20
 	large := func(partition string, sizes ...int) uuid.UUID {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -52,6 +53,7 @@ func TestTimersDue(t *testing.T) {
 // Claims are limited in bytes because a sweeper holds the payloads in memory.
 func TestTimersClaimIsBoundedInBytes(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	for name, perTenant := range map[string]int{"earliest": 0, "shares of tenants": 7} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
