@@ -1,0 +1,296 @@
+-- Wildcard and discovery pops.
+--
+-- Locks and re-applying: see 004_log_pop.sql.
+
+-- Keeps the empty-scan watermark of some queues after a scan at p_now found
+-- nothing to claim: moves it only when nothing is pending even with leases
+-- ignored, since a backlog behind somebody's lease must not fall out of the scan.
+-- Otherwise only notes that this was verified. p_create: also for queues without
+-- a row, which then starts at the epoch. A row somebody else holds is left alone,
+-- and so are new rows beyond the transaction's share of locks: the next scan makes them.
+--
+-- What is going to be written is locked before the look: a cursor that goes back
+-- takes the same locks, so it is seen here, or undoes there what was written. The
+-- watermark that the scan went by, p_since, may have been taken back since then.
+CREATE OR REPLACE FUNCTION queen.log_pop_empty_scan_v1(
+    p_queue_ids UUID[], p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ, p_create BOOLEAN)
+RETURNS VOID
+LANGUAGE plpgsql VOLATILE
+SET jit = off
+AS $$
+DECLARE
+    v_old     UUID[];
+    v_new     UUID[];
+    v_since   TIMESTAMPTZ;
+    v_scanned TIMESTAMPTZ;
+BEGIN
+    v_old := ARRAY(
+        SELECT w.queue_id FROM queen.consumer_watermarks AS w
+        WHERE w.queue_id = ANY (p_queue_ids) AND w.consumer_group = p_group
+        ORDER BY w.queue_id FOR UPDATE SKIP LOCKED);
+    v_new := ARRAY(
+        SELECT l.id
+        FROM (SELECT u.id, u.tenant_id FROM queen.queues AS u
+              WHERE u.id = ANY (p_queue_ids) AND NOT EXISTS (
+                  SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = u.id AND w.consumer_group = p_group)
+              OFFSET 0) AS l
+        WHERE queen.log_try_lock_queue_v1(l.tenant_id, l.id, p_group, TRUE));
+    IF v_old = '{}' AND v_new = '{}' THEN
+        RETURN;
+    END IF;
+    SELECT least(p_since, min(COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z'))) INTO v_since
+    FROM unnest(p_queue_ids) AS q (id)
+    LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group;
+    v_scanned := CASE WHEN EXISTS (
+        SELECT 1 FROM queen.log_partitions AS p
+        LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+        WHERE p.queue_id = ANY (p_queue_ids) AND p.last_write_at >= v_since - interval '2 minutes'
+          AND (c.partition_id IS NULL OR p.last_offset > c.committed)
+    ) THEN '1970-01-01T00:00:00Z' ELSE p_now END;
+    UPDATE queen.consumer_watermarks AS w
+    SET last_empty_scan_at = GREATEST(w.last_empty_scan_at, v_scanned), updated_at = p_now
+    WHERE w.queue_id = ANY (v_old) AND w.consumer_group = p_group;
+    IF p_create OR v_scanned = p_now THEN
+        INSERT INTO queen.consumer_watermarks (queue_id, consumer_group, last_empty_scan_at, updated_at)
+        SELECT q.id, p_group, v_scanned, p_now
+        FROM queen.queues AS q
+        WHERE q.id = ANY (v_new)
+          AND NOT EXISTS (SELECT 1 FROM queen.consumer_watermarks AS w WHERE w.queue_id = q.id AND w.consumer_group = p_group)
+        ORDER BY q.id
+        FOR SHARE OF q SKIP LOCKED
+        ON CONFLICT DO NOTHING;
+    END IF;
+END
+$$;
+
+-- A pop over all partitions of some queues. Candidates are partitions written since the
+-- watermark, less two minutes for the coarse last_write_at and for pushes that
+-- commit late; random, so that competing consumers spread; hints only, the claim
+-- decides. p_create goes to the watermark. While pages of the group's cursors are owed, meta
+-- says seeding.
+--
+-- When a full sample of candidates gives nothing, because they are held back or hold nothing
+-- for the group, a much larger one is tried: they must not hide the few that are due.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_pop_queues_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN);
+CREATE FUNCTION queen.log_pop_queues_v1(
+    p_queue_ids     UUID[],
+    p_group         TEXT,
+    p_budget        INTEGER,
+    p_lease_seconds INTEGER,
+    p_worker        TEXT,
+    p_auto_ack      BOOLEAN,
+    p_max           INTEGER,
+    p_sub_mode      TEXT,
+    p_sub_from      TEXT,
+    p_create        BOOLEAN,
+    OUT meta        JSONB,
+    OUT blobs       BYTEA[]
+)
+LANGUAGE plpgsql VOLATILE
+SET jit = off
+AS $$
+DECLARE
+    c_sample_max CONSTANT INTEGER := 4096;
+    v_sample     INTEGER := CASE WHEN COALESCE(p_max, 0) <= 0 OR p_max >= 128 THEN 512 ELSE GREATEST(4 * p_max, 64) END;
+    v_now        TIMESTAMPTZ := clock_timestamp();
+    v_since      TIMESTAMPTZ;
+    v_verified   TIMESTAMPTZ;
+    v_candidates UUID[];
+    v_seeding    TIMESTAMPTZ[] := ARRAY(SELECT queen.log_seeding_from_v1(q.id, p_group) FROM unnest(p_queue_ids) AS q (id));
+BEGIN
+    SELECT min(COALESCE(w.last_empty_scan_at, '1970-01-01T00:00:00Z')), min(COALESCE(w.updated_at, '-infinity'))
+    INTO v_since, v_verified
+    FROM unnest(p_queue_ids) AS q (id)
+    LEFT JOIN queen.consumer_watermarks AS w ON w.queue_id = q.id AND w.consumer_group = p_group;
+
+    LOOP
+        v_candidates := ARRAY(
+            SELECT p.id
+            FROM queen.log_partitions AS p
+            LEFT JOIN queen.log_consumers AS c ON c.partition_id = p.id AND c.consumer_group = p_group
+            WHERE p.queue_id = ANY (p_queue_ids)
+              AND p.last_write_at >= v_since - interval '2 minutes'
+              AND COALESCE(p.last_offset > c.committed, queen.log_worth_contact_v1(
+                      p.id, p.log_start, p.last_offset, p.last_write_at, v_seeding[array_position(p_queue_ids, p.queue_id)]))
+              AND (c.worker_id IS NULL OR c.lease_expires_at IS NULL OR c.lease_expires_at < v_now)
+            ORDER BY random()
+            LIMIT v_sample);
+        SELECT x.meta, x.blobs INTO meta, blobs FROM queen.log_pop_pack_v1(
+            v_candidates, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max, p_sub_mode, p_sub_from, NULL, NULL, NULL) AS x;
+        EXIT WHEN blobs <> '{}' OR meta ? 'contended' OR cardinality(v_candidates) < v_sample OR v_sample = c_sample_max;
+        v_sample := c_sample_max;
+    END LOOP;
+
+    IF array_remove(v_seeding, NULL) <> '{}' THEN
+        meta := meta || '{"seeding": true}';
+    ELSIF blobs = '{}' AND NOT meta ? 'contended' AND v_verified <= v_now - interval '30 seconds' THEN
+        PERFORM queen.log_pop_empty_scan_v1(p_queue_ids, p_group, v_since, v_now, p_create);
+    END IF;
+END
+$$;
+COMMIT;
+
+-- Creates the queue when it is unknown and registers the group on first contact. meta says
+-- unregistered when another transaction was in the way of that.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_pop_wildcard_bin_v1(TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
+CREATE FUNCTION queen.log_pop_wildcard_bin_v1(
+    p_queue          TEXT,
+    p_group          TEXT,
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (meta JSONB, blobs BYTEA[])
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+    v_note  JSONB := '{}';
+BEGIN
+    IF v_queue IS NULL AND p_queue <> '' THEN
+        PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
+        v_queue := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
+    END IF;
+    IF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
+        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, FALSE) THEN
+            RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
+            RETURN;
+        ELSIF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
+            v_note := '{"unregistered": true}';
+        END IF;
+    END IF;
+    RETURN QUERY
+    SELECT CASE WHEN v_note = '{}' THEN x.meta ELSE x.meta || v_note END, x.blobs
+    FROM queen.log_pop_queues_v1(ARRAY[v_queue], p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
+                                 p_max_partitions, p_sub_mode, p_sub_from, TRUE) AS x;
+END
+$$;
+COMMIT;
+
+CREATE OR REPLACE FUNCTION queen.log_pop_wildcard_wire_v1(
+    p_queue          TEXT,
+    p_group          TEXT,
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_wildcard_bin_v1(
+        p_queue, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, p_tenant) AS x);
+END
+$$;
+
+-- Discovery: the queues of a tenant that carry the labels. Its registration names
+-- the labels and no queue, and its time decides where the group starts in a queue
+-- that appears later: nothing pushed after it is missed. A pop that meets the
+-- registration of another one in flight delivers nothing this time, and its meta says
+-- unregistered.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_pop_discover_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
+CREATE FUNCTION queen.log_pop_discover_bin_v1(
+    p_namespace      TEXT,
+    p_task           TEXT,
+    p_group          TEXT,
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (meta JSONB, blobs BYTEA[])
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+    v_namespace TEXT := COALESCE(p_namespace, '');
+    v_task      TEXT := COALESCE(p_task, '');
+    v_tail      BOOLEAN := FALSE;
+    v_queues    UUID[];
+    v_new       UUID[];
+    v_queue     UUID;
+BEGIN
+    IF NOT queen.log_discovery_known_v1(p_tenant, p_group, v_namespace, v_task) THEN
+        IF NOT pg_try_advisory_xact_lock(hashtextextended(
+            p_tenant::text || '/' || p_group || '/' || v_namespace || '/' || v_task, 43)) THEN
+            RETURN QUERY SELECT '{"partitions": [], "unregistered": true}'::jsonb, '{}'::bytea[];
+            RETURN;
+        END IF;
+        INSERT INTO queen.consumer_groups_metadata
+            (tenant_id, consumer_group, queue_id, namespace, task, subscription_mode, subscription_timestamp)
+        SELECT p_tenant, p_group, NULL, v_namespace, v_task, s.r_mode, s.r_at
+        FROM queen.log_subscription_v1(p_group, p_sub_mode, p_sub_from) AS s
+        ON CONFLICT DO NOTHING;
+        v_tail := FOUND;
+    END IF;
+
+    v_queues := ARRAY(
+        SELECT q.id FROM queen.queues AS q
+        WHERE q.tenant_id = p_tenant AND (v_namespace = '' OR q.namespace = v_namespace) AND (v_task = '' OR q.task = v_task)
+        ORDER BY q.id);
+    v_new := ARRAY(SELECT q.id FROM unnest(v_queues) AS q (id) WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group) ORDER BY q.id);
+    -- Without this lock only some queues are registered. The others follow with later pops,
+    -- and the registration for the labels decides where the group starts in them.
+    IF cardinality(v_new) > queen.log_queue_locks_left_v1() THEN
+        PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
+    END IF;
+    FOREACH v_queue IN ARRAY v_new LOOP
+        IF NOT queen.log_subscribe_v1(p_tenant, v_queue, p_group, p_sub_mode, p_sub_from, v_tail) THEN
+            v_queues := array_remove(v_queues, v_queue);
+        END IF;
+    END LOOP;
+
+    RETURN QUERY SELECT x.meta, x.blobs FROM queen.log_pop_queues_v1(
+        v_queues, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from, FALSE) AS x;
+END
+$$;
+COMMIT;
+
+CREATE OR REPLACE FUNCTION queen.log_pop_discover_wire_v1(
+    p_namespace      TEXT,
+    p_task           TEXT,
+    p_group          TEXT,
+    p_budget         INTEGER,
+    p_lease_seconds  INTEGER,
+    p_worker         TEXT,
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT,
+    p_tenant         UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+    RETURN (SELECT queen.log_pop_inline_v1(x.meta, x.blobs) FROM queen.log_pop_discover_bin_v1(
+        p_namespace, p_task, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack, p_max_partitions, p_sub_mode, p_sub_from,
+        p_tenant) AS x);
+END
+$$;
+
+-- What earlier generations had goes last, when nothing above calls it any more.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_seed_group_v1(TEXT, TEXT, UUID, INTEGER, UUID);
+DROP FUNCTION IF EXISTS queen.log_seed_page_v1(UUID, TEXT, TEXT, TIMESTAMPTZ, BOOLEAN, UUID, INTEGER);
+DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN);
+DROP FUNCTION IF EXISTS queen.log_pop_pack_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN, BOOLEAN,
+                                              UUID[], BIGINT[], TIMESTAMPTZ[]);
+COMMIT;
