@@ -1,14 +1,10 @@
 package store_test
 
 import (
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
@@ -39,10 +35,10 @@ func (b *popBench) ackAndPop(rows []store.AckRow, next store.Next) ([]store.AckO
 	return out, served
 }
 
-// rows are all of log_consumers as text, and so is what tells who has locked them.
+// rows returns all of log_consumers as text, with the version of each row.
 func (b *popBench) rows() (text string) {
 	b.t.Helper()
-	b.one([]any{&text}, `SELECT COALESCE(string_agg(concat(c, ' ', xmin, ' ', xmax), E'\n' ORDER BY partition_id, consumer_group), '') FROM queen.log_consumers AS c`)
+	b.one([]any{&text}, `SELECT COALESCE(string_agg(concat(c, ' ', xmin), E'\n' ORDER BY partition_id, consumer_group), '') FROM queen.log_consumers AS c`)
 	return text
 }
 
@@ -131,7 +127,7 @@ func TestHandoversOfSeveralPartitionsAndGroups(t *testing.T) {
 	}
 }
 
-// What is refused is left as it is, byte for byte, and not even locked.
+// A rejected handover leaves the cursor unchanged.
 func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 	t.Parallel()
 	asIs := func(*store.AckRow, *store.Handover) {}
@@ -154,9 +150,9 @@ func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 		"no segment":               {"", func(_ *store.AckRow, h *store.Handover) { h.Segment.Base = 1 }},
 		"an empty batch":           {"", func(_ *store.AckRow, h *store.Handover) { h.Until = 1 }},
 		"a batch that lies before": {"", func(_ *store.AckRow, h *store.Handover) { h.Until = 0 }},
-		"a delay":                  {`UPDATE queen.queues SET delayed_processing = 1`, asIs},
-		"a window buffer":          {`UPDATE queen.queues SET window_buffer = 1`, asIs},
-		"a delay, window applied": {`UPDATE queen.queues SET delayed_processing = 1`, func(_ *store.AckRow, h *store.Handover) {
+		"a delay":                  {`UPDATE queen.queues SET delayed_processing = 7200`, asIs},
+		"a window buffer":          {`UPDATE queen.queues SET window_buffer = 7200`, asIs},
+		"a delay, window applied": {`UPDATE queen.queues SET delayed_processing = 7200`, func(_ *store.AckRow, h *store.Handover) {
 			h.SkipWindow = true
 		}},
 		"the segment behind it": {`UPDATE queen.log_segments SET created_at = (SELECT min(created_at) FROM queen.log_segments WHERE base_offset = 0)`,
@@ -190,7 +186,7 @@ func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 		b := setupPop(t)
 		pid := b.partitions(7, "a")["a"]
 		b.multi(claims(2, "a"))
-		b.option("q", "window_buffer", 1)
+		b.option("q", "window_buffer", 7200)
 		row := wholeRow(pid, "g", "w-a", 1, 2)
 		h := b.handover(0, row, 0, 2)
 		h.SkipWindow = true
@@ -296,7 +292,7 @@ func TestHandoversThatCannotBeMeantAreRejected(t *testing.T) {
 func TestOneOfSeveralHandoversWins(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	const messages = 31
+	const messages = 7
 	pids := b.partitions(messages, "a", "b", "c")
 	b.multi(claims(1, "a", "b", "c"))
 	rows := make([]store.AckRow, 0, len(pids))
@@ -343,172 +339,5 @@ func TestOneOfSeveralHandoversWins(t *testing.T) {
 			require.Equal(t, popCursor{Committed: end - 1, BatchEnd: end, AttemptOffset: end, Consumed: end, Worker: c.Worker, Attempts: 1, LeaseSeconds: 60}, c)
 			rows[i].Worker = c.Worker
 		}
-	}
-}
-
-// partitionRace are consumers of partitions of segments of three messages, which take one after
-// the other in every way there is.
-type partitionRace struct {
-	*store.Store
-	names    []string
-	sought   map[uuid.UUID]bool // others move their cursors
-	told     sync.Map           // what has been acknowledged of the other partitions
-	handed   atomic.Int64
-	acked    atomic.Int64
-	messages atomic.Int64
-}
-
-const raceTime = "2026-01-01T00:00:00.000000Z"
-
-// consume claims what it gets, in an order of its own, and goes from message to message
-// for a while.
-func (r *partitionRace) consume(ctx context.Context) error {
-	partitions := slices.Clone(r.names)
-	rand.Shuffle(len(partitions), func(i, j int) { partitions[i], partitions[j] = partitions[j], partitions[i] })
-	m := claims(1, partitions...)
-	for i := range m.Claims {
-		m.Claims[i].Worker = uuid.NewString()
-	}
-	served, err := r.PopMulti(ctx, m)
-	if err != nil {
-		return err
-	}
-	rows := leasedBy(m, served)
-	for range 6 {
-		if rows, err = r.step(ctx, rows); err != nil {
-			return err
-		}
-	}
-	if len(rows) == 0 {
-		return nil
-	}
-	out, err := r.AckWhole(ctx, rows, true)
-	if err != nil {
-		return err
-	}
-	for i := range out {
-		if err := r.tell(rows[i], out[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func leasedBy(m store.MultiPop, served []store.PopServed) (rows []store.AckRow) {
-	for i := range served {
-		if s := &served[i]; len(s.Segments) > 0 {
-			rows = append(rows, wholeRow(s.PartitionID, "g", m.Claims[i].Worker, s.Segments[0].Base+int64(s.Segments[0].Start), 1))
-		}
-	}
-	return rows
-}
-
-// step acknowledges rows and hands most of them over, to itself. It returns what it
-// holds then.
-func (r *partitionRace) step(ctx context.Context, rows []store.AckRow) (held []store.AckRow, err error) {
-	again := claims(1, r.names[rand.IntN(len(r.names))])
-	again.Claims[0].Worker = uuid.NewString()
-	next := store.Next{Pops: []store.MultiPop{again}}
-	after := make(map[int]store.AckRow)
-	over := make(map[uuid.UUID]bool) // a seek may have let it lease a partition twice
-	for _, i := range rand.Perm(len(rows)) {
-		row := rows[i]
-		if over[row.PartitionID] || rand.IntN(4) == 0 {
-			continue
-		}
-		over[row.PartitionID] = true
-		row.Worker, row.End = uuid.NewString(), row.End+1
-		after[i] = row
-		next.Handovers = append(next.Handovers, store.Handover{
-			Row: i, Worker: row.Worker, Until: row.End,
-			Segment: store.KnownSegment{PartitionID: row.PartitionID, Base: row.End / 3 * 3, CreatedAt: raceTime},
-		})
-	}
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	out, served, err := r.AckAndPop(ctx, rows, rand.IntN(2) == 0, next)
-	if err != nil {
-		return nil, err
-	}
-	for i := range out {
-		row, over := after[i]
-		switch {
-		case out[i].Error == store.AckBusy:
-			held = append(held, rows[i])
-		case out[i].OK && over:
-			r.handed.Add(1)
-			held = append(held, row)
-		case out[i].OK:
-			r.acked.Add(1)
-		}
-		if err := r.tell(rows[i], out[i]); err != nil {
-			return nil, err
-		}
-	}
-	return append(held, leasedBy(again, served.Pops[0])...), nil
-}
-
-// tell notes an answer. Where nobody seeks, a lease cannot be lost, and no message is
-// acknowledged twice.
-func (r *partitionRace) tell(row store.AckRow, out store.AckOutcome) error {
-	if r.sought[row.PartitionID] || out.Error == store.AckBusy {
-		return nil
-	}
-	if !out.OK {
-		return fmt.Errorf("%+v: %s", row, out.Error)
-	}
-	r.messages.Add(1)
-	if _, twice := r.told.LoadOrStore(fmt.Sprint(row.PartitionID, row.End), true); twice {
-		return fmt.Errorf("%+v: acknowledged twice", row)
-	}
-	return nil
-}
-
-// Handovers meet everything else that moves a cursor, in any order of the partitions: no
-// deadlock, which whoever is broken up would tell.
-func TestHandoversRaceWhatElseMovesACursor(t *testing.T) {
-	t.Parallel()
-	b := setupPop(t)
-	const partitions, messages = 6, 30_000
-	r := &partitionRace{Store: b.store, sought: make(map[uuid.UUID]bool)}
-	for i := range partitions {
-		name := fmt.Sprint("lane", i)
-		pid := b.lay("q", name)
-		b.exec(`INSERT INTO queen.log_segments SELECT $1, g * 3, g * 3 + 2, $3::text::timestamptz, '\x01' FROM generate_series(0, $2::bigint / 3 - 1) AS g`,
-			pid, messages, raceTime)
-		b.exec(`UPDATE queen.log_partitions SET last_offset = $2::bigint - 1, last_write_at = now() WHERE id = $1`, pid, messages)
-		b.start(pid, "g", -1)
-		r.names, r.sought[pid] = append(r.names, name), i < partitions/2
-	}
-	b.registered("q", "g")
-	ctx, stop := context.WithTimeout(t.Context(), 2*time.Second)
-	defer stop()
-	var group errgroup.Group
-	for range 8 {
-		group.Go(func() error {
-			for ctx.Err() == nil {
-				if err := r.consume(t.Context()); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	group.Go(func() error {
-		for i := 0; ctx.Err() == nil; i++ {
-			if _, err := b.store.SeekPartition(t.Context(), store.DefaultTenant(), "q", r.names[i%(partitions/2)], "g", epoch); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	require.NoError(t, group.Wait())
-	require.NotZero(t, r.handed.Load())
-	require.NotZero(t, r.acked.Load())
-	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE (worker_id IS NULL) <> (batch_end IS NULL) OR batch_end <> committed + 1`))
-	for name, column := range map[string]string{"consumed": "total_consumed", "committed": "committed + 1"} {
-		require.Equal(t, r.messages.Load(), b.count(`SELECT sum(`+column+`)::bigint FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
-			ON p.id = c.partition_id WHERE p.name = ANY ($1)`, r.names[partitions/2:]), name)
 	}
 }

@@ -10,50 +10,31 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Whether one partition is asked for or more, row by row or as a set: equal queues
-// must give the same slices, verdicts and cursors.
-func TestOnePartitionIsClaimedAsTheSetWouldClaimIt(t *testing.T) {
+// The broker does not call these functions, but they are released and keep their results.
+func TestRowFormsOfAClaimReportEveryCandidate(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		pops   []store.Pop
-		before string // on the partition and cursor of a queue, by its name
-	}{
-		"whole segments":          {pops: []store.Pop{{Budget: 100}}},
-		"a part, twice the same":  {pops: []store.Pop{{Budget: 2, LeaseSeconds: -1}, {Budget: 2}}},
-		"auto ack, part by part":  {pops: []store.Pop{{Budget: 2, AutoAck: true}, {Budget: 1, AutoAck: true}, {Budget: 50, AutoAck: true}, {Budget: 50, AutoAck: true}}},
-		"few bytes":               {pops: []store.Pop{{Budget: 100, MaxBytes: 1, AutoAck: true}, {Budget: 100, MaxBytes: 5, AutoAck: true}}},
-		"own lease time":          {pops: []store.Pop{{Budget: 3, LeaseSeconds: 7}}},
-		"leased already":          {pops: []store.Pop{{Budget: 3}, {Budget: 3}}},
-		"nothing pending":         {pops: []store.Pop{{Budget: 100, AutoAck: true}, {Budget: 100}}},
-		"a gap at the cursor":     {pops: []store.Pop{{Budget: 4}}, before: `DELETE FROM queen.log_segments s USING queen.log_partitions p, queen.queues q WHERE s.partition_id = p.id AND p.queue_id = q.id AND q.name = $1 AND s.base_offset = 0`},
-		"emptied by retention":    {pops: []store.Pop{{Budget: 4}}, before: `DELETE FROM queen.log_segments s USING queen.log_partitions p, queen.queues q WHERE s.partition_id = p.id AND p.queue_id = q.id AND q.name = $1`},
-		"a queue that holds back": {pops: []store.Pop{{Budget: 4}}, before: `UPDATE queen.queues SET delayed_processing = 60 WHERE name = $1`},
-		"no cursor yet":           {pops: []store.Pop{{Budget: 4}}, before: `DELETE FROM queen.log_consumers c USING queen.log_partitions p, queen.queues q WHERE c.partition_id = p.id AND p.queue_id = q.id AND q.name = $1`},
+	const ids = `ARRAY(SELECT id FROM queen.log_partitions ORDER BY name)`
+	for call, want := range map[string]string{
+		`concat_ws(' ', r_ord, r_kind, r_base, r_take, r_last_offset)
+		FROM queen.log_pop_lanes_v1(` + ids + `, 'g', 4, 60, 'w', FALSE, 0, 'all', '', FALSE, TRUE)`: "1 idle, 2 locked, 3 slice 0 3, 3 slice 3 1, 3 took 6",
+		`concat_ws(' ', r_ord, r_kind, r_base, r_take, r_last_offset)
+		FROM queen.log_pop_span_v1('q', 'g', '{a,b,c,d}', 4, 60, 'w', FALSE, 0, 'all', '', FALSE,
+			'00000000-0000-0000-0000-000000000001', 0, NULL)`: "1 empty, 2 locked, 3 slice 0 3 6, 3 slice 3 1 6",
+		`concat_ws(' ', r_ord, r_name, r_pending) FROM queen.log_pop_ready_v1(` + ids + `, 'g', now(), FALSE)`: "2 b 7, 3 c 7, 4 d 7",
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := setup(t)
-			one, set := b.twin("one", c.before), b.twin("set", c.before)
-			// A delay that has passed hides nothing, and is left to the set.
-			b.exec(`UPDATE queen.log_segments SET created_at = created_at - interval '2 seconds'`)
-			b.exec(`UPDATE queen.queues SET delayed_processing = greatest(delayed_processing, 1) WHERE name = 'set'`)
-			for i, p := range c.pops {
-				p.Tenant, p.Group, p.Worker, p.SubMode = store.DefaultTenant(), "g", "w", "all"
-				p.MaxPartitions = 1
-				first, err := b.store.PopList(t.Context(), "one", []string{"p"}, false, p)
-				require.NoError(t, err)
-				p.MaxPartitions = 2
-				second, err := b.store.PopList(t.Context(), "set", []string{"p"}, false, p)
-				require.NoError(t, err)
-				require.Equal(t, ordered(second), ordered(first), "pop %d", i)
-				require.Equal(t, b.cursor(set), b.cursor(one), "pop %d", i)
-			}
-		})
+		b := setupPop(t)
+		pids := b.partitions(7, "a", "b", "c", "d")
+		b.start(pids["a"], "g", 6)
+		release := b.hold(`SELECT FROM queen.log_consumers WHERE partition_id = $1 FOR UPDATE`, pids["b"])
+		var got string
+		b.one([]any{&got}, `SELECT string_agg(x, ', ' ORDER BY x) FROM (SELECT `+call+`) AS r (x)`)
+		require.Equal(t, want, got, call)
+		release()
 	}
 }
 
 // twin makes a queue of three segments in one partition with a seeded cursor.
-func (b *bench) twin(queue, before string) uuid.UUID {
+func (b *bench) twin(queue string) uuid.UUID {
 	b.t.Helper()
 	pid := b.queued(segment(queue, "p", 1, 2, 3)).PartitionID
 	b.queued(segment(queue, "p", 4))
@@ -64,9 +45,6 @@ func (b *bench) twin(queue, before string) uuid.UUID {
 	require.NoError(b.t, err)
 	b.exec(`UPDATE queen.log_consumers SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL, attempt_offset = NULL, attempt_count = 0
 		WHERE partition_id = $1`, pid)
-	if before != "" {
-		b.exec(before, queue)
-	}
 	return pid
 }
 

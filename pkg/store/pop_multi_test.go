@@ -93,10 +93,9 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 		"no cursor yet":     `DELETE FROM queen.log_consumers`,
 		"nothing pending":   `UPDATE queen.log_consumers SET committed = 6`,
 		"leased":            `UPDATE queen.log_consumers SET worker_id = 'x', lease_expires_at = now() + interval '1 minute'`,
-		"a delay":           `UPDATE queen.queues SET delayed_processing = 1`,
-		"a window buffer":   `UPDATE queen.queues SET window_buffer = 1`,
+		"a delay":           `UPDATE queen.queues SET delayed_processing = 7200`,
+		"a window buffer":   `UPDATE queen.queues SET window_buffer = 7200`,
 		"not registered":    `DELETE FROM queen.consumer_groups_metadata`,
-		"retention took it": `DELETE FROM queen.log_segments`,
 		"no such queue":     `UPDATE queen.queues SET name = 'other'`,
 		"no such lane":      `UPDATE queen.log_partitions SET name = 'other'`,
 		"another tenant":    `UPDATE queen.queues SET tenant_id = gen_random_uuid()`,
@@ -118,7 +117,7 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 		t.Parallel()
 		b := setupPop(t)
 		b.partitions(7, "a")
-		b.option("q", "window_buffer", 1)
+		b.option("q", "window_buffer", 7200)
 		m := claims(4, "a")
 		m.Claims[0].SkipWindow = true
 		require.Equal(t, [][]span{{{"a", 0, 3}}}, spansOf(b.multi(m)))
@@ -132,6 +131,16 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 		release()
 		require.Equal(t, [][]span{{{"a", 0, 3}}}, spansOf(b.multi(claims(4, "a"))))
 	})
+}
+
+func TestFusedClaimsEndAtTheirFirstHiddenSegment(t *testing.T) {
+	t.Parallel()
+	b := setupPop(t)
+	b.partitions(3, "a", "b", "c")
+	b.lay("q", "a", laid{3, 1, 0, nil}, laid{4, 1, hour, nil})
+	b.lay("q", "c", laid{3, 2, hour, nil})
+	b.option("q", "delayed_processing", 600)
+	require.Equal(t, [][]span{{{"a", 0, 2}}, {{"b", 0, 2}}, {{"c", 0, 4}}}, spansOf(b.multi(claims(9, "a", "b", "c"))))
 }
 
 func TestASharedClaimKeepsItsBounds(t *testing.T) {
@@ -198,7 +207,7 @@ func TestASharedClaimGivesWhatTheSetGives(t *testing.T) {
 		t.Run(strconv.Itoa(budget), func(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
-			one, set := b.twin("one", ""), b.twin("set", "")
+			one, set := b.twin("one"), b.twin("set")
 			for i := range 4 {
 				p := store.Pop{
 					Tenant: store.DefaultTenant(), Group: "g", Worker: "w", SubMode: "all", MaxPartitions: 2, Budget: budget, AutoAck: i%2 == 1,

@@ -1,9 +1,6 @@
 -- Pop: claim batches of partitions for a consumer group.
 --
--- queen.log_pop_lanes_v1 is where a batch is claimed. It works on an ordered set of
--- partitions; log_pop_v1 calls it with one. queen.log_pop_span_v1 and
--- queen.log_pop_multi_v1 do the same for partitions that hold nothing back; a rule that
--- changes there changes here too, and tests hold them to the same answers.
+-- Every pop claims through queen.log_claim_v1 (004_log_pop_claim.sql).
 --
 -- Locks. A pop never waits for another transaction, so that it can visit partitions
 -- in any order:

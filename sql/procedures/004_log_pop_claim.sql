@@ -1,8 +1,16 @@
--- The claim.
+-- The claim rule. Every pop calls log_claim_v1, which chooses the messages to deliver and writes
+-- the lease, or moves the cursor under autoAck. log_claimable_at_v1 decides whether and when a
+-- cursor can be claimed. A new reason to hold messages back belongs in these two functions.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Acks end leases and log_renew_lanes_v1 extends them (005). log_undo_auto_ack_v1 (010) turns an
+-- autoAck claim that could not be delivered into a lease.
+--
+-- Locks: log_consumers rows FOR UPDATE SKIP LOCKED in the order of the candidates, and the locks of
+-- log_first_contact_v1 for new cursors. A claim never waits, so any order is safe.
+--
+-- Re-applying is safe because every function is replaced with the same signature.
 
--- When the first stored message at or after an offset was written; NULL without one.
+-- Returns the creation time of the first stored message at or after an offset, or NULL if there is none.
 CREATE OR REPLACE FUNCTION queen.log_next_written_v1(p_pid UUID, p_offset BIGINT)
 RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
@@ -15,16 +23,269 @@ BEGIN
 END
 $$;
 
--- When a partition becomes deliverable to a cursor; NULL if the queue holds nothing back. Both
--- windowBuffer and delayedProcessing count from the oldest unconsumed message, so later writes
--- never postpone it. At the end of a window the younger messages go out with that one, while
--- a delay also hides each of them for its own time. A single expression, so that the planner
--- inlines it.
-CREATE OR REPLACE FUNCTION queen.log_due_at_v1(p_pid UUID, p_committed BIGINT, p_delay INTEGER, p_window INTEGER, p_skip_window BOOLEAN)
+-- Returns the time from which a cursor can be claimed: p_now or earlier if it can be claimed now,
+-- and NULL if it is leased or has no offset left. c is NULL for a group that has no cursor yet.
+--
+-- windowBuffer and delayedProcessing both count from the oldest unconsumed message, so later
+-- writes never postpone a claim. The body is a single expression, so that the planner inlines it.
+CREATE OR REPLACE FUNCTION queen.log_claimable_at_v1(
+    q queen.queues, p_pid UUID, p_last_offset BIGINT, c queen.log_consumers, p_skip_window BOOLEAN, p_now TIMESTAMPTZ)
 RETURNS TIMESTAMPTZ
 LANGUAGE sql STABLE
 AS $$
-    SELECT CASE WHEN p_delay > 0 OR p_window > 0 AND p_skip_window IS NOT TRUE
-                THEN queen.log_next_written_v1(p_pid, COALESCE(p_committed, -1) + 1)
-                     + make_interval(secs => GREATEST(p_delay, CASE WHEN p_skip_window IS NOT TRUE THEN p_window END)) END
+    SELECT CASE
+        WHEN p_last_offset <= COALESCE(c.committed, -1) OR c.worker_id IS NOT NULL AND c.lease_expires_at >= p_now THEN NULL
+        WHEN q.delayed_processing > 0 OR q.window_buffer > 0 AND p_skip_window IS NOT TRUE THEN COALESCE(
+            queen.log_next_written_v1(p_pid, COALESCE(c.committed, -1) + 1)
+            + make_interval(secs => GREATEST(q.delayed_processing, CASE WHEN p_skip_window IS NOT TRUE THEN q.window_buffer END)), p_now)
+        ELSE p_now END
+$$;
+
+-- Finds a partition and its queue, by p_pid or else by p_queue_id and p_name. The function is
+-- inlined into lateral joins, and every lookup in it uses a key whatever the statistics say.
+CREATE OR REPLACE FUNCTION queen.log_candidate_v1(p_pid UUID, p_queue_id UUID, p_name TEXT)
+RETURNS TABLE (id UUID, name TEXT, last_offset BIGINT, log_start BIGINT, queue queen.queues)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.id, p.name, p.last_offset, p.log_start, (SELECT q FROM queen.queues AS q WHERE q.id = p.queue_id)
+    FROM (
+        SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partitions AS x WHERE x.id = p_pid
+        UNION ALL
+        SELECT x.id, x.name, x.last_offset, x.log_start, x.queue_id FROM queen.log_partition_named_v1(p_queue_id, p_name) AS x
+    ) AS p
+    OFFSET 0
+$$;
+
+-- Claims messages for a group from candidate partitions, in their order. The candidates are p_pids,
+-- or else p_names in the queue p_queue_id; none may occur twice. A candidate that cannot be claimed,
+-- or whose cursor another transaction has locked, is skipped.
+--
+-- A request is one element of each of p_workers to p_skip_window. A single request takes from up to
+-- p_max_partitions candidates (0 or less: all) until a budget is spent. Several requests are fused
+-- pops, and each takes from the candidate at its own position.
+--
+-- With p_first_contact, a candidate in which the group has no cursor gets one, see log_pop_seed_v1.
+--
+-- Each row is a slice of a segment, in the order of delivery; r_ord is the position of its
+-- candidate. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
+-- the position of the last candidate that was examined.
+--
+-- One query locks the cursors and reads the segments. It is fetched row by row, so nothing beyond
+-- the budgets is locked or read. The settings keep its rows in index order under any statistics: a
+-- bitmap scan would fetch and sort the whole backlog.
+CREATE OR REPLACE FUNCTION queen.log_claim_v1(
+    p_group          TEXT,
+    p_pids           UUID[],
+    p_queue_id       UUID,
+    p_names          TEXT[],
+    p_workers        TEXT[],    -- lease ids
+    p_budgets        INTEGER[], -- messages; at least one
+    p_max_bytes      BIGINT[],  -- decoded bytes; the first message is delivered whatever its size
+    p_lease_seconds  INTEGER[], -- 0 or less: the lease time of the queue
+    p_skip_window    BOOLEAN[], -- the caller has applied windowBuffer itself
+    p_auto_ack       BOOLEAN,
+    p_max_partitions INTEGER,
+    p_first_contact  BOOLEAN,
+    p_sub_mode       TEXT,
+    p_sub_from       TEXT
+)
+RETURNS TABLE (r_ord INTEGER, r_pid UUID, r_name TEXT, r_last_offset BIGINT, r_attempt INTEGER,
+               r_base BIGINT, r_start_idx INTEGER, r_take INTEGER, r_msg_count INTEGER, r_created_at TIMESTAMPTZ, r_blob BYTEA)
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_bitmapscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_now        TIMESTAMPTZ := clock_timestamp();
+    v_count      INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0);
+    v_requests   INTEGER := cardinality(p_workers);
+    v_max        INTEGER := CASE WHEN p_max_partitions > 0 THEN p_max_partitions ELSE 2147483647 END;
+    -- The remaining budgets of the current request.
+    v_left       INTEGER := GREATEST(p_budgets[1], 1);
+    v_bytes      BIGINT := GREATEST(p_max_bytes[1], 1);
+    v_scan       REFCURSOR;
+    v_from       INTEGER := 1; -- the candidate at which the next scan starts
+    v_contacted  INTEGER := CASE WHEN p_first_contact THEN 0 ELSE v_count END; -- no first contact up to this candidate
+    v_new        UUID[];
+    -- The current row of the scan.
+    v_cursor     TID;
+    v_attempt    INTEGER;
+    v_seconds    INTEGER;
+    v_hidden     BOOLEAN;
+    v_size       BIGINT;
+    v_cost       BIGINT;
+    -- The batches, one for each partition that is served.
+    v_n          INTEGER := 0;
+    b_ord        INTEGER[];
+    b_cursor     TID[];
+    b_first      BIGINT[];
+    b_last       BIGINT[];
+    b_messages   INTEGER[];
+    b_attempt    INTEGER[];
+    b_seconds    INTEGER[];
+    v_written    INTEGER;
+BEGIN
+    WHILE v_from <= v_count AND (v_requests > 1 OR v_left > 0 AND v_bytes > 0 AND v_n < v_max) LOOP
+        OPEN v_scan NO SCROLL FOR
+            SELECT u.ord, p.id, p.name, p.last_offset, c.ctid, s.base_offset, GREATEST(c.wanted - s.base_offset, 0)::int,
+                   (s.end_offset - s.base_offset + 1)::int, s.created_at, s.blob, LEAST(queen.log_blob_size(s.blob), 2147483647),
+                   -- A batch that starts where the previous one started is a redelivery.
+                   CASE WHEN c.attempt_offset = GREATEST(c.wanted, s.base_offset) AND p_auto_ack IS NOT TRUE THEN c.attempt_count + 1 ELSE 1 END,
+                   CASE WHEN p_lease_seconds[u.request] > 0 THEN p_lease_seconds[u.request]
+                        WHEN (p.queue).lease_time > 0 THEN (p.queue).lease_time ELSE 60 END,
+                   (p.queue).delayed_processing > 0 AND s.created_at > v_now - make_interval(secs => (p.queue).delayed_processing)
+            FROM (SELECT i AS ord, LEAST(i, v_requests) AS request FROM generate_series(v_from, v_count) AS i) AS u
+            CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[u.ord], p_queue_id, p_names[u.ord]) AS p
+            LEFT JOIN LATERAL (
+                SELECT x.ctid, x.committed + 1 AS wanted, x.attempt_offset, x.attempt_count
+                FROM queen.log_consumers AS x
+                WHERE x.partition_id = p.id AND x.consumer_group = p_group
+                  AND queen.log_claimable_at_v1(p.queue, p.id, p.last_offset, x, p_skip_window[u.request], v_now) <= v_now
+                FOR UPDATE SKIP LOCKED) AS c ON TRUE
+            LEFT JOIN LATERAL (
+                SELECT g.base_offset, g.end_offset, g.created_at, g.blob
+                FROM queen.log_segments AS g
+                WHERE g.partition_id = p.id AND g.end_offset >= c.wanted
+                  AND g.base_offset >= COALESCE((
+                      SELECT h.base_offset FROM queen.log_segments AS h
+                      WHERE h.partition_id = p.id AND h.base_offset <= c.wanted
+                      ORDER BY h.base_offset DESC LIMIT 1), c.wanted)
+                  -- The scan goes on after a fused request has its batch, so the range must end with the
+                  -- budget. Offsets have no holes from log_start on.
+                  AND g.base_offset < CASE WHEN v_requests > 1 THEN GREATEST(c.wanted, p.log_start) + GREATEST(p_budgets[u.request], 1)
+                                           ELSE 9223372036854775807 END
+                ORDER BY g.base_offset) AS s ON TRUE
+            WHERE c.ctid IS NOT NULL OR u.ord > v_contacted AND (SELECT 1 FROM queen.log_consumer_of_v1(p.id, p_group)) IS NULL;
+        v_from := v_count + 1;
+
+        LOOP
+            FETCH v_scan INTO r_ord, r_pid, r_name, r_last_offset, v_cursor, r_base, r_start_idx, r_msg_count, r_created_at, r_blob,
+                              v_size, v_attempt, v_seconds, v_hidden;
+            EXIT WHEN NOT FOUND OR v_n = v_max AND r_ord > b_ord[v_n];
+
+            IF r_base IS NULL THEN
+                IF v_cursor IS NULL THEN
+                    -- The group has no cursor here. Create as many as can still be served, and scan again.
+                    SELECT array_agg(x.id), COALESCE(max(x.ord), r_ord) INTO v_new, v_contacted
+                    FROM (
+                        SELECT p.id, i AS ord FROM generate_series(r_ord, v_count) AS i
+                        CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p
+                        WHERE (SELECT 1 FROM queen.log_consumer_of_v1(p.id, p_group)) IS NULL
+                        LIMIT LEAST(v_max - v_n, v_left)) AS x;
+                    PERFORM queen.log_first_contact_v1(v_new, p_group, p_sub_mode, p_sub_from);
+                    v_from := r_ord;
+                    EXIT;
+                END IF;
+                -- If retention has emptied the partition, move the cursor to the end of the log.
+                UPDATE queen.log_consumers AS c SET committed = r_last_offset
+                WHERE c.ctid = v_cursor AND NOT EXISTS (SELECT FROM queen.log_segments AS s WHERE s.partition_id = r_pid);
+                CONTINUE;
+            END IF;
+
+            IF v_requests > 1 AND r_ord IS DISTINCT FROM b_ord[v_n] THEN
+                v_left := GREATEST(p_budgets[r_ord], 1);
+                v_bytes := p_max_bytes[r_ord];
+            END IF;
+            -- SQL cannot decode a segment, so all its messages count as equally large.
+            r_take := CASE WHEN v_hidden THEN 0 ELSE LEAST(r_msg_count - r_start_idx, v_left) END;
+            v_cost := v_size * r_take / r_msg_count;
+            IF v_cost > v_bytes AND r_take > 0 THEN
+                r_take := GREATEST(v_bytes * r_msg_count / GREATEST(v_size, 1),
+                                   (v_left = GREATEST(p_budgets[LEAST(r_ord, v_requests)], 1))::int);
+            END IF;
+            v_bytes := v_bytes - v_cost;
+            IF r_take = 0 THEN
+                -- A batch ends at the first segment that is hidden or too large (invariant delay-is-a-prefix).
+                v_from := r_ord + 1;
+                EXIT;
+            END IF;
+
+            IF r_ord IS DISTINCT FROM b_ord[v_n] THEN
+                v_n := v_n + 1;
+                r_attempt := v_attempt;
+                b_ord[v_n] := r_ord;
+                b_cursor[v_n] := v_cursor;
+                b_first[v_n] := r_base + r_start_idx;
+                b_attempt[v_n] := v_attempt;
+                b_seconds[v_n] := v_seconds;
+            END IF;
+            b_last[v_n] := r_base + r_start_idx + r_take - 1;
+            IF p_auto_ack THEN
+                b_messages[v_n] := COALESCE(b_messages[v_n], 0) + r_take;
+            END IF;
+            v_left := v_left - r_take;
+            RETURN NEXT;
+            -- Stop before the next fetch, which may lock another cursor.
+            EXIT WHEN v_requests = 1 AND (v_left <= 0 OR v_bytes <= 0 OR v_n = v_max AND b_last[v_n] >= r_last_offset);
+        END LOOP;
+        CLOSE v_scan;
+    END LOOP;
+
+    -- A locked row keeps its ctid.
+    IF v_n > 0 THEN
+        IF p_auto_ack THEN
+            UPDATE queen.log_consumers AS c
+            SET committed = b_last[i], total_consumed = c.total_consumed + b_messages[i],
+                worker_id = NULL, batch_end = NULL, lease_acquired_at = NULL, lease_expires_at = NULL
+            FROM generate_series(1, v_n) AS i
+            WHERE c.ctid = b_cursor[i];
+        ELSE
+            UPDATE queen.log_consumers AS c
+            SET worker_id = p_workers[LEAST(b_ord[i], v_requests)], batch_end = b_last[i],
+                lease_acquired_at = v_now, lease_expires_at = v_now + make_interval(secs => b_seconds[i]),
+                attempt_offset = b_first[i], attempt_count = b_attempt[i]
+            FROM generate_series(1, v_n) AS i
+            WHERE c.ctid = b_cursor[i];
+        END IF;
+        GET DIAGNOSTICS v_written = ROW_COUNT;
+        ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
+    END IF;
+
+    r_ord := CASE WHEN v_requests = 1 AND (v_left <= 0 OR v_bytes <= 0 OR v_n = v_max) THEN b_ord[v_n] ELSE v_count END;
+    IF r_ord > v_n THEN
+        r_pid := NULL;
+        RETURN NEXT;
+    END IF;
+END
+$$;
+
+-- Explains why a claim skipped the first p_examined candidates, except for the positions in
+-- p_served. The candidates are given as for log_claim_v1. r_state is:
+--   empty    there is no offset beyond the cursor, or no such partition
+--   leased   a worker holds the partition until r_until
+--   delayed  the queue holds the next message back for r_delay_us microseconds
+--   locked   it could be claimed, so another transaction had locked the cursor
+-- For the last two, r_until is the time at which the caller should try again.
+CREATE OR REPLACE FUNCTION queen.log_claim_skipped_v1(
+    p_group TEXT, p_pids UUID[], p_queue_id UUID, p_names TEXT[], p_skip_window BOOLEAN, p_examined INTEGER, p_served INTEGER[])
+RETURNS TABLE (r_ord INTEGER, r_state TEXT, r_until TIMESTAMPTZ, r_delay_us BIGINT)
+LANGUAGE plpgsql VOLATILE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_now TIMESTAMPTZ := clock_timestamp();
+BEGIN
+    RETURN QUERY
+    SELECT x.ord,
+           CASE WHEN x.due > v_now THEN 'delayed' WHEN x.due <= v_now THEN 'locked' WHEN x.expires >= v_now THEN 'leased' ELSE 'empty' END,
+           CASE WHEN x.due IS NOT NULL THEN v_now + interval '250 milliseconds' WHEN x.expires >= v_now THEN x.expires END,
+           CASE WHEN x.due > v_now THEN (1e6 * extract(epoch FROM x.due - v_now))::bigint END
+    FROM (
+        SELECT i AS ord, CASE WHEN (c.cursor).worker_id IS NOT NULL THEN (c.cursor).lease_expires_at END AS expires,
+               queen.log_claimable_at_v1(p.queue, p.id, COALESCE(p.last_offset, -1), c.cursor, p_skip_window, v_now) AS due
+        FROM generate_series(1, p_examined) AS i
+        LEFT JOIN LATERAL queen.log_candidate_v1(p_pids[i], p_queue_id, p_names[i]) AS p ON TRUE
+        LEFT JOIN LATERAL (
+            SELECT k AS cursor FROM queen.log_consumers AS k WHERE k.partition_id = p.id AND k.consumer_group = p_group OFFSET 0) AS c ON TRUE
+        WHERE i <> ALL (p_served)
+        OFFSET 0) AS x;
+END
 $$;

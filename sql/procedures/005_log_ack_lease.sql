@@ -97,24 +97,13 @@ BEGIN
 END
 $$;
 
--- Ends leased batches and leases each partition anew in the same update, to a consumer whose
--- next messages the caller has in memory: p_next is that consumer's lease id, p_until
--- the end of his batch, which lies in the one segment that p_bases and p_times name.
--- A row whose lease is not as the caller thinks, or whose next messages may not be
--- delivered as they are (retention took them, the segment is not the one that comes
--- next, the queue holds messages back), is left as it is; so is one that somebody has
--- locked. No cursor is named twice.
+-- Acknowledges whole batches and leases each partition again at once, for a broker of generation 5
+-- that has the next messages in memory. p_next is the new lease id and p_until the end of the new
+-- batch, which must lie in the one segment that p_bases and p_times identify. No cursor may occur twice.
 --
--- handed are the places of the rows, lasts the newest offsets of their partitions. What is
--- left is for log_ack_multi_v1 and log_pop_multi_v1, which do the same in two statements.
--- Whether the group has its record for the queue is not asked, since nothing is seeded
--- here: a handover serves a pop that waits, for which log_hotlist_watch_v1 looks at that.
---
--- Consumers of single messages wait for this call once for each message, and most of its
--- time goes to starting the nodes of its plan: hence subscripts (there are few rows), and
--- no aggregate. The subqueries, OFFSET 0 and the settings make every plan look each row up
--- by its key, also one that a session has made, and keeps, while the tables were empty. A
--- cursor is locked last, so that nothing is locked that is refused.
+-- A row is left unchanged if its cursor is locked, if its lease is not the one described, or if the
+-- claim yields any other batch. handed holds the positions of the other rows, and lasts the last
+-- offsets of their partitions.
 CREATE OR REPLACE FUNCTION queen.log_handover_v1(
     p_pids    UUID[],
     p_groups  TEXT[],
@@ -131,44 +120,27 @@ CREATE OR REPLACE FUNCTION queen.log_handover_v1(
     OUT lasts  BIGINT[]
 )
 LANGUAGE plpgsql
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_bitmapscan = off
-SET jit = off
 AS $$
 DECLARE
-    v_now  TIMESTAMPTZ := clock_timestamp();
-    v_row  INT;
     v_last BIGINT;
 BEGIN
-    FOR v_row, v_last IN
-        UPDATE queen.log_consumers AS c
-        SET committed = p_ends[i], batch_end = p_until[i], worker_id = p_next[i], lease_acquired_at = v_now,
-            lease_expires_at = v_now + INTERVAL '1 second' * q.lease,
-            batch_retry_count = 0, attempt_offset = p_ends[i] + 1, attempt_count = 1,
-            total_consumed = c.total_consumed + greatest(p_counts[i], 0)
-        FROM generate_subscripts(p_pids, 1) AS i
-        CROSS JOIN LATERAL (
-            SELECT p.last_offset, (
-                SELECT CASE WHEN p_leases[i] > 0 THEN p_leases[i] WHEN y.lease_time > 0 THEN y.lease_time ELSE 60 END
-                FROM queen.queues AS y
-                WHERE y.id = p.queue_id AND COALESCE(y.delayed_processing, 0) <= 0 AND (p_skip[i] OR COALESCE(y.window_buffer, 0) <= 0)) AS lease
-            FROM queen.log_partitions AS p
-            WHERE p.id = p_pids[i] AND p_bases[i] <= p_ends[i] + 1 AND p_until[i] > p_ends[i] AND (
-                SELECT s.created_at = p_times[i] AND s.end_offset >= p_until[i]
-                FROM queen.log_segments AS s WHERE s.partition_id = p.id AND s.base_offset = p_bases[i])
-            OFFSET 0) AS q
-        WHERE c.ctid = (
-            SELECT h.ctid FROM queen.log_consumers AS h
-            WHERE h.partition_id = p_pids[i] AND h.consumer_group = p_groups[i] AND q.lease IS NOT NULL
-              AND h.worker_id = p_workers[i] AND h.lease_expires_at >= v_now AND h.batch_end = p_ends[i] AND h.committed < h.attempt_offset
-            FOR UPDATE SKIP LOCKED)
-        RETURNING i, q.last_offset
-    LOOP
-        handed := handed || v_row;
-        lasts := lasts || v_last;
+    FOR i IN 1..COALESCE(cardinality(p_pids), 0) LOOP
+        PERFORM FROM queen.log_consumers AS c
+        WHERE c.partition_id = p_pids[i] AND c.consumer_group = p_groups[i] AND c.worker_id = p_workers[i] AND c.batch_end = p_ends[i]
+        FOR UPDATE SKIP LOCKED;
+        CONTINUE WHEN NOT FOUND OR p_until[i] <= p_ends[i];
+        BEGIN
+            CONTINUE WHEN queen.log_ack_at_v1(p_pids[i], p_groups[i], p_workers[i], p_ends[i], TRUE, p_counts[i], TRUE) -> 'ok' <> 'true';
+            SELECT c.r_last_offset INTO STRICT v_last
+            FROM queen.log_claim_v1(p_groups[i], ARRAY[p_pids[i]], NULL, NULL, ARRAY[p_next[i]], ARRAY[LEAST(p_until[i] - p_ends[i], 2147483647)::int],
+                                    '{9223372036854775807}', ARRAY[p_leases[i]], ARRAY[p_skip[i]], FALSE, 1, FALSE, NULL, NULL) AS c
+            WHERE c.r_pid IS NOT NULL AND c.r_base = p_bases[i] AND c.r_created_at = p_times[i]
+              AND c.r_base + c.r_start_idx = p_ends[i] + 1 AND c.r_take = p_until[i] - p_ends[i];
+            handed := handed || i;
+            lasts := lasts || v_last;
+        EXCEPTION WHEN no_data_found THEN
+            NULL; -- the ack and the claim of this row are rolled back
+        END;
     END LOOP;
 END
 $$;
