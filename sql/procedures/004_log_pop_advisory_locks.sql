@@ -1,6 +1,21 @@
--- Advisory locks under which a pop creates cursors.
+-- The advisory locks under which a pop creates cursors. An insert would wait if it conflicted with an
+-- uncommitted one, and these locks let a pop skip the partition instead.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: all last for the transaction, and a pop only tries them. The number is the hash seed.
+--
+--   47  tenant and group      These three form a hierarchy. An exclusive lock covers
+--   43  queue and group       the levels below it, and needs shared locks on the
+--   42  partition and group   levels above it.
+--   45  queue                 Shared for a new cursor, exclusive for deleting the queue. A pop that
+--                             holds the whole group takes the queue row FOR SHARE SKIP LOCKED instead.
+--   44  group and page        Only while a queue is seeded in pages. Shared for a first contact,
+--                             exclusive for seeding the page.
+--
+-- The server's lock table has about 7,800 entries by default, for 100 connections. A pop holds at most
+-- 77 advisory locks: 70 on queues and partitions, the group in both modes, four on pages, and one for a
+-- registration by labels. A pop that would need more takes one lock on the next level up.
+--
+-- Re-applying is safe because every function is replaced with the same signature.
 
 CREATE OR REPLACE FUNCTION queen.log_registration_key_v1(p_queue_id UUID, p_group TEXT)
 RETURNS BIGINT
@@ -23,8 +38,8 @@ AS $$
     SELECT hashtextextended(p_tenant::text || '/' || p_group, 47)
 $$;
 
--- Shared for the seed of a page, exclusive for a seek or a deletion of the group. It is apart
--- from the registration key, so that a pop can lock the whole queue while pages are seeded.
+-- This key is locked shared to seed a page, and exclusively to seek or delete the group. It differs
+-- from the registration key, so that a pop can lock the whole queue while pages are being seeded.
 CREATE OR REPLACE FUNCTION queen.log_seeding_key_v1(p_queue_id UUID, p_group TEXT)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
@@ -86,7 +101,7 @@ BEGIN
 END
 $$;
 
--- Whether this transaction has locked a group in all queues of a tenant.
+-- Reports whether this transaction has locked a group in all queues of a tenant.
 CREATE OR REPLACE FUNCTION queen.log_holds_group_v1(p_tenant UUID, p_group TEXT)
 RETURNS BOOLEAN
 LANGUAGE sql VOLATILE
@@ -115,8 +130,8 @@ AS $$
                 ELSE FALSE END
 $$;
 
--- A queue has 256 pages of partitions: ids are random, and their first byte is the page. All pages
--- of a group share four keys, which bounds what a pop over any number of them locks.
+-- A queue has 256 pages of partitions; the page is the first byte of the random partition id. All pages
+-- of a group share four keys, which limits the locks of a pop that touches many pages.
 CREATE OR REPLACE FUNCTION queen.log_page_key_v1(p_queue_id UUID, p_group TEXT, p_page INTEGER)
 RETURNS BIGINT
 LANGUAGE sql IMMUTABLE
@@ -124,7 +139,7 @@ AS $$
     SELECT hashtextextended(p_group || '/' || ((get_byte(uuid_send(p_queue_id), 0) + p_page) % 4)::text, 44)
 $$;
 
--- When a group starts in a queue, as long as pages of its cursors are owed; else NULL.
+-- Returns the start time of a group in a queue while pages of its cursors remain to be seeded, else NULL.
 CREATE OR REPLACE FUNCTION queen.log_seeding_from_v1(p_queue_id UUID, p_group TEXT)
 RETURNS TIMESTAMPTZ
 LANGUAGE plpgsql STABLE
@@ -158,7 +173,7 @@ DECLARE
     v_whole  BOOLEAN; -- one lock covers all partitions of the queue
     v_paged  BOOLEAN;
     v_pid    UUID;
-    v_free   UUID[] := '{}';
+    v_locked UUID[] := '{}';
 BEGIN
     FOR v_queue IN
         SELECT p.queue_id AS id, (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id) AS tenant,
@@ -186,7 +201,7 @@ BEGIN
                 CONTINUE WHEN NOT queen.log_try_lock_queue_v1(v_queue.tenant, v_queue.id, p_group, FALSE);
             END IF;
         END IF;
-        -- Read under the lock, which keeps out the registration that would start the pages.
+        -- The lock excludes a concurrent registration, which could start the seeding in pages.
         SELECT queen.log_seeding_from_v1(v_queue.id, p_group) IS NOT NULL INTO v_paged;
         FOREACH v_pid IN ARRAY v_queue.pids LOOP
             IF v_paged THEN
@@ -197,10 +212,10 @@ BEGIN
                 CONTINUE WHEN NOT pg_try_advisory_xact_lock(hashtextextended(v_pid::text || '/' || p_group, 42));
                 v_held := v_held + 1;
             END IF;
-            v_free := v_free || v_pid;
+            v_locked := v_locked || v_pid;
         END LOOP;
     END LOOP;
     PERFORM set_config('queen.partition_locks', v_held::text, TRUE);
-    RETURN v_free;
+    RETURN v_locked;
 END
 $$;

@@ -100,34 +100,34 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_now        TIMESTAMPTZ := clock_timestamp();
-    v_count      INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0);
-    v_requests   INTEGER := cardinality(p_workers);
-    v_max        INTEGER := CASE WHEN p_max_partitions > 0 THEN p_max_partitions ELSE 2147483647 END;
+    v_now       TIMESTAMPTZ := clock_timestamp();
+    v_count     INTEGER := COALESCE(cardinality(p_pids), cardinality(p_names), 0);
+    v_requests  INTEGER := cardinality(p_workers);
+    v_max       INTEGER := CASE WHEN p_max_partitions > 0 THEN p_max_partitions ELSE 2147483647 END;
     -- The remaining budgets of the current request.
-    v_left       INTEGER := GREATEST(p_budgets[1], 1);
-    v_bytes      BIGINT := GREATEST(p_max_bytes[1], 1);
-    v_scan       REFCURSOR;
-    v_from       INTEGER := 1; -- the candidate at which the next scan starts
-    v_contacted  INTEGER := CASE WHEN p_first_contact THEN 0 ELSE v_count END; -- no first contact up to this candidate
-    v_new        UUID[];
+    v_left      INTEGER := GREATEST(p_budgets[1], 1);
+    v_bytes     BIGINT := GREATEST(p_max_bytes[1], 1);
+    v_scan      REFCURSOR;
+    v_from      INTEGER := 1; -- the candidate at which the next scan starts
+    v_contacted INTEGER := CASE WHEN p_first_contact THEN 0 ELSE v_count END; -- no first contact up to this candidate
+    v_new       UUID[];
     -- The current row of the scan.
-    v_cursor     TID;
-    v_attempt    INTEGER;
-    v_seconds    INTEGER;
-    v_hidden     BOOLEAN;
-    v_size       BIGINT;
-    v_cost       BIGINT;
+    v_cursor    TID;
+    v_attempt   INTEGER;
+    v_seconds   INTEGER;
+    v_hidden    BOOLEAN;
+    v_size      BIGINT;
+    v_cost      BIGINT;
     -- The batches, one for each partition that is served.
-    v_n          INTEGER := 0;
-    b_ord        INTEGER[];
-    b_cursor     TID[];
-    b_first      BIGINT[];
-    b_last       BIGINT[];
-    b_messages   INTEGER[];
-    b_attempt    INTEGER[];
-    b_seconds    INTEGER[];
-    v_written    INTEGER;
+    v_n         INTEGER := 0;
+    b_ord       INTEGER[];
+    b_cursor    TID[];
+    b_first     BIGINT[];
+    b_last      BIGINT[];
+    b_messages  INTEGER[];
+    b_attempt   INTEGER[];
+    b_seconds   INTEGER[];
+    v_written   INTEGER;
 BEGIN
     WHILE v_from <= v_count AND (v_requests > 1 OR v_left > 0 AND v_bytes > 0 AND v_n < v_max) LOOP
         OPEN v_scan NO SCROLL FOR

@@ -1,9 +1,16 @@
--- Subscriptions of consumer groups and their first cursors.
+-- Subscriptions: where a consumer group starts, and how its cursors are created ("seeded"). A group
+-- gets its cursors when it registers on a queue, or one at a time when a pop first meets a partition
+-- ("first contact").
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: the queue row FOR KEY SHARE SKIP LOCKED, the locks of 004_log_pop_advisory_locks.sql, then
+-- partition rows FOR KEY SHARE SKIP LOCKED, ascending by id. Only log_seed_next_v1, which is not a pop,
+-- waits for advisory locks. Existing cursors are filtered out before every insert, because ON CONFLICT
+-- would wait for a transaction that is updating them.
+--
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
--- The subscription that a first wildcard or discovery pop registers. Queue mode,
--- and whatever asks for the whole backlog, stores the epoch.
+-- Returns the subscription that a first wildcard or discovery pop registers. The time is the epoch for
+-- queue mode and for a group that wants the whole backlog.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_subscription_v1(TEXT, TEXT, TEXT);
 CREATE FUNCTION queen.log_subscription_v1(
@@ -30,10 +37,9 @@ END
 $$;
 COMMIT;
 
--- The durable subscription of a group to a queue: its own record, else that of a
--- namespace or task registration which covers the queue, the earliest of them.
--- The latter decides for a queue that appeared after the registration. No row
--- when there is none; r_own tells the first kind.
+-- Returns the stored subscription of a group to a queue, or no row. That is its own record (r_own), else
+-- the earliest namespace or task registration that covers the queue. The latter decides where the
+-- group starts in a queue that was created after the registration.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_subscription_record_v1(UUID, TEXT);
 CREATE FUNCTION queen.log_subscription_record_v1(p_queue_id UUID, p_group TEXT)
@@ -62,7 +68,7 @@ END
 $$;
 COMMIT;
 
--- Whether a group has a record of its own for a queue: it was registered there.
+-- Reports whether a group is registered on a queue.
 CREATE OR REPLACE FUNCTION queen.log_group_known_v1(p_tenant UUID, p_queue_id UUID, p_group TEXT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
@@ -75,7 +81,7 @@ BEGIN
 END
 $$;
 
--- Whether a group has a registration for exactly these labels.
+-- Reports whether a group is registered for exactly these labels.
 CREATE OR REPLACE FUNCTION queen.log_discovery_known_v1(p_tenant UUID, p_group TEXT, p_namespace TEXT, p_task TEXT)
 RETURNS BOOLEAN
 LANGUAGE plpgsql STABLE
@@ -88,10 +94,9 @@ BEGIN
 END
 $$;
 
--- Cursor of a subscription that starts at p_at: just before the first retained
--- segment not older than that, else the end. One forward walk on the primary key
--- from log_start, no sort; the look at the newest segment first spares the walk
--- over a backlog that is older as a whole.
+-- Returns the cursor of a subscription that starts at p_at: just before the first retained segment that
+-- is not older, else the end of the log. It scans the primary key forward from log_start. Checking the
+-- newest segment first avoids that scan when the whole backlog is older.
 CREATE OR REPLACE FUNCTION queen.log_seed_offset_v1(p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_at TIMESTAMPTZ)
 RETURNS BIGINT
 LANGUAGE plpgsql STABLE
@@ -109,10 +114,9 @@ BEGIN
 END
 $$;
 
--- Where a group starts in a partition it has no cursor for: the durable record first,
--- then what the pop carries, then the whole backlog. A timestamp that cannot be
--- read is ignored here; the mode decides. STABLE, so that the partition and its
--- segments are read under the snapshot of the calling statement.
+-- Returns the first cursor of a group in a partition. The stored subscription decides if there is one,
+-- else the pop's parameters, else the group gets the whole backlog. An unreadable timestamp is ignored.
+-- The function is STABLE so that it reads the segments under the snapshot of the calling statement.
 CREATE OR REPLACE FUNCTION queen.log_pop_seed_v1(
     p_pid UUID, p_queue_id UUID, p_group TEXT, p_log_start BIGINT, p_last BIGINT, p_sub_mode TEXT, p_sub_from TEXT)
 RETURNS BIGINT
@@ -135,10 +139,9 @@ BEGIN
 END
 $$;
 
--- Seeds the cursors of a group that starts at p_at in some partitions, in one statement. Partitions
--- that are being deleted are passed over; a partition left out for any reason is
--- seeded from the record at its first contact, with the same result. p_tail: the
--- registration of mode new happens now, so its cursors stand at the ends.
+-- Creates the cursors of a group that starts at p_at, in one statement. It skips partitions that are
+-- being deleted; a skipped partition gets the same cursor at its first contact. p_tail means that a
+-- group in mode new is registering right now, so its cursors start at the end of each log.
 CREATE OR REPLACE FUNCTION queen.log_seed_lanes_v1(p_pids UUID[], p_group TEXT, p_at TIMESTAMPTZ, p_tail BOOLEAN)
 RETURNS VOID
 LANGUAGE sql VOLATILE
@@ -161,29 +164,26 @@ AS $$
     ON CONFLICT DO NOTHING
 $$;
 
--- Registers a group on a queue at its first contact. Up to 10000 partitions get their cursors
--- with the record. Of more, none does: the record says that they are owed, and once it has
--- committed log_seed_next_v1 makes them (design rule 12). Answers whether the queue is
--- there; while it is being deleted nothing can be claimed from it.
+-- Registers a group on a queue. It returns FALSE if the queue is missing or is being deleted. Up to
+-- 10,000 partitions get their cursors in the same transaction. For a larger queue, the record notes
+-- that seeding is pending, and log_seed_next_v1 does it later (invariant seeding-in-sql).
 --
--- Exactly one concurrent caller registers. The others do not wait: they go on
--- with the partitions that have cursors, and cannot make any before it has committed,
--- so nothing is delivered from a position that the record does not give. The
--- record is looked up after the lock, in a statement that sees the commit of the
--- previous holder.
+-- Exactly one concurrent caller registers. The others do not wait. They continue with the partitions
+-- that have cursors and cannot create any until the registration commits, so every cursor agrees with
+-- the record. The record is read after the lock, in a statement that sees the previous holder's commit.
 CREATE OR REPLACE FUNCTION queen.log_subscribe_v1(
     p_tenant UUID, p_queue_id UUID, p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT, p_tail BOOLEAN)
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    c_most   CONSTANT INTEGER := 10000;
-    v_stored RECORD;
-    v_paged  BOOLEAN;
-    v_pids   UUID[];
-    v_mode   TEXT;
-    v_at     TIMESTAMPTZ;
-    v_tail   BOOLEAN := p_tail;
+    c_max_at_once CONSTANT INTEGER := 10000;
+    v_stored      RECORD;
+    v_paged       BOOLEAN;
+    v_pids        UUID[];
+    v_mode        TEXT;
+    v_at          TIMESTAMPTZ;
+    v_tail        BOOLEAN := p_tail;
 BEGIN
     PERFORM 1 FROM queen.queues AS q WHERE q.id = p_queue_id FOR KEY SHARE SKIP LOCKED;
     IF NOT FOUND OR NOT queen.log_try_lock_queue_v1(p_tenant, p_queue_id, p_group, TRUE) THEN
@@ -199,8 +199,8 @@ BEGIN
         SELECT s.r_mode, s.r_at INTO v_mode, v_at FROM queen.log_subscription_v1(p_group, p_sub_mode, p_sub_from) AS s;
         v_tail := TRUE;
     END IF;
-    v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT c_most + 1);
-    v_paged := cardinality(v_pids) > c_most;
+    v_pids := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.queue_id = p_queue_id LIMIT c_max_at_once + 1);
+    v_paged := cardinality(v_pids) > c_max_at_once;
     INSERT INTO queen.consumer_groups_metadata
         (tenant_id, consumer_group, queue_id, subscription_mode, subscription_timestamp, seed_page, seed_from)
     VALUES (p_tenant, p_group, p_queue_id, v_mode, v_at, CASE WHEN v_paged THEN 0 END, CASE WHEN v_paged THEN v_at END)
@@ -212,10 +212,10 @@ BEGIN
 END
 $$;
 
--- Whether a partition without a cursor is worth a first contact. While pages are owed (p_from is
--- what log_seeding_from_v1 says) those that hold nothing for the group are left to them, or
--- a million would stand before the one that has a message. last_write_at is up to a second
--- late. A single expression, so that the planner inlines it.
+-- Reports whether a partition without a cursor should get one now. While pages are being seeded (p_from
+-- comes from log_seeding_from_v1), partitions with no message for the group are left to that process;
+-- otherwise a million of them could hide the one that has a message. last_write_at lags by up to a
+-- second. The body is a single expression, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_worth_contact_v1(
     p_pid UUID, p_log_start BIGINT, p_last BIGINT, p_written TIMESTAMPTZ, p_from TIMESTAMPTZ)
 RETURNS BOOLEAN
@@ -226,10 +226,9 @@ AS $$
                 ELSE p_written >= p_from OR queen.log_seed_offset_v1(p_pid, p_log_start, p_last, p_from) < p_last END
 $$;
 
--- Seeds one page of any record that owes some, and answers whether to call again: not
--- when nothing is owed, nor while another caller is at it. Any broker can go on where one
--- has stopped. First contacts with three quarters of the pages go on meanwhile; a seek or
--- a deletion of the group is before or after.
+-- Seeds one page of any registration that has pages left, and returns whether to call again. It returns
+-- FALSE when no page is left or another caller is seeding. Any broker can resume the work of another.
+-- First contacts continue in three quarters of the pages; a seek or deletion of the group is excluded.
 CREATE OR REPLACE FUNCTION queen.log_seed_next_v1()
 RETURNS BOOLEAN
 LANGUAGE plpgsql VOLATILE
@@ -244,7 +243,7 @@ BEGIN
     FROM queen.consumer_groups_metadata AS m
     JOIN queen.queues AS q ON q.id = m.queue_id
     WHERE m.seed_page IS NOT NULL
-    ORDER BY random() -- so that none waits for all pages of another
+    ORDER BY random() -- so that no group waits for all pages of another
     LIMIT 1
     FOR KEY SHARE OF q SKIP LOCKED;
     IF NOT FOUND THEN
@@ -253,12 +252,12 @@ BEGIN
     PERFORM pg_advisory_xact_lock_shared(queen.log_group_key_v1(v_group.tenant_id, v_group.name));
     PERFORM pg_advisory_xact_lock_shared(queen.log_seeding_key_v1(v_group.queue_id, v_group.name));
     SELECT m.seed_page INTO v_page FROM queen.consumer_groups_metadata AS m WHERE m.id = v_group.id FOR NO KEY UPDATE SKIP LOCKED;
-    IF v_page IS NULL THEN -- held, or done or deleted meanwhile
+    IF v_page IS NULL THEN -- locked, finished or deleted in the meantime
         RETURN queen.log_seeding_from_v1(v_group.queue_id, v_group.name) IS NULL;
     END IF;
     PERFORM pg_advisory_xact_lock(queen.log_page_key_v1(v_group.queue_id, v_group.name, v_page));
     v_byte := lpad(to_hex(v_page), 2, '0');
-    -- IS TRUE keeps the plan from an index of the queue, all of which every page would read.
+    -- IS TRUE keeps the planner from using an index on queue_id, which would read the whole queue for every page.
     PERFORM queen.log_seed_lanes_v1(
         ARRAY(SELECT p.id FROM queen.log_partitions AS p
               WHERE p.id BETWEEN rpad(v_byte, 32, '0')::uuid AND rpad(v_byte, 32, 'f')::uuid AND (p.queue_id = v_group.queue_id) IS TRUE),
@@ -270,9 +269,8 @@ BEGIN
 END
 $$;
 
--- First contact of a group with some partitions: makes the cursors it can without
--- waiting. The seed is computed in a statement after the locks, so it knows a
--- record, and the cursors, of a transaction that held them.
+-- Creates those cursors of a group that it can create without waiting. Their positions are computed in
+-- a statement after the locks, which sees the record and the cursors that the previous holder wrote.
 CREATE OR REPLACE FUNCTION queen.log_first_contact_v1(p_pids UUID[], p_group TEXT, p_sub_mode TEXT, p_sub_from TEXT)
 RETURNS VOID
 LANGUAGE plpgsql VOLATILE
@@ -281,18 +279,18 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_free UUID[] := queen.log_lock_new_cursors_v1(p_pids, p_group);
+    v_locked UUID[] := queen.log_lock_new_cursors_v1(p_pids, p_group);
 BEGIN
-    IF v_free = '{}' THEN
+    IF v_locked = '{}' THEN
         RETURN;
     END IF;
-    v_free := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.id = ANY (v_free) ORDER BY p.id FOR KEY SHARE SKIP LOCKED);
+    v_locked := ARRAY(SELECT p.id FROM queen.log_partitions AS p WHERE p.id = ANY (v_locked) ORDER BY p.id FOR KEY SHARE SKIP LOCKED);
     INSERT INTO queen.log_consumers (partition_id, consumer_group, committed)
     SELECT p.id, p_group,
            queen.log_pop_seed_v1(p.id, p.queue_id, p_group, p.log_start, p.last_offset, p_sub_mode, p_sub_from)
     FROM queen.log_partitions AS p
     LEFT JOIN LATERAL queen.log_consumer_of_v1(p.id, p_group) AS c ON TRUE
-    WHERE p.id = ANY (v_free) AND c.partition_id IS NULL
+    WHERE p.id = ANY (v_locked) AND c.partition_id IS NULL
     ORDER BY p.id
     ON CONFLICT DO NOTHING;
 END

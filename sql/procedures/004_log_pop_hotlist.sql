@@ -1,8 +1,10 @@
--- Reads that maintain the hot list.
+-- Reads from which the broker builds and repairs its hot list. A "ring" is the hot list of one group
+-- on one queue. A partition is "probably pending" if it has offsets beyond the cursor, leased or not.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: none. Re-applying is safe because each function is replaced, or dropped and created in one
+-- transaction.
 
--- Probably pending partitions, leased ones included, by keyset in id order.
+-- Returns one page of the probably pending partitions of a queue, in id order.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_reseed_v1(TEXT, TEXT, UUID, INTEGER, UUID);
 CREATE FUNCTION queen.log_hotlist_reseed_v1(
@@ -33,11 +35,9 @@ END
 $$;
 COMMIT;
 
--- For each of several rings (a tenant's queue and a group; r_ring is its place in
--- the arrays, from 0) up to p_limit probably pending partitions that were written
--- in the last p_seconds, leased ones included. It reads the queue's own range of
--- the write index, so it may be asked every second; last_write_at is up to a second
--- late.
+-- Returns, for each ring, up to p_limit probably pending partitions that were written in the last
+-- p_seconds. r_ring is the position in the arrays, from 0. It reads only the queue's range of the write
+-- index, so it is cheap enough to call every second. last_write_at lags by up to a second.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_hotlist_recent_v1(UUID[], TEXT[], TEXT[], INTEGER, INTEGER);
@@ -68,13 +68,12 @@ AS $$
 $$;
 COMMIT;
 
--- The safety re-check of the hot list (design rule 11): all that a hint may have failed to
--- tell, in one row for each ring, in their order.
---   r_age              of the group's record for the queue; NULL without one
---   r_moved_at         when its cursors were moved, if within p_seconds
---   r_delay, r_window  what the queue holds messages back by, in seconds
---   r_ids, r_names     the partitions of log_hotlist_recent_v1, and those of p_doubt_names that are
---                      probably pending; p_doubt_rings are their rings, from 0
+-- Returns everything that a lost hint could have reported (invariant lost-hints), in one row per ring.
+--   r_age              age of the group's registration on the queue; NULL without one
+--   r_moved_at         when its cursors were moved, if that was within p_seconds
+--   r_delay, r_window  delayedProcessing and windowBuffer of the queue, in seconds
+--   r_ids, r_names     the partitions of log_hotlist_recent_v1, plus the probably pending ones among
+--                      p_doubt_names; p_doubt_rings holds the ring of each name, from 0
 CREATE OR REPLACE FUNCTION queen.log_hotlist_watch_v1(
     p_tenants     UUID[],
     p_queues      TEXT[],
@@ -96,7 +95,7 @@ DECLARE
         FROM unnest(p_tenants, p_queues) AS u (tenant, queue));
 BEGIN
     RETURN QUERY
-    WITH lanes AS MATERIALIZED (
+    WITH parts AS MATERIALIZED (
         SELECT x.r_ring, array_agg(x.r_id) AS ids, array_agg(x.r_name) AS names
         FROM (
             SELECT * FROM queen.log_hotlist_recent_v1(p_tenants, p_queues, p_groups, p_seconds, p_limit)
@@ -118,7 +117,7 @@ BEGIN
         SELECT x.created_at, x.moved_at FROM queen.consumer_groups_metadata AS x
         WHERE x.tenant_id = u.tenant AND x.consumer_group = u.consumer_group AND x.queue_id = u.queue_id
           AND x.partition_name = '' AND x.namespace = '' AND x.task = '' OFFSET 0) AS m ON TRUE
-    LEFT JOIN lanes AS l ON l.r_ring = u.ord - 1
+    LEFT JOIN parts AS l ON l.r_ring = u.ord - 1
     ORDER BY u.ord;
 END
 $$;

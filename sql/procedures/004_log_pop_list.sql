@@ -1,6 +1,8 @@
--- Pops of partitions that the broker names.
+-- Pops of partitions that the broker names from its hot list. The functions here only look up the queue
+-- and format the rows of log_claim_v1.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: those of log_claim_v1. Re-applying is safe because each function is replaced, or dropped and
+-- created in one transaction.
 
 -- Runs several pops of one group in one transaction (pop fusion). The arrays hold one request for
 -- each partition, and no partition may occur twice. It creates no cursors and serves only a group
@@ -77,8 +79,8 @@ END
 $$;
 COMMIT;
 
--- Whether a caller says that it holds the segment of a partition and a time. The segments of a
--- bundle share their time; without p_pids it counts in every partition.
+-- Reports whether the caller has cached the segment with this partition and creation time. All segments
+-- of a bundle share their time; if p_pids is NULL, a time matches in every partition.
 CREATE OR REPLACE FUNCTION queen.log_pop_known_v1(p_pid UUID, p_at TIMESTAMPTZ, p_pids UUID[], p_times TIMESTAMPTZ[])
 RETURNS BOOLEAN
 LANGUAGE sql IMMUTABLE PARALLEL SAFE

@@ -1,6 +1,8 @@
--- Pops of one partition, and the response format of pops.
+-- Pops of partitions given by id, the pop of one named partition, and the response format that these
+-- share with wildcard and discovery pops.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: those of log_claim_v1. Re-applying is safe because each function is replaced, or dropped and
+-- created in one transaction.
 
 -- Lists the candidates that can be claimed or have no cursor yet, without locking them. r_pending is
 -- an upper bound on the batch, and r_visible is the newest creation time that may be delivered.
@@ -65,7 +67,7 @@ AS $$
 $$;
 COMMIT;
 
--- The claim of one partition, by names; creates neither queue nor partition.
+-- Claims from one partition given by name. It creates neither the queue nor the partition.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, TEXT, TEXT, BOOLEAN, UUID);
 CREATE FUNCTION queen.log_pop_v1(
@@ -96,10 +98,9 @@ END
 $$;
 COMMIT;
 
--- Why a claim from some partitions came back empty, as members of its meta:
---   contended  one of them has no cursor yet, or has messages that are neither leased nor held
---              back: another transaction was in the way
---   dueUs      otherwise, in how many microseconds the first of them is due
+-- Explains why a claim from these partitions was empty, as members for its meta:
+--   contended  a partition can be claimed or has no cursor yet, so another transaction held a lock
+--   dueUs      otherwise, the microseconds until the first of them can be claimed
 CREATE OR REPLACE FUNCTION queen.log_pop_outlook_v1(p_pids UUID[], p_group TEXT)
 RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
@@ -126,12 +127,12 @@ BEGIN
 END
 $$;
 
--- A claim as the binary pops answer it. meta describes the slices: partitions, in
--- serve order, each with its name, id, deliveryAttempt and segments (seq is the
--- base offset). blobs holds the stored segments they are cut from, in
--- the same order; in the place of one that the caller says it holds (p_known_*,
--- by partition, base offset and creation time) it holds NULL. Nothing else of it
--- is read then but its first chunk. The meta of an empty claim includes log_pop_outlook_v1.
+-- Claims, and returns the result in the binary format. meta lists the partitions in the order of
+-- delivery, each with its name, id, deliveryAttempt and segments (seq is the base offset). If the claim
+-- is empty, meta includes log_pop_outlook_v1.
+--
+-- blobs holds the stored segments in the same order. A segment that the caller has cached (p_known_*:
+-- partition, base offset and creation time) is NULL, and only its first TOAST chunk is read.
 CREATE OR REPLACE FUNCTION queen.log_pop_pack_v1(
     p_pids        UUID[],
     p_group       TEXT,
@@ -157,16 +158,16 @@ BEGIN
         SELECT * FROM queen.log_claim_v1(p_group, p_pids, NULL, NULL, ARRAY[p_worker], ARRAY[p_budget], ARRAY[queen.log_pop_max_bytes()],
                                          ARRAY[p_lease], '{f}', p_auto_ack, p_max, TRUE, p_sub_mode, p_sub_from) AS c
         WHERE c.r_pid IS NOT NULL
-    ), lanes AS (
+    ), parts AS (
         SELECT c.r_ord, jsonb_build_object(
                    'partition', c.r_name, 'partitionId', c.r_pid, 'deliveryAttempt', c.r_attempt,
                    'segments', jsonb_agg(jsonb_build_object(
                        'seq', c.r_base, 'startOff', c.r_start_idx, 'take', c.r_take, 'msgCount', c.r_msg_count,
-                       'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS lane
+                       'createdAt', queen.iso_us_v1(c.r_created_at)) ORDER BY c.r_base)) AS part
         FROM claim AS c
         GROUP BY c.r_ord, c.r_name, c.r_pid, c.r_attempt
     )
-    SELECT jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.lane ORDER BY l.r_ord) FROM lanes AS l), '[]')),
+    SELECT jsonb_build_object('partitions', COALESCE((SELECT jsonb_agg(l.part ORDER BY l.r_ord) FROM parts AS l), '[]')),
            COALESCE((
                SELECT array_agg(CASE WHEN p_known_pids IS NULL OR NOT EXISTS (
                                     SELECT 1 FROM unnest(p_known_pids, p_known_bases, p_known_times) AS k (pid, base, at)
@@ -180,23 +181,23 @@ BEGIN
 END
 $$;
 
--- The same answer as one document, each segment with its blob in base64, on one
--- line: encode() breaks lines as MIME does.
+-- Merges meta and blobs into one document, with each blob in base64. It removes the MIME line breaks
+-- that encode() inserts.
 CREATE OR REPLACE FUNCTION queen.log_pop_inline_v1(p_meta JSONB, p_blobs BYTEA[])
 RETURNS JSONB
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT jsonb_build_object('partitions', COALESCE(jsonb_agg(x.lane ORDER BY x.lane_ord), '[]'))
+    SELECT jsonb_build_object('partitions', COALESCE(jsonb_agg(x.part ORDER BY x.part_ord), '[]'))
     FROM (
-        SELECT n.lane_ord, n.lane || jsonb_build_object('segments', jsonb_agg(
-                   n.segment || jsonb_build_object('blob', replace(encode(p_blobs[n.i], 'base64'), E'\n', '')) ORDER BY n.i)) AS lane
+        SELECT n.part_ord, n.part || jsonb_build_object('segments', jsonb_agg(
+                   n.segment || jsonb_build_object('blob', replace(encode(p_blobs[n.i], 'base64'), E'\n', '')) ORDER BY n.i)) AS part
         FROM (
-            SELECT l.ord AS lane_ord, l.value - 'segments' AS lane, s.value AS segment,
+            SELECT l.ord AS part_ord, l.value - 'segments' AS part, s.value AS segment,
                    row_number() OVER (ORDER BY l.ord, s.ord)::int AS i
             FROM jsonb_array_elements(p_meta -> 'partitions') WITH ORDINALITY AS l (value, ord)
             CROSS JOIN LATERAL jsonb_array_elements(l.value -> 'segments') WITH ORDINALITY AS s (value, ord)
         ) AS n
-        GROUP BY n.lane_ord, n.lane
+        GROUP BY n.part_ord, n.part
     ) AS x
 $$;
 
@@ -230,9 +231,8 @@ END
 $$;
 COMMIT;
 
--- The partition id of an answer that carries messages is that of the claim. That
--- of an empty one is looked up in a later command, whose snapshot is at least as
--- new: no message is ever delivered with an empty id.
+-- Returns the pop of one partition as JSON. If messages are delivered, the partition id comes from the
+-- claim, so it is never empty. Otherwise it is looked up afterwards, under a snapshot at least as new.
 CREATE OR REPLACE FUNCTION queen.log_pop_specific_v1(
     p_queue         TEXT,
     p_partition     TEXT,
@@ -249,14 +249,14 @@ RETURNS JSONB
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-    v_lane JSONB;
+    v_partition JSONB;
 BEGIN
-    SELECT queen.log_pop_inline_v1(x.meta, x.blobs) -> 'partitions' -> 0 INTO v_lane
+    SELECT queen.log_pop_inline_v1(x.meta, x.blobs) -> 'partitions' -> 0 INTO v_partition
     FROM queen.log_pop_specific_bin_v1(p_queue, p_partition, p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
                                        p_sub_mode, p_sub_from, p_tenant) AS x;
     RETURN jsonb_build_object(
-        'segments', COALESCE(v_lane -> 'segments', '[]'),
-        'partitionId', COALESCE(v_lane ->> 'partitionId', queen.log_partition_id_v1(p_tenant, p_queue, p_partition)::text, ''),
-        'deliveryAttempt', COALESCE(v_lane -> 'deliveryAttempt', '1'));
+        'segments', COALESCE(v_partition -> 'segments', '[]'),
+        'partitionId', COALESCE(v_partition ->> 'partitionId', queen.log_partition_id_v1(p_tenant, p_queue, p_partition)::text, ''),
+        'deliveryAttempt', COALESCE(v_partition -> 'deliveryAttempt', '1'));
 END
 $$;

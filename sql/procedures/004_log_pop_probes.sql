@@ -1,6 +1,9 @@
--- Probes for waiting pops.
+-- Probes that tell a waiting pop whether a claim is worth trying. They may return a false positive but
+-- never a false negative. They skip partitions last written before the group's empty-scan watermark,
+-- as the pop does, because those have nothing pending.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: none. Re-applying is safe because each function is replaced, or dropped and created in one
+-- transaction.
 
 CREATE OR REPLACE FUNCTION queen.log_has_pending_v1(
     p_queue TEXT, p_group TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
@@ -19,10 +22,9 @@ BEGIN
 END
 $$;
 
--- How many messages, up to p_limit, one pop over at most p_max_partitions partitions
--- (0 or less: all) could take now: the fullest partitions that nobody leases. An
--- estimate, for a pop that waits until its batch is worth claiming: neither
--- delays nor gaps of retention are looked at.
+-- Estimates how many messages, up to p_limit, a pop could take now from the p_max_partitions fullest
+-- unleased partitions (0 or less: all). It serves pops that wait for their batch to fill, and ignores
+-- delays and gaps left by retention.
 CREATE OR REPLACE FUNCTION queen.log_pop_estimate_v1(
     p_queue TEXT, p_group TEXT, p_max_partitions INTEGER, p_limit BIGINT,
     p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
@@ -49,8 +51,8 @@ BEGIN
 END
 $$;
 
--- TRUE for an unknown partition and on first contact: the real pop has to take
--- the seed now.
+-- Returns TRUE also for an unknown partition and for a group without a cursor, because the pop has to
+-- fix the group's starting position now.
 CREATE OR REPLACE FUNCTION queen.log_partition_has_pending_v1(
     p_queue TEXT, p_partition TEXT, p_group TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
 RETURNS BOOLEAN
@@ -67,8 +69,8 @@ BEGIN
 END
 $$;
 
--- log_partition_has_pending_v1 for many partitions and groups: the positions for which
--- it is true, but for partitions that do not exist, in which a pop could do nothing.
+-- Returns the positions for which log_partition_has_pending_v1 is true. Partitions that do not exist
+-- are left out, because a pop could do nothing there.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_lanes_pending_v1(UUID[], TEXT[], TEXT[], TEXT[]);
 CREATE FUNCTION queen.log_lanes_pending_v1(p_tenants UUID[], p_queues TEXT[], p_partitions TEXT[], p_groups TEXT[])
@@ -92,8 +94,8 @@ END
 $$;
 COMMIT;
 
--- TRUE also while a named group is not registered for the labels, or for one of
--- the queues: the real pop registers it.
+-- Returns TRUE also while a named group is not registered for the labels or for one of their queues,
+-- because the pop has to register it.
 CREATE OR REPLACE FUNCTION queen.log_discover_has_pending_v1(
     p_namespace TEXT, p_task TEXT, p_group TEXT, p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001')
 RETURNS BOOLEAN

@@ -1,17 +1,21 @@
--- Wildcard and discovery pops.
+-- Wildcard and discovery pops, for which the database chooses the candidate partitions.
 --
--- Locks and re-applying: see 004_log_pop.sql.
+-- Locks: those of log_subscribe_v1 and log_claim_v1, then consumer_watermarks rows FOR UPDATE SKIP
+-- LOCKED. The queue of a new watermark is locked FOR SHARE SKIP LOCKED. FOR KEY SHARE would not do: on a
+-- row that was just updated it waits for the holder of the new version, which may be a deletion that
+-- is waiting for this pop's cursors.
+--
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
--- Keeps the empty-scan watermark of some queues after a scan at p_now found
--- nothing to claim: moves it only when nothing is pending even with leases
--- ignored, since a backlog behind somebody's lease must not fall out of the scan.
--- Otherwise only notes that this was verified. p_create: also for queues without
--- a row, which then starts at the epoch. A row somebody else holds is left alone,
--- and so are new rows beyond the transaction's share of locks: the next scan makes them.
+-- Maintains the empty-scan watermarks after a scan at p_now found nothing to claim. A watermark moves
+-- only if nothing is pending even when leases are ignored, because a backlog behind a lease must stay
+-- in the scan; otherwise only the time of the check is recorded. With p_create, a queue without a row
+-- gets one that starts at the epoch. Locked rows, and new rows beyond the transaction's limit on
+-- advisory locks, are left to the next scan.
 --
--- What is going to be written is locked before the look: a cursor that goes back
--- takes the same locks, so it is seen here, or undoes there what was written. The
--- watermark that the scan went by, p_since, may have been taken back since then.
+-- The rows are locked before the check. A seek takes the same locks, so either this check sees the
+-- moved cursor or the seek resets the watermark afterwards. The scan used the watermark p_since, which
+-- a seek may have reset in the meantime.
 CREATE OR REPLACE FUNCTION queen.log_pop_empty_scan_v1(
     p_queue_ids UUID[], p_group TEXT, p_since TIMESTAMPTZ, p_now TIMESTAMPTZ, p_create BOOLEAN)
 RETURNS VOID
@@ -63,14 +67,13 @@ BEGIN
 END
 $$;
 
--- A pop over all partitions of some queues. Candidates are partitions written since the
--- watermark, less two minutes for the coarse last_write_at and for pushes that
--- commit late; random, so that competing consumers spread; hints only, the claim
--- decides. p_create goes to the watermark. While pages of the group's cursors are owed, meta
--- says seeding.
+-- Pops from any partitions of some queues. The candidates are a random sample, so that competing
+-- consumers spread out, of the partitions written since the watermark. Two minutes of slack cover the
+-- coarse last_write_at and pushes that commit late. The sample is only a hint; log_claim_v1 decides.
+-- If a full sample yields nothing, a much larger one is tried, so that many delayed or empty
+-- partitions cannot hide a few that are due.
 --
--- When a full sample of candidates gives nothing, because they are held back or hold nothing
--- for the group, a much larger one is tried: they must not hide the few that are due.
+-- p_create is passed to log_pop_empty_scan_v1. meta has seeding while pages of cursors are pending.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_queues_v1(UUID[], TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, BOOLEAN);
 CREATE FUNCTION queen.log_pop_queues_v1(
@@ -131,8 +134,8 @@ END
 $$;
 COMMIT;
 
--- Creates the queue when it is unknown and registers the group on first contact. meta says
--- unregistered when another transaction was in the way of that.
+-- Pops from a queue, after creating the queue and registering the group if necessary. meta has
+-- unregistered if another transaction prevented the registration.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_wildcard_bin_v1(TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
 CREATE FUNCTION queen.log_pop_wildcard_bin_v1(
@@ -152,7 +155,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
     v_queue UUID := (SELECT q.id FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue);
-    v_note  JSONB := '{}';
+    v_extra JSONB := '{}';
 BEGIN
     IF v_queue IS NULL AND p_queue <> '' THEN
         PERFORM queen.log_provision_v1(ARRAY[p_tenant], ARRAY[p_queue], '{}');
@@ -163,11 +166,11 @@ BEGIN
             RETURN QUERY SELECT '{"partitions": []}'::jsonb, '{}'::bytea[];
             RETURN;
         ELSIF NOT queen.log_group_known_v1(p_tenant, v_queue, p_group) THEN
-            v_note := '{"unregistered": true}';
+            v_extra := '{"unregistered": true}';
         END IF;
     END IF;
     RETURN QUERY
-    SELECT CASE WHEN v_note = '{}' THEN x.meta ELSE x.meta || v_note END, x.blobs
+    SELECT CASE WHEN v_extra = '{}' THEN x.meta ELSE x.meta || v_extra END, x.blobs
     FROM queen.log_pop_queues_v1(ARRAY[v_queue], p_group, p_budget, p_lease_seconds, p_worker, p_auto_ack,
                                  p_max_partitions, p_sub_mode, p_sub_from, TRUE) AS x;
 END
@@ -195,11 +198,10 @@ BEGIN
 END
 $$;
 
--- Discovery: the queues of a tenant that carry the labels. Its registration names
--- the labels and no queue, and its time decides where the group starts in a queue
--- that appears later: nothing pushed after it is missed. A pop that meets the
--- registration of another one in flight delivers nothing this time, and its meta says
--- unregistered.
+-- Pops from all queues of a tenant that carry the labels. The group is registered for the labels. The
+-- time of that registration decides where it starts in queues created later, so it misses nothing
+-- pushed since. If another pop is registering the group at this moment, nothing is delivered and meta
+-- has unregistered.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_pop_discover_bin_v1(TEXT, TEXT, TEXT, INTEGER, INTEGER, TEXT, BOOLEAN, INTEGER, TEXT, TEXT, UUID);
 CREATE FUNCTION queen.log_pop_discover_bin_v1(
@@ -245,7 +247,7 @@ BEGIN
         WHERE q.tenant_id = p_tenant AND (v_namespace = '' OR q.namespace = v_namespace) AND (v_task = '' OR q.task = v_task)
         ORDER BY q.id);
     v_new := ARRAY(SELECT q.id FROM unnest(v_queues) AS q (id) WHERE NOT queen.log_group_known_v1(p_tenant, q.id, p_group) ORDER BY q.id);
-    -- Without this lock only some queues are registered. The others follow with later pops,
+    -- If this lock is not granted, only some queues are registered. Later pops register the others,
     -- and the registration for the labels decides where the group starts in them.
     IF cardinality(v_new) > queen.log_queue_locks_left_v1() THEN
         PERFORM queen.log_try_lock_group_v1(p_tenant, p_group);
@@ -285,7 +287,7 @@ BEGIN
 END
 $$;
 
--- What earlier generations had goes last, when nothing above calls it any more.
+-- Functions of earlier generations are dropped last, after all their callers have been replaced.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_register_group_v1(UUID, UUID, TEXT, TEXT, TEXT, BOOLEAN);
 DROP FUNCTION IF EXISTS queen.log_seed_group_v1(TEXT, TEXT, UUID, INTEGER, UUID);

@@ -1,26 +1,21 @@
--- Ack: move a group's cursor, give a lease back, dead-letter the head, and do
--- pushes and acks in one transaction.
+-- Ack: moving a group's cursor and ending its lease. This file holds the dead-letter table and the acks
+-- by offset ("positional" acks).
 --
--- Locks: acks take one log_consumers row each, FOR UPDATE, in the order of
--- (partition_id, consumer_group COLLATE "C") where there are several, and no
--- partition row. (The second update of a cursor in a transaction checks its foreign key again,
--- which takes that row FOR KEY SHARE: who has it FOR UPDATE must not wait for a cursor.)
--- The transaction takes, in order: rows of queen.kv, rows of
--- queen.log_timers (024 and 025 say in which order), queue rows and provisioning inserts,
--- log_partitions rows ascending by id FOR NO KEY UPDATE, then consumers. No partition is
--- searched while a row of it is locked, see log_ack_seek_v2.
+--   005_log_ack_find          finding the offsets of acknowledged transaction ids
+--   005_log_ack_hash          acks by transaction id: retries and dead letters
+--   005_log_ack_lease         renewing, reading and transferring leases
+--   005_log_ack_transaction   pushes, acks, keys and timers in one transaction
 --
--- Measured on PostgreSQL 15, one message in a transaction of its own: the lease of
--- log_pop_specific_bin_v1 and its positional ack write 454 bytes of WAL (740 with
--- an index of workers), the lease and its ack by hash 511 (800).
+-- Locks: an ack takes its log_consumers row FOR UPDATE and no partition row. Several rows are locked in
+-- the order of (partition_id, consumer_group COLLATE "C"). A second update of a cursor in one
+-- transaction rechecks the foreign key, which takes the partition row FOR KEY SHARE. A transaction that
+-- holds a partition row FOR UPDATE must therefore never wait for a cursor.
 --
--- Re-applying is safe: create-only table and indexes, CREATE OR REPLACE with
--- unchanged signatures; where one has changed, the old one is dropped in the
--- transaction that creates the new one.
+-- Re-applying is safe because the table and its indexes are only created, and each function is
+-- replaced, or dropped and created in one transaction.
 
--- Dead letters are snapshots: they outlive the segment they were cut from, so
--- partition_id has no foreign key. Only an operator, a replay or the deletion of
--- the queue removes a row.
+-- A dead letter is a copy that outlives its segment, so partition_id has no foreign key. Only an
+-- operator, a replay or the deletion of the queue removes a row.
 CREATE TABLE IF NOT EXISTS queen.log_dlq (
     id             UUID PRIMARY KEY DEFAULT gen_random_uuid(),
     partition_id   UUID NOT NULL,
@@ -36,14 +31,13 @@ CREATE TABLE IF NOT EXISTS queen.log_dlq (
 
 CREATE INDEX IF NOT EXISTS idx_log_dlq_partition_failed_at ON queen.log_dlq (partition_id, failed_at DESC);
 
--- Dead letters of many partitions in the order in which they are listed, and those of
--- single messages. They are written too rarely for two more indexes to cost anything.
+-- These indexes serve the listing across partitions and the lookup of one message. Dead letters are
+-- written so rarely that their cost does not matter.
 CREATE INDEX IF NOT EXISTS idx_log_dlq_failed_at ON queen.log_dlq (failed_at DESC, id DESC);
 CREATE INDEX IF NOT EXISTS idx_log_dlq_offset ON queen.log_dlq (partition_id, "offset");
 
--- An index of the leases by worker would cost every pop and every ack its HOT
--- update; renewals find their rows in another way, see log_find_leases_v1. The one
--- that generation 1 had goes, under a lock that is taken only where there is one.
+-- Generation 1 had an index on worker_id, which prevents HOT updates (see log_find_leases_v1). The
+-- catalogue is checked first, so that no lock is taken once the index is gone.
 DO $$
 BEGIN
     IF to_regclass('queen.idx_log_consumers_worker') IS NOT NULL THEN
@@ -52,8 +46,8 @@ BEGIN
 END
 $$;
 
--- Why a worker may not touch a row, NULL when it may. Without a worker nothing
--- is checked. VOLATILE, since the clock is read after the row lock was waited for.
+-- Returns the reason why a worker may not change a cursor, or NULL if it may. An empty worker skips the
+-- check. The function is VOLATILE because the clock must be read after any wait for the row lock.
 CREATE OR REPLACE FUNCTION queen.log_lease_fault_v1(p_worker TEXT, p_holder TEXT, p_expires TIMESTAMPTZ)
 RETURNS TEXT
 LANGUAGE sql VOLATILE
@@ -63,9 +57,9 @@ AS $$
                 THEN 'invalid or expired lease' END
 $$;
 
--- Why a positional ack may not act on a row, NULL when it may. Without an offset
--- it only gives the lease back. p_whole admits nothing but a batch of which no
--- part is committed: the hash form would call that part a no-op.
+-- Returns the reason why a positional ack is rejected, or NULL. An ack without an offset only releases
+-- the lease. p_whole rejects a partly committed batch, because an ack by hash would report the
+-- committed part as no-ops.
 CREATE OR REPLACE FUNCTION queen.log_position_fault_v1(
     p_worker    TEXT,
     p_upto      BIGINT,
@@ -87,15 +81,12 @@ AS $$
                 WHEN p_whole AND (p_committed < p_first) IS NOT TRUE THEN 'batch partly committed' END
 $$;
 
--- A positional ack: commits a leased batch up to an offset, or (p_ok false or no
--- offset) only gives the lease back. The lease ends in either case, so callers
--- use it for whole batches.
+-- Commits a leased batch up to an offset. If p_ok is false or the offset is NULL, it only releases the
+-- lease. The lease ends in either case, so callers use this for whole batches.
 --
--- Almost every call is good, and then is one UPDATE: it waits for a locked row and
--- judges the version it gets. Taking the lock first costs as much again (measured
--- with its transaction: 27 us and 175 bytes of WAL against 40 us and 231; 55 us and
--- 306 bytes while there was an index of workers). Only a refusal looks again, for
--- its reason.
+-- A valid ack is a single UPDATE, which waits for a locked row and checks the version it gets. Locking
+-- the row first would cost about half as much again in time and a third in WAL. Only a rejected ack
+-- reads the row again, to find the reason.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_at_v1(UUID, TEXT, TEXT, BIGINT, BOOLEAN, INTEGER);
 CREATE OR REPLACE FUNCTION queen.log_ack_at_v1(
@@ -112,12 +103,12 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     c       queen.log_consumers%ROWTYPE;
-    v_fault TEXT;
+    v_error TEXT;
     v_upto  BIGINT := CASE WHEN COALESCE(p_ok, TRUE) THEN p_upto END;
     v_count INT := CASE WHEN v_upto IS NULL THEN 0 ELSE greatest(COALESCE(p_acked_count, 0), 0) END;
 BEGIN
     LOOP
-        -- Beyond the batch counts as its end; a cursor never moves back.
+        -- An offset beyond the batch counts as its end, and the cursor never moves back.
         UPDATE queen.log_consumers AS l
         SET committed = CASE WHEN v_upto IS NULL THEN l.committed ELSE greatest(l.committed, least(v_upto, l.batch_end)) END,
             worker_id = NULL, lease_expires_at = NULL, batch_end = NULL,
@@ -139,18 +130,18 @@ BEGIN
         IF NOT FOUND THEN
             RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
         END IF;
-        v_fault := queen.log_position_fault_v1(p_worker, v_upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
+        v_error := queen.log_position_fault_v1(p_worker, v_upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
             c.attempt_offset, c.committed);
-        -- Without one the row has changed since the statement began: now it cannot.
-        IF v_fault IS NOT NULL THEN
-            RETURN jsonb_build_object('ok', FALSE, 'error', v_fault);
+        -- If there is no error, the row changed after the UPDATE began. It is locked now, so try again.
+        IF v_error IS NOT NULL THEN
+            RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
         END IF;
     END LOOP;
 END
 $$;
 COMMIT;
 
--- log_ack_at_v1 for a partition addressed by names.
+-- Calls log_ack_at_v1 for a partition given by name.
 CREATE OR REPLACE FUNCTION queen.log_ack_v1(
     p_queue       TEXT,
     p_partition   TEXT,
@@ -174,8 +165,8 @@ BEGIN
 END
 $$;
 
--- The hashes of the offsets in (p_after, p_end], one after the other; fewer where a
--- sidecar row is missing. One row of a single SELECT, so that the planner inlines it.
+-- Returns the concatenated hashes of the offsets in (p_after, p_end]; fewer if a sidecar row is missing.
+-- The body is a single SELECT, so that the planner inlines it.
 CREATE OR REPLACE FUNCTION queen.log_span_hashes_v1(p_pid UUID, p_after BIGINT, p_end BIGINT)
 RETURNS TABLE (hashes BYTEA)
 LANGUAGE sql STABLE
@@ -194,24 +185,18 @@ AS $$
     ) AS s
 $$;
 
--- Full-batch advances of many cursors in one transaction, answered in input
--- order. A second row for one cursor finds the lease gone and is rejected.
--- Without p_wait a row that somebody has locked is left alone and answered
--- "busy", so that one held cursor does not hold up the others.
+-- Commits the whole batches of many cursors and returns the results in input order. A second row for
+-- the same cursor finds the lease gone and is rejected. Without p_wait, a locked cursor is skipped with
+-- the error "busy", so that it does not delay the others.
 --
--- A caller that has not delivered a batch does not know its end, and names its
--- messages in p_hashes: 16 bytes each, NULL for the other rows. Unless they are the
--- leased batch, whole and in order, the row is refused. An end above 0 in such a row is
--- the offset that the client gave for the last message, and has to match as well.
+-- A broker that did not deliver a batch does not know its end. It passes the hashes of the messages in
+-- p_hashes instead (16 bytes each; NULL for other rows), and they must equal the leased batch, in order.
+-- If such a row has an end above 0, that is the client's offset of the last message and must match too.
 --
--- Starting a statement is most of what a small call costs, so the one that does the
--- work is as plain as can be, and reasons are sought only for what it has left. Arrays
--- are unnested in a select list, which stores none of them. A version of a row that is
--- newer than the statement has another ctid, and counts as busy.
---
--- One row is the business of log_ack_at_v1. The settings keep the plan a lookup by
--- primary key for each row under any statistics, and keep it from being made anew
--- with every call (400 us for one row).
+-- Executor startup dominates a small call, so the UPDATE is kept simple and reasons are looked up only
+-- for rejected rows. Arrays are unnested in a select list, which avoids materializing them. A row
+-- version newer than the statement has another ctid and counts as busy. The settings force one cached
+-- plan with a primary-key lookup per row. For a single row, log_ack_at_v1 is cheaper.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[]);
 DROP FUNCTION IF EXISTS queen.log_ack_multi_v1(TEXT[], TEXT[], BIGINT[], TEXT[], INT[], BOOLEAN, BOOLEAN);
@@ -235,12 +220,12 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_n       INT := COALESCE(cardinality(p_pids), 0);
-    v_pids    UUID[] := p_pids::UUID[];
-    v_ends    BIGINT[] := p_ends;
-    v_unlike  INT[]; -- the rows whose hashes are not their batch
-    v_done    INT[];
-    v_results JSONB;
+    v_n          INT := COALESCE(cardinality(p_pids), 0);
+    v_pids       UUID[] := p_pids::UUID[];
+    v_ends       BIGINT[] := p_ends;
+    v_mismatched INT[]; -- the rows whose hashes differ from the leased batch
+    v_done       INT[];
+    v_results    JSONB;
 BEGIN
     IF ROW (v_n, v_n, v_n, v_n) IS DISTINCT FROM ROW (
         COALESCE(cardinality(p_groups), 0), COALESCE(cardinality(p_ends), 0),
@@ -263,7 +248,7 @@ BEGIN
     IF p_hashes IS NOT NULL THEN
         SELECT array_agg(COALESCE(b.batch_end, u.upto) ORDER BY u.ord),
                array_agg(u.ord) FILTER (WHERE u.hashes IS NOT NULL AND b.batch_end IS NULL)
-        INTO v_ends, v_unlike
+        INTO v_ends, v_mismatched
         FROM (SELECT generate_series(1, v_n), unnest(v_pids), unnest(p_groups), unnest(p_ends), unnest(p_workers), unnest(p_hashes))
              AS u (ord, pid, grp, upto, worker, hashes)
         LEFT JOIN LATERAL (
@@ -287,7 +272,7 @@ BEGIN
              AS u (ord, pid, grp, upto, worker, n)
         CROSS JOIN LATERAL (
             SELECT c.ctid FROM queen.log_consumers AS c
-            WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND (u.ord = ANY (v_unlike)) IS NOT TRUE
+            WHERE c.partition_id = u.pid AND c.consumer_group = u.grp AND (u.ord = ANY (v_mismatched)) IS NOT TRUE
               AND queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
                       c.attempt_offset, c.committed) IS NULL
             FOR UPDATE SKIP LOCKED) AS held
@@ -304,7 +289,7 @@ BEGIN
                        CASE WHEN c.partition_id IS NULL THEN 'consumer not found' END,
                        queen.log_position_fault_v1(u.worker, u.upto, p_whole, c.worker_id, c.lease_expires_at, c.batch_end,
                            c.attempt_offset, c.committed),
-                       CASE WHEN u.ord = ANY (v_unlike) THEN 'not the leased batch' WHEN p_wait THEN 'no leased batch' ELSE 'busy' END)))
+                       CASE WHEN u.ord = ANY (v_mismatched) THEN 'not the leased batch' WHEN p_wait THEN 'no leased batch' ELSE 'busy' END)))
                    ORDER BY u.ord)
         INTO v_results
         FROM unnest(v_pids, p_groups, v_ends, p_workers) WITH ORDINALITY AS u (pid, grp, upto, worker, ord)

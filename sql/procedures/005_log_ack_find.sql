@@ -1,17 +1,16 @@
--- Finding the offsets of acknowledged transaction ids.
+-- Finds the offsets of the messages that an ack names by the hashes of their transaction ids. The
+-- hashes are stored in the sidecar, queen.log_txns. log_ack_seek_v2 is the entry point.
 --
--- Locks and re-applying: see 005_log_ack.sql.
+-- Locks: none. Re-applying is safe because every function is replaced with the same signature.
 
--- For each hash the lowest offset in [p_low, p_high] at which the sidecar rows
--- with p_from <= base_offset <= p_to hold it; NULL where they do not.
+-- Returns, for each hash, the lowest offset in [p_low, p_high] at which it occurs in the sidecar rows
+-- with p_from <= base_offset <= p_to, or NULL.
 --
--- One hash join whose built side is the submitted hashes: the planner takes an
--- unnest for ten rows and log_unnest_hashes for a thousand. The outer OFFSET 0 and
--- the settings keep it so for any statistics; the nested loop over that function
--- is unavoidable, and the price that enable_nestloop puts on it would start the
--- JIT compiler (measured: 240 ms for one hash). "|| ''" behind the inner OFFSET 0
--- fetches a blob stored out of line once; slicing the column itself fetches it
--- once per frame. Measured: 1000 hashes of a batch of 10 segments, 2.4 ms.
+-- The plan is one hash join built from the submitted hashes, because the planner estimates ten rows for
+-- unnest and a thousand for log_unnest_hashes. The outer OFFSET 0 and the settings keep that plan under
+-- any statistics. JIT is off because the penalty of enable_nestloop on the unavoidable loop over that
+-- function would trigger it. "|| ''" inside the inner OFFSET 0 detoasts a value once; slicing the column
+-- itself would fetch it once per message.
 CREATE OR REPLACE FUNCTION queen.log_ack_match_v1(
     p_pid    UUID,
     p_from   BIGINT,
@@ -54,10 +53,9 @@ BEGIN
 END
 $$;
 
--- The lowest offset from p_low up to p_high (without it, without end) of each
--- hash. A span with an end is a batch, and one page; one without is read upwards
--- in pages that double, until every hash is found. Ranges are disjoint and
--- ascending, so the first page that has a hash has its lowest offset.
+-- Returns the lowest offset of each hash from p_low up to p_high. A bounded range is a batch and is read
+-- at once. If p_high is NULL, the sidecar is read upwards in pages of doubling size until every hash is
+-- found. The pages are disjoint and ascending, so the first match of a hash is its lowest offset.
 CREATE OR REPLACE FUNCTION queen.log_ack_resolve_v1(p_pid UUID, p_low BIGINT, p_high BIGINT, p_hashes BYTEA[])
 RETURNS BIGINT[]
 LANGUAGE plpgsql STABLE
@@ -80,7 +78,7 @@ BEGIN
     LIMIT 1;
     v_from := COALESCE(v_from, p_low);
     IF p_high IS NOT NULL AND cardinality(p_hashes) = 1 THEN
-        -- One hash needs no join, and no settings against a bad one.
+        -- A single hash needs no join, and so none of the planner settings of log_ack_match_v1.
         RETURN ARRAY[(
             SELECT min(s.base_offset + x.idx)
             FROM (
@@ -118,8 +116,8 @@ BEGIN
 END
 $$;
 
--- Which hashes occur at or below the cursor; a NULL hash asks nothing. Read
--- downwards in the same way: what is acked twice was mostly acked just before.
+-- Reports which hashes occur at or below the cursor; NULL hashes are ignored. It reads downwards in
+-- pages of doubling size, because a repeated ack usually follows the first one closely.
 CREATE OR REPLACE FUNCTION queen.log_ack_below_v1(p_pid UUID, p_committed BIGINT, p_hashes BYTEA[])
 RETURNS BOOLEAN[]
 LANGUAGE plpgsql STABLE
@@ -190,11 +188,10 @@ BEGIN
 END
 $$;
 
--- Checks the offsets that the items of an ack carry, with the result codes of
--- log_ack_locate_v1. An item without one (a negative or NULL element) gets NULL.
--- p_old_ids are the hashes from offset p_old_first on, and stand in for the sidecar
--- below p_old_end, which is NULL if the caller has none. An offset down there for which
--- no id is stored any more cannot be checked, and is believed.
+-- Checks the offsets that the items of an ack carry, and returns the codes of log_ack_locate_v1. An item
+-- without an offset (a negative or NULL element) gets NULL. p_old_ids holds the hashes from offset
+-- p_old_first on and replaces the sidecar below p_old_end, which is NULL if the caller has no such
+-- hashes. An offset below p_old_end whose id is no longer stored cannot be checked and is accepted.
 CREATE OR REPLACE FUNCTION queen.log_ack_check_offsets_v1(
     p_pid       UUID,
     p_after     BIGINT,
@@ -236,13 +233,13 @@ BEGIN
 END
 $$;
 
--- Gives the k-th mention of a hash its k-th offset in (p_after, p_high], leaving out the
--- offsets in p_taken. Further mentions get the last one. A hash that occurs only at or
--- below p_after gets -1; any other, and a NULL hash, gets NULL. The sidecar is read from
--- p_low on, and below that p_old_ids, the hashes from offset p_old_first on.
+-- Maps the k-th item with a hash to the k-th offset of that hash in (p_after, p_high], excluding the
+-- offsets in p_taken. Surplus items get the last offset. A hash that occurs only at or below p_after
+-- gets -1; an unknown or NULL hash gets NULL. Hashes come from the sidecar from p_low on, and below that
+-- from p_old_ids, which starts at offset p_old_first.
 --
--- There is no join, so no plan is quadratic: mentions and messages are sorted together,
--- and each IN is a hashed subplan (IS TRUE keeps the planner from making it a join).
+-- The query has no join, so no plan is quadratic. Items and messages are sorted together, and each IN
+-- is a hashed subplan (IS TRUE keeps the planner from turning it into a join).
 CREATE OR REPLACE FUNCTION queen.log_ack_assign_v1(
     p_pid       UUID,
     p_after     BIGINT,
@@ -279,7 +276,7 @@ BEGIN
             CROSS JOIN LATERAL queen.log_unnest_hashes(s.hashes) AS x
             WHERE s.base_offset + x.idx >= p_low
         ), ids AS (
-            SELECT array_agg(e.ord ORDER BY e.ord) FILTER (WHERE e.ord IS NOT NULL) AS mentions,
+            SELECT array_agg(e.ord ORDER BY e.ord) FILTER (WHERE e.ord IS NOT NULL) AS items,
                    array_agg(e.off ORDER BY e.off)
                        FILTER (WHERE e.off > p_after AND (e.off IN (SELECT unnest(p_taken))) IS NOT TRUE) AS free,
                    max(e.off) AS last
@@ -294,25 +291,26 @@ BEGIN
         SELECT array_agg(COALESCE(i.free[least(m.k, cardinality(i.free))],
                    CASE WHEN i.last > p_after THEN i.last WHEN i.last IS NOT NULL THEN -1 END) ORDER BY m.ord)
         FROM ids AS i
-        CROSS JOIN LATERAL unnest(i.mentions) WITH ORDINALITY AS m (ord, k)
+        CROSS JOIN LATERAL unnest(i.items) WITH ORDINALITY AS m (ord, k)
     );
 END
 $$;
 
--- Finds the message that each item of an ack names. An element of o_offs is its offset,
--- or -1: it is at or below the cursor; -2: the item's offset holds another id; -3: the
--- item's offset is beyond the batch; NULL: it was not found. p_first is where the leased
--- batch began. For p_seen and p_seen_offs see log_ack_settled_v1.
+-- Finds the message that each item of an ack names. An element of o_offs is its offset, or:
+--   -1    the message is at or below the cursor
+--   -2    the item's offset holds another id
+--   -3    the item's offset is beyond the batch
+--   NULL  the message was not found
+-- p_first is the start of the leased batch. For p_seen and p_seen_offs, see log_ack_settled_v1.
 --
--- Below txns_start the ids are only in the segments, which SQL cannot decode. A caller
--- that can decode them passes in p_old the offsets it has read so far, at first an empty
--- range, and in p_old_ids their hashes. Those end with the range, and begin later where
--- retention has deleted segments. If the batch has purged offsets outside p_old, the
--- result is only o_purged: the range to read before calling again. With p_old NULL
--- purged ids are not found.
+-- Below txns_start, ids exist only in the segments, which SQL cannot decode. A caller that can decode
+-- them passes the range it has read in p_old (empty at first) and the hashes in p_old_ids. The hashes
+-- end with the range, but start later if retention has deleted segments. If the batch has purged offsets
+-- outside p_old, only o_purged is set: the range to read before calling again. If p_old is NULL, purged
+-- ids are not found.
 --
--- STABLE, like all that it calls: a purge must not commit between the read of txns_start
--- and the read of the sidecar.
+-- This function and its callees are STABLE, so that txns_start and the sidecar are read under one
+-- snapshot and a purge cannot commit in between.
 CREATE OR REPLACE FUNCTION queen.log_ack_locate_v1(
     p_pid       UUID,
     p_committed BIGINT,
@@ -330,17 +328,17 @@ CREATE OR REPLACE FUNCTION queen.log_ack_locate_v1(
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-    -- Without a batch, repeats of an id are sought this far beyond the first occurrences.
-    c_reach     CONSTANT INT := 10000;
+    -- Without a leased batch, repeats of an id are searched for up to this far beyond the first matches.
+    c_lookahead CONSTANT INT := 10000;
     v_start     BIGINT := COALESCE((SELECT p.txns_start FROM queen.log_partitions AS p WHERE p.id = p_pid), 0);
-    -- A batch begins above the cursor where retention has deleted what lay between.
+    -- A batch starts above the cursor if retention has deleted the messages in between.
     v_after     BIGINT := greatest(p_committed, CASE WHEN p_batch_end IS NOT NULL THEN p_first - 1 END);
     v_low       BIGINT := greatest(v_after + 1, v_start);
     v_high      BIGINT := p_batch_end;
     v_purged    INT8RANGE;
     v_old_first BIGINT;
     v_checked   BIGINT[];
-    v_sought    BYTEA[] := p_hashes;
+    v_searched  BYTEA[] := p_hashes;
     v_distinct  BOOLEAN := TRUE;
 BEGIN
     IF p_old IS NOT NULL AND p_batch_end IS NOT NULL AND least(p_first, v_after + 1) < v_start THEN
@@ -359,7 +357,7 @@ BEGIN
             o_offs := v_checked;
             RETURN;
         END IF;
-        SELECT array_agg(CASE WHEN (u.off >= 0) IS NOT TRUE THEN u.h END ORDER BY u.ord) INTO v_sought
+        SELECT array_agg(CASE WHEN (u.off >= 0) IS NOT TRUE THEN u.h END ORDER BY u.ord) INTO v_searched
         FROM unnest(p_hashes, p_offsets) WITH ORDINALITY AS u (h, off, ord);
     ELSIF cardinality(p_hashes) > 1 THEN
         SELECT count(DISTINCT u.h) = count(*) INTO v_distinct FROM unnest(p_hashes) AS u (h);
@@ -369,20 +367,19 @@ BEGIN
         o_offs := queen.log_ack_resolve_v1(p_pid, v_low, v_high, p_hashes);
     ELSE
         IF v_high IS NULL THEN
-            SELECT COALESCE(max(u.off) + c_reach, v_after) INTO v_high
+            SELECT COALESCE(max(u.off) + c_lookahead, v_after) INTO v_high
             FROM unnest(queen.log_ack_resolve_v1(p_pid, v_low, NULL, p_hashes)) AS u (off);
         END IF;
-        o_offs := queen.log_ack_assign_v1(p_pid, v_after, v_low, v_high, v_sought, v_checked, v_old_first, p_old_ids);
+        o_offs := queen.log_ack_assign_v1(p_pid, v_after, v_low, v_high, v_searched, v_checked, v_old_first, p_old_ids);
     END IF;
     IF array_position(o_offs, NULL) IS NULL THEN
         RETURN;
     END IF;
 
-    o_offs := queen.log_ack_settled_v1(p_pid, v_after, v_sought, o_offs, p_seen, p_seen_offs);
+    o_offs := queen.log_ack_settled_v1(p_pid, v_after, v_searched, o_offs, p_seen, p_seen_offs);
     IF v_checked IS NOT NULL OR v_old_first > v_after + 1 THEN
-        -- Where retention has deleted leased messages together with their ids, the ids
-        -- that are found nowhere are taken to be theirs. The cursor passes nothing that
-        -- could still be delivered.
+        -- If retention has deleted leased messages together with their ids, unknown ids are assumed to
+        -- be theirs. The cursor still passes no message that could be delivered.
         SELECT array_agg(CASE
                    WHEN i.has_offset THEN i.checked
                    WHEN i.off IS NULL AND v_after + i.unknown < v_old_first THEN v_after + i.unknown
@@ -391,17 +388,16 @@ BEGIN
         FROM (
             SELECT u.ord, u.off, u.checked, u.h IS NULL AS has_offset,
                    count(*) FILTER (WHERE u.off IS NULL AND u.h IS NOT NULL) OVER (ORDER BY u.ord) AS unknown
-            FROM unnest(v_sought, o_offs, v_checked) WITH ORDINALITY AS u (h, off, checked, ord)
+            FROM unnest(v_searched, o_offs, v_checked) WITH ORDINALITY AS u (h, off, checked, ord)
         ) AS i;
     END IF;
 END
 $$;
 
--- log_ack_locate_v1 for the cursor as it is now, without a lock. An id that is not in
--- the batch is searched through the whole partition (200 to 500 ms for a million
--- frames), too long to keep a cursor locked. For a lease that would be rejected nothing
--- is searched, and the result has no cursor. Segments count only while the batch is
--- under a live lease, whether or not the ack names it.
+-- Runs log_ack_locate_v1 for the current cursor without locking it. An id outside the batch is searched
+-- for in the whole partition, which takes too long to do under a lock. If the lease would be rejected,
+-- nothing is searched and all results are NULL. Ids from segments are used only while the batch is
+-- under a live lease, whether or not the ack names that lease.
 CREATE OR REPLACE FUNCTION queen.log_ack_seek_v2(
     p_partition_id UUID,
     p_group        TEXT,

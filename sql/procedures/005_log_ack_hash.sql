@@ -1,11 +1,13 @@
--- Acks by transaction id.
+-- Acks by the hashes of transaction ids. log_ack_decide_v2 applies the statuses: it completes messages,
+-- counts retries, and decides when a message becomes a dead letter.
 --
--- Locks and re-applying: see 005_log_ack.sql.
+-- Locks: one log_consumers row FOR UPDATE, taken after the search for the ids.
+--
+-- Re-applying is safe because every function is replaced with the same signature.
 
--- The retries that the messages above a cursor have spent, by offset. Each count is tied
--- to its message, so no path that moves a cursor can pass it on to another one. Setting
--- batch_retry_count to 0 discards them all. A row from before generation 6 has only that
--- one count, which goes to the message at the head.
+-- Returns the retries used by the messages above a cursor, keyed by offset, so that moving the cursor
+-- cannot transfer a count to another message. Setting batch_retry_count to 0 discards them all. A row
+-- written before generation 6 has only batch_retry_count, which applies to the first message.
 CREATE OR REPLACE FUNCTION queen.log_retry_counts_v1(p_committed BIGINT, p_count INTEGER, p_counts JSONB)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -13,7 +15,7 @@ AS $$
     SELECT CASE WHEN p_count = 0 THEN '{}' ELSE COALESCE(p_counts, jsonb_build_object((p_committed + 1)::TEXT, p_count)) END
 $$;
 
--- The result of an ack that has done nothing, and needs the ids of a range first.
+-- Builds the result of an ack that did nothing because it first needs the ids of a purged range.
 CREATE OR REPLACE FUNCTION queen.log_ack_purged_v1(p_purged INT8RANGE)
 RETURNS JSONB
 LANGUAGE sql STABLE
@@ -21,15 +23,15 @@ AS $$
     SELECT jsonb_build_object('ok', FALSE, 'purged', jsonb_build_object('from', lower(p_purged), 'to', upper(p_purged)))
 $$;
 
--- The authoritative ack, given what log_ack_seek_v2 has found. An ack of an offset
--- completes everything below it. The lowest explicit signal (dlq before failed before
--- retry at one offset) stops the cursor below itself and decides what becomes of the
--- lease. Signals act on a leased batch only: without one they just stop the cursor.
+-- Applies an ack under the cursor's lock, using the offsets that log_ack_seek_v2 found. Completing an
+-- offset completes everything below it. The lowest item with a signal (dlq, failed or retry, in that
+-- precedence at one offset) stops the cursor below itself and decides what happens to the lease.
+-- Without a leased batch, a signal only stops the cursor.
 --
--- "effects" says what became of each item, and is left out when all were completed:
--- applied, head (the signal that acted), unapplied (at or behind that signal), noop and
--- stale (completed, or not, at or below the cursor), mismatched, outside, unresolved.
--- The lists of hashes say part of the same to brokers of generation 5.
+-- "effects" reports the outcome of each item, and is omitted if all were completed: applied, head (the
+-- signal that took effect), unapplied (at or after that signal), noop (completed, at or below the
+-- cursor), stale (a signal at or below the cursor), mismatched, outside or unresolved. The lists of
+-- hashes carry part of the same information for brokers of generation 5.
 CREATE OR REPLACE FUNCTION queen.log_ack_decide_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -47,25 +49,25 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    c         queen.log_consumers%ROWTYPE;
-    f         RECORD;
-    v_n       INT := COALESCE(cardinality(p_hashes), 0);
-    v_fault   TEXT;
-    v_kinds   TEXT[];
-    v_offs    BIGINT[] := p_offs;
-    v_signal  TEXT;
-    v_poison  BIGINT;
-    v_head    BIGINT;
-    v_limit   INT;
-    v_letters BOOLEAN;
-    v_counts  JSONB;
-    v_spent   INT := 0;
-    v_most    INT;
-    v_act     TEXT := 'advance';
-    v_end     BOOLEAN;
-    v_new     BIGINT;
-    v_delta   BIGINT;
-    v_lists   JSONB;
+    c             queen.log_consumers%ROWTYPE;
+    f             RECORD;
+    v_n           INT := COALESCE(cardinality(p_hashes), 0);
+    v_error       TEXT;
+    v_kinds       TEXT[];
+    v_offs        BIGINT[] := p_offs;
+    v_signal      TEXT;
+    v_signal_off  BIGINT;
+    v_head        BIGINT;
+    v_limit       INT;
+    v_use_dlq     BOOLEAN;
+    v_counts      JSONB;
+    v_retries     INT := 0;
+    v_max_retries INT;
+    v_action      TEXT := 'advance';
+    v_end         BOOLEAN;
+    v_new         BIGINT;
+    v_delta       BIGINT;
+    v_lists       JSONB;
 BEGIN
     IF cardinality(p_statuses) <> v_n OR cardinality(p_offsets) <> v_n THEN
         RAISE EXCEPTION 'QACK misaligned arrays: % hashes, % statuses, % offsets', v_n, cardinality(p_statuses), cardinality(p_offsets)
@@ -78,9 +80,9 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
     END IF;
-    v_fault := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
-    IF v_fault IS NOT NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', v_fault);
+    v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
+    IF v_error IS NOT NULL THEN
+        RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
     END IF;
     IF v_n > 0 AND (p_seen, p_seen_end) IS DISTINCT FROM (c.committed, c.batch_end) THEN
         f := queen.log_ack_locate_v1(p_partition_id, c.committed, c.attempt_offset, c.batch_end, p_hashes, p_offsets,
@@ -92,15 +94,14 @@ BEGIN
     END IF;
 
     IF v_n > 0 AND 0 <= ALL (v_offs) AND (p_statuses IS NULL OR p_statuses <@ ARRAY['', 'completed', 'success', 'acked', 'ok']) THEN
-        -- Nothing but good news of what is in the batch, as almost always: a third of
-        -- the work of this procedure is saved.
+        -- Fast path for the usual case: every item is completed and lies in the batch.
         v_new := v_offs[1];
         IF v_n > 1 THEN
             SELECT max(u.off) INTO v_new FROM unnest(v_offs) AS u (off);
         END IF;
         v_lists := '{"noopHashes": [], "staleHashes": [], "unresolvedHashes": []}';
     ELSE
-        -- What was said about them: ok, one of the signals, or nothing known.
+        -- Classify each status as 'ok', a signal, or NULL if it is unknown.
         SELECT array_agg(CASE
                    WHEN COALESCE(u.status, '') IN ('', 'completed', 'success', 'acked', 'ok') THEN 'ok'
                    WHEN u.status IN ('failed', 'dlq', 'retry') THEN u.status
@@ -108,7 +109,7 @@ BEGIN
         INTO v_kinds
         FROM unnest(p_hashes, p_statuses) WITH ORDINALITY AS u (h, status, ord);
 
-        SELECT u.kind, u.off, u.ord INTO v_signal, v_poison, v_head
+        SELECT u.kind, u.off, u.ord INTO v_signal, v_signal_off, v_head
         FROM unnest(v_kinds, v_offs) WITH ORDINALITY AS u (kind, off, ord)
         WHERE u.off >= 0 AND u.kind <> 'ok'
         ORDER BY u.off, array_position(ARRAY['dlq', 'failed', 'retry'], u.kind), u.ord
@@ -129,7 +130,7 @@ BEGIN
                 WHEN u.off = -1 AND u.kind = 'ok' THEN 'noop'
                 WHEN u.off = -1 AND u.kind <> 'ok' THEN 'stale'
                 WHEN u.ord = v_head AND c.batch_end IS NOT NULL THEN 'head'
-                WHEN u.kind = 'ok' AND (v_poison IS NULL OR u.off < v_poison) THEN 'applied'
+                WHEN u.kind = 'ok' AND (v_signal_off IS NULL OR u.off < v_signal_off) THEN 'applied'
                 ELSE 'unapplied' END AS effect
             FROM unnest(p_hashes, v_kinds, v_offs) WITH ORDINALITY AS u (h, kind, off, ord)
         ) AS i;
@@ -137,66 +138,66 @@ BEGIN
     v_delta := greatest(v_new - c.committed, 0);
     v_counts := queen.log_retry_counts_v1(c.committed, c.batch_retry_count, c.retry_counts);
 
-    -- What that does to the batch.
+    -- Decide what happens to the leased batch.
     IF c.batch_end IS NOT NULL THEN
         IF v_signal = 'failed' THEN
-            v_spent := COALESCE((v_counts ->> v_poison::TEXT)::INT, 0);
+            v_retries := COALESCE((v_counts ->> v_signal_off::TEXT)::INT, 0);
             SELECT q.retry_limit, COALESCE(q.dead_letter_queue, TRUE) OR COALESCE(q.dlq_after_max_retries, TRUE)
-            INTO v_limit, v_letters
+            INTO v_limit, v_use_dlq
             FROM queen.log_partitions AS p
             JOIN queen.queues AS q ON q.id = p.queue_id
             WHERE p.id = p_partition_id;
         END IF;
-        v_act := CASE
+        v_action := CASE
             WHEN v_signal IS NULL AND v_new >= c.batch_end THEN 'complete'
             WHEN v_signal IS NULL THEN 'advance'
             WHEN v_signal = 'retry' THEN 'release'
-            WHEN v_signal = 'dlq' THEN 'letter'
-            WHEN v_spent < COALESCE(v_limit, 3) THEN 'charge'
-            WHEN COALESCE(v_letters, TRUE) THEN 'letter'
+            WHEN v_signal = 'dlq' THEN 'dead_letter'
+            WHEN v_retries < COALESCE(v_limit, 3) THEN 'count_retry'
+            WHEN COALESCE(v_use_dlq, TRUE) THEN 'dead_letter'
             ELSE 'drop'
         END;
     END IF;
-    v_end := v_act IN ('complete', 'release', 'charge', 'drop');
+    v_end := v_action IN ('complete', 'release', 'count_retry', 'drop');
 
-    IF v_act = 'charge' THEN
-        v_counts := v_counts || jsonb_build_object(v_poison::TEXT, v_spent + 1);
-    ELSIF v_act = 'drop' THEN
-        v_new := v_poison;
+    IF v_action = 'count_retry' THEN
+        v_counts := v_counts || jsonb_build_object(v_signal_off::TEXT, v_retries + 1);
+    ELSIF v_action = 'drop' THEN
+        v_new := v_signal_off;
     END IF;
     IF v_counts <> '{}' THEN
-        SELECT jsonb_object_agg(e.key, e.value), max(e.value::INT) INTO v_counts, v_most
+        SELECT jsonb_object_agg(e.key, e.value), max(e.value::INT) INTO v_counts, v_max_retries
         FROM jsonb_each(v_counts) AS e
         WHERE e.key::BIGINT > v_new;
     END IF;
 
-    IF v_act <> 'advance' OR v_delta > 0 THEN
+    IF v_action <> 'advance' OR v_delta > 0 THEN
         UPDATE queen.log_consumers AS l
         SET committed = v_new,
-            total_consumed = c.total_consumed + v_delta + CASE WHEN v_act = 'drop' THEN 1 ELSE 0 END,
+            total_consumed = c.total_consumed + v_delta + CASE WHEN v_action = 'drop' THEN 1 ELSE 0 END,
             worker_id = CASE WHEN NOT v_end THEN c.worker_id END,
             batch_end = CASE WHEN NOT v_end THEN c.batch_end END,
-            -- The lease outlives the hand-off: an ack that names no lease may find
-            -- one that has run out and is not claimed again yet.
+            -- The lease must last until log_dlq_head_v1 is called. An ack that names no lease may
+            -- find one that has expired but has not been claimed again.
             lease_expires_at = CASE
-                WHEN v_act = 'letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
+                WHEN v_action = 'dead_letter' THEN greatest(c.lease_expires_at, clock_timestamp() + INTERVAL '10 seconds')
                 WHEN NOT v_end THEN c.lease_expires_at END,
-            batch_retry_count = COALESCE(v_most, 0),
+            batch_retry_count = COALESCE(v_max_retries, 0),
             retry_counts = NULLIF(v_counts, '{}'),
-            attempt_offset = CASE WHEN v_act <> 'complete' THEN c.attempt_offset END,
-            attempt_count = CASE WHEN v_act <> 'complete' THEN c.attempt_count ELSE 0 END
+            attempt_offset = CASE WHEN v_action <> 'complete' THEN c.attempt_offset END,
+            attempt_count = CASE WHEN v_action <> 'complete' THEN c.attempt_count ELSE 0 END
         WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group;
     END IF;
 
-    RETURN v_lists || jsonb_build_object('ok', TRUE, 'acked', v_delta, 'released', v_end) || CASE v_act
-        WHEN 'letter' THEN jsonb_build_object('dlq', TRUE, 'off', v_poison,
+    RETURN v_lists || jsonb_build_object('ok', TRUE, 'acked', v_delta, 'released', v_end) || CASE v_action
+        WHEN 'dead_letter' THEN jsonb_build_object('dlq', TRUE, 'off', v_signal_off,
             'partitionId', p_partition_id, 'group', p_group, 'worker', c.worker_id)
-        WHEN 'drop' THEN jsonb_build_object('dropped', TRUE, 'off', v_poison)
+        WHEN 'drop' THEN jsonb_build_object('dropped', TRUE, 'off', v_signal_off)
         ELSE jsonb_build_object('off', v_new) END;
 END
 $$;
 
--- An ack by the hashes of transaction ids: the search, then the decision.
+-- Acknowledges messages by the hashes of their transaction ids.
 CREATE OR REPLACE FUNCTION queen.log_ack_by_hash_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -222,19 +223,12 @@ BEGIN
 END
 $$;
 
--- log_ack_by_hash_v2 for completed messages. p_hashes are their hashes, 16 bytes each,
--- one after the other. If the items carry offsets, those are consecutive and end with
--- p_last; otherwise it is NULL.
+-- Does the same as log_ack_by_hash_v2 for completed messages. p_hashes holds their concatenated 16-byte
+-- hashes. If the items carry offsets, these are consecutive and end at p_last; otherwise p_last is NULL.
 --
--- Mostly they are a batch that another broker has delivered, whole and in order.
--- Then they equal what the sidecar has of the span, byte for byte, and the ack is
--- one UPDATE as in log_ack_at_v1, which compares anew should the row have changed
--- meanwhile. Measured, microseconds of the server's CPU for a call, its transaction
--- included, for batches of 1, 8 and 100 messages in 1, 2 and 10 segments:
---
---     search and decision      150   280   450
---     this, a whole batch       45    95   100
---     log_ack_at_v1             15    30    60
+-- Usually the items are a whole batch, in order, that another broker delivered. Their hashes then equal
+-- the sidecar's byte for byte, and the ack is a single UPDATE at about a third of the cost. The UPDATE
+-- repeats the comparison if the row has changed concurrently.
 CREATE OR REPLACE FUNCTION queen.log_ack_completed_v2(
     p_partition_id UUID,
     p_group        TEXT,
@@ -261,14 +255,14 @@ BEGIN
     WHERE l.partition_id = p_partition_id AND l.consumer_group = p_group
       AND queen.log_lease_fault_v1(p_worker, l.worker_id, l.lease_expires_at) IS NULL
       AND (p_last IS NULL OR p_last = l.batch_end)
-      -- A sidecar row that is missing makes the right side shorter than the span.
+      -- A missing sidecar row makes the stored hashes shorter than the batch, so they cannot match.
       AND l.batch_end - l.committed = v_n
       AND p_hashes = (SELECT s.hashes FROM queen.log_span_hashes_v1(l.partition_id, l.committed, l.batch_end) AS s)
     RETURNING l.committed INTO v_off;
     IF FOUND THEN
         RETURN jsonb_build_object('ok', TRUE, 'acked', v_n, 'released', TRUE, 'off', v_off);
     END IF;
-    -- A single ack out of a batch comes this way, and is spared a statement.
+    -- The ack of a single message out of a batch is common, and needs no unnesting.
     IF v_n IS DISTINCT FROM 1 THEN
         SELECT array_agg(x.h), array_agg(p_last - v_n + 1 + x.idx) INTO v_hashes, v_offsets
         FROM queen.log_unnest_hashes(p_hashes) AS x;
@@ -277,8 +271,8 @@ BEGIN
 END
 $$;
 
--- The next five are the forms of generation 5, whose callers send no offsets and no
--- ids from segments.
+-- The next five functions serve brokers of generation 5, which send neither offsets nor ids read from
+-- segments.
 CREATE OR REPLACE FUNCTION queen.log_ack_seek_v1(
     p_partition_id UUID, p_group TEXT, p_worker TEXT, p_hashes BYTEA[],
     OUT o_committed BIGINT, OUT o_batch_end BIGINT, OUT o_offs BIGINT[])
@@ -320,9 +314,9 @@ AS $$
     SELECT queen.log_ack_completed_v2(p_partition_id, p_group, p_worker, p_hashes, NULL, NULL, NULL)
 $$;
 
--- Second half of a dead-letter hand-off: files the snapshot, steps over the
--- message, gives the lease back. Called again it finds no lease, or without a
--- worker the message passed and no batch leased, and does nothing.
+-- Stores the dead letter that an ack has asked for, moves the cursor past the message and releases the
+-- lease. A repeated call changes nothing: the lease is gone or, if no worker is given, the cursor is
+-- already past the message.
 CREATE OR REPLACE FUNCTION queen.log_dlq_head_v1(
     p_partition_id UUID,
     p_group        TEXT,
@@ -338,7 +332,7 @@ LANGUAGE plpgsql
 AS $$
 DECLARE
     c       queen.log_consumers%ROWTYPE;
-    v_fault TEXT;
+    v_error TEXT;
     v_id    UUID;
 BEGIN
     SELECT * INTO c
@@ -348,12 +342,12 @@ BEGIN
     IF NOT FOUND THEN
         RETURN jsonb_build_object('ok', FALSE, 'error', 'consumer not found');
     END IF;
-    v_fault := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
-    IF v_fault IS NULL AND COALESCE(p_worker, '') = '' AND c.committed >= p_off THEN
-        v_fault := 'already committed: the cursor moved past this message before this ack';
+    v_error := queen.log_lease_fault_v1(p_worker, c.worker_id, c.lease_expires_at);
+    IF v_error IS NULL AND COALESCE(p_worker, '') = '' AND c.committed >= p_off THEN
+        v_error := 'already committed: the cursor moved past this message before this ack';
     END IF;
-    IF v_fault IS NOT NULL THEN
-        RETURN jsonb_build_object('ok', FALSE, 'error', v_fault);
+    IF v_error IS NOT NULL THEN
+        RETURN jsonb_build_object('ok', FALSE, 'error', v_error);
     END IF;
     INSERT INTO queen.log_dlq
         (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count)

@@ -1,13 +1,15 @@
--- Renewing, reading and transferring leases.
+-- Finding, renewing, reading and transferring leases.
 --
--- Locks and re-applying: see 005_log_ack.sql.
+-- Locks: a renewal takes log_consumers rows FOR UPDATE in the order given in 005_log_ack.sql. A transfer
+-- takes them FOR UPDATE SKIP LOCKED and updates each twice, so it also takes the partition rows FOR KEY
+-- SHARE. The other functions take none.
+--
+-- Re-applying is safe because every function is replaced with the same signature.
 
--- The cursors on which workers hold live leases, by one pass over all cursors:
--- 50 to 60 ms of CPU for a million (180 MB). There is no index of workers: with it a lease and its ack
--- cost 800 bytes of WAL, without it 510, and two index entries each (they are no
--- HOT updates then), while few leases are ever renewed. A broker knows the cursors
--- of the leases it has given out, and asks for others once in the life of a
--- lease, all that it is asked for at the time together.
+-- Returns the cursors on which the workers hold live leases, by scanning all cursors. An index on
+-- worker_id would prevent HOT updates and add over half to the WAL of every lease and ack, while few
+-- leases are ever renewed. A broker knows the cursors of the leases it granted. It looks up any other
+-- lease only once, and batches those lookups.
 CREATE OR REPLACE FUNCTION queen.log_find_leases_v1(p_workers TEXT[])
 RETURNS TABLE (worker_id TEXT, partition_id UUID, consumer_group TEXT)
 LANGUAGE sql VOLATILE
@@ -17,8 +19,8 @@ AS $$
     WHERE c.worker_id = ANY (p_workers) AND c.worker_id <> '' AND c.lease_expires_at > statement_timestamp()
 $$;
 
--- Renews the live leases of a worker on the cursors at which they can be. Never
--- shortens one, never revives one.
+-- Renews the live leases of a worker on the given cursors. It never shortens a lease or revives an
+-- expired one.
 CREATE OR REPLACE FUNCTION queen.log_renew_lanes_v1(p_worker TEXT, p_seconds INTEGER, p_pids UUID[], p_groups TEXT[])
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -48,7 +50,7 @@ BEGIN
 END
 $$;
 
--- Renews every live lease of a worker, wherever it is.
+-- Renews every live lease of a worker.
 CREATE OR REPLACE FUNCTION queen.log_renew_lease_v1(p_worker TEXT, p_seconds INTEGER)
 RETURNS JSONB
 LANGUAGE sql VOLATILE
@@ -57,7 +59,7 @@ AS $$
     FROM queen.log_find_leases_v1(ARRAY[p_worker]) AS f
 $$;
 
--- Where the cursor of a group is; NULL when it has none.
+-- Returns the committed offset of a group, or NULL if it has no cursor.
 CREATE OR REPLACE FUNCTION queen.log_cursor_v1(p_partition_id UUID, p_group TEXT)
 RETURNS BIGINT
 LANGUAGE sql STABLE
@@ -65,8 +67,8 @@ AS $$
     SELECT c.committed FROM queen.log_consumers AS c WHERE c.partition_id = p_partition_id AND c.consumer_group = p_group
 $$;
 
--- The end of the batch that a worker holds under a live lease, if it has p_count messages
--- and none of them is committed; else NULL.
+-- Returns the end of the batch that a worker holds under a live lease, if the batch has p_count messages
+-- and none is committed. Otherwise it returns NULL.
 CREATE OR REPLACE FUNCTION queen.log_batch_end_v1(p_partition_id UUID, p_group TEXT, p_worker TEXT, p_count INTEGER)
 RETURNS BIGINT
 LANGUAGE sql STABLE
@@ -77,8 +79,8 @@ AS $$
       AND c.committed < c.attempt_offset AND c.batch_end - c.attempt_offset + 1 = p_count
 $$;
 
--- Whether the sidecar has lost the hash of p_first, and then the segments that hold offsets
--- from there to p_last: the ids are in them too, for a caller who can read them.
+-- Reports whether the hash of p_first has been purged from the sidecar. If so, it also returns the
+-- segments that hold p_first to p_last, from which the caller can decode the ids.
 CREATE OR REPLACE FUNCTION queen.log_purged_span_v1(
     p_pid UUID, p_first BIGINT, p_last BIGINT,
     OUT r_purged BOOLEAN, OUT r_bases BIGINT[], OUT r_ends BIGINT[], OUT r_blobs BYTEA[])

@@ -1,9 +1,13 @@
--- Pushes and acks in one transaction.
+-- Pushes, acks, key operations and timer operations in one transaction.
 --
--- Locks and re-applying: see 005_log_ack.sql.
+-- Locks, in this order: queen.kv rows, queen.log_timers rows (024 and 025 give their order), queue rows
+-- and provisioning inserts, log_partitions rows FOR NO KEY UPDATE ascending by id, then log_consumers
+-- rows as in 005_log_ack.sql. Acknowledged ids are searched for before any lock is taken.
+--
+-- Re-applying is safe because each function is replaced, or dropped and created in one transaction.
 
--- An ack of a transaction, as the arguments of log_ack_by_hash_v2. Nothing sorts, so the
--- arrays keep the order of the items.
+-- Converts one ack of a transaction into the arguments of log_ack_by_hash_v2. The query does not sort,
+-- so the arrays keep the order of the items.
 CREATE OR REPLACE FUNCTION queen.log_transaction_items_v1(p_ack JSONB)
 RETURNS TABLE (hashes BYTEA[], statuses TEXT[], offsets BIGINT[], old_range INT8RANGE, old_ids BYTEA)
 LANGUAGE sql STABLE
@@ -16,7 +20,7 @@ AS $$
     FROM jsonb_array_elements(p_ack -> 'acks') AS h (item)
 $$;
 
--- What log_ack_seek_v2 finds for an ack of a transaction.
+-- Runs log_ack_seek_v2 for one ack of a transaction.
 CREATE OR REPLACE FUNCTION queen.log_transaction_seek_v1(p_group TEXT, p_ack JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -37,11 +41,10 @@ BEGIN
 END
 $$;
 
--- One ack of a transaction; raises instead of answering no. "worker" is a lease
--- that must be live on the row. "workers" are leases of which the row's holder
--- must be one and live, for requests that do not say which lease is whose; with
--- an empty list, and without either, nothing is checked. p_found is the answer of
--- log_transaction_seek_v1.
+-- Applies one ack of a transaction, and raises if it is rejected. "worker" names a lease that must be
+-- live on the cursor. "workers" serves requests that do not say which lease belongs to which partition:
+-- the cursor's lease must be live and in that list. If both are missing or empty, no lease is checked.
+-- p_found is the result of log_transaction_seek_v1.
 BEGIN;
 DROP FUNCTION IF EXISTS queen.log_transaction_ack_v1(UUID, UUID, TEXT, JSONB);
 CREATE OR REPLACE FUNCTION queen.log_transaction_ack_v1(p_pid UUID, p_group TEXT, p_ack JSONB, p_found JSONB)
@@ -49,96 +52,97 @@ RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_worker  TEXT := p_ack ->> 'worker';
-    v_holder  TEXT;
-    v_verdict JSONB;
+    v_worker TEXT := p_ack ->> 'worker';
+    v_holder TEXT;
+    v_result JSONB;
 BEGIN
     IF COALESCE(v_worker, '') = '' AND jsonb_typeof(p_ack -> 'workers') = 'array' AND p_ack -> 'workers' <> '[]' THEN
-        -- Under the lock the holder stays who it is; the ack checks its expiry.
+        -- The holder cannot change under the lock. The ack itself checks the expiry.
         SELECT c.worker_id INTO v_holder
         FROM queen.log_consumers AS c
         WHERE c.partition_id = p_pid AND c.consumer_group = p_group
         FOR UPDATE;
         IF FOUND AND (COALESCE(v_holder, '') = '' OR NOT p_ack -> 'workers' ? v_holder) THEN
-            v_verdict := '{"ok": false, "error": "invalid or expired lease"}';
+            v_result := '{"ok": false, "error": "invalid or expired lease"}';
         END IF;
         v_worker := v_holder;
     END IF;
 
-    IF v_verdict IS NOT NULL THEN
+    IF v_result IS NOT NULL THEN
         NULL;
     ELSIF jsonb_typeof(p_ack -> 'acks') = 'array' THEN
         SELECT queen.log_ack_decide_v2(p_pid, p_group, v_worker, a.hashes, a.statuses, a.offsets, a.old_range, a.old_ids,
                    (p_found ->> 'committed')::BIGINT, (p_found ->> 'batchEnd')::BIGINT, (p_found ->> 'offs')::BIGINT[])
-        INTO v_verdict
+        INTO v_result
         FROM queen.log_transaction_items_v1(p_ack) AS a;
     ELSE
-        -- The tenant owns the partition: that was seen above, and ids are not used again.
-        v_verdict := queen.log_ack_at_v1(p_pid, p_group, v_worker, (p_ack ->> 'uptoOff')::BIGINT,
+        -- The caller has checked that the tenant owns the partition, and ids are never reused.
+        v_result := queen.log_ack_at_v1(p_pid, p_group, v_worker, (p_ack ->> 'uptoOff')::BIGINT,
             COALESCE((p_ack ->> 'ok')::BOOLEAN, TRUE), COALESCE((p_ack ->> 'count')::INT, 0),
             COALESCE((p_ack ->> 'whole')::BOOLEAN, FALSE));
     END IF;
 
-    IF v_verdict ? 'purged' THEN
-        -- The next attempt meets the purge in its search, and asks for the ids.
+    IF v_result ? 'purged' THEN
+        -- The retry sees the purge during its search, and returns the range to read.
         RAISE EXCEPTION 'QTXN the ids of a leased batch were purged meanwhile; transaction rolled back'
             USING ERRCODE = 'serialization_failure';
     END IF;
-    IF (v_verdict ->> 'ok')::BOOLEAN IS NOT TRUE THEN
-        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', COALESCE(v_verdict ->> 'error', 'partition not found')
+    IF (v_result ->> 'ok')::BOOLEAN IS NOT TRUE THEN
+        RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', COALESCE(v_result ->> 'error', 'partition not found')
             USING ERRCODE = 'QT001';
     END IF;
-    IF v_verdict -> 'unresolvedHashes' <> '[]' THEN
+    IF v_result -> 'unresolvedHashes' <> '[]' THEN
         RAISE EXCEPTION 'QTXN ack references unknown transactionId; transaction rolled back'
-            USING ERRCODE = 'QT001', DETAIL = (v_verdict -> 'unresolvedHashes')::TEXT;
+            USING ERRCODE = 'QT001', DETAIL = (v_result -> 'unresolvedHashes')::TEXT;
     END IF;
-    IF v_verdict -> 'effects' ?| ARRAY['mismatched', 'outside'] THEN
+    IF v_result -> 'effects' ?| ARRAY['mismatched', 'outside'] THEN
         RAISE EXCEPTION 'QTXN ack failed: %; transaction rolled back', (
             SELECT format(CASE e.effect
                        WHEN 'outside' THEN 'invalid offset: %s is not in the leased batch'
                        ELSE 'invalid offset: the message at %s has another transactionId' END,
                    p_ack -> 'acks' -> (e.ord::INT - 1) ->> 'offset')
-            FROM jsonb_array_elements_text(v_verdict -> 'effects') WITH ORDINALITY AS e (effect, ord)
+            FROM jsonb_array_elements_text(v_result -> 'effects') WITH ORDINALITY AS e (effect, ord)
             WHERE e.effect IN ('mismatched', 'outside')
             ORDER BY e.ord
             LIMIT 1)
             USING ERRCODE = 'QT001';
     END IF;
-    RETURN v_verdict;
+    RETURN v_result;
 END
 $$;
 COMMIT;
 
--- Pushes and acks, and what rides with them (kv, timers), all or nothing. Every
--- refusal raises: QDUP with the class of a unique violation for a stored transaction
--- id, QTXN with SQLSTATE QT001 for an ack, 22023 for a malformed request, 40001 when a
--- queue was deleted meanwhile, and what the procedures of the riders raise, 23514 for
--- a precondition among it; nothing is caught here. Riders are answered only where
--- they are given.
+-- Applies pushes, acks, "kv" and "timers" atomically. The result has "kv" and "timers" only if the
+-- request has them. Every rejection raises, and nothing is caught here:
+--   23505  QDUP: a pushed transaction id is already stored
+--   QT001  QTXN: an ack was rejected
+--   22023  the request is malformed
+--   40001  a queue was deleted concurrently
+--   other  errors of the key and timer procedures, such as 23514 for a failed precondition
 --
--- A push may carry a mark: "verified" with the "partitionId" and the "window" it
--- was made for; without them it makes no statement. -2 needs neither. Its
--- "suspects" are the sidecar rows that it does not vouch for, by their base offsets.
+-- A push may carry a dedup watermark, "verified", with the "partitionId" and "window" for which it was
+-- computed; without those two it is ignored. The value -2 needs neither. "suspects" lists the base
+-- offsets of sidecar rows that the watermark does not cover.
 --
--- If acks that carry "old" need more ids from the segments (see log_ack_locate_v1),
--- nothing is done, and the result is "purged": for each ack a range or null.
+-- If acks that carry "old" need more ids from the segments (see log_ack_locate_v1), nothing is applied
+-- and the result is "purged", with a range or null for each ack.
 CREATE OR REPLACE FUNCTION queen.log_transaction_wire_v1(p JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
-    v_lanes   UUID[];
-    v_locked  BIGINT;
-    v_tenant  UUID := COALESCE((p ->> '_tenant')::UUID, '00000000-0000-0000-0000-000000000001');
-    v_pushes  JSONB := COALESCE(NULLIF(p -> 'pushes', 'null'), '[]');
-    v_acks    JSONB := COALESCE(NULLIF(p -> 'acks', 'null'), '[]');
-    v_done    JSONB[] := '{}';
-    v_acked   JSONB[] := '{}';
-    v_found   JSONB[] := '{}';
-    v_purged  BOOLEAN := FALSE;
-    v_verdict JSONB;
-    v_riders  JSONB := '{}';
-    r         RECORD;
+    v_pids   UUID[];
+    v_locked BIGINT;
+    v_tenant UUID := COALESCE((p ->> '_tenant')::UUID, '00000000-0000-0000-0000-000000000001');
+    v_pushes JSONB := COALESCE(NULLIF(p -> 'pushes', 'null'), '[]');
+    v_acks   JSONB := COALESCE(NULLIF(p -> 'acks', 'null'), '[]');
+    v_done   JSONB[] := '{}';
+    v_acked  JSONB[] := '{}';
+    v_found  JSONB[] := '{}';
+    v_purged BOOLEAN := FALSE;
+    v_result JSONB;
+    v_extras JSONB := '{}';
+    r        RECORD;
 BEGIN
     SELECT a.ack ->> 'partitionId' AS pid INTO r
     FROM jsonb_array_elements(v_acks) AS a (ack)
@@ -151,37 +155,37 @@ BEGIN
         RAISE EXCEPTION 'QTXN ack references partition % that does not exist or is not owned by the tenant; transaction rolled back', r.pid
             USING ERRCODE = 'QT001';
     END IF;
-    FOR r IN SELECT k.key, p -> k.key AS rider FROM unnest(ARRAY['kv', 'timers']) AS k (key) LOOP
-        IF jsonb_typeof(r.rider) NOT IN ('array', 'null') THEN
-            RAISE EXCEPTION 'QTXN % must be an array or null, not %; transaction rolled back', r.key, jsonb_typeof(r.rider)
+    FOR r IN SELECT k.key, p -> k.key AS ops FROM unnest(ARRAY['kv', 'timers']) AS k (key) LOOP
+        IF jsonb_typeof(r.ops) NOT IN ('array', 'null') THEN
+            RAISE EXCEPTION 'QTXN % must be an array or null, not %; transaction rolled back', r.key, jsonb_typeof(r.ops)
                 USING ERRCODE = 'invalid_parameter_value';
         END IF;
     END LOOP;
 
-    -- The search for acked ids comes before any lock.
+    -- Search for the acknowledged ids before taking any lock.
     FOR r IN
         SELECT a.ack, COALESCE(a.ack ->> 'group', '__QUEUE_MODE__') AS grp
         FROM jsonb_array_elements(v_acks) WITH ORDINALITY AS a (ack, ord)
         ORDER BY a.ord
     LOOP
-        v_verdict := queen.log_transaction_seek_v1(r.grp, r.ack);
-        v_found := v_found || v_verdict;
-        v_purged := v_purged OR v_verdict ? 'purged';
+        v_result := queen.log_transaction_seek_v1(r.grp, r.ack);
+        v_found := v_found || v_result;
+        v_purged := v_purged OR v_result ? 'purged';
     END LOOP;
     IF v_purged THEN
         RETURN jsonb_build_object('ok', FALSE, 'purged', (
             SELECT jsonb_agg(f.found -> 'purged' ORDER BY f.ord) FROM unnest(v_found) WITH ORDINALITY AS f (found, ord)));
     END IF;
 
-    -- Riders come before every lock of the log; one instant serves both.
+    -- Keys and timers come before every lock on the log, and use the same timestamp.
     IF jsonb_array_length(NULLIF(p -> 'kv', 'null')) > 0 THEN
-        v_riders := jsonb_build_object('kv', queen.kv_apply_v1(p -> 'kv', v_tenant, now(), TRUE));
+        v_extras := jsonb_build_object('kv', queen.kv_apply_v1(p -> 'kv', v_tenant, now(), TRUE));
     END IF;
     IF jsonb_array_length(NULLIF(p -> 'timers', 'null')) > 0 THEN
-        v_riders := v_riders || jsonb_build_object('timers', queen.log_timers_apply_v1(p -> 'timers', v_tenant, p ->> '_producerSub', now()));
+        v_extras := v_extras || jsonb_build_object('timers', queen.log_timers_apply_v1(p -> 'timers', v_tenant, p ->> '_producerSub', now()));
     END IF;
 
-    -- Partitions: created where missing, then locked together.
+    -- Create missing partitions, then lock all of them in one statement.
     IF EXISTS (
         SELECT FROM jsonb_array_elements(v_pushes) AS u (push)
         WHERE queen.log_partition_id_v1(v_tenant, u.push ->> 'queue', u.push ->> 'partition') IS NULL
@@ -190,18 +194,18 @@ BEGIN
             array_agg(v_tenant), array_agg(u.push ->> 'queue'), array_agg(u.push ->> 'partition'))
         FROM jsonb_array_elements(v_pushes) AS u (push);
     END IF;
-    SELECT array_agg(DISTINCT l.id) INTO v_lanes
+    SELECT array_agg(DISTINCT l.id) INTO v_pids
     FROM jsonb_array_elements(v_pushes) AS u (push)
     CROSS JOIN LATERAL queen.log_partition_id_v1(v_tenant, u.push ->> 'queue', u.push ->> 'partition') AS l (id)
     WHERE l.id IS NOT NULL;
-    IF cardinality(v_lanes) < jsonb_array_length(v_pushes) THEN
-        PERFORM queen.log_hold_queues_v1(v_lanes);
+    IF cardinality(v_pids) < jsonb_array_length(v_pushes) THEN
+        PERFORM queen.log_hold_queues_v1(v_pids);
     END IF;
-    PERFORM FROM queen.log_partitions AS l WHERE l.id = ANY (v_lanes) ORDER BY l.id FOR NO KEY UPDATE;
+    PERFORM FROM queen.log_partitions AS l WHERE l.id = ANY (v_pids) ORDER BY l.id FOR NO KEY UPDATE;
     GET DIAGNOSTICS v_locked = ROW_COUNT;
-    IF v_locked < cardinality(v_lanes) THEN
-        -- A partition was deleted meanwhile: the next try finds or creates another one.
-        RAISE EXCEPTION 'QTXN locked % of % lanes; transaction rolled back', v_locked, cardinality(v_lanes)
+    IF v_locked < cardinality(v_pids) THEN
+        -- A partition was deleted concurrently. The retry finds or creates its replacement.
+        RAISE EXCEPTION 'QTXN locked % of % partitions; transaction rolled back', v_locked, cardinality(v_pids)
             USING ERRCODE = '40001';
     END IF;
 
@@ -210,8 +214,8 @@ BEGIN
                l.id, q.dedup_window_seconds AS secs, COALESCE((u.push ->> 'verified')::BIGINT, -1) AS verified
         FROM jsonb_array_elements(v_pushes) WITH ORDINALITY AS u (push, ord)
         JOIN queen.queues AS q ON q.tenant_id = v_tenant AND q.name = u.push ->> 'queue'
-        -- Only what is locked: a partition that appears now would be locked out of order.
-        JOIN queen.log_partitions AS l ON l.queue_id = q.id AND l.name = u.push ->> 'partition' AND l.id = ANY (v_lanes)
+        -- Join only locked partitions, because one created since then would be locked out of order.
+        JOIN queen.log_partitions AS l ON l.queue_id = q.id AND l.name = u.push ->> 'partition' AND l.id = ANY (v_pids)
         ORDER BY u.ord
     LOOP
         IF r.push ? 'suspects' AND (r.push ->> 'partitionId')::UUID = r.id THEN
@@ -219,24 +223,24 @@ BEGIN
                 ARRAY[r.queue], ARRAY[r.partition], ARRAY[(r.push ->> 'count')::INT], ARRAY[decode(r.push ->> 'hashesHex', 'hex')],
                 ARRAY[r.verified], ARRAY[decode(r.push ->> 'blobB64', 'base64')], ARRAY[v_tenant], ARRAY[r.id],
                 ARRAY[(r.push ->> 'window')::INT], array_agg(1), array_agg(x.base::BIGINT)) -> 0
-            INTO v_verdict
+            INTO v_result
             FROM jsonb_array_elements_text(r.push -> 'suspects') AS x (base);
         ELSE
-            v_verdict := queen.log_push_one_v1(
+            v_result := queen.log_push_one_v1(
                 r.queue, r.partition, (r.push ->> 'count')::INT, decode(r.push ->> 'hashesHex', 'hex'),
                 CASE WHEN r.verified = -2
                        OR (r.push ->> 'partitionId')::UUID = r.id AND r.secs <= (r.push ->> 'window')::INT
                      THEN r.verified ELSE -1 END,
                 decode(r.push ->> 'blobB64', 'base64'), r.id, r.secs, v_tenant);
         END IF;
-        IF v_verdict ->> 'status' <> 'queued' THEN
+        IF v_result ->> 'status' <> 'queued' THEN
             RAISE EXCEPTION 'QDUP duplicate messages in queue "%" partition "%"; transaction rolled back', r.queue, r.partition
                 USING ERRCODE = 'unique_violation';
         END IF;
-        v_done := v_done || v_verdict;
+        v_done := v_done || v_result;
     END LOOP;
     IF cardinality(v_done) <> jsonb_array_length(v_pushes) THEN
-        -- With proper names only a concurrent deletion can cause this.
+        -- If the names are valid, only a concurrent deletion can cause this.
         RAISE EXCEPTION 'QTXN resolved % of % pushes; transaction rolled back',
             cardinality(v_done), jsonb_array_length(v_pushes)
             USING ERRCODE = CASE WHEN EXISTS (
@@ -251,11 +255,11 @@ BEGIN
         CROSS JOIN LATERAL (SELECT COALESCE(a.ack ->> 'group', '__QUEUE_MODE__') AS name) AS g
         ORDER BY (a.ack ->> 'partitionId')::UUID, g.name COLLATE "C", a.ord
     LOOP
-        -- Without a batch an ack may name what was pushed just now.
+        -- Without a leased batch, an ack may name a message pushed above, so the search is repeated.
         v_acked := v_acked || (queen.log_transaction_ack_v1(r.pid, r.grp, r.ack,
-                CASE WHEN v_found[r.ord] ->> 'batchEnd' IS NULL AND r.pid = ANY (v_lanes) THEN '{}' ELSE v_found[r.ord] END)
+                CASE WHEN v_found[r.ord] ->> 'batchEnd' IS NULL AND r.pid = ANY (v_pids) THEN '{}' ELSE v_found[r.ord] END)
             || jsonb_build_object('index', r.ord - 1));
     END LOOP;
-    RETURN v_riders || jsonb_build_object('ok', TRUE, 'pushes', to_jsonb(v_done), 'acks', to_jsonb(v_acked));
+    RETURN v_extras || jsonb_build_object('ok', TRUE, 'pushes', to_jsonb(v_done), 'acks', to_jsonb(v_acked));
 END
 $$;
