@@ -10,20 +10,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// AckRow is one full-batch advance of AckMulti.
+// AckRow acknowledges one whole batch in AckMulti.
 type AckRow struct {
 	PartitionID uuid.UUID
 	Group       string
 	Worker      string
 	End         int64 // inclusive end of the leased batch
 	Count       int
-	// Hashes stand in for End where the caller does not know it: those of the
-	// messages, in order. The row is refused unless they are its batch, and also if End
-	// is above 0 and is not where that batch ends.
+	// Hashes lists the messages in order, for a caller that does not know End. The row is rejected
+	// unless they are the leased batch. If End is above 0, it must match as well.
 	Hashes [][16]byte
 }
 
-// ackResult is the JSON of the ack procedures.
+// ackResult is the JSON result of the ack procedures.
 type ackResult struct {
 	OK       bool        `json:"ok"`
 	Error    string      `json:"error"`
@@ -65,8 +64,8 @@ func (s *Store) AckByHash(ctx context.Context, pid uuid.UUID, group, worker stri
 	return report.AckOutcome, err
 }
 
-// allCompleted says so of n messages. No statuses stand for that, too many or too
-// few are for the database to refuse.
+// allCompleted reports whether the statuses of n messages are all completed; nil counts as that.
+// It returns false for a wrong number of statuses, which the database then rejects.
 func allCompleted(statuses []AckStatus, n int) bool {
 	if statuses != nil && len(statuses) != n {
 		return false
@@ -88,7 +87,7 @@ func Distinct(hashes [][16]byte) bool {
 	return len(seen) == len(hashes)
 }
 
-// joined is hashes one after the other.
+// joined concatenates hashes.
 func joined(hashes [][16]byte) []byte {
 	b := make([]byte, 0, len(hashes)*16)
 	for i := range hashes {
@@ -105,7 +104,7 @@ func split(hashes [][16]byte) [][]byte {
 	return list
 }
 
-// texts of no statuses is nil.
+// texts converts statuses to strings, and keeps nil as nil.
 func texts(statuses []AckStatus) []string {
 	if statuses == nil {
 		return nil
@@ -117,8 +116,8 @@ func texts(statuses []AckStatus) []string {
 	return list
 }
 
-// AckAt commits a leased batch up to an offset, or with ok false only gives the
-// lease back (log_ack_at_v1). Either way the lease ends.
+// AckAt commits a leased batch up to an offset, or only releases the lease if ok is false
+// (log_ack_at_v1). The lease ends in either case.
 func (s *Store) AckAt(ctx context.Context, pid uuid.UUID, group, worker string, upto int64, ok bool, count int) (AckOutcome, error) {
 	v, err := s.ack(ctx, "ack position", `SELECT queen.log_ack_at_v1($1, $2, $3, $4, $5, $6)`, pid, group, worker, upto, ok, count)
 	return released(v), err
@@ -150,10 +149,9 @@ func (s *Store) AckMulti(ctx context.Context, rows []AckRow) ([]AckOutcome, erro
 	return ackOutcomes(text, len(rows))
 }
 
-// AckWhole is AckMulti for batches of which nothing may be committed yet; a row
-// that finds otherwise is refused. Without wait a row that is locked is refused
-// with AckBusy. One row with an end always waits (log_ack_at_v1): there is nothing it would
-// hold up.
+// AckWhole is AckMulti, except that it rejects a batch that is partly committed. Without wait, a
+// locked cursor is rejected with AckBusy. A single row without Hashes always waits
+// (log_ack_at_v1), because it delays no other row.
 func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOutcome, error) {
 	call, args := ackWhole(rows, wait)
 	text, err := s.rawJSON(ctx, "ack batch", call, args...)
@@ -163,7 +161,7 @@ func (s *Store) AckWhole(ctx context.Context, rows []AckRow, wait bool) ([]AckOu
 	return ackOutcomes(text, len(rows))
 }
 
-// ackWhole is the call of AckWhole.
+// ackWhole returns the statement and the arguments for AckWhole.
 func ackWhole(rows []AckRow, wait bool) (call string, args []any) {
 	if len(rows) != 1 || rows[0].Hashes != nil {
 		return ackMulti(rows, true, wait)
@@ -190,29 +188,30 @@ func ackMulti(rows []AckRow, whole, wait bool) (call string, args []any) {
 	return `SELECT queen.log_ack_multi_v1($1, $2, $3, $4, $5, $6, $7, $8)`, []any{pids, groups, ends, workers, counts, whole, wait, hashes}
 }
 
-// ackOutcomes reads the answer to n rows. That to one row stands by itself.
+// ackOutcomes decodes the results of n rows. log_ack_at_v1 returns its single result without the
+// enclosing list.
 func ackOutcomes(text RawJSON, n int) ([]AckOutcome, error) {
-	var answer struct {
+	var resp struct {
 		Results []ackResult `json:"results"`
 		ackResult
 	}
-	if err := json.Unmarshal(text, &answer); err != nil {
+	if err := json.Unmarshal(text, &resp); err != nil {
 		return nil, fmt.Errorf("ack batch: %w: %w", errAnswer, err)
 	}
-	if n == 1 && answer.Results == nil {
-		answer.Results = []ackResult{answer.ackResult}
+	if n == 1 && resp.Results == nil {
+		resp.Results = []ackResult{resp.ackResult}
 	}
-	if len(answer.Results) != n {
-		return nil, fmt.Errorf("ack batch: %w: %d verdicts for %d rows", errAnswer, len(answer.Results), n)
+	if len(resp.Results) != n {
+		return nil, fmt.Errorf("ack batch: %w: %d results for %d rows", errAnswer, len(resp.Results), n)
 	}
 	out := make([]AckOutcome, n)
-	for i, v := range answer.Results {
+	for i, v := range resp.Results {
 		out[i] = released(v)
 	}
 	return out, nil
 }
 
-// Cursor reads where the cursor of a group is (log_cursor_v1).
+// Cursor returns the committed offset of a group (log_cursor_v1).
 func (s *Store) Cursor(ctx context.Context, pid uuid.UUID, group string) (committed int64, found bool, err error) {
 	var at *int64
 	if err := s.scanOne(ctx, "read cursor", `SELECT queen.log_cursor_v1($1, $2)`, []any{pid, group}, &at); err != nil || at == nil {
@@ -221,15 +220,14 @@ func (s *Store) Cursor(ctx context.Context, pid uuid.UUID, group string) (commit
 	return *at, true, nil
 }
 
-// RenewLease extends every live lease of a worker by at least seconds from now
-// (log_renew_lease_v1). expiresAt is the earliest resulting expiry as the wire
-// shows it, "" when nothing was renewed. It reads all cursors; see RenewLanes.
+// RenewLease extends every live lease of a worker to at least seconds from now
+// (log_renew_lease_v1). expiresAt is the earliest resulting expiry in the API's format, or "" if
+// nothing was renewed. It scans all cursors; see RenewLanes.
 func (s *Store) RenewLease(ctx context.Context, worker string, seconds int) (renewed int, expiresAt string, err error) {
 	return s.renew(ctx, `SELECT queen.log_renew_lease_v1($1, $2)`, worker, min(seconds, math.MaxInt32))
 }
 
-// RenewLanes is RenewLease for a worker whose leases can be at some cursors only
-// (log_renew_lanes_v1).
+// RenewLanes is RenewLease restricted to the given cursors (log_renew_lanes_v1).
 func (s *Store) RenewLanes(ctx context.Context, worker string, seconds int, at []CursorKey) (renewed int, expiresAt string, err error) {
 	pids, groups := make([]uuid.UUID, len(at)), make([]string, len(at))
 	for i, k := range at {
@@ -243,14 +241,14 @@ func (s *Store) renew(ctx context.Context, call string, args ...any) (renewed in
 	if err != nil {
 		return 0, "", err
 	}
-	var answer struct {
+	var resp struct {
 		Renewed   int    `json:"renewed"`
 		ExpiresAt string `json:"expiresAt"`
 	}
-	if err := json.Unmarshal(text, &answer); err != nil {
+	if err := json.Unmarshal(text, &resp); err != nil {
 		return 0, "", fmt.Errorf("renew lease: %w: %w", errAnswer, err)
 	}
-	return answer.Renewed, answer.ExpiresAt, nil
+	return resp.Renewed, resp.ExpiresAt, nil
 }
 
 // FindLeases returns the cursors on which workers hold live leases

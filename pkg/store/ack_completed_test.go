@@ -11,26 +11,28 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// answerOf is what one of the two forms of an ack of completed messages answers.
-func (b *bench) answerOf(call string, args ...any) map[string]any {
+// ackResultOf runs an ack procedure and returns its result without the empty lists.
+func (b *bench) ackResultOf(call string, args ...any) map[string]any {
 	b.t.Helper()
 	var text []byte
 	b.one([]any{&text}, call, args...)
-	var answer map[string]any
-	require.NoError(b.t, json.Unmarshal(text, &answer))
+	var resp map[string]any
+	require.NoError(b.t, json.Unmarshal(text, &resp))
 	for _, list := range []string{"noopHashes", "staleHashes", "unresolvedHashes"} {
-		if l, ok := answer[list].([]any); ok && len(l) == 0 {
-			delete(answer, list)
+		if l, ok := resp[list].([]any); ok && len(l) == 0 {
+			delete(resp, list)
 		}
 	}
-	return answer
+	return resp
 }
 
-// sameAck acks one batch, which ready makes for a group, in both forms.
-func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(group string)) (answer map[string]any) {
+// sameAck checks that log_ack_by_hash_v1 and log_ack_completed_v1 have the same result and effect.
+// ready prepares the cursor of a group.
+func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(group string)) (resp map[string]any) {
 	b.t.Helper()
 	groups := [2]string{uuid.NewString(), uuid.NewString()}
 	for _, g := range groups {
@@ -40,14 +42,14 @@ func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(g
 	for _, id := range ids {
 		split = append(split, hash(id))
 	}
-	want := b.answerOf(`SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, NULL)`, pid, groups[0], worker, split)
-	got := b.answerOf(`SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, groups[1], worker, slices.Concat(split...))
+	want := b.ackResultOf(`SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, NULL)`, pid, groups[0], worker, split)
+	got := b.ackResultOf(`SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, groups[1], worker, slices.Concat(split...))
 	require.Equal(b.t, want, got, "%v", ids)
 	require.Equal(b.t, b.state(pid, groups[0]), b.state(pid, groups[1]), "%v", ids)
 	return got
 }
 
-func TestAckOfCompletedMessagesIsThatByHash(t *testing.T) {
+func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -65,7 +67,7 @@ func TestAckOfCompletedMessagesIsThatByHash(t *testing.T) {
 	}{
 		"whole batch":                      {"w", []uint64{1, 2, 3, 4}, leased(0, 4)},
 		"whole batch, without its lease":   {"", []uint64{1, 2, 3, 4}, leased(0, 4)},
-		"whole lane":                       {"w", []uint64{0, 1, 2, 3, 4, 5, 6, 7}, leased(-1, 7)},
+		"whole partition":                  {"w", []uint64{0, 1, 2, 3, 4, 5, 6, 7}, leased(-1, 7)},
 		"one message":                      {"w", []uint64{4}, leased(3, 4)},
 		"whole segment":                    {"w", []uint64{3, 4, 5}, leased(2, 5)},
 		"another order":                    {"w", []uint64{1, 3, 2, 4}, leased(0, 4)},
@@ -87,7 +89,7 @@ func TestAckOfCompletedMessagesIsThatByHash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if name == "no cursor" {
-				got := b.in(t).answerOf(`SELECT queen.log_ack_completed_v1($1, 'nobody', 'w', $2)`, pid, hash(1))
+				got := b.in(t).ackResultOf(`SELECT queen.log_ack_completed_v1($1, 'nobody', 'w', $2)`, pid, hash(1))
 				require.Equal(t, map[string]any{"ok": false, "error": "consumer not found"}, got)
 				return
 			}
@@ -101,7 +103,7 @@ func TestAckOfCompletedMessagesIsThatByHash(t *testing.T) {
 	require.Equal(t, finished(4, 14), b.state(pid, group))
 }
 
-func TestAckOfWhatIsLeftOfABatchCompletesIt(t *testing.T) {
+func TestAckOfTheRestOfABatchCompletesIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -138,7 +140,7 @@ func TestRandomAcksOfCompletedMessages(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
-	for range 60 {
+	for range longtest.Pick(20, 60) {
 		from := rand.Int64N(8) - 1
 		end := from + 1 + rand.Int64N(7-from)
 		var ids []uint64
@@ -160,7 +162,7 @@ func TestRandomAcksOfCompletedMessages(t *testing.T) {
 	}
 }
 
-// An ack that waited for the row judges what it finds then.
+// An ack that waited for the row lock checks the row's latest version.
 func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -192,25 +194,24 @@ func TestAckOfACursorThatMovesMeanwhile(t *testing.T) {
 				})
 			}()
 			<-held
-			answer := make(chan store.AckOutcome)
+			resp := make(chan store.AckOutcome)
 			go func() {
 				got, err := b.store.AckByHash(context.Background(), pid, group, "w", hashes(1, 2, 3, 4), nil)
 				if err != nil {
 					t.Error(err)
 				}
-				answer <- got
+				resp <- got
 			}()
 			b.waiting(1)
 			close(changed)
 			require.NoError(t, <-done)
-			require.Equal(t, c.want, <-answer)
+			require.Equal(t, c.want, <-resp)
 			require.Equal(t, c.state, b.state(pid, group))
 		})
 	}
 }
 
-// Also with the plan that was made while the partition held one row, the batch alone
-// is read.
+// Only the batch is read, even with a plan that was made while the sidecar had one row.
 func TestAckOfCompletedMessagesReadsTheBatchAlone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -14,15 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Transactions over crossing partitions and groups, acks, renewals and pushes beside
-// them, every one in an order of its own: no deadlock, and each bundle is there
-// or not as a whole.
+// Transactions name overlapping partitions and groups in random orders, while acks and pushes run
+// concurrently. None may deadlock, and each must be stored completely or not at all.
 func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
-	const workers, rounds, partitions, groups = 8, 30, 5, 3
+	const workers, partitions, groups = 8, 5, 3
+	rounds := longtest.Pick(8, 30)
 	b := setup(t)
 	pids := make([]uuid.UUID, partitions)
 	for l := range partitions {
@@ -34,7 +35,7 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	bundle := func(id uint64) store.Transaction {
 		tx := store.Transaction{Tenant: store.DefaultTenant()}
 		for _, l := range rand.Perm(partitions)[:1+rand.IntN(partitions)] {
-			// Lanes 3 and 4 lie in another queue, which the first one creates.
+			// Partitions 3 and 4 belong to a second queue, which the first push creates.
 			tx.Pushes = append(tx.Pushes, txPush([]string{"q", "q2"}[l/3], fmt.Sprint("p", l), id))
 		}
 		for range 1 + rand.IntN(partitions*groups) {
@@ -93,17 +94,18 @@ func TestConcurrentTransactionsDoNotDeadlock(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers WHERE committed NOT IN (-1, 0)`))
 }
 
-// Consumers of one partition pop and acknowledge, in whole batches, in parts and with
-// nacks, while others push: every message is completed, in order, and by the
-// holder of its lease alone.
+// Consumers of one partition acknowledge whole batches, partial batches and retries during
+// concurrent pushes. Every message must be completed in order, and only by the holder of its
+// lease.
 func TestAcksRacePops(t *testing.T) {
 	t.Parallel()
-	const consumers, messages = 6, 150
+	const consumers = 6
+	messages := longtest.Pick[int64](40, 150)
 	b := setup(t)
 	pid := b.queued(segment("q", "p", 0)).PartitionID
 	var group errgroup.Group
 	group.Go(func() error {
-		for id := uint64(1); id < messages; id++ {
+		for id := uint64(1); id < uint64(messages); id++ {
 			if _, err := b.store.PushMulti(t.Context(), []store.PushSegment{segment("q", "p", id)}); err != nil {
 				return err
 			}
@@ -111,7 +113,7 @@ func TestAcksRacePops(t *testing.T) {
 		return nil
 	})
 	var mu sync.Mutex
-	next := int64(0) // the first offset that nobody has completed
+	next := int64(0) // the first offset that is not completed yet
 	for range consumers {
 		group.Go(func() error {
 			for {
@@ -157,7 +159,7 @@ func TestAcksRacePops(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if upto == last { // the signal lay above the batch and resolves nowhere
+				if upto == last { // the retry named an offset above the batch
 					out.Unresolved = nil
 				}
 				if !out.OK || !out.Released || out.Offset != upto || len(out.Unresolved) > 0 {
@@ -168,7 +170,7 @@ func TestAcksRacePops(t *testing.T) {
 	}
 	require.NoError(t, group.Wait())
 	row := b.state(pid, store.QueueModeGroup)
-	require.Equal(t, int64(messages-1), row.Committed)
+	require.Equal(t, messages-1, row.Committed)
 	require.EqualValues(t, messages, row.Consumed)
 	require.Nil(t, row.Worker)
 }

@@ -36,8 +36,9 @@ func (b *bench) cursorAt(pid uuid.UUID, group string, committed int64) {
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)`, pid, group, committed)
 }
 
-// leased creates a cursor whose batch (committed, end] worker holds for a minute,
-// on its second attempt, one retry spent by its first message, ten messages consumed so far.
+// leased creates a cursor on which worker holds the batch (committed, end] for a minute. The batch
+// is on its second attempt, its first message has used one retry, and ten messages were consumed
+// before.
 func (b *bench) leased(pid uuid.UUID, group, worker string, committed, end int64) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed, batch_end, worker_id, lease_acquired_at,
@@ -66,7 +67,7 @@ func (b *bench) partitionOf(queue string) uuid.UUID {
 	return v.PartitionID
 }
 
-// in is the same database for a subtest.
+// in returns a bench on the same database for a subtest.
 func (b *bench) in(t *testing.T) *bench { return &bench{t: t, db: b.db, store: b.store} }
 
 func hashes(ids ...uint64) [][16]byte {
@@ -88,8 +89,8 @@ const (
 	dlq    = store.AckDLQ
 )
 
-// held and free are the cursor of leased(pid, group, "w", 0, 4) with the batch
-// still held and given back.
+// held and free return the expected cursor after leased(pid, group, "w", 0, 4), with the lease
+// still held and released respectively.
 func held(committed, consumed int64, retries int) ackState {
 	return ackState{committed, ptr(int64(4)), ptr("w"), retries, ptr(int64(1)), 2, consumed}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// NoOffset stands in a list of offsets for an item that carries none.
+// NoOffset marks, in a list of offsets, an item that has none.
 const NoOffset int64 = -1
 
 // OffsetRange is the offsets from From up to To, excluding To.
@@ -17,8 +17,8 @@ type OffsetRange struct {
 // Empty reports whether the range has no offset.
 func (r OffsetRange) Empty() bool { return r.From >= r.To }
 
-// OldIDs are the transaction ids of leased messages that the sidecar no longer has,
-// read from their segments. The zero value says that none have been read yet.
+// OldIDs holds the transaction ids of leased messages that were purged from the sidecar, as read
+// from their segments. The zero value means that none have been read yet.
 type OldIDs struct {
 	OffsetRange
 	// Hashes has 16 bytes for each message and ends with the range. It begins later than
@@ -39,14 +39,14 @@ type AckItems struct {
 	Old *OldIDs
 }
 
-// AckEffect is what became of one item of an accepted ack.
+// AckEffect is the outcome of one item of an accepted ack.
 type AckEffect string
 
 // The effects of an item.
 const (
 	EffectApplied    AckEffect = "applied"    // its message is completed
 	EffectHead       AckEffect = "head"       // the failed, retry or dlq that was carried out
-	EffectUnapplied  AckEffect = "unapplied"  // none: its message is delivered again, or is the head's
+	EffectUnapplied  AckEffect = "unapplied"  // no effect: the item is at or after the head
 	EffectNoop       AckEffect = "noop"       // completed, but the cursor had passed it
 	EffectStale      AckEffect = "stale"      // not completed, but the cursor had passed it
 	EffectUnresolved AckEffect = "unresolved" // no such message was found
@@ -81,8 +81,8 @@ func (e AckEffects) positions(effect AckEffect) (found []int) {
 type AckReport struct {
 	AckOutcome
 	Effects AckEffects
-	// Purged, unless it is empty, says that nothing was done: the caller has to read the
-	// ids of these offsets and call again with them.
+	// Purged is a range of offsets whose ids the caller must read before it calls again. If it is
+	// not empty, nothing was applied.
 	Purged OffsetRange
 }
 

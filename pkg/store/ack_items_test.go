@@ -18,7 +18,7 @@ func oldIDs(from, to int64, ids ...uint64) *store.OldIDs {
 	return &store.OldIDs{OffsetRange: store.OffsetRange{From: from, To: to}, Hashes: joined.Bytes()}
 }
 
-func TestAnAckAsksOnlyForThePurgedPartOfItsBatch(t *testing.T) {
+func TestAckRequestsOnlyThePurgedPartOfItsBatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -56,7 +56,7 @@ func TestAnAckAsksOnlyForThePurgedPartOfItsBatch(t *testing.T) {
 }
 
 // Brokers of generation 5 call these procedures, and match the hashes in the result.
-func TestTheFormerProceduresCountRepeatedIDs(t *testing.T) {
+func TestGeneration5ProceduresCountRepeatedIDs(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.configure("q", `{"dedupWindowSeconds":0}`, true)

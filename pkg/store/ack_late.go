@@ -6,8 +6,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// BatchEnd answers the last offset of the batch that a worker holds under a live lease, if
-// it has count messages and none of them is committed (log_batch_end_v1).
+// BatchEnd returns the last offset of the batch that a worker holds under a live lease, if the
+// batch has count messages and none of them is committed (log_batch_end_v1).
 func (s *Store) BatchEnd(ctx context.Context, at CursorKey, worker string, count int) (end int64, ok bool, err error) {
 	var found *int64
 	err = s.scanOne(ctx, "read batch", `SELECT queen.log_batch_end_v1($1, $2, $3, $4)`, []any{at.PartitionID, at.Group, worker, count}, &found)
@@ -17,8 +17,8 @@ func (s *Store) BatchEnd(ctx context.Context, at CursorKey, worker string, count
 	return *found, true, nil
 }
 
-// PurgedSpan says whether the hash of offset first is purged, and then answers what is
-// stored of the offsets up to last, without creation times (log_purged_span_v1).
+// PurgedSpan reports whether the hash of offset first has been purged. If so, it also returns the
+// stored segments from first to last, without creation times (log_purged_span_v1).
 func (s *Store) PurgedSpan(ctx context.Context, partition uuid.UUID, first, last int64) (segments []Segment, purged bool, err error) {
 	var bases, ends []int64
 	var blobs [][]byte

@@ -68,7 +68,7 @@ func TestPositionalAckRejects(t *testing.T) {
 	require.Equal(t, ackState{}, b.state(pid, group))
 }
 
-// An ordinary end of a lease keeps the time it was taken at: queue details show it.
+// An ack keeps lease_acquired_at, because the queue details report it.
 func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -82,7 +82,7 @@ func TestAcksKeepTheTimeOfTheLease(t *testing.T) {
 	require.EqualValues(t, 2, b.count(`SELECT count(*) FROM queen.log_consumers WHERE lease_acquired_at IS NOT NULL AND lease_expires_at IS NULL`))
 }
 
-func TestAckMultiAnswersInInputOrder(t *testing.T) {
+func TestAckMultiReturnsResultsInInputOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	p, r := b.partition(), b.queued(segment("q", "r", 1, 2)).PartitionID

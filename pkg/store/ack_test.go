@@ -11,10 +11,10 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// The batch is 1 to 4, behind a cursor at 0; 5 to 7 are stored and not leased.
+// The cursor is at 0 and the batch is 1 to 4. Offsets 5 to 7 are stored but not leased.
 func TestAckByHashDecides(t *testing.T) {
 	t.Parallel()
-	const noLetters = `{"retryLimit":1,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`
+	const noDLQ = `{"retryLimit":1,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`
 	cases := map[string]struct {
 		options  string
 		ids      []uint64
@@ -47,23 +47,23 @@ func TestAckByHashDecides(t *testing.T) {
 			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
 		"failed advances over the prefix": {``, []uint64{1, 2, 3, 4}, statuses(ok, ok, failed, ok),
 			store.AckOutcome{OK: true, Acked: 2, Offset: 2, Released: true}, free(2, 12, 1)},
-		"failed with the budget spent hands off": {`{"retryLimit":1}`, []uint64{1, 2}, statuses(failed, ok),
+		"failed with the budget spent requests a dead letter": {`{"retryLimit":1}`, []uint64{1, 2}, statuses(failed, ok),
 			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"the next message has a budget of its own": {`{"retryLimit":1}`, []uint64{1, 2}, statuses(ok, failed),
 			store.AckOutcome{OK: true, Acked: 1, Offset: 1, Released: true}, free(1, 11, 1)},
 		"a lowered limit makes the next one terminal": {`{"retryLimit":0}`, []uint64{1}, statuses(failed),
 			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
-		"either flag switches letters on": {`{"retryLimit":1,"deadLetterQueue":false}`, []uint64{1}, statuses(failed),
+		"either flag enables dead letters": {`{"retryLimit":1,"deadLetterQueue":false}`, []uint64{1}, statuses(failed),
 			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"the other flag too": {`{"retryLimit":1,"dlqAfterMaxRetries":false}`, []uint64{1}, statuses(failed),
 			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
-		"without letters it is dropped": {`{"retryLimit":0,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, []uint64{1, 2, 3}, statuses(ok, ok, failed),
+		"without dead letters it is dropped": {`{"retryLimit":0,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, []uint64{1, 2, 3}, statuses(ok, ok, failed),
 			store.AckOutcome{OK: true, Acked: 2, Offset: 3, Dropped: true, Released: true}, free(3, 13, 0)},
-		"without letters a budget is still a budget": {`{"retryLimit":2,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, []uint64{1}, statuses(failed),
+		"without dead letters retries still apply": {`{"retryLimit":2,"deadLetterQueue":false,"dlqAfterMaxRetries":false}`, []uint64{1}, statuses(failed),
 			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 2)},
 		"dlq ignores the budget": {`{"retryLimit":9}`, []uint64{1, 3}, statuses(ok, dlq),
 			store.AckOutcome{OK: true, Acked: 1, Offset: 3, DLQ: true, Worker: "w"}, held(1, 11, 0)},
-		"dlq ignores the flags": {noLetters, []uint64{1}, statuses(dlq),
+		"dlq ignores the flags": {noDLQ, []uint64{1}, statuses(dlq),
 			store.AckOutcome{OK: true, Offset: 1, DLQ: true, Worker: "w"}, held(0, 10, 1)},
 		"the lowest signal decides": {``, []uint64{4, 3, 2}, statuses(dlq, failed, retry),
 			store.AckOutcome{OK: true, Offset: 0, Released: true}, free(0, 10, 1)},
@@ -80,11 +80,11 @@ func TestAckByHashDecides(t *testing.T) {
 			store.AckOutcome{OK: true, Acked: 2, Offset: 2, Noop: []int{1, 3}, Stale: []int{0, 2}}, held(2, 12, 0)},
 		"only below the cursor keeps the lease": {``, []uint64{0}, statuses(retry),
 			store.AckOutcome{OK: true, Stale: []int{0}}, held(0, 10, 1)},
-		"above the batch resolves nowhere": {``, []uint64{5, 7, 4}, statuses(ok, failed, ok),
+		"above the batch is unresolved": {``, []uint64{5, 7, 4}, statuses(ok, failed, ok),
 			store.AckOutcome{OK: true, Acked: 4, Offset: 4, Released: true, Unresolved: []int{0, 1}}, finished(4, 14)},
-		"never pushed resolves nowhere": {``, []uint64{99, 1, 99}, statuses(dlq, ok, ok),
+		"never pushed is unresolved": {``, []uint64{99, 1, 99}, statuses(dlq, ok, ok),
 			store.AckOutcome{OK: true, Acked: 1, Offset: 1, Unresolved: []int{0, 2}}, held(1, 11, 0)},
-		"a ghost's nack charges nothing": {``, []uint64{99}, statuses(failed),
+		"failing an unknown id uses no retry": {``, []uint64{99}, statuses(failed),
 			store.AckOutcome{OK: true, Unresolved: []int{0}}, held(0, 10, 1)},
 	}
 	shared := setup(t)
@@ -211,7 +211,7 @@ func TestAckWithoutALease(t *testing.T) {
 		require.Equal(t, store.AckOutcome{OK: true, Acked: 5, Offset: 7}, out)
 		require.Equal(t, finished(7, 7), b.state(pid, group))
 	})
-	t.Run("hands a dead letter off under the holder, whose lease lasts that long", func(t *testing.T) {
+	t.Run("extends the holder's lease until the dead letter is stored", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t)
 		pid := b.partition()
@@ -229,7 +229,7 @@ func TestAckWithoutALease(t *testing.T) {
 }
 
 // Offsets below txns_start count as purged, also while the rows are still there.
-func TestAckWindowStartsAtThePurgeMark(t *testing.T) {
+func TestAckWindowStartsAtThePurgeWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -262,7 +262,7 @@ func TestAckOfARepeatedIDResolvesToItsFirstCopyInTheBatch(t *testing.T) {
 	require.True(t, out.DLQ)
 }
 
-// A lease-less ack walks the sidecar in pages, upwards and downwards.
+// An ack without a lease scans the sidecar in pages, upwards and downwards.
 func TestAckFindsIDsManyPagesAway(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -282,8 +282,8 @@ func TestAckFindsIDsManyPagesAway(t *testing.T) {
 	require.Equal(t, ackState{Committed: 6000, Consumed: 6001}, b.state(pid, group))
 }
 
-// A thousand hashes over many segments are one hash join over the batch, also
-// with the plan that was made while the partition held one row.
+// A thousand hashes over many segments take one hash join over the batch, even with a plan that
+// was made while the sidecar had one row.
 func TestAckOfABigBatchIsOneHashJoin(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -46,7 +46,7 @@ func wholeRow(pid uuid.UUID, group, worker string, end int64, count int) store.A
 	return store.AckRow{PartitionID: pid, Group: group, Worker: worker, End: end, Count: count}
 }
 
-func TestAWholeBatchOfWhichAPartIsCommittedIsRejected(t *testing.T) {
+func TestAckWholeRejectsAPartlyCommittedBatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -66,7 +66,7 @@ func TestAWholeBatchOfWhichAPartIsCommittedIsRejected(t *testing.T) {
 
 	got, err = b.store.AckMulti(t.Context(), []store.AckRow{wholeRow(pid, "two", "w", 4, 2)})
 	require.NoError(t, err)
-	require.Equal(t, []store.AckOutcome{{OK: true, Acked: 2, Released: true}}, got, "it is no matter to the other form")
+	require.Equal(t, []store.AckOutcome{{OK: true, Acked: 2, Released: true}}, got, "AckMulti accepts it")
 	require.Equal(t, finished(4, 14), b.state(pid, "two"))
 
 	b.leased(pid, "four", "w", 0, 4)
@@ -76,8 +76,8 @@ func TestAWholeBatchOfWhichAPartIsCommittedIsRejected(t *testing.T) {
 	require.Equal(t, finished(4, 14), b.state(pid, "four"))
 }
 
-// Design rule 13, in the database.
-func TestRule13ABundleOfAcksSkipsALockedCursor(t *testing.T) {
+// One locked cursor must not delay the other acks (invariant no-head-of-line-blocking).
+func TestBatchOfAcksSkipsALockedCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -109,7 +109,7 @@ func TestRule13ABundleOfAcksSkipsALockedCursor(t *testing.T) {
 	require.Equal(t, finished(4, 14), b.state(pid, "b"))
 }
 
-func TestManyRowsOfOneBundle(t *testing.T) {
+func TestAckWholeHandlesManyRows(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -131,7 +131,7 @@ func TestManyRowsOfOneBundle(t *testing.T) {
 	require.EqualValues(t, 299, b.count(`SELECT count(*) FROM queen.log_consumers WHERE committed = 4 AND total_consumed = 14`))
 }
 
-// A second row with a good lease wins where the first one's is wrong.
+// A second row with a valid lease is applied if the first row's lease is wrong.
 func TestTheFirstGoodRowOfACursorIsTaken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -200,7 +200,7 @@ func TestLeasesAreFoundAndRenewedByTheirCursors(t *testing.T) {
 	require.LessOrEqual(t, b.seconds(r, "b"), 60.0)
 }
 
-// seconds is how long a lease still runs.
+// seconds returns the remaining time of a lease.
 func (b *bench) seconds(pid uuid.UUID, group string) (left float64) {
 	b.t.Helper()
 	b.one([]any{&left}, `SELECT extract(epoch FROM lease_expires_at - now())::float8 FROM queen.log_consumers
@@ -208,8 +208,7 @@ func (b *bench) seconds(pid uuid.UUID, group string) (left float64) {
 	return left
 }
 
-// A lease and its ack must not write index entries: it would cost them half as
-// much WAL again.
+// A lease and its ack must not write index entries, which would add about half to their WAL.
 func TestALeaseAndItsAckAreHotUpdates(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -236,13 +235,13 @@ func TestALeaseAndItsAckAreHotUpdates(t *testing.T) {
 		})
 	}))
 	require.EqualValues(t, 2*rounds, updated)
-	// In one transaction no version can be cleaned up, so that a page fills.
+	// Old row versions cannot be pruned within one transaction, so a page fills up and a few
+	// updates are not HOT.
 	require.Greater(t, hot, updated*3/4)
 	require.Zero(t, b.count(`SELECT count(*) FROM pg_indexes WHERE tablename = 'log_consumers' AND indexdef LIKE '%worker%'`))
 }
 
-// The search of an ack takes place without a lock, so the cursor may move while
-// it is under way.
+// An ack searches for its ids without a lock, so the cursor may move during the search.
 func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -313,8 +312,7 @@ func TestACursorThatMovesDuringTheSearch(t *testing.T) {
 	}
 }
 
-// A search for an id that is nowhere holds no lock: the cursor can be moved
-// while it lasts.
+// A search for an unknown id holds no lock, so the cursor can be moved while it runs.
 func TestASearchHoldsNoCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -362,8 +360,8 @@ func TestATransactionAcksWholeBatches(t *testing.T) {
 	require.EqualValues(t, 1, b.state(pid, "c").Committed)
 }
 
-// An ack without a lease may name what its own transaction pushes.
-func TestATransactionAcksWhatItPushes(t *testing.T) {
+// An ack without a lease may name a message that its own transaction pushes.
+func TestTransactionCanAckItsOwnPush(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()

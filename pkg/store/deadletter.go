@@ -11,18 +11,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// DLQOutcome is the answer of DLQHead. Error is a wire text; OK is false exactly
-// when it is set.
+// DLQOutcome is the result of DLQHead. Error is the text for the client, and is set exactly when
+// OK is false.
 type DLQOutcome struct {
 	OK    bool
 	Error string
 	ID    uuid.UUID // of the dead-letter row
 }
 
-// DLQHead files a poison message, steps the cursor over it and gives the lease
-// back (log_dlq_head_v1). It never fails on content: a payload that jsonb
-// refuses is stored as {"$raw": base64}, and so is one that looks like that
-// form already (design rule 9). DecodeSnapshot undoes it.
+// DLQHead stores a dead letter, moves the cursor past it and releases the lease (log_dlq_head_v1).
+// It accepts any payload (invariant dead-letters-accept-any-payload): one that jsonb rejects is
+// stored as {"$raw": base64}, and so is one that already has that form. DecodeSnapshot reverses
+// the encoding.
 func (s *Store) DLQHead(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 	d.Error = storable(d.Error)
 	if isRawForm(d.Payload) || !fitsJSONB(d.Payload) {
@@ -48,15 +48,15 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 	return out, nil
 }
 
-// rejectedByJSONB recognises what the jsonb type answers to content it cannot
-// hold: class 22 (no JSON, bad escapes, numbers out of range), a nesting beyond
-// the server's stack (54001), a string or document beyond its limits (54000).
+// rejectedByJSONB reports whether err means that jsonb cannot hold a value: class 22 (invalid
+// JSON, bad escapes, numbers out of range), nesting too deep for the server's stack (54001), or a
+// string or document that is too large (54000).
 func rejectedByJSONB(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && (class(pg) == "22" || class(pg) == "54")
 }
 
-// storable drops what a text column refuses.
+// storable replaces invalid UTF-8 and removes NUL bytes, which a text column rejects.
 func storable(text string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(text, "\uFFFD"), "\x00", "")
 }

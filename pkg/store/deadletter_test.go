@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestDeadLetterIsFiledAndSteppedOver(t *testing.T) {
+func TestDeadLetterIsStoredAndTheCursorMovesPastIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -80,42 +80,42 @@ func TestDeadLetterRejects(t *testing.T) {
 	require.Equal(t, held(0, 10, 1), b.state(pid, group))
 }
 
-// Whatever a payload is, its letter is filed, and its bytes come back: exactly
-// when the snapshot is marked, as equal JSON otherwise.
-func TestDeadLetterTakesEveryContent(t *testing.T) {
+// Any payload can be stored as a dead letter. A payload stored in the raw form comes back byte for
+// byte, and any other as equal JSON.
+func TestDeadLetterAcceptsAnyPayload(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
-	const marked, plain = true, false
+	const raw, plain = true, false
 	cases := map[string]struct {
 		payload string
-		marked  bool
+		raw     bool
 	}{
 		"an object":                      {`{"b": 1.50, "a": [true, false, null, "e9999"]}`, plain},
 		"a number":                       {`-1.5E+10`, plain},
 		"a small exponent":               {`1e-0000000000012`, plain},
 		"an escaped pair":                {`"\ud83d\uDC1D \\u0000 \\\\"`, plain},
 		"a replacement character":        {`"\ufffd"`, plain},
-		"a NUL":                          {`{"a\u0000": 1}`, marked},
-		"a lone high surrogate":          {`["\ud800"]`, marked},
-		"a high surrogate before a rune": {`"\ud800\u0041"`, marked},
-		"a lone low surrogate":           {`"\udc00"`, marked},
-		"two high surrogates":            {`"\ud800\ud800"`, marked},
-		"a surrogate at the end":         {`"\\\ud800`, marked},
-		"a huge exponent":                {`1e999999`, marked},
-		"a huge negative exponent":       {`1e-999999`, marked},
-		"an exponent that would explode": {`[1E+131071]`, marked},
-		"too many digits":                {`1` + strings.Repeat("0", 140000), marked},
-		"too deep for the server":        {strings.Repeat("[", 200000) + strings.Repeat("]", 200000), marked},
-		"invalid UTF-8":                  {"\"\xff\"", marked},
-		"no JSON":                        {`{`, marked},
-		"nothing":                        {``, marked},
-		"the marked form itself":         {`{"$raw": "aGk="}`, marked},
-		"the marked form in disguise":    {`{"\u0024raw": "aGk="}`, marked},
-		"the marked form repeated":       {`{"$raw": 1, "$raw": 2}`, marked},
-		"the marked form, not of text":   {`{"$raw": {"a": 1}}`, marked},
-		"the mark among others":          {`{"$raw": "aGk=", "more": 1}`, plain},
-		"the mark inside":                {`[{"$raw": "aGk="}]`, plain},
+		"a NUL":                          {`{"a\u0000": 1}`, raw},
+		"a lone high surrogate":          {`["\ud800"]`, raw},
+		"a high surrogate before a rune": {`"\ud800\u0041"`, raw},
+		"a lone low surrogate":           {`"\udc00"`, raw},
+		"two high surrogates":            {`"\ud800\ud800"`, raw},
+		"a surrogate at the end":         {`"\\\ud800`, raw},
+		"a huge exponent":                {`1e999999`, raw},
+		"a huge negative exponent":       {`1e-999999`, raw},
+		"an exponent that would explode": {`[1E+131071]`, raw},
+		"too many digits":                {`1` + strings.Repeat("0", 140000), raw},
+		"too deep for the server":        {strings.Repeat("[", 200000) + strings.Repeat("]", 200000), raw},
+		"invalid UTF-8":                  {"\"\xff\"", raw},
+		"no JSON":                        {`{`, raw},
+		"nothing":                        {``, raw},
+		"the raw form itself":            {`{"$raw": "aGk="}`, raw},
+		"the raw form with an escape":    {`{"\u0024raw": "aGk="}`, raw},
+		"the raw form repeated":          {`{"$raw": 1, "$raw": 2}`, raw},
+		"the raw form, not of text":      {`{"$raw": {"a": 1}}`, raw},
+		"the raw key among others":       {`{"$raw": "aGk=", "more": 1}`, plain},
+		"the raw key inside":             {`[{"$raw": "aGk="}]`, plain},
 	}
 	for name, c := range cases {
 		b.exec(`DELETE FROM queen.log_consumers`)
@@ -127,7 +127,7 @@ func TestDeadLetterTakesEveryContent(t *testing.T) {
 		var stored string
 		b.one([]any{&stored}, `SELECT payload::text FROM queen.log_dlq`)
 		got := string(store.DecodeSnapshot([]byte(stored)))
-		if c.marked {
+		if c.raw {
 			require.Equal(t, `{"$raw": "`+base64.StdEncoding.EncodeToString([]byte(c.payload))+`"}`, stored, name)
 			require.Equal(t, c.payload, got, name)
 		} else {

@@ -10,41 +10,39 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// Handover leases a partition anew in the update that ends its lease, to somebody whose
-// next messages are in the caller's memory.
+// Handover leases a partition again in the transaction that acknowledges its batch. It is for a
+// caller that has the next messages in memory.
 type Handover struct {
-	Row          int    // of the acks, the number of the one whose partition it is
+	Row          int    // index of the ack that releases the partition
 	Worker       string // becomes the lease id
 	LeaseSeconds int    // <= 0: the queue's own lease time
-	Until        int64  // end of the new batch, which follows that of the row
+	Until        int64  // last offset of the new batch, which follows the acknowledged one
 	// Segment holds the whole new batch.
 	Segment    KnownSegment
 	SkipWindow bool // the window buffer of the partition has been applied
 }
 
-// Next is what AckAndPop does in the transaction of its acks.
+// Next holds the claims that AckAndPop makes in the transaction of its acks.
 type Next struct {
 	Handovers []Handover
 	Pops      []MultiPop
 }
 
-// NextServed is what became of a Next.
+// NextServed is the result of a Next.
 type NextServed struct {
-	// Handed are the newest offsets of the partitions of the handovers, Refused for one that
-	// was not made.
+	// Handed has the last offset of the partition of each handover, or Refused.
 	Handed []int64
 	Pops   [][]PopServed
 }
 
-// Refused stands for a handover that was not made: the batch of its row is not as the
-// caller thinks, somebody else has its cursor locked, or its next messages may not be
-// delivered just so.
+// Refused marks a handover that was rejected: the acknowledged batch is not the leased one,
+// another transaction has locked the cursor, or a claim would yield a different batch.
 const Refused = -1
 
-// AckAndPop is AckWhole, and then handovers, and a PopMulti for each of some pops, all
-// in one transaction: what the acks release may be claimed by it. A row whose handover
-// is refused is not committed either, and answered AckBusy. No cursor is handed over
-// twice, and beside handovers no row is waited for.
+// AckAndPop runs AckWhole, the handovers and a PopMulti for each pop in one transaction, so that
+// the claims can take the partitions that the acks release. A row whose handover is rejected is
+// not committed and gets AckBusy. A cursor may have one handover at most. If there are handovers,
+// no locked row is waited for.
 func (s *Store) AckAndPop(ctx context.Context, rows []AckRow, wait bool, next Next) ([]AckOutcome, NextServed, error) {
 	c, err := newAckAndPop(rows, wait, next)
 	if err != nil {
@@ -53,7 +51,7 @@ func (s *Store) AckAndPop(ctx context.Context, rows []AckRow, wait bool, next Ne
 	if err := s.db.Do(ctx, "ack and pop", c.run); err != nil {
 		return nil, NextServed{}, err
 	}
-	return c.answer()
+	return c.results()
 }
 
 // ackAndPop is one call of AckAndPop.
@@ -64,25 +62,25 @@ type ackAndPop struct {
 	plain   []int // the rows without a handover
 	calls   [][]any
 	text    RawJSON // of the plain rows
-	answers []multiAnswer
-	handed  pgtype.FlatArray[int32] // places of the handovers that were made, from 1
+	rawPops []multiResult
+	handed  pgtype.FlatArray[int32] // positions of the successful handovers, from 1
 	lasts   pgtype.FlatArray[int64]
 }
 
 func newAckAndPop(rows []AckRow, wait bool, next Next) (*ackAndPop, error) {
-	c := &ackAndPop{rows: rows, wait: wait, next: next, calls: make([][]any, len(next.Pops)), answers: make([]multiAnswer, len(next.Pops))}
+	c := &ackAndPop{rows: rows, wait: wait, next: next, calls: make([][]any, len(next.Pops)), rawPops: make([]multiResult, len(next.Pops))}
 	for i := range next.Pops {
 		var err error
 		if c.calls[i], err = next.Pops[i].args(); err != nil {
 			return nil, err
 		}
 	}
-	return c, c.part()
+	return c, c.findPlainRows()
 }
 
-// part finds the plain rows. A cursor of two handovers would be promised to both, and
-// leased to one.
-func (c *ackAndPop) part() error {
+// findPlainRows collects the rows without a handover. It rejects two handovers of one cursor,
+// because only one of them could get the lease.
+func (c *ackAndPop) findPlainRows() error {
 	over := make([]bool, len(c.rows))
 	partitions := make(map[CursorKey]bool, len(c.next.Handovers))
 	for i := range c.next.Handovers {
@@ -92,7 +90,7 @@ func (c *ackAndPop) part() error {
 		}
 		partition := CursorKey{PartitionID: c.rows[at].PartitionID, Group: c.rows[at].Group}
 		if partitions[partition] {
-			return fmt.Errorf("ack and pop: two handovers of lane %s of group %q", partition.PartitionID, partition.Group)
+			return fmt.Errorf("ack and pop: two handovers of partition %s of group %q", partition.PartitionID, partition.Group)
 		}
 		over[at], partitions[partition] = true, true
 	}
@@ -106,9 +104,6 @@ func (c *ackAndPop) part() error {
 
 func (c *ackAndPop) run(ctx context.Context, conn *pgx.Conn) error {
 	c.handed, c.lasts, c.text = nil, nil, nil
-	if len(c.next.Handovers) > 0 && len(c.plain)+len(c.calls) == 0 { // the rule under load, and cheaper than a batch of one
-		return conn.QueryRow(ctx, handover, c.handovers()...).Scan(&c.handed, &c.lasts)
-	}
 	var batch pgx.Batch
 	if len(c.next.Handovers) > 0 {
 		batch.Queue(handover, c.handovers()...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.handed, &c.lasts) })
@@ -118,13 +113,13 @@ func (c *ackAndPop) run(ctx context.Context, conn *pgx.Conn) error {
 		batch.Queue(call, args...).QueryRow(func(row pgx.Row) error { return row.Scan(&c.text) })
 	}
 	for i := range c.calls {
-		batch.Queue(popMulti, c.calls[i]...).QueryRow(func(row pgx.Row) error { return row.Scan(c.answers[i].dest()...) })
+		batch.Queue(popMulti, c.calls[i]...).QueryRow(func(row pgx.Row) error { return row.Scan(c.rawPops[i].dest()...) })
 	}
 	return conn.SendBatch(ctx, &batch).Close()
 }
 
-// acks is the call for the plain rows. Beside handovers, which have locked theirs
-// already, nothing is waited for.
+// acks returns the call for the plain rows. It must not wait after handovers, which have already
+// locked their cursors in no particular order.
 func (c *ackAndPop) acks() (call string, args []any) {
 	if len(c.next.Handovers) == 0 {
 		return ackWhole(c.rows, c.wait)
@@ -138,7 +133,7 @@ func (c *ackAndPop) acks() (call string, args []any) {
 
 const handover = `SELECT handed, lasts FROM queen.log_handover_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10::text[]::timestamptz[], $11)`
 
-// handovers are the arguments of handover.
+// handovers returns the arguments of the handover statement.
 func (c *ackAndPop) handovers() []any {
 	n := len(c.next.Handovers)
 	pids, groups, workers, nexts, times := make([]uuid.UUID, n), make([]string, n), make([]string, n), make([]string, n), make([]string, n)
@@ -154,8 +149,8 @@ func (c *ackAndPop) handovers() []any {
 	return []any{pids, groups, ends, workers, counts, nexts, untils, leases, bases, times, skips}
 }
 
-// answer puts together what became of the rows, the handovers and the pops.
-func (c *ackAndPop) answer() ([]AckOutcome, NextServed, error) {
+// results collects the results of the acks, the handovers and the pops.
+func (c *ackAndPop) results() ([]AckOutcome, NextServed, error) {
 	out := make([]AckOutcome, len(c.rows))
 	if len(c.plain) > 0 {
 		plain, err := ackOutcomes(c.text, len(c.plain))
@@ -181,7 +176,7 @@ func (c *ackAndPop) answer() ([]AckOutcome, NextServed, error) {
 	}
 	for i := range c.next.Pops {
 		var err error
-		if served.Pops[i], err = c.answers[i].served(c.next.Pops[i].Claims); err != nil {
+		if served.Pops[i], err = c.rawPops[i].served(c.next.Pops[i].Claims); err != nil {
 			return nil, NextServed{}, err
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// handover leases the offsets behind the batch of a row up to until, out of the
-// stored segment that begins at base, to worker "next".
+// handover builds a Handover to worker "next" for the offsets after the row's batch up to until,
+// from the segment that starts at base.
 func (b *popBench) handover(row int, r store.AckRow, base, until int64) store.Handover {
 	b.t.Helper()
 	var at string
@@ -78,7 +78,8 @@ func TestAHandoverMovesTheCursor(t *testing.T) {
 		require.InDelta(t, tt.leased, b.seconds(pid, "g"), 5, tt.name)
 	}
 
-	// And on: into the next segment, and to the end of the partition. No count is none.
+	// The handovers continue into the next segment and to the end of the partition. A negative
+	// count counts as 0.
 	for _, step := range []struct {
 		end, base, until int64
 		count            int
@@ -91,7 +92,7 @@ func TestAHandoverMovesTheCursor(t *testing.T) {
 	}
 	require.Equal(t, popCursor{Committed: 5, BatchEnd: 6, AttemptOffset: 6, Consumed: 15, Worker: "next", Attempts: 1, LeaseSeconds: 7}, b.cursor(pid, "g"))
 
-	// What it leases is a lease like any other: it runs out, and is delivered again.
+	// The new lease expires like any other, and its batch is delivered again.
 	b.expire(pid)
 	served := b.multi(claims(5, "a"))
 	require.Equal(t, [][]span{{{"a", 6, 6}}}, spansOf(served))
@@ -128,7 +129,7 @@ func TestHandoversOfSeveralPartitionsAndGroups(t *testing.T) {
 }
 
 // A rejected handover leaves the cursor unchanged.
-func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
+func TestRejectedHandoverChangesNothing(t *testing.T) {
 	t.Parallel()
 	asIs := func(*store.AckRow, *store.Handover) {}
 	for name, c := range map[string]struct {
@@ -137,7 +138,7 @@ func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 	}{
 		"another worker":           {"", func(r *store.AckRow, _ *store.Handover) { r.Worker = "x" }},
 		"no worker":                {"", func(r *store.AckRow, _ *store.Handover) { r.Worker = "" }},
-		"a free lane":              {`UPDATE queen.log_consumers SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL`, asIs},
+		"a free partition":         {`UPDATE queen.log_consumers SET worker_id = NULL, lease_expires_at = NULL, batch_end = NULL`, asIs},
 		"the lease has run out":    {`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second'`, asIs},
 		"a lease without an end":   {`UPDATE queen.log_consumers SET lease_expires_at = NULL`, asIs},
 		"the batch ends before":    {"", func(r *store.AckRow, _ *store.Handover) { r.End = 2 }},
@@ -157,10 +158,10 @@ func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 		}},
 		"the segment behind it": {`UPDATE queen.log_segments SET created_at = (SELECT min(created_at) FROM queen.log_segments WHERE base_offset = 0)`,
 			func(_ *store.AckRow, h *store.Handover) { h.Segment.Base, h.Until = 3, 4 }},
-		"no cursor":        {`DELETE FROM queen.log_consumers`, asIs},
-		"another group":    {"", func(r *store.AckRow, _ *store.Handover) { r.Group = "h" }},
-		"the lane is gone": {`DELETE FROM queen.log_partitions`, asIs},
-		"another lane":     {"", func(r *store.AckRow, _ *store.Handover) { r.PartitionID = uuid.New() }},
+		"no cursor":             {`DELETE FROM queen.log_consumers`, asIs},
+		"another group":         {"", func(r *store.AckRow, _ *store.Handover) { r.Group = "h" }},
+		"the partition is gone": {`DELETE FROM queen.log_partitions`, asIs},
+		"another partition":     {"", func(r *store.AckRow, _ *store.Handover) { r.PartitionID = uuid.New() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -212,14 +213,14 @@ func TestAHandoverLeavesAloneWhatItRejects(t *testing.T) {
 	})
 }
 
-func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
+func TestHandoversShareATransactionWithAcksAndPops(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pids := b.partitions(7, "a", "b", "c", "d", "e")
 	b.multi(claims(2, "a", "b", "c", "d"))
 	row := func(partition string) store.AckRow { return wholeRow(pids[partition], "g", "w-"+partition, 1, 2) }
 	rows := []store.AckRow{row("d"), row("c"), row("b"), row("a")}
-	rows[0].Worker = "somebody"
+	rows[0].Worker = "other"
 	next := store.Next{
 		Handovers: []store.Handover{b.handover(3, rows[3], 0, 2), b.handover(1, rows[1], 0, 2)},
 		Pops:      []store.MultiPop{claims(3, "none", "b"), claims(4, "a", "e", "c", "d")},
@@ -246,7 +247,7 @@ func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
 	require.Equal(t, []store.AckOutcome{{Error: "invalid or expired lease"}, moved(1)}, out)
 	require.Equal(t, []int64{6}, served.Handed)
 
-	// Both or nothing: the pop is refused after the partition was handed over.
+	// The pop fails after the handover has run, and both are rolled back.
 	was := b.rows()
 	poison := claims(1, "e")
 	poison.Claims[0].Worker = "no\x00text"
@@ -260,7 +261,7 @@ func TestHandoversBesidePlainRowsAndPops(t *testing.T) {
 	require.Equal(t, int64(-1), b.cursor(pids["c"], "g").Committed)
 }
 
-func TestHandoversThatCannotBeMeantAreRejected(t *testing.T) {
+func TestMalformedHandoversAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pids := b.partitions(7, "a", "b")
@@ -276,11 +277,11 @@ func TestHandoversThatCannotBeMeantAreRejected(t *testing.T) {
 	}
 	was := b.rows()
 	for text, next := range map[string]store.Next{
-		"handover of row 3 of 3":                      hand(0, 3),
-		"handover of row -1 of 3":                     hand(-1),
-		"two handovers of lane " + pids["b"].String(): hand(0, 1, 1),
-		"two handovers of lane " + pids["a"].String(): hand(2, 1, 0),
-		`partition "a" is named twice`:                {Handovers: hand(1).Handovers, Pops: []store.MultiPop{claims(1, "a", "a")}},
+		"handover of row 3 of 3":                           hand(0, 3),
+		"handover of row -1 of 3":                          hand(-1),
+		"two handovers of partition " + pids["b"].String(): hand(0, 1, 1),
+		"two handovers of partition " + pids["a"].String(): hand(2, 1, 0),
+		`partition "a" is named twice`:                     {Handovers: hand(1).Handovers, Pops: []store.MultiPop{claims(1, "a", "a")}},
 	} {
 		_, _, err := b.store.AckAndPop(t.Context(), rows, true, next)
 		require.ErrorContains(t, err, text)
@@ -288,7 +289,7 @@ func TestHandoversThatCannotBeMeantAreRejected(t *testing.T) {
 	require.Equal(t, was, b.rows(), "nothing was asked")
 }
 
-// A cursor that changes after the statement began is judged as it is then.
+// Concurrent handovers of one cursor each check its latest version, so exactly one succeeds.
 func TestOneOfSeveralHandoversWins(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)

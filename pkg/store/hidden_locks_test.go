@@ -11,15 +11,14 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// PostgreSQL waits in three places that no statement names, and the lock order has to
-// reckon with all:
+// PostgreSQL waits for locks implicitly in three places, and the lock order must account for them:
 //
 //   - The second update of a row in one transaction checks its foreign key again, and so
 //     locks the parent row FOR KEY SHARE after the child.
-//   - INSERT ... ON CONFLICT DO NOTHING waits for whoever is updating the row that it
-//     does nothing about.
-//   - FOR KEY SHARE SKIP LOCKED of a row that was updated since the statement began goes on
-//     to its newer versions, and waits for whoever holds those.
+//   - INSERT ... ON CONFLICT DO NOTHING waits for a transaction that is updating the
+//     conflicting row.
+//   - FOR KEY SHARE SKIP LOCKED of a row that was updated since the statement began follows
+//     its newer versions, and waits for a transaction that has locked them.
 
 // deletion starts the deletion of queue q.
 func (b *popBench) deletion(group *errgroup.Group) {
@@ -29,7 +28,7 @@ func (b *popBench) deletion(group *errgroup.Group) {
 	})
 }
 
-// promptly runs a statement that has no lock to wait for.
+// promptly runs a statement that must not wait for a lock.
 func (b *popBench) promptly(sql string, args ...any) {
 	b.t.Helper()
 	b.inTx(func(ctx context.Context, tx pgx.Tx) error {
@@ -62,7 +61,7 @@ func TestADeletionWaitsForAnAckAndThePopThatSharesItsTransaction(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
-func TestADeletionWaitsForWhoeverWritesAPartitionTwice(t *testing.T) {
+func TestDeletionWaitsForATransactionThatWritesAPartitionTwice(t *testing.T) {
 	t.Parallel()
 	for name, write := range map[string]func(context.Context, *store.Store) error{
 		"bundle": func(ctx context.Context, s *store.Store) error {
@@ -93,7 +92,7 @@ func TestADeletionWaitsForWhoeverWritesAPartitionTwice(t *testing.T) {
 	}
 }
 
-// A cursor that appeared behind the deletion's back would be one that it has not locked.
+// The deletion has already locked the cursors, so it would not hold one that was created now.
 func TestNoCursorIsMadeWhileItsQueueIsBeingDeleted(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -152,7 +151,7 @@ func TestARefreshDoesNotWaitForTheDeletionOfAQueueJustConfigured(t *testing.T) {
 	require.Empty(t, b.keys("queue"))
 }
 
-// A new subscription may hold the records of other queues while it waits for this one.
+// A subscription change may hold the group's records for other queues while it waits for this one.
 func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -170,9 +169,8 @@ func TestAGroupsDeletionThatWaitsForACursorHoldsNoRecord(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_groups_metadata`))
 }
 
-// Each of these finds out late that what it is to make is there: another has made it since
-// it looked, or nobody has looked.
-func TestWhatMakesRowsDoesNotWaitForThoseThatExist(t *testing.T) {
+// Each call tries to create a row that already exists and that another transaction is updating.
+func TestInsertsDoNotWaitForExistingRows(t *testing.T) {
 	t.Parallel()
 	for name, call := range map[string]string{
 		"first contact": `SELECT queen.log_first_contact_v1(ARRAY(SELECT id FROM queen.log_partitions), 'g', 'all', '')`,
@@ -194,23 +192,23 @@ func TestWhatMakesRowsDoesNotWaitForThoseThatExist(t *testing.T) {
 	}
 }
 
-func TestRule13ANewPartitionMakesNoBundleWaitForItsOtherQueues(t *testing.T) {
+func TestBundleWithANewPartitionDoesNotWaitForItsOtherQueues(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.queued(segment("held", "p", 1))
 	b.hold(`SELECT FROM queen.queues FOR UPDATE; UPDATE queen.queues SET lease_time = 5; UPDATE queen.log_partitions SET log_start = 0`)
 	b.promptly(`SELECT queen.log_push_multi_v1('{held,q}', '{p,new}', '{1,1}', ARRAY[$1::bytea, $1], '{-2,-2}', ARRAY[$1::bytea, $1],
 		p_wait_ms => 0)`, hash(2))
-	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_segments`), "the new lane is written, the held one is not")
+	require.Equal(t, int64(2), b.count(`SELECT count(*) FROM queen.log_segments`), "the new partition is written, the held one is not")
 }
 
-// The rows are stored against the order of their keys, which is that of the locks.
+// The rows are stored in the reverse of their key order, which is the lock order.
 func TestDeletionsThatWaitForTheFirstRowHoldNoneOfTheOthers(t *testing.T) {
 	t.Parallel()
 	const ids = `FROM unnest('{2,1}'::text[]) AS n, CAST(repeat(n, 32) AS uuid) AS made (id)`
 	const deleteQueue = `SELECT queen.delete_queue_v1('q')`
 	for name, c := range map[string]struct{ table, key, fill, remove string }{
-		"letters of a queue": {
+		"dead letters of a queue": {
 			"log_dlq", "id",
 			`(id, partition_id, consumer_group, "offset") SELECT made.id, p.id, n, 0 ` + ids + `, queen.log_partitions AS p`,
 			deleteQueue,

@@ -8,9 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// HotlistReseed lists partitions of a queue that probably have something for
-// the group, leased ones included, with ids above after, ascending
-// (log_hotlist_reseed_v1). Start with uuid.Nil.
+// HotlistReseed lists the partitions of a queue that have offsets beyond the group's cursor,
+// including leased ones (log_hotlist_reseed_v1). It returns ids above after in ascending order;
+// start with uuid.Nil.
 func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]PartitionRef, error) {
 	var refs []PartitionRef
 	err := s.db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
@@ -25,23 +25,22 @@ func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, grou
 	return refs, err
 }
 
-// HotlistRing names a group of a queue.
+// HotlistRing identifies the hot list of one group on one queue.
 type HotlistRing struct {
 	Tenant       uuid.UUID
 	Queue, Group string
 }
 
-// HotlistRow is a partition that may have something for one of the rings asked for.
+// HotlistRow is a partition that may have messages for one of the requested rings.
 type HotlistRow struct {
-	Ring int // its place in the question
+	Ring int // index into the requested rings
 	PartitionRef
 }
 
-// HotlistRecent lists, for each of the rings, up to limit partitions written
-// within a time that probably have something for the group
-// (log_hotlist_recent_v1). It is rounded up to whole seconds.
+// HotlistRecent lists, for each ring, up to limit recently written partitions that may have
+// messages for the group (log_hotlist_recent_v1). within is rounded up to whole seconds.
 func (s *Store) HotlistRecent(ctx context.Context, rings []HotlistRing, within time.Duration, limit int) (found []HotlistRow, err error) {
-	err = s.db.Do(ctx, "list recent lanes", func(ctx context.Context, conn *pgx.Conn) error {
+	err = s.db.Do(ctx, "list recent partitions", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_ring, r_id, r_name FROM queen.log_hotlist_recent_v1($1, $2, $3, $4, $5)`,
 			recentArgs(rings, within, limit)...)
 		if err != nil {
@@ -61,44 +60,44 @@ func recentArgs(rings []HotlistRing, within time.Duration, limit int) []any {
 	return []any{tenants, queues, groups, int((within + time.Second - 1) / time.Second), limit}
 }
 
-// HotlistSight is what the safety re-check sees of one ring.
+// HotlistSight is the state of one ring, as read by the periodic check for lost hints.
 type HotlistSight struct {
-	// Registered says that the group has a record for the queue, and Age how old that is.
+	// Registered reports whether the group is registered on the queue, and Age since how long.
 	Registered bool
 	Age        time.Duration
-	// MovedAt is when its cursors were moved, by the database's
-	// clock; zero unless that was within the time asked for.
+	// MovedAt is the database time at which the group's cursors were last moved. It is zero unless
+	// that happened within the requested period.
 	MovedAt time.Time
 	// DelayedProcessing and WindowBuffer are the options of the queue, in seconds.
 	DelayedProcessing, WindowBuffer int
-	// Lanes probably have something for the group.
+	// Lanes are the partitions that may have messages for the group.
 	Lanes []PartitionRef
 }
 
-// HotlistWatch is HotlistRecent with all else that hints tell, one sight for each ring
-// (log_hotlist_watch_v1). doubts are aligned with rings: partitions to look at whenever they
-// were written.
-func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, doubts [][]string, within time.Duration, limit int) (sights []HotlistSight, err error) {
-	var places []int32
+// HotlistWatch returns, for each ring, the partitions of HotlistRecent and everything else that a
+// lost hint could have reported (log_hotlist_watch_v1). recheck lists, for each ring, partitions
+// to check regardless of when they were written.
+func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, recheck [][]string, within time.Duration, limit int) (states []HotlistSight, err error) {
+	var ringOf []int32
 	var names []string
-	for ring, some := range doubts {
+	for ring, some := range recheck {
 		for _, name := range some {
-			places, names = append(places, int32(ring)), append(names, name)
+			ringOf, names = append(ringOf, int32(ring)), append(names, name)
 		}
 	}
 	err = s.db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, r_ids, r_names
-			FROM queen.log_hotlist_watch_v1($1, $2, $3, $4, $5, $6, $7)`, append(recentArgs(rings, within, limit), places, names)...)
+			FROM queen.log_hotlist_watch_v1($1, $2, $3, $4, $5, $6, $7)`, append(recentArgs(rings, within, limit), ringOf, names)...)
 		if err != nil {
 			return err
 		}
-		sights, err = pgx.CollectRows(rows, scanSight)
+		states, err = pgx.CollectRows(rows, scanRingState)
 		return err
 	})
-	return sights, err
+	return states, err
 }
 
-func scanSight(row pgx.CollectableRow) (s HotlistSight, err error) {
+func scanRingState(row pgx.CollectableRow) (s HotlistSight, err error) {
 	var age *time.Duration
 	var moved *time.Time
 	var ids []uuid.UUID

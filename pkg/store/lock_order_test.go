@@ -18,37 +18,40 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// dawdle has a statement pause now and then between two rows that it writes, so that
-// others get in between.
-const dawdle = `CREATE FUNCTION queen.dawdle() RETURNS trigger LANGUAGE plpgsql AS $$
+// randomPauses installs triggers that pause statements at random between two row writes, so that
+// transactions interleave more often.
+const randomPauses = `CREATE FUNCTION queen.random_pause() RETURNS trigger LANGUAGE plpgsql AS $$
 	BEGIN
 		IF random() < 0.15 THEN PERFORM pg_sleep(0.003); END IF;
 		RETURN COALESCE(NEW, OLD);
 	END $$;
 	DO $$ DECLARE t TEXT; BEGIN
 		FOR t IN SELECT tablename FROM pg_tables WHERE schemaname = 'queen' AND tablename NOT IN ('log_segments', 'log_txns') LOOP
-			EXECUTE format('CREATE TRIGGER dawdle BEFORE INSERT OR UPDATE OR DELETE ON queen.%I FOR EACH ROW EXECUTE FUNCTION queen.dawdle()', t);
+			EXECUTE format('CREATE TRIGGER random_pause BEFORE INSERT OR UPDATE OR DELETE ON queen.%I FOR EACH ROW EXECUTE FUNCTION queen.random_pause()', t);
 		END LOOP;
 	END $$`
 
-// TestTheLockOrderHoldsForAnyCallsAtOnce lets the procedures that write meet on a few
-// queues, which are deleted and made anew all the time. Each round takes a kind
-// of call or two, so that a rare pair meets often (swarm testing: Groce et al., ISSTA 2012).
-// The seed would not repeat a schedule; -count hunts for longer.
+// All writing procedures run concurrently on a few queues, which are constantly deleted and
+// recreated. Each round uses only one or two kinds of call, so that rare pairs collide often
+// (swarm testing: Groce et al., ISSTA 2012). A random seed could not reproduce a schedule; use
+// -count to search for longer.
 func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 	t.Parallel()
-	const sessions, calls = 8, 30
+	const sessions = 8
+	calls := longtest.Pick(8, 30)
 	s := &swarm{bench: setup(t)}
-	s.exec(dawdle)
+	s.exec(randomPauses)
 	kinds := s.kinds()
-	for _, kindsAtOnce := range []int{1, 2} {
+	for _, kindsAtOnce := range longtest.Pick([]int{2}, []int{1, 2}) {
 		for some := range slices.Chunk(shuffled(slices.Collect(maps.Keys(kinds))), kindsAtOnce) {
-			// Without these there would be nothing to meet on.
+			// These three kinds create and remove the rows on which the others collide.
 			some = append([]string{"push", "consume", "delete queue"}, slices.Repeat(some, 4/kindsAtOnce)...)
-			// So few queues make a pop lock a whole queue or group only if it may take few locks.
+			// With so few queues, a pop locks a whole queue or group only if its lock limit is
+			// low.
 			s.exec(fmt.Sprintf(`CREATE OR REPLACE FUNCTION queen.log_pop_locks_max_v1() RETURNS INTEGER
 				LANGUAGE sql IMMUTABLE AS 'SELECT %d'`, oneOf(2, 8, 70)))
 			all, ctx := errgroup.WithContext(t.Context())
@@ -68,10 +71,11 @@ func TestTheLockOrderHoldsForAnyCallsAtOnce(t *testing.T) {
 	}
 	require.Positive(t, s.claimed.Load())
 	require.Zero(t, s.count(`SELECT count(*) FROM (SELECT partition_id FROM queen.log_txns UNION SELECT partition_id FROM queen.log_dlq) AS t
-		WHERE NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`), "rows without a lane")
+		WHERE NOT EXISTS (SELECT FROM queen.log_partitions AS p WHERE p.id = t.partition_id)`), "rows without a partition")
 }
 
-// unexpected is err, with all that the server has said, unless a call may lose a race so.
+// unexpected returns nil for an error that a lost race may cause, and otherwise err with the
+// server's details.
 func unexpected(err error) error {
 	var rejected *store.TxRefused
 	var pg *pgconn.PgError
@@ -94,7 +98,7 @@ func shuffled[T any](all []T) []T {
 // failure drops the result of a call.
 func failure[T any](_ T, err error) error { return err }
 
-// swarm makes calls with arguments drawn from few.
+// swarm makes calls with random arguments from a small set.
 type swarm struct {
 	*bench
 	claimed atomic.Int64
@@ -157,13 +161,13 @@ func (s *swarm) push(ctx context.Context) error {
 	return failure(s.store.PushBundle(ctx, segments, oneOf(store.WaitForLocks, store.SkipLocked)))
 }
 
-// swarmBatch is a lease, and the segment in which it ends.
+// swarmBatch is a leased batch and its last segment.
 type swarmBatch struct {
 	store.AckRow
 	segment store.KnownSegment
 }
 
-// claim pops a few messages, in any of the forms.
+// claim pops a few messages through a randomly chosen procedure.
 func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 	p := popArgs(s.group(), 1+rand.IntN(4))
 	p.Worker, p.SubMode = uuid.NewString(), "all"
@@ -191,7 +195,7 @@ func (s *swarm) claim(ctx context.Context) (batches []swarmBatch, err error) {
 	return batches, err
 }
 
-// claims are the batches of two pops, in no order.
+// claims returns the batches of two pops in random order.
 func (s *swarm) claims(ctx context.Context) ([]swarmBatch, error) {
 	first, err := s.claim(ctx)
 	if err != nil {
@@ -227,8 +231,8 @@ func (s *swarm) consume(ctx context.Context) error {
 	return failure(s.store.AckWhole(ctx, rows, true))
 }
 
-// next pops from all partitions, so from those just acknowledged too. With a handover the acks
-// would wait for no cursor.
+// next pops from all partitions, including those just acknowledged. Only half of the calls have a
+// handover, because it stops the acks from waiting for cursors.
 func (s *swarm) next(first swarmBatch) (next store.Next) {
 	if rand.IntN(2) == 0 {
 		next.Handovers = []store.Handover{{Worker: first.Worker, Until: first.End + 1, Segment: first.segment}}
@@ -266,7 +270,7 @@ func (s *swarm) transaction(ctx context.Context) error {
 	return failure(s.store.Transaction(ctx, tx))
 }
 
-// timers schedules some, and fires or buries what is due.
+// timers schedules timers, and then fires or dead-letters those that are due.
 func (s *swarm) timers(ctx context.Context) error {
 	for range 2 {
 		if _, err := s.applyTimers(ctx, s.timer()); err != nil {
@@ -291,7 +295,7 @@ func (s *swarm) timers(ctx context.Context) error {
 	return err
 }
 
-// deadLetters files some, and replays or removes them.
+// deadLetters stores dead letters, and then replays or removes them.
 func (s *swarm) deadLetters(ctx context.Context) error {
 	batches, err := s.claims(ctx)
 	if err != nil {
@@ -320,7 +324,7 @@ func (s *swarm) deadLetters(ctx context.Context) error {
 	return nil
 }
 
-// retention makes every kind of step, with everything past its time.
+// retention runs every kind of retention step, with all data expired.
 func (s *swarm) retention(ctx context.Context) error {
 	var partitions []uuid.UUID
 	if err := s.db.Do(ctx, "test", func(ctx context.Context, conn *pgx.Conn) error {

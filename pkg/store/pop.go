@@ -11,9 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// popRow runs one pop call that answers one row, under its byte bound. The bound
-// is a setting of the transaction: it is sent along with the call, so that a
-// pop stays one round trip, and only when it differs from the default.
+// popRow runs a pop that returns one row. The byte limit is a transaction setting. It is sent in
+// the same batch as the call, so that a pop takes one round trip, and is omitted for the default.
 func (s *Store) popRow(ctx context.Context, name string, maxBytes int64, call string, args []any, dest ...any) error {
 	if maxBytes <= 0 {
 		return s.scanOne(ctx, name, call, args, dest...)
@@ -26,34 +25,34 @@ func (s *Store) popRow(ctx context.Context, name string, maxBytes int64, call st
 	})
 }
 
-// pop runs one call that answers (meta, blobs, its time).
-func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args ...any) (popAnswer, error) {
+// pop runs a call that returns meta, blobs and the database's time.
+func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args ...any) (popResult, error) {
 	var text []byte
 	var began time.Time
-	answer := popAnswer{name: name}
-	if err := s.popRow(ctx, name, p.MaxBytes, call, args, &text, &answer.blobs, &began); err != nil {
-		return answer, err
+	resp := popResult{name: name}
+	if err := s.popRow(ctx, name, p.MaxBytes, call, args, &text, &resp.blobs, &began); err != nil {
+		return resp, err
 	}
-	if err := json.Unmarshal(text, &answer.meta); err != nil {
-		return answer, fmt.Errorf("%s: %w: %w", name, errAnswer, err)
+	if err := json.Unmarshal(text, &resp.meta); err != nil {
+		return resp, fmt.Errorf("%s: %w: %w", name, errAnswer, err)
 	}
 	if p.Began != nil {
 		*p.Began = began
 	}
 	if p.Miss != nil {
-		*p.Miss = answer.meta.miss()
+		*p.Miss = resp.meta.miss()
 	}
-	if answer.meta.Seeding && p.Seeding != nil {
+	if resp.meta.Seeding && p.Seeding != nil {
 		p.Seeding()
 	}
-	return answer, nil
+	return resp, nil
 }
 
-// PopSpecific claims from one partition (log_pop_specific_bin_v1). It answers at
-// most one element, and creates neither queue nor partition.
+// PopSpecific claims from one partition (log_pop_specific_bin_v1). It returns at most one element,
+// and creates neither the queue nor the partition.
 func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop) ([]Popped, error) {
 	k := knownColumns(p.Known)
-	answer, err := s.pop(ctx, "pop partition", p,
+	resp, err := s.pop(ctx, "pop partition", p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $14), now()
 		FROM queen.log_pop_specific_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`,
 		queue, partition, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.SubMode, p.SubFrom, p.Tenant,
@@ -61,23 +60,23 @@ func (s *Store) PopSpecific(ctx context.Context, queue, partition string, p Pop)
 	if err != nil {
 		return nil, err
 	}
-	return answer.popped()
+	return resp.popped()
 }
 
 // PopWildcard claims from partitions of a queue that the database chooses
 // (log_pop_wildcard_bin_v1). It creates the queue, and registers the group on
 // its first contact; see Pop.Seeding for a queue of very many partitions.
 func (s *Store) PopWildcard(ctx context.Context, queue string, p Pop) ([]Popped, error) {
-	answer, err := s.pop(ctx, "pop queue", p,
+	resp, err := s.pop(ctx, "pop queue", p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $11), now() FROM queen.log_pop_wildcard_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
 		queue, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}
-	return answer.popped()
+	return resp.popped()
 }
 
-// known is Pop.Known as the procedures take it: all NULL when there is none.
+// known holds Pop.Known as parallel arrays. All are NULL when it is empty.
 type known struct {
 	partitions []uuid.UUID
 	bases      []int64
@@ -93,8 +92,8 @@ func knownColumns(segments []KnownSegment) (k known) {
 	return k
 }
 
-// SeedNext makes one more page of the cursors that first contacts have left, of any group
-// (log_seed_next_v1). more is false when none is left, or another caller is at it.
+// SeedNext creates one more page of cursors for any group whose seeding is pending
+// (log_seed_next_v1). more is false when no page is left or another caller is seeding.
 func (s *Store) SeedNext(ctx context.Context) (more bool, err error) {
 	err = s.scanOne(ctx, "seed cursors", `SELECT queen.log_seed_next_v1()`, nil, &more)
 	return more, err
@@ -110,11 +109,11 @@ func (s *Store) UndoAutoAck(ctx context.Context, partition uuid.UUID, group, wor
 // PopDiscover claims over all queues that carry the labels
 // (log_pop_discover_bin_v1). An empty label matches every queue.
 func (s *Store) PopDiscover(ctx context.Context, namespace, task string, p Pop) ([]Popped, error) {
-	answer, err := s.pop(ctx, "pop discovery", p,
+	resp, err := s.pop(ctx, "pop discovery", p,
 		`SELECT meta, queen.log_pop_fit_v1(blobs, $12), now() FROM queen.log_pop_discover_bin_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
 		namespace, task, p.Group, p.Budget, p.LeaseSeconds, p.Worker, p.AutoAck, p.MaxPartitions, p.SubMode, p.SubFrom, p.Tenant, p.MaxStoredBytes)
 	if err != nil {
 		return nil, err
 	}
-	return answer.popped()
+	return resp.popped()
 }

@@ -7,8 +7,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// popMeta describes the slices of a pop; their blobs travel beside it, in the
-// same order.
+// popMeta describes the slices of a pop. Their blobs are returned separately, in the same order.
 type popMeta struct {
 	Partitions []struct {
 		Partition       string    `json:"partition"`
@@ -22,7 +21,7 @@ type popMeta struct {
 			CreatedAt string `json:"createdAt"`
 		} `json:"segments"`
 	} `json:"partitions"`
-	// Seeding is set while pages of the group's cursors are owed.
+	// Seeding is set while pages of the group's cursors remain to be created.
 	Seeding bool `json:"seeding"`
 	// See PopMiss for the rest.
 	Contended    bool  `json:"contended"`
@@ -34,15 +33,15 @@ func (m *popMeta) miss() PopMiss {
 	return PopMiss{Contended: m.Contended, Unregistered: m.Unregistered, Due: time.Duration(m.DueUs) * time.Microsecond}
 }
 
-// popAnswer is the row of a pop as it is read.
-type popAnswer struct {
+// popResult is the decoded result row of a pop.
+type popResult struct {
 	name  string // of the call, for errors
 	meta  popMeta
 	blobs [][]byte
 }
 
-// popped puts the blobs to their slices.
-func (a popAnswer) popped() ([]Popped, error) {
+// popped attaches each blob to its slice.
+func (a popResult) popped() ([]Popped, error) {
 	popped := make([]Popped, len(a.meta.Partitions))
 	n := 0
 	for i, p := range a.meta.Partitions {

@@ -15,13 +15,12 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// BenchmarkPopList is what one claim with its commit costs on a session of the
-// server, which has to run on this machine: µs of processor time, by partitions, and
-// segments of each.
+// BenchmarkPopList measures the server's processor time for one claim and its commit, for several
+// numbers of partitions and segments. The server must run on this machine.
 func BenchmarkPopList(b *testing.B) {
 	for _, partitions := range []int{1, 4, 16, 64} {
 		for _, s := range []struct{ segments, messages, bytes int }{{1, 1, 300}, {2, 100, 22_000}} {
-			b.Run(fmt.Sprintf("%d lanes of %d segments of %d", partitions, s.segments, s.messages), func(b *testing.B) {
+			b.Run(fmt.Sprintf("%d partitions of %d segments of %d", partitions, s.segments, s.messages), func(b *testing.B) {
 				benchmarkPopList(b, partitions, s.segments, s.messages, s.bytes)
 			})
 		}
@@ -39,10 +38,10 @@ func benchmarkPopList(b *testing.B, partitions, segments, messages, size int) {
 		}))
 	}
 	for i := range names {
-		names[i] = fmt.Sprintf("lane-%04d", i)
+		names[i] = fmt.Sprintf("partition-%04d", i)
 		for range segments {
 			seg := fresh("q", names[i], messages)
-			// The header of a frame of 256 * messages bytes.
+			// This is the zstd header for about 256 decoded bytes per message.
 			seg.Blob = append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0x60, byte(messages - 1), byte(messages)}, bytes.Repeat([]byte{7}, size)...)
 			_, err := st.PushMulti(b.Context(), []store.PushSegment{seg})
 			require.NoError(b, err)
@@ -76,14 +75,14 @@ func benchmarkPopList(b *testing.B, partitions, segments, messages, size int) {
 	}
 	b.ReportMetric(float64(spent)/float64(pops)/1e3, "µs/call")
 	b.ReportMetric(float64(best)/1e3, "µs/best")
-	b.ReportMetric(float64(spent)/float64(pops)/1e3/float64(partitions), "µs/lane")
+	b.ReportMetric(float64(spent)/float64(pops)/1e3/float64(partitions), "µs/partition")
 }
 
-// processorTime is what a process has used, in nanoseconds.
+// processorTime returns the processor time that a process has used, in nanoseconds.
 func processorTime(b *testing.B, pid uint32) int64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", pid))
 	if err != nil {
-		b.Skip("the server is not on this machine, or this is no Linux")
+		b.Skip("the server is not on this machine, or the system is not Linux")
 	}
 	n, err := strconv.ParseInt(string(bytes.Fields(text)[0]), 10, 64)
 	require.NoError(b, err)

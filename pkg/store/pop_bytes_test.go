@@ -14,8 +14,8 @@ import (
 	queensegment "github.com/queenmq/queen/pkg/segment"
 )
 
-// packed is a segment of n frames whose payloads are size equal bytes each: zstd
-// makes next to nothing of them. decoded is what it unpacks to.
+// packed returns a segment of n highly compressible payloads of size bytes each, and its decoded
+// size.
 func packed(t *testing.T, n, size int) (blob []byte, decoded int64) {
 	t.Helper()
 	packer, err := queensegment.NewPacker(queensegment.DefaultLevel)
@@ -34,7 +34,7 @@ func TestBlobSizeIsReadFromTheFrameHeader(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	size := func(blob []byte) int64 { return b.count(`SELECT queen.log_blob_size($1)`, blob) }
-	// Around the limits of the size field's widths, and past a TOAST chunk.
+	// The sizes lie around the limits of each width of the size field, and beyond one TOAST chunk.
 	for _, payload := range []int{0, 1, 200, 231, 232, 255, 256, 300, 65500, 65767, 65768, 65800, 1 << 20, 20 << 20} {
 		blob, decoded := packed(t, 1, payload)
 		require.Equal(t, decoded, size(blob), payload)
@@ -58,7 +58,7 @@ func TestBlobSizeIsReadFromTheFrameHeader(t *testing.T) {
 	}
 }
 
-func TestByteBoundCutsAReplyBeforeLeasing(t *testing.T) {
+func TestByteLimitShortensTheBatchBeforeLeasing(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	blob, decoded := packed(t, 10, 1000)
@@ -114,7 +114,7 @@ func TestByteBoundHoldsAcrossPartitions(t *testing.T) {
 		p.MaxBytes = tt.bound
 		r := b.list("q", names, p)
 		require.Equal(t, tt.want, spans(r.Claimed), "%d bytes", tt.bound)
-		require.Len(t, r.States, len(tt.want), "no verdict on what the bound cut off")
+		require.Len(t, r.States, len(tt.want), "no state for candidates beyond the limit")
 		require.Equal(t, int64(len(tt.want)), b.count(`SELECT count(*) FROM queen.log_consumers
 			WHERE consumer_group = $1 AND worker_id IS NOT NULL`, group), "later partitions are not leased")
 
@@ -131,9 +131,9 @@ func TestByteBoundHoldsAcrossPartitions(t *testing.T) {
 	}
 }
 
-// TestRule15APopBringsAtMost16MiBOfDecodedBytes uses payloads of which zstd leaves a
-// few kilobytes: a bound on stored bytes would let all of it pass.
-func TestRule15APopBringsAtMost16MiBOfDecodedBytes(t *testing.T) {
+// The payloads compress to a few kilobytes, so a limit on stored bytes would admit all of them
+// (invariant byte-bounds).
+func TestPopReturnsAtMost16MiBOfDecodedBytes(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	blob, decoded := packed(t, 6, 1<<20)

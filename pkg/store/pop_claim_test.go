@@ -67,16 +67,16 @@ func TestPopFillsABatchAcrossSegments(t *testing.T) {
 	}
 }
 
-func TestPopNamesWhatItDelivers(t *testing.T) {
+func TestPopDescribesItsSlices(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	pid := b.lay("q", "lane", laid{0, 3, hour, []byte("blob one")}, laid{3, 2, hour, []byte("blob two")})
+	pid := b.lay("q", "partition", laid{0, 3, hour, []byte("blob one")}, laid{3, 2, hour, []byte("blob two")})
 	b.exec(`UPDATE queen.log_segments SET created_at = '2026-03-01 10:00:00.000123+02' WHERE base_offset = 0`)
 	b.start(pid, "g", 0)
-	popped, err := b.store.PopSpecific(t.Context(), "q", "lane", popArgs("g", 3))
+	popped, err := b.store.PopSpecific(t.Context(), "q", "partition", popArgs("g", 3))
 	require.NoError(t, err)
 	require.Len(t, popped, 1)
-	require.Equal(t, "lane", popped[0].Partition)
+	require.Equal(t, "partition", popped[0].Partition)
 	require.Equal(t, pid, popped[0].PartitionID)
 	require.Equal(t, 1, popped[0].DeliveryAttempt)
 	require.Len(t, popped[0].Segments, 2)
@@ -87,7 +87,7 @@ func TestPopNamesWhatItDelivers(t *testing.T) {
 	require.Equal(t, []byte("blob two"), popped[0].Segments[1].Blob)
 }
 
-func TestPopLeasesForTheAskedTimeElseTheQueueElseAMinute(t *testing.T) {
+func TestLeaseTimeComesFromThePopThenTheQueueThenTheDefault(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 1, hour, nil})
@@ -135,7 +135,7 @@ func TestPopRespectsALiveLeaseAndTakesOverAnExpiredOne(t *testing.T) {
 
 	p.Worker, p.Budget = "second", 5
 	require.Empty(t, b.specific("q", "p", p), "leased")
-	require.Equal(t, []span{{"p", 0, 4}}, b.specific("q", "p", popArgs("other", 5)), "groups do not meet")
+	require.Equal(t, []span{{"p", 0, 4}}, b.specific("q", "p", popArgs("other", 5)), "groups are independent")
 
 	b.expire(pid)
 	require.Equal(t, []span{{"p", 0, 4}}, b.specific("q", "p", p), "redelivery is not bound to the old batch")
@@ -152,7 +152,7 @@ func TestPopRespectsALiveLeaseAndTakesOverAnExpiredOne(t *testing.T) {
 	popped, err = b.store.PopSpecific(t.Context(), "q", "p", p)
 	require.NoError(t, err)
 	require.Equal(t, []span{{"p", 5, 9}}, spans(popped))
-	require.Equal(t, 1, popped[0].DeliveryAttempt, "another start counts anew")
+	require.Equal(t, 1, popped[0].DeliveryAttempt, "a batch at another offset is a first attempt")
 	c = b.cursor(pid, "g")
 	require.Equal(t, []int64{5, 1}, []int64{c.AttemptOffset, int64(c.Attempts)})
 }
@@ -188,7 +188,7 @@ func TestAutoAckMovesTheCursorAndLeavesAttemptsAlone(t *testing.T) {
 	require.Equal(t, []span{{"p", 3, 5}}, b.specific("q", "p", p))
 }
 
-// TestPopNeverWaits holds, one after the other, every lock a pop could meet.
+// The test holds, in turn, every lock that a pop could encounter.
 func TestPopNeverWaits(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -208,7 +208,7 @@ func TestPopNeverWaits(t *testing.T) {
 	release()
 
 	release = b.hold(partitionLock, pid)
-	require.Empty(t, b.specific("q", "p", popArgs("fresh", 1)), "lane being deleted")
+	require.Empty(t, b.specific("q", "p", popArgs("fresh", 1)), "partition being deleted")
 	require.Empty(t, b.wildcard("q", popArgs("wild", 1)))
 	release()
 
@@ -218,12 +218,12 @@ func TestPopNeverWaits(t *testing.T) {
 	release()
 
 	release = b.hold(`SELECT 1 FROM queen.log_partitions WHERE id = $1 FOR NO KEY UPDATE`, pid)
-	require.NotEmpty(t, b.specific("q", "p", popArgs("fresh", 1)), "a pusher does not stand in the way")
+	require.NotEmpty(t, b.specific("q", "p", popArgs("fresh", 1)), "a push does not block a first contact")
 	release()
-	require.NotEmpty(t, b.wildcard("q", popArgs("wild", 1)), "seeded once the lane was free")
+	require.NotEmpty(t, b.wildcard("q", popArgs("wild", 1)), "seeded once the partition was free")
 }
 
-func TestEmptiedPartitionIsSealed(t *testing.T) {
+func TestPopMovesTheCursorOfAnEmptiedPartitionToItsEnd(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	empty := func(queue string) uuid.UUID {
@@ -263,7 +263,7 @@ func TestEmptiedPartitionIsSealed(t *testing.T) {
 	b.exec(`UPDATE queen.log_partitions SET last_offset = 9 WHERE id = $1`, pid)
 	b.start(pid, "g", 4)
 	require.Empty(t, b.specific("below", "p", popArgs("g", 5)))
-	require.Equal(t, int64(4), b.cursor(pid, "g").Committed, "a lane with any segment is not sealed")
+	require.Equal(t, int64(4), b.cursor(pid, "g").Committed, "the cursor stays while any segment exists")
 
 	pid = empty("ahead")
 	b.start(pid, "g", 9)

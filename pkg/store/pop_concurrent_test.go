@@ -11,20 +11,21 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// ledger follows what a group of poppers was given.
-type ledger struct {
+// deliveryLog records the batches that concurrent consumers receive.
+type deliveryLog struct {
 	mu     sync.Mutex
 	holder map[uuid.UUID]string
 	next   map[uuid.UUID]int64
 	total  int64
 }
 
-// claim notes a batch. Two holders of one partition, a skipped offset or a repeated
-// one is an error.
-func (l *ledger) claim(p store.Popped, worker string) (last int64, err error) {
+// claim records a batch. It fails if a partition has two holders, or if an offset is skipped or
+// repeated.
+func (l *deliveryLog) claim(p store.Popped, worker string) (last int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if other := l.holder[p.PartitionID]; other != "" {
@@ -42,29 +43,30 @@ func (l *ledger) claim(p store.Popped, worker string) (last int64, err error) {
 	return l.next[p.PartitionID] - 1, nil
 }
 
-func (l *ledger) release(pid uuid.UUID) {
+func (l *deliveryLog) release(pid uuid.UUID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.holder, pid)
 }
 
-func (l *ledger) done(want int64) bool {
+func (l *deliveryLog) done(want int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.total >= want
 }
 
-// TestSixteenPoppersShareTenPartitionsInOrder mixes every kind of pop with pushes:
-// a partition has one live batch at a time, and its offsets come in order, once.
-func TestSixteenPoppersShareTenPartitionsInOrder(t *testing.T) {
+// Every kind of pop runs concurrently with pushes. A partition must have one live batch at a time,
+// and deliver each offset once and in order.
+func TestConcurrentPopsDeliverEachPartitionInOrder(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	const partitions, rounds, frames = 10, 12, 4
+	const partitions, frames = 10, 4
+	rounds := longtest.Pick(4, 12)
 	names := make([]string, partitions)
 	for i := range names {
-		names[i] = fmt.Sprintf("lane%d", i)
+		names[i] = fmt.Sprintf("partition%d", i)
 	}
-	l := &ledger{holder: map[uuid.UUID]string{}, next: map[uuid.UUID]int64{}}
+	l := &deliveryLog{holder: map[uuid.UUID]string{}, next: map[uuid.UUID]int64{}}
 	group, ctx := errgroup.WithContext(t.Context())
 	group.Go(func() error {
 		for range rounds {
@@ -78,11 +80,11 @@ func TestSixteenPoppersShareTenPartitionsInOrder(t *testing.T) {
 		}
 		return nil
 	})
-	for n := range 16 {
+	for n := range longtest.Pick(6, 16) {
 		worker := fmt.Sprintf("w%d", n)
 		p := store.Pop{Tenant: store.DefaultTenant(), Group: "g", Budget: 1 + n, Worker: worker, MaxPartitions: 1 + n%3, LeaseSeconds: 600}
 		group.Go(func() error {
-			for i := 0; !l.done(partitions * rounds * frames); i++ {
+			for i := 0; !l.done(int64(partitions * rounds * frames)); i++ {
 				popped, err := anyPop(ctx, b.store, i+n, names, p)
 				if err != nil {
 					return err
@@ -126,13 +128,12 @@ func anyPop(ctx context.Context, s *store.Store, n int, names []string, p store.
 	}
 }
 
-// TestPopThatRacesTheCreationOfItsPartitionNamesIt pops while the push that
-// creates the partition commits.
-func TestPopThatRacesTheCreationOfItsPartitionNamesIt(t *testing.T) {
+// The pop runs while the push that creates the partition commits.
+func TestPopOfAConcurrentlyCreatedPartitionReturnsItsID(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	for i := range 40 {
-		partition := fmt.Sprintf("lane%d", i)
+	for i := range longtest.Pick(8, 40) {
+		partition := fmt.Sprintf("partition%d", i)
 		group, ctx := errgroup.WithContext(t.Context())
 		group.Go(func() error {
 			_, err := b.store.PushMulti(ctx, []store.PushSegment{fresh("q", partition, 1)})
@@ -145,7 +146,8 @@ func TestPopThatRacesTheCreationOfItsPartitionNamesIt(t *testing.T) {
 	}
 }
 
-// popUntilServed pops one partition, as JSON or as the store does, until it delivers.
+// popUntilServed pops one partition, through the JSON function or the store, until it gets
+// messages.
 func popUntilServed(ctx context.Context, b *popBench, partition, group string, wire bool) error {
 	for ctx.Err() == nil {
 		var id string
@@ -176,19 +178,18 @@ func popUntilServed(ctx context.Context, b *popBench, partition, group string, w
 	return ctx.Err()
 }
 
-// TestFirstContactsAndBulkSeedsDoNotDeadlock lets lists in every order, single
-// pops and registrations of the same groups make cursors at once, against
-// deletions of the queue.
+// List pops in every order, single-partition pops and registrations create cursors for the same
+// groups concurrently, while the queue is repeatedly deleted.
 func TestFirstContactsAndBulkSeedsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	names := make([]string, 12)
 	for i := range names {
-		names[i] = fmt.Sprintf("lane%d", i)
+		names[i] = fmt.Sprintf("partition%d", i)
 	}
 	group, ctx := errgroup.WithContext(t.Context())
 	group.Go(func() error {
-		for range 15 {
+		for range longtest.Pick(5, 15) {
 			segs := make([]store.PushSegment, len(names))
 			for i, n := range names {
 				segs[i] = fresh("q", n, 1)
@@ -204,7 +205,7 @@ func TestFirstContactsAndBulkSeedsDoNotDeadlock(t *testing.T) {
 	})
 	for n := range 7 {
 		group.Go(func() error {
-			for i := range 60 {
+			for i := range longtest.Pick(20, 60) {
 				p := popArgs(fmt.Sprintf("g%d", i/4), 100)
 				p.MaxPartitions = len(names)
 				if _, err := anyPop(ctx, b.store, i+n, names, p); err != nil {

@@ -33,7 +33,7 @@ func TestRowFormsOfAClaimReportEveryCandidate(t *testing.T) {
 	}
 }
 
-// twin makes a queue of three segments in one partition with a seeded cursor.
+// twin creates a queue with one partition of three segments, and a cursor at its start.
 func (b *bench) twin(queue string) uuid.UUID {
 	b.t.Helper()
 	pid := b.queued(segment(queue, "p", 1, 2, 3)).PartitionID
@@ -48,7 +48,7 @@ func (b *bench) twin(queue string) uuid.UUID {
 	return pid
 }
 
-// neutral leaves out what two partitions cannot share: ids and points in time.
+// neutral clears the ids and timestamps, which differ between two equal partitions.
 func neutral(r store.PopListResult) store.PopListResult {
 	for i := range r.Claimed {
 		r.Claimed[i].PartitionID = uuid.Nil
@@ -66,7 +66,7 @@ func neutral(r store.PopListResult) store.PopListResult {
 	return r
 }
 
-// cursor is what a claim writes, but for points in time.
+// cursor returns the columns that a claim writes, except for the timestamps.
 func (b *bench) cursor(pid uuid.UUID) (row string) {
 	b.t.Helper()
 	b.one([]any{&row}, `SELECT COALESCE((SELECT ROW(committed, batch_end, worker_id, batch_retry_count, attempt_offset, attempt_count, total_consumed,

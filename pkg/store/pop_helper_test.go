@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// popBench is a bench with what pop tests need.
+// popBench adds the helpers of the pop tests to bench.
 type popBench struct{ *bench }
 
 func setupPop(t *testing.T) *popBench {
@@ -26,16 +26,16 @@ func (b *popBench) on(t *testing.T) *popBench {
 	return &popBench{&bench{t: t, db: b.db, store: b.store}}
 }
 
-// laid is one stored segment, written by hand so that a test rules its offsets,
-// age and blob.
+// laid describes a segment that a test inserts directly, to control its offsets, age and
+// blob.
 type laid struct {
 	base, n int64
 	age     time.Duration
 	blob    []byte // nil: one byte
 }
 
-// lay makes the queue and the partition when they are missing, and writes segments.
-// last_offset and last_write_at follow them.
+// lay inserts segments, creating the queue and the partition if necessary. It updates last_offset
+// and last_write_at to match.
 func (b *popBench) lay(queue, partition string, segs ...laid) uuid.UUID {
 	b.t.Helper()
 	var pid uuid.UUID
@@ -78,7 +78,7 @@ func (b *popBench) cursor(pid uuid.UUID, group string) popCursor {
 	return c
 }
 
-// start puts a cursor in place.
+// start creates or moves a cursor.
 func (b *popBench) start(pid uuid.UUID, group string, committed int64) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group, committed) VALUES ($1, $2, $3)
@@ -96,7 +96,7 @@ func (b *popBench) expire(pid uuid.UUID) {
 	b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE partition_id = $1`, pid)
 }
 
-// popArgs is what most tests ask for.
+// popArgs returns the pop parameters that most tests use.
 func popArgs(group string, budget int) store.Pop {
 	return store.Pop{Tenant: store.DefaultTenant(), Group: group, Budget: budget, Worker: "w-" + group}
 }
@@ -107,7 +107,7 @@ type span struct {
 	first, last int64
 }
 
-// spans flattens what was popped; neighbouring slices are joined.
+// spans flattens the result of a pop and merges adjacent slices.
 func spans(popped []store.Popped) []span {
 	var out []span
 	for _, p := range popped {

@@ -8,7 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// PopList claims from the caller's candidates and judges each one it came to
+// PopList claims from the caller's candidates and reports the state of each one that it examined
 // (log_pop_list_v1).
 func (s *Store) PopList(ctx context.Context, queue string, partitions []string, skipWindow bool, p Pop) (PopListResult, error) {
 	const call = `SELECT meta, queen.log_pop_fit_v1(blobs, $16), states
@@ -19,16 +19,16 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 		k.partitions, k.times, p.MaxBytes, p.MaxStoredBytes,
 	}
 	var text, states []byte
-	answer := popAnswer{name: "pop list"}
-	if err := s.scanOne(ctx, "pop list", call, args, &text, &answer.blobs, &states); err != nil {
+	resp := popResult{name: "pop list"}
+	if err := s.scanOne(ctx, "pop list", call, args, &text, &resp.blobs, &states); err != nil {
 		return PopListResult{}, err
 	}
-	if err := json.Unmarshal(text, &answer.meta); err != nil {
+	if err := json.Unmarshal(text, &resp.meta); err != nil {
 		return PopListResult{}, fmt.Errorf("pop list: %w: %w", errAnswer, err)
 	}
 	var result PopListResult
 	var err error
-	if result.Claimed, err = answer.popped(); err != nil {
+	if result.Claimed, err = resp.popped(); err != nil {
 		return result, err
 	}
 	if result.States, result.Unseeded, err = parseStates(states); err != nil {
@@ -37,8 +37,8 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	return result, nil
 }
 
-// parseStates reads the verdicts of a list pop, and whether they say that the
-// group has no record for the queue.
+// parseStates decodes the states of a list pop. unseeded reports that the group is not registered
+// on the queue.
 func parseStates(text []byte) (states []CandidateState, unseeded bool, err error) {
 	var rows []struct {
 		Partition string    `json:"p"`

@@ -11,18 +11,18 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Both claims of a list pop must give the same slices, verdicts and cursors. One works row
-// by row, the other on sets; they are given pairs of queues that are equal but for a delay
-// which has passed, and which only the set can apply.
-func TestBothListPopsClaimTheSame(t *testing.T) {
+// Random pairs of queues differ only in a delay that has already passed. Pops of both must return
+// the same slices and states, and write the same cursors.
+func TestElapsedDelayDoesNotChangeAClaim(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	for n := range 100 {
+	for n := range longtest.Pick(12, 100) {
 		rng := rand.New(rand.NewPCG(7, uint64(n)))
-		queues := [2]string{fmt.Sprintf("rows-%d", n), fmt.Sprintf("sets-%d", n)}
+		queues := [2]string{fmt.Sprintf("plain-%d", n), fmt.Sprintf("delayed-%d", n)}
 		names := b.mirrored(rng, queues)
 		b.option(queues[1], "delayed_processing", 1)
 		for i := range 4 {
@@ -33,11 +33,11 @@ func TestBothListPopsClaimTheSame(t *testing.T) {
 			}
 			rng.Shuffle(len(names), func(i, k int) { names[i], names[k] = names[k], names[i] })
 			skip := rng.IntN(2) == 0
-			rows, err := b.store.PopList(t.Context(), queues[0], names, skip, p)
+			plain, err := b.store.PopList(t.Context(), queues[0], names, skip, p)
 			require.NoError(t, err)
-			sets, err := b.store.PopList(t.Context(), queues[1], names, skip, p)
+			delayed, err := b.store.PopList(t.Context(), queues[1], names, skip, p)
 			require.NoError(t, err)
-			require.Equal(t, ordered(sets), ordered(rows), "queue %d, pop %d: %+v", n, i, p)
+			require.Equal(t, ordered(plain), ordered(delayed), "queue %d, pop %d: %+v", n, i, p)
 			require.Equal(t, b.readings(queues[1]), b.readings(queues[0]), "queue %d, pop %d: %+v", n, i, p)
 			if rng.IntN(2) == 0 {
 				b.exec(`UPDATE queen.log_consumers SET lease_expires_at = now() - interval '1 second' WHERE worker_id = 'w0'`)
@@ -46,14 +46,14 @@ func TestBothListPopsClaimTheSame(t *testing.T) {
 	}
 }
 
-// mirrored lays the same partitions in two queues: with whole segments and parts of
-// them, gaps, leases, nothing pending, emptied by retention, new to the group and
-// partitions that are missing.
+// mirrored creates the same random partitions in two queues. They include partly consumed
+// segments, gaps, leases, missing cursors, and partitions that are drained, emptied by retention
+// or missing.
 func (b *popBench) mirrored(rng *rand.Rand, queues [2]string) []string {
 	b.t.Helper()
 	names := []string{"missing"}
 	for i := range 1 + rng.IntN(6) {
-		name := fmt.Sprintf("lane-%d", i)
+		name := fmt.Sprintf("partition-%d", i)
 		names = append(names, name)
 		var segs []laid
 		base := int64(rng.IntN(2) * 5)
@@ -88,12 +88,11 @@ func (b *popBench) mirrored(rng *rand.Rand, queues [2]string) []string {
 	return names
 }
 
-// header is a blob of a few bytes that says how long it is when decoded, in each of
-// the ways that there are.
+// header returns a short blob that declares its decoded size in a randomly chosen format.
 func header(rng *rand.Rand, n int) []byte {
 	switch rng.IntN(5) {
 	case 0:
-		return []byte{1} // not one of ours
+		return []byte{1} // not zstd
 	case 1:
 		return []byte{0x28, 0xb5, 0x2f, 0xfd, 0x20, byte(n * 20), 1, 2, 3}
 	case 2:
@@ -105,7 +104,7 @@ func header(rng *rand.Rand, n int) []byte {
 	}
 }
 
-// ordered is an answer without what two queues cannot share, its verdicts sorted.
+// ordered clears the fields that differ between two equal queues, and sorts the states.
 func ordered(r store.PopListResult) store.PopListResult {
 	r = neutral(r)
 	for i := range r.States {
@@ -120,8 +119,8 @@ func ordered(r store.PopListResult) store.PopListResult {
 	return r
 }
 
-// readings is what the cursors of a queue say that were read with. How far a claim
-// looks for partitions that are new to the group is its own business.
+// readings describes the cursors of a queue that have delivered messages. It ignores the others,
+// because a claim may create more cursors than it uses.
 func (b *popBench) readings(queue string) (text string) {
 	b.t.Helper()
 	b.one([]any{&text}, `SELECT COALESCE(string_agg(format('%s: %s %s %s %s %s %s %s', p.name, c.committed, c.batch_end, c.worker_id,
@@ -167,16 +166,16 @@ func TestListPopLocksNoMoreThanItClaims(t *testing.T) {
 	require.Equal(t, []span{{"c", 0, 9}, {"d", 0, 9}}, spans(other.Claimed))
 	require.Equal(t, map[string]string{"a": "locked", "b": "locked", "c": "took", "d": "took"}, states(other))
 	for _, s := range other.States {
-		require.Equal(t, s.Locked, !s.Until.IsZero(), "until when a lane may be locked")
+		require.Equal(t, s.Locked, !s.Until.IsZero(), "only a locked partition has a retry time")
 	}
 	require.NoError(t, tx.Rollback(t.Context()))
 	require.NoError(t, session.Close(t.Context()))
 	require.Equal(t, []span{{"a", 0, 9}}, spans(b.list("q", []string{"a", "b"}, listArgs(100, 1)).Claimed))
 }
 
-// A partition that is new to the group, or that retention has emptied, is not what the
-// quick claim is made for. It must come to its turn all the same.
-func TestListPopComesToNewAndEmptiedPartitions(t *testing.T) {
+// A partition without a cursor, or one that retention has emptied, is handled in its place in the
+// list.
+func TestListPopHandlesNewAndEmptiedPartitionsInOrder(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.start(b.lay("q", "old", laid{0, 5, hour, nil}), "g", -1)
@@ -199,7 +198,7 @@ func TestListPopComesToNewAndEmptiedPartitions(t *testing.T) {
 	require.Equal(t, map[string]string{"new": "leased", "emptied": "empty", "old": "leased", "another": "leased"}, states(third))
 }
 
-func TestListPopLeavesOutWhatTheCallerHolds(t *testing.T) {
+func TestListPopOmitsCachedSegments(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.start(b.lay("q", "p", laid{0, 2, hour, []byte("one")}, laid{2, 2, 2 * hour, []byte("two")}), "g", -1)
@@ -210,7 +209,7 @@ func TestListPopLeavesOutWhatTheCallerHolds(t *testing.T) {
 	b.expire(all.PartitionID)
 	p.Known = []store.KnownSegment{
 		{PartitionID: all.PartitionID, Base: 2, CreatedAt: all.Segments[1].CreatedAt},
-		{PartitionID: uuid.New(), CreatedAt: all.Segments[0].CreatedAt}, // of the same bundle
+		{PartitionID: uuid.New(), CreatedAt: all.Segments[0].CreatedAt}, // same time, other partition
 	}
 	again := b.list("q", []string{"p"}, p).Claimed[0]
 	require.Equal(t, []byte("one"), again.Segments[0].Blob)
@@ -219,7 +218,7 @@ func TestListPopLeavesOutWhatTheCallerHolds(t *testing.T) {
 	require.Equal(t, all.Segments[1].CreatedAt, again.Segments[1].CreatedAt)
 	b.expire(all.PartitionID)
 	b.option("q", "delayed_processing", 1)
-	require.Equal(t, again.Segments, b.list("q", []string{"p"}, p).Claimed[0].Segments, "also by the statements of the set")
+	require.Equal(t, again.Segments, b.list("q", []string{"p"}, p).Claimed[0].Segments, "also with a delay")
 	p.Known = []store.KnownSegment{{CreatedAt: "no time"}}
 	_, err := b.store.PopList(t.Context(), "q", []string{"p"}, false, p)
 	require.Error(t, err)

@@ -9,13 +9,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
 // advisoryLocksMax is how many advisory locks one transaction may hold.
 const advisoryLocksMax = 77
 
-// spread gives each of the queues q1, q2, ... of namespace ns new partitions p1, p2, ... with one message.
+// spread creates the queues q1, q2, ... in namespace ns, each with partitions p1, p2, ... of one
+// message.
 func (b *popBench) spread(queues, partitions int) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.queues (name, namespace) SELECT 'q' || n, 'ns' FROM generate_series(1, $1::int) AS n ON CONFLICT DO NOTHING`, queues)
@@ -39,7 +41,7 @@ func (b *popBench) withinLockBound(query string) (n int) {
 	return n
 }
 
-// Pops of group g that return how many partitions they served.
+// These pops of group g return the number of partitions that they served.
 const (
 	discoverAll = `SELECT cardinality(blobs) FROM queen.log_pop_discover_bin_v1('ns', '', 'g', 1000, 60, 'w', TRUE, 0, 'all', '')`
 	wildcardAll = `SELECT cardinality(blobs) FROM queen.log_pop_wildcard_bin_v1('q1', 'g', 1000, 60, 'w', TRUE, 0, 'all', '')`
@@ -50,12 +52,13 @@ const (
 func TestPopsServeAnyNumberOfNewPartitionsWithFewAdvisoryLocks(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
+	many := longtest.Pick(100, 512)
 	for _, c := range []struct {
 		pop                string
 		queues, partitions int
 	}{
-		{discoverAll, 1, 512}, {discoverAll, 256, 2}, {discoverAll, 12, 2}, {discoverAll, 13, 2}, {discoverAll, 24, 1}, {discoverAll, 25, 1},
-		{wildcardAll, 1, 512}, {wildcardAll, 1, 64}, {wildcardAll, 1, 65}, {discoverAll, 11, 4}, {discoverAll, 12, 4}, {listAll, 1, 64},
+		{discoverAll, 1, many}, {discoverAll, many / 2, 2}, {discoverAll, 12, 2}, {discoverAll, 13, 2}, {discoverAll, 24, 1}, {discoverAll, 25, 1},
+		{wildcardAll, 1, many}, {wildcardAll, 1, 64}, {wildcardAll, 1, 65}, {discoverAll, 11, 4}, {discoverAll, 12, 4}, {listAll, 1, 64},
 	} {
 		for _, registered := range []bool{false, true} {
 			b.exec(`DELETE FROM queen.queues; DELETE FROM queen.consumer_groups_metadata`)
@@ -78,8 +81,8 @@ func TestListPopsOfNewPartitionsDoNotExcludeEachOther(t *testing.T) {
 	require.Equal(t, 64, b.withinLockBound(listAll))
 }
 
-// Another first contact keeps the pop from locking the queue or the group as a whole.
-func TestPopsThatCannotLockAllAtOnceReachEveryPartitionInTurn(t *testing.T) {
+// A concurrent first contact prevents the pop from locking the whole queue or group.
+func TestContendedFirstContactsEventuallyServeEveryPartition(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ queues, partitions int }{{1, 100}, {60, 1}} {
 		b := setupPop(t)
@@ -95,7 +98,7 @@ func TestPopsThatCannotLockAllAtOnceReachEveryPartitionInTurn(t *testing.T) {
 	}
 }
 
-func TestAPopBesideTheSeedOfAPageServesMostPartitionsWithFewAdvisoryLocks(t *testing.T) {
+func TestPopDuringPageSeedingServesMostPartitionsWithFewAdvisoryLocks(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.spread(1, 400)
@@ -129,7 +132,7 @@ func TestSeeksAndDeletionsOfAGroupTakeFewAdvisoryLocks(t *testing.T) {
 	require.Equal(t, 200, b.withinLockBound(`SELECT (queen.log_delete_consumer_group_v1('g') -> 'deletedPartitions')::int`))
 }
 
-func TestAnEmptyPopSaysWhenAnotherTransactionWasInItsWay(t *testing.T) {
+func TestEmptyPopReportsContention(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.spread(1, 1)
@@ -150,7 +153,7 @@ func TestAnEmptyPopSaysWhenAnotherTransactionWasInItsWay(t *testing.T) {
 	require.Equal(t, [3]store.PopMiss{contended, {Contended: true, Unregistered: true}, {Unregistered: true}}, misses("g"), "a registration")
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.consumer_watermarks`))
 	release()
-	require.Zero(t, misses("g"), "a lease is no race")
+	require.Zero(t, misses("g"), "a lease is not contention")
 
 	for name, change := range map[string]string{
 		"a claim":         `UPDATE queen.log_consumers SET worker_id = NULL`,

@@ -9,27 +9,26 @@ import (
 	"github.com/google/uuid"
 )
 
-// PopClaim is one pop of PopMulti: it wants messages of one partition.
+// PopClaim is one request of PopMulti, for the messages of one partition.
 type PopClaim struct {
 	Partition    string
 	Budget       int    // messages
 	LeaseSeconds int    // <= 0: the queue's own lease time
 	Worker       string // becomes the lease id
-	MaxBytes     int64  // decoded bytes at most, at least one message
+	MaxBytes     int64  // limit on decoded bytes; the first message is always delivered
 	SkipWindow   bool   // the window buffer of the partition has been applied
 	Known        []KnownSegment
 }
 
-// PopServed is what became of a PopClaim. Without segments nothing was claimed:
-// the partition is empty, leased, locked, not there, or asks for more than PopMulti
-// does, which PopList tells.
+// PopServed is the result of a PopClaim. It has no segments if the partition is missing, empty,
+// leased, locked or not yet due, or if the group has no cursor there. PopList can report the
+// reason.
 type PopServed struct {
 	Popped
 	LastOffset int64 // of the partition when it was leased
 }
 
-// MultiPop are claims of one group on partitions of one queue, none of which is
-// named twice.
+// MultiPop holds the claims of one group on distinct partitions of one queue.
 type MultiPop struct {
 	Tenant       uuid.UUID
 	Queue, Group string
@@ -40,7 +39,8 @@ type MultiPop struct {
 	MaxStoredBytes int64
 }
 
-// Bound has the claims share a number of decoded bytes, beside their own bounds.
+// Bound divides a limit on decoded bytes evenly among the claims. A claim keeps its own limit if
+// that is lower.
 func (m *MultiPop) Bound(bytes int64) {
 	for i := range m.Claims {
 		m.Claims[i].MaxBytes = min(m.Claims[i].MaxBytes, bytes/int64(len(m.Claims)))
@@ -51,8 +51,8 @@ const popMulti = `SELECT lane_at, lane_pid, lane_try, lane_last, seg_at, seg_bas
 	queen.log_pop_fit_v1(blobs, $14)
 	FROM queen.log_pop_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13::text[]::timestamptz[])`
 
-// args are the arguments of popMulti. A partition that is named twice would be delivered
-// to two consumers under one lease.
+// args returns the arguments of popMulti. It rejects a repeated partition, which would be
+// delivered to two consumers under one lease.
 func (m *MultiPop) args() ([]any, error) {
 	c := claimColumns(m.Claims)
 	for i, p := range c.partitions {
@@ -66,21 +66,21 @@ func (m *MultiPop) args() ([]any, error) {
 	}, nil
 }
 
-// PopMulti claims from several partitions, one for each claim, in one transaction
-// (log_pop_multi_v1). The answers are aligned with the claims.
+// PopMulti claims from one partition for each claim, in one transaction (log_pop_multi_v1). The
+// results are in the order of the claims.
 func (s *Store) PopMulti(ctx context.Context, m MultiPop) ([]PopServed, error) {
 	args, err := m.args()
 	if err != nil {
 		return nil, err
 	}
-	var a multiAnswer
+	var a multiResult
 	if err := s.scanOne(ctx, "pop multi", popMulti, args, a.dest()...); err != nil {
 		return nil, err
 	}
 	return a.served(m.Claims)
 }
 
-// columns are claims as the procedure takes them.
+// columns holds claims as parallel arrays.
 type columns struct {
 	partitions, workers []string
 	budgets, leases     []int32
@@ -106,9 +106,9 @@ func claimColumns(claims []PopClaim) columns {
 	return c
 }
 
-// multiAnswer is the row of log_pop_multi_v1: columns of the partitions that were served
-// and of the slices, each of which names its claim, counted from 1.
-type multiAnswer struct {
+// multiResult is the result row of log_pop_multi_v1. It has arrays for the served partitions and
+// for their slices; both refer to a claim by its position, counted from 1.
+type multiResult struct {
 	partitionAt, tries, segAt, starts, takes, counts []int32
 	pids                                             []uuid.UUID
 	lasts, bases                                     []int64
@@ -116,12 +116,12 @@ type multiAnswer struct {
 	blobs                                            [][]byte
 }
 
-func (a *multiAnswer) dest() []any {
+func (a *multiResult) dest() []any {
 	return []any{&a.partitionAt, &a.pids, &a.tries, &a.lasts, &a.segAt, &a.bases, &a.starts, &a.takes, &a.counts, &a.times, &a.blobs}
 }
 
-// served puts the slices to their claims.
-func (a *multiAnswer) served(claims []PopClaim) ([]PopServed, error) {
+// served groups the slices by claim.
+func (a *multiResult) served(claims []PopClaim) ([]PopServed, error) {
 	served, err := a.assign(claims)
 	if err != nil {
 		return nil, fmt.Errorf("pop multi: %w", err)
@@ -129,7 +129,7 @@ func (a *multiAnswer) served(claims []PopClaim) ([]PopServed, error) {
 	return served, nil
 }
 
-func (a *multiAnswer) assign(claims []PopClaim) ([]PopServed, error) {
+func (a *multiResult) assign(claims []PopClaim) ([]PopServed, error) {
 	served := make([]PopServed, len(claims))
 	for i, at := range a.partitionAt {
 		if at < 1 || int(at) > len(claims) {
@@ -144,7 +144,7 @@ func (a *multiAnswer) assign(claims []PopClaim) ([]PopServed, error) {
 		}
 		s := &served[at-1]
 		if n := len(s.Segments); n > 0 && s.Segments[n-1].Base >= a.bases[i] {
-			return nil, fmt.Errorf("%w: slices out of order", errAnswer) // no plan does this; were there one, order would be lost
+			return nil, fmt.Errorf("%w: slices out of order", errAnswer) // only a wrong query plan could cause this
 		}
 		s.Segments = append(s.Segments, PoppedSegment{
 			Base: a.bases[i], Start: int(a.starts[i]), Take: int(a.takes[i]), Count: int(a.counts[i]), CreatedAt: a.times[i], Blob: a.blobs[i],

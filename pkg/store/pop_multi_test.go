@@ -11,8 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// registered makes the record of a group for a queue, without which no shared claim
-// serves it.
+// registered registers a group on a queue, which PopMulti requires.
 func (b *popBench) registered(queue, group string) {
 	b.t.Helper()
 	b.exec(`INSERT INTO queen.consumer_groups_metadata
@@ -36,7 +35,7 @@ func (b *popBench) multi(m store.MultiPop) []store.PopServed {
 	return served
 }
 
-// spansOf are what the claims got, nil for nothing.
+// spansOf returns the offsets that each claim got, or nil if it got none.
 func spansOf(served []store.PopServed) [][]span {
 	out := make([][]span, len(served))
 	for i := range served {
@@ -45,7 +44,8 @@ func spansOf(served []store.PopServed) [][]span {
 	return out
 }
 
-// partitions lays n messages into each partition, in segments of up to three, behind cursors.
+// partitions stores n messages in each partition, in segments of up to three. It also registers
+// group g and creates its cursors.
 func (b *popBench) partitions(n int64, partitions ...string) map[string]uuid.UUID {
 	b.t.Helper()
 	pids := make(map[string]uuid.UUID)
@@ -59,13 +59,13 @@ func (b *popBench) partitions(n int64, partitions ...string) map[string]uuid.UUI
 	return pids
 }
 
-func TestClaimsShareATransaction(t *testing.T) {
+func TestPopMultiClaimsInOneTransaction(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pids := b.partitions(7, "a", "b", "c")
 	m := claims(4, "b", "a", "c")
 	m.Claims[1].Budget, m.Claims[1].LeaseSeconds = 100, 7
-	m.Claims[2].Budget = 0 // one message, as everywhere
+	m.Claims[2].Budget = 0 // counts as one message
 	served := b.multi(m)
 	require.Equal(t, [][]span{{{"b", 0, 3}}, {{"a", 0, 6}}, {{"c", 0, 0}}}, spansOf(served))
 	for i, p := range []string{"b", "a", "c"} {
@@ -87,7 +87,7 @@ func TestClaimsShareATransaction(t *testing.T) {
 	require.Equal(t, int64(2), started, "one transaction for each call that claimed")
 }
 
-func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
+func TestPopMultiLeavesUnservedCursorsUnchanged(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]string{
 		"no cursor yet":     `DELETE FROM queen.log_consumers`,
@@ -97,7 +97,7 @@ func TestASharedClaimLeavesAloneWhatItDoesNotServe(t *testing.T) {
 		"a window buffer":   `UPDATE queen.queues SET window_buffer = 7200`,
 		"not registered":    `DELETE FROM queen.consumer_groups_metadata`,
 		"no such queue":     `UPDATE queen.queues SET name = 'other'`,
-		"no such lane":      `UPDATE queen.log_partitions SET name = 'other'`,
+		"no such partition": `UPDATE queen.log_partitions SET name = 'other'`,
 		"another tenant":    `UPDATE queen.queues SET tenant_id = gen_random_uuid()`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -143,7 +143,7 @@ func TestFusedClaimsEndAtTheirFirstHiddenSegment(t *testing.T) {
 	require.Equal(t, [][]span{{{"a", 0, 2}}, {{"b", 0, 2}}, {{"c", 0, 4}}}, spansOf(b.multi(claims(9, "a", "b", "c"))))
 }
 
-func TestASharedClaimKeepsItsBounds(t *testing.T) {
+func TestPopMultiAppliesTheLimitsOfEachClaim(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	blob, decoded := packed(t, 3, 1000)
@@ -173,7 +173,7 @@ func TestASharedClaimKeepsItsBounds(t *testing.T) {
 	}
 }
 
-func TestASharedClaimLeavesOutWhatIsKnown(t *testing.T) {
+func TestPopMultiOmitsCachedSegments(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pids := b.partitions(6, "a", "b")
@@ -192,7 +192,7 @@ func TestASharedClaimLeavesOutWhatIsKnown(t *testing.T) {
 	require.Equal(t, []int{1, 2, 3}, []int{got[0].Start, got[0].Take, got[0].Count})
 }
 
-func TestAPartitionMayBeNamedOnce(t *testing.T) {
+func TestPopMultiRejectsARepeatedPartition(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.partitions(6, "a")
@@ -200,8 +200,8 @@ func TestAPartitionMayBeNamedOnce(t *testing.T) {
 	require.ErrorContains(t, err, `"a" is named twice`)
 }
 
-// A claim of one partition gives what the set's does, whatever has happened to the partition.
-func TestASharedClaimGivesWhatTheSetGives(t *testing.T) {
+// PopMulti and PopList must return the same slices and write the same cursors.
+func TestPopMultiAgreesWithPopList(t *testing.T) {
 	t.Parallel()
 	for _, budget := range []int{1, 2, 5, 100} {
 		t.Run(strconv.Itoa(budget), func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestAcksAndPopsShareATransaction(t *testing.T) {
 	for i := range next.Claims {
 		next.Claims[i].Worker = "next"
 	}
-	out, served, err := b.store.AckAndPop(t.Context(), []store.AckRow{ack("a", "w-a"), ack("b", "somebody")}, false,
+	out, served, err := b.store.AckAndPop(t.Context(), []store.AckRow{ack("a", "w-a"), ack("b", "other")}, false,
 		store.Next{Pops: []store.MultiPop{next, claims(1, "none")}})
 	require.NoError(t, err)
 	require.True(t, out[0].OK)
@@ -254,13 +254,13 @@ func TestAcksAndPopsShareATransaction(t *testing.T) {
 	require.Equal(t, [][]span{nil}, spansOf(served.Pops[1]))
 	require.Equal(t, popCursor{Committed: 1, BatchEnd: 4, AttemptOffset: 2, Consumed: 2, Worker: "next", Attempts: 1, LeaseSeconds: 60}, b.cursor(pids["a"], "g"))
 
-	// One row, which is another statement.
+	// A single row uses a different statement.
 	out, served, err = b.store.AckAndPop(t.Context(), []store.AckRow{ack("b", "w-b")}, true, store.Next{Pops: []store.MultiPop{claims(1, "b")}})
 	require.NoError(t, err)
 	require.True(t, out[0].OK)
 	require.Equal(t, [][]span{{{"b", 2, 2}}}, spansOf(served.Pops[0]))
 
-	// Both or nothing: the pop is refused after the ack was carried out.
+	// The pop fails after the ack has run, and both are rolled back.
 	poison := claims(1, "c")
 	poison.Claims[0].Worker = "no\x00text"
 	_, _, err = b.store.AckAndPop(t.Context(), []store.AckRow{ack("c", "w-c")}, true, store.Next{Pops: []store.MultiPop{poison}})

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reads counts what a transaction did to a table and to its TOAST table.
+// reads counts a transaction's accesses to a table and to its TOAST table.
 type reads struct{ scans, rows, chunks int64 }
 
 func readsOf(ctx context.Context, tx pgx.Tx, table string) (r reads, err error) {
@@ -23,10 +23,8 @@ func readsOf(ctx context.Context, tx pgx.Tx, table string) (r reads, err error) 
 	return r, err
 }
 
-// TestPopReadsLittleMoreThanItDelivers runs pops on a partition of thousands of
-// segments whose blobs are stored out of line, on a session that made its plans
-// while the tables were empty, and counts rows and TOAST chunks. Then again, with the
-// plans that statistics lead to.
+// The test counts the rows and TOAST chunks that pops read from a long partition. The session
+// first uses plans made while the tables were empty, and then plans based on statistics.
 func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -60,7 +58,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	}
 	b.option("delayed", "delayed_processing", 60)
 	b.registered("q", "g9")
-	// Known to be empty, a table is cheapest to scan.
+	// A sequential scan is the cheapest plan for a table that is known to be empty.
 	b.exec(`ANALYZE queen.log_segments, queen.log_consumers, queen.log_partitions`)
 	session, err := b.db.Session(t.Context())
 	require.NoError(t, err)
@@ -99,7 +97,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 			name := p.name + ", statistics of " + known
 			assert.Zero(t, after.scans-before.scans, "%s: sequential scans", name)
 			assert.LessOrEqual(t, after.rows-before.rows, 3*p.rows+15, "%s: rows read", name)
-			// Each delivered blob whole, and one chunk for its header.
+			// Each delivered blob is read once, plus one chunk for its header.
 			assert.LessOrEqual(t, after.chunks-before.chunks, p.rows*(chunks+1), "%s: chunks read", name)
 			assert.GreaterOrEqual(t, after.chunks-before.chunks, p.rows*chunks, "%s: delivered", name)
 		}
@@ -107,8 +105,8 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	}
 	popAll("an empty table")
 	b.exec(`ANALYZE queen.log_segments`)
-	popAll("deep lanes")
-	run(fmt.Sprintf(push, "a", "b")) // its plans are made anew, too, while there are few partitions
+	popAll("deep partitions")
+	run(fmt.Sprintf(push, "a", "b")) // replans the push while there are still few partitions
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
 		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, 3000) AS g`)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
@@ -118,7 +116,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 			require.Less(t, b.rowsRead(session, table, call), int64(20), "%s: rows of %s", call, table)
 		}
 	}
-	// With few segments to the usual partition, all of them seem cheap to fetch and sort.
+	// If most partitions have few segments, fetching and sorting all segments looks cheap.
 	b.exec(`ANALYZE queen.log_partitions`)
 	b.exec(`UPDATE queen.log_partitions SET queue_id = (SELECT id FROM queen.queues WHERE name = 'names'), name = 'shallow-' || id
 		WHERE name LIKE 'idle-%' AND queue_id = (SELECT id FROM queen.queues WHERE name = 'q')`)
@@ -127,11 +125,11 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 			SELECT p.id, g, g, now(), '1' FROM generate_series(1, $1::int) AS g, queen.log_partitions AS p
 			WHERE p.name LIKE 'shallow-%' ON CONFLICT DO NOTHING`, each)
 		b.exec(`ANALYZE queen.log_segments`)
-		popAll(fmt.Sprintf("lanes of %d segments", each))
+		popAll(fmt.Sprintf("partitions of %d segments", each))
 	}
 }
 
-// rowsRead is how many rows of a table a call reads. The call is undone.
+// rowsRead returns the number of rows of a table that a call reads. The call is rolled back.
 func (b *popBench) rowsRead(session *pgx.Conn, table, call string) int64 {
 	b.t.Helper()
 	tx, err := session.Begin(b.t.Context())

@@ -7,15 +7,15 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// HasPending tells whether a pop of the queue may find something
-// (log_has_pending_v1). It may err towards true.
+// HasPending reports whether a pop of the queue may find messages (log_has_pending_v1). It can
+// return a false positive.
 func (s *Store) HasPending(ctx context.Context, tenant uuid.UUID, queue, group string) (pending bool, err error) {
 	err = s.scanOne(ctx, "probe queue", `SELECT queen.log_has_pending_v1($1, $2, $3)`, []any{queue, group, tenant}, &pending)
 	return pending, err
 }
 
-// PopEstimate counts, up to limit, what one wildcard pop over at most
-// partitions partitions (0: all) could take now (log_pop_estimate_v1).
+// PopEstimate counts, up to limit, the messages that one wildcard pop could take now from the
+// given number of partitions (0: all) (log_pop_estimate_v1).
 func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (n int, err error) {
 	err = s.scanOne(ctx, "estimate pop", `SELECT queen.log_pop_estimate_v1($1, $2, $3, $4, $5)`,
 		[]any{queue, group, partitions, limit, tenant}, &n)
@@ -30,13 +30,12 @@ func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue
 	return pending, err
 }
 
-// LanesPending is PartitionHasPending for many partitions and groups
-// (log_lanes_pending_v1). It answers the positions for which it is true, of
-// partitions that exist.
-func (s *Store) LanesPending(ctx context.Context, lanes []LaneGroup) ([]int, error) {
-	tenants, queues, groups := make([]uuid.UUID, len(lanes)), make([]string, len(lanes)), make([]string, len(lanes))
-	partitions := make([]string, len(lanes))
-	for i, l := range lanes {
+// LanesPending is PartitionHasPending for many partitions and groups (log_lanes_pending_v1). It
+// returns the positions of the existing partitions for which that is true.
+func (s *Store) LanesPending(ctx context.Context, keys []LaneGroup) ([]int, error) {
+	tenants, queues, groups := make([]uuid.UUID, len(keys)), make([]string, len(keys)), make([]string, len(keys))
+	partitions := make([]string, len(keys))
+	for i, l := range keys {
 		tenants[i], queues[i], groups[i], partitions[i] = l.Tenant, l.Queue, l.Group, l.Partition
 	}
 	var found []int

@@ -17,31 +17,31 @@ func TestWildcardPopSharesItsBudgetOverPartitions(t *testing.T) {
 	for _, partition := range []string{"a", "b", "c", "d"} {
 		b.lay("q", partition, laid{0, 3, hour, nil}, laid{3, 3, hour, nil})
 	}
-	taken := func(group string, budget, partitions int) (lanes int, messages int64) {
+	taken := func(group string, budget, partitions int) (served int, messages int64) {
 		p := popArgs(group, budget)
 		p.MaxPartitions = partitions
 		for _, s := range b.wildcard("q", p) {
 			require.Zero(t, s.first)
 			messages += s.last + 1
-			lanes++
+			served++
 		}
-		require.Equal(t, int64(lanes), b.count(`SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1
-			AND worker_id IS NOT NULL`, group), "no lane is leased without being served")
-		return lanes, messages
+		require.Equal(t, int64(served), b.count(`SELECT count(*) FROM queen.log_consumers WHERE consumer_group = $1
+			AND worker_id IS NOT NULL`, group), "no partition is leased without being served")
+		return served, messages
 	}
 	for i, tt := range []struct {
-		budget, partitions, lanes int
-		messages                  int64
+		budget, partitions, served int
+		messages                   int64
 	}{
 		{100, 1, 1, 6}, {100, 2, 2, 12}, {100, 0, 4, 24}, {100, -1, 4, 24}, {7, 0, 2, 7}, {6, 4, 1, 6}, {1, 4, 1, 1}, {13, 4, 3, 13}, {24, 4, 4, 24},
 	} {
 		partitions, messages := taken("g"+string(rune('a'+i)), tt.budget, tt.partitions)
-		require.Equal(t, tt.lanes, partitions, "%+v", tt)
+		require.Equal(t, tt.served, partitions, "%+v", tt)
 		require.Equal(t, tt.messages, messages, "%+v", tt)
 	}
 }
 
-func TestWildcardPopGoesOnPastPartitionsItCannotHave(t *testing.T) {
+func TestWildcardPopSkipsLockedPartitions(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	free := b.lay("q", "free", laid{0, 2, hour, nil})
@@ -57,16 +57,15 @@ func TestWildcardPopGoesOnPastPartitionsItCannotHave(t *testing.T) {
 	require.Equal(t, []span{{"free", 0, 1}}, b.wildcard("q", p))
 }
 
-// TestEmptyScanWatermark checks when the watermark moves.
-func TestEmptyScanWatermark(t *testing.T) {
+func TestEmptyScanMovesTheWatermarkOnlyWhenNothingIsPending(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 1, hour, nil})
-	type mark struct {
+	type watermark struct {
 		Epoch, Recent bool
 		Rows          int
 	}
-	read := func() (m mark) {
+	read := func() (m watermark) {
 		b.one([]any{&m.Epoch, &m.Recent, &m.Rows}, `SELECT coalesce(bool_and(last_empty_scan_at = 'epoch'), FALSE),
 			coalesce(bool_and(updated_at > now() - interval '20 seconds'), FALSE), count(*)
 			FROM queen.consumer_watermarks WHERE consumer_group = 'g'`)
@@ -76,13 +75,13 @@ func TestEmptyScanWatermark(t *testing.T) {
 	require.Equal(t, 0, read().Rows, "something was found")
 
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
-	require.Equal(t, mark{Epoch: true, Recent: true, Rows: 1}, read(), "pending behind a lease: verified, not moved")
+	require.Equal(t, watermark{Epoch: true, Recent: true, Rows: 1}, read(), "pending behind a lease: verified, not moved")
 
 	// A backlog behind a lease stays in the scan, however old its last write.
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '10 minutes'`)
 	b.exec(`UPDATE queen.consumer_watermarks SET updated_at = now() - interval '31 seconds'`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
-	require.Equal(t, mark{Epoch: true, Recent: true, Rows: 1}, read())
+	require.Equal(t, watermark{Epoch: true, Recent: true, Rows: 1}, read())
 	b.expire(pid)
 	require.Equal(t, []span{{"p", 0, 0}}, b.wildcard("q", popArgs("g", 1)))
 
@@ -91,7 +90,7 @@ func TestEmptyScanWatermark(t *testing.T) {
 	require.True(t, read().Epoch, "verified less than 30 s ago")
 	b.exec(`UPDATE queen.consumer_watermarks SET updated_at = now() - interval '31 seconds'`)
 	require.Empty(t, b.wildcard("q", popArgs("g", 1)))
-	require.Equal(t, mark{Recent: true, Rows: 1}, read(), "nothing is pending: moved")
+	require.Equal(t, watermark{Recent: true, Rows: 1}, read(), "nothing is pending: moved")
 
 	b.lay("q", "p", laid{1, 1, 0, nil})
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = (SELECT last_empty_scan_at FROM queen.consumer_watermarks) - interval '110 s'`)
@@ -101,7 +100,7 @@ func TestEmptyScanWatermark(t *testing.T) {
 	require.Equal(t, []span{{"p", 1, 1}}, b.wildcard("q", popArgs("g", 1)), "two minutes of slack")
 }
 
-func TestEmptyScanLeavesAHeldWatermarkAlone(t *testing.T) {
+func TestEmptyScanSkipsALockedWatermark(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.lay("q", "p")
@@ -187,7 +186,7 @@ func TestDiscoveryRegistrationDecidesForQueuesThatComeLater(t *testing.T) {
 	require.Equal(t, "new", mode)
 	require.True(t, same)
 
-	// The same through the other routes, before discovery has seen the queue.
+	// The other routes follow the same registration before discovery has seen the queue.
 	labelled("single", laid{0, 1, 2 * hour, nil}, laid{1, 3, 0, nil})
 	p.SubMode = "all"
 	require.Equal(t, []span{{"single", 1, 3}}, b.specific("single", "single", p))
@@ -197,7 +196,7 @@ func TestDiscoveryRegistrationDecidesForQueuesThatComeLater(t *testing.T) {
 	require.Equal(t, []span{{"unlabelled", 0, 0}}, b.wildcard("unlabelled", p))
 }
 
-func TestDiscoveryRegistrationInFlightIsNotAnticipated(t *testing.T) {
+func TestDiscoveryDeliversNothingDuringAnUncommittedRegistration(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 2, hour, nil})
@@ -209,7 +208,7 @@ func TestDiscoveryRegistrationInFlightIsNotAnticipated(t *testing.T) {
 	require.Equal(t, int64(1), b.cursor(pid, "g").Committed)
 }
 
-func TestListPopJudgesEachCandidateItComesTo(t *testing.T) {
+func TestListPopReportsTheStateOfEachExaminedCandidate(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	const group = "g"
@@ -298,7 +297,7 @@ func TestListPopStopsAtItsLimits(t *testing.T) {
 	require.Zero(t, b.count(`SELECT count(*) FROM queen.queues WHERE name = 'unknown'`))
 }
 
-func TestProbesErrOnlyTowardsTrue(t *testing.T) {
+func TestProbesHaveNoFalseNegatives(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	tenant, ctx := store.DefaultTenant(), t.Context()
@@ -327,7 +326,7 @@ func TestProbesErrOnlyTowardsTrue(t *testing.T) {
 	require.Equal(t, [3]bool{true, false, false}, probe("g"), "retention removed what is pending")
 }
 
-func TestReseedWalksPendingPartitionsInIDOrder(t *testing.T) {
+func TestReseedListsPendingPartitionsInIDOrder(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	want := map[uuid.UUID]string{}
@@ -359,8 +358,7 @@ func TestReseedWalksPendingPartitionsInIDOrder(t *testing.T) {
 	require.Len(t, page, 1, "a limit below 1 counts as 1")
 }
 
-// TestRecentPartitionsOfSeveralRings checks what the hot list asks for every second.
-func TestRecentPartitionsOfSeveralRings(t *testing.T) {
+func TestHotlistRecentListsPendingPartitionsOfEachRing(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	drained := b.lay("q", "drained", laid{0, 1, hour, nil})
@@ -398,19 +396,19 @@ func TestRecentPartitionsOfSeveralRings(t *testing.T) {
 	require.Empty(t, ask(within, 10))
 }
 
-func TestRule11TheWatchSeesWhatHintsTell(t *testing.T) {
+func TestHotlistWatchReportsChangesWithoutHints(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.start(b.lay("q", "drained", laid{0, 1, hour, nil}), "g", 0)
 	old := b.lay("q", "old", laid{0, 1, hour, nil})
-	b.lay("q", "undoubted", laid{0, 1, hour, nil})
+	b.lay("q", "unchecked", laid{0, 1, hour, nil})
 	b.registered("q", "g")
 	b.option("q", "delayed_processing", 7)
 	b.option("q", "window_buffer", 9)
 	b.exec(`UPDATE queen.log_partitions SET last_write_at = now() - interval '1 hour'`)
 	watch := func() store.HotlistSight {
 		rings := []store.HotlistRing{{Tenant: store.DefaultTenant(), Queue: "none", Group: "g"}, {Tenant: store.DefaultTenant(), Queue: "q", Group: "g"}}
-		sights, err := b.store.HotlistWatch(t.Context(), rings, [][]string{{"undoubted"}, {"drained", "old", "missing"}}, time.Minute, 10)
+		sights, err := b.store.HotlistWatch(t.Context(), rings, [][]string{{"unchecked"}, {"drained", "old", "missing"}}, time.Minute, 10)
 		require.NoError(t, err)
 		require.Zero(t, sights[0])
 		sights[1].Age = sights[1].Age.Round(hour)
@@ -428,8 +426,7 @@ func TestRule11TheWatchSeesWhatHintsTell(t *testing.T) {
 	}
 }
 
-// TestWireFormsCarryBlobsInBase64 checks the documents of the seed's JSON forms.
-func TestWireFormsCarryBlobsInBase64(t *testing.T) {
+func TestJSONPopsCarryBlobsInBase64(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	long := make([]byte, 200) // encode() would break its base64 into lines

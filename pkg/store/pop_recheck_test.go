@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestPartitionsPendingAgreesWithTheProbeOfOne(t *testing.T) {
+func TestBatchProbeAgreesWithTheSinglePartitionProbe(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.lay("q", "untouched", laid{0, 2, hour, nil})
@@ -33,7 +33,7 @@ func TestPartitionsPendingAgreesWithTheProbeOfOne(t *testing.T) {
 	for i, l := range partitions {
 		pending, err := b.store.PartitionHasPending(t.Context(), l.Tenant, l.Queue, l.Partition, l.Group)
 		require.NoError(t, err)
-		if pending && l.Queue != "nowhere" && l.Partition != "missing" { // no claim is worth it there
+		if pending && l.Queue != "nowhere" && l.Partition != "missing" { // missing partitions are left out
 			want = append(want, i)
 		}
 	}
@@ -42,7 +42,7 @@ func TestPartitionsPendingAgreesWithTheProbeOfOne(t *testing.T) {
 	require.Less(t, len(want), len(partitions))
 }
 
-func TestSegmentsTheCallerHoldsAreNotSentAgain(t *testing.T) {
+func TestCachedSegmentsAreNotSentAgain(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 3, hour, []byte("one")}, laid{3, 2, hour, []byte("two")})

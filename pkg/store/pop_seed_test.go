@@ -6,15 +6,17 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// seededAtOnce is how many partitions get their cursors together with the record.
+// seededAtOnce is the most partitions that get their cursors in the registration's transaction.
 const seededAtOnce = 10_000
 
-// subscribeAmong registers group g from now on with a queue of so many partitions that hold
-// nothing for it, and answers whether pages are owed. Lane "first" is of the first page.
-func (b *popBench) subscribeAmong(partitions int) (owed bool) {
+// subscribeAmong registers group g in mode new on a queue with this many partitions, none of which
+// has a message for it. It reports whether seeding is pending. Partition "first" is in the first
+// page.
+func (b *popBench) subscribeAmong(partitions int) (pending bool) {
 	b.t.Helper()
 	b.lay("q", "old", laid{0, 1, hour, nil})
 	b.exec(`INSERT INTO queen.log_partitions (id, queue_id, name)
@@ -23,12 +25,22 @@ func (b *popBench) subscribeAmong(partitions int) (owed bool) {
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_offset, log_start)
 		SELECT q.id, 'l' || g, 4, 5 FROM queen.queues AS q, generate_series(4, $1) AS g`, partitions)
 	p := popArgs("g", 5)
-	p.SubMode, p.Seeding = "new", func() { owed = true }
+	p.SubMode, p.Seeding = "new", func() { pending = true }
 	require.Empty(b.t, b.wildcard("q", p))
-	return owed
+	return pending
 }
 
-// seedRest answers how many pages were owed.
+// subscribePaged leaves group g with all pages pending. The short form avoids creating enough
+// partitions for that, and resets the registration of a small queue instead.
+func (b *popBench) subscribePaged() {
+	b.t.Helper()
+	if !b.subscribeAmong(longtest.Pick(600, seededAtOnce+1)) {
+		b.exec(`DELETE FROM queen.log_consumers; DELETE FROM queen.consumer_watermarks;
+			UPDATE queen.consumer_groups_metadata SET seed_page = 0, seed_from = subscription_timestamp`)
+	}
+}
+
+// seedRest seeds the remaining pages and returns their number.
 func (b *popBench) seedRest() (pages int) {
 	b.t.Helper()
 	for ; ; pages++ {
@@ -40,7 +52,7 @@ func (b *popBench) seedRest() (pages int) {
 	}
 }
 
-func TestRule12TheRecordCommitsBeforeThePages(t *testing.T) {
+func TestLargeQueueIsSeededInPagesAfterTheRegistration(t *testing.T) {
 	t.Parallel()
 	const atTheEnd = `SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
 		ON p.id = c.partition_id WHERE c.committed = p.last_offset`
@@ -54,15 +66,15 @@ func TestRule12TheRecordCommitsBeforeThePages(t *testing.T) {
 	}
 }
 
-func TestRule12PartitionsAreSeededLazilyBesideAPage(t *testing.T) {
+func TestFirstContactsContinueWhileAPageIsSeeded(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
-	b.subscribeAmong(seededAtOnce + 1)
+	b.subscribePaged()
 	b.queued(segment("q", "first", 1))
 	b.queued(segment("q", "last", 2))
 	listed, err := b.store.HotlistReseed(t.Context(), store.DefaultTenant(), "q", "g", uuid.Nil, 100)
 	require.NoError(t, err)
-	require.Len(t, listed, 2, "only lanes that have something for the group")
+	require.Len(t, listed, 2, "only partitions that have something for the group")
 
 	session, err := b.db.Session(t.Context())
 	require.NoError(t, err)
@@ -74,21 +86,21 @@ func TestRule12PartitionsAreSeededLazilyBesideAPage(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, session.Close(t.Context()))
 	require.Equal(t, []span{{"first", 0, 0}}, b.wildcard("q", listArgs(5, 5)))
-	require.Equal(t, 255, b.seedRest(), "another one goes on where the first has stopped")
+	require.Equal(t, 255, b.seedRest(), "another broker resumes after the first page")
 }
 
-func TestADeletedGroupIsSeededNoFurther(t *testing.T) {
+func TestDeletingAGroupStopsItsSeeding(t *testing.T) {
 	t.Parallel()
 	for _, metadata := range []bool{true, false} {
 		b := setupPop(t)
-		b.subscribeAmong(seededAtOnce + 1)
+		b.subscribePaged()
 		_, err := b.store.DeleteGroupStep(t.Context(), store.DefaultTenant(), "q", "g", metadata, store.GroupStep{})
 		require.NoError(t, err)
 		require.Zero(t, b.seedRest())
 	}
 }
 
-func TestOperatorsMeetOwedCursorsAsIfTheyWereThere(t *testing.T) {
+func TestSeeksAndSubscriptionChangesApplyToUnseededCursors(t *testing.T) {
 	t.Parallel()
 	for change, want := range map[string][]span{
 		`update_consumer_group_subscription_v1('g', now())`:      {{"last", 0, 0}},
@@ -97,7 +109,7 @@ func TestOperatorsMeetOwedCursorsAsIfTheyWereThere(t *testing.T) {
 	} {
 		for _, paged := range []bool{false, true} {
 			b := setupPop(t)
-			b.subscribeAmong(seededAtOnce + 1)
+			b.subscribePaged()
 			b.queued(segment("q", "last", 1))
 			b.exec(`SELECT queen.` + change)
 			if paged {

@@ -14,8 +14,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// TestSubscriptionDecidesWhereAGroupStarts has segments at offsets 2 to 9 that
-// are 3, 2 and 1 hours old, and looks at the cursor after the first contact.
+// The segments hold offsets 2 to 9 and are 3, 2 and 1 hours old. The test checks the cursor after
+// the first contact.
 func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
@@ -44,7 +44,7 @@ func TestSubscriptionDecidesWhereAGroupStarts(t *testing.T) {
 		{"unreadable with all", "g", "all", "soon", -1, 9, "new"},
 		{"unreadable with new", "g", "new", "soon", 9, 9, "new"},
 		{"impossible date", "g", "all", "2026-13-45T00:00:00Z", -1, 9, "new"},
-		{"words of PostgreSQL are no timestamps", "g", "all", "yesterday", -1, 9, "new"},
+		{"PostgreSQL keywords are not timestamps", "g", "all", "yesterday", -1, 9, "new"},
 		{"queue mode ignores mode", store.QueueModeGroup, "new", "", -1, 1, "all"},
 		{"queue mode ignores from", store.QueueModeGroup, "all", "now", -1, 1, "all"},
 	}
@@ -111,7 +111,7 @@ func TestTimestampsOfClientsAreReadWithoutRaising(t *testing.T) {
 	}
 }
 
-func TestStoredRecordBeatsWhatALaterPopCarries(t *testing.T) {
+func TestStoredSubscriptionOverridesPopParameters(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	b.lay("q", "old", laid{0, 2, hour, nil})
@@ -155,10 +155,9 @@ func TestWildcardPopOfAnUnknownQueueCreatesAndRegistersIt(t *testing.T) {
 	require.Equal(t, []span{{"p", 0, 1}}, b.wildcard("plain", p), "subscribed before the first push")
 }
 
-// TestRegistrationInFlightIsNeitherWaitedForNorAnticipated holds the
-// uncommitted registration of a new group: nobody may wait, make cursors of
-// their own, or deliver what the record will exclude.
-func TestRegistrationInFlightIsNeitherWaitedForNorAnticipated(t *testing.T) {
+// While the registration of a new group is uncommitted, other pops must not wait, create cursors,
+// or deliver messages that the subscription will exclude.
+func TestPopsDuringAnUncommittedRegistrationReturnEmpty(t *testing.T) {
 	t.Parallel()
 	b := setupPop(t)
 	pid := b.lay("q", "p", laid{0, 2, hour, nil})

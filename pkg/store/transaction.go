@@ -13,52 +13,52 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Reasons of a refused transaction, as the wire names them.
+// Reasons for a rejected transaction, as the API reports them.
 const (
 	TxReasonDuplicate   = "duplicate"
 	TxReasonAckRejected = "ack_rejected"
 	TxReasonMisaligned  = "misaligned"
 	TxReasonDBError     = "db_error"
-	// Of the riders: operations that are malformed, or too large.
+	// These two report key or timer operations that are malformed or too large.
 	TxReasonBadRequest = "bad_request"
 	TxReasonTooLarge   = "payload_too_large"
 )
 
-// TxRefused is a transaction that was rolled back for what it asked.
+// TxRefused reports a transaction that was rolled back because of its content.
 //
-//nolint:errname // it is an answer, named for what became of the transaction
+//nolint:errname // the name is released
 type TxRefused struct {
 	Reason string
-	Text   string // for the wire; ends with what happened to the transaction
+	Text   string // for the client; ends with "transaction rolled back"
 	cause  error
 }
 
 // Error implements error.
 func (e *TxRefused) Error() string { return e.Text }
 
-// Unwrap gives the error of the database.
+// Unwrap returns the database error.
 func (e *TxRefused) Unwrap() error { return e.cause }
 
 const (
 	// sqlstateAckRejected is raised by log_transaction_wire_v1 alone.
 	sqlstateAckRejected = "QT001"
 
-	// Messages of the procedures begin with a Q, those of timers with this; what
-	// PostgreSQL itself has to say about an argument does not.
+	// The messages of the procedures begin with Q, and those of timers with QTIMER. PostgreSQL's
+	// own messages about an argument have neither prefix.
 	procedurePrefix = "Q"
 	timersPrefix    = "QTIMER "
 
 	rolledBack = "transaction rolled back"
 )
 
-// rejection reads out of an error that the database has answered no, and would
-// again; nil when it is something else.
+// rejection converts a permanent database error into a TxRefused. It returns nil for any other
+// error.
 func (t *Transaction) rejection(err error) *TxRefused {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) || Classify(err) != Permanent || Ambiguous(err) {
 		return nil
 	}
-	rejected := t.riderRejection(pg)
+	rejected := t.kvOrTimerRejection(pg)
 	switch {
 	case rejected != nil:
 	case pg.Code == "23505" && pg.ConstraintName == "": // raised by the procedure, not by an index
@@ -77,9 +77,9 @@ func (t *Transaction) rejection(err error) *TxRefused {
 	return rejected
 }
 
-// riderRejection is the refusal of riders; nil when they are not the reason, or not
-// there.
-func (t *Transaction) riderRejection(pg *pgconn.PgError) *TxRefused {
+// kvOrTimerRejection converts an error of the key or timer operations. It returns nil if the
+// transaction has none, or if they did not cause the error.
+func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
 	if len(t.KV) == 0 && len(t.Timers) == 0 {
 		return nil
 	}
@@ -153,14 +153,14 @@ func (t Transaction) encode() ([]byte, error) {
 		acks[i] = a.encode()
 	}
 	request := map[string]any{"pushes": pushes, "acks": acks, "_tenant": t.Tenant}
-	for name, rider := range map[string]json.RawMessage{"kv": t.KV, "timers": t.Timers} {
-		if len(rider) == 0 {
+	for name, ops := range map[string]json.RawMessage{"kv": t.KV, "timers": t.Timers} {
+		if len(ops) == 0 {
 			continue
 		}
-		if !json.Valid(rider) {
-			return nil, &TxRefused{Reason: TxReasonBadRequest, Text: fmt.Sprintf("%s is no JSON; %s", name, rolledBack)}
+		if !json.Valid(ops) {
+			return nil, &TxRefused{Reason: TxReasonBadRequest, Text: fmt.Sprintf("%s is not valid JSON; %s", name, rolledBack)}
 		}
-		request[name] = rider
+		request[name] = ops
 	}
 	if t.ProducerSub != "" {
 		request["_producerSub"] = t.ProducerSub
@@ -184,9 +184,9 @@ func (a *TxAck) encode() txAckJSON {
 	return out
 }
 
-// Transaction runs pushes, acks and riders atomically (log_transaction_wire_v1).
-// What the bundle itself is refused for comes back as *TxRefused, a key/value write
-// that was required and lost as *KVPrecondition; nothing was written then.
+// Transaction applies pushes, acks, key operations and timer operations atomically
+// (log_transaction_wire_v1). It returns *TxRefused if the request is rejected, and *KVPrecondition
+// if a required key write fails its condition. In both cases nothing is written.
 func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResult, error) {
 	body, err := t.encode()
 	if err != nil {
@@ -207,7 +207,7 @@ func (s *Store) Transaction(ctx context.Context, t Transaction) (TransactionResu
 }
 
 func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
-	var answer struct {
+	var resp struct {
 		Pushes []struct {
 			BaseOffset  int64     `json:"baseOffset"`
 			CreatedAt   time.Time `json:"createdAt"`
@@ -221,31 +221,31 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 		Timers RawJSON       `json:"timers"`
 		Purged []OffsetRange `json:"purged"`
 	}
-	if err := json.Unmarshal(text, &answer); err != nil {
+	if err := json.Unmarshal(text, &resp); err != nil {
 		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", errAnswer, err)
 	}
-	if answer.Purged != nil && len(answer.Purged) == len(t.Acks) {
-		return TransactionResult{Purged: answer.Purged}, nil
+	if resp.Purged != nil && len(resp.Purged) == len(t.Acks) {
+		return TransactionResult{Purged: resp.Purged}, nil
 	}
-	if len(answer.Pushes) != len(t.Pushes) || len(answer.Acks) != len(t.Acks) {
-		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d verdicts for %d pushes and %d acks", errAnswer,
-			len(answer.Pushes), len(answer.Acks), len(t.Pushes), len(t.Acks))
+	if len(resp.Pushes) != len(t.Pushes) || len(resp.Acks) != len(t.Acks) {
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d results for %d pushes and %d acks", errAnswer,
+			len(resp.Pushes), len(resp.Acks), len(t.Pushes), len(t.Acks))
 	}
-	result := TransactionResult{Acks: make([]AckOutcome, len(t.Acks)), KV: answer.KV}
-	if len(answer.Timers) > 0 {
+	result := TransactionResult{Acks: make([]AckOutcome, len(t.Acks)), KV: resp.KV}
+	if len(resp.Timers) > 0 {
 		var err error
-		if result.Timers, err = timersApplied(answer.Timers); err != nil {
+		if result.Timers, err = timersApplied(resp.Timers); err != nil {
 			return TransactionResult{}, fmt.Errorf("transaction: %w", err)
 		}
 	}
-	for _, p := range answer.Pushes {
+	for _, p := range resp.Pushes {
 		result.Pushes = append(result.Pushes, PushVerdict{
 			Status: PushQueued, PartitionID: p.PartitionID, BaseOffset: p.BaseOffset, CreatedAt: p.CreatedAt,
 		})
 	}
-	for _, a := range answer.Acks {
+	for _, a := range resp.Acks {
 		if a.Index < 0 || a.Index >= len(t.Acks) {
-			return TransactionResult{}, fmt.Errorf("transaction: %w: verdict for ack %d of %d", errAnswer, a.Index, len(t.Acks))
+			return TransactionResult{}, fmt.Errorf("transaction: %w: result for ack %d of %d", errAnswer, a.Index, len(t.Acks))
 		}
 		result.Acks[a.Index] = a.outcome()
 		if a.Effects != nil {
@@ -255,7 +255,7 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 			result.Effects[a.Index] = a.Effects
 		}
 		if t.Acks[a.Index].Whole {
-			result.Acks[a.Index].Released = true // or the transaction would have been refused
+			result.Acks[a.Index].Released = true // otherwise the transaction would have been rejected
 		}
 	}
 	return result, nil

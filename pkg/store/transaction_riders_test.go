@@ -14,10 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestTransactionWithRiders(t *testing.T) {
+func TestTransactionWithKeysAndTimers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -40,7 +41,7 @@ func TestTransactionWithRiders(t *testing.T) {
 	require.True(t, out.Timers.Next.After(before))
 	require.Equal(t, "me", b.peek("later")["producerSub"])
 	require.EqualValues(t, 1, b.count(`SELECT count(DISTINCT x.at) FROM (SELECT updated_at AS at FROM queen.log_timers UNION ALL SELECT updated_at FROM queen.kv WHERE key = 'count') AS x`),
-		"one instant for all riders")
+		"one instant for keys and timers")
 
 	none := b.commit(store.Transaction{KV: []byte(`[]`), Timers: []byte(`null`)})
 	require.Nil(t, none.KV)
@@ -48,13 +49,12 @@ func TestTransactionWithRiders(t *testing.T) {
 	only := b.commit(store.Transaction{KV: list([]string{getOp("count")})})
 	require.Equal(t, 6., b.elements(only.KV, 1)[0]["value"])
 	lost := b.commit(store.Transaction{KV: list([]string{incr("count", `"delta":1,"max":6`)}), Pushes: []store.TxPush{txPush("q", "p", 100)}})
-	require.Equal(t, "limit", b.elements(lost.KV, 1)[0]["reason"], "a refusal that is not required does not fail the bundle")
+	require.Equal(t, "limit", b.elements(lost.KV, 1)[0]["reason"], "a failed write that is not required does not fail the transaction")
 	require.Len(t, lost.Pushes, 1)
 }
 
-// A bundle that fails, in whatever place and for whatever reason, leaves no trace: not
-// in keys, timers, offsets or cursors.
-func TestTransactionWithRidersRejectedChangesNothing(t *testing.T) {
+// A transaction that fails at any step changes no key, timer, offset or cursor.
+func TestTransactionWithKeysAndTimersChangesNothingWhenRejected(t *testing.T) {
 	t.Parallel()
 	const required = `{"op":"putIfAbsent","ns":"n","key":"taken","value":1,"forever":true,"required":true}`
 	good := func(b *bench, pid uuid.UUID) store.Transaction {
@@ -87,18 +87,18 @@ func TestTransactionWithRidersRejectedChangesNothing(t *testing.T) {
 		"257 keys": {func(tx *store.Transaction) {
 			tx.KV = list([]string{`{"op":"getMany","ns":"n","keys":` + string(list(repeated(257, func(i int) string { return fmt.Sprintf(`"%d"`, i) }))) + `}`})
 		}, store.TxReasonBadRequest, "kv_too_many_keys: operation 0: 257 keys so far, and at most 256; transaction rolled back"},
-		"a key rider that is no array": {func(tx *store.Transaction) { tx.KV = []byte(`{}`) }, store.TxReasonMisaligned, "QTXN kv must be an array or null, not object; transaction rolled back"},
-		"a key rider that is no JSON":  {func(tx *store.Transaction) { tx.KV = []byte(`[`) }, store.TxReasonBadRequest, "kv is no JSON; transaction rolled back"},
-		"a key rider that jsonb refuses": {func(tx *store.Transaction) {
+		"kv is not an array": {func(tx *store.Transaction) { tx.KV = []byte(`{}`) }, store.TxReasonMisaligned, "QTXN kv must be an array or null, not object; transaction rolled back"},
+		"kv is not JSON":     {func(tx *store.Transaction) { tx.KV = []byte(`[`) }, store.TxReasonBadRequest, "kv is not valid JSON; transaction rolled back"},
+		"kv that jsonb rejects": {func(tx *store.Transaction) {
 			tx.KV = list([]string{put("k", `"value":"\u0000","forever":true`)})
 		}, store.TxReasonBadRequest, ""},
 		"a malformed timer": {func(tx *store.Transaction) {
 			tx.Timers = list([]string{schedule("new", 0), `{"op":"cancel","queue":"q"}`})
 		}, store.TxReasonBadRequest, "QTIMER operation 1: queue and timerKey must be texts that are not empty; transaction rolled back"},
-		"a payload that is no base64": {func(tx *store.Transaction) {
+		"a payload that is not base64": {func(tx *store.Transaction) {
 			tx.Timers = list([]string{`{"op":"schedule","queue":"q","timerKey":"new","delayMs":1,"txn":"t","payload":"*"}`})
 		}, store.TxReasonBadRequest, ""},
-		"a timer rider that is no array": {func(tx *store.Transaction) { tx.Timers = []byte(`7`) }, store.TxReasonMisaligned, "QTXN timers must be an array or null, not number; transaction rolled back"},
+		"timers is not an array": {func(tx *store.Transaction) { tx.Timers = []byte(`7`) }, store.TxReasonMisaligned, "QTXN timers must be an array or null, not number; transaction rolled back"},
 		"a stored transaction id": {func(tx *store.Transaction) {
 			tx.Pushes = append(tx.Pushes, txPush("q", "p", 3))
 		}, store.TxReasonDuplicate, ""},
@@ -139,13 +139,13 @@ func TestTransactionWithRidersRejectedChangesNothing(t *testing.T) {
 				require.Equal(t, c.text, rejected.Text)
 			}
 			require.True(t, strings.HasSuffix(rejected.Text, "; transaction rolled back"), rejected.Text)
-			require.Len(t, b.commit(good(b, pid)).Pushes, 2, "and without the fault it commits")
+			require.Len(t, b.commit(good(b, pid)).Pushes, 2, "the valid transaction commits")
 		})
 	}
 }
 
-// A transaction locks keys, then timers, then partitions, then cursors: whoever waits
-// for one holds nothing of what comes behind it.
+// A transaction locks keys, then timers, then partitions, then cursors. While it waits at one
+// stage, it holds no lock of a later stage.
 func TestTransactionLockOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -195,9 +195,9 @@ func TestTransactionLockOrder(t *testing.T) {
 	}
 }
 
-// Riders in opposite orders, with pushes and acks behind them, and sweepers and calls of
-// single keys beside them, never deadlock.
-func TestTransactionsWithRidersDoNotDeadlock(t *testing.T) {
+// Transactions name keys, timers, pushes and acks in random orders, while sweepers and single key
+// calls run concurrently. None may deadlock.
+func TestTransactionsWithKeysAndTimersDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pids := []uuid.UUID{b.partitionOf("q0"), b.partitionOf("q1"), b.partitionOf("q2")}
@@ -207,7 +207,7 @@ func TestTransactionsWithRidersDoNotDeadlock(t *testing.T) {
 	var all errgroup.Group
 	for range 5 {
 		all.Go(func() error {
-			for range 30 {
+			for range longtest.Pick(8, 30) {
 				tx := store.Transaction{Tenant: store.DefaultTenant()}
 				var kv, timers []string
 				for _, i := range rand.Perm(5) {
@@ -227,7 +227,7 @@ func TestTransactionsWithRidersDoNotDeadlock(t *testing.T) {
 		})
 	}
 	all.Go(func() error {
-		for range 40 {
+		for range longtest.Pick(10, 40) {
 			if _, err := b.sweepOnce(t.Context(), rand.IntN(64)); err != nil {
 				return err
 			}
@@ -235,7 +235,7 @@ func TestTransactionsWithRidersDoNotDeadlock(t *testing.T) {
 		return nil
 	})
 	all.Go(func() error {
-		for range 60 {
+		for range longtest.Pick(15, 60) {
 			if _, err := b.apply(incr("k0", `"delta":1`), incr("k4", `"delta":1`)); err != nil {
 				return err
 			}

@@ -14,13 +14,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// txPush is segment for a transaction.
+// txPush builds a push for a transaction, as segment does for a bundle.
 func txPush(queue, partition string, ids ...uint64) store.TxPush {
 	s := segment(queue, partition, ids...)
 	return store.TxPush{Queue: queue, Partition: partition, Count: s.Count, Hashes: s.Hashes, Blob: s.Blob}
 }
 
-// txAck completes ids.
+// txAck builds an ack that completes the given ids.
 func txAck(pid uuid.UUID, group, worker string, ids ...uint64) store.TxAck {
 	a := store.TxAck{PartitionID: pid, Group: group, Worker: worker, Hashes: hashes(ids...)}
 	for range ids {
@@ -46,16 +46,16 @@ func (b *bench) commit(t store.Transaction) store.TransactionResult {
 	return out
 }
 
-// wireTx calls the procedure with a request of the test's own.
-func (b *bench) wireTx(request string) (answer string, err error) {
+// wireTx calls the procedure with a raw JSON request.
+func (b *bench) wireTx(request string) (resp string, err error) {
 	b.t.Helper()
 	err = b.db.Do(b.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, `SELECT queen.log_transaction_wire_v1($1)`, request).Scan(&answer)
+		return conn.QueryRow(ctx, `SELECT queen.log_transaction_wire_v1($1)`, request).Scan(&resp)
 	})
-	return answer, err
+	return resp, err
 }
 
-// dump is the content of every table that a transaction may touch.
+// dump returns the content of every table that a transaction may change.
 func (b *bench) dump() (text string) {
 	b.t.Helper()
 	b.one([]any{&text}, `SELECT jsonb_build_object(
@@ -100,7 +100,7 @@ func TestTransactionPushesAndAcks(t *testing.T) {
 		require.True(t, found)
 		require.Equal(t, [][]byte{[]byte("frames [1 2]"), []byte("frames [100]"), []byte("frames [3]"), []byte("frames [1]")}[i], seg.Blob)
 	}
-	require.Equal(t, []int64{0, 8, 2, 0}, bases, "one lane twice is allocated in input order")
+	require.Equal(t, []int64{0, 8, 2, 0}, bases, "one partition twice is allocated in input order")
 	require.Equal(t, out.Pushes[0].PartitionID, out.Pushes[2].PartitionID)
 	require.Equal(t, p, out.Pushes[1].PartitionID)
 	var namespace, task string
@@ -139,8 +139,7 @@ func TestTransactionSignalsKeepTheirMeaning(t *testing.T) {
 	require.True(t, filed.OK)
 }
 
-// Every refusal leaves the database as it was, in whatever place of the bundle
-// it happens, and says so.
+// A rejection at any step leaves the database unchanged, and its text says so.
 func TestTransactionRejectedChangesNothing(t *testing.T) {
 	t.Parallel()
 	const (
@@ -265,7 +264,7 @@ func TestTransactionAcceptsAnyOfTheListedHolders(t *testing.T) {
 	}
 }
 
-// With neither a lease nor a list the check is skipped, whoever holds the batch.
+// If the ack names no lease and no list of leases, the holder is not checked.
 func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -275,7 +274,7 @@ func TestTransactionAckWithoutLeasesIsNotChecked(t *testing.T) {
 	require.True(t, b.commit(store.Transaction{Acks: []store.TxAck{txAck(pid, group, "", 4)}}).Acks[0].Released)
 }
 
-func TestRule07ATransactionReadsTheSuspectRowsAndNoOthers(t *testing.T) {
+func TestTransactionChecksOnlySuspectRowsBelowTheWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.commit(store.Transaction{Pushes: []store.TxPush{txPush("q", "p", 1)}})
@@ -287,12 +286,13 @@ func TestRule07ATransactionReadsTheSuspectRowsAndNoOthers(t *testing.T) {
 	require.ErrorAs(t, err, &rejected)
 	require.Equal(t, "duplicate", rejected.Reason)
 
-	again.Suspects = []int64{0} // a lie, which only a search of the window would find out
+	again.Suspects = []int64{0} // omits the duplicate, which only a scan of the window would find
 	require.EqualValues(t, 2, b.commit(store.Transaction{Pushes: []store.TxPush{again}}).Pushes[0].BaseOffset)
 }
 
-// A mark belongs to a partition id and a window; minted ids need no probe at all.
-func TestTransactionMarks(t *testing.T) {
+// A dedup watermark is valid for one partition id and window. Generated ids need no duplicate
+// check.
+func TestTransactionValidatesDedupWatermarks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	pid := b.partition()
@@ -302,15 +302,15 @@ func TestTransactionMarks(t *testing.T) {
 		window    int
 		duplicate bool
 	}{
-		"none":                          {store.VerifiedNone, uuid.Nil, 0, true},
-		"the zero value":                {0, uuid.Nil, 0, true},
-		"without a lane":                {7, uuid.Nil, 3600, true},
-		"of another lane":               {7, uuid.New(), 3600, true},
-		"for a shorter window":          {7, pid, 3599, true},
-		"beyond the end of the lane":    {1 << 40, pid, 3600, true},
-		"below the stored one":          {2, pid, 3600, true},
-		"above the stored one (a lie)":  {5, pid, 3600, false},
-		"the ids are minted (also one)": {store.VerifiedMinted, uuid.Nil, 0, false},
+		"none":                            {store.VerifiedNone, uuid.Nil, 0, true},
+		"the zero value":                  {0, uuid.Nil, 0, true},
+		"without a partition":             {7, uuid.Nil, 3600, true},
+		"of another partition":            {7, uuid.New(), 3600, true},
+		"for a shorter window":            {7, pid, 3599, true},
+		"beyond the end of the partition": {1 << 40, pid, 3600, true},
+		"below the stored one":            {2, pid, 3600, true},
+		"above the stored one (trusted)":  {5, pid, 3600, false},
+		"generated ids (trusted)":         {store.VerifiedMinted, uuid.Nil, 0, false},
 	}
 	for name, c := range cases {
 		push := txPush("q", "p", 3)
@@ -318,7 +318,7 @@ func TestTransactionMarks(t *testing.T) {
 		_, err := b.transact(store.Transaction{Pushes: []store.TxPush{push}, Acks: []store.TxAck{txAck(pid, "none", "", 1)}})
 		var rejected *store.TxRefused
 		require.ErrorAs(t, err, &rejected, name)
-		want := "ack_rejected" // got beyond the pushes
+		want := "ack_rejected" // the pushes were accepted
 		if c.duplicate {
 			want = "duplicate"
 		}
@@ -335,8 +335,7 @@ func TestTransactionWithoutDedupStoresAgain(t *testing.T) {
 	require.Equal(t, int64(8), out.Pushes[0].BaseOffset)
 }
 
-// The request as the seeds describe it, in the forms that the store itself does
-// not send.
+// The procedure also accepts request forms that the store does not send.
 func TestTransactionWireForms(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -356,10 +355,10 @@ func TestTransactionWireForms(t *testing.T) {
 		"hashes of the older form":        {ack(`"acks":[{"h":"` + hex.EncodeToString(hash(1)) + `"},{"h":"` + hex.EncodeToString(hash(2)) + `","ok":false}]`), "", free(1, 11, 1)},
 		"no hashes":                       {ack(`"worker":"w","acks":[]`), "", held(0, 10, 1)},
 		"an empty list of workers":        {ack(`"workers":[],"acks":[]`), "", held(0, 10, 1)},
-		"a rider that is null":            {`{"kv":null,"timers":null,"acks":null,"pushes":null}`, "", held(0, 10, 1)},
-		"a rider that is empty":           {`{"kv":[],"timers":[]}`, "", held(0, 10, 1)},
-		"a rider of another type":         {`{"kv":{}}`, "QTXN kv must be an array or null, not object; transaction rolled back", held(0, 10, 1)},
-		"a rider of yet another type":     {`{"timers":"x"}`, "QTXN timers must be an array or null, not string; transaction rolled back", held(0, 10, 1)},
+		"null members":                    {`{"kv":null,"timers":null,"acks":null,"pushes":null}`, "", held(0, 10, 1)},
+		"empty kv and timers":             {`{"kv":[],"timers":[]}`, "", held(0, 10, 1)},
+		"kv is an object":                 {`{"kv":{}}`, "QTXN kv must be an array or null, not object; transaction rolled back", held(0, 10, 1)},
+		"timers is a string":              {`{"timers":"x"}`, "QTXN timers must be an array or null, not string; transaction rolled back", held(0, 10, 1)},
 		"a partition that is not named":   {`{"acks":[{"group":"g","acks":[]}]}`, "QTXN ack references partition", held(0, 10, 1)},
 		"a push that names no partition":  {`{"pushes":[{"queue":"q","count":1,"hashesHex":"` + hex.EncodeToString(hash(70)) + `","blobB64":"eA=="}]}`, "QTXN resolved 0 of 1 pushes; transaction rolled back", held(0, 10, 1)},
 		"positional without leased batch": {fmt.Sprintf(`{"acks":[{"partitionId":%q,"group":"idle","uptoOff":4}]}`, pid), "QTXN ack failed: no leased batch; transaction rolled back", held(0, 10, 1)},
@@ -368,19 +367,19 @@ func TestTransactionWireForms(t *testing.T) {
 		b.exec(`DELETE FROM queen.log_consumers`)
 		b.leased(pid, group, "w", 0, 4)
 		b.cursorAt(pid, "idle", 0)
-		answer, err := b.wireTx(c.request)
+		resp, err := b.wireTx(c.request)
 		if c.err != "" {
 			require.ErrorContains(t, err, c.err, name)
 			require.Equal(t, store.Permanent, store.Classify(err), name)
 		} else {
 			require.NoError(t, err, name)
-			require.Equal(t, true, object(t, []byte(answer))["ok"], name)
+			require.Equal(t, true, object(t, []byte(resp))["ok"], name)
 		}
 		require.Equal(t, c.row, b.state(pid, group), name)
 	}
 }
 
-// Acks are answered in the order they were executed in, with their position.
+// The results of acks are in execution order, each with its position in the request.
 func TestTransactionExecutesAcksInLockOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -392,7 +391,7 @@ func TestTransactionExecutesAcksInLockOrder(t *testing.T) {
 	for _, g := range []string{"é", "a", "B"} {
 		acks = append(acks, fmt.Sprintf(`{"partitionId":%q,"group":%q,"worker":"w","acks":[{"h":"%x","status":"dlq"}]}`, pid, g, hash(1)))
 	}
-	answer, err := b.wireTx(`{"acks":[` + acks[0] + `,` + acks[1] + `,` + acks[2] + `]}`)
+	resp, err := b.wireTx(`{"acks":[` + acks[0] + `,` + acks[1] + `,` + acks[2] + `]}`)
 	require.NoError(t, err)
 	var out struct {
 		Acks []struct {
@@ -403,7 +402,7 @@ func TestTransactionExecutesAcksInLockOrder(t *testing.T) {
 			Off           int64
 		}
 	}
-	require.NoError(t, json.Unmarshal([]byte(answer), &out))
+	require.NoError(t, json.Unmarshal([]byte(resp), &out))
 	require.Len(t, out.Acks, 3)
 	for i, want := range []struct {
 		group string
