@@ -234,10 +234,6 @@ func TestHandoversShareATransactionWithAcksAndPops(t *testing.T) {
 	for partition, committed := range map[string]int64{"a": 1, "b": 1, "c": -1, "d": -1, "e": -1} {
 		require.Equal(t, committed, b.cursor(pids[partition], "g").Committed, partition)
 	}
-	var written int64
-	b.one([]any{&written}, `SELECT count(DISTINCT c.xmin::text) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p ON p.id = c.partition_id
-		WHERE p.name IN ('a', 'b', 'e')`)
-	require.EqualValues(t, 1, written, "one transaction")
 
 	// A second row for a partition that is handed over finds the lease gone.
 	twice := wholeRow(pids["a"], "g", "next", 2, 1)

@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 // reads counts a transaction's accesses to a table and to its TOAST table.
@@ -31,6 +33,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	blob := make([]byte, 10_000) // six chunks
 	_, _ = rand.Read(blob)
 	const chunks = 6
+	size := longtest.Pick(300, 3000) // segments of a deep partition, and idle partitions of a queue
 	pops := []struct {
 		name, call string
 		rows       int64 // delivered segments
@@ -87,8 +90,8 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 		run(fmt.Sprintf(push, "a", "b"))
 	}
 	b.exec(`INSERT INTO queen.log_segments
-		SELECT p.id, g * 10, g * 10 + 9, now() - interval '1 hour', $1 FROM queen.log_partitions AS p, generate_series(0, 2999) AS g WHERE p.name LIKE 'deep%'`, blob)
-	b.exec(`UPDATE queen.log_partitions SET last_offset = 29999, last_write_at = now() WHERE name LIKE 'deep%'`)
+		SELECT p.id, g * 10, g * 10 + 9, now() - interval '1 hour', $1 FROM queen.log_partitions AS p, generate_series(0, $2::int - 1) AS g WHERE p.name LIKE 'deep%'`, blob, size)
+	b.exec(`UPDATE queen.log_partitions SET last_offset = 10 * $1::int - 1, last_write_at = now() WHERE name LIKE 'deep%'`, size)
 	popAll := func(known string) {
 		b.exec(`DELETE FROM queen.log_consumers WHERE consumer_group IN ('g7', 'g8', 'g10')`)
 		b.exec(`DELETE FROM queen.consumer_watermarks`)
@@ -108,7 +111,7 @@ func TestPopReadsLittleMoreThanItDelivers(t *testing.T) {
 	popAll("deep partitions")
 	run(fmt.Sprintf(push, "a", "b")) // replans the push while there are still few partitions
 	b.exec(`INSERT INTO queen.log_partitions (queue_id, name, last_write_at)
-		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, 3000) AS g`)
+		SELECT q.id, 'idle-' || g, 'epoch' FROM queen.queues AS q, generate_series(1, $1::int) AS g`, size)
 	b.exec(`INSERT INTO queen.log_consumers (partition_id, consumer_group)
 		SELECT id, 'g9' FROM queen.log_partitions ON CONFLICT DO NOTHING`)
 	for _, call := range []string{pops[4].call, shared, fmt.Sprintf(push, "c", "d")} {

@@ -34,7 +34,7 @@ func (b *popBench) subscribeAmong(partitions int) (pending bool) {
 // partitions for that, and resets the registration of a small queue instead.
 func (b *popBench) subscribePaged() {
 	b.t.Helper()
-	if !b.subscribeAmong(longtest.Pick(600, seededAtOnce+1)) {
+	if !b.subscribeAmong(longtest.Pick(50, seededAtOnce+1)) {
 		b.exec(`DELETE FROM queen.log_consumers; DELETE FROM queen.consumer_watermarks;
 			UPDATE queen.consumer_groups_metadata SET seed_page = 0, seed_from = subscription_timestamp`)
 	}
@@ -56,7 +56,8 @@ func TestLargeQueueIsSeededInPagesAfterTheRegistration(t *testing.T) {
 	t.Parallel()
 	const atTheEnd = `SELECT count(*) FROM queen.log_consumers AS c JOIN queen.log_partitions AS p
 		ON p.id = c.partition_id WHERE c.committed = p.last_offset`
-	for _, c := range []struct{ partitions, cursors, pages int }{{seededAtOnce, seededAtOnce, 0}, {seededAtOnce + 1, 0, 256}} {
+	small := longtest.Pick(100, seededAtOnce)
+	for _, c := range []struct{ partitions, cursors, pages int }{{small, small, 0}, {seededAtOnce + 1, 0, 256}} {
 		b := setupPop(t)
 		require.Equal(t, c.pages > 0, b.subscribeAmong(c.partitions))
 		require.EqualValues(t, c.cursors, b.count(atTheEnd))
