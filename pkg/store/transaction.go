@@ -43,10 +43,8 @@ const (
 	// sqlstateAckRejected is raised by log_transaction_wire_v1 alone.
 	sqlstateAckRejected = "QT001"
 
-	// The messages of the procedures begin with Q, and those of timers with QTIMER. PostgreSQL's
-	// own messages about an argument have neither prefix.
-	procedurePrefix = "Q"
-	timersPrefix    = "QTIMER "
+	// raisedByProcedure is PgError.Routine for a RAISE, as opposed to an error of PostgreSQL itself.
+	raisedByProcedure = "exec_stmt_raise"
 
 	rolledBack = "transaction rolled back"
 )
@@ -85,13 +83,14 @@ func (t *Transaction) kvOrTimerRejection(pg *pgconn.PgError) *TxRefused {
 	}
 	var kv *KVRefused
 	switch {
-	case pg.Code == "22023" && strings.HasPrefix(pg.Message, procedurePrefix) && !strings.HasPrefix(pg.Message, timersPrefix):
-		return nil
-	case errors.As(kvError(pg), &kv) && kv.TooLarge:
-		return &TxRefused{Reason: TxReasonTooLarge, Text: kv.Error()}
-	case kv != nil && kv.Reason == pg.Message:
+	case pg.TableName == "kv" && errors.As(kvError(pg), &kv):
+		if kv.TooLarge {
+			return &TxRefused{Reason: TxReasonTooLarge, Text: kv.Error()}
+		}
 		return &TxRefused{Reason: TxReasonBadRequest, Text: kv.Error()}
-	case pg.Code == "22023" || rejectedByJSONB(pg):
+	case pg.Routine == raisedByProcedure && pg.TableName != "log_timers":
+		return nil
+	case rejectedByJSONB(pg): // includes 22023 from the timer procedure and from the base64 decoder
 		return &TxRefused{Reason: TxReasonBadRequest, Text: pg.Message}
 	}
 	return nil
