@@ -23,8 +23,8 @@ import (
 
 const serviceName = "queen-broker"
 
-// unmanagedBytes is the part of a broker's memory that is kept from the Go runtime: the
-// binary itself, and what is allocated while a collection runs.
+// unmanagedBytes is the part of a broker's memory that is left out of the Go runtime's limit: the
+// binary itself, and allocations during a collection.
 const unmanagedBytes = 80 << 20
 
 // The states of a broker.
@@ -50,7 +50,7 @@ type App struct {
 	server  *httpapi.Server
 	ops     *opsserver.Server
 	state   atomic.Int32
-	unfit   atomic.Pointer[error] // why the schema no longer admits this build, if so
+	unfit   atomic.Pointer[error] // set while the schema is too new for this build
 	started chan struct{}         // closed once it serves
 }
 
@@ -130,10 +130,10 @@ func (a *App) listeners() error {
 	return nil
 }
 
-// ready reports whether the broker takes requests. Losing the database later
-// does not make it unready: all replicas would be taken out at once, and the
-// requests that need no database with them. Health tells that story. A schema that does
-// not admit this build is another one: what it answers could be wrong.
+// ready reports whether the broker accepts requests. Losing the database does not make it unready,
+// because that would remove all replicas at once, even for requests that need no database. The
+// health route reports that case. A schema that is too new does make it unready, because its
+// responses could be wrong.
 func (a *App) ready() error {
 	switch a.state.Load() {
 	case serving:
@@ -147,8 +147,8 @@ func (a *App) ready() error {
 	return errStarting
 }
 
-// Run starts the broker, serves until ctx ends and stops it. Parts start in
-// this order and stop in the reverse one.
+// Run starts the broker, serves until ctx ends and stops it. Components start in the order listed
+// and stop in reverse.
 func (a *App) Run(ctx context.Context) error {
 	began := time.Now()
 	defer LimitHeap(a.cfg.MemoryBytes() - unmanagedBytes)()
@@ -169,13 +169,13 @@ func (a *App) Run(ctx context.Context) error {
 		Stopping: func() {
 			a.leave()
 			a.log.InfoContext(ctx, "broker is stopping")
-			// Parked pops are answered with nothing, so that the listener can drain.
+			// Parked pops get an empty response, so that the listener can drain.
 			a.engine.pops.Close()
 		},
 	}, a.log)
 	g.Add(lifecycle.Component{Name: "telemetry", Stop: a.tel.Shutdown})
 	g.Add(a.ops.Component())
-	// The pool exists already, so it is closed also when nobody answers behind it.
+	// The pool already exists, so it must be closed even if the database is unreachable.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: a.db.Disconnect})
 	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keysDB.Disconnect})
 	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect})
@@ -187,7 +187,7 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
 	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
 	g.Add(lifecycle.Component{Name: "scrape", Run: a.engine.scrape.Run})
-	// It stops after all that counts.
+	// The collector stops after every component that it counts.
 	g.Add(lifecycle.Component{Name: "metrics", Run: a.engine.collector.Run})
 	g.Add(lifecycle.Component{Name: "rates", Run: a.newRates().Run})
 	g.Add(lifecycle.Component{Name: "admission", Run: a.engine.gate.Run})
@@ -205,13 +205,13 @@ func (a *App) Run(ctx context.Context) error {
 	return err
 }
 
-// leave turns unready and has clients go elsewhere.
+// leave makes the broker unready and asks clients to reconnect elsewhere.
 func (a *App) leave() {
 	a.state.Store(stopping)
 	a.server.Leave()
 }
 
-// prepareSchema applies the schema, or waits until somebody else has.
+// prepareSchema applies the schema, or waits until another process has.
 func (a *App) prepareSchema(ctx context.Context) error {
 	if a.cfg.Server.ApplySchema {
 		return a.db.InstallSchema(ctx, a.cfg.Server.RuntimeRoles()...)
@@ -223,10 +223,10 @@ func (a *App) prepareSchema(ctx context.Context) error {
 	return fmt.Errorf("check schema (QUEEN_APPLY_SCHEMA is off; `broker migrate` applies it): %w", err)
 }
 
-// schemaWatch is how often a broker looks whether a newer one has applied a schema.
+// schemaWatch is how often a broker checks whether a newer version has changed the schema.
 const schemaWatch = 5 * time.Second
 
-// watchSchema notes whether the schema still admits this build.
+// watchSchema records whether the schema is still compatible with this build.
 func (a *App) watchSchema(ctx context.Context) error {
 	err := a.db.Usable(ctx)
 	switch {
@@ -237,11 +237,11 @@ func (a *App) watchSchema(ctx context.Context) error {
 	case err == nil && a.unfit.Swap(nil) != nil:
 		a.log.WarnContext(ctx, "the schema admits this version again")
 	}
-	return nil // others tell of a database that is away
+	return nil // other components report an unreachable database
 }
 
-// drain closes the port and waits for what is still being worked on. A part of
-// the time is kept for those that stop after it.
+// drain closes the port and waits for running requests. It leaves some of the time to the
+// components that stop after it.
 func (a *App) drain(ctx context.Context) error {
 	if until, ok := ctx.Deadline(); ok {
 		kept := min(2*time.Second, time.Until(until)/10)
@@ -252,7 +252,7 @@ func (a *App) drain(ctx context.Context) error {
 	return a.server.Stop(ctx)
 }
 
-// Migrate applies the schema and ends. The App is of no use afterwards.
+// Migrate applies the schema and closes the App.
 func (a *App) Migrate(ctx context.Context) error {
 	err := a.db.Connect(ctx)
 	if err == nil {

@@ -145,7 +145,7 @@ func TestBrokerServesOnAnEmptyDatabaseAndStops(t *testing.T) {
 	require.NoError(t, b.stop())
 }
 
-func TestStopTurnsUnreadyAndAnswersParkedPops(t *testing.T) {
+func TestStopTurnsUnreadyAndEndsParkedPops(t *testing.T) {
 	t.Parallel()
 	b := serve(t, configFor(pgtest.NewConfig(t)))
 	const pops = 5

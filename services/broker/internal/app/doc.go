@@ -1,3 +1,4 @@
-// Package app puts a broker together: it boots in order, runs until it is asked
-// to stop, and stops in reverse order under one deadline.
+// Package app wires a broker together. It starts the components in order, runs until it is asked to
+// stop, and stops them in reverse order under one deadline. It may import every other package of
+// the broker.
 package app

@@ -8,19 +8,15 @@ import (
 	"sync/atomic"
 )
 
-// This file keeps the garbage collector from running all the time while the
-// heap is small.
-//
-// The runtime collects when the heap has grown by a percentage. Where little is
-// live but much is allocated, as in a broker whose requests come and go, that is
-// many times a second. Here the percentage is set anew after every collection, so
-// that the heap may always grow to a floor at least. A memory limit (GOMEMLIMIT)
-// still comes first.
+// The runtime collects garbage when the heap has grown by a percentage. A broker has a small live
+// heap but allocates a lot, so that would happen many times a second. This file adjusts the
+// percentage after every collection, so that the heap can always grow to a minimum size. GOMEMLIMIT
+// still takes precedence.
 
-// live is what the last collection has left, in bytes.
+// live is the runtime metric for the heap size after the last collection.
 const live = "/gc/heap/live:bytes"
 
-// pace is in force until it is stopped.
+// pace adjusts the GC percentage until it is stopped.
 type pace struct {
 	floor   uint64
 	percent int
@@ -28,8 +24,8 @@ type pace struct {
 	stopped atomic.Bool
 }
 
-// KeepHeapFloor lets the heap grow to floor bytes, and by percent over what is live, before
-// it is collected; stop leaves percent in force. There may be one at a time.
+// KeepHeapFloor lets the heap grow to floor bytes, and by at least percent, before it is collected.
+// stop restores percent. Only one may be active at a time.
 func KeepHeapFloor(floor uint64, percent int) (stop func()) {
 	p := &pace{floor: floor, percent: percent}
 	p.adjust()
@@ -40,11 +36,11 @@ func KeepHeapFloor(floor uint64, percent int) (stop func()) {
 	}
 }
 
-// sentinel is garbage from the start: its end tells of a collection. It must not be
-// tiny, as tiny objects share their memory with others.
+// sentinel is allocated as garbage, so that its cleanup signals a collection. It must not be tiny,
+// because tiny objects share their memory with others.
 type sentinel struct{ _ [4]uint64 }
 
-// watch has the percentage set anew after the next collection.
+// watch calls adjust after the next collection.
 func (p *pace) watch() {
 	runtime.AddCleanup(new(sentinel), func(p *pace) {
 		if !p.stopped.Load() {
@@ -54,8 +50,8 @@ func (p *pace) watch() {
 	}, p)
 }
 
-// adjust sets the percentage for what is live now. Small changes are not worth the
-// stop of the world that each one costs.
+// adjust sets the percentage for the current live heap. It skips small changes, because each change
+// stops the world.
 func (p *pace) adjust() {
 	want := gcPercent(heapLive(), p.floor, p.percent)
 	if d := want - p.set; d > p.set/10 || -d > p.set/10 {
@@ -70,10 +66,10 @@ func heapLive() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// gcPercent is how many percent a heap of live bytes has to grow to reach floor, and
-// at least percent.
+// gcPercent returns the growth in percent that takes a heap of live bytes to floor, but at least
+// percent.
 func gcPercent(live, floor uint64, percent int) int {
-	// The runtime treats less than this as this, at 100 percent.
+	// The runtime assumes at least this heap size at 100 percent.
 	const least = 4 << 20
 	live = max(live, least)
 	if live >= floor {

@@ -34,7 +34,7 @@ func TestPercent(t *testing.T) {
 
 var sink []byte
 
-// collections is how often the heap is collected while garbage is made.
+// collections counts the collections while garbage is allocated.
 func collections(garbage int) uint32 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -55,11 +55,11 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) { //nolint:paralleltest // th
 	require.Less(t, seldom*4, often, "%d collections, and %d without", seldom, often)
 	require.LessOrEqual(t, seldom, uint32(512/64))
 
-	// A heap above the floor is collected as ever.
+	// A heap above the floor is collected at the normal percentage.
 	held := make([]byte, 256*mib)
 	runtime.GC()
 	require.Eventually(t, func() bool {
-		percent := []metrics.Sample{{Name: "/gc/gogc:percent"}} // to ask by setting it could undo a change
+		percent := []metrics.Sample{{Name: "/gc/gogc:percent"}} // reading it with SetGCPercent could undo a change
 		metrics.Read(percent)
 		return percent[0].Value.Uint64() == 100
 	}, 10*time.Second, time.Millisecond)

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// limit is in force until it is stopped.
+// limit adjusts the runtime's memory limit until it is stopped.
 type limit struct {
 	target int64
 	most   int64 // GOMEMLIMIT
@@ -18,10 +18,10 @@ type limit struct {
 	stopped bool
 }
 
-// LimitHeap has the runtime collect garbage as needed to stay within target bytes, until
-// stop. Where what is live comes close to that, the limit gives way by a quarter of it
-// rather than have the collector run all the time. A lower GOMEMLIMIT still comes first,
-// and GOMEMLIMIT=off leaves the runtime without a limit.
+// LimitHeap makes the runtime collect garbage as needed to stay within target bytes, until stop is
+// called. When the live heap gets close to target, the limit rises to a quarter above it, so that
+// the collector does not run constantly. A lower GOMEMLIMIT takes precedence, and GOMEMLIMIT=off
+// removes the limit.
 func LimitHeap(target int64) (stop func()) {
 	if os.Getenv("GOMEMLIMIT") == "off" {
 		return func() {}
@@ -36,7 +36,7 @@ func LimitHeap(target int64) (stop func()) {
 	}
 }
 
-// adjust sets the limit for what is live now, and again after the next collection.
+// adjust sets the limit for the current live heap, and again after the next collection.
 func (l *limit) adjust() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

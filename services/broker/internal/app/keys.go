@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// kvStatementTimeout ends a call on keys or timers: each is a few rows, and what
-	// takes longer holds locks that others wait for.
+	// kvStatementTimeout limits a call on keys or timers. Each touches few rows, and a slower one
+	// would hold locks that others wait for.
 	kvStatementTimeout = 5 * time.Second
 	// kvAcquireTimeout and kvWaiting bound the wait for a connection; more callers
 	// than that would not be served within it.
@@ -38,7 +38,7 @@ func openKeysPool(ctx context.Context, cfg *config.Config, tel *telemetry.Teleme
 	return db, nil
 }
 
-// kvPostgres is the database as it is reached for keys and timers.
+// kvPostgres returns the connection settings for keys and timers.
 func kvPostgres(cfg *config.Config) pgdb.Config {
 	c := cfg.Postgres
 	c.PoolSize = cfg.KVPoolSize()

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// newRates assembles what the log tells at intervals.
+// newRates builds the reporter of the periodic statistics in the log.
 func (a *App) newRates() *rates.Reporter {
 	r := rates.New(a.cfg.Rates.Config, a.log, a.engine.traffic, a.db.Rates, a.engine.gate.Rates)
 	r.Detail(func(ctx context.Context, _ time.Duration) { a.tellSizes(ctx) })
@@ -24,7 +24,7 @@ func (a *App) newRates() *rates.Reporter {
 // percentiles are the names of quantiles in the log.
 var percentiles = map[string]string{"0.5": "p50", "0.99": "p99"}
 
-// traffic tells what moved, and how long the calls took that moved it.
+// traffic samples the message rates and the durations of their database calls.
 func (e *engine) traffic(s *rates.Sample) {
 	n := e.counters.Totals()
 	s.Total(logging.KeyPushRate, n.PushMessages)
@@ -52,7 +52,7 @@ func (a *App) tellSizes(ctx context.Context) {
 		slog.Int64(logging.KeyDedupBytes, e.dedup.Bytes()), slog.Int64(logging.KeyRegistryBytes, e.registry.Bytes()), slog.Int64(logging.KeySegmentCacheBytes, e.pops.CachedBytes()))
 }
 
-// tellQueues logs what moved in the busiest queues.
+// tellQueues logs the rates of the busiest queues.
 func (a *App) tellQueues(ctx context.Context, elapsed time.Duration) {
 	for _, t := range a.engine.counters.Busiest(a.cfg.Rates.TopQueues) {
 		attrs := []slog.Attr{

@@ -11,7 +11,7 @@ import (
 )
 
 // Transactions are bound by the limits, quotas and switches of the routes.
-func TestRidersAreServedWithinTheirLimits(t *testing.T) {
+func TestKeysAndTimersInTransactionsRespectTheirLimits(t *testing.T) {
 	t.Parallel()
 	cfg := configFor(pgtest.NewConfig(t))
 	cfg.KV = config.KV{MaxOpsPerCall: 2, MaxKeysPerCall: 9, MaxValueBytes: 9, MaxKeyBytes: 9}

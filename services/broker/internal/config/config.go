@@ -23,8 +23,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-// Config is the configuration of a broker. Each part is one block of the log at
-// start.
+// Config is the configuration of a broker. Each field is logged as one block at startup.
 type Config struct {
 	Server    Server
 	Ops       opsserver.Config
@@ -49,66 +48,67 @@ type Config struct {
 	Telemetry telemetry.Settings
 }
 
-// Server is the process and its client listener.
+// Server configures the process and its client listener.
 type Server struct {
 	Port     int    `envconfig:"PORT" default:"6632"`
 	BindAddr string `envconfig:"QUEEN_BIND_ADDR" default:"0.0.0.0"` // host or IP, without a port
-	// ServerID is a cosmetic name of this instance; HOSTNAME, then a random one, stand in.
+	// ServerID names this instance in logs and statistics. It defaults to HOSTNAME, then to a
+	// random name.
 	ServerID string `envconfig:"QUEEN_SERVER_ID" alias:"HOSTNAME"`
-	// MaxBodyBytes bounds one request body, MaxInflightBytes those of all requests at work.
+	// MaxBodyBytes limits one request body, and MaxInflightBytes the bodies of all running
+	// requests.
 	MaxBodyBytes     int64 `envconfig:"QUEEN_MAX_BODY_BYTES" default:"67108864"`
 	MaxInflightBytes int64 `envconfig:"QUEEN_MAX_INFLIGHT_BYTES" default:"268435456"`
 	// FastPath serves connections that only push, pop and acknowledge with less work.
 	FastPath bool `envconfig:"QUEEN_HTTP_FAST_PATH" default:"true"`
 	// ApplySchema brings the database to this binary's schema at start.
 	ApplySchema bool `envconfig:"QUEEN_APPLY_SCHEMA" default:"true"`
-	// RuntimeRole lists roles that own nothing and run services: whoever applies the
-	// schema grants them what they need.
+	// RuntimeRole lists the roles that run services without owning the schema. The process that
+	// applies the schema grants them their privileges.
 	RuntimeRole string        `envconfig:"QUEEN_RUNTIME_ROLE"`
 	BootDBWait  time.Duration `envconfig:"QUEEN_BOOT_DB_WAIT_MS" default:"60000"`
-	// ShutdownDelay is how long a broker that was asked to stop goes on serving, already
-	// unready, so that those who send requests to it can learn of that.
+	// ShutdownDelay is how long a stopping broker keeps serving while it reports unready, so that
+	// load balancers can notice.
 	ShutdownDelay time.Duration `envconfig:"QUEEN_SHUTDOWN_DELAY_MS" default:"0"`
 	// ShutdownTimeout bounds a stop, from the end of that delay to the end of the process.
 	ShutdownTimeout time.Duration `envconfig:"QUEEN_SHUTDOWN_TIMEOUT_MS" default:"25000"`
 }
 
-// Engine is how messages are stored.
+// Engine configures how messages are stored.
 type Engine struct {
 	PushDeadline time.Duration `envconfig:"QUEEN_PUSH_DEADLINE_MS" default:"10000"` // a push keeps trying for this long
 	ZstdLevel    int           `envconfig:"QUEEN_V2_ZSTD_LEVEL" default:"3"`
-	// PoolReserve is the number of pooled connections that the message plane
-	// leaves to health checks, settings and listings.
+	// PoolReserve is the number of pooled connections that pushes, pops and acks leave to health
+	// checks, settings and listings.
 	PoolReserve int `envconfig:"QUEEN_ADMISSION_POOL_RESERVE" default:"8"`
-	// CacheRefresh bounds the age of what is remembered of the settings of queues, where
-	// it is below the 30 s that hold anyway. A change that is heard of is seen at once.
+	// CacheRefresh limits the age of cached queue options. Values above 30 s have no effect. An
+	// announced change applies at once.
 	CacheRefresh time.Duration `envconfig:"QUEEN_CACHE_REFRESH_INTERVAL_MS" default:"60000"`
 }
 
-// Flow is how consumers wait.
+// Flow configures how consumers wait.
 type Flow struct {
-	// DefaultTimeout parks a pop that asks to wait and names no timeout.
+	// DefaultTimeout applies to a waiting pop that names no timeout.
 	DefaultTimeout  time.Duration `envconfig:"DEFAULT_TIMEOUT" alias:"POP_DEFAULT_TIMEOUT_MS" default:"30000"`
 	InitialInterval time.Duration `envconfig:"POP_WAIT_INITIAL_INTERVAL_MS" default:"100"`
-	// Threshold is the number of fruitless looks before the interval grows.
+	// Threshold is the number of empty re-checks before the interval grows.
 	Threshold   int           `envconfig:"POP_WAIT_BACKOFF_THRESHOLD" default:"3"`
 	Multiplier  float64       `envconfig:"POP_WAIT_BACKOFF_MULTIPLIER" default:"2.0"`
 	MaxInterval time.Duration `envconfig:"POP_WAIT_MAX_INTERVAL_MS" default:"1000"`
-	// SubscriptionMode is where a group starts that names no start of its own.
+	// SubscriptionMode is where a group starts if its first pop does not say.
 	SubscriptionMode string `envconfig:"DEFAULT_SUBSCRIPTION_MODE" default:"all" allowed:"all,new"`
-	// PendingGate puts a cheap probe before the repeated looks of a parked pop.
+	// PendingGate runs a cheap probe before a parked pop claims again.
 	PendingGate bool `envconfig:"QUEEN_POP_PENDING_GATE" default:"true"`
-	// MaxParked is how many pops may wait at once; more are told to come again.
+	// MaxParked limits the parked pops. Further ones get status 429.
 	MaxParked int `envconfig:"QUEEN_MAX_PARKED_POPS" default:"20000"`
-	// SegmentCacheMB is the memory, in MiB, for segments of which only a part was
-	// delivered, and for a part of it what was pushed last; 0 keeps none.
+	// SegmentCacheMB is the memory in MiB for partly delivered segments. 0 switches the cache off.
 	SegmentCacheMB int `envconfig:"QUEEN_SEGMENT_CACHE_MB" default:"32"`
 }
 
-// Sink is what a storage sink may ask for.
+// Sink configures the routes for storage sinks.
 type Sink struct {
-	// SafeFloor is how long a change of a partition must lie back to be told as settled
-	// where the role of this broker cannot see since when other sessions write.
+	// SafeFloor is how old a partition's change must be to count as settled, when the broker's role
+	// cannot see the transaction start times of other sessions.
 	SafeFloor time.Duration `envconfig:"QUEEN_FETCH_SAFE_FLOOR_MS" default:"30000"`
 }
 
@@ -117,35 +117,34 @@ func (s Sink) Validate() error {
 	return env.MillisBetween("QUEEN_FETCH_SAFE_FLOOR_MS", s.SafeFloor, time.Millisecond, maxWait)
 }
 
-// Browse is how messages are shown to people.
+// Browse configures the message listings.
 type Browse struct {
-	// PreviewBytes is the longest payload that a listing shows; of a longer one it
-	// shows the beginning.
+	// PreviewBytes is the longest payload that a listing shows in full. Longer ones are truncated.
 	PreviewBytes int `envconfig:"QUEEN_BROWSE_PREVIEW_BYTES" default:"32768"`
 }
 
-// maxPreviewBytes keeps the largest page in memory.
+// maxPreviewBytes keeps the largest page small enough for memory.
 const maxPreviewBytes = 1 << 20
 
-// Validate checks the bounds of what is shown.
+// Validate checks the preview size.
 func (b Browse) Validate() error {
 	return env.Between("QUEEN_BROWSE_PREVIEW_BYTES", b.PreviewBytes, 1, maxPreviewBytes)
 }
 
-// Security is what guards the broker. This version guards nothing, and must not
-// start where somebody believes that it does.
+// Security holds the security settings. This version implements none of them, and does not start if
+// one is switched on.
 type Security struct {
 	JWT     bool `envconfig:"JWT_ENABLED" default:"false"`
 	Tenancy bool `envconfig:"QUEEN_TENANCY_HEADER" default:"false"`
-	// TrustedProxy says that nobody but a proxy reaches the broker, which sets the
-	// tenant. Tenancy needs it: a client could otherwise choose whose keys it reads.
+	// TrustedProxy declares that only a proxy, which sets the tenant, can reach the broker. Tenancy
+	// requires it, since a client could otherwise choose whose keys it reads.
 	TrustedProxy bool `envconfig:"QUEEN_KV_TRUSTED_PROXY" default:"false"`
 	// EncryptionKey only leads to a warning: queues that ask for encryption are
 	// stored as plain text.
 	EncryptionKey env.Secret `envconfig:"QUEEN_ENCRYPTION_KEY"`
 }
 
-// Validate refuses guards that do not exist.
+// Validate rejects security features that are not implemented.
 func (s Security) Validate() error {
 	var problems []error
 	if s.JWT {
@@ -171,7 +170,7 @@ func (s Security) Validate() error {
 	return errors.Join(problems...)
 }
 
-// isKey tells whether a text can be a 256-bit key.
+// isKey reports whether text encodes a 256-bit key.
 func isKey(text string) bool {
 	key, err := hex.DecodeString(text)
 	return err == nil && len(key) == keyBytes
@@ -187,7 +186,7 @@ const (
 	maxShutdownDelay = 5 * time.Minute
 
 	maxLooks = 1 << 20
-	// maxParked is about what the ports of one address and the memory allow.
+	// maxParked is roughly what the ports of one address and the memory allow.
 	maxParked = 1_000_000
 )
 
@@ -245,7 +244,7 @@ func (s Server) Validate() error {
 	return errors.Join(problems...)
 }
 
-// isHost accepts what can stand before a port: a name, an IPv4 address or a bare IPv6 one.
+// isHost accepts a host name, an IPv4 address or an IPv6 address without brackets.
 func isHost(s string) bool {
 	if strings.Contains(s, ":") {
 		return net.ParseIP(strings.Split(s, "%")[0]) != nil
@@ -263,19 +262,19 @@ func (e Engine) Validate() error {
 	)
 }
 
-// SettingsAge is how old the settings of a queue may be that somebody remembers.
+// SettingsAge returns the maximum age of cached queue options.
 func (e Engine) SettingsAge() time.Duration { return min(e.CacheRefresh, settingsMaxAge) }
 
-// settingsMaxAge holds whatever the configuration says.
+// settingsMaxAge caps SettingsAge.
 const settingsMaxAge = 30 * time.Second
 
-// Slots is how many requests of the message plane may use the database at once.
-// The reserve never takes more than half of a small pool.
+// Slots returns how many pushes, pops and acks may use the database at once. The reserve never
+// takes more than half of a small pool.
 func (c *Config) Slots() int {
 	return c.Postgres.PoolSize - min(c.Engine.PoolReserve, c.Postgres.PoolSize/2)
 }
 
-// Validate checks the bounds of waiting.
+// Validate checks the settings of waiting pops.
 func (f Flow) Validate() error {
 	problems := []error{
 		env.MillisBetween("DEFAULT_TIMEOUT", f.DefaultTimeout, time.Millisecond, maxWait),
@@ -293,8 +292,7 @@ func (f Flow) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Show logs the resolved values, one block a subsystem, and warns about what
-// looks like a mistake.
+// Show logs the resolved values, one block per subsystem, and warns about likely mistakes.
 func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "server", &c.Server)
 	env.Show(ctx, log, "operations", &c.Ops)

@@ -20,7 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
-// cleanEnv hides the variables of whoever runs the tests. They set the process
+// cleanEnv hides the caller's environment variables. Tests that use it change the process
 // environment, so they cannot run in parallel.
 func cleanEnv(t *testing.T, pairs ...string) {
 	t.Helper()
@@ -256,7 +256,7 @@ func TestSlotsLeaveConnectionsToTheRest(t *testing.T) {
 	}
 }
 
-func TestRatesAreToldOnceASecondAtMostAndOfAQueueAtLeast(t *testing.T) {
+func TestRateLoggingHasMinimumIntervalAndQueueCount(t *testing.T) {
 	for set, want := range map[string]config.Rates{
 		"0":     {Config: rates.Config{Every: time.Second}, TopQueues: 1},
 		"1001":  {Config: rates.Config{Every: 1001 * time.Millisecond}, TopQueues: 1001},
@@ -273,9 +273,9 @@ func TestRatesAreToldOnceASecondAtMostAndOfAQueueAtLeast(t *testing.T) {
 	require.ErrorContains(t, err, "QUEEN_LOG_TOPN_QUEUES")
 }
 
-func TestTheReadmeDescribesEveryVariable(t *testing.T) {
+func TestTheManualDescribesEveryVariable(t *testing.T) {
 	t.Parallel()
-	configtest.Documented(t, "../../../../README.md", &config.Config{})
+	configtest.Documented(t, "../../../../docs/configuration.md", &config.Config{})
 }
 
 func TestRuntimeRolesAreAList(t *testing.T) {

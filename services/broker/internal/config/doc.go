@@ -1,2 +1,3 @@
-// Package config holds everything an operator can set on a broker.
+// Package config reads and validates the environment variables of a broker. It imports no other
+// package of the broker.
 package config

@@ -9,54 +9,54 @@ import (
 	env "github.com/queenmq/queen/pkg/config"
 )
 
-// Fusion is how pushes of different requests share segments and transactions.
+// Fusion configures how pushes of different requests share segments and transactions.
 type Fusion struct {
-	// Shards divides the queues, so that their bookkeeping does not meet in one lock.
+	// Shards divides the queues, so that they do not contend for one lock.
 	Shards int `envconfig:"QUEEN_V2_FUSION_SHARDS" default:"8"`
-	// BundleMax is the most partitions of one transaction.
+	// BundleMax limits the partitions of one transaction.
 	BundleMax int `envconfig:"QUEEN_V2_BUNDLE_MAX" default:"128"`
-	// MaxInflight is the most transactions of one shard at once; 0 is as many as
+	// MaxInflight limits the concurrent transactions of one shard. 0 means the number of
 	// processors.
 	MaxInflight int `envconfig:"QUEEN_V2_FUSION_MAX_INFLIGHT" default:"0"`
-	// MaxGather is how long after one bundle of a busy shard the next one may wait for
-	// more requests; 0: none waits.
+	// MaxGather is how long a busy shard may linger for more requests after a bundle. 0 switches
+	// lingering off.
 	MaxGather time.Duration `envconfig:"QUEEN_V2_FUSION_GATHER_MS" default:"10"`
 }
 
-// Dedup is what the broker remembers of the dedup windows it has read.
+// Dedup configures the cache of dedup windows.
 type Dedup struct {
-	// Cache spares pushes the probe of the window; off, every push probes.
+	// Cache lets pushes skip the search of the window in SQL.
 	Cache bool `envconfig:"QUEEN_DEDUP_CACHE" default:"true"`
 	// CacheMB bounds the cache, in MiB. Mind the memory limit of the container.
 	CacheMB int `envconfig:"QUEEN_DEDUP_CACHE_MB" default:"512"`
 }
 
-// Hotlist is the memory of partitions that may have work.
+// Hotlist configures the in-memory list of partitions that may have messages.
 type Hotlist struct {
-	// Enabled serves queue-wide pops from memory; off, the database searches.
+	// Enabled finds partitions for queue-wide pops in memory instead of in the database.
 	Enabled bool `envconfig:"QUEEN_HOTLIST" default:"true"`
 	// Shards divides the ring of a group; 0 takes QUEEN_V2_FUSION_SHARDS.
 	Shards int `envconfig:"QUEEN_HOTLIST_SHARDS" default:"0"`
-	// Reseed is how often a ring is derived anew from the database.
+	// Reseed is how often a ring is rebuilt from the database.
 	Reseed time.Duration `envconfig:"QUEEN_HOTLIST_RESEED_MS" default:"30000"`
-	// IdleSweep is how long a queue nobody touches is remembered; 0 is for ever.
+	// IdleSweep is how long an unused queue is remembered. 0 means for ever.
 	IdleSweep time.Duration `envconfig:"QUEEN_HOTLIST_IDLE_SWEEP_MS" default:"300000"`
 	// WindowBatch is how many messages release a partition of a windowBuffer queue early.
 	WindowBatch int `envconfig:"QUEEN_HOTLIST_WINDOW_BATCH" default:"100"`
 }
 
-// PopFusion is how pops of one group share transactions.
+// PopFusion configures how pops of one group share transactions.
 type PopFusion struct {
-	// Enabled has pops of one partition each claim together, and keeps the pace.
+	// Enabled switches shared claims and the throttle on.
 	Enabled bool `envconfig:"QUEEN_POP_FUSION" default:"true"`
-	// MaxClaims is the most pops of one transaction.
+	// MaxClaims limits the pops of one transaction.
 	MaxClaims int `envconfig:"QUEEN_POP_FUSION_MAX_JOBS" default:"64"`
-	// MaxPace bounds the interval between the claims of a group whose batches do not
-	// get full; 0 claims at once, always.
+	// MaxPace limits the interval between the claims of a group whose batches are not full. 0
+	// switches the throttle off.
 	MaxPace time.Duration `envconfig:"QUEEN_POP_FUSION_PACE_MS" default:"20"`
 }
 
-// Acks is how acknowledgements are made cheap. None of it changes an answer.
+// Acks configures the optimisations of acks. None of them changes a response.
 type Acks struct {
 	// Registry remembers delivered batches, so that a full ack is one cursor move.
 	Registry bool `envconfig:"QUEEN_ACK_REGISTRY" default:"true"`
@@ -64,32 +64,31 @@ type Acks struct {
 	RegistryMB int `envconfig:"QUEEN_ACK_REGISTRY_MB" default:"64"`
 	// Fusion lets full acks share transactions.
 	Fusion bool `envconfig:"QUEEN_ACK_FUSION" default:"true"`
-	// FusionShards divides the partitions, each part with one transaction at a time. More
-	// only split what could share a commit: with single messages over 8 partitions on 2
-	// processors, 1, 2 and 4 shards acknowledged 1,730, 1,360 and 1,170 a second.
+	// FusionShards divides the partitions into shards that each run one transaction at a time. On
+	// few processors, more shards only split up acks that could share a commit.
 	FusionShards int           `envconfig:"QUEEN_ACK_FUSION_SHARDS" default:"1"`
 	FusionHold   time.Duration `envconfig:"QUEEN_ACK_FUSION_HOLD_MS" default:"3"`
 }
 
-// Budget is how many write transactions run at once, and who waits first.
+// Budget configures how many write transactions run at once, and which class goes first.
 type Budget struct {
 	// Min, Init and Max bound the adaptive budget; 0 derives them from the pool.
 	Min  int `envconfig:"QUEEN_ADMISSION_MIN" default:"0"`
 	Init int `envconfig:"QUEEN_ADMISSION_INIT" default:"0"`
 	Max  int `envconfig:"QUEEN_ADMISSION_MAX" default:"0"`
-	// The shares rank those who wait once the budget is used up.
+	// The shares rank the waiting classes once the budget is used up.
 	ShareAck   float64 `envconfig:"QUEEN_ADMISSION_SHARE_ACK" default:"0.30"`
 	SharePop   float64 `envconfig:"QUEEN_ADMISSION_SHARE_POP" default:"0.40"`
 	SharePush  float64 `envconfig:"QUEEN_ADMISSION_SHARE_PUSH" default:"0.25"`
 	ShareMaint float64 `envconfig:"QUEEN_ADMISSION_SHARE_MAINT" default:"0.05"`
-	// Tick is the control step in milliseconds, TrainGap (microseconds) separates
-	// commits of one flush from those of the next.
+	// Tick is the interval of the controller in milliseconds. TrainGap is the gap in microseconds
+	// that separates the commits of one WAL flush from those of the next.
 	Tick     time.Duration `envconfig:"QUEEN_ADMISSION_TICK_MS" default:"500"`
 	TrainGap int           `envconfig:"QUEEN_ADMISSION_TRAIN_GAP_US" default:"300"`
-	// MaxWaiting is how many requests of a class may wait, for a slot or for a
-	// shared transaction, and how many may wait for the bytes of their bodies.
+	// MaxWaiting limits the requests of a class that wait for a slot or a shared transaction, and
+	// those that wait for memory for their bodies.
 	MaxWaiting int `envconfig:"QUEEN_ADMISSION_MAX_WAITING" default:"4096"`
-	// NoSync is the budget while commits are too fast to tell anything.
+	// NoSync is the budget while commits are too fast to measure, as without fsync.
 	NoSync int  `envconfig:"QUEEN_ADMISSION_NOSYNC_BUDGET" default:"64"`
 	Trace  bool `envconfig:"QUEEN_ADMISSION_TRACE" default:"false"` // log every decision
 }

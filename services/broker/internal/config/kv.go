@@ -8,28 +8,26 @@ import (
 	env "github.com/queenmq/queen/pkg/config"
 )
 
-// KV is what tenants may do with keys, and with timers where that is the same. The
-// ceilings of one call are also fixed in the database: a value above those becomes
-// the ceiling, and one below the least becomes the least.
+// KV holds the limits on keys, some of which also apply to timers. The database enforces its own
+// limits on one call, so those values are clamped to its range.
 type KV struct {
 	MaxValueBytes  int `envconfig:"QUEEN_KV_MAX_VALUE_BYTES" default:"65536"`
 	MaxKeyBytes    int `envconfig:"QUEEN_KV_MAX_KEY_BYTES" default:"512"`
 	MaxOpsPerCall  int `envconfig:"QUEEN_KV_MAX_OPS_PER_CALL" default:"256"`
 	MaxKeysPerCall int `envconfig:"QUEEN_KV_MAX_KEYS_PER_CALL" default:"1024"`
-	// MaxReadBytes is known for its name alone: the database has the only ceiling.
+	// MaxReadBytes is accepted for compatibility and ignored. The limit is fixed at 4 MiB per call.
 	MaxReadBytes int `envconfig:"QUEEN_KV_MAX_READ_BYTES" default:"4194304"`
-	// PrefixLimit is the longest page of a prefix.
+	// PrefixLimit is the largest page of a prefix listing.
 	PrefixLimit int `envconfig:"QUEEN_KV_PREFIX_LIMIT" default:"1000"`
 
 	// PoolSize is the number of connections for keys and timers, on top of those of
 	// DB_POOL_SIZE; 0 is a tenth of that, from 4 to 32.
 	PoolSize int `envconfig:"QUEEN_KV_POOL_SIZE" default:"0"`
-	// RequireGrant refuses tenants without a quota row; tenancy asks for it, unless
-	// this says otherwise.
+	// RequireGrant rejects tenants without a quota row. It defaults to on under tenancy.
 	RequireGrant bool `envconfig:"QUEEN_KV_REQUIRE_GRANT" alias:"QUEEN_TENANCY_HEADER" default:"false"`
 
-	// Rates are operations per second and tenant, and the bursts how many may come at
-	// once. A rate of 0 sets no bound.
+	// The rates are operations per second and tenant, and the bursts are how many may arrive at
+	// once. A rate of 0 means no limit.
 	ReadRate   int `envconfig:"QUEEN_KV_READ_RATE" default:"200"`
 	ReadBurst  int `envconfig:"QUEEN_KV_READ_BURST" default:"400"`
 	WriteRate  int `envconfig:"QUEEN_KV_WRITE_RATE" default:"100"`
@@ -41,20 +39,18 @@ type KV struct {
 
 	// QuotaRefresh is how often quotas and usage are read.
 	QuotaRefresh time.Duration `envconfig:"QUEEN_KV_QUOTA_REFRESH_MS" default:"30000"`
-	// ReleasePercent of a limit is where a tenant that has reached it may go on.
+	// ReleasePercent is the share of a quota below which a blocked tenant may write again.
 	ReleasePercent int `envconfig:"QUEEN_KV_QUOTA_RELEASE_PERCENT" default:"90"`
-	// HotPercent of a limit is where quotas are read sooner.
+	// HotPercent is the share of a quota above which usage is read more often.
 	HotPercent int `envconfig:"QUEEN_KV_QUOTA_HOT_PERCENT" default:"80"`
-	// ShedAfter is how many calls in a row may find no connection before writes are
-	// turned away.
+	// ShedAfter is how many calls in a row may fail to get a connection before writes are rejected.
 	ShedAfter int `envconfig:"QUEEN_KV_STANDALONE_SHED_AFTER" default:"5"`
-	// Flights is how many calls may be under way that carry single operations, while
-	// others wait to share the next one; 0 is half of the connections, at most 12; -1
-	// lets every call go alone.
+	// Flights limits the concurrent calls for single operations. Further operations wait and share
+	// the next call. 0 means half of the connections, at most 12, and -1 switches batching off.
 	Flights int `envconfig:"QUEEN_KV_FLIGHTS" default:"0"`
 }
 
-// Ceilings of the database.
+// These are the limits that the database enforces.
 const (
 	kvValueBytes = 65536
 	kvKeyBytes   = 512
@@ -71,7 +67,7 @@ const (
 	kvMaxTenants = 1_000_000
 )
 
-// clamp brings the values that are guarded elsewhere into their bounds.
+// clamp brings the values that the database also limits into its range.
 func (k *KV) clamp() {
 	for _, one := range []struct {
 		value     *int
@@ -87,7 +83,7 @@ func (k *KV) clamp() {
 	k.QuotaRefresh = max(k.QuotaRefresh, time.Second)
 }
 
-// Validate checks the bounds of what is not clamped.
+// Validate checks the values that are not clamped.
 func (k KV) Validate() error {
 	problems := []error{
 		env.Between("QUEEN_KV_READ_RATE", k.ReadRate, 0, kvMaxRate),
@@ -116,11 +112,10 @@ func (c *Config) KVPoolSize() int {
 	return max(low, min(c.Postgres.PoolSize/share, high))
 }
 
-// KVFlights is how many calls of single operations are under way before others share
-// one, -1 for any number.
+// KVFlights returns how many calls for single operations run at once, or -1 for no batching.
 func (c *Config) KVFlights() int {
-	// Calls that meet are cheaper together. Fewer flights than a dozen make calls of one
-	// operation hardly faster, and let them wait longer for each other.
+	// Batched operations are cheaper. Fewer than a dozen concurrent calls gain little more, and
+	// make operations wait longer.
 	const share, high = 2, 12
 	if c.KV.Flights != 0 {
 		return c.KV.Flights

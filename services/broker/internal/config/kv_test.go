@@ -90,7 +90,7 @@ func TestConnectionsForKeysFollowThePool(t *testing.T) {
 	}
 }
 
-func TestFlightsFollowTheConnections(t *testing.T) {
+func TestKeyBatchConcurrencyFollowsTheConnections(t *testing.T) {
 	for _, tc := range []struct {
 		connections, own string
 		want             int
@@ -104,7 +104,7 @@ func TestFlightsFollowTheConnections(t *testing.T) {
 	}
 }
 
-func TestGrantsAreAskedForWithTenancyOrAlone(t *testing.T) {
+func TestGrantsAreRequiredWithTenancyOrExplicitly(t *testing.T) {
 	cleanEnv(t, "QUEEN_KV_REQUIRE_GRANT", "true")
 	got, err := config.Load()
 	require.NoError(t, err)

@@ -26,5 +26,5 @@ func (c *Config) ResponseBytes() int64 { return leastPopBytes + c.popShare() }
 // ItemBytes is the budget for the work on the items of requests.
 func (c *Config) ItemBytes() int64 { return c.Server.MaxInflightBytes - c.popShare() }
 
-// popShare is what pop responses get of the formula's second MaxInflightBytes.
+// popShare is the part of the formula's second MaxInflightBytes that goes to pop responses.
 func (c *Config) popShare() int64 { return max(c.Server.MaxInflightBytes-leastPopBytes, 0) / 4 * 3 }

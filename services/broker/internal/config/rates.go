@@ -7,10 +7,10 @@ import (
 	"github.com/queenmq/queen/pkg/rates"
 )
 
-// Rates is what the log tells at intervals.
+// Rates configures the periodic statistics in the log.
 type Rates struct {
 	rates.Config
-	// TopQueues is how many queues have a line of their own, the busiest.
+	// TopQueues is how many of the busiest queues get a line of their own.
 	TopQueues int `envconfig:"QUEEN_LOG_TOPN_QUEUES" default:"10"`
 }
 
@@ -19,7 +19,7 @@ const (
 	maxTopQueues   = 10_000
 )
 
-// Validate checks the upper bounds; what is below a floor is raised to it.
+// Validate checks the upper bounds. Values below the minimum are raised to it.
 func (r Rates) Validate() error {
 	return errors.Join(r.Config.Validate(), env.Between("QUEEN_LOG_TOPN_QUEUES", r.TopQueues, 0, maxTopQueues))
 }

@@ -7,7 +7,7 @@ import (
 	env "github.com/queenmq/queen/pkg/config"
 )
 
-// Timers are the limits of what is delivered later.
+// Timers holds the limits on timers.
 type Timers struct {
 	// MaxPayloadBytes bounds the payload of a timer, counted after base64.
 	MaxPayloadBytes int `envconfig:"QUEEN_TIMERS_MAX_PAYLOAD_BYTES" default:"1048576"`
@@ -19,11 +19,12 @@ type Timers struct {
 }
 
 const (
-	// maxTimerPayload is what one message can have by the usual limit of a body.
+	// maxTimerPayload is the largest message that the default body limit allows.
 	maxTimerPayload = 64 << 20
-	// maxHorizonS is a century, of which all arithmetic is capable.
+	// maxHorizonS is a century, which no calculation overflows.
 	maxHorizonS = 100 * 365 * 24 * 60 * 60
-	// maxTimerOps keeps a call short: the database compares each with all before it.
+	// maxTimerOps keeps a call short, since the database compares each operation with all earlier
+	// ones.
 	maxTimerOps = 1024
 )
 

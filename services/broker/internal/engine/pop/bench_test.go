@@ -55,8 +55,8 @@ func (b *bundle) segments(t testing.TB, messages, size int) store.Popped {
 	return c
 }
 
-// One body and a few objects for each partition, but none for a message. The race
-// detector has pools forget at random.
+// Rendering allocates one body and a few objects per partition, but nothing per message. The race
+// detector makes pools drop items at random.
 func TestRenderingAllocatesNothingForAMessage(t *testing.T) {
 	count := func(messages, size int) float64 {
 		b := setup(t, pop.Config{})

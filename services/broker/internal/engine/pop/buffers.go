@@ -17,7 +17,7 @@ const (
 	largestBits  = 22
 )
 
-// BufferPool lends buffers. A nil one makes them. It is safe for concurrent use.
+// BufferPool lends response buffers. A nil pool allocates them. It is safe for concurrent use.
 type BufferPool struct {
 	classes [largestBits - smallestBits + 1]sync.Pool // of *[]byte
 	budget  *budget.Budget
@@ -34,8 +34,8 @@ func (p *BufferPool) Budget() *budget.Budget {
 	return p.budget
 }
 
-// Sent is Put for the response of a pop, and also gives its budget back. Call it exactly
-// once for every response, whether or not the client has received it.
+// Sent is Put for the response of a pop, and also releases its budget. Call it exactly once for
+// every response, whether or not the client received it.
 func (p *BufferPool) Sent(response []byte) {
 	charge := p.Budget().Adopt(int64(cap(response)))
 	charge.Release()
@@ -54,8 +54,8 @@ func (p *BufferPool) Get(n int) []byte {
 	return make([]byte, 0, 1<<class)
 }
 
-// Put takes a buffer back to which nothing refers any more. One that has grown, or
-// that is nil, is let go.
+// Put returns a buffer that is no longer referenced. A nil buffer, or one that has grown, is
+// dropped.
 func (p *BufferPool) Put(buf []byte) {
 	class := bits.Len(uint(cap(buf))) - 1
 	if p == nil || class < smallestBits || class > largestBits || cap(buf) != 1<<class {

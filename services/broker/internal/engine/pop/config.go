@@ -11,19 +11,19 @@ type Config struct {
 	// InitialInterval is the first interval between the re-checks that all pops
 	// parked on one topic share (100 ms).
 	InitialInterval time.Duration
-	// BackoffThreshold is the number of fruitless waits before it grows (3).
+	// BackoffThreshold is the number of empty re-checks before the interval grows (3).
 	BackoffThreshold int
-	// BackoffMultiplier is the factor of its growth (2.0).
+	// BackoffMultiplier is the factor by which the interval grows (2.0).
 	BackoffMultiplier float64
-	// MaxInterval is where the growth ends (1 s).
+	// MaxInterval is the longest interval (1 s).
 	MaxInterval time.Duration
 	// PendingGate puts the cheap pending probe before the re-checks of the
 	// single-partition and discovery routes; wildcard pops always have it.
 	PendingGate bool
 	// MaxParked is the number of pops that may wait at once (20000).
 	MaxParked int
-	// SegmentCache is the memory, in bytes, for segments of which only a part was
-	// delivered (32 MiB). Negative: none.
+	// SegmentCache is the memory in bytes for partly delivered segments (32 MiB). A negative value
+	// switches the cache off.
 	SegmentCache int64
 }
 
@@ -47,7 +47,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// interval is the wait before the next re-check after n fruitless waits.
+// interval returns the wait before the next re-check after n empty ones.
 func (c Config) interval(n int) time.Duration {
 	if n < c.BackoffThreshold {
 		return min(c.InitialInterval, c.MaxInterval)
@@ -56,8 +56,8 @@ func (c Config) interval(n int) time.Duration {
 	return time.Duration(min(grown, float64(c.MaxInterval)))
 }
 
-// Some clients give a request the very 30 s that they ask the broker to wait; an
-// answer a little earlier saves them a broken connection.
+// Some clients use the same 30 s for their own request timeout and for the wait that they ask for.
+// Responding slightly early saves them a broken connection.
 const (
 	longPoll   = 20 * time.Second
 	earlyReply = 250 * time.Millisecond

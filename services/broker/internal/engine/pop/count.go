@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// queue is what the request is counted under; a discovery pop names no queue.
+// queue returns the key under which the request is counted. A discovery pop names no queue.
 func (p *poll) queue() collector.Key {
 	if p.req.Route == Discover {
 		return collector.Key{}
@@ -16,8 +16,8 @@ func (p *poll) queue() collector.Key {
 	return collector.Queue(p.req.Tenant, p.req.Queue)
 }
 
-// tally counts what was claimed. What a discovery pop claimed counts for the queue of
-// each partition.
+// tally counts the claimed messages. Those of a discovery pop are counted under the queue of their
+// partition.
 func (p *poll) tally(claimed []store.Popped) {
 	now := time.Now()
 	for i := range claimed {
@@ -33,15 +33,15 @@ func (p *poll) tally(claimed []store.Popped) {
 	}
 }
 
-// deliveryOf counts the messages of a partition and how old they are. A clock of this
-// machine that is behind the one of the database makes them no younger than new.
+// deliveryOf counts the messages of a partition and their age. If this machine's clock is behind
+// the database's, the age is 0 and not negative.
 func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 	for i := range c.Segments {
 		s := &c.Segments[i]
 		n.PopMessages += int64(s.Take)
 		created, err := time.Parse(time.RFC3339Nano, s.CreatedAt)
 		if err != nil {
-			continue // what the database does not write
+			continue // the database never writes such a time
 		}
 		age := max(now.Sub(created).Microseconds(), 0)
 		n.LagMicros += age * int64(s.Take)
@@ -50,8 +50,8 @@ func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 	return n
 }
 
-// answered counts a request. One that was refused, or whose client has left, got no
-// answer that would count.
+// answered counts a finished request. The queue's counters skip requests that were rejected or
+// whose client disconnected.
 func (p *poll) answered(ctx context.Context, err error) {
 	switch p.metrics.answered(ctx, p.req.Route, p.count, err) {
 	case delivered:

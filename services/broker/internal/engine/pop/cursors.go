@@ -8,11 +8,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// seedResume is how often a broker looks for cursors that another one has left unmade.
+// seedResume is how often a broker checks for seeding that another broker left unfinished.
 const seedResume = time.Minute
 
-// seedSoon has the cursors that a first contact has left made in the background: for a
-// million partitions that takes longer than a client's patience (design rule 12).
+// seedSoon starts creating a new group's remaining cursors in the background. For a million
+// partitions that takes longer than a client waits (invariant seeding-in-sql).
 func (s *Service) seedSoon() {
 	select {
 	case s.unseeded <- struct{}{}:
@@ -20,7 +20,7 @@ func (s *Service) seedSoon() {
 	}
 }
 
-// runCursors makes the cursors that the database says are owed, until ctx ends.
+// runCursors creates the cursors that the database lists as pending, until ctx ends.
 func (s *Service) runCursors(ctx context.Context) {
 	for {
 		select {

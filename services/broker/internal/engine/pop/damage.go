@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// DamagedError says that a stored segment cannot be read, so that no group can pass it.
+// DamagedError reports a stored segment that cannot be read. No group can get past it.
 type DamagedError struct {
 	wire.PopDamage
 	cause error
@@ -24,9 +24,9 @@ func (e *DamagedError) Error() string {
 // Unwrap makes it an ErrFailed.
 func (e *DamagedError) Unwrap() []error { return []error{ErrFailed, e.cause} }
 
-// keepUndelivered keeps the messages of a damaged partition from being lost. A lease does
-// that by itself, and also keeps the partition from failing every pop until it expires.
-// An autoAck claim has moved the cursor already, and is turned into such a lease.
+// keepUndelivered prevents the loss of a damaged partition's messages. A lease already does that,
+// and until it expires it also keeps the partition from failing every pop. An autoAck claim has
+// already moved the cursor, so it is turned into such a lease.
 func (p *poll) keepUndelivered(ctx context.Context, c *store.Popped) {
 	if !p.req.Query.AutoAck {
 		return

@@ -1,53 +1,46 @@
-// Package pop claims messages for one request, waiting for them when asked to,
-// and renders the reply.
+// Package pop claims messages for a request, waits for them if asked to, and renders the
+// response.
 //
-// # One look
+// # Attempts
 //
-// A look takes an admission slot, then a connection, and claims. What it claims
-// from:
+// An attempt takes an admission slot, then a connection, and claims. The candidate partitions
+// come from:
 //
 //	one partition, or labels   the database
 //	a queue, no hot list       the database, which searches the queue
-//	a queue with a hot list    the lanes that the ring of the group names
+//	a queue with a hot list    the group's ring in the hot list
 //
-// An empty ring answers without slot or connection. A ring that is missing or
-// cold, and an answer that the group is not registered, lead to the search by the
-// database, which registers the group; then the ring is derived in the background.
-// A pop that does not wait has the database confirm, at most once a second for
-// each group of a queue, that there is nothing. It looks again when it has merely lost
-// a race, for a lock in the database or for partitions that other pops have checked out.
+// An empty ring needs neither a slot nor a connection. If the ring is missing or cold, or the
+// group is not registered, the database searches and registers the group, and the ring is
+// rebuilt in the background. A pop that does not wait has the database confirm an empty ring, at
+// most once a second for each group of a queue. It tries again if it only lost a race for a
+// database lock, or for partitions that other pops have checked out.
 //
-// Every candidate is given back to the ring with what became of it, or as it was
-// when the claim did not come to it, failed or its client left.
+// Every candidate is returned to the ring with its result. It is returned unchanged if the claim
+// did not reach it or failed, or if the client disconnected.
 //
-// Where the ring has partitions, a pop of one partition claims together with others of its
-// group, in a transaction that they share, and under a lease of its own (package
-// popfusion). What such a claim does not serve, a partition that is not as the ring
-// thinks or one that holds messages back, it asks for alone. A pop of several partitions
-// goes alone, in the pace of its group.
+// A pop of one partition shares a transaction with other pops of its group, each under its own
+// lease (package popfusion). If the shared claim returns nothing for its partition, the pop
+// claims it alone. A pop of several partitions always claims alone, under the group's throttle.
 //
 // # Waiting
 //
-// A pop that waits is registered with the wake hub before its first look. Then it
-// is in one of these states:
+// A pop that waits registers with the wake hub before its first attempt. Its states are:
 //
-//	looking --nothing--> resting --wake--> looking ...
-//	looking --served, failed--------------> answered
-//	resting --deadline, client left-------> answered
+//	attempting --nothing--> idle --wake-up--> attempting ...
+//	attempting --served or failed-----------> finished
+//	idle --deadline or disconnect-----------> finished
 //
-// Resting it holds no goroutine, slot or connection: a wake starts a goroutine for
-// one look. An announcement during a look leads to another look. A wake that was
-// not answered is handed to the next waiter.
+// An idle pop holds no goroutine, slot or connection. An announcement during an attempt causes
+// another attempt. A pop that ends without using its wake-up passes it to the next waiter.
 //
-// What nothing announces, a lease that expires or a hint that is lost, is found by
-// a re-check that all pops parked on the same topic share: for single partitions
-// one statement asks about all of a broker's topics, pops that the hot list serves
-// look in memory once a second while the list reads what was written lately, and
-// for the others the database is asked at the intervals of POP_WAIT_*.
+// Nothing announces an expired lease or a lost hint, so the parked pops of a topic share a
+// periodic re-check. One statement covers all single-partition topics of a broker. Pops that the
+// hot list serves check in memory once a second, while the hot list polls for recent writes. The
+// others query the database at the intervals of POP_WAIT_*.
 //
 // # Rendering
 //
-// Segments are decoded into pooled buffers and spliced into the reply. One of
-// which only a part was delivered is kept decoded for the next pop of the partition,
-// which then tells the database that it need not be sent.
+// Segments are decoded into pooled buffers and copied into the response. A partly delivered
+// segment stays cached for the next pop, which tells the database not to send it again.
 package pop

@@ -28,7 +28,7 @@ type call struct {
 	at               time.Time
 }
 
-// fakeStore hands out prepared claims in order, from the moment they are due.
+// fakeStore returns prepared claims in order, once they are due.
 type fakeStore struct {
 	mu       sync.Mutex
 	calls    []call
@@ -39,7 +39,7 @@ type fakeStore struct {
 	minWait  int
 	onClaim  func()
 	onProbe  func()
-	owed     int // pages of cursors
+	owed     int // pages of cursors still to be seeded
 	settings int
 
 	multis []store.MultiPop
@@ -47,7 +47,7 @@ type fakeStore struct {
 	recent map[string][]string // partitions written lately, by queue and group
 	rings  []store.HotlistRing // that were asked about
 
-	// What PopList and the walks of the hot list find.
+	// These are the results of PopList and of the hot list's rescans.
 	listed     [][]string
 	states     map[string]store.CandidateState
 	unseeded   bool
@@ -221,7 +221,6 @@ func (f *fakeStore) serve(partition string) (s store.PopServed) {
 	return s
 }
 
-// SegmentAt reads a stored segment.
 func (*fakeStore) UndoAutoAck(context.Context, uuid.UUID, string, string, int64, int64) (bool, error) {
 	return true, nil
 }
@@ -234,7 +233,7 @@ func (f *fakeStore) SegmentAt(_ context.Context, partition uuid.UUID, offset int
 	return s, ok && s.Base == offset, nil
 }
 
-// HotlistReseed lists the partitions that a walk finds.
+// HotlistReseed lists the partitions that a rescan finds.
 func (f *fakeStore) HotlistReseed(_ context.Context, _ uuid.UUID, _, _ string, after uuid.UUID, _ int) ([]store.PartitionRef, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -245,7 +244,7 @@ func (f *fakeStore) HotlistReseed(_ context.Context, _ uuid.UUID, _, _ string, a
 	return f.pending, nil
 }
 
-// HotlistRecent lists what was written lately.
+// HotlistRecent lists the recently written partitions.
 func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, _ time.Duration, _ int) (rows []store.HotlistRow, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -259,7 +258,7 @@ func (f *fakeStore) HotlistRecent(_ context.Context, rings []store.HotlistRing, 
 	return rows, nil
 }
 
-// HotlistWatch sees what HotlistRecent lists.
+// HotlistWatch returns the same partitions as HotlistRecent.
 func (f *fakeStore) HotlistWatch(ctx context.Context, rings []store.HotlistRing, _ [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
 	rows, err := f.HotlistRecent(ctx, rings, within, limit)
 	sights := slices.Repeat([]store.HotlistSight{{Registered: true}}, len(rings))
@@ -269,10 +268,10 @@ func (f *fakeStore) HotlistWatch(ctx context.Context, rings []store.HotlistRing,
 	return sights, err
 }
 
-// idOf is the id of a partition in what was written lately.
+// idOf returns the id under which a partition is listed as recently written.
 func idOf(partition string) uuid.UUID { return uuid.NewSHA1(uuid.Nil, []byte(partition)) }
 
-// write notes what was written lately to a queue that group g reads.
+// write records recent writes to a queue that group g reads.
 func (f *fakeStore) write(queue string, partitions ...string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -290,7 +289,7 @@ func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (store.Que
 	return store.QueueSettings{MinPopWaitMillis: f.minWait}, true, nil
 }
 
-// SeedNext takes one of the pages that are owed.
+// SeedNext completes one of the pending pages.
 func (f *fakeStore) SeedNext(context.Context) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -22,7 +22,7 @@ func TestPopsOfOnePartitionShareACall(t *testing.T) {
 		}
 		releases := b.exhaust(t) // so that all wait for a slot
 		q := query(true, time.Second)
-		q.Batch = 1 // nothing is asked about the queue
+		q.Batch = 1 // a batch of 1 does not read the queue's options
 		for range 3 {
 			outs = append(outs, b.start(t.Context(), wildcard(q)))
 		}
@@ -46,7 +46,7 @@ func TestPopsOfOnePartitionShareACall(t *testing.T) {
 	})
 }
 
-func TestAPartitionThatASharedClaimMissesIsAskedForAlone(t *testing.T) {
+func TestAPartitionMissedByASharedClaimIsClaimedAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})

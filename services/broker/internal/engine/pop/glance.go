@@ -12,27 +12,27 @@ import (
 )
 
 const (
-	// glanceSpan is how far back a glance looks: as the watch of the hot list does.
+	// glanceSpan is how far back a poll reads. The hot list uses the same span.
 	glanceSpan = 3 * time.Second
-	// glanceBatch and glancePartitions bound one statement: groups of queues, and partitions of
-	// each.
+	// glanceBatch and glancePartitions limit one statement: the number of consumer groups, and the
+	// partitions returned for each.
 	glanceBatch      = 256
 	glancePartitions = 1000
-	// glanceMemory is how long a glance is remembered.
+	// glanceMemory is how long the result of a poll is remembered.
 	glanceMemory = time.Second
-	// glanceWakes bounds the pops of one topic that a glance wakes.
+	// glanceWakes limits how many pops of one topic a poll wakes.
 	glanceWakes = 64
 )
 
-// ring is a group of a queue, in which some topics wait.
+// ring is one consumer group of a queue, with the topics that wait in it.
 type ring struct {
 	store.HotlistRing
 	watches []*watch
 }
 
-// Look wakes the pops that may find something written in the last seconds, except
-// those that the hot list serves. It is a re-check out of turn, for somebody who knows
-// that it is worth it; what it overlooks is found by an ordinary one.
+// Look wakes the parked pops for which messages were written in the last few seconds, except those
+// that the hot list serves. It is an extra re-check for a caller that expects new messages. The
+// regular re-check finds whatever it misses.
 func (s *Service) Look(ctx context.Context) error {
 	rings, discoveries := s.rechecks.rings()
 	for some := range slices.Chunk(rings, glanceBatch) {
@@ -43,18 +43,18 @@ func (s *Service) Look(ctx context.Context) error {
 	for _, w := range discoveries {
 		pending, err := s.Store.DiscoverHasPending(ctx, w.topic.Tenant, w.query[1], w.query[2], w.query[0])
 		if err != nil {
-			return fmt.Errorf("look for messages by labels: %w", err)
+			return fmt.Errorf("poll for messages by labels: %w", err)
 		}
 		var seen map[uuid.UUID]struct{}
 		if pending {
-			seen = map[uuid.UUID]struct{}{{}: {}} // somewhere
+			seen = map[uuid.UUID]struct{}{{}: {}} // the partition is not known
 		}
 		s.sight(w, seen)
 	}
 	return nil
 }
 
-// glance asks for the partitions written lately of some rings.
+// glance reads the recently written partitions of the given groups.
 func (s *Service) glance(ctx context.Context, rings []ring) error {
 	asked := make([]store.HotlistRing, len(rings))
 	for i := range rings {
@@ -62,7 +62,7 @@ func (s *Service) glance(ctx context.Context, rings []ring) error {
 	}
 	rows, err := s.Store.HotlistRecent(ctx, asked, glanceSpan, glancePartitions)
 	if err != nil {
-		return fmt.Errorf("look for messages written lately: %w", err)
+		return fmt.Errorf("poll for recent messages: %w", err)
 	}
 	partitions := make([][]store.PartitionRef, len(rings))
 	for _, r := range rows {
@@ -76,14 +76,14 @@ func (s *Service) glance(ctx context.Context, rings []ring) error {
 	return nil
 }
 
-// sight wakes a pop for every partition that the last glance did not see.
+// sight wakes one pop for each partition that the previous poll did not return.
 func (s *Service) sight(w *watch, seen map[uuid.UUID]struct{}) {
 	for range min(s.rechecks.news(w, seen), glanceWakes) {
 		s.Hub.Found(w.topic)
 	}
 }
 
-// among picks the partitions that a topic is about.
+// among returns the partitions that belong to the topic.
 func (w *watch) among(partitions []store.PartitionRef) map[uuid.UUID]struct{} {
 	ids := make(map[uuid.UUID]struct{})
 	for i := range partitions {
@@ -94,8 +94,8 @@ func (w *watch) among(partitions []store.PartitionRef) map[uuid.UUID]struct{} {
 	return ids
 }
 
-// rings gathers the topics that the hot list does not serve: those of queues by
-// their groups, the others one by one.
+// rings lists the topics that the hot list does not serve. Queue topics are grouped by consumer
+// group, and discovery topics are returned one by one.
 func (r *rechecks) rings() (rings []ring, discoveries []*watch) {
 	now := time.Now()
 	r.mu.Lock()
@@ -125,8 +125,8 @@ func (r *rechecks) rings() (rings []ring, discoveries []*watch) {
 	return rings, discoveries
 }
 
-// news counts the partitions that the glance before did not see. Messages that stay are
-// leased or delayed, and not worth a claim at every glance.
+// news counts the partitions that the previous poll did not return. Messages that remain are leased
+// or delayed, and are not worth a claim at every poll.
 func (r *rechecks) news(w *watch, seen map[uuid.UUID]struct{}) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

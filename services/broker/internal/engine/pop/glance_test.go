@@ -19,14 +19,14 @@ func specific(partition string) pop.Request {
 	return pop.Request{Tenant: tenant, Route: pop.Specific, Queue: "q", Partition: partition, Query: query(true, 10*time.Second)}
 }
 
-// look looks once and lets what was woken come to rest.
+// look polls once and waits until the woken pops are idle again.
 func (b *bundle) look(t *testing.T) {
 	t.Helper()
 	require.NoError(t, b.svc.Look(t.Context()))
 	synctest.Wait()
 }
 
-func TestALookFindsWhatNobodyAnnounced(t *testing.T) {
+func TestPollFindsUnannouncedMessages(t *testing.T) {
 	t.Parallel()
 	for name, req := range map[string]pop.Request{
 		"wildcard": wildcard(query(true, 10*time.Second)),
@@ -53,14 +53,14 @@ func TestALookFindsWhatNobodyAnnounced(t *testing.T) {
 	}
 }
 
-func TestALookConcernsOnlyThePartitionsOfItsTopic(t *testing.T) {
+func TestPollConcernsOnlyThePartitionsOfItsTopic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
 		out := b.start(t.Context(), specific("p"))
 		b.store.write("q", "other")
 		b.look(t)
-		require.Equal(t, 1, b.store.count("specific"), "its own first look")
+		require.Equal(t, 1, b.store.count("specific"), "its own first attempt")
 		b.store.write("q", "other", "p")
 		b.look(t)
 		require.Equal(t, 2, b.store.count("specific"))
@@ -68,8 +68,8 @@ func TestALookConcernsOnlyThePartitionsOfItsTopic(t *testing.T) {
 	})
 }
 
-// What is leased to somebody else, or delayed, stays; it must not cost a claim each time.
-func TestALookClaimsWhatStaysOnlyOnce(t *testing.T) {
+// Leased or delayed messages remain in a partition. They must not cost a claim at every poll.
+func TestPollClaimsForUndeliverableMessagesOnlyOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
@@ -79,7 +79,7 @@ func TestALookClaimsWhatStaysOnlyOnce(t *testing.T) {
 			b.look(t)
 			time.Sleep(50 * time.Millisecond)
 		}
-		require.Equal(t, 2, b.store.count("wildcard"), "the first look, and that for the lane")
+		require.Equal(t, 2, b.store.count("wildcard"), "the first attempt, and that for the partition")
 		b.store.write("q", "leased", "new")
 		b.look(t)
 		require.Equal(t, 3, b.store.count("wildcard"))
@@ -95,8 +95,8 @@ func TestALookClaimsWhatStaysOnlyOnce(t *testing.T) {
 	})
 }
 
-// A partition that was served may have got the next message before the next look.
-func TestALookFindsTheNextMessageOfAPartitionThatWasServed(t *testing.T) {
+// A partition that was just served may receive its next message before the next poll.
+func TestPollFindsTheNextMessageOfAServedPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
@@ -112,7 +112,7 @@ func TestALookFindsTheNextMessageOfAPartitionThatWasServed(t *testing.T) {
 	})
 }
 
-func TestALookWakesAPopForEachPartition(t *testing.T) {
+func TestPollWakesAPopForEachPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
@@ -128,12 +128,12 @@ func TestALookWakesAPopForEachPartition(t *testing.T) {
 		for _, out := range outs[:3] {
 			require.NotNil(t, (<-out).body)
 		}
-		require.Equal(t, 8, b.store.count("wildcard"), "nobody looked in vain")
+		require.Equal(t, 8, b.store.count("wildcard"), "no claim was empty")
 		b.svc.Close()
 	})
 }
 
-func TestALookLeavesToTheHotListWhatItServes(t *testing.T) {
+func TestPollSkipsTopicsThatTheHotListServes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, calm)
@@ -144,8 +144,8 @@ func TestALookLeavesToTheHotListWhatItServes(t *testing.T) {
 	})
 }
 
-// One statement asks for many queues, and once for all who wait in a group of one.
-func TestALookAsksForEachGroupOfAQueueOnce(t *testing.T) {
+// One statement covers many queues, and names each consumer group once.
+func TestPollQueriesEachGroupOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
@@ -163,11 +163,11 @@ func TestALookAsksForEachGroupOfAQueueOnce(t *testing.T) {
 		b.svc.Close()
 		synctest.Wait()
 		b.look(t)
-		require.Equal(t, 2, b.store.count("recent"), "nobody waits")
+		require.Equal(t, 2, b.store.count("recent"), "no pop waits")
 	})
 }
 
-func TestTheFirstPopThatWaitsIsTold(t *testing.T) {
+func TestTheFirstParkedPopIsSignalled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// maxHold is the largest window a queue may ask for.
+	// maxHold is the largest minPopWaitTime that takes effect.
 	maxHold = time.Minute
-	// holdLooks is how often a hold asks whether the batch is full, within bounds.
+	// holdLooks is how many times a lingering pop checks whether its batch is full. The interval
+	// stays between the two bounds below.
 	holdLooks   = 10
 	minHoldLook = 20 * time.Millisecond
 	maxHoldLook = 250 * time.Millisecond
 )
 
-// lookAfterHold gives the messages of a queue with minPopWaitTime time to gather
-// before they are claimed: until the batch is full, the window has passed or the
-// deadline has come. The hold takes place before the claim, without slot or
-// connection, since a claimed batch cannot grow.
+// lookAfterHold implements minPopWaitTime: it waits until the batch is full, that time has passed
+// or the deadline is reached, and then claims. It waits before the claim, without a slot or a
+// connection, because a claimed batch cannot grow.
 func (p *Parked) lookAfterHold(ctx context.Context, how mode) error {
 	if p.suspended() {
 		return nil
@@ -41,11 +41,11 @@ func (p *Parked) lookAfterHold(ctx context.Context, how mode) error {
 	return p.lookAndSchedule(ctx, how)
 }
 
-// gathering is what is known of a batch that gathers.
+// gathering tracks how full the batch of a lingering pop is.
 type gathering struct {
 	there   int   // messages that one claim could take
-	news    int64 // announced to the ring until then
-	counted bool  // the ring counts
+	news    int64 // the hot list's count of announced messages at that time
+	counted bool  // the hot list has such a count
 }
 
 // estimate asks how much one claim could take now.
@@ -61,9 +61,8 @@ func (p *poll) estimate(ctx context.Context, g *gathering) error {
 	return err
 }
 
-// full says whether the batch has gathered. While the ring has heard of too few
-// messages the database is not asked. What cannot be learnt now is learnt at the
-// next look, or by the claim.
+// full reports whether the batch is full. It queries the database only when enough messages were
+// announced to the hot list. Errors are left to the next check or to the claim.
 func (p *poll) full(ctx context.Context, g *gathering) bool {
 	n, counted := p.HotList.News(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	if counted && g.counted && int64(g.there)+n-g.news < int64(p.budget()) {
@@ -72,8 +71,8 @@ func (p *poll) full(ctx context.Context, g *gathering) bool {
 	return p.estimate(ctx, g) == nil && g.there >= p.budget()
 }
 
-// gather waits until the batch is full or the window has passed, at most until
-// the deadline. It reports false when the request ended meanwhile.
+// gather waits until the batch is full, the window has passed or the deadline is reached. It
+// returns false if the request ended meanwhile.
 func (p *poll) gather(ctx context.Context, window time.Duration, g *gathering) bool {
 	end := time.NewTimer(min(window, time.Until(p.deadline)))
 	defer end.Stop()
@@ -97,9 +96,8 @@ func (p *poll) gather(ctx context.Context, window time.Duration, g *gathering) b
 	}
 }
 
-// window returns how long to hold this request. It is refreshed by one request
-// at a time; the others go by the previous value, and so does everybody while
-// the database does not answer.
+// window returns how long this request lingers. One request at a time refreshes the queue's
+// options. The others use the previous value, as all do while the database is unavailable.
 func (p *poll) window(ctx context.Context) time.Duration {
 	if p.req.Route != Wildcard || p.req.Query.Batch <= 1 {
 		return 0

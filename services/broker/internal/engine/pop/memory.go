@@ -20,20 +20,20 @@ import (
 //	responses  from before its claim until the client has read the response
 //	segments   for large stored segments, while they are fetched and decoded
 //
-// Before it claims, it waits for the room of one message and of the segments that its queue
-// had last time. Its byte bound is then what it can get of the first budget without waiting,
-// so under pressure responses get shorter. The database rolls back a claim whose blobs exceed
-// what was set aside, and the pop repeats it with more. Once messages are leased a pop may
-// still wait, for segments that decode to more than expected, but it does not fail.
+// Before it claims, it waits for room for one message and for the segments that its queue needed
+// last time. Its byte limit is then as much of the first budget as it can get without waiting, so
+// responses get shorter under memory pressure. The database rolls back a claim whose blobs exceed
+// the reserved memory, and the pop repeats it with more. Once messages are leased, a pop may still
+// wait for segments that decode larger than expected, but it does not fail.
 const (
-	// leastResponse is the least that a pop waits for.
+	// leastResponse is the smallest reservation that a pop waits for.
 	leastResponse = 4 << 10
-	// usualResponse is what a pop of small messages asks for at least.
+	// usualResponse is the smallest reservation that a pop of small messages tries to get.
 	usualResponse = 256 << 10
-	// smallSegment is up to where a segment needs no memory set aside.
+	// smallSegment is the largest segment that needs no reservation.
 	smallSegment = 256 << 10
-	// ampleFree is from how many free bytes on, or from half the budget if that is less,
-	// every pop asks for the full byte bound, whatever its queue had last time.
+	// While ampleFree bytes are free (or half the budget, if that is less), every pop reserves the
+	// full byte limit, whatever its queue needed last time.
 	ampleFree = 4 * maxReply
 	// memoryTimeout is how long a pop without a deadline waits for memory before it claims.
 	memoryTimeout = 20 * time.Second
@@ -47,7 +47,7 @@ type source struct {
 	queue, namespace, task string
 }
 
-// sizes is what pops of a source have needed lately, in bytes. It is zero for small ones.
+// sizes holds the bytes that recent pops of a source needed. It is zero for small messages.
 type sizes struct {
 	message  int64 // in a response
 	segments int64 // of the budget for segments
@@ -61,7 +61,7 @@ func newSizes() (*lru.Cache[source, sizes], error) {
 	return cache, nil
 }
 
-// memory is what one pop holds of the budgets.
+// memory holds the reservations of one pop.
 type memory struct {
 	response, segments budget.Hold
 	expected           sizes
@@ -77,11 +77,11 @@ func (p *poll) source() source {
 	return source{tenant: p.req.Tenant, queue: p.req.Queue}
 }
 
-// expect looks up what the next claim is likely to need.
+// expect returns the memory that the next claim is likely to need.
 func (p *poll) expect() (response, segments int64) {
 	m := &p.memory
 	m.expected, _ = p.sizes.Peek(p.source())
-	// More than the budget would overdraw it, and the pop would wait for itself.
+	// A reservation above the budget would overdraw it, and the pop would wait for itself.
 	return max(min(m.expected.message, p.Replies.Budget().Size()), leastResponse), max(m.expected.segments, m.rejected)
 }
 
@@ -108,7 +108,7 @@ func (p *poll) reserve(ctx context.Context, response, segments int64) error {
 	if m.response.TryGrow(response) && m.segments.TryGrow(segments) {
 		return nil
 	}
-	p.releaseMemory() // a pop that waits holds only what comes before it in the order
+	p.releaseMemory() // a waiting pop may hold only budgets that come earlier in the order
 	limit := memoryTimeout
 	if !p.deadline.IsZero() {
 		limit = max(time.Until(p.deadline), time.Second)
@@ -121,8 +121,8 @@ func (p *poll) reserve(ctx context.Context, response, segments int64) error {
 	return m.segments.Grow(ctx, segments)
 }
 
-// tryReserve is reserve for a claim in a shared transaction, which cannot wait. One whose
-// segment is cached goes ahead without memory for another.
+// tryReserve is reserve for a claim in a shared transaction, which cannot wait. A claim whose
+// segment is cached proceeds without memory for another segment.
 func (p *poll) tryReserve(cached bool) bool {
 	response, segments := p.expect()
 	return p.memory.response.TryGrow(response) && (p.memory.segments.TryGrow(segments) || cached)
@@ -133,8 +133,8 @@ func (p *poll) releaseMemory() {
 	p.memory.response.Release()
 }
 
-// bounds takes what it can of the memory for the response. It returns how large that may
-// get, and how many bytes of blobs the claim may bring (0: any number).
+// bounds reserves as much memory for the response as is available. It returns the size limit of the
+// response and the limit on the blobs of the claim (0 for none).
 func (p *poll) bounds() (response, stored int64) {
 	m, responses := &p.memory, p.Replies.Budget()
 	if responses == nil {
@@ -144,8 +144,8 @@ func (p *poll) bounds() (response, stored int64) {
 		m.response.Extend(usualResponse)
 	}
 	want := int64(maxReply)
-	// A single message comes whatever the bound. After a claim that was rolled back, what the
-	// queue had last time is known to be wrong.
+	// A single message is delivered whatever the limit. After a rollback, the queue's remembered
+	// sizes are known to be wrong.
 	ample := responses.Size()-responses.Used() >= min(ampleFree, responses.Size()/2)
 	if m.rejected == 0 && (p.budget() == 1 || !ample) {
 		want = min(want, 2*int64(p.budget())*max(m.expected.message, int64(p.overhead())))
@@ -154,7 +154,7 @@ func (p *poll) bounds() (response, stored int64) {
 	return response, max(2*response, smallSegment) + m.segments.Bytes()
 }
 
-// oversize notes the size of a claim that the database has rolled back, if err says so.
+// oversize reports whether the database rolled a claim back for its size, and records that size.
 func (p *poll) oversize(err error) bool {
 	stored, ok := store.OversizeClaim(err)
 	if ok {
@@ -164,8 +164,8 @@ func (p *poll) oversize(err error) bool {
 	return ok
 }
 
-// renderWithinBudget renders what was claimed, and leaves the response charged to the
-// budget until replies.BufferPool.Sent.
+// renderWithinBudget renders the claimed messages. The response stays charged to the budget until
+// BufferPool.Sent.
 func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) error {
 	if len(claimed) == 0 {
 		return nil
@@ -207,8 +207,8 @@ func (p *poll) awaitDecoding(ctx context.Context, need int64) error {
 	return responses.AwaitRepayment(ctx)
 }
 
-// segmentMemory is what the largest segment of a claim takes: its blob in the driver and
-// here, and its frames. sent is false when all were cached.
+// segmentMemory returns the memory for the largest segment of a claim: two copies of its blob (one
+// in the driver) and its frames. sent is false if all segments were cached.
 func segmentMemory(claimed []store.Popped) (need int64, sent bool) {
 	for i := range claimed {
 		for j := range claimed[i].Segments {
@@ -226,7 +226,7 @@ func segmentMemory(claimed []store.Popped) (need int64, sent bool) {
 
 // noteSizes remembers sizes for the next pops of the source, unless they are small.
 func (p *poll) noteSizes(s sizes) {
-	// Rounded up, it rarely changes from one pop to the next.
+	// Rounding up keeps the value from changing with every pop.
 	if s.message = (s.message + messageOverhead - 1) / messageOverhead * messageOverhead; s.message <= messageOverhead {
 		s.message = 0
 	}

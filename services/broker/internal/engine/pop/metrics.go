@@ -30,11 +30,11 @@ func (o outcome) String() string {
 	return [outcomes]string{"delivered", "empty", "refused", "failed", "gone"}[o]
 }
 
-// metrics counts pops, and what is done for them.
+// metrics counts pop requests and the database work for them.
 type metrics struct {
 	requests, claims   [routes][outcomes]*telemetry.Counter
 	messages           [routes]*telemetry.Counter
-	checked, unchecked *telemetry.Counter // shared re-checks that were answered, and that failed
+	checked, unchecked *telemetry.Counter // shared re-checks that succeeded, and that failed
 	fills, fillMicros  *telemetry.Counter // waits for batches to fill
 	targeted, wildcard *telemetry.Counter
 }
@@ -78,7 +78,7 @@ func newMetrics(meter metric.Meter, parked *atomic.Int64) (*metrics, error) {
 	return m, err
 }
 
-// observeMemory shows the two budgets of pops.
+// observeMemory exports the two memory budgets of pops.
 func observeMemory(meter metric.Meter, responses, segments *budget.Budget) error {
 	gauge := func(name, unit, help string, value func(*budget.Budget) int64) error {
 		_, err := meter.Int64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(help),
@@ -96,7 +96,7 @@ func observeMemory(meter metric.Meter, responses, segments *budget.Budget) error
 	)
 }
 
-// held counts a pop that was held back for so long.
+// held counts a pop that lingered for minPopWaitTime.
 func (m *metrics) held(took time.Duration) {
 	m.fills.Add(1)
 	m.fillMicros.Add(took.Microseconds())

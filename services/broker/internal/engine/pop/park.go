@@ -11,25 +11,24 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
-// Parked is a pop that waits. While it rests it holds neither a goroutine nor a
-// slot nor a connection; a wake gives it a goroutine for one look. See the
-// package comment for its states.
+// Parked is a pop that waits for messages. While it is idle it holds no goroutine, slot or
+// connection. A wake-up starts a goroutine for one attempt. The package comment shows its states.
 type Parked struct {
 	poll
 	waiter *wake.Waiter
 	watch  *watch
 	timer  *time.Timer // of the deadline
 	span   trace.Span
-	noted  bool // the counters of the queue know that it is parked
+	noted  bool // the queue's counters include it as parked
 
-	mu      sync.Mutex
+	mu      sync.Mutex // protects the fields below; taken before the lock of the hub
 	state   state
-	expired bool               // the deadline passed during a look
-	left    bool               // the client left during a look
-	cancel  context.CancelFunc // ends the look under way
-	gone    func() error       // why the caller of Wait no longer waits
+	expired bool               // the deadline passed during an attempt
+	left    bool               // the client disconnected during an attempt
+	cancel  context.CancelFunc // cancels the running attempt
+	gone    func() error       // the context error of the caller of Wait
 	answer  func(body []byte, err error)
-	err     error // with the body, the outcome
+	err     error // the result, together with body
 }
 
 // state is what a parked pop is doing.
@@ -38,15 +37,15 @@ type state uint8
 const (
 	looking state = iota
 	resting
-	ending   // decided, about to answer
-	answered // the outcome is there
+	ending   // the result is decided and about to be delivered
+	answered // the result is available
 )
 
-// Request is what was asked for.
+// Request returns the request that the pop serves.
 func (p *Parked) Request() Request { return p.req }
 
-// Begin looks once. It answers the request, or returns what goes on waiting for
-// it: the caller then needs one of Answer and Wait.
+// Begin makes one attempt. It returns either the result or a Parked pop, on which the caller must
+// then call Answer or Wait.
 func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, error) {
 	worker, err := s.IDs.New()
 	if err != nil {
@@ -71,7 +70,7 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	return nil, p, nil
 }
 
-// park registers the request before its first look.
+// park registers the request before its first attempt.
 func (p *Parked) park(ctx context.Context) error {
 	parked := p.parked.Add(1)
 	if parked > int64(p.cfg.MaxParked) {
@@ -95,12 +94,12 @@ func (p *Parked) park(ctx context.Context) error {
 	return nil
 }
 
-// run looks until the request is answered, which it reports, or has to rest.
+// run repeats attempts until the request is finished (true) or has become idle (false).
 func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	for {
 		err := p.lookAfterHold(ctx, how)
 		if errors.Is(err, ErrOverloaded) && how != first {
-			err = nil // it has waited so far and may go on
+			err = nil // a pop that is already parked keeps waiting
 		}
 		if err == nil && p.body != nil {
 			p.waiter.Served()
@@ -109,7 +108,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 		if p.mayRest(err) && !p.rest() {
 			return false
 		}
-		if !p.mayRest(err) { // asked again: what rest was refused for may be the end
+		if !p.mayRest(err) { // the deadline may have passed, or the client left, since the first check
 			p.finish(ctx, err)
 			return true
 		}
@@ -117,7 +116,7 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	}
 }
 
-// mayRest says whether the outcome of a look leaves something to wait for.
+// mayRest reports whether the request should keep waiting after an attempt.
 func (p *Parked) mayRest(err error) bool {
 	if err != nil || p.body != nil || p.stopping() || p.suspended() {
 		return false
@@ -136,7 +135,7 @@ func (p *Parked) stopping() bool {
 	}
 }
 
-// rest ends a look. It reports true when there is a reason to go on at once.
+// rest ends an attempt. It returns true if the pop must not become idle yet.
 func (p *Parked) rest() (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -147,15 +146,15 @@ func (p *Parked) rest() (again bool) {
 	return false
 }
 
-// Woken is called under the lock of the hub.
+// Woken is called under the hub's lock, so it must not block.
 func (p *Parked) Woken() { go p.resume() }
 
-// resume looks once more, on behalf of a wake.
+// resume makes another attempt after a wake-up.
 func (p *Parked) resume() {
 	p.mu.Lock()
 	if p.state != resting {
 		p.mu.Unlock()
-		return // it has just ended, and hands the wake on
+		return // the pop has just ended and passes the wake-up on
 	}
 	ctx, cancel := context.WithCancel(trace.ContextWithSpan(context.Background(), p.span))
 	defer cancel()
@@ -172,8 +171,8 @@ func (p *Parked) resume() {
 	}
 }
 
-// deserted is why the caller of Wait no longer waits, if so. It is asked under the lock:
-// once Answer has taken that caller's place, the end of his context means nothing.
+// deserted returns the context error of the caller of Wait. It runs under p.mu, because that
+// context no longer matters once Answer has replaced the caller.
 func (p *Parked) deserted() error {
 	if p.gone == nil {
 		return nil
@@ -181,7 +180,7 @@ func (p *Parked) deserted() error {
 	return p.gone()
 }
 
-// expire ends the wait at the deadline. A look under way may still deliver.
+// expire ends the wait at the deadline. A running attempt may still deliver.
 func (p *Parked) expire() {
 	p.mu.Lock()
 	if p.state != resting {
@@ -194,8 +193,8 @@ func (p *Parked) expire() {
 	p.finish(context.Background(), nil)
 }
 
-// Cancel ends the wait because the client has left. A claim under way is
-// cancelled; one that has just been made expires.
+// Cancel ends the wait because the client disconnected. A running claim is cancelled. The lease of
+// one that has just committed expires.
 func (p *Parked) Cancel() {
 	p.mu.Lock()
 	p.left = true
@@ -211,7 +210,7 @@ func (p *Parked) Cancel() {
 	p.finish(context.Background(), context.Canceled)
 }
 
-// finish answers. It is called once.
+// finish delivers the result. It is called once.
 func (p *Parked) finish(ctx context.Context, err error) {
 	p.timer.Stop()
 	p.waiter.Close()
@@ -234,8 +233,8 @@ func (p *Parked) finish(ctx context.Context, err error) {
 	}
 }
 
-// Answer has f called with the outcome: at once when it is there, else on a
-// goroutine of this package. It replaces the f of an earlier call, and a Wait.
+// Answer calls f with the result: at once if it is available, otherwise later on a goroutine of
+// this package. It replaces an earlier Answer or Wait.
 func (p *Parked) Answer(f func(body []byte, err error)) { p.hear(f, nil) }
 
 func (p *Parked) hear(f func(body []byte, err error), gone func() error) {
@@ -248,14 +247,14 @@ func (p *Parked) hear(f func(body []byte, err error), gone func() error) {
 	}
 }
 
-// Wait returns the outcome.
+// Wait blocks until the result is available and returns it.
 func (p *Parked) Wait(ctx context.Context) ([]byte, error) {
 	p.wait(ctx, nil)
 	return p.body, p.err
 }
 
-// WaitFor waits for some time and reports whether the outcome is there: Wait then
-// returns it at once. It also is when ctx has ended.
+// WaitFor waits up to d, or until ctx ends, and reports whether the result is available. If so,
+// Wait returns at once.
 func (p *Parked) WaitFor(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -279,16 +278,16 @@ func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
 	return true
 }
 
-// over says that the outcome is there.
+// over reports whether the result is available.
 func (p *Parked) over() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.state == answered
 }
 
-// onWake says how to look. A partition of the topic is worth a claim; discovery hears
-// of every queue of its tenant, and an announcement without a partition means little
-// to those that wait for one.
+// onWake chooses the kind of attempt after a wake-up. A partition of the topic is worth a claim.
+// Discovery pops are woken for every queue of their tenant, and an announcement without a partition
+// rarely concerns a single-partition pop, so both probe first.
 func (p *Parked) onWake(r wake.Reason) mode {
 	if r&wake.Found != 0 {
 		return claim
@@ -300,8 +299,8 @@ func (p *Parked) onWake(r wake.Reason) mode {
 	return claim
 }
 
-// topic is what the request waits for. Pops of one topic are interchangeable:
-// what one of them found empty is empty for all.
+// topic returns what the request waits for. Pops of one topic are interchangeable: if one of them
+// finds nothing, so would the others.
 func (p *poll) topic() wake.Topic {
 	q := &p.req.Query
 	t := wake.Topic{Tenant: p.req.Tenant, Class: q.Group}

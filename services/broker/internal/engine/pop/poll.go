@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// claimTimeout bounds the repeats of an aborted claim.
+// claimTimeout limits the retries of an aborted claim.
 const claimTimeout = 2 * time.Second
 
 // poll is the state of one request. One goroutine at a time owns it.
@@ -25,30 +25,30 @@ type poll struct {
 	req      Request
 	worker   string
 	came     time.Time
-	deadline time.Time // of a waiting request, else zero
-	looked   time.Time // first, at its one partition; by the clock that stamps the messages
+	deadline time.Time // zero unless the request waits
+	looked   time.Time // database time of the first attempt of a single-partition pop
 
 	race   race
 	memory memory
 
-	held       []ahead // segments that need not be sent
-	body       []byte  // the reply, once something was claimed
+	held       []ahead // cached segments that the database need not send
+	body       []byte  // the response, once messages were claimed
 	count      int     // messages in it
 	partitions int     // partitions in it
-	// delivered is what the queue is going to count of the request.
+	// delivered is added to the queue's counters when the request ends.
 	delivered collector.Counts
 }
 
-// mode is how thorough a look is.
+// mode is the kind of an attempt.
 type mode int
 
 const (
-	first mode = iota // the look of a request that has just come: claim
+	first mode = iota // the first attempt of a new request, which claims
 	claim             // claim at once
-	probe             // claim only if the cheap probe says that it is worth it
+	probe             // claim only if the cheap probe finds pending messages
 )
 
-// look claims what there is, and again with more memory if that was too little.
+// look claims the available messages, and repeats with more memory if the claim was too large.
 func (p *poll) look(ctx context.Context, how mode) error {
 	defer p.releaseMemory()
 	for {
@@ -59,8 +59,8 @@ func (p *poll) look(ctx context.Context, how mode) error {
 	}
 }
 
-// lookOnce takes memory, a slot, then a connection, and claims. The hot list may know
-// better.
+// lookOnce reserves memory, then a slot, then a connection, and claims. Requests that the hot list
+// serves take its path instead.
 func (p *poll) lookOnce(ctx context.Context, how mode) error {
 	if p.suspended() {
 		return nil
@@ -96,8 +96,7 @@ func (p *poll) admit(ctx context.Context) (release func(), err error) {
 	return release, err
 }
 
-// take claims (or under autoAck commits) messages by one call of the database and
-// renders them.
+// take claims messages with one database call (or commits them, under autoAck) and renders them.
 func (p *poll) take(ctx context.Context, call func(ctx context.Context, args store.Pop) ([]store.Popped, error)) error {
 	args := p.args()
 	var claimed []store.Popped
@@ -129,7 +128,7 @@ func messagesOf(claimed []store.Popped) (n int) {
 	return n
 }
 
-// deliver renders what was claimed.
+// deliver renders and counts the claimed messages.
 func (p *poll) deliver(ctx context.Context, claimed []store.Popped) error {
 	if err := p.renderWithinBudget(ctx, claimed); err != nil {
 		return err
@@ -170,9 +169,9 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 	}
 }
 
-// startsFrom is where the group starts in the one partition of the request, should it have
-// no cursor there. "Now" is the first look: a partition that is made while the pop waits
-// holds the very messages that it waits for.
+// startsFrom returns where the group starts in the requested partition if it has no cursor there.
+// "now" means the time of the first attempt, because a partition that is created while the pop
+// waits holds exactly the messages that it waits for.
 func (p *poll) startsFrom() string {
 	if q := &p.req.Query; !p.looked.IsZero() && (q.SubFrom == "now" || q.SubFrom == "" && q.SubMode == wire.ModeNew) {
 		return p.looked.UTC().Format(time.RFC3339Nano)
@@ -180,19 +179,18 @@ func (p *poll) startsFrom() string {
 	return p.req.Query.SubFrom
 }
 
-// overhead is about what the wire adds to each payload of this reply.
+// overhead estimates the bytes that this response adds to each payload.
 func (p *poll) overhead() int {
 	return messageOverhead + len(p.req.Query.Group) + len(p.req.Partition)
 }
 
-// budget is the batch, cut where the wire's own part of that many messages would
-// fill half a reply. What it leaves of the reply is what the database may fill
-// with payloads.
+// budget returns the batch size, reduced so that the overhead of its messages fills at most half a
+// response. The database may fill the rest with payloads.
 func (p *poll) budget() int {
 	return min(p.req.Query.Batch, maxReply/2/p.overhead())
 }
 
-// pending is the cheap probe; true may be wrong, false never is.
+// pending is the cheap probe. It can return true wrongly, but never false.
 func (p *poll) pending(ctx context.Context) (bool, error) {
 	q := &p.req.Query
 	if p.req.Route == Specific {
@@ -201,8 +199,8 @@ func (p *poll) pending(ctx context.Context) (bool, error) {
 	return p.Store.DiscoverHasPending(ctx, p.req.Tenant, q.Namespace, q.Task, q.Group)
 }
 
-// remember lets a later ack, which names only the partition id, wake the waiters
-// of the partition that it frees.
+// remember caches the names of the partitions, so that an ack, which carries only the id, can wake
+// their waiters.
 func (p *poll) remember(claimed []store.Popped) {
 	for i := range claimed {
 		p.Partitions.Put(claimed[i].PartitionID, partitions.Partition{
@@ -211,8 +209,8 @@ func (p *poll) remember(claimed []store.Popped) {
 	}
 }
 
-// explain turns a cause into one of the package's errors. A request that was
-// given up keeps the error of its context.
+// explain wraps a cause in one of the package's errors. A cancelled request keeps the error of its
+// context.
 func (p *poll) explain(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:

@@ -45,12 +45,12 @@ type bundle struct {
 	log        *bytes.Buffer
 	list       *hotlist.List
 
-	mu     sync.Mutex // pops that are served together tell of their batches at once
+	mu     sync.Mutex // protects batches, which fused pops record concurrently
 	told   []batch
 	forget bool // remember no batches
 }
 
-// batch is what the registry was told of.
+// batch is one call of Delivered.
 type batch struct {
 	partition     uuid.UUID
 	group, worker string
@@ -191,7 +191,7 @@ func TestEmptyPopIsNil(t *testing.T) {
 	require.Equal(t, 1, b.store.count("wildcard"))
 }
 
-func TestRule15HugeBatchesAreCutToWhatAReplyMayHold(t *testing.T) {
+func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, pop.Config{})
 	q := query(false, 0)
@@ -236,7 +236,7 @@ func TestReplySplicesPayloadsOfEveryClaimedPartition(t *testing.T) {
 	require.Equal(t, r.LeaseID, b.store.calls[0].args.Worker)
 
 	partition, ok := b.partitions.Get(two.PartitionID)
-	require.True(t, ok, "an ack can wake this lane")
+	require.True(t, ok, "an ack can wake this partition")
 	require.Equal(t, partitions.Partition{Tenant: tenant, Queue: "q", Partition: "b"}, partition)
 }
 
@@ -333,7 +333,7 @@ func TestAClientThatLeftClaimsNothing(t *testing.T) {
 	_, err := b.svc.Pop(ctx, wildcard(query(false, 0)))
 	require.ErrorIs(t, err, context.Canceled)
 
-	// Gone between two attempts of one claim.
+	// The client disconnects between two tries of one claim.
 	ctx, cancel = context.WithCancel(t.Context())
 	b.store.errs = []error{errAborted, errAborted}
 	b.store.onClaim = cancel

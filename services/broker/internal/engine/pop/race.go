@@ -9,30 +9,30 @@ import (
 )
 
 const (
-	// racePauseMin and racePauseMax bound the pause before a pop that lost a race looks again.
+	// racePauseMin and racePauseMax limit the pause before a pop that lost a race tries again.
 	racePauseMin = time.Millisecond
 	racePauseMax = 32 * time.Millisecond
 	// ringRaceTimeout is how long a pop waits for partitions that other pops have checked
 	// out. On a busy queue there always are some, so after that the database decides.
 	ringRaceTimeout = 250 * time.Millisecond
-	// raceTimeout is how long a pop keeps looking. After that one that does not wait is
-	// rejected with ErrOverloaded, since an empty response would tell it that it is done.
+	// raceTimeout is how long a pop keeps trying. After that, a pop that does not wait is rejected
+	// with ErrOverloaded, since an empty response would claim that the queue is drained.
 	raceTimeout = 5 * time.Second
 )
 
-// race is what the last look of a request learnt about others that were in its way.
+// race records whether other transactions were in the way of the last attempt.
 type race struct {
-	miss       store.PopMiss // of the search by the database
-	searched   bool          // there was such a search
-	mustSearch bool          // the next look does not trust an empty ring
+	miss       store.PopMiss // why the database search was empty
+	searched   bool          // the attempt searched the database
+	mustSearch bool          // the next attempt does not trust an empty ring
 }
 
-// lost says whether the search came back empty because of another transaction.
+// lost reports whether the search was empty because of another transaction.
 func (r *race) lost() bool { return r.miss.Contended || r.miss.Unregistered }
 
-// lookPastRaces looks until the result does not depend on who else popped at that moment.
-// Claims skip locks and never wait for them, which keeps them out of deadlocks; the waiting
-// is done here, without a slot or a connection.
+// lookPastRaces repeats attempts until the result does not depend on concurrent pops. Claims skip
+// locks and never wait for them, which keeps them out of deadlocks. The waiting is done here,
+// without a slot or a connection.
 func (p *poll) lookPastRaces(ctx context.Context, how mode) error {
 	began := time.Now()
 	p.race = race{}
@@ -53,8 +53,8 @@ func (p *poll) lookPastRaces(ctx context.Context, how mode) error {
 	}
 }
 
-// lostRace says whether an empty look has to be repeated. A pop that waits is woken for its
-// messages in any case. It repeats only a registration, which decides where its group starts.
+// lostRace reports whether an empty attempt has to be repeated. A parked pop is woken for its
+// messages anyway, so it repeats only a failed registration, which decides where its group starts.
 func (p *poll) lostRace() bool {
 	switch {
 	case p.suspended():

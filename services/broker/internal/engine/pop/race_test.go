@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// missUntil has the searches before a time come back empty, for the reason that why gives.
+// missUntil makes searches return empty until end, for the reason that why returns.
 func (f *fakeStore) missUntil(end time.Time, why func() store.PopMiss) {
 	f.due = end
 	f.onClaim = func() {
@@ -21,7 +21,7 @@ func (f *fakeStore) missUntil(end time.Time, why func() store.PopMiss) {
 	}
 }
 
-func TestAPopThatLosesRacesLooksAgainUntilItsTimeout(t *testing.T) {
+func TestAPopThatLosesRacesRetriesUntilItsTimeout(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []int{plain, ringed} {
 		for lost, want := range map[time.Duration]error{4900 * time.Millisecond: nil, 5100 * time.Millisecond: pop.ErrOverloaded} {
@@ -75,7 +75,7 @@ func TestAPopWaitsForPartitionsThatOthersHaveCheckedOut(t *testing.T) {
 	}
 }
 
-func TestAParkedPopLooksWhenItsMessageIsDue(t *testing.T) {
+func TestAParkedPopClaimsWhenItsMessageIsDue(t *testing.T) {
 	t.Parallel()
 	for _, route := range []pop.Route{pop.Wildcard, pop.Specific, pop.Discover} {
 		synctest.Test(t, func(t *testing.T) {

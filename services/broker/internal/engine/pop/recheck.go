@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// recheckTick is how often the topics that are due for a re-check are sought.
+	// recheckTick is how often the topics are checked for a due re-check.
 	recheckTick = 100 * time.Millisecond
-	// recheckMax is the longest pause between two re-checks of a topic that the
-	// hot list serves: they cost nothing but memory (design rule 11).
+	// recheckMax is the interval between re-checks of a topic that the hot list serves. These need
+	// no query (invariant lost-hints).
 	recheckMax = time.Second
 	// recheckBatch is how many partitions one statement asks about.
 	recheckBatch = 1024
@@ -24,8 +24,8 @@ const (
 	recheckTimeout = 5 * time.Second
 )
 
-// watch is what the waiting pops of one topic share: the re-check for what
-// nothing announces, be it a lost hint or a lease that has expired.
+// watch is the re-check that the parked pops of one topic share. It finds messages that nothing
+// announces, as after a lost hint or an expired lease.
 type watch struct {
 	topic     wake.Topic
 	route     Route
@@ -34,24 +34,24 @@ type watch struct {
 	users     int
 	due       time.Time
 	fruitless int // re-checks since the topic was last announced
-	// seen are the partitions of the last glance, if nobody was served since.
+	// seen holds the partitions of the last poll, unless a pop was served since.
 	seen map[uuid.UUID]struct{}
 }
 
-// rechecks holds the topics that somebody waits for.
+// rechecks holds the topics that have parked pops.
 type rechecks struct {
 	cfg     Config
-	hot     bool // there is a hot list
-	mu      sync.Mutex
+	hot     bool       // there is a hot list
+	mu      sync.Mutex // protects the fields below and the mutable fields of each watch
 	watches map[wake.Topic]*watch
-	glanced time.Time // last glance
+	glanced time.Time // time of the last poll
 }
 
 func newRechecks(cfg Config, hot bool) *rechecks {
 	return &rechecks{cfg: cfg, hot: hot, watches: make(map[wake.Topic]*watch)}
 }
 
-// pause is how long a topic is left alone.
+// pause returns the interval until the next re-check of a topic.
 func (r *rechecks) pause(w *watch) time.Duration {
 	if w.memory {
 		return recheckMax
@@ -59,8 +59,7 @@ func (r *rechecks) pause(w *watch) time.Duration {
 	return r.cfg.interval(w.fruitless)
 }
 
-// join counts one more pop that waits for a topic. Its own first look is the
-// re-check of this moment.
+// join adds a parked pop to its topic. The pop's first attempt counts as a re-check.
 func (r *rechecks) join(t wake.Topic, req *Request) *watch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,7 +74,7 @@ func (r *rechecks) join(t wake.Topic, req *Request) *watch {
 	return w
 }
 
-// leave takes back what join gave. Where one was served, what is there now is news.
+// leave undoes join. After a pop was served, the next poll treats every partition as new.
 func (r *rechecks) leave(w *watch, served bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,7 +86,7 @@ func (r *rechecks) leave(w *watch, served bool) {
 	}
 }
 
-// stir starts the growth of a topic's pauses anew.
+// stir resets the back-off of a topic.
 func (r *rechecks) stir(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +96,7 @@ func (r *rechecks) stir(w *watch) {
 	}
 }
 
-// advance has a topic re-checked within d at the latest.
+// advance moves the next re-check of a topic to at most d from now.
 func (r *rechecks) advance(w *watch, d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,8 +105,8 @@ func (r *rechecks) advance(w *watch, d time.Duration) {
 	}
 }
 
-// lookAndSchedule looks for a pop that waits. Nothing announces the end of a window, of a
-// delay or of another transaction, so the re-check of the topic is brought forward to it.
+// lookAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay
+// or another transaction, so the topic's re-check is moved forward to that time.
 func (p *Parked) lookAndSchedule(ctx context.Context, how mode) error {
 	err := p.lookPastRaces(ctx, how)
 	if miss := &p.race.miss; p.body == nil && (miss.Due > 0 || miss.Contended) {
@@ -132,8 +131,8 @@ func (r *rechecks) take() (due [routes][]watch) {
 	return due
 }
 
-// Run re-checks what parked pops wait for, once for all that wait for the same,
-// and makes the rings and cursors that pops have found missing, until ctx ends.
+// Run does the background work of pops until ctx ends: one re-check for each topic of parked pops,
+// and the creation of missing rings and cursors.
 func (s *Service) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -153,9 +152,9 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// recheck wakes one pop of every due topic that may find something. Those that
-// the hot list serves look in memory, which also tells the list that somebody
-// waits; the list itself reads what was written lately.
+// recheck wakes one pop of every due topic that may have messages. A pop that the hot list serves
+// checks in memory. That also tells the hot list that the group has a waiter, and the hot list then
+// polls for recent writes.
 func (s *Service) recheck(ctx context.Context) {
 	due := s.rechecks.take()
 	for i := range due[Wildcard] {
@@ -179,7 +178,7 @@ func (s *Service) recheck(ctx context.Context) {
 	}
 }
 
-// asked is the answer of a probe. What cannot be learnt now is asked again.
+// asked runs a probe. A failed probe counts as false, and the next re-check repeats it.
 func (s *Service) asked(ctx context.Context, probe func(context.Context) (bool, error)) bool {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()

@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	// messageOverhead is about what the wire adds to a payload.
+	// messageOverhead is the approximate size of a message in a response, without its payload.
 	messageOverhead = 512
-	// messageBytes is what the wire has of most messages beside payload, transaction
-	// id and names, less what a frame has.
+	// messageBytes is how much larger a typical message is in a response than as a frame, not
+	// counting queue, partition and group names.
 	messageBytes = 304
-	// maxReply bounds one reply, unless its first message alone is larger (design
-	// rule 15).
+	// maxReply limits one response, unless its first message alone is larger (invariant
+	// byte-bounds).
 	maxReply = 16 << 20
-	// queueLease stands for the lease time of a queue where only the memory of a
-	// batch depends on it.
+	// queueLease replaces the queue's lease time where it only decides how long a delivered batch
+	// is remembered.
 	queueLease = time.Minute
 	// maxScratch keeps one huge batch from pinning its memory for ever.
 	maxScratch = 1 << 20
 )
 
-// rendering is the state of one reply while it is written. It is reused.
+// rendering is the reusable state of a response while it is written.
 type rendering struct {
 	dst     []byte
 	message wire.PopMessage
-	tail    []byte // how the messages of the segment at hand end
-	hashes  []byte // of the partition at hand, when they are wanted
-	base    int64  // offset of the first message in the segment at hand
+	tail    []byte // the JSON that ends each message of the current segment
+	hashes  []byte // of the current partition, if the registry needs them
+	base    int64  // offset of the first message in the current segment
 	count   int    // messages written
 	hash    bool
 }
@@ -55,7 +55,7 @@ func (r *rendering) write(index int, f segment.Frame) error {
 	return nil
 }
 
-// reset lets go of what the last reply referred to.
+// reset drops the references to the previous response.
 func (r *rendering) reset() {
 	*r = rendering{tail: r.tail[:0], hashes: r.hashes[:0]}
 	if cap(r.hashes) > maxScratch {
@@ -63,10 +63,10 @@ func (r *rendering) reset() {
 	}
 }
 
-// render writes the reply into p.body, decoding one segment at a time and
-// copying payload bytes as they are. It leaves p.body nil when nothing was
-// claimed. A damaged partition must not hold up those that were claimed with it: it
-// is left out and listed in the response, and is the error only when no other remains.
+// render writes the response into p.body, decoding one segment at a time and copying payload bytes
+// unchanged. It leaves p.body nil if nothing was claimed. A damaged partition must not hold up
+// those that were claimed with it, so it is left out and listed in the response. It becomes the
+// error only if no other partition remains.
 func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	room := p.room(claimed)
 	if room == 0 {
@@ -111,7 +111,7 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 	return nil
 }
 
-// room is about how large the reply gets; 0 without a message.
+// room estimates the size of the response. It returns 0 if there are no messages.
 func (p *poll) room(claimed []store.Popped) int {
 	n := 0
 	for i := range claimed {
@@ -125,9 +125,9 @@ func (p *poll) room(claimed []store.Popped) int {
 	return min(n, maxReply)
 }
 
-// decodedSize is about what a blob decodes to, at most maxReply.
+// decodedSize estimates the decoded size of a blob, up to maxReply.
 func decodedSize(blob []byte) int {
-	if len(blob) == 0 { // it is at hand decoded
+	if len(blob) == 0 { // the segment is cached in decoded form
 		return 0
 	}
 	size, known, err := segment.DecodedSize(blob)
@@ -145,7 +145,7 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 		tail.CreatedAt, r.base = s.CreatedAt, s.Base
 		r.tail = wire.AppendPopTail(r.tail[:0], h, &tail)
 		if err := p.unpack(ctx, r, c, s); err != nil {
-			// The partition cannot move past this segment: say where it is.
+			// The partition cannot get past this segment, so the log names its position.
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyQueue, p.req.Queue),
 				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, tail.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))

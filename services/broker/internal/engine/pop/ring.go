@@ -18,35 +18,34 @@ import (
 )
 
 const (
-	// minCandidates and maxCandidates bound the partitions that one claim names, twice
-	// as many as it may serve.
+	// minCandidates and maxCandidates limit the partitions that one claim names. It names twice as
+	// many as it may deliver.
 	minCandidates = 2
 	maxCandidates = 64
-	// maxRounds bounds the claims of one look that come back with nothing: each
-	// clears that many candidates from the ring.
+	// maxRounds limits the empty claims of one attempt. Each removes its candidates from the ring.
 	maxRounds = 8
-	// assurance is how long an empty ring is trusted by a pop that does not wait.
-	// Nobody else would learn for it that a hint was lost.
+	// assurance is how long a pop that does not wait trusts an empty ring. Only parked pops get the
+	// re-checks that make up for a lost hint.
 	assurance = time.Second
-	// contactGroups bounds the groups of which it is known when they were searched.
+	// contactGroups limits the groups whose last database search is remembered.
 	contactGroups = 16384
-	// seedTimeout bounds one walk over a queue, seeders the walks at once and
-	// maxSeeding those that wait for their turn.
+	// seedTimeout limits one rescan of a queue, seeders the concurrent rescans, and maxSeeding the
+	// queued ones.
 	seedTimeout = 2 * time.Minute
 	seeders     = 2
 	maxSeeding  = 4096
 )
 
-// inRing says whether the hot list serves the request.
+// inRing reports whether the hot list serves the request.
 func (p *poll) inRing() bool { return p.HotList != nil && p.req.Route == Wildcard }
 
 func (p *poll) fusionKey() popfusion.Key {
 	return popfusion.Key{Tenant: p.req.Tenant, Queue: p.req.Queue, Group: p.req.Query.Group, AutoAck: p.req.Query.AutoAck}
 }
 
-// lookTogether claims from one partition in a transaction that other pops of the group
-// share. A partition that is not as the ring thinks, which only the database can tell, is
-// asked for alone, and at once: the request has had its departure.
+// lookTogether claims one partition in a transaction shared with other pops of the group. If the
+// ring was wrong about that partition, the pop claims it alone. That claim is not throttled, since
+// the request has already waited once.
 func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	var c *hotlist.Checkout
 	defer func() { c.Abandon() }()
@@ -64,16 +63,16 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 	case err != nil:
 		return err
 	case out.State == popfusion.Missed:
-		// It stays in hand: back in the ring it would be missed at each of its turns.
+		// Keep the partition checked out. Back in the ring, every shared claim would miss it again.
 		return p.claimAlone(ctx, how, c)
 	case out.State != popfusion.Served:
-		c.Return(nil) // ready again
+		c.Return(nil) // marks it ready again
 		return p.lookAlone(ctx, how, false)
 	}
 	return p.got(ctx, c, &out.Served)
 }
 
-// got delivers what a shared claim has brought of the partition that is checked out.
+// got delivers the messages that a shared claim took from the checked-out partition.
 func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed) error {
 	p.metrics.claimed(p.req.Route, 1, nil)
 	claimed := []store.Popped{s.Popped}
@@ -83,8 +82,8 @@ func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed)
 	return p.deliver(ctx, claimed)
 }
 
-// board is the claim on the one partition that was checked out. It reports false when there is
-// none, or no memory for the claim.
+// board builds the claim for the one checked-out partition. It returns false if there is no
+// partition, or no memory for the claim.
 func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
 	names := c.Partitions()
 	if len(names) == 0 {
@@ -102,8 +101,8 @@ func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
 	}, true
 }
 
-// fullness is how much of what it asked for the request has got. A reply with as
-// many partitions as it may name is full.
+// fullness returns how many messages the request got and how many it wanted. A response with the
+// maximum number of partitions counts as full.
 func (p *poll) fullness() (took, want int) {
 	if p.count == 0 || p.partitions == p.req.Query.Partitions || p.partitions >= maxCandidates {
 		return p.count, p.count
@@ -111,30 +110,30 @@ func (p *poll) fullness() (took, want int) {
 	return p.count, p.budget()
 }
 
-// anyReady says whether the ring has partitions to claim from.
+// anyReady reports whether the ring has partitions to claim from.
 func (p *poll) anyReady() bool {
 	_, ready := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	return ready > 0
 }
 
-// ringEmpty says whether a claim would find nothing.
+// ringEmpty reports whether a claim would find nothing.
 func (p *poll) ringEmpty() bool {
 	if p.anyReady() {
 		return false
 	}
 	c, state := p.checkout(0)
-	c.Abandon() // should a partition have come up just now
+	c.Abandon() // a partition may have become ready just now
 	return state == hotlist.Empty
 }
 
-// passOn wakes another waiter when there is more than this one took.
+// passOn wakes another waiter if more partitions are ready.
 func (p *Parked) passOn() {
 	if p.inRing() && p.anyReady() {
 		p.waiter.Pass()
 	}
 }
 
-// checkout takes candidates from the ring: four times as many after each claim in vain.
+// checkout takes candidates from the ring, four times as many after each empty claim.
 func (p *poll) checkout(inVain int) (*hotlist.Checkout, hotlist.State) {
 	q := &p.req.Query
 	k := maxCandidates
@@ -144,9 +143,9 @@ func (p *poll) checkout(inVain int) (*hotlist.Checkout, hotlist.State) {
 	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget()<<(2*inVain))
 }
 
-// lookInRing claims from the partitions that the hot list names. An empty ring costs
-// neither slot nor connection. Candidates are taken after the slot, so that those
-// of requests in the admission queue stay ready for others.
+// lookInRing claims from the partitions that the hot list names. An empty ring costs neither a slot
+// nor a connection. Candidates are checked out after the slot is acquired, so a request that waits
+// for admission does not keep partitions from others.
 func (p *poll) lookInRing(ctx context.Context, how mode) error {
 	ready := p.anyReady()
 	if ready {
@@ -162,7 +161,8 @@ func (p *poll) lookInRing(ctx context.Context, how mode) error {
 	return p.lookAlone(ctx, how, ready)
 }
 
-// lookAlone claims by a call of its own, unless the ring is empty. ready says that it is not.
+// lookAlone claims with a call of its own, unless the ring is empty. ready means that the ring is
+// known to have partitions.
 func (p *poll) lookAlone(ctx context.Context, how mode, ready bool) error {
 	if ready {
 		return p.claimAlone(ctx, how, nil)
@@ -174,8 +174,8 @@ func (p *poll) lookAlone(ctx context.Context, how mode, ready bool) error {
 	return p.claimAlone(ctx, how, c)
 }
 
-// claimAlone takes a slot and claims from the candidates in hand, if any, then from those
-// that come next.
+// claimAlone acquires a slot and claims from the candidates in c, if any, and then from further
+// ones.
 func (p *poll) claimAlone(ctx context.Context, how mode, c *hotlist.Checkout) error {
 	defer c.Abandon()
 	if err := p.admitClaim(ctx); err != nil {
@@ -198,12 +198,12 @@ func (p *poll) claimAlone(ctx context.Context, how mode, c *hotlist.Checkout) er
 		}
 	}
 	if p.anyReady() {
-		p.Hub.Found(p.topic()) // whoever waits goes on from here
+		p.Hub.Found(p.topic()) // a parked pop continues from here
 	}
 	return nil
 }
 
-// unserved goes on, under a slot, where the ring had no candidates.
+// unserved handles a ring without candidates. The caller holds a slot.
 func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) error {
 	if state == hotlist.Empty && !p.mayDoubt(how) {
 		return nil
@@ -211,7 +211,8 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 	if err := p.contact(ctx); err != nil {
 		return err
 	}
-	// A search that lost a race, or found what the ring lacks, does not vouch for the ring.
+	// A search that lost a race, or found a partition that the ring lacks, does not confirm the
+	// ring.
 	if !p.race.lost() && (state != hotlist.Empty || p.body == nil) {
 		p.contacts.searched.Add(p.groupKey(), time.Now())
 	}
@@ -221,8 +222,8 @@ func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) erro
 	return nil
 }
 
-// serve claims from the candidates and gives back what became of them. unseeded
-// says that the group owes a first contact: nobody but the database knows.
+// serve claims from the candidates and checks them in with their results. unseeded means that the
+// group is not registered for the queue, which only the database knows.
 func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, err error) {
 	defer c.Abandon()
 	err = p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
@@ -232,19 +233,19 @@ func (p *poll) serve(ctx context.Context, c *hotlist.Checkout) (unseeded bool, e
 		if err != nil {
 			return nil, err
 		}
-		// Without any verdict the queue is not there.
+		// No state at all means that the queue does not exist.
 		unseeded = result.Unseeded || len(result.States) == 0
 		c.Return(p.results(&result))
 		return result.Claimed, nil
 	})
 	if unseeded {
-		// Also when something was claimed: the next pop has to register the group.
+		// Do this even if messages were claimed, so that the next pop registers the group.
 		p.HotList.DropGroup(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	}
 	return unseeded, err
 }
 
-// results translates what the database says of the candidates.
+// results converts the database's states of the candidates for the hot list.
 func (p *poll) results(r *store.PopListResult) []hotlist.Result {
 	vs := make([]hotlist.Result, 0, len(r.States))
 	for i := range r.States {
@@ -265,7 +266,7 @@ func (p *poll) results(r *store.PopListResult) []hotlist.Result {
 	return vs
 }
 
-// took completes the verdict on a partition that was served.
+// took fills in the result for a partition that delivered messages.
 func (p *poll) took(v *hotlist.Result, claimed []store.Popped) {
 	v.Kind = hotlist.Took
 	if p.req.Query.AutoAck {
@@ -281,13 +282,13 @@ func (p *poll) took(v *hotlist.Result, claimed []store.Popped) {
 	}
 }
 
-// batchEnd is the last offset claimed of a partition.
+// batchEnd returns the last claimed offset of a partition.
 func batchEnd(c *store.Popped) int64 {
 	last := &c.Segments[len(c.Segments)-1]
 	return last.Base + int64(last.Start+last.Take) - 1
 }
 
-// groupKey is a group of a queue.
+// groupKey identifies a consumer group of a queue.
 type groupKey struct {
 	tenant       uuid.UUID
 	queue, group string
@@ -297,13 +298,12 @@ func (p *poll) groupKey() groupKey {
 	return groupKey{p.req.Tenant, p.req.Queue, p.req.Query.Group}
 }
 
-// contacts are the dealings of the groups with the database that go around their
-// rings.
+// contacts tracks the database searches and rescans of consumer groups.
 type contacts struct {
 	searched *lru.Cache[groupKey, time.Time] // when the database last searched the queue
-	wanted   chan groupKey                   // rings to derive anew
-	mu       sync.Mutex
-	seeding  map[groupKey]bool // wanted, or under way
+	wanted   chan groupKey                   // rings to rescan
+	mu       sync.Mutex                      // protects seeding
+	seeding  map[groupKey]bool               // queued or running rescans
 }
 
 func newContacts() (*contacts, error) {
@@ -314,8 +314,8 @@ func newContacts() (*contacts, error) {
 	return &contacts{searched: searched, wanted: make(chan groupKey, maxSeeding), seeding: make(map[groupKey]bool)}, nil
 }
 
-// mayDoubt says whether a pop that is not going to wait has the database confirm
-// that there is nothing. Those that wait are told within a second.
+// mayDoubt reports whether a pop that does not wait should have the database confirm an empty ring.
+// Parked pops rely on the re-check that runs every second.
 func (p *poll) mayDoubt(how mode) bool {
 	if p.race.mustSearch {
 		return true
@@ -327,8 +327,7 @@ func (p *poll) mayDoubt(how mode) bool {
 	return !ok || time.Since(at) >= assurance
 }
 
-// contact has the database search the queue, which also registers the group on
-// its first contact.
+// contact lets the database search the queue, which also registers a new group.
 func (p *poll) contact(ctx context.Context) error {
 	var served []string
 	err := p.take(ctx, func(ctx context.Context, args store.Pop) ([]store.Popped, error) {
@@ -341,15 +340,15 @@ func (p *poll) contact(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// What was claimed beside the ring has to be looked at again.
+	// The ring does not know about this claim, so it has to check these partitions again.
 	for _, name := range served {
 		p.HotList.MarkGroup(p.req.Tenant, p.req.Queue, name, p.req.Query.Group)
 	}
 	return nil
 }
 
-// seed asks for a walk over the queue in the background, once for all that find
-// the ring missing. Until it has begun the database searches.
+// seed requests one background rescan of the queue, however many pops find the ring missing. Until
+// the rescan has begun, pops search the database.
 func (c *contacts) seed(k groupKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -369,7 +368,7 @@ func (c *contacts) seeded(k groupKey) {
 	delete(c.seeding, k)
 }
 
-// runSeeds derives the rings that are wanted until ctx ends.
+// runSeeds runs the requested rescans until ctx ends.
 func (s *Service) runSeeds(ctx context.Context) {
 	for {
 		select {

@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// known has the ring of the group derived, so that it is warm.
+// known builds the group's ring, so that it is warm.
 func (b *bundle) known(t *testing.T, pending ...string) {
 	t.Helper()
 	for _, name := range pending {
@@ -81,7 +81,7 @@ func TestCandidatesGoBackWithTheirResults(t *testing.T) {
 	})
 }
 
-func TestALookGoesOnBehindStaleCandidates(t *testing.T) {
+func TestAPopContinuesPastStaleCandidates(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
@@ -105,7 +105,7 @@ func TestAnEmptyRingCostsNothing(t *testing.T) {
 		b.known(t)
 		releases := b.exhaust(t) // not even a slot
 		q := query(true, 5*time.Second)
-		q.Batch = 1 // a larger one asks now and then whether the queue wants it held
+		q.Batch = 1 // a larger batch would read the queue's minPopWaitTime
 		out := b.start(t.Context(), wildcard(q))
 		synctest.Wait()
 		require.Equal(t, 1, b.svc.Waiting(), "it is parked, and does not stand in line for a slot")
@@ -120,7 +120,7 @@ func TestAnEmptyRingCostsNothing(t *testing.T) {
 	})
 }
 
-func TestRule11ParkedPopsShareOneQueryASecond(t *testing.T) {
+func TestParkedPopsShareOneQueryASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pops = 2000
@@ -151,7 +151,7 @@ func TestSpecificPopsShareTheirProbes(t *testing.T) {
 		for i := range outs {
 			outs[i] = b.start(t.Context(), req)
 		}
-		require.Equal(t, pops, b.store.count("specific"), "their first looks")
+		require.Equal(t, pops, b.store.count("specific"), "their first attempt")
 		time.Sleep(10 * time.Second)
 		require.LessOrEqual(t, b.store.total()-pops, 13)
 		require.Equal(t, pops, b.store.count("specific"))
@@ -161,7 +161,7 @@ func TestSpecificPopsShareTheirProbes(t *testing.T) {
 	})
 }
 
-func TestAPopThatDoesNotWaitDoubtsAnEmptyRingOnceASecond(t *testing.T) {
+func TestAPopThatDoesNotWaitRevalidatesAnEmptyRingOnceASecond(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
@@ -176,14 +176,14 @@ func TestAPopThatDoesNotWaitDoubtsAnEmptyRingOnceASecond(t *testing.T) {
 		}
 		require.Equal(t, 1, b.store.count("wildcard"))
 		time.Sleep(time.Second)
-		b.store.add([]store.Popped{b.claimOf(t, "nobody told of it", 0, "1")})
+		b.store.add([]store.Popped{b.claimOf(t, "unannounced", 0, "1")})
 		require.NotNil(t, now())
 		require.Equal(t, 2, b.store.count("wildcard"))
-		require.Equal(t, 1, b.ready(), "its lease is looked after")
+		require.Equal(t, 1, b.ready(), "its lease is tracked")
 	})
 }
 
-func TestRule12AnUnregisteredGroupIsRegistered(t *testing.T) {
+func TestAnUnregisteredGroupIsRegistered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
@@ -198,7 +198,7 @@ func TestRule12AnUnregisteredGroupIsRegistered(t *testing.T) {
 		require.Equal(t, []int{1, 1}, []int{b.store.count("list"), b.store.count("wildcard")}, "at once")
 		synctest.Wait()
 
-		// What was claimed nevertheless is delivered; the next one registers.
+		// Messages that were claimed anyway are delivered, and the next pop registers the group.
 		b.store.add([]store.Popped{b.claimOf(t, "a", 0, "1")})
 		body, err = b.svc.Pop(t.Context(), wildcard(query(false, 0)))
 		require.NoError(t, err)
@@ -220,7 +220,7 @@ func TestAFailedClaimGivesItsCandidatesBack(t *testing.T) {
 		require.ErrorIs(t, err, pop.ErrFailed)
 		require.Equal(t, 2, b.ready())
 
-		// So does one whose client leaves between two attempts.
+		// So does a pop whose client disconnects between two tries.
 		ctx, cancel := context.WithCancel(t.Context())
 		b.store.errs, b.store.onClaim = []error{errAborted, errAborted}, cancel
 		_, err = b.svc.Pop(ctx, wildcard(query(false, 0)))
@@ -229,7 +229,7 @@ func TestAFailedClaimGivesItsCandidatesBack(t *testing.T) {
 	})
 }
 
-func TestAClientThatLeavesDuringALookEndsIt(t *testing.T) {
+func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 	t.Parallel()
 	for name, pending := range map[string]bool{"that finds nothing": false, "that delivers": true} {
 		t.Run(name, func(t *testing.T) {
@@ -275,7 +275,7 @@ func TestCandidatesAreNotHeldInTheAdmissionQueue(t *testing.T) {
 	})
 }
 
-func TestAMarkWakesAsManyAsThereArePartitions(t *testing.T) {
+func TestOnePopIsWokenForEachReadyPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
@@ -334,7 +334,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 		require.Equal(t, 5800*time.Millisecond, a.took)
 		require.Equal(t, 1, b.store.count("estimate"), "the ring would have heard of more")
 
-		// It ends early when the ring has heard of a full batch.
+		// The wait ends early once a full batch has been announced.
 		out = b.start(t.Context(), wildcard(q))
 		b.store.add([]store.Popped{b.claimOf(t, "b", 0, "1")})
 		b.list.Pushed(tenant, "q", "b", 1)
@@ -363,7 +363,7 @@ func (b *bundle) exhaust(t *testing.T) (releases []func()) {
 	}
 }
 
-func TestRule12PagesThatAnotherBrokerLeftAreSeeded(t *testing.T) {
+func TestPagesThatAnotherBrokerLeftAreSeeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})

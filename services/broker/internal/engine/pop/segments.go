@@ -16,38 +16,37 @@ import (
 )
 
 const (
-	// keptFrames is from how many frames on a segment is worth keeping: small ones
-	// are decoded sooner than looked up.
+	// keptFrames is the smallest segment worth caching. A smaller one is faster to decode than to
+	// look up.
 	keptFrames = 32
-	// keptPops is for how many pops like the one at hand frames are kept ahead,
-	// and leastKept how many bytes of them at least. Reading a segment of 10,000
-	// messages again costs 5 ms, which a few hundred pops of one share.
+	// keptPops is how many pops of the current size the cached frames should serve, and leastKept
+	// is the minimum in bytes. Rereading a large segment takes milliseconds, which a few hundred
+	// single-message pops should share.
 	keptPops  = 8
 	leastKept = 256 << 10
-	// keptShare is the part of the memory that the frames of one partition may take.
+	// One partition may use at most 1/keptShare of the cache.
 	keptShare = 4
-	// entryBytes is about what an entry costs beside its frames and names.
+	// entryBytes is the approximate size of an entry without its frames and names.
 	entryBytes = 400
 )
 
-// segments remembers, for each group that reads a partition in small parts of a large
-// segment, the frames that it is going to read, so that its next pops neither
-// fetch nor decode the segment again. Stored segments never change. A nil one
-// remembers nothing.
+// segments caches the next frames for each group that reads a large segment in small batches, so
+// that its next pops neither fetch nor decode the segment again. Stored segments never change. A
+// nil cache holds nothing.
 type segments struct {
-	mu      sync.Mutex
+	mu      sync.Mutex // protects entries and bytes
 	entries *simplelru.LRU[place, ahead]
 	bytes   int64
 	limit   int64
 }
 
-// place is where a group reads.
+// place identifies a group's position in a partition.
 type place struct {
 	tenant                  uuid.UUID
 	queue, partition, group string
 }
 
-// ahead are frames of one segment that are going to be read from next on.
+// ahead holds the decoded frames of one segment, from index next on.
 type ahead struct {
 	place  place
 	key    store.KnownSegment
@@ -66,7 +65,7 @@ func newSegments(limit int64) (*segments, error) {
 	}
 	s := &segments{limit: limit}
 	var err error
-	// Bytes are the bound, not the number of entries.
+	// The cache is limited in bytes, not in entries.
 	s.entries, err = simplelru.NewLRU(math.MaxInt, func(_ place, a ahead) { s.bytes -= a.cost() })
 	if err != nil {
 		return nil, fmt.Errorf("create segment cache: %w", err)
@@ -74,7 +73,7 @@ func newSegments(limit int64) (*segments, error) {
 	return s, nil
 }
 
-// CachedBytes is about how much memory segments take of which a part was delivered.
+// CachedBytes estimates the memory of the partly delivered segments.
 func (s *Service) CachedBytes() int64 {
 	if s.segments == nil {
 		return 0
@@ -84,8 +83,7 @@ func (s *Service) CachedBytes() int64 {
 	return s.segments.bytes
 }
 
-// at returns the frames that a group reads next, if they are remembered and enough
-// for a pop of budget messages.
+// at returns the frames that a group reads next, if enough are cached for a pop of budget messages.
 func (s *segments) at(p place, budget int) (ahead, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,13 +91,13 @@ func (s *segments) at(p place, budget int) (ahead, bool) {
 	return a, ok && a.frames.Holds(a.next, min(budget, a.count-a.next))
 }
 
-// put remembers frames in place of what was remembered there.
+// put replaces the cached frames of a group's partition.
 func (s *segments) put(a ahead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entries.Remove(a.place)
 	if a.next >= a.count {
-		return // nothing of it will be read
+		return // the segment has been read to its end
 	}
 	s.entries.Add(a.place, a)
 	s.bytes += a.cost()
@@ -114,8 +112,7 @@ func (s *segments) drop(p place) {
 	s.entries.Remove(p)
 }
 
-// known collects the segments that the request may be delivered from without
-// their being sent.
+// known lists the cached segments of the partitions, which the database need not send.
 func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	p.held = p.held[:0]
 	if p.segments == nil {
@@ -131,7 +128,7 @@ func (p *poll) known(partitions ...string) (known []store.KnownSegment) {
 	return known
 }
 
-// unpack writes a claimed slice, from memory where it is there.
+// unpack renders a claimed slice of a segment, from the cache if possible.
 func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *store.PoppedSegment) error {
 	key := store.KnownSegment{PartitionID: c.PartitionID, Base: s.Base, CreatedAt: s.CreatedAt}
 	if s.Blob == nil {
@@ -158,7 +155,7 @@ func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *sto
 	return p.Reader.Unpack(s.Blob, s.Start, s.Take, r.write)
 }
 
-// decoded are the frames at hand that hold a claimed slice, if any do.
+// decoded returns the cached frames that contain a claimed slice, or nil.
 func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *ahead {
 	for i := range p.held {
 		if a := &p.held[i]; a.key == key && a.frames.Holds(s.Start, s.Take) {
@@ -168,8 +165,7 @@ func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *ahead {
 	return nil
 }
 
-// worthKeeping is how many bytes of a segment's frames, from those at hand on, are
-// worth remembering.
+// worthKeeping returns how many bytes of a segment to cache, starting at the claimed slice.
 func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 	left := s.Count - s.Start - s.Take
 	if p.segments == nil || p.req.Route == Discover || left <= 0 {
@@ -190,20 +186,20 @@ func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 	return min(max(taken*keptPops, leastKept), limit)
 }
 
-// keep remembers what the group is going to read of a partition.
+// keep caches the frames that the group reads next.
 func (p *poll) keep(c *store.Popped, a ahead) {
 	a.place.tenant = p.req.Tenant
 	a.place.queue, a.place.partition, a.place.group = p.own(c.Partition)
 	p.segments.put(a)
 }
 
-// own are names that outlive the request.
-func (p *poll) own(lane string) (queue, partition, group string) {
-	return strings.Clone(p.req.Queue), lane, strings.Clone(p.req.Query.Group)
+// own copies the names that must outlive the request.
+func (p *poll) own(name string) (queue, partition, group string) {
+	return strings.Clone(p.req.Queue), name, strings.Clone(p.req.Query.Group)
 }
 
-// fetch reads a segment that was not sent although what is in memory of it is not
-// what was claimed: a batch that is delivered again starts before it.
+// fetch reads a segment that the database left out although the cached frames do not cover the
+// claim. That happens when a redelivered batch starts before them.
 func (p *poll) fetch(ctx context.Context, c *store.Popped, s *store.PoppedSegment) error {
 	p.segments.drop(place{p.req.Tenant, p.req.Queue, c.Partition, p.req.Query.Group})
 	stored, found, err := p.Store.SegmentAt(ctx, c.PartitionID, s.Base)
@@ -217,5 +213,5 @@ func (p *poll) fetch(ctx context.Context, c *store.Popped, s *store.PoppedSegmen
 	return nil
 }
 
-// createdAt is how times are written on the wire.
+// createdAt is the format of timestamps in responses.
 const createdAt = "2006-01-02T15:04:05.000000Z"

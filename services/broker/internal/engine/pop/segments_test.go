@@ -26,7 +26,7 @@ func (b *bundle) large(t testing.TB, partition, payload string) store.Popped {
 	return b.claimOf(t, partition, 0, payloads...)
 }
 
-// one pops the frame at a place of a segment, with its content or without.
+// one pops the frame at an index of a segment. sent says whether the database sends the blob.
 func (b *bundle) one(t testing.TB, whole store.Popped, at int, sent bool) (data string, known []store.KnownSegment, err error) {
 	t.Helper()
 	s := whole.Segments[0]
@@ -89,7 +89,7 @@ func TestABatchThatIsDeliveredAgainIsRead(t *testing.T) {
 	require.Equal(t, `"10"`, data)
 	require.Equal(t, 1, b.store.count("segment"))
 
-	// Of a segment that has gone, or was replaced, nothing is delivered.
+	// Nothing is delivered from a segment that was deleted or replaced.
 	stored.CreatedAt = at.Add(time.Microsecond)
 	for _, found := range []bool{false, true} {
 		whole = b.large(t, "p", "")

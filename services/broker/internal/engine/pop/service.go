@@ -30,12 +30,12 @@ import (
 
 // The errors of Pop.
 var (
-	// ErrPool says that no database connection could be had.
+	// ErrPool means that no database connection was available.
 	ErrPool = errors.New("pool")
-	// ErrFailed says that the claim failed, or that what it claimed cannot be
-	// read; a lease it may have left expires.
+	// ErrFailed means that the claim failed or its messages cannot be read. Any lease that it took
+	// expires.
 	ErrFailed = errors.New("pop failed")
-	// ErrOverloaded refuses a request that claimed nothing.
+	// ErrOverloaded rejects a request before it claims anything.
 	ErrOverloaded = admission.ErrOverloaded
 )
 
@@ -81,7 +81,7 @@ type Store interface {
 	HotlistRecent(ctx context.Context, rings []store.HotlistRing, within time.Duration, limit int) ([]store.HotlistRow, error)
 }
 
-// Deps are what a Service works with.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Store      Store
 	Reader     *segment.Reader
@@ -89,30 +89,30 @@ type Deps struct {
 	Hub        *wake.Hub
 	Partitions *partitions.Memo
 	Settings   *settings.Cache
-	// HotList serves queue-wide pops from memory; nil: the database searches.
+	// HotList finds partitions for queue-wide pops in memory. If it is nil, the database searches.
 	HotList *hotlist.List
 	Batches *dbcall.Recorder
-	// Fusion lets pops of one partition share transactions; nil: each has its own.
+	// Fusion lets single-partition pops share transactions. It may be nil.
 	Fusion *popfusion.Fuser
 	// Registry remembers leased batches for their acks. It may be nil.
 	Registry Registry
-	// Replies lends the memory of responses, which the caller returns by Replies.Sent;
-	// nil: they are made.
+	// Replies lends response buffers, which the caller returns with Replies.Sent. If it is nil,
+	// they are allocated.
 	Replies *BufferPool
-	// Decoding bounds the large segments that are being fetched and decoded; nil: no bound.
+	// Decoding limits the memory of large segments being fetched and decoded. It may be nil.
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
-	// Suspended says that nothing may be delivered, and that the database is not to be asked:
-	// pops find nothing then. Hub.Rouse tells those that wait. nil: that never happens.
+	// Suspended reports pop maintenance mode, in which pops return empty without querying the
+	// database. Hub.Rouse ends the parked ones. It may be nil.
 	Suspended func() bool
 	IDs       *mint.Source
 	Meter     metric.Meter
 	Logger    *slog.Logger
 }
 
-// Registry remembers what was delivered of a partition under a lease: hashes are
-// those of every frame, 16 bytes each in order of delivery, and end is the last
-// offset. It keeps neither group nor hashes. lease is how long it runs.
+// Registry records the batch that was delivered from a partition under a lease. hashes has 16 bytes
+// for each frame in delivery order, end is the last offset and lease is the lease's duration. The
+// registry must not retain group or hashes.
 type Registry interface {
 	Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration)
 }
@@ -124,7 +124,7 @@ type Service struct {
 	metrics     *metrics
 	rechecks    *rechecks
 	contacts    *contacts
-	unseeded    chan struct{} // a pop was told that cursors are owed
+	unseeded    chan struct{} // signals that a group's cursors are still to be created
 	firstParked chan struct{}
 	segments    *segments
 	sizes       *lru.Cache[source, sizes]
@@ -156,20 +156,20 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return s, nil
 }
 
-// suspended says whether pops are to find nothing.
+// suspended reports whether pop maintenance mode is on.
 func (s *Service) suspended() bool { return s.Suspended != nil && s.Suspended() }
 
-// Waiting is how many pops wait.
+// Waiting returns the number of parked pops.
 func (s *Service) Waiting() int { return int(s.parked.Load()) }
 
 // FirstParked signals that a pop began to wait while no other did.
 func (s *Service) FirstParked() <-chan struct{} { return s.firstParked }
 
-// Close ends every parked pop, present and future, with an empty answer.
+// Close ends every parked pop, present and future, with an empty response.
 func (s *Service) Close() { s.Hub.Close() }
 
-// Pop answers one request: the body of the reply, or nil when there is nothing
-// to deliver. A request whose context has ended claims nothing more.
+// Pop serves one request. It returns the response body, or nil if there is nothing to deliver. A
+// request whose context has ended claims nothing more.
 func (s *Service) Pop(ctx context.Context, req Request) ([]byte, error) {
 	body, parked, err := s.Begin(ctx, req)
 	if parked != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// everyRoute are pops of every kind that wait for ten seconds.
+// everyRoute returns one pop of each kind, each waiting for ten seconds.
 func everyRoute() map[string]pop.Request {
 	q := query(true, 10*time.Second)
 	return map[string]pop.Request{
@@ -22,7 +22,7 @@ func everyRoute() map[string]pop.Request {
 	}
 }
 
-func TestSuspendedPopsFindNothingAndAskNobody(t *testing.T) {
+func TestSuspendedPopsReturnEmptyWithoutAQuery(t *testing.T) {
 	t.Parallel()
 	for name, req := range everyRoute() {
 		for kind, setup := range map[string]func(testing.TB, pop.Config) *bundle{"plain": setup, "ring": setupRing, "fused": setupFused} {
@@ -77,8 +77,8 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 	}
 }
 
-// A pop that has the batch gather, without a slot, is told too.
-func TestGatheringPopEndsWhenItIsSuspended(t *testing.T) {
+// A pop that lingers for minPopWaitTime ends too.
+func TestLingeringPopEndsWhenItIsSuspended(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, pop.Config{})

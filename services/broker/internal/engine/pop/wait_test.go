@@ -20,7 +20,7 @@ type answer struct {
 	took time.Duration
 }
 
-// start runs a pop in the background and lets it come to rest.
+// start runs a pop in the background until it has finished or is idle.
 func (b *bundle) start(ctx context.Context, req pop.Request) <-chan answer {
 	out := make(chan answer, 1)
 	begin := time.Now()
@@ -57,7 +57,7 @@ func TestReChecksBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, pop.Config{})
 		<-b.start(t.Context(), wildcard(query(true, 5*time.Second)))
-		require.Equal(t, 1, b.store.count("wildcard"), "the first look is a claim; the probe says that no other is worth it")
+		require.Equal(t, 1, b.store.count("wildcard"), "the first attempt is a claim; the probe says that no other is worth it")
 		var gaps []int64
 		for i := 1; i < len(b.store.calls); i++ {
 			gaps = append(gaps, b.store.calls[i].at.Sub(b.store.calls[i-1].at).Milliseconds())
@@ -150,7 +150,7 @@ func TestALeavingClientEndsItsPopAndHoldsNothing(t *testing.T) {
 	})
 }
 
-func TestAWakeInVainResetsTheBackOff(t *testing.T) {
+func TestAnEmptyWakeUpResetsTheBackOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, pop.Config{})
@@ -165,7 +165,7 @@ func TestAWakeInVainResetsTheBackOff(t *testing.T) {
 	})
 }
 
-func TestCloseAnswersParkedPopsEmpty(t *testing.T) {
+func TestCloseEndsParkedPopsEmpty(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, pop.Config{})
@@ -277,7 +277,7 @@ func TestMinPopWaitHoldsTheClaim(t *testing.T) {
 		}
 		require.Equal(t, 1, b.store.settings, "the setting is remembered")
 
-		// Neither one message at a time, nor without waiting, nor on other routes.
+		// There is no lingering for a batch of 1, without wait, or on other routes.
 		b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")}, []store.Popped{b.claimOf(t, "p", 0, "1")}, []store.Popped{b.claimOf(t, "p", 0, "1")})
 		one := q
 		one.Batch = 1
@@ -336,7 +336,7 @@ func TestMinPopWaitDoesNotDelayTheFirstContactOfAGroup(t *testing.T) {
 	})
 }
 
-func TestNowIsTheFirstLookByTheClockOfTheDatabase(t *testing.T) {
+func TestNowMeansTheDatabaseTimeOfTheFirstAttempt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, pop.Config{})

@@ -1,42 +1,36 @@
-// Package popfusion lets the pops of one consumer group share transactions, and
-// keeps a busy group from claiming its messages in crumbs.
+// Package popfusion lets the pops of one consumer group share transactions, and throttles a
+// busy group so that it does not claim its messages in small batches.
 //
-// # Flights
+// # Shared claims
 //
-// A pop of one partition waits at the departure of its (tenant, queue, group). A flight
-// takes an admission slot, then all that wait, up to MaxClaims; only now each of
-// them names its partition, so that partitions stay ready for others until the slot is there.
-// One call claims for all, each its own partition under its own lease:
+// Single-partition pops wait in a fusion.Batcher for their (tenant, queue, group). A batch takes
+// an admission slot and then up to MaxClaims pops. Only then does each pop name its partition,
+// so partitions stay available to others until the slot is acquired. One call claims for all
+// pops, each under its own lease. The outcome for a pop is one of:
 //
-//	waiting --flight--> boarding --no lane left----> NoPartition
-//	   |                   |-----claimed------------> Served
-//	   |                   '-----lane gave nothing--> Missed: ask for it alone
-//	   '--client left, MaxWait passed, overloaded---> error, nothing was claimed
+//	NoPartition  no partition was left for it
+//	Served       messages were claimed
+//	Missed       its partition returned nothing; the pop claims it alone
+//	an error     disconnect, MaxWait or overload; nothing was claimed
 //
-// The messages of a flight are in memory together, so that its claims share a bound
-// on bytes, and add up their bounds on stored bytes.
-// A group has one flight at a time, so that those who come meanwhile go
-// together with the next one. A flight that takes longer than stuckAfter no longer keeps
-// others from starting. When a call fails for a reason that may lie in one of the
-// partitions, all of them count as missed, so that each goes alone. A group of which
-// several flights in a row only miss (its queue holds messages back, which the
-// shared claim does not do) is not fused for a while, which doubles up to a second; one
-// that misses now and then meets the claims of other brokers, and gains all the more
-// from sharing its own.
+// The messages of a batch are in memory together, so its claims share one byte limit and add up
+// their limits on stored bytes. A group runs one batch at a time, unless that takes longer than
+// stuckAfter. If a call fails for a reason that may lie in one partition, all its pops miss.
 //
-// # Pace
+// When several batches in a row only miss, the group stops sharing for a time that doubles up to
+// a second. An occasional miss comes from the claims of other brokers and changes nothing.
 //
-// Departures of a group none of whose pops got all that it asked for keep an interval of
-// paceFactor times what such a call takes, at most MaxPace: a call costs nearly the same
-// for one message as for fifty, and while the processors are busy the messages of a moment
-// later come along. Calls get slow with load, so the interval does too. Immediate are the
-// first departure after a rest, one after a full batch unless the two calls before had none,
-// and those of a group that is behind: whose partitions wait for longer than the pace explains.
-// A pop of several partitions goes alone and keeps the same pace.
+// # Throttle
 //
-// Where other brokers claim for the group too, its last departure was elsewhere, and the
-// interval counts from the arrival of the first pop, also one that has then waited for word of
-// a partition: all of it for one pop, down to half of it for many. So consumers that go round the
-// brokers catch up with each other, and one call serves them all. That never shortens the
-// interval between two departures of one broker.
+// A call costs nearly the same for one message as for fifty. So while no pop of a group gets a
+// full batch, its calls are spaced by paceFactor times the duration of a call, up to MaxPace.
+// Calls get slower under load, and the interval grows with them. There is no delay for the first
+// call after an idle period, after a full batch (unless the two calls before it had none), or
+// for a group whose partitions have waited longer than the throttle explains. Pops of several
+// partitions claim alone but keep the same interval.
+//
+// When other brokers also claim for the group, the interval counts from the arrival of the first
+// pop, including the time it was parked. A single pop waits the whole interval, and many pops
+// wait half of it. Consumers that rotate among brokers thus converge, and one call serves them
+// all. This never shortens the interval between two calls of one broker.
 package popfusion

@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Key says which pops may share a transaction.
+// Key identifies the pops that may share a transaction.
 type Key struct {
 	Tenant       uuid.UUID
 	Queue, Group string
@@ -29,35 +29,35 @@ type Claim struct {
 	Want int
 	// Age is how long the oldest partition of the group has been ready.
 	Age time.Duration
-	// Shared says that other brokers claim for the group, too.
+	// Shared means that other brokers also claim for the group.
 	Shared bool
 	// Waited is how long the request has been at this broker.
 	Waited time.Duration
 	// Board names the partition, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
 	Board func() (store.PopClaim, bool)
-	// MaxStoredBytes is read after Board. The claims of one call add theirs up to its
-	// store.MultiPop.MaxStoredBytes. It may be nil.
+	// MaxStoredBytes is read after Board and added to the call's store.MultiPop.MaxStoredBytes. It
+	// may be nil.
 	MaxStoredBytes *int64
 }
 
-// State is what became of a claim.
+// State is the result of a claim.
 type State int
 
 // The states.
 const (
-	NoPartition State = iota // Board knew none
-	Missed                   // the shared claim had nothing to say about the partition
+	NoPartition State = iota // Board had no partition
+	Missed                   // the shared claim returned nothing for the partition
 	Served
 )
 
-// Outcome is a State, with what was claimed when it is Served.
+// Outcome is a State, with the claimed messages if it is Served.
 type Outcome struct {
 	State  State
 	Served store.PopServed
 }
 
-// ErrOverloaded refuses what claimed nothing.
+// ErrOverloaded rejects a pop before it claims anything.
 var ErrOverloaded = admission.ErrOverloaded
 
 // Store is the part of the store that fusion needs.
@@ -67,10 +67,10 @@ type Store interface {
 
 // Config holds the settings of a Fuser. Zero values take the defaults.
 type Config struct {
-	// MaxClaims is the most pops of one flight (default 64).
+	// MaxClaims limits the pops of one batch (default 64).
 	MaxClaims int
-	// MaxPace bounds the interval between departures (default 20 ms). Negative:
-	// every departure is immediate.
+	// MaxPace limits the interval between calls (default 20 ms). A negative value switches the
+	// throttle off.
 	MaxPace time.Duration
 }
 
@@ -79,34 +79,33 @@ const (
 	MaxClaimsDefault = 64
 	MaxPaceDefault   = 20 * time.Millisecond
 
-	// paceFactor is the interval between departures in durations of a call: a group
-	// that reads crumbs has a call under way for a tenth of the time at most. Measured
-	// at 8,000 single messages a second over 8 partitions, 4 cost 9 us more of processor
-	// time for each message, for a median latency of 14 in place of 16 ms.
+	// paceFactor is the interval between calls, in durations of a call. A group with small batches
+	// thus has a call running for at most a tenth of the time. A lower factor costs processor time
+	// and gains little latency.
 	paceFactor = 10
-	// settled is after how many calls without a full batch a single one does not end the
-	// pace: it has mostly left a crumb.
+	// After settled calls without a full batch, one full batch does not end the throttle, because
+	// it usually leaves only a few messages.
 	settled = 2
-	// behindPaces is how many of the longest intervals a partition has to have been ready for its
-	// group to be behind: what it reads are crumbs, but there are many.
+	// A group is behind, and not throttled, once a partition has been ready for behindPaces times
+	// MaxPace. Its batches are small, but there are many of them.
 	behindPaces = 4
 	// stuckAfter is several times the slowest ordinary commit.
 	stuckAfter = 100 * time.Millisecond
-	// timeout bounds the repeats of an aborted claim.
+	// timeout limits the retries of an aborted claim.
 	timeout = 2 * time.Second
-	// maxBytes bounds the decoded bytes of one flight, which are in memory at once
-	// (design rule 15).
+	// maxBytes limits the decoded bytes of one batch, which are in memory at once (invariant
+	// byte-bounds).
 	maxBytes = 32 << 20
-	// A group of which backoffAfter flights in a row have missed goes alone, for minBackoff to
-	// maxBackoff.
+	// After backoffAfter batches in a row have missed, a group claims without sharing for between
+	// minBackoff and maxBackoff.
 	minBackoff   = 10 * time.Millisecond
 	maxBackoff   = time.Second
 	backoffAfter = 4
-	// maxGroups bounds the groups of which the pace is remembered.
+	// maxGroups limits the groups whose throttle is remembered.
 	maxGroups = 16384
 )
 
-// Deps are what a Fuser works with.
+// Deps holds the dependencies of a Fuser.
 type Deps struct {
 	Store     Store
 	Admission *admission.Gate
@@ -137,8 +136,8 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	return f, nil
 }
 
-// group finds the group. One that is forgotten while it is in use merely shares
-// less.
+// group returns the state of a consumer group. If it is evicted while in use, its pops merely share
+// fewer calls.
 func (f *Fuser) group(k Key) *group {
 	if s, ok := f.groups.Get(k); ok {
 		return s
@@ -151,7 +150,7 @@ func (f *Fuser) group(k Key) *group {
 	return s
 }
 
-// Fuses says whether claims of the group are worth sharing at the moment.
+// Fuses reports whether the group's claims are currently worth sharing.
 func (f *Fuser) Fuses(k Key) bool {
 	if f == nil {
 		return false
@@ -173,8 +172,8 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 	return f.group(k).shared.Do(ctx, c, f.Admission.Patience())
 }
 
-// Pace waits for the departure of a pop that goes alone. Call landed, exactly once,
-// with what it delivered and what it had asked for; 0 of 0 says nothing.
+// Pace throttles a pop that claims alone. Call done exactly once, with the number of messages that
+// it delivered and that it wanted. A call with 0 and 0 is ignored.
 func (f *Fuser) Pace(ctx context.Context, k Key) (landed func(took, want int), err error) {
 	if f == nil {
 		return func(int, int) {}, nil

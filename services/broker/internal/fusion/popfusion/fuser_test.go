@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// call is one transaction; the fake answers it when it is told to.
+// call is one transaction, which blocks until the test responds to it.
 type call struct {
 	store.MultiPop
 	reply chan answer
@@ -73,7 +73,7 @@ type bundle struct {
 	store *fakeStore
 	gate  *admission.Gate
 	wg    sync.WaitGroup
-	// What claims say of their group.
+	// These are copied into every claim.
 	age    time.Duration
 	shared bool
 	waited time.Duration
@@ -98,7 +98,7 @@ func on(t *testing.T, cfg popfusion.Config, test func(t *testing.T, b *bundle)) 
 		test(t, b)
 		b.wg.Wait()
 		require.Empty(t, b.store.calls)
-		time.Sleep(time.Second) // timers of departures
+		time.Sleep(time.Second) // lets the throttle's timers fire
 	})
 }
 
@@ -106,7 +106,7 @@ func keyOf(group string) popfusion.Key {
 	return popfusion.Key{Tenant: uuid.UUID{1}, Queue: "q", Group: group}
 }
 
-// request is a claim under way.
+// request is a running claim.
 type request struct {
 	out  popfusion.Outcome
 	err  error
@@ -161,7 +161,7 @@ func (b *bundle) served(r *request, partition string, take int) {
 	require.Equal(b.t, take, r.out.Served.Segments[0].Take)
 }
 
-func TestThoseWhoComeDuringAFlightGoTogether(t *testing.T) {
+func TestPopsThatArriveDuringACallShareTheNextOne(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		first := b.ask("a", 1)
 		c := b.next()
@@ -170,7 +170,7 @@ func TestThoseWhoComeDuringAFlightGoTogether(t *testing.T) {
 		other := b.pop(context.Background(), "h", "a", 1)
 		b.next().answer(answer{})
 		b.served(other, "a", 1)
-		require.True(t, b.idle(), "a group has one flight at a time")
+		require.True(t, b.idle(), "a group has one batch at a time")
 		c.answer(answer{})
 		b.served(first, "a", 1)
 		c = b.next()
@@ -181,7 +181,7 @@ func TestThoseWhoComeDuringAFlightGoTogether(t *testing.T) {
 	})
 }
 
-func TestAFlightHasBounds(t *testing.T) {
+func TestABatchHasAtMostMaxClaims(t *testing.T) {
 	on(t, popfusion.Config{MaxClaims: 2}, func(t *testing.T, b *bundle) {
 		b.ask("a", 1)
 		c := b.next()
@@ -197,7 +197,7 @@ func TestAFlightHasBounds(t *testing.T) {
 	})
 }
 
-func TestTheClaimsOfAFlightShareABoundOnBytes(t *testing.T) {
+func TestTheClaimsOfABatchShareAByteLimit(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		for n := 1; n <= 4; n *= 2 {
 			first := b.ask("first", 1)
@@ -216,7 +216,7 @@ func TestTheClaimsOfAFlightShareABoundOnBytes(t *testing.T) {
 	})
 }
 
-func TestAPartitionIsClaimedOnceInAFlight(t *testing.T) {
+func TestAPartitionIsClaimedOncePerBatch(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.ask("a", 1)
 		c := b.next()
@@ -230,7 +230,7 @@ func TestAPartitionIsClaimedOnceInAFlight(t *testing.T) {
 		c.answer(answer{})
 		b.served(one, "b", 1)
 		none = b.ask("", 1)
-		require.True(t, none.done, "nobody has a lane: no call")
+		require.True(t, none.done, "no pop has a partition: no call")
 	})
 }
 
@@ -238,7 +238,7 @@ func TestErrors(t *testing.T) {
 	t.Parallel()
 	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
-	t.Run("a poisoned lane sends everybody alone", func(t *testing.T) {
+	t.Run("a permanent error makes every pop claim alone", func(t *testing.T) {
 		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ask("a", 1)
 			b.next().answer(answer{err: rejected})
@@ -259,7 +259,7 @@ func TestErrors(t *testing.T) {
 			b.served(r, "a", 1)
 		})
 	})
-	t.Run("a lost answer is everybody's error", func(t *testing.T) {
+	t.Run("a lost response fails every pop", func(t *testing.T) {
 		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ask("a", 1)
 			b.next().answer(answer{err: context.DeadlineExceeded})
@@ -272,7 +272,7 @@ func TestErrors(t *testing.T) {
 				require.True(t, b.fuser.Fuses(keyOf("g")))
 				b.fly(0, 1, 0)
 			}
-			for range 3 { // one at a time is another broker's doing
+			for range 3 { // single misses are caused by other brokers
 				miss()
 				b.fly(0, 1, 1)
 			}
@@ -296,7 +296,7 @@ func TestErrors(t *testing.T) {
 	})
 }
 
-// fly makes one departure of a group at rest, whose call takes lasts.
+// fly runs one call of an idle group, which takes lasts.
 func (b *bundle) fly(lasts time.Duration, want, take int) {
 	b.t.Helper()
 	b.ask("a", want)
@@ -305,7 +305,7 @@ func (b *bundle) fly(lasts time.Duration, want, take int) {
 	c.answer(answer{takes: []int{take}})
 }
 
-func TestCrumbsKeepThePace(t *testing.T) {
+func TestSmallBatchesAreThrottled(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		start := time.Now()
 		b.fly(time.Millisecond, 100, 99)
@@ -322,7 +322,7 @@ func TestCrumbsKeepThePace(t *testing.T) {
 	})
 }
 
-func TestOneFullBatchEndsThePace(t *testing.T) {
+func TestOneFullBatchEndsTheThrottle(t *testing.T) {
 	on(t, popfusion.Config{}, func(_ *testing.T, b *bundle) {
 		b.fly(time.Millisecond, 100, 1)
 		for _, partition := range []string{"a", "b", "c"} {
@@ -334,7 +334,7 @@ func TestOneFullBatchEndsThePace(t *testing.T) {
 	})
 }
 
-func TestAPaceThatHasSettledEndsWithTheSecondFullBatch(t *testing.T) {
+func TestASettledThrottleEndsWithTheSecondFullBatch(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		for range 2 {
 			b.fly(time.Millisecond, 100, 1)
@@ -350,7 +350,7 @@ func TestAPaceThatHasSettledEndsWithTheSecondFullBatch(t *testing.T) {
 	})
 }
 
-func TestAGroupThatIsBehindKeepsNoPace(t *testing.T) {
+func TestAGroupThatIsBehindIsNotThrottled(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.fly(time.Millisecond, 100, 1)
 		b.age = 4 * popfusion.MaxPaceDefault
@@ -363,12 +363,12 @@ func TestAGroupThatIsBehindKeepsNoPace(t *testing.T) {
 	})
 }
 
-func TestAmongBrokersFewPopsWaitLongerThanMany(t *testing.T) {
+func TestWithSeveralBrokersSmallBatchesWaitLongerThanLargeOnes(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.fly(time.Millisecond, 100, 1)
 		b.shared = true
 		for pops, wait := range map[int]time.Duration{1: 10 * time.Millisecond, 5: 6 * time.Millisecond} {
-			time.Sleep(time.Second) // no departure here, but elsewhere
+			time.Sleep(time.Second) // meanwhile only other brokers make calls
 			for i := range pops {
 				b.ask(strconv.Itoa(i), 100)
 			}
@@ -383,13 +383,13 @@ func TestAmongBrokersFewPopsWaitLongerThanMany(t *testing.T) {
 	})
 }
 
-func TestAmongBrokersTheWaitForAPartitionCountsButThePaceIsKept(t *testing.T) {
+func TestWithSeveralBrokersParkedTimeCountsButTheIntervalHolds(t *testing.T) {
 	t.Parallel()
 	const took, pace = time.Millisecond, 10 * time.Millisecond
 	for name, c := range map[string]struct{ rest, waited, want time.Duration }{
-		"word of the lane came late":         {time.Second, 4 * time.Millisecond, pace - 4*time.Millisecond},
+		"the announcement came late":         {time.Second, 4 * time.Millisecond, pace - 4*time.Millisecond},
 		"parked for long: others may follow": {time.Second, time.Minute, took},
-		"right behind a departure here":      {0, time.Minute, pace - took},
+		"right after a local call":      {0, time.Minute, pace - took},
 	} {
 		t.Run(name, func(t *testing.T) {
 			on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
@@ -423,13 +423,13 @@ func TestAGroupGoesAloneForLongerWhileItKeepsMissing(t *testing.T) {
 	})
 }
 
-func TestThePaceHasABound(t *testing.T) {
+func TestTheThrottleIntervalIsLimited(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.fly(time.Second, 10, 1)
 		start := time.Now()
 		b.ask("b", 10)
 		c := b.next()
-		require.Zero(t, time.Since(start), "the last departure is long ago")
+		require.Zero(t, time.Since(start), "the last call is long ago")
 		c.answer(answer{takes: []int{1}})
 		b.ask("c", 10)
 		time.Sleep(popfusion.MaxPaceDefault - 1)
@@ -456,7 +456,7 @@ func TestPopsOfOneMessageAreNeverHeld(t *testing.T) {
 	})
 }
 
-func TestPopsThatGoAloneKeepThePace(t *testing.T) {
+func TestPopsOfSeveralPartitionsAreThrottled(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		start := time.Now()
 		landed, err := b.fuser.Pace(t.Context(), keyOf("g"))
@@ -471,7 +471,7 @@ func TestPopsThatGoAloneKeepThePace(t *testing.T) {
 			})
 		}
 		for i := range cap(at) {
-			require.Equal(t, time.Duration(10*(i+1))*time.Millisecond, <-at, "one at each departure")
+			require.Equal(t, time.Duration(10*(i+1))*time.Millisecond, <-at, "one per interval")
 		}
 		landed(0, 0)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -485,7 +485,7 @@ func TestPopsThatGoAloneKeepThePace(t *testing.T) {
 	})
 }
 
-func TestAStuckFlightKeepsNobody(t *testing.T) {
+func TestAStuckBatchDoesNotBlockTheNext(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		stuck := b.ask("a", 1)
 		first := b.next()
@@ -516,7 +516,7 @@ func TestWaitingHasBounds(t *testing.T) {
 			require.True(t, b.idle(), "it claims nothing")
 		})
 	})
-	t.Run("a client that leaves during its flight gets what was claimed", func(t *testing.T) {
+	t.Run("a client that leaves during its batch gets what was claimed", func(t *testing.T) {
 		on(t, popfusion.Config{}, func(_ *testing.T, b *bundle) {
 			ctx, cancel := context.WithCancel(context.Background())
 			r := b.pop(ctx, "g", "b", 1)

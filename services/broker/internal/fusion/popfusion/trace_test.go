@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/popfusion"
 )
 
-func TestAFlightIsLinkedWithItsRequests(t *testing.T) {
+func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
 		rec := telemetrytest.New(t)
 		b.ask("a", 1)

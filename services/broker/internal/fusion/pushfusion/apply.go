@@ -15,13 +15,13 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// apply gives the flights of an answered bundle their verdicts. It returns those
-// to be submitted again without their duplicates, and those whose partition is held.
+// apply applies the database's results to the batches of a bundle. It returns those to submit again
+// without their duplicates, and those whose partition is locked.
 func (w *writer) apply(flights []*flight, results []store.PushVerdict) (again, held []*flight) {
 	over := flights[:0:0]
 	if len(results) != len(flights) {
 		for _, fl := range flights {
-			w.reject(fl, fmt.Errorf("unexpected answer of the database: %d verdicts for %d segments", len(results), len(flights)))
+			w.reject(fl, fmt.Errorf("unexpected response from the database: %d results for %d segments", len(results), len(flights)))
 		}
 		w.land(flights...)
 		return nil, nil
@@ -33,13 +33,13 @@ func (w *writer) apply(flights []*flight, results []store.PushVerdict) (again, h
 			w.stored(fl)
 			over = append(over, fl)
 		case v.Status == store.PushBusy:
-			fl.submitted = false // the database has not looked at it
+			fl.submitted = false // the database skipped it
 			held = append(held, fl)
 		case v.Status == store.PushDuplicate && w.strip(fl, v):
 			again = append(again, fl)
 		default:
 			if len(fl.messages) > 0 {
-				w.reject(fl, fmt.Errorf("unexpected answer of the database: status %q", v.Status))
+				w.reject(fl, fmt.Errorf("unexpected response from the database: status %q", v.Status))
 			}
 			over = append(over, fl)
 		}
@@ -50,8 +50,9 @@ func (w *writer) apply(flights []*flight, results []store.PushVerdict) (again, h
 	return again, held
 }
 
-// remember tells the dedup cache of the stored segments. Sealing its blocks takes time, in
-// which producers can read their answers; a bundle that is quicker merely gets an older mark.
+// remember adds the stored segments to the dedup cache. It runs after the requests are finished,
+// because sealing cache blocks takes time. A bundle that overtakes it merely gets an older
+// watermark.
 func (w *writer) remember(flights []*flight, results []store.PushVerdict) {
 	for i, fl := range flights {
 		if v := &results[i]; v.Status == store.PushQueued {
@@ -60,7 +61,7 @@ func (w *writer) remember(flights []*flight, results []store.PushVerdict) {
 	}
 }
 
-// sighted remembers what a verdict says of its partition.
+// sighted records the partition's id and next offset from a result.
 func (w *writer) sighted(fl *flight, v *store.PushVerdict) {
 	key, seen := w.hash(fl.partition.Key), sighting{id: v.PartitionID, at: time.Now()}
 	before, _ := w.seen.Peek(key)
@@ -71,7 +72,7 @@ func (w *writer) sighted(fl *flight, v *store.PushVerdict) {
 	w.seen.Add(key, seen)
 }
 
-// stored settles the messages of a committed segment and announces them.
+// stored marks the messages of a committed segment as queued and announces them.
 func (w *writer) stored(fl *flight) {
 	for _, m := range fl.messages {
 		m.Outcome = Queued
@@ -80,8 +81,8 @@ func (w *writer) stored(fl *flight) {
 	fl.messages = nil
 }
 
-// strip settles the messages that the window already holds and reports whether
-// others are left for another submission.
+// strip finishes the messages that are already in the dedup window, and reports whether others are
+// left to submit.
 func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
 	originals, unread := w.originals(fl, v)
 	mine := 0
@@ -91,10 +92,10 @@ func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
 		}
 		m := fl.messages[d.Index]
 		switch {
-		case originals[n] == m.Frame.MessageID: // an attempt whose answer was lost did commit
+		case originals[n] == m.Frame.MessageID: // an attempt whose response was lost did commit
 			m.Outcome = Queued
 			mine++
-		case originals[n] == uuid.Nil && unread && fl.unsure != nil: // it may have
+		case originals[n] == uuid.Nil && unread && fl.unsure != nil: // such an attempt may have committed
 			m.fail(fl.unsure)
 		default:
 			m.Outcome, m.Original = Duplicate, originals[n]
@@ -107,13 +108,13 @@ func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
 	fl.messages = slices.DeleteFunc(fl.messages, func(m *Message) bool { return m.Outcome != Pending })
 	fl.packed, fl.marked = false, false
 	if len(fl.messages) == before {
-		w.reject(fl, fmt.Errorf("unexpected answer of the database: %q without usable duplicates", v.Status))
+		w.reject(fl, fmt.Errorf("unexpected response from the database: %q without usable duplicates", v.Status))
 	}
 	return len(fl.messages) > 0
 }
 
-// originals reads the message ids of stored duplicates, each covering segment
-// once. The zero id stands for one that is gone, or, with unread, whose reading failed.
+// originals reads the message ids of the stored duplicates, fetching each segment once. An id is
+// zero if its message is gone or, with unread, could not be read.
 func (w *writer) originals(fl *flight, v *store.PushVerdict) (ids []uuid.UUID, unread bool) {
 	ids = make([]uuid.UUID, len(v.Dups))
 	order := make([]int, len(v.Dups))

@@ -1,65 +1,60 @@
-// Package pushfusion lets pushes of different requests share segments and
-// transactions, so that the database's work grows with commits and not with
-// requests.
+// Package pushfusion lets pushes of different requests share segments and transactions, so that
+// the database's work grows with commits and not with requests.
 //
-// A part is what one request adds to one partition. Every partition is in one of three
-// states:
+// A part is the messages that one request adds to one partition. A batch is the parts that are
+// written to one partition as one segment. A bundle is the batches of one transaction. Every
+// partition is in one of three states:
 //
-//	idle       nothing waits, nothing is being written; the lane is not in memory
-//	ready      parts wait, nothing is being written; it stands in its shard's queue
-//	in flight  a flight of its parts is being written; later parts accumulate
+//	idle       no parts wait and none are being written; it is not in memory
+//	ready      parts wait and none are being written; it is in its shard's queue
+//	in flight  a batch is being written; later parts accumulate
 //
-// A part that arrives at an idle partition makes it ready. When the shard writes no
-// bundle, the arrival starts one at once, unless the shard is busy and gathers
-// (below). Beside others a bundle starts only when enough waits for it
-// (parallelBytes, parallelPartitions). A bundle takes an admission slot first and looks at
-// the queue second, so that whatever gathered while it waited for the slot goes along:
-// all ready partitions up to BundleMax and MaxBundleBytes, each with the parts it has by
-// then, packed as one segment. When a flight is over, after its commit and never
-// before, its partition becomes ready again or idle. So offsets follow the order of arrival,
-// and under load segments and bundles grow by themselves.
+// A part makes an idle partition ready. If the shard is writing no bundle, one starts at once,
+// unless the shard lingers (see below). A further bundle starts only when enough is waiting
+// (parallelBytes, parallelPartitions). A bundle first takes an admission slot and then the ready
+// partitions, up to BundleMax and MaxBundleBytes, so it includes the parts that arrived while it
+// waited. A partition becomes ready or idle again only after its batch has committed. Offsets
+// therefore follow the order of arrival, and segments and bundles grow with the load.
 //
-// A shard holds the partitions of its queues, so that one request's partitions meet in one
-// bundle. A bundle that ends looks at the queue again before it stops; nothing can
-// be stranded and no tick is needed.
+// All partitions of a queue are in one shard, so that the parts of a request share a bundle. A
+// bundle checks the shard's queue again before it ends, so no part is left behind.
 //
-// What becomes of a flight:
+// The result of a batch is one of:
 //
-//	queued      its messages are settled
-//	duplicate   the named messages are settled, the others packed and submitted
-//	            again while the lane stays in flight
-//	busy        another transaction holds the lane: once more among its kind with
-//	            a short wait, then alone, outside the bundle (design rule 13). The
-//	            next bundles wait shortly from the start: another broker's bundles
-//	            would turn them away again.
-//	aborted     the bundle is submitted again, until the deadline of its parts
-//	ambiguous   again, if the window can tell whether it was stored (rule 6)
-//	refused     halves of the bundle, then, alone, of the segment, are submitted one
-//	            after the other until the refusal concerns single messages; or, after
-//	            maxSplits, messages of a single request
-//	oversize    its blob exceeds MaxBundleBytes: alone, in pieces, one commit after the
-//	            other; the lane stays in flight, and an outage fails all that is left
+//	queued      its messages are stored
+//	duplicate   the duplicates are finished; the other messages are packed and submitted
+//	            again while the partition stays in flight
+//	busy        another transaction holds the partition. The busy batches are retried
+//	            together with a short wait, then each alone (invariant
+//	            no-head-of-line-blocking). The next bundles use the short wait from the
+//	            start, because another broker's bundles would block them again.
+//	aborted     the bundle is submitted again until the deadline of its parts
+//	ambiguous   submitted again if the dedup window can tell whether it was stored
+//	            (invariant ambiguous-commits)
+//	rejected    the bundle, and then the segment, is halved until the error concerns single
+//	            messages or, after maxSplits, the messages of a single request
+//	oversize    its blob exceeds MaxBundleBytes. It is written alone, in pieces that commit
+//	            in order. An outage fails all remaining pieces.
 //
-// Only the first submission of minted ids goes without a mark (rule 5); every
-// other one carries what the dedup cache can vouch for. The database decides. A
-// partition whose window the cache has to read first leaves the bundle when that takes
-// longer than readWait, and is written alone.
+// Only the first submission of generated ids skips the dedup check (invariant generated-ids).
+// Every other submission carries the dedup cache's watermark, and the database decides. If the
+// cache needs longer than readWait to load a partition's window, that batch is written alone.
 //
-// # Gathering
+// # Lingering
 //
-// A bundle costs nearly the same for one request as for sixty. So a shard counts its crowd:
-// the requests of the last bundle, and those that came while it was written. The next bundle
-// leaves at the first of these:
+// A bundle costs nearly the same for one request as for sixty. A shard therefore estimates its
+// number of producers: the requests of the last bundle plus those that arrived while it was
+// written. The next bundle starts at the first of these events:
 //
-//	as many have come again   so a producer that is alone never waits
-//	a lane was idle           nothing was written to it for a second: it never lingers
-//	enough waits              parallelPartitions, or parallelBytes that came as fast as they are written
-//	a lull                    most have come, and the rest does not follow
-//	the limit                 MaxGather after the last bundle, less for a small crowd
+//   - That many requests have arrived, so a single producer never waits.
+//   - A partition that was idle for a second becomes ready.
+//   - parallelPartitions are ready, or parallelBytes arrived as fast as they are written.
+//   - Most requests have arrived and an idle gap follows.
+//   - MaxGather has passed since the last bundle (less for few producers).
 //
-// A gap in the offsets shows that other brokers write to the same partitions. Producers may then
-// be going round the brokers: the crowd is remembered for a few bundles, a minority waits
-// twice the limit from its arrival, and a majority half of it. So they find together, and
-// brokers take turns at the partitions instead of meeting at their locks. A crowd that has left
-// as one is remembered for longer, and through one wait in vain.
+// A gap in the offsets shows that other brokers write to the same partitions, and producers may
+// be rotating among the brokers. The estimate is then kept for a few bundles. A minority of the
+// producers waits for twice the limit from its arrival, and a majority for half of it. The
+// producers thus converge, and brokers take turns instead of contending for partition locks. The
+// estimate is kept longer, and through one timeout, when all producers moved on together.
 package pushfusion

@@ -12,32 +12,32 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 )
 
-// flight is what is being written to one partition: one segment. One goroutine owns it.
+// flight is the parts that are written to one partition as one segment. One goroutine owns it.
 type flight struct {
 	partition *partition
 	parts     []*Part
 	bytes     int
-	// A refused or oversize flight is split; its pieces keep their root, which is over
-	// when all of them are.
+	// A rejected or oversize batch is split. Its pieces point to it as their root, which is
+	// complete when all of them are.
 	root *flight
 	open int
-	// messages still to be stored, in order; repeats of an id are not among them.
+	// messages are still to be stored, in order and without repeated transaction ids.
 	messages []*Message
 	gathered bool
-	// minted: every transaction id was minted for its request, and none was
+	// minted means that every transaction id was generated for its request and has not been
 	// submitted yet.
 	minted    bool
 	submitted bool
-	unsure    error // how the answer to a submission was lost, which may have committed
+	unsure    error // the error of a submission that may have committed
 	packed    bool
-	marked    bool // the segment carries a mark that no submission has used
+	marked    bool // the segment has a watermark that no submission has used
 	segment   store.PushSegment
 }
 
 // ctx carries the trace of the first request.
 func (fl *flight) ctx() context.Context { return fl.parts[0].owner.ctx }
 
-// deadline is that of the part that has most time left.
+// deadline returns the latest deadline of the parts.
 func (fl *flight) deadline() time.Time {
 	var last time.Time
 	for _, p := range fl.parts {
@@ -57,9 +57,8 @@ func lastDeadline(flights []*flight) (last time.Time) {
 	return last
 }
 
-// gather lists the messages of the parts. Of those that repeat a transaction id
-// of an earlier request in the same segment the first is stored and the others
-// share its fate, unless the queue keeps no window: then all are stored.
+// gather lists the messages of the parts. If several requests use the same transaction id, the
+// first message is stored and the others take its result. Without a dedup window all are stored.
 func (w *writer) gather(fl *flight) error {
 	if fl.gathered {
 		return nil
@@ -99,7 +98,7 @@ func (w *writer) gather(fl *flight) error {
 	return nil
 }
 
-// fold takes the followers off the list, or makes them independent.
+// fold removes the repeated messages from the list or, without a window, makes them independent.
 func (fl *flight) fold(open bool) {
 	kept := fl.messages[:0]
 	for _, m := range fl.messages {
@@ -113,9 +112,9 @@ func (fl *flight) fold(open bool) {
 	fl.messages = kept
 }
 
-// windowOpen tells whether the queue of a flight has a dedup window. A queue that
-// does not exist yet will have the default one. A cached value would drop messages after the
-// window was switched off on another broker, so this always reads.
+// windowOpen reports whether the batch's queue has a dedup window. A queue that does not exist yet
+// will have the default one. This always reads the database, because a cached value would drop
+// messages after the window was switched off on another broker.
 func (w *writer) windowOpen(fl *flight) (open bool, err error) {
 	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
 		q, err := w.Settings.Read(ctx, fl.partition.Tenant, fl.partition.Queue)
@@ -150,8 +149,8 @@ func (w *writer) pack(fl *flight) error {
 	return nil
 }
 
-// tryMark says what is known of the flight's ids, if that takes no reading. It is
-// asked anew for every submission.
+// tryMark attaches the dedup watermark if it is available without a query. Every submission needs a
+// new one.
 func (f *Fuser) tryMark(fl *flight) bool {
 	if fl.marked {
 		return true
@@ -167,7 +166,7 @@ func (f *Fuser) tryMark(fl *flight) bool {
 	return ok
 }
 
-// mark reads what tryMark does not know.
+// mark attaches the dedup watermark, loading the window if necessary.
 func (f *Fuser) mark(ctx context.Context, fl *flight) {
 	f.carry(fl, f.Marks.Mark(ctx, fl.partition.Key, fl.segment.Hashes))
 }
@@ -179,14 +178,14 @@ func (f *Fuser) carry(fl *flight, m dedup.Mark) {
 	fl.carry(m)
 }
 
-// carry makes a mark that of the next submission.
+// carry sets the watermark of the next submission.
 func (fl *flight) carry(m dedup.Mark) {
 	s := &fl.segment
 	s.PartitionID, s.Window, s.Verified, s.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
 	fl.marked = true
 }
 
-// split divides a flight into pieces that follow each other, before the given messages.
+// split cuts a batch into consecutive pieces before the given message indexes.
 func (fl *flight) split(before ...int) []*flight {
 	pieces, from := make([]*flight, 0, len(before)+1), 0
 	for _, to := range append(before, len(fl.messages)) {
@@ -198,13 +197,13 @@ func (fl *flight) split(before ...int) []*flight {
 	return pieces
 }
 
-// oversize says that a packed flight is too large for a bundle, and can be divided.
+// oversize reports whether a packed batch is too large for a bundle and can be split.
 func (fl *flight) oversize() bool {
 	return len(fl.segment.Blob) > MaxBundleBytes && len(fl.messages) > 1
 }
 
-// bounds is where an oversize flight is divided, so that each piece nearly fills a bundle if
-// it compresses as the whole has. One that does worse is divided again.
+// bounds returns where to split an oversize batch, so that each piece nearly fills a bundle if it
+// compresses like the whole. A piece that compresses worse is split again.
 func (fl *flight) bounds() (before []int) {
 	whole := 0
 	for _, m := range fl.messages {
@@ -220,7 +219,7 @@ func (fl *flight) bounds() (before []int) {
 	return before
 }
 
-// middle is where a refused flight is divided: between two requests, if it has several.
+// middle returns where to halve a rejected batch: between two requests, if it has several.
 func (fl *flight) middle() int {
 	half := len(fl.messages) / 2
 	for away := range half + 1 {
@@ -233,7 +232,7 @@ func (fl *flight) middle() int {
 	return half
 }
 
-// oneRequest says that all messages of some packed flights are of the same request.
+// oneRequest reports whether all messages of the packed batches belong to one request.
 func oneRequest(flights []*flight) bool {
 	owner := flights[0].messages[0].owner
 	return !slices.ContainsFunc(flights, func(fl *flight) bool {
@@ -241,7 +240,7 @@ func oneRequest(flights []*flight) bool {
 	})
 }
 
-// fail settles what the flight has left.
+// fail fails the remaining messages of the batch.
 func (fl *flight) fail(err error) {
 	if !fl.gathered {
 		for _, p := range fl.parts {
@@ -254,8 +253,7 @@ func (fl *flight) fail(err error) {
 	fl.messages = nil
 }
 
-// expire settles the messages of parts whose deadline has passed, and reports
-// whether any are left.
+// expire fails the messages of parts whose deadline has passed, and reports whether any are left.
 func (fl *flight) expire(now time.Time, err error) (left bool) {
 	if !fl.gathered {
 		return true
@@ -283,7 +281,7 @@ func (fl *flight) expire(now time.Time, err error) (left bool) {
 	return len(kept) > 0
 }
 
-// settle ends the parts of a flight: followers share the fate of their leaders.
+// settle finishes the parts of a batch. A repeated message takes its result from the first one.
 func (fl *flight) settle(s *shard) {
 	for _, p := range fl.parts {
 		for i := range p.Messages {

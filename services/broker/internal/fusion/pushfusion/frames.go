@@ -21,7 +21,7 @@ func (p *framePool) get(n int) *[]segment.Frame {
 	return &f
 }
 
-// put takes a list back, without the payloads it refers to.
+// put returns a list to the pool and drops its references to payloads.
 func (p *framePool) put(f *[]segment.Frame) {
 	if cap(*f) > pooledFrames {
 		return

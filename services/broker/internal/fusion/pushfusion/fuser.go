@@ -26,17 +26,17 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// ErrOverloaded is the error of a part that waited too long to be begun. Nothing
-// of it was stored.
+// ErrOverloaded is the error of a part that waited too long for a bundle. None of its messages were
+// stored.
 var ErrOverloaded = admission.ErrOverloaded
 
-// Bounds of one database call.
+// These limit one database call.
 const (
-	// MaxBundleBytes bounds the blobs of a bundle (design rule 15). Parts are taken in by
-	// their frames; a larger one travels alone, and in pieces if its blob is larger too.
-	// Only the blob of a single message can exceed it.
+	// MaxBundleBytes limits the blobs of a bundle (invariant byte-bounds). Parts are admitted by
+	// their uncompressed size. A larger part is written alone, and in pieces if its blob is also
+	// larger. Only the blob of a single message can exceed the limit.
 	MaxBundleBytes = 8 << 20
-	// MaxSegmentMessages is where a segment takes in no further part.
+	// MaxSegmentMessages is the size at which a segment accepts no further part.
 	MaxSegmentMessages = 10_000
 )
 
@@ -47,12 +47,12 @@ const (
 	AloneDefault     = 8
 )
 
-// slowBundle is how long the partitions that are ready wait for a bundle to be over: one
-// that is repeated, or searched for what was refused, must not hold them up.
+// slowBundle is how long ready partitions wait for a running bundle. A bundle that is being retried
+// or split must not hold them up.
 const slowBundle = 50 * time.Millisecond
 
-// partsAtOnce bounds the parts of one request that wait in the shards. A shard writes its
-// partitions in order of arrival, so other requests wait for that many at most.
+// partsAtOnce limits the parts of one request that wait in the shards. A shard writes partitions in
+// order of arrival, so other requests wait behind at most that many.
 const partsAtOnce = 1024
 
 // rememberedPartitions bounds the partition ids that are remembered: about 5 MB.
@@ -64,19 +64,19 @@ type Store interface {
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 }
 
-// Announcer hears of committed messages.
+// Announcer is notified of committed messages.
 type Announcer interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
 }
 
-// Marks knows what the dedup windows of partitions hold: dedup.Cache.
+// Marks provides dedup watermarks. dedup.Cache implements it.
 type Marks interface {
-	// TryMark answers for the hashes of one segment from memory, if it can.
+	// TryMark returns the watermark for the hashes of one segment, if it is in memory.
 	TryMark(partition Key, hashes []byte) (dedup.Mark, bool)
-	// Mark reads what it does not know; that can take seconds.
+	// Mark also loads the window if necessary, which can take seconds.
 	Mark(ctx context.Context, partition Key, hashes []byte) dedup.Mark
 	// Wrote records a committed segment.
-	Wrote(lane Key, partition uuid.UUID, base int64, createdAt time.Time, hashes []byte)
+	Wrote(partition Key, id uuid.UUID, base int64, createdAt time.Time, hashes []byte)
 }
 
 // Key names one partition.
@@ -86,20 +86,20 @@ type Key = dedup.Partition
 type Config struct {
 	// Shards divides the queues (default 8, QUEEN_V2_FUSION_SHARDS).
 	Shards int
-	// MaxInflight is the most bundles of one shard at once (default: as many as
-	// processors, QUEEN_V2_FUSION_MAX_INFLIGHT).
+	// MaxInflight limits the concurrent bundles of one shard (default: the number of processors,
+	// QUEEN_V2_FUSION_MAX_INFLIGHT).
 	MaxInflight int
-	// BundleMax is the most partitions of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
+	// BundleMax limits the partitions of one bundle (default 128, QUEEN_V2_BUNDLE_MAX).
 	BundleMax int
-	// Alone is the most partitions that are waited for outside bundles (default 8). As many
-	// may be written there for other reasons.
+	// Alone limits the locked partitions that are written outside bundles (default 8). The same
+	// number may be written alone for other reasons.
 	Alone int
-	// MaxGather is how long after one bundle of a busy shard the next one may wait for
-	// more requests (QUEEN_V2_FUSION_GATHER_MS). 0: none waits.
+	// MaxGather is how long a busy shard may linger for more requests after a bundle
+	// (QUEEN_V2_FUSION_GATHER_MS). 0 switches lingering off.
 	MaxGather time.Duration
 }
 
-// Deps are what a Fuser works with.
+// Deps holds the dependencies of a Fuser.
 type Deps struct {
 	Store     Store
 	Settings  *settings.Cache
@@ -107,7 +107,7 @@ type Deps struct {
 	Reader    *segment.Reader
 	Admission *admission.Gate
 	Announcer Announcer
-	Marks     Marks // nil vouches for nothing
+	Marks     Marks // if nil, the database checks the whole window
 	Batches   *dbcall.Recorder
 	Meter     metric.Meter
 	Logger    *slog.Logger
@@ -119,8 +119,8 @@ type Fuser struct {
 	cfg     Config
 	seed    maphash.Seed
 	shards  []shard
-	held    chan struct{} // a token per partition that is written alone since somebody holds it
-	apart   chan struct{} // or since it was cold or refused: those do not wait for the held ones
+	held    chan struct{} // one token per locked partition that is written alone
+	apart   chan struct{} // the same for cold or rejected ones, which must not wait behind those
 	seen    *lru.Cache[partitionHash, sighting]
 	metrics *metrics
 	frames  framePool
@@ -149,7 +149,7 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	}
 	var err error
 	if f.seen, err = lru.New[partitionHash, sighting](rememberedPartitions); err != nil {
-		return nil, fmt.Errorf("create lane id memory: %w", err)
+		return nil, fmt.Errorf("create the cache of partition ids: %w", err)
 	}
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
 		return nil, fmt.Errorf("create fusion metrics: %w", err)
@@ -157,20 +157,20 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 	return f, nil
 }
 
-// Part is what one request adds to one partition, in order.
+// Part is the messages that one request adds to one partition, in order.
 type Part struct {
 	Key
 	Messages []Message
-	// Minted says that every transaction id was minted for this request.
+	// Minted means that every transaction id was generated for this request.
 	Minted bool
-	// Deadline is when no further attempt starts.
+	// Deadline is the time after which no retry starts.
 	Deadline time.Time
 
 	bytes int
 	owner *batch
 }
 
-// Outcome is what became of a message.
+// Outcome is the result of pushing a message.
 type Outcome uint8
 
 // The outcomes.
@@ -181,29 +181,29 @@ const (
 	Failed
 )
 
-// Message is one message and, once Push has returned, what became of it.
+// Message is one message and, once Push has returned, its result.
 type Message struct {
 	Frame   segment.Frame
 	Outcome Outcome
-	// Original, of a duplicate, is the message id of the stored original; the zero
-	// id when it can no longer be read.
+	// Original is the message id that a duplicate repeats, or zero if that message can no longer be
+	// read.
 	Original uuid.UUID
-	Err      error // of a failed one
+	Err      error // set if the outcome is Failed
 
 	owner   *batch
 	follows *Message // has the same transaction id and came first
 }
 
-// batch is the parts of one request.
+// batch tracks the parts of one request.
 type batch struct {
-	ctx    context.Context // of the request, without its end
-	span   trace.Span      // of the request; nil when nobody records it
+	ctx    context.Context // the request's context, without cancellation
+	span   trace.Span      // the request's span; nil if it is not recorded
 	left   atomic.Int32    // parts without an outcome
 	stored atomic.Int32    // parts that have not failed
 	done   chan struct{}
 }
 
-// finish settles one part, which is of that shard.
+// finish counts one part of shard s as finished.
 func (b *batch) finish(s *shard) {
 	if b.left.Add(-1) == 0 {
 		s.answering()
@@ -211,8 +211,8 @@ func (b *batch) finish(s *shard) {
 	}
 }
 
-// Push stores the parts of one request and returns when every message has its
-// outcome. The partitions of parts are distinct. The end of ctx stops nothing.
+// Push stores the parts of one request and returns when every message has an outcome. The parts
+// must have distinct partitions. Cancelling ctx has no effect.
 func (f *Fuser) Push(ctx context.Context, parts []Part) {
 	if len(parts) <= partsAtOnce {
 		f.pushTogether(ctx, parts)
@@ -248,8 +248,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 	return b.stored.Load() > 0
 }
 
-// enqueue hands the first parts, as far as they are of one shard, to that shard. It
-// returns the others.
+// enqueue adds the leading parts that belong to one shard, and returns the rest.
 func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 	s, idle := f.shardOf(parts[0].Queue), false
 	for ; len(parts) > 0 && f.shardOf(parts[0].Queue) == s; parts = parts[1:] {
@@ -268,9 +267,8 @@ func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 	return parts
 }
 
-// await waits for the outcomes. A request of which nothing was stored for the longest wait
-// that admission allows takes back the parts that nobody has begun: it does not have an
-// outage fail them bundle by bundle.
+// await waits for the outcomes. If nothing was stored for admission's MaxWait, it withdraws the
+// parts that no bundle has taken, so that an outage does not fail them one bundle at a time.
 func (f *Fuser) await(b *batch, parts []Part) {
 	for stored := b.stored.Load(); ; {
 		select {
@@ -311,7 +309,7 @@ func (f *Fuser) start(s *shard) {
 	}
 }
 
-// startBeside is start where the bundles of the shard are not soon to be over.
+// startBeside is start for when the running bundles will not finish soon.
 func (f *Fuser) startBeside(s *shard) {
 	if s.begin(f.cfg.MaxInflight, true) {
 		go f.drain(s)
@@ -323,7 +321,7 @@ func (f *Fuser) drain(s *shard) {
 	for s.gather(f.cfg.MaxGather) {
 		release, err := f.Admission.AcquireShared(context.Background(), admission.Push)
 		if err != nil {
-			// Requests that have waited as long take their parts back themselves.
+			// Requests that have waited that long withdraw their parts themselves.
 			if errors.Is(err, ErrOverloaded) && s.retry() {
 				continue
 			}
@@ -356,7 +354,7 @@ func (f *Fuser) write(s *shard, bundle []*flight) {
 	s.ended(time.Since(began), w.shared)
 }
 
-// fail settles what is still pending.
+// fail fails the messages that are still pending.
 func (p *Part) fail(err error) {
 	for i := range p.Messages {
 		p.Messages[i].fail(err)

@@ -26,7 +26,7 @@ func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 	t.Parallel()
 	r := setup(t, true, pushfusion.Config{MaxInflight: 4}, admission.Config{})
 	r.push(part("a", "1"))
-	first := r.next() // nobody had to come along
+	first := r.next() // it did not wait for other requests
 	require.Equal(t, []string{"a*1"}, first.partitions())
 	for i := range 5 {
 		r.push(part("a", fmt.Sprint("a", i)))
@@ -42,7 +42,7 @@ func TestAnIdlePartitionIsWrittenAtOnceAndABusyOneAccumulates(t *testing.T) {
 	other.commit()
 	r.pending.Wait()
 	require.Equal(t, []string{"1", "a0", "a1", "a2", "a3", "a4"}, r.db.partitions["a"], "commit order is arrival order")
-	require.Zero(t, pushfusion.Partitions(r.fuser), "idle lanes are forgotten")
+	require.Zero(t, pushfusion.Partitions(r.fuser), "idle partitions are forgotten")
 }
 
 func TestReadyPartitionsShareABundle(t *testing.T) {
@@ -95,7 +95,7 @@ func TestBundlesGrowWhileTheyWaitForASlot(t *testing.T) {
 	r.pending.Wait()
 }
 
-func TestWhatWaitsTooLongIsTakenBack(t *testing.T) {
+func TestPartsThatWaitTooLongAreWithdrawn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{MaxWait: 3 * time.Second})
@@ -113,7 +113,7 @@ func TestWhatWaitsTooLongIsTakenBack(t *testing.T) {
 	})
 }
 
-func TestAWideRequestIsNotTakenBackWhileItProgresses(t *testing.T) {
+func TestAWideRequestIsNotWithdrawnWhileItProgresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{MaxInflight: 1, BundleMax: 1}, admission.Config{MaxWait: 3 * time.Second})
@@ -134,7 +134,7 @@ func TestAWideRequestIsNotTakenBackWhileItProgresses(t *testing.T) {
 	})
 }
 
-func TestRepeatsAcrossRequestsShareTheFateOfTheFirst(t *testing.T) {
+func TestRepeatedIDsAcrossRequestsTakeTheResultOfTheFirst(t *testing.T) {
 	t.Parallel()
 	for name, window := range map[string]int{"window": 3600, "none": 0} {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{})
@@ -159,7 +159,7 @@ func TestRepeatsAcrossRequestsShareTheFateOfTheFirst(t *testing.T) {
 	}
 }
 
-func TestRule13ABusyPartitionIsWaitedForAlone(t *testing.T) {
+func TestALockedPartitionIsWrittenAlone(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
 	r.db.result = holdPartition
@@ -178,7 +178,7 @@ func TestRule13ABusyPartitionIsWaitedForAlone(t *testing.T) {
 	require.Zero(t, pushfusion.Partitions(r.fuser))
 }
 
-func TestRule13AHeldPartitionDelaysNoOther(t *testing.T) {
+func TestALockedPartitionDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
 	r.pushToHeldPartition()
@@ -198,7 +198,7 @@ func TestRule13AHeldPartitionDelaysNoOther(t *testing.T) {
 	require.Equal(t, []string{"1", "2"}, r.db.partitions["held"])
 }
 
-func TestRule13HalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
+func TestHalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
 		r.db.result = holdPartition
 		r.db.reject = r.db.rejectPoison
@@ -213,7 +213,7 @@ func TestRule13HalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
 	})
 }
 
-func TestRule13WhatComesLateDoesNotWaitForASlowBundle(t *testing.T) {
+func TestLatePartsDoNotWaitForASlowBundle(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{MaxInflight: 1}, admission.Config{})
@@ -231,7 +231,7 @@ func TestRule13WhatComesLateDoesNotWaitForASlowBundle(t *testing.T) {
 	})
 }
 
-func TestRule13HeldPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
+func TestLockedPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{Alone: 1}, admission.Config{})
@@ -246,7 +246,7 @@ func TestRule13HeldPartitionsKeepNoOtherFromBeingWrittenAlone(t *testing.T) {
 	})
 }
 
-// pushToHeldPartition has a push turned away twice: its next call is alone.
+// pushToHeldPartition makes a push find its partition locked twice, so that its next call is alone.
 func (r *rig) pushToHeldPartition() {
 	r.db.result = holdPartition
 	r.push(part("held", "1"))
@@ -254,12 +254,12 @@ func (r *rig) pushToHeldPartition() {
 	r.next().answer <- errLocked
 }
 
-// holdPartition answers as if somebody held the partition "held".
+// holdPartition responds as if another transaction had locked the partition "held".
 func holdPartition(s store.PushSegment, wait store.LockWait) (store.PushVerdict, bool) {
 	return store.PushVerdict{Status: store.PushBusy}, s.Partition == "held" && wait == store.SkipLocked
 }
 
-func TestRule06WhatMayBeStoredIsNeverRejectedAsOverload(t *testing.T) {
+func TestAnAmbiguousCommitIsNeverReportedAsOverload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Second})
@@ -268,7 +268,7 @@ func TestRule06WhatMayBeStoredIsNeverRejectedAsOverload(t *testing.T) {
 		r.next().answer <- context.DeadlineExceeded
 		r.next().commit()
 		last := r.next()
-		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // the next slot, for good
+		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // takes the next slot and keeps it
 		synctest.Wait()
 		last.answer <- errLocked
 		r.pending.Wait()
@@ -286,14 +286,14 @@ func TestABundleQueuesForASlotWhileNoMoreRequestsMay(t *testing.T) {
 		require.NoError(t, err)
 		defer leave()
 		parts := r.push(part("a", "1"))
-		synctest.Wait() // for ever, if it asked again and again
+		synctest.Wait() // would block for ever if the bundle kept retrying
 		release()
 		r.pending.Wait()
 		require.Equal(t, []pushfusion.Outcome{pushfusion.Queued}, outcomes(parts))
 	})
 }
 
-// coldMarks has to read for every mark, and the first reading takes long.
+// coldMarks must load every watermark, and the first load takes long.
 type coldMarks struct {
 	*dedup.Cache
 	read atomic.Bool
@@ -380,7 +380,7 @@ func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 	})
 }
 
-func TestRule06WhatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
+func TestAMessageThatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
 	gathering(t, 0, func(t *testing.T, r *rig) {
 		r.db.unread = errRejected
 		r.db.result = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
@@ -414,7 +414,7 @@ func TestARejectionOfEverythingIsNotRepeatedForEach(t *testing.T) {
 	require.LessOrEqual(t, len(r.db.seen), 2*pushfusion.MaxSplits+1)
 }
 
-func TestRule05OnlyTheFirstSubmissionOfMintedIDsGoesWithoutAMark(t *testing.T) {
+func TestOnlyTheFirstSubmissionOfGeneratedIDsSkipsDedup(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
 	var verified []int64
@@ -432,8 +432,8 @@ func TestRule05OnlyTheFirstSubmissionOfMintedIDsGoesWithoutAMark(t *testing.T) {
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone}, verified)
 }
 
-// The partition may be held by the very transaction whose answer was lost.
-func TestRule06MintedIDsThatMayBeStoredAreProbedAlsoAfterAHeldPartition(t *testing.T) {
+// The partition may be locked by the transaction whose response was lost.
+func TestAmbiguousGeneratedIDsAreCheckedAfterALockedPartition(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{}, admission.Config{})
 	var verified []int64
@@ -451,8 +451,8 @@ func TestRule06MintedIDsThatMayBeStoredAreProbedAlsoAfterAHeldPartition(t *testi
 	require.Equal(t, []int64{store.VerifiedMinted, store.VerifiedNone, store.VerifiedNone, store.VerifiedNone}, verified)
 }
 
-// Many requests on few partitions, with everything that can happen to a bundle: all
-// messages that were answered as queued are stored once, in order per client.
+// Many requests write to few partitions while bundles fail in every possible way. Each message
+// reported as queued must be stored once, in its client's order.
 func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 	t.Parallel()
 	r := setup(t, false, pushfusion.Config{MaxInflight: 3, BundleMax: 4}, admission.Config{Slots: 4})
@@ -494,14 +494,14 @@ func TestNothingIsLostRepeatedOrReordered(t *testing.T) {
 			n, err := strconv.Atoi(text)
 			require.NoError(t, err)
 			before, seen := last[client]
-			require.True(t, !seen || n > before, "lane %s: %s after %d", partition, id, before)
+			require.True(t, !seen || n > before, "partition %s: %s after %d", partition, id, before)
 			last[client] = n
 		}
 	}
 	require.Eventually(t, func() bool { return pushfusion.Partitions(r.fuser) == 0 }, 10*time.Second, time.Millisecond)
 }
 
-// notedMarks lists what it is told, by partition and base offset.
+// notedMarks records the calls of Wrote by partition and base offset.
 type notedMarks struct {
 	*dedup.Cache
 	mu      sync.Mutex
@@ -514,7 +514,7 @@ func (m *notedMarks) Wrote(partition pushfusion.Key, _ uuid.UUID, base int64, _ 
 	m.written = append(m.written, fmt.Sprintf("%s@%d*%d", partition.Partition, base, len(hashes)/16))
 }
 
-func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
+func TestOnlyStoredSegmentsReachTheDedupCache(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{})
@@ -524,7 +524,7 @@ func TestTheDedupCacheHearsOfWhatWasStoredAndOfNothingElse(t *testing.T) {
 		r.next().commit()
 		alone := r.next()
 		synctest.Wait()
-		require.Equal(t, []string{"a@0*2"}, marks.written, "a lane that was turned away has stored nothing")
+		require.Equal(t, []string{"a@0*2"}, marks.written, "a skipped partition has stored nothing")
 		alone.commit()
 		r.pending.Wait()
 		synctest.Wait()
@@ -540,7 +540,7 @@ func TestAPartitionThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
 		parts := r.push(part("held", "1"))
 		r.next().commit()
 		last := r.next()
-		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // the next slot, for good
+		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // takes the next slot and keeps it
 		synctest.Wait()
 		last.answer <- errLocked
 		r.pending.Wait()

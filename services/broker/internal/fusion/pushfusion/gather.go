@@ -3,61 +3,62 @@ package pushfusion
 import "time"
 
 const (
-	// idleAfter is how long nothing has to be written to a partition for it to count as idle.
+	// idleAfter is how long a partition must go without writes to count as idle.
 	idleAfter = time.Second
-	// sharedFor is how long a write of another broker to one of its partitions lets a shard
-	// expect producers that have been there meanwhile.
+	// sharedFor is how long after another broker's write a shard expects producers to return from
+	// that broker.
 	sharedFor = 80 * time.Millisecond
-	// shortBundles is after how many bundles without all of them they are counted anew.
+	// shortBundles is the number of bundles with missing producers after which the estimate is
+	// reset.
 	shortBundles = 4
-	// shortRounds is the same for a crowd that was seen to go round the brokers as one.
-	// Brokers that forget it sooner come to differ about its size, and keep tearing it: of
-	// 64 producers a bundle had 41 with 4, and 57 with this.
+	// shortRounds replaces shortBundles when the producers rotate among brokers together. Brokers
+	// that reset sooner disagree about their number and keep splitting them up.
 	shortRounds = 24
-	// smallCrowd is below how many of them the majority is enough: a balancer that deals out
-	// requests one by one leaves the last few waiting at other brokers.
+	// Below smallCrowd producers a majority is enough, because a balancer of single requests leaves
+	// the last few waiting at other brokers.
 	smallCrowd = 10
-	// A lull of lullGaps times the usual gap between requests, and as long as a bundle
-	// takes, shows that no more are coming.
+	// A pause of lullGaps times the usual gap between requests, and at least the duration of a
+	// bundle, means that no more requests are coming.
 	lullGaps = 4
-	// A gap counts for twice the usual one and gapStep at most: lulls are not to become usual.
+	// A gap is capped at twice the average plus gapStep, so that long pauses do not distort the
+	// average.
 	gapStep = 100 * time.Microsecond
 )
 
-// gathering keeps a busy shard from writing its requests in crumbs. Producers that were
-// answered together come back together, and the first of them would leave without the
-// others. The lock of the shard guards it.
+// gathering keeps a busy shard from writing small bundles. Producers that got their responses
+// together send their next requests together, and without lingering the first would be written
+// alone. The shard's lock protects it.
 type gathering struct {
 	crowd   int           // requests that the next bundle waits for
-	arrived int           // requests since the last bundle left
-	counted int           // producers: those it has answered, and those who came before that
-	short   int           // bundles in a row that have left without all of the crowd
-	minor   bool          // the last one has left without its majority
-	round   bool          // the whole crowd was here, and has gone elsewhere
+	arrived int           // requests since the last bundle started
+	counted int           // producers in the last bundle, plus those that arrived before its first response
+	short   int           // consecutive bundles with fewer requests than expected
+	minor   bool          // the last bundle had less than a majority
+	round   bool          // all producers were here and have moved to another broker
 	gap     time.Duration // between requests, smoothed
-	took    time.Duration // by a bundle, smoothed
-	last    time.Time     // request
-	over    time.Time     // the last bundle
-	shared  time.Time     // until then
+	took    time.Duration // duration of a bundle, smoothed
+	last    time.Time     // arrival of the last request
+	over    time.Time     // end of the last bundle
+	shared  time.Time     // other brokers count as active until then
 	urgent  bool          // an idle partition is ready
-	enough  chan struct{} // ends the wait of the bundle that gathers; nil: none does
+	enough  chan struct{} // ends the wait of the lingering bundle; nil if there is none
 }
 
-// came counts a request whose parts were added. idle says that one of its partitions was.
+// came counts a request whose parts were added. idle means that one of its partitions was idle.
 func (s *shard) came(idle bool) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gap += (min(now.Sub(s.last), 2*s.gap+gapStep, idleAfter) - s.gap) / 8
-	// Behind a balancer of single requests, some of those who were answered are back at once.
+	// Behind a balancer of single requests, some producers return immediately after their response.
 	s.round = s.round || s.arrived == 0 && s.short == 0 && s.bundles == 0 && now.Sub(s.over) > s.took
 	s.arrived++
 	s.last, s.urgent = now, s.urgent || idle
 	s.nudge()
 }
 
-// answering counts a request that is about to be answered. Whoever came before the first
-// answer of a bundle is another producer than those in it.
+// answering counts a request that is about to get its response. Requests that arrived before the
+// first response of a bundle come from other producers than those in it.
 func (s *shard) answering() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,7 +69,7 @@ func (s *shard) answering() {
 	s.crowd = max(s.crowd, s.counted)
 }
 
-// ended notes that a bundle is over; shared, that others have written to its partitions.
+// ended records the end of a bundle. shared means that other brokers wrote to its partitions.
 func (s *shard) ended(took time.Duration, shared bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,7 +82,7 @@ func (s *shard) ended(took time.Duration, shared bool) {
 	s.took += (took - s.took) / 4
 }
 
-// leave counts from nothing, as a bundle takes those who have arrived.
+// leave resets the counts when a bundle takes the waiting requests.
 func (g *gathering) leave() {
 	if g.short++; g.arrived >= g.crowd {
 		g.short = 0
@@ -93,8 +94,8 @@ func (g *gathering) leave() {
 	g.arrived, g.counted, g.urgent = 0, 0, false
 }
 
-// forgets says that the crowd is to be counted anew. Among brokers that is put off, so that
-// it finds together again where it was torn.
+// forgets reports whether to reset the estimate. With several brokers the reset is postponed, so
+// that producers that were split up can converge again.
 func (g *gathering) forgets() bool {
 	minor := g.arrived < g.half()
 	switch {
@@ -106,21 +107,21 @@ func (g *gathering) forgets() bool {
 	return g.short >= shortBundles || minor
 }
 
-// half is the smallest majority of the crowd.
+// half returns the smallest majority of the expected requests.
 func (g *gathering) half() int { return g.crowd/2 + 1 }
 
-// gathered says that there is nothing to wait for.
+// gathered reports whether the bundle has no reason to linger.
 func (s *shard) gathered() bool { return s.arrived >= s.crowd || s.urgent || s.pressed() }
 
-// pressed says that enough waits for a bundle of its own, unless that is bytes which have
-// taken twice as long to come as they will take to be written: nothing needs to overlap then.
+// pressed reports whether enough is waiting to start a bundle. Bytes that took twice as long to
+// arrive as they take to write do not count, because their writes need not overlap.
 func (s *shard) pressed() bool {
 	return len(s.ready) >= parallelPartitions || s.much() && (s.bundles > 1 || time.Duration(s.arrived)*s.gap <= 2*s.took)
 }
 
-// gather waits until a bundle is worth writing: for the majority of the crowd, then for the
-// rest while it keeps coming. So a few wait for the many, not the many for a few. It reports
-// false, and counts the bundle off, when there is none to write.
+// gather lingers until a bundle is worth writing: first for a majority of the expected requests,
+// then for the rest while they keep arriving. A minority thus waits for the majority, and not the
+// reverse. If there is nothing to write, it uncounts the bundle and returns false.
 func (s *shard) gather(most time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,11 +129,11 @@ func (s *shard) gather(most time.Duration) bool {
 		s.bundles--
 		return false
 	}
-	// Waiting must not take longer than the requests would one by one.
+	// Lingering must not take longer than writing the requests one by one.
 	limit := min(time.Duration(s.crowd)*s.took, most)
 	end, shared := s.over.Add(limit), time.Now().Before(s.shared)
 	if shared {
-		end = time.Now().Add(2 * limit) // the many may be two brokers away
+		end = time.Now().Add(2 * limit) // the majority may be two brokers away
 	}
 	for !s.gathered() && s.arrived < s.half() {
 		if !s.await(time.Until(end)) {
@@ -151,13 +152,13 @@ func (s *shard) gather(most time.Duration) bool {
 	return true
 }
 
-// untilLull is how much longer nothing has to come for the crowd to be taken as complete.
+// untilLull returns how much longer the current gap must last to end the wait.
 func (g *gathering) untilLull() time.Duration {
 	return max(lullGaps*g.gap, g.took) - min(time.Since(g.last), time.Since(g.over))
 }
 
-// await lets go of the lock until nudge has found that enough waits, or for some time.
-// It reports false when there is no time.
+// await releases the lock until nudge is called or wait has passed. It returns false if wait is not
+// positive.
 func (s *shard) await(wait time.Duration) bool {
 	if wait <= 0 {
 		return false
@@ -176,8 +177,8 @@ func (s *shard) await(wait time.Duration) bool {
 	return true
 }
 
-// nudge ends the wait of the bundle that gathers, if it has what it waits for, or
-// has to look out for a lull from now on.
+// nudge wakes the lingering bundle when it has enough requests, or when it has reached a majority
+// and must start watching for an idle gap.
 func (s *shard) nudge() {
 	if !s.gathered() && s.arrived != s.half() {
 		return

@@ -20,7 +20,7 @@ const (
 	maxGather = 10 * time.Millisecond
 )
 
-// gathering runs a test on a clock of its own, with a database that takes its time.
+// gathering runs a test on a fake clock, with a database whose calls take time.
 func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)) {
 	t.Helper()
 	t.Parallel()
@@ -33,8 +33,8 @@ func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)
 	})
 }
 
-// produce has producers push to partition "a" for some rounds, each thinking a little longer
-// than the one before. It returns the sizes of the bundles.
+// produce lets producers push to partition "a" for some rounds, each pausing a little longer than
+// the one before. It returns the sizes of the bundles.
 func (r *rig) produce(producers, rounds int) (sizes []int) {
 	for p := range producers {
 		r.pending.Go(func() {
@@ -51,7 +51,7 @@ func (r *rig) produce(producers, rounds int) (sizes []int) {
 	return sizes
 }
 
-// crowded has a bundle answer so many requests for partition "a".
+// crowded writes one bundle with that many requests for partition "a".
 func (r *rig) crowded(requests int) {
 	for range 1 + requests {
 		r.push(part("a", uuid.NewString()))
@@ -61,7 +61,7 @@ func (r *rig) crowded(requests int) {
 	synctest.Wait()
 }
 
-// lingers is how long requests that come at once wait for their bundle.
+// lingers returns how long simultaneous requests wait for their bundle.
 func (r *rig) lingers(requests ...pushfusion.Part) time.Duration {
 	began := time.Now()
 	for _, p := range requests {
@@ -87,7 +87,7 @@ func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
 	})
 }
 
-func TestProducersThatWereAnsweredTogetherAreWrittenTogether(t *testing.T) {
+func TestProducersOfOneBundleShareTheNext(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		for _, size := range r.produce(30, 20)[5:15] {
 			require.Equal(t, 30, size)
@@ -95,17 +95,17 @@ func TestProducersThatWereAnsweredTogetherAreWrittenTogether(t *testing.T) {
 	})
 }
 
-func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
+func TestAMinorityWaitsForProducersAtOtherBrokers(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		r.lingers(part("a", "ours"))
 		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
 		r.crowded(30)
-		time.Sleep(2 * maxGather) // after which a broker that is alone waits for nobody
+		time.Sleep(2 * maxGather) // after this, a single broker does not linger
 		r.push(part("a", "ahead"))
 		time.Sleep(2*maxGather - 1)
 		r.lingers(several(30)...)
 		require.Equal(t, 31, r.db.seen[len(r.db.seen)-1].segments[0].Count)
-		time.Sleep(2 * commit) // all of them have gone on
+		time.Sleep(2 * commit) // all producers have moved to another broker
 		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs again")
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain again")))
@@ -113,8 +113,9 @@ func TestAFewWaitForTheManyThatAreAtOtherBrokers(t *testing.T) {
 	})
 }
 
-// So it is behind a balancer of single requests, where all brokers would wait for each other.
-func TestACrowdOfWhichSomeAreBackAtOnceIsWaitedForOnce(t *testing.T) {
+// This happens behind a balancer of single requests, where all brokers would otherwise wait for
+// each other.
+func TestProducersBehindABalancerAreAwaitedOnlyOnce(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		r.lingers(part("a", "ours"))
 		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
@@ -124,7 +125,7 @@ func TestACrowdOfWhichSomeAreBackAtOnceIsWaitedForOnce(t *testing.T) {
 	})
 }
 
-func TestWhatEndsAGathering(t *testing.T) {
+func TestConditionsThatEndLingering(t *testing.T) {
 	t.Parallel()
 	much := part("a", "1")
 	much.Messages[0].Frame.Payload = make([]byte, 96<<10)
@@ -135,11 +136,11 @@ func TestWhatEndsAGathering(t *testing.T) {
 		want       time.Duration
 	}{
 		"all have come":              {maxGather, 0, 30, several(30), 0},
-		"a lull behind the majority": {maxGather, 0, 30, several(16), commit},
+		"an idle gap after the majority": {maxGather, 0, 30, several(16), commit},
 		"the limit":                  {maxGather, 0, 30, several(15), maxGather},
-		"that of a small crowd":      {maxGather, 0, 3, several(1), 3 * commit},
+		"the limit for few producers":      {maxGather, 0, 3, several(1), 3 * commit},
 		"what a rest has left of it": {maxGather, maxGather - 1, 30, several(1), 1},
-		"an idle lane":               {maxGather, 0, 30, []pushfusion.Part{part("b", "1")}, 0},
+		"an idle partition":               {maxGather, 0, 30, []pushfusion.Part{part("b", "1")}, 0},
 		"enough bytes":               {maxGather, 0, 30, []pushfusion.Part{much}, 0},
 		"switched off":               {0, 0, 30, several(1), 0},
 	} {
@@ -153,7 +154,7 @@ func TestWhatEndsAGathering(t *testing.T) {
 	}
 }
 
-func TestEnoughBytesThatComeSlowlyAreGatheredAllTheSame(t *testing.T) {
+func TestBytesThatArriveSlowlyDoNotEndLingering(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		for n := range 200 {
 			quarter := part("a", strconv.Itoa(n))
@@ -170,7 +171,7 @@ func TestAPartitionIsIdleAfterASecond(t *testing.T) {
 	gathering(t, maxGather, func(t *testing.T, r *rig) {
 		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {
 			r.lingers(part("b", "1"))
-			time.Sleep(rest - 3*commit) // two bundles, and a lull between them
+			time.Sleep(rest - 3*commit) // two bundles, and an idle gap between them
 			r.crowded(30)
 			require.Equal(t, want, r.lingers(part("b", "2")))
 		}

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// timeout is how long a test waits for what must come, looking each tick.
+// timeout is how long a test waits for an expected event, polling every tick.
 const (
 	timeout = 10 * time.Second
 	tick    = time.Millisecond
@@ -38,21 +38,20 @@ var (
 	errLocked   error = &pgconn.PgError{Severity: "ERROR", Code: "55P03", Message: "canceling statement due to lock timeout"}
 )
 
-// call is one bundle that reached the database, and waits there for its answer.
+// call is one bundle that has reached the database and waits for its response.
 type call struct {
 	segments []store.PushSegment
 	wait     store.LockWait
 	answer   chan error // nil: commit
 }
 
-// database holds every call until the test answers it, when gated; it keeps what
-// was committed.
+// database records committed messages. When gated, it blocks every call until the test responds.
 type database struct {
 	t      testing.TB
-	calls  chan *call    // nil: answer at once
+	calls  chan *call    // nil responds at once
 	takes  time.Duration // of each call
-	unread error         // of reading a segment; nil: it is gone
-	silent time.Duration // until a read of settings has found no connection; 0: it has one
+	unread error         // the error of reading a segment; nil means that it is gone
+	silent time.Duration // how long a read of settings waits for a connection before it fails; 0 succeeds
 
 	mu         sync.Mutex
 	partitions map[string][]string // committed transaction ids by partition
@@ -98,7 +97,7 @@ func (d *database) write(s store.PushSegment, wait store.LockWait) store.PushVer
 	return v
 }
 
-// rejectPoison refuses every bundle with a message of the transaction id "poison".
+// rejectPoison rejects every bundle that has a message with the transaction id "poison".
 func (d *database) rejectPoison(segments []store.PushSegment, _ store.LockWait) error {
 	for _, s := range segments {
 		if slices.Contains(d.ids(s), "poison") {
@@ -173,7 +172,7 @@ func part(partition string, ids ...string) pushfusion.Part {
 	return p
 }
 
-// push starts a request and returns its parts, settled once wait returns.
+// push starts a request and returns its parts, which have their outcomes once wait returns.
 func (r *rig) push(parts ...pushfusion.Part) []pushfusion.Part {
 	r.pending.Go(func() { r.fuser.Push(context.Background(), parts) })
 	return parts
@@ -191,7 +190,7 @@ func (r *rig) next() *call {
 	}
 }
 
-// commit answers a bundle.
+// commit lets a bundle succeed.
 func (c *call) commit() { c.answer <- nil }
 
 func (c *call) partitions() (names []string) {

@@ -66,7 +66,7 @@ func (m *metrics) call(ctx context.Context, segments []store.PushSegment, err er
 
 const summaryInterval = 10 * time.Second
 
-// summary gathers the log line that tells how well pushes share transactions.
+// summary collects the periodic log line on how well pushes share transactions.
 type summary struct {
 	every             rate.Sometimes
 	commits, segments atomic.Int64

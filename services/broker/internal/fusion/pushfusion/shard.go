@@ -9,32 +9,32 @@ import (
 	"github.com/google/uuid"
 )
 
-// partition is a partition that parts wait for, or that is in flight.
+// partition is a partition that has waiting parts or a batch in flight.
 type partition struct {
 	Key
 	waiting  []*Part
-	bytes    int // of them
+	bytes    int // size of the waiting parts
 	inFlight bool
 }
 
-// shard holds the partitions of some queues. Its lock is held for bookkeeping only.
+// shard holds the partitions of some queues.
 type shard struct {
-	mu         sync.Mutex
+	mu         sync.Mutex // protects the fields below and the partitions; never held during a write
 	partitions map[Key]*partition
 	ready      []*partition // partitions with parts, not in flight, in order of arrival
-	bytes      int          // that wait in them
+	bytes      int          // size of the waiting parts in ready
 	bundles    int          // being written, or about to be
-	slow       int          // of them, those that have taken longer than slowBundle
-	// meetings is how many more bundles wait for their partitions from the start, since
-	// one was turned away.
+	slow       int          // running bundles that have taken longer than slowBundle
+	// meetings is how many more bundles wait for partition locks from the start, because an earlier
+	// one found a partition locked.
 	meetings int
 	gathering
 }
 
-// contendedFor is how many bundles a meeting with another broker is remembered.
+// contendedFor is for how many bundles a lock conflict is remembered.
 const contendedFor = 32
 
-// met notes whether another transaction held a partition of a bundle.
+// met records whether a bundle found one of its partitions locked.
 func (s *shard) met(held bool) {
 	if !held {
 		return
@@ -44,7 +44,7 @@ func (s *shard) met(held bool) {
 	s.meetings = contendedFor
 }
 
-// contended says that others write to these partitions, and counts down.
+// contended reports whether a recent bundle found a partition locked, and counts down.
 func (s *shard) contended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,8 +55,7 @@ func (s *shard) contended() bool {
 	return true
 }
 
-// add puts a part behind those that wait for its partition, and reports whether the partition
-// has become ready by it.
+// add appends a part to its partition and reports whether that made the partition ready.
 func (s *shard) add(p *Part) (first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +76,7 @@ func (s *shard) add(p *Part) (first bool) {
 	return first
 }
 
-// withdraw takes a part back that is not in flight.
+// withdraw removes a part that is not in flight.
 func (s *shard) withdraw(p *Part) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,28 +100,26 @@ func (s *shard) withdraw(p *Part) bool {
 	return true
 }
 
-// parallelBytes or parallelPartitions have to wait before a shard writes one more bundle
-// beside others. Below them the processor time of a bundle is its fixed cost, and
-// what waits is better off in the next one (measured, messages of 256 bytes, one
-// per request, 64 clients: 34 us of the server's time per message against 47 with
-// two bundles at once); above them packing and writing should overlap.
+// A shard starts a further concurrent bundle only when parallelBytes or parallelPartitions are
+// waiting. Below that, the fixed cost of a bundle dominates and the parts are better off in the
+// next one. Above it, packing and writing should overlap.
 const (
 	parallelBytes      = 96 << 10
 	parallelPartitions = 32
 )
 
-// much says that enough waits for a bundle of its own.
+// much reports whether enough is waiting for a concurrent bundle.
 func (s *shard) much() bool { return s.bytes >= parallelBytes || len(s.ready) >= parallelPartitions }
 
-// countSlow counts bundles that have become slow, or off again.
+// countSlow adds n to the number of slow bundles.
 func (s *shard) countSlow(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.slow += n
 }
 
-// begin counts one more bundle, if there is work and room for it. With beside, or when all
-// bundles are slow, it does not matter how little waits, and there is room for two.
+// begin counts one more bundle if there is work and room for it. With beside, or when all running
+// bundles are slow, any amount of work suffices and at least two bundles may run.
 func (s *shard) begin(most int, beside bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +137,7 @@ func (s *shard) begin(most int, beside bool) bool {
 	return true
 }
 
-// retry says whether there still is work for a bundle that found no slot.
+// retry reports whether there is still work for a bundle that got no slot.
 func (s *shard) retry() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,7 +148,7 @@ func (s *shard) retry() bool {
 	return true
 }
 
-// take moves ready partitions into a bundle. No partition means that the bundle is over.
+// take moves ready partitions into a bundle. An empty result ends the bundle.
 func (s *shard) take(most int) []*flight {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +196,8 @@ func (l *partition) depart(room int) *flight {
 	return fl
 }
 
-// land ends flights: their partitions are ready again, or idle and forgotten.
+// land releases the partitions of completed batches. They become ready again, or are dropped if
+// idle.
 func (s *shard) land(flights []*flight) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -215,26 +213,26 @@ func (s *shard) land(flights []*flight) {
 	}
 }
 
-// partitionHash stands for the names of a partition. Two partitions of one hash would only be
-// sent with the wrong id, which the database notices.
+// partitionHash stands for the names of a partition. A collision only sends a wrong id, which the
+// database detects.
 type partitionHash uint64
 
 func (f *Fuser) hash(l Key) partitionHash { return partitionHash(maphash.Comparable(f.seed, l)) }
 
-// sighting is the last answer of the database about a partition.
+// sighting is the last result that the database returned for a partition.
 type sighting struct {
 	id   uuid.UUID
 	at   time.Time
-	next int64 // the offset behind what this broker wrote last; 0: it wrote nothing
+	next int64 // the offset after this broker's last write; 0 if there was none
 }
 
-// known is the id of a partition as far as this broker has seen it, else uuid.Nil.
+// known returns the id that this broker last saw for a partition, or uuid.Nil.
 func (f *Fuser) known(l Key) uuid.UUID {
 	seen, _ := f.seen.Get(f.hash(l))
 	return seen.id
 }
 
-// idle says that this broker has not written to a partition lately.
+// idle reports whether this broker has not written to a partition recently.
 func (f *Fuser) idle(l Key) bool {
 	seen, ok := f.seen.Peek(f.hash(l))
 	return !ok || time.Since(seen.at) >= idleAfter

@@ -9,13 +9,13 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// Attributes of a flush. The partitions are named by the requests.
+// These are the span attributes of a flush. The spans of the requests name the partitions.
 const (
 	partitionsKey = attribute.Key("queen.lanes")
 	messagesKey   = attribute.Key("queen.messages")
 )
 
-// startFlush begins the span of what some flights are written with.
+// startFlush starts the span in which the batches are written.
 func startFlush(flights []*flight) (context.Context, trace.Span) {
 	var requests dbcall.SpanSet
 	for _, fl := range flights {

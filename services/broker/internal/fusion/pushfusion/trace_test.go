@@ -40,7 +40,7 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 	require.Subset(t, flush.Attributes(), []attribute.KeyValue{attribute.Int("queen.lanes", 1), attribute.Int("queen.messages", 4)})
 }
 
-func TestAFailedFlushSaysSo(t *testing.T) {
+func TestAFailedFlushMarksItsSpan(t *testing.T) {
 	t.Parallel()
 	r, rec := setup(t, false, pushfusion.Config{}, admission.Config{}), telemetrytest.New(t)
 	r.db.reject = func([]store.PushSegment, store.LockWait) error { return errRejected }

@@ -16,38 +16,38 @@ import (
 )
 
 const (
-	// busyWait is how long a bundle of partitions that were found held waits for each of
-	// them. Another broker's bundle is over by then; a longer hold is waited for
-	// alone.
+	// busyWait is how long a bundle of locked partitions waits for each lock. Another broker's
+	// bundle ends within that time. A partition that is locked for longer is written alone.
 	busyWait = 20 * time.Millisecond
-	// readWait is how long a bundle waits for the windows of cold partitions.
+	// readWait is how long a bundle waits for the dedup windows of cold partitions.
 	readWait = 25 * time.Millisecond
-	// maxSplits bounds the search for what a refusal concerns within requests: a fault
-	// of one message in the largest segment is found, a fault of all is not repeated for
-	// each. Requests are always told apart, for at most two calls each and partition.
+	// maxSplits limits the search for the rejected messages within a request. It suffices to find
+	// one bad message in the largest segment, and keeps an error that concerns all messages from
+	// being repeated for each. Requests are always separated, at a cost of at most two calls per
+	// request and partition.
 	maxSplits = 64
 )
 
-// writer sees the flights of one bundle to their end.
+// writer writes the batches of one bundle.
 type writer struct {
 	*Fuser
 	shard   *shard
 	ctx     context.Context
-	patient bool // nobody else waits for what this one waits for
-	shared  bool // somebody else has written to one of the partitions
-	// splits are counted for the bundle together with the flights that have left it.
+	patient bool // it writes one partition, so its waits delay no other
+	shared  bool // another broker has written to one of the partitions
+	// splits is shared with the writers of batches that have left the bundle.
 	splits *atomic.Int32
 	reads  dbcall.RetrySeries
 }
 
-// bundle writes flights of different partitions. It returns when all have landed but
-// those that are waited for alone.
+// bundle writes batches of different partitions. It returns when all are complete, except those
+// that continue alone.
 func (w *writer) bundle(flights []*flight) {
 	w.summary.bundle(len(flights))
 	w.summary.log(w.ctx, w.Logger)
 	if w.shard.contended() {
-		// Another broker writes to the same partitions: its bundle is short, and waiting
-		// for it costs less than being turned away first.
+		// Another broker writes to the same partitions. Its bundle is short, so waiting for it
+		// costs less than being skipped first.
 		flights = w.run(flights, store.LockWait(busyWait))
 	}
 	held := w.run(flights, store.SkipLocked)
@@ -58,8 +58,8 @@ func (w *writer) bundle(flights []*flight) {
 	}
 }
 
-// writeAlone takes a flight out of its bundle, to wait for its partition in the way of
-// nobody but the partition itself.
+// writeAlone writes a batch outside its bundle, so that waiting for its partition delays no other
+// partition.
 func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	ctx, span := startFlush([]*flight{fl})
 	defer span.End()
@@ -68,7 +68,7 @@ func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	defer cancel()
 	release, err := w.turn(ctx, places)
 	if err != nil {
-		alone.reject(fl, ErrOverloaded) // also where its deadline came before that of the queue
+		alone.reject(fl, ErrOverloaded) // also if its own deadline passed before that of the admission queue
 		alone.land(fl)
 	} else {
 		alone.run([]*flight{fl}, fl.timeout())
@@ -77,7 +77,7 @@ func (w *writer) writeAlone(fl *flight, places chan struct{}) {
 	w.start(w.shard)
 }
 
-// turn takes one of the places for partitions that are written alone, and a slot.
+// turn acquires a token for a partition that is written alone, and then a slot.
 func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(), err error) {
 	select {
 	case places <- struct{}{}:
@@ -92,27 +92,27 @@ func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(),
 	return func() { slot(); <-places }, nil
 }
 
-// timeout is how long a flight can wait for its partition. It is never busyWait, the
-// end of which is no end of the flight.
+// timeout returns how long a batch can wait for its partition. It never equals busyWait, which
+// submit treats as a reason to retry.
 func (fl *flight) timeout() store.LockWait {
 	return store.LockWait(max(time.Until(fl.deadline()), busyWait+time.Millisecond))
 }
 
-// run submits flights until all have landed, but those whose partition is held for
-// longer than wait.
+// run submits batches until all are complete, except those whose partition is locked for longer
+// than wait.
 func (w *writer) run(flights []*flight, wait store.LockWait) (held []*flight) {
 	for len(flights) > 0 {
 		again, busy := w.submit(flights, wait)
 		held = append(held, busy...)
 		if flights = again; len(flights) > 0 || len(held) > 0 {
-			w.startBeside(w.shard) // what has landed need not wait for the others
+			w.startBeside(w.shard) // completed partitions need not wait for the others
 		}
 	}
 	return held
 }
 
-// submit repeats one bundle until it has an answer that stands. It returns the
-// flights to be submitted in another form, and those whose partition is held.
+// submit retries one bundle until its result is final. It returns the batches that must be
+// submitted in another form, and those whose partition is locked.
 func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*flight) {
 	for attempt := 0; ; attempt++ {
 		if flights = w.prepare(flights); len(flights) == 0 {
@@ -129,8 +129,8 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 			return nil, flights
 		case dbcall.Definite(err):
 		case store.Ambiguous(err):
-			// It may have committed. Only a probe can tell, and only an open window
-			// probes (design rule 6).
+			// The bundle may have committed. Only the dedup check can tell, and that needs a window
+			// (invariant ambiguous-commits).
 			flights = w.keepProbed(flights, err)
 		default:
 			return nil, w.isolate(flights, wait, err)
@@ -141,9 +141,8 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 	}
 }
 
-// prepare packs and marks flights. What cannot be packed has landed; a partition whose
-// window has to be read first leaves the bundle if that takes long, and one whose segment
-// is oversize at once.
+// prepare packs the batches and attaches their watermarks. A batch that cannot be packed fails. A
+// batch leaves the bundle if its segment is oversize or its dedup window takes long to load.
 func (w *writer) prepare(flights []*flight) []*flight {
 	var kept, cold []*flight
 	for _, fl := range flights {
@@ -170,8 +169,8 @@ func (w *writer) prepare(flights []*flight) []*flight {
 	return append(kept, w.read(cold)...)
 }
 
-// read marks cold partitions, several at once. It returns those that were read within
-// readWait; the others are written alone when they are.
+// read loads the dedup windows of cold partitions concurrently. It returns the batches that were
+// ready within readWait. The others are written alone once they are ready.
 func (w *writer) read(cold []*flight) (marked []*flight) {
 	if len(cold) == 0 {
 		return nil
@@ -219,7 +218,7 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 	return results, err
 }
 
-// pause waits before another attempt and returns the flights that are worth one.
+// pause waits before a retry and returns the batches that still have time for one.
 func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
 	more := len(flights) > 0 && dbcall.Pause(w.ctx, attempt, lastDeadline(flights))
 	now := time.Now()
@@ -235,13 +234,13 @@ func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
 	return kept
 }
 
-// keepProbed ends the flights whose queue has no window and returns the others.
+// keepProbed fails the batches whose queue has no dedup window and returns the others.
 func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 	kept := flights[:0:0]
 	for _, fl := range flights {
 		open, err := w.windowOpen(fl)
 		if err == nil && open {
-			fl.minted, fl.unsure = false, cause // for good, whatever becomes of the next submission
+			fl.minted, fl.unsure = false, cause // this stays, whatever the next submission returns
 			kept = append(kept, fl)
 			continue
 		}
@@ -254,11 +253,11 @@ func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 	return kept
 }
 
-// isolate handles a refusal that repeating cannot mend: the fault of one must not
-// fail its neighbours. It returns the flights whose partition is held for longer than wait.
+// isolate handles a permanent error, so that one bad message does not fail the others. It returns
+// the batches whose partition is locked for longer than wait.
 //
-// A segment is only divided outside its bundle: there no piece is put off, for a held partition
-// or a cold one, and so none is overtaken by the next.
+// A segment is split only outside its bundle. There no piece is postponed for a locked or cold
+// partition, so no piece is overtaken by the next.
 func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (held []*flight) {
 	for _, fl := range flights {
 		fl.minted = false
@@ -280,14 +279,14 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 	return nil
 }
 
-// inOrder writes the pieces of a flight one after the other. Pieces of one request stop at a
-// failure that is not the fault of a message: what the producer sends again must not have
-// been overtaken.
+// inOrder writes the pieces of a batch one after the other. The pieces of one request stop at a
+// failure that no message caused, so that the messages which the producer sends again are not
+// overtaken.
 func (w *writer) inOrder(pieces []*flight) {
 	together := oneRequest(pieces)
 	for len(pieces) > 0 {
 		fl := pieces[0]
-		messages := slices.Clone(fl.messages) // the flight forgets those that are settled
+		messages := slices.Clone(fl.messages) // the batch drops its finished messages
 		w.run([]*flight{fl}, fl.timeout())
 		if pieces = pieces[1:]; len(pieces) == 0 || !together {
 			continue
@@ -302,16 +301,15 @@ func (w *writer) inOrder(pieces []*flight) {
 	}
 }
 
-// mayPass says that a message has failed, and may be stored when it is sent again.
+// mayPass reports whether a message failed but may be stored when it is sent again.
 func (m *Message) mayPass() bool {
 	return m.Outcome == Failed && store.Classify(m.Err) != store.Permanent
 }
 
-// reject ends what a flight has left without storing it, or without knowing that
-// it is stored.
+// reject fails the remaining messages of a batch, which are not stored or not known to be stored.
 func (w *writer) reject(fl *flight, err error) {
 	if fl.unsure != nil && errors.Is(err, ErrOverloaded) {
-		err = fl.unsure // the other one promises that nothing was stored
+		err = fl.unsure // ErrOverloaded would promise that nothing was stored
 	}
 	w.failures.Do(func() {
 		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, fl.partition.Queue),
@@ -321,7 +319,8 @@ func (w *writer) reject(fl *flight, err error) {
 	fl.fail(err)
 }
 
-// land ends flights: partitions first, so that what follows goes on, then the requests.
+// land completes batches. It releases their partitions first, so that later parts can proceed, and
+// then finishes the requests.
 func (w *writer) land(flights ...*flight) {
 	over := flights[:0:0]
 	for _, fl := range flights {
