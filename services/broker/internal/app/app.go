@@ -41,17 +41,17 @@ var (
 
 // App is one broker.
 type App struct {
-	cfg     *config.Config
-	log     *slog.Logger
-	tel     *telemetry.Telemetry
-	db      *boot.Database
-	keysDB  *boot.Database
-	engine  *engine
-	server  *httpapi.Server
-	ops     *opsserver.Server
-	state   atomic.Int32
-	unfit   atomic.Pointer[error] // set while the schema is too new for this build
-	started chan struct{}         // closed once it serves
+	cfg       *config.Config
+	log       *slog.Logger
+	tel       *telemetry.Telemetry
+	db        *boot.Database
+	keysDB    *boot.Database
+	engine    *engine
+	server    *httpapi.Server
+	ops       *opsserver.Server
+	state     atomic.Int32
+	schemaErr atomic.Pointer[error] // set while the schema is too new for this build
+	started   chan struct{}         // closed once it serves
 }
 
 // New assembles a broker. Nothing is connected or bound yet.
@@ -137,8 +137,8 @@ func (a *App) listeners() error {
 func (a *App) ready() error {
 	switch a.state.Load() {
 	case serving:
-		if unfit := a.unfit.Load(); unfit != nil {
-			return *unfit
+		if schemaErr := a.schemaErr.Load(); schemaErr != nil {
+			return *schemaErr
 		}
 		return nil
 	case stopping:
@@ -231,10 +231,10 @@ func (a *App) watchSchema(ctx context.Context) error {
 	err := a.db.Usable(ctx)
 	switch {
 	case errors.Is(err, schema.ErrTooNew):
-		if a.unfit.Swap(&err) == nil {
+		if a.schemaErr.Swap(&err) == nil {
 			a.log.ErrorContext(ctx, "the schema no longer admits this version, which is unready from now on", logging.Err(err))
 		}
-	case err == nil && a.unfit.Swap(nil) != nil:
+	case err == nil && a.schemaErr.Swap(nil) != nil:
 		a.log.WarnContext(ctx, "the schema admits this version again")
 	}
 	return nil // other components report an unreachable database

@@ -28,8 +28,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
-// bundle is a broker under test.
-type bundle struct {
+// fixture is a broker under test.
+type fixture struct {
 	*App
 	t      *testing.T
 	client *http.Client
@@ -51,12 +51,12 @@ func configFor(pg pgdb.Config) *config.Config {
 }
 
 // launch starts a broker in the background.
-func launch(t *testing.T, cfg *config.Config) *bundle {
+func launch(t *testing.T, cfg *config.Config) *fixture {
 	t.Helper()
 	a, err := New(t.Context(), cfg, logtest.New(t))
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	b := &bundle{App: a, t: t, client: &http.Client{Transport: &http.Transport{}}, cancel: cancel, done: make(chan error, 1)}
+	b := &fixture{App: a, t: t, client: &http.Client{Transport: &http.Transport{}}, cancel: cancel, done: make(chan error, 1)}
 	go func() { b.done <- a.Run(ctx) }()
 	t.Cleanup(func() {
 		b.client.CloseIdleConnections()
@@ -66,7 +66,7 @@ func launch(t *testing.T, cfg *config.Config) *bundle {
 }
 
 // serve launches a broker and waits until it serves.
-func serve(t *testing.T, cfg *config.Config) *bundle {
+func serve(t *testing.T, cfg *config.Config) *fixture {
 	t.Helper()
 	b := launch(t, cfg)
 	select {
@@ -77,24 +77,24 @@ func serve(t *testing.T, cfg *config.Config) *bundle {
 	return b
 }
 
-func (b *bundle) stop() error {
+func (b *fixture) stop() error {
 	b.client.CloseIdleConnections()
 	b.cancel()
 	return <-b.done
 }
 
-func (b *bundle) call(method, path, body string) (int, string) {
+func (b *fixture) call(method, path, body string) (int, string) {
 	b.t.Helper()
 	return b.get(method, "http://"+b.server.Addr()+path, body)
 }
 
-func (b *bundle) operations(path string) int {
+func (b *fixture) operations(path string) int {
 	b.t.Helper()
 	code, _ := b.get(http.MethodGet, "http://"+b.ops.Addr()+path, "")
 	return code
 }
 
-func (b *bundle) get(method, url, body string) (int, string) {
+func (b *fixture) get(method, url, body string) (int, string) {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(b.t.Context(), method, url, strings.NewReader(body))
 	require.NoError(b.t, err)
@@ -293,7 +293,7 @@ func TestTakenPortEndsTheBoot(t *testing.T) {
 	require.NoError(t, first.stop())
 }
 
-func (b *bundle) port() int {
+func (b *fixture) port() int {
 	addr, err := net.ResolveTCPAddr("tcp", b.server.Addr())
 	require.NoError(b.t, err)
 	return addr.Port

@@ -16,8 +16,8 @@ import (
 // live is the runtime metric for the heap size after the last collection.
 const live = "/gc/heap/live:bytes"
 
-// pace adjusts the GC percentage until it is stopped.
-type pace struct {
+// heapFloor adjusts the GC percentage until it is stopped.
+type heapFloor struct {
 	floor   uint64
 	percent int
 	set     int // percent in force
@@ -27,7 +27,7 @@ type pace struct {
 // KeepHeapFloor lets the heap grow to floor bytes, and by at least percent, before it is collected.
 // stop restores percent. Only one may be active at a time.
 func KeepHeapFloor(floor uint64, percent int) (stop func()) {
-	p := &pace{floor: floor, percent: percent}
+	p := &heapFloor{floor: floor, percent: percent}
 	p.adjust()
 	p.watch()
 	return func() {
@@ -41,8 +41,8 @@ func KeepHeapFloor(floor uint64, percent int) (stop func()) {
 type sentinel struct{ _ [4]uint64 }
 
 // watch calls adjust after the next collection.
-func (p *pace) watch() {
-	runtime.AddCleanup(new(sentinel), func(p *pace) {
+func (p *heapFloor) watch() {
+	runtime.AddCleanup(new(sentinel), func(p *heapFloor) {
 		if !p.stopped.Load() {
 			p.adjust()
 			p.watch()
@@ -52,7 +52,7 @@ func (p *pace) watch() {
 
 // adjust sets the percentage for the current live heap. It skips small changes, because each change
 // stops the world.
-func (p *pace) adjust() {
+func (p *heapFloor) adjust() {
 	want := gcPercent(heapLive(), p.floor, p.percent)
 	if d := want - p.set; d > p.set/10 || -d > p.set/10 {
 		p.set = want

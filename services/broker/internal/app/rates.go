@@ -16,8 +16,8 @@ import (
 // newRates builds the reporter of the periodic statistics in the log.
 func (a *App) newRates() *rates.Reporter {
 	r := rates.New(a.cfg.Rates.Config, a.log, a.engine.traffic, a.db.Rates, a.engine.gate.Rates)
-	r.Detail(func(ctx context.Context, _ time.Duration) { a.tellSizes(ctx) })
-	r.Detail(func(ctx context.Context, elapsed time.Duration) { a.tellQueues(ctx, elapsed) })
+	r.Detail(func(ctx context.Context, _ time.Duration) { a.logSizes(ctx) })
+	r.Detail(func(ctx context.Context, elapsed time.Duration) { a.logQueues(ctx, elapsed) })
 	return r
 }
 
@@ -45,15 +45,15 @@ func (e *engine) traffic(s *rates.Sample) {
 	s.State(slog.Int(logging.KeyParked, e.pops.Waiting()))
 }
 
-// tellSizes logs how much memory the process and its caches take.
-func (a *App) tellSizes(ctx context.Context) {
+// logSizes logs how much memory the process and its caches take.
+func (a *App) logSizes(ctx context.Context) {
 	e := a.engine
 	a.log.InfoContext(ctx, "sizes", slog.Float64(logging.KeyRSSGB, math.Round(float64(collector.ResidentBytes())/(1<<30)*1000)/1000),
 		slog.Int64(logging.KeyDedupBytes, e.dedup.Bytes()), slog.Int64(logging.KeyRegistryBytes, e.registry.Bytes()), slog.Int64(logging.KeySegmentCacheBytes, e.pops.CachedBytes()))
 }
 
-// tellQueues logs the rates of the busiest queues.
-func (a *App) tellQueues(ctx context.Context, elapsed time.Duration) {
+// logQueues logs the rates of the busiest queues.
+func (a *App) logQueues(ctx context.Context, elapsed time.Duration) {
 	for _, t := range a.engine.counters.Busiest(a.cfg.Rates.TopQueues) {
 		attrs := []slog.Attr{
 			slog.String(logging.KeyQueue, t.Key.Name()),

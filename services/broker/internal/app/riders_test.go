@@ -49,10 +49,10 @@ func TestKeysAndTimersInTransactionsRespectTheirLimits(t *testing.T) {
 		{"transaction", `{"timers":[` + cancel + `]}`, http.StatusOK, []string{`"absent"`}},
 		{"transaction", `{"operations":[{"type":"push","queue":"q","payload":1}],"kv":[],"timers":null}`, http.StatusOK, []string{`"success":true`}},
 	} {
-		status, answer := b.call("POST", "/api/v1/"+c.path, c.body)
-		require.Equal(t, c.status, status, "%s: %s", c.body, answer)
+		status, response := b.call("POST", "/api/v1/"+c.path, c.body)
+		require.Equal(t, c.status, status, "%s: %s", c.body, response)
 		for _, part := range c.parts {
-			require.Contains(t, answer, part)
+			require.Contains(t, response, part)
 		}
 	}
 	_, metrics := b.call("GET", "/metrics/prometheus", "")

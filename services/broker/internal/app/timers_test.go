@@ -18,7 +18,7 @@ func TestTimersAreServedWithinTheirLimits(t *testing.T) {
 	for _, c := range []struct {
 		delay, payload, rest string
 		status               int
-		answer               string
+		response             string
 	}{
 		{"60000", "QUJD", "", http.StatusOK, `"scheduled"`},
 		{"60001", "QUJD", "", http.StatusForbidden, `"timers_horizon"`},
@@ -26,10 +26,10 @@ func TestTimersAreServedWithinTheirLimits(t *testing.T) {
 		{"60000", "QUJD", `,{"op":"cancel","queue":"q","timerKey":"a"}`, http.StatusOK, `"absent"`},
 		{"60000", "QUJD", `,{"op":"cancel"},{"op":"cancel"}`, http.StatusBadRequest, `"timers_too_many_ops"`},
 	} {
-		status, answer := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q","timerKey":"k","txn":"t","delayMs":`+c.delay+
+		status, response := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q","timerKey":"k","txn":"t","delayMs":`+c.delay+
 			`,"payload":"`+c.payload+`"}`+c.rest+`]`)
-		require.Equal(t, c.status, status, answer)
-		require.Contains(t, answer, c.answer)
+		require.Equal(t, c.status, status, response)
+		require.Contains(t, response, c.response)
 	}
 	_, metrics := b.call("GET", "/metrics/prometheus", "")
 	for _, line := range []string{

@@ -185,7 +185,7 @@ const (
 	// maxShutdownDelay is longer than any balancer takes to notice.
 	maxShutdownDelay = 5 * time.Minute
 
-	maxLooks = 1 << 20
+	maxCount = 1 << 20
 	// maxParked is roughly what the ports of one address and the memory allow.
 	maxParked = 1_000_000
 )
@@ -280,7 +280,7 @@ func (f Flow) Validate() error {
 		env.MillisBetween("DEFAULT_TIMEOUT", f.DefaultTimeout, time.Millisecond, maxWait),
 		env.MillisBetween("POP_WAIT_INITIAL_INTERVAL_MS", f.InitialInterval, time.Millisecond, maxWait),
 		env.MillisBetween("POP_WAIT_MAX_INTERVAL_MS", f.MaxInterval, time.Millisecond, maxWait),
-		env.Between("POP_WAIT_BACKOFF_THRESHOLD", f.Threshold, 1, maxLooks),
+		env.Between("POP_WAIT_BACKOFF_THRESHOLD", f.Threshold, 1, maxCount),
 		env.Between("QUEEN_MAX_PARKED_POPS", f.MaxParked, 1, maxParked),
 		env.Between("QUEEN_SEGMENT_CACHE_MB", f.SegmentCacheMB, 0, maxMB),
 	}

@@ -120,7 +120,7 @@ func (h Hotlist) Validate() error {
 		env.Between("QUEEN_HOTLIST_SHARDS", h.Shards, 0, maxShards),
 		env.MillisBetween("QUEEN_HOTLIST_RESEED_MS", h.Reseed, time.Second, maxWait),
 		env.MillisBetween("QUEEN_HOTLIST_IDLE_SWEEP_MS", h.IdleSweep, 0, maxWait),
-		env.Between("QUEEN_HOTLIST_WINDOW_BATCH", h.WindowBatch, 1, maxLooks),
+		env.Between("QUEEN_HOTLIST_WINDOW_BATCH", h.WindowBatch, 1, maxCount),
 	)
 }
 

@@ -37,7 +37,7 @@ func benchmarkPop(b *testing.B, messages, size int) {
 }
 
 // segments is a claim of whole segments of 256 byte messages.
-func (b *bundle) segments(t testing.TB, messages, size int) store.Popped {
+func (b *fixture) segments(t testing.TB, messages, size int) store.Popped {
 	t.Helper()
 	c := store.Popped{Partition: "a", PartitionID: uuid.New(), DeliveryAttempt: 1}
 	for base := 0; base < messages; base += size {

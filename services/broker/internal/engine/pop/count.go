@@ -50,10 +50,10 @@ func deliveryOf(c *store.Popped, now time.Time) (n collector.Counts) {
 	return n
 }
 
-// answered counts a finished request. The queue's counters skip requests that were rejected or
+// countResult counts a finished request. The queue's counters skip requests that were rejected or
 // whose client disconnected.
-func (p *poll) answered(ctx context.Context, err error) {
-	switch p.metrics.answered(ctx, p.req.Route, p.count, err) {
+func (p *poll) countResult(ctx context.Context, err error) {
+	switch p.metrics.countResult(ctx, p.req.Route, p.count, err) {
 	case delivered:
 		p.delivered.PopRequests = 1
 		p.Counters.Add(p.queue(), &p.delivered)

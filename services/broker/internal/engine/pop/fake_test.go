@@ -30,17 +30,17 @@ type call struct {
 
 // fakeStore returns prepared claims in order, once they are due.
 type fakeStore struct {
-	mu       sync.Mutex
-	calls    []call
-	claims   [][]store.Popped
-	due      time.Time // nothing is claimable before
-	hidden   bool      // pending, but not claimable
-	errs     []error   // for the next claims
-	minWait  int
-	onClaim  func()
-	onProbe  func()
-	owed     int // pages of cursors still to be seeded
-	settings int
+	mu           sync.Mutex
+	calls        []call
+	claims       [][]store.Popped
+	due          time.Time // nothing is claimable before
+	hidden       bool      // pending, but not claimable
+	errs         []error   // for the next claims
+	minWait      int
+	onClaim      func()
+	onProbe      func()
+	pendingPages int // pages of cursors still to be seeded
+	settings     int
 
 	multis []store.MultiPop
 
@@ -293,6 +293,6 @@ func (f *fakeStore) QueueSettings(context.Context, uuid.UUID, string) (store.Que
 func (f *fakeStore) SeedNext(context.Context) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.owed = max(f.owed-1, 0)
-	return f.owed > 0, nil
+	f.pendingPages = max(f.pendingPages-1, 0)
+	return f.pendingPages > 0, nil
 }

@@ -30,15 +30,15 @@ func TestPopsOfOnePartitionShareACall(t *testing.T) {
 		for _, release := range releases {
 			release()
 		}
-		got := map[string]bool{}
+		deliverFused := map[string]bool{}
 		leases := map[string]bool{}
 		for _, out := range outs {
 			a := <-out
 			require.NoError(t, a.err)
 			r := decode(t, a.body)
-			got[r.Partition], leases[r.LeaseID] = true, true
+			deliverFused[r.Partition], leases[r.LeaseID] = true, true
 		}
-		require.Len(t, got, 3)
+		require.Len(t, deliverFused, 3)
 		require.Len(t, leases, 3, "each has a lease of its own")
 		require.Len(t, b.store.multis, 1)
 		require.Zero(t, b.store.count("list"))

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// glanceSpan is how far back a poll reads. The hot list uses the same span.
-	glanceSpan = 3 * time.Second
-	// glanceBatch and glancePartitions limit one statement: the number of consumer groups, and the
+	// pollSpan is how far back a poll reads. The hot list uses the same span.
+	pollSpan = 3 * time.Second
+	// pollBatch and pollPartitions limit one statement: the number of consumer groups, and the
 	// partitions returned for each.
-	glanceBatch      = 256
-	glancePartitions = 1000
-	// glanceMemory is how long the result of a poll is remembered.
-	glanceMemory = time.Second
-	// glanceWakes limits how many pops of one topic a poll wakes.
-	glanceWakes = 64
+	pollBatch      = 256
+	pollPartitions = 1000
+	// pollMemory is how long the result of a poll is remembered.
+	pollMemory = time.Second
+	// pollWakes limits how many pops of one topic a poll wakes.
+	pollWakes = 64
 )
 
 // ring is one consumer group of a queue, with the topics that wait in it.
@@ -35,8 +35,8 @@ type ring struct {
 // regular re-check finds whatever it misses.
 func (s *Service) Look(ctx context.Context) error {
 	rings, discoveries := s.rechecks.rings()
-	for some := range slices.Chunk(rings, glanceBatch) {
-		if err := s.glance(ctx, some); err != nil {
+	for some := range slices.Chunk(rings, pollBatch) {
+		if err := s.pollRecent(ctx, some); err != nil {
 			return err
 		}
 	}
@@ -49,18 +49,18 @@ func (s *Service) Look(ctx context.Context) error {
 		if pending {
 			seen = map[uuid.UUID]struct{}{{}: {}} // the partition is not known
 		}
-		s.sight(w, seen)
+		s.wakeForNew(w, seen)
 	}
 	return nil
 }
 
-// glance reads the recently written partitions of the given groups.
-func (s *Service) glance(ctx context.Context, rings []ring) error {
-	asked := make([]store.HotlistRing, len(rings))
+// pollRecent reads the recently written partitions of the given groups.
+func (s *Service) pollRecent(ctx context.Context, rings []ring) error {
+	runProbe := make([]store.HotlistRing, len(rings))
 	for i := range rings {
-		asked[i] = rings[i].HotlistRing
+		runProbe[i] = rings[i].HotlistRing
 	}
-	rows, err := s.Store.HotlistRecent(ctx, asked, glanceSpan, glancePartitions)
+	rows, err := s.Store.HotlistRecent(ctx, runProbe, pollSpan, pollPartitions)
 	if err != nil {
 		return fmt.Errorf("poll for recent messages: %w", err)
 	}
@@ -70,15 +70,15 @@ func (s *Service) glance(ctx context.Context, rings []ring) error {
 	}
 	for i := range rings {
 		for _, w := range rings[i].watches {
-			s.sight(w, w.among(partitions[i]))
+			s.wakeForNew(w, w.among(partitions[i]))
 		}
 	}
 	return nil
 }
 
-// sight wakes one pop for each partition that the previous poll did not return.
-func (s *Service) sight(w *watch, seen map[uuid.UUID]struct{}) {
-	for range min(s.rechecks.news(w, seen), glanceWakes) {
+// wakeForNew wakes one pop for each partition that the previous poll did not return.
+func (s *Service) wakeForNew(w *watch, seen map[uuid.UUID]struct{}) {
+	for range min(s.rechecks.countNew(w, seen), pollWakes) {
 		s.Hub.Found(w.topic)
 	}
 }
@@ -100,8 +100,8 @@ func (r *rechecks) rings() (rings []ring, discoveries []*watch) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	outdated := now.Sub(r.glanced) > glanceMemory
-	r.glanced = now
+	outdated := now.Sub(r.polled) > pollMemory
+	r.polled = now
 	places := make(map[store.HotlistRing]int)
 	for _, w := range r.watches {
 		if outdated {
@@ -125,9 +125,9 @@ func (r *rechecks) rings() (rings []ring, discoveries []*watch) {
 	return rings, discoveries
 }
 
-// news counts the partitions that the previous poll did not return. Messages that remain are leased
+// countNew counts the partitions that the previous poll did not return. Messages that remain are leased
 // or delayed, and are not worth a claim at every poll.
-func (r *rechecks) news(w *watch, seen map[uuid.UUID]struct{}) (n int) {
+func (r *rechecks) countNew(w *watch, seen map[uuid.UUID]struct{}) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id := range seen {

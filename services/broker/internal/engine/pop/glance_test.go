@@ -19,8 +19,8 @@ func specific(partition string) pop.Request {
 	return pop.Request{Tenant: tenant, Route: pop.Specific, Queue: "q", Partition: partition, Query: query(true, 10*time.Second)}
 }
 
-// look polls once and waits until the woken pops are idle again.
-func (b *bundle) look(t *testing.T) {
+// pollNow polls once and waits until the woken pops are idle again.
+func (b *fixture) pollNow(t *testing.T) {
 	t.Helper()
 	require.NoError(t, b.svc.Look(t.Context()))
 	synctest.Wait()
@@ -38,11 +38,11 @@ func TestPollFindsUnannouncedMessages(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := setup(t, calm)
 				out := b.start(t.Context(), req)
-				b.look(t)
+				b.pollNow(t)
 				b.store.write("q", "p")
 				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 				time.Sleep(time.Millisecond)
-				b.look(t)
+				b.pollNow(t)
 				a := <-out
 				require.NoError(t, a.err)
 				require.Len(t, decode(t, a.body).Messages, 1)
@@ -59,10 +59,10 @@ func TestPollConcernsOnlyThePartitionsOfItsTopic(t *testing.T) {
 		b := setup(t, calm)
 		out := b.start(t.Context(), specific("p"))
 		b.store.write("q", "other")
-		b.look(t)
+		b.pollNow(t)
 		require.Equal(t, 1, b.store.count("specific"), "its own first attempt")
 		b.store.write("q", "other", "p")
-		b.look(t)
+		b.pollNow(t)
 		require.Equal(t, 2, b.store.count("specific"))
 		require.Nil(t, (<-out).body)
 	})
@@ -76,20 +76,20 @@ func TestPollClaimsForUndeliverableMessagesOnlyOnce(t *testing.T) {
 		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		b.store.write("q", "leased")
 		for range 20 {
-			b.look(t)
+			b.pollNow(t)
 			time.Sleep(50 * time.Millisecond)
 		}
 		require.Equal(t, 2, b.store.count("wildcard"), "the first attempt, and that for the partition")
 		b.store.write("q", "leased", "new")
-		b.look(t)
+		b.pollNow(t)
 		require.Equal(t, 3, b.store.count("wildcard"))
 		b.store.write("q")
-		b.look(t)
+		b.pollNow(t)
 		b.store.write("q", "leased")
-		b.look(t)
+		b.pollNow(t)
 		require.Equal(t, 4, b.store.count("wildcard"), "it was empty in between")
 		time.Sleep(1001 * time.Millisecond)
-		b.look(t)
+		b.pollNow(t)
 		require.Equal(t, 5, b.store.count("wildcard"), "what was seen long ago is news")
 		require.Nil(t, (<-out).body)
 	})
@@ -105,7 +105,7 @@ func TestPollFindsTheNextMessageOfAServedPartition(t *testing.T) {
 		b.store.write("q", "p")
 		for _, out := range []<-chan answer{first, second} {
 			b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
-			b.look(t)
+			b.pollNow(t)
 			require.NotNil(t, (<-out).body)
 		}
 		b.svc.Close()
@@ -124,7 +124,7 @@ func TestPollWakesAPopForEachPartition(t *testing.T) {
 			b.store.add([]store.Popped{b.claimOf(t, p, 0, "1")})
 		}
 		b.store.write("q", "a", "b", "c")
-		b.look(t)
+		b.pollNow(t)
 		for _, out := range outs[:3] {
 			require.NotNil(t, (<-out).body)
 		}
@@ -138,7 +138,7 @@ func TestPollSkipsTopicsThatTheHotListServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, calm)
 		out := b.start(t.Context(), wildcard(query(true, 100*time.Millisecond)))
-		b.look(t)
+		b.pollNow(t)
 		require.Empty(t, b.store.rings)
 		<-out
 	})
@@ -157,12 +157,12 @@ func TestPollQueriesEachGroupOnce(t *testing.T) {
 		for _, p := range []string{"a", "b", "a"} {
 			b.start(t.Context(), specific(p))
 		}
-		b.look(t)
+		b.pollNow(t)
 		require.Len(t, b.store.rings, 301)
 		require.Equal(t, 2, b.store.count("recent"))
 		b.svc.Close()
 		synctest.Wait()
-		b.look(t)
+		b.pollNow(t)
 		require.Equal(t, 2, b.store.count("recent"), "no pop waits")
 	})
 }

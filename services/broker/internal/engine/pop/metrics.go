@@ -102,7 +102,7 @@ func (m *metrics) held(took time.Duration) {
 	m.fillMicros.Add(took.Microseconds())
 }
 
-func (m *metrics) answered(ctx context.Context, r Route, messages int, err error) outcome {
+func (m *metrics) countResult(ctx context.Context, r Route, messages int, err error) outcome {
 	o := empty
 	switch {
 	case err == nil && messages > 0:

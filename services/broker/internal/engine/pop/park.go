@@ -27,7 +27,7 @@ type Parked struct {
 	left    bool               // the client disconnected during an attempt
 	cancel  context.CancelFunc // cancels the running attempt
 	gone    func() error       // the context error of the caller of Wait
-	answer  func(body []byte, err error)
+	respond func(body []byte, err error)
 	err     error // the result, together with body
 }
 
@@ -35,10 +35,10 @@ type Parked struct {
 type state uint8
 
 const (
-	looking state = iota
-	resting
+	attempting state = iota
+	idle
 	ending   // the result is decided and about to be delivered
-	answered // the result is available
+	finished // the result is available
 )
 
 // Request returns the request that the pop serves.
@@ -54,14 +54,14 @@ func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, erro
 	p := &Parked{poll: poll{Service: s, req: req, worker: worker.String(), came: time.Now()}}
 	p.memory.response, p.memory.segments = s.Replies.Budget().Hold(), s.Decoding.Hold()
 	if !req.Query.Wait || req.Query.Timeout <= 0 {
-		if err = p.lookPastRaces(ctx, first); err != nil {
+		if err = p.attemptPastRaces(ctx, first); err != nil {
 			err = p.explain(ctx, err)
 		}
-		p.answered(ctx, err)
+		p.countResult(ctx, err)
 		return p.body, nil, err
 	}
 	if err := p.park(ctx); err != nil {
-		p.answered(ctx, err)
+		p.countResult(ctx, err)
 		return nil, nil, err
 	}
 	if p.run(ctx, first) {
@@ -97,7 +97,7 @@ func (p *Parked) park(ctx context.Context) error {
 // run repeats attempts until the request is finished (true) or has become idle (false).
 func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	for {
-		err := p.lookAfterHold(ctx, how)
+		err := p.attemptAfterLinger(ctx, how)
 		if errors.Is(err, ErrOverloaded) && how != first {
 			err = nil // a pop that is already parked keeps waiting
 		}
@@ -105,10 +105,10 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 			p.waiter.Served()
 			p.passOn()
 		}
-		if p.mayRest(err) && !p.rest() {
+		if p.mayIdle(err) && !p.goIdle() {
 			return false
 		}
-		if !p.mayRest(err) { // the deadline may have passed, or the client left, since the first check
+		if !p.mayIdle(err) { // the deadline may have passed, or the client left, since the first check
 			p.finish(ctx, err)
 			return true
 		}
@@ -116,8 +116,8 @@ func (p *Parked) run(ctx context.Context, how mode) (over bool) {
 	}
 }
 
-// mayRest reports whether the request should keep waiting after an attempt.
-func (p *Parked) mayRest(err error) bool {
+// mayIdle reports whether the request should keep waiting after an attempt.
+func (p *Parked) mayIdle(err error) bool {
 	if err != nil || p.body != nil || p.stopping() || p.suspended() {
 		return false
 	}
@@ -135,14 +135,14 @@ func (p *Parked) stopping() bool {
 	}
 }
 
-// rest ends an attempt. It returns true if the pop must not become idle yet.
-func (p *Parked) rest() (again bool) {
+// goIdle ends an attempt. It returns true if the pop must not become idle yet.
+func (p *Parked) goIdle() (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.left || p.expired || p.waiter.Rest() {
 		return true
 	}
-	p.state, p.cancel = resting, nil
+	p.state, p.cancel = idle, nil
 	return false
 }
 
@@ -152,14 +152,14 @@ func (p *Parked) Woken() { go p.resume() }
 // resume makes another attempt after a wake-up.
 func (p *Parked) resume() {
 	p.mu.Lock()
-	if p.state != resting {
+	if p.state != idle {
 		p.mu.Unlock()
 		return // the pop has just ended and passes the wake-up on
 	}
 	ctx, cancel := context.WithCancel(trace.ContextWithSpan(context.Background(), p.span))
 	defer cancel()
-	p.state, p.cancel = looking, cancel
-	left := p.deserted()
+	p.state, p.cancel = attempting, cancel
+	left := p.callerErr()
 	p.mu.Unlock()
 	switch {
 	case p.stopping(), p.suspended():
@@ -171,9 +171,9 @@ func (p *Parked) resume() {
 	}
 }
 
-// deserted returns the context error of the caller of Wait. It runs under p.mu, because that
+// callerErr returns the context error of the caller of Wait. It runs under p.mu, because that
 // context no longer matters once Answer has replaced the caller.
-func (p *Parked) deserted() error {
+func (p *Parked) callerErr() error {
 	if p.gone == nil {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (p *Parked) deserted() error {
 // expire ends the wait at the deadline. A running attempt may still deliver.
 func (p *Parked) expire() {
 	p.mu.Lock()
-	if p.state != resting {
+	if p.state != idle {
 		p.expired = true
 		p.mu.Unlock()
 		return
@@ -198,7 +198,7 @@ func (p *Parked) expire() {
 func (p *Parked) Cancel() {
 	p.mu.Lock()
 	p.left = true
-	if p.state != resting {
+	if p.state != idle {
 		if p.cancel != nil {
 			p.cancel()
 		}
@@ -224,10 +224,10 @@ func (p *Parked) finish(ctx context.Context, err error) {
 	if err == nil && p.left && p.body == nil {
 		err = context.Canceled
 	}
-	p.state, p.err = answered, err
-	answer := p.answer
+	p.state, p.err = finished, err
+	answer := p.respond
 	p.mu.Unlock()
-	p.answered(ctx, err)
+	p.countResult(ctx, err)
 	if answer != nil {
 		answer(p.body, err)
 	}
@@ -235,12 +235,12 @@ func (p *Parked) finish(ctx context.Context, err error) {
 
 // Answer calls f with the result: at once if it is available, otherwise later on a goroutine of
 // this package. It replaces an earlier Answer or Wait.
-func (p *Parked) Answer(f func(body []byte, err error)) { p.hear(f, nil) }
+func (p *Parked) Answer(f func(body []byte, err error)) { p.subscribe(f, nil) }
 
-func (p *Parked) hear(f func(body []byte, err error), gone func() error) {
+func (p *Parked) subscribe(f func(body []byte, err error), gone func() error) {
 	p.mu.Lock()
-	p.answer, p.gone = f, gone
-	there := p.state == answered
+	p.respond, p.gone = f, gone
+	there := p.state == finished
 	p.mu.Unlock()
 	if there {
 		f(p.body, p.err)
@@ -266,7 +266,7 @@ func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
 		return true
 	}
 	over := make(chan struct{})
-	p.hear(func([]byte, error) { close(over) }, ctx.Err)
+	p.subscribe(func([]byte, error) { close(over) }, ctx.Err)
 	select {
 	case <-over:
 	case <-limit:
@@ -282,7 +282,7 @@ func (p *Parked) wait(ctx context.Context, limit <-chan time.Time) bool {
 func (p *Parked) over() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.state == answered
+	return p.state == finished
 }
 
 // onWake chooses the kind of attempt after a wake-up. A partition of the topic is worth a claim.
@@ -292,7 +292,7 @@ func (p *Parked) onWake(r wake.Reason) mode {
 	if r&wake.Found != 0 {
 		return claim
 	}
-	p.rechecks.stir(p.watch)
+	p.rechecks.resetBackoff(p.watch)
 	if p.req.Route == Discover || p.req.Route == Specific && r&wake.Partition == 0 {
 		return probe
 	}

@@ -22,19 +22,19 @@ const claimTimeout = 2 * time.Second
 // poll is the state of one request. One goroutine at a time owns it.
 type poll struct {
 	*Service
-	req      Request
-	worker   string
-	came     time.Time
-	deadline time.Time // zero unless the request waits
-	looked   time.Time // database time of the first attempt of a single-partition pop
+	req          Request
+	worker       string
+	came         time.Time
+	deadline     time.Time // zero unless the request waits
+	firstAttempt time.Time // database time of the first attempt of a single-partition pop
 
 	race   race
 	memory memory
 
-	held       []ahead // cached segments that the database need not send
-	body       []byte  // the response, once messages were claimed
-	count      int     // messages in it
-	partitions int     // partitions in it
+	held       []cachedFrames // cached segments that the database need not send
+	body       []byte         // the response, once messages were claimed
+	count      int            // messages in it
+	partitions int            // partitions in it
 	// delivered is added to the queue's counters when the request ends.
 	delivered collector.Counts
 }
@@ -48,25 +48,25 @@ const (
 	probe             // claim only if the cheap probe finds pending messages
 )
 
-// look claims the available messages, and repeats with more memory if the claim was too large.
-func (p *poll) look(ctx context.Context, how mode) error {
+// attempt claims the available messages, and repeats with more memory if the claim was too large.
+func (p *poll) attempt(ctx context.Context, how mode) error {
 	defer p.releaseMemory()
 	for {
-		if err := p.lookOnce(ctx, how); !p.oversize(err) {
+		if err := p.attemptOnce(ctx, how); !p.oversize(err) {
 			return err
 		}
 		p.releaseMemory()
 	}
 }
 
-// lookOnce reserves memory, then a slot, then a connection, and claims. Requests that the hot list
+// attemptOnce reserves memory, then a slot, then a connection, and claims. Requests that the hot list
 // serves take its path instead.
-func (p *poll) lookOnce(ctx context.Context, how mode) error {
+func (p *poll) attemptOnce(ctx context.Context, how mode) error {
 	if p.suspended() {
 		return nil
 	}
 	if p.inRing() {
-		return p.lookInRing(ctx, how)
+		return p.claimFromRing(ctx, how)
 	}
 	if err := p.admitClaim(ctx); err != nil {
 		return err
@@ -158,8 +158,8 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 	switch p.req.Route {
 	case Specific:
 		args.Known, args.SubFrom = p.known(p.req.Partition), p.startsFrom()
-		if p.looked.IsZero() {
-			args.Began = &p.looked
+		if p.firstAttempt.IsZero() {
+			args.Began = &p.firstAttempt
 		}
 		return p.Store.PopSpecific(ctx, p.req.Queue, p.req.Partition, args)
 	case Discover:
@@ -173,8 +173,8 @@ func (p *poll) search(ctx context.Context, args store.Pop) ([]store.Popped, erro
 // "now" means the time of the first attempt, because a partition that is created while the pop
 // waits holds exactly the messages that it waits for.
 func (p *poll) startsFrom() string {
-	if q := &p.req.Query; !p.looked.IsZero() && (q.SubFrom == "now" || q.SubFrom == "" && q.SubMode == wire.ModeNew) {
-		return p.looked.UTC().Format(time.RFC3339Nano)
+	if q := &p.req.Query; !p.firstAttempt.IsZero() && (q.SubFrom == "now" || q.SubFrom == "" && q.SubMode == wire.ModeNew) {
+		return p.firstAttempt.UTC().Format(time.RFC3339Nano)
 	}
 	return p.req.Query.SubFrom
 }

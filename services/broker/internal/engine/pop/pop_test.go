@@ -35,7 +35,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var tenant = store.DefaultTenant()
 
-type bundle struct {
+type fixture struct {
 	svc        *pop.Service
 	store      *fakeStore
 	hub        *wake.Hub
@@ -60,7 +60,7 @@ type batch struct {
 }
 
 // Delivered records a leased batch.
-func (b *bundle) Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration) {
+func (b *fixture) Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration) {
 	if b.forget {
 		return
 	}
@@ -70,19 +70,19 @@ func (b *bundle) Delivered(partition uuid.UUID, group, worker string, end int64,
 }
 
 // setup makes a service without a hot list.
-func setup(t testing.TB, cfg pop.Config) *bundle {
+func setup(t testing.TB, cfg pop.Config) *fixture {
 	t.Helper()
 	return assemble(t, cfg, plain)
 }
 
 // setupRing makes one with a hot list, whose loops run.
-func setupRing(t testing.TB, cfg pop.Config) *bundle {
+func setupRing(t testing.TB, cfg pop.Config) *fixture {
 	t.Helper()
 	return assemble(t, cfg, ringed)
 }
 
 // setupFused makes one whose pops share transactions, too.
-func setupFused(t testing.TB, cfg pop.Config) *bundle {
+func setupFused(t testing.TB, cfg pop.Config) *fixture {
 	t.Helper()
 	return assemble(t, cfg, fused)
 }
@@ -93,9 +93,9 @@ const (
 	fused
 )
 
-func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
+func assemble(t testing.TB, cfg pop.Config, kind int) *fixture {
 	t.Helper()
-	b := &bundle{store: &fakeStore{}, hub: wake.NewHub(), log: &bytes.Buffer{}}
+	b := &fixture{store: &fakeStore{}, hub: wake.NewHub(), log: &bytes.Buffer{}}
 	var err error
 	b.packer, err = segment.NewPacker(3)
 	require.NoError(t, err)
@@ -128,7 +128,7 @@ func assemble(t testing.TB, cfg pop.Config, kind int) *bundle {
 }
 
 // run runs a loop until the test ends.
-func (b *bundle) run(t testing.TB, loop func(context.Context) error) {
+func (b *fixture) run(t testing.TB, loop func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error)
 	go func() { ended <- loop(ctx) }()
@@ -139,7 +139,7 @@ func (b *bundle) run(t testing.TB, loop func(context.Context) error) {
 }
 
 // claimOf is a claim of the messages [start, start+len(payloads)) of a segment.
-func (b *bundle) claimOf(t testing.TB, partition string, start int, payloads ...string) store.Popped {
+func (b *fixture) claimOf(t testing.TB, partition string, start int, payloads ...string) store.Popped {
 	t.Helper()
 	frames := make([]segment.Frame, 0, start+len(payloads))
 	for i := range start + len(payloads) {
@@ -200,9 +200,9 @@ func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 		q.Group = group
 		_, err := b.svc.Pop(t.Context(), wildcard(q))
 		require.NoError(t, err)
-		asked := b.store.calls[len(b.store.calls)-1].args.Budget
-		require.LessOrEqual(t, int64(asked*(400+len(group)))+b.store.calls[len(b.store.calls)-1].args.MaxBytes, int64(16<<20))
-		require.Greater(t, asked, 5_000)
+		runProbe := b.store.calls[len(b.store.calls)-1].args.Budget
+		require.LessOrEqual(t, int64(runProbe*(400+len(group)))+b.store.calls[len(b.store.calls)-1].args.MaxBytes, int64(16<<20))
+		require.Greater(t, runProbe, 5_000)
 	}
 }
 

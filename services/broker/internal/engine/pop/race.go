@@ -30,14 +30,14 @@ type race struct {
 // lost reports whether the search was empty because of another transaction.
 func (r *race) lost() bool { return r.miss.Contended || r.miss.Unregistered }
 
-// lookPastRaces repeats attempts until the result does not depend on concurrent pops. Claims skip
+// attemptPastRaces repeats attempts until the result does not depend on concurrent pops. Claims skip
 // locks and never wait for them, which keeps them out of deadlocks. The waiting is done here,
 // without a slot or a connection.
-func (p *poll) lookPastRaces(ctx context.Context, how mode) error {
+func (p *poll) attemptPastRaces(ctx context.Context, how mode) error {
 	began := time.Now()
 	p.race = race{}
 	for attempt := 0; ; attempt++ {
-		if err := p.look(ctx, how); err != nil || p.body != nil || !p.lostRace() {
+		if err := p.attempt(ctx, how); err != nil || p.body != nil || !p.lostRace() {
 			return err
 		}
 		if time.Since(began) >= raceTimeout {

@@ -27,13 +27,13 @@ const (
 // watch is the re-check that the parked pops of one topic share. It finds messages that nothing
 // announces, as after a lost hint or an expired lease.
 type watch struct {
-	topic     wake.Topic
-	route     Route
-	query     [3]string // group, namespace and task
-	memory    bool      // the hot list serves it: a re-check costs no statement
-	users     int
-	due       time.Time
-	fruitless int // re-checks since the topic was last announced
+	topic       wake.Topic
+	route       Route
+	query       [3]string // group, namespace and task
+	memory      bool      // the hot list serves it: a re-check costs no statement
+	users       int
+	due         time.Time
+	emptyChecks int // re-checks since the topic was last announced
 	// seen holds the partitions of the last poll, unless a pop was served since.
 	seen map[uuid.UUID]struct{}
 }
@@ -44,7 +44,7 @@ type rechecks struct {
 	hot     bool       // there is a hot list
 	mu      sync.Mutex // protects the fields below and the mutable fields of each watch
 	watches map[wake.Topic]*watch
-	glanced time.Time // time of the last poll
+	polled  time.Time // time of the last poll
 }
 
 func newRechecks(cfg Config, hot bool) *rechecks {
@@ -56,7 +56,7 @@ func (r *rechecks) pause(w *watch) time.Duration {
 	if w.memory {
 		return recheckMax
 	}
-	return r.cfg.interval(w.fruitless)
+	return r.cfg.interval(w.emptyChecks)
 }
 
 // join adds a parked pop to its topic. The pop's first attempt counts as a re-check.
@@ -86,11 +86,11 @@ func (r *rechecks) leave(w *watch, served bool) {
 	}
 }
 
-// stir resets the back-off of a topic.
-func (r *rechecks) stir(w *watch) {
+// resetBackoff resets the back-off of a topic.
+func (r *rechecks) resetBackoff(w *watch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	w.fruitless = 0
+	w.emptyChecks = 0
 	if soon := time.Now().Add(r.pause(w)); soon.Before(w.due) {
 		w.due = soon
 	}
@@ -105,10 +105,10 @@ func (r *rechecks) advance(w *watch, d time.Duration) {
 	}
 }
 
-// lookAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay
+// attemptAndSchedule makes an attempt for a parked pop. Nothing announces the end of a window, a delay
 // or another transaction, so the topic's re-check is moved forward to that time.
-func (p *Parked) lookAndSchedule(ctx context.Context, how mode) error {
-	err := p.lookPastRaces(ctx, how)
+func (p *Parked) attemptAndSchedule(ctx context.Context, how mode) error {
+	err := p.attemptPastRaces(ctx, how)
 	if miss := &p.race.miss; p.body == nil && (miss.Due > 0 || miss.Contended) {
 		p.rechecks.advance(p.watch, miss.Due)
 	}
@@ -125,7 +125,7 @@ func (r *rechecks) take() (due [routes][]watch) {
 			continue
 		}
 		due[w.route] = append(due[w.route], *w)
-		w.fruitless++
+		w.emptyChecks++
 		w.due = now.Add(r.pause(w))
 	}
 	return due
@@ -158,14 +158,14 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) recheck(ctx context.Context) {
 	due := s.rechecks.take()
 	for i := range due[Wildcard] {
-		if w := &due[Wildcard][i]; w.memory || s.asked(ctx, func(ctx context.Context) (bool, error) {
+		if w := &due[Wildcard][i]; w.memory || s.runProbe(ctx, func(ctx context.Context) (bool, error) {
 			return s.Store.HasPending(ctx, w.topic.Tenant, w.topic.Queue, w.query[0])
 		}) {
 			s.Hub.Found(w.topic)
 		}
 	}
 	for i := range due[Discover] {
-		if w := &due[Discover][i]; !s.cfg.PendingGate || s.asked(ctx, func(ctx context.Context) (bool, error) {
+		if w := &due[Discover][i]; !s.cfg.PendingGate || s.runProbe(ctx, func(ctx context.Context) (bool, error) {
 			return s.Store.DiscoverHasPending(ctx, w.topic.Tenant, w.query[1], w.query[2], w.query[0])
 		}) {
 			s.Hub.Found(w.topic)
@@ -178,8 +178,8 @@ func (s *Service) recheck(ctx context.Context) {
 	}
 }
 
-// asked runs a probe. A failed probe counts as false, and the next re-check repeats it.
-func (s *Service) asked(ctx context.Context, probe func(context.Context) (bool, error)) bool {
+// runProbe runs a probe. A failed probe counts as false, and the next re-check repeats it.
+func (s *Service) runProbe(ctx context.Context, probe func(context.Context) (bool, error)) bool {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
 	pending, err := probe(ctx)

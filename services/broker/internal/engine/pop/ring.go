@@ -24,9 +24,9 @@ const (
 	maxCandidates = 64
 	// maxRounds limits the empty claims of one attempt. Each removes its candidates from the ring.
 	maxRounds = 8
-	// assurance is how long a pop that does not wait trusts an empty ring. Only parked pops get the
+	// trustEmptyFor is how long a pop that does not wait trusts an empty ring. Only parked pops get the
 	// re-checks that make up for a lost hint.
-	assurance = time.Second
+	trustEmptyFor = time.Second
 	// contactGroups limits the groups whose last database search is remembered.
 	contactGroups = 16384
 	// seedTimeout limits one rescan of a queue, seeders the concurrent rescans, and maxSeeding the
@@ -43,22 +43,22 @@ func (p *poll) fusionKey() popfusion.Key {
 	return popfusion.Key{Tenant: p.req.Tenant, Queue: p.req.Queue, Group: p.req.Query.Group, AutoAck: p.req.Query.AutoAck}
 }
 
-// lookTogether claims one partition in a transaction shared with other pops of the group. If the
+// claimFused claims one partition in a transaction shared with other pops of the group. If the
 // ring was wrong about that partition, the pop claims it alone. That claim is not throttled, since
 // the request has already waited once.
-func (p *poll) lookTogether(ctx context.Context, how mode) error {
+func (p *poll) claimFused(ctx context.Context, how mode) error {
 	var c *hotlist.Checkout
 	defer func() { c.Abandon() }()
 	age, _ := p.HotList.Age(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	shared := p.HotList.Shared(p.req.Tenant, p.req.Queue, p.req.Query.Group)
-	board := func() (store.PopClaim, bool) {
+	choose := func() (store.PopClaim, bool) {
 		if p.suspended() {
 			return store.PopClaim{}, false
 		}
 		c, _ = p.HotList.Checkout(p.req.Tenant, p.req.Queue, p.req.Query.Group, 1, p.budget())
-		return p.board(c)
+		return p.claimFor(c)
 	}
-	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Board: board, MaxStoredBytes: &p.memory.stored})
+	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Board: choose, MaxStoredBytes: &p.memory.stored})
 	switch {
 	case err != nil:
 		return err
@@ -67,13 +67,13 @@ func (p *poll) lookTogether(ctx context.Context, how mode) error {
 		return p.claimAlone(ctx, how, c)
 	case out.State != popfusion.Served:
 		c.Return(nil) // marks it ready again
-		return p.lookAlone(ctx, how, false)
+		return p.claimUnlessEmpty(ctx, how, false)
 	}
-	return p.got(ctx, c, &out.Served)
+	return p.deliverFused(ctx, c, &out.Served)
 }
 
-// got delivers the messages that a shared claim took from the checked-out partition.
-func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed) error {
+// deliverFused delivers the messages that a shared claim took from the checked-out partition.
+func (p *poll) deliverFused(ctx context.Context, c *hotlist.Checkout, s *store.PopServed) error {
 	p.metrics.claimed(p.req.Route, 1, nil)
 	claimed := []store.Popped{s.Popped}
 	v := hotlist.Result{Partition: s.Partition, LastOffset: s.LastOffset}
@@ -82,9 +82,9 @@ func (p *poll) got(ctx context.Context, c *hotlist.Checkout, s *store.PopServed)
 	return p.deliver(ctx, claimed)
 }
 
-// board builds the claim for the one checked-out partition. It returns false if there is no
+// claimFor builds the claim for the one checked-out partition. It returns false if there is no
 // partition, or no memory for the claim.
-func (p *poll) board(c *hotlist.Checkout) (store.PopClaim, bool) {
+func (p *poll) claimFor(c *hotlist.Checkout) (store.PopClaim, bool) {
 	names := c.Partitions()
 	if len(names) == 0 {
 		return store.PopClaim{}, false
@@ -134,41 +134,41 @@ func (p *Parked) passOn() {
 }
 
 // checkout takes candidates from the ring, four times as many after each empty claim.
-func (p *poll) checkout(inVain int) (*hotlist.Checkout, hotlist.State) {
+func (p *poll) checkout(emptyClaims int) (*hotlist.Checkout, hotlist.State) {
 	q := &p.req.Query
 	k := maxCandidates
 	if q.Partitions > 0 && q.Partitions < maxCandidates {
-		k = min(max(q.Partitions*2, minCandidates)<<(2*inVain), maxCandidates)
+		k = min(max(q.Partitions*2, minCandidates)<<(2*emptyClaims), maxCandidates)
 	}
-	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget()<<(2*inVain))
+	return p.HotList.Checkout(p.req.Tenant, p.req.Queue, q.Group, k, p.budget()<<(2*emptyClaims))
 }
 
-// lookInRing claims from the partitions that the hot list names. An empty ring costs neither a slot
+// claimFromRing claims from the partitions that the hot list names. An empty ring costs neither a slot
 // nor a connection. Candidates are checked out after the slot is acquired, so a request that waits
 // for admission does not keep partitions from others.
-func (p *poll) lookInRing(ctx context.Context, how mode) error {
+func (p *poll) claimFromRing(ctx context.Context, how mode) error {
 	ready := p.anyReady()
 	if ready {
 		if p.req.Query.Partitions == 1 && p.Fusion.Fuses(p.fusionKey()) {
-			return p.lookTogether(ctx, how)
+			return p.claimFused(ctx, how)
 		}
-		landed, err := p.Fusion.Pace(ctx, p.fusionKey())
+		done, err := p.Fusion.Pace(ctx, p.fusionKey())
 		if err != nil {
 			return err
 		}
-		defer func() { landed(p.fullness()) }()
+		defer func() { done(p.fullness()) }()
 	}
-	return p.lookAlone(ctx, how, ready)
+	return p.claimUnlessEmpty(ctx, how, ready)
 }
 
-// lookAlone claims with a call of its own, unless the ring is empty. ready means that the ring is
+// claimUnlessEmpty claims with a call of its own, unless the ring is empty. ready means that the ring is
 // known to have partitions.
-func (p *poll) lookAlone(ctx context.Context, how mode, ready bool) error {
+func (p *poll) claimUnlessEmpty(ctx context.Context, how mode, ready bool) error {
 	if ready {
 		return p.claimAlone(ctx, how, nil)
 	}
 	c, state := p.checkout(0)
-	if state == hotlist.Empty && !p.mayDoubt(how) {
+	if state == hotlist.Empty && !p.shouldRevalidate(how) {
 		return nil
 	}
 	return p.claimAlone(ctx, how, c)
@@ -205,7 +205,7 @@ func (p *poll) claimAlone(ctx context.Context, how mode, c *hotlist.Checkout) er
 
 // unserved handles a ring without candidates. The caller holds a slot.
 func (p *poll) unserved(ctx context.Context, how mode, state hotlist.State) error {
-	if state == hotlist.Empty && !p.mayDoubt(how) {
+	if state == hotlist.Empty && !p.shouldRevalidate(how) {
 		return nil
 	}
 	if err := p.contact(ctx); err != nil {
@@ -314,9 +314,9 @@ func newContacts() (*contacts, error) {
 	return &contacts{searched: searched, wanted: make(chan groupKey, maxSeeding), seeding: make(map[groupKey]bool)}, nil
 }
 
-// mayDoubt reports whether a pop that does not wait should have the database confirm an empty ring.
+// shouldRevalidate reports whether a pop that does not wait should have the database confirm an empty ring.
 // Parked pops rely on the re-check that runs every second.
-func (p *poll) mayDoubt(how mode) bool {
+func (p *poll) shouldRevalidate(how mode) bool {
 	if p.race.mustSearch {
 		return true
 	}
@@ -324,7 +324,7 @@ func (p *poll) mayDoubt(how mode) bool {
 		return false
 	}
 	at, ok := p.contacts.searched.Get(p.groupKey())
-	return !ok || time.Since(at) >= assurance
+	return !ok || time.Since(at) >= trustEmptyFor
 }
 
 // contact lets the database search the queue, which also registers a new group.

@@ -16,7 +16,7 @@ import (
 )
 
 // known builds the group's ring, so that it is warm.
-func (b *bundle) known(t *testing.T, pending ...string) {
+func (b *fixture) known(t *testing.T, pending ...string) {
 	t.Helper()
 	for _, name := range pending {
 		b.store.pending = append(b.store.pending, store.PartitionRef{ID: uuid.New(), Name: name})
@@ -27,7 +27,7 @@ func (b *bundle) known(t *testing.T, pending ...string) {
 	b.store.calls = nil
 }
 
-func (b *bundle) ready() int {
+func (b *fixture) ready() int {
 	_, n := b.list.Age(tenant, "q", "g")
 	return n
 }
@@ -240,8 +240,8 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 				body, parked, err := b.svc.Begin(t.Context(), wildcard(query(true, 10*time.Second)))
 				require.NoError(t, err)
 				require.Nil(t, body)
-				var got answer
-				parked.Answer(func(body []byte, err error) { got = answer{body: body, err: err} })
+				var deliverFused answer
+				parked.Answer(func(body []byte, err error) { deliverFused = answer{body: body, err: err} })
 				b.store.onClaim = parked.Cancel
 				b.store.states = map[string]store.CandidateState{"a": {Partition: "a", State: store.StateEmpty}}
 				if pending {
@@ -249,9 +249,9 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 				}
 				b.list.Pushed(tenant, "q", "a", 1)
 				synctest.Wait()
-				require.Equal(t, pending, got.body != nil)
+				require.Equal(t, pending, deliverFused.body != nil)
 				if !pending {
-					require.ErrorIs(t, got.err, context.Canceled)
+					require.ErrorIs(t, deliverFused.err, context.Canceled)
 				}
 				require.Zero(t, b.svc.Waiting())
 			})
@@ -350,7 +350,7 @@ func TestMinPopWaitHoldsPopsOfTheRing(t *testing.T) {
 }
 
 // exhaust takes every slot.
-func (b *bundle) exhaust(t *testing.T) (releases []func()) {
+func (b *fixture) exhaust(t *testing.T) (releases []func()) {
 	t.Helper()
 	for {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -368,10 +368,10 @@ func TestPagesThatAnotherBrokerLeftAreSeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
 		b.store.mu.Lock()
-		b.store.owed = 3
+		b.store.pendingPages = 3
 		b.store.mu.Unlock()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		require.Zero(t, b.store.owed)
+		require.Zero(t, b.store.pendingPages)
 	})
 }

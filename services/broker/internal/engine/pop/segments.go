@@ -35,7 +35,7 @@ const (
 // nil cache holds nothing.
 type segments struct {
 	mu      sync.Mutex // protects entries and bytes
-	entries *simplelru.LRU[place, ahead]
+	entries *simplelru.LRU[place, cachedFrames]
 	bytes   int64
 	limit   int64
 }
@@ -46,8 +46,8 @@ type place struct {
 	queue, partition, group string
 }
 
-// ahead holds the decoded frames of one segment, from index next on.
-type ahead struct {
+// cachedFrames holds the decoded frames of one segment, from index next on.
+type cachedFrames struct {
 	place  place
 	key    store.KnownSegment
 	count  int // frames in the segment
@@ -55,7 +55,7 @@ type ahead struct {
 	frames *segment.Decoded
 }
 
-func (a *ahead) cost() int64 {
+func (a *cachedFrames) cost() int64 {
 	return int64(a.frames.Size()+len(a.place.queue)+len(a.place.partition)+len(a.place.group)) + entryBytes
 }
 
@@ -66,7 +66,7 @@ func newSegments(limit int64) (*segments, error) {
 	s := &segments{limit: limit}
 	var err error
 	// The cache is limited in bytes, not in entries.
-	s.entries, err = simplelru.NewLRU(math.MaxInt, func(_ place, a ahead) { s.bytes -= a.cost() })
+	s.entries, err = simplelru.NewLRU(math.MaxInt, func(_ place, a cachedFrames) { s.bytes -= a.cost() })
 	if err != nil {
 		return nil, fmt.Errorf("create segment cache: %w", err)
 	}
@@ -84,7 +84,7 @@ func (s *Service) CachedBytes() int64 {
 }
 
 // at returns the frames that a group reads next, if enough are cached for a pop of budget messages.
-func (s *segments) at(p place, budget int) (ahead, bool) {
+func (s *segments) at(p place, budget int) (cachedFrames, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a, ok := s.entries.Get(p)
@@ -92,7 +92,7 @@ func (s *segments) at(p place, budget int) (ahead, bool) {
 }
 
 // put replaces the cached frames of a group's partition.
-func (s *segments) put(a ahead) {
+func (s *segments) put(a cachedFrames) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.entries.Remove(a.place)
@@ -148,7 +148,7 @@ func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *sto
 			return err
 		}
 		if frames.Holds(s.Start, s.Take) {
-			p.keep(c, ahead{key: key, count: s.Count, next: s.Start + s.Take, frames: frames})
+			p.keep(c, cachedFrames{key: key, count: s.Count, next: s.Start + s.Take, frames: frames})
 			return frames.Unpack(s.Start, s.Take, r.write)
 		}
 	}
@@ -156,7 +156,7 @@ func (p *poll) unpack(ctx context.Context, r *rendering, c *store.Popped, s *sto
 }
 
 // decoded returns the cached frames that contain a claimed slice, or nil.
-func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *ahead {
+func (p *poll) decoded(key store.KnownSegment, s *store.PoppedSegment) *cachedFrames {
 	for i := range p.held {
 		if a := &p.held[i]; a.key == key && a.frames.Holds(s.Start, s.Take) {
 			return a
@@ -187,7 +187,7 @@ func (p *poll) worthKeeping(s *store.PoppedSegment) int {
 }
 
 // keep caches the frames that the group reads next.
-func (p *poll) keep(c *store.Popped, a ahead) {
+func (p *poll) keep(c *store.Popped, a cachedFrames) {
 	a.place.tenant = p.req.Tenant
 	a.place.queue, a.place.partition, a.place.group = p.own(c.Partition)
 	p.segments.put(a)

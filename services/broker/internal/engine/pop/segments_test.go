@@ -17,7 +17,7 @@ import (
 const frames = 100
 
 // large is a segment of many frames, as the database stores it.
-func (b *bundle) large(t testing.TB, partition, payload string) store.Popped {
+func (b *fixture) large(t testing.TB, partition, payload string) store.Popped {
 	t.Helper()
 	payloads := make([]string, frames)
 	for i := range payloads {
@@ -27,7 +27,7 @@ func (b *bundle) large(t testing.TB, partition, payload string) store.Popped {
 }
 
 // one pops the frame at an index of a segment. sent says whether the database sends the blob.
-func (b *bundle) one(t testing.TB, whole store.Popped, at int, sent bool) (data string, known []store.KnownSegment, err error) {
+func (b *fixture) one(t testing.TB, whole store.Popped, at int, sent bool) (data string, known []store.KnownSegment, err error) {
 	t.Helper()
 	s := whole.Segments[0]
 	s.Start, s.Take = at, 1

@@ -21,7 +21,7 @@ type answer struct {
 }
 
 // start runs a pop in the background until it has finished or is idle.
-func (b *bundle) start(ctx context.Context, req pop.Request) <-chan answer {
+func (b *fixture) start(ctx context.Context, req pop.Request) <-chan answer {
 	out := make(chan answer, 1)
 	begin := time.Now()
 	go func() {

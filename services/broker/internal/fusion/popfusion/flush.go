@@ -87,7 +87,7 @@ func (g *group) deliver(ctx context.Context, batch []*waiter, served []store.Pop
 		g.throttle(lasted, full)
 	}
 	g.record(partitions > 0)
-	g.metrics.landed(ctx, partitions, len(batch)-partitions)
+	g.metrics.done(ctx, partitions, len(batch)-partitions)
 }
 
 // taken is how many messages were claimed.

@@ -174,7 +174,7 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 
 // Pace throttles a pop that claims alone. Call done exactly once, with the number of messages that
 // it delivered and that it wanted. A call with 0 and 0 is ignored.
-func (f *Fuser) Pace(ctx context.Context, k Key) (landed func(took, want int), err error) {
+func (f *Fuser) Pace(ctx context.Context, k Key) (done func(took, want int), err error) {
 	if f == nil {
 		return func(int, int) {}, nil
 	}

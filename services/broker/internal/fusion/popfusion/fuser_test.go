@@ -24,15 +24,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // call is one transaction, which blocks until the test responds to it.
 type call struct {
 	store.MultiPop
-	reply chan answer
+	reply chan response
 }
 
-type answer struct {
+type response struct {
 	takes []int // messages by claim; none: as many as asked for
 	err   error
 }
 
-func (c *call) answer(a answer) {
+func (c *call) response(a response) {
 	c.reply <- a
 	synctest.Wait()
 }
@@ -47,7 +47,7 @@ func (c *call) partitions() (names []string) {
 type fakeStore struct{ calls chan *call }
 
 func (f *fakeStore) PopMulti(_ context.Context, m store.MultiPop) ([]store.PopServed, error) {
-	c := &call{m, make(chan answer)}
+	c := &call{m, make(chan response)}
 	f.calls <- c
 	a := <-c.reply
 	if a.err != nil {
@@ -67,7 +67,7 @@ func (f *fakeStore) PopMulti(_ context.Context, m store.MultiPop) ([]store.PopSe
 	return served, nil
 }
 
-type bundle struct {
+type fixture struct {
 	t     *testing.T
 	fuser *popfusion.Fuser
 	store *fakeStore
@@ -85,11 +85,11 @@ const (
 	slots      = 4
 )
 
-func on(t *testing.T, cfg popfusion.Config, test func(t *testing.T, b *bundle)) {
+func on(t *testing.T, cfg popfusion.Config, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bundle{t: t, store: &fakeStore{calls: make(chan *call, 100)}}
+		b := &fixture{t: t, store: &fakeStore{calls: make(chan *call, 100)}}
 		var err error
 		b.gate, err = admission.New(admission.Config{Slots: slots, MaxWait: maxWait, MaxWaiting: maxWaiting}, noop.Meter{})
 		require.NoError(t, err)
@@ -115,7 +115,7 @@ type request struct {
 }
 
 // pop claims a partition; without a name it finds none left.
-func (b *bundle) pop(ctx context.Context, group, partition string, want int) *request {
+func (b *fixture) pop(ctx context.Context, group, partition string, want int) *request {
 	b.t.Helper()
 	r := &request{}
 	b.wg.Go(func() {
@@ -130,12 +130,12 @@ func (b *bundle) pop(ctx context.Context, group, partition string, want int) *re
 	return r
 }
 
-func (b *bundle) ask(partition string, want int) *request {
+func (b *fixture) ask(partition string, want int) *request {
 	return b.pop(context.Background(), "g", partition, want)
 }
 
 // next is the call that has come in.
-func (b *bundle) next() *call {
+func (b *fixture) next() *call {
 	b.t.Helper()
 	synctest.Wait()
 	select {
@@ -147,12 +147,12 @@ func (b *bundle) next() *call {
 	}
 }
 
-func (b *bundle) idle() bool {
+func (b *fixture) idle() bool {
 	synctest.Wait()
 	return len(b.store.calls) == 0
 }
 
-func (b *bundle) served(r *request, partition string, take int) {
+func (b *fixture) served(r *request, partition string, take int) {
 	b.t.Helper()
 	require.True(b.t, r.done)
 	require.NoError(b.t, r.err)
@@ -162,72 +162,72 @@ func (b *bundle) served(r *request, partition string, take int) {
 }
 
 func TestPopsThatArriveDuringACallShareTheNextOne(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		first := b.ask("a", 1)
 		c := b.next()
 		require.Equal(t, []string{"a"}, c.partitions(), "the first goes at once")
 		more := []*request{b.ask("b", 1), b.ask("c", 2)}
 		other := b.pop(context.Background(), "h", "a", 1)
-		b.next().answer(answer{})
+		b.next().response(response{})
 		b.served(other, "a", 1)
 		require.True(t, b.idle(), "a group has one batch at a time")
-		c.answer(answer{})
+		c.response(response{})
 		b.served(first, "a", 1)
 		c = b.next()
 		require.Equal(t, []string{"b", "c"}, c.partitions())
-		c.answer(answer{takes: []int{1, 0}})
+		c.response(response{takes: []int{1, 0}})
 		b.served(more[0], "b", 1)
 		require.Equal(t, popfusion.Missed, more[1].out.State)
 	})
 }
 
 func TestABatchHasAtMostMaxClaims(t *testing.T) {
-	on(t, popfusion.Config{MaxClaims: 2}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{MaxClaims: 2}, func(t *testing.T, b *fixture) {
 		b.ask("a", 1)
 		c := b.next()
 		for _, partition := range []string{"b", "c", "d"} {
 			b.ask(partition, 1)
 		}
 		for _, want := range [][]string{{"b", "c"}, {"d"}} {
-			c.answer(answer{})
+			c.response(response{})
 			c = b.next()
 			require.Equal(t, want, c.partitions())
 		}
-		c.answer(answer{})
+		c.response(response{})
 	})
 }
 
 func TestTheClaimsOfABatchShareAByteLimit(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		for n := 1; n <= 4; n *= 2 {
 			first := b.ask("first", 1)
 			c := b.next()
 			for i := range n {
 				b.ask(strconv.Itoa(i), 1)
 			}
-			c.answer(answer{})
+			c.response(response{})
 			b.served(first, "first", 1)
 			c = b.next()
 			for _, claim := range c.Claims {
 				require.Equal(t, int64(min(20<<20, 32<<20/n)), claim.MaxBytes)
 			}
-			c.answer(answer{})
+			c.response(response{})
 		}
 	})
 }
 
 func TestAPartitionIsClaimedOncePerBatch(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		b.ask("a", 1)
 		c := b.next()
 		one, two, none := b.ask("b", 1), b.ask("b", 1), b.ask("", 1)
-		c.answer(answer{})
+		c.response(response{})
 		c = b.next()
 		require.Equal(t, []string{"b"}, c.partitions())
 		require.Equal(t, popfusion.Missed, two.out.State)
 		require.True(t, none.done)
 		require.Equal(t, popfusion.NoPartition, none.out.State)
-		c.answer(answer{})
+		c.response(response{})
 		b.served(one, "b", 1)
 		none = b.ask("", 1)
 		require.True(t, none.done, "no pop has a partition: no call")
@@ -239,9 +239,9 @@ func TestErrors(t *testing.T) {
 	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
 	t.Run("a permanent error makes every pop claim alone", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			r := b.ask("a", 1)
-			b.next().answer(answer{err: rejected})
+			b.next().response(response{err: rejected})
 			require.NoError(t, r.err)
 			require.Equal(t, popfusion.Missed, r.out.State)
 			require.False(t, b.fuser.Fuses(keyOf("g")))
@@ -251,36 +251,36 @@ func TestErrors(t *testing.T) {
 		})
 	})
 	t.Run("an abort is tried again", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			r := b.ask("a", 1)
-			b.next().answer(answer{err: aborted})
+			b.next().response(response{err: aborted})
 			time.Sleep(50 * time.Millisecond)
-			b.next().answer(answer{})
+			b.next().response(response{})
 			b.served(r, "a", 1)
 		})
 	})
 	t.Run("a lost response fails every pop", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			r := b.ask("a", 1)
-			b.next().answer(answer{err: context.DeadlineExceeded})
+			b.next().response(response{err: context.DeadlineExceeded})
 			require.ErrorIs(t, r.err, context.DeadlineExceeded)
 		})
 	})
 	t.Run("a group that only misses goes alone", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			miss := func() {
 				require.True(t, b.fuser.Fuses(keyOf("g")))
-				b.fly(0, 1, 0)
+				b.runCall(0, 1, 0)
 			}
 			for range 3 { // single misses are caused by other brokers
 				miss()
-				b.fly(0, 1, 1)
+				b.runCall(0, 1, 1)
 			}
 			for range 4 {
 				miss()
-				landed, err := b.fuser.Pace(t.Context(), keyOf("g"))
+				done, err := b.fuser.Pace(t.Context(), keyOf("g"))
 				require.NoError(t, err)
-				landed(1, 1)
+				done(1, 1)
 			}
 			require.False(t, b.fuser.Fuses(keyOf("g")))
 			time.Sleep(time.Second)
@@ -290,82 +290,82 @@ func TestErrors(t *testing.T) {
 	t.Run("no fuser fuses nothing", func(t *testing.T) {
 		var none *popfusion.Fuser
 		require.False(t, none.Fuses(keyOf("g")))
-		landed, err := none.Pace(t.Context(), keyOf("g"))
+		done, err := none.Pace(t.Context(), keyOf("g"))
 		require.NoError(t, err)
-		landed(1, 1)
+		done(1, 1)
 	})
 }
 
-// fly runs one call of an idle group, which takes lasts.
-func (b *bundle) fly(lasts time.Duration, want, take int) {
+// runCall runs one call of an idle group, which takes lasts.
+func (b *fixture) runCall(lasts time.Duration, want, take int) {
 	b.t.Helper()
 	b.ask("a", want)
 	c := b.next()
 	time.Sleep(lasts)
-	c.answer(answer{takes: []int{take}})
+	c.response(response{takes: []int{take}})
 }
 
 func TestSmallBatchesAreThrottled(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		start := time.Now()
-		b.fly(time.Millisecond, 100, 99)
+		b.runCall(time.Millisecond, 100, 99)
 		r := b.ask("b", 100)
 		require.True(t, b.idle(), "less was delivered than was asked for")
 		time.Sleep(10*time.Millisecond - time.Since(start) - 1)
 		require.True(t, b.idle())
 		time.Sleep(time.Nanosecond)
-		b.next().answer(answer{takes: []int{100}})
+		b.next().response(response{takes: []int{100}})
 		b.served(r, "b", 100)
 		b.ask("c", 100)
-		b.next().answer(answer{takes: []int{1}})
+		b.next().response(response{takes: []int{1}})
 		require.Zero(t, time.Since(start)-10*time.Millisecond, "full batches go at once")
 	})
 }
 
 func TestOneFullBatchEndsTheThrottle(t *testing.T) {
-	on(t, popfusion.Config{}, func(_ *testing.T, b *bundle) {
-		b.fly(time.Millisecond, 100, 1)
+	on(t, popfusion.Config{}, func(_ *testing.T, b *fixture) {
+		b.runCall(time.Millisecond, 100, 1)
 		for _, partition := range []string{"a", "b", "c"} {
 			b.ask(partition, 100)
 		}
 		time.Sleep(9 * time.Millisecond)
-		b.next().answer(answer{takes: []int{1, 100, 1}})
-		b.fly(0, 100, 100)
+		b.next().response(response{takes: []int{1, 100, 1}})
+		b.runCall(0, 100, 100)
 	})
 }
 
 func TestASettledThrottleEndsWithTheSecondFullBatch(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		for range 2 {
-			b.fly(time.Millisecond, 100, 1)
+			b.runCall(time.Millisecond, 100, 1)
 			time.Sleep(9 * time.Millisecond)
 		}
-		b.fly(time.Millisecond, 100, 100)
+		b.runCall(time.Millisecond, 100, 100)
 		r := b.ask("b", 100)
 		require.True(t, b.idle())
 		time.Sleep(9 * time.Millisecond)
-		b.next().answer(answer{takes: []int{100}})
+		b.next().response(response{takes: []int{100}})
 		b.served(r, "b", 100)
-		b.fly(0, 100, 100)
+		b.runCall(0, 100, 100)
 	})
 }
 
 func TestAGroupThatIsBehindIsNotThrottled(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
-		b.fly(time.Millisecond, 100, 1)
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
+		b.runCall(time.Millisecond, 100, 1)
 		b.age = 4 * popfusion.MaxPaceDefault
 		b.ask("a", 100)
 		require.True(t, b.idle())
 		b.age++
 		b.ask("b", 100)
-		b.next().answer(answer{takes: []int{1, 1}})
-		b.fly(0, 100, 1)
+		b.next().response(response{takes: []int{1, 1}})
+		b.runCall(0, 100, 1)
 	})
 }
 
 func TestWithSeveralBrokersSmallBatchesWaitLongerThanLargeOnes(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
-		b.fly(time.Millisecond, 100, 1)
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
+		b.runCall(time.Millisecond, 100, 1)
 		b.shared = true
 		for pops, wait := range map[int]time.Duration{1: 10 * time.Millisecond, 5: 6 * time.Millisecond} {
 			time.Sleep(time.Second) // meanwhile only other brokers make calls
@@ -378,91 +378,91 @@ func TestWithSeveralBrokersSmallBatchesWaitLongerThanLargeOnes(t *testing.T) {
 			c := b.next()
 			require.Len(t, c.Claims, pops)
 			time.Sleep(time.Millisecond)
-			c.answer(answer{takes: []int{1, 1, 1, 1, 1}})
+			c.response(response{takes: []int{1, 1, 1, 1, 1}})
 		}
 	})
 }
 
 func TestWithSeveralBrokersParkedTimeCountsButTheIntervalHolds(t *testing.T) {
 	t.Parallel()
-	const took, pace = time.Millisecond, 10 * time.Millisecond
+	const took, heapFloor = time.Millisecond, 10 * time.Millisecond
 	for name, c := range map[string]struct{ rest, waited, want time.Duration }{
-		"the announcement came late":         {time.Second, 4 * time.Millisecond, pace - 4*time.Millisecond},
+		"the announcement came late":         {time.Second, 4 * time.Millisecond, heapFloor - 4*time.Millisecond},
 		"parked for long: others may follow": {time.Second, time.Minute, took},
-		"right after a local call":      {0, time.Minute, pace - took},
+		"right after a local call":           {0, time.Minute, heapFloor - took},
 	} {
 		t.Run(name, func(t *testing.T) {
-			on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
-				b.fly(took, 100, 1)
+			on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
+				b.runCall(took, 100, 1)
 				time.Sleep(c.rest)
 				b.shared, b.waited = true, c.waited
 				b.ask("a", 100)
 				time.Sleep(c.want - 1)
 				require.True(t, b.idle())
 				time.Sleep(time.Nanosecond)
-				b.next().answer(answer{})
+				b.next().response(response{})
 			})
 		})
 	}
 }
 
 func TestAGroupGoesAloneForLongerWhileItKeepsMissing(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		for range 2 {
 			for _, millis := range []int{10, 20, 40, 80, 160, 320, 640, 1000, 1000} {
 				for range 4 {
-					b.fly(0, 1, 0)
+					b.runCall(0, 1, 0)
 				}
 				time.Sleep(time.Duration(millis)*time.Millisecond - 1)
 				require.False(t, b.fuser.Fuses(keyOf("g")))
 				time.Sleep(time.Nanosecond)
 				require.True(t, b.fuser.Fuses(keyOf("g")))
 			}
-			b.fly(0, 1, 1)
+			b.runCall(0, 1, 1)
 		}
 	})
 }
 
 func TestTheThrottleIntervalIsLimited(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
-		b.fly(time.Second, 10, 1)
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
+		b.runCall(time.Second, 10, 1)
 		start := time.Now()
 		b.ask("b", 10)
 		c := b.next()
 		require.Zero(t, time.Since(start), "the last call is long ago")
-		c.answer(answer{takes: []int{1}})
+		c.response(response{takes: []int{1}})
 		b.ask("c", 10)
 		time.Sleep(popfusion.MaxPaceDefault - 1)
 		require.True(t, b.idle())
 		time.Sleep(time.Nanosecond)
-		b.next().answer(answer{})
+		b.next().response(response{})
 	})
 	t.Run("none", func(t *testing.T) {
-		on(t, popfusion.Config{MaxPace: -1}, func(_ *testing.T, b *bundle) {
+		on(t, popfusion.Config{MaxPace: -1}, func(_ *testing.T, b *fixture) {
 			for range 3 {
-				b.fly(0, 10, 1)
+				b.runCall(0, 10, 1)
 			}
 		})
 	})
 }
 
 func TestPopsOfOneMessageAreNeverHeld(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		start := time.Now()
 		for range 5 {
-			b.fly(0, 1, 1)
+			b.runCall(0, 1, 1)
 		}
 		require.Zero(t, time.Since(start))
 	})
 }
 
 func TestPopsOfSeveralPartitionsAreThrottled(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		start := time.Now()
-		landed, err := b.fuser.Pace(t.Context(), keyOf("g"))
+		done, err := b.fuser.Pace(t.Context(), keyOf("g"))
 		require.NoError(t, err)
 		time.Sleep(time.Millisecond)
-		landed(1, 100)
+		done(1, 100)
 		at := make(chan time.Duration, 3)
 		for range cap(at) {
 			b.wg.Go(func() {
@@ -473,12 +473,12 @@ func TestPopsOfSeveralPartitionsAreThrottled(t *testing.T) {
 		for i := range cap(at) {
 			require.Equal(t, time.Duration(10*(i+1))*time.Millisecond, <-at, "one per interval")
 		}
-		landed(0, 0)
+		done(0, 0)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err = b.fuser.Pace(ctx, keyOf("g"))
 		require.ErrorIs(t, err, context.Canceled)
-		landed(100, 100)
+		done(100, 100)
 		_, err = b.fuser.Pace(t.Context(), keyOf("g"))
 		require.NoError(t, err)
 		require.Equal(t, 30*time.Millisecond, time.Since(start), "full: at once")
@@ -486,16 +486,16 @@ func TestPopsOfSeveralPartitionsAreThrottled(t *testing.T) {
 }
 
 func TestAStuckBatchDoesNotBlockTheNext(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		stuck := b.ask("a", 1)
 		first := b.next()
 		r := b.ask("b", 1)
 		time.Sleep(100*time.Millisecond - 1)
 		require.True(t, b.idle())
 		time.Sleep(time.Nanosecond)
-		b.next().answer(answer{})
+		b.next().response(response{})
 		b.served(r, "b", 1)
-		first.answer(answer{})
+		first.response(response{})
 		b.served(stuck, "a", 1)
 	})
 }
@@ -503,7 +503,7 @@ func TestAStuckBatchDoesNotBlockTheNext(t *testing.T) {
 func TestWaitingHasBounds(t *testing.T) {
 	t.Parallel()
 	t.Run("a client that leaves", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			b.ask("a", 1)
 			c := b.next()
 			ctx, cancel := context.WithCancel(context.Background())
@@ -512,34 +512,34 @@ func TestWaitingHasBounds(t *testing.T) {
 			synctest.Wait()
 			require.ErrorIs(t, r.err, context.Canceled)
 			require.ErrorIs(t, b.pop(ctx, "g", "b", 1).err, context.Canceled)
-			c.answer(answer{})
+			c.response(response{})
 			require.True(t, b.idle(), "it claims nothing")
 		})
 	})
 	t.Run("a client that leaves during its batch gets what was claimed", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(_ *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(_ *testing.T, b *fixture) {
 			ctx, cancel := context.WithCancel(context.Background())
 			r := b.pop(ctx, "g", "b", 1)
 			c := b.next()
 			cancel()
-			c.answer(answer{})
+			c.response(response{})
 			b.served(r, "b", 1)
 		})
 	})
 	t.Run("as many as admission allows", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			b.ask("a", 1)
 			c := b.next()
 			for i := range maxWaiting - 1 {
 				require.False(t, b.ask(strconv.Itoa(i), 1).done)
 			}
 			require.ErrorIs(t, b.ask("z", 1).err, popfusion.ErrOverloaded)
-			c.answer(answer{})
-			b.next().answer(answer{})
+			c.response(response{})
+			b.next().response(response{})
 		})
 	})
 	t.Run("as long as admission allows", func(t *testing.T) {
-		on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+		on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 			var releases []func()
 			for range slots {
 				release, err := b.gate.Acquire(t.Context(), admission.Push)
@@ -556,7 +556,7 @@ func TestWaitingHasBounds(t *testing.T) {
 				release()
 			}
 			r = b.ask("a", 1)
-			b.next().answer(answer{})
+			b.next().response(response{})
 			b.served(r, "a", 1)
 		})
 	})

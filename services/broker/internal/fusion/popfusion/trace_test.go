@@ -12,7 +12,7 @@ import (
 )
 
 func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
-	on(t, popfusion.Config{}, func(t *testing.T, b *bundle) {
+	on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {
 		rec := telemetrytest.New(t)
 		b.ask("a", 1)
 		first := b.next()
@@ -21,9 +21,9 @@ func TestAFlushIsLinkedWithItsRequests(t *testing.T) {
 		b.pop(one, "g", "b", 1)
 		b.pop(context.Background(), "g", "c", 1)
 		b.pop(two, "g", "d", 1)
-		first.answer(answer{})
+		first.response(response{})
 		require.Empty(t, rec.Ended())
-		b.next().answer(answer{})
+		b.next().response(response{})
 		flush := rec.Only("pop flush")
 		rec.RequireShared(flush, a, c)
 		require.Subset(t, flush.Attributes(), []attribute.KeyValue{

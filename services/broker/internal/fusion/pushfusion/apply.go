@@ -17,105 +17,105 @@ import (
 
 // apply applies the database's results to the batches of a bundle. It returns those to submit again
 // without their duplicates, and those whose partition is locked.
-func (w *writer) apply(flights []*flight, results []store.PushVerdict) (again, held []*flight) {
-	over := flights[:0:0]
-	if len(results) != len(flights) {
-		for _, fl := range flights {
-			w.reject(fl, fmt.Errorf("unexpected response from the database: %d results for %d segments", len(results), len(flights)))
+func (w *writer) apply(batches []*batch, results []store.PushVerdict) (again, held []*batch) {
+	over := batches[:0:0]
+	if len(results) != len(batches) {
+		for _, pb := range batches {
+			w.reject(pb, fmt.Errorf("unexpected response from the database: %d results for %d segments", len(results), len(batches)))
 		}
-		w.land(flights...)
+		w.complete(batches...)
 		return nil, nil
 	}
-	for i, fl := range flights {
+	for i, pb := range batches {
 		v := &results[i]
 		switch {
 		case v.Status == store.PushQueued:
-			w.stored(fl)
-			over = append(over, fl)
+			w.stored(pb)
+			over = append(over, pb)
 		case v.Status == store.PushBusy:
-			fl.submitted = false // the database skipped it
-			held = append(held, fl)
-		case v.Status == store.PushDuplicate && w.strip(fl, v):
-			again = append(again, fl)
+			pb.submitted = false // the database skipped it
+			held = append(held, pb)
+		case v.Status == store.PushDuplicate && w.strip(pb, v):
+			again = append(again, pb)
 		default:
-			if len(fl.messages) > 0 {
-				w.reject(fl, fmt.Errorf("unexpected response from the database: status %q", v.Status))
+			if len(pb.messages) > 0 {
+				w.reject(pb, fmt.Errorf("unexpected response from the database: status %q", v.Status))
 			}
-			over = append(over, fl)
+			over = append(over, pb)
 		}
-		w.sighted(fl, v)
+		w.recordResult(pb, v)
 	}
-	w.land(over...)
-	w.remember(flights, results)
+	w.complete(over...)
+	w.remember(batches, results)
 	return again, held
 }
 
 // remember adds the stored segments to the dedup cache. It runs after the requests are finished,
 // because sealing cache blocks takes time. A bundle that overtakes it merely gets an older
 // watermark.
-func (w *writer) remember(flights []*flight, results []store.PushVerdict) {
-	for i, fl := range flights {
+func (w *writer) remember(batches []*batch, results []store.PushVerdict) {
+	for i, pb := range batches {
 		if v := &results[i]; v.Status == store.PushQueued {
-			w.Marks.Wrote(fl.partition.Key, v.PartitionID, v.BaseOffset, v.CreatedAt, fl.segment.Hashes)
+			w.Marks.Wrote(pb.partition.Key, v.PartitionID, v.BaseOffset, v.CreatedAt, pb.segment.Hashes)
 		}
 	}
 }
 
-// sighted records the partition's id and next offset from a result.
-func (w *writer) sighted(fl *flight, v *store.PushVerdict) {
-	key, seen := w.hash(fl.partition.Key), sighting{id: v.PartitionID, at: time.Now()}
+// recordResult records the partition's id and next offset from a result.
+func (w *writer) recordResult(pb *batch, v *store.PushVerdict) {
+	key, seen := w.hash(pb.partition.Key), lastResult{id: v.PartitionID, at: time.Now()}
 	before, _ := w.seen.Peek(key)
 	if seen.next = before.next; v.Status == store.PushQueued {
-		seen.next = v.BaseOffset + int64(fl.segment.Count)
+		seen.next = v.BaseOffset + int64(pb.segment.Count)
 		w.shared = w.shared || before.next != 0 && before.next != v.BaseOffset
 	}
 	w.seen.Add(key, seen)
 }
 
 // stored marks the messages of a committed segment as queued and announces them.
-func (w *writer) stored(fl *flight) {
-	for _, m := range fl.messages {
+func (w *writer) stored(pb *batch) {
+	for _, m := range pb.messages {
 		m.Outcome = Queued
 	}
-	w.Announcer.Pushed(fl.partition.Tenant, fl.partition.Queue, fl.partition.Partition, len(fl.messages))
-	fl.messages = nil
+	w.Announcer.Pushed(pb.partition.Tenant, pb.partition.Queue, pb.partition.Partition, len(pb.messages))
+	pb.messages = nil
 }
 
 // strip finishes the messages that are already in the dedup window, and reports whether others are
 // left to submit.
-func (w *writer) strip(fl *flight, v *store.PushVerdict) (left bool) {
-	originals, unread := w.originals(fl, v)
+func (w *writer) strip(pb *batch, v *store.PushVerdict) (left bool) {
+	originals, unread := w.originals(pb, v)
 	mine := 0
 	for n, d := range v.Dups {
-		if d.Index < 0 || d.Index >= len(fl.messages) {
+		if d.Index < 0 || d.Index >= len(pb.messages) {
 			continue
 		}
-		m := fl.messages[d.Index]
+		m := pb.messages[d.Index]
 		switch {
 		case originals[n] == m.Frame.MessageID: // an attempt whose response was lost did commit
 			m.Outcome = Queued
 			mine++
-		case originals[n] == uuid.Nil && unread && fl.unsure != nil: // such an attempt may have committed
-			m.fail(fl.unsure)
+		case originals[n] == uuid.Nil && unread && pb.unsure != nil: // such an attempt may have committed
+			m.fail(pb.unsure)
 		default:
 			m.Outcome, m.Original = Duplicate, originals[n]
 		}
 	}
 	if mine > 0 {
-		w.Announcer.Pushed(fl.partition.Tenant, fl.partition.Queue, fl.partition.Partition, mine)
+		w.Announcer.Pushed(pb.partition.Tenant, pb.partition.Queue, pb.partition.Partition, mine)
 	}
-	before := len(fl.messages)
-	fl.messages = slices.DeleteFunc(fl.messages, func(m *Message) bool { return m.Outcome != Pending })
-	fl.packed, fl.marked = false, false
-	if len(fl.messages) == before {
-		w.reject(fl, fmt.Errorf("unexpected response from the database: %q without usable duplicates", v.Status))
+	before := len(pb.messages)
+	pb.messages = slices.DeleteFunc(pb.messages, func(m *Message) bool { return m.Outcome != Pending })
+	pb.packed, pb.marked = false, false
+	if len(pb.messages) == before {
+		w.reject(pb, fmt.Errorf("unexpected response from the database: %q without usable duplicates", v.Status))
 	}
-	return len(fl.messages) > 0
+	return len(pb.messages) > 0
 }
 
 // originals reads the message ids of the stored duplicates, fetching each segment once. An id is
 // zero if its message is gone or, with unread, could not be read.
-func (w *writer) originals(fl *flight, v *store.PushVerdict) (ids []uuid.UUID, unread bool) {
+func (w *writer) originals(pb *batch, v *store.PushVerdict) (ids []uuid.UUID, unread bool) {
 	ids = make([]uuid.UUID, len(v.Dups))
 	order := make([]int, len(v.Dups))
 	for i := range order {
@@ -124,7 +124,7 @@ func (w *writer) originals(fl *flight, v *store.PushVerdict) (ids []uuid.UUID, u
 	slices.SortFunc(order, func(a, b int) int { return cmp.Compare(v.Dups[a].Offset, v.Dups[b].Offset) })
 	for len(order) > 0 {
 		first := v.Dups[order[0]].Offset
-		seg, found, err := w.segmentAt(fl, v.PartitionID, first)
+		seg, found, err := w.segmentAt(pb, v.PartitionID, first)
 		n := 1
 		if found {
 			for n < len(order) && v.Dups[order[n]].Offset <= seg.End {
@@ -134,8 +134,8 @@ func (w *writer) originals(fl *flight, v *store.PushVerdict) (ids []uuid.UUID, u
 		}
 		if err != nil {
 			unread = true
-			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable", slog.String(logging.KeyQueue, fl.partition.Queue),
-				slog.String(logging.KeyPartition, fl.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
+			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable", slog.String(logging.KeyQueue, pb.partition.Queue),
+				slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
 		}
 		order = order[n:]
 	}
@@ -157,8 +157,8 @@ func (w *writer) idsOf(seg store.Segment, dups []store.Dup, order []int, ids []u
 	})
 }
 
-func (w *writer) segmentAt(fl *flight, partition uuid.UUID, offset int64) (seg store.Segment, found bool, err error) {
-	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
+func (w *writer) segmentAt(pb *batch, partition uuid.UUID, offset int64) (seg store.Segment, found bool, err error) {
+	err = w.reads.Read(w.ctx, pb.deadline(), func(ctx context.Context) error {
 		var err error
 		seg, found, err = w.Store.SegmentAt(ctx, partition, offset)
 		return err

@@ -12,18 +12,18 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 )
 
-// flight is the parts that are written to one partition as one segment. One goroutine owns it.
-type flight struct {
+// batch is the parts that are written to one partition as one segment. One goroutine owns it.
+type batch struct {
 	partition *partition
 	parts     []*Part
 	bytes     int
 	// A rejected or oversize batch is split. Its pieces point to it as their root, which is
 	// complete when all of them are.
-	root *flight
+	root *batch
 	open int
 	// messages are still to be stored, in order and without repeated transaction ids.
 	messages []*Message
-	gathered bool
+	listed   bool
 	// minted means that every transaction id was generated for its request and has not been
 	// submitted yet.
 	minted    bool
@@ -35,12 +35,12 @@ type flight struct {
 }
 
 // ctx carries the trace of the first request.
-func (fl *flight) ctx() context.Context { return fl.parts[0].owner.ctx }
+func (pb *batch) ctx() context.Context { return pb.parts[0].owner.ctx }
 
 // deadline returns the latest deadline of the parts.
-func (fl *flight) deadline() time.Time {
+func (pb *batch) deadline() time.Time {
 	var last time.Time
-	for _, p := range fl.parts {
+	for _, p := range pb.parts {
 		if p.Deadline.After(last) {
 			last = p.Deadline
 		}
@@ -48,35 +48,35 @@ func (fl *flight) deadline() time.Time {
 	return last
 }
 
-func lastDeadline(flights []*flight) (last time.Time) {
-	for _, fl := range flights {
-		if d := fl.deadline(); d.After(last) {
+func lastDeadline(batches []*batch) (last time.Time) {
+	for _, pb := range batches {
+		if d := pb.deadline(); d.After(last) {
 			last = d
 		}
 	}
 	return last
 }
 
-// gather lists the messages of the parts. If several requests use the same transaction id, the
+// listMessages lists the messages of the parts. If several requests use the same transaction id, the
 // first message is stored and the others take its result. Without a dedup window all are stored.
-func (w *writer) gather(fl *flight) error {
-	if fl.gathered {
+func (w *writer) listMessages(pb *batch) error {
+	if pb.listed {
 		return nil
 	}
 	n := 0
-	for _, p := range fl.parts {
+	for _, p := range pb.parts {
 		n += len(p.Messages)
 	}
-	fl.messages = make([]*Message, 0, n)
+	pb.messages = make([]*Message, 0, n)
 	var first map[string]*Message
-	if len(fl.parts) > 1 && !fl.minted {
+	if len(pb.parts) > 1 && !pb.minted {
 		first = make(map[string]*Message, n)
 	}
 	repeats := 0
-	for _, p := range fl.parts {
+	for _, p := range pb.parts {
 		for i := range p.Messages {
 			m := &p.Messages[i]
-			fl.messages = append(fl.messages, m)
+			pb.messages = append(pb.messages, m)
 			if first == nil {
 				continue
 			}
@@ -88,20 +88,20 @@ func (w *writer) gather(fl *flight) error {
 		}
 	}
 	if repeats > 0 {
-		open, err := w.windowOpen(fl)
+		open, err := w.windowOpen(pb)
 		if err != nil {
 			return err
 		}
-		fl.fold(open)
+		pb.fold(open)
 	}
-	fl.gathered = true
+	pb.listed = true
 	return nil
 }
 
 // fold removes the repeated messages from the list or, without a window, makes them independent.
-func (fl *flight) fold(open bool) {
-	kept := fl.messages[:0]
-	for _, m := range fl.messages {
+func (pb *batch) fold(open bool) {
+	kept := pb.messages[:0]
+	for _, m := range pb.messages {
 		if !open {
 			m.follows = nil
 		}
@@ -109,15 +109,15 @@ func (fl *flight) fold(open bool) {
 			kept = append(kept, m)
 		}
 	}
-	fl.messages = kept
+	pb.messages = kept
 }
 
 // windowOpen reports whether the batch's queue has a dedup window. A queue that does not exist yet
 // will have the default one. This always reads the database, because a cached value would drop
 // messages after the window was switched off on another broker.
-func (w *writer) windowOpen(fl *flight) (open bool, err error) {
-	err = w.reads.Read(w.ctx, fl.deadline(), func(ctx context.Context) error {
-		q, err := w.Settings.Read(ctx, fl.partition.Tenant, fl.partition.Queue)
+func (w *writer) windowOpen(pb *batch) (open bool, err error) {
+	err = w.reads.Read(w.ctx, pb.deadline(), func(ctx context.Context) error {
+		q, err := w.Settings.Read(ctx, pb.partition.Tenant, pb.partition.Queue)
 		open = !q.Exists || q.DedupWindow > 0
 		return err
 	})
@@ -125,93 +125,93 @@ func (w *writer) windowOpen(fl *flight) (open bool, err error) {
 }
 
 // pack builds the segment of the messages that are left.
-func (w *writer) pack(fl *flight) error {
-	if fl.packed {
+func (w *writer) pack(pb *batch) error {
+	if pb.packed {
 		return nil
 	}
-	if err := w.gather(fl); err != nil {
+	if err := w.listMessages(pb); err != nil {
 		return err
 	}
-	frames := w.frames.get(len(fl.messages))
+	frames := w.frames.get(len(pb.messages))
 	defer w.frames.put(frames)
-	for _, m := range fl.messages {
+	for _, m := range pb.messages {
 		*frames = append(*frames, m.Frame)
 	}
-	packed, err := w.Packer.Build(segment.Destination(fl.partition.Key), *frames)
+	packed, err := w.Packer.Build(segment.Destination(pb.partition.Key), *frames)
 	if err != nil {
 		return err
 	}
-	fl.segment = store.PushSegment{
-		Tenant: fl.partition.Tenant, Queue: fl.partition.Queue, Partition: fl.partition.Partition,
+	pb.segment = store.PushSegment{
+		Tenant: pb.partition.Tenant, Queue: pb.partition.Queue, Partition: pb.partition.Partition,
 		Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob,
 	}
-	fl.packed = true
+	pb.packed = true
 	return nil
 }
 
-// tryMark attaches the dedup watermark if it is available without a query. Every submission needs a
+// tryWatermark attaches the dedup watermark if it is available without a query. Every submission needs a
 // new one.
-func (f *Fuser) tryMark(fl *flight) bool {
-	if fl.marked {
+func (f *Fuser) tryWatermark(pb *batch) bool {
+	if pb.marked {
 		return true
 	}
-	if fl.minted && !fl.submitted {
-		fl.carry(dedup.Mark{PartitionID: f.known(fl.partition.Key), Verified: store.VerifiedMinted})
+	if pb.minted && !pb.submitted {
+		pb.setWatermark(dedup.Mark{PartitionID: f.known(pb.partition.Key), Verified: store.VerifiedMinted})
 		return true
 	}
-	m, ok := f.Marks.TryMark(fl.partition.Key, fl.segment.Hashes)
+	m, ok := f.Marks.TryMark(pb.partition.Key, pb.segment.Hashes)
 	if ok {
-		f.carry(fl, m)
+		f.setWatermark(pb, m)
 	}
 	return ok
 }
 
-// mark attaches the dedup watermark, loading the window if necessary.
-func (f *Fuser) mark(ctx context.Context, fl *flight) {
-	f.carry(fl, f.Marks.Mark(ctx, fl.partition.Key, fl.segment.Hashes))
+// loadWatermark attaches the dedup watermark, loading the window if necessary.
+func (f *Fuser) loadWatermark(ctx context.Context, pb *batch) {
+	f.setWatermark(pb, f.Marks.Mark(ctx, pb.partition.Key, pb.segment.Hashes))
 }
 
-func (f *Fuser) carry(fl *flight, m dedup.Mark) {
+func (f *Fuser) setWatermark(pb *batch, m dedup.Mark) {
 	if m.PartitionID == uuid.Nil {
-		m.PartitionID = f.known(fl.partition.Key)
+		m.PartitionID = f.known(pb.partition.Key)
 	}
-	fl.carry(m)
+	pb.setWatermark(m)
 }
 
-// carry sets the watermark of the next submission.
-func (fl *flight) carry(m dedup.Mark) {
-	s := &fl.segment
+// setWatermark sets the watermark of the next submission.
+func (pb *batch) setWatermark(m dedup.Mark) {
+	s := &pb.segment
 	s.PartitionID, s.Window, s.Verified, s.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
-	fl.marked = true
+	pb.marked = true
 }
 
 // split cuts a batch into consecutive pieces before the given message indexes.
-func (fl *flight) split(before ...int) []*flight {
-	pieces, from := make([]*flight, 0, len(before)+1), 0
-	for _, to := range append(before, len(fl.messages)) {
-		piece := *fl
-		piece.messages, piece.packed, piece.marked = fl.messages[from:to:to], false, false
+func (pb *batch) split(before ...int) []*batch {
+	pieces, from := make([]*batch, 0, len(before)+1), 0
+	for _, to := range append(before, len(pb.messages)) {
+		piece := *pb
+		piece.messages, piece.packed, piece.marked = pb.messages[from:to:to], false, false
 		pieces, from = append(pieces, &piece), to
 	}
-	fl.root.open += len(before)
+	pb.root.open += len(before)
 	return pieces
 }
 
 // oversize reports whether a packed batch is too large for a bundle and can be split.
-func (fl *flight) oversize() bool {
-	return len(fl.segment.Blob) > MaxBundleBytes && len(fl.messages) > 1
+func (pb *batch) oversize() bool {
+	return len(pb.segment.Blob) > MaxBundleBytes && len(pb.messages) > 1
 }
 
 // bounds returns where to split an oversize batch, so that each piece nearly fills a bundle if it
 // compresses like the whole. A piece that compresses worse is split again.
-func (fl *flight) bounds() (before []int) {
+func (pb *batch) bounds() (before []int) {
 	whole := 0
-	for _, m := range fl.messages {
+	for _, m := range pb.messages {
 		whole += m.Frame.Size()
 	}
 	const fill = MaxBundleBytes / 16 * 15
-	room, size := int(int64(whole)*fill/int64(len(fl.segment.Blob))), 0
-	for i, m := range fl.messages {
+	room, size := int(int64(whole)*fill/int64(len(pb.segment.Blob))), 0
+	for i, m := range pb.messages {
 		if size += m.Frame.Size(); size > room && i > 0 {
 			before, size = append(before, i), m.Frame.Size()
 		}
@@ -220,11 +220,11 @@ func (fl *flight) bounds() (before []int) {
 }
 
 // middle returns where to halve a rejected batch: between two requests, if it has several.
-func (fl *flight) middle() int {
-	half := len(fl.messages) / 2
+func (pb *batch) middle() int {
+	half := len(pb.messages) / 2
 	for away := range half + 1 {
 		for _, n := range [...]int{half - away, half + away} {
-			if n > 0 && n < len(fl.messages) && fl.messages[n-1].owner != fl.messages[n].owner {
+			if n > 0 && n < len(pb.messages) && pb.messages[n-1].owner != pb.messages[n].owner {
 				return n
 			}
 		}
@@ -233,32 +233,32 @@ func (fl *flight) middle() int {
 }
 
 // oneRequest reports whether all messages of the packed batches belong to one request.
-func oneRequest(flights []*flight) bool {
-	owner := flights[0].messages[0].owner
-	return !slices.ContainsFunc(flights, func(fl *flight) bool {
-		return fl.messages[0].owner != owner || fl.messages[len(fl.messages)-1].owner != owner
+func oneRequest(batches []*batch) bool {
+	owner := batches[0].messages[0].owner
+	return !slices.ContainsFunc(batches, func(pb *batch) bool {
+		return pb.messages[0].owner != owner || pb.messages[len(pb.messages)-1].owner != owner
 	})
 }
 
 // fail fails the remaining messages of the batch.
-func (fl *flight) fail(err error) {
-	if !fl.gathered {
-		for _, p := range fl.parts {
+func (pb *batch) fail(err error) {
+	if !pb.listed {
+		for _, p := range pb.parts {
 			p.fail(err)
 		}
 	}
-	for _, m := range fl.messages {
+	for _, m := range pb.messages {
 		m.fail(err)
 	}
-	fl.messages = nil
+	pb.messages = nil
 }
 
 // expire fails the messages of parts whose deadline has passed, and reports whether any are left.
-func (fl *flight) expire(now time.Time, err error) (left bool) {
-	if !fl.gathered {
+func (pb *batch) expire(now time.Time, err error) (left bool) {
+	if !pb.listed {
 		return true
 	}
-	for _, p := range fl.parts {
+	for _, p := range pb.parts {
 		if now.Before(p.Deadline) {
 			continue
 		}
@@ -268,27 +268,27 @@ func (fl *flight) expire(now time.Time, err error) (left bool) {
 			}
 		}
 	}
-	kept := fl.messages[:0]
-	for _, m := range fl.messages {
+	kept := pb.messages[:0]
+	for _, m := range pb.messages {
 		if m.Outcome == Pending {
 			kept = append(kept, m)
 		}
 	}
-	if len(kept) < len(fl.messages) {
-		fl.packed, fl.marked = false, false
+	if len(kept) < len(pb.messages) {
+		pb.packed, pb.marked = false, false
 	}
-	fl.messages = kept
+	pb.messages = kept
 	return len(kept) > 0
 }
 
 // settle finishes the parts of a batch. A repeated message takes its result from the first one.
-func (fl *flight) settle(s *shard) {
-	for _, p := range fl.parts {
+func (pb *batch) settle(s *shard) {
+	for _, p := range pb.parts {
 		for i := range p.Messages {
 			p.Messages[i].follow()
 		}
 	}
-	for _, p := range fl.parts {
+	for _, p := range pb.parts {
 		if len(p.Messages) > 0 && p.Messages[0].Outcome != Failed {
 			p.owner.stored.Add(1)
 		}

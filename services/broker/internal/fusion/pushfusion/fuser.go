@@ -121,7 +121,7 @@ type Fuser struct {
 	shards  []shard
 	held    chan struct{} // one token per locked partition that is written alone
 	apart   chan struct{} // the same for cold or rejected ones, which must not wait behind those
-	seen    *lru.Cache[partitionHash, sighting]
+	seen    *lru.Cache[partitionHash, lastResult]
 	metrics *metrics
 	frames  framePool
 	// failures keeps an outage from filling the log; the metrics count them all.
@@ -148,7 +148,7 @@ func New(cfg Config, deps Deps) (*Fuser, error) {
 		f.shards[i].partitions = make(map[Key]*partition)
 	}
 	var err error
-	if f.seen, err = lru.New[partitionHash, sighting](rememberedPartitions); err != nil {
+	if f.seen, err = lru.New[partitionHash, lastResult](rememberedPartitions); err != nil {
 		return nil, fmt.Errorf("create the cache of partition ids: %w", err)
 	}
 	if f.metrics, err = newMetrics(deps.Meter); err != nil {
@@ -167,7 +167,7 @@ type Part struct {
 	Deadline time.Time
 
 	bytes int
-	owner *batch
+	owner *request
 }
 
 // Outcome is the result of pushing a message.
@@ -190,12 +190,12 @@ type Message struct {
 	Original uuid.UUID
 	Err      error // set if the outcome is Failed
 
-	owner   *batch
+	owner   *request
 	follows *Message // has the same transaction id and came first
 }
 
-// batch tracks the parts of one request.
-type batch struct {
+// request tracks the parts of one request.
+type request struct {
 	ctx    context.Context // the request's context, without cancellation
 	span   trace.Span      // the request's span; nil if it is not recorded
 	left   atomic.Int32    // parts without an outcome
@@ -204,9 +204,9 @@ type batch struct {
 }
 
 // finish counts one part of shard s as finished.
-func (b *batch) finish(s *shard) {
+func (b *request) finish(s *shard) {
 	if b.left.Add(-1) == 0 {
-		s.answering()
+		s.responding()
 		close(b.done)
 	}
 }
@@ -239,7 +239,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 	if len(parts) == 0 {
 		return false
 	}
-	b := &batch{ctx: context.WithoutCancel(ctx), span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
+	b := &request{ctx: context.WithoutCancel(ctx), span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
 	b.left.Store(int32(len(parts)))
 	for rest := parts; len(rest) > 0; {
 		rest = f.enqueue(b, rest)
@@ -249,7 +249,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 }
 
 // enqueue adds the leading parts that belong to one shard, and returns the rest.
-func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
+func (f *Fuser) enqueue(b *request, parts []Part) (rest []Part) {
 	s, idle := f.shardOf(parts[0].Queue), false
 	for ; len(parts) > 0 && f.shardOf(parts[0].Queue) == s; parts = parts[1:] {
 		p := &parts[0]
@@ -262,14 +262,14 @@ func (f *Fuser) enqueue(b *batch, parts []Part) (rest []Part) {
 			idle = f.idle(p.Key)
 		}
 	}
-	s.came(idle)
+	s.arrive(idle)
 	f.start(s)
 	return parts
 }
 
 // await waits for the outcomes. If nothing was stored for admission's MaxWait, it withdraws the
 // parts that no bundle has taken, so that an outage does not fail them one bundle at a time.
-func (f *Fuser) await(b *batch, parts []Part) {
+func (f *Fuser) await(b *request, parts []Part) {
 	for stored := b.stored.Load(); ; {
 		select {
 		case <-b.done:
@@ -286,7 +286,7 @@ func (f *Fuser) await(b *batch, parts []Part) {
 	}
 }
 
-func (f *Fuser) withdraw(b *batch, parts []Part) {
+func (f *Fuser) withdraw(b *request, parts []Part) {
 	for i := range parts {
 		p := &parts[i]
 		if s := f.shardOf(p.Queue); s.withdraw(p) {
@@ -318,7 +318,7 @@ func (f *Fuser) startBeside(s *shard) {
 
 // drain writes bundles until the shard has no ready partition.
 func (f *Fuser) drain(s *shard) {
-	for s.gather(f.cfg.MaxGather) {
+	for s.linger(f.cfg.MaxGather) {
 		release, err := f.Admission.AcquireShared(context.Background(), admission.Push)
 		if err != nil {
 			// Requests that have waited that long withdraw their parts themselves.
@@ -339,7 +339,7 @@ func (f *Fuser) drain(s *shard) {
 }
 
 // write writes one bundle.
-func (f *Fuser) write(s *shard, bundle []*flight) {
+func (f *Fuser) write(s *shard, bundle []*batch) {
 	ctx, span := startFlush(bundle)
 	defer span.End()
 	w, began := &writer{Fuser: f, shard: s, ctx: ctx, splits: new(atomic.Int32)}, time.Now()

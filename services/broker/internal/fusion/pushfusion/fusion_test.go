@@ -199,7 +199,7 @@ func TestALockedPartitionDelaysNoOther(t *testing.T) {
 }
 
 func TestHalvesOfARejectedBundleWaitForNoPartition(t *testing.T) {
-	gathering(t, 0, func(t *testing.T, r *rig) {
+	lingering(t, 0, func(t *testing.T, r *rig) {
 		r.db.result = holdPartition
 		r.db.reject = r.db.rejectPoison
 		parts := r.push(part("held", "1"), part("a", "1"), part("b", "poison"), part("c", "1"))
@@ -251,7 +251,7 @@ func (r *rig) pushToHeldPartition() {
 	r.db.result = holdPartition
 	r.push(part("held", "1"))
 	r.next().commit()
-	r.next().answer <- errLocked
+	r.next().response <- errLocked
 }
 
 // holdPartition responds as if another transaction had locked the partition "held".
@@ -265,12 +265,12 @@ func TestAnAmbiguousCommitIsNeverReportedAsOverload(t *testing.T) {
 		r := setup(t, true, pushfusion.Config{}, admission.Config{Slots: 1, Min: 1, Init: 1, Max: 1, MaxWait: time.Second})
 		r.db.result = holdPartition
 		parts := r.push(part("held", "1"))
-		r.next().answer <- context.DeadlineExceeded
+		r.next().response <- context.DeadlineExceeded
 		r.next().commit()
 		last := r.next()
 		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // takes the next slot and keeps it
 		synctest.Wait()
-		last.answer <- errLocked
+		last.response <- errLocked
 		r.pending.Wait()
 		require.ErrorIs(t, parts[0].Messages[0].Err, context.DeadlineExceeded)
 	})
@@ -311,7 +311,7 @@ func (m *coldMarks) Mark(context.Context, pushfusion.Key, []byte) dedup.Mark {
 }
 
 func TestPiecesOfARejectedSegmentKeepTheirOrderInAColdPartition(t *testing.T) {
-	gathering(t, 0, func(t *testing.T, r *rig) {
+	lingering(t, 0, func(t *testing.T, r *rig) {
 		r.fuser.Marks, r.db.reject = new(coldMarks), r.db.rejectPoison
 		p := part("a", "1", "2", "poison", "3")
 		p.Minted = true
@@ -360,7 +360,7 @@ func TestAPoisonMessageIsIsolatedByHalves(t *testing.T) {
 }
 
 func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
-	gathering(t, 0, func(t *testing.T, r *rig) {
+	lingering(t, 0, func(t *testing.T, r *rig) {
 		r.db.window, r.db.reject = 0, r.db.rejectPoison
 		poison := slices.Repeat([]string{"poison"}, 4*pushfusion.MaxSplits)
 		var good []pushfusion.Part
@@ -381,7 +381,7 @@ func TestARequestFullOfPoisonFailsNoOtherRequest(t *testing.T) {
 }
 
 func TestAMessageThatMayBeItsOwnOriginalIsNoDuplicate(t *testing.T) {
-	gathering(t, 0, func(t *testing.T, r *rig) {
+	lingering(t, 0, func(t *testing.T, r *rig) {
 		r.db.unread = errRejected
 		r.db.result = func(store.PushSegment, store.LockWait) (store.PushVerdict, bool) {
 			return store.PushVerdict{Status: store.PushDuplicate, Dups: []store.Dup{{}}}, true
@@ -542,7 +542,7 @@ func TestAPartitionThatFindsNoSlotOutsideItsBundleIsOverload(t *testing.T) {
 		last := r.next()
 		go func() { _, _ = r.gate.Acquire(t.Context(), admission.Push) }() // takes the next slot and keeps it
 		synctest.Wait()
-		last.answer <- errLocked
+		last.response <- errLocked
 		r.pending.Wait()
 		require.ErrorIs(t, parts[0].Messages[0].Err, pushfusion.ErrOverloaded)
 	})

@@ -14,38 +14,38 @@ const (
 	// shortRounds replaces shortBundles when the producers rotate among brokers together. Brokers
 	// that reset sooner disagree about their number and keep splitting them up.
 	shortRounds = 24
-	// Below smallCrowd producers a majority is enough, because a balancer of single requests leaves
+	// Below fewProducers producers a majority is enough, because a balancer of single requests leaves
 	// the last few waiting at other brokers.
-	smallCrowd = 10
-	// A pause of lullGaps times the usual gap between requests, and at least the duration of a
+	fewProducers = 10
+	// A pause of idleGaps times the usual gap between requests, and at least the duration of a
 	// bundle, means that no more requests are coming.
-	lullGaps = 4
+	idleGaps = 4
 	// A gap is capped at twice the average plus gapStep, so that long pauses do not distort the
 	// average.
 	gapStep = 100 * time.Microsecond
 )
 
-// gathering keeps a busy shard from writing small bundles. Producers that got their responses
+// lingering keeps a busy shard from writing small bundles. Producers that got their responses
 // together send their next requests together, and without lingering the first would be written
 // alone. The shard's lock protects it.
-type gathering struct {
-	crowd   int           // requests that the next bundle waits for
-	arrived int           // requests since the last bundle started
-	counted int           // producers in the last bundle, plus those that arrived before its first response
-	short   int           // consecutive bundles with fewer requests than expected
-	minor   bool          // the last bundle had less than a majority
-	round   bool          // all producers were here and have moved to another broker
-	gap     time.Duration // between requests, smoothed
-	took    time.Duration // duration of a bundle, smoothed
-	last    time.Time     // arrival of the last request
-	over    time.Time     // end of the last bundle
-	shared  time.Time     // other brokers count as active until then
-	urgent  bool          // an idle partition is ready
-	enough  chan struct{} // ends the wait of the lingering bundle; nil if there is none
+type lingering struct {
+	expected int           // requests that the next bundle waits for
+	arrived  int           // requests since the last bundle started
+	counted  int           // producers in the last bundle, plus those that arrived before its first response
+	short    int           // consecutive bundles with fewer requests than expected
+	minor    bool          // the last bundle had less than a majority
+	round    bool          // all producers were here and have moved to another broker
+	gap      time.Duration // between requests, smoothed
+	took     time.Duration // duration of a bundle, smoothed
+	last     time.Time     // arrival of the last request
+	over     time.Time     // end of the last bundle
+	shared   time.Time     // other brokers count as active until then
+	urgent   bool          // an idle partition is ready
+	enough   chan struct{} // ends the wait of the lingering bundle; nil if there is none
 }
 
-// came counts a request whose parts were added. idle means that one of its partitions was idle.
-func (s *shard) came(idle bool) {
+// arrive counts a request whose parts were added. idle means that one of its partitions was idle.
+func (s *shard) arrive(idle bool) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,16 +57,16 @@ func (s *shard) came(idle bool) {
 	s.nudge()
 }
 
-// answering counts a request that is about to get its response. Requests that arrived before the
+// responding counts a request that is about to get its response. Requests that arrived before the
 // first response of a bundle come from other producers than those in it.
-func (s *shard) answering() {
+func (s *shard) responding() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counted == 0 {
 		s.counted = s.arrived
 	}
 	s.counted++
-	s.crowd = max(s.crowd, s.counted)
+	s.expected = max(s.expected, s.counted)
 }
 
 // ended records the end of a bundle. shared means that other brokers wrote to its partitions.
@@ -83,20 +83,20 @@ func (s *shard) ended(took time.Duration, shared bool) {
 }
 
 // leave resets the counts when a bundle takes the waiting requests.
-func (g *gathering) leave() {
-	if g.short++; g.arrived >= g.crowd {
+func (g *lingering) leave() {
+	if g.short++; g.arrived >= g.expected {
 		g.short = 0
 	}
 	if g.forgets() {
-		g.crowd, g.short, g.round = 0, 0, false
+		g.expected, g.short, g.round = 0, 0, false
 	}
-	g.minor = g.crowd > 0 && g.arrived < g.half()
+	g.minor = g.expected > 0 && g.arrived < g.half()
 	g.arrived, g.counted, g.urgent = 0, 0, false
 }
 
 // forgets reports whether to reset the estimate. With several brokers the reset is postponed, so
 // that producers that were split up can converge again.
-func (g *gathering) forgets() bool {
+func (g *lingering) forgets() bool {
 	minor := g.arrived < g.half()
 	switch {
 	case time.Now().After(g.shared):
@@ -108,10 +108,10 @@ func (g *gathering) forgets() bool {
 }
 
 // half returns the smallest majority of the expected requests.
-func (g *gathering) half() int { return g.crowd/2 + 1 }
+func (g *lingering) half() int { return g.expected/2 + 1 }
 
-// gathered reports whether the bundle has no reason to linger.
-func (s *shard) gathered() bool { return s.arrived >= s.crowd || s.urgent || s.pressed() }
+// doneLingering reports whether the bundle has no reason to linger.
+func (s *shard) doneLingering() bool { return s.arrived >= s.expected || s.urgent || s.pressed() }
 
 // pressed reports whether enough is waiting to start a bundle. Bytes that took twice as long to
 // arrive as they take to write do not count, because their writes need not overlap.
@@ -119,42 +119,42 @@ func (s *shard) pressed() bool {
 	return len(s.ready) >= parallelPartitions || s.much() && (s.bundles > 1 || time.Duration(s.arrived)*s.gap <= 2*s.took)
 }
 
-// gather lingers until a bundle is worth writing: first for a majority of the expected requests,
+// linger lingers until a bundle is worth writing: first for a majority of the expected requests,
 // then for the rest while they keep arriving. A minority thus waits for the majority, and not the
 // reverse. If there is nothing to write, it uncounts the bundle and returns false.
-func (s *shard) gather(most time.Duration) bool {
+func (s *shard) linger(most time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.ready) == 0 || s.enough != nil && !s.gathered() {
+	if len(s.ready) == 0 || s.enough != nil && !s.doneLingering() {
 		s.bundles--
 		return false
 	}
 	// Lingering must not take longer than writing the requests one by one.
-	limit := min(time.Duration(s.crowd)*s.took, most)
+	limit := min(time.Duration(s.expected)*s.took, most)
 	end, shared := s.over.Add(limit), time.Now().Before(s.shared)
 	if shared {
 		end = time.Now().Add(2 * limit) // the majority may be two brokers away
 	}
-	for !s.gathered() && s.arrived < s.half() {
+	for !s.doneLingering() && s.arrived < s.half() {
 		if !s.await(time.Until(end)) {
 			return true
 		}
 	}
 	if shared {
-		if s.crowd < smallCrowd {
+		if s.expected < fewProducers {
 			return true
 		}
 		end = time.Now().Add(limit / 2)
 	}
-	for !s.gathered() && s.await(min(time.Until(end), s.untilLull())) {
+	for !s.doneLingering() && s.await(min(time.Until(end), s.untilIdleGap())) {
 		continue
 	}
 	return true
 }
 
-// untilLull returns how much longer the current gap must last to end the wait.
-func (g *gathering) untilLull() time.Duration {
-	return max(lullGaps*g.gap, g.took) - min(time.Since(g.last), time.Since(g.over))
+// untilIdleGap returns how much longer the current gap must last to end the wait.
+func (g *lingering) untilIdleGap() time.Duration {
+	return max(idleGaps*g.gap, g.took) - min(time.Since(g.last), time.Since(g.over))
 }
 
 // await releases the lock until nudge is called or wait has passed. It returns false if wait is not
@@ -180,7 +180,7 @@ func (s *shard) await(wait time.Duration) bool {
 // nudge wakes the lingering bundle when it has enough requests, or when it has reached a majority
 // and must start watching for an idle gap.
 func (s *shard) nudge() {
-	if !s.gathered() && s.arrived != s.half() {
+	if !s.doneLingering() && s.arrived != s.half() {
 		return
 	}
 	select {

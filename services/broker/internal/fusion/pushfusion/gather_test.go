@@ -20,8 +20,8 @@ const (
 	maxGather = 10 * time.Millisecond
 )
 
-// gathering runs a test on a fake clock, with a database whose calls take time.
-func gathering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)) {
+// lingering runs a test on a fake clock, with a database whose calls take time.
+func lingering(t *testing.T, most time.Duration, test func(t *testing.T, r *rig)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -51,8 +51,8 @@ func (r *rig) produce(producers, rounds int) (sizes []int) {
 	return sizes
 }
 
-// crowded writes one bundle with that many requests for partition "a".
-func (r *rig) crowded(requests int) {
+// primeWith writes one bundle with that many requests for partition "a".
+func (r *rig) primeWith(requests int) {
 	for range 1 + requests {
 		r.push(part("a", uuid.NewString()))
 		synctest.Wait()
@@ -80,7 +80,7 @@ func several(requests int) (parts []pushfusion.Part) {
 }
 
 func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
-	gathering(t, maxGather, func(t *testing.T, r *rig) {
+	lingering(t, maxGather, func(t *testing.T, r *rig) {
 		for range 20 {
 			require.Zero(t, r.lingers(part("a", "1")))
 		}
@@ -88,7 +88,7 @@ func TestAProducerThatIsAloneNeverWaits(t *testing.T) {
 }
 
 func TestProducersOfOneBundleShareTheNext(t *testing.T) {
-	gathering(t, maxGather, func(t *testing.T, r *rig) {
+	lingering(t, maxGather, func(t *testing.T, r *rig) {
 		for _, size := range r.produce(30, 20)[5:15] {
 			require.Equal(t, 30, size)
 		}
@@ -96,10 +96,10 @@ func TestProducersOfOneBundleShareTheNext(t *testing.T) {
 }
 
 func TestAMinorityWaitsForProducersAtOtherBrokers(t *testing.T) {
-	gathering(t, maxGather, func(t *testing.T, r *rig) {
+	lingering(t, maxGather, func(t *testing.T, r *rig) {
 		r.lingers(part("a", "ours"))
 		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
-		r.crowded(30)
+		r.primeWith(30)
 		time.Sleep(2 * maxGather) // after this, a single broker does not linger
 		r.push(part("a", "ahead"))
 		time.Sleep(2*maxGather - 1)
@@ -116,10 +116,10 @@ func TestAMinorityWaitsForProducersAtOtherBrokers(t *testing.T) {
 // This happens behind a balancer of single requests, where all brokers would otherwise wait for
 // each other.
 func TestProducersBehindABalancerAreAwaitedOnlyOnce(t *testing.T) {
-	gathering(t, maxGather, func(t *testing.T, r *rig) {
+	lingering(t, maxGather, func(t *testing.T, r *rig) {
 		r.lingers(part("a", "ours"))
 		r.db.partitions["a"] = append(r.db.partitions["a"], "theirs")
-		r.crowded(30)
+		r.primeWith(30)
 		require.Equal(t, 2*maxGather, r.lingers(part("a", "in vain")))
 		require.Zero(t, r.lingers(part("a", "alone")))
 	})
@@ -131,22 +131,22 @@ func TestConditionsThatEndLingering(t *testing.T) {
 	much.Messages[0].Frame.Payload = make([]byte, 96<<10)
 	for name, c := range map[string]struct {
 		most, rest time.Duration
-		crowd      int
+		expected   int
 		come       []pushfusion.Part
 		want       time.Duration
 	}{
-		"all have come":              {maxGather, 0, 30, several(30), 0},
+		"all have come":                  {maxGather, 0, 30, several(30), 0},
 		"an idle gap after the majority": {maxGather, 0, 30, several(16), commit},
-		"the limit":                  {maxGather, 0, 30, several(15), maxGather},
-		"the limit for few producers":      {maxGather, 0, 3, several(1), 3 * commit},
-		"what a rest has left of it": {maxGather, maxGather - 1, 30, several(1), 1},
-		"an idle partition":               {maxGather, 0, 30, []pushfusion.Part{part("b", "1")}, 0},
-		"enough bytes":               {maxGather, 0, 30, []pushfusion.Part{much}, 0},
-		"switched off":               {0, 0, 30, several(1), 0},
+		"the limit":                      {maxGather, 0, 30, several(15), maxGather},
+		"the limit for few producers":    {maxGather, 0, 3, several(1), 3 * commit},
+		"what a rest has left of it":     {maxGather, maxGather - 1, 30, several(1), 1},
+		"an idle partition":              {maxGather, 0, 30, []pushfusion.Part{part("b", "1")}, 0},
+		"enough bytes":                   {maxGather, 0, 30, []pushfusion.Part{much}, 0},
+		"switched off":                   {0, 0, 30, several(1), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			gathering(t, c.most, func(t *testing.T, r *rig) {
-				r.crowded(c.crowd)
+			lingering(t, c.most, func(t *testing.T, r *rig) {
+				r.primeWith(c.expected)
 				time.Sleep(c.rest)
 				require.Equal(t, c.want, r.lingers(c.come...))
 			})
@@ -155,7 +155,7 @@ func TestConditionsThatEndLingering(t *testing.T) {
 }
 
 func TestBytesThatArriveSlowlyDoNotEndLingering(t *testing.T) {
-	gathering(t, maxGather, func(t *testing.T, r *rig) {
+	lingering(t, maxGather, func(t *testing.T, r *rig) {
 		for n := range 200 {
 			quarter := part("a", strconv.Itoa(n))
 			quarter.Messages[0].Frame.Payload = make([]byte, 24<<10)
@@ -168,11 +168,11 @@ func TestBytesThatArriveSlowlyDoNotEndLingering(t *testing.T) {
 }
 
 func TestAPartitionIsIdleAfterASecond(t *testing.T) {
-	gathering(t, maxGather, func(t *testing.T, r *rig) {
+	lingering(t, maxGather, func(t *testing.T, r *rig) {
 		for rest, want := range map[time.Duration]time.Duration{time.Second - 1: maxGather, time.Second: 0} {
 			r.lingers(part("b", "1"))
 			time.Sleep(rest - 3*commit) // two bundles, and an idle gap between them
-			r.crowded(30)
+			r.primeWith(30)
 			require.Equal(t, want, r.lingers(part("b", "2")))
 		}
 	})

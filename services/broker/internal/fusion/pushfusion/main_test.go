@@ -42,7 +42,7 @@ var (
 type call struct {
 	segments []store.PushSegment
 	wait     store.LockWait
-	answer   chan error // nil: commit
+	response chan error // nil: commit
 }
 
 // database records committed messages. When gated, it blocks every call until the test responds.
@@ -64,9 +64,9 @@ type database struct {
 
 func (d *database) PushBundle(_ context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
 	if d.calls != nil {
-		c := &call{segments: segments, wait: wait, answer: make(chan error)}
+		c := &call{segments: segments, wait: wait, response: make(chan error)}
 		d.calls <- c
-		if err := <-c.answer; err != nil {
+		if err := <-c.response; err != nil {
 			return nil, err
 		}
 	}
@@ -191,7 +191,7 @@ func (r *rig) next() *call {
 }
 
 // commit lets a bundle succeed.
-func (c *call) commit() { c.answer <- nil }
+func (c *call) commit() { c.response <- nil }
 
 func (c *call) partitions() (names []string) {
 	for _, s := range c.segments {
@@ -216,7 +216,7 @@ func outcomes(parts []pushfusion.Part) (all []pushfusion.Outcome) {
 }
 
 func TestABundleNoticesAnOutageOnceForAllItsPartitions(t *testing.T) {
-	gathering(t, 0, func(t *testing.T, r *rig) {
+	lingering(t, 0, func(t *testing.T, r *rig) {
 		r.db.silent = 10 * time.Second
 		r.db.reject = func([]store.PushSegment, store.LockWait) error { return context.DeadlineExceeded }
 		began := time.Now()

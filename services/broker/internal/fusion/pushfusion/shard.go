@@ -12,8 +12,8 @@ import (
 // partition is a partition that has waiting parts or a batch in flight.
 type partition struct {
 	Key
-	waiting  []*Part
-	bytes    int // size of the waiting parts
+	waiting []*Part
+	bytes   int // size of the waiting parts
 	inFlight bool
 }
 
@@ -25,33 +25,33 @@ type shard struct {
 	bytes      int          // size of the waiting parts in ready
 	bundles    int          // being written, or about to be
 	slow       int          // running bundles that have taken longer than slowBundle
-	// meetings is how many more bundles wait for partition locks from the start, because an earlier
+	// contendedLeft is how many more bundles wait for partition locks from the start, because an earlier
 	// one found a partition locked.
-	meetings int
-	gathering
+	contendedLeft int
+	lingering
 }
 
 // contendedFor is for how many bundles a lock conflict is remembered.
 const contendedFor = 32
 
-// met records whether a bundle found one of its partitions locked.
-func (s *shard) met(held bool) {
+// noteConflict records whether a bundle found one of its partitions locked.
+func (s *shard) noteConflict(held bool) {
 	if !held {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.meetings = contendedFor
+	s.contendedLeft = contendedFor
 }
 
 // contended reports whether a recent bundle found a partition locked, and counts down.
 func (s *shard) contended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.meetings == 0 {
+	if s.contendedLeft == 0 {
 		return false
 	}
-	s.meetings--
+	s.contendedLeft--
 	return true
 }
 
@@ -149,20 +149,20 @@ func (s *shard) retry() bool {
 }
 
 // take moves ready partitions into a bundle. An empty result ends the bundle.
-func (s *shard) take(most int) []*flight {
+func (s *shard) take(most int) []*batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, size := 0, 0
-	var bundle []*flight
+	var bundle []*batch
 	for n < len(s.ready) && n < most {
 		l := s.ready[n]
 		if n > 0 && size+l.waiting[0].bytes > MaxBundleBytes {
 			break
 		}
 		s.bytes -= l.bytes
-		fl := l.depart(MaxBundleBytes - size)
-		size += fl.bytes
-		bundle = append(bundle, fl)
+		pb := l.takeBatch(MaxBundleBytes - size)
+		size += pb.bytes
+		bundle = append(bundle, pb)
 		n++
 	}
 	s.ready = slices.Delete(s.ready, 0, n)
@@ -174,35 +174,35 @@ func (s *shard) take(most int) []*flight {
 	return bundle
 }
 
-// depart takes parts in order while they fit, at least one.
-func (l *partition) depart(room int) *flight {
-	fl := &flight{partition: l, minted: true, open: 1}
-	fl.root = fl
+// takeBatch takes parts in order while they fit, at least one.
+func (l *partition) takeBatch(room int) *batch {
+	pb := &batch{partition: l, minted: true, open: 1}
+	pb.root = pb
 	n, messages := 0, 0
 	for n < len(l.waiting) {
 		p := l.waiting[n]
-		if n > 0 && (fl.bytes+p.bytes > room || messages+len(p.Messages) > MaxSegmentMessages) {
+		if n > 0 && (pb.bytes+p.bytes > room || messages+len(p.Messages) > MaxSegmentMessages) {
 			break
 		}
-		fl.bytes += p.bytes
+		pb.bytes += p.bytes
 		messages += len(p.Messages)
-		fl.minted = fl.minted && p.Minted
+		pb.minted = pb.minted && p.Minted
 		n++
 	}
-	fl.parts = slices.Clone(l.waiting[:n])
+	pb.parts = slices.Clone(l.waiting[:n])
 	l.waiting = slices.Delete(l.waiting, 0, n)
-	l.bytes -= fl.bytes
+	l.bytes -= pb.bytes
 	l.inFlight = true
-	return fl
+	return pb
 }
 
-// land releases the partitions of completed batches. They become ready again, or are dropped if
+// complete releases the partitions of completed batches. They become ready again, or are dropped if
 // idle.
-func (s *shard) land(flights []*flight) {
+func (s *shard) complete(batches []*batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, fl := range flights {
-		l := fl.partition
+	for _, pb := range batches {
+		l := pb.partition
 		l.inFlight = false
 		if len(l.waiting) == 0 {
 			delete(s.partitions, l.Key)
@@ -219,8 +219,8 @@ type partitionHash uint64
 
 func (f *Fuser) hash(l Key) partitionHash { return partitionHash(maphash.Comparable(f.seed, l)) }
 
-// sighting is the last result that the database returned for a partition.
-type sighting struct {
+// lastResult is the last result that the database returned for a partition.
+type lastResult struct {
 	id   uuid.UUID
 	at   time.Time
 	next int64 // the offset after this broker's last write; 0 if there was none

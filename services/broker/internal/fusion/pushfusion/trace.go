@@ -16,22 +16,22 @@ const (
 )
 
 // startFlush starts the span in which the batches are written.
-func startFlush(flights []*flight) (context.Context, trace.Span) {
+func startFlush(batches []*batch) (context.Context, trace.Span) {
 	var requests dbcall.SpanSet
-	for _, fl := range flights {
-		for _, p := range fl.parts {
+	for _, pb := range batches {
+		for _, p := range pb.parts {
 			requests.Add(p.owner.span)
 		}
 	}
-	ctx, span := requests.Start(flights[0].ctx(), "push flush")
+	ctx, span := requests.Start(batches[0].ctx(), "push flush")
 	if span.IsRecording() {
 		messages := 0
-		for _, fl := range flights {
-			for _, p := range fl.parts {
+		for _, pb := range batches {
+			for _, p := range pb.parts {
 				messages += len(p.Messages)
 			}
 		}
-		span.SetAttributes(partitionsKey.Int(len(flights)), messagesKey.Int(messages))
+		span.SetAttributes(partitionsKey.Int(len(batches)), messagesKey.Int(messages))
 	}
 	return ctx, span
 }

@@ -31,10 +31,10 @@ const (
 // writer writes the batches of one bundle.
 type writer struct {
 	*Fuser
-	shard   *shard
-	ctx     context.Context
-	patient bool // it writes one partition, so its waits delay no other
-	shared  bool // another broker has written to one of the partitions
+	shard  *shard
+	ctx    context.Context
+	single bool // it writes one partition, so its waits delay no other
+	shared bool // another broker has written to one of the partitions
 	// splits is shared with the writers of batches that have left the bundle.
 	splits *atomic.Int32
 	reads  dbcall.RetrySeries
@@ -42,43 +42,43 @@ type writer struct {
 
 // bundle writes batches of different partitions. It returns when all are complete, except those
 // that continue alone.
-func (w *writer) bundle(flights []*flight) {
-	w.summary.bundle(len(flights))
+func (w *writer) bundle(batches []*batch) {
+	w.summary.bundle(len(batches))
 	w.summary.log(w.ctx, w.Logger)
 	if w.shard.contended() {
 		// Another broker writes to the same partitions. Its bundle is short, so waiting for it
 		// costs less than being skipped first.
-		flights = w.run(flights, store.LockWait(busyWait))
+		batches = w.run(batches, store.LockWait(busyWait))
 	}
-	held := w.run(flights, store.SkipLocked)
-	w.shard.met(len(held) > 0)
+	held := w.run(batches, store.SkipLocked)
+	w.shard.noteConflict(len(held) > 0)
 	held = w.run(held, store.LockWait(busyWait))
-	for _, fl := range held {
-		go w.writeAlone(fl, w.held)
+	for _, pb := range held {
+		go w.writeAlone(pb, w.held)
 	}
 }
 
 // writeAlone writes a batch outside its bundle, so that waiting for its partition delays no other
 // partition.
-func (w *writer) writeAlone(fl *flight, places chan struct{}) {
-	ctx, span := startFlush([]*flight{fl})
+func (w *writer) writeAlone(pb *batch, places chan struct{}) {
+	ctx, span := startFlush([]*batch{pb})
 	defer span.End()
-	alone := &writer{Fuser: w.Fuser, shard: w.shard, ctx: ctx, patient: true, splits: w.splits}
-	ctx, cancel := context.WithDeadline(ctx, fl.deadline())
+	alone := &writer{Fuser: w.Fuser, shard: w.shard, ctx: ctx, single: true, splits: w.splits}
+	ctx, cancel := context.WithDeadline(ctx, pb.deadline())
 	defer cancel()
-	release, err := w.turn(ctx, places)
+	release, err := w.acquireAlone(ctx, places)
 	if err != nil {
-		alone.reject(fl, ErrOverloaded) // also if its own deadline passed before that of the admission queue
-		alone.land(fl)
+		alone.reject(pb, ErrOverloaded) // also if its own deadline passed before that of the admission queue
+		alone.complete(pb)
 	} else {
-		alone.run([]*flight{fl}, fl.timeout())
+		alone.run([]*batch{pb}, pb.timeout())
 		release()
 	}
 	w.start(w.shard)
 }
 
-// turn acquires a token for a partition that is written alone, and then a slot.
-func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(), err error) {
+// acquireAlone acquires a token for a partition that is written alone, and then a slot.
+func (f *Fuser) acquireAlone(ctx context.Context, places chan struct{}) (release func(), err error) {
 	select {
 	case places <- struct{}{}:
 	case <-ctx.Done():
@@ -94,17 +94,17 @@ func (f *Fuser) turn(ctx context.Context, places chan struct{}) (release func(),
 
 // timeout returns how long a batch can wait for its partition. It never equals busyWait, which
 // submit treats as a reason to retry.
-func (fl *flight) timeout() store.LockWait {
-	return store.LockWait(max(time.Until(fl.deadline()), busyWait+time.Millisecond))
+func (pb *batch) timeout() store.LockWait {
+	return store.LockWait(max(time.Until(pb.deadline()), busyWait+time.Millisecond))
 }
 
 // run submits batches until all are complete, except those whose partition is locked for longer
 // than wait.
-func (w *writer) run(flights []*flight, wait store.LockWait) (held []*flight) {
-	for len(flights) > 0 {
-		again, busy := w.submit(flights, wait)
+func (w *writer) run(batches []*batch, wait store.LockWait) (held []*batch) {
+	for len(batches) > 0 {
+		again, busy := w.submit(batches, wait)
 		held = append(held, busy...)
-		if flights = again; len(flights) > 0 || len(held) > 0 {
+		if batches = again; len(batches) > 0 || len(held) > 0 {
 			w.startBeside(w.shard) // completed partitions need not wait for the others
 		}
 	}
@@ -113,29 +113,29 @@ func (w *writer) run(flights []*flight, wait store.LockWait) (held []*flight) {
 
 // submit retries one bundle until its result is final. It returns the batches that must be
 // submitted in another form, and those whose partition is locked.
-func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*flight) {
+func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*batch) {
 	for attempt := 0; ; attempt++ {
-		if flights = w.prepare(flights); len(flights) == 0 {
+		if batches = w.prepare(batches); len(batches) == 0 {
 			return nil, nil
 		}
-		results, err := w.call(flights, wait)
+		results, err := w.call(batches, wait)
 		switch {
 		case err == nil:
-			return w.apply(flights, results)
+			return w.apply(batches, results)
 		case wait == store.LockWait(busyWait) && store.Locked(err):
-			for _, fl := range flights {
-				fl.submitted = false // it ended before it wrote anything
+			for _, pb := range batches {
+				pb.submitted = false // it ended before it wrote anything
 			}
-			return nil, flights
+			return nil, batches
 		case dbcall.Definite(err):
 		case store.Ambiguous(err):
 			// The bundle may have committed. Only the dedup check can tell, and that needs a window
 			// (invariant ambiguous-commits).
-			flights = w.keepProbed(flights, err)
+			batches = w.keepProbed(batches, err)
 		default:
-			return nil, w.isolate(flights, wait, err)
+			return nil, w.isolate(batches, wait, err)
 		}
-		if flights = w.pause(attempt, flights, err); len(flights) == 0 {
+		if batches = w.pause(attempt, batches, err); len(batches) == 0 {
 			return nil, nil
 		}
 	}
@@ -143,26 +143,26 @@ func (w *writer) submit(flights []*flight, wait store.LockWait) (again, held []*
 
 // prepare packs the batches and attaches their watermarks. A batch that cannot be packed fails. A
 // batch leaves the bundle if its segment is oversize or its dedup window takes long to load.
-func (w *writer) prepare(flights []*flight) []*flight {
-	var kept, cold []*flight
-	for _, fl := range flights {
-		switch err := w.pack(fl); {
+func (w *writer) prepare(batches []*batch) []*batch {
+	var kept, cold []*batch
+	for _, pb := range batches {
+		switch err := w.pack(pb); {
 		case err != nil:
-			w.reject(fl, err)
-			w.land(fl)
-		case fl.oversize() && w.patient:
-			w.inOrder(fl.split(fl.bounds()...))
-		case fl.oversize():
-			go w.writeAlone(fl, w.apart)
-		case w.tryMark(fl):
-			kept = append(kept, fl)
+			w.reject(pb, err)
+			w.complete(pb)
+		case pb.oversize() && w.single:
+			w.inOrder(pb.split(pb.bounds()...))
+		case pb.oversize():
+			go w.writeAlone(pb, w.apart)
+		case w.tryWatermark(pb):
+			kept = append(kept, pb)
 		default:
-			cold = append(cold, fl)
+			cold = append(cold, pb)
 		}
 	}
-	if w.patient {
-		for _, fl := range cold {
-			w.mark(w.ctx, fl)
+	if w.single {
+		for _, pb := range cold {
+			w.loadWatermark(w.ctx, pb)
 		}
 		return append(kept, cold...)
 	}
@@ -171,23 +171,23 @@ func (w *writer) prepare(flights []*flight) []*flight {
 
 // read loads the dedup windows of cold partitions concurrently. It returns the batches that were
 // ready within readWait. The others are written alone once they are ready.
-func (w *writer) read(cold []*flight) (marked []*flight) {
+func (w *writer) read(cold []*batch) (marked []*batch) {
 	if len(cold) == 0 {
 		return nil
 	}
-	done := make(chan *flight, len(cold))
-	for _, fl := range cold {
+	done := make(chan *batch, len(cold))
+	for _, pb := range cold {
 		go func() {
-			w.mark(w.ctx, fl)
-			done <- fl
+			w.loadWatermark(w.ctx, pb)
+			done <- pb
 		}()
 	}
 	limit := time.NewTimer(readWait)
 	defer limit.Stop()
 	for len(marked) < len(cold) {
 		select {
-		case fl := <-done:
-			marked = append(marked, fl)
+		case pb := <-done:
+			marked = append(marked, pb)
 			continue
 		case <-limit.C:
 		}
@@ -202,14 +202,14 @@ func (w *writer) read(cold []*flight) (marked []*flight) {
 	return marked
 }
 
-func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdict, error) {
-	segments, messages := make([]store.PushSegment, len(flights)), 0
-	for i, fl := range flights {
-		segments[i], fl.submitted, fl.marked = fl.segment, true, false
-		messages += fl.segment.Count
+func (w *writer) call(batches []*batch, wait store.LockWait) ([]store.PushVerdict, error) {
+	segments, messages := make([]store.PushSegment, len(batches)), 0
+	for i, pb := range batches {
+		segments[i], pb.submitted, pb.marked = pb.segment, true, false
+		messages += pb.segment.Count
 	}
 	began := time.Now()
-	results, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(flights)), segments, wait)
+	results, err := w.Store.PushBundle(pgdb.Until(w.ctx, lastDeadline(batches)), segments, wait)
 	w.Batches.Fired(w.ctx, dbcall.Push, messages, time.Since(began))
 	if err == nil {
 		w.Admission.Commit()
@@ -219,36 +219,36 @@ func (w *writer) call(flights []*flight, wait store.LockWait) ([]store.PushVerdi
 }
 
 // pause waits before a retry and returns the batches that still have time for one.
-func (w *writer) pause(attempt int, flights []*flight, cause error) []*flight {
-	more := len(flights) > 0 && dbcall.Pause(w.ctx, attempt, lastDeadline(flights))
+func (w *writer) pause(attempt int, batches []*batch, cause error) []*batch {
+	more := len(batches) > 0 && dbcall.Pause(w.ctx, attempt, lastDeadline(batches))
 	now := time.Now()
-	kept := flights[:0:0]
-	for _, fl := range flights {
-		if more && fl.expire(now, cause) {
-			kept = append(kept, fl)
+	kept := batches[:0:0]
+	for _, pb := range batches {
+		if more && pb.expire(now, cause) {
+			kept = append(kept, pb)
 			continue
 		}
-		w.reject(fl, cause)
-		w.land(fl)
+		w.reject(pb, cause)
+		w.complete(pb)
 	}
 	return kept
 }
 
 // keepProbed fails the batches whose queue has no dedup window and returns the others.
-func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
-	kept := flights[:0:0]
-	for _, fl := range flights {
-		open, err := w.windowOpen(fl)
+func (w *writer) keepProbed(batches []*batch, cause error) []*batch {
+	kept := batches[:0:0]
+	for _, pb := range batches {
+		open, err := w.windowOpen(pb)
 		if err == nil && open {
-			fl.minted, fl.unsure = false, cause // this stays, whatever the next submission returns
-			kept = append(kept, fl)
+			pb.minted, pb.unsure = false, cause // this stays, whatever the next submission returns
+			kept = append(kept, pb)
 			continue
 		}
 		if err == nil {
 			err = cause
 		}
-		w.reject(fl, err)
-		w.land(fl)
+		w.reject(pb, err)
+		w.complete(pb)
 	}
 	return kept
 }
@@ -258,20 +258,20 @@ func (w *writer) keepProbed(flights []*flight, cause error) []*flight {
 //
 // A segment is split only outside its bundle. There no piece is postponed for a locked or cold
 // partition, so no piece is overtaken by the next.
-func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (held []*flight) {
-	for _, fl := range flights {
-		fl.minted = false
+func (w *writer) isolate(batches []*batch, wait store.LockWait, cause error) (held []*batch) {
+	for _, pb := range batches {
+		pb.minted = false
 	}
-	one, half := flights[0], len(flights)/2
+	one, half := batches[0], len(batches)/2
 	switch {
-	case half == 0 && len(one.messages) == 1, oneRequest(flights) && w.splits.Add(1) > maxSplits:
-		for _, fl := range flights {
-			w.reject(fl, cause)
+	case half == 0 && len(one.messages) == 1, oneRequest(batches) && w.splits.Add(1) > maxSplits:
+		for _, pb := range batches {
+			w.reject(pb, cause)
 		}
-		w.land(flights...)
+		w.complete(batches...)
 	case half > 0:
-		return append(w.run(flights[:half], wait), w.run(flights[half:], wait)...)
-	case !w.patient:
+		return append(w.run(batches[:half], wait), w.run(batches[half:], wait)...)
+	case !w.single:
 		go w.writeAlone(one, w.apart)
 	default:
 		w.inOrder(one.split(one.middle()))
@@ -282,54 +282,54 @@ func (w *writer) isolate(flights []*flight, wait store.LockWait, cause error) (h
 // inOrder writes the pieces of a batch one after the other. The pieces of one request stop at a
 // failure that no message caused, so that the messages which the producer sends again are not
 // overtaken.
-func (w *writer) inOrder(pieces []*flight) {
+func (w *writer) inOrder(pieces []*batch) {
 	together := oneRequest(pieces)
 	for len(pieces) > 0 {
-		fl := pieces[0]
-		messages := slices.Clone(fl.messages) // the batch drops its finished messages
-		w.run([]*flight{fl}, fl.timeout())
+		pb := pieces[0]
+		messages := slices.Clone(pb.messages) // the batch drops its finished messages
+		w.run([]*batch{pb}, pb.timeout())
 		if pieces = pieces[1:]; len(pieces) == 0 || !together {
 			continue
 		}
-		if i := slices.IndexFunc(messages, (*Message).mayPass); i >= 0 {
+		if i := slices.IndexFunc(messages, (*Message).retryable); i >= 0 {
 			for _, rest := range pieces {
 				w.reject(rest, messages[i].Err)
 			}
-			w.land(pieces...)
+			w.complete(pieces...)
 			return
 		}
 	}
 }
 
-// mayPass reports whether a message failed but may be stored when it is sent again.
-func (m *Message) mayPass() bool {
+// retryable reports whether a message failed but may be stored when it is sent again.
+func (m *Message) retryable() bool {
 	return m.Outcome == Failed && store.Classify(m.Err) != store.Permanent
 }
 
 // reject fails the remaining messages of a batch, which are not stored or not known to be stored.
-func (w *writer) reject(fl *flight, err error) {
-	if fl.unsure != nil && errors.Is(err, ErrOverloaded) {
-		err = fl.unsure // ErrOverloaded would promise that nothing was stored
+func (w *writer) reject(pb *batch, err error) {
+	if pb.unsure != nil && errors.Is(err, ErrOverloaded) {
+		err = pb.unsure // ErrOverloaded would promise that nothing was stored
 	}
 	w.failures.Do(func() {
-		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, fl.partition.Queue),
-			slog.String(logging.KeyPartition, fl.partition.Partition), slog.Int(logging.KeyCount, len(fl.messages)), logging.Err(err))
+		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, pb.partition.Queue),
+			slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int(logging.KeyCount, len(pb.messages)), logging.Err(err))
 	})
 	dbcall.FailSpan(w.ctx, err)
-	fl.fail(err)
+	pb.fail(err)
 }
 
-// land completes batches. It releases their partitions first, so that later parts can proceed, and
+// complete completes batches. It releases their partitions first, so that later parts can proceed, and
 // then finishes the requests.
-func (w *writer) land(flights ...*flight) {
-	over := flights[:0:0]
-	for _, fl := range flights {
-		if fl.root.open--; fl.root.open == 0 {
-			over = append(over, fl.root)
+func (w *writer) complete(batches ...*batch) {
+	over := batches[:0:0]
+	for _, pb := range batches {
+		if pb.root.open--; pb.root.open == 0 {
+			over = append(over, pb.root)
 		}
 	}
-	w.shard.land(over)
-	for _, fl := range over {
-		fl.settle(w.shard)
+	w.shard.complete(over)
+	for _, pb := range over {
+		pb.settle(w.shard)
 	}
 }
