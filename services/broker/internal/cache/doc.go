@@ -4,7 +4,6 @@
 //	hotlist     which partitions may have messages for a consumer group
 //	dedup       the transaction ids within each partition's dedup window
 //	leases      the batches that this broker delivered under a lease
-//	segments    segments that a pop delivered in part
 //	partitions  the queue and name of a partition id
 //	settings    the options of each queue
 //

@@ -16,38 +16,37 @@ import (
 
 const (
 	shardCount = 16
-	// bytesPerID is what a partition is expected to cost before it is read; sealed ids
-	// cost less.
+	// bytesPerID estimates the cost of a partition before it is read. Sealed ids cost less.
 	bytesPerID = 8
-	// admitShare is how full the budget may be of partitions that are let in; the rest
-	// is room for them to grow.
+	// admitShare is the fraction of the budget up to which new partitions are admitted. The rest is
+	// left for their growth.
 	admitShare = 0.9
-	// idle is how long a partition nobody used is kept against one that needs room.
+	// idle is how long a partition must be unused before it can be evicted.
 	idle = 5 * time.Second
 
 	warnEvery = time.Minute
 )
 
-// budget is the partitions, and the bytes they are charged for.
+// budget holds the entries and accounts for their memory.
 type budget struct {
-	limit    int64
-	used     atomic.Int64
-	evicted  atomic.Int64
-	admits   sync.Mutex
-	seed     maphash.Seed
-	shards   [shardCount]shard
-	warnings limiter
+	limit     int64
+	used      atomic.Int64
+	evicted   atomic.Int64
+	reserveMu sync.Mutex // makes reserve's check and update of used atomic; taken before shard.mu and entry.mu
+	seed      maphash.Seed
+	shards    [shardCount]shard
+	warnings  limiter
 }
 
 type shard struct {
-	mu         sync.Mutex
-	partitions *simplelru.LRU[Partition, *entry] // in order of their marks
+	mu         sync.Mutex                        // protects partitions; never held with entry.mu
+	partitions *simplelru.LRU[Partition, *entry] // ordered by the last call to Mark
 }
 
 func (b *budget) init(limit int64) error {
 	b.limit, b.seed = limit, maphash.MakeSeed()
 	for i := range b.shards {
-		// The bytes are the bound, not the number.
+		// The limit is on bytes, not on the number of entries.
 		l, err := simplelru.NewLRU[Partition, *entry](math.MaxInt, nil)
 		if err != nil {
 			return err
@@ -61,7 +60,7 @@ func (b *budget) shardOf(partition Partition) *shard {
 	return &b.shards[maphash.Comparable(b.seed, partition)%shardCount]
 }
 
-// find returns the entry of a partition, if there is one.
+// find returns the entry of a partition or nil, without counting it as used.
 func (b *budget) find(partition Partition) *entry {
 	s := b.shardOf(partition)
 	s.mu.Lock()
@@ -70,8 +69,8 @@ func (b *budget) find(partition Partition) *entry {
 	return e
 }
 
-// peek returns the entry of a partition for a mark, if there is one.
-func (b *budget) peek(partition Partition, now time.Time) *entry {
+// touch returns the entry of a partition or nil, and records that it was used.
+func (b *budget) touch(partition Partition, now time.Time) *entry {
 	s := b.shardOf(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,17 +81,17 @@ func (b *budget) peek(partition Partition, now time.Time) *entry {
 	return e
 }
 
-// entry returns the entry of a partition, a new one if need be. When there is no room
-// even for that, it is one that nobody remembers, barred.
+// entry returns the entry of a partition, creating it if necessary. If even an empty entry does not
+// fit, it returns a suppressed entry that is not stored.
 func (b *budget) entry(partition Partition, now time.Time) *entry {
-	if e := b.peek(partition, now); e != nil {
+	if e := b.touch(partition, now); e != nil {
 		return e
 	}
 	e := newEntry(partition)
 	e.used.Store(now.UnixNano())
 	e.charged = e.overhead()
 	if !b.reserve(e.charged, float64(b.limit), now, nil) {
-		e.barred = now.Add(cooldown)
+		e.suppressedUntil = now.Add(cooldown)
 		return e
 	}
 	s := b.shardOf(partition)
@@ -106,11 +105,11 @@ func (b *budget) entry(partition Partition, now time.Time) *entry {
 	return e
 }
 
-// reserve counts n bytes more, if they fit below a limit once idle partitions are
-// evicted.
+// reserve adds n bytes to the usage if they fit below limit, evicting idle partitions other than
+// keep as needed.
 func (b *budget) reserve(n int64, limit float64, now time.Time, keep *entry) bool {
-	b.admits.Lock()
-	defer b.admits.Unlock()
+	b.reserveMu.Lock()
+	defer b.reserveMu.Unlock()
 	for float64(b.used.Load()+n) > limit {
 		if !b.evict(now, keep) {
 			return false
@@ -125,11 +124,10 @@ func (b *budget) admit(e *entry, n int64, now time.Time) bool {
 	return b.reserve(n, admitShare*float64(b.limit), now, e)
 }
 
-// settle counts what a partition has grown beyond its reservation.
-func (b *budget) settle(n int64) { b.used.Add(n) }
+// account adds n bytes, which may be negative, to the usage without checking the limit.
+func (b *budget) account(n int64) { b.used.Add(n) }
 
-// evict drops the partition whose last mark is the longest ago, if that is long
-// enough.
+// evict drops the least recently used partition, provided that it has been idle long enough.
 func (b *budget) evict(now time.Time, keep *entry) bool {
 	var victim *entry
 	for i := range b.shards {
@@ -147,11 +145,11 @@ func (b *budget) evict(now time.Time, keep *entry) bool {
 	s.mu.Lock()
 	if e, ok := s.partitions.Peek(victim.partition); !ok || e != victim {
 		s.mu.Unlock()
-		return true // dropped by somebody else: look again
+		return true // it was removed concurrently, so the caller checks the usage again
 	}
 	s.partitions.Remove(victim.partition)
 	s.mu.Unlock()
-	b.settle(victim.bury())
+	b.account(victim.discard())
 	b.evicted.Add(1)
 	return true
 }
@@ -164,18 +162,18 @@ func (b *budget) remove(partition Partition) {
 	s.partitions.Remove(partition)
 	s.mu.Unlock()
 	if ok {
-		b.settle(e.bury())
+		b.account(e.discard())
 	}
 }
 
-// known lists the partitions that fit.
-func (b *budget) known(fits func(Partition) bool) []Partition {
+// known returns the cached partitions for which match returns true.
+func (b *budget) known(match func(Partition) bool) []Partition {
 	var out []Partition
 	for i := range b.shards {
 		s := &b.shards[i]
 		s.mu.Lock()
 		for _, partition := range s.partitions.Keys() {
-			if fits(partition) {
+			if match(partition) {
 				out = append(out, partition)
 			}
 		}
@@ -196,9 +194,9 @@ func (b *budget) partitions() int64 {
 	return int64(n)
 }
 
-// charge counts what a partition has grown, and bars it when that does not fit.
+// charge accounts for a partition's growth, and suppresses the partition if it no longer fits.
 func (c *Cache) charge(e *entry, grown int64) {
-	c.settle(grown)
+	c.account(grown)
 	if grown <= 0 || c.used.Load() <= c.limit {
 		return
 	}
@@ -207,18 +205,18 @@ func (c *Cache) charge(e *entry, grown int64) {
 	}
 }
 
-// suppress bars a partition and says so, once a minute.
+// suppress stops caching a partition for the cooldown period, and warns at most once a minute.
 func (c *Cache) suppress(ctx context.Context, e *entry) {
 	now := c.now()
-	c.settle(e.bar(now.Add(cooldown)))
+	c.account(e.suppress(now.Add(cooldown)))
 	c.metrics.suppressed.Add(ctx, 1)
 	if c.warnings.due(now) {
-		c.log.WarnContext(ctx, "dedup cache too small: pushes to some lanes read their window anew",
+		c.log.WarnContext(ctx, "dedup cache too small: some partitions are read from the database on every push",
 			slog.String(logging.KeyQueue, e.partition.Queue), slog.String(logging.KeyPartition, e.partition.Partition), slog.Int64(logging.KeyLimitBytes, c.limit), slog.Int64(logging.KeyUsedBytes, c.used.Load()))
 	}
 }
 
-// limiter lets one warning through at a time.
+// limiter allows one warning per warnEvery.
 type limiter struct{ last atomic.Int64 }
 
 func (l *limiter) due(now time.Time) bool {

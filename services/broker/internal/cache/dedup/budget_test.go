@@ -10,12 +10,11 @@ import (
 )
 
 func partitionOf(n int) Partition {
-	return Partition{partition.Tenant, "orders", fmt.Sprint("lane-", n)}
+	return Partition{partition.Tenant, "orders", fmt.Sprint("p-", n)}
 }
 
-// A partition fits as long as what it is expected to cost stays below nine tenths of
-// the budget.
-func TestAPartitionThatFitsIsRememberedAndOneThatDoesNotIsNot(t *testing.T) {
+// A partition fits if its estimated size is below nine tenths of the budget.
+func TestPartitionIsCachedOnlyIfItFits(t *testing.T) {
 	t.Parallel()
 	const ids = 100_000
 	need := int64(ids*bytesPerID) + newEntry(partition).overhead()
@@ -28,7 +27,7 @@ func TestAPartitionThatFitsIsRememberedAndOneThatDoesNotIsNot(t *testing.T) {
 		known := b.store.write(partition, random(ids))
 		for range 2 {
 			m := b.Mark(t.Context(), partition, append(random(1), known.hashes[:hashSize]...))
-			require.EqualValues(t, ids-1, m.Verified, "known either way")
+			require.EqualValues(t, ids-1, m.Verified, "verified whether or not it is cached")
 			require.Equal(t, []int64{0}, m.Suspects)
 		}
 		require.LessOrEqual(t, b.used.Load(), limit)
@@ -44,10 +43,10 @@ func TestAPartitionThatFitsIsRememberedAndOneThatDoesNotIsNot(t *testing.T) {
 	}
 }
 
-// Far under budget a push still leaves SQL next to nothing to search.
-func TestRule08UnderBudgetLocksAreHeldShortly(t *testing.T) {
+// Invariant dedup-memory: even a budget that is far too small leaves SQL only a short search.
+func TestTinyBudgetStillLeavesSQLASmallGap(t *testing.T) {
 	t.Parallel()
-	b := setup(t, Config{Bytes: 1}) // not even room for a partition's name
+	b := setup(t, Config{Bytes: 1}) // too small even for an empty entry
 	const ids = 3*pageOffsets + 1000
 	var old fakeRow
 	for n := 0; n < ids; n += 500 {
@@ -58,18 +57,18 @@ func TestRule08UnderBudgetLocksAreHeldShortly(t *testing.T) {
 	last := b.store.partitions[partition].last
 	for range 2 {
 		m := b.Mark(t.Context(), partition, append(random(3), old.hashes[100*hashSize:102*hashSize]...))
-		require.LessOrEqual(t, last-m.Verified, int64(gapAtOnce))
+		require.LessOrEqual(t, last-m.Verified, int64(gapSmall))
 		require.Equal(t, []int64{old.base}, m.Suspects)
 	}
 	require.Zero(t, b.used.Load())
 	b.push(partition, random(1))
-	require.Equal(t, unmarked(), b.Mark(t.Context(), Partition{partition.Tenant, "nowhere", ""}, hash(1)))
-	require.Equal(t, unmarked(), b.Mark(t.Context(), Partition{partition.Tenant, "orders", "nowhere"}, hash(1)))
+	require.Equal(t, unverified(), b.Mark(t.Context(), Partition{partition.Tenant, "nowhere", ""}, hash(1)))
+	require.Equal(t, unverified(), b.Mark(t.Context(), Partition{partition.Tenant, "orders", "nowhere"}, hash(1)))
 	b.store.err = errDown
-	require.Equal(t, unmarked(), b.Mark(t.Context(), partition, hash(1)))
+	require.Equal(t, unverified(), b.Mark(t.Context(), partition, hash(1)))
 }
 
-func TestABarredPartitionNamesTheNewestOfTooManyRows(t *testing.T) {
+func TestSuppressedPartitionListsTheNewestSuspects(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{Bytes: 1})
 	all := b.store.write(partition, hash(0)).hashes
@@ -82,7 +81,7 @@ func TestABarredPartitionNamesTheNewestOfTooManyRows(t *testing.T) {
 	require.EqualValues(t, 3*MaxSuspects, m.Verified)
 }
 
-func TestABarredPartitionIsTriedAgainAfterThirtySeconds(t *testing.T) {
+func TestSuppressedPartitionIsRetriedAfterTheCooldown(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{Bytes: 100_000})
 	b.store.windows["orders"] = 60
@@ -103,7 +102,7 @@ func TestABarredPartitionIsTriedAgainAfterThirtySeconds(t *testing.T) {
 	require.EqualValues(t, 1, b.metric(t, "queen.dedup.hydrations"))
 }
 
-func TestAPartitionThatOutgrowsTheBudgetIsBarred(t *testing.T) {
+func TestPartitionThatOutgrowsTheBudgetIsSuppressed(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{Bytes: 100_000})
 	b.warm(t, partition, 1000)
@@ -117,7 +116,7 @@ func TestAPartitionThatOutgrowsTheBudgetIsBarred(t *testing.T) {
 	require.Equal(t, b.used.Load(), b.charged())
 }
 
-func TestTheLeastRecentlyUsedPartitionGoesFirst(t *testing.T) {
+func TestLeastRecentlyUsedPartitionIsEvictedFirst(t *testing.T) {
 	t.Parallel()
 	const ids = 10_000
 	b := setup(t, Config{Bytes: 260_000})
@@ -129,11 +128,11 @@ func TestTheLeastRecentlyUsedPartitionGoesFirst(t *testing.T) {
 	b.clock.pass(idle - 1)
 	b.warm(t, partitionOf(3), ids)
 	require.EqualValues(t, 1, b.metric(t, "queen.dedup.evicted"))
-	require.Nil(t, b.find(partitionOf(1)), "the one whose last mark is the longest ago")
+	require.Nil(t, b.find(partitionOf(1)), "the least recently used partition is evicted")
 	for _, n := range []int{0, 2, 3} {
 		require.EqualValues(t, ids-1, b.Mark(t.Context(), partitionOf(n), hash(1)).Verified)
 	}
-	require.Empty(t, b.store.took())
+	require.Empty(t, b.store.takeReads())
 	require.Equal(t, b.used.Load(), b.charged())
 }
 

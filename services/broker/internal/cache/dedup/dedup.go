@@ -15,52 +15,52 @@ import (
 )
 
 const (
-	// MaxSuspects is the most sidecar rows of one mark.
+	// MaxSuspects is the largest number of sidecar rows that one Mark lists.
 	MaxSuspects = 1024
-	// MaxSuspectFrames is the most frames in them, a single row excepted. SQL reads
-	// either number in about 5 ms.
+	// MaxSuspectFrames is the largest number of frames in those rows, unless there is only one row.
+	// Both limits keep the read under the partition lock to a few milliseconds.
 	MaxSuspectFrames = 16384
 
-	// WaitDefault is how long a mark waits for its partition to be read.
+	// WaitDefault is how long Cache.Mark waits for its partition to be read.
 	WaitDefault = 5 * time.Second
-	// ReadersDefault is the number of reads at once: each takes a connection.
+	// ReadersDefault is the number of concurrent reads, each of which uses a connection.
 	ReadersDefault = 4
 
-	slack       = 5 // seconds of the window's start that are kept beyond it
+	slack       = 5 // seconds for which ids are kept beyond the window
 	pageOffsets = 32768
-	memoTTL     = 30 * time.Second // of id and window
-	busyTTL     = 3 * time.Second  // of the tip while others write to the partition
+	stateTTL    = 30 * time.Second // lifetime of a partition's cached id and window
+	busyTTL     = 3 * time.Second  // lifetime of the cached tip while other brokers write to the partition
 	absentTTL   = time.Second
-	cooldown    = 30 * time.Second // of a barred partition
+	cooldown    = 30 * time.Second // how long a partition stays suppressed
 
-	gapAtOnce    = 256   // SQL searches these in 0.2 ms at worst: rows of one frame
-	gapImpatient = 16384 // 10 ms at worst
-	impatience   = 500 * time.Millisecond
+	gapSmall  = 256   // gap left to SQL without reading, a fraction of a millisecond of work
+	gapLarge  = 16384 // gap left to SQL after slowAfter, about 10 ms of work at most
+	slowAfter = 500 * time.Millisecond
 
-	windowMemo = 4096 // queues
+	windowlessSize = 4096 // capacity of Cache.windowless
 )
 
-// Partition names one partition.
+// Partition identifies a partition by name.
 type Partition struct {
 	Tenant           uuid.UUID
 	Queue, Partition string
 }
 
-// Mark is what the cache can vouch for. It is handed to SQL, which decides.
+// Mark is a watermark up to which the cache has checked the hashes of a segment. It is passed to
+// SQL, which makes the final decision.
 type Mark struct {
-	PartitionID uuid.UUID // uuid.Nil: nothing known
-	Window      int       // seconds the mark was built for
-	// Verified: no hash of the segment occurs at or below this offset, except in
-	// Suspects. store.VerifiedNone when the cache cannot vouch.
+	PartitionID uuid.UUID // uuid.Nil if nothing is known
+	Window      int       // the dedup window that was checked, in seconds
+	// Verified is an offset at or below which none of the hashes occurs, except in Suspects. It is
+	// store.VerifiedNone if the cache could not check them.
 	Verified int64
-	// Suspects are base offsets of sidecar rows at or below Verified that may hold
-	// one of the hashes, ascending, at most MaxSuspects. When duplicates were found
-	// in more rows than that, they are the newest of the rows: should they leave
-	// the window before SQL looks, then so have the others.
+	// Suspects are the base offsets of the sidecar rows at or below Verified that may contain one
+	// of the hashes, in ascending order. If more than MaxSuspects rows contain duplicates, only the
+	// newest are listed. That is safe, because the older rows leave the window first.
 	Suspects []int64
 }
 
-func unmarked() Mark { return Mark{Verified: store.VerifiedNone} }
+func unverified() Mark { return Mark{Verified: store.VerifiedNone} }
 
 // Store is the part of the store that the cache reads from.
 type Store interface {
@@ -69,23 +69,23 @@ type Store interface {
 	SidecarRows(ctx context.Context, partition uuid.UUID, bases []int64) (store.Sidecar, error)
 }
 
-// Config bounds a Cache.
+// Config holds the limits of a Cache.
 type Config struct {
-	Bytes   int64         // of memory
-	Wait    time.Duration // 0: WaitDefault
-	Readers int           // 0: ReadersDefault
+	Bytes   int64         // memory limit
+	Wait    time.Duration // default WaitDefault
+	Readers int           // default ReadersDefault
 }
 
-// Deps are what a Cache works with.
+// Deps holds the dependencies of a Cache.
 type Deps struct {
 	Store  Store
 	Meter  metric.Meter
 	Logger *slog.Logger
-	Now    func() time.Time // nil: time.Now
+	Now    func() time.Time // default time.Now
 }
 
-// Cache remembers the dedup windows of partitions. It is safe for concurrent use. A
-// nil *Cache vouches for nothing.
+// Cache holds the dedup windows of partitions. It is safe for concurrent use. A nil *Cache verifies
+// nothing.
 type Cache struct {
 	cfg     Config
 	store   Store
@@ -93,8 +93,8 @@ type Cache struct {
 	now     func() time.Time
 	metrics *metrics
 	readers chan struct{}
-	// windowless is when a queue was last seen without a window. Its partitions need
-	// no entries.
+	// windowless records when a queue was last seen with a window of 0. The partitions of such a
+	// queue need no entries.
 	windowless *lru.Cache[queueKey, time.Time]
 	queries    queries
 	builders   builders
@@ -106,7 +106,7 @@ type queueKey struct {
 	queue  string
 }
 
-// Bytes is about how much memory the cache takes; none where it is nil.
+// Bytes returns the approximate memory use of the cache, or 0 if it is nil.
 func (c *Cache) Bytes() int64 {
 	if c == nil {
 		return 0
@@ -117,7 +117,7 @@ func (c *Cache) Bytes() int64 {
 // New returns an empty cache.
 func New(cfg Config, deps Deps) (*Cache, error) {
 	if cfg.Bytes <= 0 || cfg.Wait < 0 || cfg.Readers < 0 {
-		return nil, errors.New("a dedup cache needs a budget")
+		return nil, errors.New("dedup cache: Bytes must be positive, and Wait and Readers must not be negative")
 	}
 	cfg.Wait, cfg.Readers = cmp.Or(cfg.Wait, WaitDefault), cmp.Or(cfg.Readers, ReadersDefault)
 	c := &Cache{cfg: cfg, store: deps.Store, log: deps.Logger, now: deps.Now, readers: make(chan struct{}, cfg.Readers)}
@@ -125,7 +125,7 @@ func New(cfg Config, deps Deps) (*Cache, error) {
 		c.now = time.Now
 	}
 	var err error
-	if c.windowless, err = lru.New[queueKey, time.Time](windowMemo); err != nil {
+	if c.windowless, err = lru.New[queueKey, time.Time](windowlessSize); err != nil {
 		return nil, err
 	}
 	if err := c.init(cfg.Bytes); err != nil {
@@ -135,52 +135,51 @@ func New(cfg Config, deps Deps) (*Cache, error) {
 	return c, err
 }
 
-// Mark answers for the hashes of one segment, 16 bytes each. It hydrates a cold
-// partition and catches up with other writers by lock-free reads, so it may take
-// database time, up to Config.Wait; it needs no admission slot. It never fails:
-// what it cannot vouch for it leaves to SQL.
+// Mark checks the concatenated 16-byte hashes of one segment. It may spend up to Config.Wait on
+// lock-free reads, to load a cold partition or to catch up with other writers, and it needs no
+// admission slot. It never fails, because SQL checks whatever the cache could not.
 func (c *Cache) Mark(ctx context.Context, partition Partition, hashes []byte) Mark {
 	if c == nil || len(hashes) < hashSize {
-		return unmarked()
+		return unverified()
 	}
 	q := c.queries.get(hashes)
 	defer c.queries.put(q)
 	now := c.now()
-	if e := c.peek(partition, now); e != nil {
-		if m, ok := e.recall(q, now); ok {
+	if e := c.touch(partition, now); e != nil {
+		if m, ok := e.tryMark(q, now); ok {
 			return c.narrow(ctx, m, q)
 		}
 	}
-	if seen, ok := c.windowless.Get(queueKey{partition.Tenant, partition.Queue}); ok && now.Sub(seen) < memoTTL {
-		return unmarked()
+	if seen, ok := c.windowless.Get(queueKey{partition.Tenant, partition.Queue}); ok && now.Sub(seen) < stateTTL {
+		return unverified()
 	}
-	return c.learn(ctx, partition, q, now)
+	return c.load(ctx, partition, q, now)
 }
 
-// TryMark is Mark where that needs no reading.
+// TryMark is like Mark, but returns false instead of reading from the database.
 func (c *Cache) TryMark(partition Partition, hashes []byte) (m Mark, ok bool) {
 	if c == nil || len(hashes) < hashSize {
-		return unmarked(), true
+		return unverified(), true
 	}
 	q := c.queries.get(hashes)
 	defer c.queries.put(q)
 	now := c.now()
-	if e := c.peek(partition, now); e != nil {
-		if m, ok = e.recall(q, now); ok {
-			return c.name(m, q)
+	if e := c.touch(partition, now); e != nil {
+		if m, ok = e.tryMark(q, now); ok {
+			return c.listSuspects(m, q)
 		}
 	}
 	seen, known := c.windowless.Get(queueKey{partition.Tenant, partition.Queue})
-	return unmarked(), known && now.Sub(seen) < memoTTL
+	return unverified(), known && now.Sub(seen) < stateTTL
 }
 
-// name names the suspects of a mark, if they are few.
-func (c *Cache) name(m Mark, q *query) (Mark, bool) {
+// listSuspects adds the rows of q to m. It returns false if there are too many.
+func (c *Cache) listSuspects(m Mark, q *query) (Mark, bool) {
 	if q.overflow() {
 		return m, false
 	}
-	q.settle()
-	if !within(q.rows) {
+	q.sortRows()
+	if !withinLimits(q.rows) {
 		return m, false
 	}
 	for _, r := range q.rows {
@@ -190,14 +189,14 @@ func (c *Cache) name(m Mark, q *query) (Mark, bool) {
 	return m, true
 }
 
-// Wrote records a committed segment of this broker: base offset and hashes as
-// stored. Segments of partitions that are not remembered are ignored.
-func (c *Cache) Wrote(lane Partition, partition uuid.UUID, base int64, createdAt time.Time, hashes []byte) {
+// Wrote records a segment that this broker has committed, with its base offset and hashes as
+// stored. It ignores partitions that are not cached.
+func (c *Cache) Wrote(partition Partition, id uuid.UUID, base int64, createdAt time.Time, hashes []byte) {
 	if c == nil || len(hashes) < hashSize {
 		return
 	}
-	if e := c.find(lane); e != nil {
-		grown := e.wrote(&c.builders, partition, base, createdAt.UnixMicro(), hashes)
+	if e := c.find(partition); e != nil {
+		grown := e.wrote(&c.builders, id, base, createdAt.UnixMicro(), hashes)
 		c.charge(e, grown)
 	}
 }
@@ -211,11 +210,10 @@ func (c *Cache) Forget(partition Partition) {
 	c.remove(partition)
 }
 
-// QueueChanged is ForgetQueue for announcements.
+// QueueChanged calls ForgetQueue. It implements announce.QueueCache.
 func (c *Cache) QueueChanged(tenant uuid.UUID, queue string, _ bool) { c.ForgetQueue(tenant, queue) }
 
-// ForgetQueue drops all partitions of a queue, and what is known of its window: it
-// was deleted or configured.
+// ForgetQueue drops the partitions and the cached window of a queue that was deleted or configured.
 func (c *Cache) ForgetQueue(tenant uuid.UUID, queue string) {
 	if c == nil {
 		return
@@ -226,22 +224,22 @@ func (c *Cache) ForgetQueue(tenant uuid.UUID, queue string) {
 	}
 }
 
-// narrow finishes a mark: its suspects are named, or, when there are too many of
-// them, read and compared first.
+// narrow completes m with its suspects. If there are too many to list, it first reads them and
+// keeps only those that really contain a hash.
 func (c *Cache) narrow(ctx context.Context, m Mark, q *query) Mark {
 	if len(q.rows) == 0 {
 		return m
 	}
-	if named, few := c.name(m, q); few {
+	if named, few := c.listSuspects(m, q); few {
 		return named
 	}
 	all := !q.overflow()
-	q.settle()
+	q.sortRows()
 	if !c.confirm(ctx, m.PartitionID, q) {
-		return unmarked()
+		return unverified()
 	}
 	if !all && len(q.rows) == 0 {
-		return unmarked() // 65536 strangers in a row; the rest was not looked at
+		return unverified() // the first manyRows rows were false positives, and the rest is unchecked
 	}
 	for _, r := range q.rows {
 		m.Suspects = append(m.Suspects, r.base)
@@ -250,8 +248,8 @@ func (c *Cache) narrow(ctx context.Context, m Mark, q *query) Mark {
 	return m
 }
 
-// within tells whether rows are few enough to be read under a lock.
-func within(rows []row) bool {
+// withinLimits reports whether rows are few enough to be read under the partition lock.
+func withinLimits(rows []row) bool {
 	frames := 0
 	for _, r := range rows {
 		frames += r.frames

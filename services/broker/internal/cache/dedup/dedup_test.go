@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestANilCacheVouchesForNothing(t *testing.T) {
+func TestNilCacheVerifiesNothing(t *testing.T) {
 	t.Parallel()
 	var c *Cache
 	require.Equal(t, Mark{Verified: store.VerifiedNone}, c.Mark(t.Context(), partition, hash(1)))
@@ -24,7 +24,7 @@ func TestANilCacheVouchesForNothing(t *testing.T) {
 	c.ForgetQueue(partition.Tenant, partition.Queue)
 }
 
-func TestACacheNeedsABudget(t *testing.T) {
+func TestNewRejectsInvalidLimits(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []Config{{}, {Bytes: -1}, {Bytes: 1, Wait: -1}, {Bytes: 1, Readers: -1}} {
 		_, err := New(cfg, Deps{})
@@ -32,7 +32,7 @@ func TestACacheNeedsABudget(t *testing.T) {
 	}
 }
 
-func TestAWarmPartitionAnswersTheTipWithoutReading(t *testing.T) {
+func TestWarmPartitionIsVerifiedWithoutReading(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.warm(t, partition, 1000)
@@ -40,10 +40,10 @@ func TestAWarmPartitionAnswersTheTipWithoutReading(t *testing.T) {
 		r := b.push(partition, hash(n))
 		require.Equal(t, Mark{PartitionID: b.store.id(partition), Window: 3600, Verified: r.end}, b.Mark(t.Context(), partition, hash(1000+n)))
 	}
-	require.Empty(t, b.store.took())
+	require.Empty(t, b.store.takeReads())
 }
 
-func TestAHitNamesItsRow(t *testing.T) {
+func TestHitListsItsRowAsASuspect(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.warm(t, partition, 10)
@@ -62,8 +62,8 @@ func TestTryMarkReadsNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	_, ok := b.TryMark(partition, hashes(1))
-	require.False(t, ok, "a cold lane has to be read")
-	require.Empty(t, b.store.took())
+	require.False(t, ok, "a cold partition has to be read")
+	require.Empty(t, b.store.takeReads())
 	b.warm(t, partition, 10)
 	b.push(partition, hashes(1, 2))
 	m, ok := b.TryMark(partition, hashes(1))
@@ -75,8 +75,8 @@ func TestTryMarkReadsNothing(t *testing.T) {
 	require.Equal(t, store.VerifiedNone, m.Verified)
 }
 
-// Minted ids are not asked for, but a client may send one back.
-func TestRule05MintedHashesEnterTheCache(t *testing.T) {
+// Invariant generated-ids: generated ids are not looked up, but a client may send one back later.
+func TestGeneratedIDsAreCached(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.warm(t, partition, 10)
@@ -94,13 +94,13 @@ func TestAWindowOfZeroTakesNoReads(t *testing.T) {
 	for n := range 5 {
 		l := Partition{partition.Tenant, "orders", fmt.Sprint(n)}
 		b.store.write(l, hash(1))
-		require.Equal(t, unmarked(), b.Mark(t.Context(), l, hash(1)))
+		require.Equal(t, unverified(), b.Mark(t.Context(), l, hash(1)))
 		b.Wrote(l, b.store.id(l), 0, b.clock.Now(), hash(1))
 	}
-	require.Equal(t, []string{"lane"}, b.store.took(), "one for all lanes of the queue")
-	b.clock.pass(memoTTL)
+	require.Equal(t, []string{"state"}, b.store.takeReads(), "one read covers all partitions of the queue")
+	b.clock.pass(stateTTL)
 	b.store.windows["orders"] = 60
-	require.Equal(t, store.VerifiedNone, b.Mark(t.Context(), partition, hash(2)).Verified, "no such lane yet")
+	require.Equal(t, store.VerifiedNone, b.Mark(t.Context(), partition, hash(2)).Verified, "the partition does not exist yet")
 	l := Partition{partition.Tenant, "orders", "0"}
 	b.Mark(t.Context(), l, hash(2))
 	require.Equal(t, 60, b.Mark(t.Context(), l, hash(2)).Window)
@@ -110,15 +110,16 @@ func TestAPartitionIsWarmFromItsFirstSegmentOn(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.windows["orders"] = 60
-	require.Equal(t, unmarked(), b.Mark(t.Context(), partition, hash(1)))
+	require.Equal(t, unverified(), b.Mark(t.Context(), partition, hash(1)))
 	b.push(partition, hash(1))
 	m := b.Mark(t.Context(), partition, hashes(1, 2))
 	require.Equal(t, Mark{PartitionID: b.store.id(partition), Window: 60, Suspects: []int64{0}}, m)
-	require.Equal(t, []string{"lane"}, b.store.took())
+	require.Equal(t, []string{"state"}, b.store.takeReads())
 }
 
-// A cold partition is read in pages, each once, however many wait for it.
-func TestRule07AColdPartitionIsReadOnce(t *testing.T) {
+// A cold partition is read in pages, and each page is read once regardless of the number of
+// callers.
+func TestColdPartitionIsReadOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	const ids = 5*pageOffsets + 100
@@ -138,10 +139,10 @@ func TestRule07AColdPartitionIsReadOnce(t *testing.T) {
 	all.Wait()
 	last := b.store.partitions[partition].last
 	for _, m := range marks {
-		require.LessOrEqual(t, last-m.Verified, int64(gapAtOnce))
+		require.LessOrEqual(t, last-m.Verified, int64(gapSmall))
 		require.GreaterOrEqual(t, len(m.Suspects), len(want)/hashSize-1)
 	}
-	require.Equal(t, []string{"lane", "page", "page", "page", "page", "page"}, b.store.took()[:6])
+	require.Equal(t, []string{"state", "page", "page", "page", "page", "page"}, b.store.takeReads()[:6])
 	for i, after := range b.store.pages {
 		require.True(t, i == 0 && after == -1 || after >= b.store.pages[i-1]+pageOffsets, "a page was read twice")
 	}
@@ -149,23 +150,23 @@ func TestRule07AColdPartitionIsReadOnce(t *testing.T) {
 	require.Equal(t, b.used.Load(), b.charged())
 }
 
-func TestFewIDsOfAColdPartitionAreReadWhenItIsPushedToAgain(t *testing.T) {
+func TestSmallColdPartitionIsLoadedOnTheSecondPush(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.store.write(partition, random(gapAtOnce))
-	require.EqualValues(t, -1, b.Mark(t.Context(), partition, hash(1)).Verified, "so few are left to SQL")
-	require.Equal(t, []string{"lane"}, b.store.took())
-	require.EqualValues(t, gapAtOnce-1, b.Mark(t.Context(), partition, hash(2)).Verified)
-	require.Equal(t, []string{"page"}, b.store.took())
+	b.store.write(partition, random(gapSmall))
+	require.EqualValues(t, -1, b.Mark(t.Context(), partition, hash(1)).Verified, "a small gap is left to SQL")
+	require.Equal(t, []string{"state"}, b.store.takeReads())
+	require.EqualValues(t, gapSmall-1, b.Mark(t.Context(), partition, hash(2)).Verified)
+	require.Equal(t, []string{"page"}, b.store.takeReads())
 
 	other := Partition{partition.Tenant, "orders", "b"}
-	b.store.write(other, random(gapAtOnce+1))
-	require.EqualValues(t, gapAtOnce, b.Mark(t.Context(), other, hash(1)).Verified)
+	b.store.write(other, random(gapSmall+1))
+	require.EqualValues(t, gapSmall, b.Mark(t.Context(), other, hash(1)).Verified)
 }
 
-// What others wrote is read from where the cache stands, and only once it is
-// more than SQL had better search itself.
-func TestRule07CatchingUpIsIncremental(t *testing.T) {
+// Writes by other brokers are read starting from the verified offset, and only once the gap is too
+// large to leave to SQL.
+func TestCatchingUpIsIncremental(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.warm(t, partition, 10_000)
@@ -174,12 +175,12 @@ func TestRule07CatchingUpIsIncremental(t *testing.T) {
 	own := b.push(partition, hash(4))
 	m := b.Mark(t.Context(), partition, hashes(2, 4))
 	require.Equal(t, Mark{PartitionID: m.PartitionID, Window: 3600, Verified: 9999}, m, "four offsets are left to SQL")
-	b.push(partition, random(gapAtOnce-4))
+	b.push(partition, random(gapSmall-4))
 	require.EqualValues(t, 9999, b.Mark(t.Context(), partition, hash(2)).Verified)
-	require.Empty(t, b.store.took())
+	require.Empty(t, b.store.takeReads())
 	last := b.push(partition, random(1))
 	m = b.Mark(t.Context(), partition, hashes(2, 4))
-	require.Equal(t, []string{"page"}, b.store.took())
+	require.Equal(t, []string{"page"}, b.store.takeReads())
 	require.Equal(t, []int64{9999}, b.store.pages)
 	require.Equal(t, last.end, m.Verified)
 	require.Equal(t, []int64{foreign.base, own.base}, m.Suspects)
@@ -191,32 +192,32 @@ func TestTheTipIsReadAgainAfterAWhile(t *testing.T) {
 	b := setup(t, Config{})
 	b.warm(t, partition, 100)
 	b.store.write(partition, random(1000))
-	b.clock.pass(memoTTL - 1)
+	b.clock.pass(stateTTL - 1)
 	require.EqualValues(t, 99, b.Mark(t.Context(), partition, hash(1)).Verified)
 	b.clock.pass(1)
 	require.EqualValues(t, 1099, b.Mark(t.Context(), partition, hash(1)).Verified)
-	require.Equal(t, []string{"lane", "page"}, b.store.took())
+	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 
-	// Now that others are known to write, sooner.
+	// Other writers have been seen, so the tip expires sooner.
 	b.store.write(partition, random(1000))
 	b.clock.pass(busyTTL)
 	require.EqualValues(t, 2099, b.Mark(t.Context(), partition, hash(1)).Verified)
 	b.clock.pass(busyTTL)
 	require.EqualValues(t, 2099, b.Mark(t.Context(), partition, hash(1)).Verified)
-	b.store.took()
+	b.store.takeReads()
 	b.clock.pass(busyTTL)
 	b.Mark(t.Context(), partition, hash(1))
-	require.Empty(t, b.store.took(), "and not any more once they ceased")
+	require.Empty(t, b.store.takeReads(), "the longer lifetime returns when other writers stop")
 }
 
-func TestRule01AMarkBelongsToThePartitionID(t *testing.T) {
+func TestWatermarkBelongsToThePartitionID(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.warm(t, partition, 10)
 	b.push(partition, hash(1))
 	old := b.store.id(partition)
 	b.store.set(func() { delete(b.store.partitions, partition) })
-	require.Equal(t, old, b.Mark(t.Context(), partition, hash(1)).PartitionID, "which SQL no longer knows")
+	require.Equal(t, old, b.Mark(t.Context(), partition, hash(1)).PartitionID, "the stale id, which SQL ignores")
 	b.store.write(partition, hash(2))
 	b.push(partition, hash(3))
 	b.Mark(t.Context(), partition, hash(1))
@@ -226,15 +227,15 @@ func TestRule01AMarkBelongsToThePartitionID(t *testing.T) {
 
 	b.store.set(func() { delete(b.store.partitions, partition) })
 	b.store.write(partition, hash(2))
-	b.clock.pass(memoTTL)
+	b.clock.pass(stateTTL)
 	b.Mark(t.Context(), partition, hash(1))
 	require.Equal(t, b.store.id(partition), b.Mark(t.Context(), partition, hash(1)).PartitionID, "noticed without a write too")
 }
 
-func TestRule01OffsetsTakenBackVoidTheMark(t *testing.T) {
+func TestRolledBackOffsetsResetTheWatermark(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	lose := func(n int) { // a failover that lost commits
+	lose := func(n int) { // simulates a failover that lost commits
 		l := b.store.partitions[partition]
 		for range n {
 			l.last = l.rows[len(l.rows)-1].base - 1
@@ -255,7 +256,7 @@ func TestRule01OffsetsTakenBackVoidTheMark(t *testing.T) {
 	require.Empty(t, b.Mark(t.Context(), partition, hashes(1, 2)).Suspects)
 
 	lose(1)
-	b.clock.pass(memoTTL)
+	b.clock.pass(stateTTL)
 	b.Mark(t.Context(), partition, hash(1))
 	require.EqualValues(t, 500, b.Mark(t.Context(), partition, hash(1)).Verified)
 }
@@ -271,7 +272,7 @@ func TestAChangedWindowIsNoticed(t *testing.T) {
 	require.Empty(t, b.Mark(t.Context(), partition, hash(1)).Suspects)
 
 	b.store.windows["orders"] = 3600
-	require.Equal(t, 60, b.Mark(t.Context(), partition, hash(1)).Window, "which SQL does not accept any more")
+	require.Equal(t, 60, b.Mark(t.Context(), partition, hash(1)).Window, "the stale window, which SQL ignores")
 	b.ForgetQueue(partition.Tenant, "orders")
 	b.Mark(t.Context(), partition, hash(9))
 	m := b.Mark(t.Context(), partition, hash(1))
@@ -279,22 +280,22 @@ func TestAChangedWindowIsNoticed(t *testing.T) {
 	require.Equal(t, []int64{0}, m.Suspects)
 
 	b.store.windows["orders"] = 7200
-	b.clock.pass(memoTTL)
+	b.clock.pass(stateTTL)
 	b.Mark(t.Context(), partition, hash(9))
 	m = b.Mark(t.Context(), partition, hash(1))
-	require.Equal(t, 7200, m.Window, "also without being told")
+	require.Equal(t, 7200, m.Window, "noticed without a hint too")
 	require.Equal(t, []int64{0}, m.Suspects)
 
 	b.store.windows["orders"] = 60
-	b.clock.pass(memoTTL)
-	b.store.took()
+	b.clock.pass(stateTTL)
+	b.store.takeReads()
 	m = b.Mark(t.Context(), partition, hash(1))
 	require.Equal(t, 60, m.Window)
-	require.Equal(t, []string{"lane"}, b.store.took(), "a shorter window needs no reading")
+	require.Equal(t, []string{"state"}, b.store.takeReads(), "a shorter window needs no reading")
 
 	b.store.windows["orders"] = 0
-	b.clock.pass(memoTTL)
-	require.Equal(t, unmarked(), b.Mark(t.Context(), partition, hash(1)))
+	b.clock.pass(stateTTL)
+	require.Equal(t, unverified(), b.Mark(t.Context(), partition, hash(1)))
 	require.Zero(t, b.metric(t, "queen.dedup.bytes")-b.charged())
 }
 
@@ -311,7 +312,7 @@ func TestIDsOlderThanTheWindowAreForgotten(t *testing.T) {
 	require.NotEmpty(t, b.find(partition).memory.groups)
 	full := b.used.Load()
 	b.clock.pass(66 * time.Second)
-	require.NotEmpty(t, b.Mark(t.Context(), partition, first).Suspects, "nothing tells the time but the lane's own rows")
+	require.NotEmpty(t, b.Mark(t.Context(), partition, first).Suspects, "only a newer row triggers expiry")
 	b.push(partition, random(10))
 	require.Empty(t, b.Mark(t.Context(), partition, first).Suspects)
 	require.Empty(t, b.find(partition).memory.groups)
@@ -319,7 +320,7 @@ func TestIDsOlderThanTheWindowAreForgotten(t *testing.T) {
 	require.Equal(t, b.used.Load(), b.charged())
 }
 
-func TestForgottenPartitionsAreReadAnew(t *testing.T) {
+func TestForgottenPartitionsAreReloaded(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	other := Partition{partition.Tenant, "other", "a"}
@@ -328,12 +329,12 @@ func TestForgottenPartitionsAreReadAnew(t *testing.T) {
 	b.Forget(partition)
 	b.Mark(t.Context(), partition, hash(1))
 	b.Mark(t.Context(), other, hash(1))
-	require.Equal(t, []string{"lane", "page"}, b.store.took())
+	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 	b.ForgetQueue(partition.Tenant, "orders")
 	b.ForgetQueue(uuid.New(), "other")
 	b.Mark(t.Context(), partition, hash(1))
 	b.Mark(t.Context(), other, hash(1))
-	require.Equal(t, []string{"lane", "page"}, b.store.took())
+	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 	b.ForgetQueue(partition.Tenant, "other")
 	b.Forget(partition)
 	b.Forget(partition)
@@ -361,7 +362,7 @@ func TestAPageOfAForgottenPartitionIsNotUsed(t *testing.T) {
 	require.Equal(t, b.used.Load(), b.charged())
 }
 
-// A write that is told while a page is read is in memory once.
+// A write that is reported while a page is being read is cached only once.
 func TestAWriteDuringAReadIsAppendedOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
@@ -369,49 +370,49 @@ func TestAWriteDuringAReadIsAppendedOnce(t *testing.T) {
 	b.store.onRead = func(kind string) {
 		if kind == "page" {
 			b.store.set(func() { b.store.onRead = nil })
-			b.push(partition, hash(1)) // behind a gap: the page brings it
+			b.push(partition, hash(1)) // follows a gap, so only the page adds it
 		}
 	}
 	require.EqualValues(t, 1000, b.Mark(t.Context(), partition, hash(2)).Verified)
-	for n := range uint64(gapAtOnce + 1) {
+	for n := range uint64(gapSmall + 1) {
 		b.store.write(partition, hash(100+n))
 	}
-	b.clock.pass(memoTTL)
+	b.clock.pass(stateTTL)
 	b.store.onRead = func(kind string) {
 		if kind == "page" {
 			b.store.set(func() { b.store.onRead = nil })
 			l := b.store.partitions[partition]
-			b.Wrote(partition, l.id, 1001, b.clock.Now(), hash(100)) // told late
+			b.Wrote(partition, l.id, 1001, b.clock.Now(), hash(100)) // reported during the read
 		}
 	}
 	m := b.Mark(t.Context(), partition, hashes(1, 100, 101))
 	require.Equal(t, []int64{1000, 1001, 1002}, m.Suspects)
-	require.EqualValues(t, 1001+gapAtOnce, m.Verified)
-	b.Wrote(partition, m.PartitionID, 1002, b.clock.Now(), hash(101)) // told later still
+	require.EqualValues(t, 1001+gapSmall, m.Verified)
+	b.Wrote(partition, m.PartitionID, 1002, b.clock.Now(), hash(101)) // reported after the read
 	require.Equal(t, m, b.Mark(t.Context(), partition, hashes(1, 100, 101)))
 }
 
-// A partition that takes long to read is not waited for to the end: first a larger
-// gap will do, and then what there is.
+// Mark does not wait for a slow partition to load completely. It first accepts a larger gap, and
+// then whatever is verified.
 func TestAPushDoesNotWaitForAHugePartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	for range 6 {
 		b.store.write(partition, random(pageOffsets))
 	}
-	b.store.write(partition, random(gapImpatient))
+	b.store.write(partition, random(gapLarge))
 	b.store.onRead = func(string) { b.clock.pass(200 * time.Millisecond) }
 	m := b.Mark(t.Context(), partition, hash(1))
 	last := b.store.partitions[partition].last
-	require.EqualValues(t, gapImpatient, last-m.Verified)
-	b.store.took()
-	require.Equal(t, last, b.Mark(t.Context(), partition, hash(1)).Verified, "the next one goes on from there")
-	require.Equal(t, []string{"page"}, b.store.took())
+	require.EqualValues(t, gapLarge, last-m.Verified)
+	b.store.takeReads()
+	require.Equal(t, last, b.Mark(t.Context(), partition, hash(1)).Verified, "the next call resumes the load")
+	require.Equal(t, []string{"page"}, b.store.takeReads())
 }
 
 func TestWaitingEndsWithTheContextAndAtTheLimit(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { // the holder has to reach its page within the limit
+	synctest.Test(t, func(t *testing.T) { // the fake clock lets the first caller reach its page in time
 		b := setup(t, Config{Wait: 20 * time.Millisecond})
 		b.store.write(partition, random(1000))
 		release := make(chan struct{})
@@ -423,7 +424,7 @@ func TestWaitingEndsWithTheContextAndAtTheLimit(t *testing.T) {
 		var holder sync.WaitGroup
 		holder.Go(func() { b.Mark(context.Background(), partition, hash(1)) })
 		synctest.Wait()
-		require.Equal(t, []string{"lane", "page"}, b.store.took())
+		require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 		m := b.Mark(t.Context(), partition, hash(1))
 		require.Equal(t, Mark{PartitionID: b.store.id(partition), Window: 3600, Verified: -1}, m)
 		gone, cancel := context.WithCancel(t.Context())
@@ -431,24 +432,24 @@ func TestWaitingEndsWithTheContextAndAtTheLimit(t *testing.T) {
 		require.Equal(t, m, b.Mark(gone, partition, hash(1)))
 		close(release)
 		holder.Wait()
-		require.NotContains(t, b.log.String(), "WARN", "nothing is broken")
+		require.NotContains(t, b.log.String(), "WARN", "a timeout is not logged")
 	})
 }
 
-func TestAFailingDatabaseLeavesItToSQL(t *testing.T) {
+func TestFailedReadLeavesTheCheckToSQL(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.write(partition, random(1000))
 	b.store.err = errDown
-	require.Equal(t, unmarked(), b.Mark(t.Context(), partition, hash(1)))
+	require.Equal(t, unverified(), b.Mark(t.Context(), partition, hash(1)))
 	b.Mark(t.Context(), partition, hash(1))
 	require.Equal(t, 1, strings.Count(b.log.String(), "WARN"), "one warning a minute")
 	require.EqualValues(t, 2, b.metric(t, "queen.dedup.failures"))
 	b.store.err = nil
 	require.EqualValues(t, 999, b.Mark(t.Context(), partition, hash(1)).Verified)
-	b.clock.pass(memoTTL)
+	b.clock.pass(stateTTL)
 	b.store.err = errDown
-	require.EqualValues(t, 999, b.Mark(t.Context(), partition, hash(1)).Verified, "what is verified stays so")
+	require.EqualValues(t, 999, b.Mark(t.Context(), partition, hash(1)).Verified, "the verified range is kept")
 	require.Equal(t, 1, strings.Count(b.log.String(), "WARN"))
 	b.clock.pass(warnEvery)
 	b.Mark(t.Context(), partition, hash(1))
@@ -465,27 +466,27 @@ func TestPurgedRowsAreNotWaitedFor(t *testing.T) {
 		}
 	}
 	require.EqualValues(t, 999, b.Mark(t.Context(), partition, hash(1)).Verified)
-	require.Equal(t, []string{"lane", "page"}, b.store.took())
+	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 }
 
-// overtaken has something happen after a partition was read, before the answer is there.
-type overtaken struct {
+// delayedStore calls meanwhile after it has read a partition's state and before it returns it.
+type delayedStore struct {
 	Store
 	meanwhile func()
 }
 
-func (o overtaken) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error) {
+func (o delayedStore) Lane(ctx context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error) {
 	defer o.meanwhile()
 	return o.Store.Lane(ctx, tenant, queue, partition, slack, known, window)
 }
 
-func TestAnOwnWriteDuringAReadIsNoFailover(t *testing.T) {
+func TestLocalWriteDuringAReadDoesNotResetTheEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.write(partition, random(500))
 	b.Mark(t.Context(), partition, hash(9))
-	b.Cache.store = overtaken{b.store, sync.OnceFunc(func() { b.push(partition, hash(1)) })}
-	b.clock.pass(memoTTL)
+	b.Cache.store = delayedStore{b.store, sync.OnceFunc(func() { b.push(partition, hash(1)) })}
+	b.clock.pass(stateTTL)
 	b.Mark(t.Context(), partition, hash(9))
 	require.Equal(t, []int64{500}, b.Mark(t.Context(), partition, hash(1)).Suspects)
 	require.EqualValues(t, 1, b.metric(t, "queen.dedup.hydrations"))

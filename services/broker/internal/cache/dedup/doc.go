@@ -1,62 +1,57 @@
-// Package dedup remembers the dedup windows of partitions, so that a push need not
-// search its window in SQL while it holds the partition.
+// Package dedup caches the dedup windows of partitions, so that a push does not search its window
+// in SQL while it holds the partition lock (invariant no-dedup-scan-under-lock).
 //
-// It never decides. Mark says of a segment's hashes: none of them occurs at or
-// below offset Verified of partition PartitionID, as far as a window of Window
-// seconds reaches, except perhaps in the sidecar rows that begin at Suspects. SQL
-// then reads those rows by primary key and searches what lies above Verified,
-// both under the partition's lock, and its verdict counts. A mark belongs to a
-// partition id, so it is worth nothing once the partition was deleted and made anew.
+// The cache never rejects a message itself. For the hashes of a segment, Cache.Mark returns a
+// watermark: within the window, none of them occurs at or below the offset Verified, except
+// possibly in the sidecar rows listed in Suspects. Under the partition lock, SQL reads those rows
+// by primary key, searches the offsets above Verified, and decides. A watermark belongs to a
+// partition id, so SQL ignores it if the partition was recreated (invariant partition-identity).
 //
 // # States of a partition
 //
-//	unknown  --read lane-->   absent | windowless | ready | barred
-//	absent      no such partition: nothing to verify. Asked again after a second;
-//	            the first own write (offset 0) makes it ready.
-//	windowless  the queue's window is 0: VerifiedNone, no reads for 30 s.
-//	ready       every hash in (start of the window, verified] is remembered. tip is
-//	            the highest offset known to be assigned, gap = tip - verified.
-//	barred      it did not fit the budget, for 30 s: see below.
+// A partition is unknown until its state is read. It is then in one of these states:
 //
-// A ready partition moves in three ways. An own write right behind verified is
-// appended (Wrote). A page of the sidecar behind verified is read and appended:
-// that is hydration while the partition is cold and catching up with other writers
-// later, the same step. And what is remembered becomes void, back to unknown: the
-// id changed, the window grew, or an own write says that offsets were assigned
-// twice (a failover that lost commits).
+//	absent      The partition does not exist. It is read again after a second, and a
+//	            local write at offset 0 makes it ready.
+//	windowless  The queue's window is 0. Mark returns VerifiedNone without reads for 30 s.
+//	ready       All hashes from the start of the window up to verified are cached. tip is
+//	            the highest offset known to exist, and the gap is tip - verified.
+//	suppressed  The partition did not fit into the budget, and is not cached for 30 s.
 //
-// Mark answers at once when gap is small: SQL searches that much in a fraction of a
-// millisecond. Otherwise it reads pages until it is; all who wait for one partition
-// take turns, so that each page is read once, and nothing runs in the background.
-// A partition that keeps somebody waiting for half a second is answered with a gap that
-// SQL searches in well under 50 ms, and after Config.Wait with whatever is
-// verified by then. Rows of one partition become visible in offset order, so that
-// reading them in order leaves nothing out.
+// A ready partition changes in three ways. Wrote appends a local write that directly follows
+// verified. A read appends the next page of the sidecar, which both loads a cold partition
+// (hydration) and catches up with other writers. Finally, the entry is reset to unknown if the id
+// changed, the window grew, or a local write shows that offsets were assigned twice, as happens
+// after a failover that lost commits.
 //
-// The name, id and window of a partition are read again after 30 s, sooner while other
-// writers have been seen. Between those reads a tip that only others moved is not
-// known, and SQL searches what they wrote.
+// Mark returns immediately if the gap is small enough for SQL to search in a fraction of a
+// millisecond, and otherwise reads pages until it is. Concurrent callers take turns, so each page
+// is read once and no background work is needed. After half a second Mark accepts a gap that SQL
+// searches in well under 50 ms, and after Config.Wait it returns whatever is verified. The rows of
+// a partition become visible in offset order, so reading them in order misses none.
 //
-// Two things are noticed late, within 30 s unless somebody calls ForgetQueue or
-// writes to the partition. A window that grew: SQL refuses the mark and searches the
-// window itself. A failover that lost commits whose offsets another broker has
-// assigned again: until then a mark may cover offsets that this broker never read.
+// A partition's id, window and tip are read again after 30 s, or sooner while other writers are
+// active. Between these reads the cache may not know what other brokers wrote, and SQL searches it.
+//
+// Two changes can go unnoticed for up to 30 s, unless ForgetQueue is called or the partition is
+// written locally. If the window grew, SQL ignores the watermark and searches the whole window. If
+// a failover lost commits and another broker reassigned their offsets, a watermark may cover
+// offsets that this broker never read.
 //
 // # Memory
 //
-// A partition's newest ids are in an open block, by 64 bits of their hashes. Full
-// blocks are sealed: 32 bits of each hash in offset order, one bit to mark where a
-// row begins, and a binary fuse filter; up to 64 sealed blocks share one more filter.
-// Together 7 to 8 bytes for an id. A hit names the row that covers its offset.
-// Blocks leave when their newest row is older than the window and 5 s.
+// The newest ids of a partition are in an open block, which stores 64 bits of each hash. A full
+// block is sealed into 32 bits per hash in offset order, one bit per hash for the row boundaries,
+// and a binary fuse filter. Up to 64 sealed blocks share a further filter. This totals 7 to 8 bytes
+// per id (invariant dedup-memory). A hit yields the row that covers its offset. A block is dropped
+// when its newest row is more than 5 s older than the window.
 //
-// A partition that would exceed the budget is barred, after partitions nobody used for 5 s
-// were evicted. A barred partition's window is read page by page for each Mark and
-// compared with the hashes at hand: slow, but nothing is held meanwhile.
+// When the budget is full, partitions that were unused for 5 s are evicted. A partition that still
+// does not fit is suppressed: each Mark then reads its window page by page and compares the hashes
+// directly. This is slow, but holds no lock.
 //
 // # Locks
 //
-// A shard's lock guards its map, an entry's lock what is remembered of one partition;
-// neither is held during a read, and never both at once. The entry's token is
-// held by whoever reads for the partition.
+// The lock order is entry.token, budget.reserveMu, and then either shard.mu or entry.mu, never
+// both. Only entry.token is held during a database read.
 package dedup

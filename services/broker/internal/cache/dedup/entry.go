@@ -10,44 +10,47 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// entryOverhead is what a partition costs without its memory and its names.
+// entryOverhead is the size of an entry in bytes, excluding its ids and names.
 const entryOverhead = 512
 
-// step is what a partition needs next before it can answer.
+// step is the next action needed to produce a Mark for a partition.
 type step int
 
 const (
-	stepAnswer        step = iota
+	stepMark          step = iota
 	stepNothing            // there is nothing to verify
-	stepScan               // it is barred
-	stepReadPartition      // id, window and tip are not known, or too old
+	stepScan               // the partition is suppressed
+	stepReadPartition      // id, window and tip are unknown or expired
 	stepReadPage           // verified is too far behind the tip
 )
 
-// entry is one partition.
+// entry is the cached state of one partition.
 type entry struct {
 	partition Partition
-	used      atomic.Int64  // when a mark was last asked for, in nanoseconds
-	token     chan struct{} // held by whoever reads for the partition
+	used      atomic.Int64  // time of the last Mark, in nanoseconds
+	token     chan struct{} // held during a database read for the partition; taken before all locks
 
-	mu     sync.Mutex
-	dead   bool // evicted: what is left of it must not be used
-	gen    int  // counts how often what was remembered became void
-	absent bool // the queue exists, the partition did not at seen
-	ready  bool // memory holds all of the window up to verified
-	barred time.Time
-	id     uuid.UUID
-	window int
-	seen   time.Time // when id and window were read; zero: unknown
-	tipAt  time.Time // when tip was last confirmed by a read
-	// foreign: others have written to the partition since the last read but one.
+	// mu protects the fields below. It is never held with shard.mu or during a database read.
+	mu              sync.Mutex
+	dead            bool // the entry was evicted and must not be used
+	gen             int  // incremented by each reset, which invalidates reads in progress
+	absent          bool // the partition did not exist at the time seen
+	ready           bool // memory holds the whole window up to verified
+	suppressedUntil time.Time
+	id              uuid.UUID
+	window          int
+	seen            time.Time // when id and window were read; zero if they are unknown
+	tipAt           time.Time // when tip was last confirmed by a read
+	// foreign is true if another broker has written to the partition since the read before the
+	// last.
 	foreign bool
-	// cold: its window is not read to the end yet. asked: a mark was given.
+	// cold is true until the window has been read to its end. asked is true once a Mark was
+	// returned.
 	cold, asked   bool
 	verified, tip int64
 	memory        memory
-	reserved      int64 // bytes set aside while the partition is hydrated
-	charged       int64 // bytes the budget counts for it
+	reserved      int64 // bytes reserved while the partition is hydrated
+	charged       int64 // bytes currently charged to the budget
 }
 
 func newEntry(partition Partition) *entry {
@@ -58,7 +61,7 @@ func (e *entry) overhead() int64 {
 	return entryOverhead + int64(len(e.partition.Queue)+len(e.partition.Partition))
 }
 
-// next says what the partition needs to answer with a gap.
+// next returns the step needed to produce a Mark that leaves at most gap offsets to SQL.
 func (e *entry) next(now time.Time, gap int64) step {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -67,55 +70,54 @@ func (e *entry) next(now time.Time, gap int64) step {
 
 func (e *entry) nextLocked(now time.Time, gap int64) step {
 	switch age := now.Sub(e.seen); {
-	case now.Before(e.barred):
+	case now.Before(e.suppressedUntil):
 		return stepScan
-	case e.seen.IsZero() || age >= memoTTL || e.absent && age >= absentTTL:
+	case e.seen.IsZero() || age >= stateTTL || e.absent && age >= absentTTL:
 		return stepReadPartition
 	case e.absent || e.window <= 0:
 		return stepNothing
 	case !e.ready || e.foreign && now.Sub(e.tipAt) >= busyTTL:
 		return stepReadPartition
-	case e.tip-e.verified > gap, e.cold && e.asked && gap <= gapAtOnce && e.tip > e.verified:
-		// What few ids a cold partition has are read when it is pushed to again.
+	case e.tip-e.verified > gap, e.cold && e.asked && gap <= gapSmall && e.tip > e.verified:
+		// A cold partition with few ids is read only when it receives a second push.
 		return stepReadPage
 	}
-	return stepAnswer
+	return stepMark
 }
 
-// recall answers from memory, if that can be done at once.
-func (e *entry) recall(q *query, now time.Time) (Mark, bool) {
+// tryMark returns a Mark from memory, or false if a read is needed.
+func (e *entry) tryMark(q *query, now time.Time) (Mark, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.dead || e.nextLocked(now, gapAtOnce) != stepAnswer {
+	if e.dead || e.nextLocked(now, gapSmall) != stepMark {
 		return Mark{}, false
 	}
-	return e.answerLocked(q), true
+	return e.markLocked(q), true
 }
 
-// answer says what is verified, however far behind that is.
-func (e *entry) answer(q *query) Mark {
+// mark returns a Mark for the verified range, however large the gap is.
+func (e *entry) mark(q *query) Mark {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.answerLocked(q)
+	return e.markLocked(q)
 }
 
-func (e *entry) answerLocked(q *query) Mark {
+func (e *entry) markLocked(q *query) Mark {
 	if e.dead || !e.ready {
-		return unmarked()
+		return unverified()
 	}
 	e.asked = true
 	e.memory.find(q)
 	return Mark{PartitionID: e.id, Window: e.window, Verified: e.verified}
 }
 
-// wrote appends a segment that this broker has committed, and returns the bytes
-// to charge.
+// wrote appends a segment that this broker has committed, and returns the bytes to charge.
 func (e *entry) wrote(p *builders, id uuid.UUID, base, at int64, hashes []byte) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	end := base + int64(len(hashes)/hashSize) - 1
 	if e.absent && base == 0 && e.window > 0 {
-		// The first segment of a partition that was not there: its whole window.
+		// This is the first segment of a new partition, so it makes up the whole window.
 		e.absent, e.ready, e.id, e.verified, e.tip = false, true, id, -1, -1
 		e.tipAt = e.seen
 	}
@@ -123,16 +125,16 @@ func (e *entry) wrote(p *builders, id uuid.UUID, base, at int64, hashes []byte) 
 	case e.dead || !e.ready:
 		return 0
 	case id != e.id:
-		e.voidLocked()
+		e.resetLocked()
 	case base > e.verified+1:
-		// Others wrote in between; a page brings both.
+		// Other brokers wrote in between. The next page will contain their rows and this one.
 		e.foreign, e.tip = true, max(e.tip, end)
 	case base == e.verified+1:
 		e.appendLocked(p, base, hashes, at)
 		e.tip = max(e.tip, end)
 	case !e.memory.holds(base, hashes):
-		// A page brought this offset with other hashes: it was assigned twice.
-		e.voidLocked()
+		// A page returned other hashes for this offset, so the offset was assigned twice.
+		e.resetLocked()
 	}
 	return e.chargeLocked()
 }
@@ -143,14 +145,14 @@ func (e *entry) appendLocked(p *builders, base int64, hashes []byte, at int64) {
 	e.memory.expire(e.memory.newest - int64(e.window+slack)*1e6)
 }
 
-// voidLocked forgets what is remembered, and the memo.
-func (e *entry) voidLocked() {
+// resetLocked discards the cached ids and forces the partition's state to be read again.
+func (e *entry) resetLocked() {
 	e.gen++
 	e.absent, e.ready, e.foreign, e.cold, e.asked, e.seen = false, false, false, false, false, time.Time{}
 	e.memory, e.reserved = memory{}, 0
 }
 
-// chargeLocked returns by how much the partition has grown since it was last charged.
+// chargeLocked returns the growth of the entry in bytes since the previous call.
 func (e *entry) chargeLocked() int64 {
 	want := e.overhead() + max(e.memory.bytes(), e.reserved)
 	if e.dead {
@@ -161,8 +163,8 @@ func (e *entry) chargeLocked() int64 {
 	return grown
 }
 
-// known is where a partition stands before it is read, with the id and the window that the
-// read need not look for.
+// known returns the entry's position and window before a state read. If both still match, the read
+// can skip the search for the start of the window.
 func (e *entry) known() (from position, window int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -172,33 +174,33 @@ func (e *entry) known() (from position, window int) {
 	return position{gen: e.gen, id: e.id, verified: e.verified}, e.window
 }
 
-// learnt applies a read of the partition that was sent at a time. cold tells that its
-// window has to be read from the start, by the generation that follows.
-func (e *entry) learnt(from position, l store.LaneState, found bool, sent, got time.Time) (cold bool, next int, grown int64) {
+// applyState applies the result of a state read. cold is true if the window must be loaded from its
+// start, and next is then the generation to pass to hydrate.
+func (e *entry) applyState(from position, l store.LaneState, found bool, sent, got time.Time) (cold bool, next int, grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
 	case from.gen != e.gen || e.dead:
 		return false, e.gen, 0
 	case !found || l.PartitionID == uuid.Nil || l.Window <= 0:
-		e.voidLocked()
-		// Without a queue there is no window yet: a push creates it with the
-		// default, a client with anything.
+		e.resetLocked()
+		// A missing queue has no window yet. A push may create it with the default window, or a
+		// client with any other.
 		e.absent, e.window, e.seen = !found || l.PartitionID == uuid.Nil, l.Window, got
 	case l.Start != store.NoStart:
-		e.voidLocked()
+		e.resetLocked()
 		cold = true
-	case e.ready && l.PartitionID == e.id && l.Last >= from.verified: // own writes may have gone further since
+	case e.ready && l.PartitionID == e.id && l.Last >= from.verified: // local writes may have advanced e.verified since
 		e.foreign = l.Last > e.tip
 		e.tip = max(e.tip, l.Last)
 		e.window, e.seen, e.tipAt = l.Window, sent, sent
 	default:
-		e.voidLocked() // offsets were taken back: ask for the start
+		e.resetLocked() // offsets were rolled back, so the next read finds the window's start
 	}
 	return cold, e.gen, e.chargeLocked()
 }
 
-// hydrate makes a partition ready from the start of its window on.
+// hydrate makes an entry ready to be loaded from the start of its window.
 func (e *entry) hydrate(gen int, l store.LaneState, sent time.Time, reserve int64) (grown int64, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -206,29 +208,29 @@ func (e *entry) hydrate(gen int, l store.LaneState, sent time.Time, reserve int6
 		return 0, false
 	}
 	e.ready, e.cold, e.id, e.window, e.seen, e.tipAt = true, true, l.PartitionID, l.Window, sent, sent
-	e.verified, e.tip, e.reserved, e.barred = l.Start-1, l.Last, reserve, time.Time{}
+	e.verified, e.tip, e.reserved, e.suppressedUntil = l.Start-1, l.Last, reserve, time.Time{}
 	return e.chargeLocked(), true
 }
 
-// bar gives up on a partition for a while.
-func (e *entry) bar(until time.Time) (grown int64) {
+// suppress discards the cached ids and stops caching the partition until the given time.
+func (e *entry) suppress(until time.Time) (grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.voidLocked()
-	e.barred = until
+	e.resetLocked()
+	e.suppressedUntil = until
 	return e.chargeLocked()
 }
 
-// bury ends an entry that left the map.
-func (e *entry) bury() (grown int64) {
+// discard invalidates an entry that was removed from its shard.
+func (e *entry) discard() (grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.voidLocked()
+	e.resetLocked()
 	e.dead = true
 	return e.chargeLocked()
 }
 
-// position is where the next page begins.
+// position is the state of an entry at the start of a read.
 type position struct {
 	gen           int
 	id            uuid.UUID
@@ -242,8 +244,8 @@ func (e *entry) position() position {
 	return position{e.gen, e.id, e.verified, e.tip, e.cold}
 }
 
-// took appends a page that was read from a position.
-func (e *entry) took(p *builders, from position, page *store.Sidecar) (grown int64) {
+// applyPage appends a page that was read at the position from.
+func (e *entry) applyPage(p *builders, from position, page *store.Sidecar) (grown int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if from.gen != e.gen || e.dead {
@@ -251,7 +253,7 @@ func (e *entry) took(p *builders, from position, page *store.Sidecar) (grown int
 	}
 	at := page.Newest.UnixMicro()
 	page.Rows(func(base, _ int64, hashes []byte) {
-		if base > e.verified { // not appended meanwhile by wrote
+		if base > e.verified { // skip rows that wrote appended during the read
 			e.appendLocked(p, base, hashes, at)
 		}
 	})
@@ -259,7 +261,7 @@ func (e *entry) took(p *builders, from position, page *store.Sidecar) (grown int
 		e.verified = max(e.verified, from.tip) // the rows up to there were purged
 	}
 	e.tip = max(e.tip, e.verified)
-	if e.tip-e.verified <= gapAtOnce {
+	if e.tip-e.verified <= gapSmall {
 		e.cold, e.reserved = false, 0
 	}
 	return e.chargeLocked()

@@ -21,7 +21,7 @@ import (
 
 var errDown = errors.New("no database")
 
-// clock is a time that only tests move.
+// clock is a fake clock that the test advances.
 type clock struct {
 	mu  sync.Mutex
 	now time.Time
@@ -51,18 +51,18 @@ type fakePartition struct {
 	rows []fakeRow
 }
 
-// fakeStore is a sidecar in memory that counts its reads.
+// fakeStore is an in-memory sidecar that records its reads.
 type fakeStore struct {
 	clock *clock
 
 	mu         sync.Mutex
 	windows    map[string]int
 	partitions map[Partition]*fakePartition
-	reads      []string // "lane", "page", "rows"
-	pages      []int64  // where each page began
-	named      int      // rows asked for by name
+	reads      []string // "state", "page" or "rows"
+	pages      []int64  // the offset after which each page started
+	named      int      // number of rows requested by base offset
 	err        error
-	// onRead runs outside of any lock, before each read, with its kind.
+	// onRead is called before each read with its kind, and with no lock held.
 	onRead func(kind string)
 }
 
@@ -78,7 +78,7 @@ func (f *fakeStore) begin(kind string) error {
 }
 
 func (f *fakeStore) Lane(_ context.Context, tenant uuid.UUID, queue, partition string, slack int, known uuid.UUID, window int) (store.LaneState, bool, error) {
-	if err := f.begin("lane"); err != nil {
+	if err := f.begin("state"); err != nil {
 		return store.LaneState{}, false, err
 	}
 	f.mu.Lock()
@@ -151,7 +151,7 @@ func (f *fakeStore) SidecarRows(ctx context.Context, id uuid.UUID, bases []int64
 	return p, nil
 }
 
-// write stores a segment, as anybody would.
+// write stores a segment without notifying the cache, as another broker would.
 func (f *fakeStore) write(partition Partition, hashes []byte) fakeRow {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -180,8 +180,8 @@ func (f *fakeStore) set(change func()) {
 	change()
 }
 
-// took returns the kinds of the reads since the last call.
-func (f *fakeStore) took() []string {
+// takeReads returns the kinds of the reads since the last call.
+func (f *fakeStore) takeReads() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r := f.reads
@@ -189,8 +189,8 @@ func (f *fakeStore) took() []string {
 	return r
 }
 
-// bench is a cache over a fake store.
-type bench struct {
+// fixture is a Cache with a fake store and clock.
+type fixture struct {
 	*Cache
 	clock  *clock
 	store  *fakeStore
@@ -200,14 +200,14 @@ type bench struct {
 
 var partition = Partition{Tenant: store.DefaultTenant(), Queue: "orders", Partition: "a"}
 
-func setup(t testing.TB, cfg Config) *bench {
+func setup(t testing.TB, cfg Config) *fixture {
 	t.Helper()
-	b := &bench{clock: &clock{now: time.Unix(1_700_000_000, 0)}, reader: sdk.NewManualReader(), log: &bytes.Buffer{}}
+	b := &fixture{clock: &clock{now: time.Unix(1_700_000_000, 0)}, reader: sdk.NewManualReader(), log: &bytes.Buffer{}}
 	b.store = &fakeStore{clock: b.clock, windows: make(map[string]int), partitions: make(map[Partition]*fakePartition)}
 	if cfg.Bytes == 0 {
 		cfg.Bytes = 64 << 20
 	}
-	cfg.Wait = cmp.Or(cfg.Wait, time.Minute) // of real time, on a busy machine
+	cfg.Wait = cmp.Or(cfg.Wait, time.Minute) // real time, so allow for a busy machine
 	var err error
 	b.Cache, err = New(cfg, Deps{
 		Store: b.store, Meter: sdk.NewMeterProvider(sdk.WithReader(b.reader)).Meter("test"),
@@ -217,23 +217,23 @@ func setup(t testing.TB, cfg Config) *bench {
 	return b
 }
 
-// push stores a segment and tells the cache, as the broker does.
-func (b *bench) push(l Partition, hashes []byte) fakeRow {
+// push stores a segment and notifies the cache, as the broker does.
+func (b *fixture) push(l Partition, hashes []byte) fakeRow {
 	r := b.store.write(l, hashes)
 	b.Wrote(l, b.store.id(l), r.base, r.at, hashes)
 	return r
 }
 
-// warm makes a partition of n ids ready.
-func (b *bench) warm(t testing.TB, l Partition, n int) {
+// warm creates a partition of n ids and loads it into the cache.
+func (b *fixture) warm(t testing.TB, l Partition, n int) {
 	t.Helper()
 	b.store.write(l, random(n))
 	b.Mark(t.Context(), l, random(1))
 	require.EqualValues(t, n-1, b.Mark(t.Context(), l, random(1)).Verified)
-	b.store.took()
+	b.store.takeReads()
 }
 
-func (b *bench) metric(t *testing.T, name string) int64 {
+func (b *fixture) metric(t *testing.T, name string) int64 {
 	t.Helper()
 	var rm metricdata.ResourceMetrics
 	require.NoError(t, b.reader.Collect(t.Context(), &rm))
@@ -253,8 +253,8 @@ func (b *bench) metric(t *testing.T, name string) int64 {
 	return 0
 }
 
-// charged is what the partitions are charged for, one by one.
-func (b *bench) charged() (sum int64) {
+// charged returns the sum of the bytes charged for each entry.
+func (b *fixture) charged() (sum int64) {
 	for _, l := range b.known(func(Partition) bool { return true }) {
 		e := b.find(l)
 		e.mu.Lock()

@@ -7,8 +7,8 @@ import (
 	"github.com/FastFilter/xorfilter"
 )
 
-// filter says which fingerprints are not in a set: it costs a little over a byte
-// for each and lets one stranger in 256 pass. A nil filter lets all pass.
+// filter tests whether a fingerprint may be in a set. It takes a little over one byte per
+// fingerprint and has a false positive rate of 1 in 256. A nil filter matches everything.
 type filter = xorfilter.BinaryFuse[uint8]
 
 func mayHold(f *filter, fp uint32) bool { return f == nil || f.Contains(uint64(fp)) }
@@ -22,8 +22,7 @@ func filterBytes(f *filter) int64 {
 
 const filterOverhead = 48 // the struct itself
 
-// builder keeps what building a filter needs beside the filter: some 30 bytes a
-// key.
+// builder holds the scratch memory for building a filter, about 30 bytes per key.
 type builder struct {
 	fuse xorfilter.BinaryFuseBuilder
 	keys []uint64
@@ -34,7 +33,7 @@ type builder struct {
 
 type builders struct{ pool sync.Pool }
 
-// build makes the filter of the fingerprints that each yields.
+// build returns a filter of the n fingerprints that each yields.
 func (p *builders) build(each func(yield func([]uint32)), n int) *filter {
 	b, ok := p.pool.Get().(*builder)
 	if !ok {
@@ -43,17 +42,16 @@ func (p *builders) build(each func(yield func([]uint32)), n int) *filter {
 	defer p.pool.Put(b)
 	b.collect(each, n)
 	f, err := xorfilter.BuildBinaryFuse[uint8](&b.fuse, b.keys)
-	if err != nil { // no keys, or a thousand failures in a row
+	if err != nil { // there were no keys, or all attempts failed
 		return nil
 	}
-	f.Fingerprints = slices.Clone(f.Fingerprints) // they are the builder's own
+	f.Fingerprints = slices.Clone(f.Fingerprints) // the builder reuses the original slice
 	return &f
 }
 
-// collect gathers the keys, each once: copies cost the library a sort at best, and
-// a set in which one id occurs a hundred times, as a partition may hold that had no
-// window until now, keeps it trying for seconds. A bitmap tells nearly all keys
-// that are new; the few others are sorted.
+// collect gathers the distinct keys. Duplicates force the library to sort, and an id that occurs a
+// hundred times, which is possible if the queue had no window before, makes it retry for seconds. A
+// bitmap identifies almost all keys as new, and only the remaining few are sorted.
 func (b *builder) collect(each func(yield func([]uint32)), n int) {
 	const bitsPerKey = 64
 	size := uint32(64)

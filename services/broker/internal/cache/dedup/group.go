@@ -3,29 +3,29 @@ package dedup
 import "github.com/greatroar/blobloom"
 
 const (
-	// groupBlocks is how many blocks share a filter: 14 million ids are 55 filters to
-	// ask, not 3500.
+	// groupBlocks is the number of blocks that share a filter. For 14 million ids, a lookup then
+	// tests 55 filters instead of 3500.
 	groupBlocks   = 64
 	groupOverhead = 128 + 8*groupBlocks
 
-	// A Bloom filter has bloomBits for each id when it is made, and is made anew when the
-	// ids have doubled. By then it lets one stranger in 40 pass, at first one in 400.
+	// A Bloom filter starts with bloomBits per id, and is rebuilt when the number of ids has
+	// doubled. Its false positive rate rises from 1 in 400 to 1 in 40 in that time.
 	bloomBits   = 16
 	bloomHashes = 5
 )
 
-// group is a run of blocks with a filter for all of them, which stays as it is when the
-// oldest blocks leave. Nothing can be added to a binary fuse filter, so until the group is
-// full it has a blocked Bloom filter (Putze, Sanders and Singler, 2007).
+// group is a sequence of blocks with a shared filter, which is not rebuilt when old blocks expire.
+// A binary fuse filter cannot be extended, so a group that is not yet full uses a blocked Bloom
+// filter (Putze, Sanders and Singler, 2007).
 type group struct {
 	blocks []*block
 	full   bool
-	filter *filter          // once it is full
-	bloom  *blobloom.Filter // until then
-	room   int              // ids that bloom may still be given
+	filter *filter          // used once the group is full
+	bloom  *blobloom.Filter // used until the group is full
+	room   int              // ids that can be added before bloom is rebuilt
 }
 
-// bytes is what the group costs beside its blocks.
+// bytes returns the size of the group, excluding its blocks.
 func (g *group) bytes() int64 {
 	if g.bloom != nil {
 		return groupOverhead + int64(g.bloom.NumBits()/8)
@@ -41,9 +41,9 @@ func (g *group) add(p *builders, b *block) {
 	case g.room < 0:
 		g.room = g.ids()
 		g.bloom = blobloom.New(uint64(g.room)*bloomBits, bloomHashes)
-		g.each(g.note)
+		g.each(g.addToBloom)
 	default:
-		g.note(b.fps)
+		g.addToBloom(b.fps)
 	}
 }
 
@@ -58,13 +58,13 @@ func (g *group) ids() (n int) {
 	return n
 }
 
-func (g *group) note(fps []uint32) {
+func (g *group) addToBloom(fps []uint32) {
 	for _, fp := range fps {
 		g.bloom.Add(spread(fp))
 	}
 }
 
-// spread makes the 64 bits that a Bloom filter wants of a fingerprint (Fibonacci hashing).
+// spread expands a fingerprint to the 64 bits that the Bloom filter needs (Fibonacci hashing).
 func spread(fp uint32) uint64 { return uint64(fp) * 0x9e3779b97f4a7c15 }
 
 func (g *group) mayHold(fp uint32) bool {

@@ -2,19 +2,19 @@ package dedup
 
 import "slices"
 
-// memory is what is remembered of one partition: all ids of a run of offsets, the
-// newest in the open block, the others in groups of sealed ones.
+// memory holds the ids of a range of offsets in one partition. The newest are in the open block,
+// and the others are in groups of sealed blocks.
 type memory struct {
 	groups []*group
 	open   open
-	newest int64 // stamp of the newest row, in microseconds
-	sealed int64 // bytes of the groups
+	newest int64 // timestamp of the newest row, in microseconds
+	sealed int64 // total bytes of the groups
 }
 
 func (m *memory) bytes() int64 { return m.sealed + m.open.bytes() }
 
-// append adds a row behind all others. A hole in front of it is no matter: what
-// was never stored, or was purged, is in no window.
+// append adds a row after all others. A gap before it is harmless, because offsets that were purged
+// or never stored are not in any window.
 func (m *memory) append(p *builders, base int64, hashes []byte, at int64) {
 	n := len(hashes) / hashSize
 	if held := len(m.open.keys); held > 0 && (held+n > blockIDs || base != m.open.end()+1) {
@@ -25,7 +25,7 @@ func (m *memory) append(p *builders, base int64, hashes []byte, at int64) {
 		m.open.append(base, hashes, at)
 		return
 	}
-	// A row longer than a block is one by itself.
+	// A row that is longer than a block gets a block of its own.
 	long := open{index: make([]uint16, 1)}
 	long.base, long.newest, long.starts = base, at, make(bitmap, bitmapWords(n))
 	long.starts.set(0)
@@ -68,7 +68,7 @@ func (m *memory) expire(before int64) {
 	}
 }
 
-// find gathers the rows that may hold one of the ids, the newest first.
+// find adds to q the rows that may contain one of its ids, newest first.
 func (m *memory) find(q *query) {
 	m.open.find(q)
 	for i := len(m.groups) - 1; i >= 0 && !q.overflow(); i-- {
@@ -76,8 +76,8 @@ func (m *memory) find(q *query) {
 	}
 }
 
-// holds tells whether the row at base is remembered with these hashes, or is
-// older than the memory reaches.
+// holds reports whether the row at base is cached with these hashes, or is older than all cached
+// rows.
 func (m *memory) holds(base int64, hashes []byte) bool {
 	if len(m.open.keys) > 0 && base >= m.open.base {
 		return base <= m.open.end() && m.open.holds(base, hashes)

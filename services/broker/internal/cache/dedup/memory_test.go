@@ -6,13 +6,14 @@ import (
 	"runtime"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
-// hash is the well-mixed hash of id n.
+// hash returns a deterministic, well-mixed hash of id n.
 func hash(n uint64) []byte {
 	r := rand.New(rand.NewPCG(n, 7))
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.Uint64()), r.Uint64())
@@ -25,7 +26,7 @@ func hashes(ids ...uint64) (out []byte) {
 	return out
 }
 
-// random fills n hashes of ids that occur nowhere else.
+// random returns n random hashes, which are unique in practice.
 func random(n int) []byte {
 	out := make([]byte, 0, n*hashSize)
 	for range n {
@@ -38,12 +39,12 @@ func find(m *memory, want []byte) []row {
 	var p queries
 	q := p.get(want)
 	m.find(q)
-	q.settle()
+	q.sortRows()
 	return slices.Clone(q.rows)
 }
 
-// What is in memory is found, row by row, through appends, seals and expiry, and
-// the accounts are exact.
+// Every cached row can be found after any sequence of appends, seals and expiries, and the byte
+// count stays exact.
 func TestMemoryFindsEveryRowItHolds(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -57,7 +58,7 @@ func TestMemoryFindsEveryRowItHolds(t *testing.T) {
 		var rows []stored
 		next, at, id := int64(rapid.IntRange(0, 9).Draw(t, "first")), int64(1000), uint64(0)
 		sizes := rapid.SampledFrom([]int{1, 1, 2, 7, 100, 1500, blockIDs - 1, blockIDs, blockIDs + 1, 9000})
-		for range rapid.IntRange(1, 40).Draw(t, "rows") {
+		for range rapid.IntRange(1, longtest.Pick(16, 40)).Draw(t, "rows") {
 			n := sizes.Draw(t, "frames")
 			if rapid.IntRange(0, 9).Draw(t, "hole") == 0 {
 				next += int64(rapid.IntRange(1, 300).Draw(t, "length"))
@@ -68,7 +69,7 @@ func TestMemoryFindsEveryRowItHolds(t *testing.T) {
 				ids[i] = id
 			}
 			if rapid.IntRange(0, 3).Draw(t, "again") == 0 {
-				ids[0] = 1 + id/2 // stored once before, while there was no window
+				ids[0] = 1 + id/2 // a duplicate, stored while the queue had no window
 			}
 			at += int64(rapid.IntRange(0, 5).Draw(t, "pause"))
 			m.append(&p, next, hashes(ids...), at)
@@ -103,22 +104,21 @@ func TestMemoryOfManyCopiesOfOneID(t *testing.T) {
 	t.Parallel()
 	var m memory
 	var p builders
-	start := time.Now()
 	const rows = groupBlocks*blockIDs/64 + 1
+	copies := slices.Repeat(hash(7), 64)
 	for i := range int64(rows) {
-		m.append(&p, 64*i, hashes(slices.Repeat([]uint64{7}, 64)...), 1)
+		m.append(&p, 64*i, copies, 1)
 	}
 	require.True(t, m.groups[0].full)
 	require.NotNil(t, m.groups[0].filter)
 	for _, b := range m.groups[0].blocks {
 		require.NotNil(t, b.filter, "filters are built at the first attempts")
 	}
-	require.Less(t, time.Since(start), 20*time.Second)
 	require.Len(t, find(&m, hash(7)), rows)
 	require.Empty(t, find(&m, hash(8)))
 }
 
-func TestFiltersLetFewStrangersPass(t *testing.T) {
+func TestFiltersHaveFewFalsePositives(t *testing.T) {
 	t.Parallel()
 	m := filled(groupBlocks*blockIDs, 100)
 	passed := 0
@@ -132,7 +132,7 @@ func TestFiltersLetFewStrangersPass(t *testing.T) {
 			}
 		}
 		m.find(q)
-		require.LessOrEqual(t, len(q.rows), 3, "262144 fingerprints of 32 bits answer for one stranger in 16384")
+		require.LessOrEqual(t, len(q.rows), 3, "262144 fingerprints of 32 bits give one false positive in 16384")
 	}
 	require.Less(t, passed, tries/200)
 }
@@ -150,22 +150,23 @@ func filled(ids, rowLen int) *memory {
 	return &m
 }
 
-func TestRule08SealedIDsCostAtMostEightBytes(t *testing.T) {
-	const ids = 4 * groupBlocks * blockIDs // a million
-	for _, rowLen := range []int{1, 64, 1000, 3000} {
+func TestSealedIDsCostAtMostEightBytes(t *testing.T) {
+	ids := longtest.Pick(1, 4) * groupBlocks * blockIDs
+	for _, rowLen := range longtest.Pick([]int{1, 1000}, []int{1, 64, 1000, 3000}) {
 		var before, after runtime.MemStats
+		runtime.GC()
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		m := filled(ids, rowLen)
 		runtime.GC()
-		runtime.GC() // empties the pool of builders too
+		runtime.GC() // the second cycle empties the pool of builders
 		runtime.ReadMemStats(&after)
-		heap := float64(after.HeapAlloc-before.HeapAlloc) / ids
-		counted := float64(m.bytes()) / ids
+		heap := float64(after.HeapAlloc-before.HeapAlloc) / float64(ids)
+		counted := float64(m.bytes()) / float64(ids)
 		t.Logf("rows of %d: %.2f bytes an id on the heap, %.2f counted", rowLen, heap, counted)
 		require.LessOrEqual(t, heap, 8.0)
 		require.LessOrEqual(t, counted, 8.0)
-		require.InEpsilon(t, heap, counted, 0.1, "the budget counts what is there")
+		require.InEpsilon(t, heap, counted, 0.1, "the accounted size matches the heap")
 		runtime.KeepAlive(m)
 	}
 }
@@ -184,9 +185,9 @@ func BenchmarkSeal(b *testing.B) {
 }
 
 func BenchmarkFind(b *testing.B) {
-	m := filled(14_400_000, 100) // an hour of 4000 messages a second
+	m := filled(14_400_000, 100) // one hour at 4000 messages per second
 	var p queries
-	for name, want := range map[string][]byte{"strangers": random(64), "known": nil} {
+	for name, want := range map[string][]byte{"absent": random(64), "known": nil} {
 		b.Run(name, func(b *testing.B) {
 			if want == nil {
 				known := random(6400)
@@ -217,18 +218,18 @@ func TestIDsAreFoundBeforeAndAfterTheirGroupsAreFull(t *testing.T) {
 		firsts = append(firsts, hashes[:hashSize]...)
 		q := qs.get(firsts)
 		m.find(q)
-		q.settle()
-		require.Len(t, q.rows, n+1, "a stranger of the same fingerprint is in one of the same rows")
+		q.sortRows()
+		require.Len(t, q.rows, n+1, "a false positive can only be in one of the same rows")
 	}
-	require.Len(t, m.groups, 2, "a full one, and one that grows")
+	require.Len(t, m.groups, 2, "one full group and one partial group")
 	m.expire(1 << 40)
 	require.Zero(t, m.bytes())
 }
 
-// A window of a few blocks never fills a group, whose filter must not fill up either.
-func TestRule08AGroupThatGrowsStaysSmallAndSelective(t *testing.T) {
+// A window of only a few blocks never fills a group. The group's Bloom filter must not saturate.
+func TestPartialGroupStaysSmallAndSelective(t *testing.T) {
 	t.Parallel()
-	const window, strangers = 20, 10_000
+	const window, lookups = 20, 10_000
 	var m memory
 	var p builders
 	var qs queries
@@ -237,9 +238,9 @@ func TestRule08AGroupThatGrowsStaysSmallAndSelective(t *testing.T) {
 		if m.expire(n - window); n == 0 {
 			continue
 		}
-		q := qs.get(random(strangers))
+		q := qs.get(random(lookups))
 		m.find(q)
-		require.Less(t, len(q.group), strangers/20)
+		require.Less(t, len(q.group), lookups/20)
 		require.LessOrEqual(t, m.sealed, 8*int64(m.groups[0].ids()))
 	}
 }

@@ -16,11 +16,11 @@ func newMetrics(meter metric.Meter, b *budget) (*metrics, error) {
 		to         *metric.Int64Counter
 		name, text string
 	}{
-		{&m.suspects, "queen.dedup.suspects", "Sidecar rows named to SQL because they may hold a pushed id."},
-		{&m.hydrations, "queen.dedup.hydrations", "Lanes whose window began to be read."},
-		{&m.catchUps, "queen.dedup.catch_ups", "Reads of what others wrote to a remembered lane."},
-		{&m.scans, "queen.dedup.scans", "Marks for which a window was read and not kept."},
-		{&m.suppressed, "queen.dedup.suppressed", "Times that a lane did not fit the budget."},
+		{&m.suspects, "queen.dedup.suspects", "Sidecar rows passed to SQL because they may hold a pushed id."},
+		{&m.hydrations, "queen.dedup.hydrations", "Partitions whose dedup window started loading."},
+		{&m.catchUps, "queen.dedup.catch_ups", "Reads of other brokers' writes to a cached partition."},
+		{&m.scans, "queen.dedup.scans", "Lookups that read a dedup window without caching it."},
+		{&m.suppressed, "queen.dedup.suppressed", "Times that a partition did not fit the budget."},
 		{&m.failures, "queen.dedup.failures", "Reads that failed or took too long."},
 	} {
 		var err error
@@ -32,11 +32,11 @@ func newMetrics(meter metric.Meter, b *budget) (*metrics, error) {
 	if err != nil {
 		return nil, err
 	}
-	partitions, err := meter.Int64ObservableGauge("queen.dedup.lanes", metric.WithDescription("Lanes that the dedup cache knows."))
+	partitions, err := meter.Int64ObservableGauge("queen.dedup.lanes", metric.WithDescription("Partitions in the dedup cache."))
 	if err != nil {
 		return nil, err
 	}
-	evicted, err := meter.Int64ObservableCounter("queen.dedup.evicted", metric.WithDescription("Lanes dropped for others."))
+	evicted, err := meter.Int64ObservableCounter("queen.dedup.evicted", metric.WithDescription("Partitions evicted from the dedup cache."))
 	if err != nil {
 		return nil, err
 	}

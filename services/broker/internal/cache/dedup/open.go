@@ -1,14 +1,14 @@
 package dedup
 
-// open is the block that rows are still added to. It remembers 64 bits of each
-// hash and finds them through a small table.
+// open is the block to which new rows are appended. It stores 64 bits of each hash, indexed by a
+// small hash table.
 type open struct {
 	base   int64
 	newest int64
 	keys   []uint64
 	starts bitmap
-	index  []uint16 // open addressing: position + 1 of the newest of a key, 0 for none
-	older  []uint16 // by position: the one before with the same key, likewise
+	index  []uint16 // open addressing; holds position + 1 of a key's newest occurrence, or 0
+	older  []uint16 // for each position, the previous occurrence of its key, encoded as in index
 }
 
 func (o *open) bytes() int64 {
@@ -17,7 +17,7 @@ func (o *open) bytes() int64 {
 
 func (o *open) end() int64 { return o.base + int64(len(o.keys)) - 1 }
 
-// append adds a row right behind the others, or the first.
+// append adds a row, which must directly follow the last one unless the block is empty.
 func (o *open) append(base int64, hashes []byte, at int64) {
 	if len(o.keys) == 0 {
 		o.base = base
@@ -45,7 +45,7 @@ func (o *open) append(base int64, hashes []byte, at int64) {
 	}
 }
 
-// slot is where a key is, or would be.
+// slot returns the index cell that holds key, or the empty cell where it belongs.
 func (o *open) slot(key uint64) int {
 	slot := int(key & uint64(len(o.index)-1))
 	for o.index[slot] != 0 && o.keys[o.index[slot]-1] != key {
@@ -73,7 +73,7 @@ func (o *open) holds(base int64, hashes []byte) bool {
 		o.keys[i] == keyOf(hashes) && o.keys[i+n-1] == keyOf(hashes[len(hashes)-hashSize:])
 }
 
-// seal makes a block of what is there; its own memory is used again.
+// seal converts the contents to a sealed block and empties o for reuse.
 func (o *open) seal(p *builders) *block {
 	b := &block{base: o.base, newest: o.newest, fps: make([]uint32, len(o.keys)), starts: append(bitmap(nil), o.starts...)}
 	for i, key := range o.keys {

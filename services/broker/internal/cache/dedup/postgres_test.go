@@ -21,32 +21,31 @@ import (
 	"golang.org/x/sync/errgroup"
 	"pgregory.net/rapid"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 )
 
-// modelChecks is the number of histories that the model test tries: each takes a tenth
-// of a second under the race detector. -rapid.checks asks for another.
-const modelChecks = "40"
-
+// TestMain lowers the number of cases per property test, because each is slow. The flag
+// -rapid.checks overrides it.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	asked := false
 	flag.Visit(func(f *flag.Flag) { asked = asked || f.Name == "rapid.checks" })
 	if !asked {
-		_ = flag.Set("rapid.checks", modelChecks)
+		_ = flag.Set("rapid.checks", longtest.Pick("10", "40"))
 	}
 	os.Exit(pgtest.Main(m))
 }
 
-// world is one database and what several brokers know of it.
+// world is a database that several caches share.
 type world struct {
 	db    *pgdb.DB
 	store *store.Store
 	mu    sync.Mutex
-	clock time.Time // of the caches: it stands still, or a busy machine would make them impatient
+	clock time.Time // the caches' clock; it is frozen so that a busy machine does not trigger slowAfter
 }
 
 func newWorld(t testing.TB) *world {
@@ -106,7 +105,7 @@ func marked(s store.PushSegment, m dedup.Mark) store.PushSegment {
 	return s
 }
 
-// push submits a segment with a mark, and tells the cache of it.
+// push submits a segment with its watermark, and notifies the cache if it was stored.
 func (w *world) push(t require.TestingT, c *dedup.Cache, l dedup.Partition, s store.PushSegment) store.PushVerdict {
 	v, err := w.store.PushBundle(context.Background(), []store.PushSegment{s}, store.WaitForLocks)
 	require.NoError(t, err)
@@ -116,10 +115,10 @@ func (w *world) push(t require.TestingT, c *dedup.Cache, l dedup.Partition, s st
 	return v[0]
 }
 
-// model is what a partition ought to accept: all rows of its partition, with their age.
+// model holds all rows of a partition with their ages, and predicts the result of a push.
 type model struct {
 	rows   []modelRow
-	purged int64 // offsets below are gone
+	purged int64 // offsets below this were purged
 	last   int64
 }
 
@@ -129,8 +128,8 @@ type modelRow struct {
 	age  int // seconds
 }
 
-// twins lists the frames that the window holds, with their smallest offsets.
-func (m *model) twins(ids []uint64, window int) (dups []store.Dup) {
+// duplicates returns the ids that are already in the window, each with its lowest offset.
+func (m *model) duplicates(ids []uint64, window int) (dups []store.Dup) {
 	for i, id := range ids {
 		for _, r := range m.rows {
 			if r.age >= window || r.base < m.purged {
@@ -145,10 +144,10 @@ func (m *model) twins(ids []uint64, window int) (dups []store.Dup) {
 	return dups
 }
 
-// same wants the expected duplicates. An id that lies in more rows than a mark may
-// name (possible only where a window was 0 for a while) is answered with a newer one
-// of its copies.
-func (m *model) same(t require.TestingT, want, got []store.Dup, window int) {
+// requireDuplicates compares the reported duplicates with the expected ones. If an id is in more
+// rows than a Mark can list, which requires the window to have been 0 for a while, a newer copy may
+// be reported.
+func (m *model) requireDuplicates(t require.TestingT, want, got []store.Dup, window int) {
 	require.Len(t, got, len(want))
 	for i, d := range want {
 		require.Equal(t, d.Index, got[i].Index)
@@ -158,12 +157,12 @@ func (m *model) same(t require.TestingT, want, got []store.Dup, window int) {
 		copies, frames, found := m.copies(d.Offset, got[i].Offset, window)
 		require.True(t, found, "offset %d holds no copy of the one at %d", got[i].Offset, d.Offset)
 		require.True(t, copies > dedup.MaxSuspects || frames > dedup.MaxSuspectFrames,
-			"offset %d in place of %d, though %d rows of %d frames could be named", got[i].Offset, d.Offset, copies, frames)
+			"offset %d in place of %d, though %d rows of %d frames could be listed", got[i].Offset, d.Offset, copies, frames)
 	}
 }
 
-// copies counts the rows of the window that hold the id stored at an offset, and
-// their frames, and tells whether another offset holds the same id.
+// copies counts the rows in the window that contain the id stored at the offset at, and their
+// frames. found reports whether the offset other holds the same id.
 func (m *model) copies(at, other int64, window int) (rows, frames int, found bool) {
 	id, known := m.id(at)
 	second, stored := m.id(other)
@@ -176,7 +175,7 @@ func (m *model) copies(at, other int64, window int) (rows, frames int, found boo
 	return rows, frames, known && stored && id == second
 }
 
-// id is the id stored at an offset.
+// id returns the id stored at an offset.
 func (m *model) id(offset int64) (id uint64, ok bool) {
 	for _, r := range m.rows {
 		if n := offset - r.base; n >= 0 && n < int64(len(r.ids)) {
@@ -186,10 +185,9 @@ func (m *model) id(offset int64) (id uint64, ok bool) {
 	return 0, false
 }
 
-// Two brokers with caches, one that has room for nothing, and a writer without a
-// cache share a partition whose window changes, whose rows age and are purged, and
-// which is deleted and made anew. Every verdict is the one of the model: no
-// duplicate inside the window is stored, and no fresh id is refused.
+// Four writers share a partition: two with a cache, one whose cache is too small, and one without.
+// The window changes, rows age and are purged, and the partition is recreated. Every result must
+// match the model, so no duplicate within the window is stored and no new id is rejected.
 func TestCachesNeverChangeAResult(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -225,14 +223,14 @@ func TestCachesNeverChangeAResult(t *testing.T) {
 			return ids
 		}
 		submit := func(p waiting) {
-			dups := m.twins(p.ids, window)
+			dups := m.duplicates(p.ids, window)
 			v := w.push(t, p.cache, l, marked(segmentOf(l, p.ids), p.mark))
 			if len(dups) > 0 {
 				require.Equal(t, store.PushDuplicate, v.Status, "marked %v, %v", p.mark, dups)
-				m.same(t, dups, v.Dups, window)
+				m.requireDuplicates(t, dups, v.Dups, window)
 				return
 			}
-			require.Equal(t, store.PushQueued, v.Status, "refused as %v", v.Dups)
+			require.Equal(t, store.PushQueued, v.Status, "rejected as %v", v.Dups)
 			if v.PartitionID != pid {
 				pid, m = v.PartitionID, &model{last: -1}
 			}
@@ -258,7 +256,7 @@ func TestCachesNeverChangeAResult(t *testing.T) {
 			"configure": func(t *rapid.T) {
 				window = rapid.SampledFrom([]int{0, 600, 3600, 7200}).Draw(t, "window")
 				w.configure(t, l.Queue, window)
-				if rapid.Bool().Draw(t, "told") {
+				if rapid.Bool().Draw(t, "announced") {
 					caches[0].ForgetQueue(l.Tenant, l.Queue)
 				}
 			},
@@ -293,7 +291,7 @@ func TestCachesNeverChangeAResult(t *testing.T) {
 	})
 }
 
-// Brokers race for one partition with ids of a small pool: each is stored once.
+// Brokers concurrently push ids from a small pool to one partition, and each id is stored once.
 func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -312,7 +310,7 @@ func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 					todo[id] = true
 					drawn.Store(id, true)
 				}
-				for len(todo) > 0 { // what is left after the duplicates
+				for len(todo) > 0 { // resubmit without the duplicates
 					var list []uint64
 					for id := range todo {
 						list = append(list, id)
@@ -340,10 +338,10 @@ func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 	require.Zero(t, distinct)
 }
 
-// history writes rows of a long window by hand.
+// history inserts the sidecar rows of a long window directly.
 func (w *world) history(t require.TestingT, l dedup.Partition, rows, frames int) uuid.UUID {
 	v := w.push(t, nil, l, segmentOf(l, []uint64{1}))
-	const chunk = 20_000 // rows of one statement
+	const chunk = 20_000 // rows per statement
 	for from := 0; from < rows; from += chunk {
 		w.exec(t, `INSERT INTO queen.log_txns
 			SELECT $1, 1 + g * $3::INT, (g + 1) * $3::INT, now() - interval '600 s' + make_interval(secs => 600.0 * g / $2::INT),
@@ -356,16 +354,16 @@ func (w *world) history(t require.TestingT, l dedup.Partition, rows, frames int)
 	return v.PartitionID
 }
 
-// A partition with a long window is marked while another transaction holds it, and
-// what is left for SQL to do under the lock is next to nothing, with a budget
-// and without.
-func TestRule07NoWindowIsScannedUnderTheLock(t *testing.T) {
+// Invariant no-dedup-scan-under-lock: Mark reads a long window while another transaction holds the
+// partition lock, and leaves SQL almost nothing to search, whether or not the window fits the
+// budget.
+func TestNoWindowIsScannedUnderTheLock(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
-	const rows, frames = 2000, 100
+	rows, frames := longtest.Pick(400, 2000), 100
 	pid := w.history(t, l, rows, frames)
-	for name, bytes := range map[string]int64{"warm": 64 << 20, "barred": 1} {
+	for name, bytes := range map[string]int64{"warm": 64 << 20, "suppressed": 1} {
 		c := w.cache(t, bytes)
 		s := segmentOf(l, []uint64{1_000_000, 1})
 		var m dedup.Mark
@@ -381,16 +379,17 @@ func TestRule07NoWindowIsScannedUnderTheLock(t *testing.T) {
 			m = c.Mark(ctx, l, s.Hashes)
 			return nil
 		}))
-		require.Equal(t, dedup.Mark{PartitionID: pid, Window: 3600, Verified: rows * frames, Suspects: []int64{0}}, m, name)
+		require.Equal(t, dedup.Mark{PartitionID: pid, Window: 3600, Verified: int64(rows * frames), Suspects: []int64{0}}, m, name)
 		v := w.push(t, c, l, marked(s, m))
 		require.Equal(t, store.PushDuplicate, v.Status)
 		require.Equal(t, []store.Dup{{Index: 1}}, v.Dups)
 	}
 }
 
-// A push holds its partition for no longer than its call takes. The quickest of several tells
-// what the call has to do, whatever else the machine does.
-func TestRule08FarUnderBudgetAPartitionIsHeldForLessThanFiftyMilliseconds(t *testing.T) {
+// Invariant dedup-memory: the duration of the push call is an upper bound on its lock time. The
+// test takes the fastest of several calls, to exclude noise from the machine.
+func TestTinyBudgetHoldsTheLockUnderFiftyMilliseconds(t *testing.T) {
+	longtest.Skip(t)
 	t.Parallel()
 	w := newWorld(t)
 	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
@@ -412,7 +411,7 @@ func TestRule08FarUnderBudgetAPartitionIsHeldForLessThanFiftyMilliseconds(t *tes
 	require.Less(t, held, limit)
 }
 
-// BenchmarkHydrate reads ten minutes of 4000 messages a second.
+// BenchmarkHydrate loads a window of ten minutes at 4000 messages per second.
 func BenchmarkHydrate(b *testing.B) {
 	for _, frames := range []int{8, 100} {
 		b.Run(fmt.Sprint("rows of ", frames), func(b *testing.B) {

@@ -6,23 +6,23 @@ import (
 	"sync"
 )
 
-// row names a sidecar row that may hold an id.
+// row identifies a sidecar row that may contain an id.
 type row struct {
 	base   int64
 	frames int
 }
 
-// manyRows is where looking for suspects ends. The newest are found first.
+// manyRows is the number of suspects at which a search stops. The newest are found first.
 const manyRows = 1 << 16
 
-// query is one segment's question, with the memory it needs.
+// query is a lookup of one segment's hashes, with its scratch memory.
 type query struct {
 	hashes []byte
 	keys   []uint64
 	fps    []uint32
-	rows   []row // answers: in order and distinct after settle
+	rows   []row // results; sorted and distinct after sortRows
 
-	group, block []uint32 // what passed a filter
+	group, block []uint32 // fingerprints that passed the group's and the block's filter
 	wanted       wanted
 	exact        map[[hashSize]byte]struct{}
 }
@@ -42,7 +42,7 @@ func (p *queries) get(hashes []byte) *query {
 	return q
 }
 
-// pooledIDs is the largest query kept for reuse.
+// pooledIDs is the size of the largest query that is kept for reuse.
 const pooledIDs = 8192
 
 func (p *queries) put(q *query) {
@@ -61,13 +61,13 @@ func (q *query) add(r row) {
 
 func (q *query) overflow() bool { return len(q.rows) >= manyRows }
 
-// settle puts the rows in order and each of them once.
-func (q *query) settle() {
+// sortRows sorts the rows by offset and removes duplicates.
+func (q *query) sortRows() {
 	slices.SortFunc(q.rows, func(a, b row) int { return cmp.Compare(a.base, b.base) })
 	q.rows = slices.Compact(q.rows)
 }
 
-// match tells whether one of these hashes is asked for, exactly.
+// match reports whether hashes contains one of the query's hashes, comparing all 16 bytes.
 func (q *query) match(hashes []byte) bool {
 	if q.exact == nil {
 		q.exact = make(map[[hashSize]byte]struct{}, len(q.keys))
@@ -87,7 +87,7 @@ func (q *query) match(hashes []byte) bool {
 	return false
 }
 
-// wanted is a small set of fingerprints that is asked thousands of times.
+// wanted is a small set of fingerprints, optimized for many lookups.
 type wanted struct {
 	mask [1024]uint64
 	fps  []uint32
@@ -104,7 +104,7 @@ func (w *wanted) reset(fps []uint32) {
 	}
 }
 
-// passes answers no for nearly everything that is not in the set.
+// passes is a cheap test that returns false for almost all fingerprints that are not in the set.
 func (w *wanted) passes(fp uint32) bool { return w.mask[fp%65536/64]&(1<<(fp%64)) != 0 }
 
 func (w *wanted) has(fp uint32) bool {

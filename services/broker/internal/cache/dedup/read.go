@@ -12,45 +12,45 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// learn reads for a partition until it can answer.
-func (c *Cache) learn(parent context.Context, partition Partition, q *query, began time.Time) Mark {
+// load reads from the database until it can return a Mark for the partition.
+func (c *Cache) load(parent context.Context, partition Partition, q *query, began time.Time) Mark {
 	ctx, cancel := context.WithTimeout(parent, c.cfg.Wait)
 	defer cancel()
 	for {
 		now := c.now()
 		e := c.entry(partition, now)
-		gap := int64(gapAtOnce)
-		if now.Sub(began) >= impatience {
-			gap = gapImpatient
+		gap := int64(gapSmall)
+		if now.Sub(began) >= slowAfter {
+			gap = gapLarge
 		}
 		switch e.next(now, gap) {
-		case stepAnswer:
-			return c.narrow(parent, e.answer(q), q)
+		case stepMark:
+			return c.narrow(parent, e.mark(q), q)
 		case stepNothing:
-			return unmarked()
+			return unverified()
 		case stepScan:
 			return c.scan(ctx, partition, q)
 		}
 		if err := c.advance(ctx, e, gap); err != nil {
-			c.failed(ctx, err, placeOf(partition)...)
-			return c.narrow(parent, e.answer(q), q)
+			c.failed(ctx, err, logAttrs(partition)...)
+			return c.narrow(parent, e.mark(q), q)
 		}
 	}
 }
 
-// failed notes a read that failed; place says of what partition.
-func (c *Cache) failed(ctx context.Context, err error, place ...slog.Attr) {
+// failed counts and logs a failed read. attrs identifies the partition.
+func (c *Cache) failed(ctx context.Context, err error, attrs ...slog.Attr) {
 	c.metrics.failures.Add(ctx, 1)
 	if ctx.Err() == nil && c.warnings.due(c.now()) {
-		c.log.LogAttrs(ctx, slog.LevelWarn, "dedup window not read", append(place, logging.Err(err))...)
+		c.log.LogAttrs(ctx, slog.LevelWarn, "dedup window not read", append(attrs, logging.Err(err))...)
 	}
 }
 
-func placeOf(partition Partition) []slog.Attr {
+func logAttrs(partition Partition) []slog.Attr {
 	return []slog.Attr{slog.String(logging.KeyQueue, partition.Queue), slog.String(logging.KeyPartition, partition.Partition)}
 }
 
-// advance takes the partition one step further, unless somebody else did meanwhile.
+// advance performs the next read for a partition, unless another caller has already done so.
 func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 	select {
 	case e.token <- struct{}{}:
@@ -67,9 +67,9 @@ func (c *Cache) advance(ctx context.Context, e *entry, gap int64) error {
 	return nil
 }
 
-// reading bounds the reads at once. A slot is taken for one page, so a long
-// partition does not keep the short ones waiting.
-func (c *Cache) reading(ctx context.Context) (done func(), err error) {
+// acquireReader limits the number of concurrent reads. A slot covers only one page, so that a large
+// partition does not delay the small ones.
+func (c *Cache) acquireReader(ctx context.Context) (done func(), err error) {
 	select {
 	case c.readers <- struct{}{}:
 		return func() { <-c.readers }, nil
@@ -85,8 +85,8 @@ func (c *Cache) readPartition(ctx context.Context, e *entry) error {
 	if err != nil {
 		return err
 	}
-	cold, gen, grown := e.learnt(from, l, found, sent, c.now())
-	c.settle(grown)
+	cold, gen, grown := e.applyState(from, l, found, sent, c.now())
+	c.account(grown)
 	if !cold {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (c *Cache) readPartition(ctx context.Context, e *entry) error {
 		return nil
 	}
 	grown, ok := e.hydrate(gen, l, sent, reserve)
-	c.settle(grown - reserve)
+	c.account(grown - reserve)
 	if ok {
 		c.metrics.hydrations.Add(ctx, 1)
 	}
@@ -104,7 +104,7 @@ func (c *Cache) readPartition(ctx context.Context, e *entry) error {
 }
 
 func (c *Cache) partitionState(ctx context.Context, partition Partition, known uuid.UUID, window int) (store.LaneState, bool, error) {
-	done, err := c.reading(ctx)
+	done, err := c.acquireReader(ctx)
 	if err != nil {
 		return store.LaneState{}, false, err
 	}
@@ -126,12 +126,12 @@ func (c *Cache) readPage(ctx context.Context, e *entry) error {
 	if !from.cold {
 		c.metrics.catchUps.Add(ctx, 1)
 	}
-	c.charge(e, e.took(&c.builders, from, &page))
+	c.charge(e, e.applyPage(&c.builders, from, &page))
 	return nil
 }
 
 func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Sidecar, error) {
-	done, err := c.reading(ctx)
+	done, err := c.acquireReader(ctx)
 	if err != nil {
 		return store.Sidecar{}, err
 	}
@@ -139,23 +139,23 @@ func (c *Cache) page(ctx context.Context, id uuid.UUID, after int64) (store.Side
 	return c.store.SidecarPage(ctx, id, after, pageOffsets)
 }
 
-// scan answers for a barred partition: its window is read and compared, and nothing
-// of it is kept.
+// scan returns a Mark for a suppressed partition. It reads and compares the window without caching
+// it.
 func (c *Cache) scan(ctx context.Context, partition Partition, q *query) Mark {
 	l, found, err := c.partitionState(ctx, partition, uuid.Nil, 0)
 	switch {
 	case err != nil:
-		c.failed(ctx, err, placeOf(partition)...)
-		return unmarked()
+		c.failed(ctx, err, logAttrs(partition)...)
+		return unverified()
 	case !found || l.PartitionID == uuid.Nil || l.Window <= 0:
-		return unmarked()
+		return unverified()
 	}
 	c.metrics.scans.Add(ctx, 1)
 	m := Mark{PartitionID: l.PartitionID, Window: l.Window, Verified: l.Start - 1}
-	for l.Last-m.Verified > gapAtOnce {
+	for l.Last-m.Verified > gapSmall {
 		page, err := c.page(ctx, m.PartitionID, m.Verified)
 		if err != nil {
-			c.failed(ctx, err, placeOf(partition)...)
+			c.failed(ctx, err, logAttrs(partition)...)
 			break
 		}
 		if len(page.Bases) == 0 {
@@ -177,9 +177,9 @@ func (c *Cache) scan(ctx context.Context, partition Partition, q *query) Mark {
 	return m
 }
 
-// newest keeps the newest rows, as many as may be read under a lock. Where rows
-// are known to hold duplicates that is enough: the first of them that is still in
-// the window makes SQL refuse the segment, and if none is, no older one is either.
+// newest returns the newest rows, as many as may be read under the partition lock. If all rows are
+// known to contain duplicates, that is sufficient: any of them that is still in the window makes
+// SQL reject the segment, and if none is, no older row is either.
 func newest(rows []row) []row {
 	frames := 0
 	for i, r := range slices.Backward(rows) {
@@ -191,13 +191,13 @@ func newest(rows []row) []row {
 	return rows
 }
 
-// confirmFrames is how much is read at once to compare suspects.
+// confirmFrames is the number of frames that confirm reads per query.
 const confirmFrames = pageOffsets
 
-// confirm reads the suspects, the newest first, and keeps those that do hold one
-// of the hashes, as many as may be named.
+// confirm reads the suspects, newest first, and keeps those that really contain one of the hashes,
+// up to the limits of a Mark.
 func (c *Cache) confirm(ctx context.Context, id uuid.UUID, q *query) bool {
-	var found []row // descending
+	var found []row // in descending order
 	for rest := q.rows; len(rest) > 0; {
 		var bases []int64
 		for frames := 0; len(rest) > 0 && frames < confirmFrames; rest = rest[:len(rest)-1] {
@@ -217,7 +217,7 @@ func (c *Cache) confirm(ctx context.Context, id uuid.UUID, q *query) bool {
 		})
 		slices.Reverse(hits)
 		found = append(found, hits...)
-		if !within(found) {
+		if !withinLimits(found) {
 			break
 		}
 	}
@@ -227,7 +227,7 @@ func (c *Cache) confirm(ctx context.Context, id uuid.UUID, q *query) bool {
 }
 
 func (c *Cache) suspects(ctx context.Context, id uuid.UUID, bases []int64) (store.Sidecar, error) {
-	done, err := c.reading(ctx)
+	done, err := c.acquireReader(ctx)
 	if err != nil {
 		return store.Sidecar{}, err
 	}

@@ -8,15 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// twin is a hash that a partition remembers as it does h, and that is another.
-func twin(h []byte) []byte {
+// collision returns a different hash that the cache cannot distinguish from h.
+func collision(h []byte) []byte {
 	t := bytes.Clone(h)
 	t[hashSize-1] ^= 1
 	return t
 }
 
-// stored writes rows of the given length until there are n ids, and warms the partition.
-func (b *bench) stored(t *testing.T, n, rowLen int) []byte {
+// stored writes n ids in rows of the given length, and loads the partition into the cache.
+func (b *fixture) stored(t *testing.T, n, rowLen int) []byte {
 	t.Helper()
 	all := random(n)
 	for rest := all; len(rest) > 0; rest = rest[rowLen*hashSize:] {
@@ -24,7 +24,7 @@ func (b *bench) stored(t *testing.T, n, rowLen int) []byte {
 	}
 	b.Mark(t.Context(), partition, random(1))
 	require.EqualValues(t, n-1, b.Mark(t.Context(), partition, random(1)).Verified)
-	b.store.took()
+	b.store.takeReads()
 	return all
 }
 
@@ -33,35 +33,35 @@ func TestAFalsePositiveIsLeftToSQL(t *testing.T) {
 	b := setup(t, Config{})
 	all := b.stored(t, 3*blockIDs, 16)
 	sealed, recent := all[:hashSize], all[len(all)-hashSize:]
-	require.Equal(t, []int64{0, 3*blockIDs - 16}, b.Mark(t.Context(), partition, append(twin(sealed), twin(recent)...)).Suspects)
-	require.Empty(t, b.store.took())
+	require.Equal(t, []int64{0, 3*blockIDs - 16}, b.Mark(t.Context(), partition, append(collision(sealed), collision(recent)...)).Suspects)
+	require.Empty(t, b.store.takeReads())
 }
 
-func TestRule07AllDuplicateTrafficNamesFewRows(t *testing.T) {
+func TestResentSegmentListsFewSuspects(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	all := b.stored(t, 100_000, 1000)
 	for at := 0; at < len(all); at += 10_000 * hashSize {
 		m := b.Mark(t.Context(), partition, all[at:at+1000*hashSize])
 		require.Contains(t, m.Suspects, int64(at/hashSize))
-		require.LessOrEqual(t, len(m.Suspects), 3, "a thousand ids meet a stranger among 100000 once in forty times")
+		require.LessOrEqual(t, len(m.Suspects), 3, "1000 lookups among 100000 ids give a false positive once in forty runs")
 	}
-	require.Empty(t, b.store.took())
+	require.Empty(t, b.store.takeReads())
 }
 
-func TestAsManySuspectsAsMayBeNamedAreNotRead(t *testing.T) {
+func TestSuspectsUpToTheLimitAreNotRead(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	all := b.stored(t, MaxSuspects+1, 1)
 	m := b.Mark(t.Context(), partition, all[hashSize:])
 	require.Len(t, m.Suspects, MaxSuspects)
 	require.True(t, slices.IsSorted(m.Suspects))
-	require.Empty(t, b.store.took())
+	require.Empty(t, b.store.takeReads())
 }
 
-// One row too many: the newest rows that do hold a duplicate are named. While one
-// of them is in the window SQL refuses the segment.
-func TestRule08TooManySuspectsAreConfirmedWithoutALock(t *testing.T) {
+// With too many suspects, Mark lists the newest rows that really contain a duplicate. SQL rejects
+// the segment as long as one of them is in the window.
+func TestTooManySuspectsAreConfirmedWithoutALock(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	all := b.stored(t, 5000, 1)
@@ -70,7 +70,7 @@ func TestRule08TooManySuspectsAreConfirmedWithoutALock(t *testing.T) {
 	require.Len(t, m.Suspects, MaxSuspects)
 	require.EqualValues(t, 5000-MaxSuspects, m.Suspects[0])
 	require.True(t, slices.IsSorted(m.Suspects))
-	require.Contains(t, b.store.took(), "rows")
+	require.Contains(t, b.store.takeReads(), "rows")
 }
 
 func TestTooManyFalseSuspectsAreDropped(t *testing.T) {
@@ -81,7 +81,7 @@ func TestTooManyFalseSuspectsAreDropped(t *testing.T) {
 	for i := range 3000 {
 		h := all[i*hashSize : (i+1)*hashSize]
 		if i%100 != 0 {
-			h = twin(h)
+			h = collision(h)
 		}
 		asked = append(asked, h...)
 	}
@@ -93,7 +93,7 @@ func TestTooManyFalseSuspectsAreDropped(t *testing.T) {
 	}
 }
 
-func TestSuspectsOfManyFramesAreFew(t *testing.T) {
+func TestSuspectsAreLimitedByFrameCount(t *testing.T) {
 	t.Parallel()
 	const rowLen = MaxSuspectFrames / 8
 	b := setup(t, Config{})
@@ -107,7 +107,7 @@ func TestSuspectsOfManyFramesAreFew(t *testing.T) {
 	require.Equal(t, []int64{4 * rowLen, 5 * rowLen, 6 * rowLen, 7 * rowLen, 8 * rowLen, 9 * rowLen, 10 * rowLen, 11 * rowLen}, m.Suspects)
 
 	huge := b.push(partition, random(MaxSuspectFrames+1))
-	require.Equal(t, []int64{huge.base}, b.Mark(t.Context(), partition, huge.hashes[:hashSize]).Suspects, "a row longer than that alone")
+	require.Equal(t, []int64{huge.base}, b.Mark(t.Context(), partition, huge.hashes[:hashSize]).Suspects, "a single longer row is listed")
 }
 
 func TestSuspectsThatCannotBeReadAreLeftToSQL(t *testing.T) {
@@ -115,10 +115,10 @@ func TestSuspectsThatCannotBeReadAreLeftToSQL(t *testing.T) {
 	b := setup(t, Config{})
 	all := b.stored(t, 2*MaxSuspects, 1)
 	b.store.err = errDown
-	require.Equal(t, unmarked(), b.Mark(t.Context(), partition, all))
+	require.Equal(t, unverified(), b.Mark(t.Context(), partition, all))
 }
 
-func TestCopiesOfOneIDEndTheSearch(t *testing.T) {
+func TestSearchStopsAfterManyCopiesOfOneID(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	for range manyRows/64 + 100 {

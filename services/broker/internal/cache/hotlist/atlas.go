@@ -7,32 +7,31 @@ import (
 	"github.com/google/uuid"
 )
 
-const atlasShards = 64
+const idShards = 64
 
-// atlas finds partitions of all queues by their partition id. It stores no ids: what it
-// finds is a guess that the caller compares with the queue's table. So its locks
-// are never held together with any other.
-type atlas struct {
-	shards [atlasShards]atlasShard
+// idIndex maps partition ids to their locations, across all queues. It stores only a hash of each
+// id, so the caller must confirm a match against the queue's table.
+type idIndex struct {
+	shards [idShards]idShard
 }
 
-type atlasShard struct {
-	mu    sync.Mutex
-	spots []spot
-	used  int
+type idShard struct {
+	mu      sync.Mutex // protects the fields below; never held with another lock
+	entries []location
+	used    int
 }
 
-// spot is where a partition is: the serial number of its queue (0: an empty cell) and
-// its own.
-type spot struct {
+// location is a queue's serial number and a partition's number in that queue. A queue of 0 marks an
+// empty cell.
+type location struct {
 	hash      uint32
 	queue     uint32
 	partition int32
 }
 
-// locate picks the shard and the hash of an id from its random part.
-func (a *atlas) locate(id uuid.UUID) (*atlasShard, uint32) {
-	// Mixed, as nothing forbids ids that were counted up.
+// locate returns the shard and the hash of an id.
+func (a *idIndex) locate(id uuid.UUID) (*idShard, uint32) {
+	// Mix the bits, because ids may be sequential.
 	h := binary.BigEndian.Uint64(id[8:]) ^ binary.BigEndian.Uint64(id[:8])
 	h *= 0x9e3779b97f4a7c15
 	h ^= h >> 32
@@ -40,80 +39,80 @@ func (a *atlas) locate(id uuid.UUID) (*atlasShard, uint32) {
 	return &a.shards[h>>(64-6)], uint32(h >> 16)
 }
 
-func (s *atlasShard) home(hash uint32) int { return cell(uint64(hash)<<32, len(s.spots)) }
+func (s *idShard) home(hash uint32) int { return cell(uint64(hash)<<32, len(s.entries)) }
 
-func (s *atlasShard) next(i int) int {
-	if i++; i == len(s.spots) {
+func (s *idShard) next(i int) int {
+	if i++; i == len(s.entries) {
 		return 0
 	}
 	return i
 }
 
-// add enters a partition. It must not be there yet.
-func (a *atlas) add(id uuid.UUID, queue uint32, partition int32) {
+// add inserts a partition that is not in the index yet.
+func (a *idIndex) add(id uuid.UUID, queue uint32, partition int32) {
 	s, hash := a.locate(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if crowded(s.used+1, len(s.spots)) {
-		old := s.spots
-		s.spots = make([]spot, larger(len(old)))
+	if needsGrowth(s.used+1, len(s.entries)) {
+		old := s.entries
+		s.entries = make([]location, larger(len(old)))
 		for _, p := range old {
 			if p.queue != 0 {
 				s.put(p)
 			}
 		}
 	}
-	s.put(spot{hash, queue, partition})
+	s.put(location{hash, queue, partition})
 	s.used++
 }
 
-func (s *atlasShard) put(p spot) {
+func (s *idShard) put(p location) {
 	i := s.home(p.hash)
-	for s.spots[i].queue != 0 {
+	for s.entries[i].queue != 0 {
 		i = s.next(i)
 	}
-	s.spots[i] = p
+	s.entries[i] = p
 }
 
-// remove takes a partition out, if it is there.
-func (a *atlas) remove(id uuid.UUID, queue uint32, partition int32) {
+// remove deletes a partition if it is present.
+func (a *idIndex) remove(id uuid.UUID, queue uint32, partition int32) {
 	s, hash := a.locate(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.used == 0 {
 		return
 	}
-	want := spot{hash, queue, partition}
+	want := location{hash, queue, partition}
 	i := s.home(hash)
-	for s.spots[i] != want {
-		if s.spots[i].queue == 0 {
+	for s.entries[i] != want {
+		if s.entries[i].queue == 0 {
 			return
 		}
 		i = s.next(i)
 	}
 	gap := i
-	for j := s.next(i); s.spots[j].queue != 0; j = s.next(j) {
-		if between(gap, s.home(s.spots[j].hash), j) {
+	for j := s.next(i); s.entries[j].queue != 0; j = s.next(j) {
+		if between(gap, s.home(s.entries[j].hash), j) {
 			continue
 		}
-		s.spots[gap] = s.spots[j]
+		s.entries[gap] = s.entries[j]
 		gap = j
 	}
-	s.spots[gap] = spot{}
+	s.entries[gap] = location{}
 	s.used--
 }
 
-// find appends the partitions that may have an id; nearly always that is one or none.
-func (a *atlas) find(id uuid.UUID, into []spot) []spot {
+// find appends the locations whose hash matches id. There is almost never more than one.
+func (a *idIndex) find(id uuid.UUID, into []location) []location {
 	s, hash := a.locate(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.used == 0 {
 		return into
 	}
-	for i := s.home(hash); s.spots[i].queue != 0; i = s.next(i) {
-		if s.spots[i].hash == hash {
-			into = append(into, s.spots[i])
+	for i := s.home(hash); s.entries[i].queue != 0; i = s.next(i) {
+		if s.entries[i].hash == hash {
+			into = append(into, s.entries[i])
 		}
 	}
 	return into

@@ -2,48 +2,48 @@ package hotlist
 
 import "sync"
 
-// chime is what a bell wants done.
-type chime int
+// wakeAction tells the caller of debouncer.add what to do.
+type wakeAction int
 
 const (
-	folded      chime = iota // the next tick does it
-	firstFolded              // likewise, and it has to be told
-	atOnce
+	wakeDeferred  wakeAction = iota // an already scheduled tick delivers the wake
+	wakeNeedsTick                   // the caller must schedule that tick
+	wakeNow
 )
 
-// bell folds the wakes of one queue: the first after a pause is given at once,
-// those within a tick of one share the next.
-type bell struct {
-	mu         sync.Mutex
+// debouncer coalesces the wakes of one queue. The first wake after a pause is delivered
+// immediately, and those within the next WakeTick are delivered together.
+type debouncer struct {
+	mu         sync.Mutex // protects the fields below; never held with another lock
 	last       int64
 	partitions []string
-	many       bool // more partitions than are remembered
+	many       bool // more than debounceMax partitions were added
 	queued     bool
 }
 
-func (b *bell) ring(partition string, now int64) chime {
+func (b *debouncer) add(partition string, now int64) wakeAction {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.queued && (b.last == 0 || now-b.last >= int64(WakeTick)) {
 		b.last = now
-		return atOnce
+		return wakeNow
 	}
 	switch n := len(b.partitions); {
-	case n > 0 && b.partitions[n-1] == partition: // the hub folds what is left of these
-	case n == foldMax:
+	case n > 0 && b.partitions[n-1] == partition: // the hub coalesces non-adjacent repeats
+	case n == debounceMax:
 		b.many = true
 	default:
 		b.partitions = append(b.partitions, partition)
 	}
 	if b.queued {
-		return folded
+		return wakeDeferred
 	}
 	b.queued = true
-	return firstFolded
+	return wakeNeedsTick
 }
 
-// take returns what was folded, in a slice that is the caller's.
-func (b *bell) take(now int64) (partitions []string, many bool) {
+// take returns the deferred wakes and resets the debouncer. The caller owns the slice.
+func (b *debouncer) take(now int64) (partitions []string, many bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	partitions, many = b.partitions, b.many
@@ -51,22 +51,22 @@ func (b *bell) take(now int64) (partitions []string, many bool) {
 	return partitions, many
 }
 
-// fold has the pulse give the wakes of a queue.
-func (l *List) fold(q *queue) {
-	l.soon.Lock()
+// deferWakes schedules a tick that delivers the deferred wakes of a queue.
+func (l *List) deferWakes(q *queue) {
+	l.timerMu.Lock()
 	l.dirty = append(l.dirty, q)
-	l.soon.Unlock()
-	l.hasten(l.now() + int64(WakeTick))
+	l.timerMu.Unlock()
+	l.scheduleTick(l.now() + int64(WakeTick))
 }
 
-// flush gives the folded wakes: one round for every queue.
-func (l *List) flush(now int64) {
-	l.soon.Lock()
+// flushWakes delivers the deferred wakes of all queues.
+func (l *List) flushWakes(now int64) {
+	l.timerMu.Lock()
 	dirty := l.dirty
 	l.dirty = nil
-	l.soon.Unlock()
+	l.timerMu.Unlock()
 	for _, q := range dirty {
-		partitions, many := q.bell.take(now)
+		partitions, many := q.debouncer.take(now)
 		if many {
 			l.deps.Waker.Wake(q.tenant, q.queue, "")
 			continue

@@ -19,8 +19,8 @@ import (
 
 var tenant = uuid.UUID{15: 1}
 
-// bench is a List over a clock and a store that the test drives.
-type bench struct {
+// fixture is a List with a fake clock, store and waker.
+type fixture struct {
 	*List
 	t     testing.TB
 	store *fakeStore
@@ -30,8 +30,8 @@ type bench struct {
 	clock time.Time
 }
 
-func setup(t testing.TB, cfg Config) *bench {
-	b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
+func setup(t testing.TB, cfg Config) *fixture {
+	b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}}, waker: &fakeWaker{}}
 	b.clock = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	l, err := New(cfg, Deps{
 		Store: b.store, Settings: settings.New(settings.Config{Now: b.now}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t), Now: b.now,
@@ -41,56 +41,56 @@ func setup(t testing.TB, cfg Config) *bench {
 	return b
 }
 
-func (b *bench) now() time.Time {
+func (b *fixture) now() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.clock
 }
 
-func (b *bench) advance(d time.Duration) {
+func (b *fixture) advance(d time.Duration) {
 	b.mu.Lock()
 	b.clock = b.clock.Add(d)
 	b.mu.Unlock()
 }
 
-// pass lets time go by, with a beat at its end if one is due.
-func (b *bench) pass(d time.Duration) {
+// pass advances the clock and then runs a tick if one is due.
+func (b *fixture) pass(d time.Duration) {
 	b.advance(d)
-	if p := b.planned.Load(); p != 0 && p <= b.List.now() {
-		b.beat()
+	if p := b.nextTick.Load(); p != 0 && p <= b.List.now() {
+		b.tick()
 	}
 }
 
-// reseed makes the ring of group g on queue q.
-func (b *bench) reseed() {
+// reseed creates or rescans the ring of group g on queue q.
+func (b *fixture) reseed() {
 	b.t.Helper()
 	require.NoError(b.t, b.Reseed(b.t.Context(), tenant, "q", "g"))
 }
 
-func (b *bench) queueOf() *queue { return b.queue(tenant, "q") }
+func (b *fixture) queueOf() *queue { return b.queue(tenant, "q") }
 
-func (b *bench) ringOf() *ring { return b.queueOf().find("g") }
+func (b *fixture) ringOf() *ring { return b.queueOf().find("g") }
 
-// slotOf is a copy of what the ring knows of a partition.
-func (b *bench) slotOf(partition string) slot {
+// slotOf returns a copy of a partition's slot.
+func (b *fixture) slotOf(partition string) slot {
 	b.t.Helper()
 	q := b.queueOf()
 	q.mu.RLock()
-	lane, ok := q.table.lookup(partition)
+	number, ok := q.table.lookup(partition)
 	q.mu.RUnlock()
 	if !ok {
 		return slot{}
 	}
-	s, i := b.ringOf().sub(lane)
+	s, i := b.ringOf().shardOf(number)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return *s.slot(i)
 }
 
-func (b *bench) stateOf(partition string) state { return b.slotOf(partition).state }
+func (b *fixture) stateOf(partition string) state { return b.slotOf(partition).state }
 
-// due is how long a partition on the wheel has to wait.
-func (b *bench) due(partition string) time.Duration {
+// due returns the time until a parked partition is due.
+func (b *fixture) due(partition string) time.Duration {
 	b.t.Helper()
 	x := b.slotOf(partition)
 	require.Equal(b.t, wheel, x.state)
@@ -98,15 +98,15 @@ func (b *bench) due(partition string) time.Duration {
 }
 
 // take checks out k partitions.
-func (b *bench) take(k int) *Checkout {
+func (b *fixture) take(k int) *Checkout {
 	b.t.Helper()
 	c, state := b.Checkout(tenant, "q", "g", k, 1<<20)
 	require.Equal(b.t, Served, state)
 	return c
 }
 
-// result returns one partition with a verdict.
-func (b *bench) result(v Result) {
+// result checks out one partition and returns it with the given result.
+func (b *fixture) result(v Result) {
 	b.t.Helper()
 	c := b.take(1)
 	require.Equal(b.t, []string{v.Partition}, c.Partitions())
@@ -114,19 +114,19 @@ func (b *bench) result(v Result) {
 }
 
 // check verifies that lists, heaps and counters agree with the slots.
-func (b *bench) check() {
+func (b *fixture) check() {
 	b.t.Helper()
 	for _, r := range b.rings() {
 		listed := 0
-		for i := range r.subs {
-			s := &r.subs[i]
+		for i := range r.shards {
+			s := &r.shards[i]
 			s.mu.Lock()
 			var count [states]int
 			for j := range s.slots.n {
 				x := s.slots.at(j)
 				count[x.state]++
 				if x.state == wheel {
-					require.True(b.t, slices.Contains(s.heap, visit{x.at, j}), "a parked slot is in the heap")
+					require.True(b.t, slices.Contains(s.heap, heapEntry{x.at, j}), "a parked slot is in the heap")
 					require.True(b.t, r.armed.Load())
 				}
 			}
@@ -149,11 +149,11 @@ func (b *bench) check() {
 	}
 }
 
-// fakeWaker notes the wakes.
+// fakeWaker records wakes.
 type fakeWaker struct {
 	mu         sync.Mutex
 	partitions []string
-	heard      chan struct{} // when set, told of every wake
+	woken      chan struct{} // if set, signalled on every wake
 }
 
 func (w *fakeWaker) Free(tenant uuid.UUID, queue, _ string) { w.Wake(tenant, queue, "freed") }
@@ -162,26 +162,26 @@ func (w *fakeWaker) Wake(_ uuid.UUID, _, partition string) {
 	w.mu.Lock()
 	w.partitions = append(w.partitions, partition)
 	w.mu.Unlock()
-	if w.heard != nil {
+	if w.woken != nil {
 		select {
-		case w.heard <- struct{}{}:
+		case w.woken <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// fakeStore lists prepared partitions.
+// fakeStore returns the partitions that the test has set.
 type fakeStore struct {
 	mu         sync.Mutex
 	settings   map[string]store.QueueSettings
 	partitions map[string][]store.PartitionRef // by queue and group
 	recent     map[string][]store.PartitionRef
-	age        time.Duration // of the record
+	age        time.Duration // age of the group's subscription
 	moved      time.Time
 	err        error
 	pages      int
 	watches    []time.Duration
-	reads      int // of settings
+	reads      int // number of settings reads
 	onPage     func(after uuid.UUID)
 }
 
@@ -221,22 +221,22 @@ func cmpOr(a, b error) error {
 	return b
 }
 
-func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, doubts [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
+func (f *fakeStore) HotlistWatch(_ context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int) ([]store.HotlistSight, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.watches = append(f.watches, within)
-	sights := make([]store.HotlistSight, len(rings))
+	results := make([]store.HotlistSight, len(rings))
 	for i, r := range rings {
 		refs, o := f.recent[r.Queue+"/"+r.Group], f.settings[r.Queue]
 		refs = slices.Clone(refs[:min(limit, len(refs))])
 		for _, ref := range f.partitions[r.Queue+"/"+r.Group] {
-			if slices.Contains(doubts[i], ref.Name) {
+			if slices.Contains(recheck[i], ref.Name) {
 				refs = append(refs, ref)
 			}
 		}
-		sights[i] = store.HotlistSight{Registered: true, Age: f.age, MovedAt: f.moved, DelayedProcessing: o.DelayedProcessing, WindowBuffer: o.WindowBuffer, Lanes: refs}
+		results[i] = store.HotlistSight{Registered: true, Age: f.age, MovedAt: f.moved, DelayedProcessing: o.DelayedProcessing, WindowBuffer: o.WindowBuffer, Lanes: refs}
 	}
-	return sights, f.err
+	return results, f.err
 }
 
 // list sets the pending partitions of queue q and group g.

@@ -7,77 +7,79 @@ import (
 	"github.com/google/uuid"
 )
 
-// State says what a check-out came to.
+// State is the outcome of a checkout.
 type State int
 
-// The states of a check-out.
+// The outcomes of a checkout.
 const (
-	// Unknown: no ring. Pop by SQL, which settles the first contact, and Reseed.
+	// Unknown means that the group has no ring. The caller pops through SQL, which registers a new
+	// group, and then calls Reseed.
 	Unknown State = iota
-	// Cold: nothing is known of the queue, or not enough. Reseed first.
+	// Cold means that the ring is empty but may be incomplete. The caller calls Reseed first.
 	Cold
-	// Empty: nothing is ready.
+	// Empty means that no partition is ready.
 	Empty
-	// Served: there are candidates.
+	// Served means that the checkout holds candidates.
 	Served
 )
 
 // String returns the name of the state.
 func (s State) String() string { return [...]string{"unknown", "cold", "empty", "served"}[s] }
 
-// Kind is what became of a candidate.
+// Kind is the outcome of a claim for one candidate.
 type Kind int
 
-// The verdicts. A candidate that the claim did not come to has none.
+// The kinds of Result. A candidate that the claim did not reach has no Result.
 const (
-	// Took: messages were leased.
+	// Took means that messages were leased.
 	Took Kind = iota
-	// TookAutoAck: messages were delivered and acknowledged.
+	// TookAutoAck means that messages were delivered and acknowledged.
 	TookAutoAck
-	// Nothing: neither messages nor a lease of somebody else.
+	// Nothing means that the partition had no messages and was not leased.
 	Nothing
-	// Leased until Verdict.Until by somebody else, or hidden until then.
+	// Leased means that another consumer holds a lease, or messages are hidden, until Result.Until.
 	Leased
-	// Locked: another transaction held the row.
+	// Locked means that another transaction held the row lock.
 	Locked
-	// Delayed: delayedProcessing or windowBuffer hides the next message until Verdict.Until.
+	// Delayed means that delayedProcessing or windowBuffer hides the next message until
+	// Result.Until.
 	Delayed
 )
 
-// Result is what a claim says of one candidate.
+// Result is the result of a claim for one candidate.
 type Result struct {
 	Partition   string
-	PartitionID uuid.UUID // uuid.Nil when it is not known
+	PartitionID uuid.UUID // uuid.Nil if unknown
 	Kind        Kind
-	Until       time.Time // Took, Leased, Delayed
-	// BatchEnd is the last offset served and LastOffset the last one there was
-	// (Took and TookAutoAck). They decide whether the partition has more: both matter.
+	Until       time.Time // set for Took, Leased and Delayed
+	// BatchEnd is the last offset served, and LastOffset is the partition's last offset. Took and
+	// TookAutoAck must set both, because they determine whether messages remain.
 	BatchEnd, LastOffset int64
-	Count                int // of messages taken
+	Count                int // number of messages claimed
 }
 
-// Checkout are the partitions that one pop has in hand. It belongs to one goroutine.
-// Its drop guard is Abandon, which does nothing after Return.
+// Checkout holds the candidate partitions of one pop. It is not safe for concurrent use. Callers
+// should defer Abandon, which does nothing after Return.
 type Checkout struct {
 	ring  *ring
 	names []string
 	skip  bool
-	taken *[]taken // nil once settled
+	taken *[]taken // nil after Return or Abandon
 }
 
-// taken is what a slot was when it was checked out.
+// taken records the state of a slot at the time it was checked out.
 type taken struct {
 	since     int64
 	first     int64
 	partition int32
-	marks     uint32
+	pending   uint32
 	epoch     uint16
-	fresh     flags // fresh and listed, or nothing
-	judge     int16 // number of its verdict, none
+	fresh     flags // only the fresh and listed bits
+	result    int16 // index of its Result, or none
 }
 
-// Checkout takes up to k ready partitions, stopping early once their marks cover batch.
-// There is a Checkout only when the state is Served.
+// Checkout takes up to k ready partitions, and stops early once their pending messages cover batch.
+// It returns a non-nil Checkout only with the state Served.
 func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*Checkout, State) {
 	if l == nil {
 		return nil, Unknown
@@ -91,25 +93,26 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*C
 		return nil, Unknown
 	}
 	now := l.now()
-	r.asked.Store(now)
+	r.checkoutAt.Store(now)
 	r.used.Store(true)
 	q.used.Store(true)
-	// Asked before the look: a walk that ends in between has filled the ring behind it.
-	cold := r.walk.cold(now, l.cfg.Reseed)
+	// Read this before looking for partitions. Otherwise a rescan that finished in between could
+	// make a ring that it just filled appear empty.
+	cold := r.rescan.cold(now, l.cfg.Reseed)
 	if r.ready.Load() == 0 && !r.armed.Load() {
-		return nil, r.fruitless(now, cold)
+		return nil, r.emptyState(now, cold)
 	}
 	c := &Checkout{ring: r, taken: l.buffers.Get().(*[]taken)}
 	c.collect(max(1, k), max(1, batch), now)
 	if len(*c.taken) == 0 {
-		c.settle()
-		return nil, r.fruitless(now, cold)
+		c.finish()
+		return nil, r.emptyState(now, cold)
 	}
 	c.names = make([]string, len(*c.taken))
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	if r.dropped.Load() {
-		c.settle()
+		c.finish()
 		return nil, Unknown
 	}
 	for i := range *c.taken {
@@ -118,26 +121,26 @@ func (l *List) Checkout(tenant uuid.UUID, queue, group string, k, batch int) (*C
 	return c, Served
 }
 
-// fruitless says what a check-out that found nothing should do.
-func (r *ring) fruitless(now int64, cold bool) State {
-	r.hungry.Store(now)
+// emptyState records that a checkout found nothing, and returns the state to report.
+func (r *ring) emptyState(now int64, cold bool) State {
+	r.emptyAt.Store(now)
 	if cold {
 		return Cold
 	}
 	return Empty
 }
 
-// collect takes partitions from the shards in turn, a few of each in every round.
+// collect takes partitions from the shards round-robin, a few from each per round.
 func (c *Checkout) collect(k, batch int, now int64) {
 	r := c.ring
-	n := len(r.subs)
+	n := len(r.shards)
 	o := r.queue.options()
 	begin := int(r.turn.Add(1))
-	marks := 0
-	for round, found := 0, true; found && len(*c.taken) < k && marks < batch; round++ {
+	pending := 0
+	for round, found := 0, true; found && len(*c.taken) < k && pending < batch; round++ {
 		found = false
-		for i := 0; i < n && len(*c.taken) < k && marks < batch; i++ {
-			s := &r.subs[(begin+i)%n]
+		for i := 0; i < n && len(*c.taken) < k && pending < batch; i++ {
+			s := &r.shards[(begin+i)%n]
 			s.mu.Lock()
 			if round == 0 {
 				s.drain(now, nil)
@@ -148,7 +151,7 @@ func (c *Checkout) collect(k, batch int, now int64) {
 					break
 				}
 				found = true
-				if marks += m; len(*c.taken) >= k || marks >= batch {
+				if pending += m; len(*c.taken) >= k || pending >= batch {
 					break
 				}
 			}
@@ -157,9 +160,9 @@ func (c *Checkout) collect(k, batch int, now int64) {
 	}
 }
 
-// take checks out the oldest ready partition of a shard, unless its window is somebody
-// else's business than that of the partitions already taken. It returns its marks.
-func (s *sub) take(c *Checkout, now int64, o *deferral) (marks int, ok bool) {
+// take checks out the oldest ready partition of a shard and returns its pending count. It skips a
+// partition that would need a different SkipWindow than those already taken.
+func (s *shard) take(c *Checkout, now int64, o *deferral) (pending int, ok bool) {
 	i := s.head
 	if i == none {
 		return 0, false
@@ -172,24 +175,24 @@ func (s *sub) take(c *Checkout, now int64, o *deferral) (marks int, ok bool) {
 	return int(min(s.checkOut(c, i, now, o), 1<<30)), true
 }
 
-// checkOut moves a partition to those in hand. It returns its marks.
-func (s *sub) checkOut(c *Checkout, i int32, now int64, o *deferral) (marks uint32) {
+// checkOut adds a partition to c and returns its pending count.
+func (s *shard) checkOut(c *Checkout, i int32, now int64, o *deferral) (pending uint32) {
 	x := s.slots.at(i)
-	t := taken{since: x.at, partition: s.partition(i), marks: x.marks, fresh: x.flags & (fresh | listed), judge: none}
+	t := taken{since: x.at, partition: s.partition(i), pending: x.pending, fresh: x.flags & (fresh | listed), result: none}
 	s.leave(x)
 	s.enter(x, inflight, now)
 	x.epoch++
-	x.marks = 0
+	x.pending = 0
 	x.flags &^= fresh | listed | promoted
 	t.epoch = x.epoch
 	if seen := s.times(i, o); seen != nil {
 		t.first, seen.first = seen.first, 0
 	}
 	*c.taken = append(*c.taken, t)
-	return t.marks
+	return t.pending
 }
 
-// Partitions are the names of the candidates, in the order in which to try them.
+// Partitions returns the names of the candidates, in the order in which to try them.
 func (c *Checkout) Partitions() []string {
 	if c == nil {
 		return nil
@@ -197,58 +200,58 @@ func (c *Checkout) Partitions() []string {
 	return c.names
 }
 
-// SkipWindow says that the ring has applied the windowBuffer of every candidate.
+// SkipWindow reports whether the ring has already applied windowBuffer to every candidate.
 func (c *Checkout) SkipWindow() bool { return c != nil && c.skip }
 
-// Return checks the candidates in. What no verdict names becomes ready again.
-// Only the first call counts.
+// Return checks the candidates back in. A candidate without a result becomes ready again. Calls
+// after the first do nothing.
 func (c *Checkout) Return(results []Result) {
 	if c == nil || c.taken == nil {
 		return
 	}
-	defer c.settle()
-	c.judge(results)
-	c.learn(results)
+	defer c.finish()
+	c.matchResults(results)
+	c.recordIDs(results)
 	c.announce(results)
 	served := false
 	for i := range results {
 		served = served || results[i].Kind <= TookAutoAck
 	}
 	if !served {
-		c.ring.hungry.Store(c.ring.queue.list.now())
+		c.ring.emptyAt.Store(c.ring.queue.list.now())
 		c.ring.queue.list.metrics.emptyClaim()
 	}
 	ts := *c.taken
-	for i := len(ts) - 1; i >= 0; i-- { // backwards: restored ones keep their order
+	for i := len(ts) - 1; i >= 0; i-- { // in reverse, so that restored slots keep their order
 		var v *Result
-		if ts[i].judge != none {
-			v = &results[ts[i].judge]
+		if ts[i].result != none {
+			v = &results[ts[i].result]
 		}
 		c.checkIn(&ts[i], i, v, false)
 	}
 }
 
-// Abandon makes all candidates ready again, behind the others: whatever failed
-// may fail again because of them. After Return it does nothing.
+// Abandon makes all candidates ready again. They go to the tail of the ready list, because they may
+// have caused the failure. Abandon does nothing after Return.
 func (c *Checkout) Abandon() {
 	if c == nil || c.taken == nil {
 		return
 	}
-	defer c.settle()
+	defer c.finish()
 	for i := range *c.taken {
 		c.checkIn(&(*c.taken)[i], i, nil, true)
 	}
 }
 
-func (c *Checkout) settle() {
+func (c *Checkout) finish() {
 	l := c.ring.queue.list
 	*c.taken = (*c.taken)[:0]
 	l.buffers.Put(c.taken)
 	c.taken = nil
 }
 
-// judge finds the verdict of every candidate. They mostly come in order.
-func (c *Checkout) judge(results []Result) {
+// matchResults pairs each result with its candidate. Results usually arrive in candidate order.
+func (c *Checkout) matchResults(results []Result) {
 	at := 0
 	for v := range results {
 		for range c.names {
@@ -257,29 +260,29 @@ func (c *Checkout) judge(results []Result) {
 				at = 0
 			}
 			if c.names[i] == results[v].Partition {
-				(*c.taken)[i].judge = int16(v)
+				(*c.taken)[i].result = int16(v)
 				break
 			}
 		}
 	}
 }
 
-// learn notes the partition ids that the verdicts bring.
-func (c *Checkout) learn(results []Result) {
-	var few [8]lesson
-	lessons := few[:0]
+// recordIDs stores the partition ids that the results carry.
+func (c *Checkout) recordIDs(results []Result) {
+	var few [8]idBinding
+	bindings := few[:0]
 	for i := range *c.taken {
 		t := &(*c.taken)[i]
-		if t.judge != none && results[t.judge].PartitionID != uuid.Nil {
-			lessons = append(lessons, lesson{t.partition, c.names[i], results[t.judge].PartitionID})
+		if t.result != none && results[t.result].PartitionID != uuid.Nil {
+			bindings = append(bindings, idBinding{t.partition, c.names[i], results[t.result].PartitionID})
 		}
 	}
-	if len(lessons) > 0 && !c.ring.dropped.Load() {
-		c.ring.queue.learn(lessons)
+	if len(bindings) > 0 && !c.ring.dropped.Load() {
+		c.ring.queue.recordIDs(bindings)
 	}
 }
 
-// checkIn applies a verdict, or none, and wakes when the partition is ready again.
+// checkIn applies a result, which may be nil, and wakes a pop if the partition is ready again.
 func (c *Checkout) checkIn(t *taken, n int, v *Result, abandoned bool) {
 	r := c.ring
 	if r.dropped.Load() {
@@ -287,19 +290,19 @@ func (c *Checkout) checkIn(t *taken, n int, v *Result, abandoned bool) {
 	}
 	l, o := r.queue.list, r.queue.options()
 	now := l.now()
-	s, i := r.sub(t.partition)
+	s, i := r.shardOf(t.partition)
 	s.mu.Lock()
 	x := s.slots.at(i)
 	if x.state != inflight || x.epoch != t.epoch {
 		s.mu.Unlock()
-		return // given up meanwhile
+		return // the checkout timed out and the slot was reclaimed
 	}
 	switch {
 	case abandoned:
-		s.back(i, t, o)
+		s.undoCheckOut(i, t, o)
 		s.append(i, now)
 	case v == nil:
-		s.back(i, t, o)
+		s.undoCheckOut(i, t, o)
 		s.restore(i, t.since)
 	default:
 		s.apply(i, t, v, resultContext{now: now, o: o, skipped: c.skip, until: v.Until.Sub(l.deps.Now())})
@@ -307,60 +310,61 @@ func (c *Checkout) checkIn(t *taken, n int, v *Result, abandoned bool) {
 	again := x.state == ready
 	s.mu.Unlock()
 	if again {
-		r.queue.ring(c.names[n])
+		r.queue.wake(c.names[n])
 	}
 }
 
-// resultContext is what a verdict is applied under.
+// resultContext holds the conditions under which a result is applied.
 type resultContext struct {
 	now     int64
 	o       *deferral
 	skipped bool          // the ring had applied the window
-	until   time.Duration // how long the lease lasts from now
+	until   time.Duration // time left until Result.Until
 }
 
-// back returns to a slot what the check-out took along.
-func (s *sub) back(i int32, t *taken, o *deferral) {
+// undoCheckOut restores the pending count, flags and first signal time that checkOut cleared.
+func (s *shard) undoCheckOut(i int32, t *taken, o *deferral) {
 	x := s.slots.at(i)
-	x.marks = add(x.marks, t.marks)
+	x.pending = add(x.pending, t.pending)
 	x.flags |= t.fresh
 	if seen := s.times(i, o); seen != nil && t.first != 0 {
 		seen.first = t.first
 	}
 }
 
-// apply moves a checked-out slot where its verdict wants it.
-func (s *sub) apply(i int32, t *taken, v *Result, vc resultContext) {
+// apply moves a checked-out slot to the state that its result calls for.
+func (s *shard) apply(i int32, t *taken, v *Result, vc resultContext) {
 	switch v.Kind {
 	case Took, TookAutoAck:
 		s.took(i, v, vc)
 	case Nothing:
 		s.nothing(i, t, vc)
 	case Leased:
-		s.kept(i, t, vc, min(max(vc.until, 0)+Grace, LeaseParkMax), leased)
+		s.unavailable(i, t, vc, min(max(vc.until, 0)+Grace, LeaseParkMax), leased)
 	case Locked:
 		s.ring.locked.Store(vc.now + int64(LockPark+LockJitter))
-		s.kept(i, t, vc, LockPark+rand.N(LockJitter), leased)
+		s.unavailable(i, t, vc, LockPark+rand.N(LockJitter), leased)
 	case Delayed:
-		// The delay may have been changed since, and nobody may tell of a cursor that goes back.
+		// Cap the wait, because the delay may have changed since, and the hint for a cursor that
+		// moves back may be lost.
 		most := min(max(time.Duration(vc.o.delay), LeaseParkMax), s.ring.queue.list.cfg.Reseed)
-		s.kept(i, t, vc, within(vc.until, revisitMin, most), holding)
+		s.unavailable(i, t, vc, within(vc.until, revisitMin, most), deferred)
 	}
 }
 
-// took is the check-in of a partition that gave messages.
-func (s *sub) took(i int32, v *Result, vc resultContext) {
+// took checks in a partition from which messages were claimed.
+func (s *shard) took(i int32, v *Result, vc resultContext) {
 	x := s.slots.at(i)
 	again := x.is(promoted)
-	x.flags &^= emptied | held | promoted
+	x.flags &^= emptied | windowDone | promoted
 	if v.BatchEnd >= v.LastOffset {
 		x.flags |= emptied
 	} else if vc.skipped {
-		x.flags |= held
+		x.flags |= windowDone
 	}
 	if v.Kind == Took {
-		// A lease that ended meanwhile need not be this one, so even then an
-		// emptied partition is looked at again.
+		// A lease that ended during the checkout may be this one or an earlier one, so even a
+		// drained partition is checked again.
 		if again && (!x.is(emptied) || x.is(fresh)) {
 			s.append(i, vc.now)
 			return
@@ -382,20 +386,20 @@ func (s *sub) took(i int32, v *Result, vc resultContext) {
 	}
 }
 
-// nothing is the check-in of a partition that had nothing. The marks it was taken with
-// are answered by that; only newer ones count. While a deferral may hide something
-// it is looked at again.
-func (s *sub) nothing(i int32, t *taken, vc resultContext) {
+// nothing checks in a partition that had no messages. The claim disproved the signals from before
+// the checkout, so only newer ones count. The partition is checked again while a deferral may still
+// hide messages.
+func (s *shard) nothing(i int32, t *taken, vc resultContext) {
 	x := s.slots.at(i)
-	x.flags &^= emptied | held | promoted
+	x.flags &^= emptied | windowDone | promoted
 	if x.is(fresh) {
 		s.place(i, vc.now, vc.o)
 		return
 	}
 	if seen := s.times(i, vc.o); seen != nil {
-		if left := vc.o.clear(seen.last) - vc.now; left > 0 {
-			s.back(i, t, vc.o)
-			seen.first = 0 // the next message opens a window of its own
+		if left := vc.o.visibleBy(seen.last) - vc.now; left > 0 {
+			s.undoCheckOut(i, t, vc.o)
+			seen.first = 0 // the next message starts a new window
 			s.park(i, vc.now+int64(within(time.Duration(left), revisitMin, LeaseParkMax)), 0)
 			return
 		}
@@ -403,10 +407,10 @@ func (s *sub) nothing(i int32, t *taken, vc resultContext) {
 	s.clear(i)
 }
 
-// kept is the check-in of a partition that is not to be had for a while.
-func (s *sub) kept(i int32, t *taken, vc resultContext, pause time.Duration, why flags) {
+// unavailable checks in a partition that cannot be claimed for a while.
+func (s *shard) unavailable(i int32, t *taken, vc resultContext, pause time.Duration, why flags) {
 	x := s.slots.at(i)
-	s.back(i, t, vc.o)
+	s.undoCheckOut(i, t, vc.o)
 	if x.is(promoted) {
 		x.flags &^= promoted
 		s.append(i, vc.now)

@@ -16,90 +16,88 @@ import (
 
 // Defaults of Config.
 const (
-	ShardsDefault      = 8
-	ReseedDefault      = 30 * time.Second
-	WindowBatchDefault = 100
-	AttentionDefault   = 5 * time.Second
-	TopRingsDefault    = 10
+	ShardsDefault        = 8
+	ReseedDefault        = 30 * time.Second
+	WindowBatchDefault   = 100
+	WaiterTimeoutDefault = 5 * time.Second
+	TopRingsDefault      = 10
 )
 
-// Cadences and bounds.
+// Intervals and limits.
 const (
-	// WakeTick is how long the wakes of a busy queue are folded into one; the
-	// first one after a pause is given at once.
+	// WakeTick is the interval over which the wakes of a busy queue are coalesced. The first wake
+	// after a pause is delivered immediately.
 	WakeTick = 5 * time.Millisecond
-	// WheelTick is how often due partitions are looked for at least.
+	// WheelTick is the resolution of the wheel for partitions that are not due soon.
 	WheelTick = 50 * time.Millisecond
-	// FloorTick is how often rings that are due for a walk are looked for.
-	FloorTick = 2 * time.Second
-	// WatchTick is how often the partitions written lately are read for those who wait.
+	// RescanTick is the longest interval between checks for rings that are due for a rescan.
+	RescanTick = 2 * time.Second
+	// WatchTick is the interval of the watch query.
 	WatchTick = time.Second
-	// WatchSpan is how far back the watch looks: a tick, the second by which
-	// last_write_at may be late, and one to spare.
+	// WatchSpan is how far back the watch query reads: one tick, one second by which last_write_at
+	// may lag, and one second of margin.
 	WatchSpan = 3 * time.Second
-	// LeaseParkMax bounds how long a leased partition is left alone.
+	// LeaseParkMax is the longest time for which a leased partition is parked.
 	LeaseParkMax = time.Second
-	// Elsewhere is how long a partition is left alone that another broker has leased. It
-	// is short, since the word that the lease has ended may have come before; a claim
-	// finds a longer lease, and learns its end.
-	Elsewhere = 20 * time.Millisecond
-	// SharedFor is how long a claim of another broker shows that it serves the group too.
+	// PeerLeasePark is how long a partition is parked after a peer leased it. It is short because
+	// the hint that the lease ended may already have arrived. If the lease lasts longer, the next
+	// claim returns its expiry.
+	PeerLeasePark = 20 * time.Millisecond
+	// SharedFor is how long after a peer's claim the group counts as shared between brokers.
 	SharedFor = 80 * time.Millisecond
-	// LockPark is how long a partition is left alone whose row was merely locked;
-	// LockJitter is added at random.
+	// LockPark is how long a partition is parked after its row was found locked. A random time of
+	// up to LockJitter is added.
 	LockPark   = 20 * time.Millisecond
 	LockJitter = 10 * time.Millisecond
-	// Grace covers the gap between a commit's own time and what others see of it.
+	// Grace covers the lag between a commit's timestamp and its visibility to other sessions.
 	Grace = 300 * time.Millisecond
-	// Stranded is when a check-out is given up. It is beyond every statement's
+	// CheckoutTimeout is the age at which a checkout is considered lost. It exceeds every statement
 	// deadline.
-	Stranded = 2 * time.Minute
-	// PageSize and MaxPages bound one walk, MaxPartitions the table of one queue.
+	CheckoutTimeout = 2 * time.Minute
+	// PageSize and MaxPages limit one rescan. MaxPartitions limits the table of one queue.
 	PageSize      = 10_000
 	MaxPages      = 200
 	MaxPartitions = PageSize * MaxPages
 
-	revisitMin   = 50 * time.Millisecond // of a partition that may hide something
-	ambiguity    = 2*Grace + time.Second // after which it hides nothing any more
-	phaseSpread  = 15 * time.Second      // least spread of the walks
-	walkPause    = 50 * time.Millisecond // least pause between two walks of a ring
-	walkShare    = 4                     // a ring that owes one pauses that many times its last walk
-	walkers      = 2                     // walks at once
-	watchBatch   = 256                   // rings of one statement of the watch
-	watchLimit   = 5000                  // partitions of one ring in one statement
-	doubtsMax    = 20_000                // partitions of one ring that it asks about by name; more are walked
-	watchSpanMax = time.Minute
-	wakeMax      = 64   // pops woken for the partitions of one tick of the wheel, or of one page
-	foldMax      = 4096 // partitions a queue folds into one wake; beyond, everybody looks
-	internChunk  = 512  // names taken in under one lock
-	collectChunk = 8192 // partitions looked at under one lock
-	collectMin   = 1024 // partitions a table may always have
-	reportEvery  = 30 * time.Second
+	revisitMin      = 50 * time.Millisecond // shortest park of a partition that may have hidden messages
+	visibilitySlack = 2*Grace + time.Second // margin after a deferral until no message can be hidden
+	phaseSpread     = 15 * time.Second      // shortest period over which rescans are staggered
+	rescanPause     = 50 * time.Millisecond // shortest pause between two rescans of a ring
+	rescanShare     = 4                     // a requested rescan waits this multiple of the last one's duration
+	maxRescans      = 2                     // concurrent background rescans
+	watchBatch      = 256                   // rings per watch query
+	watchLimit      = 5000                  // partitions per ring and watch query
+	revalidateMax   = 20_000                // partitions per ring revalidated by name; more trigger a rescan
+	watchSpanMax    = time.Minute
+	wakeMax         = 64   // pops woken per ring for one wheel tick or one page
+	debounceMax     = 4096 // partitions per debouncer; more become one wake for any partition
+	internChunk     = 512  // names added per lock acquisition
+	collectChunk    = 8192 // partitions examined per lock acquisition
+	collectMin      = 1024 // tables up to this size are never shrunk
+	reportEvery     = 30 * time.Second
 )
 
-// limits are the bounds of walks and tables; tests take smaller ones.
+// limits bounds rescans and tables. Tests use smaller values.
 type limits struct{ page, pages, partitions int }
 
 // Config tunes a List. Zero values take the defaults.
 type Config struct {
-	Shards int           // locks of a ring
-	Reseed time.Duration // between two walks of a ring
-	// IdleSweep is how long a queue nobody touches is remembered, and a ring
-	// nobody pops; 0 is for ever.
+	Shards int           // number of shards per ring
+	Reseed time.Duration // interval between rescans of a ring
+	// IdleSweep is how long unused queues and rings are kept. 0 keeps them forever.
 	IdleSweep   time.Duration
-	WindowBatch int // marks that end the window of a partition early
-	// Attention is how long after a fruitless check-out somebody is taken to wait
-	// for the group. Keep it above the longest pause between two looks of a
-	// parked pop.
-	Attention time.Duration
-	TopRings  int // rings that the report names
+	WindowBatch int // pending messages that end a partition's window early
+	// WaiterTimeout is how long after an empty checkout the group is assumed to have a waiting pop.
+	// It must exceed the longest interval between two polls of a parked pop.
+	WaiterTimeout time.Duration
+	TopRings      int // number of rings in the debug log
 }
 
 func (c Config) withDefaults() Config {
 	c.Shards = cmp.Or(c.Shards, ShardsDefault)
 	c.Reseed = cmp.Or(c.Reseed, ReseedDefault)
 	c.WindowBatch = min(cmp.Or(c.WindowBatch, WindowBatchDefault), math.MaxInt32)
-	c.Attention = cmp.Or(c.Attention, AttentionDefault)
+	c.WaiterTimeout = cmp.Or(c.WaiterTimeout, WaiterTimeoutDefault)
 	c.TopRings = cmp.Or(c.TopRings, TopRingsDefault)
 	return c
 }
@@ -107,32 +105,32 @@ func (c Config) withDefaults() Config {
 // Store is the part of the store that the list reads.
 type Store interface {
 	HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]store.PartitionRef, error)
-	HotlistWatch(ctx context.Context, rings []store.HotlistRing, doubts [][]string, within time.Duration, limit int) ([]store.HotlistSight, error)
+	HotlistWatch(ctx context.Context, rings []store.HotlistRing, recheck [][]string, within time.Duration, limit int) ([]store.HotlistSight, error)
 }
 
-// Waker wakes the pops that wait for a partition; an empty partition is any partition.
+// Waker wakes the pops that wait for a partition. An empty partition means any partition.
 type Waker interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 	// Free wakes one pop of a group.
 	Free(tenant uuid.UUID, queue, group string)
 }
 
-// Peers are the other brokers. No method blocks.
+// Peers sends hints to the other brokers. Its methods do not block.
 type Peers interface {
-	// Taken tells them what a claim took.
+	// Taken announces the result of a claim.
 	Taken(t Taking)
 }
 
-// Deps are what a List works with.
+// Deps holds the dependencies of a List.
 type Deps struct {
 	Store    Store
 	Settings *settings.Cache
 	Waker    Waker
-	// Admit takes the slot of one page of a walk; nil admits everything.
+	// Admit acquires an admission slot for one page of a rescan. If it is nil, no slot is needed.
 	Admit  func(ctx context.Context) (release func(), err error)
-	Peers  Peers // nil: there are no other brokers
+	Peers  Peers // nil if there are no other brokers
 	Meter  metric.Meter
 	Logger *slog.Logger
-	// Now is the clock, time.Now when nil.
+	// Now is the clock (default time.Now).
 	Now func() time.Time
 }

@@ -1,128 +1,121 @@
-// Package hotlist remembers in memory which partitions of a queue may have something
-// for a consumer group, so that a pop names its candidates instead of searching
-// for them in the database.
+// Package hotlist tracks which partitions of a queue may have messages for a consumer group, so
+// that a pop can name its candidates instead of searching the database for them.
 //
-// It is a hint and nothing else. Listing too much costs an empty claim; what it
-// misses is found by the watch within about a second while anybody waits for it,
-// and by the next walk otherwise. It may be lost at any moment.
+// The list is only a hint, and may be lost at any moment. A wrong entry costs one empty claim. A
+// missing entry is found by the watch query within about a second while a pop is waiting, and by
+// the next rescan otherwise (invariant lost-hints).
 //
 // # Structure
 //
-// A queue has a table of its partitions: a dense number for every partition name, and
-// the partition id where it is known. Every group that pops the queue has a ring
-// over these numbers, cut into shards with a lock each. A partition has a slot of 24
-// bytes in the ring of each group. A slot is in one of four states:
+// Each queue has a table that gives every partition name a dense number and holds the partition id
+// if it is known. Each group that pops the queue has a ring, which holds one slot per number and is
+// split into shards. A slot is in one of four states:
 //
-//	idle      nothing is known to be there
-//	ready     in the FIFO of lanes to claim
-//	wheel     to be looked at again at a time: in a heap, whose outdated entries
-//	          are dropped when they come up
+//	idle      no messages are known
+//	ready     in the FIFO list of partitions to claim
+//	wheel     parked until a given time, in a heap that drops stale entries lazily
 //	inflight  checked out by a pop
 //
-// A number whose slots are all idle is given back at the idle sweep, so the table
-// follows the partitions that are in use, not all that ever were.
+// The idle sweep frees a number whose slots are all idle, so the size of the table follows the
+// number of partitions in use.
 //
-// # Marks
+// # Signals
 //
-// A mark says that a partition has work. It comes from a push, from a transaction or
-// another broker, or from a row that a walk or the watch has read. Besides adding
-// to the count of messages it notes that the slot is fresh, and then:
+// A signal reports that a partition has messages. It comes from a push, a transaction, a peer, or a
+// row that a rescan or the watch query returned. Marking a slot with a signal adds to its pending
+// count, sets its fresh flag, and then moves it:
 //
 //	idle      no deferral         ready
-//	          delayedProcessing   wheel, first mark + delay + 300 ms
-//	          windowBuffer        wheel, first mark + window; or ready, once the
-//	                              marks reach QUEEN_HOTLIST_WINDOW_BATCH
-//	          a row               ready: nobody knows since when it is there
-//	wheel     windowBuffer        ready, when the marks reach the threshold
-//	          otherwise           stays
-//	ready     stays
-//	inflight  stays; the check-in sees that it is fresh
+//	          delayedProcessing   wheel, until the first signal + delay + 300 ms
+//	          windowBuffer        wheel, until the first signal + window, or ready once
+//	                              the pending count reaches QUEEN_HOTLIST_WINDOW_BATCH
+//	          database row        ready, because the age of the messages is unknown
+//	wheel     windowBuffer        ready once the pending count reaches the threshold
+//	          otherwise           unchanged
+//	ready                         unchanged
+//	inflight                      unchanged; the check-in sees the fresh flag
 //
-// A cursor that moved back makes its partition ready from idle and wheel alike. A mark
-// without a partition makes the rings of the queue due for a walk; one of a group whose
-// cursors have all moved does so to its ring, and that walk frees the partitions it lists.
+// A cursor that moves back makes its partition ready, whether it was idle or parked. A signal
+// without a partition requests a rescan of all rings of the queue. When all cursors of a group
+// move, its ring gets a repair, which is a rescan that also unparks the partitions that it lists.
 //
-// # Check-out and check-in
+// # Checkout and check-in
 //
-// A check-out promotes what is due on the wheel and takes ready partitions in turn from
-// the shards, stopping early once their marks cover the batch. The slot's epoch
-// tells a check-out from later ones of the same slot: a check-in that comes after
-// the slot was reclaimed, or the ring dropped, is discarded.
+// A checkout makes the due slots of the wheel ready, and takes ready partitions from the shards
+// round-robin until their pending counts cover the batch. Each checkout increments the slot's
+// epoch, so that a late check-in is discarded if the slot was reclaimed in the meantime. A check-in
+// to a dropped ring is discarded too. Otherwise the claim's result decides:
 //
-//	took, leased     wheel until the lease expires, at most 1 s; emptied says that
-//	                 the claim reached the lane's last offset
-//	took, auto-ack   something left: ready; nothing left: idle, unless fresh
-//	empty            idle, unless fresh; or wheel while a deferral may hide
-//	                 something: until the last mark + deferral + 1.6 s
-//	leased until T   wheel, T + 300 ms, at most 1 s
-//	delayed until T  wheel, T, at most 30 s
-//	locked           wheel, 20 to 30 ms: somebody merely held the row
-//	none             ready again, where it was: at the head
-//	abandoned        ready again, at the tail
+//	Took         wheel, until the lease expires but for at most 1 s
+//	TookAutoAck  ready if messages remain; otherwise idle, unless fresh
+//	Nothing      idle, unless fresh; wheel while a deferral may hide messages,
+//	             which is until the last signal + deferral + 1.6 s
+//	Leased       wheel, until the lease expires + 300 ms, but for at most 1 s
+//	Delayed      wheel, until the message is visible, but for at most 30 s
+//	Locked       wheel, for 20 to 30 ms
+//	no result    ready, at the head of the list
+//	abandoned    ready, at the tail of the list
 //
-// An unlocked, fresh partition goes where a mark would put an idle one. A check-in that
-// makes a partition ready wakes a pop for it.
+// A fresh partition that is not leased is placed as if it were idle and had just received a signal.
+// A check-in that makes a partition ready wakes a pop for it.
 //
-// When a lease ends with all of its batch settled, Promote frees the partition: to
-// ready when the claim had left something, to where a mark would put it when only
-// fresh marks are there, else to idle. A lease that ends while the partition is checked
-// out again is noted and used at the check-in.
+// When a lease ends with its whole batch settled, Promote unparks the partition. It becomes ready
+// if the claim left messages, is placed as after a signal if it is only fresh, and becomes idle
+// otherwise. If the partition is checked out at that time, the check-in does this.
 //
 // # Other brokers
 //
-// Every broker hears of every push and of the end of every lease, so all would
-// claim a partition at once, and all but one in vain. Two things keep that rare:
+// Every broker receives a hint for each push and each released lease, so all brokers would try to
+// claim the same partition and only one would succeed. Two mechanisms make this rare.
 //
-// A claim tells the peers what it took. They leave the partition alone (wheel, 20 ms; a
-// longer lease is found by a claim) and take the messages off the marks, so that
-// the end of the lease finds a partition idle in which nothing is left. Rows and moved
-// cursors count no messages and stay fresh.
+// First, a claim is announced to the peers. They park the partition for 20 ms and subtract the
+// claimed messages from its pending count, so that a drained partition becomes idle when the lease
+// ends. Signals from rows and moved cursors carry no count, so their slots stay fresh.
 //
-// The ring notes that others claim for its group (Shared), and package popfusion then
-// lets consumers find together at one broker before it claims for them.
+// Second, the ring records that peers claim for its group (see List.Shared). Package popfusion then
+// delays claims briefly, so that consumers converge on one broker.
 //
 // # Windows
 //
-// A window runs from the oldest unconsumed message of a partition, here as in SQL.
-// SQL applies delayedProcessing always, and windowBuffer unless it is told that
-// the ring has (SkipWindow). A check-out says so only when every partition in it has
-// waited out its window here or has reached the threshold; partitions of the two kinds
-// are not mixed. While the settings of a queue are not known nothing is deferred
-// and SQL decides. Settings are read again after 30 s, and at once when told.
+// As in SQL, a window starts at the oldest unconsumed message of a partition. SQL always applies
+// delayedProcessing, and applies windowBuffer unless Checkout.SkipWindow is true. That requires
+// every partition of the checkout to have completed its window or reached the threshold, and a
+// checkout never mixes the two kinds. While a queue's settings are unknown, the list defers nothing
+// and leaves the decision to SQL. Settings are reloaded every 30 s and after a change.
 //
-// # Walks and the watch
+// # Rescans and the watch query
 //
-// A ring is made by Reseed and registered before the walk reads its first page, so
-// that no mark falls between. Until the first walk has ended, and while one is due
-// because a mark named no partition, an empty ring answers Cold. Every walk is a full
-// one; it looks at no watermark. Rings that nobody pops are not walked.
+// Reseed registers a ring before it reads the first page, so that no signal is lost in between. An
+// empty ring reports Cold until its first rescan has finished, and while a requested rescan is due.
+// Rescans always read all partitions and ignore watermarks. Rings without recent pops are not
+// rescanned.
 //
-// A pass reads at most 200 pages of 10,000 partitions. The table of a queue holds at
-// most 2,000,000 partitions: a pass that comes to either bound stops there, and the
-// next one goes on where it stopped. Partitions beyond the bound wait until others have
-// been served; those that are known are served all the while.
+// A rescan reads at most 200 pages of 10,000 partitions, and a queue's table holds at most
+// 2,000,000 partitions. A rescan that reaches either limit stops, and the next one resumes from
+// there. Partitions beyond the limit wait until others have been drained.
 //
-// The watch asks once a second, in one statement for all rings that were found
-// empty lately, for partitions written in the last 3 s; in another one, further back, for
-// those of them that it has not looked after meanwhile. A lost hint costs that second.
-// The same statement stands in for the other hints:
+// The watch query runs once a second for all rings that were recently found empty, and returns the
+// partitions written in the last 3 s. Rings that missed a run share a second query that reaches
+// further back. The query also makes up for other lost hints:
 //
-//	more lanes than it reads        the ring is due for a walk
-//	cursors were moved lately       the same, and the walk frees what it lists
-//	the queue has another deferral  its settings are read again
-//	no record as old as the ring    the ring is dropped
+//	too many partitions to return               a rescan is requested
+//	cursors moved recently                      a repair is requested
+//	the queue's deferral differs                its settings are reloaded
+//	the group is gone or newer than the ring    the ring is dropped
 //
-// A partition that went idle on the word of a peer, not by a claim or an ack of this broker, is
-// doubted: the word may have been about an earlier lease. The watch asks once for it by name.
+// A peer's hint can be stale, so a partition that became idle because of a hint is revalidated: the
+// next watch query checks it by name.
 //
 // # Memory
 //
-// Measured over 100,000 ready partitions of one group whose partition ids are all known
-// (TestMemoryPerPartition, which fails above 64): 63.2 bytes a partition without its name, for
-// the slot (24.8), the index of names, the id and the index of ids. A name of 16
-// bytes adds 32, half of it the string header. A second group adds another 24.8. A
-// partition on the wheel takes 16 more, and so does one of a queue with a deferral; a doubted
-// one takes 4.
+// A partition with a known id takes at most 64 bytes plus its name, which TestMemoryPerPartition
+// enforces. Each further group adds a slot of 24 bytes. Parking a partition adds 16 bytes, as does
+// a deferral on its queue, and a pending revalidation adds 4. A checkout allocates twice, and a
+// signal for a known partition does not allocate.
 //
-// Bounds: 2,000,000 partitions a queue; a check-out is two allocations; a mark is none.
+// # Locks
+//
+// The lock order is List.mu, queue.mu, shard.mu, List.timerMu. rescanState.mu may be taken under
+// queue.mu, and rescanStats.mu under rescanState.mu. The locks of idIndex and debouncer are never
+// held with another.
 package hotlist

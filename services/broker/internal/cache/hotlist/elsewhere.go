@@ -2,16 +2,16 @@ package hotlist
 
 import "github.com/google/uuid"
 
-// Taking is what a claim took from a partition of a group.
+// Taking describes a successful claim of one partition for a group.
 type Taking struct {
 	Tenant                  uuid.UUID
 	Queue, Partition, Group string
-	Count                   int  // of messages
-	Emptied                 bool // it reached the partition's last offset
-	Leased                  bool // the partition is leased now
+	Count                   int  // number of messages claimed
+	Emptied                 bool // the claim reached the partition's last offset
+	Leased                  bool // the claim took a lease
 }
 
-// announce tells the other brokers what a claim took.
+// announce sends the successful claims to the other brokers.
 func (c *Checkout) announce(results []Result) {
 	q := c.ring.queue
 	if q.list.deps.Peers == nil {
@@ -29,9 +29,8 @@ func (c *Checkout) announce(results []Result) {
 	}
 }
 
-// Taken notes what a claim of another broker took. It spares the claims that would
-// come back with nothing: while the lease lasts, and after it when there is nothing
-// more.
+// Taken records a claim by another broker. This avoids empty claims during the lease, and after it
+// if no messages remain.
 func (l *List) Taken(t Taking) {
 	if l == nil {
 		return
@@ -47,45 +46,47 @@ func (l *List) Taken(t Taking) {
 	if r == nil || !ok {
 		return
 	}
-	r.rival.Store(l.now())
-	s, i := r.sub(partition)
+	r.peerClaimAt.Store(l.now())
+	s, i := r.shardOf(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.elsewhere(i, &t, l.now(), q.options())
+	s.takenByPeer(i, &t, l.now(), q.options())
 }
 
-// Shared says that another broker has claimed for the group within SharedFor.
+// Shared reports whether another broker has claimed for the group within SharedFor.
 func (l *List) Shared(tenant uuid.UUID, queue, group string) bool {
 	q := l.queue(tenant, queue)
 	if q == nil {
 		return false
 	}
 	r := q.find(group)
-	return r != nil && r.rival.Load() != 0 && l.now()-r.rival.Load() < int64(SharedFor)
+	return r != nil && r.peerClaimAt.Load() != 0 && l.now()-r.peerClaimAt.Load() < int64(SharedFor)
 }
 
-// elsewhere is Taken for one slot. Every message is announced once and taken once,
-// so when all of the marks were taken none of them means anything any more; rows
-// and moved cursors count nothing, and stay. With a deferral marks mean more than
-// that, and a partition that is checked out hears from its own claim.
-func (s *sub) elsewhere(i int32, t *Taking, now int64, o *deferral) {
+// takenByPeer applies a peer's claim to one slot. Every message is announced once and claimed once,
+// so a slot whose pending count drops to zero is no longer fresh, unless it was marked by a row or
+// a moved cursor, which carry no count.
+//
+// Queues with a deferral are skipped, because their pending count also drives the window. So are
+// checked-out partitions, whose own claim returns the current state.
+func (s *shard) takenByPeer(i int32, t *Taking, now int64, o *deferral) {
 	x := s.slot(i)
 	if o.defers() || x.state == idle || x.state == inflight {
 		return
 	}
-	x.marks -= min(x.marks, frames(t.Count))
-	if x.marks == 0 && !x.is(listed) {
+	x.pending -= min(x.pending, frames(t.Count))
+	if x.pending == 0 && !x.is(listed) {
 		x.flags &^= fresh
 	}
-	x.flags &^= emptied | held
+	x.flags &^= emptied | windowDone
 	if t.Emptied {
 		x.flags |= emptied
 	}
 	switch {
 	case t.Leased:
-		s.park(i, now+int64(Elsewhere), leased)
+		s.park(i, now+int64(PeerLeasePark), leased)
 	case !x.is(leased) && x.is(emptied) && !x.is(fresh):
 		s.clear(i)
-		s.doubt(i)
+		s.revalidate(i)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakePeers notes what they are told.
+// fakePeers records the announced claims.
 type fakePeers struct {
 	mu    sync.Mutex
 	taken []Taking
@@ -19,55 +19,55 @@ func (p *fakePeers) Taken(t Taking) {
 	p.taken = append(p.taken, t)
 }
 
-// taking is a claim of another broker.
+// taking builds a claim by another broker.
 func taking(n int, emptied, leased bool) Taking {
 	return Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: n, Emptied: emptied, Leased: leased}
 }
 
-func TestTakenElsewhere(t *testing.T) {
+func TestPeerClaimTransitions(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name string
-		do   func(b *bench)
+		do   func(b *fixture)
 		want want
 	}{
-		{"leased, for a while", func(b *bench) { b.push(3); b.Taken(taking(3, true, true)) }, want{state: wheel, due: Elsewhere}},
-		{"and then looked at", func(b *bench) { b.push(3); b.Taken(taking(3, true, true)); b.pass(2 * WheelTick) }, want{state: ready}},
-		{"acked, nothing left", func(b *bench) { b.push(3); b.Taken(taking(3, true, true)); b.acked() }, want{state: idle}},
-		{"acked, more was marked", func(b *bench) { b.push(3); b.Taken(taking(2, true, true)); b.acked() }, want{state: ready}},
-		{"acked, marked since", func(b *bench) { b.push(3); b.Taken(taking(3, true, true)); b.push(1); b.acked() }, want{state: ready}},
-		{"acked, something left", func(b *bench) { b.push(3); b.Taken(taking(3, false, true)); b.acked() }, want{state: ready}},
-		{"acked, heard too late", func(b *bench) { b.push(3); b.acked(); b.Taken(taking(3, true, true)) }, want{state: wheel, due: Elsewhere}},
-		{"the end of a long lease is not that of the next", func(b *bench) {
+		{"a leased partition is parked", func(b *fixture) { b.push(3); b.Taken(taking(3, true, true)) }, want{state: wheel, due: PeerLeasePark}},
+		{"a leased partition is ready again after the pause", func(b *fixture) { b.push(3); b.Taken(taking(3, true, true)); b.pass(2 * WheelTick) }, want{state: ready}},
+		{"acked, nothing left", func(b *fixture) { b.push(3); b.Taken(taking(3, true, true)); b.acked() }, want{state: idle}},
+		{"acked, more was marked", func(b *fixture) { b.push(3); b.Taken(taking(2, true, true)); b.acked() }, want{state: ready}},
+		{"acked, marked since", func(b *fixture) { b.push(3); b.Taken(taking(3, true, true)); b.push(1); b.acked() }, want{state: ready}},
+		{"acked, something left", func(b *fixture) { b.push(3); b.Taken(taking(3, false, true)); b.acked() }, want{state: ready}},
+		{"the claim hint arrives after the release", func(b *fixture) { b.push(3); b.acked(); b.Taken(taking(3, true, true)) }, want{state: wheel, due: PeerLeasePark}},
+		{"an earlier release does not end the next lease", func(b *fixture) {
 			b.push(2)
 			b.Taken(taking(1, false, true))
 			b.pass(2 * WheelTick)
 			b.acked()
 			b.Taken(taking(1, true, true))
-		}, want{state: wheel, due: Elsewhere}},
-		{"heard twice", func(b *bench) {
+		}, want{state: wheel, due: PeerLeasePark}},
+		{"a repeated hint", func(b *fixture) {
 			b.push(3)
 			b.Taken(taking(3, true, true))
 			b.Taken(taking(3, true, true))
 			b.push(1)
 			b.acked()
 		}, want{state: ready}},
-		{"heard before the marks", func(b *bench) { b.Taken(taking(3, true, true)); b.push(3) }, want{state: ready}},
-		{"auto-acked, nothing left", func(b *bench) { b.push(3); b.Taken(taking(3, true, false)) }, want{state: idle}},
-		{"auto-acked, more was marked", func(b *bench) { b.push(3); b.Taken(taking(2, true, false)) }, want{state: ready}},
-		{"auto-acked, something left", func(b *bench) { b.push(3); b.Taken(taking(3, false, false)) }, want{state: ready}},
-		{"auto-acked under a lease of our own", func(b *bench) { b.push(3); b.taken(9); b.Taken(taking(3, true, false)) }, want{state: wheel, due: LeaseParkMax}},
-		{"a row is no message", func(b *bench) { b.rows(); b.Taken(taking(3, true, true)); b.acked() }, want{state: ready}},
-		{"nor is a moved cursor", func(b *bench) { b.push(1); b.back(); b.Taken(taking(3, true, true)); b.acked() }, want{state: ready}},
-		{"a row before the last look", func(b *bench) { b.rows(); b.is(Nothing); b.push(1); b.Taken(taking(1, true, true)); b.acked() }, want{state: idle}},
-		{"a row that was looked at in vain", func(b *bench) { b.rows(); b.is(Leased); b.Taken(taking(1, true, true)); b.acked() }, want{state: ready}},
-		{"nothing known here", func(b *bench) { b.Taken(taking(3, false, true)) }, want{state: idle}},
-		{"in hand", func(b *bench) { b.push(1); b.take(1); b.Taken(taking(1, true, true)) }, want{state: inflight}},
+		{"the claim hint arrives before the push hint", func(b *fixture) { b.Taken(taking(3, true, true)); b.push(3) }, want{state: ready}},
+		{"auto-acked, nothing left", func(b *fixture) { b.push(3); b.Taken(taking(3, true, false)) }, want{state: idle}},
+		{"auto-acked, more was marked", func(b *fixture) { b.push(3); b.Taken(taking(2, true, false)) }, want{state: ready}},
+		{"auto-acked, something left", func(b *fixture) { b.push(3); b.Taken(taking(3, false, false)) }, want{state: ready}},
+		{"auto-acked while this broker holds a lease", func(b *fixture) { b.push(3); b.taken(9); b.Taken(taking(3, true, false)) }, want{state: wheel, due: LeaseParkMax}},
+		{"a claim does not cancel a row's signal", func(b *fixture) { b.rows(); b.Taken(taking(3, true, true)); b.acked() }, want{state: ready}},
+		{"a claim does not cancel a moved cursor's signal", func(b *fixture) { b.push(1); b.back(); b.Taken(taking(3, true, true)); b.acked() }, want{state: ready}},
+		{"an empty claim cancels a row's signal", func(b *fixture) { b.rows(); b.is(Nothing); b.push(1); b.Taken(taking(1, true, true)); b.acked() }, want{state: idle}},
+		{"finding a lease does not cancel a row's signal", func(b *fixture) { b.rows(); b.is(Leased); b.Taken(taking(1, true, true)); b.acked() }, want{state: ready}},
+		{"an idle partition stays idle", func(b *fixture) { b.Taken(taking(3, false, true)) }, want{state: idle}},
+		{"a checked-out partition is unchanged", func(b *fixture) { b.push(1); b.take(1); b.Taken(taking(1, true, true)) }, want{state: inflight}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			b := setupQueue(t, plain)
-			b.rows() // teaches the id
+			b.rows() // records the partition id
 			b.is(Nothing)
 			tc.do(b)
 			b.check()
@@ -79,7 +79,7 @@ func TestTakenElsewhere(t *testing.T) {
 	}
 }
 
-func TestTakenElsewhereLeavesDeferralsAlone(t *testing.T) {
+func TestPeerClaimIsIgnoredUnderADeferral(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, windowed)
 	b.push(100)
@@ -88,7 +88,7 @@ func TestTakenElsewhereLeavesDeferralsAlone(t *testing.T) {
 	b.check()
 }
 
-func TestTakenOfWhatIsNotKnown(t *testing.T) {
+func TestPeerClaimOfUnknownRingIsIgnored(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.Taken(taking(1, true, true))
@@ -103,7 +103,7 @@ func TestTakenOfWhatIsNotKnown(t *testing.T) {
 	none.Taken(other)
 }
 
-func TestClaimsAreToldToThePeers(t *testing.T) {
+func TestClaimsAreAnnouncedToPeers(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
 	peers := &fakePeers{}
@@ -126,7 +126,7 @@ func TestAGroupIsSharedWhileOthersClaimForIt(t *testing.T) {
 	b := setupQueue(t, plain)
 	b.push(2)
 	b.taken(9)
-	require.False(t, b.Shared(tenant, "q", "g"), "claims of our own")
+	require.False(t, b.Shared(tenant, "q", "g"), "this broker's claims do not count")
 	b.Taken(taking(1, true, true))
 	b.pass(SharedFor - 1)
 	require.True(t, b.Shared(tenant, "q", "g"))

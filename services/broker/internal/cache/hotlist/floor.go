@@ -13,21 +13,21 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// Run does the list's work in the background until ctx ends.
+// Run runs the list's background loops until ctx ends.
 func (l *List) Run(ctx context.Context) error {
 	if l == nil {
 		<-ctx.Done()
 		return nil
 	}
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){l.pulses, l.floors, l.watches, l.sweeps} {
+	for _, loop := range []func(context.Context){l.timerLoop, l.rescanLoop, l.watchLoop, l.sweepLoop} {
 		g.Go(func() error { loop(ctx); return nil })
 	}
 	return g.Wait()
 }
 
-// every runs a piece of work at intervals, or when kicked, until ctx ends. The work
-// returns a shorter pause, or 0.
+// every calls work at each interval, or when kicked, until ctx ends. work may return a shorter
+// pause before the next call, or 0 for the full interval.
 func every(ctx context.Context, interval time.Duration, kicked <-chan struct{}, work func(context.Context) time.Duration) {
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
@@ -46,10 +46,10 @@ func every(ctx context.Context, interval time.Duration, kicked <-chan struct{}, 
 	}
 }
 
-func (l *List) floors(ctx context.Context) {
+func (l *List) rescanLoop(ctx context.Context) {
 	reported := l.now()
-	every(ctx, FloorTick, l.floor, func(ctx context.Context) time.Duration {
-		next := l.lay(ctx)
+	every(ctx, RescanTick, l.rescanKick, func(ctx context.Context) time.Duration {
+		next := l.rescanDue(ctx)
 		if now := l.now(); now-reported >= int64(reportEvery) {
 			l.report(ctx)
 			reported = now
@@ -58,20 +58,20 @@ func (l *List) floors(ctx context.Context) {
 	})
 }
 
-// lay reads settings and walks the rings that are due, and returns when the next
-// one is owed a walk.
-func (l *List) lay(ctx context.Context) (next time.Duration) {
+// rescanDue reloads expired settings and rescans the rings that are due. It returns the time until
+// the next rescan.
+func (l *List) rescanDue(ctx context.Context) (next time.Duration) {
 	err := l.refreshAll(ctx)
 	now := l.now()
 	var due []*ring
 	for _, r := range l.rings() {
-		if r.attended(now) && r.walk.due(l.cfg.Reseed) <= now {
+		if r.active(now) && r.rescan.due(l.cfg.Reseed) <= now {
 			due = append(due, r)
 		}
 	}
-	slices.SortFunc(due, func(a, b *ring) int { return cmp.Compare(a.walk.due(l.cfg.Reseed), b.walk.due(l.cfg.Reseed)) })
+	slices.SortFunc(due, func(a, b *ring) int { return cmp.Compare(a.rescan.due(l.cfg.Reseed), b.rescan.due(l.cfg.Reseed)) })
 	var g errgroup.Group
-	g.SetLimit(walkers)
+	g.SetLimit(maxRescans)
 	errs := make([]error, len(due))
 	for i, r := range due {
 		if ctx.Err() != nil {
@@ -80,12 +80,12 @@ func (l *List) lay(ctx context.Context) (next time.Duration) {
 		g.Go(func() error { errs[i] = r.reseed(ctx); return nil })
 	}
 	_ = g.Wait() // the errors are in errs
-	l.complain(ctx, err, errs)
-	return l.nextOwed()
+	l.logFailures(ctx, err, errs)
+	return l.nextRescan()
 }
 
-// complain logs what failed, once a round.
-func (l *List) complain(ctx context.Context, err error, errs []error) {
+// logFailures logs one line for all failures of a round.
+func (l *List) logFailures(ctx context.Context, err error, errs []error) {
 	failures := 0
 	for _, e := range errs {
 		if e != nil {
@@ -102,12 +102,12 @@ func (l *List) complain(ctx context.Context, err error, errs []error) {
 		slog.String(logging.KeyComponent, component), slog.Int(logging.KeyRings, failures), logging.Err(err))
 }
 
-// nextOwed is the pause until the first ring that owes a walk may have it.
-func (l *List) nextOwed() time.Duration {
+// nextRescan returns the time until the earliest rescan of an active ring, or 0 if there is none.
+func (l *List) nextRescan() time.Duration {
 	now, next := l.now(), int64(math.MaxInt64)
 	for _, r := range l.rings() {
-		if r.attended(now) {
-			next = min(next, r.walk.due(l.cfg.Reseed))
+		if r.active(now) {
+			next = min(next, r.rescan.due(l.cfg.Reseed))
 		}
 	}
 	if next == math.MaxInt64 {

@@ -1,16 +1,16 @@
 package hotlist
 
-// visit is a partition that is to be looked at when it is due.
-type visit struct {
+// heapEntry is a parked slot and the time at which it is due.
+type heapEntry struct {
 	due       int64
 	partition int32
 }
 
-// heap has the earliest visit at its root. container/heap would allocate for
-// every one.
-type heap []visit
+// heap is a min-heap ordered by due time. container/heap is not used because it would allocate for
+// every entry.
+type heap []heapEntry
 
-func (h *heap) push(v visit) {
+func (h *heap) push(v heapEntry) {
 	*h = append(*h, v)
 	q := *h
 	i := len(q) - 1
@@ -25,7 +25,7 @@ func (h *heap) push(v visit) {
 	q[i] = v
 }
 
-func (h *heap) pop() visit {
+func (h *heap) pop() heapEntry {
 	q := *h
 	root, last := q[0], q[len(q)-1]
 	q = q[:len(q)-1]
@@ -34,13 +34,13 @@ func (h *heap) pop() visit {
 	}
 	*h = q
 	if cap(q) > 1024 && len(q) < cap(q)/4 {
-		*h = append(make(heap, 0, cap(q)/2), q...) // a burst is not remembered
+		*h = append(make(heap, 0, cap(q)/2), q...) // release the memory of a burst
 	}
 	return root
 }
 
-// sink puts v at i or below.
-func (h heap) sink(i int, v visit) {
+// sink sifts v down from position i.
+func (h heap) sink(i int, v heapEntry) {
 	for {
 		child := 2*i + 1
 		if child >= len(h) {
@@ -58,8 +58,8 @@ func (h heap) sink(i int, v visit) {
 	h[i] = v
 }
 
-// prune drops what is no longer meant.
-func (h *heap) prune(keep func(visit) bool) {
+// prune removes the entries for which keep returns false.
+func (h *heap) prune(keep func(heapEntry) bool) {
 	q := (*h)[:0]
 	for _, v := range *h {
 		if keep(v) {

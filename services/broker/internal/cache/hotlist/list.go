@@ -11,15 +11,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// key names a queue.
+// key identifies a queue.
 type key struct {
 	tenant uuid.UUID
 	queue  string
 }
 
-// List is the hot list of one broker. It is safe for concurrent use; a nil List
-// remembers nothing. Run has to be running for folded wakes, the wheel and the
-// walks.
+// List is the hot list of one broker. It is safe for concurrent use, and a nil List stores nothing.
+// Deferred wakes, the wheel and background rescans need Run to be running.
 type List struct {
 	cfg     Config
 	deps    Deps
@@ -27,24 +26,26 @@ type List struct {
 	start   time.Time
 	seed    maphash.Seed
 	metrics *metrics
-	atlas   atlas
-	buffers sync.Pool // of *[]taken
-	tally   tally
+	byID    idIndex
+	buffers sync.Pool // holds *[]taken
+	stats   rescanStats
 
+	// mu protects queues, serial and last. It is taken before queue.mu.
 	mu     sync.RWMutex
 	queues map[key]*queue
 	serial map[uint32]*queue
-	last   uint32 // serial number given out last
+	last   uint32 // the most recently assigned serial number
 
-	pulse chan struct{} // the pulse has something to do soon
-	floor chan struct{} // a ring or the settings of a queue are due
+	timerKick  chan struct{} // signals timerLoop that nextTick moved
+	rescanKick chan struct{} // signals rescanLoop that a rescan or a settings reload is due
 
-	// soon guards what the pulse looks after.
-	soon  sync.Mutex
-	armed []*ring  // with something on the wheel
-	dirty []*queue // with folded wakes
+	// timerMu protects armed and dirty. It may be taken under shard.mu, and no lock is taken under
+	// it.
+	timerMu sync.Mutex
+	armed   []*ring  // rings with parked slots
+	dirty   []*queue // queues with deferred wakes
 
-	planned atomic.Int64 // when the pulse beats next; 0: not at all
+	nextTick atomic.Int64 // time of the next tick, or 0 if none is scheduled
 }
 
 // New builds an empty List. It fails only when an instrument cannot be created.
@@ -55,7 +56,7 @@ func New(cfg Config, deps Deps) (*List, error) {
 	l := &List{
 		cfg: cfg.withDefaults(), deps: deps, limits: limits{PageSize, MaxPages, MaxPartitions}, start: deps.Now(), seed: maphash.MakeSeed(),
 		queues: make(map[key]*queue), serial: make(map[uint32]*queue),
-		pulse: make(chan struct{}, 1), floor: make(chan struct{}, 1),
+		timerKick: make(chan struct{}, 1), rescanKick: make(chan struct{}, 1),
 	}
 	l.buffers.New = func() any { return new([]taken) }
 	var err error
@@ -65,7 +66,7 @@ func New(cfg Config, deps Deps) (*List, error) {
 	return l, nil
 }
 
-// now is the time since the list began, never 0.
+// now returns the nanoseconds since the list was created. It is never 0, which means unset.
 func (l *List) now() int64 { return l.at(l.deps.Now()) }
 
 func (l *List) at(t time.Time) int64 { return max(int64(t.Sub(l.start)), 0) + 1 }
@@ -76,7 +77,7 @@ func (l *List) queue(tenant uuid.UUID, name string) *queue {
 	return l.queues[key{tenant, name}]
 }
 
-// all returns the queues of this moment.
+// all returns a snapshot of the queues.
 func (l *List) all() []*queue {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -87,7 +88,7 @@ func (l *List) all() []*queue {
 	return qs
 }
 
-// rings returns the rings of this moment.
+// rings returns a snapshot of the rings.
 func (l *List) rings() []*ring {
 	var rs []*ring
 	for _, q := range l.all() {
@@ -96,72 +97,72 @@ func (l *List) rings() []*ring {
 	return rs
 }
 
-// Pushed marks a partition in every group after a push of this broker. The first one
-// after a pause wakes at once, those that follow share a wake per WakeTick.
+// Pushed marks a partition in every group after a push. The first call after a pause wakes a pop
+// immediately, and later calls share one wake per WakeTick.
 func (l *List) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	if l == nil {
 		return
 	}
 	q := l.queue(tenant, queue)
-	if partition == "" || q == nil || !q.mark(partition, mark{kind: news, count: frames(count), now: l.now(), o: q.options()}) {
+	if partition == "" || q == nil || !q.mark(partition, signal{kind: written, count: frames(count), now: l.now(), o: q.options()}) {
 		l.Mark(tenant, queue, partition, count)
 		return
 	}
-	q.ring(partition)
+	q.wake(partition)
 }
 
-// Mark marks a partition in every group and wakes at once. An empty partition says that
-// the partition is not known: the rings of the queue are due for a walk.
+// Mark marks a partition in every group and wakes a pop immediately. An empty partition means that
+// the partition is unknown, and requests a rescan of all rings of the queue.
 func (l *List) Mark(tenant uuid.UUID, queue, partition string, count int) {
 	if l == nil {
 		return
 	}
 	if q := l.queue(tenant, queue); q != nil {
 		if partition == "" {
-			q.due()
+			q.requestRescan()
 		} else {
-			q.mark(partition, mark{kind: news, count: frames(count), now: l.now(), o: q.options()})
+			q.mark(partition, signal{kind: written, count: frames(count), now: l.now(), o: q.options()})
 		}
 	}
 	l.deps.Waker.Wake(tenant, queue, partition)
 }
 
-// MarkGroup marks a partition in one group whose cursor moved back, or whose lease
-// ended with something left. With an empty partition all cursors of the group have
-// moved: its ring is due for a walk.
+// MarkGroup marks a partition in one group, after its cursor moved back or its lease ended with
+// unsettled messages. An empty partition means that all cursors of the group moved, and requests a
+// repair of its ring.
 func (l *List) MarkGroup(tenant uuid.UUID, queue, partition, group string) {
 	if l == nil {
 		return
 	}
 	if q := l.queue(tenant, queue); q != nil {
 		if partition == "" {
-			q.turned(group)
+			q.requestRepair(group)
 		} else {
-			q.markGroup(partition, group, mark{kind: moved, now: l.now(), o: q.options()})
+			q.markGroup(partition, group, signal{kind: moved, now: l.now(), o: q.options()})
 		}
 	}
 	l.deps.Waker.Wake(tenant, queue, partition)
 }
 
-// Promote acts on the end of a lease whose whole batch was settled; heard says that a peer
-// has told of it.
-func (l *List) Promote(partition uuid.UUID, group string, heard bool) {
+// Promote unparks a partition after a lease ended with its whole batch settled. fromPeer is true if
+// the release came as a hint from another broker.
+func (l *List) Promote(partition uuid.UUID, group string, fromPeer bool) {
 	if l == nil {
 		return
 	}
-	var few [4]spot
-	for _, p := range l.atlas.find(partition, few[:0]) {
+	var few [4]location
+	for _, p := range l.byID.find(partition, few[:0]) {
 		l.mu.RLock()
 		q := l.serial[p.queue]
 		l.mu.RUnlock()
 		if q != nil {
-			q.promote(p.partition, partition, group, heard)
+			q.promote(p.partition, partition, group, fromPeer)
 		}
 	}
 }
 
-// Age returns how long the oldest ready partition of a group has been waiting, and how
-// many are ready.
+// Age returns how long the oldest ready partition of a group has been waiting, and how many
+// partitions are ready.
 func (l *List) Age(tenant uuid.UUID, queue, group string) (oldestReady time.Duration, ready int) {
 	if l == nil {
 		return 0, 0
@@ -175,14 +176,14 @@ func (l *List) Age(tenant uuid.UUID, queue, group string) (oldestReady time.Dura
 		return 0, 0
 	}
 	if ready = int(r.ready.Load()); ready == 0 {
-		return 0, 0 // asked at every look, so without a lock
+		return 0, 0 // every poll calls this, so avoid the shard locks
 	}
 	return r.age(l.now()), ready
 }
 
-// Contended says whether a pop of the group that got nothing may get something in a moment:
-// partitions are ready, are checked out by pops that may not take them all, or were found
-// locked by another transaction.
+// Contended reports whether a pop that got nothing may succeed if it retries shortly. That is the
+// case if partitions are ready, are checked out by pops that may not claim them all, or were just
+// found locked by another transaction.
 func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
 	if l == nil {
 		return false
@@ -193,16 +194,16 @@ func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
 	}
 	r := q.find(group)
 	if r == nil {
-		return true // dropped since the pop looked
+		return true // the ring was dropped after the pop's checkout
 	}
 	now := l.now()
 	n := r.counts()
 	return n[ready]+n[inflight] > 0 || now <= r.locked.Load()
 }
 
-// News counts the messages that were announced to a group, from some time on; ok
-// says whether it has a ring. Two counts tell how many came between them, also
-// those that somebody has taken.
+// News returns a running total of the messages announced to a group, including those that were
+// claimed since. Only the difference between two calls is meaningful. ok is false if the group has
+// no ring.
 func (l *List) News(tenant uuid.UUID, queue, group string) (n int64, ok bool) {
 	if l == nil {
 		return 0, false
@@ -215,18 +216,18 @@ func (l *List) News(tenant uuid.UUID, queue, group string) (n int64, ok bool) {
 	if r == nil {
 		return 0, false
 	}
-	return r.news.Load(), true
+	return r.announced.Load(), true
 }
 
-// Oldest is Age over all rings that somebody pops; what nobody wants says nothing
-// about how well those who ask are served.
+// Oldest is Age across all active rings. Rings without recent pops are excluded, because their
+// backlog does not show how well consumers are being served.
 func (l *List) Oldest() (oldestReady time.Duration, ready int) {
 	if l == nil {
 		return 0, 0
 	}
 	now := l.now()
 	for _, r := range l.rings() {
-		if n := int(r.ready.Load()); n > 0 && r.attended(now) {
+		if n := int(r.ready.Load()); n > 0 && r.active(now) {
 			ready += n
 			oldestReady = max(oldestReady, r.age(now))
 		}
@@ -234,7 +235,7 @@ func (l *List) Oldest() (oldestReady time.Duration, ready int) {
 	return oldestReady, ready
 }
 
-// DropQueue forgets a queue.
+// DropQueue removes a queue.
 func (l *List) DropQueue(tenant uuid.UUID, queue string) {
 	if l == nil {
 		return
@@ -242,7 +243,7 @@ func (l *List) DropQueue(tenant uuid.UUID, queue string) {
 	l.drop(key{tenant, queue}, nil)
 }
 
-// drop forgets a queue if it is still the one meant and may (nil: must) go.
+// drop removes a queue if may is nil or returns true for it.
 func (l *List) drop(k key, may func(q *queue) bool) {
 	l.mu.Lock()
 	q := l.queues[k]
@@ -256,12 +257,12 @@ func (l *List) drop(k key, may func(q *queue) bool) {
 	ids := q.drop()
 	for partition := range ids.n {
 		if id := *ids.at(partition); id != uuid.Nil {
-			l.atlas.remove(id, q.serial, partition)
+			l.byID.remove(id, q.serial, partition)
 		}
 	}
 }
 
-// DropGroup forgets a group of a queue, or with an empty queue of the tenant.
+// DropGroup removes a group from a queue, or from all of the tenant's queues if queue is empty.
 func (l *List) DropGroup(tenant uuid.UUID, queue, group string) {
 	if l == nil {
 		return
@@ -273,19 +274,18 @@ func (l *List) DropGroup(tenant uuid.UUID, queue, group string) {
 	}
 }
 
-// Changed says that the configuration of a queue has changed: until it is read
-// again nothing is deferred here, and SQL decides.
+// Changed invalidates the settings of a queue. SQL applies the window until they are reloaded.
 func (l *List) Changed(tenant uuid.UUID, queue string) {
 	if l == nil {
 		return
 	}
 	if q := l.queue(tenant, queue); q != nil {
-		q.distrust()
-		kick(l.floor)
+		q.invalidateSettings()
+		kick(l.rescanKick)
 	}
 }
 
-// ensure returns the ring of a group, made and registered if need be.
+// ensure returns the ring of a group, creating and registering it if necessary.
 func (l *List) ensure(tenant uuid.UUID, name, group string) *ring {
 	k := key{tenant, name}
 	q := l.queue(tenant, name)
@@ -299,7 +299,7 @@ func (l *List) ensure(tenant uuid.UUID, name, group string) *ring {
 	if q = l.queues[k]; q == nil {
 		k.queue = strings.Clone(name)
 		for l.last++; l.last == 0 || l.serial[l.last] != nil; l.last++ {
-			continue // wrapped around
+			continue // the counter wrapped around
 		}
 		q = newQueue(l, k, l.last)
 		l.queues[k], l.serial[q.serial] = q, q
@@ -309,7 +309,7 @@ func (l *List) ensure(tenant uuid.UUID, name, group string) *ring {
 
 func frames(count int) uint32 { return uint32(max(0, min(count, 1<<31))) }
 
-// kick leaves a token in a channel of one.
+// kick signals a channel of capacity 1 without blocking.
 func kick(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -19,11 +19,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
-// live runs a test with the loops of a list, in a bubble of its own time.
-func live(t *testing.T, cfg Config, test func(t *testing.T, b *bench)) {
+// live runs a test in a synctest bubble, with the list's background loops running.
+func live(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{heard: make(chan struct{}, 1)}}
+		b := &fixture{t: t, store: &fakeStore{settings: map[string]store.QueueSettings{}, partitions: map[string][]store.PartitionRef{}, recent: map[string][]store.PartitionRef{}}, waker: &fakeWaker{woken: make(chan struct{}, 1)}}
 		l, err := New(cfg, Deps{Store: b.store, Settings: settings.New(settings.Config{}, b.store), Waker: b.waker, Meter: noop.Meter{}, Logger: logtest.New(t)})
 		require.NoError(t, err)
 		b.List = l
@@ -37,39 +37,39 @@ func live(t *testing.T, cfg Config, test func(t *testing.T, b *bench)) {
 	})
 }
 
-// woken is how long it takes until the waker is called.
-func (b *bench) woken() time.Duration {
+// woken waits for the next wake and returns how long that took.
+func (b *fixture) woken() time.Duration {
 	began := time.Now()
-	<-b.waker.heard
+	<-b.waker.woken
 	return time.Since(began)
 }
 
-// wait asks like a parked pop, once a second or when woken, until it is served, and
-// returns how long that took.
-func (b *bench) wait() time.Duration {
+// wait polls like a parked pop, once a second or when woken, until it gets candidates. It returns
+// how long that took.
+func (b *fixture) wait() time.Duration {
 	began := time.Now()
 	for {
 		if _, state := b.ask(); state == Served {
 			return time.Since(began)
 		}
 		select {
-		case <-b.waker.heard:
+		case <-b.waker.woken:
 		case <-time.After(time.Second):
 		}
 	}
 }
 
-func TestRule11LostHintCostsAtMostTwoSeconds(t *testing.T) {
+func TestLostHintCostsAtMostTwoSeconds(t *testing.T) {
 	t.Parallel()
 	for _, offset := range []time.Duration{0, 100 * time.Millisecond, 500 * time.Millisecond, 999 * time.Millisecond} {
 		t.Run(fmt.Sprint(offset), func(t *testing.T) {
 			t.Parallel()
-			live(t, Config{}, func(t *testing.T, b *bench) {
+			live(t, Config{}, func(t *testing.T, b *fixture) {
 				_, state := b.ask()
 				require.Equal(t, Empty, state)
 				time.Sleep(3*time.Second + offset)
 				b.ask()
-				b.store.mu.Lock() // written, but nobody says so
+				b.store.mu.Lock() // simulate a write whose hint is lost
 				b.store.recent["q/g"] = []store.PartitionRef{{ID: idOf("p"), Name: "p"}}
 				b.store.mu.Unlock()
 				require.LessOrEqual(t, b.wait(), 2*time.Second)
@@ -78,9 +78,9 @@ func TestRule11LostHintCostsAtMostTwoSeconds(t *testing.T) {
 	}
 }
 
-func TestRule11OneQueryASecondForAllWhoWait(t *testing.T) {
+func TestAllRingsShareOneWatchQueryPerSecond(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		for i := range 20 {
 			require.NoError(t, b.Reseed(t.Context(), tenant, fmt.Sprint("queue-", i), "g"))
 		}
@@ -96,20 +96,20 @@ func TestRule11OneQueryASecondForAllWhoWait(t *testing.T) {
 	})
 }
 
-func TestRule11FullReseedEveryThirtySeconds(t *testing.T) {
+func TestFullRescanRunsEveryThirtySeconds(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		b.ask()
-		time.Sleep(40 * time.Second) // the watch no longer sees what follows
+		time.Sleep(40 * time.Second) // the watch query does not return the partition below
 		b.store.list("p")
-		require.LessOrEqual(t, b.wait(), ReseedDefault+FloorTick)
+		require.LessOrEqual(t, b.wait(), ReseedDefault+RescanTick)
 	})
 }
 
-func TestRule11WhatTheWatchHasNoRoomForIsWalked(t *testing.T) {
+func TestWatchOverflowTriggersARescan(t *testing.T) {
 	t.Parallel()
 	for written, want := range map[int]state{watchLimit - 1: idle, watchLimit: ready} {
-		live(t, Config{Reseed: 1000 * time.Hour}, func(t *testing.T, b *bench) {
+		live(t, Config{Reseed: 1000 * time.Hour}, func(t *testing.T, b *fixture) {
 			b.ask()
 			b.store.list("p")
 			b.store.mu.Lock()
@@ -123,9 +123,9 @@ func TestRule11WhatTheWatchHasNoRoomForIsWalked(t *testing.T) {
 	}
 }
 
-func TestRule11WatchGoesFurtherBackAfterAFailure(t *testing.T) {
+func TestWatchReadsFurtherBackAfterAFailure(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		step := func(err error, n int) {
 			b.store.mu.Lock()
 			b.store.err = err
@@ -149,12 +149,12 @@ func TestRule11WatchGoesFurtherBackAfterAFailure(t *testing.T) {
 	})
 }
 
-func TestRule14LockedPartitionIsTriedAgainSoon(t *testing.T) {
+func TestLockedPartitionIsRetriedSoon(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		for range 20 {
 			b.push(1)
-			<-b.waker.heard
+			<-b.waker.woken
 			b.is(Locked)
 			took := b.woken()
 			require.GreaterOrEqual(t, took, LockPark)
@@ -166,18 +166,18 @@ func TestRule14LockedPartitionIsTriedAgainSoon(t *testing.T) {
 	})
 }
 
-func TestRule14AckFreesAPartitionAtOnce(t *testing.T) {
+func TestAckFreesAPartitionImmediately(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		b.push(1)
-		<-b.waker.heard
+		<-b.waker.woken
 		b.taken(8)
 		time.Sleep(50 * time.Millisecond)
 		b.acked()
 		require.Zero(t, b.woken())
 		require.Equal(t, ready, b.stateOf("p"))
 		b.taken(9)
-		b.back() // a lease that failed
+		b.back() // the lease ended with a failed message
 		require.Zero(t, b.woken())
 		require.Equal(t, ready, b.stateOf("p"))
 	})
@@ -185,7 +185,7 @@ func TestRule14AckFreesAPartitionAtOnce(t *testing.T) {
 
 func TestIdleQueueWakesAtOnceAndABusyOneOncePerTick(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		b.push(1)
 		require.Zero(t, b.woken())
 		b.waker.take()
@@ -195,7 +195,7 @@ func TestIdleQueueWakesAtOnceAndABusyOneOncePerTick(t *testing.T) {
 		require.Empty(t, b.waker.take())
 		require.Equal(t, WakeTick, b.woken())
 		require.Equal(t, []string{"p"}, b.waker.take())
-		// 100 messages a millisecond for a second.
+		// Push 100 messages per millisecond for one second.
 		for range 1000 {
 			for range 100 {
 				b.push(1)
@@ -205,11 +205,11 @@ func TestIdleQueueWakesAtOnceAndABusyOneOncePerTick(t *testing.T) {
 		require.LessOrEqual(t, len(b.waker.take()), int(time.Second/WakeTick)+2)
 		time.Sleep(time.Second)
 		b.waker.take()
-		for _, partition := range names(foldMax + 2) {
+		for _, partition := range names(debounceMax + 2) {
 			b.Pushed(tenant, "q", partition, 1)
 		}
 		time.Sleep(2 * WakeTick)
-		require.Equal(t, []string{"lane-000000", ""}, b.waker.take(), "too many to name: everybody looks")
+		require.Equal(t, []string{"p-000000", ""}, b.waker.take(), "too many partitions become one wake for any partition")
 	})
 }
 
@@ -223,15 +223,15 @@ func TestMarkWakesAtOnce(t *testing.T) {
 	b.Mark(tenant, "q", "", 1)
 	require.Equal(t, []string{"a", "b", ""}, b.waker.take())
 	b.Pushed(tenant, "unknown", "p", 1)
-	require.Equal(t, []string{"p"}, b.waker.take(), "pops of one partition wait there without a ring")
+	require.Equal(t, []string{"p"}, b.waker.take(), "single-partition pops wait without a ring")
 }
 
 func TestReturnedPartitionsWakeAnotherPop(t *testing.T) {
 	t.Parallel()
-	for name, give := range map[string]func(b *bench, c *Checkout){
-		"not come to": func(_ *bench, c *Checkout) { c.Return(nil) },
-		"abandoned":   func(_ *bench, c *Checkout) { c.Abandon() },
-		"more left":   func(_ *bench, c *Checkout) { c.Return([]Result{autoAckedTo(3)}) },
+	for name, give := range map[string]func(b *fixture, c *Checkout){
+		"not reached": func(_ *fixture, c *Checkout) { c.Return(nil) },
+		"abandoned":   func(_ *fixture, c *Checkout) { c.Abandon() },
+		"more left":   func(_ *fixture, c *Checkout) { c.Return([]Result{autoAckedTo(3)}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -261,10 +261,10 @@ func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, c.Partitions())
 	c.Return([]Result{{Partition: "a", Kind: TookAutoAck, BatchEnd: 1, LastOffset: 2}})
 	c, _ = b.Checkout(tenant, "q", "g", 3, 1<<20)
-	require.Equal(t, []string{"b", "c", "d"}, c.Partitions(), "what was not come to keeps its place, what was served is last")
+	require.Equal(t, []string{"b", "c", "d"}, c.Partitions(), "unreached partitions keep their place")
 	c.Abandon()
 	partitions, _ := b.ask()
-	require.Equal(t, []string{"a", "b", "c", "d"}, partitions, "what was abandoned is behind the others")
+	require.Equal(t, []string{"a", "b", "c", "d"}, partitions, "abandoned partitions go to the tail")
 	age, n := b.Age(tenant, "q", "g")
 	require.Zero(t, age)
 	require.Equal(t, 4, n)
@@ -276,7 +276,7 @@ func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 	require.Equal(t, 4, n)
 	b.advance(time.Hour)
 	_, n = b.Oldest()
-	require.Zero(t, n, "nobody asks for them")
+	require.Zero(t, n, "inactive rings are excluded")
 	for range 20 {
 		c := b.take(1)
 		require.Len(t, c.Partitions(), 1)
@@ -284,25 +284,25 @@ func TestCheckoutIsFairAndStopsWhenTheBatchIsCovered(t *testing.T) {
 	}
 }
 
-func TestRunLeavesNothingBehindAndReports(t *testing.T) {
+func TestRunSweepsReportsAndReloadsSettings(t *testing.T) {
 	t.Parallel()
-	live(t, Config{IdleSweep: time.Minute}, func(t *testing.T, b *bench) {
+	live(t, Config{IdleSweep: time.Minute}, func(t *testing.T, b *fixture) {
 		require.NoError(t, b.Reseed(t.Context(), tenant, "other", "g"))
 		for range 200 {
 			b.ask()
 			time.Sleep(time.Second)
 		}
-		passes, _, _ := b.tally.take()
-		require.LessOrEqual(t, passes, 2, "reported and begun anew")
+		passes, _, _ := b.stats.take()
+		require.LessOrEqual(t, passes, 2, "the report resets the counts")
 		require.Nil(t, b.queue(tenant, "other"), "swept")
 		b.Changed(tenant, "q")
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
-		require.NotZero(t, b.queueOf().options().read, "read again at once")
+		require.NotZero(t, b.queueOf().options().read, "settings are reloaded immediately")
 	})
 }
 
-// waitFor checks out, after a while of waiting when the ring is empty.
+// waitFor checks out partitions. If the ring is empty, it waits briefly and tries once more.
 func waitFor(hub *wake.Hub, l *List) (*Checkout, State) {
 	woken := make(chan struct{}, 1)
 	w := hub.Register(wake.Topic{Tenant: tenant, Queue: "q", Class: "g"}, wake.Func(func() { woken <- struct{}{} }))
@@ -318,8 +318,8 @@ func waitFor(hub *wake.Hub, l *List) (*Checkout, State) {
 	return l.Checkout(tenant, "q", "g", 4, 10)
 }
 
-// TestPushersAndPoppersInParallel has pops consume everything while they wait on the
-// real hub, with sweeps, walks and lost check-ins going on.
+// TestPushersAndPoppersInParallel checks that pops waiting on the real hub consume every message,
+// while sweeps, rescans and abandoned checkouts happen concurrently.
 func TestPushersAndPoppersInParallel(t *testing.T) {
 	t.Parallel()
 	const pushers, poppers, perPusher, partitions = 4, 4, 500, 40
@@ -380,7 +380,7 @@ func TestPushersAndPoppersInParallel(t *testing.T) {
 	require.EqualValues(t, pushers*perPusher, taken.Load())
 }
 
-// sharedDatabase counts what is left in each partition of one queue.
+// sharedDatabase counts the unconsumed messages in each partition of one queue.
 type sharedDatabase struct {
 	mu   sync.Mutex
 	left map[string]int
@@ -430,10 +430,10 @@ func (d *sharedDatabase) HotlistWatch(context.Context, []store.HotlistRing, [][]
 	return nil, nil
 }
 
-// Somebody who knows that it is worth it need not wait for the watch.
-func TestALookFindsWhatTheWatchWould(t *testing.T) {
+// A caller that expects new messages can run the watch query without waiting for its tick.
+func TestPollRunsTheWatchQueryImmediately(t *testing.T) {
 	t.Parallel()
-	live(t, Config{}, func(t *testing.T, b *bench) {
+	live(t, Config{}, func(t *testing.T, b *fixture) {
 		time.Sleep(10 * time.Second)
 		require.NoError(t, b.Look(t.Context()))
 		b.store.mu.Lock()
@@ -443,7 +443,7 @@ func TestALookFindsWhatTheWatchWould(t *testing.T) {
 		require.Equal(t, Empty, state)
 		began := time.Now()
 		require.NoError(t, b.Look(t.Context()))
-		<-b.waker.heard
+		<-b.waker.woken
 		_, state = b.ask()
 		require.Equal(t, Served, state)
 		require.Equal(t, began, time.Now())

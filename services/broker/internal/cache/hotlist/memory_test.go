@@ -15,7 +15,7 @@ import (
 
 const manyPartitions = 100_000
 
-// heapAlive is what the heap holds after a collection.
+// heapAlive returns the live heap size after a garbage collection.
 func heapAlive() int64 {
 	runtime.GC()
 	runtime.GC()
@@ -24,7 +24,7 @@ func heapAlive() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// manyRefs are partitions with random ids, ascending as a walk lists them.
+// manyRefs returns partitions with random ids, in ascending order as a rescan lists them.
 func manyRefs(n int) []store.PartitionRef {
 	refs := make([]store.PartitionRef, n)
 	for i := range refs {
@@ -35,9 +35,8 @@ func manyRefs(n int) []store.PartitionRef {
 	return refs
 }
 
-// TestMemoryPerPartition measures what 100,000 partitions take whose ids are known, in the
-// rings of one group and of two. It does not run beside others, which would allocate
-// meanwhile.
+// TestMemoryPerPartition measures the memory of 100,000 partitions with known ids, for one group
+// and for two. It is not parallel, because other tests would allocate during the measurement.
 func TestMemoryPerPartition(t *testing.T) {
 	b := setup(t, Config{})
 	b.store.partitions["q/g"] = manyRefs(manyPartitions)
@@ -49,14 +48,14 @@ func TestMemoryPerPartition(t *testing.T) {
 	one := heapAlive() - before
 	require.NoError(t, b.Reseed(t.Context(), tenant, "q", "h"))
 	two := heapAlive() - before
-	require.Equal(t, manyPartitions, b.census().partitions)
+	require.Equal(t, manyPartitions, b.snapshot().partitions)
 	per := func(n int64) float64 { return float64(n) / manyPartitions }
-	t.Logf("bytes per lane: %.1f in all, %.1f of it for the names; the second group %.1f", per(one), per(names), per(two-one))
+	t.Logf("bytes per partition: %.1f in total, %.1f for the name, %.1f for a second group", per(one), per(names), per(two-one))
 	require.LessOrEqual(t, per(one-names), 64.0)
 	require.LessOrEqual(t, per(two-one), 32.0)
 }
 
-// namesAlone is what the names of the partitions take by themselves.
+// namesAlone returns the heap size of the partition names alone.
 func namesAlone(refs []store.PartitionRef) int64 {
 	before := heapAlive()
 	headers := make([]string, 0, len(refs))
@@ -70,7 +69,7 @@ func namesAlone(refs []store.PartitionRef) int64 {
 
 func TestCheckoutAndReturnAllocateTwice(t *testing.T) {
 	b := setupQueue(t, plain)
-	b.deps.Waker = quiet{}
+	b.deps.Waker = noopWaker{}
 	for _, partition := range names(100) {
 		b.Pushed(tenant, "q", partition, 1)
 	}
@@ -83,14 +82,13 @@ func TestCheckoutAndReturnAllocateTwice(t *testing.T) {
 		c.Return(vs[:len(c.Partitions())])
 		c.Abandon()
 	})
-	require.LessOrEqual(t, allocs, 3.0, "the check-out, its names, and what the atlas needs for a new id")
-	require.Zero(t, testing.AllocsPerRun(1000, func() { b.Pushed(tenant, "q", "lane-000001", 1) }))
+	require.LessOrEqual(t, allocs, 3.0, "the checkout, its names, and one allocation for a new id")
+	require.Zero(t, testing.AllocsPerRun(1000, func() { b.Pushed(tenant, "q", "p-000001", 1) }))
 	b.drainAll()
 	require.Zero(t, testing.AllocsPerRun(1000, func() { b.Checkout(tenant, "q", "g", 2, 1000) }), "nothing is ready")
 }
 
-// cpu reports the processor time of an operation: on a busy machine the clock on the
-// wall says nothing.
+// cpu reports the processor time per operation, because wall time is unreliable on a busy machine.
 func cpu(b *testing.B) (stop func()) {
 	used := func() int64 {
 		var u syscall.Rusage
@@ -110,7 +108,7 @@ func BenchmarkCheckoutReturn(b *testing.B) {
 			l.store.partitions["q/g"] = refs
 			l.reseed()
 			l.drainIDs(refs)
-			l.deps.Waker = quiet{}
+			l.deps.Waker = noopWaker{}
 			for i := range 100 {
 				l.Pushed(tenant, "q", refs[i*(partitions/100)].Name, 1)
 			}
@@ -129,8 +127,8 @@ func BenchmarkCheckoutReturn(b *testing.B) {
 	}
 }
 
-// drainIDs empties the partitions of a walk.
-func (b *bench) drainIDs(refs []store.PartitionRef) {
+// drainIDs makes the given ready partitions idle.
+func (b *fixture) drainIDs(refs []store.PartitionRef) {
 	for taken := 0; taken < len(refs); {
 		c := b.take(64)
 		vs := make([]Result, len(c.Partitions()))
@@ -147,7 +145,7 @@ func BenchmarkPushed(b *testing.B) {
 	refs := manyRefs(manyPartitions)
 	l.store.partitions["q/g"] = refs
 	l.reseed()
-	l.deps.Waker = quiet{}
+	l.deps.Waker = noopWaker{}
 	b.ReportAllocs()
 	defer cpu(b)()
 	i := 0
@@ -159,14 +157,14 @@ func BenchmarkPushed(b *testing.B) {
 	}
 }
 
-// quiet hears nothing.
-type quiet struct{}
+// noopWaker ignores all wakes.
+type noopWaker struct{}
 
-func (quiet) Wake(uuid.UUID, string, string) {}
+func (noopWaker) Wake(uuid.UUID, string, string) {}
 
-func (quiet) Free(uuid.UUID, string, string) {}
+func (noopWaker) Free(uuid.UUID, string, string) {}
 
-// BenchmarkPromote leases a partition and frees it.
+// BenchmarkPromote leases and releases one partition.
 func BenchmarkPromote(b *testing.B) {
 	l := setup(b, Config{})
 	refs := manyRefs(manyPartitions)
@@ -174,7 +172,7 @@ func BenchmarkPromote(b *testing.B) {
 	l.reseed()
 	l.drainIDs(refs)
 	l.Pushed(tenant, "q", refs[0].Name, 1)
-	l.deps.Waker = quiet{}
+	l.deps.Waker = noopWaker{}
 	v := []Result{{Partition: refs[0].Name, PartitionID: refs[0].ID, Kind: Took, LastOffset: 1}}
 	b.ReportAllocs()
 	defer cpu(b)()
@@ -185,7 +183,7 @@ func BenchmarkPromote(b *testing.B) {
 	}
 }
 
-// BenchmarkReseed takes in partitions that are not known yet.
+// BenchmarkReseed fills an empty ring.
 func BenchmarkReseed(b *testing.B) {
 	refs := manyRefs(manyPartitions)
 	b.ReportAllocs()

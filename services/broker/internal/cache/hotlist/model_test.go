@@ -12,11 +12,11 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// partition is a partition as the database has it, with one group's cursor.
+// partition models a partition in the database, with one group's cursor.
 type partition struct {
-	written   []time.Time // by offset
+	written   []time.Time // write time of each offset
 	committed int64
-	until     time.Time // of the lease
+	until     time.Time // lease expiry
 	batchEnd  int64
 	leased    bool
 }
@@ -25,9 +25,9 @@ func (l *partition) last() int64 { return int64(len(l.written)) - 1 }
 
 func (l *partition) pending() bool { return l.last() > l.committed }
 
-// database is what the list is a memory of.
+// database models the state that the list caches.
 type database struct {
-	*bench
+	*fixture
 	settings   store.QueueSettings
 	partitions map[string]*partition
 }
@@ -54,7 +54,7 @@ func (d *database) write(name string, n int) {
 
 func (d *database) seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
-// visible is the last offset that a pop may see.
+// visible returns the last offset that a pop may see.
 func (d *database) visible(l *partition, skipWindow bool) int64 {
 	if w := d.seconds(d.settings.WindowBuffer); w > 0 && !skipWindow && l.last() >= 0 && l.written[l.last()].After(d.now().Add(-w)) {
 		return -1
@@ -66,7 +66,7 @@ func (d *database) visible(l *partition, skipWindow bool) int64 {
 	return end
 }
 
-// claim is what log_pop_list_v1 does with candidates.
+// claim models log_pop_list_v1.
 func (d *database) claim(c *Checkout, budget, width int, autoAck bool, locked func() bool) (results []Result) {
 	for _, name := range c.Partitions() {
 		if budget == 0 || width == 0 {
@@ -102,7 +102,7 @@ func (d *database) claim(c *Checkout, budget, width int, autoAck bool, locked fu
 	return results
 }
 
-// offer makes the store list what is pending.
+// offer makes the fake store list the partitions with pending messages.
 func (d *database) offer() {
 	var names []string
 	for _, name := range d.names() {
@@ -113,28 +113,28 @@ func (d *database) offer() {
 	d.store.list(names...)
 }
 
-// claimed is a check-out whose claim has been made.
+// claimed is a checkout that has been claimed but not yet returned.
 type claimed struct {
 	*Checkout
 	results []Result
 }
 
-// machine makes random steps.
+// machine applies random operations to the model and the list.
 type machine struct {
 	*database
-	hand []claimed
+	checkouts []claimed
 }
 
 func (m *machine) step(t *rapid.T) {
-	name := fmt.Sprintf("lane-%d", rapid.IntRange(0, 11).Draw(t, "lane"))
-	heard := rapid.IntRange(0, 3).Draw(t, "lost") > 0
+	name := fmt.Sprintf("p-%d", rapid.IntRange(0, 11).Draw(t, "partition"))
+	hinted := rapid.IntRange(0, 3).Draw(t, "lost") > 0
 	switch rapid.IntRange(0, 13).Draw(t, "step") {
 	case 0, 1, 2:
 		n := rapid.IntRange(1, 4).Draw(t, "messages")
 		m.write(name, n)
 		switch {
-		case !heard:
-		case rapid.Bool().Draw(t, "quiet"):
+		case !hinted:
+		case rapid.Bool().Draw(t, "debounced"):
 			m.Pushed(tenant, "q", name, n)
 		default:
 			m.Mark(tenant, "q", name, n)
@@ -144,7 +144,7 @@ func (m *machine) step(t *rapid.T) {
 	case 5, 6:
 		m.checkIn(t)
 	case 7:
-		m.ack(t, name, heard)
+		m.ack(t, name, hinted)
 	case 8:
 		m.pass(time.Duration(rapid.IntRange(1, 2500).Draw(t, "ms")) * time.Millisecond)
 	case 9:
@@ -153,15 +153,15 @@ func (m *machine) step(t *rapid.T) {
 	case 10:
 		if l := m.partitions[name]; l != nil && l.committed >= 0 { // a seek back
 			l.committed, l.leased = rapid.Int64Range(-1, l.committed).Draw(t, "to"), false
-			if heard {
+			if hinted {
 				m.MarkGroup(tenant, "q", name, "g")
 			}
 		}
 	case 11:
 		m.sweep()
 	case 12:
-		m.elsewhere(t, name, heard)
-	case 13: // forged, or very late
+		m.peerClaim(t, name, hinted)
+	case 13: // a forged or very late hint
 		m.Taken(Taking{
 			Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: rapid.IntRange(1, 4).Draw(t, "count"),
 			Emptied: rapid.Bool().Draw(t, "emptied"), Leased: rapid.Bool().Draw(t, "leased"),
@@ -175,12 +175,12 @@ func (m *machine) pop(t *rapid.T) {
 	if state != Served {
 		return
 	}
-	m.hand = append(m.hand, claimed{c, m.claim(c, rapid.IntRange(1, 6).Draw(t, "budget"), rapid.IntRange(1, 3).Draw(t, "width"),
+	m.checkouts = append(m.checkouts, claimed{c, m.claim(c, rapid.IntRange(1, 6).Draw(t, "budget"), rapid.IntRange(1, 3).Draw(t, "width"),
 		rapid.Bool().Draw(t, "autoAck"), func() bool { return rapid.IntRange(0, 4).Draw(t, "locked") == 0 })})
 }
 
-// elsewhere is a claim of another broker.
-func (m *machine) elsewhere(t *rapid.T, name string, heard bool) {
+// peerClaim models a claim by another broker.
+func (m *machine) peerClaim(t *rapid.T, name string, hinted bool) {
 	l := m.partitions[name]
 	if l == nil || !l.pending() || l.leased && !l.until.Before(m.now()) {
 		return
@@ -193,20 +193,20 @@ func (m *machine) elsewhere(t *rapid.T, name string, heard bool) {
 	} else {
 		l.committed = end
 	}
-	if heard {
+	if hinted {
 		m.Taken(Taking{Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: int(end - from), Emptied: end == l.last(), Leased: lease})
 	}
 }
 
 func (m *machine) checkIn(t *rapid.T) {
-	if len(m.hand) == 0 {
+	if len(m.checkouts) == 0 {
 		return
 	}
-	i := rapid.IntRange(0, len(m.hand)-1).Draw(t, "hand")
-	c := m.hand[i]
-	m.hand = append(m.hand[:i], m.hand[i+1:]...)
+	i := rapid.IntRange(0, len(m.checkouts)-1).Draw(t, "checkout")
+	c := m.checkouts[i]
+	m.checkouts = append(m.checkouts[:i], m.checkouts[i+1:]...)
 	switch rapid.IntRange(0, 9).Draw(t, "how") {
-	case 0: // never comes back
+	case 0: // the checkout is lost
 	case 1:
 		c.Abandon()
 	default:
@@ -215,27 +215,27 @@ func (m *machine) checkIn(t *rapid.T) {
 	}
 }
 
-// ack ends a lease: all of it, or nothing of it.
-func (m *machine) ack(t *rapid.T, name string, heard bool) {
+// ack ends a lease, and either commits the whole batch or fails it.
+func (m *machine) ack(t *rapid.T, name string, hinted bool) {
 	l := m.partitions[name]
 	if l == nil || !l.leased {
 		return
 	}
 	l.leased = false
 	if rapid.Bool().Draw(t, "failed") {
-		if heard {
+		if hinted {
 			m.MarkGroup(tenant, "q", name, "g")
 			m.Promote(idOf(name), "g", false)
 		}
 		return
 	}
 	l.committed = max(l.committed, l.batchEnd)
-	if heard {
+	if hinted {
 		m.Promote(idOf(name), "g", false)
 	}
 }
 
-func TestNothingIsStrandedOnceAReseedRan(t *testing.T) {
+func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 	t.Parallel()
 	for name, settings := range map[string]store.QueueSettings{"plain": plain, "windowed": windowed, "delayed": delayed, "both": both} {
 		t.Run(name, func(t *testing.T) {
@@ -245,7 +245,7 @@ func TestNothingIsStrandedOnceAReseedRan(t *testing.T) {
 				b.store.settings["q"] = settings
 				b.deps.Peers = &fakePeers{}
 				b.reseed()
-				m := &machine{database: &database{bench: b, settings: settings, partitions: map[string]*partition{}}}
+				m := &machine{database: &database{fixture: b, settings: settings, partitions: map[string]*partition{}}}
 				for range rapid.IntRange(1, 120).Draw(rt, "steps") {
 					m.step(rt)
 				}
@@ -255,10 +255,10 @@ func TestNothingIsStrandedOnceAReseedRan(t *testing.T) {
 	}
 }
 
-// finish lets everybody go, walks once, and has what is left consumed by pops that
-// ask nobody but the list.
+// finish lets all leases and checkouts expire, rescans once, and checks that pops can drain all
+// partitions using only the list.
 func (m *machine) finish(t *rapid.T) {
-	m.pass(Stranded + time.Second)
+	m.pass(CheckoutTimeout + time.Second)
 	m.offer()
 	require.NoError(t, m.Reseed(m.t.Context(), tenant, "q", "g"))
 	m.check()
@@ -278,7 +278,7 @@ func (m *machine) finish(t *rapid.T) {
 		if left == 0 {
 			break
 		}
-		require.Less(t, round, 400, "%d lanes are never served", left)
+		require.Less(t, round, 400, "%d partitions are never served", left)
 		m.pass(500 * time.Millisecond)
 		if c, state := m.Checkout(tenant, "q", "g", 4, 100); state == Served {
 			c.Return(m.claim(c, 100, 2, true, func() bool { return false }))

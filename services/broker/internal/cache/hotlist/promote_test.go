@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAFreedPartitionWakesAtOnceAndOneGroup(t *testing.T) {
+func TestReleasedPartitionWakesItsGroupImmediately(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
 	b.push(1)
@@ -15,13 +15,13 @@ func TestAFreedPartitionWakesAtOnceAndOneGroup(t *testing.T) {
 	b.waker.take()
 	b.acked()
 	require.Equal(t, []string{"freed"}, b.waker.take())
-	for range 3 { // again and again, without a tick between
+	for range 3 { // no tick runs between these releases
 		b.taken(8)
 		b.acked()
 		require.Equal(t, []string{"freed"}, b.waker.take())
 	}
 	b.taken(9)
 	b.acked()
-	require.Empty(t, b.waker.take(), "nothing is there")
+	require.Empty(t, b.waker.take(), "the partition is drained")
 	b.advance(time.Second)
 }

@@ -8,56 +8,57 @@ import (
 
 const never = math.MaxInt64
 
-// arm has the pulse look after the wheel of a ring. A shard's lock may be held.
+// arm registers a ring with timerLoop and schedules a tick for due. The caller may hold shard.mu.
 func (r *ring) arm(due int64) {
 	l := r.queue.list
 	if !r.armed.Swap(true) {
-		l.soon.Lock()
+		l.timerMu.Lock()
 		l.armed = append(l.armed, r)
-		l.soon.Unlock()
+		l.timerMu.Unlock()
 	}
-	l.hasten(l.beatFor(due))
+	l.scheduleTick(l.tickFor(due))
 }
 
-// beatFor says when to look for a partition that is due: soon for one that is due soon,
-// else together with others in steps of WheelTick.
-func (l *List) beatFor(due int64) int64 {
+// tickFor returns the time of the tick that handles a slot. A slot that is due soon gets its own
+// tick, and later ones are rounded up to a multiple of WheelTick so that they share one.
+func (l *List) tickFor(due int64) int64 {
 	if now := l.now(); due-now < 2*int64(WheelTick) {
 		return max(due, now+int64(WakeTick))
 	}
 	return due - due%int64(WheelTick) + int64(WheelTick)
 }
 
-// hasten makes the pulse beat at a time at the latest.
-func (l *List) hasten(at int64) {
+// scheduleTick makes the next tick happen no later than at.
+func (l *List) scheduleTick(at int64) {
 	for {
-		p := l.planned.Load()
+		p := l.nextTick.Load()
 		if p != 0 && p <= at {
 			return
 		}
-		if l.planned.CompareAndSwap(p, at) {
-			kick(l.pulse)
+		if l.nextTick.CompareAndSwap(p, at) {
+			kick(l.timerKick)
 			return
 		}
 	}
 }
 
-// beat gives the folded wakes and turns the wheels, and plans the next beat.
-func (l *List) beat() {
-	l.planned.Store(0)
+// tick delivers the deferred wakes, advances the wheels and schedules the next tick.
+func (l *List) tick() {
+	l.nextTick.Store(0)
 	now := l.now()
-	l.flush(now)
+	l.flushWakes(now)
 	if next := l.turnWheels(now); next != never {
-		l.hasten(l.beatFor(next))
+		l.scheduleTick(l.tickFor(next))
 	}
 }
 
-// turnWheels wakes for what is due on any wheel and returns when the next is.
+// turnWheels makes the due slots of all rings ready and wakes pops for them. It returns the time at
+// which the next slot is due.
 func (l *List) turnWheels(now int64) (next int64) {
-	l.soon.Lock()
+	l.timerMu.Lock()
 	rings := l.armed
 	l.armed = nil
-	l.soon.Unlock()
+	l.timerMu.Unlock()
 	next = never
 	keep := rings[:0]
 	var partitions [wakeMax]int32
@@ -69,7 +70,7 @@ func (l *List) turnWheels(now int64) (next int64) {
 		r.queue.wakeAll(woken)
 		if due == never {
 			r.armed.Store(false)
-			// Something may have been parked meanwhile that saw the ring armed.
+			// A concurrent park may have seen the ring as still armed, so check again.
 			if r.counts()[wheel] == 0 || r.armed.Swap(true) {
 				continue
 			}
@@ -78,13 +79,13 @@ func (l *List) turnWheels(now int64) (next int64) {
 		next = min(next, due)
 		keep = append(keep, r)
 	}
-	l.soon.Lock()
+	l.timerMu.Lock()
 	l.armed = append(keep, l.armed...)
-	l.soon.Unlock()
+	l.timerMu.Unlock()
 	return next
 }
 
-// wakeAll wakes one pop for each of some partitions.
+// wakeAll wakes one pop for each of the given partitions.
 func (q *queue) wakeAll(partitions []int32) {
 	if len(partitions) == 0 {
 		return
@@ -102,22 +103,22 @@ func (q *queue) wakeAll(partitions []int32) {
 	}
 }
 
-// pulses beats when something is planned. It costs nothing while nothing is.
-func (l *List) pulses(ctx context.Context) {
+// timerLoop runs the scheduled ticks, and sleeps while none is scheduled.
+func (l *List) timerLoop(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		wait := time.Hour
-		if p := l.planned.Load(); p != 0 {
+		if p := l.nextTick.Load(); p != 0 {
 			wait = time.Duration(max(0, p-l.now()))
 		}
 		timer.Reset(wait)
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.pulse:
+		case <-l.timerKick:
 		case <-timer.C:
-			l.beat()
+			l.tick()
 		}
 	}
 }

@@ -9,16 +9,18 @@ import (
 	"github.com/google/uuid"
 )
 
-// queue is what its groups share: the table of partitions, the settings and the folded
-// wakes. Its lock is taken before those of the shards.
+// queue holds the state that the groups of a queue share: the partition table, the settings and the
+// deferred wakes.
 type queue struct {
 	key
-	list   *List
-	serial uint32 // tells the atlas this queue from others, former ones included
-	used   atomic.Bool
-	config atomic.Pointer[deferral]
-	bell   bell
+	list      *List
+	serial    uint32 // distinguishes this queue in idIndex, also from dropped queues
+	used      atomic.Bool
+	config    atomic.Pointer[deferral]
+	debouncer debouncer
 
+	// mu protects table and rings. It is taken after List.mu, and before shard.mu and
+	// rescanState.mu.
 	mu    sync.RWMutex
 	table table
 	rings []*ring
@@ -65,16 +67,15 @@ func (q *queue) appendRings(rs []*ring) []*ring {
 	return append(rs, q.rings...)
 }
 
-// mark marks a partition in every ring. Without any ring, or without room for the partition,
-// it reports false.
-func (q *queue) mark(partition string, m mark) bool {
+// mark marks a partition in every ring. It returns false if there is no ring or the table is full.
+func (q *queue) mark(partition string, m signal) bool {
 	q.used.Store(true)
 	q.mu.RLock()
-	lane, ok := q.table.lookup(partition)
+	number, ok := q.table.lookup(partition)
 	if ok || len(q.rings) == 0 {
 		defer q.mu.RUnlock()
 		for _, r := range q.rings {
-			r.mark(lane, m)
+			r.mark(number, m)
 		}
 		return ok && len(q.rings) > 0
 	}
@@ -82,20 +83,20 @@ func (q *queue) mark(partition string, m mark) bool {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if lane, ok = q.intern(partition); !ok {
+	if number, ok = q.intern(partition); !ok {
 		for _, r := range q.rings {
-			r.walk.owe()
+			r.rescan.request()
 		}
 		return false
 	}
 	for _, r := range q.rings {
-		r.mark(lane, m)
+		r.mark(number, m)
 	}
 	return true
 }
 
-// markGroup marks a partition in the ring of one group, if it has one.
-func (q *queue) markGroup(partition, group string, m mark) {
+// markGroup marks a partition in the ring of one group, if that ring exists.
+func (q *queue) markGroup(partition, group string, m signal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	r := q.findLocked(group)
@@ -105,70 +106,71 @@ func (q *queue) markGroup(partition, group string, m mark) {
 	if partition, ok := q.intern(partition); ok {
 		r.mark(partition, m)
 	} else {
-		r.walk.owe()
+		r.rescan.request()
 	}
 }
 
-// intern numbers a partition; false when the table is full. The lock is held.
+// intern returns the number of a partition, assigning one if necessary. It returns false if the
+// table is full. The caller holds q.mu for writing.
 func (q *queue) intern(partition string) (int32, bool) {
-	lane, ok := q.table.lookup(partition)
+	number, ok := q.table.lookup(partition)
 	if !ok && q.table.used < q.list.limits.partitions {
-		lane, ok = q.table.insert(strings.Clone(partition)), true
+		number, ok = q.table.insert(strings.Clone(partition)), true
 	}
-	return lane, ok
+	return number, ok
 }
 
-// due makes every ring due for a walk.
-func (q *queue) due() {
+// requestRescan requests a rescan of every ring.
+func (q *queue) requestRescan() {
 	q.used.Store(true)
 	for _, r := range q.appendRings(nil) {
-		r.walk.owe()
+		r.rescan.request()
 	}
-	kick(q.list.floor)
+	kick(q.list.rescanKick)
 }
 
-// turned makes the ring of a group whose cursors have moved due for a walk.
-func (q *queue) turned(group string) {
+// requestRepair requests a repair of the ring of a group whose cursors have moved.
+func (q *queue) requestRepair(group string) {
 	q.used.Store(true)
 	if r := q.find(group); r != nil {
-		r.walk.turn()
-		kick(q.list.floor)
+		r.rescan.requestRepair()
+		kick(q.list.rescanKick)
 	}
 }
 
-// promote acts on the end of a lease, if the partition has the id. The lock keeps the
-// number with the partition.
-func (q *queue) promote(partition int32, id uuid.UUID, group string, heard bool) {
+// promote handles the end of a lease, provided that the partition still has the given id. Holding
+// q.mu keeps its number from being reassigned.
+func (q *queue) promote(partition int32, id uuid.UUID, group string, fromPeer bool) {
 	q.mu.RLock()
 	if q.table.id(partition) != id {
 		q.mu.RUnlock()
 		return
 	}
 	r := q.findLocked(group)
-	ready := r != nil && r.promote(partition, q.list.now(), q.options(), heard)
+	ready := r != nil && r.promote(partition, q.list.now(), q.options(), fromPeer)
 	q.mu.RUnlock()
 	if ready {
 		q.list.deps.Waker.Free(q.tenant, q.queue, group)
 	}
 }
 
-// lesson is the partition id of a partition.
-type lesson struct {
+// idBinding associates a partition number with its name and id.
+type idBinding struct {
 	partition int32
 	name      string
 	id        uuid.UUID
 }
 
-// learn notes the ids of partitions. The name tells whether the number is still theirs.
-// It changes the lessons.
-func (q *queue) learn(lessons []lesson) {
-	if q.knows(lessons) {
+// recordIDs stores the ids of partitions. It skips a binding whose number has been reassigned to
+// another name. It modifies bindings.
+func (q *queue) recordIDs(bindings []idBinding) {
+	if q.hasIDs(bindings) {
 		return
 	}
-	old := make([]uuid.UUID, len(lessons))
+	old := make([]uuid.UUID, len(bindings))
 	q.mu.Lock()
-	for i := range lessons {
-		n := &lessons[i]
+	for i := range bindings {
+		n := &bindings[i]
 		if q.table.name(n.partition) != n.name || q.table.id(n.partition) == n.id {
 			n.id = uuid.Nil
 			continue
@@ -177,21 +179,21 @@ func (q *queue) learn(lessons []lesson) {
 		q.table.setID(n.partition, n.id)
 	}
 	q.mu.Unlock()
-	for i, n := range lessons {
+	for i, n := range bindings {
 		if n.id == uuid.Nil {
 			continue
 		}
 		if old[i] != uuid.Nil {
-			q.list.atlas.remove(old[i], q.serial, n.partition)
+			q.list.byID.remove(old[i], q.serial, n.partition)
 		}
-		q.list.atlas.add(n.id, q.serial, n.partition)
+		q.list.byID.add(n.id, q.serial, n.partition)
 	}
 }
 
-func (q *queue) knows(lessons []lesson) bool {
+func (q *queue) hasIDs(bindings []idBinding) bool {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
-	for _, n := range lessons {
+	for _, n := range bindings {
 		if q.table.id(n.partition) != n.id {
 			return false
 		}
@@ -199,7 +201,7 @@ func (q *queue) knows(lessons []lesson) bool {
 	return true
 }
 
-// drop makes every ring discard what still comes, and returns the ids by partition.
+// drop marks all rings as dropped and empties the table. It returns the ids by partition number.
 func (q *queue) drop() vector[uuid.UUID] {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -224,12 +226,12 @@ func (q *queue) dropGroup(group string) {
 	})
 }
 
-// ring wakes a pop for a partition: at once after a pause, else with the next tick.
-func (q *queue) ring(partition string) {
-	switch q.bell.ring(partition, q.list.now()) {
-	case atOnce:
+// wake wakes a pop for a partition, immediately after a pause and otherwise at the next tick.
+func (q *queue) wake(partition string) {
+	switch q.debouncer.add(partition, q.list.now()) {
+	case wakeNow:
 		q.list.deps.Waker.Wake(q.tenant, q.queue, partition)
-	case firstFolded:
-		q.list.fold(q)
+	case wakeNeedsTick:
+		q.list.deferWakes(q)
 	}
 }

@@ -12,13 +12,13 @@ import (
 
 const component = "hotlist"
 
-// tally is what the walks did since the last report.
-type tally struct {
-	mu                     sync.Mutex
+// rescanStats counts the rescans since the last report.
+type rescanStats struct {
+	mu                     sync.Mutex // protects the counts; may be taken under rescanState.mu
 	passes, failures, rows int
 }
 
-func (t *tally) pass(rows int, err error) {
+func (t *rescanStats) pass(rows int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.passes++
@@ -28,8 +28,8 @@ func (t *tally) pass(rows int, err error) {
 	}
 }
 
-// take returns the numbers and begins anew.
-func (t *tally) take() (passes, failures, rows int) {
+// take returns the counts and resets them.
+func (t *rescanStats) take() (passes, failures, rows int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	passes, failures, rows = t.passes, t.failures, t.rows
@@ -37,13 +37,13 @@ func (t *tally) take() (passes, failures, rows int) {
 	return passes, failures, rows
 }
 
-// report logs what the walks did, and the fullest rings.
+// report logs the rescan statistics and, at debug level, the rings with the most ready partitions.
 func (l *List) report(ctx context.Context) {
-	passes, failures, rows := l.tally.take()
+	passes, failures, rows := l.stats.take()
 	if passes == 0 {
 		return
 	}
-	c := l.census()
+	c := l.snapshot()
 	l.deps.Logger.InfoContext(ctx, "reseed floor", slog.String(logging.KeyComponent, component),
 		slog.Int(logging.KeyPasses, passes), slog.Int(logging.KeyFailures, failures), slog.Int(logging.KeyRows, rows),
 		slog.Int(logging.KeyRings, c.rings), slog.Int(logging.KeyLanes, c.partitions),
@@ -62,13 +62,13 @@ func (l *List) report(ctx context.Context) {
 	}
 }
 
-// census is the size of everything.
-type census struct {
+// snapshot holds the current sizes of a List.
+type snapshot struct {
 	queues, rings, partitions int
 	slots                     [states]int
 }
 
-func (l *List) census() (c census) {
+func (l *List) snapshot() (c snapshot) {
 	for _, q := range l.all() {
 		c.queues++
 		q.mu.RLock()

@@ -8,58 +8,58 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 )
 
-// deferral is what a queue's configuration means here. It is replaced, never
-// changed.
+// deferral holds the queue options that hide messages for a time. It is immutable.
 type deferral struct {
 	window, delay int64 // nanoseconds
-	read          int64 // when it was read, 0: not at all or not trusted
-	expires       int64 // when it has to be read again
-	since         int64 // when the deferral came to be what it is
+	read          int64 // time of the read, or 0 if never read or invalidated
+	expires       int64 // time at which it must be reloaded
+	since         int64 // time at which window or delay last changed
 }
 
 func nanoseconds(seconds int) int64 { return int64(seconds) * int64(time.Second) }
 
-// defers says whether partitions may hold messages that are not to be seen yet.
+// defers reports whether the queue may hide messages.
 func (o *deferral) defers() bool { return o.window > 0 || o.delay > 0 }
 
-// windowed says whether the ring applies the window. Under a delay SQL does.
+// windowed reports whether the ring applies the window. If the queue also has a delay, SQL does.
 func (o *deferral) windowed() bool { return o.window > 0 && o.delay == 0 }
 
-// trusted says whether SQL may be told that the window has been applied.
+// trusted reports whether the settings are recent enough for SQL to skip the window.
 func (o *deferral) trusted(now int64) bool {
 	return o.read != 0 && now-o.read < 3*int64(settings.MaxAgeDefault)
 }
 
-// clear is when a partition marked last at a time hides nothing any more.
-func (o *deferral) clear(last int64) int64 {
-	return max(last, o.since) + max(o.window, o.delay) + int64(ambiguity)
+// visibleBy returns the time by which all messages are visible in a partition whose last signal
+// came at last.
+func (o *deferral) visibleBy(last int64) int64 {
+	return max(last, o.since) + max(o.window, o.delay) + int64(visibilitySlack)
 }
 
-// distrust has the settings read again. Until then what waits goes on waiting, but
-// SQL applies the window.
-func (q *queue) distrust() {
+// invalidateSettings forces a reload of the settings. Until then, parked slots stay parked and SQL
+// applies the window.
+func (q *queue) invalidateSettings() {
 	q.list.deps.Settings.QueueChanged(q.tenant, q.queue, false)
 	o := *q.options()
 	o.read = 0
 	q.config.Store(&o)
 }
 
-// apply takes over settings in the place of others. When the deferral is another
-// one, what waits for the old one is looked at.
+// apply replaces the settings was with o. If the deferral changed, the slots that were parked for
+// the old one become ready.
 func (q *queue) apply(was, o *deferral) {
 	if !q.config.CompareAndSwap(was, o) {
-		return // changed while it was being read; it is due still
+		return // invalidated during the read, so another reload is due
 	}
 	if was.window == o.window && was.delay == o.delay {
 		return
 	}
 	for _, r := range q.appendRings(nil) {
-		for i := range r.subs {
-			s := &r.subs[i]
+		for i := range r.shards {
+			s := &r.shards[i]
 			s.mu.Lock()
 			s.release(o.since)
 			if !o.defers() {
-				s.seen = vector[seen]{}
+				s.signalTimes = vector[signalTimes]{}
 			}
 			s.mu.Unlock()
 		}
@@ -67,7 +67,7 @@ func (q *queue) apply(was, o *deferral) {
 	q.list.deps.Waker.Wake(q.tenant, q.queue, "")
 }
 
-// refresh reads the settings of a queue if they are old.
+// refresh reloads the settings of a queue if they have expired.
 func (q *queue) refresh(ctx context.Context) error {
 	l, was := q.list, q.options()
 	now := l.now()
@@ -89,13 +89,13 @@ func (q *queue) refresh(ctx context.Context) error {
 	return nil
 }
 
-// refreshAll reads what is due of the queues that somebody pops.
+// refreshAll reloads the expired settings of all queues with an active ring.
 func (l *List) refreshAll(ctx context.Context) error {
 	var problems []error
 	now := l.now()
 	for _, q := range l.all() {
 		for _, r := range q.appendRings(nil) {
-			if r.attended(now) {
+			if r.active(now) {
 				if err := q.refresh(ctx); err != nil {
 					problems = append(problems, err)
 				}
@@ -103,7 +103,7 @@ func (l *List) refreshAll(ctx context.Context) error {
 			}
 		}
 		if ctx.Err() != nil || len(problems) > 2 {
-			break // the database is not well; the next round goes on
+			break // the database is failing; leave the rest to the next round
 		}
 	}
 	return errors.Join(problems...)

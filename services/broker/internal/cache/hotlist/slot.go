@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// state is where a slot is.
+// state is the state of a slot. The package comment describes the transitions.
 type state uint8
 
 const (
@@ -17,94 +17,95 @@ const (
 	states
 )
 
-// flags of a slot.
+// flags holds the flag bits of a slot.
 type flags uint8
 
 const (
-	// fresh: marked since the check-out, or since the claim that last took.
+	// fresh means that a signal arrived since the checkout, or since the last successful claim.
 	fresh flags = 1 << iota
-	// emptied: the last claim that took reached the partition's last offset.
+	// emptied means that the last successful claim reached the partition's last offset.
 	emptied
-	// held: what that claim left has waited out its window.
-	held
-	// leased: on the wheel because of a lease or a row lock.
+	// windowDone means that the messages that claim left have completed their window.
+	windowDone
+	// leased means that the slot is parked because of a lease or a row lock.
 	leased
-	// holding: on the wheel because the queue defers.
-	holding
-	// promoted: a lease ended while the slot was checked out.
+	// deferred means that the slot is parked because of the queue's deferral.
+	deferred
+	// promoted means that a lease ended while the slot was checked out.
 	promoted
-	// listed: marked by a row or a moved cursor, which count no messages, since the
-	// check-out.
+	// listed means that a row or a moved cursor marked the slot since the checkout. Such signals
+	// carry no message count.
 	listed
-	// doubted: among the doubts of its shard.
-	doubted
+	// unverified means that the slot is in shard.toRevalidate.
+	unverified
 )
 
 const none = -1 // no slot
 
-// slot is what a ring knows of one partition. It is kept at 24 bytes.
+// slot is the state of one partition in one ring. Keep it at 24 bytes.
 type slot struct {
-	at         int64 // ready: since; wheel: due; inflight: since
-	prev, next int32 // in the ready list
-	marks      uint32
-	epoch      uint16 // of check-outs
+	at         int64  // due time on the wheel; otherwise the time it entered its state
+	prev, next int32  // links of the ready list
+	pending    uint32 // messages signalled since the checkout
+	epoch      uint16 // incremented by each checkout
 	state      state
 	flags      flags
 }
 
 func (x *slot) is(f flags) bool { return x.flags&f != 0 }
 
-// seen is what only queues with a deferral need to know of a partition.
-type seen struct {
-	first int64 // first mark since the last check-out that took; 0 none
-	last  int64 // last mark or row
+// signalTimes is the extra state of a slot in a queue with a deferral.
+type signalTimes struct {
+	first int64 // first signal since the last successful claim, or 0
+	last  int64 // most recent signal of any kind
 }
 
-// sub is one shard of a ring. Its lock guards all of it.
-type sub struct {
-	mu         sync.Mutex
-	ring       *ring
-	shard      int32
-	slots      vector[slot]
-	seen       vector[seen]
-	head, tail int32 // of the ready list
-	count      [states]int
-	heap       heap
-	doubts     []int32 // slots that went idle on the word of a peer since the watch last looked
+// shard holds a subset of the slots of a ring.
+type shard struct {
+	// mu protects all mutable fields. It is taken after queue.mu and before List.timerMu, and
+	// is never held for two shards at once.
+	mu           sync.Mutex
+	ring         *ring
+	index        int32
+	slots        vector[slot]
+	signalTimes  vector[signalTimes]
+	head, tail   int32 // ends of the ready list
+	count        [states]int
+	heap         heap
+	toRevalidate []int32 // slots that a peer's hint made idle since the last watch query
 }
 
-func (s *sub) slot(i int32) *slot {
+func (s *shard) slot(i int32) *slot {
 	s.slots.extend(i + 1)
 	return s.slots.at(i)
 }
 
-// times returns the deferral times of a partition, nil when its queue has no deferral.
-func (s *sub) times(i int32, o *deferral) *seen {
+// times returns the signal times of a slot, or nil if its queue has no deferral.
+func (s *shard) times(i int32, o *deferral) *signalTimes {
 	if !o.defers() {
 		return nil
 	}
-	s.seen.extend(i + 1)
-	return s.seen.at(i)
+	s.signalTimes.extend(i + 1)
+	return s.signalTimes.at(i)
 }
 
-// leave takes a slot out of its state; what is on the wheel is dropped there when
-// it comes up.
-func (s *sub) leave(x *slot) {
+// leave takes a slot out of its current state. A heap entry stays behind and is dropped lazily.
+func (s *shard) leave(x *slot) {
 	s.count[x.state]--
 	if x.state == ready {
 		s.ring.ready.Add(-1)
 		s.unlink(x)
 	}
-	x.flags &^= leased | holding
+	x.flags &^= leased | deferred
 }
 
-func (s *sub) enter(x *slot, to state, at int64) {
+func (s *shard) enter(x *slot, to state, at int64) {
 	x.state, x.at = to, at
 	s.count[to]++
 }
 
-// append makes a slot ready, behind the others.
-func (s *sub) append(i int32, now int64) {
+// append makes a slot ready at the tail of the list.
+func (s *shard) append(i int32, now int64) {
 	x := s.slots.at(i)
 	s.leave(x)
 	s.enter(x, ready, now)
@@ -118,8 +119,8 @@ func (s *sub) append(i int32, now int64) {
 	s.ring.ready.Add(1)
 }
 
-// restore makes a slot ready again where it was: before the others.
-func (s *sub) restore(i int32, since int64) {
+// restore makes a slot ready at the head of the list.
+func (s *shard) restore(i int32, since int64) {
 	x := s.slots.at(i)
 	s.leave(x)
 	s.enter(x, ready, since)
@@ -133,7 +134,7 @@ func (s *sub) restore(i int32, since int64) {
 	s.ring.ready.Add(1)
 }
 
-func (s *sub) unlink(x *slot) {
+func (s *shard) unlink(x *slot) {
 	if x.prev == none {
 		s.head = x.next
 	} else {
@@ -146,8 +147,8 @@ func (s *sub) unlink(x *slot) {
 	}
 }
 
-// park puts a slot on the wheel; why is leased, holding or neither.
-func (s *sub) park(i int32, due int64, why flags) {
+// park puts a slot on the wheel. why is leased, deferred or 0.
+func (s *shard) park(i int32, due int64, why flags) {
 	x := s.slots.at(i)
 	s.leave(x)
 	s.enter(x, wheel, due)
@@ -155,29 +156,29 @@ func (s *sub) park(i int32, due int64, why flags) {
 	if len(s.heap) > 2*s.count[wheel]+64 {
 		s.heap.prune(s.parked)
 	}
-	s.heap.push(visit{due, i})
+	s.heap.push(heapEntry{due, i})
 	s.ring.arm(due)
 }
 
-// parked says whether an entry of the heap is still meant.
-func (s *sub) parked(v visit) bool {
+// parked reports whether a heap entry is still current.
+func (s *shard) parked(v heapEntry) bool {
 	x := s.slots.at(v.partition)
 	return x.state == wheel && x.at == v.due
 }
 
-// clear forgets everything about a slot but its epoch, and that it is doubted.
-func (s *sub) clear(i int32) {
+// clear makes a slot idle, keeping only its epoch and its unverified flag.
+func (s *shard) clear(i int32) {
 	x := s.slots.at(i)
 	s.leave(x)
-	*x = slot{epoch: x.epoch, flags: x.flags & doubted}
+	*x = slot{epoch: x.epoch, flags: x.flags & unverified}
 	s.enter(x, idle, 0)
-	if i < s.seen.n {
-		*s.seen.at(i) = seen{}
+	if i < s.signalTimes.n {
+		*s.signalTimes.at(i) = signalTimes{}
 	}
 }
 
-// mark is one sign of work in a partition.
-type mark struct {
+// signal reports that a partition has messages.
+type signal struct {
 	kind  kind
 	count uint32
 	now   int64
@@ -187,23 +188,23 @@ type mark struct {
 type kind uint8
 
 const (
-	news  kind = iota // something was written
-	row               // the database lists the partition
-	moved             // the cursor went back, or a lease ended with something left
+	written kind = iota // messages were written
+	row                 // a rescan or the watch query returned the partition
+	moved               // the cursor moved back, or a lease ended with unsettled messages
 )
 
-// mark notes a sign of work.
-func (s *sub) mark(i int32, m mark) {
+// mark applies a signal to a slot.
+func (s *shard) mark(i int32, m signal) {
 	x := s.slot(i)
-	before := x.marks
-	x.marks = add(x.marks, m.count)
+	before := x.pending
+	x.pending = add(x.pending, m.count)
 	x.flags |= fresh
-	if m.kind != news {
+	if m.kind != written {
 		x.flags |= listed
 	}
 	if t := s.times(i, m.o); t != nil {
 		t.last = m.now
-		if m.kind == news && t.first == 0 {
+		if m.kind == written && t.first == 0 {
 			t.first = m.now
 		}
 	}
@@ -214,17 +215,17 @@ func (s *sub) mark(i int32, m mark) {
 		s.append(i, m.now)
 	case x.state == idle:
 		s.place(i, m.now, m.o)
-	case x.state == wheel && m.o.windowed() && before < s.ring.batch && x.marks >= s.ring.batch:
+	case x.state == wheel && m.o.windowed() && before < s.ring.batch && x.pending >= s.ring.batch:
 		s.append(i, m.now)
-	case x.state == inflight && m.kind == row && m.now-x.at > int64(Stranded):
-		s.append(i, m.now) // whoever took it will never come back
+	case x.state == inflight && m.kind == row && m.now-x.at > int64(CheckoutTimeout):
+		s.append(i, m.now) // the checkout was lost
 	}
 }
 
-// free makes a partition ready whatever keeps it.
-func (s *sub) free(i int32, now int64) {
+// free makes a slot ready even if it is parked. A checked-out slot becomes ready at its check-in.
+func (s *shard) free(i int32, now int64) {
 	x := s.slots.at(i)
-	x.flags &^= emptied | held
+	x.flags &^= emptied | windowDone
 	switch x.state {
 	case idle, wheel:
 		s.append(i, now)
@@ -233,17 +234,16 @@ func (s *sub) free(i int32, now int64) {
 	}
 }
 
-// place puts a partition that has nothing but fresh marks where the queue's deferral
-// wants it. Without a first mark nobody knows how long it has been waiting, so it
-// is ready and SQL decides.
-func (s *sub) place(i int32, now int64, o *deferral) {
+// place makes a fresh slot ready, or parks it until the queue's deferral ends. If the time of the
+// first signal is unknown, the slot becomes ready and SQL applies the deferral.
+func (s *shard) place(i int32, now int64, o *deferral) {
 	x := s.slots.at(i)
 	due := int64(math.MinInt64)
 	if t := s.times(i, o); t != nil && t.first != 0 {
 		switch {
 		case o.delay > 0:
 			due = t.first + o.delay + int64(Grace)
-		case x.marks < s.ring.batch:
+		case x.pending < s.ring.batch:
 			due = t.first + o.window
 		}
 	}
@@ -251,20 +251,20 @@ func (s *sub) place(i int32, now int64, o *deferral) {
 		s.append(i, now)
 		return
 	}
-	s.park(i, due, holding)
+	s.park(i, due, deferred)
 }
 
-// released says whether the ring has applied the window of a partition.
-func (s *sub) released(i int32, now int64, o *deferral) bool {
+// released reports whether the window of a slot has ended, so that SQL can skip it.
+func (s *shard) released(i int32, now int64, o *deferral) bool {
 	if !o.windowed() || !o.trusted(now) {
 		return false
 	}
 	x, t := s.slots.at(i), s.times(i, o)
-	return x.is(held) || x.marks >= s.ring.batch || t.first != 0 && t.first+o.window <= now
+	return x.is(windowDone) || x.pending >= s.ring.batch || t.first != 0 && t.first+o.window <= now
 }
 
-// promote acts on the end of a lease whose batch was settled.
-func (s *sub) promote(i int32, now int64, o *deferral) {
+// promote handles the end of a lease whose whole batch was settled.
+func (s *shard) promote(i int32, now int64, o *deferral) {
 	x := s.slot(i)
 	switch {
 	case x.state == inflight:
@@ -281,8 +281,8 @@ func (s *sub) promote(i int32, now int64, o *deferral) {
 	}
 }
 
-// drain makes ready what is due on the wheel, and hands each partition to note.
-func (s *sub) drain(now int64, note func(i int32)) {
+// drain makes the due slots of the wheel ready, and calls note for each unless it is nil.
+func (s *shard) drain(now int64, note func(i int32)) {
 	for len(s.heap) > 0 && (s.heap[0].due <= now || !s.parked(s.heap[0])) {
 		v := s.heap.pop()
 		if !s.parked(v) {
@@ -295,8 +295,8 @@ func (s *sub) drain(now int64, note func(i int32)) {
 	}
 }
 
-// release makes ready what waits for a deferral that is no longer the queue's.
-func (s *sub) release(now int64) {
+// release makes ready all slots that were parked for a deferral that has since changed.
+func (s *shard) release(now int64) {
 	for i := range s.slots.n {
 		if x := s.slots.at(i); x.state == wheel && !x.is(leased) {
 			s.append(i, now)
@@ -311,5 +311,5 @@ func add(a, b uint32) uint32 {
 	return a + b
 }
 
-// within keeps a pause between two bounds.
+// within clamps d to the range from low to high.
 func within(d, low, high time.Duration) time.Duration { return max(low, min(d, high)) }

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 )
 
-func (l *List) sweeps(ctx context.Context) {
+func (l *List) sweepLoop(ctx context.Context) {
 	if l.cfg.IdleSweep <= 0 {
 		<-ctx.Done()
 		return
@@ -19,26 +19,24 @@ func (l *List) sweeps(ctx context.Context) {
 	})
 }
 
-// sweep forgets what nobody has touched since the last one: rings that nobody
-// pops, queues with nothing in them, and the numbers of partitions that have no work.
-// All of it comes back when it is needed.
+// sweep frees what has not been used since the last sweep: rings without pops, empty queues, and
+// the numbers of idle partitions. All of them are rebuilt on demand.
 func (l *List) sweep() {
 	for _, q := range l.all() {
 		rings := q.trim()
 		if rings == 0 || !q.used.Swap(false) {
-			l.drop(q.key, func(now *queue) bool { return now == q && q.deserted() })
+			l.drop(q.key, func(now *queue) bool { return now == q && q.unused() })
 		}
 		q.collect()
 	}
 }
 
-// trim drops the rings that nobody has popped for a whole interval, and returns
-// how many are left.
+// trim drops the rings that had no pop for a whole interval, and returns how many remain.
 func (q *queue) trim() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.rings = slices.DeleteFunc(q.rings, func(r *ring) bool {
-		if r.used.Swap(false) || r.walk.walking() || r.counts()[inflight] > 0 {
+		if r.used.Swap(false) || r.rescan.inProgress() || r.counts()[inflight] > 0 {
 			return false
 		}
 		r.dropped.Store(true)
@@ -47,30 +45,30 @@ func (q *queue) trim() int {
 	return len(q.rings)
 }
 
-// deserted says whether a queue can go: nobody has touched it since the last
-// sweep, nobody is at work on it, and every slot is idle.
-func (q *queue) deserted() bool {
+// unused reports whether a queue can be dropped. That requires that it has no rings, or that it has
+// not been used since the last sweep, has no running rescan, and has only idle slots.
+func (q *queue) unused() bool {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	if len(q.rings) == 0 {
 		return true
 	}
-	return !q.used.Load() && !slices.ContainsFunc(q.rings, func(r *ring) bool { return r.walk.walking() || r.busy() })
+	return !q.used.Load() && !slices.ContainsFunc(q.rings, func(r *ring) bool { return r.rescan.inProgress() || r.busy() })
 }
 
-// crowded says whether there is little room left for partitions.
-func (q *queue) crowded() bool {
+// nearlyFull reports whether the table is close to its limit.
+func (q *queue) nearlyFull() bool {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
 	return q.table.used >= q.list.limits.partitions*3/4
 }
 
-// collect gives back the numbers of partitions that are idle in every ring.
+// collect frees the numbers of partitions that are idle in every ring.
 func (q *queue) collect() {
 	for from := int32(0); ; from += collectChunk {
 		gone, more := q.collectSome(from)
 		for _, g := range gone {
-			q.list.atlas.remove(g.id, q.serial, g.partition)
+			q.list.byID.remove(g.id, q.serial, g.partition)
 		}
 		if !more {
 			return
@@ -78,14 +76,14 @@ func (q *queue) collect() {
 	}
 }
 
-// forgotten is a partition whose number was given back while its id was known.
-type forgotten struct {
+// freedID is the id of a partition whose number was freed. It must be removed from idIndex.
+type freedID struct {
 	partition int32
 	id        uuid.UUID
 }
 
-// collectSome does so for a stretch of the table, under its lock.
-func (q *queue) collectSome(from int32) (gone []forgotten, more bool) {
+// collectSome runs collect on one chunk of the table, holding q.mu.
+func (q *queue) collectSome(from int32) (gone []freedID, more bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.table.used <= min(collectMin, q.list.limits.partitions/2) {
@@ -97,19 +95,19 @@ func (q *queue) collectSome(from int32) (gone []forgotten, more bool) {
 			continue
 		}
 		if id := q.table.id(partition); id != uuid.Nil {
-			gone = append(gone, forgotten{partition, id})
+			gone = append(gone, freedID{partition, id})
 		}
 		for _, r := range q.rings {
-			r.unname(partition)
+			r.forgetName(partition)
 		}
 		q.table.remove(partition)
 	}
 	return gone, to < q.table.names.n
 }
 
-// idle says whether a partition has no work in a ring.
+// idle reports whether the slot of a partition is idle.
 func (r *ring) idle(partition int32) bool {
-	s, i := r.sub(partition)
+	s, i := r.shardOf(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return i >= s.slots.n || s.slots.at(i).state == idle

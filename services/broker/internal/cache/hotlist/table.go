@@ -7,14 +7,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// Bounds of the open-addressing tables: they grow by a quarter once 85 of 100
-// cells are taken, so that seven in ten always are.
+// The open-addressing tables grow by a quarter when they are 85 % full, which keeps their load at
+// about 70 % or more.
 const (
 	loadNum, loadDen = 17, 20
 	cellsMin         = 8
 )
 
-func crowded(used, cells int) bool { return used*loadDen >= cells*loadNum }
+func needsGrowth(used, cells int) bool { return used*loadDen >= cells*loadNum }
 
 func larger(cells int) int { return max(cellsMin, cells+cells/4) }
 
@@ -24,13 +24,13 @@ func cell(hash uint64, n int) int {
 	return int(hi)
 }
 
-// table numbers the partitions of one queue. Numbers are dense, and stay while anybody
-// uses them.
+// table assigns dense numbers to the partitions of one queue. A number is stable until it is
+// removed.
 type table struct {
 	seed  maphash.Seed
 	names vector[string]
-	ids   vector[uuid.UUID] // uuid.Nil where unknown; may be shorter than names
-	cells []int32           // number + 1 by hash of the name, 0 empty
+	ids   vector[uuid.UUID] // uuid.Nil if unknown; may be shorter than names
+	cells []int32           // hash table of names, holding number + 1, or 0 if empty
 	free  []int32
 	used  int
 }
@@ -58,9 +58,9 @@ func (t *table) lookup(name string) (partition int32, ok bool) {
 	return none, false
 }
 
-// insert numbers a name that the table does not have. The caller owns its bytes.
+// insert assigns a number to a name that is not in the table. It retains name without copying it.
 func (t *table) insert(name string) int32 {
-	if crowded(t.used+1, len(t.cells)) {
+	if needsGrowth(t.used+1, len(t.cells)) {
 		t.rehash(larger(len(t.cells)))
 	}
 	var partition int32
@@ -94,13 +94,13 @@ func (t *table) rehash(n int) {
 	}
 }
 
-// remove gives a number back.
+// remove frees a number for reuse.
 func (t *table) remove(partition int32) {
 	i := t.home(*t.names.at(partition))
 	for t.cells[i] != partition+1 {
 		i = t.next(i)
 	}
-	// Close the gap: whatever probed across it moves into it.
+	// Close the gap by shifting back the entries whose probe sequence crosses it.
 	gap := i
 	for j := t.next(i); t.cells[j] != 0; j = t.next(j) {
 		home := t.home(*t.names.at(t.cells[j] - 1))
@@ -119,7 +119,7 @@ func (t *table) remove(partition int32) {
 	t.used--
 }
 
-// between says whether home lies in the half-open, cyclic range (gap, at].
+// between reports whether home lies in the half-open, cyclic range (gap, at].
 func between(gap, home, at int) bool {
 	if gap <= at {
 		return gap < home && home <= at
@@ -127,7 +127,7 @@ func between(gap, home, at int) bool {
 	return gap < home || home <= at
 }
 
-// name is empty for a number that is free, or none yet.
+// name returns the name of a partition, or "" if the number is not assigned.
 func (t *table) name(partition int32) string {
 	if partition < t.names.n {
 		return *t.names.at(partition)

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestTableFindsWhatItNumbers(t *testing.T) {
+func TestTableMatchesAMap(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		table := newTable(maphash.MakeSeed())
@@ -41,10 +41,10 @@ func TestTableFindsWhatItNumbers(t *testing.T) {
 	})
 }
 
-func TestAtlasFindsWhatItWasGiven(t *testing.T) {
+func TestIDIndexMatchesAMap(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		a := &atlas{}
+		a := &idIndex{}
 		type place struct {
 			queue     uint32
 			partition int32
@@ -52,13 +52,13 @@ func TestAtlasFindsWhatItWasGiven(t *testing.T) {
 		want := map[uuid.UUID][]place{}
 		for range rapid.IntRange(1, 400).Draw(t, "steps") {
 			id := uuid.UUID{15: byte(rapid.IntRange(0, 80).Draw(t, "id"))}
-			p := place{uint32(rapid.IntRange(1, 3).Draw(t, "queue")), int32(rapid.IntRange(0, 2).Draw(t, "lane"))}
+			p := place{uint32(rapid.IntRange(1, 3).Draw(t, "queue")), int32(rapid.IntRange(0, 2).Draw(t, "partition"))}
 			if i := slices.Index(want[id], p); i >= 0 {
 				a.remove(id, p.queue, p.partition)
 				want[id] = slices.Delete(want[id], i, i+1)
 				continue
 			}
-			if rapid.IntRange(0, 9).Draw(t, "vain") == 0 {
+			if rapid.IntRange(0, 9).Draw(t, "removeAbsent") == 0 {
 				a.remove(id, p.queue, p.partition)
 			}
 			a.add(id, p.queue, p.partition)
@@ -74,7 +74,7 @@ func TestAtlasFindsWhatItWasGiven(t *testing.T) {
 	})
 }
 
-func TestHeapGivesTheEarliestFirst(t *testing.T) {
+func TestHeapPopsTheEarliestFirst(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		var h heap
@@ -82,7 +82,7 @@ func TestHeapGivesTheEarliestFirst(t *testing.T) {
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 0:
-				h.prune(func(v visit) bool { return v.due%3 != 0 })
+				h.prune(func(v heapEntry) bool { return v.due%3 != 0 })
 				want = slices.DeleteFunc(want, func(d int64) bool { return d%3 == 0 })
 			case 1, 2, 3:
 				if len(want) > 0 {
@@ -91,7 +91,7 @@ func TestHeapGivesTheEarliestFirst(t *testing.T) {
 				}
 			default:
 				due := rapid.Int64Range(0, 50).Draw(t, "due")
-				h.push(visit{due: due})
+				h.push(heapEntry{due: due})
 				want = append(want, due)
 				slices.Sort(want)
 			}
@@ -103,7 +103,7 @@ func TestHeapGivesTheEarliestFirst(t *testing.T) {
 	})
 }
 
-func TestVectorKeepsWhatItHolds(t *testing.T) {
+func TestVectorKeepsElementsWhenItGrows(t *testing.T) {
 	t.Parallel()
 	const pageLen = 1 << (pageBits + 1)
 	v := vector[int32]{wide: 1}

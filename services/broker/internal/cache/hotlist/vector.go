@@ -2,14 +2,13 @@ package hotlist
 
 const pageBits = 9
 
-// vector is a slice in pages: it grows without copying what it holds and without
-// much to spare, and a full page stays where it is. The first page starts small,
-// since most queues have few partitions.
+// vector is a paged slice. It grows without copying full pages and with little spare capacity. The
+// first page starts small, because most queues have few partitions.
 type vector[T any] struct {
 	pages [][]T
 	n     int32
-	// wide adds bits to the length of a page. The allocator rounds up pages of
-	// pointers unless they have 32 KiB.
+	// wide is added to pageBits. The allocator rounds up the size of pages that contain pointers,
+	// unless they are 32 KiB.
 	wide uint8
 }
 
@@ -20,7 +19,7 @@ func (v *vector[T]) at(i int32) *T {
 	return &v.pages[i>>bits][i&(1<<bits-1)]
 }
 
-// extend makes the vector hold n elements at least.
+// extend grows the vector to at least n elements.
 func (v *vector[T]) extend(n int32) {
 	bits := v.bits()
 	full := int32(1) << bits

@@ -13,88 +13,90 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Pauses of a ring whose walks fail.
+// The backoff of a ring whose rescans fail.
 const (
-	walkBackoffMin = 250 * time.Millisecond
-	walkBackoffMax = 30 * time.Second
+	rescanBackoffMin = 250 * time.Millisecond
+	rescanBackoffMax = 30 * time.Second
 )
 
-// walk is how a ring is derived from the database.
-type walk struct {
-	phase int64 // of the walks, so that those of many rings do not meet
+// rescanState schedules the rescans of one ring. One run of a rescan is called a pass.
+type rescanState struct {
+	phase int64 // staggers the rescans of different rings
 
-	mu      sync.Mutex
-	after   uuid.UUID // the partition the next pass goes on behind
-	seeded  bool      // a pass has ended well
-	owed    bool      // a pass is due although its time has not come
-	moved   bool      // cursors went back: the next pass frees what it lists
-	began   int64     // of the last pass
-	ended   int64
-	retryAt int64 // after a failure
-	failed  int   // passes that failed in a row
-	rows    int   // partitions that the last pass listed
+	// mu protects the fields below. It may be taken under queue.mu, and is not held during a
+	// database call.
+	mu        sync.Mutex
+	after     uuid.UUID // the next pass resumes after this partition id
+	seeded    bool      // at least one pass has succeeded
+	requested bool      // a pass was requested ahead of the schedule
+	moved     bool      // cursors moved back, so the next pass unparks what it lists
+	began     int64     // start of the last pass
+	ended     int64
+	retryAt   int64 // earliest time of the next pass after a failure
+	failed    int   // consecutive failed passes
+	rows      int   // partitions listed by the last pass
 
-	// Passes are numbered, so that whoever asked before one began shares it.
+	// Passes are numbered, so that all callers that arrive before a pass starts can share it.
 	begun, done uint64
-	running     chan struct{} // closed when the pass ends; nil: none runs
-	err         error         // of pass done
+	running     chan struct{} // closed when the current pass ends; nil if none is running
+	err         error         // result of the pass numbered done
 }
 
-// owe makes the ring due.
-func (w *walk) owe() {
+// request asks for a pass ahead of the schedule.
+func (w *rescanState) request() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.owed = true
+	w.requested = true
 }
 
-// turn makes the ring due for a pass that frees what it lists.
-func (w *walk) turn() {
+// requestRepair asks for a pass that also unparks the partitions that it lists.
+func (w *rescanState) requestRepair() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.owed, w.moved = true, true
+	w.requested, w.moved = true, true
 }
 
-// walking says whether a pass runs.
-func (w *walk) walking() bool {
+// inProgress reports whether a pass is running.
+func (w *rescanState) inProgress() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.running != nil
 }
 
-// due is when the next pass is to begin: at the next point of the ring's own grid,
-// but not before it has rested as long as the last one took; one that is owed, as
-// soon as walking takes no more than a fifth of the time.
-func (w *walk) due(interval time.Duration) int64 {
+// due returns the time at which the next pass should start. A periodic pass starts at the ring's
+// next scheduled time, but only after a pause as long as the last pass. A requested pass starts as
+// early as it can while keeping rescans below a fifth of the time.
+func (w *rescanState) due(interval time.Duration) int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.dueLocked(interval)
 }
 
-func (w *walk) dueLocked(interval time.Duration) int64 {
+func (w *rescanState) dueLocked(interval time.Duration) int64 {
 	step, cost := int64(interval), w.ended-w.began
 	at := max(w.began-mod(w.began-w.phase, step)+step, w.ended+cost)
 	switch {
-	case !w.seeded && !w.owed:
+	case !w.seeded && !w.requested:
 		at = 0
-	case w.owed:
-		at = min(at, w.ended+max(int64(walkPause), walkShare*cost))
+	case w.requested:
+		at = min(at, w.ended+max(int64(rescanPause), rescanShare*cost))
 	}
 	return max(at, w.retryAt)
 }
 
 func mod(a, b int64) int64 { return (a%b + b) % b }
 
-// cold says whether an empty ring proves nothing: it has never been walked, owes a
-// walk, or was not walked for long because nobody asked.
-func (w *walk) cold(now int64, interval time.Duration) bool {
+// cold reports whether the ring may be incomplete: it has never been rescanned, a requested rescan
+// is due, or it was inactive for so long that rescans stopped.
+func (w *rescanState) cold(now int64, interval time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.seeded || w.owed && w.dueLocked(interval) <= now || now-w.began > 2*int64(interval)+int64(FloorTick) && w.retryAt <= now
+	return !w.seeded || w.requested && w.dueLocked(interval) <= now || now-w.began > 2*int64(interval)+int64(RescanTick) && w.retryAt <= now
 }
 
-// Reseed derives the ring of a group from the database, now and in full, making it
-// if need be. Calls that wait for a pass that has yet to begin share it. Hold no
-// admission slot meanwhile: the walk takes its own, and may take seconds.
+// Reseed rescans the ring of a group and waits for the result, creating the ring if necessary.
+// Calls that are waiting for the next pass share it. The caller must not hold an admission slot,
+// because the rescan acquires its own and may take seconds.
 func (l *List) Reseed(ctx context.Context, tenant uuid.UUID, queue, group string) error {
 	if l == nil {
 		return nil
@@ -102,10 +104,9 @@ func (l *List) Reseed(ctx context.Context, tenant uuid.UUID, queue, group string
 	return l.ensure(tenant, queue, group).reseed(ctx)
 }
 
-// Repair is for a group whose cursors have moved in all of a queue: it derives the ring
-// anew, now and in full, and frees the partitions that waited for a lease, since no lease
-// has outlived that. Without a ring there is nothing to repair. After an error the ring
-// stays due for it.
+// Repair rescans the ring of a group after all of its cursors in a queue have moved. It also
+// unparks the partitions that were waiting for a lease, because the move ended all leases. It does
+// nothing if the group has no ring. After an error the repair stays requested.
 func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error {
 	if l == nil {
 		return nil
@@ -118,12 +119,12 @@ func (l *List) Repair(ctx context.Context, tenant uuid.UUID, queue, group string
 	if r == nil {
 		return nil
 	}
-	r.walk.turn()
+	r.rescan.requestRepair()
 	return r.reseed(ctx)
 }
 
 func (r *ring) reseed(ctx context.Context) error {
-	w := &r.walk
+	w := &r.rescan
 	w.mu.Lock()
 	need := w.begun + 1
 	for w.done < need && w.running != nil {
@@ -142,7 +143,7 @@ func (r *ring) reseed(ctx context.Context) error {
 	}
 	w.begun++
 	w.running = make(chan struct{})
-	w.began, w.owed = r.queue.list.now(), false
+	w.began, w.requested = r.queue.list.now(), false
 	k := row
 	if w.moved {
 		k, w.moved = moved, false
@@ -150,15 +151,15 @@ func (r *ring) reseed(ctx context.Context) error {
 	w.mu.Unlock()
 	rows, err := r.pass(ctx, k)
 	if err != nil && k == moved {
-		w.turn()
+		w.requestRepair()
 	}
 	r.endPass(ctx, rows, err)
 	return err
 }
 
-// endPass notes how a pass ended.
+// endPass records the result of a pass and releases the callers waiting for it.
 func (r *ring) endPass(ctx context.Context, rows int, err error) {
-	l, w := r.queue.list, &r.walk
+	l, w := r.queue.list, &r.rescan
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.ended = l.now()
@@ -167,55 +168,55 @@ func (r *ring) endPass(ctx context.Context, rows int, err error) {
 		w.seeded, w.rows, w.failed, w.retryAt = true, rows, 0, 0
 		w.done, w.err = w.begun, nil
 	case ctx.Err() != nil:
-		w.owed = true // given up by its caller; whoever waits makes another
+		w.requested = true // the caller was cancelled; a waiting caller starts another pass
 	default:
-		w.retryAt = w.ended + int64(lifecycle.Backoff(w.failed, walkBackoffMin, walkBackoffMax))
-		w.owed, w.failed = true, w.failed+1
+		w.retryAt = w.ended + int64(lifecycle.Backoff(w.failed, rescanBackoffMin, rescanBackoffMax))
+		w.requested, w.failed = true, w.failed+1
 		w.done, w.err = w.begun, err
 	}
 	close(w.running)
 	w.running = nil
-	l.tally.pass(rows, err)
+	l.stats.pass(rows, err)
 	l.metrics.reseeded(err)
 }
 
-// pass reads pages until it has come round to where it began, or to a bound. k is the
-// kind of mark that partitions get.
+// pass reads pages until it wraps around to its starting point or reaches a limit. It marks the
+// partitions with signals of kind k.
 func (r *ring) pass(ctx context.Context, k kind) (rows int, err error) {
 	q := r.queue
-	// Without settings nothing is deferred here, which is no reason not to walk.
+	// The rescan can proceed without settings. The ring then defers nothing.
 	_ = q.refresh(ctx)
-	if q.crowded() {
+	if q.nearlyFull() {
 		q.collect()
 	}
-	r.walk.mu.Lock()
-	start := r.walk.after
-	r.walk.mu.Unlock()
+	r.rescan.mu.Lock()
+	start := r.rescan.after
+	r.rescan.mu.Unlock()
 	after, wrapped := start, start == uuid.Nil
 	for range q.list.limits.pages {
 		refs, err := r.page(ctx, after)
 		if err != nil {
 			return rows, err
 		}
-		taken := r.absorb(refs, k)
+		taken := r.markRows(refs, k)
 		rows += taken
 		switch {
 		case r.dropped.Load():
 			return rows, nil
-		case taken < len(refs): // no room; what was taken is not read again
+		case taken < len(refs): // the table is full; resume after the last partition added
 			if taken > 0 {
-				r.walk.goOn(refs[taken-1].ID)
+				r.rescan.resumeAfter(refs[taken-1].ID)
 			}
 			return rows, nil
 		case len(refs) == q.list.limits.page:
 			after = refs[len(refs)-1].ID
 		case wrapped:
-			r.walk.goOn(uuid.Nil)
+			r.rescan.resumeAfter(uuid.Nil)
 			return rows, nil
 		default:
 			after, wrapped = uuid.Nil, true
 		}
-		r.walk.goOn(after)
+		r.rescan.resumeAfter(after)
 		if wrapped && start != uuid.Nil && bytes.Compare(after[:], start[:]) >= 0 {
 			return rows, nil
 		}
@@ -223,13 +224,13 @@ func (r *ring) pass(ctx context.Context, k kind) (rows int, err error) {
 	return rows, nil
 }
 
-func (w *walk) goOn(after uuid.UUID) {
+func (w *rescanState) resumeAfter(after uuid.UUID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.after = after
 }
 
-// page reads one page, under a slot of its own.
+// page reads one page while holding an admission slot.
 func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef, error) {
 	q, deps := r.queue, &r.queue.list.deps
 	if deps.Admit != nil {
@@ -242,13 +243,13 @@ func (r *ring) page(ctx context.Context, after uuid.UUID) ([]store.PartitionRef,
 	return deps.Store.HotlistReseed(ctx, q.tenant, q.queue, r.group, after, q.list.limits.page)
 }
 
-// absorb marks the partitions of a page and returns how many there was room for. It
-// wakes for some of those that became ready.
-func (r *ring) absorb(refs []store.PartitionRef, k kind) (taken int) {
+// markRows marks the partitions of a page, and returns how many fitted into the table. It wakes
+// pops for up to wakeMax of those that became ready.
+func (r *ring) markRows(refs []store.PartitionRef, k kind) (taken int) {
 	var woken []int32
 	for taken < len(refs) {
 		chunk := refs[taken:min(taken+internChunk, len(refs))]
-		n, partitions := r.absorbSome(chunk, k, woken)
+		n, partitions := r.markChunk(chunk, k, woken)
 		woken, taken = partitions, taken+n
 		if n < len(chunk) {
 			break
@@ -258,11 +259,11 @@ func (r *ring) absorb(refs []store.PartitionRef, k kind) (taken int) {
 	return taken
 }
 
-// absorbSome does so under one lock, which keeps the numbers with the partitions.
-func (r *ring) absorbSome(refs []store.PartitionRef, k kind, woken []int32) (taken int, partitions []int32) {
+// markChunk marks one chunk while holding q.mu, which keeps numbers from being reassigned.
+func (r *ring) markChunk(refs []store.PartitionRef, k kind, woken []int32) (taken int, partitions []int32) {
 	q := r.queue
-	m := mark{kind: k, now: q.list.now(), o: q.options()}
-	lessons := make([]lesson, 0, len(refs))
+	m := signal{kind: k, now: q.list.now(), o: q.options()}
+	bindings := make([]idBinding, 0, len(refs))
 	q.mu.Lock()
 	for i := range refs {
 		if r.dropped.Load() {
@@ -275,10 +276,10 @@ func (r *ring) absorbSome(refs []store.PartitionRef, k kind, woken []int32) (tak
 		if r.mark(partition, m) && len(woken) < wakeMax {
 			woken = append(woken, partition)
 		}
-		lessons = append(lessons, lesson{partition, q.table.name(partition), refs[i].ID})
+		bindings = append(bindings, idBinding{partition, q.table.name(partition), refs[i].ID})
 	}
 	q.mu.Unlock()
-	taken = len(lessons)
-	q.learn(lessons)
+	taken = len(bindings)
+	q.recordIDs(bindings)
 	return taken, woken
 }

@@ -21,21 +21,21 @@ var errDown = errors.New("down")
 func names(n int) []string {
 	list := make([]string, n)
 	for i := range list {
-		list[i] = fmt.Sprintf("lane-%06d", i)
+		list[i] = fmt.Sprintf("p-%06d", i)
 	}
 	return list
 }
 
-// state asks for candidates and gives them back.
-func (b *bench) ask() (partitions []string, state State) {
+// ask checks out candidates and abandons them.
+func (b *fixture) ask() (partitions []string, state State) {
 	c, state := b.Checkout(tenant, "q", "g", 64, 1<<20)
 	partitions = c.Partitions()
 	c.Abandon()
 	return partitions, state
 }
 
-// drainAll takes everything that is ready for good.
-func (b *bench) drainAll() (partitions []string) {
+// drainAll claims and auto-acks all ready partitions.
+func (b *fixture) drainAll() (partitions []string) {
 	for {
 		c, state := b.Checkout(tenant, "q", "g", 64, 1<<20)
 		if state != Served {
@@ -50,10 +50,9 @@ func (b *bench) drainAll() (partitions []string) {
 	}
 }
 
-// TestRule12OnlyAReseedMakesARing: no memo of the broker decides that a group is
-// seeded. A group that the list does not know goes to SQL, and a million partitions are
-// read in pages.
-func TestRule12OnlyAReseedMakesARing(t *testing.T) {
+// Invariant seeding-in-sql: the broker never decides from memory that a group is seeded. A pop of a
+// group without a ring goes to SQL, and the rescan reads its partitions in pages.
+func TestOnlyReseedCreatesARing(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.push(1)
@@ -68,12 +67,12 @@ func TestRule12OnlyAReseedMakesARing(t *testing.T) {
 	require.Equal(t, Unknown, state)
 }
 
-func TestPassGoesOnWhereABoundStoppedIt(t *testing.T) {
+func TestRescanResumesAfterReachingALimit(t *testing.T) {
 	t.Parallel()
 	for name, limits := range map[string]limits{
-		"pages": {page: 10, pages: 3, partitions: 1000},
-		"lanes": {page: 10, pages: 200, partitions: 30},
-		"both":  {page: 7, pages: 4, partitions: 25},
+		"pages":      {page: 10, pages: 3, partitions: 1000},
+		"partitions": {page: 10, pages: 200, partitions: 30},
+		"both":       {page: 7, pages: 4, partitions: 25},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -84,12 +83,12 @@ func TestPassGoesOnWhereABoundStoppedIt(t *testing.T) {
 			for range 8 {
 				before := len(served)
 				b.reseed()
-				require.LessOrEqual(t, b.census().partitions, limits.partitions, "memory stays bounded")
+				require.LessOrEqual(t, b.snapshot().partitions, limits.partitions, "memory stays bounded")
 				for _, partition := range b.drainAll() {
 					served[partition] = true
 				}
 				if before < 100 {
-					require.Greater(t, len(served), before, "every pass reaches lanes that none did before")
+					require.Greater(t, len(served), before, "every pass reaches new partitions")
 				}
 			}
 			require.Len(t, served, 100)
@@ -97,7 +96,7 @@ func TestPassGoesOnWhereABoundStoppedIt(t *testing.T) {
 	}
 }
 
-func TestFullTableTakesNoMorePartitionsAndOwesAWalk(t *testing.T) {
+func TestFullTableRejectsPartitionsAndRequestsARescan(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.limits = limits{page: 10, pages: 200, partitions: 4}
@@ -105,43 +104,43 @@ func TestFullTableTakesNoMorePartitionsAndOwesAWalk(t *testing.T) {
 	for _, partition := range names(4) {
 		b.Pushed(tenant, "q", partition, 1)
 	}
-	require.False(t, b.ringOf().walk.owed)
+	require.False(t, b.ringOf().rescan.requested)
 	b.Pushed(tenant, "q", "one more", 1)
-	require.True(t, b.ringOf().walk.owed)
+	require.True(t, b.ringOf().rescan.requested)
 	require.ElementsMatch(t, names(4), b.drainAll())
 	b.store.list("one more")
 	b.reseed()
-	require.Equal(t, []string{"one more"}, b.drainAll(), "served lanes make room")
+	require.Equal(t, []string{"one more"}, b.drainAll(), "drained partitions make room")
 }
 
-func TestMarksDuringAWalkAreNotLost(t *testing.T) {
+func TestSignalsDuringARescanAreNotLost(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
-	b.store.onPage = func(uuid.UUID) { b.push(1) } // after the ring is there, before the page is read
+	b.store.onPage = func(uuid.UUID) { b.push(1) } // runs after the ring is created and before the page is read
 	b.reseed()
 	partitions, state := b.ask()
 	require.Equal(t, Served, state)
 	require.Equal(t, []string{"p"}, partitions)
 }
 
-func TestAFirstWalkThatEndsDuringACheckoutDoesNotLetAFullRingSeemEmpty(t *testing.T) {
+func TestCheckoutSeesARescanThatEndsConcurrently(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	r := b.ensure(tenant, "q", "g")
 	r.used.Store(false)
-	r.walk.mu.Lock() // the check-out gets as far as its question about the walk
+	r.rescan.mu.Lock() // blocks the checkout in rescanState.cold
 	state := make(chan State, 1)
 	go func() { _, s := b.ask(); state <- s }()
 	for !r.used.Load() {
 		runtime.Gosched()
 	}
-	r.absorb([]store.PartitionRef{{ID: idOf("p"), Name: "p"}}, row)
-	r.walk.seeded, r.walk.began = true, b.List.now()
-	r.walk.mu.Unlock()
+	r.markRows([]store.PartitionRef{{ID: idOf("p"), Name: "p"}}, row)
+	r.rescan.seeded, r.rescan.began = true, b.List.now()
+	r.rescan.mu.Unlock()
 	require.Equal(t, Served, <-state)
 }
 
-func TestColdUntilTheFirstWalkAndWhenAPartitionIsNotKnown(t *testing.T) {
+func TestColdUntilTheFirstRescanAndWhenAPartitionIsNotKnown(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	state := func() State { _, s := b.ask(); return s }
@@ -151,27 +150,27 @@ func TestColdUntilTheFirstWalkAndWhenAPartitionIsNotKnown(t *testing.T) {
 	b.store.err = nil
 	b.reseed()
 	require.Equal(t, Empty, state())
-	b.advance(walkPause)
+	b.advance(rescanPause)
 	b.Mark(tenant, "q", "", 1)
-	require.Equal(t, Cold, state(), "a lane that nobody named has work")
+	require.Equal(t, Cold, state(), "an unknown partition has messages")
 	b.reseed()
 	require.Equal(t, Empty, state())
 	b.Mark(tenant, "q", "", 1)
-	require.Equal(t, Empty, state(), "just walked: the floor walks again after the pause")
-	b.advance(walkPause)
+	require.Equal(t, Empty, state(), "the next rescan is not due before the pause ends")
+	b.advance(rescanPause)
 	require.Equal(t, Cold, state())
 	b.reseed()
-	b.advance(walkPause)
+	b.advance(rescanPause)
 	b.MarkGroup(tenant, "q", "", "other")
 	require.Equal(t, Empty, state())
 	b.MarkGroup(tenant, "q", "", "g")
 	require.Equal(t, Cold, state())
 	b.push(1)
-	require.Equal(t, Served, state(), "what is known is served all the same")
+	require.Equal(t, Served, state(), "a cold ring still serves known partitions")
 	b.drainAll()
 	b.reseed()
 	b.advance(3 * ReseedDefault)
-	require.Equal(t, Cold, state(), "nobody has asked for long, so nobody has walked")
+	require.Equal(t, Cold, state(), "an inactive ring is not rescanned")
 }
 
 func TestReseedsThatWaitShareOnePass(t *testing.T) {
@@ -197,10 +196,10 @@ func TestReseedsThatWaitShareOnePass(t *testing.T) {
 	close(leave)
 	wg.Wait()
 	require.LessOrEqual(t, pages.Load(), int32(21))
-	require.GreaterOrEqual(t, pages.Load(), int32(2), "a pass that was under way proves nothing to those who came later")
+	require.GreaterOrEqual(t, pages.Load(), int32(2), "callers do not share a pass that started before them")
 }
 
-func TestAbortedPassIsMadeAgainByThoseWhoWait(t *testing.T) {
+func TestCancelledRescanIsRepeatedWithoutBackoff(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -208,30 +207,30 @@ func TestAbortedPassIsMadeAgainByThoseWhoWait(t *testing.T) {
 	require.ErrorIs(t, b.Reseed(ctx, tenant, "q", "g"), context.Canceled)
 	_, state := b.ask()
 	require.Equal(t, Cold, state)
-	require.Zero(t, b.ringOf().walk.failed, "the database is not to blame")
+	require.Zero(t, b.ringOf().rescan.failed, "cancellation does not count as a failure")
 	b.reseed()
 	_, state = b.ask()
 	require.Equal(t, Empty, state)
 }
 
-func TestFailedWalksBackOff(t *testing.T) {
+func TestFailedRescansBackOff(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.reseed()
 	b.ask()
 	b.store.err = errDown
 	b.advance(ReseedDefault)
-	b.lay(t.Context())
-	w := &b.ringOf().walk
+	b.rescanDue(t.Context())
+	w := &b.ringOf().rescan
 	require.Equal(t, 1, w.failed)
 	require.Greater(t, w.due(ReseedDefault), b.List.now())
 	before := b.store.pages
-	b.lay(t.Context())
+	b.rescanDue(t.Context())
 	require.Equal(t, before, b.store.pages)
 	b.store.err = nil
 	b.advance(time.Second)
 	b.ask()
-	b.lay(t.Context())
+	b.rescanDue(t.Context())
 	require.Zero(t, w.failed)
 }
 
@@ -251,46 +250,46 @@ func TestAdmissionIsTakenForEveryPage(t *testing.T) {
 	require.ErrorIs(t, b.Reseed(t.Context(), tenant, "q", "g"), errDown)
 }
 
-func TestRingsAreWalkedOnTheirOwnGrid(t *testing.T) {
+func TestRescansOfRingsAreStaggered(t *testing.T) {
 	t.Parallel()
-	w := &walk{phase: int64(7 * time.Second), seeded: true}
+	w := &rescanState{phase: int64(7 * time.Second), seeded: true}
 	s := func(n int) int64 { return int64(time.Duration(n) * time.Second) }
 	for began, due := range map[int]int{0: 7, 6: 7, 7: 37, 20: 37, 36: 37, 37: 67} {
 		w.began, w.ended = s(began), s(began)
 		require.Equal(t, s(due), w.due(30*time.Second), "begun at %d", began)
 	}
-	w.began, w.ended, w.owed = s(8), s(10), true
-	require.Equal(t, s(18), w.due(30*time.Second), "owed: four times what the last one took")
-	w.ended, w.owed = s(35), false
-	require.Equal(t, s(62), w.due(30*time.Second), "one that takes long rests as long")
+	w.began, w.ended, w.requested = s(8), s(10), true
+	require.Equal(t, s(18), w.due(30*time.Second), "a requested pass waits four times the last duration")
+	w.ended, w.requested = s(35), false
+	require.Equal(t, s(62), w.due(30*time.Second), "a long pass is followed by an equal pause")
 	b := setup(t, Config{})
 	phases := map[int64]bool{}
 	for _, group := range names(50) {
 		r := newRing(newQueue(b.List, key{tenant, "q"}, 1), group)
-		require.Less(t, r.walk.phase, int64(phaseSpread))
-		phases[r.walk.phase] = true
+		require.Less(t, r.rescan.phase, int64(phaseSpread))
+		phases[r.rescan.phase] = true
 	}
 	require.Greater(t, len(phases), 40)
 }
 
-func TestOnlyAttendedRingsAreWalked(t *testing.T) {
+func TestOnlyActiveRingsAreRescanned(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.reseed()
 	b.advance(2 * ReseedDefault)
-	b.lay(t.Context())
+	b.rescanDue(t.Context())
 	require.Equal(t, 1, b.store.pages)
 	b.ask()
-	b.lay(t.Context())
+	b.rescanDue(t.Context())
 	require.Equal(t, 2, b.store.pages)
 }
 
-func TestDroppedRingDiscardsWhatStillComes(t *testing.T) {
+func TestDroppedRingIgnoresLateCheckIns(t *testing.T) {
 	t.Parallel()
-	for name, drop := range map[string]func(b *bench){
-		"queue":                     func(b *bench) { b.DropQueue(tenant, "q") },
-		"group":                     func(b *bench) { b.DropGroup(tenant, "q", "g") },
-		"group of all the tenant's": func(b *bench) { b.DropGroup(tenant, "", "g") },
+	for name, drop := range map[string]func(b *fixture){
+		"queue":               func(b *fixture) { b.DropQueue(tenant, "q") },
+		"group":               func(b *fixture) { b.DropGroup(tenant, "q", "g") },
+		"group in all queues": func(b *fixture) { b.DropGroup(tenant, "", "g") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -315,20 +314,20 @@ func TestDroppedRingDiscardsWhatStillComes(t *testing.T) {
 	require.Equal(t, Empty, state)
 }
 
-func TestWalkOfADroppedRingChangesNothing(t *testing.T) {
+func TestRescanOfADroppedRingChangesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.list(names(10)...)
 	b.store.onPage = func(uuid.UUID) { b.DropQueue(tenant, "q") }
 	b.reseed()
-	require.Zero(t, b.census())
+	require.Zero(t, b.snapshot())
 }
 
-func TestSweepDropsWhatNobodyTouches(t *testing.T) {
+func TestSweepDropsUnusedRingsAndQueues(t *testing.T) {
 	t.Parallel()
 	b := setupQueue(t, plain)
 	b.sweep()
-	require.NotNil(t, b.ringOf(), "a second chance")
+	require.NotNil(t, b.ringOf(), "the first sweep only clears the used flag")
 	b.sweep()
 	require.Nil(t, b.queueOf())
 
@@ -339,20 +338,20 @@ func TestSweepDropsWhatNobodyTouches(t *testing.T) {
 	b.sweep()
 	b.sweep()
 	b.sweep()
-	require.NotNil(t, b.ringOf(), "a pop has a lane of it in hand")
+	require.NotNil(t, b.ringOf(), "a partition is checked out")
 	c.Return([]Result{resultOf(b, Took)})
 	b.sweep()
-	require.Nil(t, b.queueOf(), "pushed to, but popped by nobody")
+	require.Nil(t, b.queueOf(), "pushes alone do not keep a queue")
 
 	b = setupQueue(t, plain)
 	for range 5 {
 		b.sweep()
 		b.ask()
 	}
-	require.NotNil(t, b.ringOf(), "popped all the while")
+	require.NotNil(t, b.ringOf(), "pops keep the ring")
 }
 
-func TestSweepGivesBackTheNumbersOfIdlePartitions(t *testing.T) {
+func TestSweepFreesTheNumbersOfIdlePartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.store.list(names(5000)...)
@@ -361,10 +360,10 @@ func TestSweepGivesBackTheNumbersOfIdlePartitions(t *testing.T) {
 	b.push(1)
 	c := b.take(1)
 	b.sweep()
-	require.Equal(t, 1, b.census().partitions)
+	require.Equal(t, 1, b.snapshot().partitions)
 	c.Return([]Result{leasedTo(b, 9)})
 	b.acked()
-	require.Equal(t, idle, b.stateOf("p"), "what is in use keeps its number, and its id")
+	require.Equal(t, idle, b.stateOf("p"), "a partition in use keeps its number and id")
 	b.reseed()
 	require.Len(t, b.drainAll(), 5000)
 	b.check()
@@ -413,36 +412,35 @@ func TestNilListRemembersNothing(t *testing.T) {
 	require.NoError(t, l.Run(ctx))
 }
 
-func TestWatchMarksWhatWasWrittenLately(t *testing.T) {
+func TestWatchMarksRecentlyWrittenPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.reseed()
 	require.NoError(t, b.Look(t.Context()))
-	require.Len(t, b.store.watches, 1, "a pop that waits has made the ring")
-	b.advance(AttentionDefault + 1)
+	require.Len(t, b.store.watches, 1, "a new ring is assumed to have a waiter")
+	b.advance(WaiterTimeoutDefault + 1)
 	b.store.recent = map[string][]store.PartitionRef{"q/g": {{ID: idOf("p"), Name: "p"}}}
 	require.NoError(t, b.Look(t.Context()))
-	require.Len(t, b.store.watches, 1, "nobody waits")
+	require.Len(t, b.store.watches, 1, "no pop is waiting")
 	b.store.watches = nil
 	_, state := b.ask()
 	require.Equal(t, Empty, state)
 	require.NoError(t, b.Look(t.Context()))
-	require.Equal(t, []time.Duration{AttentionDefault + 1 + WatchSpan - WatchTick}, b.store.watches, "as far back as nobody waited")
+	require.Equal(t, []time.Duration{WaiterTimeoutDefault + 1 + WatchSpan - WatchTick}, b.store.watches, "the query covers the missed runs")
 	require.Equal(t, []string{"p"}, b.waker.take())
 	require.Equal(t, ready, b.stateOf("p"))
-	b.advance(AttentionDefault + 1)
+	b.advance(WaiterTimeoutDefault + 1)
 	require.NoError(t, b.Look(t.Context()))
-	require.Len(t, b.store.watches, 1, "nobody waits any more")
+	require.Len(t, b.store.watches, 1, "the waiter has timed out")
 }
 
-// A group whose cursors have all moved has no lease any more: its walk frees the partitions
-// that waited for one.
-func TestRepairFreesWhatWaitsForALease(t *testing.T) {
+// Moving all cursors of a group ends its leases, so the repair unparks the leased partitions.
+func TestRepairUnparksLeasedPartitions(t *testing.T) {
 	t.Parallel()
-	for name, repair := range map[string]func(b *bench){
-		"at once":        func(b *bench) { require.NoError(b.t, b.Repair(b.t.Context(), tenant, "q", "g")) },
-		"when it is due": func(b *bench) { b.MarkGroup(tenant, "q", "", "g"); b.pass(time.Second); b.lay(b.t.Context()) },
-		"after a failure": func(b *bench) {
+	for name, repair := range map[string]func(b *fixture){
+		"at once":        func(b *fixture) { require.NoError(b.t, b.Repair(b.t.Context(), tenant, "q", "g")) },
+		"when it is due": func(b *fixture) { b.MarkGroup(tenant, "q", "", "g"); b.pass(time.Second); b.rescanDue(b.t.Context()) },
+		"after a failure": func(b *fixture) {
 			b.store.err = errDown
 			require.ErrorIs(b.t, b.Repair(b.t.Context(), tenant, "q", "g"), errDown)
 			b.store.err = nil
@@ -457,19 +455,19 @@ func TestRepairFreesWhatWaitsForALease(t *testing.T) {
 			b.store.list("p")
 			b.reseed()
 			_, state := b.ask()
-			require.Equal(t, Empty, state, "a walk leaves a lane alone that is leased")
+			require.Equal(t, Empty, state, "a rescan does not unpark a leased partition")
 			repair(b)
 			c := b.take(1)
 			require.Equal(t, []string{"p"}, c.Partitions())
 			c.Return([]Result{leasedTo(b, 9)})
 			b.reseed()
 			_, state = b.ask()
-			require.Equal(t, Empty, state, "the walk after it is like any other")
+			require.Equal(t, Empty, state, "the next rescan is an ordinary one")
 		})
 	}
 }
 
-func TestRepairOfWhatIsNotThere(t *testing.T) {
+func TestRepairWithoutARingDoesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	require.NoError(t, b.Repair(t.Context(), tenant, "q", "g"))
@@ -477,5 +475,5 @@ func TestRepairOfWhatIsNotThere(t *testing.T) {
 	pages := b.store.pages
 	require.NoError(t, b.Repair(t.Context(), tenant, "q", "another"))
 	require.NoError(t, (*List)(nil).Repair(t.Context(), tenant, "q", "g"))
-	require.Equal(t, pages, b.store.pages, "nobody pops for them, so nobody has to know")
+	require.Equal(t, pages, b.store.pages, "a group without a ring is not rescanned")
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// watches looks after those who found nothing and wait.
-func (l *List) watches(ctx context.Context) {
+// watchLoop runs the watch query once per WatchTick.
+func (l *List) watchLoop(ctx context.Context) {
 	every(ctx, WatchTick, nil, func(ctx context.Context) time.Duration {
 		if err := l.Look(ctx); err != nil && ctx.Err() == nil {
 			l.deps.Logger.WarnContext(ctx, "hot list could not watch for new work and will try again",
@@ -22,9 +22,9 @@ func (l *List) watches(ctx context.Context) {
 	})
 }
 
-// Look marks the partitions written lately of the rings that somebody waits for. The watch does
-// so at intervals; others call it when they know that it is worth it. For rings that have
-// missed a look, since it failed or nobody waited, it goes back as far as their last one.
+// Look runs the watch query, which marks the recently written partitions of all rings with waiting
+// pops. Callers that expect new messages may call it between ticks. For a ring that missed a run,
+// because the query failed or no pop was waiting, it reads back to the ring's last run.
 func (l *List) Look(ctx context.Context) error {
 	if l == nil {
 		return nil
@@ -33,7 +33,7 @@ func (l *List) Look(ctx context.Context) error {
 	now, longest := l.now(), time.Duration(0)
 	for _, r := range l.rings() {
 		switch gap := time.Duration(now - r.watched.Load()); {
-		case !r.awaited(now):
+		case !r.hasWaiters(now):
 		case gap < WatchTick*3/2:
 			steady = append(steady, r)
 		default:
@@ -43,7 +43,7 @@ func (l *List) Look(ctx context.Context) error {
 	return errors.Join(l.watch(ctx, steady, WatchSpan), l.watch(ctx, behind, min(longest+WatchSpan-WatchTick, watchSpanMax)))
 }
 
-// watch marks the partitions of some rings that were written within a span.
+// watch marks the partitions of the given rings that were written within span.
 func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) error {
 	var problems []error
 	for some := range slices.Chunk(rings, watchBatch) {
@@ -53,98 +53,100 @@ func (l *List) watch(ctx context.Context, rings []*ring, span time.Duration) err
 }
 
 func (l *List) watchSome(ctx context.Context, rings []*ring, span time.Duration) error {
-	asked, doubts := make([]store.HotlistRing, len(rings)), make([][]string, len(rings))
+	asked, recheck := make([]store.HotlistRing, len(rings)), make([][]string, len(rings))
 	for i, r := range rings {
-		asked[i], doubts[i] = store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}, r.takeDoubts()
+		asked[i], recheck[i] = store.HotlistRing{Tenant: r.queue.tenant, Queue: r.queue.queue, Group: r.group}, r.takeUnverified()
 	}
 	now := l.now()
-	sights, err := l.deps.Store.HotlistWatch(ctx, asked, doubts, span, watchLimit)
+	results, err := l.deps.Store.HotlistWatch(ctx, asked, recheck, span, watchLimit)
 	if err != nil {
 		for i, r := range rings {
-			if len(doubts[i]) > 0 {
-				r.oweWalk()
+			if len(recheck[i]) > 0 {
+				r.requestRescan()
 			}
 		}
 		return err
 	}
-	for i := range sights {
-		err = errors.Join(err, rings[i].see(ctx, &sights[i], now))
+	for i := range results {
+		err = errors.Join(err, rings[i].applyWatch(ctx, &results[i], now))
 	}
 	return err
 }
 
-// see does what the hints would have done that tell of a sight, which was asked for at a time.
-func (r *ring) see(ctx context.Context, s *store.HotlistSight, asked int64) (err error) {
+// applyWatch applies the result of a watch query that was sent at the time asked. It has the same
+// effect as the hints that may have been lost.
+func (r *ring) applyWatch(ctx context.Context, s *store.HotlistSight, asked int64) (err error) {
 	q := r.queue
 	r.watched.Store(asked)
-	if replaced := s.Age > 0 && int64(s.Age) < asked-r.born; replaced || !s.Registered {
-		// The group that the ring was made for is deleted. An empty ring would keep the pops
-		// of the next one from their first contact, and from its backlog.
+	if replaced := s.Age > 0 && int64(s.Age) < asked-r.createdAt; replaced || !s.Registered {
+		// The ring's group was deleted. An empty ring would keep the pops of a new group of the
+		// same name from registering it in SQL, and so from seeing its backlog.
 		q.dropGroup(r.group)
 		return nil
 	}
 	if o := q.options(); o.delay != nanoseconds(s.DelayedProcessing) || o.window != nanoseconds(s.WindowBuffer) {
-		q.distrust()
-		err = q.refresh(ctx) // here: the floor may be busy with a long walk
+		q.invalidateSettings()
+		err = q.refresh(ctx) // reload here, because rescanLoop may be busy for a long time
 	}
 	if at := s.MovedAt.UnixMicro(); !s.MovedAt.IsZero() && r.moved.Swap(at) != at {
-		q.turned(r.group)
+		q.requestRepair(r.group)
 	}
-	if r.absorb(s.Lanes, row) < len(s.Lanes) || len(s.Lanes) >= watchLimit && !r.walk.walking() {
-		r.oweWalk()
+	if r.markRows(s.Lanes, row) < len(s.Lanes) || len(s.Lanes) >= watchLimit && !r.rescan.inProgress() {
+		r.requestRescan()
 	}
 	return err
 }
 
-// oweWalk has a walk find what the watch cannot.
-func (r *ring) oweWalk() {
-	r.walk.owe()
-	kick(r.queue.list.floor)
+// requestRescan schedules a rescan for changes that the watch query cannot cover.
+func (r *ring) requestRescan() {
+	r.rescan.request()
+	kick(r.queue.list.rescanKick)
 }
 
-// doubt notes that a slot was cleared on the word of a peer. That may be late, and be about
-// an earlier lease: the watch is going to ask.
-func (s *sub) doubt(i int32) {
-	if x := s.slots.at(i); !x.is(doubted) {
-		x.flags |= doubted
-		s.doubts = append(s.doubts, i)
+// revalidate queues a slot for the next watch query after a peer's hint made it idle. The hint may
+// have arrived late and refer to an earlier lease.
+func (s *shard) revalidate(i int32) {
+	if x := s.slots.at(i); !x.is(unverified) {
+		x.flags |= unverified
+		s.toRevalidate = append(s.toRevalidate, i)
 	}
 }
 
-// takeDoubts names the partitions that were doubted since the last call, and are idle still.
-func (r *ring) takeDoubts() (names []string) {
+// takeUnverified returns the names of the partitions that were queued for revalidation since the
+// last call and are still idle. If it cannot name them all, it requests a rescan instead.
+func (r *ring) takeUnverified() (names []string) {
 	r.queue.mu.RLock()
 	defer r.queue.mu.RUnlock()
 	if r.dropped.Load() {
 		return nil
 	}
-	for shard := range r.subs {
-		s := &r.subs[shard]
+	for shard := range r.shards {
+		s := &r.shards[shard]
 		s.mu.Lock()
-		for _, i := range s.doubts {
+		for _, i := range s.toRevalidate {
 			x := s.slots.at(i)
-			x.flags &^= doubted
-			if x.state == idle && len(names) <= doubtsMax {
+			x.flags &^= unverified
+			if x.state == idle && len(names) <= revalidateMax {
 				names = append(names, r.queue.table.name(s.partition(i)))
 			}
 		}
-		s.doubts = nil
+		s.toRevalidate = nil
 		s.mu.Unlock()
 	}
-	if r.unnamed.Swap(false) || len(names) > doubtsMax {
-		r.oweWalk()
+	if r.nameLost.Swap(false) || len(names) > revalidateMax {
+		r.requestRescan()
 		return nil
 	}
 	return names
 }
 
-// unname notes that the number of a partition is given back: should the partition be doubted, the
-// watch cannot ask for it any more.
-func (r *ring) unname(partition int32) {
-	s, i := r.sub(partition)
+// forgetName is called before a partition's number is freed. If the partition awaits revalidation,
+// the watch query cannot check it by name any more, and a rescan is needed.
+func (r *ring) forgetName(partition int32) {
+	s, i := r.shardOf(partition)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i < s.slots.n && s.slots.at(i).is(doubted) {
-		r.unnamed.Store(true)
+	if i < s.slots.n && s.slots.at(i).is(unverified) {
+		r.nameLost.Store(true)
 	}
 }

@@ -20,8 +20,8 @@ func (s *sum) add(o sum) {
 	s.hi, _ = bits.Add64(s.hi, o.hi, carry)
 }
 
-// mixer turns hashes into numbers that nobody outside of this process can
-// predict. Equal numbers mean equal hashes.
+// mixer maps hashes to numbers that cannot be predicted outside this process. The mapping is a
+// permutation, so equal numbers imply equal hashes.
 type mixer struct {
 	block   cipher.Block
 	scratch sync.Pool
@@ -31,13 +31,13 @@ type mixer struct {
 type scratch struct {
 	out   [hashSize]byte
 	mixed []sum
-	slots []uint32 // positions in mixed, counted from 1, by their low bits
+	slots []uint32 // hash table of positions in mixed, plus 1, indexed by the low bits
 }
 
 func newMixer() *mixer {
 	key := make([]byte, 16)
 	_, _ = rand.Read(key)          // never fails
-	block, _ := aes.NewCipher(key) // fails for other lengths only
+	block, _ := aes.NewCipher(key) // fails only for an invalid key length
 	return &mixer{block: block, scratch: sync.Pool{New: func() any { return new(scratch) }}}
 }
 
@@ -46,11 +46,11 @@ func (m *mixer) mix(s *scratch, hash []byte) sum {
 	return sum{binary.BigEndian.Uint64(s.out[:8]), binary.BigEndian.Uint64(s.out[8:])}
 }
 
-// fingerprint stands for the messages of a batch.
+// fingerprint is a digest of the messages of a batch.
 type fingerprint struct {
-	set sum // does not depend on their order
-	// places weights each message with its distance from the end of the batch, so it
-	// changes when offsets are attached to other ids.
+	set sum // independent of the order of the messages
+	// places weights each message by its distance from the end of the batch, so it changes if an
+	// offset is paired with a different id.
 	places uint64
 }
 
@@ -59,7 +59,7 @@ func (f *fingerprint) add(v sum, fromEnd int64) {
 	f.places += v.hi * uint64(fromEnd)
 }
 
-// distinct digests the concatenated hashes of a batch; ok tells whether no two are equal.
+// distinct digests the concatenated hashes of a batch. ok is false if a hash occurs twice.
 func (m *mixer) distinct(hashes []byte) (total fingerprint, ok bool) {
 	s := m.scratch.Get().(*scratch)
 	defer m.scratch.Put(s)
@@ -75,9 +75,9 @@ func (m *mixer) distinct(hashes []byte) (total fingerprint, ok bool) {
 	return total, true
 }
 
-// names reports whether hashes are the messages of a batch, in any order, and whether
-// each is at its offset, unless offsets is nil.
-func (m *mixer) names(b *batch, hashes [][hashSize]byte, offsets []int64) bool {
+// matches reports whether hashes are exactly the messages of b, in any order. Unless offsets is
+// nil, each message must also be at its given offset.
+func (m *mixer) matches(b *batch, hashes [][hashSize]byte, offsets []int64) bool {
 	s := m.scratch.Get().(*scratch)
 	defer m.scratch.Put(s)
 	var total fingerprint
@@ -107,7 +107,7 @@ func (s *scratch) reset(n int) {
 	s.mixed = s.mixed[:0]
 }
 
-// insert reports whether v is new to the table.
+// insert adds v to the table, and returns false if it was already there.
 func (s *scratch) insert(v sum) bool {
 	mask := uint64(len(s.slots) - 1)
 	at := v.lo & mask

@@ -8,12 +8,11 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// memory is a part of the registry under one lock: what was used longest ago
-// goes when its bytes are used up.
-type memory[K comparable, V any] struct {
-	mu    sync.Mutex
+// shard is an LRU cache with a byte limit and an expiry time per item.
+type shard[K comparable, V any] struct {
+	mu    sync.Mutex // protects the fields below; never held with another lock
 	items *simplelru.LRU[K, item[V]]
-	bytes int64 // of all items
+	bytes int64 // total size of the items
 	limit int64
 	swept time.Time
 }
@@ -24,22 +23,22 @@ type item[V any] struct {
 	expires time.Time
 }
 
-func newMemory[K comparable, V any](limit int64, now time.Time) *memory[K, V] {
-	m := &memory[K, V]{limit: limit, swept: now}
-	// Bytes are the bound, not the number of items; only a size below 1 is an error.
+func newShard[K comparable, V any](limit int64, now time.Time) *shard[K, V] {
+	m := &shard[K, V]{limit: limit, swept: now}
+	// The limit is on bytes, not on the number of items. NewLRU fails only for a size below 1.
 	m.items, _ = simplelru.NewLRU(math.MaxInt, func(_ K, it item[V]) { m.bytes -= it.bytes })
 	return m
 }
 
-func (m *memory[K, V]) put(k K, v V, bytes int64, now, expires time.Time) {
+func (m *shard[K, V]) put(k K, v V, bytes int64, now, expires time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.set(k, item[V]{v, bytes, expires}, now)
 }
 
-// set stores an item and makes room for it.
-func (m *memory[K, V]) set(k K, it item[V], now time.Time) {
-	m.items.Remove(k) // Add would not tell that it replaced one
+// set stores an item and evicts others as needed. The caller holds m.mu.
+func (m *shard[K, V]) set(k K, it item[V], now time.Time) {
+	m.items.Remove(k) // Add does not call the eviction callback for a replaced item
 	m.items.Add(k, it)
 	m.bytes += it.bytes
 	if now.Sub(m.swept) >= sweepEvery {
@@ -52,7 +51,7 @@ func (m *memory[K, V]) set(k K, it item[V], now time.Time) {
 	}
 }
 
-func (m *memory[K, V]) sweep(now time.Time) {
+func (m *shard[K, V]) sweep(now time.Time) {
 	m.swept = now
 	for _, k := range m.items.Keys() {
 		if it, ok := m.items.Peek(k); ok && !now.Before(it.expires) {
@@ -61,15 +60,15 @@ func (m *memory[K, V]) sweep(now time.Time) {
 	}
 }
 
-func (m *memory[K, V]) get(k K, now time.Time) (it item[V], ok bool) {
+func (m *shard[K, V]) get(k K, now time.Time) (it item[V], ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	it, ok = m.items.Get(k)
 	return it, ok && now.Before(it.expires)
 }
 
-// restore stores an item where there is none.
-func (m *memory[K, V]) restore(k K, it item[V], now time.Time) {
+// restore stores an item unless the key is already present.
+func (m *shard[K, V]) restore(k K, it item[V], now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.items.Contains(k) {
@@ -77,32 +76,32 @@ func (m *memory[K, V]) restore(k K, it item[V], now time.Time) {
 	}
 }
 
-// view shows an item that has not expired while nobody changes it.
-func (m *memory[K, V]) view(k K, now time.Time, see func(V)) {
+// view calls read on an unexpired item while holding the lock.
+func (m *shard[K, V]) view(k K, now time.Time, read func(V)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if it, ok := m.items.Get(k); ok && now.Before(it.expires) {
-		see(it.value)
+		read(it.value)
 	}
 }
 
-// take removes an item if it is still the one that is meant.
-func (m *memory[K, V]) take(k K, meant func(V) bool) bool {
+// take removes an item if match returns true for it.
+func (m *shard[K, V]) take(k K, match func(V) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	it, ok := m.items.Peek(k)
-	return ok && meant(it.value) && m.items.Remove(k)
+	return ok && match(it.value) && m.items.Remove(k)
 }
 
-func (m *memory[K, V]) drop(k K) {
+func (m *shard[K, V]) drop(k K) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.items.Remove(k)
 }
 
-// change replaces an item by what edit makes of it; one that costs nothing is
-// removed. With an expiry it is created when missing, and lives at least as long.
-func (m *memory[K, V]) change(k K, now, expires time.Time, edit func(V) (V, int64)) {
+// change replaces an item with the result of edit, and removes it if its new size is 0. If expires
+// is not zero, a missing item is created, and the item lives at least until then.
+func (m *shard[K, V]) change(k K, now, expires time.Time, edit func(V) (V, int64)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	it, ok := m.items.Peek(k)
@@ -119,8 +118,8 @@ func (m *memory[K, V]) change(k K, now, expires time.Time, edit func(V) (V, int6
 	m.set(k, it, now)
 }
 
-// size is the bytes of all items.
-func (m *memory[K, V]) size() int64 {
+// size returns the total size of the items in bytes.
+func (m *shard[K, V]) size() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.bytes

@@ -11,18 +11,18 @@ import (
 	"github.com/google/uuid"
 )
 
-// Bounds of the registry.
+// Limits of the registry.
 const (
-	// BytesDefault is the memory it may take.
+	// BytesDefault is the default memory limit.
 	BytesDefault = 64 << 20
-	// Slack is how long an entry outlives the lease it was made for.
+	// Slack is how long an entry is kept after its lease expires.
 	Slack = 10 * time.Second
-	// sweepEvery is the least time between two searches for what has outlived it.
+	// sweepEvery is the shortest interval between two scans for expired entries.
 	sweepEvery = 5 * time.Second
 
 	shardCount = 16
 
-	// What an entry costs beside its texts, with its share of map and list.
+	// Sizes of entries in bytes, including the LRU's overhead and excluding strings.
 	batchBytes     = 288
 	leaseBytes     = 240
 	partitionBytes = 24
@@ -32,13 +32,13 @@ const (
 type Config struct {
 	// Bytes bounds the memory of the registry (default 64 MiB).
 	Bytes int64
-	// LeasesOnly has it remember no batches, so that nothing ever matches.
+	// LeasesOnly disables the storing of batches, so that no ack matches.
 	LeasesOnly bool
 	// Now is the clock (default time.Now).
 	Now func() time.Time
 }
 
-// Partition is one cursor that a lease covers.
+// Partition identifies one cursor that a lease covers.
 type Partition struct {
 	Partition uuid.UUID
 	Group     string
@@ -49,7 +49,7 @@ type key struct {
 	group     unique.Handle[string]
 }
 
-// batch is what a lease delivered of one partition.
+// batch describes the messages that a lease delivered from one partition.
 type batch struct {
 	worker string
 	end    int64
@@ -57,7 +57,7 @@ type batch struct {
 	ids    fingerprint
 }
 
-// Taken is a batch that was matched and thereby forgotten.
+// Taken is a batch that Take matched and removed.
 type Taken struct {
 	End int64 // the last offset of the batch
 
@@ -66,18 +66,18 @@ type Taken struct {
 	expires time.Time
 }
 
-// Registry remembers delivered batches. It is safe for concurrent use; a nil one
-// remembers nothing.
+// Registry records delivered batches and their leases. It is safe for concurrent use, and a nil
+// Registry stores nothing.
 type Registry struct {
 	now     func() time.Time
-	sets    bool // whether batches are remembered
+	sets    bool // whether batches are stored
 	mix     *mixer
 	seed    maphash.Seed
-	batches [shardCount]*memory[key, batch]
-	leases  [shardCount]*memory[string, []key]
+	batches [shardCount]*shard[key, batch]
+	leases  [shardCount]*shard[string, []key]
 }
 
-// Bytes is about how much memory the registry takes.
+// Bytes returns the approximate memory use of the registry.
 func (r *Registry) Bytes() (n int64) {
 	if r == nil {
 		return 0
@@ -97,25 +97,25 @@ func New(cfg Config) *Registry {
 	// Batches and leases get half of the memory each.
 	each := cmp.Or(cfg.Bytes, BytesDefault) / shardCount / 2
 	for i := range shardCount {
-		r.batches[i] = newMemory[key, batch](each, r.now())
-		r.leases[i] = newMemory[string, []key](each, r.now())
+		r.batches[i] = newShard[key, batch](each, r.now())
+		r.leases[i] = newShard[string, []key](each, r.now())
 	}
 	return r
 }
 
-func (r *Registry) batchesOf(k key) *memory[key, batch] {
-	// Ids are random at their end, whatever their version.
+func (r *Registry) batchesOf(k key) *shard[key, batch] {
+	// The last bytes of a UUID are random in every version that is used.
 	return r.batches[binary.BigEndian.Uint32(k.partition[12:])%shardCount]
 }
 
-func (r *Registry) leasesOf(worker string) *memory[string, []key] {
+func (r *Registry) leasesOf(worker string) *shard[string, []key] {
 	return r.leases[maphash.String(r.seed, worker)%shardCount]
 }
 
-// Delivered remembers one leased batch: hashes are those of every frame delivered
-// of the partition, 16 bytes each, and end is the last offset of the lease, which
-// runs for lease from now. It keeps worker and no other argument. A batch with a
-// repeated hash replaces its predecessor, but is not remembered itself.
+// Delivered records one leased batch. hashes holds the 16-byte hashes of all frames delivered from
+// the partition, end is the batch's last offset, and the lease lasts for lease from now. Of its
+// arguments, only worker is retained. A batch with a repeated hash removes its predecessor but is
+// not stored.
 func (r *Registry) Delivered(partition uuid.UUID, group, worker string, end int64, hashes []byte, lease time.Duration) {
 	if r == nil || len(hashes) < hashSize || worker == "" {
 		return
@@ -137,15 +137,15 @@ func (r *Registry) Delivered(partition uuid.UUID, group, worker string, end int6
 
 func batchCost(worker string) int64 { return int64(batchBytes + len(worker)) }
 
-// Match tells whether an ack under the lease worker names exactly the batch that
-// was delivered under it, and where that batch ends. It forgets the batch.
+// Match reports whether hashes are exactly the batch that was delivered under the lease worker. If
+// so, it removes the batch and returns its last offset.
 func (r *Registry) Match(partition uuid.UUID, group, worker string, hashes [][hashSize]byte) (end int64, ok bool) {
 	t, ok := r.Take(partition, group, worker, hashes, nil)
 	return t.End, ok
 }
 
-// Take is Match for a caller who may find that nothing came of it, and then uses
-// PutBack. Unless offsets is nil, it has to hold the offset of every message.
+// Take is like Match, but the caller can undo it with PutBack. Unless offsets is nil, it must hold
+// the offset of every message.
 func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][hashSize]byte, offsets []int64) (t Taken, ok bool) {
 	if r == nil || !r.sets || worker == "" {
 		return Taken{}, false
@@ -154,18 +154,18 @@ func (r *Registry) Take(partition uuid.UUID, group, worker string, hashes [][has
 	m := r.batchesOf(k)
 	it, ok := m.get(k, r.now())
 	b := it.value
-	if !ok || b.worker != worker || b.count != len(hashes) || !r.mix.names(&b, hashes, offsets) {
+	if !ok || b.worker != worker || b.count != len(hashes) || !r.mix.matches(&b, hashes, offsets) {
 		return Taken{}, false
 	}
-	// Of two acks at once one takes it.
+	// Only one of two concurrent acks may take the batch.
 	if !m.take(k, func(held batch) bool { return held == b }) {
 		return Taken{}, false
 	}
 	return Taken{End: b.end, key: k, batch: b, expires: it.expires}, true
 }
 
-// PutBack remembers a batch again of which surely nothing was committed, unless
-// the partition was delivered anew.
+// PutBack restores a batch, unless the partition has been delivered again. The caller must be
+// certain that no part of the batch was committed.
 func (r *Registry) PutBack(t Taken) {
 	if r == nil {
 		return
@@ -173,8 +173,8 @@ func (r *Registry) PutBack(t Taken) {
 	r.batchesOf(t.key).restore(t.key, item[batch]{t.batch, batchCost(t.batch.worker), t.expires}, r.now())
 }
 
-// Forget forgets the batch of a lease, before the database is told anything else
-// about it than that all of it is done. Without a worker it is Drop.
+// Forget removes the batch of a lease. Call it before any database operation on the lease other
+// than an ack of the whole batch. With an empty worker it acts like Drop.
 func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 	if r == nil {
 		return
@@ -183,8 +183,8 @@ func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 	r.batchesOf(k).take(k, func(held batch) bool { return worker == "" || held.worker == worker })
 }
 
-// Drop forgets the batch of a partition and group, whose cursor was moved, or may have
-// been, in another way.
+// Drop removes the batch of a partition and group whose cursor was, or may have been, moved by
+// other means.
 func (r *Registry) Drop(partition uuid.UUID, group string) {
 	if r == nil {
 		return
@@ -193,9 +193,9 @@ func (r *Registry) Drop(partition uuid.UUID, group string) {
 	r.batchesOf(k).drop(k)
 }
 
-// cover adds a partition to those of a lease. A lease is delivered by one pop in one
-// go; that it is evicted half way would take as many leases at once as the
-// smallest memory holds, thousands.
+// cover adds a partition to a lease. One pop adds all partitions of a lease in quick succession.
+// Evicting the entry in between would take thousands of concurrent leases, even with the smallest
+// memory limit.
 func (r *Registry) cover(worker string, k key, now, expires time.Time) {
 	m := r.leasesOf(worker)
 	m.change(worker, now, expires, func(partitions []key) ([]key, int64) {
@@ -210,7 +210,7 @@ func leaseCost(worker string, partitions []key) int64 {
 	return int64(leaseBytes + len(worker) + cap(partitions)*partitionBytes)
 }
 
-// Released notes that a lease has ended on one of its partitions.
+// Released records that a lease has ended on one of its partitions.
 func (r *Registry) Released(partition uuid.UUID, group, worker string) {
 	if r == nil || worker == "" {
 		return
@@ -227,8 +227,8 @@ func (r *Registry) Released(partition uuid.UUID, group, worker string) {
 	})
 }
 
-// Partitions returns all partitions on which a lease may be live. Not ok means that the
-// registry does not know the lease.
+// Partitions returns all partitions on which a lease may be live. ok is false if the lease is
+// unknown.
 func (r *Registry) Partitions(worker string) (partitions []Partition, ok bool) {
 	if r == nil {
 		return nil, false
@@ -242,8 +242,8 @@ func (r *Registry) Partitions(worker string) (partitions []Partition, ok bool) {
 	return partitions, ok
 }
 
-// Foreign says that a registry which remembers batches knows nothing of a lease: most
-// likely another broker has given it out.
+// Foreign reports whether a lease is unknown, which usually means that another broker issued it. It
+// returns false if the registry does not store batches.
 func (r *Registry) Foreign(worker string) bool {
 	if r == nil || !r.sets {
 		return false
@@ -252,8 +252,7 @@ func (r *Registry) Foreign(worker string) bool {
 	return !known
 }
 
-// Keep remembers a lease that runs for another while: all partitions on which it may
-// be live.
+// Keep records a renewed lease, with all partitions on which it may be live.
 func (r *Registry) Keep(worker string, partitions []Partition, lease time.Duration) {
 	if r == nil || worker == "" || len(partitions) == 0 {
 		return

@@ -27,7 +27,7 @@ const (
 
 var pid = uuid.MustParse("0199aa10-1111-7abc-8def-000000000001")
 
-// clock is moved by the test.
+// clock is a fake clock that the test advances.
 type clock struct{ now time.Time }
 
 func (c *clock) advance(d time.Duration) { c.now = c.now.Add(d) }
@@ -38,7 +38,7 @@ func setup(t testing.TB, bytes int64) (*leases.Registry, *clock) {
 	return leases.New(leases.Config{Bytes: bytes, Now: func() time.Time { return c.now }}), c
 }
 
-// ids are hashes of numbered transactions.
+// ids returns one hash for each number.
 func ids(ns ...uint64) [][16]byte {
 	out := make([][16]byte, len(ns))
 	for i, n := range ns {
@@ -72,7 +72,7 @@ func TestAnAckOfTheWholeBatchMatchesOnce(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestWhatIsNotTheBatchDoesNotMatch(t *testing.T) {
+func TestOtherIDSetsDoNotMatch(t *testing.T) {
 	t.Parallel()
 	for name, acked := range map[string][][16]byte{
 		"a part":                  ids(1, 2),
@@ -108,7 +108,7 @@ func TestABatchBelongsToItsPartitionGroupAndLease(t *testing.T) {
 	}
 	r.Delivered(pid, group, "w", 41, flat(ids(1)), minute)
 	_, ok := r.Match(pid, group, worker, ids(1))
-	require.False(t, ok, "the lane was delivered again")
+	require.False(t, ok, "the partition was delivered again")
 	_, ok = r.Match(pid, group, "w", ids(1))
 	require.True(t, ok)
 	r.Delivered(pid, group, "w", 41, flat(ids(1)), minute)
@@ -117,7 +117,7 @@ func TestABatchBelongsToItsPartitionGroupAndLease(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestRule16ABatchWithARepeatedIDIsNotRemembered(t *testing.T) {
+func TestBatchWithARepeatedIDIsNotStored(t *testing.T) {
 	t.Parallel()
 	r, _ := setup(t, 0)
 	r.Delivered(pid, group, "before", 9, flat(ids(1, 2)), minute)
@@ -125,7 +125,7 @@ func TestRule16ABatchWithARepeatedIDIsNotRemembered(t *testing.T) {
 	_, ok := r.Match(pid, group, worker, ids(1, 2, 1))
 	require.False(t, ok)
 	_, ok = r.Match(pid, group, "before", ids(1, 2))
-	require.False(t, ok, "nor is the one before it")
+	require.False(t, ok, "the previous batch is removed too")
 	partitions, ok := r.Partitions(worker)
 	require.True(t, ok)
 	require.Equal(t, []leases.Partition{{Partition: pid, Group: group}}, partitions)
@@ -149,7 +149,7 @@ func TestEntriesOutliveTheirLeaseBySlack(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestTheOldestGoesWhenTheMemoryIsUsedUp(t *testing.T) {
+func TestOldestEntryIsEvictedAtTheByteLimit(t *testing.T) {
 	t.Parallel()
 	const bytes = 1 << 20
 	r, _ := setup(t, bytes)
@@ -176,8 +176,8 @@ func partition(i int) (id uuid.UUID) {
 	return id
 }
 
-// The test runs alone, so that the heap is its own.
-func TestEntriesCostAtMostWhatTheyAreCountedFor(t *testing.T) { //nolint:paralleltest // see above
+// This test is not parallel, because other tests would disturb the heap measurement.
+func TestAccountedSizeCoversHeapUse(t *testing.T) { //nolint:paralleltest // see above
 	r, _ := setup(t, 1<<30)
 	const n, counted = 30_000, 280 + 240 + 2*36 + 24
 	var before, after runtime.MemStats
@@ -195,10 +195,10 @@ func TestEntriesCostAtMostWhatTheyAreCountedFor(t *testing.T) { //nolint:paralle
 	require.False(t, ok)
 }
 
-func TestTheSweepFreesWhatHasExpired(t *testing.T) {
+func TestSweepFreesExpiredEntries(t *testing.T) {
 	t.Parallel()
 	r, c := setup(t, 1<<20)
-	// Long leases first: they are the next to be evicted.
+	// Add the long leases first, so that they are the next to be evicted.
 	for i := range 300 {
 		r.Delivered(partition(i), group, strconv.Itoa(i), 1, flat(ids(1)), time.Hour)
 	}
@@ -213,7 +213,7 @@ func TestTheSweepFreesWhatHasExpired(t *testing.T) {
 	require.True(t, ok)
 }
 
-func TestThePartitionsOfALease(t *testing.T) {
+func TestPartitionsFollowDeliveriesAndReleases(t *testing.T) {
 	t.Parallel()
 	r, c := setup(t, 0)
 	other := leases.Partition{Partition: uuid.New(), Group: group}
@@ -242,7 +242,7 @@ func TestThePartitionsOfALease(t *testing.T) {
 	require.Equal(t, []leases.Partition{mine}, partitions)
 }
 
-func TestABatchOfWhichNothingCameIsPutBack(t *testing.T) {
+func TestPutBackRestoresATakenBatch(t *testing.T) {
 	t.Parallel()
 	r, c := setup(t, 0)
 	r.Delivered(pid, group, worker, 41, flat(ids(1, 2)), minute)
@@ -257,14 +257,14 @@ func TestABatchOfWhichNothingCameIsPutBack(t *testing.T) {
 	r.Delivered(pid, group, "w", 50, flat(ids(3)), minute)
 	r.PutBack(taken)
 	_, ok = r.Match(pid, group, "w", ids(3))
-	require.True(t, ok, "not over a newer one")
+	require.True(t, ok, "PutBack does not replace a newer batch")
 	r.PutBack(taken)
 	c.advance(minute + leases.Slack)
 	_, ok = r.Match(pid, group, worker, ids(1, 2))
-	require.False(t, ok, "it does not live longer")
+	require.False(t, ok, "PutBack does not extend the expiry")
 }
 
-func TestALeaseForgetsItsOwnBatch(t *testing.T) {
+func TestForgetRemovesOnlyTheBatchOfItsLease(t *testing.T) {
 	t.Parallel()
 	r, _ := setup(t, 0)
 	for forgetting, kept := range map[string]bool{"w": true, worker: false, "": false} {
@@ -285,7 +285,7 @@ func TestLeasesAreRememberedWithoutBatches(t *testing.T) {
 	require.True(t, ok)
 }
 
-func TestNoRegistryRemembersNothing(t *testing.T) {
+func TestNilRegistryStoresNothing(t *testing.T) {
 	t.Parallel()
 	var r *leases.Registry
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
@@ -300,7 +300,7 @@ func TestNoRegistryRemembersNothing(t *testing.T) {
 	require.False(t, ok)
 }
 
-func TestOfTwoAcksAtOnceOneMatches(t *testing.T) {
+func TestOnlyOneConcurrentAckMatches(t *testing.T) {
 	t.Parallel()
 	r, _ := setup(t, 0)
 	for range 200 {
@@ -319,7 +319,7 @@ func TestOfTwoAcksAtOnceOneMatches(t *testing.T) {
 	}
 }
 
-// Against a set of ids, over a small universe so that near misses are common.
+// The model is a set of ids. They come from a small range, so that near misses are common.
 func TestMatchAgainstAModel(t *testing.T) {
 	t.Parallel()
 	r, _ := setup(t, 0)

@@ -1,3 +1,3 @@
-// Package partitions remembers which queue a partition id belongs to, for requests
-// that carry only the id.
+// Package partitions maps partition ids to queue and partition names, for requests that carry only
+// the id.
 package partitions

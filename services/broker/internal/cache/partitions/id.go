@@ -6,8 +6,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// ParseID reads a partition id as a client sent it. The error has the words of
-// the database, which the wire promises.
+// ParseID parses a partition id sent by a client. The error text is PostgreSQL's, because it is
+// part of the HTTP API.
 func ParseID(text string) (uuid.UUID, error) {
 	id, err := uuid.Parse(text)
 	if err != nil || len(text) > len("{}")+36 { // Parse also takes the urn form

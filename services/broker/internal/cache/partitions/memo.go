@@ -9,19 +9,19 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 )
 
-// SizeDefault is the number of partitions a Memo keeps: about 20 MB of names.
+// SizeDefault is the default capacity of a Memo, which amounts to about 20 MB.
 const SizeDefault = 65536
 
-// Partition is a partition by name.
+// Partition identifies a partition by name.
 type Partition struct {
 	Tenant    uuid.UUID
-	Queue     string // empty when only the partition is known (discovery)
+	Queue     string // empty if unknown, as after a discovery pop
 	Partition string
 }
 
-// Memo is a bounded memory of recently seen partitions. Partition ids are never
-// reused, so an entry cannot become wrong, only useless. What it answers serves
-// to wake waiters; a missing entry costs one step of their re-check.
+// Memo is an LRU cache of recently seen partitions. Partition ids are never reused, so an entry
+// cannot become wrong. The names are used to wake waiters, so a missing entry only delays them
+// until their next poll.
 type Memo struct {
 	cache *lru.Cache[uuid.UUID, Partition]
 }
@@ -30,13 +30,12 @@ type Memo struct {
 func NewMemo(size int) (*Memo, error) {
 	c, err := lru.New[uuid.UUID, Partition](size)
 	if err != nil {
-		return nil, fmt.Errorf("create lane memo: %w", err)
+		return nil, fmt.Errorf("create partition name cache: %w", err)
 	}
 	return &Memo{cache: c}, nil
 }
 
-// Put remembers a partition. An entry that knows its queue is kept against one that
-// does not.
+// Put stores a partition. An entry without a queue never replaces an existing one.
 func (m *Memo) Put(id uuid.UUID, partition Partition) {
 	if known, ok := m.cache.Get(id); ok && (known == partition || partition.Queue == "") {
 		return
@@ -44,8 +43,7 @@ func (m *Memo) Put(id uuid.UUID, partition Partition) {
 	m.cache.Add(id, partition)
 }
 
-// Get returns the partition of a partition id, if it is remembered. A nil memo remembers
-// nothing.
+// Get returns the names for a partition id, if they are cached. A nil Memo is empty.
 func (m *Memo) Get(id uuid.UUID) (Partition, bool) {
 	if m == nil {
 		return Partition{}, false
@@ -53,8 +51,8 @@ func (m *Memo) Get(id uuid.UUID) (Partition, bool) {
 	return m.cache.Get(id)
 }
 
-// Queue is what the queue of a partition is counted under: its name where that is
-// remembered, else the partition. A nil memo remembers nothing.
+// Queue returns the statistics key for a partition: its queue if that is cached, and otherwise its
+// id. A nil Memo is empty.
 func (m *Memo) Queue(id uuid.UUID) collector.Key {
 	if partition, ok := m.Get(id); ok && partition.Queue != "" {
 		return collector.Queue(partition.Tenant, partition.Queue)

@@ -26,7 +26,7 @@ func TestMemoForgetsTheLeastRecentlyUsed(t *testing.T) {
 	require.Equal(t, "a", partition.Partition)
 }
 
-func TestMemoKeepsAKnownQueueAgainstADiscoveredPartition(t *testing.T) {
+func TestMemoKeepsTheQueueWhenPutOmitsIt(t *testing.T) {
 	t.Parallel()
 	m, err := partitions.NewMemo(2)
 	require.NoError(t, err)

@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// A slot is taken for every transaction, so taking one must cost next to nothing.
+// Every transaction takes a slot, so Acquire must be very cheap.
 func BenchmarkAcquire(b *testing.B) {
 	g, err := admission.New(admission.Config{}, noop.Meter{})
 	require.NoError(b, err)

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Class is the kind of work a slot is taken for.
+// Class is the kind of work for which a slot is taken.
 type Class int
 
-// The classes. A transaction counts as a push: both hold class locks. Maint is
-// work in the background.
+// The classes. A transaction request counts as Push, because both hold partition locks. Maint is
+// background work.
 const (
 	Push Class = iota
 	Pop
@@ -25,46 +25,42 @@ func (c Class) String() string {
 	return [classes]string{"push", "pop", "ack", "maint"}[c]
 }
 
-// wakeOrder is the order in which waiting classes are served when a slot is
-// free: finishing work before handing out work before taking in more.
+// wakeOrder returns the order in which waiting classes get a free slot. Finishing work comes before
+// delivering work, which comes before accepting more.
 func wakeOrder() [classes]Class { return [classes]Class{Ack, Pop, Push, Maint} }
 
 // Config sizes a Gate. Zero values take the defaults.
 type Config struct {
-	// Slots is the number of slots there can be (default 32). It stays below the
-	// pool's size, so that a slot never waits for a connection.
+	// Slots is the largest possible number of slots (default 32). Keep it below the pool size, so
+	// that a slot holder never waits for a connection.
 	Slots int
-	// Min, Init and Max bound the budget, which adapts between them (default two
-	// thirds of the slots, at least 8, for Min and Init; 128 for Max). None is
-	// above Slots.
+	// Min and Max bound the adaptive budget, and Init is its initial value. Min and Init default to
+	// two thirds of Slots but at least 8, and Max defaults to 128. All are capped at Slots.
 	Min, Init, Max int
-	// NoSync is the budget while commits are too fast to tell anything (default
-	// 64, within Min and Max).
+	// NoSync is the budget while commits are too fast to reveal a WAL flush cycle (default 64). It
+	// is clamped between Min and Max.
 	NoSync int
-	// Tick is the time between two decisions (default 500 ms).
+	// Tick is the interval of the controller (default 500 ms).
 	Tick time.Duration
-	// TrainGap is the pause that separates the commits of two flushes (default
-	// 300 µs).
+	// TrainGap is the pause that separates the commits of two WAL flushes (default 300 µs).
 	TrainGap time.Duration
-	// PopAge tells how long the class that has been ready for the longest waits to
-	// be popped, and how many are ready. Without it pops are judged like the
-	// others, by how many complete.
+	// PopAge returns how long the oldest ready partition has been waiting for a pop, and how many
+	// partitions are ready. If it is nil, the cap of pops is tuned by throughput like the others.
 	PopAge func() (oldest time.Duration, depth int)
-	// Trace hears of every decision; nil for none.
+	// Trace logs every decision of the controller. It may be nil.
 	Trace *slog.Logger
-	// Shares rank those who wait once the budget is used up (default 0.30 for ack,
-	// 0.40 for pop, 0.25 for push, 0.05 for maint).
+	// Shares prioritizes the waiting classes once the budget is used up (default 0.30 for ack, 0.40
+	// for pop, 0.25 for push, 0.05 for maint).
 	Shares Shares
 	// MaxWaiting is the number of requests that may wait per class (default 4096).
 	MaxWaiting int
-	// MaxWait is how long one of them may wait (default 10 s).
+	// MaxWait is the longest time that a request may wait (default 10 s).
 	MaxWait time.Duration
 
-	shares [classes]float64 // what Shares come to: positive, 1 in all
+	shares [classes]float64 // Shares, normalized to be positive and to sum to 1
 }
 
-// Shares are the parts of the budget that the classes may count on when others
-// want them too.
+// Shares are the fractions of the budget that each class gets under contention.
 type Shares struct{ Push, Pop, Ack, Maint float64 }
 
 // Defaults of Config.
@@ -82,11 +78,11 @@ const (
 // SharesDefault returns the default shares.
 func SharesDefault() Shares { return Shares{Push: 0.25, Pop: 0.40, Ack: 0.30, Maint: 0.05} }
 
-// leastShare is what a class without a share counts with, so that it is served
-// last and rarely, but is served.
+// leastShare is the share of a class that was configured with none, so that it is served rarely but
+// does not starve.
 const leastShare = 0.01
 
-// resolve fills in the defaults and what follows from the settings.
+// resolve validates the settings, and fills in the defaults and derived values.
 func (c Config) resolve() (Config, error) {
 	c.Slots = cmp.Or(c.Slots, SlotsDefault)
 	c.NoSync = cmp.Or(c.NoSync, NoSyncDefault)
@@ -96,22 +92,22 @@ func (c Config) resolve() (Config, error) {
 	c.MaxWaiting = cmp.Or(c.MaxWaiting, MaxWaitingDefault)
 	c.MaxWait = cmp.Or(c.MaxWait, MaxWaitDefault)
 	if min(c.Slots, c.Min+1, c.Init+1, c.Max+1, c.NoSync, c.MaxWaiting) < 1 {
-		return c, fmt.Errorf("%d slots (%d to %d, at first %d, %d without a signal), %d waiting are no bounds",
+		return c, fmt.Errorf("limits must not be negative: slots %d, min %d, max %d, initial %d, no-sync %d, waiting %d",
 			c.Slots, c.Min, c.Max, c.Init, c.NoSync, c.MaxWaiting)
 	}
 	if min(c.Tick, c.TrainGap, c.MaxWait) < 0 {
-		return c, fmt.Errorf("a tick of %s, a gap of %s, a wait of %s are no times", c.Tick, c.TrainGap, c.MaxWait)
+		return c, fmt.Errorf("durations must not be negative: tick %s, train gap %s, max wait %s", c.Tick, c.TrainGap, c.MaxWait)
 	}
 	floor := max(MinDefault, c.Slots*2/3)
 	c.Max = min(cmp.Or(c.Max, MaxDefault), c.Slots)
 	c.Min = min(cmp.Or(c.Min, floor), c.Max)
 	c.Init = min(max(cmp.Or(c.Init, floor), c.Min), c.Max)
-	c.shares = c.Shares.normal()
+	c.shares = c.Shares.normalize()
 	return c, nil
 }
 
-// normal makes the shares positive and 1 in all.
-func (s Shares) normal() [classes]float64 {
+// normalize returns shares that are positive and sum to 1.
+func (s Shares) normalize() [classes]float64 {
 	parts := [classes]float64{Push: s.Push, Pop: s.Pop, Ack: s.Ack, Maint: s.Maint}
 	var sum float64
 	for c := range parts {

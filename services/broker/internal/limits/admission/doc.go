@@ -1,53 +1,51 @@
-// Package admission bounds how many requests use the database at once, in front
-// of the connection pool, and how long others may wait for their turn.
+// Package admission limits how many requests use the database at once, and how long the others may
+// wait. It sits in front of the connection pool.
 //
 // # Slots
 //
-// A transaction of the hot path holds one slot, taken before its connection.
-// Below the budget every class may take one. Once the budget is used up,
-// requests queue, first in first out within their class, and a slot that becomes
-// free goes to a waiting class that holds less than its share, in the order ack,
-// pop, push, maint; if none does, turns are dealt in proportion to the shares, so
-// that no class starves however small the budget is.
+// Each transaction on the hot path holds one slot, which it takes before its connection. While the
+// budget has room, any class may take a slot. Otherwise requests wait in one FIFO queue per class.
+// A freed slot goes to a waiting class that holds less than its share, in the order ack, pop, push,
+// maint. If there is none, the classes take turns in proportion to their shares, so that none
+// starves even with a very small budget.
 //
-//	Acquire ── free slot ──────────────────────────► admitted ── release ─► gone
+//	Acquire ── free slot ──────────────────────────► admitted ── release ─► done
 //	   │                                                ▲
-//	   ├── queue full ─► ErrOverloaded                  │ slot freed, own turn
-//	   └── else ───────► waiting ───────────────────────┘
+//	   ├── queue full ─► ErrOverloaded                  │ slot granted
+//	   └── otherwise ──► waiting ───────────────────────┘
 //	                        └── MaxWait ─► ErrOverloaded, ctx ended ─► its error
 //
 // # Requests that share a transaction
 //
-// A request that waits for a shared transaction owns no slot; the transaction
-// does (AcquireShared). Enter counts such requests against the same bound as the queue,
-// and whoever lets them wait withdraws those that MaxWait has passed over.
+// A request that waits for a shared transaction holds no slot. The transaction takes one with
+// AcquireShared. Enter counts such requests against the same limit as the queue, and the caller
+// withdraws those that have waited for MaxWait.
 //
 // # The budget
 //
-// How many transactions a database serves best depends on how long its log takes
-// to be flushed, since one flush completes all that wait for it. Commits that
-// complete within TrainGap of each other are one train, and trains tell the flush
-// cycle. Once per Tick a control law looks at what happened:
+// The best concurrency depends on how long the database takes to flush its WAL, because one flush
+// completes all commits that are waiting for it. Commits that complete within TrainGap of each
+// other form a commit group, which settings and metrics call a train. The time between two groups
+// is the flush cycle. Once per Tick, a controller adjusts the budget:
 //
-//	commit time below twice the gap, 3 ticks     pinned to NoSync: nothing to see
-//	oldest transaction older than 4 cycles,      shrink by a tenth, not below Min
-//	  2 ticks, and the cycle is not widening
-//	somebody found the budget used up            grow by a tenth, not above Max
-//	otherwise                                    hold
+//	commit time below 2 × TrainGap for 3 ticks    pin to NoSync, as no cycle is visible
+//	oldest transaction older than 4 cycles for    shrink by a tenth, down to Min
+//	  2 ticks, and the cycle is not lengthening
+//	a request found the budget used up            grow by a tenth, up to Max
+//	otherwise                                     hold
 //
-// A level that had to be left is not tried again for 6 ticks, and twice as long
-// after every further failure, so the budget settles instead of swinging. An
-// eighth of the transactions may be old without being taken for late: they may
-// stand behind a lock.
+// After a shrink, the previous level is not tried again for 6 ticks. This backoff doubles with each
+// further failure, so that the budget settles instead of oscillating. The oldest eighth of the
+// transactions is ignored, because they may be waiting for a lock.
 //
-// Each class has a cap of its own, which starts at Init. A class that met its cap
-// while the budget had room gets a tenth more for a tick, which it keeps if that
-// was of use, and else is left alone for 6 ticks:
+// Each class also has a cap, which starts at Init. If a class reaches its cap while the budget has
+// room, the cap is raised by a tenth for one tick. The raise is kept if it helped, and is otherwise
+// reverted and not tried again for 6 ticks. It helped if:
 //
-//	push, ack, maint   5 % more completed
-//	pop                the oldest ready lane is 10 % younger, or younger than 10 ms;
-//	                   undecided while it is older only because the load has grown
+//	push, ack, maint   5 % more transactions completed
+//	pop                the oldest ready partition is 10 % younger, or at most 10 ms old;
+//	                   the trial continues if it is older only because the load grew
 //
-// The law starts from two thirds of the slots and never goes below, so whatever it
-// makes of a database it costs at most a third of the concurrency.
+// By default the budget starts at two thirds of the slots and never drops below that, so a wrong
+// decision costs at most a third of the concurrency.
 package admission

@@ -10,66 +10,67 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// ErrOverloaded says that a request found no slot within the bounds. Nothing
-// was done for it, so repeating it later is safe.
+// ErrOverloaded means that a request got no slot within the limits. The request had no effect, so
+// it is safe to retry.
 var ErrOverloaded = errors.New("overloaded")
 
-// RetryAfter is what a refused client is told to wait before it asks again.
+// RetryAfter is how long a rejected client is asked to wait before it retries.
 const RetryAfter = time.Second
 
-// maxLead is how many turns a class may be ahead of the others: what it got as
-// its share while nobody else waited is not held against it for long.
+// maxLead is how many turns a class may be ahead of the others. It limits how long a class is
+// penalized for the slots that it got while it was below its share.
 const maxLead = 4
 
-// Gate hands out slots. Take the slot first and the connection second; waiting
-// for anything but the database while holding one starves the others.
+// Gate hands out slots. Take the slot before the connection. Do not wait for anything other than
+// the database while holding a slot, because that starves other requests.
 type Gate struct {
-	cfg      Config
-	metrics  *metrics
-	patience patience
+	cfg     Config
+	metrics *metrics
+	timeout sharedTimeout
 
-	mu      sync.Mutex
-	law     law // how many slots there may be
-	total   int // slots in use
-	classes [classes]class
-	live    queue   // the admitted, oldest first
-	turn    float64 // start of the turn dealt last
-	trains  trains
-	seen    seen       // since the last tick
-	shown   trainSight // of the last tick, for the metrics
+	// mu protects the fields below. No other lock of the broker is taken under it.
+	mu         sync.Mutex
+	controller controller // sets the budget and the caps
+	total      int        // slots in use
+	classes    [classes]class
+	live       queue   // admitted requests, oldest first
+	turn       float64 // virtual start time of the most recent turn
+	groups     commitGroups
+	counters   tickCounters // collected since the last tick
+	lastGroups groupSample  // from the last tick, for the metrics
 }
 
 // class is the state of one class.
 type class struct {
-	inUse   int // slots, those set aside included
+	inUse   int // slots held, including those granted to waiters that have not woken yet
 	waiting queue
 	entered int     // requests that wait for a shared transaction
-	turn    float64 // when its next turn starts, in units of slots
+	turn    float64 // virtual start time of its next turn, in units of slots
 }
 
-// New builds a gate. It fails when the sizes make no sense or an instrument
-// cannot be created.
+// New builds a Gate. It fails if cfg is invalid or an instrument cannot be created.
 func New(cfg Config, meter metric.Meter) (*Gate, error) {
 	cfg, err := cfg.resolve()
 	if err != nil {
-		return nil, fmt.Errorf("size admission: %w", err)
+		return nil, fmt.Errorf("configure admission: %w", err)
 	}
-	g := &Gate{cfg: cfg, law: newLaw(cfg), trains: trains{gap: cfg.TrainGap}}
+	g := &Gate{cfg: cfg, controller: newController(cfg), groups: commitGroups{gap: cfg.TrainGap}}
 	if g.metrics, err = newMetrics(meter, g); err != nil {
 		return nil, fmt.Errorf("create admission metrics: %w", err)
 	}
 	return g, nil
 }
 
-// Acquire takes a slot and returns the function that gives it back, to be
-// called exactly once. It returns ErrOverloaded when the bounds are exceeded and
-// the context's error when that ends first.
+// Acquire takes a slot and returns a function that releases it, which must be called exactly once.
+// It returns ErrOverloaded if the queue is full or MaxWait passes, and the context's error if ctx
+// ends first.
 func (g *Gate) Acquire(ctx context.Context, c Class) (release func(), err error) {
 	return g.acquire(ctx, c, true)
 }
 
-// AcquireShared is Acquire for a transaction of requests that have entered. They are
-// counted already, so it queues however many wait: only it can make them fewer.
+// AcquireShared is like Acquire, for a transaction that serves requests counted by Enter. It
+// ignores MaxWaiting, because those requests are already counted and only this transaction can
+// drain them.
 func (g *Gate) AcquireShared(ctx context.Context, c Class) (release func(), err error) {
 	return g.acquire(ctx, c, false)
 }
@@ -78,7 +79,7 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	t := &ticket{class: c}
+	t := &waiter{class: c}
 	g.mu.Lock()
 	l := &g.classes[c]
 	if l.waiting.len == 0 && g.admits(c) {
@@ -87,9 +88,9 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 		g.mu.Unlock()
 		return g.releaser(t), nil
 	}
-	if bounded && g.crowded(c) {
+	if bounded && g.queueFull(c) {
 		g.mu.Unlock()
-		g.metrics.refused(ctx, c)
+		g.metrics.rejected(ctx, c)
 		return nil, ErrOverloaded
 	}
 	t.granted, t.since = make(chan struct{}), time.Now()
@@ -98,7 +99,7 @@ func (g *Gate) acquire(ctx context.Context, c Class, bounded bool) (release func
 	return g.wait(ctx, t)
 }
 
-func (g *Gate) wait(ctx context.Context, t *ticket) (func(), error) {
+func (g *Gate) wait(ctx context.Context, t *waiter) (func(), error) {
 	timer := time.NewTimer(g.cfg.MaxWait)
 	defer timer.Stop()
 	var err error
@@ -113,30 +114,30 @@ func (g *Gate) wait(ctx context.Context, t *ticket) (func(), error) {
 	g.mu.Lock()
 	select {
 	case <-t.granted:
-		// Granted while giving up: the slot goes to somebody who wants it.
+		// The slot was granted while the request was giving up, so pass it on.
 		g.live.remove(t)
-		g.give(t.class)
+		g.free(t.class)
 	default:
 		g.classes[t.class].waiting.remove(t)
 	}
 	g.mu.Unlock()
 	if errors.Is(err, ErrOverloaded) {
-		g.metrics.refused(ctx, t.class)
+		g.metrics.rejected(ctx, t.class)
 	}
 	return nil, err
 }
 
-// Enter counts a request that waits for a shared transaction, until leave, which
-// is to be called exactly once. It returns ErrOverloaded at once when too many
-// wait already. Whoever keeps the request waiting withdraws it at the end of Patience.
+// Enter counts a request that waits for a shared transaction. leave must be called exactly once.
+// Enter returns ErrOverloaded immediately if too many requests are waiting. The caller must
+// withdraw the request after MaxWait.
 func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	g.mu.Lock()
-	if g.crowded(c) {
+	if g.queueFull(c) {
 		g.mu.Unlock()
-		g.metrics.refused(ctx, c)
+		g.metrics.rejected(ctx, c)
 		return nil, ErrOverloaded
 	}
 	g.classes[c].entered++
@@ -148,29 +149,29 @@ func (g *Gate) Enter(ctx context.Context, c Class) (leave func(), err error) {
 	}, nil
 }
 
-// Commit tells of a transaction that was committed just now. Slots are given
-// back at other moments too, so this is what the flush cycle is read from.
+// Commit records that a transaction has just committed. The flush cycle is derived from these calls
+// rather than from releases, because slots are also released without a commit.
 func (g *Gate) Commit() {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.trains.commit(now)
+	g.groups.commit(now)
 }
 
-// crowded says whether a class has as many waiting requests as it may have.
-func (g *Gate) crowded(c Class) bool {
+// queueFull reports whether a class has reached MaxWaiting.
+func (g *Gate) queueFull(c Class) bool {
 	l := &g.classes[c]
 	return l.waiting.len+l.entered >= g.cfg.MaxWaiting
 }
 
-// admits says whether a class may take a slot, and notes what is in the way.
+// admits reports whether a class may take a slot. If not, it records which limit was reached.
 func (g *Gate) admits(c Class) bool {
 	switch {
-	case g.total >= g.law.budget:
-		g.seen.exhausted = true
+	case g.total >= g.controller.budget:
+		g.counters.exhausted = true
 		return false
-	case g.classes[c].inUse >= g.law.classes[c].cap:
-		g.seen.capped[c] = true
+	case g.classes[c].inUse >= g.controller.classes[c].cap:
+		g.counters.capped[c] = true
 		return false
 	}
 	return true
@@ -181,31 +182,31 @@ func (g *Gate) take(c Class) {
 	g.total++
 }
 
-// admit puts a ticket whose slot is taken among the admitted.
-func (g *Gate) admit(t *ticket) {
+// admit adds a request that has its slot to the list of admitted requests.
+func (g *Gate) admit(t *waiter) {
 	t.since = time.Now()
 	g.live.push(t)
 }
 
-func (g *Gate) releaser(t *ticket) func() {
+func (g *Gate) releaser(t *waiter) func() {
 	return func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.live.remove(t)
-		g.seen.note(t.class, time.Since(t.since))
-		g.give(t.class)
+		g.counters.record(t.class, time.Since(t.since))
+		g.free(t.class)
 	}
 }
 
-// give returns a slot and hands on what has become free.
-func (g *Gate) give(c Class) {
+// free releases a slot and grants it to a waiting request, if there is one.
+func (g *Gate) free(c Class) {
 	g.classes[c].inUse--
 	g.total--
-	g.handOn()
+	g.grantWaiting()
 }
 
-// handOn serves those who wait while there are slots.
-func (g *Gate) handOn() {
+// grantWaiting grants slots to waiting requests for as long as the limits allow.
+func (g *Gate) grantWaiting() {
 	for {
 		c, ok := g.next()
 		if !ok {
@@ -218,8 +219,8 @@ func (g *Gate) handOn() {
 	}
 }
 
-// next picks the class whose waiting request gets the next slot: the first one
-// below its whole share, else the one whose turn it is.
+// next picks the class that gets the next slot: the first one that is below its share, rounded
+// down, and otherwise the one whose turn starts earliest.
 func (g *Gate) next() (best Class, found bool) {
 	below := false
 	for _, c := range wakeOrder() {
@@ -227,7 +228,7 @@ func (g *Gate) next() (best Class, found bool) {
 		if below || l.waiting.len == 0 || !g.admits(c) {
 			continue
 		}
-		below = l.inUse < int(g.cfg.shares[c]*float64(g.law.budget))
+		below = l.inUse < int(g.cfg.shares[c]*float64(g.controller.budget))
 		if below || !found || g.start(c) < g.start(best) {
 			best, found = c, true
 		}
@@ -242,6 +243,6 @@ func (g *Gate) next() (best Class, found bool) {
 	return best, true
 }
 
-// start is when the next turn of a class starts: after its previous one, but a
-// class that did not want its turns has none saved up.
+// start returns the virtual start time of a class's next turn. It follows the previous turn, but an
+// idle class does not accumulate credit.
 func (g *Gate) start(c Class) float64 { return max(g.turn, g.classes[c].turn) }

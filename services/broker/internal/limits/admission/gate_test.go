@@ -24,7 +24,7 @@ func setup(t *testing.T, cfg admission.Config) *admission.Gate {
 	return g
 }
 
-// hold takes n slots and returns their releases.
+// hold takes n slots and returns their release functions.
 func hold(t *testing.T, g *admission.Gate, c admission.Class, n int) []func() {
 	t.Helper()
 	releases := make([]func(), n)
@@ -36,8 +36,8 @@ func hold(t *testing.T, g *admission.Gate, c admission.Class, n int) []func() {
 	return releases
 }
 
-// enqueue starts a request that waits for a slot, reports under name when it
-// got it, and gives it back.
+// enqueue starts a request that waits for a slot, sends name to served when it gets one, and
+// releases it.
 func enqueue(t *testing.T, g *admission.Gate, c admission.Class, name string, served chan<- string) {
 	t.Helper()
 	go func() {
@@ -52,7 +52,7 @@ func enqueue(t *testing.T, g *admission.Gate, c admission.Class, name string, se
 	synctest.Wait()
 }
 
-func TestRule15NobodyQueuesForMoreThanTenSeconds(t *testing.T) {
+func TestAcquireTimesOutAfterMaxWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := setup(t, admission.Config{Slots: 2})
@@ -64,7 +64,7 @@ func TestRule15NobodyQueuesForMoreThanTenSeconds(t *testing.T) {
 	})
 }
 
-func TestTooManyWaitersAreRefusedAtOnce(t *testing.T) {
+func TestFullQueueRejectsImmediately(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := setup(t, admission.Config{Slots: 2, MaxWaiting: 1})
@@ -115,20 +115,20 @@ func TestClassesBelowTheirShareAreServedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := setup(t, admission.Config{Slots: 10, Min: 10})
 		acks := hold(t, g, admission.Ack, 8) // their share is 3
-		hold(t, g, admission.Pop, 2)         // 4
+		hold(t, g, admission.Pop, 2)         // their share is 4
 		served := make(chan string, 4)
 		enqueue(t, g, admission.Ack, "ack", served)
 		enqueue(t, g, admission.Push, "push", served)
 		enqueue(t, g, admission.Pop, "pop", served)
-		acks[0]() // each hands it on
+		acks[0]() // each request passes the slot to the next
 		for _, want := range []string{"pop", "push", "ack"} {
 			require.Equal(t, want, <-served)
 		}
 	})
 }
 
-// load keeps n requests of each class waiting or at work, each for a
-// millisecond, and counts those that were served.
+// load runs n clients per class, each holding its slot for a millisecond at a time. It returns the
+// number of requests served per class.
 func load(t *testing.T, g *admission.Gate, n int, duration time.Duration) map[admission.Class]int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), duration)
@@ -157,7 +157,7 @@ func load(t *testing.T, g *admission.Gate, n int, duration time.Duration) map[ad
 	return served
 }
 
-// A small pool leaves one or two slots, of which no share makes a whole one.
+// A small pool has only one or two slots, so every share rounds down to zero.
 func TestNoClassStarvesWhateverTheBudget(t *testing.T) {
 	t.Parallel()
 	for _, slots := range []int{1, 2, 3, 21} {
@@ -216,7 +216,7 @@ func TestRequestsThatShareATransactionAreCountedWithTheQueue(t *testing.T) {
 	})
 }
 
-func TestGivingUpLeavesTheQueueAndTheSlotToOthers(t *testing.T) {
+func TestCancelledWaiterLeavesTheQueue(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := setup(t, admission.Config{Slots: 1})
@@ -238,7 +238,7 @@ func TestGivingUpLeavesTheQueueAndTheSlotToOthers(t *testing.T) {
 	})
 }
 
-func TestImpossibleSizesAreRefused(t *testing.T) {
+func TestNewRejectsNegativeSettings(t *testing.T) {
 	t.Parallel()
 	for _, cfg := range []admission.Config{{Slots: -1}, {MaxWaiting: -1}, {MaxWait: -1}, {Min: -1}, {Init: -1}, {Max: -1}, {NoSync: -1}, {Tick: -1}, {TrainGap: -1}} {
 		_, err := admission.New(cfg, noop.Meter{})
@@ -246,7 +246,7 @@ func TestImpossibleSizesAreRefused(t *testing.T) {
 	}
 }
 
-func TestRule15PatienceEndsAfterTheLongestWaitOrHardlySooner(t *testing.T) {
+func TestSharedTimeoutFiresWithinOnePercentOfMaxWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const most, step = admission.MaxWaitDefault, admission.MaxWaitDefault / 100

@@ -2,63 +2,63 @@ package admission
 
 import "time"
 
-// The constants of the control law.
+// The constants of the controller.
 const (
-	// lateCycles is how many flush cycles an admitted transaction may take. One
-	// and a half are normal: the rest of the flush under way and its own.
+	// lateCycles is how many flush cycles an admitted transaction may take. The normal time is one
+	// and a half: the rest of the current flush, and then its own.
 	lateCycles = 4
-	// lateTicks in a row make it a fact and not a hiccup.
+	// lateTicks is how many consecutive late ticks shrink the budget. A single one may be noise.
 	lateTicks = 2
-	// wideningPercent of the usual cycle or more is a stalling disk. Fewer
-	// transactions would not make it faster.
+	// wideningPercent is the cycle length, relative to the smoothed cycle, that indicates a
+	// stalling disk. Fewer transactions would not speed the disk up.
 	wideningPercent = 125
-	// usualParts is the inverse weight of a tick in the usual cycle.
-	usualParts = 4
-	// stepParts is the inverse of a step: a tenth, at least 1.
+	// smoothingParts is the inverse of one tick's weight in the smoothed cycle.
+	smoothingParts = 4
+	// stepParts is the inverse of the step size. A step is a tenth of the level, and at least 1.
 	stepParts = 10
-	// stillTicks keep a level that proved too high from being tried again at once.
-	// Every further failure doubles them, up to maxStillTicks.
-	stillTicks    = 6
-	maxStillTicks = 120
+	// backoffTicks is how long a level that proved too high is avoided. It doubles with each
+	// further failure, up to maxBackoffTicks.
+	backoffTicks    = 6
+	maxBackoffTicks = 120
 
-	// noSyncTicks in a row decide that commits carry no signal, or that they do.
+	// noSyncTicks is how many consecutive ticks are needed to pin or unpin the budget.
 	noSyncTicks = 3
 	// leastCommits is how many commit times a tick needs for a percentile.
 	leastCommits = 20
 
-	// betterPercent of the completions before a raise justify it.
+	// betterPercent is the throughput, relative to that before a raise, that justifies the raise.
 	betterPercent = 105
-	// For pops it is the age of the oldest class that is ready: a lower one, or one
-	// nobody minds.
+	// A raise of the pop cap is justified if the oldest ready partition's age falls to
+	// youngerPercent, or is at most youngEnough.
 	youngerPercent = 90
 	youngEnough    = 10 * time.Millisecond
-	// A worse age does not count against a raise while more classes became ready and
-	// as many were visited: then it is the load that grew.
+	// A higher age does not count against a raise if more partitions are ready and about as many
+	// pops completed, because the load has then grown.
 	deeperPercent  = 120
 	visitedPercent = 95
 )
 
-// sight is what the gate saw during one tick.
-type sight struct {
-	trains     trainSight
-	exhausted  bool          // somebody found the budget used up
-	oldest     time.Duration // age of the oldest transaction, outliers aside
-	commitTime time.Duration // the 10th percentile; 0: too few to tell
-	classes    [classes]classSight
+// sample holds the measurements of one tick.
+type sample struct {
+	groups     groupSample
+	exhausted  bool          // a request found the budget used up
+	oldest     time.Duration // age of the oldest transaction, ignoring outliers
+	commitTime time.Duration // 10th percentile, or 0 if there were too few commits
+	classes    [classes]classSample
 }
 
-// classSight is the part of one class.
-type classSight struct {
-	capped bool // somebody found the class's cap reached and the budget not
-	done   int  // slots given back
+// classSample holds the measurements of one class.
+type classSample struct {
+	capped bool // a request hit the class's cap while the budget had room
+	done   int  // number of released slots
 
-	// Of pops where known: the age of the oldest class that is ready, and how many are.
+	// These are set only for pops, from Config.PopAge. aged is true if age and depth are valid.
 	aged  bool
 	age   time.Duration
 	depth int
 }
 
-// decision is what the law made of a tick. Lane is empty for the budget.
+// decision is one adjustment by the controller. class is empty if it concerns the budget.
 type decision struct {
 	what  string
 	class string
@@ -68,50 +68,50 @@ type decision struct {
 
 // The decisions.
 const (
-	grow, shrink   = "grow", "shrink"
-	pin, unpin     = "pin", "unpin"
-	raise          = "raise"
-	keep, hold     = "keep", "hold"
-	revert         = "revert"
-	wholeBudget    = ""
-	decisionsAtTop = 1 + int(classes)
+	grow, shrink = "grow", "shrink"
+	pin, unpin   = "pin", "unpin"
+	raise        = "raise"
+	keep, hold   = "keep", "hold"
+	revert       = "revert"
+	wholeBudget  = ""
+	maxDecisions = 1 + int(classes)
 )
 
-// law decides how many slots there are. It knows no clock and no lock: it is fed
-// one sight per tick.
-type law struct {
-	min, max int // of the budget
+// controller sets the budget and the caps. It has no clock or lock of its own, and receives one
+// sample per tick.
+type controller struct {
+	min, max int // bounds of the budget
 	noSync   int // the budget while pinned
 	floor    time.Duration
 
 	budget   int
-	adaptive int // what the budget returns to when it is no longer pinned
+	adaptive int // the budget to restore when unpinned
 	pinned   bool
-	fast     int // ticks in a row that speak for pinning, or against it
+	fast     int // consecutive ticks that favour toggling pinned
 
-	last    string        // decision about the budget
-	usual   time.Duration // smoothed flush cycle
-	late    int           // ticks in a row with a late transaction
-	tooHigh int           // level that proved too high, 0 for none
-	still   int           // ticks until it may be tried again
-	penalty int           // how many those will be
+	last        string        // the last decision about the budget
+	smoothed    time.Duration // smoothed flush cycle
+	late        int           // consecutive ticks with a late transaction
+	tooHigh     int           // level that proved too high, or 0
+	backoff     int           // ticks until tooHigh may be tried again
+	nextBackoff int           // length of the next backoff, in ticks
 
-	classes [classes]classLaw
+	classes [classes]capController
 }
 
-// classLaw is the cap of one class.
-type classLaw struct {
+// capController sets the cap of one class.
+type capController struct {
 	cap     int
 	probing bool
-	from    int        // cap before the raise
-	before  classSight // what the raise is judged against
-	still   int
+	from    int         // cap before the raise
+	before  classSample // baseline for evaluating the raise
+	backoff int
 }
 
-func newLaw(cfg Config) law {
-	l := law{
+func newController(cfg Config) controller {
+	l := controller{
 		min: cfg.Min, max: cfg.Max, noSync: min(max(cfg.NoSync, cfg.Min), cfg.Max), floor: 2 * cfg.TrainGap,
-		budget: cfg.Init, adaptive: cfg.Init, penalty: stillTicks,
+		budget: cfg.Init, adaptive: cfg.Init, nextBackoff: backoffTicks,
 	}
 	for c := range l.classes {
 		l.classes[c].cap = cfg.Init
@@ -119,9 +119,9 @@ func newLaw(cfg Config) law {
 	return l
 }
 
-// step takes in one tick and returns what it decided.
-func (l *law) step(s sight) []decision {
-	made := make([]decision, 0, decisionsAtTop)
+// step processes the sample of one tick and returns the resulting decisions.
+func (l *controller) step(s sample) []decision {
+	made := make([]decision, 0, maxDecisions)
 	from := l.budget
 	if what := l.stepBudget(s); what != "" {
 		made = append(made, decision{what, wholeBudget, from, l.budget})
@@ -137,26 +137,26 @@ func (l *law) step(s sight) []decision {
 	return made
 }
 
-func (l *law) stepBudget(s sight) string {
-	late := l.isLate(s.trains.cycle, s.oldest)
+func (l *controller) stepBudget(s sample) string {
+	late := l.isLate(s.groups.cycle, s.oldest)
 	if what := l.stepPin(s.commitTime); what != "" {
 		return what
 	}
 	if l.pinned {
 		return ""
 	}
-	if l.still > 0 {
-		l.still--
+	if l.backoff > 0 {
+		l.backoff--
 	}
 	what := ""
 	switch {
 	case late && l.budget > l.min:
-		l.tooHigh, l.still = l.budget, l.penalty
-		l.penalty = min(2*l.penalty, maxStillTicks)
+		l.tooHigh, l.backoff = l.budget, l.nextBackoff
+		l.nextBackoff = min(2*l.nextBackoff, maxBackoffTicks)
 		l.budget, l.late, what = max(l.min, l.budget-step(l.budget)), 0, shrink
 	case l.late == 0 && s.exhausted:
 		if l.tooHigh > 0 && l.budget >= l.tooHigh {
-			l.tooHigh, l.penalty = 0, stillTicks // it holds now
+			l.tooHigh, l.nextBackoff = 0, backoffTicks // the level that was too high has proved stable
 		}
 		if to := l.growth(); to > l.budget {
 			l.budget, what = to, grow
@@ -166,19 +166,18 @@ func (l *law) stepBudget(s sight) string {
 	return what
 }
 
-// isLate says whether transactions have been queueing within the database for
-// some ticks. A disk that stalls, or commits without a visible cycle, say
-// nothing about that.
-func (l *law) isLate(cycle, oldest time.Duration) bool {
+// isLate reports whether transactions have been queueing inside the database for lateTicks ticks. A
+// stalling disk or a tick without a visible cycle resets the count.
+func (l *controller) isLate(cycle, oldest time.Duration) bool {
 	if cycle == 0 {
 		l.late = 0
 		return false
 	}
-	widening := l.usual > 0 && cycle*100 >= l.usual*wideningPercent
-	if l.usual == 0 {
-		l.usual = cycle
+	widening := l.smoothed > 0 && cycle*100 >= l.smoothed*wideningPercent
+	if l.smoothed == 0 {
+		l.smoothed = cycle
 	}
-	l.usual += (cycle - l.usual) / usualParts
+	l.smoothed += (cycle - l.smoothed) / smoothingParts
 	if widening || oldest <= lateCycles*cycle {
 		l.late = 0
 		return false
@@ -187,21 +186,21 @@ func (l *law) isLate(cycle, oldest time.Duration) bool {
 	return l.late >= lateTicks
 }
 
-// growth is the next level up, short of one that proved too high.
-func (l *law) growth() int {
+// growth returns the next higher budget, staying below a level that proved too high.
+func (l *controller) growth() int {
 	to := min(l.max, l.budget+step(l.budget))
-	if l.still > 0 && to >= l.tooHigh {
+	if l.backoff > 0 && to >= l.tooHigh {
 		to = l.tooHigh - 1
 	}
 	return to
 }
 
-// stepPin fixes the budget while the log is flushed too fast, or not at all, for
-// its cycle to be seen: a transaction takes at least the flush it waits for, and
-// trains closer than their gap look like one.
-func (l *law) stepPin(commitTime time.Duration) string {
+// stepPin pins the budget while the WAL is flushed too fast, or not at all, for its cycle to be
+// measured. It detects this from the commit time: a transaction lasts at least as long as its
+// flush, and commit groups that are closer than TrainGap cannot be told apart.
+func (l *controller) stepPin(commitTime time.Duration) string {
 	switch {
-	case commitTime == 0: // no news
+	case commitTime == 0: // too few commits to tell
 		return ""
 	case (commitTime < l.floor) == l.pinned:
 		l.fast = 0
@@ -221,20 +220,20 @@ func (l *law) stepPin(commitTime time.Duration) string {
 
 func step(level int) int { return max(1, level/stepParts) }
 
-// step judges the raise being tried, or tries one where the cap was in the way.
-func (l *classLaw) step(s classSight, ceiling int) string {
+// step evaluates a raise that is on trial, or starts one if the class reached its cap.
+func (l *capController) step(s classSample, ceiling int) string {
 	switch {
 	case l.probing:
-		what := l.judge(s)
+		what := l.evaluate(s)
 		if what != hold {
 			l.probing = false
 		}
 		if what == revert {
-			l.cap, l.still = l.from, stillTicks
+			l.cap, l.backoff = l.from, backoffTicks
 		}
 		return what
-	case l.still > 0:
-		l.still--
+	case l.backoff > 0:
+		l.backoff--
 	case s.capped && l.cap < ceiling:
 		l.probing, l.from, l.before = true, l.cap, s
 		l.cap = min(ceiling, l.cap+step(l.cap))
@@ -243,7 +242,7 @@ func (l *classLaw) step(s classSight, ceiling int) string {
 	return ""
 }
 
-func (l *classLaw) judge(s classSight) string {
+func (l *capController) evaluate(s classSample) string {
 	switch {
 	case !s.aged || !l.before.aged:
 		if s.done*100 >= l.before.done*betterPercent {

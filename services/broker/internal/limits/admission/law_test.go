@@ -9,18 +9,18 @@ import (
 
 const ms = time.Millisecond
 
-// newTestLaw has a budget between 20 and 30.
-func newTestLaw(t *testing.T, init int) *law {
+// newTestController returns a controller whose budget is between 20 and 30.
+func newTestController(t *testing.T, init int) *controller {
 	t.Helper()
 	cfg, err := Config{Slots: 30, Min: 20, Init: init}.resolve()
 	require.NoError(t, err)
-	l := newLaw(cfg)
+	l := newController(cfg)
 	return &l
 }
 
-// busy is a tick in which the budget was used up; the flush cycle takes 10 ms.
-func busy(oldest time.Duration) sight {
-	return sight{exhausted: true, oldest: oldest, trains: trainSight{count: 50, commits: 500, cycle: 10 * ms}}
+// busy returns the sample of a tick with an exhausted budget and a flush cycle of 10 ms.
+func busy(oldest time.Duration) sample {
+	return sample{exhausted: true, oldest: oldest, groups: groupSample{count: 50, commits: 500, cycle: 10 * ms}}
 }
 
 func TestBoundsFollowFromThePool(t *testing.T) {
@@ -38,7 +38,7 @@ func TestBoundsFollowFromThePool(t *testing.T) {
 		"one slot":        {Config{Slots: 1}, 1, 1, 1},
 		"given":           {Config{Slots: 30, Min: 5, Init: 10, Max: 20}, 5, 10, 20},
 		"above the pool":  {Config{Slots: 30, Min: 40, Init: 50, Max: 60}, 30, 30, 30},
-		"init out of it":  {Config{Slots: 30, Min: 10, Init: 5, Max: 20}, 10, 10, 20},
+		"init below min":  {Config{Slots: 30, Min: 10, Init: 5, Max: 20}, 10, 10, 20},
 		"max below floor": {Config{Slots: 30, Max: 10}, 10, 10, 10},
 	} {
 		cfg, err := tc.cfg.resolve()
@@ -49,9 +49,9 @@ func TestBoundsFollowFromThePool(t *testing.T) {
 
 func TestBudgetGrowsToItsMaximumWhileItIsUsedUp(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 20)
+	l := newTestController(t, 20)
 	require.Equal(t, []decision{{grow, "", 20, 22}}, l.step(busy(15*ms)))
-	require.Empty(t, l.step(sight{trains: busy(0).trains}), "nobody missed a slot")
+	require.Empty(t, l.step(sample{groups: busy(0).groups}), "the budget was not used up")
 	for range 10 {
 		l.step(busy(15 * ms))
 	}
@@ -61,9 +61,9 @@ func TestBudgetGrowsToItsMaximumWhileItIsUsedUp(t *testing.T) {
 
 func TestBudgetShrinksWhenTransactionsWaitSeveralCycles(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 30)
+	l := newTestController(t, 30)
 	require.Empty(t, l.step(busy(40*ms)), "four cycles are allowed")
-	require.Empty(t, l.step(busy(41*ms)), "one tick may be a hiccup")
+	require.Empty(t, l.step(busy(41*ms)), "one late tick is not enough")
 	require.Equal(t, []decision{{shrink, "", 30, 27}}, l.step(busy(41*ms)))
 	for range 20 {
 		l.step(busy(41 * ms))
@@ -73,33 +73,33 @@ func TestBudgetShrinksWhenTransactionsWaitSeveralCycles(t *testing.T) {
 
 func TestBudgetNeverShrinksOnAWideningCycle(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 30)
+	l := newTestController(t, 30)
 	l.step(busy(15 * ms))
 	wide := busy(time.Second)
 	for cycle := 13 * ms; cycle < 200*ms; cycle += cycle * 3 / 10 {
-		wide.trains.cycle = cycle
+		wide.groups.cycle = cycle
 		require.Empty(t, l.step(wide), cycle)
 	}
-	for range 50 { // once it stays wide it is the usual one
+	for range 50 { // a cycle that stays long becomes the smoothed cycle
 		l.step(wide)
 	}
 	require.Equal(t, 20, l.budget)
 }
 
-func TestNothingIsConcludedWithoutACycle(t *testing.T) {
+func TestBudgetHoldsWithoutAVisibleCycle(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 30)
+	l := newTestController(t, 30)
 	l.step(busy(15 * ms))
-	for range 10 { // a disk that does not answer at all
-		require.Empty(t, l.step(sight{exhausted: true, oldest: time.Second, trains: trainSight{commits: 1, count: 1}}))
+	for range 10 { // the disk has stalled completely
+		require.Empty(t, l.step(sample{exhausted: true, oldest: time.Second, groups: groupSample{commits: 1, count: 1}}))
 	}
 }
 
-// More than 24 transactions at once are too many. The law finds the level, stays
-// there, and comes back less and less often to see whether that has changed.
+// The database is saturated above 24 transactions. The controller finds that level, stays there,
+// and probes above it less and less often.
 func TestBudgetSettlesBelowTheLevelThatIsTooHigh(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 20)
+	l := newTestController(t, 20)
 	var changes, last, steps int
 	run := func(ticks int, tooMany func(int) bool) {
 		changes, steps = 0, 0
@@ -127,17 +127,17 @@ func TestBudgetSettlesBelowTheLevelThatIsTooHigh(t *testing.T) {
 	require.Equal(t, 30, l.budget, "it grows again when the reason is gone")
 }
 
-func TestNoSyncPinsTheBudgetAndASignalFreesIt(t *testing.T) {
+func TestFastCommitsPinTheBudgetAndSlowOnesUnpinIt(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 20)
-	fast, slow := sight{commitTime: 599 * time.Microsecond}, sight{commitTime: 600 * time.Microsecond}
+	l := newTestController(t, 20)
+	fast, slow := sample{commitTime: 599 * time.Microsecond}, sample{commitTime: 600 * time.Microsecond}
 	require.Empty(t, l.step(fast))
 	require.Empty(t, l.step(fast))
-	require.Empty(t, l.step(sight{}), "too few commits to tell")
+	require.Empty(t, l.step(sample{}), "too few commits to tell")
 	require.Empty(t, l.step(slow))
 	require.Empty(t, l.step(fast))
 	require.Empty(t, l.step(fast))
-	require.Equal(t, []decision{{pin, "", 20, 30}}, l.step(fast), "64 do not fit")
+	require.Equal(t, []decision{{pin, "", 20, 30}}, l.step(fast), "NoSync is clamped to Max")
 	late := busy(time.Second)
 	late.commitTime = fast.commitTime
 	for range 10 {
@@ -148,29 +148,29 @@ func TestNoSyncPinsTheBudgetAndASignalFreesIt(t *testing.T) {
 	require.Equal(t, []decision{{unpin, "", 30, 20}}, l.step(slow))
 }
 
-func capped(done int) sight {
-	s := sight{}
-	s.classes[Push] = classSight{capped: true, done: done}
+func capped(done int) sample {
+	s := sample{}
+	s.classes[Push] = classSample{capped: true, done: done}
 	return s
 }
 
 func TestARaisedCapStaysIfMoreCompletes(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 20)
+	l := newTestController(t, 20)
 	require.Equal(t, []decision{{raise, "push", 20, 22}}, l.step(capped(1000)))
 	require.Equal(t, []decision{{keep, "push", 22, 22}}, l.step(capped(1050)))
 	require.Equal(t, []decision{{raise, "push", 22, 24}}, l.step(capped(1050)))
 	require.Equal(t, []decision{{revert, "push", 24, 22}}, l.step(capped(1102)), "not 5 %% more")
-	for range stillTicks {
+	for range backoffTicks {
 		require.Empty(t, l.step(capped(1102)))
 	}
 	require.Equal(t, []decision{{raise, "push", 22, 24}}, l.step(capped(1102)))
-	require.Equal(t, 20, l.classes[Ack].cap, "every lane has its own")
+	require.Equal(t, 20, l.classes[Ack].cap, "each class has its own cap")
 }
 
 func TestCapsEndAtTheLargestBudget(t *testing.T) {
 	t.Parallel()
-	l := newTestLaw(t, 20)
+	l := newTestController(t, 20)
 	for done := 1000; done < 1_000_000; done += done / 10 {
 		l.step(capped(done))
 	}
@@ -178,40 +178,40 @@ func TestCapsEndAtTheLargestBudget(t *testing.T) {
 	require.Empty(t, l.step(capped(1)))
 }
 
-func TestPopCapsAreJudgedByTheOldestReadyClass(t *testing.T) {
+func TestPopCapIsEvaluatedByTheOldestReadyPartition(t *testing.T) {
 	t.Parallel()
-	before := classSight{capped: true, aged: true, age: 100 * ms, depth: 1000, done: 1000}
+	before := classSample{capped: true, aged: true, age: 100 * ms, depth: 1000, done: 1000}
 	for name, tc := range map[string]struct {
-		after classSight
+		after classSample
 		want  string
 	}{
-		"younger":                   {classSight{age: 90 * ms, depth: 1000, done: 500}, keep},
-		"not much younger":          {classSight{age: 91 * ms, depth: 5000, done: 5000}, revert},
-		"nobody minds":              {classSight{age: 10 * ms, depth: 1000, done: 500}, keep},
-		"worse":                     {classSight{age: 101 * ms, depth: 1199, done: 2000}, revert},
-		"worse under more load":     {classSight{age: 200 * ms, depth: 1200, done: 950}, hold},
-		"worse with fewer visits":   {classSight{age: 200 * ms, depth: 1200, done: 949}, revert},
-		"the same":                  {classSight{age: 100 * ms, depth: 9000, done: 9000}, revert},
-		"nothing is ready any more": {classSight{}, keep},
+		"younger":                   {classSample{age: 90 * ms, depth: 1000, done: 500}, keep},
+		"not much younger":          {classSample{age: 91 * ms, depth: 5000, done: 5000}, revert},
+		"young enough":              {classSample{age: 10 * ms, depth: 1000, done: 500}, keep},
+		"worse":                     {classSample{age: 101 * ms, depth: 1199, done: 2000}, revert},
+		"worse under more load":     {classSample{age: 200 * ms, depth: 1200, done: 950}, hold},
+		"worse with fewer pops":     {classSample{age: 200 * ms, depth: 1200, done: 949}, revert},
+		"the same":                  {classSample{age: 100 * ms, depth: 9000, done: 9000}, revert},
+		"nothing is ready any more": {classSample{}, keep},
 	} {
-		l := newTestLaw(t, 20)
-		first, second := sight{}, sight{}
+		l := newTestController(t, 20)
+		first, second := sample{}, sample{}
 		first.classes[Pop], second.classes[Pop] = before, tc.after
 		second.classes[Pop].aged = true
 		require.Equal(t, []decision{{raise, "pop", 20, 22}}, l.step(first), name)
 		made := l.step(second)
 		require.Len(t, made, 1, name)
 		require.Equal(t, tc.want, made[0].what, name)
-		if tc.want == hold { // and is decided later
+		if tc.want == hold { // a later tick decides
 			second.classes[Pop].age = 90 * ms
 			require.Equal(t, []decision{{keep, "pop", 22, 22}}, l.step(second))
 		}
 	}
 }
 
-func TestCommitsCloserThanTheGapAreOneTrain(t *testing.T) {
+func TestCommitsCloserThanTheGapFormOneGroup(t *testing.T) {
 	t.Parallel()
-	tr := trains{gap: 300 * time.Microsecond}
+	tr := commitGroups{gap: 300 * time.Microsecond}
 	now := time.Unix(0, 0)
 	for range 4 {
 		for range 10 {
@@ -220,10 +220,10 @@ func TestCommitsCloserThanTheGapAreOneTrain(t *testing.T) {
 		}
 		now = now.Add(7 * ms)
 	}
-	require.Equal(t, trainSight{count: 4, commits: 40, cycle: 10 * ms}, tr.take())
+	require.Equal(t, groupSample{count: 4, commits: 40, cycle: 10 * ms}, tr.take())
 	tr.commit(now)
-	require.Equal(t, trainSight{count: 1, commits: 1}, tr.take(), "one cycle is too few")
+	require.Equal(t, groupSample{count: 1, commits: 1}, tr.take(), "one cycle is too few")
 	tr.commit(now.Add(301 * time.Microsecond))
 	tr.commit(now.Add(602 * time.Microsecond))
-	require.Equal(t, trainSight{count: 2, commits: 2, cycle: 301 * time.Microsecond}, tr.take())
+	require.Equal(t, groupSample{count: 2, commits: 2, cycle: 301 * time.Microsecond}, tr.take())
 }

@@ -9,13 +9,12 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// seen is what the gate notes down between two ticks.
-type seen struct {
+// tickCounters holds what the gate records between two ticks.
+type tickCounters struct {
 	exhausted bool
 	capped    [classes]bool
 	done      [classes]int
-	// times are how long slots of the hot path were held. The newest overwrite the
-	// oldest.
+	// times is a ring buffer of how long slots were held, excluding the class Maint.
 	times [timesKept]time.Duration
 	timed int
 }
@@ -36,14 +35,14 @@ func (g *Gate) Run(ctx context.Context) error {
 	}
 }
 
-// tick lets the law judge what was seen and hands on what it adds.
+// tick runs the controller on the last interval, and grants any slots that it added.
 func (g *Gate) tick(ctx context.Context) {
-	pops := g.lookAtPops()
+	pops := g.samplePops()
 	g.mu.Lock()
-	s := g.look(time.Now(), pops)
-	made := g.law.step(s)
-	g.shown = s.trains
-	g.handOn()
+	s := g.takeSample(time.Now(), pops)
+	made := g.controller.step(s)
+	g.lastGroups = s.groups
+	g.grantWaiting()
 	g.mu.Unlock()
 	if g.cfg.Trace == nil {
 		return
@@ -51,41 +50,41 @@ func (g *Gate) tick(ctx context.Context) {
 	for _, d := range made {
 		g.cfg.Trace.LogAttrs(ctx, slog.LevelInfo, "admission", slog.String(logging.KeyDecision, d.what), slog.String(logging.KeyLane, d.class),
 			slog.Int(logging.KeyFrom, d.from), slog.Int(logging.KeyTo, d.to), slog.Bool(logging.KeyExhausted, s.exhausted), slog.Duration(logging.KeyOldest, s.oldest),
-			slog.Duration(logging.KeyCycle, s.trains.cycle), slog.Duration(logging.KeyCommitTime, s.commitTime),
-			slog.Int(logging.KeyTrains, s.trains.count), slog.Int(logging.KeyCommits, s.trains.commits))
+			slog.Duration(logging.KeyCycle, s.groups.cycle), slog.Duration(logging.KeyCommitTime, s.commitTime),
+			slog.Int(logging.KeyTrains, s.groups.count), slog.Int(logging.KeyCommits, s.groups.commits))
 	}
 }
 
-// lookAtPops asks about classes that are ready when the answer matters. Whoever
-// knows has locks of its own, so the gate is not locked meanwhile.
-func (g *Gate) lookAtPops() classSight {
+// samplePops calls PopAge if the controller needs the result. It does not hold g.mu during the
+// call, because the hot list takes its own locks.
+func (g *Gate) samplePops() classSample {
 	g.mu.Lock()
-	matters := g.seen.capped[Pop] || g.law.classes[Pop].probing
+	needed := g.counters.capped[Pop] || g.controller.classes[Pop].probing
 	g.mu.Unlock()
-	if g.cfg.PopAge == nil || !matters {
-		return classSight{}
+	if g.cfg.PopAge == nil || !needed {
+		return classSample{}
 	}
 	age, depth := g.cfg.PopAge()
-	return classSight{aged: true, age: age, depth: depth}
+	return classSample{aged: true, age: age, depth: depth}
 }
 
-// look sums up the time since the previous tick.
-func (g *Gate) look(now time.Time, pops classSight) sight {
-	s := sight{trains: g.trains.take(), exhausted: g.seen.exhausted, oldest: g.oldest(now)}
-	s.commitTime = g.seen.commitTime(s.trains.commits)
+// takeSample summarizes the time since the previous tick, and resets the counters.
+func (g *Gate) takeSample(now time.Time, pops classSample) sample {
+	s := sample{groups: g.groups.take(), exhausted: g.counters.exhausted, oldest: g.oldest(now)}
+	s.commitTime = g.counters.commitTime(s.groups.commits)
 	s.classes[Pop] = pops
 	for c := range s.classes {
-		s.classes[c].capped, s.classes[c].done = g.seen.capped[c], g.seen.done[c]
+		s.classes[c].capped, s.classes[c].done = g.counters.capped[c], g.counters.done[c]
 	}
-	g.seen = seen{}
+	g.counters = tickCounters{}
 	return s
 }
 
-// outlierParts is the inverse of the part of the transactions that may be stuck,
-// behind a lock say, without all being taken for late.
+// outlierParts is the inverse of the fraction of transactions that may be stuck, for example on a
+// lock, without the database counting as saturated.
 const outlierParts = 8
 
-// oldest is the age of the oldest transaction of the hot path, outliers aside.
+// oldest returns the age of the oldest transaction, ignoring outliers and the class Maint.
 func (g *Gate) oldest(now time.Time) time.Duration {
 	skip := (g.live.len - g.classes[Maint].inUse) / outlierParts
 	for t := g.live.head; t != nil; t = t.next {
@@ -99,8 +98,8 @@ func (g *Gate) oldest(now time.Time) time.Duration {
 	return 0
 }
 
-// note remembers how long a slot was held.
-func (s *seen) note(c Class, took time.Duration) {
+// record adds the time for which one slot was held.
+func (s *tickCounters) record(c Class, took time.Duration) {
 	s.done[c]++
 	if c != Maint {
 		s.times[s.timed%timesKept] = took
@@ -108,9 +107,9 @@ func (s *seen) note(c Class, took time.Duration) {
 	}
 }
 
-// commitTime is the 10th percentile of the times of so many transactions, or 0.
-// A slot may also find nothing to commit; those are taken to be the shortest.
-func (s *seen) commitTime(commits int) time.Duration {
+// commitTime returns the 10th percentile of the transaction times, or 0 if there were too few
+// commits. Slots that committed nothing are assumed to be the shortest ones, and are excluded.
+func (s *tickCounters) commitTime(commits int) time.Duration {
 	if commits < leastCommits {
 		return 0
 	}

@@ -13,8 +13,8 @@ import (
 const classKey = attribute.Key("lane")
 
 type metrics struct {
-	refusals metric.Int64Counter
-	classes  [classes]metric.MeasurementOption
+	rejections metric.Int64Counter
+	classes    [classes]metric.MeasurementOption
 }
 
 func newMetrics(meter metric.Meter, g *Gate) (*metrics, error) {
@@ -23,15 +23,15 @@ func newMetrics(meter metric.Meter, g *Gate) (*metrics, error) {
 		m.classes[c] = metric.WithAttributeSet(attribute.NewSet(classKey.String(c.String())))
 	}
 	var err error
-	m.refusals, err = meter.Int64Counter("queen.admission.refused",
-		metric.WithDescription("Requests that found no slot within the bounds."))
+	m.rejections, err = meter.Int64Counter("queen.admission.refused",
+		metric.WithDescription("Requests rejected because the queue was full or the wait timed out."))
 	if err != nil {
 		return nil, err
 	}
 	return m, m.observe(meter, g)
 }
 
-// observe shows the state of the gate whenever somebody collects the metrics.
+// observe registers the gauges that report the state of the gate.
 func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 	var failed error
 	gauge := func(name, help string) metric.Float64ObservableGauge {
@@ -52,10 +52,10 @@ func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 	_, err := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		o.ObserveFloat64(budget, float64(g.law.budget))
-		o.ObserveFloat64(perSecond, float64(g.shown.count)/g.cfg.Tick.Seconds())
-		o.ObserveFloat64(perTrain, float64(g.shown.commits)/float64(max(1, g.shown.count)))
-		o.ObserveFloat64(cycle, float64(g.law.usual)/float64(time.Millisecond))
+		o.ObserveFloat64(budget, float64(g.controller.budget))
+		o.ObserveFloat64(perSecond, float64(g.lastGroups.count)/g.cfg.Tick.Seconds())
+		o.ObserveFloat64(perTrain, float64(g.lastGroups.commits)/float64(max(1, g.lastGroups.count)))
+		o.ObserveFloat64(cycle, float64(g.controller.smoothed)/float64(time.Millisecond))
 		for c := range classes {
 			o.ObserveFloat64(inflight, float64(g.classes[c].inUse), m.classes[c])
 			o.ObserveFloat64(waiting, float64(g.classes[c].waiting.len), m.classes[c])
@@ -66,6 +66,6 @@ func (m *metrics) observe(meter metric.Meter, g *Gate) error {
 	return err
 }
 
-func (m *metrics) refused(ctx context.Context, c Class) {
-	m.refusals.Add(ctx, 1, m.classes[c])
+func (m *metrics) rejected(ctx context.Context, c Class) {
+	m.rejections.Add(ctx, 1, m.classes[c])
 }

@@ -5,28 +5,28 @@ import (
 	"time"
 )
 
-// patienceSteps is into how many steps MaxWait is divided: those who begin to wait within
-// one of them give up together.
-const patienceSteps = 100
+// timeoutSteps is the number of intervals into which MaxWait is divided. Requests that start
+// waiting in the same interval time out together.
+const timeoutSteps = 100
 
-// patience is one timer for many requests. One for each, which is nearly always stopped
-// again, was the most that a single message had allocated for it.
-type patience struct {
-	mu     sync.Mutex
-	joined time.Time // by the first of those who share over
-	over   chan struct{}
+// sharedTimeout is one timer for many requests. A timer per request would almost never fire, and
+// would be the largest allocation in handling a single message.
+type sharedTimeout struct {
+	mu      sync.Mutex // protects the fields below; never held with Gate.mu
+	started time.Time  // when the timer of expired was started
+	expired chan struct{}
 }
 
-// Patience returns a channel that is closed after MaxWait, or up to a hundredth of it sooner.
-// It is for those who keep requests waiting after Enter.
+// Patience returns a channel that is closed after MaxWait, or up to 1 % earlier. Callers of Enter
+// use it to time out their waiting requests.
 func (g *Gate) Patience() <-chan struct{} {
-	p := &g.patience
+	p := &g.timeout
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.over == nil || time.Since(p.joined) >= g.cfg.MaxWait/patienceSteps {
-		over := make(chan struct{})
-		time.AfterFunc(g.cfg.MaxWait, func() { close(over) })
-		p.joined, p.over = time.Now(), over
+	if p.expired == nil || time.Since(p.started) >= g.cfg.MaxWait/timeoutSteps {
+		expired := make(chan struct{})
+		time.AfterFunc(g.cfg.MaxWait, func() { close(expired) })
+		p.started, p.expired = time.Now(), expired
 	}
-	return p.over
+	return p.expired
 }

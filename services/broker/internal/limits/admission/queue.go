@@ -2,23 +2,23 @@ package admission
 
 import "time"
 
-// ticket is one request on its way: in the queue of its class, then among the
-// admitted.
-type ticket struct {
+// waiter is one request. It is first in the queue of its class, and then in the list of admitted
+// requests.
+type waiter struct {
 	class   Class
 	granted chan struct{} // closed when a waiting request gets its slot
-	since   time.Time     // when it got it, or while it waits: when it came
+	since   time.Time     // when it started to wait or, once admitted, when it got its slot
 
-	prev, next *ticket
+	prev, next *waiter
 }
 
-// queue is a first-in-first-out list that also lets go of its middle.
+// queue is a FIFO list that supports removal from any position.
 type queue struct {
-	head, tail *ticket
+	head, tail *waiter
 	len        int
 }
 
-func (q *queue) push(t *ticket) {
+func (q *queue) push(t *waiter) {
 	t.prev = q.tail
 	if q.tail == nil {
 		q.head = t
@@ -29,13 +29,13 @@ func (q *queue) push(t *ticket) {
 	q.len++
 }
 
-func (q *queue) pop() *ticket {
+func (q *queue) pop() *waiter {
 	t := q.head
 	q.remove(t)
 	return t
 }
 
-func (q *queue) remove(t *ticket) {
+func (q *queue) remove(t *waiter) {
 	if t.prev == nil {
 		q.head = t.next
 	} else {

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/rates"
 )
 
-func TestTheLogTellsWhoHasSlotsAndWhoWaits(t *testing.T) {
+func TestRatesLogSlotsAndWaitersPerClass(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g, err := New(Config{Slots: 1, Min: 1, Init: 1, Max: 1}, noop.Meter{})
@@ -46,14 +46,14 @@ func TestTheLogTellsWhoHasSlotsAndWhoWaits(t *testing.T) {
 	})
 }
 
-func TestTheLogTellsWhyTheBudgetChanged(t *testing.T) {
+func TestRatesLogWhyTheBudgetChanged(t *testing.T) {
 	t.Parallel()
 	for what, reason := range map[string]string{grow: "saturated", shrink: "oldest-age", pin: "nosync-detected", unpin: "signal-restored"} {
 		require.Equal(t, reason, reasons[what])
 	}
-	l := newLaw(Config{Min: 1, Init: 1, Max: 8, NoSync: 8})
-	l.step(sight{exhausted: true})
+	l := newController(Config{Min: 1, Init: 1, Max: 8, NoSync: 8})
+	l.step(sample{exhausted: true})
 	require.Equal(t, grow, l.last)
-	l.step(sight{})
-	require.Equal(t, grow, l.last, "it is the last one, not that of the last tick")
+	l.step(sample{})
+	require.Equal(t, grow, l.last, "a tick without a decision keeps the last reason")
 }

@@ -18,16 +18,16 @@ import (
 	"github.com/queenmq/queen/pkg/logtest"
 )
 
-// database commits as PostgreSQL does: transactions compute on a number of
-// cores, and one flush of the log completes all that waited when it began.
+// database simulates PostgreSQL's group commit. Transactions compute on a fixed number of cores,
+// and a WAL flush completes all that were waiting when it began.
 type database struct {
 	cores   chan struct{}
 	compute time.Duration
-	flush   func() time.Duration // nil: commits wait for no flush
+	flush   func() time.Duration // nil if commits do not wait for a flush
 
 	mu      sync.Mutex
 	waiting int
-	next    chan struct{} // closed when the next flush to begin is done
+	next    chan struct{} // closed when the next flush completes
 	busy    bool
 }
 
@@ -71,15 +71,15 @@ func (d *database) flushAll() {
 	}
 }
 
-// run is what came of a simulation.
+// run holds the results of a simulation.
 type run struct {
-	served  [classes]int
-	refused int
-	slowest time.Duration // time for a slot
-	budgets []int         // after each tick
+	served   [classes]int
+	rejected int
+	slowest  time.Duration // longest wait for a slot
+	budgets  []int         // after each tick
 }
 
-// changes counts how often the budget moved since a tick.
+// changes returns how often the budget changed after the given tick.
 func (r *run) changes(since int) (n int) {
 	for i := since + 1; i < len(r.budgets); i++ {
 		if r.budgets[i] != r.budgets[i-1] {
@@ -89,7 +89,7 @@ func (r *run) changes(since int) (n int) {
 	return n
 }
 
-// simulate keeps a number of clients of each class busy.
+// simulate runs the given number of closed-loop clients per class for a number of ticks.
 func simulate(t *testing.T, g *Gate, db *database, clients [classes]int, ticks int) *run {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(ticks)*g.cfg.Tick+time.Millisecond)
@@ -115,7 +115,7 @@ func simulate(t *testing.T, g *Gate, db *database, clients [classes]int, ticks i
 					case err == nil:
 						r.served[c]++
 					case ctx.Err() == nil:
-						r.refused++
+						r.rejected++
 					}
 					mu.Unlock()
 				}
@@ -127,7 +127,7 @@ func simulate(t *testing.T, g *Gate, db *database, clients [classes]int, ticks i
 		time.Sleep(g.cfg.Tick)
 		synctest.Wait()
 		g.mu.Lock()
-		r.budgets = append(r.budgets, g.law.budget)
+		r.budgets = append(r.budgets, g.controller.budget)
 		g.mu.Unlock()
 	}
 	wg.Wait()
@@ -141,18 +141,18 @@ func newGate(t *testing.T, cfg Config, meter metric.Meter) *Gate {
 	return g
 }
 
-var everybody = [classes]int{Push: 20, Pop: 20, Ack: 20, Maint: 5}
+var allClasses = [classes]int{Push: 20, Pop: 20, Ack: 20, Maint: 5}
 
-func requireNobodyStarved(t *testing.T, r *run) {
+func requireNoStarvation(t *testing.T, r *run) {
 	t.Helper()
 	total := 0
 	for _, n := range r.served {
 		total += n
 	}
-	for c, share := range SharesDefault().normal() {
+	for c, share := range SharesDefault().normalize() {
 		require.Greater(t, float64(r.served[c]), share*float64(total)/2, "%s of %v", Class(c), r.served)
 	}
-	require.Zero(t, r.refused)
+	require.Zero(t, r.rejected)
 	require.Less(t, r.slowest, 5*time.Second)
 }
 
@@ -160,16 +160,16 @@ func TestFastDatabaseWithoutFlushesGetsAPinnedBudget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, Config{Slots: 16, Tick: 100 * time.Millisecond}, noop.Meter{})
-		r := simulate(t, g, newDatabase(1000, 400*time.Microsecond, nil), everybody, 8)
-		require.True(t, g.law.pinned)
+		r := simulate(t, g, newDatabase(1000, 400*time.Microsecond, nil), allClasses, 8)
+		require.True(t, g.controller.pinned)
 		require.Equal(t, 16, r.budgets[3])
 		require.Zero(t, r.changes(3))
-		requireNobodyStarved(t, r)
+		requireNoStarvation(t, r)
 	})
 }
 
-// Who takes a slot and finds nothing to do gives it back at once. That says
-// nothing about how fast commits are.
+// A request that finds nothing to do releases its slot immediately. That must not be mistaken for a
+// fast commit.
 func TestSlotsThatCommitNothingDoNotPinTheBudget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -189,46 +189,46 @@ func TestSlotsThatCommitNothingDoNotPinTheBudget(t *testing.T) {
 		simulate(t, g, newDatabase(1000, time.Millisecond, constant(4*time.Millisecond)), [classes]int{Push: 10}, 10)
 		cancel()
 		wg.Wait()
-		require.False(t, g.law.pinned)
+		require.False(t, g.controller.pinned)
 	})
 }
 
-// One flush completes any number of transactions: as many as can be run at once.
+// One flush completes any number of transactions, so the highest concurrency is the best.
 func TestSlowFlushesLetTheBudgetGrow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, Config{Slots: 48, Tick: 100 * time.Millisecond}, noop.Meter{})
-		r := simulate(t, g, newDatabase(1000, 300*time.Microsecond, constant(8*time.Millisecond)), everybody, 40)
+		r := simulate(t, g, newDatabase(1000, 300*time.Microsecond, constant(8*time.Millisecond)), allClasses, 40)
 		require.Equal(t, 48, r.budgets[19])
 		require.Zero(t, r.changes(19), r.budgets)
-		require.InDelta(t, 8, float64(g.law.usual)/float64(time.Millisecond), 1)
-		requireNobodyStarved(t, r)
+		require.InDelta(t, 8, float64(g.controller.smoothed)/float64(time.Millisecond), 1)
+		requireNoStarvation(t, r)
 	})
 }
 
-// Two cores are busy with a few transactions; the rest would only queue there.
+// A few transactions saturate two cores, and more would only queue inside the database.
 func TestSaturatedDatabaseKeepsTheFloor(t *testing.T) {
 	t.Parallel()
 	for _, compute := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGate(t, Config{Slots: 32, Init: 32, Tick: 100 * time.Millisecond}, noop.Meter{})
-			r := simulate(t, g, newDatabase(2, compute, constant(300*time.Microsecond)), everybody, 40)
+			r := simulate(t, g, newDatabase(2, compute, constant(300*time.Microsecond)), allClasses, 40)
 			require.Equal(t, 21, r.budgets[19], r.budgets)
 			require.Zero(t, r.changes(19), r.budgets)
-			requireNobodyStarved(t, r)
+			requireNoStarvation(t, r)
 		})
 	}
 }
 
-func TestTheSmallestPoolsServeEverybody(t *testing.T) {
+func TestSmallestPoolsServeAllClasses(t *testing.T) {
 	t.Parallel()
 	for _, slots := range []int{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGate(t, Config{Slots: slots, Tick: 100 * time.Millisecond}, noop.Meter{})
-			r := simulate(t, g, newDatabase(2, 2*time.Millisecond, constant(3*time.Millisecond)), everybody, 60)
+			r := simulate(t, g, newDatabase(2, 2*time.Millisecond, constant(3*time.Millisecond)), allClasses, 60)
 			require.Equal(t, slots, r.budgets[0])
 			require.Zero(t, r.changes(0))
-			requireNobodyStarved(t, r)
+			requireNoStarvation(t, r)
 		})
 	}
 }
@@ -244,7 +244,7 @@ func TestAStallOfTheDiskDoesNotMoveTheBudget(t *testing.T) {
 			}
 			return 10 * time.Millisecond
 		}
-		r := simulate(t, g, newDatabase(1000, 300*time.Microsecond, flush), everybody, 40)
+		r := simulate(t, g, newDatabase(1000, 300*time.Microsecond, flush), allClasses, 40)
 		require.Equal(t, 32, r.budgets[14])
 		require.Zero(t, r.changes(14), r.budgets)
 	})
@@ -258,7 +258,7 @@ func TestATransactionStuckBehindALockIsNotTakenForSaturation(t *testing.T) {
 		require.NoError(t, err)
 		background, err := g.Acquire(t.Context(), Maint)
 		require.NoError(t, err)
-		r := simulate(t, g, newDatabase(1000, 300*time.Microsecond, constant(4*time.Millisecond)), everybody, 20)
+		r := simulate(t, g, newDatabase(1000, 300*time.Microsecond, constant(4*time.Millisecond)), allClasses, 20)
 		stuck()
 		background()
 		require.Equal(t, 32, r.budgets[0])
@@ -266,14 +266,14 @@ func TestATransactionStuckBehindALockIsNotTakenForSaturation(t *testing.T) {
 	})
 }
 
-// With ten at once the two cores are busy all the time, so a raised cap is taken back.
-func TestCapsOfAClassAloneFollowWhatCompletes(t *testing.T) {
+// Ten concurrent transactions saturate the two cores, so a raised cap is reverted.
+func TestCapOfASingleClassFollowsThroughput(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
 		g := newGate(t, Config{Slots: 32, Min: 10, Init: 10, Trace: log}, noop.Meter{})
 		simulate(t, g, newDatabase(2, 2500*time.Microsecond, constant(4*time.Millisecond)), [classes]int{Push: 60}, 60)
-		require.InDelta(t, 10, g.law.classes[Push].cap, 1)
+		require.InDelta(t, 10, g.controller.classes[Push].cap, 1)
 		require.Contains(t, lines.String(), `msg=admission decision=raise lane=push from=10 to=11`)
 		require.Contains(t, lines.String(), `msg=admission decision=revert lane=push`)
 		require.Equal(t, strings.Count(lines.String(), "\n"), strings.Count(lines.String(), "decision="))
@@ -281,23 +281,23 @@ func TestCapsOfAClassAloneFollowWhatCompletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, Config{Slots: 16, Min: 8, Init: 8}, noop.Meter{})
 		simulate(t, g, newDatabase(1000, time.Millisecond, constant(5*time.Millisecond)), [classes]int{Push: 24}, 50)
-		require.Equal(t, 16, g.law.classes[Push].cap)
-		require.Equal(t, g.cfg.Init, g.law.classes[Ack].cap)
+		require.Equal(t, 16, g.controller.classes[Push].cap)
+		require.Equal(t, g.cfg.Init, g.controller.classes[Ack].cap)
 	})
 }
 
-func TestPopCapsFollowTheAgeOfReadyClasses(t *testing.T) {
+func TestPopCapFollowsTheAgeOfReadyPartitions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		g := newGate(t, Config{Slots: 32, Min: 10, Init: 10, PopAge: func() (time.Duration, int) {
 			asked++
-			return time.Second, 100 // whatever the cap: more pops do not help
+			return time.Second, 100 // the age does not improve with a higher cap
 		}}, noop.Meter{})
 		simulate(t, g, newDatabase(1000, time.Millisecond, constant(20*time.Millisecond)), [classes]int{Pop: 60}, 20)
 		require.Positive(t, asked)
-		require.Less(t, asked, 20, "only when the answer matters")
-		require.InDelta(t, 10, g.law.classes[Pop].cap, 1)
+		require.Less(t, asked, 20, "PopAge is called only when its result is needed")
+		require.InDelta(t, 10, g.controller.classes[Pop].cap, 1)
 	})
 }
 

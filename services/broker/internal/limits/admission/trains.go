@@ -2,23 +2,22 @@ package admission
 
 import "time"
 
-// trains finds the flush cycle of the database in the instants at which commits
-// complete. One flush of the log completes every transaction that waited for
-// it, so commits arrive in trains; the distance between the starts of two trains
-// is one cycle.
-type trains struct {
-	gap time.Duration // a longer pause starts another train
+// commitGroups derives the database's flush cycle from the times at which commits complete. One WAL
+// flush completes all transactions that wait for it, so commits arrive in groups. One cycle is the
+// time between the starts of two groups.
+type commitGroups struct {
+	gap time.Duration // a longer pause starts a new group
 
-	last, start time.Time // of the train on its way
+	last, start time.Time // last and first commit of the current group
 
-	// Since the last take.
+	// These are reset by take.
 	commits, count int
-	cycles         int           // trains that had one before them
-	span           time.Duration // their distances in all
+	cycles         int           // number of groups that had a predecessor
+	span           time.Duration // total length of those cycles
 }
 
-// commit notes one completed commit.
-func (t *trains) commit(now time.Time) {
+// commit records one completed commit.
+func (t *commitGroups) commit(now time.Time) {
 	t.commits++
 	if t.last.IsZero() || now.Sub(t.last) > t.gap {
 		if !t.start.IsZero() {
@@ -31,18 +30,18 @@ func (t *trains) commit(now time.Time) {
 	t.last = now
 }
 
-// leastCycles is how many cycles a tick needs for their mean to say something.
+// leastCycles is how many cycles a tick needs for their mean to be meaningful.
 const leastCycles = 2
 
-// trainSight is what a tick saw of the trains.
-type trainSight struct {
+// groupSample holds the commit group statistics of one tick.
+type groupSample struct {
 	count, commits int
-	cycle          time.Duration // 0: too few to tell
+	cycle          time.Duration // 0 if there were too few cycles
 }
 
-// take returns what was seen and starts anew.
-func (t *trains) take() trainSight {
-	s := trainSight{count: t.count, commits: t.commits}
+// take returns the statistics and resets them.
+func (t *commitGroups) take() groupSample {
+	s := groupSample{count: t.count, commits: t.commits}
 	if t.cycles >= leastCycles {
 		s.cycle = t.span / time.Duration(t.cycles)
 	}

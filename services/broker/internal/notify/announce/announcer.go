@@ -9,23 +9,23 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/hotlist"
 )
 
-// Announcer announces what this broker has committed. It is safe for concurrent
-// use.
+// Announcer announces what this broker has committed, locally and to its peers. It is safe for
+// concurrent use.
 type Announcer struct {
 	Local
-	// Peers is nil while there is no pool.
+	// Peers is nil if the mesh is off.
 	Peers Peers
-	// Timers hear of every timer; nil: nobody does.
-	Timers Timers
-	told   promise
+	// Timers is notified of every scheduled timer. It may be nil.
+	Timers   Timers
+	earliest earliestTimer
 }
 
-// Timers hear when timers are due that this broker has scheduled. They neither block
-// nor take long.
+// Timers receives the due times of the timers that this broker schedules. Due must return quickly
+// and must not block.
 type Timers interface{ Due(in time.Duration) }
 
-// Peers are the other processes. They are told what this one has done, never
-// what it was told. No method blocks.
+// Peers sends hints to the other processes. It is used only for this broker's own commits, never to
+// forward a hint. Its methods do not block.
 type Peers interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
 	Taken(t hotlist.Taking)
@@ -36,15 +36,15 @@ type Peers interface {
 	FlagsChanged()
 }
 
-// Release is a lease that has ended.
+// Release describes a lease that has ended.
 type Release struct {
 	Tenant      uuid.UUID
 	PartitionID uuid.UUID
 	Group       string
-	Queue       string // empty when it is not known
+	Queue       string // empty if unknown
 	Partition   string
-	// Full says that the whole batch was settled. Otherwise messages of it are
-	// to be delivered again.
+	// Full is true if the whole batch was settled. Otherwise some of its messages will be delivered
+	// again.
 	Full bool
 }
 
@@ -56,9 +56,8 @@ func (a *Announcer) Pushed(tenant uuid.UUID, queue, partition string, count int)
 	}
 }
 
-// Wake announces that a partition has become deliverable by something else than a
-// push: a transaction, a replay, a timer. An empty partition says that the partition
-// is not known.
+// Wake announces that a partition received messages from a transaction, a replay or a timer. An
+// empty partition means that the partition is unknown.
 func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
 	a.Marked(tenant, queue, partition, 1)
 	if a.Peers != nil && queue != "" {
@@ -66,10 +65,10 @@ func (a *Announcer) Wake(tenant uuid.UUID, queue, partition string) {
 	}
 }
 
-// Released announces that a lease has ended; full says that its whole batch was
-// settled. The names are empty when the caller does not know them.
+// Released announces that a lease has ended. full is true if its whole batch was settled. queue and
+// partition may be empty if the caller does not know them.
 func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partition string, full bool) {
-	r := a.named(Release{
+	r := a.withNames(Release{
 		Tenant: tenant, PartitionID: partitionID, Group: group, Queue: queue, Partition: partition, Full: full,
 	})
 	a.released(r, false)
@@ -78,8 +77,8 @@ func (a *Announcer) Released(tenant, partitionID uuid.UUID, group, queue, partit
 	}
 }
 
-// CursorMoved announces that the cursor of a group went back: in one partition, or
-// with an empty partition in every partition of the queue.
+// CursorMoved announces that a group's cursor moved back in one partition, or in all partitions of
+// the queue if partition is empty.
 func (a *Announcer) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	a.Local.CursorMoved(tenant, queue, partition, group)
 	if a.Peers != nil {
@@ -87,9 +86,8 @@ func (a *Announcer) CursorMoved(tenant uuid.UUID, queue, partition, group string
 	}
 }
 
-// CursorsMoved announces that the cursors of a group have moved in all of a queue. Here
-// the hot list looks at once, and the caller waits for it: after an error pops may
-// notice late.
+// CursorsMoved announces that all cursors of a group in a queue have moved, and waits for the local
+// hot list to be repaired. After an error, pops may see the move late.
 func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, group string) (err error) {
 	if a.Peers != nil {
 		a.Peers.CursorMoved(tenant, queue, "", group)
@@ -101,8 +99,8 @@ func (a *Announcer) CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, g
 	return err
 }
 
-// GroupDeleted announces that the cursors of a group in a queue are gone. Peers find
-// that out when they look.
+// GroupDeleted announces that the cursors of a group in a queue were deleted. Peers receive this as
+// a cursor move, and detect the deletion when they query the database.
 func (a *Announcer) GroupDeleted(tenant uuid.UUID, queue, group string) {
 	if a.HotList != nil {
 		a.HotList.DropGroup(tenant, queue, group)
@@ -121,20 +119,20 @@ func (a *Announcer) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {
 	}
 }
 
-// TimerDue announces timers that were scheduled: the nearest is due at an instant of
-// the database's clock, which is in from now. Sweepers are told unless they know an
-// earlier one that is still to come: a million timers for next week are one hint.
-// One that was lost costs what a sweeper may sleep.
+// TimerDue announces newly scheduled timers. The earliest is due at the time at on the database's
+// clock, which is the duration in from now. Sweepers get a hint only if no earlier timer that is
+// still pending was announced, so a million timers for next week cause one hint. A lost hint delays
+// a timer by at most one sleep of a sweeper.
 func (a *Announcer) TimerDue(at time.Time, in time.Duration) {
 	if a.Timers != nil {
 		a.Timers.Due(in)
 	}
-	if a.Peers != nil && a.told.nearer(in) {
+	if a.Peers != nil && a.earliest.update(in) {
 		a.Peers.TimerDue(at)
 	}
 }
 
-// FlagsChanged announces that a switch in the database was flipped.
+// FlagsChanged announces that a switch stored in the database has changed.
 func (a *Announcer) FlagsChanged() {
 	a.Local.FlagsChanged()
 	if a.Peers != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/announce"
 )
 
-var errRepair = errors.New("the database is away")
+var errRepair = errors.New("database unavailable")
 
 var (
 	tenant    = uuid.UUID{15: 1}
@@ -23,7 +23,7 @@ var (
 	due       = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 )
 
-// calls notes what was told to whom, in order.
+// calls records the calls to the fakes, in order.
 type calls struct{ list []string }
 
 func (c *calls) note(format string, args ...any) {
@@ -102,11 +102,11 @@ func full(c *calls) *announce.Announcer {
 	}
 }
 
-func TestEverybodyIsTold(t *testing.T) {
+func TestAnnouncementsReachAllReceivers(t *testing.T) {
 	t.Parallel()
 	check(t, full, []announcement{
 		{
-			"push marks quietly", func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) },
+			"a push is debounced", func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) },
 			[]string{"hot pushed q/p 3", "peers pushed q/p 3"},
 		},
 		{
@@ -114,7 +114,7 @@ func TestEverybodyIsTold(t *testing.T) {
 			[]string{"hot mark q/p 1", "peers pushed q/p 1"},
 		},
 		{
-			"the lane need not be known", func(a *announce.Announcer) { a.Wake(tenant, "q", "") },
+			"the partition may be unknown", func(a *announce.Announcer) { a.Wake(tenant, "q", "") },
 			[]string{"hot mark q/ 1", "peers pushed q/ 1"},
 		},
 		{
@@ -126,7 +126,7 @@ func TestEverybodyIsTold(t *testing.T) {
 			[]string{"hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g true"},
 		},
 		{
-			"what a release left is marked first", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
+			"a partial release marks the partition first", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
 			[]string{"hot mark q/p of g", "hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g false"},
 		},
 		{
@@ -134,7 +134,7 @@ func TestEverybodyIsTold(t *testing.T) {
 			[]string{"hot promote 2 of g", "peers released 2 / of g true"},
 		},
 		{
-			"without a name what is left must not be cleared", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", false) },
+			"a partial release without a name is not promoted", func(a *announce.Announcer) { a.Released(tenant, partition, "g", "", "", false) },
 			[]string{"peers released 2 / of g false"},
 		},
 		{
@@ -150,15 +150,15 @@ func TestEverybodyIsTold(t *testing.T) {
 			[]string{"hot drop g of q", "wake q/", "peers moved q/ of g"},
 		},
 		{
-			"caches are clear before anybody looks", func(a *announce.Announcer) { a.QueueChanged(tenant, "q", false) },
+			"caches are cleared before pops are woken", func(a *announce.Announcer) { a.QueueChanged(tenant, "q", false) },
 			[]string{"cache changed q false", "hot changed q", "wake q/", "peers changed q false"},
 		},
 		{
-			"timers are a matter of the sweepers", func(a *announce.Announcer) { a.TimerDue(due, time.Hour) },
+			"timers go to the poller and the sweepers", func(a *announce.Announcer) { a.TimerDue(due, time.Hour) },
 			[]string{"timers 1h0m0s", "peers timer 2026-11-30T12:00:00Z"},
 		},
 		{
-			"switches are read by everybody", func(a *announce.Announcer) { a.FlagsChanged() },
+			"switches are reloaded locally and by peers", func(a *announce.Announcer) { a.FlagsChanged() },
 			[]string{"switches", "peers flags"},
 		},
 		{
@@ -168,7 +168,7 @@ func TestEverybodyIsTold(t *testing.T) {
 	})
 }
 
-func TestTheHubAloneIsEnough(t *testing.T) {
+func TestAnnouncerWorksWithOnlyAWaker(t *testing.T) {
 	t.Parallel()
 	alone := func(c *calls) *announce.Announcer { return &announce.Announcer{Local: announce.Local{Waker: waker{c}}} }
 	check(t, alone, []announcement{
@@ -185,7 +185,7 @@ func TestTheHubAloneIsEnough(t *testing.T) {
 	})
 }
 
-func TestWhoeverMovedCursorsHearsOfAFailedLook(t *testing.T) {
+func TestCursorsMovedReturnsTheRepairError(t *testing.T) {
 	t.Parallel()
 	require.ErrorIs(t, full(&calls{}).CursorsMoved(t.Context(), tenant, "q", "g"), errRepair)
 	alone := &announce.Announcer{Local: announce.Local{Waker: waker{&calls{}}}}
@@ -203,11 +203,11 @@ func TestReleasedPartitionsGetTheirNames(t *testing.T) {
 	a.Released(tenant, partition, "g", "", "", false)
 	require.Equal(t, []string{"hot mark q/p of g", "hot promote 2 of g", "free q/p/g", "peers released 2 q/p of g false"}, c.take())
 	a.Released(uuid.UUID{9}, partition, "g", "", "", false)
-	require.Equal(t, []string{"peers released 2 / of g false"}, c.take(), "an id in the hands of another tenant names nothing")
+	require.Equal(t, []string{"peers released 2 / of g false"}, c.take(), "another tenant's id is not resolved")
 }
 
-// An ack that reached another broker than the pop frees the partition here at once.
-func TestRule14ReleaseHintFreesThePartition(t *testing.T) {
+// If another broker handles the ack, its release hint frees the partition here immediately.
+func TestReleaseHintFreesThePartition(t *testing.T) {
 	t.Parallel()
 	c := &calls{}
 	a := full(c)
@@ -215,7 +215,7 @@ func TestRule14ReleaseHintFreesThePartition(t *testing.T) {
 	require.Equal(t, []string{"hot promote 2 of g", "free q/p/g"}, c.take())
 }
 
-func TestWhatAPeerToldIsNotPassedOn(t *testing.T) {
+func TestPeerHintsAreNotForwarded(t *testing.T) {
 	t.Parallel()
 	c := &calls{}
 	a := full(c)
@@ -232,17 +232,17 @@ func TestWhatAPeerToldIsNotPassedOn(t *testing.T) {
 
 func BenchmarkPushed(b *testing.B) {
 	b.ReportAllocs()
-	a := &announce.Announcer{Local: announce.Local{Waker: silent{}}}
+	a := &announce.Announcer{Local: announce.Local{Waker: noopWaker{}}}
 	for b.Loop() {
 		a.Pushed(tenant, "q", "p", 1)
 	}
 }
 
-type silent struct{}
+type noopWaker struct{}
 
-func (silent) Wake(uuid.UUID, string, string) {}
+func (noopWaker) Wake(uuid.UUID, string, string) {}
 
-func (silent) FreePinned(uuid.UUID, string, string, string) {}
+func (noopWaker) FreePinned(uuid.UUID, string, string, string) {}
 
 func TestAPeersClaimReachesOnlyTheHotList(t *testing.T) {
 	t.Parallel()

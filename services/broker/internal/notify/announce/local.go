@@ -9,37 +9,36 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 )
 
-// Local is what an announcement does in this process, wherever it comes from.
-// Every field but Waker may be nil; a nil pointer must not hide in one.
+// Local applies local and remote announcements to this process. Every field except Waker may be
+// nil, but must not hold a typed nil pointer.
 type Local struct {
 	HotList    HotList
 	Waker      Waker
 	Partitions Partitions
-	// Caches remember something about queues.
+	// Caches hold per-queue state that a configuration change invalidates.
 	Caches []QueueCache
-	// Switches are what operators allow and hold back.
+	// Switches hold the operator's switches, such as maintenance mode.
 	Switches []Switches
 }
 
-// HotList is the memory of partitions that may have work. It wakes the waiting pops
-// of the partitions that it makes ready.
+// HotList tracks the partitions that may have messages. It wakes the waiting pops of the partitions
+// that it makes ready.
 type HotList interface {
-	// Pushed marks a partition in every group; waking is folded into the next tick.
+	// Pushed marks a partition in every group, and debounces the wake.
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
-	// Mark marks a partition in every group and wakes at once.
+	// Mark marks a partition in every group and wakes a pop immediately.
 	Mark(tenant uuid.UUID, queue, partition string, count int)
 	// MarkGroup marks a partition in one group.
 	MarkGroup(tenant uuid.UUID, queue, partition, group string)
-	// Taken notes what another broker has claimed.
+	// Taken records a claim by another broker.
 	Taken(t hotlist.Taking)
-	// Repair derives the ring of a group anew whose cursors have moved, DropGroup
-	// forgets it.
+	// Repair rescans the ring of a group whose cursors have moved, and DropGroup removes it.
 	Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error
 	DropGroup(tenant uuid.UUID, queue, group string)
-	// Promote ends the wait for the lease of a group on a partition; heard says that a
-	// peer has told of it.
-	Promote(partition uuid.UUID, group string, heard bool)
-	// Changed has the settings of a queue read again, DropQueue forgets it.
+	// Promote unparks a partition after a group's lease ended. fromPeer is true if the release came
+	// as a hint from another broker.
+	Promote(partition uuid.UUID, group string, fromPeer bool)
+	// Changed invalidates the settings of a queue, and DropQueue removes the queue.
 	Changed(tenant uuid.UUID, queue string)
 	DropQueue(tenant uuid.UUID, queue string)
 }
@@ -47,24 +46,24 @@ type HotList interface {
 // Waker wakes the pops that wait in this process.
 type Waker interface {
 	Wake(tenant uuid.UUID, queue, partition string)
-	// FreePinned wakes only those whom the hot list does not serve.
+	// FreePinned wakes only the pops that do not use the hot list.
 	FreePinned(tenant uuid.UUID, queue, partition, group string)
 }
 
-// Partitions knows partitions by name.
+// Partitions maps partition ids to names.
 type Partitions interface {
 	Get(partition uuid.UUID) (partitions.Partition, bool)
 }
 
-// QueueCache is told to forget what it remembers about a queue.
+// QueueCache is a cache that drops its entries for a queue when the queue changes.
 type QueueCache interface {
 	QueueChanged(tenant uuid.UUID, queue string, deleted bool)
 }
 
-// Switches are read from the database at intervals, and when kicked.
+// Switches is a set of switches that is reloaded from the database periodically and on Kick.
 type Switches interface{ Kick() }
 
-// Pushed is for messages that this process or a peer has stored.
+// Pushed handles a push by this process or a peer.
 func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	if l.HotList != nil {
 		l.HotList.Pushed(tenant, queue, partition, count)
@@ -73,8 +72,8 @@ func (l *Local) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	l.Waker.Wake(tenant, queue, partition)
 }
 
-// Marked is for messages that have come in any other way. Without a queue only
-// the pops that look for any queue are woken.
+// Marked handles messages that were written by anything other than a push. If queue is empty, only
+// discovery pops are woken.
 func (l *Local) Marked(tenant uuid.UUID, queue, partition string, count int) {
 	if l.HotList != nil && queue != "" {
 		l.HotList.Mark(tenant, queue, partition, count)
@@ -83,23 +82,22 @@ func (l *Local) Marked(tenant uuid.UUID, queue, partition string, count int) {
 	l.Waker.Wake(tenant, queue, partition)
 }
 
-// Taken is for what another process has claimed.
+// Taken handles a claim by a peer.
 func (l *Local) Taken(t hotlist.Taking) {
 	if l.HotList != nil {
 		l.HotList.Taken(t)
 	}
 }
 
-// Released is for a lease that has ended at a peer.
+// Released handles a lease that ended at a peer.
 func (l *Local) Released(r Release) { l.released(r, true) }
 
-// released ends the wait of everybody whom the lease kept from the partition. The
-// hot list alone would not do: it does not know the partitions that only pops of
-// one partition use.
-func (l *Local) released(r Release, heard bool) {
-	r = l.named(r)
+// released wakes the pops that the lease was blocking. The hot list cannot do this alone, because
+// it does not track partitions that are only popped by name.
+func (l *Local) released(r Release, fromPeer bool) {
+	r = l.withNames(r)
 	if l.HotList != nil {
-		l.promote(r, heard)
+		l.promote(r, fromPeer)
 	}
 	switch {
 	case r.Queue == "" && r.Partition == "":
@@ -110,22 +108,22 @@ func (l *Local) released(r Release, heard bool) {
 	}
 }
 
-// promote makes a partition ready at once instead of when the lease would have
-// expired. After a lease that settled everything the hot list decides whether
-// there is more. One that did not has left messages, which the list must be told
-// first; in a partition without a name they are found when the lease was to expire.
-func (l *Local) promote(r Release, heard bool) {
+// promote unparks a partition without waiting for the lease's expiry. If the whole batch was
+// settled, the hot list decides whether messages remain. Otherwise some do remain, and the
+// partition must be marked first. That needs its name, so a partition without one stays parked
+// until it is due.
+func (l *Local) promote(r Release, fromPeer bool) {
 	if !r.Full {
 		if r.Queue == "" || r.Partition == "" {
 			return
 		}
 		l.HotList.MarkGroup(r.Tenant, r.Queue, r.Partition, r.Group)
 	}
-	l.HotList.Promote(r.PartitionID, r.Group, heard)
+	l.HotList.Promote(r.PartitionID, r.Group, fromPeer)
 }
 
-// named fills in the names where they are remembered.
-func (l *Local) named(r Release) Release {
+// withNames fills in the queue and partition names if they are cached.
+func (l *Local) withNames(r Release) Release {
 	if l.Partitions == nil || r.Queue != "" {
 		return r
 	}
@@ -135,7 +133,7 @@ func (l *Local) named(r Release) Release {
 	return r
 }
 
-// CursorMoved marks what a group has before it again.
+// CursorMoved marks a partition for a group whose cursor moved back, and wakes its pops.
 func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	if l.HotList != nil {
 		l.HotList.MarkGroup(tenant, queue, partition, group)
@@ -143,8 +141,8 @@ func (l *Local) CursorMoved(tenant uuid.UUID, queue, partition, group string) {
 	l.Waker.Wake(tenant, queue, partition)
 }
 
-// QueueChanged drops what is remembered about a queue and wakes its pops: what
-// they wait for may have become visible. They look after the caches are clear.
+// QueueChanged invalidates the cached state of a queue and wakes its pops, because the change may
+// have made messages visible. The caches are cleared first, so that the pops see the new settings.
 func (l *Local) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {
 	for _, c := range l.Caches {
 		c.QueueChanged(tenant, queue, deleted)
@@ -159,7 +157,7 @@ func (l *Local) QueueChanged(tenant uuid.UUID, queue string, deleted bool) {
 	l.Waker.Wake(tenant, queue, "")
 }
 
-// FlagsChanged has the switches read again.
+// FlagsChanged triggers a reload of the switches.
 func (l *Local) FlagsChanged() {
 	for _, s := range l.Switches {
 		s.Kick()

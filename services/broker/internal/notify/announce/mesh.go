@@ -21,21 +21,21 @@ import (
 // A lost hint needs no repair: parked pops poll for messages, and cached queue settings expire
 // within 30 s.
 
-// transport is the name that readers of the statistics know.
+// transport is the name under which the statistics API reports the mesh.
 const transport = "tcp-mesh"
 
-// MeshDeps are what a Mesh works with.
+// MeshDeps holds the dependencies of a Mesh.
 type MeshDeps struct {
 	ServerID string
 	// Installation identifies the database.
 	Installation func(ctx context.Context) (uuid.UUID, error)
-	// Maintenance is what the statistics show of it; nil: none.
+	// Maintenance returns the maintenance state for the statistics. It may be nil.
 	Maintenance func() wire.Maintenance
 	Log         *slog.Logger
 	Meter       metric.Meter
 }
 
-// Mesh is this broker's membership in the pool. It is safe for concurrent use.
+// Mesh is this broker's membership in the hint pool. It is safe for concurrent use.
 type Mesh struct {
 	cfg   hints.Config
 	deps  MeshDeps
@@ -43,7 +43,7 @@ type Mesh struct {
 	local *Local // receives the hints of peers
 }
 
-// NewMesh builds a Mesh. Nothing is bound before its component starts.
+// NewMesh builds a Mesh. No port is bound until its component starts.
 func NewMesh(cfg hints.Config, deps MeshDeps) (*Mesh, error) {
 	m := &Mesh{cfg: cfg, deps: deps}
 	var err error
@@ -56,14 +56,14 @@ func NewMesh(cfg hints.Config, deps MeshDeps) (*Mesh, error) {
 	return m, nil
 }
 
-// Component returns the pool as a part of the process that applies the hints of peers to local.
-// local cannot be given to NewMesh, because the hot list in it sends to Peers.
+// Component returns the lifecycle component that runs the pool and applies the hints of peers to
+// local. local cannot be passed to NewMesh, because its hot list depends on Peers.
 func (m *Mesh) Component(local *Local) lifecycle.Component {
 	m.local = local
 	return m.pool.Component()
 }
 
-// Peers returns what announcements go to, nil while there is no pool.
+// Peers returns the sender for announcements, or nil if the mesh is off.
 func (m *Mesh) Peers() Peers {
 	if !m.cfg.On() {
 		return nil
@@ -71,15 +71,15 @@ func (m *Mesh) Peers() Peers {
 	return peers{m.pool}
 }
 
-// Sweepers says whether there is a sweeper in the pool, which tells of what it fires.
+// Sweepers reports whether the pool contains a sweeper, which sends hints for the timers it fires.
 func (m *Mesh) Sweepers() bool { return m.pool.Count(hints.Sweeper) > 0 }
 
-// receive does here what a peer has announced.
+// receive applies a hint from a peer.
 func (m *Mesh) receive(h hints.Hint) {
 	local := m.local
 	switch h.Kind {
 	case hints.Pushed:
-		// Folded like our own: by then it may be known who has taken them.
+		// The wake is debounced, which leaves time for a hint that the messages were claimed.
 		local.Pushed(h.Tenant, h.Queue, h.Partition, h.Count)
 	case hints.Taken:
 		local.Taken(hotlist.Taking{
@@ -96,11 +96,11 @@ func (m *Mesh) receive(h hints.Hint) {
 	case hints.FlagsChanged:
 		local.FlagsChanged()
 	case hints.TimerDue:
-		// Timers fire elsewhere.
+		// Only sweepers act on this hint.
 	}
 }
 
-// peers sends announcements.
+// peers implements Peers by sending hints to the pool.
 type peers struct{ pool *hints.Pool }
 
 func (p peers) Pushed(tenant uuid.UUID, queue, partition string, count int) {
@@ -118,7 +118,7 @@ func (p peers) Released(r Release) {
 	h := hints.Hint{
 		Kind: hints.Released, Tenant: r.Tenant, PartitionID: r.PartitionID, Group: r.Group, Full: r.Full,
 	}
-	if r.Queue != "" { // a partition without its queue names nothing
+	if r.Queue != "" { // a partition name is meaningless without its queue
 		h.Queue, h.Partition = r.Queue, r.Partition
 	}
 	p.pool.Send(h)
@@ -136,9 +136,9 @@ func (p peers) TimerDue(at time.Time) { p.pool.Send(hints.Hint{Kind: hints.Timer
 
 func (p peers) FlagsChanged() { p.pool.Send(hints.Hint{Kind: hints.FlagsChanged}) }
 
-// Stats is the state of the pool as the wire shows it: a wire.MeshStats, or a
-// wire.SharedState that says why there is none. A server is a broker: nobody sends
-// requests to a sweeper.
+// Stats returns the state of the pool for the HTTP API: a wire.MeshStats, or a wire.SharedState
+// with the reason if the mesh is off. Only brokers count as live servers, because sweepers serve no
+// requests.
 func (m *Mesh) Stats() any {
 	var maintenance wire.Maintenance
 	if m.deps.Maintenance != nil {

@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, hintstest.ProbesUnderWay()) }
 
-// broker is a mesh with the announcer it serves, and what was done in it.
+// broker is a mesh and its announcer. It records the local effects of announcements.
 type broker struct {
 	*announce.Mesh
 	announcer announce.Announcer
@@ -46,7 +46,7 @@ func (b *broker) taken() []string {
 	return slices.Clone(b.calls)
 }
 
-func (b *broker) Pushed(_ uuid.UUID, q, p string, n int) { b.note("quiet %s/%s %d", q, p, n) }
+func (b *broker) Pushed(_ uuid.UUID, q, p string, n int) { b.note("pushed %s/%s %d", q, p, n) }
 func (b *broker) Mark(_ uuid.UUID, q, p string, n int)   { b.note("mark %s/%s %d", q, p, n) }
 func (b *broker) MarkGroup(_ uuid.UUID, q, p, g string)  { b.note("mark %s/%s of %s", q, p, g) }
 func (b *broker) Taken(k hotlist.Taking)                 { b.note("taken %+v", k) }
@@ -56,8 +56,8 @@ func (b *broker) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	return nil
 }
 
-func (b *broker) Promote(id uuid.UUID, g string, heard bool) {
-	b.note("promote %d of %s, heard %t", id[15], g, heard)
+func (b *broker) Promote(id uuid.UUID, g string, fromPeer bool) {
+	b.note("promote %d of %s, from peer %t", id[15], g, fromPeer)
 }
 
 func (b *broker) Changed(_ uuid.UUID, q string)          { b.note("changed %s", q) }
@@ -88,7 +88,7 @@ func start(t *testing.T, port int, peers string) *broker {
 	return b
 }
 
-// sweeper starts a pool as a sweeper has it.
+// sweeper starts a pool with the sweeper role.
 func sweeper(t *testing.T, port int, peers string, receive func(hints.Hint)) (pool *hints.Pool, stop func()) {
 	t.Helper()
 	pool, err := hints.New(config(port, peers), hints.Deps{
@@ -98,7 +98,7 @@ func sweeper(t *testing.T, port int, peers string, receive func(hints.Hint)) (po
 	return pool, hintstest.Start(t, pool.Component())
 }
 
-func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
+func TestAnnouncementsAreAppliedByPeers(t *testing.T) {
 	t.Parallel()
 	one, two := freeport.For(t), freeport.For(t)
 	peers := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d", one, two)
@@ -111,8 +111,8 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 		announce func(a *announce.Announcer)
 		want     []string
 	}{
-		{func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) }, []string{"quiet q/p 3"}},
-		{func(a *announce.Announcer) { a.Wake(tenant, "q", "") }, []string{"quiet q/ 1"}},
+		{func(a *announce.Announcer) { a.Pushed(tenant, "q", "p", 3) }, []string{"pushed q/p 3"}},
+		{func(a *announce.Announcer) { a.Wake(tenant, "q", "") }, []string{"pushed q/ 1"}},
 		{
 			func(a *announce.Announcer) {
 				a.Peers.Taken(hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})
@@ -121,13 +121,13 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 		},
 		{
 			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", true) },
-			[]string{"promote 2 of g, heard true", "wake q/p"},
+			[]string{"promote 2 of g, from peer true", "wake q/p"},
 		},
 		{
 			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", false) },
-			[]string{"mark q/p of g", "promote 2 of g, heard true", "wake q/p"},
+			[]string{"mark q/p of g", "promote 2 of g, from peer true", "wake q/p"},
 		},
-		{func(a *announce.Announcer) { a.Released(tenant, partition, "h", "", "p", true) }, []string{"promote 2 of h, heard true"}},
+		{func(a *announce.Announcer) { a.Released(tenant, partition, "h", "", "p", true) }, []string{"promote 2 of h, from peer true"}},
 		{
 			func(a *announce.Announcer) { a.CursorMoved(tenant, "q", "", "g") },
 			[]string{"mark q/ of g", "wake q/"},
@@ -152,14 +152,14 @@ func TestWhatOneBrokerAnnouncesTheOtherDoes(t *testing.T) {
 	s := b.Stats().(wire.MeshStats)
 	require.Zero(t, s.MessagesSent, "nothing is passed on")
 	require.Equal(t, int64(12), s.MessagesReceived)
-	// A hint is counted after it was sent, by when it may have arrived.
+	// A hint is counted after it is sent, so it may arrive before the count changes.
 	require.Eventually(t, func() bool { return a.Stats().(wire.MeshStats).MessagesSent == 12 }, 20*time.Second, time.Millisecond)
 	require.Equal(t, 2, s.PeerCount)
 	require.Zero(t, s.ServersDead)
 	require.Equal(t, wire.MeshPeer{Host: "127.0.0.1", Port: one, Connected: true, Resolved: true, ResolvedIP: "127.0.0.1"}, s.Peers[0])
 }
 
-// A sweeper is told of timers and switches, tells of what it has fired, and is no
+// A sweeper receives timer and switch hints, announces the timers it fires, and is not counted as a
 // server.
 func TestSweepersArePartOfTheMesh(t *testing.T) {
 	t.Parallel()
@@ -167,13 +167,13 @@ func TestSweepersArePartOfTheMesh(t *testing.T) {
 	peers := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", one, two, three)
 	a, b := start(t, one, peers), start(t, two, peers)
 	require.False(t, a.Sweepers())
-	heard := make(chan hints.Hint, 16)
-	pool, stop := sweeper(t, three, peers, func(h hints.Hint) { heard <- h })
+	fromPeer := make(chan hints.Hint, 16)
+	pool, stop := sweeper(t, three, peers, func(h hints.Hint) { fromPeer <- h })
 	require.Eventually(t, func() bool {
 		return a.Sweepers() && b.Sweepers() && pool.Count(hints.Broker) == 2 && a.alive() == 1 && b.alive() == 1
 	}, 20*time.Second, time.Millisecond)
 
-	// Each broker tells its nearest timer, and none of the later ones.
+	// Each broker announces its earliest timer and none of the later ones.
 	due := time.Now().Add(time.Hour).Truncate(time.Millisecond)
 	for i, broker := range []*broker{a, b} {
 		at := due.Add(-time.Duration(i) * time.Minute)
@@ -181,13 +181,13 @@ func TestSweepersArePartOfTheMesh(t *testing.T) {
 			broker.announcer.TimerDue(at.Add(time.Duration(later)*time.Second), time.Hour+time.Duration(later)*time.Second)
 		}
 		broker.announcer.FlagsChanged()
-		require.Equal(t, []hints.Hint{{Kind: hints.TimerDue, At: at}, {Kind: hints.FlagsChanged}}, byKind(<-heard, <-heard))
+		require.Equal(t, []hints.Hint{{Kind: hints.TimerDue, At: at}, {Kind: hints.FlagsChanged}}, byKind(<-fromPeer, <-fromPeer))
 	}
 
 	before := len(a.taken())
 	pool.Send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: "q", Partition: "p", Count: 3})
-	require.Eventually(t, func() bool { return slices.Contains(a.taken()[before:], "quiet q/p 3") }, 20*time.Second, time.Millisecond)
-	require.Eventually(t, func() bool { return slices.Contains(b.taken(), "quiet q/p 3") }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return slices.Contains(a.taken()[before:], "pushed q/p 3") }, 20*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return slices.Contains(b.taken(), "pushed q/p 3") }, 20*time.Second, time.Millisecond)
 
 	stop()
 	require.Eventually(t, func() bool { return !a.Sweepers() && !b.Sweepers() }, 20*time.Second, time.Millisecond)
@@ -196,17 +196,17 @@ func TestSweepersArePartOfTheMesh(t *testing.T) {
 
 func (b *broker) alive() int { return b.Stats().(wire.MeshStats).ServersAlive }
 
-// byKind sorts hints: those of several datagrams come in any order.
+// byKind sorts hints, because separate datagrams may arrive in any order.
 func byKind(list ...hints.Hint) []hints.Hint {
 	slices.SortFunc(list, func(x, y hints.Hint) int { return cmp.Compare(x.Kind, y.Kind) })
 	return list
 }
 
-func TestAloneThereIsNoMesh(t *testing.T) {
+func TestMeshIsOffWithoutPeers(t *testing.T) {
 	t.Parallel()
 	b := start(t, 6633, "")
 	require.Nil(t, b.announcer.Peers)
 	require.Equal(t, wire.SharedState{Reason: "no_peers"}, b.Stats())
 	b.announcer.Pushed(tenant, "q", "p", 1)
-	require.Equal(t, []string{"quiet q/p 1"}, b.taken())
+	require.Equal(t, []string{"pushed q/p 1"}, b.taken())
 }

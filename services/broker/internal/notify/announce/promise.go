@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// maxAhead is far beyond every delay that a timer may have.
+// maxAhead exceeds any valid timer delay, and prevents an overflow.
 const maxAhead = 100 * 365 * 24 * time.Hour
 
-// promise is the nearest instant of a timer that the sweepers have been told. It is
-// kept by the monotonic clock of this process, so that no clock that is set moves it.
-type promise struct {
+// earliestTimer is the earliest due time that was announced to the sweepers. It uses the monotonic
+// clock, so changes to the wall clock do not affect it.
+type earliestTimer struct {
 	once  sync.Once
 	start time.Time
-	until atomic.Int64 // since start; what has passed promises nothing
+	until atomic.Int64 // nanoseconds since start; ignored once it has passed
 }
 
-// nearer says whether an instant has to be told, which it then is taken to be: it is
-// earlier than the one told last, or that one has passed and sweepers have looked
-// since. It takes no lock and allocates nothing.
-func (p *promise) nearer(in time.Duration) bool {
+// update reports whether a timer that is due after the duration in must be announced, and records
+// it if so. That is the case if it is earlier than the recorded time, or if that time has passed.
+// It does not lock or allocate.
+func (p *earliestTimer) update(in time.Duration) bool {
 	p.once.Do(func() { p.start = time.Now() })
 	now := int64(time.Since(p.start))
 	at := now + int64(min(max(in, 0), maxAhead))

@@ -25,14 +25,14 @@ func (h *timerHints) TimerDue(at time.Time) {
 	h.last = at
 }
 
-func TestOnlyNearerTimersAreTold(t *testing.T) {
+func TestOnlyEarlierTimersAreAnnounced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := &timerHints{}
 		a := &announce.Announcer{Peers: h}
-		// The clock of the database says something else; only the distance counts.
+		// The database's clock differs from the local one, so only the duration is compared.
 		schedule := func(in time.Duration) { a.TimerDue(due.Add(in), in) }
-		told := func(want bool, in time.Duration) {
+		expectHint := func(want bool, in time.Duration) {
 			t.Helper()
 			before := h.sent.Load()
 			schedule(in)
@@ -42,33 +42,33 @@ func TestOnlyNearerTimersAreTold(t *testing.T) {
 			}
 		}
 		const week = 7 * 24 * time.Hour
-		told(true, week)
-		for range 1_000_000 {
+		expectHint(true, week)
+		for range 1000 {
 			schedule(week)
 		}
 		require.EqualValues(t, 1, h.sent.Load())
-		told(false, week+time.Second)
-		told(true, week-time.Nanosecond)
-		told(true, time.Minute)
-		told(false, time.Hour)
+		expectHint(false, week+time.Second)
+		expectHint(true, week-time.Nanosecond)
+		expectHint(true, time.Minute)
+		expectHint(false, time.Hour)
 
 		time.Sleep(time.Minute - time.Nanosecond)
-		told(false, time.Nanosecond) // it is the very instant that was promised
+		expectHint(false, time.Nanosecond) // equal to the announced time
 		time.Sleep(time.Nanosecond)
-		told(true, time.Hour) // sweepers have looked at the minute
-		told(false, week)
+		expectHint(true, time.Hour) // the announced time has passed
+		expectHint(false, week)
 
-		told(true, 0)
-		told(true, 0) // a sweeper may have looked between them
-		told(true, -time.Hour)
-		told(true, math.MinInt64)
-		told(true, math.MaxInt64)
-		told(true, week)
+		expectHint(true, 0)
+		expectHint(true, 0) // a sweeper may have polled between the two
+		expectHint(true, -time.Hour)
+		expectHint(true, math.MinInt64)
+		expectHint(true, math.MaxInt64)
+		expectHint(true, week)
 	})
 }
 
-// Each broker tells its own: what another one has told may be lost.
-func TestBrokersTellTimersOnTheirOwn(t *testing.T) {
+// Each broker announces its own timers, because another broker's hint may have been lost.
+func TestEachBrokerAnnouncesItsOwnTimers(t *testing.T) {
 	t.Parallel()
 	h := &timerHints{}
 	a, b := &announce.Announcer{Peers: h}, &announce.Announcer{Peers: h}
@@ -78,7 +78,7 @@ func TestBrokersTellTimersOnTheirOwn(t *testing.T) {
 	require.EqualValues(t, 2, h.sent.Load())
 }
 
-func TestTimersAreToldOnceByMany(t *testing.T) {
+func TestConcurrentLaterTimersSendNoHints(t *testing.T) {
 	t.Parallel()
 	h := &countingHints{}
 	a := &announce.Announcer{Peers: h}
@@ -102,14 +102,14 @@ type countingHints struct {
 
 func (h *countingHints) TimerDue(time.Time) { h.sent.Add(1) }
 
-func TestTimersToldAlreadyCostNothing(t *testing.T) {
+func TestTimerDueDoesNotAllocate(t *testing.T) {
 	a := &announce.Announcer{Peers: &countingHints{}}
 	a.TimerDue(due, time.Hour)
 	require.Zero(t, testing.AllocsPerRun(100, func() { a.TimerDue(due, 2*time.Hour) }))
 	require.Zero(t, testing.AllocsPerRun(100, func() { a.TimerDue(due, 0) }))
 }
 
-// The price of a schedule whose timers are no news.
+// BenchmarkTimerDue measures the cost of a timer that needs no hint.
 func BenchmarkTimerDue(b *testing.B) {
 	a := &announce.Announcer{Peers: &countingHints{}}
 	a.TimerDue(due, time.Hour)

@@ -16,44 +16,43 @@ import (
 )
 
 const (
-	// ProbeEvery is how often the database is asked for the next timer, and how far
-	// ahead an answer is good for. A timer that another broker has scheduled may be
-	// fired before any probe has seen it. Then it was at most that late, and the
-	// ordinary look finds it within a second.
+	// ProbeEvery is the interval of the query for the next timer, and how far ahead it looks. A
+	// timer that another broker schedules with a shorter delay may fire before any probe sees it.
+	// The regular poll then finds its message within a second.
 	ProbeEvery = 250 * time.Millisecond
-	// RetryAfter is the pause after a probe or a look that failed.
+	// RetryAfter is the pause after a failed probe or poll.
 	RetryAfter = time.Second
-	// Spacing is the pause between two looks; see the package comment for what they cost.
-	Spacing = 50 * time.Millisecond
-	// Share bounds what the looks take: one in so many parts of the time. The processor is
-	// busy for a part of that only.
+	// PollEvery is the shortest interval between two polls.
+	PollEvery = 50 * time.Millisecond
+	// Share limits polls to 1/Share of the elapsed time. Their processor time is lower still.
 	Share = 10
-	// Reserve is what the looks may take beyond their share after a pause, so that a slow
-	// one now and then does not keep the next ones waiting.
+	// Reserve is the burst by which polls may exceed their share, so that an occasional slow poll
+	// does not delay the next ones.
 	Reserve = 500 * time.Millisecond
-	// Stay is how long after its time a timer is expected: a second for the sleep of a
-	// sweeper that nobody has woken, and one for the fire. Meanwhile it may be out of
-	// sight, as a sweeper has claimed it. One that stays due is seen by the next probe.
-	Stay = 2 * time.Second
-	// timeout bounds one probe, and one look.
+	// PollFor is how long polling continues after a timer is due: one second for a sleeping sweeper
+	// to wake, and one to fire it. Probes cannot see the timer while a sweeper has claimed it. If
+	// it is still due afterwards, the next probe finds it again.
+	PollFor = 2 * time.Second
+	// timeout limits each probe and each poll.
 	timeout = 5 * time.Second
 
 	never = time.Duration(1<<63 - 1)
 )
 
-// Store is the part of the store that is asked for timers.
+// Store finds the next due timer.
 type Store interface {
 	TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error)
 }
 
-// Deps are what a Lookout works with.
+// Deps holds the dependencies of the poller.
 type Deps struct {
 	Store Store
-	// Linked says whether a sweeper tells this broker of what it fires; nil: none does.
+	// Linked reports whether a sweeper sends hints to this broker. nil means that none does.
 	Linked func() bool
-	// Waiting is how many pops wait.
+	// Waiting returns the number of parked pops.
 	Waiting func() int
-	// Looks find what was written lately, and wake the pops that it concerns.
+	// Looks are the poll functions. Each finds recently written messages and wakes the pops for
+	// them.
 	Looks []func(ctx context.Context) error
 	// FirstParked signals that a pop began to wait while no other did.
 	FirstParked <-chan struct{}
@@ -61,21 +60,21 @@ type Deps struct {
 	Logger      *slog.Logger
 }
 
-// Lookout is safe for concurrent use.
+// Lookout is the timer poller. It is safe for concurrent use.
 type Lookout struct {
 	deps    Deps
 	metrics *metrics
 	start   time.Time
 	kicked  chan struct{}
-	until   atomic.Int64 // timers are expected until then, since start
+	until   atomic.Int64 // end of the polling period, in nanoseconds since start
 
 	// Only Run uses these.
-	budget  *rate.Limiter // of the looks, in microseconds
-	probing time.Duration // when the next probe is due, since start
-	looking time.Duration // likewise the next look
+	budget    *rate.Limiter // time available for polls, in microseconds
+	nextProbe time.Duration // time of the next probe, since start
+	nextPoll  time.Duration // time of the next poll, since start
 }
 
-// New builds a Lookout. It fails only when an instrument cannot be created.
+// New builds a poller. It fails only when an instrument cannot be created.
 func New(deps Deps) (*Lookout, error) {
 	l := &Lookout{
 		deps: deps, start: time.Now(), kicked: make(chan struct{}, 1),
@@ -83,25 +82,25 @@ func New(deps Deps) (*Lookout, error) {
 	}
 	var err error
 	if l.metrics, err = newMetrics(deps.Meter); err != nil {
-		return nil, fmt.Errorf("create lookout metrics: %w", err)
+		return nil, fmt.Errorf("create timer poller metrics: %w", err)
 	}
 	return l, nil
 }
 
 func (l *Lookout) now() time.Duration { return time.Since(l.start) }
 
-// Due notes that a timer was scheduled which is due in some time. It takes no lock
-// and allocates nothing.
+// Due records that this broker scheduled a timer that is due after the duration in. It does not
+// lock or allocate.
 func (l *Lookout) Due(in time.Duration) {
-	if in <= ProbeEvery { // what is later is found by a probe in time
+	if in <= ProbeEvery { // a probe finds later timers in time
 		l.expect(in)
 	}
 }
 
-// expect stretches the time for which timers are expected.
+// expect extends the polling period to cover a timer that is due after the duration in.
 func (l *Lookout) expect(in time.Duration) {
 	now := int64(l.now())
-	until := now + int64(max(in, 0)+Stay)
+	until := now + int64(max(in, 0)+PollFor)
 	for {
 		was := l.until.Load()
 		if was >= until {
@@ -123,12 +122,12 @@ func (l *Lookout) kick() {
 	}
 }
 
-// Run probes and looks until ctx ends.
+// Run probes and polls until ctx ends.
 func (l *Lookout) Run(ctx context.Context) error {
 	t := time.NewTimer(never)
 	defer t.Stop()
 	for {
-		t.Reset(l.turn(ctx))
+		t.Reset(l.runOnce(ctx))
 		select {
 		case <-ctx.Done():
 			return nil
@@ -139,36 +138,36 @@ func (l *Lookout) Run(ctx context.Context) error {
 	}
 }
 
-// turn does what is due now, and returns when to come back.
-func (l *Lookout) turn(ctx context.Context) time.Duration {
+// runOnce runs the probe and the poll if they are due, and returns how long to sleep.
+func (l *Lookout) runOnce(ctx context.Context) time.Duration {
 	switch {
 	case l.deps.Waiting() == 0:
-		return never // the first pop that is parked kicks
+		return never // FirstParked ends the sleep
 	case l.deps.Linked != nil && l.deps.Linked():
 		return ProbeEvery
 	}
-	if l.now() >= l.probing {
-		l.probing = l.now() + l.probe(ctx)
+	if l.now() >= l.nextProbe {
+		l.nextProbe = l.now() + l.probe(ctx)
 	}
-	next := l.probing
+	next := l.nextProbe
 	if l.now() < time.Duration(l.until.Load()) {
-		if l.now() >= l.looking {
-			l.looking = l.look(ctx)
+		if l.now() >= l.nextPoll {
+			l.nextPoll = l.poll(ctx)
 		}
-		next = min(next, l.looking)
+		next = min(next, l.nextPoll)
 	}
 	return max(next-l.now(), time.Millisecond)
 }
 
-// probe asks whether a timer is due soon, and returns the pause until the next one.
+// probe checks whether a timer is due soon, and returns the pause until the next probe.
 func (l *Lookout) probe(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	due, err := l.deps.Store.TimersDue(ctx, store.Shards(0), 1)
 	l.metrics.probed(ctx, err)
 	if err != nil {
-		// The ordinary looks complain of a database that does not answer.
-		l.deps.Logger.DebugContext(ctx, "timers to come could not be read", logging.Err(err))
+		// The regular polls already warn about an unreachable database.
+		l.deps.Logger.DebugContext(ctx, "probe for the next timer failed", logging.Err(err))
 		return RetryAfter
 	}
 	if due.Next != nil && *due.Next <= ProbeEvery {
@@ -177,22 +176,22 @@ func (l *Lookout) probe(ctx context.Context) time.Duration {
 	return ProbeEvery
 }
 
-// look looks everywhere, and returns when to do so again.
-func (l *Lookout) look(ctx context.Context) (next time.Duration) {
+// poll calls all poll functions, and returns the time of the next poll.
+func (l *Lookout) poll(ctx context.Context) (next time.Duration) {
 	began := l.now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var errs []error
-	for _, look := range l.deps.Looks {
-		errs = append(errs, look(ctx))
+	for _, poll := range l.deps.Looks {
+		errs = append(errs, poll(ctx))
 	}
 	err := errors.Join(errs...)
-	l.metrics.looked(ctx, err)
+	l.metrics.polled(ctx, err)
 	if err != nil {
-		l.deps.Logger.DebugContext(ctx, "messages of timers could not be looked for", logging.Err(err))
+		l.deps.Logger.DebugContext(ctx, "poll for timer messages failed", logging.Err(err))
 		return l.now() + RetryAfter
 	}
 	now := time.Now()
 	cost := min(l.now()-began, Reserve)
-	return max(began+Spacing, l.now()+l.budget.ReserveN(now, int(cost/time.Microsecond)).DelayFrom(now))
+	return max(began+PollEvery, l.now()+l.budget.ReserveN(now, int(cost/time.Microsecond)).DelayFrom(now))
 }

@@ -18,25 +18,25 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
 )
 
-// bench is a lookout in a bubble of its own time.
-type bench struct {
+// fixture is a poller with a fake store, for use in a synctest bubble.
+type fixture struct {
 	*timerpoll.Lookout
 	t      *testing.T
 	began  time.Time
 	parked chan struct{}
 
 	mu      sync.Mutex
-	timers  []time.Time // in the database
+	timers  []time.Time // due times of the stored timers
 	probes  []time.Time
-	looks   []time.Time
-	cost    time.Duration // of a look
-	err     error         // of probes and looks
+	polls   []time.Time
+	cost    time.Duration // duration of a poll
+	err     error         // returned by probes and polls
 	waiting atomic.Int64
 	linked  atomic.Bool
 }
 
-// TimersDue answers as the database does.
-func (b *bench) TimersDue(_ context.Context, shards []int16, limit int) (store.TimersDue, error) {
+// TimersDue implements timerpoll.Store.
+func (b *fixture) TimersDue(_ context.Context, shards []int16, limit int) (store.TimersDue, error) {
 	require.Len(b.t, shards, store.SweepShards)
 	require.Equal(b.t, 1, limit)
 	b.mu.Lock()
@@ -50,31 +50,31 @@ func (b *bench) TimersDue(_ context.Context, shards []int16, limit int) (store.T
 	return store.TimersDue{Next: &next}, b.err
 }
 
-func (b *bench) look(context.Context) error {
+func (b *fixture) poll(context.Context) error {
 	b.mu.Lock()
-	b.looks = append(b.looks, time.Now())
+	b.polls = append(b.polls, time.Now())
 	cost, err := b.cost, b.err
 	b.mu.Unlock()
 	time.Sleep(cost)
 	return err
 }
 
-// set changes what the database knows, and how well it does.
-func (b *bench) set(change func()) {
+// set runs change while holding the fixture's lock.
+func (b *fixture) set(change func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	change()
 }
 
-// live runs a test beside the loop of a lookout. Between steps everything rests.
-func live(t *testing.T, test func(t *testing.T, b *bench)) {
+// live runs a test in a synctest bubble, with the poller's loop running.
+func live(t *testing.T, test func(t *testing.T, b *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bench{t: t, began: time.Now(), parked: make(chan struct{}, 1)}
+		b := &fixture{t: t, began: time.Now(), parked: make(chan struct{}, 1)}
 		var err error
 		b.Lookout, err = timerpoll.New(timerpoll.Deps{
 			Store: b, Linked: b.linked.Load, Waiting: func() int { return int(b.waiting.Load()) }, FirstParked: b.parked,
-			Looks: []func(context.Context) error{b.look}, Meter: noop.Meter{}, Logger: logtest.New(t),
+			Looks: []func(context.Context) error{b.poll}, Meter: noop.Meter{}, Logger: logtest.New(t),
 		})
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -87,20 +87,20 @@ func live(t *testing.T, test func(t *testing.T, b *bench)) {
 	})
 }
 
-func (b *bench) park() {
+func (b *fixture) park() {
 	if b.waiting.Add(1) == 1 {
 		b.parked <- struct{}{}
 	}
 	synctest.Wait()
 }
 
-func (b *bench) pass(d time.Duration) {
+func (b *fixture) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
 
-// at tells times since the beginning.
-func (b *bench) at(times []time.Time) []time.Duration {
+// at converts times to durations since the start of the test.
+func (b *fixture) at(times []time.Time) []time.Duration {
 	list := make([]time.Duration, len(times))
 	for i, t := range times {
 		list[i] = t.Sub(b.began)
@@ -110,110 +110,110 @@ func (b *bench) at(times []time.Time) []time.Duration {
 
 func TestNothingIsDoneWhileNoPopWaits(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
+	live(t, func(t *testing.T, b *fixture) {
 		b.set(func() { b.timers = []time.Time{time.Now()} })
 		for range 100 {
 			b.Due(0)
 			b.pass(time.Minute)
 		}
 		require.Empty(t, b.probes)
-		require.Empty(t, b.looks)
+		require.Empty(t, b.polls)
 	})
 }
 
 func TestNothingIsDoneWhileASweeperIsLinked(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
+	live(t, func(t *testing.T, b *fixture) {
 		b.linked.Store(true)
 		b.set(func() { b.timers = []time.Time{time.Now()} })
 		b.park()
 		b.Due(0)
 		b.pass(time.Minute)
 		require.Empty(t, b.probes)
-		require.Empty(t, b.looks)
+		require.Empty(t, b.polls)
 
 		b.linked.Store(false)
 		b.pass(timerpoll.ProbeEvery)
-		require.NotEmpty(t, b.looks, "the sweeper is lost")
+		require.NotEmpty(t, b.polls, "polling starts when the sweeper leaves")
 		b.linked.Store(true)
 		b.pass(timerpoll.ProbeEvery)
-		n := len(b.looks)
+		n := len(b.polls)
 		b.pass(time.Minute)
-		require.Len(t, b.looks, n)
+		require.Len(t, b.polls, n)
 	})
 }
 
-func TestLooksBeginWhenATimerIsDueSoon(t *testing.T) {
+func TestPollingStartsWhenATimerIsDueSoon(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
+	live(t, func(t *testing.T, b *fixture) {
 		const due = 10*time.Second + 100*time.Millisecond
 		b.set(func() { b.timers = []time.Time{time.Now().Add(due)} })
 		b.park()
 		b.pass(due)
-		b.set(func() { b.timers = nil }) // in the hands of a sweeper
+		b.set(func() { b.timers = nil }) // a sweeper has claimed the timer
 		b.pass(time.Minute)
 		for i, at := range b.at(b.probes) {
 			require.Equal(t, time.Duration(i)*timerpoll.ProbeEvery, at)
 		}
-		looks := b.at(b.looks)
-		require.Equal(t, 10*time.Second, looks[0])
-		require.Equal(t, due+timerpoll.Stay-timerpoll.Spacing, looks[len(looks)-1])
-		for i := range looks[1:] {
-			require.Equal(t, timerpoll.Spacing, looks[i+1]-looks[i])
+		polls := b.at(b.polls)
+		require.Equal(t, 10*time.Second, polls[0])
+		require.Equal(t, due+timerpoll.PollFor-timerpoll.PollEvery, polls[len(polls)-1])
+		for i := range polls[1:] {
+			require.Equal(t, timerpoll.PollEvery, polls[i+1]-polls[i])
 		}
 	})
 }
 
-func TestLooksGoOnWhileATimerStaysDue(t *testing.T) {
+func TestPollingContinuesWhileATimerStaysDue(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
+	live(t, func(t *testing.T, b *fixture) {
 		b.set(func() { b.timers = []time.Time{time.Now().Add(-time.Hour)} })
 		b.park()
 		b.pass(time.Minute)
-		require.Len(t, b.looks, int(time.Minute/timerpoll.Spacing)+1)
+		require.Len(t, b.polls, int(time.Minute/timerpoll.PollEvery)+1)
 	})
 }
 
-func TestWhatIsScheduledHereIsKnownWithoutAProbe(t *testing.T) {
+func TestLocalTimersNeedNoProbe(t *testing.T) {
 	t.Parallel()
-	for in, looks := range map[time.Duration]int{
-		-time.Hour:                            int(timerpoll.Stay / timerpoll.Spacing),
-		0:                                     int(timerpoll.Stay / timerpoll.Spacing),
-		timerpoll.ProbeEvery:                  int((timerpoll.ProbeEvery + timerpoll.Stay) / timerpoll.Spacing),
-		timerpoll.ProbeEvery + 1:              0, // a probe comes first
-		time.Duration(1<<63 - 1):              0,
-		-time.Duration(1<<63-1) - 1:           int(timerpoll.Stay / timerpoll.Spacing),
-		time.Hour:                             0,
-		timerpoll.ProbeEvery - time.Second:    int(timerpoll.Stay / timerpoll.Spacing),
-		timerpoll.ProbeEvery - timerpoll.Stay: int(timerpoll.Stay / timerpoll.Spacing),
+	for in, polls := range map[time.Duration]int{
+		-time.Hour:                               int(timerpoll.PollFor / timerpoll.PollEvery),
+		0:                                        int(timerpoll.PollFor / timerpoll.PollEvery),
+		timerpoll.ProbeEvery:                     int((timerpoll.ProbeEvery + timerpoll.PollFor) / timerpoll.PollEvery),
+		timerpoll.ProbeEvery + 1:                 0, // left to a probe
+		time.Duration(1<<63 - 1):                 0,
+		-time.Duration(1<<63-1) - 1:              int(timerpoll.PollFor / timerpoll.PollEvery),
+		time.Hour:                                0,
+		timerpoll.ProbeEvery - time.Second:       int(timerpoll.PollFor / timerpoll.PollEvery),
+		timerpoll.ProbeEvery - timerpoll.PollFor: int(timerpoll.PollFor / timerpoll.PollEvery),
 	} {
 		t.Run(in.String(), func(t *testing.T) {
 			t.Parallel()
-			live(t, func(t *testing.T, b *bench) {
+			live(t, func(t *testing.T, b *fixture) {
 				b.park()
 				b.pass(10 * time.Millisecond)
 				b.Due(in)
 				synctest.Wait()
 				b.pass(time.Minute)
-				require.Len(t, b.looks, looks)
-				if looks > 0 {
-					require.Equal(t, 10*time.Millisecond, b.at(b.looks)[0])
+				require.Len(t, b.polls, polls)
+				if polls > 0 {
+					require.Equal(t, 10*time.Millisecond, b.at(b.polls)[0])
 				}
 			})
 		})
 	}
 }
 
-// A pop that is parked while a timer is overdue is served at once.
-func TestAPopThatIsParkedLaterIsLookedAfterAtOnce(t *testing.T) {
+// A pop that parks while a timer is overdue triggers a poll immediately.
+func TestFirstParkedPopTriggersAPoll(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
+	live(t, func(t *testing.T, b *fixture) {
 		b.set(func() { b.timers = []time.Time{time.Now()} })
 		b.pass(time.Hour)
 		b.park()
 		require.Equal(t, []time.Duration{time.Hour}, b.at(b.probes))
-		require.Equal(t, []time.Duration{time.Hour}, b.at(b.looks))
-		// Pops that come and go cause no more than one that stays.
+		require.Equal(t, []time.Duration{time.Hour}, b.at(b.polls))
+		// Many short waits cause no more probes and polls than one long wait.
 		b.set(func() { b.timers = nil })
 		for range 1000 {
 			b.waiting.Store(0)
@@ -221,64 +221,64 @@ func TestAPopThatIsParkedLaterIsLookedAfterAtOnce(t *testing.T) {
 			b.park()
 		}
 		require.Len(t, b.probes, int(time.Second/timerpoll.ProbeEvery)+1)
-		require.LessOrEqual(t, len(b.looks), int(time.Second/timerpoll.Spacing)+1)
+		require.LessOrEqual(t, len(b.polls), int(time.Second/timerpoll.PollEvery)+1)
 	})
 }
 
-func TestSlowLooksTakeTheirShareOnly(t *testing.T) {
+func TestSlowPollsStayWithinTheirShare(t *testing.T) {
 	t.Parallel()
-	for _, cost := range []time.Duration{time.Millisecond, timerpoll.Spacing / timerpoll.Share, 10 * time.Millisecond, 400 * time.Millisecond} {
+	for _, cost := range []time.Duration{time.Millisecond, timerpoll.PollEvery / timerpoll.Share, 10 * time.Millisecond, 400 * time.Millisecond} {
 		t.Run(cost.String(), func(t *testing.T) {
 			t.Parallel()
-			live(t, func(t *testing.T, b *bench) {
+			live(t, func(t *testing.T, b *fixture) {
 				b.set(func() { b.cost, b.timers = cost, []time.Time{time.Now()} })
 				b.park()
 				b.pass(10 * time.Minute)
-				took := time.Duration(len(b.looks)) * cost
-				spared := min(cost, timerpoll.Spacing/timerpoll.Share) // of looks that cannot be more frequent
-				require.InEpsilon(t, (10*time.Minute*spared/(timerpoll.Spacing/timerpoll.Share))/timerpoll.Share, took, 0.05)
+				took := time.Duration(len(b.polls)) * cost
+				spared := min(cost, timerpoll.PollEvery/timerpoll.Share) // cheap polls are limited by PollEvery instead
+				require.InEpsilon(t, (10*time.Minute*spared/(timerpoll.PollEvery/timerpoll.Share))/timerpoll.Share, took, 0.05)
 				require.LessOrEqual(t, took, 10*time.Minute/timerpoll.Share+timerpoll.Reserve+cost)
 			})
 		})
 	}
 }
 
-func TestASlowLookNowAndThenDoesNotMatter(t *testing.T) {
+func TestOneSlowPollDoesNotDelayTheNext(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
-		b.set(func() { b.cost, b.timers = timerpoll.Reserve-timerpoll.Spacing, []time.Time{time.Now()} })
+	live(t, func(t *testing.T, b *fixture) {
+		b.set(func() { b.cost, b.timers = timerpoll.Reserve-timerpoll.PollEvery, []time.Time{time.Now()} })
 		b.park()
 		b.set(func() { b.cost = time.Millisecond })
 		b.pass(time.Minute)
-		looks := b.at(b.looks)
-		require.Equal(t, timerpoll.Reserve-timerpoll.Spacing, looks[1])
-		for i := range looks[2:] {
-			require.Equal(t, timerpoll.Spacing, looks[i+2]-looks[i+1])
+		polls := b.at(b.polls)
+		require.Equal(t, timerpoll.Reserve-timerpoll.PollEvery, polls[1])
+		for i := range polls[2:] {
+			require.Equal(t, timerpoll.PollEvery, polls[i+2]-polls[i+1])
 		}
 	})
 }
 
-func TestAnAilingDatabaseIsLeftAlone(t *testing.T) {
+func TestPollerBacksOffAfterErrors(t *testing.T) {
 	t.Parallel()
-	live(t, func(t *testing.T, b *bench) {
+	live(t, func(t *testing.T, b *fixture) {
 		b.set(func() { b.err = errors.New("no database") })
 		b.set(func() { b.timers = []time.Time{time.Now()} })
 		b.park()
 		b.pass(10 * time.Second)
 		require.Len(t, b.probes, int(10*time.Second/timerpoll.RetryAfter)+1)
-		require.Empty(t, b.looks, "nothing is known")
+		require.Empty(t, b.polls, "no timer is known")
 		for range 10 {
 			b.Due(0)
 			b.pass(timerpoll.RetryAfter)
 		}
-		require.LessOrEqual(t, len(b.looks), 11)
-		b.set(func() { b.err, b.looks = nil, nil })
-		b.pass(timerpoll.RetryAfter + 10*timerpoll.Spacing)
-		require.GreaterOrEqual(t, len(b.looks), 10, "it is well again")
+		require.LessOrEqual(t, len(b.polls), 11)
+		b.set(func() { b.err, b.polls = nil, nil })
+		b.pass(timerpoll.RetryAfter + 10*timerpoll.PollEvery)
+		require.GreaterOrEqual(t, len(b.polls), 10, "polling resumes after recovery")
 	})
 }
 
-func TestSchedulingCostsNothing(t *testing.T) {
+func TestDueDoesNotAllocate(t *testing.T) {
 	l, err := timerpoll.New(timerpoll.Deps{Meter: noop.Meter{}})
 	require.NoError(t, err)
 	for _, in := range []time.Duration{0, time.Hour} {

@@ -9,7 +9,7 @@ import (
 )
 
 type metrics struct {
-	probes, looks metric.Int64Counter
+	probes, polls metric.Int64Counter
 	ok, failed    []metric.AddOption
 }
 
@@ -20,14 +20,14 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	m := &metrics{ok: outcome("ok"), failed: outcome("failed")}
 	var errs [2]error
 	m.probes, errs[0] = meter.Int64Counter("queen.lookout.probes",
-		metric.WithDescription("Questions for the next timer while pops wait and no sweeper is linked, by outcome."))
-	m.looks, errs[1] = meter.Int64Counter("queen.lookout.looks",
-		metric.WithDescription("Looks for messages of timers while some are expected, by outcome."))
+		metric.WithDescription("Queries for the next timer while pops wait and no sweeper is linked, by outcome."))
+	m.polls, errs[1] = meter.Int64Counter("queen.lookout.looks",
+		metric.WithDescription("Polls for the messages of due timers, by outcome."))
 	return m, errors.Join(errs[:]...)
 }
 
 func (m *metrics) probed(ctx context.Context, err error) { m.probes.Add(ctx, 1, m.outcome(err)...) }
-func (m *metrics) looked(ctx context.Context, err error) { m.looks.Add(ctx, 1, m.outcome(err)...) }
+func (m *metrics) polled(ctx context.Context, err error) { m.polls.Add(ctx, 1, m.outcome(err)...) }
 
 func (m *metrics) outcome(err error) []metric.AddOption {
 	if err != nil {

@@ -1,30 +1,30 @@
 package wake
 
-// Reason says why a waiter is to look. Reasons add up.
+// Reason is a set of flags that tell a waiter why it was woken.
 type Reason uint8
 
 const (
-	// Partition says that one partition of the topic was announced.
+	// Partition means that one partition of the topic was announced.
 	Partition Reason = 1 << iota
-	// Wide says that something was announced whose partition is not known: more than
-	// one waiter may find work. Whoever does wakes the next.
+	// Wide means that the announced partition is unknown, so there may be messages for several
+	// waiters. Each waiter that finds messages wakes the next.
 	Wide
-	// Found says that a re-check of the database found something.
+	// Found means that a poll of the database found messages.
 	Found
 )
 
 // class is a set of interchangeable waiters.
 type class struct {
 	users      int
-	head, tail *Waiter // the idle ones, longest waiting first
-	// missed counts the wakes that came while no waiter was idle. As many of the
-	// busy ones look again before they rest.
+	head, tail *Waiter // list of idle waiters, longest waiting first
+	// missed counts the wakes that arrived while no waiter was idle. That many busy waiters check
+	// again before they become idle.
 	missed int
-	why    Reason // of the missed ones
+	why    Reason // combined reasons of the missed wakes
 }
 
-// signal wakes the waiter that has been idle longest. The hub's lock is held, so
-// Woken must not block.
+// signal wakes the waiter that has been idle longest. The caller holds Hub.mu, so Woken must not
+// block.
 func (c *class) signal(r Reason) {
 	w := c.head
 	if w == nil {
@@ -37,7 +37,8 @@ func (c *class) signal(r Reason) {
 	w.owner.Woken()
 }
 
-// take hands a missed wake to a waiter that was about to rest.
+// take consumes a missed wake for a waiter that is about to become idle. It returns 0 if there is
+// none.
 func (c *class) take() Reason {
 	if c.missed == 0 {
 		return 0
@@ -49,16 +50,16 @@ func (c *class) take() Reason {
 	return r
 }
 
-// dismiss wakes all that are idle.
-func (c *class) dismiss() {
+// wakeIdle wakes all idle waiters.
+func (c *class) wakeIdle() {
 	for c.head != nil {
 		c.signal(Wide)
 	}
 }
 
-// rouse wakes all that are idle, and has all others look again.
-func (c *class) rouse() {
-	c.dismiss()
+// wakeAll wakes all idle waiters, and makes all busy ones check again.
+func (c *class) wakeAll() {
+	c.wakeIdle()
 	c.missed, c.why = c.users, Wide
 }
 

@@ -2,29 +2,31 @@ package wake
 
 import "time"
 
-// gate holds the waiters of one place. The hub's lock guards all of it.
-type gate struct {
+// waitSet holds the waiters of one scope. Hub.mu protects all of its fields.
+type waitSet struct {
 	hub        *Hub
-	place      place
-	users      int                          // registered waiters, idle or busy looking
+	scope      scope
+	users      int                          // number of registered waiters, idle or busy
 	wild       map[string]*class            // waiters for any partition, by class
 	partitions map[string]map[string]*class // by partition, then class
-	// recent holds the partitions rung since the last tick; true: rung again since.
+	// recent holds the partitions announced since the last tick. The value is true if the
+	// announcement was repeated.
 	recent map[string]bool
 	timer  *time.Timer
 }
 
-func newGate(h *Hub, p place) *gate {
-	return &gate{
-		hub: h, place: p,
+func newWaitSet(h *Hub, p scope) *waitSet {
+	return &waitSet{
+		hub: h, scope: p,
 		wild:       make(map[string]*class),
 		partitions: make(map[string]map[string]*class),
 		recent:     make(map[string]bool),
 	}
 }
 
-// ring wakes for one partition now, or at the next tick when it was rung just before.
-func (g *gate) ring(partition string) {
+// announce wakes waiters for a partition, immediately if it was not announced recently and
+// otherwise at the next tick.
+func (g *waitSet) announce(partition string) {
 	if _, again := g.recent[partition]; again {
 		g.recent[partition] = true
 		return
@@ -33,15 +35,15 @@ func (g *gate) ring(partition string) {
 	if g.timer == nil {
 		g.timer = time.AfterFunc(Tick, g.tick)
 	}
-	g.release(partition)
+	g.deliver(partition)
 }
 
-// tick delivers what was folded and forgets partitions that stayed quiet.
-func (g *gate) tick() {
+// tick delivers the coalesced wakes and removes the partitions that were not announced again.
+func (g *waitSet) tick() {
 	g.hub.mu.Lock()
 	defer g.hub.mu.Unlock()
 	if g.timer == nil {
-		return // stopped meanwhile
+		return // the hub was closed
 	}
 	for partition, again := range g.recent {
 		if !again {
@@ -49,7 +51,7 @@ func (g *gate) tick() {
 			continue
 		}
 		g.recent[partition] = false
-		g.release(partition)
+		g.deliver(partition)
 	}
 	if len(g.recent) == 0 {
 		g.timer = nil
@@ -59,12 +61,12 @@ func (g *gate) tick() {
 	g.timer.Reset(Tick)
 }
 
-// release hands a wake of a partition to one waiter of every class that could serve
-// it: a partition has at most one lease per group, so waking more would only make
-// them look in vain. Of an unknown partition one waiter of every class hears.
-func (g *gate) release(partition string) {
+// deliver wakes one waiter of every class that could claim the partition. A partition has at most
+// one lease per group, so further waiters would find nothing. If the partition is unknown, one
+// waiter of every class is woken.
+func (g *waitSet) deliver(partition string) {
 	if partition == "" {
-		g.ready(Wide)
+		g.wakeWildcard(Wide)
 		for _, classes := range g.partitions {
 			for _, c := range classes {
 				c.signal(Wide)
@@ -72,29 +74,29 @@ func (g *gate) release(partition string) {
 		}
 		return
 	}
-	g.ready(Partition)
+	g.wakeWildcard(Partition)
 	for _, c := range g.partitions[partition] {
 		c.signal(Partition)
 	}
 }
 
-// ready wakes those that wait for any partition.
-func (g *gate) ready(r Reason) {
+// wakeWildcard wakes one waiter of every class that waits for any partition.
+func (g *waitSet) wakeWildcard(r Reason) {
 	for _, c := range g.wild {
 		c.signal(r)
 	}
 }
 
-// find returns the class of a topic, nil when nobody waits for it.
-func (g *gate) find(t Topic) *class {
+// find returns the class of a topic, or nil if it has no waiters.
+func (g *waitSet) find(t Topic) *class {
 	if t.Partition == "" {
 		return g.wild[t.Class]
 	}
 	return g.partitions[t.Partition][t.Class]
 }
 
-// join returns the class of a topic with one user more.
-func (g *gate) join(t Topic) *class {
+// join adds a user to the class of a topic, creating the class if necessary.
+func (g *waitSet) join(t Topic) *class {
 	classes := g.wild
 	if t.Partition != "" {
 		if classes = g.partitions[t.Partition]; classes == nil {
@@ -112,8 +114,8 @@ func (g *gate) join(t Topic) *class {
 	return c
 }
 
-// leave takes back what join gave and forgets what nobody uses any more.
-func (g *gate) leave(t Topic, c *class) {
+// leave undoes join, and removes the class if it has no users left.
+func (g *waitSet) leave(t Topic, c *class) {
 	g.users--
 	c.users--
 	c.missed = min(c.missed, c.users)
@@ -127,38 +129,38 @@ func (g *gate) leave(t Topic, c *class) {
 	g.retire()
 }
 
-// retire forgets a gate that nobody uses and no tick is due for.
-func (g *gate) retire() {
+// retire removes the set from the hub if it has no users and no pending tick.
+func (g *waitSet) retire() {
 	if g.users == 0 && g.timer == nil {
-		delete(g.hub.gates, g.place)
+		delete(g.hub.sets, g.scope)
 	}
 }
 
-// rouse wakes every waiter.
-func (g *gate) rouse() {
+// wakeAll wakes every waiter.
+func (g *waitSet) wakeAll() {
 	for _, c := range g.wild {
-		c.rouse()
+		c.wakeAll()
 	}
 	for _, classes := range g.partitions {
 		for _, c := range classes {
-			c.rouse()
+			c.wakeAll()
 		}
 	}
 }
 
-// stop wakes every idle waiter for the last time.
-func (g *gate) stop() {
+// stop cancels the pending tick and wakes every idle waiter.
+func (g *waitSet) stop() {
 	if g.timer != nil {
 		g.timer.Stop()
 		g.timer = nil
 	}
 	clear(g.recent)
 	for _, c := range g.wild {
-		c.dismiss()
+		c.wakeIdle()
 	}
 	for _, classes := range g.partitions {
 		for _, c := range classes {
-			c.dismiss()
+			c.wakeIdle()
 		}
 	}
 }

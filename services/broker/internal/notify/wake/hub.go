@@ -7,77 +7,76 @@ import (
 	"github.com/google/uuid"
 )
 
-// Tick is how long repeated wakes of one partition are folded into one. The first
-// wake of a partition is delivered at once, so an idle partition pays nothing for it.
+// Tick is the interval over which repeated wakes of one partition are coalesced. The first wake is
+// delivered immediately, so a quiet partition sees no added latency.
 const Tick = 5 * time.Millisecond
 
-// Topic says what a waiter waits for. A queue is a wildcard pop (Partition
-// empty) or a pop of one partition; without a queue it is a discovery pop.
+// Topic identifies what a waiter is waiting for. An empty Partition means a wildcard pop, and an
+// empty Queue means a discovery pop.
 type Topic struct {
 	Tenant    uuid.UUID
 	Queue     string
 	Partition string
-	// Class tells interchangeable waiters apart from others of the same topic:
-	// one wake is handed to one waiter of every class. For queue topics it is
-	// the consumer group, for discovery the group with the labels.
+	// Class groups interchangeable waiters, and each wake goes to one waiter of every class. It is
+	// the consumer group, combined with the labels for a discovery pop.
 	Class string
 }
 
-// place names a gate: a queue of a tenant, or with an empty queue the tenant.
-type place struct {
+// scope identifies a waitSet. An empty queue stands for the tenant's discovery pops.
+type scope struct {
 	tenant uuid.UUID
 	queue  string
 }
 
-// Hub connects announcements of new work with the waiters it concerns. An
-// announcement is a hint: it says where to look, never that anything is there.
+// Hub delivers announcements of new messages to the waiters that they concern. An announcement is
+// only a hint, and does not guarantee that messages are available.
 type Hub struct {
+	// mu protects the fields below and all wait sets, classes and waiters. It is held while
+	// Sleeper.Woken runs, so it comes before any lock that Woken takes.
 	mu     sync.Mutex
-	gates  map[place]*gate
+	sets   map[scope]*waitSet
 	closed bool
 	done   chan struct{}
 }
 
 // NewHub returns an empty hub.
 func NewHub() *Hub {
-	return &Hub{gates: make(map[place]*gate), done: make(chan struct{})}
+	return &Hub{sets: make(map[scope]*waitSet), done: make(chan struct{})}
 }
 
-// Register adds a waiter, which is busy at first: register before looking for
-// work.
+// Register adds a waiter in the busy state. Call it before checking for messages.
 func (h *Hub) Register(t Topic, owner Sleeper) *Waiter {
 	w := &Waiter{hub: h, topic: t, owner: owner}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w.gate = h.gateOf(place{t.Tenant, t.Queue})
-	w.class = w.gate.join(t)
+	w.set = h.setOf(scope{t.Tenant, t.Queue})
+	w.class = w.set.join(t)
 	return w
 }
 
-// Wake announces that one partition of a queue may have become deliverable. An empty
-// partition means that the partition is not known: whoever finds work wakes another.
-// An empty queue reaches only the discovery waiters of the tenant.
+// Wake announces that a partition may have messages. If partition is empty, it is unknown, and each
+// waiter that finds messages wakes another. If queue is empty, only the tenant's discovery waiters
+// are woken.
 func (h *Hub) Wake(tenant uuid.UUID, queue, partition string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
 		return
 	}
-	if g := h.gates[place{tenant, queue}]; g != nil && queue != "" {
-		g.ring(partition)
+	if g := h.sets[scope{tenant, queue}]; g != nil && queue != "" {
+		g.announce(partition)
 	}
 	h.discover(tenant, queue, partition)
 }
 
-// Free announces that a partition of a queue is deliverable to a group again, to one of
-// those that wait for any partition of the queue. It is not folded: a partition is freed once
-// for each batch.
+// Free wakes one wildcard waiter of a group after a lease was released. These wakes are not
+// coalesced, because there is only one per batch.
 func (h *Hub) Free(tenant uuid.UUID, queue, group string) {
 	h.signal(Topic{Tenant: tenant, Queue: queue, Class: group}, Partition)
 }
 
-// FreePinned announces the same to those that wait for this partition, and to those
-// that wait for partitions of any queue.
+// FreePinned is like Free, but for the waiters of this particular partition and for the discovery
+// waiters.
 func (h *Hub) FreePinned(tenant uuid.UUID, queue, partition, group string) {
 	if partition != "" {
 		h.signal(Topic{Tenant: tenant, Queue: queue, Partition: partition, Class: group}, Partition)
@@ -89,28 +88,28 @@ func (h *Hub) FreePinned(tenant uuid.UUID, queue, partition, group string) {
 	}
 }
 
-// discover wakes the waiters without a queue.
+// discover announces a partition to the tenant's discovery waiters. The caller holds h.mu.
 func (h *Hub) discover(tenant uuid.UUID, queue, partition string) {
-	g := h.gates[place{tenant, ""}]
+	g := h.sets[scope{tenant, ""}]
 	if g == nil {
 		return
 	}
-	lane := partition
+	key := partition
 	if partition != "" && queue != "" {
-		// Partitions of different queues may share their partition name.
-		lane = queue + "\x1f" + partition
+		// Partitions of different queues may have the same name.
+		key = queue + "\x1f" + partition
 	}
-	g.ring(lane)
+	g.announce(key)
 }
 
-// Found wakes one waiter of a topic, after a re-check of the database.
+// Found wakes one waiter of a topic after a poll of the database found messages.
 func (h *Hub) Found(t Topic) { h.signal(t, Found) }
 
 // signal wakes one waiter of a topic.
 func (h *Hub) signal(t Topic, r Reason) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	g := h.gates[place{t.Tenant, t.Queue}]
+	g := h.sets[scope{t.Tenant, t.Queue}]
 	if g == nil || h.closed {
 		return
 	}
@@ -119,20 +118,19 @@ func (h *Hub) signal(t Topic, r Reason) {
 	}
 }
 
-// Rouse wakes every waiter, and has those that are looking look again before they rest.
+// Rouse wakes every idle waiter, and makes the busy ones check again before they become idle.
 func (h *Hub) Rouse() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, g := range h.gates {
-		g.rouse()
+	for _, g := range h.sets {
+		g.wakeAll()
 	}
 }
 
-// Done is closed when the hub is.
+// Done returns a channel that is closed when the hub is closed.
 func (h *Hub) Done() <-chan struct{} { return h.done }
 
-// Close ends the wait of every waiter, present and future: each idle one is
-// notified, and none rests any more.
+// Close wakes all idle waiters, and prevents any waiter from becoming idle afterwards.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -141,16 +139,16 @@ func (h *Hub) Close() {
 	}
 	h.closed = true
 	close(h.done)
-	for _, g := range h.gates {
+	for _, g := range h.sets {
 		g.stop()
 	}
 }
 
-func (h *Hub) gateOf(p place) *gate {
-	g := h.gates[p]
+func (h *Hub) setOf(p scope) *waitSet {
+	g := h.sets[p]
 	if g == nil {
-		g = newGate(h, p)
-		h.gates[p] = g
+		g = newWaitSet(h, p)
+		h.sets[p] = g
 	}
 	return g
 }

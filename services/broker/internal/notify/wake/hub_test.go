@@ -26,7 +26,7 @@ type waiter struct {
 	tokens chan struct{}
 }
 
-// Register adds an idle waiter.
+// idle registers a waiter and makes it idle.
 func idle(h *wake.Hub, t wake.Topic) *waiter {
 	w := &waiter{tokens: make(chan struct{}, 16)}
 	w.Waiter = h.Register(t, wake.Func(func() { w.tokens <- struct{}{} }))
@@ -34,7 +34,7 @@ func idle(h *wake.Hub, t wake.Topic) *waiter {
 	return w
 }
 
-// woken takes the token of a waiter, if it has one.
+// woken reports whether a waiter was woken, and consumes that wake.
 func woken(w *waiter) bool {
 	select {
 	case <-w.tokens:
@@ -84,7 +84,7 @@ func TestOnePartitionWakesOneWaiterOfEveryClass(t *testing.T) {
 	require.Equal(t, 1, count(other))
 }
 
-func TestUnknownPartitionWakesOneOfEveryClassAndEachThatFindsWorkTheNext(t *testing.T) {
+func TestUnknownPartitionWakesWaitersInAChain(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
@@ -104,7 +104,7 @@ func TestUnknownPartitionWakesOneOfEveryClassAndEachThatFindsWorkTheNext(t *test
 	require.Zero(t, count(ws[:2]), "the last one found nothing")
 }
 
-func TestAWaiterThatWillNotTakeAllPassesItOn(t *testing.T) {
+func TestPassWakesAnotherWaiterOfTheClass(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
@@ -136,19 +136,19 @@ func TestFoundWakesOneOfItsTopic(t *testing.T) {
 	h.Found(topic("q", "other", "a"))
 }
 
-func TestDiscoveryHearsOfEveryQueueOfItsTenantOnly(t *testing.T) {
+func TestDiscoveryIsWokenByAllQueuesOfItsTenantOnly(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
 	mine := register(h, 2, topic("", "", "g/ns"))
 	foreign := idle(h, wake.Topic{Tenant: uuid.UUID{1}, Class: "g/ns"})
 	h.Wake(tenant, "q", "p")
-	h.Wake(tenant, "r", "p") // same partition name, another partition
+	h.Wake(tenant, "r", "p") // a different partition with the same name
 	require.Equal(t, 2, count(mine))
 	require.False(t, woken(foreign))
 }
 
-func TestRepeatedWakesOfAPartitionFoldIntoTheNextTick(t *testing.T) {
+func TestRepeatedWakesAreCoalescedUntilTheNextTick(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := wake.NewHub()
@@ -162,11 +162,11 @@ func TestRepeatedWakesOfAPartitionFoldIntoTheNextTick(t *testing.T) {
 		require.Equal(t, 1, count(ws))
 		time.Sleep(10 * wake.Tick)
 		synctest.Wait()
-		require.Equal(t, 0, count(ws), "the lane stayed quiet")
+		require.Equal(t, 0, count(ws), "the partition was not announced again")
 	})
 }
 
-func TestAnnouncementDuringALookIsNotMissed(t *testing.T) {
+func TestAnnouncementDuringACheckIsNotMissed(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
@@ -179,7 +179,7 @@ func TestAnnouncementDuringALookIsNotMissed(t *testing.T) {
 	w.Close()
 }
 
-func TestWakesThatFindAllBusyAreSharedAmongThem(t *testing.T) {
+func TestMissedWakesGoToBusyWaiters(t *testing.T) {
 	t.Parallel()
 	h := wake.NewHub()
 	defer h.Close()
@@ -195,14 +195,14 @@ func TestWakesThatFindAllBusyAreSharedAmongThem(t *testing.T) {
 	require.Zero(t, count(ws))
 	require.True(t, ws[0].Rest())
 	require.True(t, ws[1].Rest())
-	require.False(t, ws[2].Rest(), "two came, two look again")
+	require.False(t, ws[2].Rest(), "two missed wakes cause two more checks")
 }
 
 func TestWakeOfALeavingWaiterGoesToTheNext(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(*waiter){
-		"token not taken":    func(w *waiter) { w.Close() },
-		"look not completed": func(w *waiter) { w.Begin(); w.Close() },
+		"token not taken":     func(w *waiter) { w.Close() },
+		"check not completed": func(w *waiter) { w.Begin(); w.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -217,9 +217,9 @@ func TestWakeOfALeavingWaiterGoesToTheNext(t *testing.T) {
 	}
 }
 
-func TestAnsweredWakeIsNotPassedOn(t *testing.T) {
+func TestConsumedWakeIsNotPassedOn(t *testing.T) {
 	t.Parallel()
-	for name, answer := range map[string]func(*waiter){
+	for name, consume := range map[string]func(*waiter){
 		"served": func(w *waiter) { w.Served() },
 		"empty":  func(w *waiter) { w.Rest() },
 	} {
@@ -231,7 +231,7 @@ func TestAnsweredWakeIsNotPassedOn(t *testing.T) {
 			h.Wake(tenant, "q", "p")
 			require.True(t, woken(ws[0]))
 			ws[0].Begin()
-			answer(ws[0])
+			consume(ws[0])
 			ws[0].Close()
 			require.False(t, woken(ws[1]))
 		})
@@ -246,7 +246,7 @@ func TestCloseEndsEveryWait(t *testing.T) {
 	h.Close()
 	<-h.Done()
 	require.Equal(t, 5, count(ws))
-	require.True(t, ws[0].Rest(), "none rests any more")
+	require.True(t, ws[0].Rest(), "no waiter becomes idle after Close")
 	h.Wake(tenant, "q", "p")
 	h.Found(topic("q", "", "a"))
 	require.Zero(t, count(ws))
@@ -260,20 +260,20 @@ func TestRouseReachesIdleAndBusyWaiters(t *testing.T) {
 	h := wake.NewHub()
 	ws := append(register(h, 3, topic("q", "", "a")), register(h, 2, topic("q", "p", "a"))...)
 	ws = append(ws, idle(h, topic("", "", "a")))
-	busy := h.Register(topic("q", "", "a"), wake.Func(func() { t.Error("woken although it looks") }))
+	busy := h.Register(topic("q", "", "a"), wake.Func(func() { t.Error("woken while busy") }))
 	h.Rouse()
 	require.Equal(t, 6, count(ws))
-	require.True(t, busy.Rest(), "it may have looked before")
+	require.True(t, busy.Rest(), "a busy waiter checks again")
 	for _, w := range append(ws, &waiter{Waiter: busy}) {
 		w.Close()
 	}
 	late := idle(h, topic("q", "", "a"))
-	require.False(t, woken(late), "what was said before concerns nobody who comes later")
+	require.False(t, woken(late), "earlier wakes do not reach a later waiter")
 	late.Close()
 }
 
-// Every announced unit of work must be found although waiters come and go: each
-// of the workers looks only when it was woken.
+// Workers check only when they are woken, and they register and close constantly. Every announced
+// unit of work must still be found.
 func TestNoWakeIsLostAmongBusyAndLeavingWaiters(t *testing.T) {
 	t.Parallel()
 	const units, workers = 2000, 8
@@ -313,7 +313,7 @@ func TestNoWakeIsLostAmongBusyAndLeavingWaiters(t *testing.T) {
 						return
 					}
 					if n%7 == 0 {
-						break // leaves with the wake in hand
+						break // close without consuming the wake
 					}
 				}
 				w.Close()
@@ -347,7 +347,7 @@ func BenchmarkWakeAmongTenThousandWaiters(b *testing.B) {
 	w := idle(h, topic("q", "", "g"))
 	partitions := make([]string, 1024)
 	for i := range partitions {
-		partitions[i] = fmt.Sprint("lane", i)
+		partitions[i] = fmt.Sprint("p", i)
 	}
 	i := 0
 	for b.Loop() {
@@ -362,7 +362,7 @@ func BenchmarkWakeAmongTenThousandWaiters(b *testing.B) {
 
 func TestAFreedPartitionWakesOneOfItsGroupEveryTime(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { // no tick comes, which would release what is folded
+	synctest.Test(t, func(t *testing.T) { // the fake clock keeps ticks from delivering coalesced wakes
 		h := wake.NewHub()
 		defer h.Close()
 		a, b := register(h, 3, topic("q", "", "a")), register(h, 3, topic("q", "", "b"))
@@ -370,7 +370,7 @@ func TestAFreedPartitionWakesOneOfItsGroupEveryTime(t *testing.T) {
 		all := register(h, 3, topic("", "", "a"))
 		for i := range a {
 			h.Free(tenant, "q", "a")
-			require.True(t, woken(a[i]), "nothing is folded")
+			require.True(t, woken(a[i]), "releases are not coalesced")
 		}
 		require.Zero(t, count(b))
 		require.Zero(t, count(pinned))
@@ -381,11 +381,11 @@ func TestAFreedPartitionWakesOneOfItsGroupEveryTime(t *testing.T) {
 			h.FreePinned(tenant, "q", "p", "a")
 			require.True(t, woken(pinned[i]))
 		}
-		require.Equal(t, 1, count(all), "discovery wakes are folded")
+		require.Equal(t, 1, count(all), "discovery wakes are coalesced")
 		require.Zero(t, count(b))
 		h.FreePinned(tenant, "q", "other", "a")
 		require.Equal(t, 1, count(all))
 		h.FreePinned(tenant, "", "p", "a")
-		require.Equal(t, 1, count(all), "only the lane is known")
+		require.Equal(t, 1, count(all), "only the partition name is known")
 	})
 }

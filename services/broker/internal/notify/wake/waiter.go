@@ -1,41 +1,41 @@
 package wake
 
-// Sleeper is what waits. Woken is called, from any goroutine, for each wake while it
-// is idle; it must not block.
+// Sleeper receives the wakes of a waiter. Woken is called from any goroutine, with the hub's lock
+// held, when an idle waiter is woken. It must not block.
 type Sleeper interface{ Woken() }
 
-// Func is a Sleeper that is nothing but its Woken.
+// Func adapts a function to the Sleeper interface.
 type Func func()
 
 // Woken calls f.
 func (f Func) Woken() { f() }
 
-// Waiter is one registered long poll. One goroutine at a time uses it:
+// Waiter is one registered long poll. It must be used by one goroutine at a time, in this order:
 //
-//	Register, look, [nothing: Rest, wait for Woken, Begin, look] ..., Close
+//	Register, check, [if empty: Rest, wait for Woken, Begin, check]..., Close
 type Waiter struct {
 	hub   *Hub
-	gate  *gate
+	set   *waitSet
 	class *class
 	topic Topic
 	owner Sleeper
 
-	// Guarded by the hub's lock.
-	idle       bool // in its class's list
+	// Hub.mu protects these fields.
+	idle       bool // the waiter is in its class's idle list
 	prev, next *Waiter
-	reason     Reason // of a wake that no completed look has answered yet
+	reason     Reason // the wake that no completed check has consumed yet, or 0
 }
 
-// Begin is called before a look that a wake asked for, and says why it did.
+// Begin returns the reason for the current wake. Call it before the check that follows a wake.
 func (w *Waiter) Begin() Reason {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
 	return w.reason
 }
 
-// Rest says that a look found nothing. It reports true when there is a reason to
-// look again at once: an announcement came meanwhile, or the hub was closed.
-// Otherwise the waiter is idle, and Woken may already be running.
+// Rest is called after a check found nothing. It returns true if the caller should check again
+// immediately, because an announcement arrived in the meantime or the hub was closed. Otherwise the
+// waiter is idle, and Woken may already be running.
 func (w *Waiter) Rest() (again bool) {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -47,8 +47,8 @@ func (w *Waiter) Rest() (again bool) {
 	return false
 }
 
-// Served says that a look found work. After a wake that named no partition there may
-// be more of it.
+// Served is called after a check found messages. If the wake named no partition, there may be more,
+// so it wakes the next waiter.
 func (w *Waiter) Served() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -58,15 +58,16 @@ func (w *Waiter) Served() {
 	w.reason = 0
 }
 
-// Pass wakes another waiter of the class: there is more than this one will take.
+// Pass wakes another waiter of the class. Call it when there are more messages than this one will
+// take.
 func (w *Waiter) Pass() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
 	w.class.signal(Partition)
 }
 
-// Close ends the registration. A wake that no completed look has answered is
-// handed to the next waiter of the class, so that it is not lost with this one.
+// Close unregisters the waiter. A wake that it has not consumed goes to the next waiter of the
+// class, so that it is not lost.
 func (w *Waiter) Close() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -76,5 +77,5 @@ func (w *Waiter) Close() {
 	} else if w.reason != 0 {
 		w.class.signal(w.reason)
 	}
-	w.gate.leave(w.topic, w.class)
+	w.set.leave(w.topic, w.class)
 }
