@@ -201,15 +201,6 @@ func (c *Cache) Wrote(partition Partition, id uuid.UUID, base int64, createdAt t
 	}
 }
 
-// Forget drops a partition.
-func (c *Cache) Forget(partition Partition) {
-	if c == nil {
-		return
-	}
-	c.windowless.Remove(queueKey{partition.Tenant, partition.Queue})
-	c.remove(partition)
-}
-
 // QueueChanged calls ForgetQueue. It implements announce.QueueCache.
 func (c *Cache) QueueChanged(tenant uuid.UUID, queue string, _ bool) { c.ForgetQueue(tenant, queue) }
 

@@ -20,7 +20,6 @@ func TestNilCacheVerifiesNothing(t *testing.T) {
 	var c *Cache
 	require.Equal(t, Mark{Verified: store.VerifiedNone}, c.Mark(t.Context(), partition, hash(1)))
 	c.Wrote(partition, uuid.New(), 0, time.Now(), hash(1))
-	c.Forget(partition)
 	c.ForgetQueue(partition.Tenant, partition.Queue)
 }
 
@@ -326,18 +325,14 @@ func TestForgottenPartitionsAreReloaded(t *testing.T) {
 	other := Partition{partition.Tenant, "other", "a"}
 	b.warm(t, partition, 1000)
 	b.warm(t, other, 1000)
-	b.Forget(partition)
-	b.Mark(t.Context(), partition, hash(1))
-	b.Mark(t.Context(), other, hash(1))
-	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 	b.ForgetQueue(partition.Tenant, "orders")
 	b.ForgetQueue(uuid.New(), "other")
 	b.Mark(t.Context(), partition, hash(1))
 	b.Mark(t.Context(), other, hash(1))
 	require.Equal(t, []string{"state", "page"}, b.store.takeReads())
 	b.ForgetQueue(partition.Tenant, "other")
-	b.Forget(partition)
-	b.Forget(partition)
+	b.ForgetQueue(partition.Tenant, partition.Queue)
+	b.ForgetQueue(partition.Tenant, partition.Queue)
 	require.Zero(t, b.used.Load())
 	require.Zero(t, b.metric(t, "queen.dedup.lanes"))
 }
@@ -349,7 +344,7 @@ func TestAPageOfAForgottenPartitionIsNotUsed(t *testing.T) {
 	once := sync.OnceFunc(func() {
 		b.store.set(func() { delete(b.store.partitions, partition) })
 		b.store.write(partition, hashes(1, 2, 3))
-		b.Forget(partition)
+		b.ForgetQueue(partition.Tenant, partition.Queue)
 	})
 	b.store.onRead = func(kind string) {
 		if kind == "page" {

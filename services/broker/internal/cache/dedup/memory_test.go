@@ -229,11 +229,12 @@ func TestIDsAreFoundBeforeAndAfterTheirGroupsAreFull(t *testing.T) {
 // A window of only a few blocks never fills a group. The group's Bloom filter must not saturate.
 func TestPartialGroupStaysSmallAndSelective(t *testing.T) {
 	t.Parallel()
-	const window, lookups = 20, 10_000
+	const lookups = 10_000
+	window := longtest.Pick[int64](8, 20)
 	var m memory
 	var p builders
 	var qs queries
-	for n := range int64(5 * window) {
+	for n := range 5 * window {
 		m.append(&p, n*blockIDs, random(blockIDs), n)
 		if m.expire(n - window); n == 0 {
 			continue

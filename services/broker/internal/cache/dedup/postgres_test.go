@@ -297,13 +297,13 @@ func TestBrokersThatRaceStoreEveryIDOnce(t *testing.T) {
 	w := newWorld(t)
 	l := dedup.Partition{Tenant: store.DefaultTenant(), Queue: "q", Partition: "p"}
 	caches := []*dedup.Cache{w.cache(t, 1<<20), w.cache(t, 1<<20), w.cache(t, 1), nil}
-	const ids = 400
+	ids := longtest.Pick[uint64](100, 400)
 	var drawn sync.Map
 	var writers errgroup.Group
 	for n, c := range caches {
 		writers.Go(func() error {
 			rng := rand.New(rand.NewPCG(uint64(n), 1))
-			for range 60 {
+			for range longtest.Pick(15, 60) {
 				todo := map[uint64]bool{}
 				for range 1 + rng.IntN(20) {
 					id := rng.Uint64N(ids)

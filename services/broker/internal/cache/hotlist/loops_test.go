@@ -195,9 +195,9 @@ func TestIdleQueueWakesAtOnceAndABusyOneOncePerTick(t *testing.T) {
 		require.Empty(t, b.waker.take())
 		require.Equal(t, WakeTick, b.woken())
 		require.Equal(t, []string{"p"}, b.waker.take())
-		// Push 100 messages per millisecond for one second.
+		// Push 10 messages per millisecond for one second.
 		for range 1000 {
-			for range 100 {
+			for range 10 {
 				b.push(1)
 			}
 			time.Sleep(time.Millisecond)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -246,7 +247,7 @@ func TestAllPartitionsAreServedAfterARescan(t *testing.T) {
 				b.deps.Peers = &fakePeers{}
 				b.reseed()
 				m := &machine{database: &database{fixture: b, settings: settings, partitions: map[string]*partition{}}}
-				for range rapid.IntRange(1, 120).Draw(rt, "steps") {
+				for range rapid.IntRange(1, longtest.Pick(60, 120)).Draw(rt, "steps") {
 					m.step(rt)
 				}
 				m.finish(rt)

@@ -34,7 +34,6 @@ type rescanState struct {
 	ended     int64
 	retryAt   int64 // earliest time of the next pass after a failure
 	failed    int   // consecutive failed passes
-	rows      int   // partitions listed by the last pass
 
 	// Passes are numbered, so that all callers that arrive before a pass starts can share it.
 	begun, done uint64
@@ -165,7 +164,7 @@ func (r *ring) endPass(ctx context.Context, rows int, err error) {
 	w.ended = l.now()
 	switch {
 	case err == nil:
-		w.seeded, w.rows, w.failed, w.retryAt = true, rows, 0, 0
+		w.seeded, w.failed, w.retryAt = true, 0, 0
 		w.done, w.err = w.begun, nil
 	case ctx.Err() != nil:
 		w.requested = true // the caller was cancelled; a waiting caller starts another pass

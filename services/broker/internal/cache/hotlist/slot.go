@@ -25,7 +25,7 @@ const (
 	fresh flags = 1 << iota
 	// emptied means that the last successful claim reached the partition's last offset.
 	emptied
-	// windowDone means that the messages that claim left have completed their window.
+	// windowDone means that the messages left by that claim have completed their window.
 	windowDone
 	// leased means that the slot is parked because of a lease or a row lock.
 	leased

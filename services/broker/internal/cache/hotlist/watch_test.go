@@ -10,11 +10,11 @@ import (
 
 // releasedByPeer leases all messages of a partition and then applies a peer's release hint.
 func (b *fixture) releasedByPeer(partition string) {
-	b.t.Helper()
 	b.Mark(tenant, "q", partition, 1)
-	b.result(Result{Partition: partition, PartitionID: idOf(partition), Kind: Took})
-	b.Promote(idOf(partition), "g", true)
-	require.Equal(b.t, idle, b.stateOf(partition))
+	id := idOf(partition)
+	c, _ := b.Checkout(tenant, "q", "g", 1, 1)
+	c.Return([]Result{{Partition: partition, PartitionID: id, Kind: Took}})
+	b.Promote(id, "g", true)
 }
 
 func TestStaleReleaseHintIsRevalidated(t *testing.T) {
@@ -47,6 +47,7 @@ func TestStaleReleaseHintIsRevalidated(t *testing.T) {
 			b.store.list("p") // the partition still has pending messages
 			b.releasedByPeer("p")
 			c.meanwhile(b)
+			require.False(t, b.ringOf().busy(), "the hints made all partitions idle")
 			require.NoError(t, b.Look(t.Context()))
 			require.Equal(t, c.rescanned, b.ringOf().rescan.requested)
 			require.Equal(t, !c.rescanned, b.stateOf("p") == ready)

@@ -4,8 +4,8 @@
 // renewal does not have to search for them.
 //
 // Delivered adds a batch and replaces the previous one of its partition and group. The batch is
-// removed when an ack matches it (Match, Take), before any other operation on its cursor (Forget,
-// Drop), shortly after its lease expires, or by eviction. The partitions of a lease are kept for as
+// removed when an ack matches it (Match, Take), before any other operation on its cursor (Forget),
+// shortly after its lease expires, or by eviction. The partitions of a lease are kept for as
 // long as the lease may be live (Released, Keep).
 //
 // The registry does not decide whether an ack is valid. Under the cursor's lock, the database

@@ -174,23 +174,13 @@ func (r *Registry) PutBack(t Taken) {
 }
 
 // Forget removes the batch of a lease. Call it before any database operation on the lease other
-// than an ack of the whole batch. With an empty worker it acts like Drop.
+// than an ack of the whole batch. With an empty worker it removes the batch of any lease.
 func (r *Registry) Forget(partition uuid.UUID, group, worker string) {
 	if r == nil {
 		return
 	}
 	k := key{partition, unique.Make(group)}
 	r.batchesOf(k).take(k, func(held batch) bool { return worker == "" || held.worker == worker })
-}
-
-// Drop removes the batch of a partition and group whose cursor was, or may have been, moved by
-// other means.
-func (r *Registry) Drop(partition uuid.UUID, group string) {
-	if r == nil {
-		return
-	}
-	k := key{partition, unique.Make(group)}
-	r.batchesOf(k).drop(k)
 }
 
 // cover adds a partition to a lease. One pop adds all partitions of a lease in quick succession.

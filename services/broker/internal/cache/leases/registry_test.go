@@ -112,7 +112,7 @@ func TestABatchBelongsToItsPartitionGroupAndLease(t *testing.T) {
 	_, ok = r.Match(pid, group, "w", ids(1))
 	require.True(t, ok)
 	r.Delivered(pid, group, "w", 41, flat(ids(1)), minute)
-	r.Drop(pid, group)
+	r.Forget(pid, group, "")
 	_, ok = r.Match(pid, group, "w", ids(1))
 	require.False(t, ok)
 }
@@ -220,7 +220,7 @@ func TestPartitionsFollowDeliveriesAndReleases(t *testing.T) {
 	mine := leases.Partition{Partition: pid, Group: group}
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
 	r.Delivered(other.Partition, group, worker, 1, flat(ids(1)), minute)
-	r.Drop(pid, group)
+	r.Forget(pid, group, "")
 	partitions, ok := r.Partitions(worker)
 	require.True(t, ok)
 	require.Equal(t, []leases.Partition{mine, other}, partitions)
@@ -290,7 +290,6 @@ func TestNilRegistryStoresNothing(t *testing.T) {
 	var r *leases.Registry
 	r.Delivered(pid, group, worker, 1, flat(ids(1)), minute)
 	r.Keep(worker, []leases.Partition{{}}, minute)
-	r.Drop(pid, group)
 	r.Released(pid, group, worker)
 	r.Forget(pid, group, worker)
 	r.PutBack(leases.Taken{})
@@ -340,7 +339,7 @@ func TestMatchAgainstAModel(t *testing.T) {
 		if ok != want {
 			t.Fatalf("delivered %v, acked %v: match %v, want %v", given, acked, ok, want)
 		}
-		r.Drop(pid, group)
+		r.Forget(pid, group, "")
 	})
 }
 

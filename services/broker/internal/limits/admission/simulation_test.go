@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/queenmq/queen/pkg/logtest"
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 // database simulates PostgreSQL's group commit. Transactions compute on a fixed number of cores,
@@ -272,7 +273,7 @@ func TestCapOfASingleClassFollowsThroughput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
 		g := newGate(t, Config{Slots: 32, Min: 10, Init: 10, Trace: log}, noop.Meter{})
-		simulate(t, g, newDatabase(2, 2500*time.Microsecond, constant(4*time.Millisecond)), [classes]int{Push: 60}, 60)
+		simulate(t, g, newDatabase(2, 2500*time.Microsecond, constant(4*time.Millisecond)), [classes]int{Push: 60}, longtest.Pick(15, 60))
 		require.InDelta(t, 10, g.controller.classes[Push].cap, 1)
 		require.Contains(t, lines.String(), `msg=admission decision=raise lane=push from=10 to=11`)
 		require.Contains(t, lines.String(), `msg=admission decision=revert lane=push`)
@@ -280,7 +281,7 @@ func TestCapOfASingleClassFollowsThroughput(t *testing.T) {
 	})
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, Config{Slots: 16, Min: 8, Init: 8}, noop.Meter{})
-		simulate(t, g, newDatabase(1000, time.Millisecond, constant(5*time.Millisecond)), [classes]int{Push: 24}, 50)
+		simulate(t, g, newDatabase(1000, time.Millisecond, constant(5*time.Millisecond)), [classes]int{Push: 24}, longtest.Pick(30, 50))
 		require.Equal(t, 16, g.controller.classes[Push].cap)
 		require.Equal(t, g.cfg.Init, g.controller.classes[Ack].cap)
 	})
