@@ -3,7 +3,6 @@ package wire
 import (
 	"encoding/json"
 	"math"
-	"slices"
 	"strconv"
 )
 
@@ -18,20 +17,18 @@ type ConfigureRequest struct {
 	Shadowed []string
 }
 
-// The options of a queue, by type.
 var (
-	labelOptions = []string{KindNamespace, KindTask}
-	boolOptions  = []string{"deadLetterQueue", "dlqAfterMaxRetries", "retentionEnabled", "encryptionEnabled"}
-	// A priority may be negative; the procedure raises the other two to 0.
-	signedOptions = []string{"priority", "minPopWaitTime", "dedupWindowSeconds"}
-	countOptions  = []string{
-		"leaseTime", "retryLimit", "retryDelay", "maxSize", "ttl", "delayedProcessing", "windowBuffer", "retentionSeconds",
-		"completedRetentionSeconds", "maxWaitTimeSeconds",
-	}
-
-	optionNames    = NewNames(slices.Concat(countOptions, signedOptions, boolOptions, labelOptions)...)
+	optionNames    = namesOfOptions()
 	configureNames = NewNames(append([]string{KindQueue, "mode", "options"}, optionNames.known...)...)
 )
+
+func namesOfOptions() *Names {
+	var names []string
+	for _, o := range queueOptions {
+		names = append(names, o.Name)
+	}
+	return NewNames(names...)
+}
 
 // ReadConfigure reads the body of POST /api/v1/configure. The empty queue name
 // is legal here, where a push rejects it.
@@ -74,19 +71,17 @@ func merges(f *Fields) bool {
 // the default.
 func optionValues(f *Fields) map[string][]byte {
 	values := map[string][]byte{}
-	for _, name := range optionNames.known {
+	for _, o := range queueOptions {
 		switch {
-		case !f.Has(name):
-		case !f.Given(name):
-			values[name] = []byte("null")
-		case slices.Contains(labelOptions, name):
-			values[name] = appendString(nil, f.Name(name, name))
-		case slices.Contains(boolOptions, name):
-			values[name] = appendBool(nil, f.Bool(name, false))
-		case slices.Contains(signedOptions, name):
-			values[name] = []byte(strconv.Itoa(f.Int(name, 0, math.MinInt32, math.MaxInt32)))
+		case !f.Has(o.Name):
+		case !f.Given(o.Name):
+			values[o.Name] = []byte("null")
+		case o.Type == OptionLabel:
+			values[o.Name] = appendString(nil, f.Name(o.Name, o.Name))
+		case o.Type == OptionBoolean:
+			values[o.Name] = appendBool(nil, f.Bool(o.Name, false))
 		default:
-			values[name] = []byte(strconv.Itoa(f.Int(name, 0, 0, math.MaxInt32)))
+			values[o.Name] = []byte(strconv.Itoa(f.Int(o.Name, 0, o.Min, math.MaxInt32)))
 		}
 	}
 	return values
@@ -97,11 +92,12 @@ func optionValues(f *Fields) map[string][]byte {
 // does not name them itself, unless they are null or empty, which is how clients leave them out.
 func joinOptions(top, inner map[string][]byte) (options json.RawMessage, shadowed []string) {
 	options = []byte{'{'}
-	for _, name := range optionNames.known {
+	for _, o := range queueOptions {
+		name := o.Name
 		value, outer := inner[name], string(top[name])
 		given := outer != "" && outer != "null" && outer != `""`
 		switch {
-		case inner == nil, given && value == nil && slices.Contains(labelOptions, name):
+		case inner == nil, given && value == nil && o.Type == OptionLabel:
 			value = top[name]
 		case given && outer != string(value):
 			shadowed = append(shadowed, name)

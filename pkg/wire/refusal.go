@@ -7,6 +7,7 @@ import "time"
 //
 //nolint:errname // it is an answer, named for what became of the request
 type Refusal struct {
+	// Status is unused: the broker derives the HTTP status from Code.
 	Status int
 	Code   string // "error" of the envelope, kv_bad_request for one
 	Reason string // which of the code's reasons, "" for none

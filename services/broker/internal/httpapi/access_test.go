@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
 
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
@@ -105,10 +104,8 @@ func TestEveryRouteHasItsClassOfAccess(t *testing.T) {
 	for route, access := range accessOf() {
 		promised[param.ReplaceAllString(route, ":")] = access.String()
 	}
-	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1, MaxInflightBytes: 1}, httpapi.Deps{Meter: noop.Meter{}})
-	require.NoError(t, err)
-	require.NotEmpty(t, api.Routes())
-	for _, r := range api.Routes() {
+	require.NotEmpty(t, routes(t))
+	for _, r := range routes(t) {
 		require.Equal(t, promised[param.ReplaceAllString(r.Method+" "+r.Path, ":")], r.Access.String(), "%s %s", r.Method, r.Path)
 	}
 }

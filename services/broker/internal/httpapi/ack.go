@@ -33,7 +33,7 @@ func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, wire.W
 		status := http.StatusOK
 		switch {
 		case errors.Is(err, ack.ErrUnavailable):
-			status = unavailable(c)
+			status = failedStatus(c, err)
 		case err != nil:
 			return err
 		}

@@ -162,7 +162,7 @@ func (a *API) statusQueue(c echo.Context, _ *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	return a.procedure(c, "queue status", func(ctx context.Context) (store.RawJSON, error) {
+	return a.lookup(c, "queue status", func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Analytics.QueueDetail(ctx, a.tenant(c), queue)
 	})
 }

@@ -38,6 +38,7 @@ type API struct {
 	bodies  *bodies
 	lot     *lot
 	fast    *fastpath.Server
+	http    *http.Server
 	office  *office
 	metrics *metrics
 	routes  []Route
@@ -63,8 +64,9 @@ func New(cfg Config, deps Deps) (*API, error) {
 	}
 	a.lot = newLot(a)
 	a.fast = fastpath.New(fastpath.Config{
-		Handler: a, Takes: a.takesFastPath, Context: connContext, GiveBack: a.lot.resume, IdleTimeout: idleTimeout,
+		Handler: a, Takes: a.takesFastPath, Context: connContext, GiveBack: a.resume, IdleTimeout: idleTimeout,
 	})
+	a.http = newHTTPServer(a.fast, deps.Log)
 	var err error
 	if a.pops, err = lru.New[string, wire.Pop](keptQueries); err != nil {
 		return nil, fmt.Errorf("create the cache of pop queries: %w", err)
@@ -186,10 +188,6 @@ func unescape(raw, kind string) (string, error) {
 		return "", badRequest(fmt.Sprintf("bad %s in the path: %v", kind, err))
 	}
 	return decoded, nil
-}
-
-func badRequest(text string) error {
-	return &wire.Error{Status: http.StatusBadRequest, Text: text}
 }
 
 // withBody reads the request body for the duration of use.

@@ -22,6 +22,8 @@ var (
 	errSlow     = errors.New("request body did not arrive in time")
 	errCutOff   = errors.New("request body ended early")
 	errFraming  = errors.New("request body is framed wrongly")
+	errMemory   = errors.New("request is too large for this broker's memory")
+	errEncoding = errors.New("one of gzip, zstd and identity is allowed")
 )
 
 const (

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
 	"github.com/google/uuid"
@@ -73,17 +72,14 @@ func (a *API) getMessage(c echo.Context) error {
 		return err
 	}
 	if !at.exists {
-		return errNoMessage
+		return browse.ErrNotFound
 	}
 	doc, err := a.ask(c.Request().Context(), "message lookup", func(ctx context.Context) (store.RawJSON, error) {
 		ctx, cancel := context.WithTimeout(ctx, managementTimeout)
 		defer cancel()
 		return a.deps.Browser.Message(ctx, a.tenant(c), at.partition, at.txn)
 	})
-	switch {
-	case errors.Is(err, browse.ErrNotFound):
-		return errNoMessage
-	case err != nil:
+	if err != nil {
 		return err
 	}
 	return respond(c, http.StatusOK, doc)
@@ -91,8 +87,6 @@ func (a *API) getMessage(c echo.Context) error {
 
 // noMessage is what is said of a message that is not there.
 const noMessage = "Message not found"
-
-var errNoMessage = &wire.Error{Status: http.StatusNotFound, Text: noMessage}
 
 // address is the address of a message. A partition id that is none leads nowhere.
 type address struct {

@@ -159,7 +159,7 @@ func (k keyCondition) failure(version int64) error {
 	case header == headerIfNoneMatch:
 		reason = "exists"
 	}
-	return &wire.Refusal{Status: http.StatusPreconditionFailed, Code: codeConditionFailed, Reason: reason, Detail: header + " is false: " + state}
+	return &wire.Refusal{Code: codeConditionFailed, Reason: reason, Detail: header + " is false: " + state}
 }
 
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }

@@ -136,7 +136,7 @@ const (
 )
 
 func noLetter(c echo.Context, at address) error {
-	return respondValue(c, http.StatusNotFound, letterAnswer{
+	return respondValue(c, statusOf(errNotFound), letterAnswer{
 		PartitionID: at.partitionID, TransactionID: at.txn, Error: noMessage, Message: noLetterHere,
 	})
 }
@@ -172,7 +172,7 @@ func (a *API) retryLetter(c echo.Context) error {
 		return err
 	}
 	if a.deps.Modes.PushMaintenance() {
-		return respondValue(c, http.StatusServiceUnavailable, heldBack())
+		return respondValue(c, statusOf(errMaintenance), heldBack())
 	}
 	var letter store.Letter
 	found := false
@@ -214,10 +214,10 @@ func (a *API) replayLetter(c echo.Context) error {
 			return err
 		}
 		if a.deps.Modes.PushMaintenance() {
-			return respondValue(c, http.StatusServiceUnavailable, heldBack())
+			return respondValue(c, statusOf(errMaintenance), heldBack())
 		}
 		gone := func() error {
-			return respondValue(c, http.StatusNotFound, goneAnswer{Result: string(store.ReplayGone), ID: sent, Error: noMessage, Message: letterGone})
+			return respondValue(c, statusOf(errNotFound), goneAnswer{Result: string(store.ReplayGone), ID: sent, Error: noMessage, Message: letterGone})
 		}
 		id, err := uuid.Parse(sent)
 		if err != nil {
@@ -297,15 +297,12 @@ type replayed struct {
 	Offset        int64     `json:"offset"`
 }
 
-var errTimerLetter = &wire.Error{
-	Status: http.StatusBadRequest,
-	Text:   "a dead letter of a timer is not replayed: schedule the timer again, and delete the letter",
-}
+var errTimerDeadLetter = badRequest("a dead letter of a timer is not replayed: schedule the timer again, and delete the letter")
 
 // move moves a letter and answers; gone answers when somebody else was faster.
 func (a *API) move(c echo.Context, l store.Letter, to wire.Destination, gone func() error) error {
 	if l.Group == store.TimerGroup {
-		return errTimerLetter
+		return errTimerDeadLetter
 	}
 	m := deadletter.Move{Tenant: a.tenant(c), ProducerSub: a.producer(c), Letter: l, Queue: l.Queue, Partition: l.Partition}
 	if to.Queue != "" {

@@ -16,7 +16,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/segment"
-	"github.com/queenmq/queen/pkg/wire"
 )
 
 // The content codings that are read.
@@ -55,10 +54,7 @@ func contentCoding(w http.ResponseWriter, r *http.Request) (string, error) {
 			coding = codingZstd
 		default:
 			w.Header().Set(echo.HeaderAcceptEncoding, codingGzip+", "+codingZstd)
-			return "", &wire.Error{
-				Status: http.StatusUnsupportedMediaType,
-				Text:   fmt.Sprintf("Content-Encoding %.100q is not supported; one of gzip, zstd and identity is allowed", sent),
-			}
+			return "", fmt.Errorf("Content-Encoding %.100q is not supported; %w", sent, errEncoding) //nolint:staticcheck // begins with the name of a header
 		}
 	}
 	return coding, nil

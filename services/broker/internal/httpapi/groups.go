@@ -125,7 +125,7 @@ func (a *API) subscribe(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		return respond(c, passThroughStatus(doc), doc)
+		return respond(c, statusOf(resultError(doc, errProcedure)), doc)
 	})
 }
 
@@ -149,7 +149,7 @@ func (a *API) seekQueue(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		status := passThroughStatus(doc)
+		status := statusOf(resultError(doc, errNotFound))
 		if status == http.StatusOK {
 			doc = a.repair(c, queue, group, doc)
 		}
@@ -237,7 +237,7 @@ func (a *API) seekPartition(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		status := passThroughStatus(doc)
+		status := statusOf(resultError(doc, errNotFound))
 		if status == http.StatusOK {
 			a.deps.GroupNews.CursorMoved(tenant, queue, partition, group)
 		}

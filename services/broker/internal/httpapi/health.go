@@ -31,7 +31,7 @@ func (a *API) health(c echo.Context) error {
 	body, status := healthBody{"healthy", "connected", engine, a.cfg.Version}, http.StatusOK
 	if err := a.deps.Database.Ping(ctx); err != nil {
 		a.outage.Do(func() { a.deps.Log.WarnContext(ctx, "database is unreachable", logging.Err(err)) })
-		body.Status, body.Database, status = "unhealthy", "disconnected", http.StatusServiceUnavailable
+		body.Status, body.Database, status = "unhealthy", "disconnected", statusOf(errUnhealthy)
 	}
 	return respondValue(c, status, body)
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"net/http"
 
 	"github.com/queenmq/queen/pkg/wire"
 )
@@ -38,10 +37,10 @@ func (b *body) expectItems(ctx context.Context) error {
 	work, size := b.workFor(min(count, wire.MaxElements)), int64(len(b.bytes()))
 	inflight := b.owner.budget.Size()
 	if most := 2*inflight + baseShare; inflight < fullBudget && size+work > most {
-		return &wire.Error{Status: http.StatusRequestEntityTooLarge, Text: fmt.Sprintf(
-			"request is too large for this broker's memory: %d items in %d bytes need %d bytes (%d for each item and %d times the body), "+
+		return fmt.Errorf(
+			"%w: %d items in %d bytes need %d bytes (%d for each item and %d times the body), "+
 				"and with QUEEN_MAX_INFLIGHT_BYTES=%d the limit for one request is %d; send fewer items at a time",
-			count, size, size+b.workFor(count), b.itemCost, 1+payloadCopies, inflight, most)}
+			errMemory, count, size, size+b.workFor(count), b.itemCost, 1+payloadCopies, inflight, most)
 	}
 	return b.wait(ctx, &b.items, work)
 }

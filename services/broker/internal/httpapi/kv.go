@@ -187,15 +187,13 @@ func (a *API) withKVBody(c echo.Context, use func(body []byte) error) error {
 	var bad *wire.Error
 	switch {
 	case errors.As(err, &bad):
-		return &wire.Refusal{Status: bad.Status, Code: kv.CodeBadRequest, Reason: kv.ReasonBadBody, Detail: bad.Text}
+		return badKV(kv.ReasonBadBody, bad.Text)
+	case errors.Is(err, errEncoding):
+		return &wire.Refusal{Code: kv.CodeBadRequest, Reason: kv.ReasonBadBody, Detail: err.Error(), Cause: err}
 	case errors.Is(err, errTooLarge):
-		return &wire.Refusal{
-			Status: http.StatusRequestEntityTooLarge, Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error(),
-		}
+		return &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodySize, Detail: err.Error()}
 	case errors.Is(err, errBusy):
-		return &wire.Refusal{
-			Status: http.StatusTooManyRequests, Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: admission.RetryAfter,
-		}
+		return &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodiesBusy, Detail: err.Error(), RetryAfter: admission.RetryAfter}
 	case errors.Is(err, errCutOff), errors.Is(err, errFraming):
 		return badKV(kv.ReasonBadBody, err.Error())
 	}
@@ -212,5 +210,5 @@ func badKVBody(err error) error {
 }
 
 func badKV(reason, detail string) error {
-	return &wire.Refusal{Status: http.StatusBadRequest, Code: kv.CodeBadRequest, Reason: reason, Detail: detail}
+	return &wire.Refusal{Code: kv.CodeBadRequest, Reason: reason, Detail: detail}
 }

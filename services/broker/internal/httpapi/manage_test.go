@@ -19,25 +19,24 @@ import (
 func TestProcedureAnswersPassUnchanged(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for answer, status := range map[string]int{
-		`{"configured":true}`:                           http.StatusOK,
-		`{ "error" : null, "x": 1 }`:                    http.StatusOK,
-		`{"error":"Queue not found"}`:                   http.StatusNotFound,
-		`{"error":"NOT FOUND here","a":[1]}`:            http.StatusNotFound,
-		`{"error":"something else"}`:                    http.StatusInternalServerError,
-		`{"error":{"text":"not found"}}`:                http.StatusNotFound,
-		`{"error":"out of range","invalid":"ttl"}`:      http.StatusBadRequest,
-		`{"nested":{"error":"not found"}}`:              http.StatusOK,
-		`[1,2]`:                                         http.StatusOK,
-		`not json`:                                      http.StatusOK,
-		`{"deleted":false,"message":"Queue not found"}`: http.StatusOK,
+	// The status depends on the route and on the members of the result, not on its text.
+	for result, status := range map[string]struct{ lookup, other int }{
+		`{"configured":true}`:                           {200, 200},
+		`{ "error" : null, "x": 1 }`:                    {200, 200},
+		`{"error":"Queue not found"}`:                   {404, 500},
+		`{"error":"any other text","a":[1]}`:            {404, 500},
+		`{"error":"not found","invalid":"ttl"}`:         {400, 400},
+		`{"nested":{"error":"not found"}}`:              {200, 200},
+		`[1,2]`:                                         {200, 200},
+		`not json`:                                      {200, 200},
+		`{"deleted":false,"message":"Queue not found"}`: {200, 200},
 	} {
-		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return store.RawJSON(answer), nil }
-		b.queues = func(string, string) (store.RawJSON, error) { return store.RawJSON(answer), nil }
-		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status, answer)
-		b.want("GET", "/api/v1/resources/queues", "", status, answer)
-		b.want("GET", "/api/v1/resources/queues/q", "", status, answer)
-		b.want("DELETE", "/api/v1/resources/queues/q", "", status, answer)
+		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return store.RawJSON(result), nil }
+		b.queues = func(string, string) (store.RawJSON, error) { return store.RawJSON(result), nil }
+		b.want("GET", "/api/v1/resources/queues/q", "", status.lookup, result)
+		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status.other, result)
+		b.want("GET", "/api/v1/resources/queues", "", status.other, result)
+		b.want("DELETE", "/api/v1/resources/queues/q", "", status.other, result)
 	}
 }
 

@@ -136,8 +136,7 @@ func (a *API) setMode(c echo.Context, set func(ctx context.Context, on bool) (mi
 		if err != nil {
 			return err
 		}
-		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
-		return respond(c, http.StatusServiceUnavailable, extended(doc, struct {
+		return respond(c, failedStatus(c, errNotStored), extended(doc, struct {
 			Error  string `json:"error"`
 			Detail string `json:"detail"`
 		}{"mode_not_stored", "the change could not be stored in the database: it holds on this broker only, and other brokers do not see it"}))

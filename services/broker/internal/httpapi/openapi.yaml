@@ -2877,49 +2877,51 @@ components:
         mode: {type: [string, "null"], enum: [replace, merge, null], default: replace}
         options: {$ref: '#/components/schemas/QueueOptionsRequest'}
     QueueOptionsRequest:
-      description: What is null gets its default. A negative number is a 400, except for `priority`, `minPopWaitTime` and `dedupWindowSeconds`.
+      description: An option that is null gets its default. A negative number is a 400 unless the description of the option says otherwise.
       type: [object, "null"]
+      # Generated from pkg/wire/options.go and the SQL by `go test -run QueueOptionsAgree -update`.
       properties:
-        namespace: {type: [string, "null"], default: "", maxLength: 255, description: Label for pops by namespace.}
-        task: {type: [string, "null"], default: "", maxLength: 255, description: Label for pops by task.}
-        leaseTime: {type: [integer, "null"], format: int32, default: 300, description: Seconds of a lease.}
-        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: Retries of each message before it is given up.}
-        deadLetterQueue: {type: [boolean, "null"], default: true, description: Keeps what is given up; so does the next.}
-        dlqAfterMaxRetries: {type: [boolean, "null"], default: true}
-        delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: Seconds before a message can be delivered.}
-        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: 'Seconds that a partition is held back, counted from its oldest unconsumed message.'}
-        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, default: 0, description: Milliseconds that a waiting pop gathers for.}
-        retentionEnabled: {type: [boolean, "null"], default: false, description: Switches the next two on.}
-        retentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: Age at which messages go; 0 for never.}
-        completedRetentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: Age at which consumed messages go; 0 for never.}
-        maxWaitTimeSeconds: {type: [integer, "null"], format: int32, default: 0, description: Age at which messages are thrown away; 0 for never.}
-        encryptionEnabled: {type: [boolean, "null"], default: false}
-        dedupWindowSeconds: {type: [integer, "null"], format: int32, default: 3600, description: How long a transaction id is remembered; 0 for not.}
-        priority: {type: [integer, "null"], format: int32, default: 0, description: Stored only.}
-        ttl: {type: [integer, "null"], format: int32, default: 3600, description: Stored only.}
-        maxSize: {type: [integer, "null"], format: int32, default: 0, description: Stored only.}
-        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: Stored only.}
+        leaseTime: {type: [integer, "null"], format: int32, default: 300, description: "Duration of a lease, in seconds."}
+        retryLimit: {type: [integer, "null"], format: int32, default: 3, description: "How often a failed message is retried."}
+        retryDelay: {type: [integer, "null"], format: int32, default: 1000, description: "Stored, but has no effect."}
+        maxSize: {type: [integer, "null"], format: int32, default: 0, description: "Stored, but has no effect."}
+        ttl: {type: [integer, "null"], format: int32, default: 3600, description: "Stored, but has no effect."}
+        delayedProcessing: {type: [integer, "null"], format: int32, default: 0, description: "Seconds before a message can be delivered."}
+        windowBuffer: {type: [integer, "null"], format: int32, default: 0, description: "Seconds that a partition is held back, counted from its oldest unconsumed message."}
+        retentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Age at which messages are deleted; 0 means never."}
+        completedRetentionSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Age at which consumed messages are deleted; 0 means never."}
+        maxWaitTimeSeconds: {type: [integer, "null"], format: int32, default: 0, description: "Age at which messages are discarded, even without retentionEnabled; 0 means never."}
+        priority: {type: [integer, "null"], format: int32, default: 0, description: "Stored, but has no effect. May be negative."}
+        minPopWaitTime: {type: [integer, "null"], format: int32, minimum: 0, maximum: 60000, default: 0, description: "Milliseconds that a waiting pop lingers to fill its batch. Clamped to its range."}
+        dedupWindowSeconds: {type: [integer, "null"], format: int32, default: 3600, description: "How long a transaction id is remembered; 0 or less disables deduplication."}
+        deadLetterQueue: {type: [boolean, "null"], default: true, description: "Keeps a message as a dead letter after its last retry."}
+        dlqAfterMaxRetries: {type: [boolean, "null"], default: true, description: "Has the same effect as deadLetterQueue; either one is enough."}
+        retentionEnabled: {type: [boolean, "null"], default: false, description: "Enables retentionSeconds and completedRetentionSeconds."}
+        encryptionEnabled: {type: [boolean, "null"], default: false, description: "Stored, but payloads are not encrypted."}
+        namespace: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by namespace."}
+        task: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by task."}
     QueueOptions:
       type: object
-      required: [leaseTime, retryLimit, deadLetterQueue, dlqAfterMaxRetries, delayedProcessing, windowBuffer, minPopWaitTime, retentionEnabled, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, encryptionEnabled, dedupWindowSeconds, priority, ttl, maxSize, retryDelay]
+      required: [leaseTime, retryLimit, retryDelay, maxSize, ttl, delayedProcessing, windowBuffer, retentionSeconds, completedRetentionSeconds, maxWaitTimeSeconds, priority, minPopWaitTime, dedupWindowSeconds, deadLetterQueue, dlqAfterMaxRetries, retentionEnabled, encryptionEnabled]
       properties:
         leaseTime: {type: integer}
         retryLimit: {type: integer}
-        deadLetterQueue: {type: boolean}
-        dlqAfterMaxRetries: {type: boolean}
+        retryDelay: {type: integer}
+        maxSize: {type: integer}
+        ttl: {type: integer}
         delayedProcessing: {type: integer}
         windowBuffer: {type: integer}
-        minPopWaitTime: {type: integer, minimum: 0, maximum: 60000}
-        retentionEnabled: {type: boolean}
         retentionSeconds: {type: integer}
         completedRetentionSeconds: {type: integer}
         maxWaitTimeSeconds: {type: integer}
-        encryptionEnabled: {type: boolean}
-        dedupWindowSeconds: {type: integer, minimum: 0}
         priority: {type: integer}
-        ttl: {type: integer}
-        maxSize: {type: integer}
-        retryDelay: {type: integer}
+        minPopWaitTime: {type: integer, minimum: 0, maximum: 60000}
+        dedupWindowSeconds: {type: integer, minimum: 0}
+        deadLetterQueue: {type: boolean}
+        dlqAfterMaxRetries: {type: boolean}
+        retentionEnabled: {type: boolean}
+        encryptionEnabled: {type: boolean}
+      # End of generated lines.
     LabelledQueueOptions:
       allOf:
         - {$ref: '#/components/schemas/QueueOptions'}

@@ -15,9 +15,6 @@ import (
 	v3 "github.com/pb33f/libopenapi/datamodel/high/v3"
 	"github.com/pb33f/libopenapi/orderedmap"
 	"github.com/stretchr/testify/require"
-	"go.opentelemetry.io/otel/metric/noop"
-
-	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
 // descriptionText is what brokers serve.
@@ -112,10 +109,8 @@ func TestDescriptionIsAnOpenAPIDocument(t *testing.T) {
 func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	t.Parallel()
 	_, doc := described(t)
-	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1, MaxInflightBytes: 1}, httpapi.Deps{Meter: noop.Meter{}})
-	require.NoError(t, err)
 	var routed, named []string
-	for _, r := range api.Routes() {
+	for _, r := range routes(t) {
 		routed = append(routed, fmt.Sprintf("%s %s (%s)", r.Method, r.Path, r.Access))
 	}
 	for _, o := range operations(doc) {

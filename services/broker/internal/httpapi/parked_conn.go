@@ -53,7 +53,7 @@ func (s *spot) run() {
 		_ = s.conn.Close()
 		return
 	}
-	s.lot.resume(s.conn, s.early)
+	s.lot.api.resume(s.conn, s.early)
 }
 
 // answer is called by whoever has the outcome of the pop.

@@ -30,8 +30,7 @@ var errParked = errors.New("parked")
 // A connection comes by being hijacked, is answered, and once its client has begun
 // the next request it is handed back to the server as if it were new.
 type lot struct {
-	api  *API
-	http *http.Server // nil: nothing is parked here
+	api *API
 
 	mu      sync.Mutex
 	spots   map[*spot]struct{}
@@ -47,7 +46,7 @@ func newLot(a *API) *lot {
 // takes says whether the connection of a request can be parked: one of HTTP/1.1
 // that is to be kept, and whose span does not have to last until its answer.
 func (l *lot) takes(r *http.Request) bool {
-	return l.http != nil && !trace.SpanFromContext(r.Context()).IsRecording() && r.TLS == nil && r.ProtoMajor == 1 && r.ProtoMinor == 1 &&
+	return r.Context().Value(connKey{}) != nil && !trace.SpanFromContext(r.Context()).IsRecording() && r.TLS == nil && r.ProtoMajor == 1 && r.ProtoMinor == 1 &&
 		!r.Close && r.ContentLength == 0
 }
 
@@ -163,12 +162,12 @@ func (s *single) Close() error { return nil }
 func (s *single) Addr() net.Addr { return s.addr }
 
 // resume hands a connection back to the server.
-func (l *lot) resume(conn net.Conn, first []byte) {
+func (a *API) resume(conn net.Conn, first []byte) {
 	if c, ok := conn.(*clientConn); ok {
 		conn, first = c.Conn, append(first, c.first...)
 	}
 	ln := &single{conn: &clientConn{Conn: conn, first: first}, addr: conn.LocalAddr()}
-	if _ = l.http.Serve(ln); ln.conn != nil { // the server is stopping
+	if _ = a.http.Serve(ln); ln.conn != nil { // the server is stopping
 		_ = conn.Close()
 	}
 }

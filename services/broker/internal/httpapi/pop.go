@@ -61,7 +61,7 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 		return err
 	}
 	if req.Route == pop.Discover && req.Query.Namespace == "" && req.Query.Task == "" {
-		return respond(c, http.StatusBadRequest, []byte(noLabels))
+		return respond(c, statusOf(errInvalid), []byte(noLabels))
 	}
 	req.Tenant = a.tenant(c)
 	describePop(c.Request().Context(), &req)

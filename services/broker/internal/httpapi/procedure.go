@@ -57,20 +57,31 @@ func (o *office) enter(ctx context.Context) (leave func(), err error) {
 	}, nil
 }
 
-// procedure makes a call of a management route that only reads and passes its answer
-// to the client unchanged. verb says in an error what has failed.
-func (a *API) procedure(c echo.Context, verb string, call func(ctx context.Context) (store.RawJSON, error)) error {
+type procedureCall func(ctx context.Context) (store.RawJSON, error)
+
+// procedure runs the read-only call of a management route and sends its result to the
+// client unchanged. verb names the call in error messages.
+func (a *API) procedure(c echo.Context, verb string, call procedureCall) error {
+	return a.passThrough(c, verb, errProcedure, call)
+}
+
+// lookup is like procedure, for a call that reports an error if its object does not exist.
+func (a *API) lookup(c echo.Context, verb string, call procedureCall) error {
+	return a.passThrough(c, verb, errNotFound, call)
+}
+
+func (a *API) passThrough(c echo.Context, verb string, meaning error, call procedureCall) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), managementTimeout)
 	defer cancel()
 	doc, err := a.ask(ctx, verb, call)
 	if err != nil {
 		return err
 	}
-	return respond(c, passThroughStatus(doc), doc)
+	return respond(c, statusOf(resultError(doc, meaning)), doc)
 }
 
 // ask makes a call of a management route when it is its turn.
-func (a *API) ask(ctx context.Context, verb string, call func(ctx context.Context) (store.RawJSON, error)) (store.RawJSON, error) {
+func (a *API) ask(ctx context.Context, verb string, call procedureCall) (store.RawJSON, error) {
 	leave, err := a.office.enter(ctx)
 	if err != nil {
 		return nil, err

@@ -24,10 +24,8 @@ func (a *API) push(c echo.Context) error {
 		results, err := a.deps.Push.Push(c.Request().Context(), a.tenant(c), a.producer(c), items)
 		status := http.StatusCreated
 		switch {
-		case errors.Is(err, push.ErrHeld):
-			status = http.StatusInternalServerError // there is nowhere else to put them
-		case errors.Is(err, push.ErrUnavailable):
-			status = unavailable(c)
+		case errors.Is(err, push.ErrHeld), errors.Is(err, push.ErrUnavailable):
+			status = failedStatus(c, err)
 		case err != nil:
 			return err
 		default:

@@ -1,15 +1,38 @@
 package httpapi
 
 import (
-	"bytes"
-	"encoding/json"
 	"net/http"
-	"strings"
 
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/wire"
 )
+
+// configure handles POST /api/v1/configure.
+func (a *API) configure(c echo.Context) error {
+	return a.withBody(c, func(body []byte) error {
+		req, w, err := wire.ReadConfigure(body)
+		if err != nil {
+			return err
+		}
+		a.warn(c, w)
+		tenant := a.tenant(c)
+		doc, err := a.deps.Store.Configure(c.Request().Context(), tenant, req.Queue, req.Options, req.Merge)
+		if err != nil {
+			return &callError{"configure", err}
+		}
+		if err := resultError(doc, errProcedure); err != nil {
+			return respond(c, statusOf(err), doc)
+		}
+		a.deps.QueueChanged(tenant, req.Queue, false)
+		if ineffective := req.Ineffective(doc); len(ineffective) > 0 {
+			doc = extended(doc, struct {
+				Warnings []wire.OptionWarning `json:"warnings"`
+			}{ineffective})
+		}
+		return respond(c, http.StatusOK, doc)
+	})
+}
 
 // deleteQueue handles DELETE /api/v1/resources/queues/:queue.
 func (a *API) deleteQueue(c echo.Context) error {
@@ -23,27 +46,5 @@ func (a *API) deleteQueue(c echo.Context) error {
 		return &callError{"queue delete", err}
 	}
 	a.deps.QueueChanged(tenant, queue, true)
-	return respond(c, passThroughStatus(doc), doc)
-}
-
-// passThroughStatus is the status of a procedure's own answer, which goes to the
-// client unchanged.
-func passThroughStatus(doc []byte) int {
-	if !bytes.Contains(doc, []byte(`"error"`)) {
-		return http.StatusOK // without parsing what may be megabytes
-	}
-	var result struct {
-		Error   json.RawMessage `json:"error"`
-		Invalid json.RawMessage `json:"invalid"` // names the option that was refused
-	}
-	if err := json.Unmarshal(doc, &result); err != nil || result.Error == nil || string(result.Error) == "null" {
-		return http.StatusOK
-	}
-	switch {
-	case result.Invalid != nil:
-		return http.StatusBadRequest
-	case strings.Contains(strings.ToLower(string(result.Error)), "not found"):
-		return http.StatusNotFound
-	}
-	return http.StatusInternalServerError
+	return respond(c, statusOf(resultError(doc, errProcedure)), doc)
 }

@@ -39,7 +39,7 @@ func (a *API) getQueue(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.procedure(c, "queue lookup", func(ctx context.Context) (store.RawJSON, error) {
+	return a.lookup(c, "queue lookup", func(ctx context.Context) (store.RawJSON, error) {
 		return a.deps.Store.GetQueue(ctx, a.tenant(c), queue)
 	})
 }
@@ -54,7 +54,7 @@ func (a *API) queueDepth(c echo.Context, p *wire.Fields) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return a.procedure(c, "queue depth", func(ctx context.Context) (store.RawJSON, error) {
+	return a.lookup(c, "queue depth", func(ctx context.Context) (store.RawJSON, error) {
 		doc, err := a.deps.Analytics.QueueDepth(ctx, a.tenant(c), queue, group)
 		if doc == nil && err == nil {
 			return store.RawJSON(noQueue), nil

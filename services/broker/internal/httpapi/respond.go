@@ -60,11 +60,14 @@ func nothing(c echo.Context) error {
 	return c.NoContent(http.StatusNoContent)
 }
 
-// unavailable sets Retry-After and returns the status of a response whose items all
-// failed for want of the database.
-func unavailable(c echo.Context) int {
-	c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
-	return http.StatusServiceUnavailable
+// failedStatus returns the status for err and sets Retry-After if the status calls for it.
+// It is for routes that write their own error body.
+func failedStatus(c echo.Context, err error) int {
+	f := classify(err)
+	if f.retryLater() {
+		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
+	}
+	return f.status
 }
 
 // answerTimeout is how long a client may pause while it takes an answer, beyond
@@ -94,7 +97,7 @@ func (a *API) fail(c echo.Context, err error) {
 	}
 	switch {
 	case f.rejection != nil:
-		reject(c, f.rejection)
+		reject(c, f.status, f.rejection)
 		return
 	case f.status == http.StatusMethodNotAllowed:
 		allow, _ := c.Get(echo.ContextKeyHeaderAllow).(string)
@@ -108,12 +111,12 @@ func (a *API) fail(c echo.Context, err error) {
 }
 
 // reject answers a refusal.
-func reject(c echo.Context, r *wire.Refusal) {
+func reject(c echo.Context, status int, r *wire.Refusal) {
 	setRetryAfter(c, r)
 	if r.Hint != "" {
 		c.Response().Header().Set(headerTimersHint, r.Hint)
 	}
-	_ = respond(c, r.Status, wire.AppendRefusal(nil, r))
+	_ = respond(c, status, wire.AppendRefusal(nil, r))
 }
 
 // setRetryAfter tells when a refused request may be sent again, if ever.

@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"regexp"
 	"slices"
@@ -80,7 +81,7 @@ func matching(routes []httpapi.Route, path string) (methods []string, patterns i
 
 func routes(t *testing.T) []httpapi.Route {
 	t.Helper()
-	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1, MaxInflightBytes: 1}, httpapi.Deps{Meter: noop.Meter{}})
+	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1, MaxInflightBytes: 1}, httpapi.Deps{Meter: noop.Meter{}, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	return api.Routes()
 }

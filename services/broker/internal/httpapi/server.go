@@ -22,33 +22,30 @@ const (
 	addrVariables  = "PORT or QUEEN_BIND_ADDR"
 )
 
-// Server is the listener for clients.
+// Server listens for clients and serves an API.
 type Server struct {
 	addr string
 	log  *slog.Logger
-	http *http.Server
-	api  *API // nil when the handler is another one, which parks nothing
+	api  *API
 	ln   net.Listener
 }
 
-// NewServer builds the server; Start opens its port. There is no deadline for a
-// whole request, which would cut long polls: headers, bodies and answers each
-// have their own.
-func NewServer(addr string, handler http.Handler, log *slog.Logger) *Server {
-	s := &Server{addr: addr, log: log, http: &http.Server{
+// NewServer builds the server; Start opens its port.
+func NewServer(addr string, api *API, log *slog.Logger) *Server {
+	return &Server{addr: addr, log: log, api: api}
+}
+
+// newHTTPServer sets no deadline for a whole request, because that would end long polls.
+// Headers, bodies and responses each have their own.
+func newHTTPServer(handler http.Handler, log *slog.Logger) *http.Server {
+	return &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: readHeaderTimeout,
 		ConnContext:       withConn,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-	}}
-	if api, ok := handler.(*API); ok {
-		s.api = api
-		api.lot.http = s.http
-		s.http.Handler = api.fast
 	}
-	return s
 }
 
 // Start opens the port.
@@ -67,7 +64,7 @@ func (s *Server) Addr() string { return s.ln.Addr().String() }
 
 // Run serves until Stop.
 func (s *Server) Run(ctx context.Context) error {
-	if err := s.http.Serve(s.ln); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.api.http.Serve(s.ln); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve: %w", err)
 	}
 	<-ctx.Done() // Serve returns when the stop begins
@@ -78,30 +75,24 @@ func (s *Server) Run(ctx context.Context) error {
 // next request goes elsewhere. Connections that rest are left alone, since a request
 // may be on its way on them.
 func (s *Server) Leave() {
-	if s.api != nil {
-		s.api.leaving.Store(true)
-	}
+	s.api.leaving.Store(true)
 }
 
 // Stop closes the port, tells clients to leave and waits for running requests.
 // At the deadline of ctx their connections are cut.
 func (s *Server) Stop(ctx context.Context) error {
 	s.Leave()
-	if s.api != nil {
-		s.api.fast.Close()
-		s.api.lot.close()
-	}
+	s.api.fast.Close()
+	s.api.lot.close()
 	var errs []error
-	if err := s.http.Shutdown(ctx); err != nil {
-		errs = append(errs, fmt.Errorf("drain: %w", err), s.http.Close())
+	if err := s.api.http.Shutdown(ctx); err != nil {
+		errs = append(errs, fmt.Errorf("drain: %w", err), s.api.http.Close())
 	}
-	if s.api != nil {
-		if err := s.api.fast.Wait(ctx); err != nil { // first: its pops may yet go to the lot
-			errs = append(errs, fmt.Errorf("drain the fast path: %w", err))
-		}
-		if err := s.api.lot.wait(ctx); err != nil {
-			errs = append(errs, fmt.Errorf("drain parked pops: %w", err))
-		}
+	if err := s.api.fast.Wait(ctx); err != nil { // first: its pops may yet go to the lot
+		errs = append(errs, fmt.Errorf("drain the fast path: %w", err))
+	}
+	if err := s.api.lot.wait(ctx); err != nil {
+		errs = append(errs, fmt.Errorf("drain parked pops: %w", err))
 	}
 	return errors.Join(errs...)
 }

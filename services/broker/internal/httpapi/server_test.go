@@ -106,7 +106,7 @@ func TestStopCutsWhatOutlastsTheDeadline(t *testing.T) {
 func TestTakenPortIsNamed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	err := httpapi.NewServer(b.addr, http.NotFoundHandler(), logtest.New(t)).Start(t.Context())
+	err := httpapi.NewServer(b.addr, b.api, logtest.New(t)).Start(t.Context())
 	require.ErrorContains(t, err, b.addr)
 	require.ErrorContains(t, err, "another process uses this port, change PORT or QUEEN_BIND_ADDR")
 }

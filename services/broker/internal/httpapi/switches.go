@@ -56,8 +56,7 @@ func (a *API) setSwitches(c echo.Context) error {
 		if !mirrored {
 			answer.Error = "switches_not_stored"
 			answer.Detail = "the change could not be stored in the database: it holds on this broker only, and other brokers and the sweeper do not see it"
-			c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
-			return respondValue(c, http.StatusServiceUnavailable, answer)
+			return respondValue(c, failedStatus(c, errNotStored), answer)
 		}
 		return respondValue(c, http.StatusOK, answer)
 	})

@@ -65,9 +65,7 @@ const (
 
 // rejectTimers is a 400 of the timer routes.
 func rejectTimers(reason, format string, args ...any) error {
-	return &wire.Refusal{
-		Status: http.StatusBadRequest, Code: timers.CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...),
-	}
+	return &wire.Refusal{Code: timers.CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // applyTimers handles POST /api/v1/timers.
@@ -102,17 +100,15 @@ func timersBodyError(err error) error {
 	var bad *wire.Error
 	switch {
 	case errors.As(err, &bad):
-		return &wire.Refusal{Status: bad.Status, Code: timers.CodeBadRequest, Reason: timers.ReasonBadBody, Detail: bad.Text}
+		return rejectTimers(timers.ReasonBadBody, "%s", bad.Text)
+	case errors.Is(err, errEncoding):
+		return &wire.Refusal{Code: timers.CodeBadRequest, Reason: timers.ReasonBadBody, Detail: err.Error(), Cause: err}
 	case errors.Is(err, errCutOff), errors.Is(err, errFraming):
 		return rejectTimers(timers.ReasonBadBody, "bad body: %v", err)
 	case errors.Is(err, errTooLarge):
-		return &wire.Refusal{
-			Status: http.StatusRequestEntityTooLarge, Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error(),
-		}
+		return &wire.Refusal{Code: wire.CodePayloadTooLarge, Reason: reasonBodyTooLarge, Detail: err.Error()}
 	case errors.Is(err, errBusy):
-		return &wire.Refusal{
-			Status: http.StatusTooManyRequests, Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: admission.RetryAfter,
-		}
+		return &wire.Refusal{Code: wire.CodeRateLimited, Reason: reasonBodies, Detail: err.Error(), RetryAfter: admission.RetryAfter}
 	}
 	return err
 }

@@ -194,7 +194,7 @@ func TestRejectedTimersCarryTheirHeaders(t *testing.T) {
 	t.Parallel()
 	b, fake := setupTimers(t)
 	fake.rejection = &wire.Refusal{
-		Status: http.StatusServiceUnavailable, Code: "timers_disabled", Reason: "paused", RetryAfter: 1500 * time.Millisecond, Hint: "DELETE",
+		Code: "timers_disabled", Reason: "paused", RetryAfter: 1500 * time.Millisecond, Hint: "DELETE",
 	}
 	header := b.rejected("POST", "/api/v1/timers", "[{}]", http.StatusServiceUnavailable, "timers_disabled", "paused")
 	require.Equal(t, []string{"2", "DELETE"}, []string{header.Get("Retry-After"), header.Get("x-queen-timers-hint")})

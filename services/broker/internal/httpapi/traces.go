@@ -59,7 +59,7 @@ func (a *API) recordTrace(c echo.Context) error {
 		if err != nil {
 			return err
 		}
-		status := passThroughStatus(doc)
+		status := statusOf(resultError(doc, errNotFound))
 		if status == http.StatusOK {
 			status = http.StatusCreated
 		}

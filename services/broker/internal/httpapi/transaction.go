@@ -39,17 +39,17 @@ func (a *API) transaction(c echo.Context) error {
 func rejectTransaction(c echo.Context, err error) error {
 	var malformed *wire.Error
 	var rejection *wire.Refusal
-	var status int
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &malformed):
-		status, resp.Reason, resp.Error = malformed.Status, wire.ReasonBadRequest, malformed.Text
+		resp.Reason, resp.Error = wire.ReasonBadRequest, malformed.Text
 	case errors.As(err, &rejection):
-		status, resp.Reason, resp.Error, resp.Detail = rejection.Status, rejection.Code, rejection.Code, rejection.Detail
+		resp.Reason, resp.Error, resp.Detail = rejection.Code, rejection.Code, rejection.Detail
 		setRetryAfter(c, rejection)
 	default:
 		return err
 	}
+	status := statusOf(err)
 	id, err := uuid.NewV7()
 	if err != nil {
 		return err

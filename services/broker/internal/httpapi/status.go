@@ -1,0 +1,158 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/engine/ack"
+	"github.com/queenmq/queen/services/broker/internal/engine/browse"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+	"github.com/queenmq/queen/services/broker/internal/engine/kv"
+	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/engine/push"
+	"github.com/queenmq/queen/services/broker/internal/engine/timers"
+	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/limits/admission"
+	"github.com/queenmq/queen/services/broker/internal/limits/quota"
+)
+
+// statusClientGone is the status of a request that was abandoned because its client
+// closed the connection. The response is still written: a client that closed only its
+// sending half keeps reading, and would otherwise get the empty 200 of net/http.
+const statusClientGone = 499
+
+// failure describes the response to an error. Some routes use only the status and write
+// a body of their own.
+type failure struct {
+	status int
+	text   string // the member "error"
+	code   string // the member "code", usually empty
+	detail string // the member "detail", usually empty
+	// rejection replaces the three texts on the routes of keys and timers.
+	rejection *wire.Refusal
+}
+
+// classify is the one table that maps errors to HTTP statuses. It looks at the type, the
+// identity or the code of an error, never at its text. The first matching row applies.
+func classify(err error) failure {
+	var (
+		rejection *wire.Refusal
+		code      string
+		malformed *wire.Error
+		filter    *store.BrowseRefused
+		call      *callError
+		damaged   *pop.DamagedError
+	)
+	if errors.As(err, &rejection) {
+		code = rejection.Code
+	}
+	switchedOff := code == quota.CodeKVDisabled || code == quota.CodeTimersDisabled
+	switch {
+	case errors.Is(err, errEncoding):
+		return failure{status: http.StatusUnsupportedMediaType, text: err.Error()}
+	case errors.Is(err, push.ErrUnavailable), errors.Is(err, ack.ErrUnavailable): // regardless of their cause
+		return failure{status: http.StatusServiceUnavailable}
+
+	// Keys and timers, by the code of the rejection.
+	case code == kv.CodeBadRequest, code == timers.CodeBadRequest:
+		return failure{status: http.StatusBadRequest}
+	case code == wire.CodeFeatureGated, code == quota.CodeKVQuota, code == quota.CodeTimersQuota, code == timers.CodeHorizonExceeded,
+		switchedOff && rejection.RetryAfter == 0: // inside a transaction, which clients must not retry
+		return failure{status: http.StatusForbidden}
+	case code == codeConditionFailed:
+		return failure{status: http.StatusPreconditionFailed}
+	case code == wire.CodePayloadTooLarge:
+		return failure{status: http.StatusRequestEntityTooLarge}
+	case code == wire.CodeRateLimited:
+		return failure{status: http.StatusTooManyRequests}
+	case code == quota.CodeKVUnavailable, code == quota.CodeTimersAbsent, switchedOff:
+		return failure{status: http.StatusServiceUnavailable}
+	case rejection != nil:
+		return failure{status: http.StatusInternalServerError}
+
+	// Errors of the client.
+	case errors.As(err, &filter):
+		return failure{status: http.StatusBadRequest, text: filter.Text}
+	case errors.As(err, &malformed):
+		return failure{status: http.StatusBadRequest, text: malformed.Text}
+	case errors.Is(err, errInvalid):
+		return failure{status: http.StatusBadRequest}
+	case errors.Is(err, errCutOff):
+		return failure{status: http.StatusBadRequest, text: "bad body: " + errCutOff.Error()}
+	case errors.Is(err, errNoRoute):
+		return failure{status: http.StatusNotFound, text: "Not Found", code: "no_such_route"}
+	case errors.Is(err, browse.ErrNotFound):
+		return failure{status: http.StatusNotFound, text: noMessage}
+	case errors.Is(err, errNotFound):
+		return failure{status: http.StatusNotFound}
+	case errors.Is(err, errMethod):
+		return failure{status: http.StatusMethodNotAllowed, text: errMethod.Error()}
+	case errors.Is(err, errSlow):
+		return failure{status: http.StatusRequestTimeout, text: errSlow.Error()}
+	case errors.Is(err, errTooLarge):
+		return failure{status: http.StatusRequestEntityTooLarge, text: errTooLarge.Error(), detail: err.Error()}
+	case errors.Is(err, errMemory):
+		return failure{status: http.StatusRequestEntityTooLarge, text: err.Error()}
+	case errors.Is(err, errBusy), errors.Is(err, admission.ErrOverloaded):
+		return failure{status: http.StatusTooManyRequests, text: "overloaded, try again later"}
+	case errors.Is(err, errFraming): // last, because it wraps any error of a read
+		return failure{status: http.StatusBadRequest, text: "bad body: " + errFraming.Error()}
+
+	// Errors of the broker or the database.
+	case errors.Is(err, errNotStored), errors.Is(err, errMaintenance), errors.Is(err, errUnhealthy):
+		return failure{status: http.StatusServiceUnavailable}
+	case errors.Is(err, push.ErrHeld), errors.Is(err, errProcedure):
+		return failure{status: http.StatusInternalServerError}
+	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
+		return failure{status: http.StatusServiceUnavailable, text: errtext.Pool, detail: errtext.Detail(err)}
+	case errors.As(err, &damaged):
+		return failure{status: http.StatusInternalServerError, text: pop.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
+	case errors.Is(err, browse.ErrDecode):
+		return failure{status: http.StatusInternalServerError, text: browse.ErrDecode.Error(), code: wire.CodeSegmentCorrupt}
+	case errors.Is(err, pop.ErrFailed):
+		return databaseFailure(pop.ErrFailed.Error(), err)
+	case errors.Is(err, transact.ErrFailed):
+		return databaseFailure(transact.ErrFailed.Error(), err)
+	case errors.Is(err, transact.ErrUnknown):
+		return failure{status: http.StatusInternalServerError, text: transact.ErrUnknown.Error()}
+	case errors.As(err, &call):
+		return databaseFailure(call.Error(), err)
+	}
+	return failure{status: http.StatusInternalServerError, text: "internal error"}
+}
+
+// databaseFailure is 503 during an outage of the database, and 500 otherwise.
+func databaseFailure(text string, err error) failure {
+	if errtext.Outage(err) {
+		return failure{status: http.StatusServiceUnavailable, text: text, detail: errtext.Detail(err)}
+	}
+	return failure{status: http.StatusInternalServerError, text: text}
+}
+
+// failureOf classifies the error of a request. A client that disconnects makes reads and
+// database calls fail, so such errors are not reported as errors of the broker.
+func failureOf(ctx context.Context, err error) failure {
+	f := classify(err)
+	if ctx.Err() != nil && (f.status >= http.StatusInternalServerError || f.status == http.StatusBadRequest && errors.Is(err, errFraming)) {
+		return failure{status: statusClientGone, text: "client closed the request"}
+	}
+	f.rejection, _ = errors.AsType[*wire.Refusal](err)
+	return f
+}
+
+// statusOf returns the status for err, or 200 if err is nil.
+func statusOf(err error) int {
+	if err == nil {
+		return http.StatusOK
+	}
+	return classify(err).status
+}
+
+// retryLater reports whether the response carries Retry-After.
+func (f failure) retryLater() bool {
+	return f.status == http.StatusTooManyRequests || f.status == http.StatusServiceUnavailable
+}
