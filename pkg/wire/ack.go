@@ -13,7 +13,7 @@ type AckItem struct {
 	LeaseID       string // "" acknowledges without a lease
 	Error         string // the consumer's reason
 	Group         string
-	Offset        int64 // with HasOffset: which of several messages with this id is meant
+	Offset        int64 // valid if HasOffset; selects one of several messages with this id
 	HasOffset     bool
 }
 
@@ -28,10 +28,10 @@ const (
 // AckRequest is the body of either ack route.
 type AckRequest struct{ Items []AckItem }
 
-// ackStatuses are the known statuses; the last three are other words for completed.
+// ackStatuses lists the known statuses. The last three are synonyms of "completed".
 var ackStatuses = []string{AckCompleted, AckFailed, AckRetry, AckDLQ, "success", "acked", "ok"}
 
-// normaliseStatus takes one of ackStatuses, or "" for none.
+// normaliseStatus maps one of ackStatuses, or "" for none, to an Ack constant.
 func normaliseStatus(word string) string {
 	if word == AckFailed || word == AckRetry || word == AckDLQ {
 		return word
@@ -44,16 +44,16 @@ var (
 	ackBatchNames = NewNames("acknowledgments", KindGroup)
 )
 
-// ackItemNames are the members of an ack, and more. Consumers may send a popped message back as
-// it is, with the members that their client library has added to it.
+// ackItemNames returns the members of an ack, plus the given ones. Consumers may send a popped
+// message back unchanged, including members that their client library added to it.
 func ackItemNames(more ...string) *Names {
 	return NewNames(append([]string{KindTransactionID, KindPartitionID, "status", KindLease, "error", KindGroup, "offset"}, more...)...).
 		Mistake("success", "status").
 		Ignoring("id", "data", "queue", "partition", "traceId", "producerSub", "createdAt", "deliveryAttempt", "retryCount", "errorMessage")
 }
 
-// ackItem reads an ack; its group is "" when it names none. Strings that equal those of the
-// last one are shared with it.
+// ackItem reads one ack. Its group is "" if the ack names none. Strings that equal those of the
+// previous ack share their memory.
 func ackItem(f *Fields, last *AckItem) AckItem {
 	return AckItem{
 		TransactionID: f.Name(KindTransactionID, KindTransactionID),
@@ -67,7 +67,7 @@ func ackItem(f *Fields, last *AckItem) AckItem {
 	}
 }
 
-// missing names a member without which the ack addresses no message, "" for none.
+// missing describes a required member that the ack lacks. It returns "" if the ack is complete.
 func (a *AckItem) missing() string {
 	const needed = ": an ack needs the partitionId and the transactionId of the popped message"
 	switch {
@@ -79,7 +79,7 @@ func (a *AckItem) missing() string {
 	return ""
 }
 
-// Check rejects a request with an ack that addresses no message.
+// Check rejects the request if one of its acks does not identify a message.
 func (r AckRequest) Check() error {
 	for i := range r.Items {
 		switch problem := r.Items[i].missing(); {
@@ -112,8 +112,8 @@ func readAck(body []byte) (AckRequest, Warnings, error) {
 	return ackRequest("", f.Warnings(), item)
 }
 
-// ackRequest gives each item its group: its own, or that of the request. Where the two differ,
-// either choice could move the cursor of a group that was not meant.
+// ackRequest sets the group of each item to its own, or else to that of the request. It rejects an
+// item whose group differs from the request's, because either choice could move the wrong cursor.
 func ackRequest(group string, w Warnings, items ...AckItem) (AckRequest, Warnings, error) {
 	for i := range items {
 		own := items[i].Group

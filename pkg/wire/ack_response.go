@@ -2,27 +2,27 @@ package wire
 
 import "strconv"
 
-// AckResult is the verdict on one acknowledgement.
+// AckResult is the result of one acknowledgement.
 type AckResult struct {
 	Index         int
 	TransactionID string
 	Success       bool
-	Error         string // "" is null
+	Error         string // "" is rendered as null
 	LeaseReleased bool
-	DLQ           bool // this item's message was filed as a dead letter
+	DLQ           bool // the message of this item was dead-lettered
 	Noop          bool
 	// Unapplied marks an accepted item that had no effect: its message is delivered again.
 	Unapplied bool
-	// Detail gives the cause of Error in words; "" is left out.
+	// Detail explains the cause of Error. It is omitted when empty.
 	Detail string
 }
 
 const unappliedMember = `,"applied":false`
 
-// ackResultBytes is what most elements of an answer take beside their names.
+// ackResultBytes is the typical size of one result, not counting its transaction id.
 const ackResultBytes = 124
 
-// AckResultsSize is about how large the answer gets.
+// AckResultsSize estimates the size of the response in bytes.
 func AckResultsSize(rs []AckResult) int {
 	if len(rs) == 0 {
 		return 0
@@ -30,7 +30,7 @@ func AckResultsSize(rs []AckResult) int {
 	return len(rs) * (ackResultBytes + len(rs[0].TransactionID))
 }
 
-// AppendAckResults renders the answer of either ack route.
+// AppendAckResults renders the response of either ack route.
 func AppendAckResults(dst []byte, rs []AckResult) []byte {
 	dst = append(dst, '[')
 	for i := range rs {

@@ -98,7 +98,7 @@ func BenchmarkAppendPop100x256(b *testing.B) {
 	b.SetBytes(int64(len(dst)))
 }
 
-// One allocation per item is its transaction id; the rest is per request.
+// Each item allocates its transaction id. All other allocations are per request.
 func TestParsingAllocatesOneStringPerItem(t *testing.T) {
 	perItem := func(parse func(body []byte) error, body func(n int) []byte) float64 {
 		count := func(n int) float64 {
@@ -113,7 +113,7 @@ func TestParsingAllocatesOneStringPerItem(t *testing.T) {
 	}
 	require.Less(t, perItem(func(b []byte) error { _, err := wire.ParsePush(b); return err }, pushBody), 1.1)
 	require.Less(t, perItem(func(b []byte) error { _, err := wire.ParseAckBatch(b); return err }, ackBody), 1.1)
-	// Two operations, and the type of each.
+	// Each item is two operations, and each operation also allocates its type.
 	require.Less(t, perItem(func(b []byte) error { _, err := wire.ParseTransaction(b); return err }, txBody), 4.1)
 }
 

@@ -5,14 +5,14 @@ import "time"
 // Bounds of the entries of POST /api/v1/partitions/changed.
 const (
 	ChangedEntriesMax   = 64
-	ChangedLimitDefault = 1000 // and the most
+	ChangedLimitDefault = 1000 // also the maximum
 )
 
-// ChangedEntry asks for the partitions of one queue, page by page.
+// ChangedEntry requests one page of the partitions of a queue.
 type ChangedEntry struct {
 	Queue string
-	Since *time.Time // nil: all of them
-	After *string    // nil: from the start
+	Since *time.Time // nil selects all partitions
+	After *string    // nil selects the first page
 	Limit int        // from 1 to ChangedLimitDefault
 }
 
@@ -21,7 +21,7 @@ var (
 	changedEntryNames = NewNames(KindQueue, "since", "after", "limit")
 )
 
-// ReadChanged reads the body of POST /api/v1/partitions/changed. A limit is clamped.
+// ReadChanged reads the body of POST /api/v1/partitions/changed. It clamps each limit to its range.
 func ReadChanged(body []byte) ([]ChangedEntry, Warnings, error) {
 	entries := []ChangedEntry{}
 	top := readObject(body, changedNames, func(p *parser, _ string) (bool, error) {

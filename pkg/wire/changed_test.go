@@ -41,7 +41,7 @@ func TestParseChanged(t *testing.T) {
 	}
 }
 
-func TestParseChangedSaysWhatIsWrong(t *testing.T) {
+func TestParseChangedErrors(t *testing.T) {
 	t.Parallel()
 	many := func(n int) string {
 		return `{"entries":[` + strings.TrimSuffix(strings.Repeat(`{"queue":"q"},`, n), ",") + `]}`

@@ -11,9 +11,9 @@ type ConfigureRequest struct {
 	Queue string
 	// Options is a JSON object of known options with values of the right type.
 	Options json.RawMessage
-	// Merge keeps what is omitted; otherwise everything is replaced.
+	// Merge keeps the stored value of omitted options. Otherwise they are reset to their defaults.
 	Merge bool
-	// Shadowed are options at the top level that do not count, because there is an options object.
+	// Shadowed lists top-level options that are ignored because the request has an options object.
 	Shadowed []string
 }
 
@@ -30,8 +30,8 @@ func namesOfOptions() *Names {
 	return NewNames(names...)
 }
 
-// ReadConfigure reads the body of POST /api/v1/configure. The empty queue name
-// is legal here, where a push rejects it.
+// ReadConfigure reads the body of POST /api/v1/configure. Unlike a push, it accepts the empty queue
+// name.
 func ReadConfigure(body []byte) (ConfigureRequest, Warnings, error) {
 	var inner map[string][]byte
 	f := readObject(body, configureNames, func(p *parser, name string) (bool, error) {
@@ -67,8 +67,8 @@ func merges(f *Fields) bool {
 	return word == "merge"
 }
 
-// optionValues reads the options that an object has, each as JSON of its type. Null stands for
-// the default.
+// optionValues returns the options of an object, each encoded as JSON of its declared type. Null
+// selects the default.
 func optionValues(f *Fields) map[string][]byte {
 	values := map[string][]byte{}
 	for _, o := range queueOptions {
@@ -87,9 +87,9 @@ func optionValues(f *Fields) map[string][]byte {
 	return values
 }
 
-// joinOptions makes the object that the procedure gets: the options object, or the options of the
-// top level when there is none (inner is nil). Labels of the top level join an options object that
-// does not name them itself, unless they are null or empty, which is how clients leave them out.
+// joinOptions builds the argument of the procedure from the options object, or from the top-level
+// options if there is no such object (inner is nil). A top-level label is added to an options
+// object that lacks it, unless the label is null or empty, which is how clients omit it.
 func joinOptions(top, inner map[string][]byte) (options json.RawMessage, shadowed []string) {
 	options = []byte{'{'}
 	for _, o := range queueOptions {

@@ -17,11 +17,11 @@
 //     lacks: one edit away and at least five characters long, or listed with Names.Mistake.
 //     Any other one is ignored and reported in Warnings, as is an unknown word that has a
 //     specified meaning. Names that existing clients send are accepted without a warning.
-//   - A call that deletes, seeks, purges or redrives has strict Names: every unknown name and
+//   - A call that deletes, seeks, purges or replays has strict Names: every unknown name and
 //     every empty value is rejected.
 //
-// Pushes and acks in their usual form take a quicker path (usual.go), which hands anything else
-// to Fields. A fuzz test holds both to the same results.
+// Pushes and acks in their usual form are read by a faster parser (usual.go), which falls
+// back to Fields for anything else. A fuzz test checks that the two agree.
 //
 // # JSON
 //
@@ -33,8 +33,8 @@
 //   - A value nested deeper than MaxDepth is rejected, known or not, and so is an array of more
 //     than MaxElements items, acknowledgements or operations.
 //   - Names of queues, partitions, groups, transactions and leases are limited in length and hold
-//     no control characters and no unpaired surrogates; see CheckName. Prose, such as the error
-//     of an ack, is never rejected: what PostgreSQL cannot hold is replaced.
+//     no control characters and no unpaired surrogates; see CheckName. Free text, such as the
+//     error of an ack, is never rejected; characters that PostgreSQL cannot store are replaced.
 //
-// A rejection is an *Error that names the place, what is wrong and what is allowed.
+// A rejection is an *Error that states the location, the problem and what is allowed.
 package wire

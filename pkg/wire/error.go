@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Error is a request that cannot be served, with the status and the text that
-// the client gets.
+// Error reports a malformed request. Text is sent to the client. Status is always 400.
 type Error struct {
 	Status int
 	Text   string
@@ -16,13 +15,13 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return e.Text }
 
-// badBody is a 400 for a body, in the words the sheet asks for.
+// badBody returns an Error with the prefix "bad body: ", which existing clients expect.
 func badBody(format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	return &Error{http.StatusBadRequest, "bad body: " + strings.TrimPrefix(text, "jsontext: ")}
 }
 
-// clip keeps what a client sent short enough for an error text.
+// clip shortens client input for use in an error message.
 func clip[T string | []byte](sent T) string {
 	const enough = 80
 	if len(sent) <= enough {

@@ -9,18 +9,18 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// DefaultExtendSeconds is how far a lease is extended when the body says nothing.
+// DefaultExtendSeconds is the length of an extension whose body does not specify one.
 const DefaultExtendSeconds = 60
 
 var extendNames = NewNames("seconds").Ignoring(KindLease)
 
-// ReadExtend reads the body of a lease extension: the seconds. A body that is empty, or no JSON
-// object at all, means the default. A fraction is cut off, and what is out of range becomes the
-// nearest bound.
+// ReadExtend returns the seconds in the body of a lease extension. A body that is empty or is not a
+// JSON object selects the default. The value is truncated to a whole number and clamped to its
+// range.
 func ReadExtend(body []byte) (seconds int, w Warnings, err error) {
 	f := ReadOptionalObject(body, extendNames)
 	if f.err != nil && (CheckPayload(body) != nil || jsontext.Value(body).Kind() != '{') {
-		return DefaultExtendSeconds, Warnings{"the body is no JSON object and is ignored"}, nil //nolint:nilerr // the warning reports it
+		return DefaultExtendSeconds, Warnings{"the body is not a JSON object and is ignored"}, nil //nolint:nilerr // the warning reports it
 	}
 	text, given := f.scalar("seconds")
 	if !given {
@@ -38,10 +38,10 @@ func ReadExtend(body []byte) (seconds int, w Warnings, err error) {
 type ExtendResult struct {
 	LeaseID   string
 	Renewed   int
-	ExpiresAt string // earliest expiry among the renewed, "" without any
+	ExpiresAt string // earliest expiry of the renewed leases, or "" if there are none
 }
 
-// AppendExtendResult renders the answer of a lease extension.
+// AppendExtendResult renders the response to a lease extension.
 func AppendExtendResult(dst []byte, r ExtendResult) []byte {
 	dst = append(dst, `{"leaseId":`...)
 	dst = appendString(dst, r.LeaseID)

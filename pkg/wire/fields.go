@@ -11,14 +11,14 @@ import (
 )
 
 // Fields holds the members of one JSON object, or the parameters of one query, under their
-// documented names. Its methods read them as typed values. The first error is kept and the
-// methods go on with their fallbacks, so a caller reads everything and then checks Err once.
+// documented names. Its methods read them as typed values. After an error they return their
+// fallbacks and the first error is kept, so a caller reads everything and then checks Err once.
 type Fields struct {
 	p      *parser
 	names  *Names
 	query  bool
 	fields []field  // parallel to names.known
-	others [][]byte // names that are not known, as sent
+	others [][]byte // unknown names, as sent
 	err    error
 }
 
@@ -38,8 +38,8 @@ func ReadOptionalObject(body []byte, names *Names) *Fields {
 	return ReadObject(body, names)
 }
 
-// nested reads the value of a member straight from the parser, which spares large arrays a
-// second pass. It reports false to leave the value to Fields.
+// nested reads the value of a member directly from the parser, which avoids a second pass over
+// large arrays. It returns false to let Fields read the value.
 type nested func(p *parser, name string) (done bool, err error)
 
 func readObject(body []byte, names *Names, read nested) *Fields {
@@ -56,8 +56,7 @@ func readObject(body []byte, names *Names, read nested) *Fields {
 	return f
 }
 
-// ReadQuery reads the parameters of a query. Of a parameter that is repeated, the first value
-// counts.
+// ReadQuery reads the parameters of a query. If a parameter is repeated, its first value is used.
 func ReadQuery(values url.Values, names *Names) *Fields {
 	f := &Fields{query: true}
 	f.reset(new(parser), names)
@@ -80,10 +79,10 @@ func ReadQuery(values url.Values, names *Names) *Fields {
 	return f
 }
 
-// Err is the first thing that was wrong, as an *Error.
+// Err returns the first error, which is an *Error.
 func (f *Fields) Err() error { return f.err }
 
-// Warnings are those of the whole request so far.
+// Warnings returns the warnings collected so far for the whole request.
 func (f *Fields) Warnings() Warnings { return f.p.warnings }
 
 // Warn adds a warning. The text must not come from the client.
@@ -127,7 +126,7 @@ func (f *Fields) reset(p *parser, names *Names) {
 	clear(f.fields)
 }
 
-// read takes the object that comes next. It reuses the memory of f.
+// read parses the next object into f, reusing its memory.
 func (f *Fields) read(p *parser, names *Names, read nested) error {
 	f.reset(p, names)
 	f.err = p.object(func(key []byte) error {
@@ -147,7 +146,7 @@ func (f *Fields) read(p *parser, names *Names, read nested) error {
 	return f.err
 }
 
-// value takes the value of the known member i.
+// value consumes the value of the known member i.
 func (f *Fields) value(i int, read nested) ([]byte, error) {
 	p, name := f.p, f.names.known[i]
 	p.push(name)
@@ -161,11 +160,12 @@ func (f *Fields) value(i int, read nested) ([]byte, error) {
 	return p.raw()
 }
 
-// maxUnknownNames bounds the unknown names of one object that are kept for checkNames, and so
-// the memory and time that they cost.
+// maxUnknownNames limits how many unknown names of one object are kept for checkNames, to bound
+// memory and time.
 const maxUnknownNames = 256
 
-// lookUp finds a name in any spelling, and notes an unknown one.
+// lookUp returns the index of a known name in any spelling. It records an unknown name and returns
+// noIndex.
 func (f *Fields) lookUp(sent []byte) int {
 	if i := f.names.exact(sent); i != noIndex {
 		return i
@@ -192,7 +192,7 @@ func (f *Fields) set(i int, sent, value []byte) error {
 	return nil
 }
 
-// same compares two values but for their blanks, escapes and the quotes around a scalar.
+// same compares two values, ignoring whitespace, escapes and the quotes around a scalar.
 func (f *Fields) same(a, b []byte) bool {
 	if f.query {
 		return bytes.Equal(a, b)
@@ -202,13 +202,14 @@ func (f *Fields) same(a, b []byte) bool {
 			return unquoteKey(value)
 		}
 		compact := jsontext.Value(bytes.Clone(value))
-		_ = compact.Compact() // it has been read as valid
+		_ = compact.Compact() // the value was validated when it was read
 		return compact
 	}
 	return bytes.Equal(plain(a), plain(b))
 }
 
-// checkNames rejects or reports the unknown names, once it is known which others are there.
+// checkNames rejects or warns about unknown names. It runs last because the decision depends on
+// which known names are present.
 func (f *Fields) checkNames() error {
 	for _, other := range f.others {
 		sent := string(other)
@@ -238,7 +239,7 @@ func (f *Fields) blank(value []byte) bool {
 	return string(value) == `""`
 }
 
-// given reports whether the known name i has a value: null and an empty parameter are none.
+// given reports whether the known name i has a value other than null or an empty parameter.
 func (f *Fields) given(i int) bool {
 	value := f.fields[i].value
 	return len(value) > 0 && (f.query || value[0] != 'n')

@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// requireDelivered renders a pushed message into the answer of a pop, and expects
-// an ordinary JSON reader to find the same bytes.
+// requireDelivered renders a pushed message into a pop response and checks that a standard JSON
+// decoder finds the same bytes.
 func requireDelivered(t *testing.T, it wire.PushItem) {
 	t.Helper()
 	h := wire.PopHeader{Queue: it.Queue, Partition: it.Partition, LeaseID: "l", Group: "g", PartitionsClaimed: 1}
@@ -90,7 +90,7 @@ func FuzzParseTransaction(f *testing.F) {
 				require.NotEmpty(t, op.Ack.Group)
 				continue
 			}
-			if string(op.Push.Payload) != "{}" { // else perhaps the default
+			if string(op.Push.Payload) != "{}" { // "{}" may be the default
 				require.Contains(t, string(body), string(op.Push.Payload))
 			}
 			requireDelivered(t, op.Push)
@@ -105,7 +105,7 @@ func FuzzAppendRiderResults(f *testing.F) {
 		out, n, err := wire.AppendRiderResults(nil, wire.RiderTimer, 5, results)
 		var sent []map[string]json.RawMessage
 		if json.Unmarshal(results, &sent) != nil {
-			return // and an error is only promised for what is no array of objects
+			return // an error is guaranteed only if the input is not an array of objects
 		}
 		if err != nil {
 			require.Contains(t, string(results), "null", "of all values without members this one is read as a map")

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Seek is the body of a seek: where the cursors of a group are to go.
+// Seek is the body of a seek. It gives the new position for the cursors of a group.
 type Seek struct {
 	ToEnd     bool
 	Timestamp string // as it was sent, in a form that ParseTime reads; "" when there is none
-	Empty     bool   // nothing was said at all
+	Empty     bool   // the body has neither member
 }
 
-// SeekFault is what a seek is told that says neither where to.
+// SeekFault is the error message for a seek without a position.
 const SeekFault = "Must specify toEnd=true or a timestamp"
 
 var seekNames = NewNames("toEnd", "timestamp").Strict()
 
-// ReadSeek reads the body of a seek, which may be empty. Null counts as absent, and the end goes
-// before a timestamp.
+// ReadSeek reads the body of a seek, which may be empty. Null counts as absent, and toEnd takes
+// precedence over a timestamp.
 func ReadSeek(body []byte) (Seek, Warnings, error) {
 	if len(bytes.TrimLeft(body, blanks)) == 0 {
 		return Seek{Empty: true}, nil, nil
@@ -32,7 +32,7 @@ func ReadSeek(body []byte) (Seek, Warnings, error) {
 	return s, f.Warnings(), f.err
 }
 
-// Check refuses a seek that does not say where to.
+// Check rejects a seek that has no position.
 func (s Seek) Check() error {
 	if !s.ToEnd && s.Timestamp == "" {
 		return &Error{Status: http.StatusBadRequest, Text: SeekFault}
@@ -42,12 +42,13 @@ func (s Seek) Check() error {
 
 const subscriptionTimestamp = "subscriptionTimestamp"
 
-// A filter that was ignored would move the subscription in more queues than was meant.
+// Queue and partition filters are rejected, because ignoring them would change the subscription in
+// more queues than the client intended.
 const subscriptionScope = "a subscription changes in all queues of the group; seek to move it in one"
 
 var subscriptionNames = NewNames(subscriptionTimestamp).Unsupported(KindQueue, subscriptionScope).Unsupported(KindPartition, subscriptionScope)
 
-// ReadSubscription reads the body of a new subscription: its timestamp.
+// ReadSubscription returns the timestamp in the body of a subscription update.
 func ReadSubscription(body []byte) (time.Time, Warnings, error) {
 	at, _, f := readSubscription(body)
 	return at, f.Warnings(), f.err

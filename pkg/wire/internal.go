@@ -24,8 +24,8 @@ func ReadNotify(body []byte) (Notify, Warnings, error) {
 	return n, f.Warnings(), nil
 }
 
-// ReadEnabled reads the body of POST /api/v1/system/maintenance and of its sibling
-// for pops.
+// ReadEnabled reads the body of POST /api/v1/system/maintenance and of POST
+// /api/v1/system/maintenance/pop.
 func ReadEnabled(body []byte) (enabled bool, w Warnings, err error) {
 	f := ReadObject(body, enabledNames)
 	enabled, ok := f.boolean("enabled", false)
@@ -35,14 +35,14 @@ func ReadEnabled(body []byte) (enabled bool, w Warnings, err error) {
 	return enabled && f.err == nil, f.Warnings(), f.err
 }
 
-// Maintenance are the two flags that hold traffic back.
+// Maintenance holds the two flags that pause pushes and pops.
 type Maintenance struct {
 	Push bool `json:"maintenance_mode"`
 	Pop  bool `json:"pop_maintenance_mode"`
 }
 
-// SharedState is the answer of GET /api/v1/system/shared-state, and that of the
-// statistics of the pool where there is none.
+// SharedState is the response of GET /api/v1/system/shared-state. It also stands in for MeshStats
+// on a broker without a mesh.
 type SharedState struct {
 	Enabled bool   `json:"enabled"`
 	Reason  string `json:"reason"`
@@ -64,7 +64,7 @@ type MeshPeer struct {
 	ResolvedIP string `json:"resolved_ip"`
 }
 
-// MeshStats is the answer of GET /internal/api/shared-state/stats and its alias.
+// MeshStats is the response of GET /internal/api/shared-state/stats and its alias.
 type MeshStats struct {
 	ServerID           string     `json:"server_id"`
 	Transport          string     `json:"transport"`

@@ -34,7 +34,7 @@ func TestParseNotify(t *testing.T) {
 	}
 }
 
-func TestMeshAnswersHaveTheNamesThatReadersKnow(t *testing.T) {
+func TestMeshResponsesKeepTheirMemberNames(t *testing.T) {
 	t.Parallel()
 	for want, value := range map[string]any{
 		`{"enabled":false,"reason":"no_peers","maintenance_mode":false,"pop_maintenance_mode":true}`: wire.SharedState{

@@ -15,7 +15,7 @@ var (
 	switchNames   = NewNames("kv", "timersSchedule", "timersFire")
 )
 
-// FieldInPathError is the error of a body that names what the path has named.
+// FieldInPathError reports a body member that the path already specifies.
 type FieldInPathError struct{ Field string }
 
 // Error implements error.
@@ -23,12 +23,12 @@ func (e *FieldInPathError) Error() string {
 	return "field `" + e.Field + "` is in the path and must not be in the body"
 }
 
-// ReadKVPut reads the body of a put by path: its members as they follow those of
-// the path, `,"value":1,"forever":true` for one.
+// ReadKVPut reads the body of a PUT on one key. It returns the members in the form that
+// AppendKVOperation takes, for example `,"value":1,"forever":true`.
 func ReadKVPut(body []byte) ([]byte, Warnings, error) { return kvMembers(ReadObject(body, kvPutNames)) }
 
-// ReadKVDelete reads the body of a delete by path, which may be empty or null, as
-// ReadKVPut does. It rejects unknown members.
+// ReadKVDelete is like ReadKVPut for a DELETE. The body may be empty or null, and unknown members
+// are rejected.
 func ReadKVDelete(body []byte) ([]byte, Warnings, error) {
 	return kvMembers(ReadOptionalObject(body, kvDeleteNames))
 }
@@ -51,8 +51,8 @@ func kvMembers(f *Fields) ([]byte, Warnings, error) {
 	return f.appendMembers(nil), f.Warnings(), nil
 }
 
-// AppendKVOperation renders an array of one operation on one key; members are those
-// of a body by path.
+// AppendKVOperation renders an array with a single operation on one key. members is the result of
+// ReadKVPut or ReadKVDelete.
 func AppendKVOperation(dst []byte, op, namespace, key string, members []byte) []byte {
 	dst = append(dst, `[{"op":"`...)
 	dst = append(dst, op...)
@@ -64,18 +64,17 @@ func AppendKVOperation(dst []byte, op, namespace, key string, members []byte) []
 	return append(dst, `}]`...)
 }
 
-// KVPage is the body of a listing of keys.
+// KVPage is the body of a request to list keys.
 type KVPage struct {
 	Namespace, Prefix, After string
-	Limit                    int // 0 for none
+	Limit                    int // 0 if not given
 	KeysOnly, IncludeExpired bool
 }
 
-// maxKVPage is the longest page of keys.
+// maxKVPage is the maximum number of keys in a page.
 const maxKVPage = 1000
 
-// ReadKVPage reads the body of a listing. A limit may be any whole number; the
-// nearest one that is allowed counts.
+// ReadKVPage reads the body of a request to list keys. It clamps the limit to its range.
 func ReadKVPage(body []byte) (KVPage, Warnings, error) {
 	f := ReadObject(body, kvPageNames)
 	page := KVPage{
@@ -88,7 +87,8 @@ func ReadKVPage(body []byte) (KVPage, Warnings, error) {
 // ParseKVPage is ReadKVPage without the warnings.
 func ParseKVPage(body []byte) (KVPage, error) { return withoutWarnings(ReadKVPage(body)) }
 
-// keyText is Text that rejects what PostgreSQL cannot hold: a replacement would name other keys.
+// keyText is like Text but rejects characters that PostgreSQL cannot store, because replacing them
+// would select other keys.
 func (f *Fields) keyText(name string) string {
 	if value := f.get(name); value != nil && value[0] == '"' {
 		if text, err := jsontext.AppendUnquote(nil, value); err != nil {
@@ -100,15 +100,15 @@ func (f *Fields) keyText(name string) string {
 	return f.Text(name)
 }
 
-// AppendResults renders the answer of a batch of operations on keys or timers.
-// results is an array.
+// AppendResults renders the response to a batch of operations on keys or timers. results is a JSON
+// array.
 func AppendResults(dst, results []byte) []byte {
 	dst = append(dst, `{"results":`...)
 	return append(append(dst, results...), '}')
 }
 
-// KVLost is the outcome of operations that were not carried out because a required
-// one of them was not applied.
+// KVLost describes the failed precondition of a required operation, which rolled back its whole
+// batch.
 type KVLost struct {
 	Known   bool // the other fields are set
 	Index   int
@@ -117,7 +117,7 @@ type KVLost struct {
 	Value   json.RawMessage
 }
 
-// AppendKVLost renders it as the answer of a route.
+// AppendKVLost renders a KVLost as a response.
 func AppendKVLost(dst []byte, l KVLost) []byte {
 	dst = append(dst, `{"ok":false,"reason":"kv_precondition"`...)
 	if !l.Known {
@@ -138,11 +138,11 @@ func AppendKVLost(dst []byte, l KVLost) []byte {
 	return append(dst, '}')
 }
 
-// SwitchChange is the body of a change of the switches of keys and timers; nil
-// leaves one as it is.
+// SwitchChange is the body of a request that changes the switches for keys and timers. A nil field
+// leaves its switch unchanged.
 type SwitchChange struct{ KV, TimersSchedule, TimersFire *bool }
 
-// ReadSwitchChange reads it. At least one switch must be named.
+// ReadSwitchChange reads a SwitchChange. At least one switch must be given.
 func ReadSwitchChange(body []byte) (SwitchChange, Warnings, error) {
 	f := ReadObject(body, switchNames)
 	read := func(name string) *bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-func TestBodyOfOneKeyIsPassedOn(t *testing.T) {
+func TestSingleKeyBodyIsPassedOn(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]string{
 		`{}`: ``, `{"v\u0061lue":1}`: `,"value":1`,
@@ -29,7 +29,7 @@ func TestBodyOfOneKeyIsPassedOn(t *testing.T) {
 	require.Equal(t, `,"expect":7,"required":false`, string(remove))
 }
 
-func TestBodyOfOneKeyThatIsRejected(t *testing.T) {
+func TestInvalidSingleKeyBodyIsRejected(t *testing.T) {
 	t.Parallel()
 	for body, text := range map[string]string{
 		`7`: "bad body: ", `[]`: "bad body: ", `{"value":}`: "bad body: ", `{} {}`: "bad body: ", "\xff": "not valid UTF-8",
@@ -79,7 +79,7 @@ func TestListingOfKeys(t *testing.T) {
 	}
 }
 
-func TestAnswersOnKeys(t *testing.T) {
+func TestKeyResponsesAreRendered(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, `{"results":[1, 2]}`, string(wire.AppendResults(nil, []byte(`[1, 2]`))))
 	require.Equal(t, `{"ok":false,"reason":"kv_precondition"}`, string(wire.AppendKVLost(nil, wire.KVLost{})))

@@ -15,15 +15,15 @@ type Names struct {
 	strict   bool
 }
 
-// mistake is a name that people send in place of a known one.
+// mistake is a name that users commonly send instead of a known one.
 type mistake struct {
 	folded string
-	meant  int    // index in known; noIndex when no name here does what the sender wants
+	meant  int    // index in known, or noIndex if no known name is equivalent
 	advice string // completes "did you mean"
 }
 
-// NewNames lists the names that are read, in their documented spelling. Where consumerGroup is
-// one of them, "group" is a known mistake.
+// NewNames declares the known names in their documented spelling. If consumerGroup is one of them,
+// "group" is registered as a mistake for it.
 func NewNames(known ...string) *Names {
 	n := &Names{known: known, folded: foldAll(known)}
 	if slices.Contains(known, KindGroup) {
@@ -45,7 +45,7 @@ func (n *Names) Mistake(sent, meant string) *Names {
 	return n.with(mistake{fold(sent), n.index(meant), `"` + meant + `"`})
 }
 
-// Unsupported rejects a name that asks for something which is done elsewhere. The advice
+// Unsupported rejects a name for a feature that another route or option provides. The advice
 // completes the question "did you mean".
 func (n *Names) Unsupported(sent, advice string) *Names {
 	return n.with(mistake{fold(sent), noIndex, advice})
@@ -57,15 +57,15 @@ func (n *Names) with(m mistake) *Names {
 	return &c
 }
 
-// Strict is for calls that delete, seek, purge or redrive, where a filter that is not applied
-// widens the damage: every unknown name and every empty value is rejected.
+// Strict rejects every unknown name and every empty value. It is for calls that delete, seek, purge
+// or replay, where an ignored filter would affect more data than intended.
 func (n *Names) Strict() *Names {
 	c := *n
 	c.strict = true
 	return &c
 }
 
-// index finds a name that the program asks for. Asking for another one is a bug.
+// index returns the position of a known name. Passing any other name is a programming error.
 func (n *Names) index(name string) int {
 	i := slices.Index(n.known, name)
 	if i < 0 {
@@ -84,8 +84,8 @@ func (n *Names) exact(sent []byte) int {
 	return noIndex
 }
 
-// likelyMeant tells what an unknown name, folded, is a likely mistake for. given says whether
-// the object has a known name.
+// likelyMeant suggests a correction for an unknown, folded name, or returns "". given reports
+// whether the object already has a known name.
 func (n *Names) likelyMeant(folded string, given func(i int) bool) (advice string) {
 	for _, m := range n.mistakes {
 		if m.folded == folded && (m.meant == noIndex || !given(m.meant)) {
@@ -100,10 +100,11 @@ func (n *Names) likelyMeant(folded string, given func(i int) bool) (advice strin
 	return ""
 }
 
-// minTypoLength keeps short names from being taken for typos: most are one edit from another.
+// minTypoLength exempts short names from typo detection, because most of them are one edit away
+// from another name.
 const minTypoLength = 5
 
-// list is the known names for an error text.
+// list formats the known names for an error message.
 func (n *Names) list() string {
 	if len(n.known) == 0 {
 		return "this call takes none"
@@ -111,8 +112,8 @@ func (n *Names) list() string {
 	return "the known ones are " + strings.Join(n.known, ", ")
 }
 
-// fold removes what tells camelCase, snake_case and kebab-case apart. Only ASCII letters have a
-// case here.
+// fold removes the differences between camelCase, snake_case and kebab-case. It lowercases only
+// ASCII letters.
 func fold(name string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

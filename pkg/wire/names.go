@@ -7,26 +7,26 @@ import (
 
 // Limits of names and bodies.
 const (
-	MaxQueueNameChars     = 255  // characters, as the column counts
-	MaxPartitionBytes     = 1024 // bytes
+	MaxQueueNameChars     = 255 // in characters, like the database column
+	MaxPartitionBytes     = 1024
 	MaxGroupBytes         = 1024
 	MaxTransactionIDBytes = 1024
 	MaxLeaseIDBytes       = 1024
 	MaxLabelChars         = 255  // namespace and task
 	MaxSubscriptionBytes  = 2048 // group, namespace and task together: they share an index entry
 	MaxDepth              = 512  // nesting of a JSON value
-	// MaxElements bounds every array of one request, since an element of two
-	// bytes becomes a hundred in memory.
+	// MaxElements limits the length of every array in a request, because a two-byte element takes
+	// about a hundred bytes once it is parsed.
 	MaxElements = 1_000_000
 )
 
-// Fixed names of the wire.
+// Names that the protocol reserves.
 const (
 	DefaultPartition = "Default"
 	QueueModeGroup   = "__QUEUE_MODE__"
 )
 
-// Kinds of names, as CheckName knows them and as errors call them.
+// Kinds of names. CheckName takes them, and error messages include them.
 const (
 	KindQueue         = "queue"
 	KindPartition     = "partition"
@@ -37,17 +37,17 @@ const (
 	KindTask          = "task"
 )
 
-// CheckName tells whether a name of that kind may be used. The error is an
-// *Error that names the kind, what is wrong and what is allowed.
+// CheckName validates a name of the given kind. The error is an *Error that states the kind, the
+// problem and what is allowed.
 func CheckName(kind, value string) error {
-	if fault := nameFault(kind, value); fault != "" {
-		return badRequest("%s: %s", kind, fault)
+	if problem := nameProblem(kind, value); problem != "" {
+		return badRequest("%s: %s", kind, problem)
 	}
 	return nil
 }
 
-// nameFault is "" for a good name.
-func nameFault(kind, value string) string {
+// nameProblem describes what is wrong with a name. It returns "" for a valid one.
+func nameProblem(kind, value string) string {
 	switch kind {
 	case KindQueue, KindNamespace, KindTask:
 		if len(value) > MaxQueueNameChars && utf8.RuneCountInString(value) > MaxQueueNameChars {
@@ -72,7 +72,7 @@ func nameFault(kind, value string) string {
 	return ""
 }
 
-// isPlain is the quick way out for nearly every name: printable ASCII.
+// isPlain reports whether s is printable ASCII, which is true of nearly every name.
 func isPlain(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] >= 0x7f {

@@ -12,7 +12,7 @@ var (
 	putNames    = NewNames("op", "ns", "key", "value", "ttlSeconds", "forever", "expect", "required").Mistake("version", "expect")
 
 	getPrefix = operationKind{word: "getPrefix", names: NewNames("op", "ns", "prefix", "after", "limit", "keysOnly"), reserved: tenantNames}
-	// The operations on keys that a transaction takes too.
+	// These operations on keys are also allowed in a transaction.
 	boundedKeyOperations = operationSet{
 		{word: "get", names: NewNames("op", "ns", "key"), reserved: tenantNames},
 		{word: "put", names: putNames, reserved: tenantNames},
@@ -25,13 +25,13 @@ var (
 		{word: "getMany", names: NewNames("op", "ns", "keys"), reserved: tenantNames},
 	}
 	keyOperations = slices.Concat(boundedKeyOperations, operationSet{getPrefix})
-	// Reading a prefix takes as long as it has keys, which is too long for a transaction.
+	// The duration of a prefix read grows with the number of keys, so transactions do not allow it.
 	txKeyOperations = slices.Concat(boundedKeyOperations, operationSet{
 		{word: getPrefix.word, rejection: "getPrefix is not allowed in a transaction; POST /api/v1/kv takes it"},
 	})
 
 	scheduleNames = NewNames("op", "queue", "timerKey", "partition", "delayMs", "txn", "payload", "payloadZstd", "encrypted")
-	// What log_timer_fault_v1 and the broker do not take from a client.
+	// Only the server may set these members. The broker and log_timer_fault_v1 reject them.
 	serverTimerNames = append([]string{
 		"_", "producerSub", "messageId", "deliverAt", "delaySeconds", "attempts", "claimToken", "claimedUntil",
 	}, tenantNames...)
@@ -53,7 +53,7 @@ func (f *Fields) documented() bool {
 	return len(f.others) == 0
 }
 
-// appendMembers writes the known members but "op", each behind a comma, with their documented
+// appendMembers appends every known member except "op", each preceded by a comma, in its documented
 // spelling and type.
 func (f *Fields) appendMembers(dst []byte) []byte {
 	for i, name := range f.names.known {
@@ -69,8 +69,8 @@ func (f *Fields) appendMembers(dst []byte) []byte {
 	return dst
 }
 
-// converted is the JSON of a member of an operation that was sent as another type than its own.
-// It is nil for a value of the right type, and for a wrong one, which the database rejects.
+// converted returns the JSON of a member converted to its documented type. It returns nil if the
+// value already has that type, or if it cannot be converted, in which case the database rejects it.
 func (f *Fields) converted(name string, value []byte) []byte {
 	switch name {
 	case "ttlSeconds", "expect", "delta", "min", "max", "limit", "delayMs":
@@ -93,7 +93,8 @@ func (f *Fields) converted(name string, value []byte) []byte {
 	return nil
 }
 
-// numberOf is the JSON number that a text spells, nil for none. A counter keeps all its digits.
+// numberOf returns text as a JSON number, or nil if it is not a number. It keeps all digits of a
+// large counter.
 func numberOf(text string) []byte {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return strconv.AppendInt(nil, n, 10)

@@ -38,7 +38,7 @@ func TestOperationsGetTheirDocumentedForm(t *testing.T) {
 	}
 }
 
-func TestAnOperationWithTwoWordsIsRejected(t *testing.T) {
+func TestOperationWithTwoOpMembersIsRejected(t *testing.T) {
 	t.Parallel()
 	for _, op := range []string{`{"Op":"fly","op":"put"}`, `{"op":"get","OP":"put"}`, `{"OP":7,"op":"put"}`, `{"op":"","op":"put"}`} {
 		_, _, err := wire.ReadKVOperations([]byte(`[` + op + `]`))

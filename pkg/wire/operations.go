@@ -13,7 +13,7 @@ type Operations struct {
 	// Array holds the operations with their documented names, words and types, and without
 	// unknown members. It aliases the body when that is how they were sent.
 	Array json.RawMessage
-	// Deletes tells that one of them deletes a key or cancels a timer.
+	// Deletes is true if one of the operations deletes a key or cancels a timer.
 	Deletes bool
 }
 
@@ -28,7 +28,8 @@ func ReadTimerOperations(body []byte) (Operations, Warnings, error) {
 	return readOperations(body, timerOperations.read)
 }
 
-// ParseOperations finds the array in either body and returns it as it was sent.
+// ParseOperations returns the array of operations from either form of the body, exactly as it was
+// sent.
 func ParseOperations(body []byte) (json.RawMessage, error) {
 	ops, _, err := readOperations(body, func(p *parser) (Operations, error) {
 		array, err := p.raw()
@@ -87,14 +88,14 @@ type operationSet []operationKind
 type operationKind struct {
 	word  string
 	names *Names
-	// reserved are names that the broker or the database rejects with a reason of its own, so
-	// they are passed on. "_" stands for all names that begin with an underscore.
+	// reserved lists names that are passed on, because the broker or the database rejects them with
+	// a specific reason. "_" stands for all names that begin with an underscore.
 	reserved []string
 	// rejection says why the operation is not allowed here; "" when it is.
 	rejection string
 }
 
-// find returns the kind that a word names, nil for none.
+// find returns the kind with the given name, or nil.
 func (s operationSet) find(sent string) *operationKind {
 	i := slices.IndexFunc(s, func(k operationKind) bool { return k.word == sent })
 	if i < 0 {
@@ -106,8 +107,8 @@ func (s operationSet) find(sent string) *operationKind {
 	return &s[i]
 }
 
-// read takes the array of operations that comes next. It copies the array only when an operation
-// has to be rewritten.
+// read parses the next array of operations. It copies the array only if an operation has to be
+// rewritten.
 func (s operationSet) read(p *parser) (ops Operations, _ error) {
 	if len(p.path) == 0 {
 		p.push("operations")
@@ -142,13 +143,14 @@ func (s operationSet) read(p *parser) (ops Operations, _ error) {
 	return ops, nil
 }
 
-// readOne takes one operation into f. It returns its documented form, or nil if the operation can
-// stay as it is. So can one that is no object or has no known word: it fails the whole call later.
+// readOne parses one operation into f and returns its documented form, or nil if it needs no
+// rewriting. An operation that is not an object or has an unknown "op" is left unchanged and fails
+// the whole call later.
 func (s operationSet) readOne(p *parser, f *Fields) (rewritten []byte, err error) {
 	if p.dec.PeekKind() != '{' {
 		return nil, p.skip()
 	}
-	// Clients put "op" first, which spares the pass that looks for it.
+	// Clients usually put "op" first, which saves the extra pass that searches for it.
 	if rest, ok := bytes.CutPrefix(bytes.TrimLeft(p.body[p.dec.InputOffset():], blanks+","), []byte(`{"op":"`)); ok {
 		word, _, _ := bytes.Cut(rest, []byte(`"`))
 		if kind := s.find(string(word)); kind != nil {
@@ -163,8 +165,8 @@ func (s operationSet) readOne(p *parser, f *Fields) (rewritten []byte, err error
 		case tooDeep(p.body):
 			return p.fail("nested deeper than %d levels", MaxDepth)
 		}
-		defer func(w Warnings) { p.warnings = w }(p.warnings) // without a word, no name is known
-		return f.read(p, opNames, nil)                        // a second "op" must not get past
+		defer func(w Warnings) { p.warnings = w }(p.warnings) // all names of an unknown operation would be reported
+		return f.read(p, opNames, nil)                        // rejects a second "op"
 	})
 	return rewritten, err
 }
@@ -183,13 +185,13 @@ func (k *operationKind) read(p *parser, f *Fields) (rewritten []byte, err error)
 	rewritten = appendString([]byte(`{"op":`), k.word)
 	rewritten = f.appendMembers(rewritten)
 	if name := k.reservedAmong(f.others); name != "" {
-		p.warnings = earlier // it is not ignored
+		p.warnings = earlier // the name will be rejected, not ignored
 		rewritten = append(appendString(append(rewritten, ','), name), ":null"...)
 	}
 	return append(rewritten, '}'), nil
 }
 
-// reservedAmong finds a reserved name among unknown ones, "" for none.
+// reservedAmong returns the first reserved name among the unknown ones, or "".
 func (k *operationKind) reservedAmong(others [][]byte) string {
 	for _, other := range others {
 		if bytes.HasPrefix(other, []byte("_")) && slices.Contains(k.reserved, "_") {

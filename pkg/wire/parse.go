@@ -2,7 +2,7 @@ package wire
 
 import "net/url"
 
-// The functions of this file read requests for callers that have no use for warnings.
+// The functions in this file are for callers that do not need warnings.
 
 func withoutWarnings[T any](request T, _ Warnings, err error) (T, error) { return request, err }
 
@@ -51,7 +51,7 @@ func ParseSubscription(body []byte) (timestamp string, err error) {
 	return timestamp, f.err
 }
 
-// ParseExtend is ReadExtend that never fails: a body that cannot be read means the default.
+// ParseExtend is like ReadExtend but returns the default for a body that cannot be read.
 func ParseExtend(body []byte) int {
 	seconds, _, err := ReadExtend(body)
 	if err != nil {

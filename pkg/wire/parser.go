@@ -9,12 +9,12 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// parser walks one body. Values are found by their offsets in the body, so that
-// nothing is copied before it is known to be wanted.
+// parser reads one body. It refers to values by their offsets in the body, so nothing is copied
+// until it is needed.
 type parser struct {
 	body []byte
 	dec  *jsontext.Decoder
-	buf  bytes.Buffer // what dec reads
+	buf  bytes.Buffer // the input of dec
 	path []step       // for error texts: "items[3].payload"
 
 	spare    *jsontext.Decoder // for tagged
@@ -23,8 +23,8 @@ type parser struct {
 	warned   []string // the names and words that warnings are about
 }
 
-// step is one part of the way to the current value; the text is made only when
-// something is wrong there.
+// step is one element of the path to the current value. The path is formatted only for errors and
+// warnings.
 type step struct {
 	name  string
 	index int // in an array; noIndex elsewhere
@@ -48,16 +48,16 @@ func newParser(body []byte) (*parser, error) {
 
 const blanks = " \t\r\n"
 
-// read makes the parser begin with a body.
+// read resets the parser to the start of body.
 func (p *parser) read(body []byte) {
 	p.body = body
-	// Unpaired surrogate escapes count as invalid UTF-8 for the library; raw
-	// bytes have been checked before.
+	// The library treats unpaired surrogate escapes as invalid UTF-8, so its check is turned off.
+	// The raw bytes are validated separately.
 	p.buf = *bytes.NewBuffer(body)
 	p.dec.Reset(&p.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
-// finish refuses anything after the top-level value.
+// finish rejects any input after the top-level value.
 func (p *parser) finish() error {
 	rest := bytes.TrimLeft(p.body[p.dec.InputOffset():], blanks)
 	if len(rest) > 0 {
@@ -66,7 +66,7 @@ func (p *parser) finish() error {
 	return nil
 }
 
-// fail is a 400 that names the place.
+// fail returns an Error that includes the path to the current value.
 func (p *parser) fail(format string, args ...any) error {
 	if len(p.path) > 0 {
 		format = strings.ReplaceAll(p.place(), "%", "%%") + ": " + format
@@ -77,7 +77,7 @@ func (p *parser) fail(format string, args ...any) error {
 func (p *parser) push(name string) { p.path = append(p.path, step{name, noIndex}) }
 func (p *parser) pop()             { p.path = p.path[:len(p.path)-1] }
 
-// at notes the element of the array that the path ends in.
+// at records the current index of the array at the end of the path.
 func (p *parser) at(i int) { p.path[len(p.path)-1].index = i }
 
 func (p *parser) place() string {
@@ -94,7 +94,7 @@ func (p *parser) place() string {
 	return b.String()
 }
 
-// within names the current place in a warning.
+// within formats the current path for a warning.
 func (p *parser) within() string {
 	if len(p.path) == 0 {
 		return ""
@@ -102,7 +102,7 @@ func (p *parser) within() string {
 	return " in " + p.place()
 }
 
-// syntax turns the library's error into ours.
+// syntax converts an error of the JSON library to an Error.
 func (p *parser) syntax(err error) error { return badBody("%v", err) }
 
 // object calls member for every member of the object that comes next. member
@@ -119,7 +119,7 @@ func (p *parser) object(member func(key []byte) error) error {
 		if err != nil {
 			return p.syntax(err)
 		}
-		end := p.dec.InputOffset() // the body's bytes stay valid, the decoder's only until the next read
+		end := p.dec.InputOffset() // slice the body, because the decoder's bytes are valid only until the next read
 		if err := member(unquoteKey(p.body[end-int64(len(quoted)) : end])); err != nil {
 			return err
 		}
@@ -155,7 +155,8 @@ func (p *parser) array(element func(i int) error) error {
 	return nil
 }
 
-// objects reads an array of objects that have the same names. each gets them one by one.
+// objects reads an array of objects that have the same names. It parses them into f one at a time
+// and calls each.
 func (p *parser) objects(names *Names, f *Fields, each func() error) error {
 	return p.array(func(i int) error {
 		p.at(i)
@@ -166,20 +167,20 @@ func (p *parser) objects(names *Names, f *Fields, each func() error) error {
 	})
 }
 
-// unquoteKey views a key without its quotes; escaped keys are rare and copied.
+// unquoteKey returns a key without its quotes. It copies only keys with escapes, which are rare.
 func unquoteKey(quoted []byte) []byte {
 	inner := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(inner, '\\') < 0 {
 		return inner
 	}
-	// A mangled surrogate cannot equal a known key, so its error does not matter.
+	// A key with an unpaired surrogate cannot match a known key, so the error can be ignored.
 	key, _ := jsontext.AppendUnquote(nil, quoted)
 	return key
 }
 
 func (p *parser) wrongKind(want string, kind jsontext.Kind) error {
 	if kind == 0 || kind == ']' || kind == '}' {
-		// Let the library say what is wrong with the bytes.
+		// Let the library describe the syntax error.
 		if _, err := p.dec.ReadToken(); err != nil {
 			return p.syntax(err)
 		}
@@ -205,7 +206,7 @@ func kindName(kind jsontext.Kind) string {
 	return "something unreadable"
 }
 
-// raw takes the next value as the bytes of the body.
+// raw consumes the next value and returns it as a slice of the body.
 func (p *parser) raw() ([]byte, error) {
 	v, err := p.dec.ReadValue()
 	if err != nil {
@@ -219,17 +220,17 @@ func (p *parser) raw() ([]byte, error) {
 	return value, nil
 }
 
-// since is the value that was read from an offset on, without the separator before it.
+// since returns the value that was read since offset, without its leading separator.
 func (p *parser) since(offset int64) []byte {
 	end := p.dec.InputOffset()
 	return bytes.TrimLeft(p.body[offset:end:end], blanks+",:")
 }
 
-// tagged reads an object whose member tag, which may come last, decides what the others mean.
-// It passes over the object to find that word ("" for none), and then lets read take the object
-// from its beginning.
+// tagged reads an object in which the member tag determines the meaning of the others. The tag may
+// come last, so a first pass finds its value ("" if absent), and read then parses the object from
+// the start.
 func (p *parser) tagged(tag string, read func(word string) error) error {
-	object, word, err := p.survey(tag)
+	object, word, err := p.findTag(tag)
 	if err != nil {
 		return err
 	}
@@ -244,9 +245,9 @@ func (p *parser) tagged(tag string, read func(word string) error) error {
 	return read(word)
 }
 
-// survey passes over an object and returns it, with the string under the member tag, which is
-// a single word in lower case.
-func (p *parser) survey(tag string) (object []byte, word string, err error) {
+// survey consumes an object and returns it together with the string value of the member tag. tag
+// must be a single lowercase word.
+func (p *parser) findTag(tag string) (object []byte, word string, err error) {
 	before := p.dec.InputOffset()
 	err = p.object(func(key []byte) error {
 		isTag := word == "" && bytes.EqualFold(bytes.Trim(key, "_-"), []byte(tag))
@@ -254,7 +255,7 @@ func (p *parser) survey(tag string) (object []byte, word string, err error) {
 		if err != nil {
 			return p.syntax(err)
 		}
-		if isTag && value[0] == '"' { // no other value is a known word
+		if isTag && value[0] == '"' { // only a string can be a known word
 			word = string(unquoteKey(value))
 		}
 		return nil
@@ -262,13 +263,13 @@ func (p *parser) survey(tag string) (object []byte, word string, err error) {
 	return p.since(before), word, err
 }
 
-// skip passes over an unknown member.
+// skip consumes the value of an unknown member.
 func (p *parser) skip() error {
 	_, err := p.raw()
 	return err
 }
 
-// quoted takes the next value as a string still in quotes; null gives nil.
+// quoted consumes a string and returns it with its quotes. It returns nil for null.
 func (p *parser) quoted() ([]byte, error) {
 	switch kind := p.dec.PeekKind(); kind {
 	case 'n':
@@ -280,30 +281,29 @@ func (p *parser) quoted() ([]byte, error) {
 	}
 }
 
-// verbatim is the text of a quoted string without escapes. Only such a string may
-// be compared as it stands: `a\nb` in the body is not the name `a\nb`.
+// verbatim returns the contents of a quoted string and whether they are free of escapes. Only then
+// can they be compared directly: `a\nb` in a body is not the name `a\nb`.
 func verbatim(quoted []byte) (inner []byte, ok bool) {
 	inner = quoted[1 : len(quoted)-1]
 	return inner, bytes.IndexByte(inner, '\\') < 0
 }
 
-// proseOf is a quoted string that is only stored: what PostgreSQL cannot hold is replaced.
-// previous is as in nameOf.
-func proseOf(quoted []byte, previous string) string {
+// freeTextOf unquotes free text that is only stored, replacing characters that PostgreSQL cannot
+// store. previous is as in nameOf.
+func freeTextOf(quoted []byte, previous string) string {
 	if inner, ok := verbatim(quoted); ok {
 		return shared(inner, previous)
 	}
-	s, _ := jsontext.AppendUnquote(nil, quoted) // its error says that a replacement was made
+	s, _ := jsontext.AppendUnquote(nil, quoted) // the error only reports that a character was replaced
 	return strings.ReplaceAll(string(s), "\x00", "\uFFFD")
 }
 
-// nameOf is a quoted string as a name of that kind, or what is wrong with it. It shares the
-// memory of previous, a name of the same kind, when they are equal: requests repeat most of
-// their names.
+// nameOf unquotes and validates a name of the given kind. If it equals previous, an earlier name of
+// the same kind, the two share memory, because requests repeat most of their names.
 func nameOf(quoted []byte, kind, previous string) (name, problem string) {
 	if inner, ok := verbatim(quoted); ok {
 		if name = shared(inner, previous); name == previous {
-			return name, "" // checked when it came first
+			return name, "" // previous was already validated
 		}
 	} else {
 		unquoted, err := jsontext.AppendUnquote(nil, quoted)
@@ -312,7 +312,7 @@ func nameOf(quoted []byte, kind, previous string) (name, problem string) {
 		}
 		name = string(unquoted)
 	}
-	return name, nameFault(kind, name)
+	return name, nameProblem(kind, name)
 }
 
 func shared(text []byte, previous string) string {
@@ -322,7 +322,8 @@ func shared(text []byte, previous string) string {
 	return string(text)
 }
 
-// tooDeep looks at length and number of brackets first: few cannot nest deeply.
+// tooDeep reports whether value is nested deeper than MaxDepth. The length and the number of
+// brackets rule out most values without a scan.
 func tooDeep(value []byte) bool {
 	if len(value) <= MaxDepth {
 		return false

@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// CheckPayload tells whether payload is what a push accepts, and so can stand in a response
-// as it is: valid UTF-8, exactly one JSON value, nested at most MaxDepth deep. Blanks around
-// the value are allowed. The error says what is wrong and quotes nothing of the payload.
+// CheckPayload checks that a push would accept payload, so that it can be copied into a response
+// unchanged. It must be valid UTF-8 and exactly one JSON value, nested at most MaxDepth deep.
+// Whitespace around the value is allowed. The error never quotes the payload.
 func CheckPayload(payload []byte) error {
 	if plainValue(payload, 0, plainDepth) == len(payload) {
 		return nil
@@ -22,7 +22,7 @@ func CheckPayload(payload []byte) error {
 	}
 	p := decoders.Get().(*parser)
 	defer func() {
-		p.read(nil) // lets go of the payload
+		p.read(nil) // drop the reference to the payload
 		decoders.Put(p)
 	}()
 	p.read(payload)

@@ -7,7 +7,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-func TestCheckPayloadAcceptsWhatAPushAccepts(t *testing.T) {
+func TestCheckPayloadAgreesWithPush(t *testing.T) {
 	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
 	for payload, valid := range map[string]bool{
 		`{"a":1}`: true, ` {"a": "é\ud800", "a": 1e999} `: true, `null`: true, nested(wire.MaxDepth): true,

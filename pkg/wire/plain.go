@@ -2,14 +2,14 @@ package wire
 
 import "bytes"
 
-// A plain value is JSON (RFC 8259) without blanks between its tokens, without exponents, and
-// with strings of printable ASCII without escapes. Those are looked at eight bytes at a
-// time, where the library takes one: it was the largest item in the profile of a push.
+// A plain value is JSON (RFC 8259) without whitespace between tokens, without exponents, and with
+// only printable ASCII and no escapes in its strings. Such strings are scanned eight bytes at a
+// time. The JSON library scans one byte at a time, which otherwise dominates the cost of a push.
 //
-// The functions here take where something begins in a text, and return where it ends.
+// Each function here takes the offset where a token starts and returns the offset where it ends.
 const (
-	notPlain   = -1 // which says nothing about its being valid
-	plainDepth = 32 // of objects and arrays; below MaxDepth
+	notPlain   = -1 // the value may still be valid JSON
+	plainDepth = 32 // maximum nesting of a plain value; below MaxDepth
 )
 
 func plainValue(text []byte, at, depth int) int {
@@ -32,7 +32,7 @@ func plainValue(text []byte, at, depth int) int {
 	return plainNumber(text, at)
 }
 
-// byteAt is 0, which no token holds, at notPlain and at the end.
+// byteAt returns 0, which is not part of any token, for notPlain and for the end of the text.
 func byteAt(text []byte, at int) byte {
 	if uint(at) < uint(len(text)) {
 		return text[at]
@@ -68,7 +68,7 @@ func plainString(text []byte, at int) int {
 	}
 	rest := text[at+1:]
 	n := bytes.IndexByte(rest, '"')
-	if n < 0 || !standsAsItIs(rest[:n]) {
+	if n < 0 || !needsNoEscape(rest[:n]) {
 		return notPlain
 	}
 	return at + n + 2
@@ -95,7 +95,7 @@ func plainNumber(text []byte, at int) int {
 	return end
 }
 
-// plainDigits wants at least one.
+// plainDigits requires at least one digit.
 func plainDigits(text []byte, at int) int {
 	end := at
 	for byteAt(text, end)-'0' <= 9 {

@@ -21,7 +21,7 @@ func plainCases() map[string]bool {
 	return cases
 }
 
-func TestWhatIsPlain(t *testing.T) {
+func TestPlainValuesAreRecognised(t *testing.T) {
 	t.Parallel()
 	for text, plain := range plainCases() {
 		want := notPlain
@@ -32,7 +32,7 @@ func TestWhatIsPlain(t *testing.T) {
 	}
 }
 
-func FuzzWhatIsPlainIsValid(f *testing.F) {
+func FuzzPlainValuesAreValidJSON(f *testing.F) {
 	for text := range plainCases() {
 		f.Add([]byte(text))
 	}

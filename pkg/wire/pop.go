@@ -34,28 +34,28 @@ type PopQuery struct {
 	Task         string
 }
 
-// PopDefaults is what the operator configures for pops.
+// PopDefaults holds the defaults that the operator configures for pops.
 type PopDefaults struct {
 	Timeout time.Duration
 	SubMode string
 }
 
-// autopilot is accepted and means nothing here.
+// autopilot is accepted for compatibility and ignored.
 var popNames = NewNames("batch", "partitions", "leaseSeconds", "autoAck", "wait", "timeout", KindGroup, "subscriptionMode",
 	"subscriptionFrom", KindNamespace, KindTask, "autopilot", "conflation").
 	Unsupported(KindPartition, `the path /api/v1/pop/queue/{queue}/partition/{partition}, or "partitions"`)
 
-// Pop is the query of a pop as it was read.
+// Pop is the parsed query of a pop.
 type Pop struct {
 	Query    PopQuery
 	Warnings Warnings
-	// Relative says that the query holds an age such as "5m ago", so the same text means
-	// something else later.
+	// Relative is true if the query contains an age such as "5m ago". Such a query must not be
+	// cached, because its meaning changes over time.
 	Relative bool
 }
 
-// ReadPop reads the parameters of a pop. A timeout of 0 does not wait; its upper bound is that
-// of 32 bits, 24 days: a parked pop costs little, and ends with its connection.
+// ReadPop reads the parameters of a pop. A timeout of 0 does not wait. The timeout is limited only
+// by its 32 bits (24 days), because a parked pop is cheap and ends when its connection closes.
 func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	f := ReadQuery(values, popNames)
 	q := PopQuery{
@@ -86,14 +86,15 @@ func ReadPop(values url.Values, d PopDefaults) (Pop, error) {
 	at, text := f.instant("subscriptionFrom")
 	switch {
 	case strings.EqualFold(text, timeNow):
-		q.SubFrom = timeNow // the database's clock decides
+		q.SubFrom = timeNow // resolved with the database clock
 	case text != "":
 		q.SubFrom = at.Format(time.RFC3339Nano)
 	}
 	return Pop{Query: q, Warnings: f.Warnings(), Relative: relativeTime.MatchString(text)}, f.err
 }
 
-// subscriptionMode tells whether a new group starts at the tail or at the oldest retained message.
+// subscriptionMode returns whether a new group starts at the tail or at the oldest retained
+// message.
 func subscriptionMode(f *Fields, fallback string) string {
 	switch f.WordOr("subscriptionMode", ModeAll, ModeAll, "earliest", "from_beginning", ModeNew, "new-only", "latest") {
 	case "":
@@ -108,8 +109,8 @@ func rejectPop(f *Fields, name, allowed string) {
 	f.Fail(badRequest("%s=%q: %s is allowed", name, clip(f.Raw(name)), allowed))
 }
 
-// popInt and popBool reject an empty value, which other routes take for an absent one: "?autoAck"
-// hardly means false.
+// popInt and popBool reject an empty value, although other routes treat it as absent. A client that
+// sends "?autoAck" is unlikely to mean false.
 func popInt(f *Fields, name string, fallback int) int {
 	if !f.Has(name) {
 		return fallback

@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// PopHeader is what all messages of one answer share.
+// PopHeader holds the fields that all messages of one response share.
 type PopHeader struct {
 	Queue             string
 	Partition         string // of the first claimed partition
@@ -19,16 +19,16 @@ type PopHeader struct {
 // PopMessage is one delivered message.
 type PopMessage struct {
 	ID            uuid.UUID
-	Offset        int64 // in its partition; rendered with HasOffset
+	Offset        int64 // in its partition; rendered only if HasOffset
 	HasOffset     bool
 	TransactionID string
 	TraceID       uuid.UUID
 	HasTrace      bool
-	Data          []byte // JSON, spliced as it is
-	ProducerSub   string // "" is null
+	Data          []byte // JSON, copied into the response unchanged
+	ProducerSub   string // "" is rendered as null
 }
 
-// PopTail is what the messages of one stored segment share.
+// PopTail holds the fields that the messages of one stored segment share.
 type PopTail struct {
 	CreatedAt   string
 	PartitionID string
@@ -36,7 +36,7 @@ type PopTail struct {
 	Attempt     int
 }
 
-// AppendPopStart opens the answer of a pop; messages follow, then AppendPopEnd.
+// AppendPopStart begins the response of a pop. Append the messages next, then call AppendPopEnd.
 func AppendPopStart(dst []byte, h PopHeader) []byte {
 	dst = append(dst, `{"success":true,"queue":`...)
 	dst = appendString(dst, h.Queue)
@@ -51,8 +51,8 @@ func AppendPopStart(dst []byte, h PopHeader) []byte {
 	return append(dst, `,"messages":[`...)
 }
 
-// AppendPopMessage renders one message; all but the first follow a comma. tail is
-// what AppendPopTail made for the messages it belongs to.
+// AppendPopMessage renders one message, preceded by a comma unless it is the first. tail is the
+// output of AppendPopTail for the message's segment.
 func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte {
 	if !first {
 		dst = append(dst, ',')
@@ -77,8 +77,8 @@ func AppendPopMessage(dst []byte, first bool, m *PopMessage, tail []byte) []byte
 	return append(dst, tail...)
 }
 
-// AppendPopTail renders how the messages of one stored segment end: what they
-// share, and what makes up most of a small one.
+// AppendPopTail renders the trailing members that all messages of a segment share. They make up
+// most of a small message, so they are rendered only once.
 func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 	dst = append(dst, `,"createdAt":`...)
 	dst = appendString(dst, t.CreatedAt)
@@ -95,7 +95,7 @@ func AppendPopTail(dst []byte, h *PopHeader, t *PopTail) []byte {
 	return append(dst, '}')
 }
 
-// AppendPopEnd closes the answer of a pop.
+// AppendPopEnd ends the response of a pop.
 func AppendPopEnd(dst []byte, h PopHeader) []byte { return AppendPopEndDamaged(dst, h, nil) }
 
 // CodeSegmentCorrupt names the error of a stored segment that cannot be read.
@@ -105,7 +105,7 @@ const CodeSegmentCorrupt = "segment_corrupt"
 type PopDamage struct {
 	Partition   string
 	PartitionID string
-	Offset      int64 // of the first message in the damaged segment that was due
+	Offset      int64 // of the first undelivered message in the damaged segment
 }
 
 // AppendPopEndDamaged closes the response of a pop and lists the partitions that it

@@ -5,33 +5,33 @@ import (
 	"cmp"
 )
 
-// PushItem is one message on its way in.
+// PushItem is one message of a push request.
 type PushItem struct {
 	Queue         string
 	Partition     string // DefaultPartition when the item names none
-	TransactionID string // "" when it is to be minted
+	TransactionID string // "" if the broker is to generate it
 	Payload       []byte // aliases the body
 }
 
-// minPushItem is the length of the shortest item, with its comma. It bounds what is
-// allocated ahead for a body that merely looks like one of many items.
+// minPushItem is the length of the shortest item, with its comma. It limits preallocation for a
+// body that only appears to hold many items.
 const minPushItem = len(`{"queue":"q","payload":1},`)
 
 var (
 	pushNames = NewNames("items")
-	// The broker stamps the producer itself, and only a transaction stores a trace id.
+	// The broker sets the producer itself, and only a transaction stores a trace id.
 	pushItemNames = itemNames().Ignoring("traceId")
 )
 
-// itemNames are the members of a push item, and more.
+// itemNames returns the members of a push item, plus the given ones.
 func itemNames(more ...string) *Names {
 	return NewNames(append([]string{KindQueue, KindPartition, KindTransactionID, "payload"}, more...)...).
 		Ignoring("producerSub").Mistake("body", "payload").Mistake("partitionKey", KindPartition).
 		Unsupported("delayMs", "a timer (POST /api/v1/timers) or the queue option delayedProcessing")
 }
 
-// ReadPush reads the body of POST /api/v1/push. A single bad item rejects the
-// whole request; the error says which and why.
+// ReadPush reads the body of POST /api/v1/push. One invalid item rejects the whole request, and the
+// error identifies it.
 func ReadPush(body []byte) ([]PushItem, Warnings, error) {
 	if items, ok := usualPush(body); ok {
 		return items, nil, nil
@@ -59,8 +59,8 @@ func readPush(body []byte) ([]PushItem, Warnings, error) {
 	return items, top.Warnings(), nil
 }
 
-// pushItem reads an item and fills in the defaults. Strings that equal those of the last item
-// are shared with it: most requests repeat queue and partition.
+// pushItem reads an item and fills in the defaults. Strings that equal those of the previous item
+// share their memory, because most requests repeat the queue and the partition.
 func pushItem(f *Fields, last *PushItem, payload []byte) PushItem {
 	item := PushItem{
 		Queue:         f.name(KindQueue, KindQueue, last.Queue),

@@ -7,15 +7,15 @@ import (
 	"github.com/google/uuid"
 )
 
-// PushResult is the verdict on one item.
+// PushResult is the result of one item.
 type PushResult struct {
 	Index         int
 	MessageID     uuid.UUID
 	TransactionID string
 	QueueName     string
 	Status        string // queued, duplicate, buffered or failed
-	Error         string // why, with failed only
-	Detail        string // the cause in words, when it lies with the database
+	Error         string // set only if Status is failed
+	Detail        string // explains an error that the database caused
 }
 
 // Statuses of a PushResult.
@@ -26,10 +26,10 @@ const (
 	StatusFailed    = "failed"
 )
 
-// pushResultBytes is what an element of an answer takes beside its names.
+// pushResultBytes is the size of one result, not counting its variable strings.
 const pushResultBytes = 140
 
-// PushResultsSize is about how long the answer of a push is.
+// PushResultsSize estimates the size of the response in bytes.
 func PushResultsSize(rs []PushResult) int {
 	if len(rs) == 0 {
 		return 2
@@ -37,7 +37,7 @@ func PushResultsSize(rs []PushResult) int {
 	return 2 + len(rs)*(pushResultBytes+len(rs[0].TransactionID)+len(rs[0].QueueName)+len(rs[0].Error)+len(rs[0].Detail))
 }
 
-// AppendPushResults renders the answer of a push.
+// AppendPushResults renders the response of a push.
 func AppendPushResults(dst []byte, rs []PushResult) []byte {
 	dst = slices.Grow(dst, PushResultsSize(rs))
 	dst = append(dst, '[')

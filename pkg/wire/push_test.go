@@ -43,7 +43,7 @@ func nested(depth int) string { return strings.Repeat("[", depth) + strings.Repe
 
 func item(fields string) string { return `{"items":[{"queue":"q","payload":1},{` + fields + `}]}` }
 
-// badBodies maps what is wrong to a body of a push.
+// badBodies returns invalid push bodies, keyed by their defect.
 func badBodies() map[string]string {
 	return map[string]string{
 		"empty":                        ``,
@@ -126,7 +126,7 @@ func TestBadPushBodiesAreRejected(t *testing.T) {
 	}
 }
 
-func TestErrorsNamePlaceFaultAndRule(t *testing.T) {
+func TestErrorsStateLocationProblemAndRule(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]string{
 		item(`"queue":"q","partition":[],"payload":1`): "items[1].partition: a string is allowed here, got an array",
@@ -147,8 +147,7 @@ func TestErrorsNamePlaceFaultAndRule(t *testing.T) {
 	}
 }
 
-// A name with escapes must not be taken for an earlier one that is spelt the same
-// with a real backslash.
+// A name with escapes must not be confused with an earlier name that contains a literal backslash.
 func TestEscapesAreReadBeforeNamesAreShared(t *testing.T) {
 	t.Parallel()
 	items, err := wire.ParsePush([]byte(`{"items":[
@@ -162,7 +161,7 @@ func TestEscapesAreReadBeforeNamesAreShared(t *testing.T) {
 	require.ErrorContains(t, err, "items[1].queue: holds a control character")
 }
 
-// The bound is the same for every array; riders are the cheapest to read.
+// The limit is the same for every array. The test uses the one that is cheapest to parse.
 func TestArraysAreBounded(t *testing.T) {
 	t.Parallel()
 	riders := func(n int) []byte {
@@ -174,7 +173,7 @@ func TestArraysAreBounded(t *testing.T) {
 	require.EqualError(t, err, "bad body: kv[999999]: more than 1000000 elements in one request")
 }
 
-func TestLimitsHoldOnBothSides(t *testing.T) {
+func TestNameLimitsAreExact(t *testing.T) {
 	t.Parallel()
 	for name, fields := range map[string]string{
 		"queue of 255 characters":   `"queue":"` + strings.Repeat("é", 255) + `","payload":1`,

@@ -2,26 +2,26 @@ package wire
 
 import "time"
 
-// Refusal is a request on keys, timers or switches that is not carried out. Clients
-// branch on the code and may read the reason; the detail is for people.
+// Refusal is the error for a rejected request on keys or timers. Clients branch on the
+// code and may read the reason. The detail is human-readable.
 //
-//nolint:errname // it is an answer, named for what became of the request
+//nolint:errname // the name is released
 type Refusal struct {
 	// Status is unused: the broker derives the HTTP status from Code.
 	Status int
-	Code   string // "error" of the envelope, kv_bad_request for one
-	Reason string // which of the code's reasons, "" for none
+	Code   string // the member "error" of the response, such as kv_bad_request
+	Reason string // a more specific cause; may be empty
 	Detail string // what is wrong, and what is allowed
 	// RetryAfter is when the request may be sent again; the header carries whole
 	// seconds, rounded up. Zero leaves it out.
 	RetryAfter time.Duration
 	// Hint goes into the header x-queen-timers-hint, unless it is empty.
 	Hint string
-	// Cause is what failed, for logs; nil when nothing has.
+	// Cause is the underlying error, if any. It is not sent to the client.
 	Cause error
 }
 
-// Codes that the families of keys and timers share.
+// Codes that keys and timers share.
 const (
 	CodeRateLimited     = "rate_limited"
 	CodeFeatureGated    = "feature_gated"
@@ -40,10 +40,10 @@ func (r *Refusal) Error() string {
 	return text
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (r *Refusal) Unwrap() error { return r.Cause }
 
-// RetrySeconds is RetryAfter as the header carries it, 0 for none.
+// RetrySeconds returns the value of the Retry-After header, or 0 if there is none.
 func (r *Refusal) RetrySeconds() int {
 	if r.RetryAfter <= 0 {
 		return 0
@@ -51,7 +51,7 @@ func (r *Refusal) RetrySeconds() int {
 	return int((r.RetryAfter + time.Second - 1) / time.Second)
 }
 
-// AppendRefusal renders the envelope of a refusal. Reason and detail are left out
+// AppendRefusal renders the response body for r. Reason and detail are left out
 // when they are empty.
 func AppendRefusal(dst []byte, r *Refusal) []byte {
 	dst = append(dst, `{"error":`...)

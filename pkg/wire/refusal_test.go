@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-func TestRejectionIsAnsweredWithWhatItHas(t *testing.T) {
+func TestRejectionOmitsEmptyMembers(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		rejection  wire.Refusal

@@ -7,12 +7,11 @@ import (
 	"github.com/google/uuid"
 )
 
-// appendString renders a JSON string. Its input has been checked on the way in,
-// or comes from the database, which holds only valid UTF-8; anything else is
-// rendered with replacement characters.
+// appendString renders a JSON string. Its input was validated with the request or comes from the
+// database, so it should be valid UTF-8. Invalid bytes become replacement characters.
 func appendString(dst []byte, s string) []byte {
-	if !standsAsItIs(s) {
-		dst, _ = jsontext.AppendQuote(dst, s) // the error only tells of a replacement
+	if !needsNoEscape(s) {
+		dst, _ = jsontext.AppendQuote(dst, s) // the error only reports that a character was replaced
 		return dst
 	}
 	dst = append(dst, '"')
@@ -20,10 +19,10 @@ func appendString(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// standsAsItIs says that a string needs no escapes and no check: printable ASCII.
-// Eight bytes are tested at once (Warren, Hacker's Delight, 6-1): each term sets the high
-// bit of some byte if there is one of its kind.
-func standsAsItIs[T string | []byte](s T) bool {
+// needsNoEscape reports whether s is printable ASCII that needs no escaping. It tests eight bytes at
+// a time (Warren, Hacker's Delight, 6-1): each term sets a high bit if the word contains one class
+// of unwanted byte.
+func needsNoEscape[T string | []byte](s T) bool {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	for ; len(s) >= 8; s = s[8:] {
 		w := binary.LittleEndian.Uint64([]byte(s[:8]))
@@ -51,7 +50,7 @@ func AppendUUID(dst []byte, id uuid.UUID) []byte {
 	return dst
 }
 
-// appendUUID renders it quoted.
+// appendUUID renders an id as a JSON string.
 func appendUUID(dst []byte, id uuid.UUID) []byte {
 	return append(AppendUUID(append(dst, '"'), id), '"')
 }

@@ -53,7 +53,7 @@ func TestResultsOfRidersFollowTheOperations(t *testing.T) {
 	require.Equal(t, "x", string(out))
 }
 
-func TestResultsThatAreNoArrayOfObjectsAreAnError(t *testing.T) {
+func TestMalformedRiderResultsAreAnError(t *testing.T) {
 	t.Parallel()
 	for _, results := range []string{``, `null`, `{}`, `[1]`, `[{},null]`, `[{}`, `[{"a"}]`, `[{"a":}]`, `[{"a":1]`, `[{},"x"]`} {
 		_, _, err := wire.AppendRiderResults(nil, wire.RiderKV, 0, []byte(results))
@@ -61,7 +61,7 @@ func TestResultsThatAreNoArrayOfObjectsAreAnError(t *testing.T) {
 	}
 }
 
-func TestALostPreconditionSaysWhatIsThere(t *testing.T) {
+func TestFailedPreconditionReportsTheCurrentValue(t *testing.T) {
 	t.Parallel()
 	resp := wire.TxResponse{TransactionID: "x", Reason: wire.ReasonKVPrecondition, Error: "lost", Lost: &wire.TxLost{
 		Known: true, Index: 3, Reason: "exists", Version: 9007199254740993, Value: []byte(`{"by": "x"}`),

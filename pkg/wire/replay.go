@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Destination is where a dead letter goes; an empty name is that of its source.
+// Destination is where a dead letter is replayed to. An empty name selects the original queue or
+// partition.
 type Destination struct {
 	Queue     string
 	Partition string
@@ -23,7 +24,7 @@ func ParseReplay(body []byte) (Destination, error) {
 	return d, f.err
 }
 
-// destination reads a name that must not be blank where it is given.
+// destination reads an optional name, which must not be blank if it is given.
 func destination(f *Fields, kind string) string {
 	name := strings.TrimSpace(f.Name(kind, kind))
 	if name == "" && f.Given(kind) {

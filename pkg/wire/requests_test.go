@@ -46,7 +46,7 @@ func TestAckDefaults(t *testing.T) {
 	}, req.Items[0])
 }
 
-// What an item shares with the one before must not stick to it.
+// An item must not inherit the fields of the previous item.
 func TestAcksOfABatchAreIndependent(t *testing.T) {
 	t.Parallel()
 	req, err := wire.ParseAckBatch([]byte(`{"acknowledgments":[
@@ -63,7 +63,7 @@ func TestAcksOfABatchAreIndependent(t *testing.T) {
 	}, req.Items)
 }
 
-func TestTheGroupOfAnItemCounts(t *testing.T) {
+func TestAckItemMayNameItsGroup(t *testing.T) {
 	t.Parallel()
 	const items = `{"acknowledgments":[{"transactionId":"a","consumerGroup":"own"},{"transactionId":"b"}]`
 	req, err := wire.ParseAckBatch([]byte(items + `}`))
@@ -131,7 +131,7 @@ func TestTransactionsAreFlattened(t *testing.T) {
 
 }
 
-func TestRidersAreTakenAsTheyStand(t *testing.T) {
+func TestRidersAreKeptVerbatim(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]wire.TxRequest{
 		`{"operations":[],"kv":[{"op":"get"}]}`:                               {KV: json.RawMessage(`[{"op":"get"}]`)},
@@ -156,7 +156,7 @@ func TestRidersAreTakenAsTheyStand(t *testing.T) {
 	}
 }
 
-// An operation's type decides which of its members mean something.
+// The type of an operation determines which members it has.
 func TestMembersOfTheOtherOperationAreUnknown(t *testing.T) {
 	t.Parallel()
 	req, err := wire.ParseTransaction([]byte(`{"operations" : [
@@ -171,7 +171,7 @@ func TestMembersOfTheOtherOperationAreUnknown(t *testing.T) {
 	}, req.Ops)
 }
 
-func TestPayloadOfATransactionBeatsItsAlias(t *testing.T) {
+func TestPayloadTakesPrecedenceOverData(t *testing.T) {
 	t.Parallel()
 	body := []byte(`{"operations":[{"type":"push","queue":"q","data":1,"payload":{"k" : null}},{"type":"push","queue":"q","payload":null}]}`)
 	req, err := wire.ParseTransaction(body)
@@ -181,7 +181,7 @@ func TestPayloadOfATransactionBeatsItsAlias(t *testing.T) {
 	require.Same(t, &body[bytes.Index(body, []byte(`{"k"`))], &req.Ops[0].Push.Payload[0], "payloads alias the body")
 }
 
-func TestErrorsOfATransactionNameThePlace(t *testing.T) {
+func TestTransactionErrorsStateTheLocation(t *testing.T) {
 	t.Parallel()
 	const start = `{"operations":[{"type":"ack"},`
 	for body, want := range map[string]string{

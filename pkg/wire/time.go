@@ -12,15 +12,16 @@ import (
 // TimeForms lists what ParseTime reads, for error texts.
 const TimeForms = `an RFC 3339 instant, a date, an HTTP date, epoch seconds or milliseconds, "now" or an age such as "5m ago"`
 
-// timeNow is the word for the present.
+// timeNow is the keyword for the current time.
 const timeNow = "now"
 
 const datePattern = `(\d{4}-\d\d-\d\d)`
 
 var (
-	// date, hours and minutes, seconds, fraction, sign and hours of the zone, its minutes
+	// The groups are date, hours and minutes, seconds, fraction, signed zone hours and zone
+	// minutes.
 	calendarTime = regexp.MustCompile(`^` + datePattern + `(?:[Tt ](\d\d?:\d\d)(?::(\d\d)([.,]\d+)?)?(?:[Zz]| ?([+-](?:[01]\d|2[0-3]))(?::?([0-5]\d))?)?)?$`)
-	relativeTime = regexp.MustCompile(`^(\d{1,12}) ?([smhdwSHDW]) (?i:ago)$`) // M may mean months
+	relativeTime = regexp.MustCompile(`^(\d{1,12}) ?([smhdwSHDW]) (?i:ago)$`) // not M, which could mean months
 	lostPlus     = regexp.MustCompile(`^(` + datePattern + `[Tt ][\d:.,]+ ?) (\d\d(?::?\d\d)?)$`)
 )
 
@@ -53,7 +54,7 @@ func parseTime(text string, now time.Time) (time.Time, bool) {
 		return calendar(m[1], m[2], m[3], m[4], cmp.Or(m[5], "+00")+":"+cmp.Or(m[6], "00"))
 	}
 	if m := relativeTime.FindStringSubmatch(text); m != nil {
-		n, _ := strconv.ParseInt(m[1], 10, 64) // twelve digits fit, also as seconds
+		n, _ := strconv.ParseInt(m[1], 10, 64) // twelve digits cannot overflow, even when converted to seconds
 		unit := map[string]int64{"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}[strings.ToLower(m[2])]
 		return time.Unix(now.Unix()-n*unit, int64(now.Nanosecond())), true
 	}
@@ -69,7 +70,8 @@ func parseTime(text string, now time.Time) (time.Time, bool) {
 		}
 	}
 	at, err := http.ParseTime(text)
-	// One of its layouts takes any zone's name, and reads most of them as UTC.
+	// One layout of http.ParseTime accepts any zone name and treats most of them as UTC, so require
+	// GMT.
 	return at, err == nil && (strings.HasSuffix(text, " GMT") || !strings.Contains(text, ","))
 }
 
@@ -82,6 +84,6 @@ func calendar(date, clock, seconds, fraction, zone string) (time.Time, bool) {
 	return at.Add(leap), err == nil
 }
 
-// restorePlus repairs the zone of a time in a query, where an unescaped plus sign arrives as a
-// blank.
+// restorePlus repairs the zone offset of a time in a query, where an unescaped plus sign arrives as
+// a space.
 func restorePlus(text string) string { return lostPlus.ReplaceAllString(text, "$1+$3") }

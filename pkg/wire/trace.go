@@ -21,7 +21,7 @@ type Trace struct {
 	Names         []string
 }
 
-// KindPartitionID is what errors call the id of a partition.
+// KindPartitionID is the name of a partition id in error messages.
 const KindPartitionID = "partitionId"
 
 var traceMembers = NewNames(KindTransactionID, KindPartitionID, KindGroup, "eventType", "data", "traceNames")
@@ -49,7 +49,7 @@ func ReadTrace(body []byte) (Trace, Warnings, error) {
 	return t, f.Warnings(), f.err
 }
 
-// traceNames reads an array of names or a single one. What is no string is ignored.
+// traceNames reads an array of names or a single name. Values that are not strings are ignored.
 func (p *parser) traceNames() (names []string, err error) {
 	add := func(int) error {
 		value, err := p.raw()
@@ -57,10 +57,10 @@ func (p *parser) traceNames() (names []string, err error) {
 			return err
 		}
 		if value[0] != '"' {
-			p.warnOnce("traceNames", func() string { return "a value in traceNames is no string and is ignored" })
+			p.warnOnce("traceNames", func() string { return "a value in traceNames is not a string and is ignored" })
 			return nil
 		}
-		switch name := proseOf(value, ""); {
+		switch name := freeTextOf(value, ""); {
 		case name == "":
 		case len(name) > MaxTraceNameBytes:
 			return badBody("traceNames: a name is longer than %d bytes", MaxTraceNameBytes)

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// TxKind tells the operations of a transaction apart.
+// TxKind is the type of an operation in a transaction.
 type TxKind int
 
 // The operations a transaction may hold.
@@ -17,7 +17,7 @@ const (
 	TxAck
 )
 
-// TxOp is one flattened operation: each item of a push operation counts.
+// TxOp is one flattened operation. Each item of a push operation becomes its own TxOp.
 type TxOp struct {
 	Kind     TxKind
 	Push     PushItem  // with TxPush
@@ -30,15 +30,15 @@ type TxOp struct {
 type TxRequest struct {
 	Ops            []TxOp // request order
 	RequiredLeases []string
-	// The riders: arrays of operations on keys and timers, in the form of
-	// Operations.Array. They are nil when there are none.
+	// KV and Timers are the arrays of operations on keys and timers (the riders), in the form of
+	// Operations.Array. An absent or empty array is nil.
 	KV, Timers json.RawMessage
 }
 
-// HasRiders tells whether there is an operation on a key or a timer.
+// HasRiders reports whether the transaction has an operation on a key or a timer.
 func (r *TxRequest) HasRiders() bool { return r.KV != nil || r.Timers != nil }
 
-// Check rejects a transaction with an ack that addresses no message.
+// Check rejects the transaction if one of its acks does not identify a message.
 func (r *TxRequest) Check() error {
 	for i := range r.Ops {
 		if problem := r.Ops[i].Ack.missing(); r.Ops[i].Kind == TxAck && problem != "" {
@@ -64,14 +64,14 @@ var (
 // txReader reads a transaction.
 type txReader struct {
 	req             TxRequest
-	operations      int // a push of no items is one
+	operations      int // includes pushes without items
 	operation, item Fields
 	lastPush        PushItem
 	lastAck         AckItem
 }
 
-// ReadTransaction reads the body of POST /api/v1/transaction. The text of an
-// unknown operation type carries no prefix: clients show it.
+// ReadTransaction reads the body of POST /api/v1/transaction. The error for an unknown operation
+// type has no "bad body" prefix, because clients display it.
 func ReadTransaction(body []byte) (TxRequest, Warnings, error) {
 	var t txReader
 	f := readObject(body, txNames, t.member)
@@ -128,13 +128,13 @@ func (t *txReader) readOperation(p *parser, sent string) error {
 	return &Error{http.StatusBadRequest, unknownOperation}
 }
 
-// misplaced rejects an operation that is written where pushes and acks are.
+// misplaced rejects a key or timer operation that was put among the pushes and acks.
 func (p *parser) misplaced(kind, array string) error {
 	return p.fail("a %q operation is not allowed here; it belongs into the array %q at the TOP LEVEL of the request, beside %q",
 		kind, array, "operations")
 }
 
-// push reads a push operation: a list of items, or the only one itself.
+// push reads a push operation, which either has a list of items or is itself a single item.
 func (t *txReader) push(p *parser) error {
 	f := &t.operation
 	err := f.read(p, txPushNames, func(p *parser, name string) (bool, error) {
@@ -157,8 +157,8 @@ func (t *txReader) push(p *parser) error {
 	return nil
 }
 
-// add takes an item of a push, with what only a transaction has: data as another name for
-// payload, and the trace id.
+// add appends one push item. It also reads the members that only a transaction accepts: "data", as
+// an alias of "payload", and "traceId".
 func (t *txReader) add(f *Fields) error {
 	payload, data := f.Raw("payload"), f.Raw("data")
 	switch {
@@ -198,7 +198,7 @@ func (p *parser) leases(req *TxRequest) error {
 	})
 }
 
-// rider takes an array of operations on keys or timers, when it holds anything.
+// rider reads an array of operations on keys or timers and stores it unless it is empty.
 func (p *parser) rider(rider *json.RawMessage, set operationSet) error {
 	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array of operations at the TOP LEVEL of the request", kind)

@@ -16,35 +16,35 @@ type TxResult struct {
 	TransactionID string
 	MessageID     uuid.UUID // push
 	QueueName     string    // push
-	Duplicate     bool      // push: repeats an earlier item of the bundle
+	Duplicate     bool      // push: repeats an earlier item of the transaction
 	DLQ           bool      // ack: the message was dead-lettered
 	Unapplied     bool      // ack: it had no effect, and the message is delivered again
 }
 
-// TxResponse is the answer of a transaction. What comes after Success is for one
-// that failed, Results and Riders are for one that committed.
+// TxResponse is the response to a transaction. Reason, Error, Detail and Lost describe a failure.
+// Results and Riders are set after a commit.
 type TxResponse struct {
 	TransactionID string
 	Success       bool
 	Reason, Error string
-	Detail        string  // for people, where Error is a code
+	Detail        string  // human-readable text, if Error is a code
 	Lost          *TxLost // with ReasonKVPrecondition
 	Results       []TxResult
-	// Riders are the results of the riders, rendered by AppendRiderResults.
+	// Riders holds the results of the key and timer operations, rendered by AppendRiderResults.
 	Riders []byte
 }
 
-// TxLost is a write of the kv rider that was required and not applied.
+// TxLost describes a required write to a key whose precondition failed.
 type TxLost struct {
-	// Known tells that the other fields are set.
+	// Known is true if the other fields are set.
 	Known   bool
-	Index   int // in the order of the results: operations come first
+	Index   int // position in the results, where pushes and acks come first
 	Reason  string
-	Version int64           // of the key as it is, 0 for none
-	Value   json.RawMessage // of the key as it is
+	Version int64           // current version of the key, or 0 if it does not exist
+	Value   json.RawMessage // current value of the key
 }
 
-// Reasons of a refused transaction.
+// Reasons why a transaction is rejected.
 const (
 	ReasonBadRequest     = "bad_request"
 	ReasonDuplicate      = "duplicate"
@@ -56,10 +56,9 @@ const (
 	ReasonTooLarge       = "payload_too_large"
 )
 
-// AppendTxResponse renders the answer of a transaction. The results are one flat
-// array: first the operations, each item of a push for itself, then those of the
-// kv array and then those of the timers array, all in the order of the request. The
-// "index" of an element is its place in this array.
+// AppendTxResponse renders the response to a transaction. The results form one flat array in
+// request order: the operations, with one result per push item, then the kv array, then the timers
+// array. The "index" of a result is its position in the flat array.
 func AppendTxResponse(dst []byte, r TxResponse) []byte {
 	dst = append(dst, `{"transactionId":`...)
 	dst = appendString(dst, r.TransactionID)
@@ -135,20 +134,20 @@ func appendTxResult(dst []byte, i int, r *TxResult) []byte {
 	return append(dst, '}')
 }
 
-// Types of the results of riders.
+// Values of "type" in the results of key and timer operations.
 const (
 	RiderKV    = "kv"
 	RiderTimer = "timer"
 )
 
-// AppendRiderResults renders what a rider did: results is an array of objects by the
-// position of the operation, which keep their members. Beside them each gets its
-// place in the flat array, of which the first one takes place first, its type, and as
-// "opIndex" its place in its own array. n is the number of elements.
+// AppendRiderResults renders the results of key or timer operations. results is an array with one
+// object per operation. Each object keeps its members and gains "index" (its position in the flat
+// array, starting at first), "type" and "opIndex" (its position in results). n is the number of
+// results.
 func AppendRiderResults(dst []byte, kind string, first int, results json.RawMessage) (out []byte, n int, err error) {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(results), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if dec.PeekKind() != '[' {
-		return dst, 0, fmt.Errorf("results of type %s are no array", kind)
+		return dst, 0, fmt.Errorf("results of type %s are not an array", kind)
 	}
 	if _, err := dec.ReadToken(); err != nil {
 		return dst, 0, err
@@ -162,7 +161,7 @@ func AppendRiderResults(dst []byte, kind string, first int, results json.RawMess
 		}
 	}
 	if dec.PeekKind() != ']' {
-		return dst, n, fmt.Errorf("result %d of type %s is no object", n, kind)
+		return dst, n, fmt.Errorf("result %d of type %s is not an object", n, kind)
 	}
 	return dst, n, nil
 }
@@ -183,7 +182,7 @@ func appendRiderResult(dst []byte, dec *jsontext.Decoder, kind string, index, op
 		if err != nil {
 			return dst, err
 		}
-		own := isStamp(unquoteKey(key))
+		own := isPositionMember(unquoteKey(key))
 		dst = append(append(append(dst, ','), key...), ':')
 		value, err := dec.ReadValue()
 		if err != nil {
@@ -200,8 +199,8 @@ func appendRiderResult(dst []byte, dec *jsontext.Decoder, kind string, index, op
 	return append(dst, '}'), nil
 }
 
-// isStamp recognises the members that the place of a result decides.
-func isStamp(key []byte) bool {
+// isPositionMember reports whether key is one of the members that appendRiderResult writes itself.
+func isPositionMember(key []byte) bool {
 	switch string(key) {
 	case "index", "type", "opIndex":
 		return true

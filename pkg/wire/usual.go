@@ -10,17 +10,17 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// usual reads pushes and acks as nearly all of them are: known members only, and names of
-// printable ASCII without escapes. It refuses nothing and explains nothing: at anything
-// else it gives up, and the parser begins anew. Payloads that are not plain are judged by
-// the library here too. A fuzz test holds both to the same results.
+// usual is a fast reader for the common form of pushes and acks: only known members, and names of
+// printable ASCII without escapes. It reports no errors. On any other input it gives up, and the
+// general parser reads the body from the start. Payloads that are not plain are validated by the
+// JSON library. A fuzz test checks that both readers return the same results.
 type usual struct {
-	rest  []byte
-	odd   bool // it has given up; nothing more is read
-	fancy bool // a payload was not plain: nor will the next one be
+	rest         []byte
+	failed       bool // the reader has given up and reads nothing more
+	notPlainSeen bool // a payload was not plain, so the following ones probably are not either
 }
 
-// The members that an object has had, as bits.
+// Bit positions that record which members of an object have been read.
 const (
 	bitQueue uint = iota
 	bitPartition
@@ -31,15 +31,15 @@ const (
 	bitGroup
 )
 
-// decoders are parsers that only find the ends of payloads. A new one costs more than
-// reading a small request does.
+// decoders pools parsers that are only used to find the end of a payload. Allocating one costs more
+// than reading a small request.
 var decoders = sync.Pool{New: func() any { return &parser{dec: new(jsontext.Decoder)} }}
 
-// usualPush is ReadPush for a usual body.
+// usualPush is the fast path of ReadPush.
 func usualPush(body []byte) (items []PushItem, ok bool) {
 	p := decoders.Get().(*parser)
 	defer func() {
-		p.read(nil) // lets go of the body
+		p.read(nil) // drop the reference to the body
 		decoders.Put(p)
 	}()
 	u := usual{rest: body}
@@ -76,14 +76,14 @@ func (u *usual) pushItem(p *parser, last *PushItem) (item PushItem) {
 	return item
 }
 
-// usualAck reads the one item of a usual body of ReadAck.
+// usualAck is the fast path of ReadAck.
 func usualAck(body []byte) (item AckItem, ok bool) {
 	u := usual{rest: body}
 	item = u.ackItem(&AckItem{})
 	return item, u.done()
 }
 
-// usualAcks reads the items and the group of a usual body of ReadAckBatch.
+// usualAcks is the fast path of ReadAckBatch.
 func usualAcks(body []byte) (items []AckItem, group string, ok bool) {
 	u := usual{rest: body}
 	var seen uint
@@ -133,29 +133,29 @@ func (u *usual) ackItem(last *AckItem) AckItem {
 	return item
 }
 
-// maxAhead bounds the items that room is made for on the word of the first one.
+// maxAhead limits the capacity that is estimated from the size of the first item.
 const maxAhead = 1024
 
-// appendItem appends what was read since before bytes were left, expecting the others to
-// be as long as the first.
+// appendItem appends an item. before is the number of bytes that remained before it was read. The
+// first item's size is used to estimate the number of items.
 func appendItem[T any](u *usual, items []T, item T, before int) []T {
-	if u.need(len(items) < MaxElements); items == nil && !u.odd {
+	if u.need(len(items) < MaxElements); items == nil && !u.failed {
 		items = slices.Grow(items, min(before/(before-len(u.rest)), maxAhead))
 	}
 	return append(items, item)
 }
 
-// need gives up unless something holds.
+// need gives up unless ok is true.
 func (u *usual) need(ok bool) {
 	if !ok {
-		u.rest, u.odd = nil, true
+		u.rest, u.failed = nil, true
 	}
 }
 
-// done says that the whole body was usual.
-func (u *usual) done() bool { return !u.odd && len(bytes.TrimLeft(u.rest, blanks)) == 0 }
+// done reports whether the whole body was read without giving up.
+func (u *usual) done() bool { return !u.failed && len(bytes.TrimLeft(u.rest, blanks)) == 0 }
 
-// take passes over blanks, and over c if that comes next.
+// take skips whitespace and consumes c if it comes next.
 func (u *usual) take(c byte) bool {
 	if len(u.rest) > 0 && u.rest[0] <= ' ' {
 		u.rest = bytes.TrimLeft(u.rest, blanks)
@@ -167,13 +167,13 @@ func (u *usual) take(c byte) bool {
 	return true
 }
 
-// open begins an object or an array. An empty one is not usual.
+// open consumes the start of an object or array. An empty one makes the reader give up later.
 func (u *usual) open(bracket byte) bool {
 	u.need(u.take(bracket))
-	return !u.odd
+	return !u.failed
 }
 
-// next says whether another member or element follows.
+// next reports whether another member or element follows.
 func (u *usual) next(bracket byte) bool {
 	if u.take(',') {
 		return true
@@ -182,11 +182,11 @@ func (u *usual) next(bracket byte) bool {
 	return false
 }
 
-// text is what stands before the next quote, which may be an escaped one: the caller
-// compares it with a text without backslashes, or looks for them.
+// text returns the bytes before the next quote. That quote may be an escaped one, so the caller
+// must check for backslashes or compare with a text that has none.
 func (u *usual) text() []byte {
 	end := bytes.IndexByte(u.rest, '"')
-	if u.need(end >= 0); u.odd {
+	if u.need(end >= 0); u.failed {
 		return nil
 	}
 	text := u.rest[:end]
@@ -201,8 +201,8 @@ func (u *usual) key() []byte {
 	return key
 }
 
-// name reads a member that may be given once: null, which gives "", or a text that is good
-// for every kind of name. It shares the memory of previous when they are equal.
+// name reads a member that may appear once. It accepts null, which yields "", or a string that is
+// valid for every kind of name. It returns previous if the two are equal.
 func (u *usual) name(seen *uint, bit uint, previous string) string {
 	u.need(*seen&(1<<bit) == 0)
 	*seen |= 1 << bit
@@ -216,20 +216,20 @@ func (u *usual) name(seen *uint, bit uint, previous string) string {
 	if string(text) == previous {
 		return previous
 	}
-	if u.need(len(text) <= MaxQueueNameChars); u.odd {
+	if u.need(len(text) <= MaxQueueNameChars); u.failed {
 		return ""
 	}
 	name := string(text)
-	u.need(standsAsItIs(name))
+	u.need(needsNoEscape(name))
 	return name
 }
 
-// offset reads a number of digits only, and too few of them to overflow.
+// offset reads an unsigned integer that is too short to overflow.
 func (u *usual) offset() (n int64) {
 	const maxDigits = 18
 	u.rest = bytes.TrimLeft(u.rest, blanks)
 	end := plainDigits(u.rest, 0)
-	if u.need(end != notPlain && end <= maxDigits && (end == 1 || u.rest[0] != '0')); u.odd {
+	if u.need(end != notPlain && end <= maxDigits && (end == 1 || u.rest[0] != '0')); u.failed {
 		return 0
 	}
 	for _, digit := range u.rest[:end] {
@@ -240,17 +240,17 @@ func (u *usual) offset() (n int64) {
 }
 
 func (u *usual) payload(p *parser) []byte {
-	if !u.fancy {
+	if !u.notPlainSeen {
 		if n := plainValue(u.rest, 0, plainDepth); n != notPlain {
 			value := u.rest[:n:n]
 			u.rest = u.rest[n:]
 			return value
 		}
-		u.fancy = true
+		u.notPlainSeen = true
 	}
 	p.read(u.rest)
 	value, err := p.raw()
-	if u.need(err == nil && utf8.Valid(value)); !u.odd {
+	if u.need(err == nil && utf8.Valid(value)); !u.failed {
 		u.rest = u.rest[p.dec.InputOffset():]
 	}
 	return value

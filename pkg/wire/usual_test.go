@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// usualBodies are requests as clients write them.
+// usualBodies returns typical client requests.
 func usualBodies() []string {
 	return []string{
 		`{"items":[{"queue":"q","partition":"p","payload":{"a":[1,"é\n"]},"transactionId":"t"},{"payload":1,"queue":"q"}]}`,
@@ -18,8 +18,8 @@ func usualBodies() []string {
 	}
 }
 
-// requireAsParsed holds whatever the quick reader takes to what the parser makes of it, and
-// reports whether it took anything.
+// requireAsParsed checks that the fast reader and the general parser agree on body. It reports
+// whether the fast reader accepted it.
 func requireAsParsed(t *testing.T, body []byte) (taken bool) {
 	t.Helper()
 	same := func(want, got any, w Warnings, err error) {
@@ -49,15 +49,15 @@ func requireAsParsed(t *testing.T, body []byte) (taken bool) {
 	return taken
 }
 
-func TestUsualBodiesAndTheirNeighboursAreReadAsTheParserReadsThem(t *testing.T) {
+func TestFastReaderAgreesWithParserOnMutatedBodies(t *testing.T) {
 	t.Parallel()
-	intruders := append(strings.Split("\"\\,:{}[] \x00\x0b\x7f\xffx1é", ""),
+	insertions := append(strings.Split("\"\\,:{}[] \x00\x0b\x7f\xffx1é", ""),
 		"", "null", `"queue":"r",`, `"payload":2,`, `"status":"",`, `"status":null,`, `"acknowledgments":[{"error":""}],`)
 	for _, body := range usualBodies() {
 		require.True(t, requireAsParsed(t, []byte(body)), body)
 		for at := range len(body) {
 			requireAsParsed(t, []byte(body[:at]))
-			for _, text := range intruders {
+			for _, text := range insertions {
 				requireAsParsed(t, []byte(body[:at]+text+body[at:]))
 				requireAsParsed(t, []byte(body[:at]+text+body[at+1:]))
 			}
@@ -72,13 +72,13 @@ func FuzzUsual(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) { requireAsParsed(t, body) })
 }
 
-func TestEveryByteIsJudgedInEveryPlace(t *testing.T) {
+func TestNeedsNoEscapeForEveryByteAndPosition(t *testing.T) {
 	t.Parallel()
 	for c := range 256 {
 		for at := range 19 {
-			text := []byte(" !#[]~ !#[]~ !#[]~ ") // the neighbours of those that need escapes
+			text := []byte(" !#[]~ !#[]~ !#[]~ ") // the bytes adjacent to those that need escaping
 			text[at] = byte(c)
-			require.Equal(t, c >= ' ' && c <= '~' && c != '"' && c != '\\', standsAsItIs(string(text)), "%q", text)
+			require.Equal(t, c >= ' ' && c <= '~' && c != '"' && c != '\\', needsNoEscape(string(text)), "%q", text)
 		}
 	}
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// Has reports whether a name was sent, also as null or empty.
+// Has reports whether a name was sent, even if its value is null or empty.
 func (f *Fields) Has(name string) bool { return f.fields[f.names.index(name)].sent != nil }
 
-// Given reports whether a name has a value. Null and an empty parameter are none.
+// Given reports whether a name has a value other than null or an empty parameter.
 func (f *Fields) Given(name string) bool { return f.given(f.names.index(name)) }
 
-// Raw is the JSON of a member, null included, and nil when the member is absent.
+// Raw returns the JSON of a member, which may be null. It returns nil if the member is absent.
 func (f *Fields) Raw(name string) []byte { return f.fields[f.names.index(name)].value }
 
-// get is Raw for a value that is given.
+// get is like Raw but returns nil unless the value is Given.
 func (f *Fields) get(name string) []byte {
 	if i := f.names.index(name); f.given(i) {
 		return f.fields[i].value
@@ -41,7 +41,7 @@ func (f *Fields) wrongKind(name, allowed string) {
 	f.Reject(name, "%s is allowed here, got %s", allowed, kindName(jsontext.Value(f.Raw(name)).Kind()))
 }
 
-// scalar is a value as text, without quotes and surrounding blanks.
+// scalar returns a value as text, without quotes and surrounding whitespace.
 func (f *Fields) scalar(name string) (text string, given bool) {
 	value := f.get(name)
 	if value != nil && !f.query && value[0] == '"' {
@@ -51,23 +51,25 @@ func (f *Fields) scalar(name string) (text string, given bool) {
 	return text, text != ""
 }
 
-// Text is a string, "" when it is not given. In a body, what PostgreSQL cannot hold is replaced.
+// Text returns a string, or "" if it is not given. In a body, characters that PostgreSQL cannot
+// store are replaced.
 func (f *Fields) Text(name string) string { return f.text(name, "") }
 
-// text shares the memory of previous when they are equal: items repeat most of their strings.
+// text is like Text but returns previous if the two are equal, because items repeat most of their
+// strings.
 func (f *Fields) text(name, previous string) string {
 	switch value := f.get(name); {
 	case value == nil || f.query:
 		return string(value)
 	case value[0] == '"':
-		return proseOf(value, previous)
+		return freeTextOf(value, previous)
 	}
 	f.wrongKind(name, "a string")
 	return ""
 }
 
-// Name is a name of a kind, checked as by CheckName; "" when it is not given. A partition or a
-// transaction id may be a number, whose digits as they were written are the name.
+// Name returns a name of the given kind, validated as by CheckName, or "" if it is not given. A
+// partition or a transaction id may be sent as a number; the name is then the digits as written.
 func (f *Fields) Name(name, kind string) string { return f.name(name, kind, "") }
 
 func (f *Fields) name(name, kind, previous string) string {
@@ -92,7 +94,7 @@ func (f *Fields) name(name, kind, previous string) string {
 	return s
 }
 
-// Int is a whole number from lowest to highest, which may be written as a string.
+// Int returns a whole number from lowest to highest. It may be sent as a string.
 func (f *Fields) Int(name string, fallback, lowest, highest int) int {
 	text, given := f.scalar(name)
 	if !given {
@@ -113,7 +115,7 @@ func wholeNumber(lowest, highest int) string {
 	return fmt.Sprintf("a whole number from %d to %d", lowest, highest)
 }
 
-// Limit is Int for the size of a page: any number above highest is highest.
+// Limit is like Int for a page size. It lowers any number above highest to highest.
 func (f *Fields) Limit(name string, fallback, lowest, highest int) int {
 	if n, ok := f.anyInt(name); ok && n > highest {
 		return highest
@@ -121,7 +123,7 @@ func (f *Fields) Limit(name string, fallback, lowest, highest int) int {
 	return f.Int(name, fallback, lowest, highest)
 }
 
-// Clamped is Limit that also raises any number below lowest.
+// Clamped is like Limit and also raises any number below lowest to lowest.
 func (f *Fields) Clamped(name string, fallback, lowest, highest int) int {
 	if n, ok := f.anyInt(name); ok {
 		return min(max(n, lowest), highest)
@@ -129,7 +131,7 @@ func (f *Fields) Clamped(name string, fallback, lowest, highest int) int {
 	return f.Int(name, fallback, lowest, highest)
 }
 
-// anyInt reads a whole number of any size as the nearest int.
+// anyInt reads a whole number of any size, saturating on overflow.
 func (f *Fields) anyInt(name string) (n int, ok bool) {
 	text, _ := f.scalar(name)
 	if !f.query && strings.ContainsAny(text, ".eE") { // JSON encoders write large numbers as 1e+21
@@ -141,8 +143,8 @@ func (f *Fields) anyInt(name string) (n int, ok bool) {
 	return n, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-// Bool is true or false, which may be written as a string in any letter case. A query may also
-// say 1 or 0, yes or no.
+// Bool returns a boolean, which may be sent as a string in any letter case. A query also accepts 1,
+// 0, yes and no.
 func (f *Fields) Bool(name string, fallback bool) bool {
 	value, ok := f.boolean(name, fallback)
 	switch {
@@ -168,7 +170,7 @@ func (f *Fields) boolean(name string, fallback bool) (value, ok bool) {
 	return fallback, !given
 }
 
-// Word is one of a few words, in its documented spelling; "" when it is not given.
+// Word returns one of the given words in its documented spelling, or "" if the value is not given.
 func (f *Fields) Word(name string, words ...string) string {
 	text, given := f.scalar(name)
 	word, ok := MatchWord(text, words...)
@@ -178,7 +180,7 @@ func (f *Fields) Word(name string, words ...string) string {
 	return word
 }
 
-// WordOr is Word where every other word has a specified meaning, other, and gets a warning.
+// WordOr is like Word, but for an unknown word it adds a warning and returns other.
 func (f *Fields) WordOr(name, other string, words ...string) string {
 	if f.get(name) == nil {
 		return ""
@@ -194,13 +196,13 @@ func (f *Fields) WordOr(name, other string, words ...string) string {
 	return other
 }
 
-// Time is an instant in one of the forms of ParseTime. It is zero only when none is given.
+// Time returns an instant in one of the forms of ParseTime. It is zero only if none is given.
 func (f *Fields) Time(name string) time.Time {
 	at, _ := f.instant(name)
 	return at
 }
 
-// instant also returns the text that it has read, "" for none.
+// instant is like Time and also returns the text that it parsed, or "".
 func (f *Fields) instant(name string) (at time.Time, text string) {
 	text, _ = f.scalar(name)
 	if text == "" || f.query && text == "null" {

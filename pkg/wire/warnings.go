@@ -17,7 +17,7 @@ const MaxWarnings = 8
 // a short text of printable ASCII.
 type Warnings []string
 
-// With returns the warnings of both, without repeats and at most MaxWarnings of them.
+// With returns w with more appended, without duplicates and limited to MaxWarnings.
 func (w Warnings) With(more ...string) Warnings {
 	for _, text := range more {
 		if len(w) < MaxWarnings && !slices.Contains(w, text) {
@@ -39,8 +39,8 @@ func quote(sent string) string {
 	return strconv.QuoteToASCII(sent)
 }
 
-// warnOnce adds a warning about a name or word, unless there is one about it: the items of a
-// request tend to repeat a mistake.
+// warnOnce adds at most one warning about a name or word, because the items of a request tend to
+// repeat a mistake.
 func (p *parser) warnOnce(about string, text func() string) {
 	if len(p.warnings) < MaxWarnings && !slices.Contains(p.warned, about) {
 		p.warned = append(p.warned, about)

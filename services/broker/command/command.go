@@ -1,5 +1,5 @@
-// Package command is the command line of the broker, so that more than one program
-// can offer it.
+// Package command implements the broker's command line. It is exported so that the all-in-one
+// binary can use it too.
 package command
 
 import (
@@ -22,7 +22,7 @@ const usage = `usage: broker [migrate | check | version]
 
   (no argument)  serve until SIGINT or SIGTERM
   migrate        apply the schema to the database and exit
-  check [URL]    try out a running installation over HTTP; check --help tells more
+  check [URL]    test a running installation over HTTP; see check --help
   version        print the version
 
 --help (or -h) and --version work with every command.
@@ -30,10 +30,9 @@ const usage = `usage: broker [migrate | check | version]
 Settings are environment variables; see the README.
 `
 
-// gcPercent is what the heap grows by between collections, and gcFloor lets it grow to so
-// many bytes in any case, unless GOGC says otherwise. Most of what a broker allocates
-// lives as long as a request: measured, a fifth of its processor time under pushes and
-// pops of 100 messages.
+// Unless GOGC is set, the heap grows by gcPercent between collections, and may always grow to
+// gcFloor bytes. Most allocations live only for one request, so with Go's defaults the collector
+// would take a large share of processor time.
 const (
 	gcPercent = 150
 	gcFloor   = 64 << 20
@@ -46,7 +45,7 @@ const (
 	exitUsage  = 2
 )
 
-// Run does what the arguments ask for, and answers the exit code.
+// Run executes the command in args and returns the exit code.
 func Run(args []string, stdout, stderr io.Writer) int {
 	command := ""
 	if len(args) > 0 {
@@ -69,8 +68,8 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	return exitUsage
 }
 
-// work serves, or only migrates. The first signal asks it to stop; the second
-// one ends the process at once.
+// work runs the broker, or only the migration. The first signal starts a graceful stop, and a
+// second one ends the process at once.
 func work(migrate bool) error {
 	ignored := telemetry.CleanEnvironment()
 	cfg, err := config.Load()
@@ -79,7 +78,7 @@ func work(migrate bool) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // from now on a signal has its default effect
+	context.AfterFunc(ctx, stop) // restores the default handling for the second signal
 
 	if os.Getenv("GOGC") == "" {
 		defer app.KeepHeapFloor(gcFloor, gcPercent)()

@@ -11,16 +11,15 @@ import (
 	"github.com/google/uuid"
 )
 
-// cleanupTimeout is how long the removal may take after the last step, also when the
-// check was interrupted.
+// cleanupTimeout limits the cleanup after the last step, even if the check was interrupted.
 const cleanupTimeout = 10 * time.Second
 
-// cleanupPause is between two looks at a timer that is being delivered.
+// cleanupPause is the interval between attempts to cancel a timer that is being delivered.
 const cleanupPause = 100 * time.Millisecond
 
 var errInterrupted = errors.New("interrupted")
 
-// check is one check under way.
+// check is the state of one run.
 type check struct {
 	*client
 	queue   string
@@ -29,11 +28,11 @@ type check struct {
 	out     reporter
 	passed  map[string]bool
 
-	began    bool // something may be there to remove
+	began    bool // a step may have created something to clean up
 	messages []message
 }
 
-// Run makes the check and tells of it; the answer is whether all is well.
+// Run runs the check, reports its progress to out, and returns whether it passed.
 func Run(ctx context.Context, o Options, out reporter) bool {
 	queue := "queen-check-" + uuid.NewString()[:13]
 	c := &check{
@@ -52,7 +51,7 @@ func Run(ctx context.Context, o Options, out reporter) bool {
 	return c.report.OK
 }
 
-// redacted is a URL without its password.
+// redacted returns a URL with its password masked.
 func redacted(text string) string {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -61,11 +60,11 @@ func redacted(text string) string {
 	return u.Redacted()
 }
 
-// do makes a step whose requirements were met.
+// do runs a step, or skips it if a step that it needs did not pass.
 func (c *check) do(ctx context.Context, s step) {
 	for _, needed := range s.needs {
 		if !c.passed[needed] {
-			c.tell(Step{Name: s.name, Status: Skipped, Detail: needed + " did not pass"})
+			c.record(Step{Name: s.name, Status: Skipped, Detail: needed + " did not pass"})
 			return
 		}
 	}
@@ -76,15 +75,15 @@ func (c *check) do(ctx context.Context, s step) {
 		done.Status, done.Detail = Failed, err.Error()
 	}
 	c.passed[s.name] = err == nil
-	c.tell(done)
+	c.record(done)
 }
 
-// bounded gives a step its time.
+// bounded runs a step under the step timeout.
 func (c *check) bounded(ctx context.Context, s step) (string, error) {
 	if ctx.Err() != nil {
 		return "", errInterrupted
 	}
-	limited, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("no answer within %s", c.timeout))
+	limited, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("no response within %s", c.timeout))
 	defer cancel()
 	detail, err := s.run(limited)
 	if err != nil && ctx.Err() != nil {
@@ -93,31 +92,31 @@ func (c *check) bounded(ctx context.Context, s step) (string, error) {
 	return detail, err
 }
 
-func (c *check) tell(s Step) {
+func (c *check) record(s Step) {
 	c.report.Steps = append(c.report.Steps, s)
 	c.report.OK = c.report.OK && s.Status != Failed
 	c.out.step(s)
 }
 
-// cleanup removes whatever the steps did not, in a time of its own.
+// cleanup removes anything that the steps left behind. It has its own timeout.
 func (c *check) cleanup(ctx context.Context) {
 	if !c.began || c.passed[stepDelete] {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), cleanupTimeout, fmt.Errorf("no answer within %s", cleanupTimeout))
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), cleanupTimeout, fmt.Errorf("no response within %s", cleanupTimeout))
 	defer cancel()
 	start := time.Now()
 	done := Step{Name: "cleanup", Status: Passed, Detail: "removed what was left"}
 	if err := c.remove(ctx); err != nil {
 		done.Status = Failed
-		done.Detail = fmt.Sprintf("queue, timer and key of the name %s may be left: %v", c.queue, err)
+		done.Detail = fmt.Sprintf("the queue, timer and key named %s may remain: %v", c.queue, err)
 	}
 	done.ElapsedMs = millis(time.Since(start))
-	c.tell(done)
+	c.record(done)
 }
 
-// remove takes away all that a check makes, whether it is there or not. The timer goes
-// before the queue, which it would make again.
+// remove deletes everything that a check can create, whether or not it exists. It cancels the timer
+// first, because a firing timer would recreate the queue.
 func (c *check) remove(ctx context.Context) error {
 	_, keyErr := c.call(ctx, http.MethodDelete, c.keyPath(), nil, nil, http.StatusOK)
 	timerErr := c.cancelTimer(ctx)
@@ -125,7 +124,7 @@ func (c *check) remove(ctx context.Context) error {
 	return errors.Join(keyErr, timerErr, queueErr)
 }
 
-// cancelTimer waits for one that is being delivered.
+// cancelTimer cancels the timer, and retries while it is being delivered.
 func (c *check) cancelTimer(ctx context.Context) error {
 	for {
 		var r struct {

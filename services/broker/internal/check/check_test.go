@@ -20,7 +20,7 @@ import (
 
 func noEnv(string) string { return "" }
 
-// serve runs what is to be checked.
+// serve starts a test server and returns its URL.
 func serve(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(handler)
@@ -40,9 +40,9 @@ func TestArguments(t *testing.T) {
 		"flag provided but not defined: -quick":  {"--quick"},
 		"one URL is allowed, not 2":              {"http://a", "http://b"},
 		"begins with http:// or https://":        {"localhost:6632"},
-		"no URL that begins with":                {"postgres://u:sesame@h/d"},
-		"names a host":                           {"http://"},
-		"the URL ends before any ? and #":        {"http://a/?b=c"},
+		"must begin with":                        {"postgres://u:sesame@h/d"},
+		"name a host":                            {"http://"},
+		"must not have a query or a fragment":    {"http://a/?b=c"},
 		"the URL cannot be read":                 {"http://u:sesame%zz@a"},
 		"--timeout 99ms":                         {"--timeout", "99ms"},
 		"--timeout 1h0m1s":                       {"http://a", "--timeout", "1h1s"},
@@ -63,7 +63,7 @@ func TestArguments(t *testing.T) {
 	require.Empty(t, stderr)
 }
 
-func TestWhereTheURLComesFrom(t *testing.T) {
+func TestURLPrecedence(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{}
 	getenv := func(name string) string { return env[name] }
@@ -82,25 +82,25 @@ func TestWhereTheURLComesFrom(t *testing.T) {
 	require.Equal(t, Options{URL: "http://a", Timeout: maxTimeout, Token: "pass"}, parsed("--timeout=1h", "http://a/"))
 }
 
-func TestWhatIsNoQueenIsCalledThat(t *testing.T) {
+func TestOtherServersAreRecognised(t *testing.T) {
 	t.Parallel()
 	for want, handler := range map[string]http.HandlerFunc{
-		"answered 200 with text/html, which a broker does not: is this a Queen?": func(w http.ResponseWriter, _ *http.Request) {
+		"unexpected response 200 with text/html: is this a Queen broker?": func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, "<!doctype html><title>Welcome</title>")
 		},
-		"answered 404 with text/plain, which a broker does not: is this a Queen?": http.NotFound,
-		"answered 200 with nothing in it, which a broker does not":                func(http.ResponseWriter, *http.Request) {},
-		"answered 200 without a broker's health: is this a Queen?": func(w http.ResponseWriter, _ *http.Request) {
+		"unexpected response 404 with text/plain: is this a Queen broker?": http.NotFound,
+		"unexpected response 200 with an empty body":                       func(http.ResponseWriter, *http.Request) {},
+		"response 200 has no health report: is this a Queen broker?": func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, `{"status":"UP"}`)
 		},
-		"was sent elsewhere (302, to https://elsewhere.example/): give the URL of the broker itself": func(w http.ResponseWriter, r *http.Request) {
+		"redirected (302, to https://elsewhere.example/): give the URL of the broker itself": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "https://elsewhere.example/", http.StatusFound)
 		},
-		"was refused (401): Authentication required; --token or QUEEN_TOKEN": func(w http.ResponseWriter, _ *http.Request) {
+		"access denied (401): Authentication required; pass a token with --token or QUEEN_TOKEN": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusUnauthorized)
 			fmt.Fprint(w, `{"error":"Authentication required"}`)
 		},
-		"answered 502: upstream": func(w http.ResponseWriter, _ *http.Request) {
+		"status 502: upstream": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusBadGateway)
 			fmt.Fprint(w, `{"error":"upstream"}`)
 		},
@@ -108,11 +108,11 @@ func TestWhatIsNoQueenIsCalledThat(t *testing.T) {
 		code, stdout, _ := runCheck(serve(t, handler))
 		require.Equal(t, exitFailed, code, want)
 		require.Contains(t, stdout, want)
-		require.NotContains(t, stdout, "cleanup", "nothing was made")
+		require.NotContains(t, stdout, "cleanup", "nothing was created")
 	}
 }
 
-func TestAServerThatDoesNotAnswer(t *testing.T) {
+func TestUnreachableServerFails(t *testing.T) {
 	t.Parallel()
 	code, stdout, _ := runCheck("http://" + freeport.Address(freeport.For(t)))
 	require.Equal(t, exitFailed, code)
@@ -121,20 +121,20 @@ func TestAServerThatDoesNotAnswer(t *testing.T) {
 	slow := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	code, stdout, _ = runCheck(slow, "--timeout", "100ms")
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, stdout, "no answer within 100ms")
+	require.Contains(t, stdout, "no response within 100ms")
 }
 
-// broken is a broker that refuses pushes, and remembers what it was asked.
+// broken is a fake broker that rejects pushes and records its requests.
 type broken struct {
-	mu    sync.Mutex
-	asked []string
-	busy  int // answers of 429 before the first push is looked at
+	mu       sync.Mutex // protects the fields below
+	requests []string
+	busy     int // number of 429 responses before the first push is handled
 }
 
 func (b *broken) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.asked = append(b.asked, r.Method+" "+r.URL.Path+" "+r.Header.Get("Authorization"))
+	b.requests = append(b.requests, r.Method+" "+r.URL.Path+" "+r.Header.Get("Authorization"))
 	switch {
 	case r.URL.Path == "/health":
 		fmt.Fprint(w, `{"status":"healthy","database":"connected","version":"9.9"}`)
@@ -159,14 +159,14 @@ func TestAFailedStepLeavesNothingBehind(t *testing.T) {
 	code, stdout, _ := runCheck("--token", "pass", serve(t, b.ServeHTTP))
 	require.Equal(t, exitFailed, code)
 	require.Contains(t, stdout, "version 9.9\n")
-	require.Contains(t, stdout, "answered 500: the disk is full\n")
+	require.Contains(t, stdout, "status 500: the disk is full\n")
 	require.Contains(t, stdout, "3 of 8 steps failed")
-	asked := strings.Join(b.asked, "\n")
-	require.Equal(t, 2, strings.Count(asked, "POST /api/v1/push"), "it came again when it was told to")
+	requests := strings.Join(b.requests, "\n")
+	require.Equal(t, 2, strings.Count(requests, "POST /api/v1/push"), "the push is retried after the 429")
 	for _, path := range []string{"/api/v1/kv/queen-check-", "/api/v1/timers/queen-check-", "/api/v1/resources/queues/queen-check-"} {
-		require.Contains(t, asked, "DELETE "+path)
+		require.Contains(t, requests, "DELETE "+path)
 	}
-	require.Equal(t, len(b.asked), strings.Count(asked, " Bearer pass"))
+	require.Equal(t, len(b.requests), strings.Count(requests, " Bearer pass"))
 }
 
 func TestTheCleanupDoesNotOvertakeAnInterruptedWrite(t *testing.T) {
@@ -183,15 +183,15 @@ func TestTheCleanupDoesNotOvertakeAnInterruptedWrite(t *testing.T) {
 	require.False(t, Run(ctx, Options{URL: url, Timeout: time.Minute}, &textReporter{out: io.Discard}))
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	require.Regexp(t, `^GET /health ,POST /api/v1/configure (,DELETE [^,]+){3}$`, strings.Join(b.asked, ","))
+	require.Regexp(t, `^GET /health ,POST /api/v1/configure (,DELETE [^,]+){3}$`, strings.Join(b.requests, ","))
 }
 
-func TestAWriteIsHeardOutAfterAnInterruptionButNotAfterItsTime(t *testing.T) {
+func TestWriteOutlivesAnInterruptButNotItsDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		lasts := func(ctx context.Context) time.Duration {
 			began := time.Now()
-			write, done := heardOut(ctx)
+			write, done := withWriteGrace(ctx)
 			defer done()
 			<-write.Done()
 			require.Equal(t, context.Cause(ctx), context.Cause(write))
@@ -213,10 +213,10 @@ func TestJSONIsComparedByValue(t *testing.T) {
 	require.False(t, sameJSON([]byte(``), []byte(``)))
 }
 
-func TestRetryAfterIsBelievedWithinReason(t *testing.T) {
+func TestRetryAfterIsCapped(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]time.Duration{"": time.Second, "0": time.Second, "2": 2 * time.Second, "9999": maxRetryAfter, "soon": time.Second} {
-		require.Equal(t, want, answer{header: http.Header{"Retry-After": {text}}}.retryAfter(), text)
+		require.Equal(t, want, response{header: http.Header{"Retry-After": {text}}}.retryAfter(), text)
 	}
 }
 

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	maxAnswer = 1 << 20 // bytes that are read of an answer
-	maxShown  = 200     // characters that are shown of an error
-	// maxRetryAfter is the longest that a broker is believed that asks to come again.
+	maxResponse = 1 << 20 // bytes read from a response
+	maxShown    = 200     // characters of an error that are shown
+	// maxRetryAfter caps the delay that a Retry-After header can request.
 	maxRetryAfter = 5 * time.Second
-	// writeGrace is how long after an interruption the answer to a write is still waited for.
+	// writeGrace is how long a write may still run after an interrupt.
 	writeGrace = 5 * time.Second
 )
 
@@ -32,20 +32,20 @@ type client struct {
 func newClient(base, token string) *client {
 	return &client{base: base, token: token, http: &http.Client{
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment},
-		// A broker redirects nowhere: what does is something else.
+		// A broker never redirects, so a redirect means that the URL is wrong.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
 
-// answer is what came back.
-type answer struct {
+// response is an HTTP response with its body read.
+type response struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-// call sends a request and decodes the answer, which must have one of the statuses. It
-// comes again for as long as it is told to.
+// call sends a request and decodes the response, which must have one of the wanted statuses. It
+// retries on 429 until ctx ends.
 func (c *client) call(ctx context.Context, method, path string, body, into any, want ...int) (int, error) {
 	var text []byte
 	if body != nil {
@@ -68,9 +68,10 @@ func (c *client) call(ctx context.Context, method, path string, body, into any, 
 	}
 }
 
-// heardOut outlasts an interruption of ctx by writeGrace, but not its deadline. A broker
-// finishes a write that its client has given up, and might do so behind the cleanup.
-func heardOut(ctx context.Context) (_ context.Context, done func()) {
+// withWriteGrace returns a context that ends writeGrace after ctx is cancelled, or at the deadline
+// of ctx. A broker finishes a write even if its client gives up, and that write could otherwise
+// commit after the cleanup.
+func withWriteGrace(ctx context.Context) (_ context.Context, done func()) {
 	own, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		if errors.Is(ctx.Err(), context.Canceled) {
@@ -81,15 +82,15 @@ func heardOut(ctx context.Context) (_ context.Context, done func()) {
 	return own, func() { stop(); cancel(nil) }
 }
 
-func (c *client) send(ctx context.Context, method, path string, body []byte) (answer, error) {
+func (c *client) send(ctx context.Context, method, path string, body []byte) (response, error) {
 	if method != http.MethodGet && ctx.Err() == nil {
 		var done func()
-		ctx, done = heardOut(ctx)
+		ctx, done = withWriteGrace(ctx)
 		defer done()
 	}
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	req.Header.Set("Accept", "application/json")
 	req.Header.Set("User-Agent", "queen-check")
@@ -102,19 +103,19 @@ func (c *client) send(ctx context.Context, method, path string, body []byte) (an
 	resp, err := c.http.Do(req)
 	if err != nil {
 		if ctx.Err() != nil {
-			return answer{}, context.Cause(ctx)
+			return response{}, context.Cause(ctx)
 		}
-		return answer{}, err
+		return response{}, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return answer{resp.StatusCode, resp.Header, text}, err
+	return response{resp.StatusCode, resp.Header, text}, err
 }
 
-func (a answer) retryAfter() time.Duration {
+func (a response) retryAfter() time.Duration {
 	seconds, err := strconv.Atoi(a.header.Get("Retry-After"))
 	if err != nil || seconds < 1 {
 		return time.Second
@@ -122,8 +123,8 @@ func (a answer) retryAfter() time.Duration {
 	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 }
 
-// decode requires a status and, with it, JSON.
-func (a answer) decode(into any, want []int) error {
+// decode checks that the status is a wanted one and decodes the JSON body.
+func (a response) decode(into any, want []int) error {
 	for _, status := range want {
 		if a.status != status {
 			continue
@@ -132,30 +133,31 @@ func (a answer) decode(into any, want []int) error {
 			return nil
 		}
 		if err := json.Unmarshal(a.body, into); err != nil {
-			return fmt.Errorf("answered %d with %s, which a broker does not: is this a Queen?", a.status, a.kind())
+			return fmt.Errorf("unexpected response %d with %s: is this a Queen broker?", a.status, a.kind())
 		}
 		return nil
 	}
 	return a.rejection()
 }
 
-// rejection tells of an answer that was not wanted.
-func (a answer) rejection() error {
+// rejection returns an error that describes an unexpected response.
+func (a response) rejection() error {
 	if a.status >= 300 && a.status < 400 {
-		return fmt.Errorf("was sent elsewhere (%d, to %s): give the URL of the broker itself", a.status, a.header.Get("Location"))
+		return fmt.Errorf("redirected (%d, to %s): give the URL of the broker itself", a.status, a.header.Get("Location"))
 	}
 	text := a.errorText()
 	switch {
 	case a.status == http.StatusUnauthorized || a.status == http.StatusForbidden:
-		return fmt.Errorf("was refused (%d): %s; --token or QUEEN_TOKEN is for such an installation", a.status, text)
+		return fmt.Errorf("access denied (%d): %s; pass a token with --token or QUEEN_TOKEN", a.status, text)
 	case text == "":
-		return fmt.Errorf("answered %d with %s, which a broker does not: is this a Queen?", a.status, a.kind())
+		return fmt.Errorf("unexpected response %d with %s: is this a Queen broker?", a.status, a.kind())
 	}
-	return fmt.Errorf("answered %d: %s", a.status, text)
+	return fmt.Errorf("status %d: %s", a.status, text)
 }
 
-// errorText is what a broker says of a refusal: in an object, or of an item.
-func (a answer) errorText() string {
+// errorText returns the error message of a response, from the top-level object or from the first
+// failed item.
+func (a response) errorText() string {
 	type rejection struct {
 		Error string `json:"error"`
 	}
@@ -174,15 +176,15 @@ func (a answer) errorText() string {
 	return ""
 }
 
-// kind is what the body is.
-func (a answer) kind() string {
+// kind describes the type of the body for an error message.
+func (a response) kind() string {
 	if len(a.body) == 0 {
-		return "nothing in it"
+		return "an empty body"
 	}
 	if media, _, err := mime.ParseMediaType(a.header.Get("Content-Type")); err == nil {
 		return media
 	}
-	return "something unnamed"
+	return "an unknown content type"
 }
 
 func shorten(s string) string {
@@ -193,7 +195,7 @@ func shorten(s string) string {
 	return s
 }
 
-// pause waits, or until ctx ends.
+// pause waits for d, or until ctx ends.
 func pause(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

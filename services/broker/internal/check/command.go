@@ -34,34 +34,34 @@ const (
 
 const usage = `usage: broker check [flags] [URL]
 
-Tries out a running installation: health, configure, push, pop, ack, a timer, a key,
-delete. It uses a queue of its own and leaves nothing behind. The URL is that of a
-broker or of what stands before several; without it QUEEN_URL, or else
+Tests a running installation: health, configure, push, pop, ack, a timer, a key,
+delete. It uses its own queue and leaves nothing behind. The URL is that of a
+broker or a load balancer. It defaults to QUEEN_URL, and then to
 http://localhost:$PORT (6632).
 
-  --timeout 30s   longest that one step may take, the wait for the timer included
+  --timeout 30s   timeout of each step, including the wait for the timer
   --json          report in JSON
-  --token TOKEN   bearer token, where access is guarded; without it QUEEN_TOKEN
+  --token TOKEN   bearer token, if one is required; defaults to QUEEN_TOKEN
   --help, -h      print this text
   --version       print the version
 
-Exit code: 0 all is well, 1 a step failed, 2 wrong arguments.
+Exit code: 0 all steps passed, 1 a step failed, 2 wrong arguments.
 `
 
-// Options says what to check.
+// Options configures a check.
 type Options struct {
-	URL     string        // of a broker, without a slash at its end
+	URL     string        // of a broker, without a trailing slash
 	Timeout time.Duration // of one step
 	Token   string        // bearer; may be empty
-	JSON    bool          // how to report
+	JSON    bool          // report in JSON instead of text
 }
 
-// Command is `broker check` without its first word. getenv reads the environment.
+// Command runs `broker check` with the arguments after "check". getenv reads the environment.
 func Command(args []string, getenv func(string) string, stdout, stderr io.Writer) int {
 	if cli.HelpOrVersion(args, usage, stdout) {
 		return exitOK
 	}
-	// No HTTP header can hold a carriage return, so even the token loses it.
+	// An HTTP header cannot contain a carriage return, so it is trimmed from the token too.
 	trimmed := func(name string) string { return config.TrimCR(getenv(name)) }
 	if trimmed(tokenVariable) != getenv(tokenVariable) {
 		fmt.Fprintf(stderr, "broker check: warning: %s ends in a carriage return (CR), which is not sent\n", tokenVariable)
@@ -84,7 +84,7 @@ func Command(args []string, getenv func(string) string, stdout, stderr io.Writer
 	return exitOK
 }
 
-// parse reads the arguments, in which flags may stand on either side of the URL.
+// parse reads the arguments. Flags may come before or after the URL.
 func parse(args []string, getenv func(string) string) (Options, error) {
 	var o Options
 	flags := flag.NewFlagSet("check", flag.ContinueOnError)
@@ -116,7 +116,7 @@ func parse(args []string, getenv func(string) string) (Options, error) {
 	return o, err
 }
 
-// targetOf is the URL that is meant.
+// targetOf returns the URL to check, from the arguments or the environment.
 func targetOf(rest []string, getenv func(string) string) (string, error) {
 	text := getenv("QUEEN_URL")
 	if len(rest) == 1 {
@@ -134,9 +134,9 @@ func targetOf(rest []string, getenv func(string) string) (string, error) {
 	case err != nil:
 		return "", errors.New("the URL cannot be read")
 	case u.Scheme != "http" && u.Scheme != "https" || u.Host == "":
-		return "", fmt.Errorf("%q is no URL that begins with http:// or https:// and names a host", u.Redacted())
+		return "", fmt.Errorf("%q must begin with http:// or https:// and name a host", u.Redacted())
 	case u.RawQuery != "" || u.Fragment != "":
-		return "", errors.New("the URL ends before any ? and #")
+		return "", errors.New("the URL must not have a query or a fragment")
 	}
 	return strings.TrimRight(u.String(), "/"), nil
 }

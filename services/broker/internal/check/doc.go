@@ -1,4 +1,4 @@
-// Package check tries an installation out from outside, by its HTTP surface alone: it
-// makes a queue of its own, sends messages through it, waits for a timer, uses a key,
-// and removes all of it again, whatever happens in between.
+// Package check tests a running installation through its HTTP API. It creates a queue, sends
+// messages through it, waits for a timer and uses a key. It removes all of these afterwards, even
+// if a step fails.
 package check

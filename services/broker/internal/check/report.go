@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Status is how a step ended.
+// Status is the result of a step.
 type Status string
 
-// How a step ends.
+// The possible results of a step.
 const (
 	Passed  Status = "ok"
 	Failed  Status = "failed"
-	Skipped Status = "skipped" // one that it builds on failed
+	Skipped Status = "skipped" // a step that it needs did not pass
 )
 
 // Step is the outcome of one step.
@@ -30,13 +30,13 @@ type Step struct {
 type Report struct {
 	URL       string  `json:"url"`
 	Queue     string  `json:"queue"`
-	Version   string  `json:"version"` // of the broker that answered; empty when unknown
+	Version   string  `json:"version"` // of the broker that responded; empty if unknown
 	OK        bool    `json:"ok"`
 	ElapsedMs float64 `json:"elapsedMs"`
 	Steps     []Step  `json:"steps"`
 }
 
-// reporter tells people or programs of a check.
+// reporter outputs the progress and the result of a check.
 type reporter interface {
 	begin(r *Report)
 	step(s Step)

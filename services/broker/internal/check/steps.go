@@ -29,9 +29,9 @@ const (
 	count     = 3 // messages
 
 	timerDelay = 300 * time.Millisecond
-	// popWait is how long one pop waits; waits of proxies are often a minute.
+	// popWait is how long one pop waits. It is well below the usual proxy timeout of a minute.
 	popWait = 5 * time.Second
-	// popPause is between two of them: where pops are held back they answer at once.
+	// popPause is the delay between pops, which return immediately during pop maintenance.
 	popPause = 100 * time.Millisecond
 )
 
@@ -54,7 +54,7 @@ func (c *check) steps() []step {
 	}
 }
 
-// message is one that was pushed, and then one that was popped.
+// message is a popped message.
 type message struct {
 	TransactionID string          `json:"transactionId"`
 	PartitionID   string          `json:"partitionId"`
@@ -74,7 +74,7 @@ func (c *check) health(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case r.Status == "" || r.Database == "":
-		return "", fmt.Errorf("answered %d without a broker's health: is this a Queen?", status)
+		return "", fmt.Errorf("response %d has no health report: is this a Queen broker?", status)
 	case status != http.StatusOK:
 		return "", fmt.Errorf("the broker is %s: its database is %s", r.Status, r.Database)
 	}
@@ -109,7 +109,7 @@ func (c *check) push(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if len(results) != count {
-		return "", fmt.Errorf("%d messages were answered with %d results", count, len(results))
+		return "", fmt.Errorf("pushed %d messages but got %d results", count, len(results))
 	}
 	for i, r := range results {
 		// A proxy may have sent it twice.
@@ -120,7 +120,7 @@ func (c *check) push(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d messages", count), nil
 }
 
-// popPartition takes what a partition holds, and waits for it where wait is above 0.
+// popPartition pops from a partition. It waits for messages if wait is positive.
 func (c *check) popPartition(ctx context.Context, partition, query string, wait time.Duration) ([]message, error) {
 	path := fmt.Sprintf("/api/v1/pop/queue/%s/partition/%s?batch=%d%s", c.queue, partition, count+1, query)
 	if wait > 0 {
@@ -139,16 +139,16 @@ func (c *check) pop(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case len(got) == 0:
-		return "", fmt.Errorf("none of %d messages came: pops may be held back (pop maintenance)", count)
+		return "", fmt.Errorf("received none of %d messages: pop maintenance may be on", count)
 	case len(got) != count:
-		return "", fmt.Errorf("%d messages came instead of %d", len(got), count)
+		return "", fmt.Errorf("received %d messages instead of %d", len(got), count)
 	}
 	for i, m := range got {
 		if want := fmt.Sprintf("%s-%d", c.queue, i); m.TransactionID != want {
 			return "", fmt.Errorf("message %d is %q and not %q: they are out of order", i, m.TransactionID, want)
 		}
 		if !sameJSON(m.Data, c.payload(i)) {
-			return "", fmt.Errorf("message %d came with another payload: %s", i, shorten(string(m.Data)))
+			return "", fmt.Errorf("message %d has a different payload: %s", i, shorten(string(m.Data)))
 		}
 	}
 	c.messages = got
@@ -176,13 +176,13 @@ func (c *check) ack(ctx context.Context) (string, error) {
 		}
 	}
 	if len(results) != len(acks) {
-		return "", fmt.Errorf("%d acknowledgements were answered with %d results", len(acks), len(results))
+		return "", fmt.Errorf("sent %d acknowledgements but got %d results", len(acks), len(results))
 	}
 	left, err := c.popPartition(ctx, partition, "", 0)
 	if err == nil && len(left) > 0 {
-		err = fmt.Errorf("%d messages came again", len(left))
+		err = fmt.Errorf("%d messages were redelivered", len(left))
 	}
-	return "none comes again", err
+	return "no redelivery", err
 }
 
 func (c *check) timer(ctx context.Context) (string, error) {
@@ -207,14 +207,14 @@ func (c *check) timer(ctx context.Context) (string, error) {
 	}
 }
 
-// delivered judges what came of the timer.
+// delivered verifies the message that the timer produced.
 func (c *check) delivered(got []message, id string, due time.Time) (string, error) {
 	late := time.Since(due)
 	switch {
 	case len(got) != 1 || got[0].ID != id:
-		return "", fmt.Errorf("%d messages came, and the first is not the one that was promised", len(got))
+		return "", fmt.Errorf("received %d messages instead of the one that was scheduled", len(got))
 	case !sameJSON(got[0].Data, c.payload(count)):
-		return "", fmt.Errorf("the message came with another payload: %s", shorten(string(got[0].Data)))
+		return "", fmt.Errorf("the message has a different payload: %s", shorten(string(got[0].Data)))
 	}
 	return fmt.Sprintf("the message came %s after its time", late.Round(time.Millisecond)), nil
 }
@@ -257,19 +257,19 @@ func (c *check) key(ctx context.Context) (string, error) {
 	return "written, read, deleted", nil
 }
 
-// keyAnswer is what a broker says of a key.
-type keyAnswer struct {
+// keyResponse is the response to an operation on a key.
+type keyResponse struct {
 	Applied bool            `json:"applied"`
 	Found   bool            `json:"found"`
 	Value   json.RawMessage `json:"value"`
 }
 
-// keyLife is the net under a check that is killed.
-const keyLife = time.Hour
+// keyTTL makes the key expire if the check is killed before its cleanup.
+const keyTTL = time.Hour
 
 func (c *check) writeKey(ctx context.Context) error {
-	var r keyAnswer
-	body := map[string]any{"value": c.payload(0), "ttlSeconds": int(keyLife.Seconds())}
+	var r keyResponse
+	body := map[string]any{"value": c.payload(0), "ttlSeconds": int(keyTTL.Seconds())}
 	_, err := c.call(ctx, http.MethodPut, c.keyPath(), body, &r, http.StatusOK)
 	if err == nil && !r.Applied {
 		err = errors.New("it was not applied")
@@ -278,10 +278,10 @@ func (c *check) writeKey(ctx context.Context) error {
 }
 
 func (c *check) readKey(ctx context.Context) error {
-	var r keyAnswer
+	var r keyResponse
 	_, err := c.call(ctx, http.MethodGet, c.keyPath(), nil, &r, http.StatusOK)
 	if err == nil && (!r.Found || !sameJSON(r.Value, c.payload(0))) {
-		err = fmt.Errorf("another value came: %s", shorten(string(r.Value)))
+		err = fmt.Errorf("got a different value: %s", shorten(string(r.Value)))
 	}
 	return err
 }
@@ -290,7 +290,7 @@ func (c *check) deleteKey(ctx context.Context) error {
 	if _, err := c.call(ctx, http.MethodDelete, c.keyPath(), nil, nil, http.StatusOK); err != nil {
 		return err
 	}
-	var r keyAnswer
+	var r keyResponse
 	_, err := c.call(ctx, http.MethodGet, c.keyPath(), nil, &r, http.StatusOK)
 	if err == nil && r.Found {
 		err = errors.New("the key is still there")
@@ -298,7 +298,7 @@ func (c *check) deleteKey(ctx context.Context) error {
 	return err
 }
 
-// delete removes all of it; the queue must have been there.
+// delete removes the timer, the key and the queue. The queue must exist.
 func (c *check) delete(ctx context.Context) (string, error) {
 	if !c.passed[stepTimer] {
 		if err := c.cancelTimer(ctx); err != nil {
@@ -317,12 +317,12 @@ func (c *check) delete(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if !r.Deleted {
-		return "", errors.New("the queue was gone already")
+		return "", errors.New("the queue did not exist")
 	}
 	return "nothing is left", nil
 }
 
-// sameJSON compares values, whatever the spelling.
+// sameJSON compares two JSON values, ignoring formatting and member order.
 func sameJSON(a, b json.RawMessage) bool {
 	var x, y any
 	if json.Unmarshal(a, &x) != nil || json.Unmarshal(b, &y) != nil {

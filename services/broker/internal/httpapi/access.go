@@ -9,20 +9,20 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Access is who may use a route where requests are authenticated. The classes are
-// no ladder: whoever may only write reads nothing, and the reverse.
+// Access is the class of roles that may use a route when requests are authenticated. The classes
+// are not ordered: a write-only role cannot read, and a read-only role cannot write.
 type Access int
 
-// The classes of access, with the roles that pass.
+// The access classes, with the roles that each admits.
 const (
-	ReadWrite Access = iota // read-write, admin; also for what is not known
-	Public                  // everybody, with or without a token
+	ReadWrite Access = iota // read-write, admin; also the default
+	Public                  // any client, with or without a token
 	ReadOnly                // read-only, read-write, admin
 	WriteOnly               // write-only, read-write, admin
 	Admin                   // admin
 )
 
-// String is the class as documents write it.
+// String returns the name of the class as openapi.yaml spells it.
 func (a Access) String() string {
 	return [...]string{"read-write", "public", "read-only", "write-only", "admin"}[a]
 }
@@ -33,18 +33,18 @@ type Route struct {
 	Access       Access
 }
 
-// Routes are the routes of the surface, in the order of their registration. HEAD,
-// which stands beside every GET that changes nothing, is left out.
+// Routes returns all routes in the order of their registration. It omits HEAD, which is served for
+// every GET without side effects.
 func (a *API) Routes() []Route { return append([]Route(nil), a.routes...) }
 
-// add adds a route whose handler takes care of the query. A path that does not end in a name of
-// the user's is also served with a trailing slash.
+// add registers a route whose handler reads the query itself. Unless the path ends in a parameter,
+// it is also served with a trailing slash.
 func (a *API) add(method, path string, access Access, h echo.HandlerFunc) {
 	a.serve(method, path, h)
 	a.routes = append(a.routes, Route{method, path, access})
 }
 
-// addRead is add for a route that changes nothing, so that HEAD is harmless.
+// addRead is like add for a GET without side effects, and also serves HEAD.
 func (a *API) addRead(path string, access Access, h echo.HandlerFunc) {
 	a.add(http.MethodGet, path, access, h)
 	a.serve(http.MethodHead, path, h)
@@ -54,7 +54,7 @@ func (a *API) serve(method, path string, h echo.HandlerFunc) {
 	a.echo.Add(method, path, h)
 	if last := path[strings.LastIndexByte(path, '/')+1:]; !strings.ContainsAny(last, ":*") {
 		a.echo.Add(method, path+"/", func(c echo.Context) error {
-			c.SetPath(path) // one route in logs and metrics
+			c.SetPath(path) // logs and metrics show both forms as one route
 			return h(c)
 		})
 	}
@@ -67,7 +67,7 @@ func (a *API) route(method, path string, access Access, h echo.HandlerFunc) {
 	a.add(method, path, access, a.ignoringQuery(h))
 }
 
-// read adds a route without parameters that changes nothing.
+// read adds a GET route that has no parameters and no side effects.
 func (a *API) read(path string, access Access, h echo.HandlerFunc) {
 	a.addRead(path, access, a.ignoringQuery(h))
 }
@@ -79,9 +79,9 @@ func (a *API) readWith(path string, access Access, names *wire.Names, h queryHan
 	a.addRead(path, access, a.withQuery(names, h))
 }
 
-// strays tells whether the last name in the path has swallowed slashes: the router
-// gives such a name all the rest of the path when no route goes on below it.
-func strays(c echo.Context) bool {
+// hasExtraSegments reports whether the last path parameter contains slashes. The router assigns the
+// whole rest of the path to that parameter if no longer route exists.
+func hasExtraSegments(c echo.Context) bool {
 	route := c.Path()
 	return strings.HasPrefix(route[strings.LastIndexByte(route, '/')+1:], ":") &&
 		strings.Count(c.Request().URL.RawPath, "/") != strings.Count(route, "/")

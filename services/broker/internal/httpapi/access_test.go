@@ -9,7 +9,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
-// accessOf is who may use which route, by the promise of the wire.
+// accessOf returns the expected access class of every route.
 func accessOf() map[string]httpapi.Access {
 	return map[string]httpapi.Access{
 		"POST /api/v1/push":                                              httpapi.WriteOnly,
@@ -95,10 +95,10 @@ func accessOf() map[string]httpapi.Access {
 	}
 }
 
-// param matches a name in a path, which the router and documents may call differently.
+// param matches a path parameter, whose name may differ between the router and this table.
 var param = regexp.MustCompile(`:\w+`)
 
-func TestEveryRouteHasItsClassOfAccess(t *testing.T) {
+func TestEveryRouteHasItsAccessClass(t *testing.T) {
 	t.Parallel()
 	promised := map[string]string{}
 	for route, access := range accessOf() {

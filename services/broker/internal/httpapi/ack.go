@@ -11,14 +11,14 @@ import (
 )
 
 // ack handles POST /api/v1/ack.
-func (a *API) ack(c echo.Context) error { return a.settle(c, wire.ReadAck) }
+func (a *API) ack(c echo.Context) error { return a.serveAck(c, wire.ReadAck) }
 
 // ackBatch handles POST /api/v1/ack/batch.
-func (a *API) ackBatch(c echo.Context) error { return a.settle(c, wire.ReadAckBatch) }
+func (a *API) ackBatch(c echo.Context) error { return a.serveAck(c, wire.ReadAckBatch) }
 
-func (a *API) settle(c echo.Context, parse func([]byte) (wire.AckRequest, wire.Warnings, error)) error {
+func (a *API) serveAck(c echo.Context, parse func([]byte) (wire.AckRequest, wire.Warnings, error)) error {
 	unwatch(c.Request().Context())
-	return a.withItems(c, upkeep, func(b *body) error {
+	return a.withItems(c, classOther, func(b *body) error {
 		req, w, err := parse(b.bytes())
 		if err == nil {
 			err = req.Check()
@@ -56,7 +56,7 @@ func (a *API) extend(c echo.Context) error {
 		}
 		a.warn(c, w)
 		result := wire.ExtendResult{LeaseID: lease}
-		// What cannot be a lease id is an unknown lease, not a bad request.
+		// An invalid lease id is treated as an unknown lease, not as a bad request.
 		if wire.CheckName(wire.KindLease, lease) == nil {
 			result, err = a.deps.Ack.Extend(c.Request().Context(), a.tenant(c), lease, seconds)
 			if err != nil {

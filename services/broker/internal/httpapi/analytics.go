@@ -13,11 +13,10 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Analytics are the readers of figures: of the state now, and of what was written over
-// time.
+// Analytics reads statistics, both current values and time series.
 type Analytics interface {
 	QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
-	// QueueDepth is nil for an unknown queue.
+	// QueueDepth returns nil for an unknown queue.
 	QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (store.RawJSON, error)
 	Overview(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
@@ -59,24 +58,24 @@ func (a *API) addAnalyticsRoutes() {
 	a.read("/api/v1/analytics/postgres-stats", ReadOnly, a.postgresStats)
 }
 
-// Bounds of a series. Points of the longest windows are six hours wide.
+// Limits of a time series. In the longest windows each point covers six hours.
 const (
 	seriesPointsMax = 10_000
 	seriesWindowMax = seriesPointsMax * 6 * time.Hour
 )
 
-// labelNames are the parameters that choose queues, and more.
+// labelNames returns the parameters that select queues, plus the given ones.
 func labelNames(more ...string) *wire.Names {
 	return wire.NewNames(append([]string{"queue", "namespace", "task"}, more...)...)
 }
 
-// seriesFilter is some parameters of a series, and how they are read.
+// seriesFilter declares some parameters of a time series and the function that reads them.
 type seriesFilter struct {
 	names []string
 	read  func(p *wire.Fields, f *store.TimeseriesFilter)
 }
 
-// series is the handler of a reader that takes a window and filters.
+// series returns the handler for a time series that takes a window and the given filters.
 func (a *API) series(
 	verb string, read func(r Analytics, ctx context.Context, f store.TimeseriesFilter) (store.RawJSON, error), filters ...seriesFilter,
 ) echo.HandlerFunc {
@@ -120,7 +119,7 @@ var (
 	}}
 )
 
-// window is the part of the time from from to to, either of which may be absent.
+// window reads and validates the parameters from and to. Either may be absent.
 func window(p *wire.Fields, most time.Duration) (from, to time.Time) {
 	from, to = p.Time("from"), p.Time("to")
 	end := to
@@ -139,8 +138,8 @@ func window(p *wire.Fields, most time.Duration) (from, to time.Time) {
 	return from, to
 }
 
-// statusQueues handles GET /api/v1/status/queues. Its figures are the last ones: from and
-// to, which clients send, choose nothing.
+// statusQueues handles GET /api/v1/status/queues. It returns the latest statistics. Clients send
+// from and to, which are validated but have no effect.
 func (a *API) statusQueues(c echo.Context, p *wire.Fields) error {
 	f := store.StatusFilter{
 		Queue: p.Name("queue", wire.KindQueue), Namespace: p.Name("namespace", wire.KindNamespace), Task: p.Name("task", wire.KindTask),
@@ -156,7 +155,8 @@ func (a *API) statusQueues(c echo.Context, p *wire.Fields) error {
 
 const statusQueuesDefault = 100
 
-// statusQueue handles GET /api/v1/status/queues/:queue. Partitions are always there.
+// statusQueue handles GET /api/v1/status/queues/:queue. The response always includes the
+// partitions.
 func (a *API) statusQueue(c echo.Context, _ *wire.Fields) error {
 	queue, err := name(c, "queue", wire.KindQueue)
 	if err != nil {
@@ -167,8 +167,7 @@ func (a *API) statusQueue(c echo.Context, _ *wire.Fields) error {
 	})
 }
 
-// messageVolume handles GET /api/v1/status/analytics. An interval that is none is an
-// hour.
+// messageVolume handles GET /api/v1/status/analytics. An unknown interval is treated as an hour.
 func (a *API) messageVolume(c echo.Context, p *wire.Fields) error {
 	width := time.Hour
 	f := store.TimeseriesFilter{
@@ -191,12 +190,12 @@ func (a *API) messageVolume(c echo.Context, p *wire.Fields) error {
 	return a.procedure(c, "analytics", func(ctx context.Context) (store.RawJSON, error) { return a.deps.Analytics.Analytics(ctx, f) })
 }
 
-// refreshStats handles POST /api/v1/stats/refresh. Of a body nothing is read.
+// refreshStats handles POST /api/v1/stats/refresh. It ignores the body.
 func (a *API) refreshStats(c echo.Context) error {
 	return a.procedure(c, "stats refresh", a.deps.Analytics.RefreshStatsNow)
 }
 
-// Bounds of what the readers of single rows look at. A limit is clamped to them.
+// Defaults and maximums of the parameter limit on the next two routes.
 const (
 	signaturesDefault = 200
 	signaturesMax     = 1000
@@ -219,8 +218,8 @@ func (a *API) dlqSignatures(c echo.Context, p *wire.Fields) error {
 	})
 }
 
-// partitionLiveness handles GET /api/v1/analytics/partition-liveness. An empty label is
-// one like any other.
+// partitionLiveness handles GET /api/v1/analytics/partition-liveness. An empty label is a filter
+// value, not an absent filter.
 func (a *API) partitionLiveness(c echo.Context, p *wire.Fields) error {
 	label := func(param, kind string) *string {
 		value := p.Name(param, kind)

@@ -17,7 +17,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
-// readers answer with what they were asked.
+// readers is a fake that returns its arguments as the result.
 type readers struct{}
 
 func told(reader string, asked any) (store.RawJSON, error) {
@@ -100,12 +100,12 @@ func setupReaders(t *testing.T) *bundle {
 	return setupWith(t, func(d *httpapi.Deps) { d.Analytics = readers{} })
 }
 
-func TestReadersAreAskedWhatTheQuerySays(t *testing.T) {
+func TestAnalyticsQueriesBecomeFilters(t *testing.T) {
 	t.Parallel()
 	b := setupReaders(t)
 	const base = "/api/v1/"
 	asked := func(reader, filter string) string { return `{"asked":` + filter + `,"reader":"` + reader + `"}` }
-	for path, answer := range map[string]string{
+	for path, response := range map[string]string{
 		"status": asked("status", `{`+nobody+`}`),
 		"analytics/queue-lag?queue=q&from=2026-05-01T10:00:00Z&to=2026-05-01&to=x": `{"error":"from must not be after to"}`,
 		"analytics/queue-lag?queue=q&from=2026-05-01T10:00:00%2B02:00&to=2026-05-01T09:00": asked("lag",
@@ -143,19 +143,19 @@ func TestReadersAreAskedWhatTheQuerySays(t *testing.T) {
 	} {
 		status := http.StatusOK
 		switch {
-		case strings.Contains(answer, "not found"):
+		case strings.Contains(response, "not found"):
 			status = http.StatusNotFound
-		case strings.HasPrefix(answer, `{"error"`):
+		case strings.HasPrefix(response, `{"error"`):
 			status = http.StatusBadRequest
 		}
-		b.want(http.MethodGet, base+path, "", status, answer)
+		b.want(http.MethodGet, base+path, "", status, response)
 	}
 	b.want(http.MethodPost, base+"stats/refresh", "", http.StatusOK, asked("refresh", `null`))
 	_, body := b.call(http.MethodGet, base+"status/queues?queue=q&namespace=n&task=t&offset=3&from=2026-01-01", "")
 	require.JSONEq(t, asked("queues", `{"Tenant":"00000000-0000-0000-0000-000000000000","Queue":"q","Namespace":"n","Task":"t","Limit":100,"Offset":3}`), body)
 }
 
-func TestChangedPartitionsAreAskedFor(t *testing.T) {
+func TestChangedPartitionsRequestReachesTheStore(t *testing.T) {
 	t.Parallel()
 	b := setupReaders(t)
 	b.want(http.MethodPost, "/api/v1/partitions/changed", `{"entries":[{"queue":"q","since":"2026-05-01T10:00:00Z","limit":5}]}`, http.StatusOK,

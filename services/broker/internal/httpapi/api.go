@@ -18,11 +18,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
-// outageLogInterval thins out the log of an outage, in which every request
-// fails in the same way.
+// outageLogInterval limits logging during a database outage, when every request fails in the same
+// way.
 const outageLogInterval = time.Second
 
-// The routes that messages take.
+// Paths of the push, pop and ack routes.
 const (
 	pushPath     = "/api/v1/push"
 	popPath      = "/api/v1/pop"
@@ -30,27 +30,27 @@ const (
 	ackBatchPath = ackPath + "/batch"
 )
 
-// API is the HTTP surface. It is safe for concurrent use.
+// API is the broker's HTTP handler. It is safe for concurrent use.
 type API struct {
 	cfg     Config
 	deps    Deps
 	echo    *echo.Echo
 	bodies  *bodies
-	lot     *lot
+	parking *parkedConns
 	fast    *fastpath.Server
 	http    *http.Server
-	office  *office
+	slots   *managementSlots
 	metrics *metrics
 	routes  []Route
 	outage  rate.Sometimes
 	began   time.Time
-	leaving atomic.Bool // clients are to go elsewhere
+	leaving atomic.Bool // the broker is shutting down, so responses close their connections
 
 	warnings warnings
-	pops     *lru.Cache[string, wire.Pop] // by query string
+	pops     *lru.Cache[string, wire.Pop] // parsed pop queries, by query string
 }
 
-// New builds the surface. It fails only when an instrument cannot be created.
+// New builds the API. It fails only if a metric instrument cannot be created.
 func New(cfg Config, deps Deps) (*API, error) {
 	if deps.QueueChanged == nil {
 		deps.QueueChanged = func(uuid.UUID, string, bool) {}
@@ -60,9 +60,9 @@ func New(cfg Config, deps Deps) (*API, error) {
 	}
 	a := &API{
 		cfg: cfg, deps: deps, echo: echo.New(), bodies: newBodies(cfg), began: time.Now(),
-		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, office: newOffice(deps.Admit),
+		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, slots: newManagementSlots(deps.Admit),
 	}
-	a.lot = newLot(a)
+	a.parking = newParkedConns(a)
 	a.fast = fastpath.New(fastpath.Config{
 		Handler: a, Takes: a.takesFastPath, Context: connContext, GiveBack: a.resume, IdleTimeout: idleTimeout,
 	})
@@ -90,7 +90,7 @@ func New(cfg Config, deps Deps) (*API, error) {
 
 func (a *API) addRoutes() {
 	a.route(http.MethodPost, pushPath, WriteOnly, a.push)
-	// No HEAD on pops: it would lease messages that nobody receives.
+	// Pops do not serve HEAD, which would lease messages without delivering them.
 	a.add(http.MethodGet, popPath, ReadWrite, a.popping(a.popDiscover))
 	a.add(http.MethodGet, popPath+"/queue/:queue", ReadWrite, a.popping(a.popQueue))
 	// A client that does not escape the slashes of a partition sends more segments.
@@ -126,7 +126,7 @@ func (a *API) addRoutes() {
 
 func (a *API) addKVRoutes() {
 	a.route(http.MethodPost, "/api/v1/kv", ReadWrite, a.kvBatch)
-	// No literal segment may ever stand where a key can: it would hide that key.
+	// Never add a literal segment in the position of the key: it would hide the key with that name.
 	a.addRead("/api/v1/kv/:ns/*", ReadOnly, a.kvGet)
 	a.add(http.MethodPut, "/api/v1/kv/:ns/*", ReadWrite, a.kvPut)
 	a.add(http.MethodDelete, "/api/v1/kv/:ns/*", ReadWrite, a.kvDelete)
@@ -140,12 +140,12 @@ func (a *API) addKVRoutes() {
 // must not separate segments. Names are decoded by the handlers, once.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.URL.RawPath = r.URL.EscapedPath()
-	a.dismiss(w)
+	a.closeIfLeaving(w)
 	a.echo.ServeHTTP(w, r)
 }
 
-// takesFastPath picks the requests that come by the message: pops, and those with a body
-// that are carried out whether or not their client stays.
+// takesFastPath selects the per-message requests: pops, and pushes and acks, which run to
+// completion even if their client disconnects.
 func (a *API) takesFastPath(r *http.Request) bool {
 	if !a.cfg.FastPath {
 		return false
@@ -156,18 +156,19 @@ func (a *API) takesFastPath(r *http.Request) bool {
 	return r.URL.Path == pushPath || r.URL.Path == ackPath || r.URL.Path == ackBatchPath
 }
 
-// dismiss has an answer end its connection when clients are to leave.
-func (a *API) dismiss(w http.ResponseWriter) {
+// closeIfLeaving makes the response close its connection if the broker is shutting down.
+func (a *API) closeIfLeaving(w http.ResponseWriter) {
 	if a.leaving.Load() {
 		w.Header().Set(echo.HeaderConnection, "close")
 	}
 }
 
-// tenant is the tenant of a request. There is one while tenancy is not built.
+// tenant returns the tenant of a request. Tenancy is not implemented, so this is always the default
+// tenant.
 func (a *API) tenant(echo.Context) uuid.UUID { return store.DefaultTenant() }
 
-// producer is the authenticated sender. There is none while authentication is
-// not built.
+// producer returns the authenticated sender. Authentication is not implemented, so this is always
+// empty.
 func (a *API) producer(echo.Context) string { return "" }
 
 // name decodes and checks a name in the path.
@@ -190,9 +191,9 @@ func unescape(raw, kind string) (string, error) {
 	return decoded, nil
 }
 
-// withBody reads the request body for the duration of use.
+// withBody reads the request body and passes it to use. The bytes are valid until use returns.
 func (a *API) withBody(c echo.Context, use func(body []byte) error) error {
-	b, err := a.bodies.read(c.Response(), c.Request(), upkeep)
+	b, err := a.bodies.read(c.Response(), c.Request(), classOther)
 	if err != nil {
 		return err
 	}
@@ -200,9 +201,9 @@ func (a *API) withBody(c echo.Context, use func(body []byte) error) error {
 	return use(b.bytes())
 }
 
-// withItems is withBody for bodies that hold items, of which there may be very
-// many. use says how many there are as soon as it knows.
-func (a *API) withItems(c echo.Context, l line, use func(b *body) error) error {
+// withItems is like withBody for a body that may hold very many items. It also reserves memory for
+// them. use should call haveItems as soon as it knows their number.
+func (a *API) withItems(c echo.Context, l requestClass, use func(b *body) error) error {
 	b, err := a.bodies.read(c.Response(), c.Request(), l)
 	if err != nil {
 		return err

@@ -14,12 +14,11 @@ func (a *API) addAuthRoutes() {
 	a.route(http.MethodPost, "/auth/logout", Public, a.logout)
 }
 
-// localName is what a broker without authentication calls its only user, its only
-// cluster and all that is around it.
+// localName is the name of the only user, cluster, tenant and cell of a broker without
+// authentication.
 const localName = "local"
 
-// headerActCluster is the header by which a dashboard behind a proxy chooses among
-// clusters.
+// headerActCluster is the header with which a dashboard behind a proxy selects a cluster.
 const headerActCluster = "x-queen-act-cluster"
 
 type cluster struct {
@@ -48,8 +47,7 @@ type identity struct {
 	Standalone       bool          `json:"standalone"`
 }
 
-// me handles GET /auth/me: whoever reaches a broker without authentication is its
-// operator.
+// me handles GET /auth/me. Without authentication, every client is an operator.
 func (a *API) me(c echo.Context) error {
 	id := store.DefaultTenant().String()
 	return respondValue(c, http.StatusOK, identity{
@@ -74,7 +72,7 @@ func (a *API) login(c echo.Context) error {
 	return respondAs(c, http.StatusOK, echo.MIMETextHTMLCharsetUTF8, []byte(loginPage))
 }
 
-// logout handles POST /auth/logout: there is no session that could end.
+// logout handles POST /auth/logout. It does nothing, because the broker has no sessions.
 func (a *API) logout(c echo.Context) error {
 	return respondValue(c, http.StatusOK, struct {
 		Success bool `json:"success"`

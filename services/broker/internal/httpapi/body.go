@@ -21,45 +21,45 @@ var (
 	errBusy     = errors.New("too many request bodies are in flight")
 	errSlow     = errors.New("request body did not arrive in time")
 	errCutOff   = errors.New("request body ended early")
-	errFraming  = errors.New("request body is framed wrongly")
+	errFraming  = errors.New("request body has invalid framing")
 	errMemory   = errors.New("request is too large for this broker's memory")
 	errEncoding = errors.New("one of gzip, zstd and identity is allowed")
 )
 
 const (
-	slowestRate = 128 << 10 // bytes a second
-	firstChunk  = 64 << 10  // reservation for a body of unknown length, or a large one
-	// beginShare is the part of a large body that has to arrive before the rest gets
-	// its place, and the part of the budget that there is besides for such beginnings.
-	beginShare = 8
+	slowestRate = 128 << 10 // bytes per second
+	firstChunk  = 64 << 10  // first reservation for a large body or one of unknown length
+	// Up to 1/prefixShare of a large body must arrive before memory is reserved for the rest. These
+	// prefixes have a separate budget of 1/prefixShare of the main one.
+	prefixShare = 8
 	// stride is how much of a body may arrive under one deadline.
 	stride = 1 << 20
 )
 
-// line is where a request waits for the budget. Everybody gets its turn in the
-// order of arrival, but a crowd in one line does not keep the other from being
-// joined: what finishes work must get through while more of it pours in.
-type line int
+// requestClass groups the requests that wait for memory. They are served in order of arrival, but
+// each class has its own limit on waiters, so a flood of pushes cannot lock out the acks that
+// finish work.
+type requestClass int
 
 const (
-	intake line = iota // pushes and transactions
-	upkeep             // the rest
-	lines
+	classPush  requestClass = iota // pushes and transactions
+	classOther                     // all other requests
+	requestClasses
 )
 
-// bodies reads request bodies into pooled buffers within byte budgets. A request takes
-// them in the order of the fields.
+// bodies reads request bodies into pooled buffers within byte budgets. A request acquires the
+// budgets in the order of the fields.
 type bodies struct {
 	max     int64
 	wait    time.Duration
 	timeout time.Duration
 
-	begin  *budget.Budget // of large bodies that have only begun to arrive
-	budget *budget.Budget // of bodies
-	items  *budget.Budget // of the work on their items
+	prefixes *budget.Budget // for the prefixes of large bodies
+	budget   *budget.Budget // for whole bodies
+	items    *budget.Budget // for processing their items
 
-	maxWaiting int64               // in each line
-	waiting    [lines]atomic.Int64 // requests that wait for a budget
+	maxWaiting int64                        // per class
+	waiting    [requestClasses]atomic.Int64 // requests that wait for a budget
 
 	buffers
 }
@@ -68,14 +68,14 @@ func newBodies(cfg Config) *bodies {
 	return &bodies{
 		max: cfg.MaxBodyBytes, wait: cmp.Or(cfg.InflightWait, InflightWaitDefault),
 		timeout:    cmp.Or(cfg.BodyTimeout, BodyTimeoutDefault),
-		begin:      budget.New(cfg.MaxInflightBytes / beginShare),
+		prefixes:   budget.New(cfg.MaxInflightBytes / prefixShare),
 		budget:     budget.New(cfg.MaxInflightBytes),
 		items:      budget.New(cmp.Or(cfg.MaxItemBytes, cfg.MaxInflightBytes)),
 		maxWaiting: int64(cmp.Or(cfg.MaxWaiting, MaxWaitingDefault)),
 	}
 }
 
-// tooLarge is errTooLarge with the limit.
+// tooLarge returns errTooLarge with the limit added.
 func (bs *bodies) tooLarge() error {
 	return fmt.Errorf("%w: QUEEN_MAX_BODY_BYTES allows %d bytes, both as sent and as decoded", errTooLarge, bs.max)
 }
@@ -83,15 +83,15 @@ func (bs *bodies) tooLarge() error {
 // body is one request body. Its bytes are valid until release.
 type body struct {
 	owner    *bodies
-	line     line
+	class    requestClass
 	buf      *[]byte // nil until bytes are reserved
-	start    int     // of the text in buf, after a byte order mark
+	start    int     // offset of the text in buf, after any byte order mark
 	reserved int64   // bytes that buf may be filled to
-	begun    budget.Hold
-	held     budget.Hold // reserved, and while decoding what is decoded from
+	prefix   budget.Hold
+	held     budget.Hold // the reserved bytes, plus the encoded input during decoding
 	items    budget.Hold
 	itemCost int64
-	left     time.Duration // of the time to wait for a budget
+	left     time.Duration // remaining time to wait for a budget
 }
 
 func (b *body) bytes() []byte {
@@ -101,19 +101,19 @@ func (b *body) bytes() []byte {
 	return (*b.buf)[b.start:]
 }
 
-// release gives buffer and budget back.
+// release returns the buffer and the budget.
 func (b *body) release() {
 	if b.buf != nil {
 		b.owner.recycle(b.buf)
 	}
 	b.items.Release()
 	b.held.Release()
-	b.begun.Release()
+	b.prefix.Release()
 }
 
 // read reads and decodes the whole body. The caller releases it when nothing refers to
 // its bytes any more.
-func (bs *bodies) read(w http.ResponseWriter, r *http.Request, l line) (*body, error) {
+func (bs *bodies) read(w http.ResponseWriter, r *http.Request, l requestClass) (*body, error) {
 	coding, err := contentCoding(w, r)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (bs *bodies) read(w http.ResponseWriter, r *http.Request, l line) (*body, e
 	if r.ContentLength > bs.max {
 		return nil, bs.tooLarge()
 	}
-	b := &body{owner: bs, line: l, left: bs.wait, begun: bs.begin.Hold(), held: bs.budget.Hold(), items: bs.items.Hold()}
+	b := &body{owner: bs, class: l, left: bs.wait, prefix: bs.prefixes.Hold(), held: bs.budget.Hold(), items: bs.items.Hold()}
 	if err = bs.fill(b, w, r); err == nil {
 		err = b.decode(r.Context(), coding)
 	}
@@ -142,7 +142,7 @@ func (bs *bodies) fill(b *body, w http.ResponseWriter, r *http.Request) error {
 	if r.ContentLength == 0 {
 		return nil
 	}
-	if fastpath.Arrived(r) { // it needs no deadline
+	if fastpath.Arrived(r) { // already buffered, so no deadline is needed
 		if err := b.reserve(r.Context(), r.ContentLength); err != nil {
 			return err
 		}
@@ -152,11 +152,11 @@ func (bs *bodies) fill(b *body, w http.ResponseWriter, r *http.Request) error {
 	if first < 0 {
 		first, most = min(firstChunk, bs.max), bs.max
 	}
-	src := &arrival{
+	src := &deadlineReader{
 		src: r.Body, conn: http.NewResponseController(w), timeout: bs.timeout, stride: min(stride, most),
 		expect: r.Header.Get("Expect") != "",
 	}
-	if err := b.listen(r.Context(), src, first); err != nil {
+	if err := b.readPrefix(r.Context(), src, first); err != nil {
 		return err
 	}
 	if err := b.reserve(r.Context(), first); err != nil {
@@ -165,29 +165,29 @@ func (bs *bodies) fill(b *body, w http.ResponseWriter, r *http.Request) error {
 	if err := b.readAll(r.Context(), src, r.ContentLength >= 0); err != nil {
 		return err
 	}
-	// The connection is now watched for the client leaving, without a deadline.
+	// Clear the deadline, because net/http keeps reading to detect a disconnect.
 	_ = src.conn.SetReadDeadline(time.Time{})
 	return nil
 }
 
-// arrival reads a body from a connection, under a deadline that moves on as the body
-// does: without one, a few clients that trickle could hold the whole budget.
-type arrival struct {
+// deadlineReader reads a body under a deadline that is extended as bytes arrive. Without it, a few
+// very slow clients could hold the whole budget.
+type deadlineReader struct {
 	src     io.Reader
 	conn    *http.ResponseController
 	timeout time.Duration
 	stride  int64
-	left    int64 // of the stride
-	expect  bool  // the client waits to be told to send
+	left    int64 // bytes until the deadline is extended
+	expect  bool  // the client waits for "100 Continue"
 }
 
-func (a *arrival) Read(p []byte) (int, error) {
+func (a *deadlineReader) Read(p []byte) (int, error) {
 	if a.left <= 0 {
 		a.left = a.stride
 		until := time.Now().Add(a.timeout + transferTime(a.stride))
 		_ = a.conn.SetReadDeadline(until)
 		if a.expect {
-			// Reading answers "100 Continue", and the deadline of the connection's
+			// The first read writes "100 Continue", and the write deadline of the connection's
 			// previous response may have passed.
 			_ = a.conn.SetWriteDeadline(until)
 		}
@@ -197,33 +197,33 @@ func (a *arrival) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// listen has a large body prove itself: an announcement costs nothing, so only what has
-// arrived makes room for more. The room is not of the budget, of which a body takes all
-// it needs at once. A small body does not wait for that room, which large ones may have
-// filled.
-func (b *body) listen(ctx context.Context, src io.Reader, length int64) error {
-	if length <= firstChunk || firstChunk > b.owner.begin.Size() {
+// readPrefix reads the start of a large body before memory is reserved for all of it. Declaring a
+// Content-Length costs a client nothing, so only received bytes justify a larger reservation.
+// Prefixes use a separate budget, because a body takes its share of the main budget in one step. A
+// small body does not wait for the prefix budget, which large ones may have filled.
+func (b *body) readPrefix(ctx context.Context, src io.Reader, length int64) error {
+	if length <= firstChunk || firstChunk > b.owner.prefixes.Size() {
 		return nil
 	}
-	if !b.begun.TryGrow(firstChunk) && b.owner.budget.Small(length) {
+	if !b.prefix.TryGrow(firstChunk) && b.owner.budget.Small(length) {
 		return nil
 	}
-	if err := b.wait(ctx, &b.begun, firstChunk); err != nil {
+	if err := b.wait(ctx, &b.prefix, firstChunk); err != nil {
 		return err
 	}
 	for {
-		n := b.begun.Bytes()
-		b.room(n)
+		n := b.prefix.Bytes()
+		b.grow(n)
 		if err := b.readTo(src, n); err != nil {
 			return err
 		}
-		if 2*n > length/beginShare || !b.begun.TryGrow(2*n) {
+		if 2*n > length/prefixShare || !b.prefix.TryGrow(2*n) {
 			return nil
 		}
 	}
 }
 
-// readTo reads until n bytes of a body of known length are there.
+// readTo reads until the buffer holds n bytes of a body of known length.
 func (b *body) readTo(src io.Reader, n int64) error {
 	have := len(*b.buf)
 	got, err := io.ReadFull(src, (*b.buf)[have:n])
@@ -231,7 +231,7 @@ func (b *body) readTo(src io.Reader, n int64) error {
 	return readError(err)
 }
 
-// readError tells a body that ends early from one that cannot be read.
+// readError distinguishes a truncated body from an unreadable one.
 func readError(err error) error {
 	switch {
 	case err == nil:
@@ -269,7 +269,7 @@ func (b *body) readAll(ctx context.Context, src io.Reader, known bool) error {
 	}
 }
 
-// expectEnd refuses a body that goes on beyond the largest one.
+// expectEnd rejects a body that continues past the size limit.
 func (b *body) expectEnd(src io.Reader) error {
 	var one [1]byte
 	switch n, err := io.ReadFull(src, one[:]); {
@@ -282,7 +282,7 @@ func (b *body) expectEnd(src io.Reader) error {
 	}
 }
 
-// framingError blames a failed read on the framing, unless a decoder has named the cause.
+// framingError wraps a read error in errFraming, unless a decoder has already given a cause.
 func framingError(err error) error {
 	if _, named := errors.AsType[*wire.Error](err); named {
 		return err
@@ -290,20 +290,20 @@ func framingError(err error) error {
 	return fmt.Errorf("%w: %w", errFraming, err)
 }
 
-// reserve takes n more bytes of the budget and only then makes room for them, so
-// that requests which wait for their turn hold no memory but that of a beginning.
+// reserve acquires n more bytes of the budget and only then allocates them, so that a waiting
+// request holds no memory except its prefix.
 func (b *body) reserve(ctx context.Context, n int64) error {
 	if err := b.wait(ctx, &b.held, b.held.Bytes()+n); err != nil {
 		return err
 	}
 	b.reserved += n
-	b.room(b.reserved)
-	b.begun.Release()
+	b.grow(b.reserved)
+	b.prefix.Release()
 	return nil
 }
 
-// room makes the buffer large enough for n bytes.
-func (b *body) room(n int64) {
+// grow makes the buffer large enough for n bytes.
+func (b *body) grow(n int64) {
 	switch {
 	case b.buf == nil:
 		b.buf = b.owner.buffer(n)
@@ -315,14 +315,13 @@ func (b *body) room(n int64) {
 	}
 }
 
-// wait grows a share to n bytes. Only the waiting counts against its bound, not the
-// time that a body takes to arrive in between. Those who wait hold a connection
-// each, so there is a bound on them too.
+// wait grows a share to n bytes. Only time spent waiting counts against the timeout, not the time
+// that the body takes to arrive. Each waiter holds a connection, so their number is limited too.
 func (b *body) wait(ctx context.Context, share *budget.Hold, n int64) error {
 	if share.TryGrow(n) {
 		return nil
 	}
-	waiting := &b.owner.waiting[b.line]
+	waiting := &b.owner.waiting[b.class]
 	defer waiting.Add(-1)
 	if waiting.Add(1) > b.owner.maxWaiting {
 		return errBusy
@@ -337,5 +336,5 @@ func (b *body) wait(ctx context.Context, share *budget.Hold, n int64) error {
 	return nil
 }
 
-// transferTime is how long n bytes may take on the slowest line that is accepted.
+// transferTime returns how long n bytes take at the slowest accepted rate.
 func transferTime(n int64) time.Duration { return time.Duration(n/slowestRate) * time.Second }

@@ -22,10 +22,10 @@ func pushOf(n int) string {
 	return head + strings.Repeat("x", n-len(head)-len(tail)) + tail
 }
 
-// frame is what is around the payload of pushOf.
+// frame is the length of a pushOf body without its payload.
 const frame = len(`{"items":[{"queue":"q","payload":}]}`)
 
-func TestBodyLimitHoldsOnBothSidesOfIt(t *testing.T) {
+func TestBodyLimitIsExact(t *testing.T) {
 	t.Parallel()
 	const limit = 200_000 // beyond the first reservation of a chunked body
 	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes = limit })
@@ -70,7 +70,7 @@ func (b *bundle) send(body string, chunked bool) sent {
 	return sent{res.StatusCode, string(got), res.Header.Get("Content-Type"), res.Header.Get("Retry-After")}
 }
 
-func TestAnnouncedLengthIsRejectedBeforeTheBodyIsSent(t *testing.T) {
+func TestOversizedContentLengthIsRejectedBeforeTheBody(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	conn, r := b.dial()
@@ -79,7 +79,7 @@ func TestAnnouncedLengthIsRejectedBeforeTheBodyIsSent(t *testing.T) {
 	require.Contains(t, readHead(t, r), "HTTP/1.1 413 ")
 }
 
-func TestBodyThatDoesNotArriveIsGivenUp(t *testing.T) {
+func TestStalledBodyTimesOut(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.BodyTimeout = 1000, 20*time.Millisecond })
 	for _, framing := range []string{"Content-Length: 100\r\n\r\n{", "Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n"} {
@@ -92,14 +92,14 @@ func TestBodyThatDoesNotArriveIsGivenUp(t *testing.T) {
 	}
 }
 
-// large is a body that has to prove itself where 8 MiB may be in flight.
+// large is a body size that needs a prefix read when the budget is 8 MiB.
 const large = 1 << 20
 
 func announce(length int, sent string) string {
 	return fmt.Sprintf("POST /api/v1/push HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", length, sent)
 }
 
-func TestAnnouncedLengthTakesNoRoomBeforeItArrives(t *testing.T) {
+func TestContentLengthAloneReservesNoMemory(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = large, 8*large, 10*time.Millisecond
@@ -114,7 +114,7 @@ func TestAnnouncedLengthTakesNoRoomBeforeItArrives(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesArriveInEverySizeOfTheirBeginnings(t *testing.T) {
+func TestLargeBodiesAreReadWithEveryPrefixSize(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.MaxInflightBytes = 4*large, 16*large })
 	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
@@ -132,7 +132,7 @@ func TestLargeBodiesArriveInEverySizeOfTheirBeginnings(t *testing.T) {
 	group.Wait()
 }
 
-func TestLargeBodyThatStopsIsGivenUpOrRejected(t *testing.T) {
+func TestStalledLargeBodyTimesOutOrIsRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.BodyTimeout = 100<<10, 8*large, 20*time.Millisecond
@@ -155,7 +155,7 @@ func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
 	const timeout = 20 * time.Millisecond
 	b := setup(t, func(c *httpapi.Config) { c.BodyTimeout = timeout })
 	b.push = func(ctx context.Context, _ []wire.PushItem) ([]wire.PushResult, error) {
-		// Longer than the body was allowed to take; the client is still there.
+		// Wait longer than the body timeout. The request must not be cancelled.
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -167,7 +167,7 @@ func TestBodyDeadlineEndsWithTheBody(t *testing.T) {
 	require.Equal(t, http.StatusCreated, b.send(pushOf(1000), true).status)
 }
 
-func TestRule15InflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
+func TestInflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 	t.Parallel()
 	for _, chunked := range []bool{false, true} {
 		t.Run(fmt.Sprintf("chunked %v", chunked), func(t *testing.T) {
@@ -198,7 +198,7 @@ func TestRule15InflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 			require.Equal(t, http.StatusTooManyRequests, got.status)
 			require.Equal(t, `{"error":"overloaded, try again later"}`, got.body)
 			require.Equal(t, "1", got.retryAfter)
-			// A small one still passes, and what has no body always does.
+			// A small request is still served, and so is one without a body.
 			held.Go(func() {
 				if got := b.send(pushOf(1000), false); got.status != http.StatusCreated {
 					t.Errorf("the small push answered %d", got.status)
@@ -208,7 +208,7 @@ func TestRule15InflightBytesAreBoundedAndOverloadIsRetryable(t *testing.T) {
 			b.want("GET", "/status", "", http.StatusOK, `{"status":"ok","engine":"segments-rust"}`)
 			close(leave)
 			held.Wait()
-			// The bytes come back just after the answer.
+			// The budget is released shortly after the response.
 			require.Eventually(t, func() bool { return b.send(pushOf(100_000), chunked).status == http.StatusCreated },
 				10*time.Second, 10*time.Millisecond)
 		})
@@ -220,8 +220,8 @@ func manyItems(n int) string {
 	return `{"items":[` + strings.TrimSuffix(strings.Repeat(`{"queue":"q","payload":1},`, n), ",") + `]}`
 }
 
-// holdPush sends a push and returns when the engine has it; the push ends with
-// the returned function.
+// holdPush sends a push and returns when it has reached the engine. The returned function lets it
+// finish.
 func (b *bundle) holdPush(body string) (finish func()) {
 	b.t.Helper()
 	entered, leave, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
@@ -242,7 +242,7 @@ func (b *bundle) holdPush(body string) (finish func()) {
 	return func() { close(leave); <-done }
 }
 
-func TestRule15TinyItemsCountForWhatTheyCost(t *testing.T) {
+func TestTinyItemsAreChargedTheirMemoryCost(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 1<<20, 10*time.Millisecond
@@ -260,7 +260,7 @@ func TestRule15TinyItemsCountForWhatTheyCost(t *testing.T) {
 		10*time.Second, 10*time.Millisecond)
 }
 
-func TestObjectsWithinPayloadsAreNoItems(t *testing.T) {
+func TestObjectsInPayloadsAreNotItems(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 1<<20, 10*time.Millisecond
@@ -294,7 +294,7 @@ func TestRequestsThatWaitForBytesAreBounded(t *testing.T) {
 	require.Equal(t, http.StatusTooManyRequests, <-answers, "there is room for one to wait")
 	acked := make(chan struct{})
 	go func() {
-		defer close(acked) // pushes that wait are not in the way of joining
+		defer close(acked) // waiting pushes must not keep an ack from waiting
 		b.want("POST", "/api/v1/ack/batch", `{"acknowledgments":[]}`+strings.Repeat(" ", 20_000), http.StatusOK, "[]")
 	}()
 	finish()
@@ -302,7 +302,7 @@ func TestRequestsThatWaitForBytesAreBounded(t *testing.T) {
 	<-acked
 }
 
-func TestRoutesOfKeysAndTimersRejectBodiesInTheirOwnWords(t *testing.T) {
+func TestKeyAndTimerRoutesRejectBodiesInTheirOwnFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Millisecond
@@ -317,7 +317,7 @@ func TestRoutesOfKeysAndTimersRejectBodiesInTheirOwnWords(t *testing.T) {
 	finish()
 }
 
-func TestRejectedBodiesGiveTheirBytesBack(t *testing.T) {
+func TestRejectedBodiesReleaseTheirBudget(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 100_000, 100_000, 10*time.Second
@@ -341,7 +341,7 @@ func (b *bundle) cutOff(text string) {
 	_, _ = io.Copy(io.Discard, r)
 }
 
-func TestBuffersOfOneRequestDoNotShowInAnother(t *testing.T) {
+func TestPooledBuffersDoNotLeakBetweenRequests(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {
@@ -363,7 +363,7 @@ func TestBuffersOfOneRequestDoNotShowInAnother(t *testing.T) {
 	group.Wait()
 }
 
-func TestTimeToSendIsNotTimeToWaitForTheBudget(t *testing.T) {
+func TestTransferTimeDoesNotCountAsBudgetWait(t *testing.T) {
 	t.Parallel()
 	const wait = 5 * time.Millisecond
 	b := setup(t, func(c *httpapi.Config) { c.InflightWait = wait })

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/browse"
 )
 
-// Browser shows messages as JSON.
+// Browser renders stored messages as JSON.
 type Browser interface {
 	Page(ctx context.Context, f store.MessageFilter) ([]byte, error)
 	Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error)
@@ -20,8 +20,8 @@ type Browser interface {
 
 const (
 	messagesLimitDefault = 200
-	// messagesOffsetMax bounds the rows that a page passes over: all of them are
-	// looked for. Marks pass over none.
+	// messagesOffsetMax limits the offset, because every skipped row has to be read. Page tokens do
+	// not have that cost.
 	messagesOffsetMax = 10_000
 )
 
@@ -30,8 +30,8 @@ func (a *API) addBrowseRoutes() {
 		Ignoring("consumerGroup")
 	a.readWith("/api/v1/messages", ReadOnly, filters, a.listMessages)
 	a.read("/api/v1/messages/:partitionId/:transactionId", ReadOnly, a.getMessage)
-	a.add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", ReadWrite, a.rejectingQuery(a.rejectingBody(a.deleteLetters)))
-	a.add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", ReadWrite, a.rejectingQuery(a.rejectingBody(a.retryLetter)))
+	a.add(http.MethodDelete, "/api/v1/messages/:partitionId/:transactionId", ReadWrite, a.rejectingQuery(a.rejectingBody(a.deleteDeadLetters)))
+	a.add(http.MethodPost, "/api/v1/messages/:partitionId/:transactionId/retry", ReadWrite, a.rejectingQuery(a.rejectingBody(a.retryDeadLetter)))
 }
 
 // listMessages handles GET /api/v1/messages.
@@ -74,7 +74,7 @@ func (a *API) getMessage(c echo.Context) error {
 	if !at.exists {
 		return browse.ErrNotFound
 	}
-	doc, err := a.ask(c.Request().Context(), "message lookup", func(ctx context.Context) (store.RawJSON, error) {
+	doc, err := a.manage(c.Request().Context(), "message lookup", func(ctx context.Context) (store.RawJSON, error) {
 		ctx, cancel := context.WithTimeout(ctx, managementTimeout)
 		defer cancel()
 		return a.deps.Browser.Message(ctx, a.tenant(c), at.partition, at.txn)
@@ -85,10 +85,10 @@ func (a *API) getMessage(c echo.Context) error {
 	return respond(c, http.StatusOK, doc)
 }
 
-// noMessage is what is said of a message that is not there.
+// noMessage is the error text for a message that does not exist.
 const noMessage = "Message not found"
 
-// address is the address of a message. A partition id that is none leads nowhere.
+// address identifies a message. exists is false if the partition id is not a UUID.
 type address struct {
 	partitionID string // as it was sent
 	partition   uuid.UUID

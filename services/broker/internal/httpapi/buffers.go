@@ -9,7 +9,7 @@ const (
 	classes       = 6
 )
 
-// buffers lends the memory of request bodies.
+// buffers pools the memory of request bodies.
 type buffers struct {
 	pools [classes]sync.Pool // of *[]byte
 }
@@ -33,7 +33,7 @@ func (bs *buffers) recycle(buf *[]byte) {
 	}
 }
 
-// classOf is the smallest pool whose buffers hold n bytes, or -1.
+// classOf returns the smallest pool whose buffers hold n bytes, or -1.
 func classOf(n int64) (class int, size int64) {
 	size = smallestClass
 	for class := range classes {

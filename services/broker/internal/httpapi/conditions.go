@@ -33,14 +33,14 @@ const (
 type entityTags struct {
 	given    bool
 	wildcard bool
-	versions []int64 // of the tags that can match a key
+	versions []int64 // of those tags that can match a key
 }
 
 func (t entityTags) match(version int64) bool {
 	return version != absentVersion && (t.wildcard || slices.Contains(t.versions, version))
 }
 
-// keyCondition is what the headers of a request demand of a key's version.
+// keyCondition holds the conditions that the headers of a request place on a key's version.
 type keyCondition struct{ ifMatch, ifNoneMatch entityTags }
 
 // keyConditionOf reads the conditional headers of a request on one key.
@@ -149,7 +149,8 @@ func expectOf(members []byte) (int64, bool) {
 	return int64(f), err == nil && f >= 0 && f == float64(int64(f))
 }
 
-// failure is the 412 for a key of that version. Its reasons are those of a lost "expect".
+// failure returns the error for a false condition on a key with the given version. It uses the same
+// reasons as a failed "expect".
 func (k keyCondition) failure(version int64) error {
 	header := k.falseHeader(version)
 	reason, state := "version", "the key has the ETag "+etag(version)
@@ -164,7 +165,7 @@ func (k keyCondition) failure(version int64) error {
 
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }
 
-// setETag shows the version of a key that exists.
+// setETag sets the ETag header if the key exists.
 func setETag(c echo.Context, version int64) {
 	if version != absentVersion {
 		c.Response().Header().Set("ETag", etag(version))

@@ -13,32 +13,32 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
-// A deadline that is farDeadline away or more may end deadlineSlack late.
+// A deadline that is at least farDeadline away may expire up to deadlineSlack late.
 const (
 	farDeadline   = 20 * time.Second
 	deadlineSlack = time.Second
 )
 
-// clientConn is the connection of a client, as net/http is given it. For a small request the
-// server moves deadlines nine times, and starts a read that it interrupts again: a tenth of
-// what a push of one message costs. Here a deadline is set when somebody reads or writes
-// under it, and the read is left out where nobody cares for it.
+// clientConn wraps the client connections that net/http serves. For each small request, net/http
+// changes deadlines nine times and starts a background read that it then interrupts, which is a
+// noticeable part of the cost of a push. clientConn applies a deadline only while a read or write
+// is in progress, and skips the background read if the handler does not need it.
 type clientConn struct {
 	net.Conn
-	first []byte // of the next request, where the lot has begun to read it
+	first []byte // bytes of the next request that were read while the connection was parked
 
-	mu          sync.Mutex
+	mu          sync.Mutex // protects the fields below; not held during I/O
 	read, write deadline
-	unwatched   bool // until the answer is written
+	unwatched   bool // skip the background read; reset when the response is written
 }
 
-// deadline is that of one direction.
+// deadline is the read or the write deadline of a connection.
 type deadline struct {
 	wanted, armed time.Time
-	busy          bool // somebody reads, or writes
+	busy          bool // a read or write is in progress
 }
 
-// arm makes the wanted deadline that of the connection, while somebody is under it.
+// arm applies the wanted deadline to the connection if a read or write is in progress.
 func (d *deadline) arm(set func(time.Time) error) error {
 	if !d.busy || d.armed.Equal(d.wanted) {
 		return nil
@@ -54,8 +54,8 @@ func (d *deadline) arm(set func(time.Time) error) error {
 	return set(at)
 }
 
-// Read returns what was read ahead first. Of a client that is not watched it reads nothing
-// for whoever asks for one byte, which is how net/http watches; anybody else asks again.
+// Read first returns any bytes that were read ahead. net/http detects disconnects with a one-byte
+// read, so on an unwatched connection such a read returns 0 bytes. Any other caller simply retries.
 func (c *clientConn) Read(p []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(p, c.first)
@@ -68,7 +68,7 @@ func (c *clientConn) Read(p []byte) (int, error) {
 		c.unwatched = false
 		return 0, nil
 	}
-	return c.under(&c.read, c.Conn.SetReadDeadline, c.Conn.Read, p)
+	return c.transfer(&c.read, c.Conn.SetReadDeadline, c.Conn.Read, p)
 }
 
 // Write implements net.Conn.
@@ -76,13 +76,13 @@ func (c *clientConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.unwatched = false
-	return c.under(&c.write, c.Conn.SetWriteDeadline, c.Conn.Write, p)
+	return c.transfer(&c.write, c.Conn.SetWriteDeadline, c.Conn.Write, p)
 }
 
-// under reads or writes under a deadline, and lets go of the lock meanwhile.
-func (c *clientConn) under(d *deadline, set func(time.Time) error, move func([]byte) (int, error), p []byte) (int, error) {
+// transfer reads or writes under a deadline. The caller holds mu, which is released during the I/O.
+func (c *clientConn) transfer(d *deadline, set func(time.Time) error, move func([]byte) (int, error), p []byte) (int, error) {
 	d.busy = true
-	_ = d.arm(set) // it fails on a closed connection, and so does what follows
+	_ = d.arm(set) // fails only on a closed connection, where the I/O fails too
 	c.mu.Unlock()
 	n, err := move(p)
 	c.mu.Lock()
@@ -107,7 +107,8 @@ func (c *clientConn) want(d *deadline, set func(time.Time) error, t time.Time) e
 	return d.arm(set)
 }
 
-// SetDeadline acts at once: it is how a connection is cleared that goes to the lot.
+// SetDeadline takes effect immediately. It clears the deadlines of a connection that is being
+// parked.
 func (c *clientConn) SetDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,7 +116,7 @@ func (c *clientConn) SetDeadline(t time.Time) error {
 	return c.Conn.SetDeadline(t)
 }
 
-// CloseWrite lets a refusal reach a client that is still sending.
+// CloseWrite lets an error response reach a client that is still sending.
 func (c *clientConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -137,18 +138,18 @@ func (l clientListener) Accept() (net.Conn, error) {
 
 type connKey struct{}
 
-// withConn lets requests find their connection.
+// withConn stores the connection in the context of its requests.
 func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(fastpath.Track(ctx, conn), connKey{}, conn)
 }
 
-// connContext does the same on the fast path.
+// connContext is like withConn for the fast path.
 func connContext(conn net.Conn) context.Context {
 	return context.WithValue(context.Background(), connKey{}, conn)
 }
 
-// unwatch says of a request whose body is yet to be read that it is carried out whether or
-// not its client stays: its context need not end when he leaves.
+// unwatch turns off disconnect detection for the current request, which then runs to completion
+// even if its client leaves. Call it before the body is read.
 func unwatch(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*clientConn); ok {
 		c.mu.Lock()
@@ -171,10 +172,10 @@ func outliveClient(c echo.Context) {
 	}
 }
 
-// serverBuffer is how much of an answer net/http writes first, before all the rest.
+// serverBuffer is the size of net/http's write buffer. A longer response takes two writes.
 const serverBuffer = 4 << 10
 
-// announce has the two writes of a longer answer travel together.
+// announce lets the socket combine the two writes of a long response.
 func announce(r *http.Request, size int) {
 	if size <= serverBuffer || r.Method == http.MethodHead {
 		return

@@ -21,7 +21,7 @@ func piped(t *testing.T, test func(t *testing.T, c *clientConn)) {
 	})
 }
 
-// endsAfter is how long moving one byte takes to meet its deadline.
+// endsAfter returns how long a one-byte read or write blocks until its deadline.
 func endsAfter(t *testing.T, move func([]byte) (int, error)) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -41,7 +41,7 @@ func TestNearDeadlinesAreExactAndFarOnesNeverEarly(t *testing.T) {
 	})
 }
 
-func TestADeadlineReachesAReadThatIsUnderWay(t *testing.T) {
+func TestDeadlineAppliesToARunningRead(t *testing.T) {
 	piped(t, func(t *testing.T, c *clientConn) {
 		require.NoError(t, c.SetReadDeadline(time.Now().Add(time.Minute)))
 		time.AfterFunc(time.Second, func() { _ = c.SetReadDeadline(time.Time{}) })
@@ -59,7 +59,7 @@ func TestAClientIsUnwatchedForOneRequestOnly(t *testing.T) {
 		require.Zero(t, n)
 		endsAfter(t, c.Read)
 		unwatch(withConn(t.Context(), c))
-		endsAfter(t, c.Write) // answered before anybody watched
+		endsAfter(t, c.Write) // the response is written before any background read
 		endsAfter(t, c.Read)
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 )
 
-// DeadLetters is the part of the store behind the routes of dead letters.
+// DeadLetters is the part of the store that the dead-letter routes use.
 type DeadLetters interface {
 	DLQMessages(ctx context.Context, filter store.DLQFilter) (store.RawJSON, error)
 	DLQLetter(ctx context.Context, tenant, id uuid.UUID) (store.Letter, bool, error)
@@ -30,21 +30,21 @@ type Mover interface {
 
 const (
 	dlqLimitDefault = 100
-	// dlqLimitMax bounds one answer; its rows carry whole payloads. The answer's
-	// pagination shows the limit that was applied.
+	// dlqLimitMax limits one response, whose rows carry whole payloads. The response reports the
+	// limit that was applied.
 	dlqLimitMax = 1000
 	// purgeRows is how many dead letters are deleted in one transaction.
 	purgeRows = 5000
 )
 
 func (a *API) addDeadLetterRoutes() {
-	a.readWith("/api/v1/dlq", ReadOnly, dlqNames("limit", "offset", "after"), a.listLetters)
-	a.add(http.MethodDelete, "/api/v1/dlq", Admin, a.rejectingBody(a.withQuery(dlqNames().Strict(), a.purgeLetters)))
-	a.add(http.MethodPost, "/api/v1/dlq/:id/replay", ReadWrite, a.rejectingQuery(a.replayLetter))
+	a.readWith("/api/v1/dlq", ReadOnly, dlqNames("limit", "offset", "after"), a.listDeadLetters)
+	a.add(http.MethodDelete, "/api/v1/dlq", Admin, a.rejectingBody(a.withQuery(dlqNames().Strict(), a.purgeDeadLetters)))
+	a.add(http.MethodPost, "/api/v1/dlq/:id/replay", ReadWrite, a.rejectingQuery(a.replayDeadLetter))
 }
 
-// listLetters handles GET /api/v1/dlq.
-func (a *API) listLetters(c echo.Context, p *wire.Fields) error {
+// listDeadLetters handles GET /api/v1/dlq.
+func (a *API) listDeadLetters(c echo.Context, p *wire.Fields) error {
 	f := dlqFilter(p)
 	f.Limit = p.Limit("limit", dlqLimitDefault, 0, dlqLimitMax)
 	f.Offset = p.Int("offset", 0, 0, pageOffsetMax)
@@ -58,7 +58,7 @@ func (a *API) listLetters(c echo.Context, p *wire.Fields) error {
 	})
 }
 
-// dlqNames are the parameters of dlqFilter, and more.
+// dlqNames returns the parameters that dlqFilter reads, plus the given ones.
 func dlqNames(more ...string) *wire.Names {
 	return wire.NewNames(append([]string{"queue", "consumerGroup", "partition", "from", "to"}, more...)...)
 }
@@ -73,8 +73,8 @@ func dlqFilter(p *wire.Fields) store.DLQFilter {
 	}
 }
 
-// purgeLetters handles DELETE /api/v1/dlq.
-func (a *API) purgeLetters(c echo.Context, p *wire.Fields) error {
+// purgeDeadLetters handles DELETE /api/v1/dlq.
+func (a *API) purgeDeadLetters(c echo.Context, p *wire.Fields) error {
 	f := dlqFilter(p)
 	if f.Queue == "" {
 		p.Reject("queue", "is required")
@@ -95,11 +95,11 @@ func (a *API) purgeLetters(c echo.Context, p *wire.Fields) error {
 	}{true, deleted, f.Queue, orNull(f.ConsumerGroup)})
 }
 
-// purge deletes in steps, each a turn and a transaction of its own.
+// purge deletes in steps. Each step takes its own management slot and transaction.
 func (a *API) purge(ctx context.Context, f store.DLQFilter) (deleted int64, err error) {
 	for {
 		var n int64
-		_, err := a.ask(ctx, "dlq purge", func(ctx context.Context) (_ store.RawJSON, err error) {
+		_, err := a.manage(ctx, "dlq purge", func(ctx context.Context) (_ store.RawJSON, err error) {
 			n, err = a.deps.DeadLetters.DLQPurge(ctx, f, purgeRows)
 			return nil, err
 		})
@@ -112,7 +112,7 @@ func (a *API) purge(ctx context.Context, f store.DLQFilter) (deleted int64, err 
 	}
 }
 
-// orNull is a text or null.
+// orNull returns nil for the empty string, which encodes as null.
 func orNull(text string) *string {
 	if text == "" {
 		return nil
@@ -120,9 +120,9 @@ func orNull(text string) *string {
 	return &text
 }
 
-// letterAnswer is what is said of an address without a dead letter, and of one whose
-// letters were deleted.
-type letterAnswer struct {
+// deadLetterResponse is the body that reports either deleted dead letters or an address without
+// any.
+type deadLetterResponse struct {
 	Success       bool   `json:"success"`
 	PartitionID   string `json:"partitionId"`
 	TransactionID string `json:"transactionId"`
@@ -131,25 +131,25 @@ type letterAnswer struct {
 }
 
 const (
-	lettersDeleted = "Message deleted successfully"
-	noLetterHere   = "there is no dead letter at this address; a message that is alive can neither be deleted nor replayed"
+	deletedText      = "Message deleted successfully"
+	noDeadLetterText = "there is no dead letter at this address; a live message cannot be deleted or replayed"
 )
 
-func noLetter(c echo.Context, at address) error {
-	return respondValue(c, statusOf(errNotFound), letterAnswer{
-		PartitionID: at.partitionID, TransactionID: at.txn, Error: noMessage, Message: noLetterHere,
+func noDeadLetter(c echo.Context, at address) error {
+	return respondValue(c, statusOf(errNotFound), deadLetterResponse{
+		PartitionID: at.partitionID, TransactionID: at.txn, Error: noMessage, Message: noDeadLetterText,
 	})
 }
 
-// deleteLetters handles DELETE /api/v1/messages/:partitionId/:transactionId.
-func (a *API) deleteLetters(c echo.Context) error {
+// deleteDeadLetters handles DELETE /api/v1/messages/:partitionId/:transactionId.
+func (a *API) deleteDeadLetters(c echo.Context) error {
 	at, err := addressOf(c)
 	if err != nil {
 		return err
 	}
 	var n int64
 	if at.exists {
-		_, err = a.ask(c.Request().Context(), "dlq delete", func(ctx context.Context) (_ store.RawJSON, err error) {
+		_, err = a.manage(c.Request().Context(), "dlq delete", func(ctx context.Context) (_ store.RawJSON, err error) {
 			n, err = a.deps.DeadLetters.DLQDelete(ctx, a.tenant(c), at.partition, at.txn)
 			return nil, err
 		})
@@ -158,27 +158,27 @@ func (a *API) deleteLetters(c echo.Context) error {
 	case err != nil:
 		return err
 	case n == 0:
-		return noLetter(c, at)
+		return noDeadLetter(c, at)
 	}
-	return respondValue(c, http.StatusOK, letterAnswer{
-		Success: true, PartitionID: at.partitionID, TransactionID: at.txn, Message: lettersDeleted,
+	return respondValue(c, http.StatusOK, deadLetterResponse{
+		Success: true, PartitionID: at.partitionID, TransactionID: at.txn, Message: deletedText,
 	})
 }
 
-// retryLetter handles POST /api/v1/messages/:partitionId/:transactionId/retry.
-func (a *API) retryLetter(c echo.Context) error {
+// retryDeadLetter handles POST /api/v1/messages/:partitionId/:transactionId/retry.
+func (a *API) retryDeadLetter(c echo.Context) error {
 	at, err := addressOf(c)
 	if err != nil {
 		return err
 	}
 	if a.deps.Modes.PushMaintenance() {
-		return respondValue(c, statusOf(errMaintenance), heldBack())
+		return respondValue(c, statusOf(errMaintenance), maintenanceResponse())
 	}
-	var letter store.Letter
+	var deadLetter store.Letter
 	found := false
 	if at.exists {
-		_, err = a.ask(c.Request().Context(), "dlq lookup", func(ctx context.Context) (_ store.RawJSON, err error) {
-			letter, found, err = a.deps.DeadLetters.DLQNewest(ctx, a.tenant(c), at.partition, at.txn)
+		_, err = a.manage(c.Request().Context(), "dlq lookup", func(ctx context.Context) (_ store.RawJSON, err error) {
+			deadLetter, found, err = a.deps.DeadLetters.DLQNewest(ctx, a.tenant(c), at.partition, at.txn)
 			return nil, err
 		})
 	}
@@ -186,13 +186,13 @@ func (a *API) retryLetter(c echo.Context) error {
 	case err != nil:
 		return err
 	case !found:
-		return noLetter(c, at)
+		return noDeadLetter(c, at)
 	}
-	return a.move(c, letter, wire.Destination{}, func() error { return noLetter(c, at) })
+	return a.move(c, deadLetter, wire.Destination{}, func() error { return noDeadLetter(c, at) })
 }
 
-// goneAnswer is what is said of an id that is none of a dead letter.
-type goneAnswer struct {
+// goneResponse is the body for an id that does not belong to a dead letter.
+type goneResponse struct {
 	Success bool   `json:"success"`
 	Result  string `json:"result"`
 	ID      string `json:"dlqId"`
@@ -200,10 +200,10 @@ type goneAnswer struct {
 	Message string `json:"message"`
 }
 
-const letterGone = "there is no dead letter with this id: it was replayed or deleted, or has never been"
+const goneText = "there is no dead letter with this id: it was replayed or deleted, or never existed"
 
-// replayLetter handles POST /api/v1/dlq/:id/replay.
-func (a *API) replayLetter(c echo.Context) error {
+// replayDeadLetter handles POST /api/v1/dlq/:id/replay.
+func (a *API) replayDeadLetter(c echo.Context) error {
 	sent, err := unescape(c.Param("id"), "id")
 	if err != nil {
 		return err
@@ -214,19 +214,19 @@ func (a *API) replayLetter(c echo.Context) error {
 			return err
 		}
 		if a.deps.Modes.PushMaintenance() {
-			return respondValue(c, statusOf(errMaintenance), heldBack())
+			return respondValue(c, statusOf(errMaintenance), maintenanceResponse())
 		}
 		gone := func() error {
-			return respondValue(c, statusOf(errNotFound), goneAnswer{Result: string(store.ReplayGone), ID: sent, Error: noMessage, Message: letterGone})
+			return respondValue(c, statusOf(errNotFound), goneResponse{Result: string(store.ReplayGone), ID: sent, Error: noMessage, Message: goneText})
 		}
 		id, err := uuid.Parse(sent)
 		if err != nil {
 			return gone()
 		}
-		var letter store.Letter
+		var deadLetter store.Letter
 		found := false
-		_, err = a.ask(c.Request().Context(), "dlq lookup", func(ctx context.Context) (_ store.RawJSON, err error) {
-			letter, found, err = a.deps.DeadLetters.DLQLetter(ctx, a.tenant(c), id)
+		_, err = a.manage(c.Request().Context(), "dlq lookup", func(ctx context.Context) (_ store.RawJSON, err error) {
+			deadLetter, found, err = a.deps.DeadLetters.DLQLetter(ctx, a.tenant(c), id)
 			return nil, err
 		})
 		switch {
@@ -235,12 +235,11 @@ func (a *API) replayLetter(c echo.Context) error {
 		case !found:
 			return gone()
 		}
-		return a.move(c, letter, to, gone)
+		return a.move(c, deadLetter, to, gone)
 	})
 }
 
-// replayFailure is the answer to a replay that did not happen, or of which nobody
-// knows: then Removed is null.
+// replayFailure is the body for a replay that failed. Removed is null if the outcome is unknown.
 type replayFailure struct {
 	Success bool   `json:"success"`
 	Result  string `json:"result,omitempty"`
@@ -249,33 +248,33 @@ type replayFailure struct {
 	Removed *bool  `json:"dlqRowRemoved"`
 }
 
-// heldBack is the answer to a replay while pushes are.
-func heldBack() replayFailure {
+// maintenanceResponse is the body for a replay during push maintenance.
+func maintenanceResponse() replayFailure {
 	return replayFailure{
 		Result: "maintenance", Error: "push maintenance is on: the dead letter was left where it is", Removed: new(bool),
 	}
 }
 
-// notMoved answers and logs a replay that failed.
+// notMoved logs a failed replay and writes its response.
 func (a *API) notMoved(c echo.Context, err error, unknown bool) error {
 	ctx := c.Request().Context()
 	f := failureOf(ctx, err)
 	if f.status < http.StatusInternalServerError {
 		return err
 	}
-	a.logFailure(ctx, c.Request().Method, c.Path(), func() []slog.Attr { return placeOf(c) }, f, err)
-	answer := replayFailure{Error: f.text, Detail: f.detail, Removed: new(bool)}
+	a.logFailure(ctx, c.Request().Method, c.Path(), func() []slog.Attr { return requestAttrs(c) }, f, err)
+	resp := replayFailure{Error: f.text, Detail: f.detail, Removed: new(bool)}
 	if f.retryLater() {
 		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
 	}
 	if unknown {
-		answer.Removed = nil
+		resp.Removed = nil
 	}
-	return respondValue(c, f.status, answer)
+	return respondValue(c, f.status, resp)
 }
 
-// replayAnswer is the answer to a replay.
-type replayAnswer struct {
+// replayResponse is the body for a successful replay.
+type replayResponse struct {
 	Success               bool     `json:"success"`
 	Result                string   `json:"result"`
 	Queue                 string   `json:"queue"`
@@ -287,7 +286,7 @@ type replayAnswer struct {
 	Removed               bool     `json:"dlqRowRemoved"`
 }
 
-// replayed is the result of a push.
+// replayed describes the new message in the form of a push result.
 type replayed struct {
 	Index         int       `json:"index"`
 	MessageID     uuid.UUID `json:"message_id"`
@@ -299,7 +298,8 @@ type replayed struct {
 
 var errTimerDeadLetter = badRequest("a dead letter of a timer is not replayed: schedule the timer again, and delete the letter")
 
-// move moves a letter and answers; gone answers when somebody else was faster.
+// move replays a dead letter and writes the response. It calls gone if another request removed the
+// dead letter first.
 func (a *API) move(c echo.Context, l store.Letter, to wire.Destination, gone func() error) error {
 	if l.Group == store.TimerGroup {
 		return errTimerDeadLetter
@@ -312,7 +312,7 @@ func (a *API) move(c echo.Context, l store.Letter, to wire.Destination, gone fun
 		m.Partition = to.Partition
 	}
 	var out deadletter.Moved
-	_, err := a.ask(c.Request().Context(), "dlq replay", func(ctx context.Context) (_ store.RawJSON, err error) {
+	_, err := a.manage(c.Request().Context(), "dlq replay", func(ctx context.Context) (_ store.RawJSON, err error) {
 		out, err = a.deps.Mover.Move(ctx, m)
 		return nil, err
 	})
@@ -327,7 +327,7 @@ func (a *API) move(c echo.Context, l store.Letter, to wire.Destination, gone fun
 	if out.Result == store.ReplayDuplicate {
 		status = wire.StatusDuplicate
 	}
-	return respondValue(c, http.StatusOK, replayAnswer{
+	return respondValue(c, http.StatusOK, replayResponse{
 		Success: true, Result: string(out.Result), Queue: m.Queue, Partition: m.Partition, ConsumerGroup: l.Group,
 		ID: l.ID.String(), OriginalTransactionID: l.TransactionID, Removed: out.Result == store.ReplayMoved,
 		As: replayed{MessageID: out.MessageID, TransactionID: out.TransactionID, QueueName: m.Queue, Status: status, Offset: out.Offset},

@@ -22,44 +22,44 @@ var aLetter = store.Letter{
 	ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Queue: "q", Partition: "p", Group: "g", TransactionID: "t",
 }
 
-// graveyard has one dead letter at every address and under every id.
-type graveyard struct {
+// fakeDeadLetters has one dead letter at every address and under every id.
+type fakeDeadLetters struct {
 	httpapi.DeadLetters
 	lookup, move, purge error
 	outcome             deadletter.Moved
 	moves               []deadletter.Move
-	letters             int64 // to be purged
+	deadLetters         int64 // number left to purge
 	steps               []int
 }
 
-func (g *graveyard) DLQLetter(context.Context, uuid.UUID, uuid.UUID) (store.Letter, bool, error) {
+func (g *fakeDeadLetters) DLQLetter(context.Context, uuid.UUID, uuid.UUID) (store.Letter, bool, error) {
 	return aLetter, true, g.lookup
 }
 
-func (g *graveyard) DLQNewest(context.Context, uuid.UUID, uuid.UUID, string) (store.Letter, bool, error) {
+func (g *fakeDeadLetters) DLQNewest(context.Context, uuid.UUID, uuid.UUID, string) (store.Letter, bool, error) {
 	return aLetter, true, g.lookup
 }
 
-func (g *graveyard) DLQDelete(context.Context, uuid.UUID, uuid.UUID, string) (int64, error) {
+func (g *fakeDeadLetters) DLQDelete(context.Context, uuid.UUID, uuid.UUID, string) (int64, error) {
 	return 0, g.lookup
 }
 
-func (g *graveyard) DLQPurge(_ context.Context, _ store.DLQFilter, rows int) (int64, error) {
-	n := min(g.letters, int64(rows))
-	g.letters -= n
+func (g *fakeDeadLetters) DLQPurge(_ context.Context, _ store.DLQFilter, rows int) (int64, error) {
+	n := min(g.deadLetters, int64(rows))
+	g.deadLetters -= n
 	g.steps = append(g.steps, rows)
 	return n, g.purge
 }
 
-func (g *graveyard) Move(_ context.Context, m deadletter.Move) (deadletter.Moved, error) {
+func (g *fakeDeadLetters) Move(_ context.Context, m deadletter.Move) (deadletter.Moved, error) {
 	g.moves = append(g.moves, m)
 	return g.outcome, g.move
 }
 
-// setupGraveyard answers the paths of the two ways to replay.
-func setupGraveyard(t *testing.T, held bool) (*bundle, *graveyard, []string) {
+// setupDeadLetters also returns the paths of the two replay routes.
+func setupDeadLetters(t *testing.T, held bool) (*bundle, *fakeDeadLetters, []string) {
 	t.Helper()
-	g := &graveyard{outcome: deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
+	g := &fakeDeadLetters{outcome: deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayMoved}}}
 	b := setupWith(t, func(d *httpapi.Deps) {
 		d.DeadLetters, d.Mover = g, g
 	})
@@ -67,9 +67,9 @@ func setupGraveyard(t *testing.T, held bool) (*bundle, *graveyard, []string) {
 	return b, g, []string{"/api/v1/dlq/" + aLetter.ID.String() + "/replay", "/api/v1/messages/" + uuid.NewString() + "/t/retry"}
 }
 
-func TestReplaysAreHeldBackWithPushes(t *testing.T) {
+func TestPushMaintenanceBlocksReplays(t *testing.T) {
 	t.Parallel()
-	b, g, paths := setupGraveyard(t, true)
+	b, g, paths := setupDeadLetters(t, true)
 	for _, path := range paths {
 		b.want("POST", path, `{}`, http.StatusServiceUnavailable,
 			`{"success":false,"result":"maintenance","error":"push maintenance is on: the dead letter was left where it is","dlqRowRemoved":false}`)
@@ -77,9 +77,9 @@ func TestReplaysAreHeldBackWithPushes(t *testing.T) {
 	require.Empty(t, g.moves)
 }
 
-func TestFailedReplaysTellWhatIsKnown(t *testing.T) {
+func TestFailedReplayReportsWhetherTheRowWasRemoved(t *testing.T) {
 	t.Parallel()
-	b, g, paths := setupGraveyard(t, false)
+	b, g, paths := setupDeadLetters(t, false)
 	for failure, want := range map[error]string{
 		fmt.Errorf("replay: %w", context.DeadlineExceeded):                      `{"success":false,"error":"dlq replay failed: replay: context deadline exceeded","dlqRowRemoved":null}`,
 		error(&pgconn.PgError{Severity: "ERROR", Code: "P0001", Message: "no"}): `{"success":false,"error":"dlq replay failed: ERROR: no (SQLSTATE P0001)","dlqRowRemoved":false}`,
@@ -102,9 +102,9 @@ func TestFailedReplaysTellWhatIsKnown(t *testing.T) {
 	b.want("DELETE", "/api/v1/dlq?queue=q", "", http.StatusInternalServerError, `{"error":"dlq purge failed: boom"}`)
 }
 
-func TestALetterThatIsTakenMeanwhileIsGone(t *testing.T) {
+func TestConcurrentlyRemovedDeadLetterIsNotFound(t *testing.T) {
 	t.Parallel()
-	b, g, paths := setupGraveyard(t, false)
+	b, g, paths := setupDeadLetters(t, false)
 	g.outcome = deadletter.Moved{Replayed: store.Replayed{Result: store.ReplayGone}}
 	for _, path := range paths {
 		res, body := b.call("POST", path, "")
@@ -113,41 +113,43 @@ func TestALetterThatIsTakenMeanwhileIsGone(t *testing.T) {
 	}
 }
 
-func TestPurgesGoOnUntilNothingIsLeft(t *testing.T) {
+func TestPurgeRepeatsUntilDone(t *testing.T) {
 	t.Parallel()
-	for letters, steps := range map[int64]int{0: 1, 4999: 1, 5000: 2, 5001: 2, 15000: 4} {
-		b, g, _ := setupGraveyard(t, false)
-		g.letters = letters
+	for deadLetters, steps := range map[int64]int{0: 1, 4999: 1, 5000: 2, 5001: 2, 15000: 4} {
+		b, g, _ := setupDeadLetters(t, false)
+		g.deadLetters = deadLetters
 		b.want("DELETE", "/api/v1/dlq?queue=q&consumerGroup=g", "", http.StatusOK,
-			fmt.Sprintf(`{"success":true,"deleted":%d,"queue":"q","consumerGroup":"g"}`, letters))
-		require.Len(t, g.steps, steps, "%d letters", letters)
+			fmt.Sprintf(`{"success":true,"deleted":%d,"queue":"q","consumerGroup":"g"}`, deadLetters))
+		require.Len(t, g.steps, steps, "%d letters", deadLetters)
 	}
 }
 
-// library answers every question about messages with an error.
-type library struct {
+// failingBrowser returns an error from every call.
+type failingBrowser struct {
 	httpapi.Traces
 	err error
 }
 
-func (l library) Page(context.Context, store.MessageFilter) ([]byte, error) { return nil, l.err }
-func (l library) Message(context.Context, uuid.UUID, uuid.UUID, string) ([]byte, error) {
+func (l failingBrowser) Page(context.Context, store.MessageFilter) ([]byte, error) { return nil, l.err }
+func (l failingBrowser) Message(context.Context, uuid.UUID, uuid.UUID, string) ([]byte, error) {
 	return nil, l.err
 }
 
-func (l library) RecordTrace(context.Context, store.Trace) (store.RawJSON, error) { return nil, l.err }
-func (l library) TraceNames(context.Context, uuid.UUID, store.PageArgs) (store.RawJSON, error) {
+func (l failingBrowser) RecordTrace(context.Context, store.Trace) (store.RawJSON, error) {
+	return nil, l.err
+}
+func (l failingBrowser) TraceNames(context.Context, uuid.UUID, store.PageArgs) (store.RawJSON, error) {
 	return nil, l.err
 }
 
-func TestFailuresOfBrowsing(t *testing.T) {
+func TestBrowseErrorStatuses(t *testing.T) {
 	t.Parallel()
 	message := "/api/v1/messages/" + uuid.NewString() + "/t"
 	trace := `{"transactionId":"t","partitionId":"` + uuid.NewString() + `","data":1}`
 	for _, c := range []struct {
-		err                        error
-		method, path, body, answer string
-		status                     int
+		err                          error
+		method, path, body, response string
+		status                       int
 	}{
 		{errors.New("boom"), "GET", "/api/v1/messages", "", `{"error":"message list failed: boom"}`, 500},
 		{errors.New("boom"), "GET", message, "", `{"error":"message lookup failed: boom"}`, 500},
@@ -158,7 +160,7 @@ func TestFailuresOfBrowsing(t *testing.T) {
 		{browse.ErrNotFound, "GET", message, "", `{"error":"Message not found"}`, 404},
 		{browse.ErrDecode, "GET", message, "", `{"error":"frame decode failed","code":"segment_corrupt"}`, 500},
 	} {
-		b := setupWith(t, func(d *httpapi.Deps) { d.Browser, d.Traces = library{err: c.err}, library{err: c.err} })
-		b.want(c.method, c.path, c.body, c.status, c.answer)
+		b := setupWith(t, func(d *httpapi.Deps) { d.Browser, d.Traces = failingBrowser{err: c.err}, failingBrowser{err: c.err} })
+		b.want(c.method, c.path, c.body, c.status, c.response)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 )
 
-// The content codings that are read.
+// The supported content codings.
 const (
 	codingGzip     = "gzip"
 	codingZstd     = "zstd"
@@ -26,17 +26,18 @@ const (
 )
 
 const (
-	// decoderBytes is about what a decoder takes beside a zstd window.
+	// decoderBytes estimates the memory of a decoder, not counting a zstd window.
 	decoderBytes = 256 << 10
-	// A zstd window of leastWindowLimit is always allowed (RFC 9659), and one of up to
-	// mostWindowLimit, which the highest level asks for, where the budget is that large.
+	// A zstd window of leastWindowLimit is always allowed (RFC 9659). Windows up to
+	// mostWindowLimit, which the highest compression level uses, are allowed if the budget is that
+	// large.
 	leastWindowLimit = 8 << 20
 	mostWindowLimit  = 128 << 20
-	// expansion is by how much a compressed body is expected to grow.
+	// expansion is the expected compression ratio of a body.
 	expansion = 8
 )
 
-// errWindow says that a zstd frame asks for a larger window than was set aside.
+// errWindow means that a zstd frame needs a larger window than was reserved.
 var errWindow = errors.New("zstd window is too large")
 
 // contentCoding returns the compression of a request body, or "" for none.
@@ -83,8 +84,8 @@ func (b *body) decode(ctx context.Context, coding string) (err error) {
 	return nil
 }
 
-// replace empties the body and has fill write it anew from its former bytes, which count
-// against the budget until then.
+// replace empties the body and lets fill rewrite it from its previous bytes, which count against
+// the budget until fill returns.
 func (b *body) replace(fill func(sent []byte) error) error {
 	sent := b.buf
 	b.buf, b.reserved = nil, 0
@@ -141,7 +142,7 @@ func (b *body) expand(ctx context.Context, src io.Reader, compressed int) error 
 	return b.readAll(ctx, src, false)
 }
 
-// decompressor words the errors of a decoder for the client.
+// decompressor converts the errors of a decoder to errors for the client.
 type decompressor struct {
 	src    io.Reader
 	coding string

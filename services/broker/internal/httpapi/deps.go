@@ -20,44 +20,43 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Pusher stores messages. It must not read the items' payloads after it has
-// returned: they lie in a buffer that the next request overwrites. With push.ErrHeld
-// there are results too.
+// Pusher stores messages. It must not read the items' payloads after it returns, because the next
+// request reuses their buffer. It returns results along with push.ErrHeld and push.ErrUnavailable.
 type Pusher interface {
 	Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error)
 }
 
-// Popper answers pops; a nil body means that there is nothing to deliver.
+// Popper serves pops. A nil body means that there is nothing to deliver.
 type Popper interface {
 	Pop(ctx context.Context, req pop.Request) ([]byte, error)
 }
 
-// Parker is a Popper whose waiting pops need no goroutine: Begin answers a request
-// or returns what goes on waiting for it.
+// Parker is a Popper whose waiting pops need no goroutine. Begin returns either the response or a
+// handle to the waiting pop.
 type Parker interface {
 	Begin(ctx context.Context, req pop.Request) ([]byte, *pop.Parked, error)
 }
 
-// Acker settles delivered messages and extends leases.
+// Acker acknowledges delivered messages and extends leases.
 type Acker interface {
 	Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error)
 	Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error)
 }
 
-// Transactor runs bundles of pushes and acks. The rule about payloads is the
-// one of Pusher.
+// Transactor runs transactions. Like a Pusher, it must not read payloads after it returns.
 type Transactor interface {
 	Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error)
 }
 
-// Keys carries out operations on keys. Its errors are *wire.Refusal.
+// Keys runs operations on keys. Its errors are *wire.Refusal.
 type Keys interface {
 	Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (kv.Answer, error)
 	List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error)
 	Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 }
 
-// Switches are the operator's switches for keys and timers, and the view of quotas.
+// Switches gives access to the operator's switches for keys and timers, and to a summary of the
+// quotas.
 type Switches interface {
 	Switches() store.KVSwitches
 	RefreshSwitches(ctx context.Context) store.KVSwitches
@@ -73,13 +72,13 @@ type Store interface {
 	GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (store.RawJSON, error)
 }
 
-// Database is what health and the counters ask.
+// Database is the connection pool, as GET /health and GET /metrics use it.
 type Database interface {
 	Ping(ctx context.Context) error
 	Stat() pgdb.Stat
 }
 
-// Deps are what an API works with.
+// Deps holds the dependencies of an API.
 type Deps struct {
 	Push        Pusher
 	Pop         Popper
@@ -98,53 +97,52 @@ type Deps struct {
 	GroupNews   GroupNews
 	Analytics   Analytics
 	Database    Database
-	// Admit waits until a call of a management route may use the database, and returns
-	// what gives its place back; nil: at once.
+	// Admit waits until a management call may use the database, and returns a function that
+	// releases the slot. If Admit is nil, calls are admitted at once.
 	Admit func(ctx context.Context) (release func(), err error)
-	// QueueChanged hears of every queue that was configured or deleted. It may be nil.
+	// QueueChanged is called after a queue is configured or deleted. It may be nil.
 	QueueChanged func(tenant uuid.UUID, queue string, deleted bool)
-	// FlagsChanged hears of every change of a switch. It may be nil.
+	// FlagsChanged is called after a switch or a maintenance mode changes. It may be nil.
 	FlagsChanged func()
-	// Notify hears of messages that somebody else has written; the partition is
-	// empty when it is not known.
+	// Notify is called when another process reports that it wrote messages. The partition is empty
+	// if it is unknown.
 	Notify func(tenant uuid.UUID, queue, partition string)
-	// MeshStats is the state of the hint pool, ready to be encoded.
+	// MeshStats returns the statistics of the mesh, ready for JSON encoding.
 	MeshStats func() any
-	// Replies is where the bodies of pops come from, and others may; nil: they are
-	// made.
+	// Replies is the buffer pool for response bodies. If it is nil, they are allocated.
 	Replies *pop.BufferPool
 
 	Log        *slog.Logger
 	Meter      metric.Meter
 	Prometheus http.Handler
-	// Tracers is nil when no spans are exported: then requests pay nothing for them.
+	// Tracers is nil when no spans are exported, so that tracing costs nothing.
 	Tracers    trace.TracerProvider
 	Propagator propagation.TextMapPropagator
 }
 
-// Config holds the bounds of the surface.
+// Config holds the settings and limits of an API.
 type Config struct {
-	// FastPath has package fastpath serve connections that only push, pop and acknowledge.
+	// FastPath lets package fastpath serve connections that only push, pop and acknowledge.
 	FastPath     bool
 	Version      string
 	MaxBodyBytes int64 // of one request body
-	// MaxInflightBytes bounds all bodies being worked on.
+	// MaxInflightBytes limits the total size of the bodies being processed.
 	MaxInflightBytes int64
-	// MaxItemBytes bounds what is set aside for their items (default: as much again).
+	// MaxItemBytes limits the memory reserved for their items (default MaxInflightBytes).
 	MaxItemBytes int64
-	// MaxWaiting is the number of requests that may wait for their share of it
-	// (default 4096): of pushes and transactions, and as many of all others.
+	// MaxWaiting is how many requests may wait for memory (default 4096). It applies once to pushes
+	// and transactions, and once to all other requests.
 	MaxWaiting int
 	// InflightWait is how long a request waits for its share of MaxInflightBytes
 	// (default 10 s).
 	InflightWait time.Duration
-	// BodyTimeout is how long a client may pause while it sends a body, beyond
-	// what a slow line needs (default 30 s).
+	// BodyTimeout is how long a client may pause while it sends a body, in addition to the transfer
+	// time at the slowest accepted rate (default 30 s).
 	BodyTimeout time.Duration
-	// FetchSafeFloor is how old a change of a partition must be to be told as settled
-	// where sessions hide since when they write (default 30 s).
+	// FetchSafeFloor is how old a change to a partition must be to count as settled when the start
+	// times of other sessions' transactions are not visible (default 30 s).
 	FetchSafeFloor time.Duration
-	// PopDefaults fill in what a pop does not say.
+	// PopDefaults supplies the parameters that a pop omits.
 	PopDefaults wire.PopDefaults
 }
 

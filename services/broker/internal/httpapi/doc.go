@@ -1,4 +1,7 @@
-// Package httpapi is the broker's HTTP surface: it parses requests, hands them
-// to the engines and writes their answers. It is the only place that knows
-// routes and statuses.
+// Package httpapi is the broker's HTTP API. It parses requests, passes them to the engine and
+// writes the responses.
+//
+// Routes are registered in api.go and described in openapi.yaml. The table in status.go maps every
+// error to its HTTP status. body.go reads request bodies within memory budgets, and parking.go
+// holds the connections of waiting pops.
 package httpapi

@@ -3,20 +3,20 @@ package httpapi
 // ParkAfter is how long a pop waits before its connection is parked.
 const ParkAfter = parkAfter
 
-// Parked is how many connections are in the lot.
+// Parked returns the number of parked connections.
 func (a *API) Parked() int {
-	a.lot.mu.Lock()
-	defer a.lot.mu.Unlock()
-	return len(a.lot.spots)
+	a.parking.mu.Lock()
+	defer a.parking.mu.Unlock()
+	return len(a.parking.conns)
 }
 
-// The bounds of the pop queries that are remembered.
+// Limits of the cache of pop queries.
 const (
 	KeptQueries    = keptQueries
 	KeptQueryBytes = keptQueryBytes
 )
 
-// Queries is how many are remembered.
+// Queries returns the number of cached pop queries.
 func (a *API) Queries() int { return a.pops.Len() }
 
 // ManagementCalls is how many calls of management routes use the database at once.

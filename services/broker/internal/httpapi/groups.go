@@ -16,8 +16,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Groups is the part of the store behind the routes of consumer groups. What it does
-// to many partitions it does in steps, so that nobody waits for all of them.
+// Groups is the part of the store that the consumer group routes use. Operations on many partitions
+// run in steps, so that they never hold the locks of all partitions at once.
 type Groups interface {
 	Groups(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 	LaggingLanes(ctx context.Context, tenant uuid.UUID, seconds, limit int) (store.RawJSON, error)
@@ -30,27 +30,27 @@ type Groups interface {
 	DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step store.GroupStep) (store.GroupStep, error)
 }
 
-// GroupNews hears of cursors that were moved or removed, after the commit.
+// GroupNews is notified after cursors have been moved or removed and the change is committed.
 type GroupNews interface {
-	// CursorMoved is for one partition, CursorsMoved for all of a queue. After an error of
-	// the latter pops of this broker may notice late.
+	// CursorMoved reports one partition, and CursorsMoved all partitions of a queue. If
+	// CursorsMoved fails, pops on this broker may notice the change late.
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
 	CursorsMoved(ctx context.Context, tenant uuid.UUID, queue, group string) error
 	GroupDeleted(tenant uuid.UUID, queue, group string)
 }
 
 const (
-	// lagDefault is the age in seconds from which on a partition is listed as lagging.
+	// lagDefault is the lag, in seconds, at which a partition is listed as lagging.
 	lagDefault = 3600
 	lagMax     = 1<<31 - 1
-	// groupPartitionsMax bounds the partitions of one answer about a group.
+	// groupPartitionsMax limits the partitions in one response about a group.
 	groupPartitionsMax = 10_000
-	// repairTimeout bounds the look over a queue for which the answer of a seek waits.
+	// repairTimeout limits the rescan of the queue that follows a seek.
 	repairTimeout = 10 * time.Second
 )
 
-// repairWarning is told after a seek when the look has failed.
-const repairWarning = "the cursors are moved, but the list of ready partitions could not be derived anew: " +
+// repairWarning is added to the response of a seek if the rescan fails.
+const repairWarning = "the cursors are moved, but the list of ready partitions could not be rebuilt: " +
 	"waiting consumers may notice up to 30 s late"
 
 func (a *API) addGroupRoutes() {
@@ -94,7 +94,7 @@ func (a *API) groupDetails(c echo.Context, p *wire.Fields) error {
 	}
 	page := store.GroupPage{
 		Group: group, Queue: p.Name("queue", wire.KindQueue), After: p.Name("after", wire.KindPartition),
-		Limit: wholeLimit(p, groupPartitionsMax, "go on with queue, and the last partition as after"),
+		Limit: wholeLimit(p, groupPartitionsMax, "continue with the parameters queue and after"),
 	}
 	if page.After != "" && page.Queue == "" {
 		p.Reject("after", "needs a queue: it is the partition to go on behind")
@@ -119,7 +119,7 @@ func (a *API) subscribe(c echo.Context) error {
 			return err
 		}
 		a.warn(c, w)
-		doc, err := a.ask(c.Request().Context(), "subscription update", func(ctx context.Context) (store.RawJSON, error) {
+		doc, err := a.manage(c.Request().Context(), "subscription update", func(ctx context.Context) (store.RawJSON, error) {
 			return a.deps.Groups.Subscribe(ctx, a.tenant(c), group, at)
 		})
 		if err != nil {
@@ -164,17 +164,18 @@ func (a *API) seekInSteps(c echo.Context, queue, group string, to store.SeekTo) 
 		return a.deps.Groups.SeekStep(ctx, tenant, queue, group, to, step)
 	})
 	if err != nil {
-		a.deps.GroupNews.CursorMoved(tenant, queue, "", group) // those of earlier steps have
+		a.deps.GroupNews.CursorMoved(tenant, queue, "", group) // earlier steps may have moved cursors
 	}
 	return step.Answer, err
 }
 
-// inSteps goes on from a step to the last one, each in its own turn.
+// inSteps runs an operation from the given step to its last one. Each step waits for its own
+// management slot.
 func (a *API) inSteps(
 	c echo.Context, verb string, step store.GroupStep, next func(context.Context, store.GroupStep) (store.GroupStep, error),
 ) (store.GroupStep, error) {
 	for {
-		_, err := a.ask(c.Request().Context(), verb, func(ctx context.Context) (_ store.RawJSON, err error) {
+		_, err := a.manage(c.Request().Context(), verb, func(ctx context.Context) (_ store.RawJSON, err error) {
 			step, err = next(ctx, step)
 			return step.Answer, err
 		})
@@ -184,10 +185,10 @@ func (a *API) inSteps(
 	}
 }
 
-// repair has this broker look at cursors that have moved. The client waits, so that
-// its next pop sees it; it is told when that may not be so.
+// repair updates this broker's hot list after a seek. The client waits for it, so that its next pop
+// sees the new position, and gets a warning if the update fails.
 func (a *API) repair(c echo.Context, queue, group string, doc store.RawJSON) store.RawJSON {
-	// Also for a client that has left: the cursors have moved.
+	// Continue even if the client disconnects, because the cursors have already moved.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Request().Context()), repairTimeout)
 	defer cancel()
 	err := a.deps.GroupNews.CursorsMoved(ctx, a.tenant(c), queue, group)
@@ -225,13 +226,13 @@ func (a *API) seekPartition(c echo.Context) error {
 			return err
 		}
 		a.warn(c, w)
-		s.ToEnd = s.ToEnd || s.Empty // Go clients say nothing and mean the end
+		s.ToEnd = s.ToEnd || s.Empty // Go clients send an empty body to mean the end
 		to, err := seekTo(s)
 		if err != nil {
 			return err
 		}
 		tenant := a.tenant(c)
-		doc, err := a.ask(c.Request().Context(), "seek", func(ctx context.Context) (store.RawJSON, error) {
+		doc, err := a.manage(c.Request().Context(), "seek", func(ctx context.Context) (store.RawJSON, error) {
 			return a.deps.Groups.SeekPartition(ctx, tenant, queue, partition, group, to)
 		})
 		if err != nil {
@@ -245,7 +246,7 @@ func (a *API) seekPartition(c echo.Context) error {
 	})
 }
 
-// seekTo is where a seek is to go.
+// seekTo converts the body of a seek to the store's form.
 func seekTo(s wire.Seek) (store.SeekTo, error) {
 	if err := s.Check(); err != nil || s.ToEnd {
 		return store.SeekTo{End: true}, err
@@ -274,11 +275,11 @@ func (a *API) deleteGroup(c echo.Context, p *wire.Fields) error {
 	return respond(c, http.StatusOK, step.Answer)
 }
 
-// deleteLabels removes the registrations of a group for namespaces and tasks, after
-// which no further queue is registered by them, and lists the queues that it is in.
+// deleteLabels removes a group's namespace and task subscriptions, so that they cannot add it to
+// further queues, and then lists the queues that it is in.
 func (a *API) deleteLabels(c echo.Context, group string, metadata bool) (queues []string, step store.GroupStep, err error) {
 	tenant := a.tenant(c)
-	_, err = a.ask(c.Request().Context(), deleteVerb, func(ctx context.Context) (store.RawJSON, error) {
+	_, err = a.manage(c.Request().Context(), deleteVerb, func(ctx context.Context) (store.RawJSON, error) {
 		var err error
 		if step, err = a.deps.Groups.DeleteGroupLabels(ctx, tenant, group, metadata); err != nil {
 			return nil, err
@@ -320,7 +321,7 @@ func (a *API) deleteGroupOfQueue(c echo.Context, p *wire.Fields) error {
 	}{queue}))
 }
 
-// groupName is the group in the path.
+// groupName returns the group in the path.
 func groupName(c echo.Context) (string, error) {
 	group, err := name(c, "group", wire.KindGroup)
 	if err == nil && group == "" {
@@ -329,7 +330,7 @@ func groupName(c echo.Context) (string, error) {
 	return group, err
 }
 
-// groupNames are the group and the queue in the path.
+// groupNames returns the group and the queue in the path.
 func groupNames(c echo.Context) (group, queue string, err error) {
 	if group, err = groupName(c); err != nil {
 		return "", "", err
@@ -338,10 +339,10 @@ func groupNames(c echo.Context) (group, queue string, err error) {
 	return group, queue, err
 }
 
-// extended is an answer with more members, which are those of a struct.
+// extended returns the JSON object doc with the members of the struct more appended.
 func extended(doc store.RawJSON, more any) store.RawJSON {
 	members, err := json.Marshal(more)
-	if err != nil || len(members) < 2 { // strings and truth values always encode
+	if err != nil || len(members) < 2 { // strings and booleans always encode
 		return doc
 	}
 	return append(append(doc[:len(doc)-1:len(doc)-1], ','), members[1:]...)

@@ -14,11 +14,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
-// otherGroups are the methods that no test calls.
+// otherGroups supplies the methods that no test calls.
 type otherGroups interface{ httpapi.Groups }
 
-// groupsFake goes two steps in every queue, and notes what it is asked and what is
-// announced.
+// groupsFake takes two steps for every queue, and records its calls and notifications.
 type groupsFake struct {
 	otherGroups
 	failAt int // the call that fails, counted from 1; 0: none
@@ -84,7 +83,7 @@ const (
 	failed  = `{"error":"%s failed: away"}`
 )
 
-func TestSeekGoesOnToItsLastStep(t *testing.T) {
+func TestSeekRunsAllSteps(t *testing.T) {
 	t.Parallel()
 	f := &groupsFake{}
 	b := setupGroups(t, f)
@@ -93,8 +92,8 @@ func TestSeekGoesOnToItsLastStep(t *testing.T) {
 	require.Equal(t, []string{"repair q of g"}, f.news)
 }
 
-// The partitions of earlier steps have moved, whatever becomes of the others.
-func TestASeekThatFailsOnItsWayIsAnnounced(t *testing.T) {
+// Earlier steps have moved their cursors even if a later step fails.
+func TestPartlyFailedSeekIsAnnounced(t *testing.T) {
 	t.Parallel()
 	f := &groupsFake{failAt: 2}
 	b := setupGroups(t, f)
@@ -102,11 +101,11 @@ func TestASeekThatFailsOnItsWayIsAnnounced(t *testing.T) {
 	require.Equal(t, []string{"moved q/ of g"}, f.news)
 }
 
-func TestASeekTellsWhenPopsMayNoticeLate(t *testing.T) {
+func TestSeekWarnsIfTheHotListIsNotRepaired(t *testing.T) {
 	t.Parallel()
 	b := setupGroups(t, &groupsFake{repair: errGroups})
 	b.want(http.MethodPost, seekQ, `{"toEnd":true}`, http.StatusOK, `{"success": true, "calls": 2,"hotlistRepaired":false,"warning":`+
-		`"the cursors are moved, but the list of ready partitions could not be derived anew: waiting consumers may notice up to 30 s late"}`)
+		`"the cursors are moved, but the list of ready partitions could not be rebuilt: waiting consumers may notice up to 30 s late"}`)
 	require.Contains(t, b.log.String(), "hot list not repaired after a seek")
 }
 
@@ -122,7 +121,7 @@ func TestAGroupIsDeletedQueueByQueue(t *testing.T) {
 	b.want(http.MethodDelete, deleteG+"/queues/x%22", "", http.StatusOK, `{"success": true, "calls": 8,"queueName":"x\""}`)
 }
 
-func TestADeletionThatFailsOnItsWayIsAnnounced(t *testing.T) {
+func TestPartlyFailedDeletionIsAnnounced(t *testing.T) {
 	t.Parallel()
 	for at, news := range map[int][]string{1: nil, 2: nil, 3: {"deleted a of g"}, 6: {"deleted a of g", "deleted b of g"}} {
 		f := &groupsFake{failAt: at}

@@ -24,7 +24,7 @@ type healthBody struct {
 	Version  string `json:"version"`
 }
 
-// health handles GET /health: a real round trip to the database.
+// health handles GET /health. It makes a round trip to the database.
 func (a *API) health(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), healthTimeout)
 	defer cancel()
@@ -36,7 +36,7 @@ func (a *API) health(c echo.Context) error {
 	return respondValue(c, status, body)
 }
 
-// status handles GET /status: the process answers.
+// status handles GET /status, which only shows that the process is running.
 func (a *API) status(c echo.Context) error {
 	return respondValue(c, http.StatusOK, struct {
 		Status string `json:"status"`
@@ -49,7 +49,7 @@ type total struct {
 	Rate  int   `json:"rate"`
 }
 
-// countersBody has several members that are always zero; readers expect them.
+// countersBody has several members that are always zero, because existing clients expect them.
 type countersBody struct {
 	Uptime   int64 `json:"uptime"`
 	Requests total `json:"requests"`

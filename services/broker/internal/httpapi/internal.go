@@ -8,7 +8,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// notify handles POST /internal/api/notify: somebody else has written messages.
+// notify handles POST /internal/api/notify, by which another process reports that it wrote
+// messages.
 func (a *API) notify(c echo.Context) error {
 	return a.withBody(c, func(body []byte) error {
 		n, w, err := wire.ReadNotify(body)

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// itemCost is about what one item of a push or an ack takes beside its bytes, from
-	// parsing to the response, and operationCost the same in a transaction.
+	// itemCost estimates the memory that one item of a push or an ack needs in addition to its
+	// bytes, from parsing to the response. operationCost is the same for a transaction.
 	itemCost      = 1 << 10
 	operationCost = 2 << 10
-	// payloadCopies is how often the bytes of a body are in memory beside it: as frames,
-	// and compressed or on their way to the database.
+	// payloadCopies is the number of additional copies of a body in memory: one as frames, and one
+	// compressed or in transit to the database.
 	payloadCopies = 2
 	// baseShare is what a request that runs alone may use beyond the budgets: half of the
 	// memory that the chart adds for everything else.
 	baseShare = 96 << 20
-	// fullBudget is the default of QUEEN_MAX_INFLIGHT_BYTES. From there on every request
-	// within the limits on body and items is served.
+	// fullBudget is the default of QUEEN_MAX_INFLIGHT_BYTES. With at least this budget, every
+	// request within the limits on body size and items is served.
 	fullBudget = 256 << 20
 )
 
@@ -28,7 +28,8 @@ const (
 // parsed. A request that needs more than the whole budget runs alone, and one that
 // needs more than the broker has is rejected.
 func (b *body) expectItems(ctx context.Context) error {
-	// An item is an object, so a small request need not be looked at more closely.
+	// Every item is an object, so the number of braces is an upper bound. That is enough for a
+	// small request.
 	count := bytes.Count(b.bytes(), []byte("{"))
 	if b.itemCost = itemCost; !b.owner.items.Small(b.workFor(count)) {
 		count, b.itemCost = countItems(b.bytes())
@@ -45,7 +46,7 @@ func (b *body) expectItems(ctx context.Context) error {
 	return b.wait(ctx, &b.items, work)
 }
 
-// haveItems gives back what was taken for objects that turned out to be part of
+// haveItems releases the memory that was reserved for objects that turned out to be part of
 // payloads.
 func (b *body) haveItems(count int) {
 	if work := b.workFor(count); work < b.items.Bytes() {
@@ -53,7 +54,7 @@ func (b *body) haveItems(count int) {
 	}
 }
 
-// workFor is the memory for the work on the body, if it has count items.
+// workFor estimates the memory needed to process the body if it has count items.
 func (b *body) workFor(count int) int64 {
 	return int64(count)*b.itemCost + payloadCopies*int64(len(b.bytes()))
 }
@@ -64,8 +65,8 @@ func (b *body) workFor(count int) int64 {
 func countItems(text []byte) (count int, cost int64) {
 	cost = itemCost
 	var name []byte // the last string, which names the array that follows it
-	// Lists and their objects alternate from the outermost object on. depth counts those
-	// that are open, and skipped what is open inside any other value.
+	// Starting at the outermost object, lists and their objects alternate. depth counts those that
+	// are open. skipped counts the open brackets inside any other value.
 	depth, skipped := 0, 0
 	for at := 0; at < len(text); at++ {
 		switch c := text[at]; c {

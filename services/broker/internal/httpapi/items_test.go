@@ -59,7 +59,7 @@ func TestDefaultBudgetServesAnyNumberOfItems(t *testing.T) {
 	}
 }
 
-func TestSmallRequestsPassALargeOneThatRunsAndOneThatWaits(t *testing.T) {
+func TestSmallRequestsOvertakeLargeOnes(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 1<<20, 1<<20, time.Minute

@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Reasons of requests on keys that are not understood.
+// Reasons for rejecting a request on keys before it reaches the engine.
 const (
 	reasonQueryString = "kv_no_query_string"
 	reasonFieldInPath = "kv_field_in_path"
@@ -42,15 +42,15 @@ func (a *API) kvBatch(c echo.Context) error {
 			}
 		}
 		a.warn(c, warnings)
-		answer, err := a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), ops.Array)
+		outcome, err := a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), ops.Array)
 		if err != nil {
 			return err
 		}
-		if answer.Lost != nil {
-			return respond(c, http.StatusOK, wire.AppendKVLost(nil, *answer.Lost))
+		if outcome.Lost != nil {
+			return respond(c, http.StatusOK, wire.AppendKVLost(nil, *outcome.Lost))
 		}
-		return a.respondIn(c, http.StatusOK, len(answer.Results)+len(`{"results":}`), func(dst []byte) []byte {
-			return wire.AppendResults(dst, answer.Results)
+		return a.respondIn(c, http.StatusOK, len(outcome.Results)+len(`{"results":}`), func(dst []byte) []byte {
+			return wire.AppendResults(dst, outcome.Results)
 		})
 	})
 }
@@ -61,11 +61,11 @@ func (a *API) kvGet(c echo.Context) error {
 	if err != nil {
 		return err
 	}
-	answer, err := a.kvOne(c, "get", nil)
+	outcome, err := a.kvOne(c, "get", nil)
 	if err != nil {
 		return err
 	}
-	element := only(answer.Results)
+	element := only(outcome.Results)
 	version := keyResultOf(element).Version
 	setETag(c, version)
 	switch {
@@ -99,14 +99,14 @@ func (a *API) kvWrite(c echo.Context, op string, read func(body []byte) ([]byte,
 		if members, err = cond.appendTo(members); err != nil {
 			return err
 		}
-		answer, err := a.kvOne(c, op, members)
+		outcome, err := a.kvOne(c, op, members)
 		switch {
 		case err != nil:
 			return err
-		case answer.Lost != nil:
-			return respond(c, http.StatusOK, wire.AppendKVLost(nil, *answer.Lost))
+		case outcome.Lost != nil:
+			return respond(c, http.StatusOK, wire.AppendKVLost(nil, *outcome.Lost))
 		}
-		element := only(answer.Results)
+		element := only(outcome.Results)
 		if cond.given() {
 			if result := keyResultOf(element); result.Reason == conditionFalse {
 				setETag(c, result.Version)
@@ -117,7 +117,7 @@ func (a *API) kvWrite(c echo.Context, op string, read func(body []byte) ([]byte,
 	})
 }
 
-// kvOne carries out one operation on the key of the path.
+// kvOne runs one operation on the key in the path.
 func (a *API) kvOne(c echo.Context, op string, members []byte) (kv.Answer, error) {
 	namespace, key, err := kvNames(c)
 	if err != nil {
@@ -126,8 +126,8 @@ func (a *API) kvOne(c echo.Context, op string, members []byte) (kv.Answer, error
 	return a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), wire.AppendKVOperation(nil, op, namespace, key, members))
 }
 
-// kvNames are the names of the path, each decoded once: a key may hold a slash, as
-// it is or escaped.
+// kvNames returns the namespace and the key in the path, each decoded once. A key may contain
+// slashes, escaped or not.
 func kvNames(c echo.Context) (namespace, key string, err error) {
 	if err := noQuery(c); err != nil {
 		return "", "", err
@@ -150,7 +150,8 @@ func kvName(raw, reason string) (string, error) {
 	return name, nil
 }
 
-// noQuery refuses parameters: a client that sends some believes that they matter.
+// noQuery rejects query parameters, because a client that sends them expects them to have an
+// effect.
 func noQuery(c echo.Context) error {
 	if problem := unwantedQuery(c); problem != "" {
 		return badKV(reasonQueryString, problem)
@@ -158,7 +159,7 @@ func noQuery(c echo.Context) error {
 	return nil
 }
 
-// unwantedQuery describes the query of a call that takes none, "" if it has none.
+// unwantedQuery returns an error text if a call without parameters has a query, and "" otherwise.
 func unwantedQuery(c echo.Context) string {
 	if text := c.Request().URL.RawQuery; text != "" {
 		return fmt.Sprintf("this call takes no parameters, got %.80q", text)
@@ -166,10 +167,10 @@ func unwantedQuery(c echo.Context) string {
 	return ""
 }
 
-// only is the one element of an array.
+// only returns the element of a JSON array of length one.
 func only(array []byte) []byte { return array[1 : len(array)-1] }
 
-// keyResult is what the handlers read of the result of one operation.
+// keyResult holds the members of an operation's result that the handlers need.
 type keyResult struct {
 	Reason  string `json:"reason"`
 	Version int64  `json:"version"` // 0 for an absent key
@@ -177,11 +178,11 @@ type keyResult struct {
 
 func keyResultOf(element []byte) keyResult {
 	var r keyResult
-	_ = json.Unmarshal(element, &r) // the database wrote it
+	_ = json.Unmarshal(element, &r) // JSON from the database is valid
 	return r
 }
 
-// withKVBody is withBody with refusals in the words of the family.
+// withKVBody is like withBody but converts errors to the format of the key routes.
 func (a *API) withKVBody(c echo.Context, use func(body []byte) error) error {
 	err := a.withBody(c, use)
 	var bad *wire.Error
@@ -200,7 +201,7 @@ func (a *API) withKVBody(c echo.Context, use func(body []byte) error) error {
 	return err
 }
 
-// badKVBody refuses a body that cannot be understood.
+// badKVBody rejects a body that cannot be parsed.
 func badKVBody(err error) error {
 	var inPath *wire.FieldInPathError
 	if errors.As(err, &inPath) {

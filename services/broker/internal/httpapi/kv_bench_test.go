@@ -22,11 +22,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// benchKeys is how many keys the operations of the benchmark fall on.
+// benchKeys is the number of distinct keys in the benchmark.
 const benchKeys = 100_000
 
-// mixed is a call of a mix of 30 reads, 60 increments and 10 conditional writes, each
-// on another key.
+// mixed returns a batch of 30 % reads, 60 % increments and 10 % conditional writes, each on a
+// different key.
 func mixed(size int) string {
 	first := rand.IntN(benchKeys)
 	ops := make([]string, size)
@@ -47,8 +47,8 @@ func mixedOne(key int) string {
 	}
 }
 
-// BenchmarkBatch sends operations over HTTP from 32 clients, alone and 25 in a call,
-// without rate limits.
+// BenchmarkBatch sends operations over HTTP from 32 clients, in batches of 1 and 25, without rate
+// limits.
 func BenchmarkBatch(b *testing.B) {
 	cfg := pgtest.NewConfig(b)
 	cfg.PoolSize = 16

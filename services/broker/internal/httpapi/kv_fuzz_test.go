@@ -13,8 +13,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// FuzzBatch sends anything to the batch of keys, with a database behind it: only
-// answers, and refusals for what was asked, come back.
+// FuzzBatch sends arbitrary bodies to POST /api/v1/kv on a real database. Every response must be a
+// success or a client error.
 func FuzzBatch(f *testing.F) {
 	for _, seed := range []string{
 		`[]`, `{"operations":[]}`, `[7,null,"x",[],{}]`,

@@ -23,14 +23,14 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// keysBundle is the surface over keys in a database of its own.
+// keysBundle is an API with the real key service and its own database.
 type keysBundle struct {
 	*bundle
 	quotas *quota.Keeper
-	flags  int // announced changes of switches
+	flags  int // number of FlagsChanged calls
 }
 
-// failing is a store whose calls fail as they are told, and that counts them.
+// failing is a store that counts its calls and fails them with err if that is set.
 type failing struct {
 	kv.Store
 	err   error
@@ -69,8 +69,8 @@ func setupKeys(t testing.TB, cfg quota.Config) (*keysBundle, *failing) {
 	return b, faults
 }
 
-// answer sends a request and returns the members of its answer.
-func (b *keysBundle) answer(method, path, body string, status int) map[string]any {
+// members sends a request and returns the members of the response.
+func (b *keysBundle) members(method, path, body string, status int) map[string]any {
 	b.t.Helper()
 	res, got := b.call(method, path, body)
 	require.Equal(b.t, status, res.StatusCode, "%s %s: %s", method, path, got)
@@ -80,10 +80,10 @@ func (b *keysBundle) answer(method, path, body string, status int) map[string]an
 	return members
 }
 
-// rejected requires the envelope of a refusal.
+// rejected requires an error response with the given status, code and reason.
 func (b *keysBundle) rejected(method, path, body string, status int, code, reason string) {
 	b.t.Helper()
-	got := b.answer(method, path, body, status)
+	got := b.members(method, path, body, status)
 	require.Equal(b.t, code, got["error"], "%s %s: %v", method, path, got)
 	if reason == "" {
 		require.NotContains(b.t, got, "reason")
@@ -94,11 +94,11 @@ func (b *keysBundle) rejected(method, path, body string, status int, code, reaso
 
 const batch = "/api/v1/kv"
 
-func TestBatchOfKeysIsAnsweredByPosition(t *testing.T) {
+func TestKeyBatchResultsKeepRequestOrder(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, quota.Config{})
 	for _, form := range []string{`[%s]`, ` {"more":1,"operations":[%s]} `} {
-		got := b.answer("POST", batch, fmt.Sprintf(form, `{"op":"get","ns":"n","key":"none"},
+		got := b.members("POST", batch, fmt.Sprintf(form, `{"op":"get","ns":"n","key":"none"},
 			{"op":"incr","ns":"n","key":"c","delta":2,"forever":true},
 			{"op":"getMany","ns":"n","keys":["c","x"]}`), 200)
 		require.Len(t, got, 1)
@@ -113,7 +113,7 @@ func TestBatchOfKeysIsAnsweredByPosition(t *testing.T) {
 	}
 }
 
-func TestEmptyBatchAsksNobody(t *testing.T) {
+func TestEmptyBatchSkipsTheDatabase(t *testing.T) {
 	t.Parallel()
 	b, faults := setupKeys(t, quota.Config{})
 	b.want("POST", batch, `[]`, 200, `{"results":[]}`)
@@ -121,11 +121,11 @@ func TestEmptyBatchAsksNobody(t *testing.T) {
 	require.Zero(t, faults.calls)
 }
 
-func TestKeyByItsPath(t *testing.T) {
+func TestSingleKeyRoutes(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, quota.Config{})
 	const path = "/api/v1/kv/n1/orders/2024%2Fa%20b"
-	put := b.answer("PUT", path, `{"value":{"a":[1]},"ttlSeconds":60,"ignored":true}`, 200)
+	put := b.members("PUT", path, `{"value":{"a":[1]},"ttlSeconds":60,"ignored":true}`, 200)
 	require.Equal(t, "put", put["op"])
 	require.Equal(t, "orders/2024/a b", put["key"])
 	require.Equal(t, true, put["applied"])
@@ -143,17 +143,17 @@ func TestKeyByItsPath(t *testing.T) {
 	require.Equal(t, version, head.Header.Get("ETag"))
 	require.Contains(t, mustBody(b, "POST", batch, `[{"op":"get","ns":"n1","key":"orders/2024/a b"}]`), `"found": true`, "a batch names the same row")
 
-	lost := b.answer("PUT", path, `{"value":1,"forever":true,"expect":0}`, 200)
+	lost := b.members("PUT", path, `{"value":1,"forever":true,"expect":0}`, 200)
 	require.Equal(t, false, lost["applied"])
 	require.Equal(t, "exists", lost["reason"])
 	for _, nothing := range []string{`{"expect":0}`, "", "null", "{}"} {
-		gone := b.answer("DELETE", path, nothing, 200)
+		gone := b.members("DELETE", path, nothing, 200)
 		require.Equal(t, nothing == "", gone["applied"], nothing)
 	}
 	res, got := b.call("GET", path, "")
 	require.Contains(t, got, `"found": false`)
 	require.Empty(t, res.Header.Get("ETag"), "a miss has no version")
-	twice := b.answer("GET", "/api/v1/kv/n1/a%252Fb", "", 200)
+	twice := b.members("GET", "/api/v1/kv/n1/a%252Fb", "", 200)
 	require.Equal(t, "a%2Fb", twice["key"], "names are decoded once")
 }
 
@@ -164,21 +164,21 @@ func mustBody(b *keysBundle, method, path, body string) string {
 	return got
 }
 
-func TestLostRequiredWriteIsAnAnswer(t *testing.T) {
+func TestFailedRequiredWriteReturns200(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, quota.Config{})
-	first := b.answer("PUT", "/api/v1/kv/n/k", `{"value":"old","forever":true}`, 200)
+	first := b.members("PUT", "/api/v1/kv/n/k", `{"value":"old","forever":true}`, 200)
 	want := fmt.Sprintf(`{"ok":false,"reason":"kv_precondition","failedIndex":%%d,"kvReason":"exists","version":%.0f,"value":"old"}`, first["version"])
 	b.want("PUT", "/api/v1/kv/n/k", `{"value":1,"forever":true,"expect":0,"required":true}`, 200, fmt.Sprintf(want, 0))
 	b.want("POST", batch, `[{"op":"put","ns":"n","key":"a","value":1,"forever":true},
 		{"op":"putIfAbsent","ns":"n","key":"k","value":1,"forever":true,"required":true}]`, 200, fmt.Sprintf(want, 1))
 	require.Contains(t, mustBody(b, "GET", "/api/v1/kv/n/a", ""), `"found": false`, "nothing of the call is left")
 
-	b.answer("PUT", "/api/v1/kv/n/long", `{"value":"`+strings.Repeat("v", 5000)+`","forever":true}`, 200)
+	b.members("PUT", "/api/v1/kv/n/long", `{"value":"`+strings.Repeat("v", 5000)+`","forever":true}`, 200)
 	b.want("DELETE", "/api/v1/kv/n/long", `{"expect":0,"required":true}`, 200, `{"ok":false,"reason":"kv_precondition"}`)
 }
 
-func TestRequestsOnKeysThatAreNotUnderstood(t *testing.T) {
+func TestMalformedKeyRequestsAreRejected(t *testing.T) {
 	t.Parallel()
 	b, _ := setupKeys(t, quota.Config{})
 	const one, bad = "/api/v1/kv/n/k", "kv_bad_request"
@@ -238,42 +238,42 @@ func TestConsoleReadsKeys(t *testing.T) {
 	b, _ := setupKeys(t, quota.Config{})
 	b.want("GET", "/api/v1/resources/kv/namespaces", "", 200, `{"namespaces":[]}`)
 	for i := range 3 {
-		b.answer("PUT", fmt.Sprintf("/api/v1/kv/n1/k%d", i), fmt.Sprintf(`{"value":%d,"forever":true}`, i), 200)
+		b.members("PUT", fmt.Sprintf("/api/v1/kv/n1/k%d", i), fmt.Sprintf(`{"value":%d,"forever":true}`, i), 200)
 	}
-	got := b.answer("GET", "/api/v1/resources/kv/namespaces", "", 200)
+	got := b.members("GET", "/api/v1/resources/kv/namespaces", "", 200)
 	require.Equal(t, []any{map[string]any{"namespace": "n1", "keys": 3.0}}, got["namespaces"])
-	page := b.answer("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","prefix":"k","after":"k0","limit":1,"keysOnly":true,"includeExpired":null}`, 200)
+	page := b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","prefix":"k","after":"k0","limit":1,"keysOnly":true,"includeExpired":null}`, 200)
 	require.Equal(t, true, page["truncated"])
 	require.Equal(t, "k1", page["nextAfter"])
 	require.Len(t, page["rows"], 1)
 	for _, limit := range []string{"-5", "0"} {
-		page = b.answer("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","limit":`+limit+`}`, 200)
+		page = b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","limit":`+limit+`}`, 200)
 		require.Len(t, page["rows"], 1, "a limit that is too small is 1")
 	}
-	page = b.answer("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","limit":1e99}`, 200)
+	page = b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"n1","limit":1e99}`, 200)
 	require.Len(t, page["rows"], 3)
-	page = b.answer("POST", "/api/v1/resources/kv/list", `{"namespace":"unknown"}`, 200)
+	page = b.members("POST", "/api/v1/resources/kv/list", `{"namespace":"unknown"}`, 200)
 	require.Empty(t, page["rows"])
 }
 
-func TestSwitchesStopKeysAndBringThemBack(t *testing.T) {
+func TestSwitchDisablesAndEnablesKeys(t *testing.T) {
 	t.Parallel()
 	b, faults := setupKeys(t, quota.Config{})
 	const path = "/api/v1/system/kv-timers"
-	got := b.answer("GET", path, "", 200)
+	got := b.members("GET", path, "", 200)
 	for _, name := range []string{"kvEnabled", "timersScheduleEnabled", "timersFireEnabled"} {
 		require.Equal(t, true, got[name], name)
 	}
 	for _, name := range []string{"quotaTenants", "quotaAgeMs", "quotaHot"} {
 		require.IsType(t, 0.0, got[name], name)
 	}
-	got = b.answer("POST", path, `{"kv":false}`, 200)
+	got = b.members("POST", path, `{"kv":false}`, 200)
 	require.Equal(t, true, got["mirrored"])
 	require.Equal(t, false, got["kvEnabled"])
 	require.Equal(t, true, got["timersFireEnabled"])
-	require.Equal(t, 1, b.flags, "others are told")
-	got = b.answer("GET", path, "", 200)
-	require.Equal(t, false, got["kvEnabled"], "it is on record")
+	require.Equal(t, 1, b.flags, "the change is announced")
+	got = b.members("GET", path, "", 200)
+	require.Equal(t, false, got["kvEnabled"], "the mode is stored")
 	require.NotContains(t, got, "mirrored")
 	for _, route := range [][3]string{
 		{"POST", batch, `[]`}, {"POST", batch, `[{"op":"get","ns":"n","key":"k"}]`}, {"GET", "/api/v1/kv/n/k", ""}, {"PUT", "/api/v1/kv/n/k", `{"value":1}`},
@@ -284,14 +284,14 @@ func TestSwitchesStopKeysAndBringThemBack(t *testing.T) {
 		require.Equal(t, "5", res.Header.Get("Retry-After"))
 	}
 	require.Zero(t, faults.calls)
-	require.NotContains(t, b.log.String(), "request failed", "an operator's will is no failure")
+	require.NotContains(t, b.log.String(), "request failed", "a disabled feature is not an error")
 	b.rejected("POST", batch, `7`, 400, "kv_bad_request", "kv_bad_body")
-	got = b.answer("POST", path, `{"kv":true,"timersFire":false,"x":1}`, 200)
+	got = b.members("POST", path, `{"kv":true,"timersFire":false,"x":1}`, 200)
 	require.Equal(t, true, got["kvEnabled"])
 	require.Equal(t, false, got["timersFireEnabled"])
 	require.Contains(t, mustBody(b, "GET", "/api/v1/kv/n/k", ""), `"found": false`)
 	for _, bad := range []string{``, `{}`, `[]`, `{"kv":1}`, `{"kv":null}`, `{"other":true}`, `{"kv":true,"kv":false}`} {
-		b.answer("POST", path, bad, 400)
+		b.members("POST", path, bad, 400)
 	}
 	require.Equal(t, 2, b.flags)
 }
@@ -303,18 +303,18 @@ func TestRejectedTenantsGetTheirStatus(t *testing.T) {
 	limited, faults := setupKeys(t, quota.Config{WriteRate: 1, WriteBurst: 1})
 	put := `[{"op":"put","ns":"n","key":"k","value":1,"forever":true}]`
 	var puts []string
-	for i := range 60 { // a debt of a minute, which outlasts the call however slow it is
+	for i := range 60 { // use up a minute of the rate, so that the limit still applies on a slow machine
 		puts = append(puts, fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","value":1,"forever":true}`, i))
 	}
-	limited.answer("POST", batch, "["+strings.Join(puts, ",")+"]", 200)
+	limited.response("POST", batch, "["+strings.Join(puts, ",")+"]", 200)
 	limited.rejected("POST", batch, put, 429, "rate_limited", "")
 	res, _ := limited.call("POST", batch, put)
 	require.Regexp(t, `^([345]\d|60)$`, res.Header.Get("Retry-After"))
-	require.Equal(t, 1, faults.calls, "a refused call takes no connection")
-	limited.answer("GET", "/api/v1/kv/n/k", "", 200)
+	require.Equal(t, 1, faults.calls, "a rejected call uses no connection")
+	limited.response("GET", "/api/v1/kv/n/k", "", 200)
 }
 
-func TestWhatTheDatabaseDoesHasItsStatus(t *testing.T) {
+func TestKeyDatabaseErrorStatuses(t *testing.T) {
 	t.Parallel()
 	b, faults := setupKeys(t, quota.Config{})
 	raised := func(code, message string) error {
@@ -349,20 +349,20 @@ func TestWhatTheDatabaseDoesHasItsStatus(t *testing.T) {
 			require.Equal(t, tc.status == 503, res.Header.Get("Retry-After") == "1", tc.err)
 		}
 	}
-	require.Contains(t, b.log.String(), "something else", "what an operator must know is logged")
+	require.Contains(t, b.log.String(), "something else", "server errors are logged")
 }
 
-func TestAnswersThatCannotBeReadAreFailures(t *testing.T) {
+func TestUnreadableKeyResultsAreServerErrors(t *testing.T) {
 	t.Parallel()
-	for answer, reason := range map[string]string{"": "kv_result_missing", "null": "kv_result_missing", `{"a":1}`: "kv_result_unreadable"} {
-		keys, err := kv.New(kv.Config{}, kv.Deps{Store: fixed(answer), Gate: openGate{}, Meter: noop.Meter{}})
+	for response, reason := range map[string]string{"": "kv_result_missing", "null": "kv_result_missing", `{"a":1}`: "kv_result_unreadable"} {
+		keys, err := kv.New(kv.Config{}, kv.Deps{Store: fixed(response), Gate: openGate{}, Meter: noop.Meter{}})
 		require.NoError(t, err)
 		b := &keysBundle{bundle: setupWith(t, func(d *httpapi.Deps) { d.Keys = keys })}
 		b.rejected("GET", "/api/v1/kv/n/k", "", 500, "kv_error", reason)
 	}
 }
 
-// fixed is a store that always answers the same.
+// fixed is a store that always returns the same result.
 type fixed string
 
 func (f fixed) KVApply(context.Context, uuid.UUID, json.RawMessage) (store.RawJSON, error) {
@@ -378,7 +378,7 @@ func (f fixed) KVNamespaces(context.Context, uuid.UUID) (store.RawJSON, error) {
 	return store.RawJSON(f), nil
 }
 
-// openGate lets everybody pass.
+// openGate allows every request.
 type openGate struct{}
 
 func (openGate) KV(uuid.UUID, quota.KVDemand) (*quota.Charge, error) { return nil, nil } //nolint:nilnil // nothing is charged

@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-func TestProcedureAnswersPassUnchanged(t *testing.T) {
+func TestProcedureResultsPassUnchanged(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	// The status depends on the route and on the members of the result, not on its text.
@@ -61,10 +61,10 @@ func TestChangedQueuesAreAnnounced(t *testing.T) {
 	require.Equal(t, []string{"one", "two deleted"}, b.changed)
 }
 
-func TestFailedCallsSayWhichOne(t *testing.T) {
+func TestCallErrorsNameTheCall(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for fault, text := range map[error]string{
+	for cause, text := range map[error]string{
 		errors.New("boom"):                      "%s failed: boom",
 		fmt.Errorf("acquire: %w", pgdb.ErrPool): "pool",
 	} {
@@ -72,20 +72,20 @@ func TestFailedCallsSayWhichOne(t *testing.T) {
 		if text == "pool" {
 			status = 503
 		}
-		answer := func(verb string) string {
+		response := func(verb string) string {
 			if text == "pool" {
 				return unreachable
 			}
 			return fmt.Sprintf(`{"error":"`+text+`"}`, verb)
 		}
-		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return nil, fault }
-		b.queues = func(string, string) (store.RawJSON, error) { return nil, fault }
-		b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return nil, fault }
-		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status, answer("configure"))
-		b.want("GET", "/api/v1/resources/queues", "", status, answer("queue list"))
-		b.want("GET", "/api/v1/resources/queues/q", "", status, answer("queue lookup"))
-		b.want("DELETE", "/api/v1/resources/queues/q", "", status, answer("queue delete"))
-		b.want("GET", "/api/v1/dlq", "", status, answer("dlq lookup"))
+		b.configure = func(string, json.RawMessage, bool) (store.RawJSON, error) { return nil, cause }
+		b.queues = func(string, string) (store.RawJSON, error) { return nil, cause }
+		b.dlq = func(store.DLQFilter) (store.RawJSON, error) { return nil, cause }
+		b.want("POST", "/api/v1/configure", `{"queue":"q"}`, status, response("configure"))
+		b.want("GET", "/api/v1/resources/queues", "", status, response("queue list"))
+		b.want("GET", "/api/v1/resources/queues/q", "", status, response("queue lookup"))
+		b.want("DELETE", "/api/v1/resources/queues/q", "", status, response("queue delete"))
+		b.want("GET", "/api/v1/dlq", "", status, response("dlq lookup"))
 	}
 }
 
@@ -119,7 +119,7 @@ func TestDLQFilters(t *testing.T) {
 	}
 }
 
-func TestHealthAsksTheDatabase(t *testing.T) {
+func TestHealthPingsTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.want("GET", "/health", "", http.StatusOK,

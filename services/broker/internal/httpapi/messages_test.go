@@ -20,7 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-func TestPushAnswersOneElementPerItem(t *testing.T) {
+func TestPushReturnsOneResultPerItem(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.want("POST", "/api/v1/push", `{"items":[{"queue":"q","payload":null,"transactionId":"t1"}]}`, http.StatusCreated,
@@ -28,7 +28,7 @@ func TestPushAnswersOneElementPerItem(t *testing.T) {
 	b.want("POST", "/api/v1/push", `{"items":[]}`, http.StatusCreated, `[]`)
 }
 
-func TestPopAnswersTheBodyOrNothing(t *testing.T) {
+func TestPopReturnsMessagesOr204(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.pop = func(_ context.Context, req pop.Request) ([]byte, error) {
@@ -42,7 +42,7 @@ func TestPopAnswersTheBodyOrNothing(t *testing.T) {
 	b.want("GET", "/api/v1/pop", "", http.StatusBadRequest, `{"success":false,"error":"namespace or task is required","messages":[]}`)
 }
 
-func TestPopQueriesAreRememberedWithinBounds(t *testing.T) {
+func TestPopQueryCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.pop = func(_ context.Context, req pop.Request) ([]byte, error) {
@@ -63,7 +63,7 @@ func TestPopQueriesAreRememberedWithinBounds(t *testing.T) {
 	ask(longest)
 }
 
-func TestRequestsThatCannotBeServed(t *testing.T) {
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, tc := range []struct{ method, path, body string }{
@@ -82,10 +82,10 @@ func TestRequestsThatCannotBeServed(t *testing.T) {
 		require.Regexp(t, `^\{"error":".+"\}$`, body)
 		require.Equal(t, "application/json", res.Header.Get("Content-Type"))
 	}
-	require.NotContains(t, b.log.String(), "level=ERROR", "a client's mistake is no failure of ours")
+	require.NotContains(t, b.log.String(), "level=ERROR", "a client error is not a broker error")
 }
 
-func TestTransactionRejectionsHaveItsOwnEnvelope(t *testing.T) {
+func TestMalformedTransactionUsesTheTransactionFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, body := range []string{``, `{`, `{}`, `{"operations":1}`, `{"operations":[{"type":"explode"}]}`} {
@@ -108,7 +108,7 @@ func TestTransactionRejectionsHaveItsOwnEnvelope(t *testing.T) {
 	require.Equal(t, `{"transactionId":"tx","success":true,"results":[]}`, got)
 }
 
-func TestAckAnswersAnArray(t *testing.T) {
+func TestAckReturnsAnArray(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	res, got := b.call("POST", "/api/v1/ack", `{"transactionId":"t","partitionId":"0199aa10-1111-7abc-8def-000000000001"}`)
@@ -133,7 +133,7 @@ func TestExtendDefaultsToAMinute(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeALeaseIsAnUnknownLease(t *testing.T) {
+func TestInvalidLeaseIDIsAnUnknownLease(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.extend = func(string, int) (wire.ExtendResult, error) {
@@ -152,21 +152,21 @@ const unreachable = `{"error":"pool","detail":"the database cannot be reached"}`
 func TestFailuresHaveOneStatusEach(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	var fault error
-	b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) { return nil, fault }
-	b.pop = func(context.Context, pop.Request) ([]byte, error) { return nil, fault }
-	b.extend = func(string, int) (wire.ExtendResult, error) { return wire.ExtendResult{}, fault }
-	b.run = func(wire.TxRequest) (wire.TxResponse, error) { return wire.TxResponse{}, fault }
+	var cause error
+	b.push = func(context.Context, []wire.PushItem) ([]wire.PushResult, error) { return nil, cause }
+	b.pop = func(context.Context, pop.Request) ([]byte, error) { return nil, cause }
+	b.extend = func(string, int) (wire.ExtendResult, error) { return wire.ExtendResult{}, cause }
+	b.run = func(wire.TxRequest) (wire.TxResponse, error) { return wire.TxResponse{}, cause }
 	const (
 		item = `{"items":[{"queue":"q","payload":1}]}`
 		ops  = `{"operations":[{"type":"push","queue":"q","payload":1}]}`
 	)
 	pool := fmt.Errorf("pop wildcard: %w", pgdb.ErrPool)
 	for _, tc := range []struct {
-		fault              error
+		cause              error
 		method, path, body string
 		status             int
-		answer             string
+		response           string
 	}{
 		{pool, "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
 		{fmt.Errorf("%w: %w", pop.ErrPool, pool), "GET", "/api/v1/pop/queue/q", "", 503, unreachable},
@@ -183,18 +183,18 @@ func TestFailuresHaveOneStatusEach(t *testing.T) {
 		{errors.New("secret detail"), "POST", "/api/v1/transaction", ops, 500, `{"error":"internal error"}`},
 		{context.DeadlineExceeded, "GET", "/api/v1/pop/queue/q", "", 500, `{"error":"internal error"}`},
 	} {
-		fault, b.ackErr = tc.fault, tc.fault
-		b.want(tc.method, tc.path, tc.body, tc.status, tc.answer)
+		cause, b.ackErr = tc.cause, tc.cause
+		b.want(tc.method, tc.path, tc.body, tc.status, tc.response)
 	}
 	res, _ := b.call("POST", "/api/v1/push", "")
 	require.Equal(t, 400, res.StatusCode)
-	fault = admission.ErrOverloaded
+	cause = admission.ErrOverloaded
 	res, _ = b.call("POST", "/api/v1/push", item)
 	require.Equal(t, "1", res.Header.Get("Retry-After"))
 	require.Contains(t, b.log.String(), `level=ERROR msg="request failed" method=POST route=/api/v1/transaction status=500 error="secret detail"`)
 }
 
-func TestATransactionThatCannotBeServedHasItsOwnEnvelope(t *testing.T) {
+func TestEngineRejectionUsesTheTransactionFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.run = func(wire.TxRequest) (wire.TxResponse, error) {
@@ -206,9 +206,9 @@ func TestATransactionThatCannotBeServedHasItsOwnEnvelope(t *testing.T) {
 	require.Empty(t, res.Header.Get("Retry-After"))
 }
 
-// The code stands where clients of transactions look for it, and where clients of keys
-// and timers do.
-func TestRidersThatAreHeldBackHaveTheEnvelopeOfATransaction(t *testing.T) {
+// The code appears both in "reason", which transaction clients read, and in "error", which key and
+// timer clients read.
+func TestRejectedKeyOperationsUseTheTransactionFormat(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	rejection := &wire.Refusal{Code: "kv_disabled", Detail: "off"}

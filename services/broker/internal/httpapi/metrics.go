@@ -13,7 +13,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
-// metrics counts requests. The labels are bounded: routes are templates.
+// metrics holds the request metrics. Label values are bounded, because routes are recorded as
+// templates.
 type metrics struct {
 	duration metric.Float64Histogram
 	labels   sync.Map // labelKey to []metric.RecordOption
@@ -27,7 +28,7 @@ type labelKey struct {
 	class         int
 }
 
-// Long polls last up to their timeout, everything else should be in the lower part.
+// The upper buckets are for long polls, which last up to their timeout.
 func durationBuckets() []float64 {
 	return []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
 }
@@ -63,9 +64,9 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 	}
 	_, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		o.ObserveInt64(active, m.active.Load())
-		o.ObserveInt64(inflight, bs.begin.Used()+bs.budget.Used())
+		o.ObserveInt64(inflight, bs.prefixes.Used()+bs.budget.Used())
 		o.ObserveInt64(items, bs.items.Used())
-		o.ObserveInt64(waiting, bs.waiting[intake].Load()+bs.waiting[upkeep].Load())
+		o.ObserveInt64(waiting, bs.waiting[classPush].Load()+bs.waiting[classOther].Load())
 		return nil
 	}, active, inflight, items, waiting)
 	if err != nil {
@@ -74,7 +75,7 @@ func newMetrics(meter metric.Meter, bs *bodies) (*metrics, error) {
 	return m, nil
 }
 
-// countConnections shows how many clients the fast path serves.
+// countConnections registers the gauge of connections on the fast path.
 func countConnections(meter metric.Meter, fast *fastpath.Server) error {
 	_, err := meter.Int64ObservableGauge("queen.http.fast_path_connections",
 		metric.WithDescription("Connections that are served by the fast path."),
@@ -92,8 +93,8 @@ func (m *metrics) record(ctx context.Context, route, method string, status int, 
 	m.duration.Record(ctx, took.Seconds(), m.label(route, method, status/100)...)
 }
 
-// label builds each set of attributes once: they would be the most expensive
-// part of counting a request.
+// label returns a cached attribute set. Building one would be the most expensive part of recording
+// a request.
 func (m *metrics) label(route, method string, class int) []metric.RecordOption {
 	key := labelKey{route, method, class}
 	if known, ok := m.labels.Load(key); ok {

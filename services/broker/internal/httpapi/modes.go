@@ -11,14 +11,14 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Modes are the operator's means to hold traffic back.
+// Modes gives access to the maintenance modes, with which an operator pauses pushes or pops.
 type Modes interface {
 	PushMaintenance() bool
 	PopMaintenance() bool
-	// Read has what is on record hold here.
+	// Read loads the stored modes and applies them to this broker.
 	Read(ctx context.Context) error
-	// SetPush and SetPop change what holds here, and then the record; mirrored tells
-	// whether that has worked.
+	// SetPush and SetPop change the mode on this broker and then in the database. mirrored reports
+	// whether the database was updated.
 	SetPush(ctx context.Context, on bool) (mirrored bool)
 	SetPop(ctx context.Context, on bool) (mirrored bool)
 }
@@ -32,16 +32,16 @@ func (a *API) addModeRoutes() {
 	a.read("/api/v1/status/buffers", ReadOnly, a.buffers)
 }
 
-// recordTimeout bounds the reading and the recording of a flag: what holds here is
-// answered also while the database does not.
-const recordTimeout = 5 * time.Second
+// modeTimeout limits reading and storing a mode, so that the broker reports its local state even
+// while the database is unresponsive.
+const modeTimeout = 5 * time.Second
 
-// recording is the context of what goes on when the client leaves.
-func recording(c echo.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(c.Request().Context()), recordTimeout)
+// modeContext returns a context that expires after modeTimeout and survives a client disconnect.
+func modeContext(c echo.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(c.Request().Context()), modeTimeout)
 }
 
-// Messages that tools compare with.
+// Existing tools match these messages.
 const (
 	pushHeld    = "Maintenance mode ENABLED. All PUSHes routing to file buffer."
 	pushResumed = "Maintenance mode DISABLED. Background processor will drain buffer to DB."
@@ -51,8 +51,8 @@ const (
 	popIsOff    = "Pop maintenance mode is OFF. Normal operation."
 )
 
-// failedFiles are the files of the spool that wait to be drained. There is no spool,
-// so nothing ever waits.
+// failedFiles describes spool files that wait to be drained. This broker has no spool, so all
+// values are zero.
 type failedFiles struct {
 	Count         int     `json:"count"`
 	TotalBytes    int64   `json:"totalBytes"`
@@ -76,10 +76,10 @@ type maintenanceBody struct {
 	Stats    bufferStats `json:"bufferStats"`
 }
 
-// getMaintenance handles GET /api/v1/system/maintenance. It never fails: without the
-// database it tells what holds here.
+// getMaintenance handles GET /api/v1/system/maintenance. It never fails: without the database it
+// reports this broker's local state.
 func (a *API) getMaintenance(c echo.Context) error {
-	ctx, cancel := recording(c)
+	ctx, cancel := modeContext(c)
 	defer cancel()
 	healthy := a.deps.Modes.Read(ctx) == nil
 	return respondValue(c, http.StatusOK, maintenanceBody{
@@ -117,22 +117,22 @@ func (a *API) setPopMaintenance(c echo.Context) error {
 	})
 }
 
-// setMode changes a mode and answers what it has become.
-func (a *API) setMode(c echo.Context, set func(ctx context.Context, on bool) (mirrored bool), answer func(on, mirrored bool) any) error {
+// setMode changes a mode and responds with its new state.
+func (a *API) setMode(c echo.Context, set func(ctx context.Context, on bool) (mirrored bool), response func(on, mirrored bool) any) error {
 	return a.withBody(c, func(body []byte) error {
 		on, w, err := wire.ReadEnabled(body)
 		if err != nil {
 			return err
 		}
 		a.warn(c, w)
-		ctx, cancel := recording(c)
+		ctx, cancel := modeContext(c)
 		defer cancel()
 		mirrored := set(ctx, on)
 		a.deps.FlagsChanged()
 		if mirrored {
-			return respondValue(c, http.StatusOK, answer(on, true))
+			return respondValue(c, http.StatusOK, response(on, true))
 		}
-		doc, err := json.Marshal(answer(on, false))
+		doc, err := json.Marshal(response(on, false))
 		if err != nil {
 			return err
 		}
@@ -150,18 +150,18 @@ func either(on bool, yes, no string) string {
 	return no
 }
 
-// maintenance is what holds here, as several answers show it.
+// maintenance returns this broker's current modes.
 func (a *API) maintenance() wire.Maintenance {
 	return wire.Maintenance{Push: a.deps.Modes.PushMaintenance(), Pop: a.deps.Modes.PopMaintenance()}
 }
 
-// sharedState handles GET /api/v1/system/shared-state, whose answer is fixed but for
-// the modes: brokers share nothing but the database.
+// sharedState handles GET /api/v1/system/shared-state. The response is constant except for the
+// modes, because brokers share nothing but the database.
 func (a *API) sharedState(c echo.Context) error {
 	return respondValue(c, http.StatusOK, wire.SharedState{Reason: wire.ReasonSingleNode, Maintenance: a.maintenance()})
 }
 
-// buffers handles GET /api/v1/status/buffers, which tells of a spool that there is not.
+// buffers handles GET /api/v1/status/buffers. This broker has no spool, so the counts are zero.
 func (a *API) buffers(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), healthTimeout)
 	defer cancel()

@@ -55,9 +55,9 @@ func TestModeNeedsABoolean(t *testing.T) {
 			b.want("POST", path, body, http.StatusBadRequest, `{"error":"enabled (boolean) is required"}`)
 		}
 		for _, body := range []string{``, `[]`, `true`, `{"enabled":true`, `{"enabled":true,"enabled":false}`, `{"enabled":true}}`} {
-			res, answer := b.call("POST", path, body)
+			res, response := b.call("POST", path, body)
 			require.Equal(t, http.StatusBadRequest, res.StatusCode, body)
-			require.True(t, strings.HasPrefix(answer, `{"error":"bad body: `), answer)
+			require.True(t, strings.HasPrefix(response, `{"error":"bad body: `), response)
 		}
 	}
 	require.False(t, b.modes.push.Load())
@@ -65,7 +65,7 @@ func TestModeNeedsABoolean(t *testing.T) {
 	require.Empty(t, b.changed)
 }
 
-func TestModesAreAnsweredWithoutTheDatabase(t *testing.T) {
+func TestModesAreReportedWithoutTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.modes.err = errors.New("down")
@@ -76,7 +76,7 @@ func TestModesAreAnsweredWithoutTheDatabase(t *testing.T) {
 		`"bufferStats":{"pendingCount":0,"failedCount":0,"dbHealthy":false,`+noFiles+`}}`)
 }
 
-func TestBuffersShowTheDatabase(t *testing.T) {
+func TestBuffersReportDatabaseHealth(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.want("GET", "/api/v1/status/buffers", "", http.StatusOK, `{"pending":0,"failed":0,"dbHealthy":true,"worker":0}`)
@@ -84,8 +84,8 @@ func TestBuffersShowTheDatabase(t *testing.T) {
 	b.want("GET", "/api/v1/status/buffers", "", http.StatusOK, `{"pending":0,"failed":0,"dbHealthy":false,"worker":0}`)
 }
 
-// What a pop asks for does not matter under maintenance.
-func TestHeldPopsAreAnsweredBeforeAnythingElse(t *testing.T) {
+// During maintenance the parameters of a pop are not validated.
+func TestPopMaintenancePrecedesValidation(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.pop = func(context.Context, pop.Request) ([]byte, error) { return []byte(`{}`), nil }
@@ -107,7 +107,7 @@ func TestHeldPopsAreAnsweredBeforeAnythingElse(t *testing.T) {
 	}
 }
 
-func TestHeldPushesFail(t *testing.T) {
+func TestPushMaintenanceFailsPushes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.push = func(_ context.Context, items []wire.PushItem) ([]wire.PushResult, error) {

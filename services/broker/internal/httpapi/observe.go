@@ -19,8 +19,8 @@ const (
 	otherMethod = "other"
 )
 
-// observe surrounds every request: it turns errors and panics into answers and
-// counts what came out.
+// observe is the middleware around every request. It turns errors and panics into responses and
+// records the request metrics.
 func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		began := time.Now()
@@ -30,7 +30,7 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		defer func() { a.metrics.active.Add(-left) }()
 		err := a.guarded(c, next)
 		if errors.Is(err, errParked) {
-			left = 0 // the lot accounts for it
+			left = 0 // parkedConn records the metrics
 			return nil
 		}
 		if err != nil {
@@ -41,7 +41,7 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// guarded runs the handler. A panic costs one request, not the process.
+// guarded runs the handler and recovers from a panic, so that only the request fails.
 func (a *API) guarded(c echo.Context, next echo.HandlerFunc) (err error) {
 	defer func() {
 		p := recover()
@@ -54,15 +54,15 @@ func (a *API) guarded(c echo.Context, next echo.HandlerFunc) (err error) {
 		a.deps.Log.ErrorContext(c.Request().Context(), "request handler panicked", slog.String(logging.KeyMethod, c.Request().Method),
 			slog.String(logging.KeyRoute, c.Path()), slog.Any(logging.KeyPanic, p), slog.String(logging.KeyStack, string(debug.Stack())))
 		if c.Response().Committed {
-			panic(http.ErrAbortHandler) // half an answer must not look like a whole one
+			panic(http.ErrAbortHandler) // a partial response must not look complete
 		}
 		err = fmt.Errorf("%w: %v", errPanic, p)
 	}()
-	if strays(c) {
+	if hasExtraSegments(c) {
 		return errNoRoute
 	}
 	if c.Request().Method == http.MethodOptions && c.Get(echo.ContextKeyHeaderAllow) != nil {
-		return errMethod // the router would answer it by itself
+		return errMethod // the router would respond with 204
 	}
 	outliveClient(c)
 	return next(c)
@@ -80,7 +80,7 @@ func (a *API) account(ctx context.Context, route, method string, status int, too
 	}
 }
 
-// knownMethod keeps clients from inventing label values.
+// knownMethod maps unknown methods to one value, so that clients cannot create label values.
 func knownMethod(method string) string {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodOptions:

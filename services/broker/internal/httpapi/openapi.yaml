@@ -9,44 +9,44 @@ info:
     - Bodies are JSON whatever `Content-Type` says: UTF-8, or UTF-16 with a byte order mark. They
       may have a `Content-Encoding` of gzip or zstd.
     - Names and words may be in any letter case, snake_case or kebab-case, and whole numbers and
-      booleans may be strings. A `limit` above its maximum is the maximum.
+      booleans may be strings. A `limit` above its maximum is lowered to it.
     - A time is RFC 3339 (also with a blank for `T`, or without seconds, zone or time of day), an
       HTTP date, epoch seconds or milliseconds, `now`, or an age such as `5m ago`.
     - An unknown name is a 400 if it is a likely typo, or if the call deletes, cancels, seeks or
       replays. Any other is ignored, and reported in the response header `Queen-Warning`.
     - Names in paths are percent-decoded once, after routing: a slash inside a name is
       sent as `%2F`.
-    - Routes with GET answer HEAD as well, except those that pop.
-    - An unknown route answers 404 `{"error":"Not Found","code":"no_such_route"}`, a method
-      that a known path does not have 405 with `Allow`.
+    - Routes with GET also serve HEAD, except those that pop.
+    - An unknown route returns 404 `{"error":"Not Found","code":"no_such_route"}`. A method
+      that a known path does not support returns 405 with `Allow`.
     - Every 204 has neither a body nor headers that describe one.
     - 429 means that nothing was stored, and that the request may be sent again after
       `Retry-After`.
     - A request other than GET or HEAD is carried out even if its client closes the connection. A read
-      or a pop is given up then, with status 499.
+      or a pop is cancelled instead, with status 499.
     - `x-queen-access` of an operation is the level of access that it needs where
       authentication is on. `public` needs no token; `read-only` takes the roles read-only,
       read-write and admin; `write-only` takes write-only, read-write and admin;
       `read-write` takes read-write and admin; `admin` takes admin.
-    - `x-queen-rest-of-path` marks a name that takes plain slashes, up to what follows it.
+    - `x-queen-rest-of-path` marks a path parameter that may contain unescaped slashes.
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
   - url: /
-    description: The broker that serves this
+    description: The broker that serves this document
 security: []
 tags:
   - {name: messages, description: 'Push, pop and acknowledge; leases and transactions.'}
-  - {name: queues, description: Queues with their options and figures.}
-  - {name: consumer groups, description: Cursors of groups and where they stand.}
-  - {name: dead letters, description: Messages that were given up.}
-  - {name: browsing, description: Messages as they are stored.}
-  - {name: traces, description: What consumers tell about messages.}
-  - {name: figures, description: Queues and what brokers did over time.}
+  - {name: queues, description: Queues with their options and statistics.}
+  - {name: consumer groups, description: Consumer groups and their cursors.}
+  - {name: dead letters, description: Messages that could not be processed.}
+  - {name: browsing, description: Stored messages.}
+  - {name: traces, description: Events that consumers record about messages.}
+  - {name: figures, description: Time series about queues and brokers.}
   - {name: keys, description: Key/value state.}
   - {name: timers, description: Messages that are delivered later.}
   - {name: system, description: Switches and shared state; for operators.}
   - {name: operations, description: Health and metrics.}
-  - {name: internal, description: What brokers and their operators ask each other.}
+  - {name: internal, description: Routes for other brokers and for operators.}
 
 paths:
   /api/v1/push:
@@ -54,9 +54,9 @@ paths:
       operationId: push
       summary: Store messages
       description: |
-        A queue and a partition come into being with the first message for them. Messages of
-        one partition keep their order. A 201 may hold `failed` items beside stored ones: look at
-        the `status` of each.
+        The first message for a queue or a partition creates it. Messages of one partition keep
+        their order. A 201 may contain `failed` items next to stored ones, so check the `status`
+        of each.
       tags: [messages]
       x-queen-access: write-only
       requestBody:
@@ -67,7 +67,7 @@ paths:
             example: {items: [{queue: orders, partition: customer-7, transactionId: order-17, payload: {item: book}}]}
       responses:
         "201":
-          description: One verdict for each item, in the order of the request.
+          description: One result for each item, in request order.
           content:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/PushResult'}}
@@ -97,8 +97,8 @@ paths:
       operationId: popDiscover
       summary: Pop from the queues with a label
       description: |
-        Takes from any queue with that namespace and that task; both count when both are
-        given, and one of them is needed.
+        Pops from any queue with the given namespace and task. At least one of the two is
+        required; if both are given, both must match.
       tags: [messages]
       x-queen-access: read-write
       parameters:
@@ -124,7 +124,7 @@ paths:
         "200": {$ref: '#/components/responses/Popped'}
         "204": {$ref: '#/components/responses/NothingToDeliver'}
         "400":
-          description: A parameter that cannot be used, or neither `namespace` nor `task`.
+          description: An invalid parameter, or neither `namespace` nor `task`.
           content:
             application/json:
               schema:
@@ -140,8 +140,8 @@ paths:
       operationId: popQueue
       summary: Pop from a queue
       description: |
-        The broker chooses the partitions. The first pop of a group registers it with the
-        queue, which decides where it begins; an unknown queue is created empty.
+        The broker chooses the partitions. The first pop of a group registers it with the queue
+        and fixes its starting position. An unknown queue is created empty.
       tags: [messages]
       x-queen-access: read-write
       parameters:
@@ -168,7 +168,7 @@ paths:
     get:
       operationId: popPartition
       summary: Pop from one partition
-      description: Registers no group and creates nothing. An empty partition counts as none, and is a pop of the queue.
+      description: Does not register the group and creates nothing. With an empty partition name this is a pop from the queue.
       tags: [messages]
       x-queen-access: read-write
       parameters:
@@ -200,8 +200,8 @@ paths:
       operationId: ack
       summary: Acknowledge one message
       description: |
-        Moves the cursor of the group: whatever lies before an acknowledged message in its
-        partition is acknowledged with it. A refused acknowledgement is a 200, too.
+        Moves the cursor of the group, so all earlier messages of the partition are acknowledged
+        too. A rejected acknowledgement is also a 200.
       tags: [messages]
       x-queen-access: read-write
       requestBody:
@@ -223,7 +223,7 @@ paths:
     post:
       operationId: ackBatch
       summary: Acknowledge messages of one group
-      description: The group stands at the top or in each item. An item that contradicts the top is a 400.
+      description: The group is given at the top level or in each item. An item that contradicts the top level is a 400.
       tags: [messages]
       x-queen-access: read-write
       requestBody:
@@ -244,10 +244,10 @@ paths:
   /api/v1/lease/{leaseId}/extend:
     post:
       operationId: extendLease
-      summary: Prolong a lease
+      summary: Extend a lease
       description: |
-        Prolongs every partition of the lease, and never shortens it. A lease that has run out
-        stays so: `success` is false then. A body without `seconds` means the default.
+        Extends the lease on all of its partitions and never shortens it. An expired lease is not
+        renewed, and `success` is false. A body without `seconds` selects the default.
       tags: [messages]
       x-queen-access: read-write
       parameters:
@@ -263,10 +263,10 @@ paths:
             schema:
               type: object
               properties:
-                seconds: {type: integer, minimum: 1, default: 60, description: From now on.}
+                seconds: {type: integer, minimum: 1, default: 60, description: Counted from now.}
       responses:
         "200":
-          description: What became of the lease.
+          description: The result of the extension.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ExtendResult'}
@@ -283,7 +283,7 @@ paths:
       operationId: transaction
       summary: Push, acknowledge, and change keys and timers in one transaction
       description: |
-        Everything happens or nothing. A bundle that was rolled back is a 200 with
+        Either all operations are applied or none. A transaction that was rolled back is a 200 with
         `success: false`, a `reason` and no results.
       tags: [messages]
       x-queen-access: read-write
@@ -307,7 +307,7 @@ paths:
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429":
-          description: Over a rate, or overloaded. Nothing was stored.
+          description: A rate limit is exceeded, or the broker is overloaded. Nothing was stored.
           headers:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
@@ -333,9 +333,9 @@ paths:
       operationId: configure
       summary: Create a queue, or set its options
       description: |
-        Replaces all options: what is left out gets its default. With `mode: merge` it keeps
-        its value instead, and only `null` means the default. Options may stand beside `queue`
-        when there is no `options` object.
+        Replaces all options, so an omitted option gets its default. With `mode: merge` an omitted
+        option keeps its value, and only `null` selects the default. Options may be given next to
+        `queue` if there is no `options` object.
       tags: [queues]
       x-queen-access: read-write
       requestBody:
@@ -346,12 +346,12 @@ paths:
             example: {queue: orders, options: {leaseTime: 45, retryLimit: 2}}
       responses:
         "200":
-          description: The queue as it is now.
+          description: The queue with its new options.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Configured'}
         "400":
-          description: A body or an option that cannot be used. Nothing was written.
+          description: An invalid body or option. Nothing was written.
           content:
             application/json:
               schema:
@@ -370,19 +370,19 @@ paths:
       operationId: listQueues
       summary: List all queues
       description: |
-        By name. Counts of partitions and retained messages are live, and those of segments
-        while there are not too many; the others are as old as the last reconciliation. The
-        list is always whole.
+        Sorted by name and never paginated. The counts of partitions and retained messages are
+        live, and so is the count of segments unless there are too many. The other values date
+        from the last reconciliation.
       tags: [queues]
       x-queen-access: read-only
       parameters:
         - name: stats
           in: query
-          description: '`cached` leaves out what is live.'
+          description: '`cached` omits the live counts.'
           schema: {type: string}
       responses:
         "200":
-          description: The queues, and what keys and timers occupy beside them.
+          description: The queues, and the storage used by keys and timers.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/QueueList'}
@@ -411,13 +411,13 @@ paths:
         "503": {$ref: '#/components/responses/Unavailable'}
     delete:
       operationId: deleteQueue
-      summary: Delete a queue with all that it holds
-      description: Messages, cursors and dead letters go with it. A queue that does not exist is no error.
+      summary: Delete a queue and its contents
+      description: Also deletes its messages, cursors and dead letters. An unknown queue is not an error.
       tags: [queues]
       x-queen-access: admin
       responses:
         "200":
-          description: Whether there was something to delete.
+          description: Whether the queue existed.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/QueueDeleted'}
@@ -428,7 +428,7 @@ paths:
   /api/v1/resources/queues/{queue}/depth:
     get:
       operationId: getQueueDepth
-      summary: Show how much of a queue waits
+      summary: Show the backlog of a queue
       description: For its slowest group, or for `group`. Live; at most 10,000 partitions are listed.
       tags: [queues]
       x-queen-access: read-only
@@ -436,7 +436,7 @@ paths:
         - {$ref: '#/components/parameters/queueInPath'}
         - name: group
           in: query
-          description: What waits for this group; where it has no cursor, that is all of a partition.
+          description: Shows the backlog of this group. Where it has no cursor, the whole partition counts.
           schema: {type: string}
       responses:
         "200":
@@ -452,7 +452,7 @@ paths:
   /api/v1/resources/overview:
     get:
       operationId: getOverview
-      summary: Show all queues in one glance
+      summary: Show an overview of all queues
       tags: [figures]
       x-queen-access: read-only
       responses:
@@ -472,7 +472,7 @@ paths:
       x-queen-access: read-only
       responses:
         "200":
-          description: The namespaces by name; that of queues without one is empty.
+          description: The namespaces by name. Queues without one appear under the empty name.
           content:
             application/json:
               schema:
@@ -499,7 +499,7 @@ paths:
       x-queen-access: read-only
       responses:
         "200":
-          description: The tasks by name; that of queues without one is empty.
+          description: The tasks by name. Queues without one appear under the empty name.
           content:
             application/json:
               schema:
@@ -523,9 +523,9 @@ paths:
       operationId: listChangedPartitions
       summary: List partitions that were written
       description: |
-        For whoever copies messages elsewhere. All partitions by name, or with `since` those
-        written since then, by the time of the last write. Nothing older than `safeTime` is
-        still to come.
+        For tools that copy messages elsewhere. Lists all partitions by name or, with `since`,
+        those written since then, ordered by their last write. No write older than `safeTime`
+        can still appear.
       tags: [queues]
       x-queen-access: read-only
       requestBody:
@@ -574,17 +574,17 @@ paths:
     get:
       operationId: listLaggingPartitions
       summary: List the partitions in which a group lags
-      description: The longest lag first. Messages that retention has removed count no more.
+      description: Longest lag first. Messages that retention has removed are not counted.
       tags: [consumer groups]
       x-queen-access: read-only
       parameters:
         - name: minLagSeconds
           in: query
-          description: The least age of the oldest message that the group has not consumed.
+          description: Minimum age of the oldest message that the group has not consumed.
           schema: {type: integer, minimum: 0, maximum: 2147483647, default: 3600}
         - name: limit
           in: query
-          description: The most partitions of the answer.
+          description: Maximum number of partitions in the response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
       responses:
         "200":
@@ -602,18 +602,18 @@ paths:
     get:
       operationId: getGroup
       summary: Show the cursors of a group
-      description: A group without cursors has no members here. The answer holds the cursors of 10,000 partitions at most.
+      description: A group without cursors yields an empty object. The response holds the cursors of at most 10,000 partitions.
       tags: [consumer groups]
       x-queen-access: read-only
       parameters:
         - {$ref: '#/components/parameters/queue'}
         - name: after
           in: query
-          description: Only behind this partition of `queue`.
+          description: Starts after this partition of `queue`.
           schema: {type: string}
         - name: limit
           in: query
-          description: The most partitions of the answer.
+          description: Maximum number of partitions in the response.
           schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}
       responses:
         "200":
@@ -629,7 +629,7 @@ paths:
     delete:
       operationId: deleteGroup
       summary: Delete a group
-      description: It begins anew with its next pop. A group that does not exist is no error.
+      description: The next pop of the group starts it afresh. An unknown group is not an error.
       tags: [consumer groups]
       x-queen-access: admin
       parameters:
@@ -647,10 +647,10 @@ paths:
   /api/v1/consumer-groups/{group}/subscription:
     post:
       operationId: subscribe
-      summary: Set from when on a group reads
+      summary: Set the start time of a group
       description: |
-        Counts for partitions that the group has not touched yet. No cursor moves: that is
-        what a seek does.
+        Applies to partitions that the group has not read yet. It moves no cursor; use a seek
+        for that.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -711,8 +711,8 @@ paths:
       operationId: seekQueue
       summary: Move all cursors of a group in a queue
       description: |
-        To the end, or to the first segment that is not older than `timestamp`. Leases end, and
-        failures are forgotten.
+        Moves them to the end, or to the first segment that is not older than `timestamp`. Leases
+        are released and retry counts are reset.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -747,7 +747,7 @@ paths:
     post:
       operationId: seekPartition
       summary: Move the cursor of a group in one partition
-      description: As for a queue; a body that says nothing means the end here.
+      description: Like the seek on a queue, except that an empty body means the end.
       tags: [consumer groups]
       x-queen-access: read-write
       parameters:
@@ -798,7 +798,7 @@ paths:
         - {$ref: '#/components/parameters/to'}
         - name: limit
           in: query
-          description: Size of the page; 1000 is the most that is answered.
+          description: Page size; at most 1000.
           schema: {type: integer, minimum: 0, default: 100}
         - {$ref: '#/components/parameters/offset'}
         - {$ref: '#/components/parameters/after'}
@@ -814,7 +814,7 @@ paths:
     delete:
       operationId: purgeDeadLetters
       summary: Delete dead letters of a queue
-      description: All that the filters select. The queue is required.
+      description: Deletes all that match the filters. The queue is required.
       tags: [dead letters]
       x-queen-access: admin
       parameters:
@@ -825,7 +825,7 @@ paths:
         - {$ref: '#/components/parameters/to'}
       responses:
         "200":
-          description: How many there were.
+          description: The number of deleted dead letters.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLettersPurged'}
@@ -838,8 +838,8 @@ paths:
       operationId: replayDeadLetter
       summary: Replay a dead letter
       description: |
-        Moves it to the end of a lane as a new message with the transaction id `dlq:<id>`, in one
-        transaction. Dead letters of timers are not replayed.
+        Atomically appends it to a partition as a new message with the transaction id `dlq:<id>`
+        and deletes the dead letter. Dead letters of timers cannot be replayed.
       tags: [dead letters]
       x-queen-access: read-write
       parameters:
@@ -849,7 +849,7 @@ paths:
           description: Id of the dead letter.
           schema: {type: string}
       requestBody:
-        description: Where to; what is missing is that of the dead letter. The lane is created when needed.
+        description: The destination. Omitted names default to those of the dead letter. The partition is created if needed.
         content:
           application/json:
             schema:
@@ -878,7 +878,7 @@ paths:
       summary: List messages
       description: |
         Newest first, with their payloads. A message whose entry in the dedup sidecar was purged is
-        not listed. Of a payload longer than `QUEEN_BROWSE_PREVIEW_BYTES` the beginning is shown.
+        not listed. A payload longer than `QUEEN_BROWSE_PREVIEW_BYTES` is cut to a preview.
       tags: [browsing]
       x-queen-access: read-only
       parameters:
@@ -886,15 +886,15 @@ paths:
         - {$ref: '#/components/parameters/partition'}
         - name: namespace
           in: query
-          description: Only of the queues of this namespace.
+          description: Only queues in this namespace.
           schema: {type: string, maxLength: 255}
         - name: ns
           in: query
-          description: Another name of `namespace`, for when that is absent.
+          description: Alias of `namespace`, used if that is absent.
           schema: {type: string, maxLength: 255}
         - name: task
           in: query
-          description: Only of the queues of this task.
+          description: Only queues with this task.
           schema: {type: string, maxLength: 255}
         - name: status
           in: query
@@ -902,11 +902,11 @@ paths:
           schema: {type: string, enum: ["", pending, processing, completed, dead_letter, failed]}
         - name: from
           in: query
-          description: Only what was created then or later; an hour ago when absent.
+          description: Only messages created at or after this time. The default is an hour ago.
           schema: {type: string, examples: ["2026-03-01T08:00:00Z"]}
         - name: to
           in: query
-          description: Only what was created before the end of that minute; now when absent.
+          description: Only messages created before the end of this minute. The default is now.
           schema: {type: string, examples: ["2026-03-01T08:00:00Z"]}
         - name: limit
           in: query
@@ -914,7 +914,7 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 1000, default: 200}
         - name: offset
           in: query
-          description: How many messages come before the page; `after` goes farther.
+          description: Number of messages to skip. Use `after` for deeper pages.
           schema: {type: integer, minimum: 0, maximum: 10000, default: 0}
         - {$ref: '#/components/parameters/after'}
       responses:
@@ -934,7 +934,7 @@ paths:
     get:
       operationId: getMessage
       summary: Show a message
-      description: The newest one of the partition with that transaction id, whole.
+      description: Returns the newest message in the partition with that transaction id, with its whole payload.
       tags: [browsing]
       x-queen-access: read-only
       responses:
@@ -950,12 +950,12 @@ paths:
     delete:
       operationId: deleteDeadLettersAtAddress
       summary: Delete the dead letters of a message
-      description: Those of all groups. A message that is alive cannot be deleted.
+      description: Deletes the dead letters of all groups. A live message cannot be deleted.
       tags: [dead letters]
       x-queen-access: read-write
       responses:
         "200":
-          description: They are deleted.
+          description: The dead letters were deleted.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/AtAddress'}
@@ -971,7 +971,7 @@ paths:
     post:
       operationId: retryMessage
       summary: Replay the newest dead letter of a message
-      description: As by its id, to the lane that it came from. Of a body nothing is read.
+      description: Like a replay by id, to the original partition. The body must be empty.
       tags: [dead letters]
       x-queen-access: read-write
       responses:
@@ -985,7 +985,7 @@ paths:
     post:
       operationId: recordTrace
       summary: Record a trace
-      description: Nobody asks whether the message exists.
+      description: The broker does not check that the message exists.
       tags: [traces]
       x-queen-access: read-write
       requestBody:
@@ -1004,7 +1004,7 @@ paths:
                 traceNames: {description: 'A name, or an array of at most 100. Anything else is ignored.'}
       responses:
         "201":
-          description: It is recorded.
+          description: The trace was recorded.
           content:
             application/json:
               schema:
@@ -1015,7 +1015,7 @@ paths:
                   traceId: {type: string, format: uuid}
         "400": {$ref: '#/components/responses/BadRequest'}
         "404":
-          description: The partition is of another tenant.
+          description: The partition belongs to another tenant.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Unsuccessful'}
@@ -1107,8 +1107,8 @@ paths:
   /api/v1/status:
     get:
       operationId: getStatus
-      summary: Show the installation over time and now
-      description: With a queue or a label the points count its messages only.
+      summary: Show the current state and history of the installation
+      description: With a queue or a label, the points count only the matching messages.
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -1130,8 +1130,8 @@ paths:
   /api/v1/status/queues:
     get:
       operationId: listQueueStatus
-      summary: List queues with their last figures
-      description: By name. The figures are those of the last reconciliation.
+      summary: List queues with their latest statistics
+      description: Sorted by name. The statistics date from the last reconciliation.
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -1158,7 +1158,7 @@ paths:
   /api/v1/status/queues/{queue}:
     get:
       operationId: getQueueStatus
-      summary: Show what the groups have done to a queue
+      summary: Show the progress of consumption in a queue
       description: Live; at most 10,000 partitions are listed.
       tags: [figures]
       x-queen-access: read-only
@@ -1178,19 +1178,19 @@ paths:
   /api/v1/status/analytics:
     get:
       operationId: getMessageVolume
-      summary: Show how many messages came in over time
-      description: Of the messages that are still there. A segment counts whole where it was created.
+      summary: Show the number of pushed messages over time
+      description: Counts only retained messages. All messages of a segment count at its creation time.
       tags: [figures]
       x-queen-access: read-only
       parameters:
         - name: from
           in: query
-          description: Begin of the window; a day ago when it is left out.
+          description: Start of the window. The default is a day ago.
           schema: {type: string, format: date-time}
         - {$ref: '#/components/parameters/windowTo'}
         - name: interval
           in: query
-          description: Width of a point; anything else is an hour.
+          description: Width of a point. An unknown value means an hour.
           schema: {type: string, enum: [minute, hour, day], default: hour}
         - {$ref: '#/components/parameters/queue'}
         - {$ref: '#/components/parameters/namespace'}
@@ -1222,13 +1222,13 @@ paths:
   /api/v1/stats/refresh:
     post:
       operationId: refreshStats
-      summary: Reconcile the figures now
-      description: Of a body nothing is read. Retained bytes keep their own pace.
+      summary: Reconcile the statistics now
+      description: The body is ignored. Retained bytes are measured on a separate schedule.
       tags: [figures]
       x-queen-access: admin
       responses:
         "200":
-          description: What was counted.
+          description: The counts of the reconciliation.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StatsRefreshed'}
@@ -1259,7 +1259,7 @@ paths:
   /api/v1/analytics/queue-ops:
     get:
       operationId: getQueueOps
-      summary: Show what happened to queues over time
+      summary: Show queue operations over time
       description: The oldest point first.
       tags: [figures]
       x-queen-access: read-only
@@ -1287,7 +1287,7 @@ paths:
   /api/v1/analytics/queue-parked-replicas:
     get:
       operationId: getParkedPops
-      summary: Show where pops waited for queues
+      summary: Show waiting pops by queue and broker
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -1411,7 +1411,7 @@ paths:
   /api/v1/analytics/worker-metrics:
     get:
       operationId: getWorkerMetrics
-      summary: Show what all processes did over time
+      summary: Show the activity of all processes over time
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -1444,7 +1444,7 @@ paths:
     get:
       operationId: getWorkload
       summary: Show the load by namespace, task or queue
-      description: '`tenant` sums up all queues, whatever the filters say.'
+      description: '`tenant` sums all queues, regardless of the filters.'
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -1452,7 +1452,7 @@ paths:
         - {$ref: '#/components/parameters/windowTo'}
         - name: groupBy
           in: query
-          description: What a row stands for.
+          description: The grouping of the rows.
           schema: {type: string, enum: [namespace, task, queue], default: namespace}
         - {$ref: '#/components/parameters/queue'}
         - {$ref: '#/components/parameters/namespace'}
@@ -1480,7 +1480,7 @@ paths:
     get:
       operationId: getDeadLetterSignatures
       summary: Show what the dead letters of a queue have in common
-      description: Of the newest ones. Ids, dates and numbers in their errors are folded.
+      description: Examines the newest dead letters. Ids, dates and numbers in their errors are normalised.
       tags: [dead letters]
       x-queen-access: read-only
       parameters:
@@ -1491,11 +1491,11 @@ paths:
           schema: {type: string, minLength: 1, maxLength: 255}
         - name: limit
           in: query
-          description: How many dead letters to look at; 1 to 1000, the nearest one counts.
+          description: How many dead letters to examine; clamped to 1 to 1000.
           schema: {type: integer, default: 200}
       responses:
         "200":
-          description: What they have in common.
+          description: The common patterns.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLetterSignatures'}
@@ -1507,7 +1507,7 @@ paths:
     get:
       operationId: getPartitionLiveness
       summary: Show how many partitions of queues are written
-      description: Queues with the most partitions first. An empty label is one like any other.
+      description: Queues with the most partitions first. An empty label is a filter value like any other.
       tags: [figures]
       x-queen-access: read-only
       parameters:
@@ -1516,7 +1516,7 @@ paths:
         - {$ref: '#/components/parameters/task'}
         - name: limit
           in: query
-          description: How many queues to list; 1 to 200, the nearest one counts.
+          description: How many queues to list; clamped to 1 to 200.
           schema: {type: integer, default: 20}
       responses:
         "200":
@@ -1536,7 +1536,7 @@ paths:
   /api/v1/analytics/postgres-stats:
     get:
       operationId: getPostgresStats
-      summary: Show what PostgreSQL tells of itself
+      summary: Show PostgreSQL statistics
       tags: [figures]
       x-queen-access: read-only
       responses:
@@ -1551,11 +1551,11 @@ paths:
   /api/v1/kv:
     post:
       operationId: applyKeys
-      summary: Carry out operations on keys
+      summary: Run operations on keys
       description: |
-        In one transaction. At most 256 operations, of which at most one writes a key. The
-        results stand in the order of the operations; reads of several keys see all writes of
-        their own request.
+        Runs at most 256 operations in one transaction, with at most one write per key. The
+        results are in the order of the operations. Reads of several keys see all writes of the
+        same request.
       tags: [keys]
       x-queen-access: read-write
       requestBody:
@@ -1607,21 +1607,21 @@ paths:
         schema: {type: string}
       - name: If-Match
         in: header
-        description: '`*`, or versions in quotes of which the key must have one; otherwise 412.'
+        description: '`*`, or a list of quoted versions. The response is 412 unless the key has one of them.'
         schema: {type: string, examples: ['"17"']}
       - name: If-None-Match
         in: header
-        description: '`*`, or versions in quotes of which the key must have none; otherwise 412, and 304 for a read.'
+        description: '`*`, or a list of quoted versions. If the key has one of them, the response is 412, or 304 for a read.'
         schema: {type: string, examples: ['*']}
     get:
       operationId: getKey
       summary: Read a key
-      description: Takes no query parameters. A key that is not there is a 200.
+      description: Takes no query parameters. A missing key is a 200.
       tags: [keys]
       x-queen-access: read-only
       responses:
         "200":
-          description: The key, or that there is none.
+          description: The key, with `found` false if it does not exist.
           headers:
             ETag:
               description: The version in quotes, when the key was found.
@@ -1641,8 +1641,8 @@ paths:
       operationId: putKey
       summary: Write a key
       description: |
-        Takes no query parameters. One of `ttlSeconds` and `forever` is needed. A write that
-        lost is a 200 with `applied: false`.
+        Takes no query parameters. Either `ttlSeconds` or `forever` is required. A write whose
+        precondition fails is a 200 with `applied: false`.
       tags: [keys]
       x-queen-access: read-write
       requestBody:
@@ -1665,7 +1665,7 @@ paths:
     delete:
       operationId: deleteKey
       summary: Delete a key
-      description: Takes no query parameters. A key that is not there is a 200 with `applied` false.
+      description: Takes no query parameters. A missing key is a 200 with `applied` false.
       tags: [keys]
       x-queen-access: read-write
       requestBody:
@@ -1689,7 +1689,7 @@ paths:
     get:
       operationId: listKeyNamespaces
       summary: List the namespaces of keys
-      description: Takes no query parameters. A namespace exists while it has a key, be it an expired one.
+      description: Takes no query parameters. A namespace exists while it has a key, even an expired one.
       tags: [keys]
       x-queen-access: read-only
       responses:
@@ -1731,15 +1731,15 @@ paths:
               required: [namespace]
               properties:
                 namespace: {type: string}
-                prefix: {type: string, default: "", description: Keys that begin like this.}
+                prefix: {type: string, default: "", description: Only keys with this prefix.}
                 after: {type: [string, "null"], description: '`nextAfter` of the last page.'}
-                limit: {type: [integer, "null"], default: 100, description: 1 to 1000; the nearest one counts.}
+                limit: {type: [integer, "null"], default: 100, description: Clamped to 1 to 1000.}
                 keysOnly: {type: [boolean, "null"], default: false, description: Leaves the values out.}
                 includeExpired: {type: [boolean, "null"], default: false}
             example: {namespace: carts, prefix: customer-, limit: 50}
       responses:
         "200":
-          description: A page of keys in the order of their bytes.
+          description: A page of keys in byte order.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/KeyPage'}
@@ -1757,8 +1757,8 @@ paths:
       operationId: applyTimers
       summary: Schedule and cancel timers
       description: |
-        In one transaction. At most 256 operations, one for each timer. Scheduling a key again
-        replaces its timer. A refused element is a 200 with `ok` false.
+        Runs at most 256 operations in one transaction, with at most one per timer. Scheduling a
+        key again replaces its timer. A rejected operation is a 200 with `ok` false.
       tags: [timers]
       x-queen-access: write-only
       requestBody:
@@ -1804,7 +1804,7 @@ paths:
         - {$ref: '#/components/parameters/queueInPath'}
         - name: mode
           in: query
-          description: What to answer. A count takes `prefix`, and neither `after` nor `limit`.
+          description: Whether to list or to count. A count takes `prefix`, and neither `after` nor `limit`.
           schema: {type: string, enum: [list, count], default: list}
         - name: after
           in: query
@@ -1812,15 +1812,15 @@ paths:
           schema: {type: string}
         - name: limit
           in: query
-          description: Size of the page; the nearest allowed one counts.
+          description: Page size; clamped to its range.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: prefix
           in: query
-          description: What the counted keys begin with; 1 to 128 bytes.
+          description: Prefix of the keys to count; 1 to 128 bytes.
           schema: {type: string, minLength: 1}
       responses:
         "200":
-          description: A page in the order of the bytes of the keys, or the count.
+          description: A page in byte order of the keys, or the count.
           content:
             application/json:
               schema:
@@ -1846,12 +1846,12 @@ paths:
     get:
       operationId: peekTimer
       summary: Show a timer
-      description: A timer that is not there, or was delivered, is a 200.
+      description: A missing or already delivered timer is a 200.
       tags: [timers]
       x-queen-access: read-only
       responses:
         "200":
-          description: The timer, or that there is none.
+          description: The timer, with `found` false if it does not exist.
           content:
             application/json:
               schema:
@@ -1864,7 +1864,7 @@ paths:
     delete:
       operationId: cancelTimer
       summary: Cancel a timer
-      description: Never paused and never refused for a quota.
+      description: Switches and quotas never block a cancel.
       tags: [timers]
       x-queen-access: read-write
       parameters:
@@ -1874,7 +1874,7 @@ paths:
           schema: {type: string}
       responses:
         "200":
-          description: What became of the timer.
+          description: The result of the cancel.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/TimerResult'}
@@ -1890,7 +1890,7 @@ paths:
       x-queen-access: admin
       responses:
         "200":
-          description: The switches, and how old the view of the quotas is.
+          description: The switches, and the age of the cached quotas.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Switches'}
@@ -1898,7 +1898,7 @@ paths:
     post:
       operationId: setSwitches
       summary: Switch keys or timers on or off
-      description: What is left out stays as it is. Other processes follow within a second.
+      description: An omitted switch is unchanged. Other processes follow within a second.
       tags: [system]
       x-queen-access: admin
       requestBody:
@@ -1914,7 +1914,7 @@ paths:
                 timersFire: {type: boolean, description: Delivery of timers.}
       responses:
         "200":
-          description: The switches as they are now.
+          description: The new state of the switches.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SwitchesSet'}
@@ -1929,8 +1929,8 @@ paths:
   /api/v1/system/maintenance:
     get:
       operationId: getMaintenance
-      summary: Show what maintenance holds back
-      description: Reads the record first, and tells what holds here where that fails.
+      summary: Show the maintenance modes
+      description: Reads the stored modes first. If that fails, it reports the state of this broker.
       tags: [system]
       x-queen-access: admin
       responses:
@@ -1942,10 +1942,10 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
     post:
       operationId: setMaintenance
-      summary: Hold pushes back or let them pass
+      summary: Pause or resume pushes
       description: |
-        While this is on no push reaches the database. There is no spool to take them: every item
-        is `failed`, with status 500. Other brokers follow within a second.
+        While this is on, no push reaches the database. There is no spool, so every item is
+        `failed`, with status 500. Other brokers follow within a second.
       tags: [system]
       x-queen-access: admin
       requestBody:
@@ -1955,7 +1955,7 @@ paths:
             schema: {$ref: '#/components/schemas/Enabled'}
       responses:
         "200":
-          description: What holds now.
+          description: The new state.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/MaintenanceSet'}
@@ -1970,7 +1970,7 @@ paths:
   /api/v1/system/maintenance/pop:
     get:
       operationId: getPopMaintenance
-      summary: Show whether pops are held back
+      summary: Show whether pops are paused
       tags: [system]
       x-queen-access: admin
       responses:
@@ -1982,9 +1982,9 @@ paths:
         "500": {$ref: '#/components/responses/Failure'}
     post:
       operationId: setPopMaintenance
-      summary: Hold pops back or let them pass
+      summary: Pause or resume pops
       description: |
-        While this is on every pop is answered 204 at once, also those that wait already. Other
+        While this is on, every pop returns 204 at once, including those already waiting. Other
         brokers follow within a second.
       tags: [system]
       x-queen-access: admin
@@ -1995,7 +1995,7 @@ paths:
             schema: {$ref: '#/components/schemas/Enabled'}
       responses:
         "200":
-          description: What holds now.
+          description: The new state.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PopMaintenance'}
@@ -2010,8 +2010,8 @@ paths:
   /api/v1/system/shared-state:
     get:
       operationId: getSharedState
-      summary: Show what brokers share
-      description: Fixed, but for the two flags; brokers share nothing but the database.
+      summary: Show the shared state of brokers
+      description: Constant except for the two flags, because brokers share nothing but the database.
       tags: [system]
       x-queen-access: admin
       responses:
@@ -2026,12 +2026,12 @@ paths:
     get:
       operationId: getBuffers
       summary: Show the disk spool
-      description: There is none yet, so the numbers are 0.
+      description: This broker has no spool, so the numbers are 0.
       tags: [operations]
       x-queen-access: read-only
       responses:
         "200":
-          description: The spool, and whether the database answers.
+          description: The spool, and whether the database is reachable.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Buffers'}
@@ -2040,8 +2040,8 @@ paths:
   /auth/me:
     get:
       operationId: me
-      summary: Tell who asks
-      description: Whoever reaches a broker without authentication is its operator.
+      summary: Show the identity of the caller
+      description: Without authentication, every client is an operator.
       tags: [operations]
       x-queen-access: public
       responses:
@@ -2055,12 +2055,12 @@ paths:
   /auth/login:
     get:
       operationId: login
-      summary: Tell how to log in
+      summary: Show the login page
       tags: [operations]
       x-queen-access: public
       responses:
         "200":
-          description: A page that says that this takes a proxy.
+          description: A page explaining that login requires a proxy.
           content:
             text/html:
               schema: {type: string}
@@ -2069,7 +2069,7 @@ paths:
   /auth/logout:
     post:
       operationId: logout
-      summary: End a session, of which there is none
+      summary: Log out (the broker has no sessions)
       tags: [operations]
       x-queen-access: public
       responses:
@@ -2087,8 +2087,8 @@ paths:
   /internal/api/notify:
     post:
       operationId: notify
-      summary: Tell of messages that somebody else has written
-      description: Wakes the pops that wait for the queue, here and behind other brokers.
+      summary: Report messages that another process has written
+      description: Wakes the pops that wait for the queue, on this broker and on its peers.
       tags: [internal]
       x-queen-access: admin
       requestBody:
@@ -2100,10 +2100,10 @@ paths:
               required: [queue]
               properties:
                 queue: {type: string, minLength: 1, maxLength: 255}
-                partition: {type: string, description: When it is known.}
+                partition: {type: string, description: Optional.}
       responses:
         "200":
-          description: Passed on.
+          description: The notification was accepted.
           content:
             application/json:
               schema:
@@ -2121,7 +2121,7 @@ paths:
   /internal/api/shared-state/stats:
     get:
       operationId: getMeshStats
-      summary: Show the pool of hints
+      summary: Show mesh statistics
       tags: [internal]
       x-queen-access: admin
       responses:
@@ -2131,7 +2131,7 @@ paths:
   /internal/api/inter-instance/stats:
     get:
       operationId: getMeshStatsByOldName
-      summary: Show the pool of hints, under its older name
+      summary: Show mesh statistics (alias)
       tags: [internal]
       x-queen-access: admin
       responses:
@@ -2141,17 +2141,17 @@ paths:
   /health:
     get:
       operationId: health
-      summary: Tell whether the database answers
+      summary: Check the database connection
       tags: [operations]
       x-queen-access: public
       responses:
         "200":
-          description: It does.
+          description: The database is reachable.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Healthy'}
         "503":
-          description: It does not.
+          description: The database is unreachable.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Unhealthy'}
@@ -2159,12 +2159,12 @@ paths:
   /status:
     get:
       operationId: status
-      summary: Tell that the process answers
+      summary: Check that the process is running
       tags: [operations]
       x-queen-access: read-only
       responses:
         "200":
-          description: It does.
+          description: The database is reachable.
           content:
             application/json:
               schema:
@@ -2192,7 +2192,7 @@ paths:
   /metrics/prometheus:
     get:
       operationId: prometheus
-      summary: Show all metrics as Prometheus reads them
+      summary: Show all metrics in the Prometheus format
       tags: [operations]
       x-queen-access: public
       responses:
@@ -2227,7 +2227,7 @@ components:
       name: partitionId
       in: path
       required: true
-      description: Id of the partition. One that is no UUID is that of no partition.
+      description: Id of the partition. A value that is not a UUID matches no partition.
       schema: {type: string}
     transactionIdInPath:
       name: transactionId
@@ -2238,7 +2238,7 @@ components:
     after:
       name: after
       in: query
-      description: The `next` of an earlier page, to go on where it ended; not together with an offset.
+      description: The `next` of the previous page. It cannot be combined with an offset.
       schema: {type: string}
     queueInPath:
       name: queue
@@ -2255,22 +2255,22 @@ components:
     deleteMetadata:
       name: deleteMetadata
       in: query
-      description: Forgets where the group was to begin, too.
+      description: Also deletes the starting position of the group.
       schema: {type: boolean, default: true}
     batch:
       name: batch
       in: query
-      description: The most messages of this call, over all its partitions; fewer while memory is short. Below 1 means the default.
+      description: Maximum number of messages across all partitions; fewer are returned while memory is short. Below 1 means the default.
       schema: {type: integer, format: int32, default: 200}
     partitions:
       name: partitions
       in: query
-      description: The most partitions of this call; below 1 means any number.
+      description: Maximum number of partitions; below 1 means no limit.
       schema: {type: integer, format: int32, default: 1}
     autoAck:
       name: autoAck
       in: query
-      description: Acknowledges with delivery, without a lease.
+      description: Acknowledges on delivery, without a lease.
       schema: {type: boolean, default: false}
     wait:
       name: wait
@@ -2290,40 +2290,40 @@ components:
     consumerGroup:
       name: consumerGroup
       in: query
-      description: The group; without one the queue has a cursor of its own.
+      description: The consumer group. Pops without one share a cursor.
       schema: {type: string, default: __QUEUE_MODE__}
     subscriptionMode:
       name: subscriptionMode
       in: query
       description: |
-        Where a group begins that the queue does not know yet. `new`, `new-only` and `latest` begin with what
-        comes from now on; `all`, `earliest` and, with a warning, any other word begin with the oldest message. The default is the broker's
-        `DEFAULT_SUBSCRIPTION_MODE`.
+        Where a new group starts. `new`, `new-only` and `latest` start with the next message. `all`,
+        `earliest` and, with a warning, any other word start with the oldest message. The default is the
+        broker's `DEFAULT_SUBSCRIPTION_MODE`.
       schema: {type: string, examples: [all, new]}
     subscriptionFrom:
       name: subscriptionFrom
       in: query
-      description: '`now`, or the instant from which on a new group reads; it goes before the mode. An unreadable one is a 400.'
+      description: '`now`, or the time at which a new group starts. It takes precedence over the mode. An invalid value is a 400.'
       schema: {type: string, examples: [now, "2026-03-01T08:00:00Z"]}
     autopilot:
       name: autopilot
       in: query
-      description: Accepted and without effect.
+      description: Accepted for compatibility and ignored.
       schema: {type: boolean, default: false}
     queue:
       name: queue
       in: query
-      description: Only of this queue.
+      description: Only this queue.
       schema: {type: string, maxLength: 255}
     partition:
       name: partition
       in: query
-      description: Only of the partitions of this name.
+      description: Only partitions with this name.
       schema: {type: string}
     group:
       name: consumerGroup
       in: query
-      description: Only of this group.
+      description: Only this group.
       schema: {type: string}
     from:
       name: from
@@ -2338,32 +2338,32 @@ components:
     namespace:
       name: namespace
       in: query
-      description: Only of queues with this namespace.
+      description: Only queues with this namespace.
       schema: {type: string, maxLength: 255}
     task:
       name: task
       in: query
-      description: Only of queues with this task.
+      description: Only queues with this task.
       schema: {type: string, maxLength: 255}
     hostname:
       name: hostname
       in: query
-      description: Only of processes on this host.
+      description: Only processes on this host.
       schema: {type: string}
     workerId:
       name: workerId
       in: query
-      description: Only of processes with this number.
+      description: Only processes with this number.
       schema: {type: integer, minimum: 0, maximum: 2147483647}
     windowFrom:
       name: from
       in: query
-      description: Begin of the window; an hour ago when it is left out. At most 10,000 points are answered.
+      description: Start of the window. The default is an hour ago. At most 10,000 points are returned.
       schema: {type: string, format: date-time}
     windowTo:
       name: to
       in: query
-      description: End of the window; now when it is left out.
+      description: End of the window. The default is now.
       schema: {type: string, format: date-time}
     limit:
       name: limit
@@ -2373,12 +2373,12 @@ components:
     offset:
       name: offset
       in: query
-      description: How many to pass over.
+      description: Number of rows to skip.
       schema: {type: integer, format: int32, minimum: 0, default: 0}
 
   responses:
     Replayed:
-      description: What became of the dead letter.
+      description: The result of the replay.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Replay'}
@@ -2388,12 +2388,12 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/AtAddress'}
     NotReplayed:
-      description: The dead letter was left where it is, or nobody knows.
+      description: The replay failed, or its outcome is unknown.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/NotReplayed'}
     NotReplayedOrFailure:
-      description: The dead letter was left where it is, or nobody knows; or it could not be looked up.
+      description: The lookup or the replay failed, or its outcome is unknown.
       content:
         application/json:
           schema:
@@ -2401,17 +2401,17 @@ components:
               - {$ref: '#/components/schemas/NotReplayed'}
               - {$ref: '#/components/schemas/Error'}
     BadRequest:
-      description: A body, a name or a parameter that cannot be used. Nothing was done.
+      description: An invalid body, name or parameter. Nothing was changed.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     NotFound:
-      description: There is no such thing.
+      description: The resource does not exist.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     TooSlow:
-      description: The body came too slowly.
+      description: The body arrived too slowly.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
@@ -2421,7 +2421,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     Overloaded:
-      description: The broker is overloaded or short of memory, or locks kept a pop from its messages for 5 s. Nothing was stored.
+      description: The broker is overloaded or short of memory, or locks blocked a pop for 5 s. Nothing was stored.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
@@ -2442,7 +2442,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Error'}
     NotAcknowledged:
-      description: The database is unavailable, and no message was settled.
+      description: The database is unavailable, and no message was acknowledged.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
@@ -2465,12 +2465,12 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/PopResult'}
     Acknowledged:
-      description: One verdict for each acknowledgement, in the order of the request.
+      description: One result for each acknowledgement, in request order.
       content:
         application/json:
           schema: {type: array, items: {$ref: '#/components/schemas/AckResult'}}
     TransactionNotTaken:
-      description: A bundle that cannot be used, or must not be.
+      description: The transaction is invalid or not allowed.
       content:
         application/json:
           schema:
@@ -2487,7 +2487,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Refusal'}
     SwitchNotStored:
-      description: The change could not be stored in the database, and holds on this broker only.
+      description: The change could not be stored in the database and applies to this broker only.
       headers:
         Retry-After: {$ref: '#/components/headers/RetryAfter'}
       content:
@@ -2498,7 +2498,7 @@ components:
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/MaintenanceSet'}]
               - allOf: [{$ref: '#/components/schemas/Error'}, {$ref: '#/components/schemas/PopMaintenance'}]
     KeyWritten:
-      description: The result, or that it was required and not applied.
+      description: The result, or the failed precondition of a required write.
       content:
         application/json:
           schema:
@@ -2518,7 +2518,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Refusal'}
     RefusedTooLarge:
-      description: The code is `payload_too_large`; the reason says what is.
+      description: The code is `payload_too_large`; the reason says which part.
       content:
         application/json:
           schema: {$ref: '#/components/schemas/Refusal'}
@@ -2552,7 +2552,7 @@ components:
         application/json:
           schema: {$ref: '#/components/schemas/Refusal'}
     MeshStats:
-      description: The pool as this broker sees it; without peers there is none.
+      description: The mesh as this broker sees it. A broker without peers has no mesh.
       content:
         application/json:
           schema:
@@ -2562,13 +2562,13 @@ components:
 
   schemas:
     Error:
-      description: What went wrong, for people.
+      description: A human-readable error message.
       type: object
       required: [error]
       properties:
         error: {type: string, minLength: 1}
-        code: {type: string, description: For programs., examples: [segment_corrupt]}
-        detail: {type: string, description: The cause in words.}
+        code: {type: string, description: A machine-readable code., examples: [segment_corrupt]}
+        detail: {type: string, description: A human-readable cause.}
     NoLabels:
       type: object
       required: [success, error, messages]
@@ -2577,7 +2577,7 @@ components:
         error: {const: namespace or task is required}
         messages: {type: array, maxItems: 0}
     Refusal:
-      description: A request on keys or timers that was not carried out. Clients branch on the code.
+      description: A rejected request on keys or timers. Clients branch on the code.
       type: object
       required: [error]
       properties:
@@ -2602,8 +2602,8 @@ components:
             - feature_gated
             - payload_too_large
             - rate_limited
-        reason: {type: string, description: Which of the code's reasons., examples: [kv_bad_ttl]}
-        detail: {type: string, description: 'What is wrong and what is allowed, for people.'}
+        reason: {type: string, description: A more specific cause than the code., examples: [kv_bad_ttl]}
+        detail: {type: string, description: Human-readable text that says what is wrong and what is allowed.}
 
     AnyJSON:
       description: Any JSON value.
@@ -2621,7 +2621,7 @@ components:
         partition: {type: [string, "null"], default: Default, description: At most 1024 bytes.}
         transactionId:
           type: [string, "null"]
-          description: Within the queue's window a second message of this id is a duplicate. Minted when it is left out.
+          description: A second message with this id within the queue's dedup window is a duplicate. Generated if omitted.
         payload: {$ref: '#/components/schemas/AnyJSON'}
     PushResult:
       type: object
@@ -2631,17 +2631,17 @@ components:
         message_id:
           type: string
           format: uuid
-          description: Of a duplicate, the id of the original; all zeros when that cannot be read any more.
+          description: For a duplicate, the id of the original, or all zeros if that can no longer be read.
         transaction_id: {type: string}
         queueName: {type: string}
         status:
           type: string
           enum: [queued, duplicate, buffered, failed]
           description: |
-            `queued` is committed; of a `duplicate` nothing was written; `buffered` is on the
-            broker's disk, to be committed later; `failed` is neither.
-        error: {type: string, description: Why it has failed.}
-        detail: {type: string, description: 'The cause in words, when it lies with the database.'}
+            `queued` means committed. For a `duplicate` nothing was written. `buffered` means on the
+            broker's disk, to be committed later. `failed` means neither committed nor buffered.
+        error: {type: string, description: Why the item failed.}
+        detail: {type: string, description: 'A human-readable cause, if the database caused the failure.'}
 
     PopResult:
       type: object
@@ -2649,8 +2649,8 @@ components:
       properties:
         success: {const: true}
         queue: {type: string, description: Queue of the path; empty for a pop by label.}
-        partition: {type: string, description: Of the first partition.}
-        partitionId: {type: string, format: uuid, description: Of the first partition.}
+        partition: {type: string, description: Name of the first partition.}
+        partitionId: {type: string, format: uuid, description: Name of the first partition.}
         leaseId: {type: string, description: One for all messages; empty with `autoAck`.}
         consumerGroup: {type: string}
         messages: {type: array, minItems: 1, items: {$ref: '#/components/schemas/PoppedMessage'}}
@@ -2675,7 +2675,7 @@ components:
         id: {type: string, format: uuid}
         transactionId: {type: string, description: Acknowledge with this.}
         offset: {type: integer, minimum: 0, description: Position in the partition. An ack may carry it.}
-        traceId: {type: [string, "null"], format: uuid, description: That of the push in a transaction.}
+        traceId: {type: [string, "null"], format: uuid, description: Set by a push in a transaction.}
         data: {$ref: '#/components/schemas/AnyJSON'}
         producerSub: {type: [string, "null"], description: Subject of the sender's token.}
         createdAt: {type: string, format: date-time, description: When it was stored.}
@@ -2693,15 +2693,15 @@ components:
         partitionId: {type: string}
         consumerGroup: {type: [string, "null"], default: __QUEUE_MODE__}
         status: {$ref: '#/components/schemas/AckStatus'}
-        offset: {type: [integer, "null"], minimum: 0, description: Names one message where transaction ids repeat.}
+        offset: {type: [integer, "null"], minimum: 0, description: Selects one message if transaction ids repeat.}
         leaseId: {type: [string, "null"], description: Without one no lease is checked.}
-        error: {type: [string, "null"], description: The reason that a dead letter shows.}
+        error: {type: [string, "null"], description: The reason that is stored with a dead letter.}
     AckStatus:
       type: [string, "null"]
       default: completed
       description: |
-        `completed` (or `success`, `acked`, `ok`), `retry` for once more, `dlq` for a dead
-        letter, `failed` to spend one of the message's retries. Any other word counts as `failed`, with a warning.
+        `completed` (or `success`, `acked`, `ok`) completes the message, `retry` delivers it again, `dlq`
+        dead-letters it, and `failed` uses one of its retries. Any other word counts as `failed`, with a warning.
     AckRequest:
       allOf:
         - {$ref: '#/components/schemas/AckItem'}
@@ -2718,14 +2718,14 @@ components:
         index: {type: integer, minimum: 0, description: Position in the request.}
         transactionId: {type: string}
         success: {type: boolean}
-        error: {type: [string, "null"], description: Why it was refused.}
+        error: {type: [string, "null"], description: Why the ack was rejected.}
         leaseReleased: {type: boolean, description: The lease of the partition has ended.}
         dlq: {type: boolean, description: This message became a dead letter.}
-        noop: {type: boolean, description: The cursor was there already.}
+        noop: {type: boolean, description: The cursor had already passed the message.}
         applied:
           const: false
-          description: The item had no effect, as behind a `failed`, `retry` or `dlq` of its partition. Its message is delivered again.
-        detail: {type: string, description: 'The cause in words, when it lies with the database.'}
+          description: The item had no effect, for example because it follows a `failed`, `retry` or `dlq` in its partition. Its message is delivered again.
+        detail: {type: string, description: 'A human-readable cause, if the database caused the failure.'}
     ExtendResult:
       type: object
       required: [leaseId, success, renewed, newExpiresAt, expiresAt, lease_expires_at]
@@ -2733,9 +2733,9 @@ components:
         leaseId: {type: string}
         success: {type: boolean}
         renewed: {type: integer, minimum: 0, description: Number of partitions.}
-        newExpiresAt: {type: [string, "null"], format: date-time, description: The earliest end among them.}
-        expiresAt: {type: [string, "null"], format: date-time, description: The same.}
-        lease_expires_at: {type: [string, "null"], format: date-time, description: The same.}
+        newExpiresAt: {type: [string, "null"], format: date-time, description: The earliest expiry among those partitions.}
+        expiresAt: {type: [string, "null"], format: date-time, description: The same as `newExpiresAt`.}
+        lease_expires_at: {type: [string, "null"], format: date-time, description: The same as `newExpiresAt`.}
 
     TransactionRequest:
       description: At least one operation in one of the arrays is needed.
@@ -2754,7 +2754,7 @@ components:
           items: {type: [string, "null"]}
         kv:
           type: [array, "null"]
-          description: At most 64 operations; getPrefix is none of them.
+          description: At most 64 operations; getPrefix is not allowed.
           items: {$ref: '#/components/schemas/KeyOperation'}
         timers: {type: [array, "null"], items: {$ref: '#/components/schemas/TimerOperation'}}
     TransactionPush:
@@ -2793,12 +2793,12 @@ components:
       type: object
       required: [transactionId, success, results]
       properties:
-        transactionId: {type: string, format: uuid, description: Of this call; no message has it.}
+        transactionId: {type: string, format: uuid, description: 'Identifies this call, not a message.'}
         success: {const: true}
         results:
           type: array
           description: |
-            Of the operations, each item of a push for itself, then of `kv`, then of `timers`.
+            The results of the operations, with one per push item, then those of `kv`, then those of `timers`.
           items:
             anyOf:
               - {$ref: '#/components/schemas/TransactionPushed'}
@@ -2815,7 +2815,7 @@ components:
         transactionId: {type: string}
         messageId: {type: string, format: uuid}
         queueName: {type: string}
-        duplicate: {const: true, description: It repeats an earlier item of the bundle.}
+        duplicate: {const: true, description: The item repeats an earlier one of the transaction.}
     TransactionAcked:
       type: object
       required: [index, type, success, transactionId, error, dlq]
@@ -2828,7 +2828,7 @@ components:
         dlq: {type: boolean, description: The message became a dead letter.}
         applied: {const: false, description: As in the result of an ack.}
     TransactionKeyResult:
-      description: A result of a key with its place among all results, which `index` is here.
+      description: The result of an operation on a key. `index` is its position among all results.
       allOf:
         - {$ref: '#/components/schemas/KeyResult'}
         - type: object
@@ -2837,7 +2837,7 @@ components:
             type: {const: kv}
             opIndex: {type: integer, minimum: 0, description: Position in `kv`.}
     TransactionTimerResult:
-      description: A result of a timer with its place among all results.
+      description: The result of an operation on a timer. `index` is its position among all results.
       allOf:
         - {$ref: '#/components/schemas/TimerResult'}
         - type: object
@@ -2856,14 +2856,14 @@ components:
         reason:
           type: string
           description: |
-            Of a bundle that was processed, one of `duplicate`, `ack_rejected`, `kv_precondition`,
-            `timer_horizon_exceeded`, `payload_too_large`, `misaligned` and `db_error`; of one that
-            was not, `bad_request` or the code of a Refusal.
+            For a transaction that was processed, one of `duplicate`, `ack_rejected`, `kv_precondition`,
+            `timer_horizon_exceeded`, `payload_too_large`, `misaligned` and `db_error`. Otherwise
+            `bad_request` or the code of a Refusal.
         error: {type: string, minLength: 1}
         detail: {type: string}
-        failedIndex: {type: integer, minimum: 0, description: Place of the operation that was required and lost.}
+        failedIndex: {type: integer, minimum: 0, description: Position of the required operation whose precondition failed.}
         kvReason: {$ref: '#/components/schemas/KeyReason'}
-        version: {type: integer, minimum: 0, description: Of the key as it is.}
+        version: {type: integer, minimum: 0, description: Current version of the key.}
         value: {$ref: '#/components/schemas/AnyJSON'}
         results: {type: array, maxItems: 0}
 
@@ -2996,8 +2996,8 @@ components:
       required: [total, pending, processing, completed, failed, deadLetter]
       properties:
         total: {type: integer, minimum: 0, description: Retained messages.}
-        pending: {type: integer, minimum: 0, description: What the slowest group has not acknowledged.}
-        processing: {type: integer, minimum: 0, description: 'Of these, those under a lease.'}
+        pending: {type: integer, minimum: 0, description: Messages that the slowest group has not acknowledged.}
+        processing: {type: integer, minimum: 0, description: Pending messages that are under a lease.}
         completed: {type: integer, minimum: 0}
         failed: {type: "null", description: Not counted.}
         deadLetter: {type: integer, minimum: 0}
@@ -3044,8 +3044,8 @@ components:
         queue: {type: string}
         group: {type: [string, "null"]}
         pending: {type: integer, minimum: 0}
-        processing: {type: integer, minimum: 0, description: 'Of these, those under a lease.'}
-        ready: {type: integer, minimum: 0, description: The others.}
+        processing: {type: integer, minimum: 0, description: Pending messages that are under a lease.}
+        ready: {type: integer, minimum: 0, description: Pending messages that are not under a lease.}
         partitionsPending: {type: integer, minimum: 0}
         partitionsReady: {type: integer, minimum: 0}
         conflation: {const: false}
@@ -3086,7 +3086,7 @@ components:
           type: object
           required: [total, pending, processing, completed, failed, deadLetter]
           properties:
-            total: {type: integer, minimum: 0, description: Of the whole installation all that were ever pushed.}
+            total: {type: integer, minimum: 0, description: All messages ever pushed to the installation.}
             pending: {type: integer, minimum: 0}
             processing: {type: integer, minimum: 0}
             completed: {type: integer, minimum: 0}
@@ -3100,7 +3100,7 @@ components:
             offset: {$ref: '#/components/schemas/LagFigures'}
         throughput:
           type: object
-          description: Of the last five minutes.
+          description: Averages over the last five minutes.
           required: [ingestedPerSecond, processedPerSecond]
           properties:
             ingestedPerSecond: {type: number, minimum: 0}
@@ -3108,7 +3108,7 @@ components:
         timestamp: {type: string, format: date-time}
         statsAge: {$ref: '#/components/schemas/StatsAge'}
     LagFigures:
-      description: Of queues that are behind, in seconds or messages.
+      description: Lag of the queues that are behind, in seconds or messages.
       type: object
       required: [avg, median, min, max]
       properties:
@@ -3127,7 +3127,7 @@ components:
         queue: {type: string, minLength: 1, maxLength: 255}
         since: {type: [string, "null"], format: date-time}
         after: {type: [string, "null"], description: '`next` of the last page.'}
-        limit: {type: [number, "null"], default: 1000, description: 1 to 1000; the nearest one counts.}
+        limit: {type: [number, "null"], default: 1000, description: Clamped to 1 to 1000.}
     ChangedPartitions:
       type: object
       required: [safeTime, safeTimeDegraded, entries]
@@ -3199,7 +3199,7 @@ components:
                     retainedBytes: {type: integer, minimum: 0}
                     requests:
                       type: object
-                      description: Requests since the installation exists.
+                      description: Requests over the lifetime of the installation.
                       required: [push, pop, ack]
                       properties:
                         push: {type: integer, minimum: 0}
@@ -3225,7 +3225,7 @@ components:
               properties:
                 total: {type: integer, minimum: 0}
                 queues: {type: integer, minimum: 0}
-                totalMessages: {type: integer, minimum: 0, description: Dead-lettered since the installation exists.}
+                totalMessages: {type: integer, minimum: 0, description: Messages dead-lettered over the lifetime of the installation.}
                 currentMessages: {type: integer, minimum: 0, description: Stored now.}
                 affectedPartitions: {type: integer, minimum: 0}
                 topErrors:
@@ -3238,10 +3238,10 @@ components:
                       error: {type: string}
                       count: {type: integer, minimum: 1}
                 sampled: {type: boolean, description: '`topErrors` counts only the newest 10,000 dead letters, or 8 MiB of their errors.'}
-            workers: {type: array, description: Of the last two minutes., items: {$ref: '#/components/schemas/Worker'}}
+            workers: {type: array, description: Workers seen in the last two minutes., items: {$ref: '#/components/schemas/Worker'}}
             errors:
               type: object
-              description: Since the installation exists.
+              description: Totals over the lifetime of the installation.
               required: [dbErrors, ackFailed]
               properties:
                 dbErrors: {type: integer, minimum: 0}
@@ -3315,7 +3315,7 @@ components:
         pushMessages: {type: integer, minimum: 0}
         popMessages: {type: integer, minimum: 0}
         ackMessages: {type: integer, minimum: 0}
-        messagesProcessed: {type: integer, minimum: 0, description: Pushed and popped ones.}
+        messagesProcessed: {type: integer, minimum: 0, description: Messages pushed and popped.}
         ackFailed: {type: integer, minimum: 0}
         dbErrors: {type: integer, minimum: 0}
         avgEventLoopLagMs: {type: [number, "null"], minimum: 0}
@@ -3445,9 +3445,9 @@ components:
         popPerSecond: {type: number, minimum: 0}
         ackPerSecond: {type: number, minimum: 0}
         emptyPerSecond: {type: number, minimum: 0}
-        parkedCount: {type: number, minimum: 0, description: Pops that waited on average.}
+        parkedCount: {type: number, minimum: 0, description: Average number of waiting pops.}
     RetentionFigures:
-      description: Messages that were deleted for their age, after their consumption, and after their waiting time.
+      description: Messages deleted by age, after consumption, and for exceeding the maximum wait time.
       type: object
       required: [retentionMsgs, completedRetentionMsgs, evictionMsgs, totalMsgs, eventCount]
       properties:
@@ -3580,15 +3580,15 @@ components:
           required: [key]
           properties:
             key: {type: string}
-            namespace: {type: string, description: Of a queue.}
-            task: {type: string, description: Of a queue.}
+            namespace: {type: string, description: Set if the row is a queue.}
+            task: {type: string, description: Set if the row is a queue.}
     DeadLetterSignatures:
       type: object
       required: [queue, rowsNow, sample, retryCounts, groups, oldest, newest, avgBytes, signatures, byDay]
       properties:
         queue: {type: string}
         rowsNow: {type: integer, minimum: 0, description: All dead letters of the queue.}
-        sample: {type: integer, minimum: 0, description: 'Of these, those looked at.'}
+        sample: {type: integer, minimum: 0, description: Dead letters that were examined.}
         retryCounts:
           type: array
           items:
@@ -3696,7 +3696,7 @@ components:
               hotUpdatePercentage: {type: number, minimum: 0, maximum: 100}
         activeQueries:
           type: array
-          description: Those that run for more than a second.
+          description: Queries that have run for more than a second.
           items:
             type: object
             required: [pid, state, query, duration, waitEventType, waitEvent]
@@ -3722,7 +3722,7 @@ components:
           required: [sharedBuffersSize]
           properties:
             sharedBuffersSize: {type: string}
-        bufferUsage: {type: array, maxItems: 0, description: This would need an extension.}
+        bufferUsage: {type: array, maxItems: 0, description: 'Not available, because it needs an extension.'}
         tableSizes:
           type: array
           items:
@@ -3816,7 +3816,7 @@ components:
     SeekRequest:
       type: object
       properties:
-        toEnd: {type: [boolean, "null"], description: Goes before a timestamp.}
+        toEnd: {type: [boolean, "null"], description: Takes precedence over a timestamp.}
         timestamp: {type: [string, "null"], format: date-time}
     Sought:
       type: object
@@ -3834,7 +3834,7 @@ components:
           required: [partitionsUpdated]
           properties:
             partitionsUpdated: {type: integer, minimum: 1}
-            hotlistRepaired: {const: false, description: Consumers that wait may notice late.}
+            hotlistRepaired: {const: false, description: Waiting consumers may notice the seek late.}
             warning: {type: string}
     PartitionSought:
       allOf:
@@ -3869,7 +3869,7 @@ components:
         next: {$ref: '#/components/schemas/Next'}
     Next:
       type: string
-      description: What `after` has to be for the next page; only where more follows.
+      description: The value of `after` for the next page. Present only if there is one.
     DeadLettersPurged:
       type: object
       required: [success, deleted, queue, consumerGroup]
@@ -3894,17 +3894,17 @@ components:
         success: {type: boolean}
         partitionId: {type: string}
         transactionId: {type: string}
-        error: {type: string, description: Only where there was nothing.}
+        error: {type: string, description: Present only if there was no dead letter.}
         message: {type: string}
     Replay:
       type: object
       required: [success, result, queue, partition, consumerGroup, dlqId, originalTransactionId, replayedAs, dlqRowRemoved]
       properties:
         success: {type: boolean, const: true}
-        result: {type: string, enum: [moved, duplicate], description: '`duplicate`: the dedup window of the lane has it already.'}
-        queue: {type: string, description: Where it went.}
+        result: {type: string, enum: [moved, duplicate], description: '`duplicate` means that the partition''s dedup window already has the message.'}
+        queue: {type: string, description: The destination queue.}
         partition: {type: string}
-        consumerGroup: {type: string, description: The group that had given the message up.}
+        consumerGroup: {type: string, description: The group that dead-lettered the message.}
         dlqId: {type: string, format: uuid}
         originalTransactionId: {type: string}
         replayedAs:
@@ -3923,15 +3923,15 @@ components:
       required: [success, error, dlqRowRemoved]
       properties:
         success: {type: boolean, const: false}
-        result: {type: string, const: maintenance, description: Only while pushes are held back.}
+        result: {type: string, const: maintenance, description: Present only during push maintenance.}
         error: {type: string}
-        detail: {type: string, description: The cause in words.}
-        dlqRowRemoved: {type: [boolean, "null"], description: 'Null: the answer of the database was lost.'}
+        detail: {type: string, description: A human-readable cause.}
+        dlqRowRemoved: {type: [boolean, "null"], description: Null if the response of the database was lost.}
     MessageStatus:
       type: string
       enum: [pending, processing, completed, dead_letter]
     MessageMode:
-      description: Who has cursors.
+      description: Which kinds of consumers have cursors.
       type: object
       required: [hasQueueMode, busGroupsCount, type]
       properties:
@@ -3947,7 +3947,7 @@ components:
         total: {type: integer, minimum: 0, description: Length of the page.}
         next: {$ref: '#/components/schemas/Next'}
     ListedMessage:
-      description: What is in the segment is null, and `payloadAvailable` false, where that is gone or cannot be read.
+      description: If the segment is gone or unreadable, the members stored in it are null and `payloadAvailable` is false.
       type: object
       required: [id, transactionId, txnHash, partitionId, queuePath, queue, partition, namespace, task, queuePriority, status, queueStatus, busStatus, traceId, producerSub, payloadAvailable, isEncrypted, segment, createdAt, leaseExpiresAt, data, payload]
       properties:
@@ -3985,7 +3985,7 @@ components:
         data: {$ref: '#/components/schemas/AnyJSON'}
         payload: {$ref: '#/components/schemas/AnyJSON'}
         payloadBytes: {type: integer, description: Length of a payload that is too long to be shown.}
-        payloadPreview: {type: string, description: Its beginning.}
+        payloadPreview: {type: string, description: The start of that payload.}
     MessageDetail:
       type: object
       required: [id, transactionId, partitionId, queue, partition, queuePath, namespace, task, data, payload, traceId, producerSub, createdAt, isEncrypted, status, errorMessage, retryCount, leaseExpiresAt, consumerGroups, mode, queueConfig]
@@ -4005,7 +4005,7 @@ components:
         createdAt: {type: string, format: date-time}
         isEncrypted: {type: boolean}
         status: {$ref: '#/components/schemas/MessageStatus'}
-        errorMessage: {type: [string, "null"], description: Of the newest dead letter.}
+        errorMessage: {type: [string, "null"], description: Error of the newest dead letter.}
         retryCount: {type: integer, minimum: 0}
         leaseExpiresAt: {type: [string, "null"], format: date-time}
         consumerGroups:
@@ -4051,7 +4051,7 @@ components:
                   queue_name: {type: string}
                   partition_name: {type: string}
                   message_payload: {type: "null"}
-        total: {type: integer, minimum: 0, description: Of all traces with that name.}
+        total: {type: integer, minimum: 0, description: Number of traces with that name.}
         pagination: {$ref: '#/components/schemas/Pagination'}
         next: {$ref: '#/components/schemas/Next'}
     Trace:
@@ -4079,14 +4079,14 @@ components:
               trace_count: {type: integer, minimum: 1}
               message_count: {type: integer, minimum: 1, description: Distinct transaction ids.}
               last_seen: {type: string, format: date-time}
-        total: {type: integer, minimum: 0, description: Of all names.}
+        total: {type: integer, minimum: 0, description: Number of names.}
         pagination: {$ref: '#/components/schemas/Pagination'}
         next: {$ref: '#/components/schemas/Next'}
     DeadLetter:
       type: object
       required: [id, transactionId, partitionId, queue, partition, consumerGroup, errorMessage, retryCount, data, producerSub, createdAt, failedAt]
       properties:
-        id: {type: string, format: uuid, description: Of the dead letter.}
+        id: {type: string, format: uuid, description: Id of the dead letter.}
         transactionId: {type: string}
         partitionId: {type: string, format: uuid}
         queue: {type: string}
@@ -4102,7 +4102,7 @@ components:
       type: object
       required: [limit, offset]
       properties:
-        limit: {type: integer, minimum: 0, description: As it was applied.}
+        limit: {type: integer, minimum: 0, description: The limit that was applied.}
         offset: {type: integer, minimum: 0}
 
     KeyOp:
@@ -4114,7 +4114,7 @@ components:
       enum: [exists, absent, version, limit, type]
     KeyOperation:
       description: |
-        What an operation needs beside `op` and `ns`: `key` (get, put, putIfAbsent, delete, incr),
+        Besides `op` and `ns`, an operation needs `key` (get, put, putIfAbsent, delete, incr),
         `keys` (getMany), `prefix` (getPrefix), `value` (put, putIfAbsent), `delta` (incr), and one of
         `ttlSeconds` and `forever` (put, putIfAbsent, incr).
       type: object
@@ -4126,13 +4126,13 @@ components:
         keys: {type: array, items: {type: string, minLength: 1}}
         prefix: {type: string, minLength: 1}
         after: {type: [string, "null"], description: '`nextAfter` of the last page.'}
-        limit: {type: integer, default: 100, description: 1 to 1000; the nearest one counts.}
+        limit: {type: integer, default: 100, description: Clamped to 1 to 1000.}
         keysOnly: {type: boolean, default: false}
         value: {$ref: '#/components/schemas/AnyJSON'}
         ttlSeconds: {type: integer, minimum: 1}
         forever: {const: true}
         expect: {type: integer, minimum: 0, description: Version that the key must have; 0 for no key.}
-        required: {type: boolean, default: false, description: Carries out nothing of the request unless this is applied.}
+        required: {type: boolean, default: false, description: Rolls back the whole request unless this operation is applied.}
         delta: {type: number}
         min: {type: number}
         max: {type: number}
@@ -4152,8 +4152,8 @@ components:
         required: {type: boolean, default: false}
     KeyResult:
       description: |
-        Of a get `found`, of a write `applied`, of the others `rows`. A write shows the value and the
-        version that the key has now, also when it was not applied; `version` 0 is no key.
+        A get has `found`, a write has `applied`, and other operations have `rows`. A write returns the
+        current value and version of the key, even if it was not applied. `version` 0 means no key.
       type: object
       required: [index, op]
       properties:
@@ -4168,8 +4168,8 @@ components:
         expiresAt: {type: [string, "null"], format: date-time, description: null for never.}
         updatedAt: {type: string, format: date-time}
         rows: {type: array, items: {$ref: '#/components/schemas/KeyRow'}}
-        missing: {type: array, items: {type: string}, description: Keys of a getMany that are not there.}
-        truncated: {type: boolean, description: There is more.}
+        missing: {type: array, items: {type: string}, description: Keys of a getMany that do not exist.}
+        truncated: {type: boolean, description: More keys follow.}
         nextAfter: {type: [string, "null"], description: Where the next page begins.}
     KeyRow:
       type: object
@@ -4181,7 +4181,7 @@ components:
         expiresAt: {type: [string, "null"], format: date-time}
         updatedAt: {type: string, format: date-time}
     KeyPreconditionLost:
-      description: Nothing was carried out. What the key is now stands here, unless it is not known.
+      description: Nothing was applied. The current state of the key is included if it is known.
       type: object
       required: [ok, reason]
       properties:
@@ -4207,14 +4207,14 @@ components:
               expiresAt: {type: [string, "null"], format: date-time}
               updatedAt: {type: string, format: date-time}
               expired: {type: boolean}
-        truncated: {type: boolean, description: There is more.}
+        truncated: {type: boolean, description: More keys follow.}
         nextAfter: {type: [string, "null"], description: Where the next page begins.}
-        bytes: {type: integer, minimum: 0, description: Of the values.}
+        bytes: {type: integer, minimum: 0, description: Total size of the values.}
 
     TimerOperation:
       description: |
-        `schedule` and `reschedule` are the same and need `delayMs`, `txn` and `payload`; `cancel` needs
-        neither.
+        `schedule` and `reschedule` are equivalent and need `delayMs`, `txn` and `payload`. `cancel` needs
+        none of them.
       type: object
       required: [op, queue, timerKey]
       properties:
@@ -4222,7 +4222,7 @@ components:
         queue: {type: string, minLength: 1, maxLength: 255}
         timerKey: {type: string, minLength: 1}
         partition: {type: string, minLength: 1, default: Default}
-        delayMs: {type: number, description: From now on; what is not above 0 is delivered at once.}
+        delayMs: {type: number, description: Counted from now; 0 or less is delivered at once.}
         txn: {type: [string, "null"], description: Transaction id of the message.}
         payload: {type: string, contentEncoding: base64, description: The message as JSON.}
         payloadZstd: {type: boolean, default: false, description: The payload is compressed with zstd.}
@@ -4280,7 +4280,7 @@ components:
       required: [rows, truncated, nextAfter]
       properties:
         rows: {type: array, items: {$ref: '#/components/schemas/TimerRow'}}
-        truncated: {type: boolean, description: There is more.}
+        truncated: {type: boolean, description: More keys follow.}
         nextAfter: {type: [string, "null"], description: Where the next page begins.}
 
     Switches:
@@ -4290,8 +4290,8 @@ components:
         kvEnabled: {type: boolean}
         timersScheduleEnabled: {type: boolean}
         timersFireEnabled: {type: boolean}
-        quotaTenants: {type: integer, minimum: 0, description: Tenants in the view of quotas.}
-        quotaAgeMs: {type: integer, description: Age of the view.}
+        quotaTenants: {type: integer, minimum: 0, description: Tenants in the quota cache.}
+        quotaAgeMs: {type: integer, description: Age of the quota cache.}
         quotaHot: {type: integer, minimum: 0, description: Tenants near a limit.}
     SwitchesSet:
       allOf:
@@ -4299,7 +4299,7 @@ components:
         - type: object
           required: [mirrored]
           properties:
-            mirrored: {type: boolean, description: 'Stored; without that, other processes do not know of it.'}
+            mirrored: {type: boolean, description: The change was stored. Otherwise other processes do not see it.}
     Enabled:
       type: object
       required: [enabled]
@@ -4312,7 +4312,7 @@ components:
         maintenanceMode: {type: boolean}
         popMaintenanceMode: {type: boolean}
         bufferedMessages: {type: integer, minimum: 0}
-        bufferHealthy: {type: boolean, description: Whether the record could be read.}
+        bufferHealthy: {type: boolean, description: Whether the stored modes could be read.}
         bufferStats:
           type: object
           required: [pendingCount, failedCount, dbHealthy, failedFiles]
@@ -4335,7 +4335,7 @@ components:
       properties:
         maintenanceMode: {type: boolean}
         bufferedMessages: {type: integer, minimum: 0}
-        bufferHealthy: {type: boolean, description: Whether the flag is on record; else it holds in this broker alone.}
+        bufferHealthy: {type: boolean, description: Whether the flag was stored. Otherwise it applies to this broker only.}
         message: {type: string}
     PopMaintenance:
       type: object

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// descriptionText is what brokers serve.
+// descriptionText returns the contents of openapi.yaml.
 func descriptionText(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile("openapi.yaml")
@@ -25,7 +25,7 @@ func descriptionText(t *testing.T) string {
 	return string(text)
 }
 
-// described is the description, parsed.
+// described returns the parsed openapi.yaml.
 func described(t *testing.T) (libopenapi.Document, *v3.Document) {
 	t.Helper()
 	doc, err := libopenapi.NewDocument([]byte(descriptionText(t)))
@@ -35,8 +35,7 @@ func described(t *testing.T) (libopenapi.Document, *v3.Document) {
 	return doc, &model.Model
 }
 
-// operation is one operation of the description, with those of its parameters that it
-// shares with the others of its path.
+// operation is one OpenAPI operation, including the parameters that it inherits from its path.
 type operation struct {
 	*v3.Operation
 	method, path string
@@ -57,7 +56,7 @@ func operations(doc *v3.Document) []operation {
 	return out
 }
 
-// access is the class of access that an operation names.
+// access returns the access class that the operation declares.
 func (o operation) access() string {
 	node := o.Extensions.GetOrZero("x-queen-access")
 	if node == nil {
@@ -66,7 +65,7 @@ func (o operation) access() string {
 	return node.Value
 }
 
-// route is the path of an operation as the router writes it.
+// route returns the path of the operation in the router's notation.
 func (o operation) route() string {
 	path := o.path
 	for _, p := range o.parameters {
@@ -75,7 +74,7 @@ func (o operation) route() string {
 		}
 		if rest := p.Extensions.GetOrZero("x-queen-rest-of-path"); rest != nil && rest.Value == "true" {
 			before, _, _ := strings.Cut(path, "{"+p.Name+"}")
-			return before + "*" // what follows a name with slashes is the handler's affair
+			return before + "*" // the handler parses whatever follows a name that may contain slashes
 		}
 		path = strings.ReplaceAll(path, "{"+p.Name+"}", ":"+p.Name)
 	}
@@ -104,8 +103,7 @@ func TestDescriptionIsAnOpenAPIDocument(t *testing.T) {
 	}
 }
 
-// TestDescriptionNamesTheRoutesOfTheRouter compares both ways, with the classes of
-// access.
+// The router and openapi.yaml must have the same routes and access classes.
 func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	t.Parallel()
 	_, doc := described(t)
@@ -121,7 +119,7 @@ func TestDescriptionNamesTheRoutesOfTheRouter(t *testing.T) {
 	require.Equal(t, routed, named)
 }
 
-// TestDescriptionIsComplete checks what no general rule asks for.
+// These are project conventions that OpenAPI validation does not cover.
 func TestDescriptionIsComplete(t *testing.T) {
 	t.Parallel()
 	_, doc := described(t)
@@ -136,7 +134,7 @@ func TestDescriptionIsComplete(t *testing.T) {
 		require.Empty(t, ids[o.OperationId], "%s: the name of another operation", o)
 		ids[o.OperationId] = o.String()
 		require.NotEmpty(t, o.Summary, o)
-		require.False(t, strings.HasSuffix(o.Summary, "."), "%s: a summary is no sentence", o)
+		require.False(t, strings.HasSuffix(o.Summary, "."), "%s: a summary must not end in a period", o)
 		require.Len(t, o.Tags, 1, o)
 		require.Contains(t, tags, o.Tags[0], o)
 		used[o.Tags[0]] = true
@@ -164,8 +162,8 @@ func (o operation) requireParameters(t *testing.T) {
 	require.ElementsMatch(t, inPath, declared, o)
 }
 
-// requireResponses checks that whatever carries a body says what it looks like, and
-// that a request that reads one may be too large, too slow or too much.
+// requireResponses checks that every response with a body has a schema, and that an operation with
+// a request body lists the errors of reading one.
 func (o operation) requireResponses(t *testing.T) {
 	t.Helper()
 	codes := map[string]bool{}
@@ -187,11 +185,11 @@ func (o operation) requireResponses(t *testing.T) {
 	}
 }
 
-func TestDescriptionUsesWhatItDefines(t *testing.T) {
+func TestDescriptionHasNoUnusedComponents(t *testing.T) {
 	t.Parallel()
 	_, doc := described(t)
 	text := descriptionText(t)
-	require.Empty(t, regexp.MustCompile(`[:-] [&*]\w`).FindAllString(text, -1), "not every reader knows anchors")
+	require.Empty(t, regexp.MustCompile(`[:-] [&*]\w`).FindAllString(text, -1), "some YAML parsers do not support anchors")
 	var names []string
 	for name := range doc.Components.Schemas.KeysFromOldest() {
 		names = append(names, "schemas/"+name)
@@ -207,8 +205,7 @@ func TestDescriptionUsesWhatItDefines(t *testing.T) {
 	}
 }
 
-// TestDescriptionHasNoStrayKeys looks for what becomes of a comma in a text that is not
-// quoted: a key that no rule knows.
+// In YAML flow style, a comma in unquoted text silently starts a new key.
 func TestDescriptionHasNoStrayKeys(t *testing.T) {
 	t.Parallel()
 	doc, _ := described(t)

@@ -17,34 +17,34 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// spot is one connection in the lot. Its goroutine reads, and so notices when the
-// client leaves; the answer interrupts it.
-type spot struct {
-	lot    *lot
+// parkedConn is one parked connection. Its goroutine blocks in a read to detect a disconnect, and
+// the result of the pop interrupts that read.
+type parkedConn struct {
+	owner  *parkedConns
 	conn   net.Conn
 	parked *pop.Parked
 	began  time.Time
 	route  string
-	early  []byte // of the next request, which the client sent ahead
+	early  []byte // bytes of a pipelined next request
 	byte   [1]byte
 
 	warning string // value of the header Queen-Warning, if any
 
-	answered chan struct{}
-	body     []byte
-	err      error
+	completed chan struct{}
+	body      []byte
+	err       error
 
-	mu   sync.Mutex
-	idle bool // answered, and waiting for the next request
+	mu   sync.Mutex // protects idle and the read deadline while idle; taken after parkedConns.mu
+	idle bool       // the response is written and the next request has not begun
 }
 
-// longAgo as a deadline interrupts.
+// longAgo is a deadline in the past, which interrupts a blocked read.
 var longAgo = time.Unix(1, 0)
 
-func (s *spot) run() {
-	defer s.lot.leave(s)
+func (s *parkedConn) run() {
+	defer s.owner.leave(s)
 	if !s.watch() {
-		s.sent()
+		s.releaseBody()
 		s.account(statusClientGone)
 		_ = s.conn.Close()
 		return
@@ -53,67 +53,67 @@ func (s *spot) run() {
 		_ = s.conn.Close()
 		return
 	}
-	s.lot.api.resume(s.conn, s.early)
+	s.owner.api.resume(s.conn, s.early)
 }
 
-// answer is called by whoever has the outcome of the pop.
-func (s *spot) answer(body []byte, err error) {
+// complete receives the result of the pop. It runs on the goroutine that produced the result.
+func (s *parkedConn) complete(body []byte, err error) {
 	s.body, s.err = body, err
-	_ = s.conn.SetReadDeadline(longAgo) // first: later it could hit the next request
-	close(s.answered)
+	_ = s.conn.SetReadDeadline(longAgo) // before the close, or it could interrupt the read of the next request
+	close(s.completed)
 }
 
-// watch waits for the answer, and reports false when the client left before.
-func (s *spot) watch() bool {
+// watch waits for the result of the pop. It returns false if the client disconnects first.
+func (s *parkedConn) watch() bool {
 	if len(s.early) == 0 {
 		n, err := s.conn.Read(s.byte[:])
 		switch {
-		case n > 0: // the rest of it stays where it is, and a client that leaves is noticed late
+		case n > 0: // a pipelined request; stop reading, although a disconnect is then noticed late
 			s.early = s.byte[:n]
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			s.parked.Cancel()
-			<-s.answered
+			<-s.completed
 			return false
 		}
 	}
-	<-s.answered
+	<-s.completed
 	return true
 }
 
-// reply writes the answer and reports whether the connection stays.
-func (s *spot) reply() bool {
+// reply writes the response and reports whether the connection stays open.
+func (s *parkedConn) reply() bool {
 	status, body, extra := s.outcome()
 	defer s.account(status)
-	defer s.sent()
+	defer s.releaseBody()
 	if status == statusClientGone {
 		return false
 	}
 	if s.warning != "" {
 		extra += wire.HeaderWarning + ": " + s.warning + "\r\n"
 	}
-	stays := !s.lot.api.leaving.Load()
+	stays := !s.owner.api.leaving.Load()
 	_ = s.conn.SetReadDeadline(time.Time{})
-	_ = s.conn.SetWriteDeadline(time.Now().Add(answerTimeout + transferTime(int64(len(body)))))
+	_ = s.conn.SetWriteDeadline(time.Now().Add(responseTimeout + transferTime(int64(len(body)))))
 	parts := net.Buffers{appendHead(nil, status, len(body), stays, extra), body}
 	_, err := parts.WriteTo(s.conn)
 	_ = s.conn.SetWriteDeadline(time.Time{})
 	return stays && err == nil
 }
 
-// sent gives the memory of the response back.
-func (s *spot) sent() {
-	s.lot.api.deps.Replies.Sent(s.body)
+// releaseBody returns the response buffer to its pool.
+func (s *parkedConn) releaseBody() {
+	s.owner.api.deps.Replies.Sent(s.body)
 	s.body = nil
 }
 
-// place is what the request is about.
-func (s *spot) place() []slog.Attr {
+// logAttrs returns the log attributes of the pop.
+func (s *parkedConn) logAttrs() []slog.Attr {
 	req := s.parked.Request()
-	return placeOfPop(&req)
+	return popAttrs(&req)
 }
 
-// outcome is what the answer says; extra is a header line or nothing.
-func (s *spot) outcome() (status int, body []byte, extra string) {
+// outcome returns the status and body of the response. extra is an optional header line.
+func (s *parkedConn) outcome() (status int, body []byte, extra string) {
 	switch {
 	case s.err != nil:
 		ctx := context.Background()
@@ -121,7 +121,7 @@ func (s *spot) outcome() (status int, body []byte, extra string) {
 		if errors.Is(s.err, context.Canceled) {
 			return statusClientGone, nil, ""
 		}
-		s.lot.api.logFailure(ctx, http.MethodGet, s.route, s.place, f, s.err)
+		s.owner.api.logFailure(ctx, http.MethodGet, s.route, s.logAttrs, f, s.err)
 		if f.retryLater() {
 			extra = echo.HeaderRetryAfter + ": " + retryAfter() + "\r\n"
 		}
@@ -132,7 +132,7 @@ func (s *spot) outcome() (status int, body []byte, extra string) {
 	return http.StatusOK, s.body, ""
 }
 
-// appendHead writes the status line and the headers of an answer.
+// appendHead appends the status line and the headers of a response.
 func appendHead(dst []byte, status, size int, stays bool, extra string) []byte {
 	dst = append(dst, "HTTP/1.1 "...)
 	dst = strconv.AppendInt(dst, int64(status), 10)
@@ -153,12 +153,12 @@ func appendHead(dst []byte, status, size int, stays bool, extra string) []byte {
 }
 
 // next waits for the client to begin its next request.
-func (s *spot) next() bool {
+func (s *parkedConn) next() bool {
 	s.body, s.parked = nil, nil
 	if len(s.early) > 0 {
 		return true
 	}
-	if !s.rest() {
+	if !s.markIdle() {
 		return false
 	}
 	n, err := s.conn.Read(s.byte[:])
@@ -166,17 +166,17 @@ func (s *spot) next() bool {
 	return n > 0 && err == nil && s.conn.SetReadDeadline(time.Time{}) == nil
 }
 
-// rest gives the client as long as an idle connection has.
-func (s *spot) rest() bool {
+// markIdle starts the idle timeout. It returns false if the connection should be closed instead.
+func (s *parkedConn) markIdle() bool {
 	s.mu.Lock()
 	s.idle = true
 	err := s.conn.SetReadDeadline(time.Now().Add(idleTimeout))
 	s.mu.Unlock()
-	return err == nil && !s.lot.isClosing() // a lot that closes later finds it idle
+	return err == nil && !s.owner.isClosing() // a later close sees s.idle and interrupts the read
 }
 
 // interruptIdle ends the wait for a next request.
-func (s *spot) interruptIdle() {
+func (s *parkedConn) interruptIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.idle {
@@ -184,8 +184,8 @@ func (s *spot) interruptIdle() {
 	}
 }
 
-func (s *spot) account(status int) {
-	a := s.lot.api
+func (s *parkedConn) account(status int) {
+	a := s.owner.api
 	a.account(context.Background(), s.route, http.MethodGet, status, time.Since(s.began))
 	a.metrics.active.Add(-1)
 }

@@ -16,116 +16,116 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// parkAfter is how long a pop waits in the ordinary way before its connection is
-// taken to the lot: where messages flow, most are answered sooner.
+// parkAfter is how long a pop waits in its handler before its connection is parked. On a busy queue
+// most pops finish sooner.
 const parkAfter = 50 * time.Millisecond
 
-// errParked says that a request goes on in the lot, which answers it.
+// errParked means that the connection was parked and the response will be written later.
 var errParked = errors.New("parked")
 
-// lot keeps the connections of pops that wait. net/http holds a goroutine of
-// 8 KiB, another that watches for the client to leave, and three buffers of 10 KiB
-// for each of them: 27 KiB altogether. Here it is one small goroutine.
+// parkedConns holds the connections of waiting pops. For each waiting request net/http would keep
+// two goroutines and three buffers, about 27 KiB in total. A parked connection needs one small
+// goroutine.
 //
-// A connection comes by being hijacked, is answered, and once its client has begun
-// the next request it is handed back to the server as if it were new.
-type lot struct {
+// A connection is hijacked from net/http and gets its response here. When its client starts the
+// next request, it is returned to the server as a new connection.
+type parkedConns struct {
 	api *API
 
-	mu      sync.Mutex
-	spots   map[*spot]struct{}
-	coming  int // requests on their way in
-	closing bool
-	empty   chan struct{} // of who waits for it; closed once it is empty
+	mu        sync.Mutex // protects the fields below; taken before parkedConn.mu
+	conns     map[*parkedConn]struct{}
+	hijacking int // connections being hijacked, not yet in conns
+	closing   bool
+	empty     chan struct{} // set by wait; closed when no connection is left
 }
 
-func newLot(a *API) *lot {
-	return &lot{api: a, spots: make(map[*spot]struct{})}
+func newParkedConns(a *API) *parkedConns {
+	return &parkedConns{api: a, conns: make(map[*parkedConn]struct{})}
 }
 
-// takes says whether the connection of a request can be parked: one of HTTP/1.1
-// that is to be kept, and whose span does not have to last until its answer.
-func (l *lot) takes(r *http.Request) bool {
+// canPark reports whether the connection of a request can be parked. It must be a keep-alive
+// HTTP/1.1 connection of the Server, and the request must have no span that has to stay open until
+// the response.
+func (l *parkedConns) canPark(r *http.Request) bool {
 	return r.Context().Value(connKey{}) != nil && !trace.SpanFromContext(r.Context()).IsRecording() && r.TLS == nil && r.ProtoMajor == 1 && r.ProtoMinor == 1 &&
 		!r.Close && r.ContentLength == 0
 }
 
-// park takes the connection of a request that waits. It reports false when it
-// cannot be had.
-func (l *lot) park(c echo.Context, parked *pop.Parked, began time.Time) bool {
+// park takes over the connection of a waiting pop. It returns false if the connection cannot be
+// hijacked.
+func (l *parkedConns) park(c echo.Context, parked *pop.Parked, began time.Time) bool {
 	l.mu.Lock()
-	l.coming++
+	l.hijacking++
 	l.mu.Unlock()
 	conn, buffered, err := http.NewResponseController(c.Response()).Hijack()
 	if err != nil {
 		l.admit(nil)
 		return false
 	}
-	c.Response().Committed = true // by somebody else
-	s := &spot{lot: l, conn: conn, parked: parked, began: began, route: c.Path(), answered: make(chan struct{})}
+	c.Response().Committed = true // parkedConn writes the response
+	s := &parkedConn{owner: l, conn: conn, parked: parked, began: began, route: c.Path(), completed: make(chan struct{})}
 	s.warning = c.Response().Header().Get(wire.HeaderWarning)
 	if r, ok := conn.(*clientConn); ok && len(r.first) == 0 {
 		s.conn = r.Conn
 	}
 	if n := buffered.Reader.Buffered(); n > 0 {
 		s.early = make([]byte, n)
-		_, _ = io.ReadFull(buffered, s.early) // they are there
+		_, _ = io.ReadFull(buffered, s.early) // already buffered, so this cannot fail
 	}
 	l.admit(s)
-	parked.Answer(s.answer)
+	parked.Answer(s.complete)
 	go s.run()
 	return true
 }
 
-// admit ends the way in.
-func (l *lot) admit(s *spot) {
+// admit completes a call of park. s is nil if the hijack failed.
+func (l *parkedConns) admit(s *parkedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.coming--
+	l.hijacking--
 	if s != nil {
-		l.spots[s] = struct{}{}
+		l.conns[s] = struct{}{}
 	}
-	l.settle()
+	l.signalIfEmpty()
 }
 
-func (l *lot) leave(s *spot) {
+func (l *parkedConns) leave(s *parkedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.spots, s)
-	l.settle()
+	delete(l.conns, s)
+	l.signalIfEmpty()
 }
 
-func (l *lot) settle() {
-	if l.empty != nil && l.coming == 0 && len(l.spots) == 0 {
+func (l *parkedConns) signalIfEmpty() {
+	if l.empty != nil && l.hijacking == 0 && len(l.conns) == 0 {
 		close(l.empty)
 		l.empty = nil
 	}
 }
 
-func (l *lot) isClosing() bool {
+func (l *parkedConns) isClosing() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closing
 }
 
-// close tells clients to leave once they have been answered, and those that wait
-// for nothing at once.
-func (l *lot) close() {
+// close closes the idle connections now, and the others after their response.
+func (l *parkedConns) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closing = true
-	for s := range l.spots {
+	for s := range l.conns {
 		s.interruptIdle()
 	}
 }
 
-// wait returns when the lot is empty. Nothing may come any more: the server has no
-// request that could. At the deadline of ctx it cuts what is left.
-func (l *lot) wait(ctx context.Context) error {
+// wait returns when no parked connection is left. The server must have no running request that
+// could still park one. When ctx expires, wait closes the remaining connections.
+func (l *parkedConns) wait(ctx context.Context) error {
 	empty := make(chan struct{})
 	l.mu.Lock()
 	l.empty = empty
-	l.settle()
+	l.signalIfEmpty()
 	l.mu.Unlock()
 	select {
 	case <-empty:
@@ -133,21 +133,21 @@ func (l *lot) wait(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	l.mu.Lock()
-	for s := range l.spots {
+	for s := range l.conns {
 		_ = s.conn.Close()
 	}
 	l.mu.Unlock()
 	return ctx.Err()
 }
 
-// single is a listener of one connection.
-type single struct {
+// oneConnListener is a listener that yields a single connection.
+type oneConnListener struct {
 	conn net.Conn
 	addr net.Addr
 }
 
 // Accept returns the connection, once.
-func (s *single) Accept() (net.Conn, error) {
+func (s *oneConnListener) Accept() (net.Conn, error) {
 	conn := s.conn
 	if s.conn = nil; conn == nil {
 		return nil, io.EOF
@@ -155,18 +155,18 @@ func (s *single) Accept() (net.Conn, error) {
 	return conn, nil
 }
 
-// Close does nothing: the connection lives on.
-func (s *single) Close() error { return nil }
+// Close does nothing, because the connection stays in use.
+func (s *oneConnListener) Close() error { return nil }
 
-// Addr is the local address of the connection.
-func (s *single) Addr() net.Addr { return s.addr }
+// Addr returns the local address of the connection.
+func (s *oneConnListener) Addr() net.Addr { return s.addr }
 
-// resume hands a connection back to the server.
+// resume returns a hijacked connection to net/http. first holds the bytes already read from it.
 func (a *API) resume(conn net.Conn, first []byte) {
 	if c, ok := conn.(*clientConn); ok {
 		conn, first = c.Conn, append(first, c.first...)
 	}
-	ln := &single{conn: &clientConn{Conn: conn, first: first}, addr: conn.LocalAddr()}
+	ln := &oneConnListener{conn: &clientConn{Conn: conn, first: first}, addr: conn.LocalAddr()}
 	if _ = a.http.Serve(ln); ln.conn != nil { // the server is stopping
 		_ = conn.Close()
 	}

@@ -29,10 +29,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/wake"
 )
 
-// claims is a store that delivers what a test has put into it.
+// claims is a fake store that delivers the messages that a test adds to it.
 type claims struct {
 	pop.Store
-	mu   sync.Mutex
+	mu   sync.Mutex // protects next and err
 	next []store.Popped
 	err  error
 }
@@ -53,7 +53,7 @@ func (s *claims) QueueSettings(context.Context, uuid.UUID, string) (store.QueueS
 	return store.QueueSettings{}, true, nil
 }
 
-// parking is a surface over the real pop service.
+// parking is an API with the real pop service.
 type parking struct {
 	*bundle
 	svc   *pop.Service
@@ -80,7 +80,7 @@ func setupParking(t *testing.T) *parking {
 	return p
 }
 
-// onBothPaths runs a test with connections that come from net/http, and from the fast path.
+// onBothPaths runs a test once with net/http connections and once with fast path connections.
 func onBothPaths(t *testing.T, test func(*testing.T, *parking)) {
 	t.Helper()
 	t.Parallel()
@@ -94,7 +94,7 @@ func onBothPaths(t *testing.T, test func(*testing.T, *parking)) {
 	}
 }
 
-// deliver has one parked pop find a message.
+// deliver makes a message available to one parked pop.
 func (p *parking) deliver() {
 	p.t.Helper()
 	packer, err := segment.NewPacker(3)
@@ -111,16 +111,16 @@ func (p *parking) deliver() {
 
 const longPoll = "GET /api/v1/pop/queue/q?wait=true&timeout=%d HTTP/1.1\r\nHost: x\r\n\r\n"
 
-// ask sends a long poll and gives it the time to be parked.
-func ask(t *testing.T, conn io.Writer, timeout time.Duration) {
+// longPoll sends a waiting pop and gives it time to be parked.
+func longPoll(t *testing.T, conn io.Writer, timeout time.Duration) {
 	t.Helper()
 	_, err := fmt.Fprintf(conn, longPoll, timeout.Milliseconds())
 	require.NoError(t, err)
-	time.Sleep(3 * httpapi.ParkAfter) // either way the answer has to be the same
+	time.Sleep(3 * httpapi.ParkAfter) // the response must be the same whether or not it was parked
 }
 
-// answer reads one answer.
-func answer(t testing.TB, r *bufio.Reader) (*http.Response, string) {
+// readResponse reads one response.
+func readResponse(t testing.TB, r *bufio.Reader) (*http.Response, string) {
 	t.Helper()
 	res, err := http.ReadResponse(r, nil)
 	require.NoError(t, err)
@@ -130,20 +130,20 @@ func answer(t testing.TB, r *bufio.Reader) (*http.Response, string) {
 	return res, string(body)
 }
 
-func TestAParkedPopIsAnsweredAsAnyOther(t *testing.T) {
+func TestParkedPopGetsTheUsualResponse(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		for range 3 { // on one connection
-			ask(t, conn, 20*time.Second)
+			longPoll(t, conn, 20*time.Second)
 			p.deliver()
-			parked, body := answer(t, r)
+			parked, body := readResponse(t, r)
 			require.Equal(t, http.StatusOK, parked.StatusCode)
 			require.Contains(t, body, `"data":"hello"`)
 
 			p.deliver()
 			_, err := fmt.Fprintf(conn, longPoll, 0)
 			require.NoError(t, err)
-			ordinary, _ := answer(t, r)
+			ordinary, _ := readResponse(t, r)
 			for _, res := range []*http.Response{parked, ordinary} {
 				_, err := http.ParseTime(res.Header.Get("Date"))
 				require.NoError(t, err)
@@ -159,31 +159,31 @@ func TestAParkedPopEndsAtItsTimeout(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		began := time.Now()
-		ask(t, conn, 400*time.Millisecond)
+		longPoll(t, conn, 400*time.Millisecond)
 		head := readHead(t, r)
 		require.GreaterOrEqual(t, time.Since(began), 400*time.Millisecond)
 		require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 No Content\r\n"), head)
 		require.NotContains(t, head, "Content-")
-		ask(t, conn, 400*time.Millisecond)
+		longPoll(t, conn, 400*time.Millisecond)
 		require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "), "the connection goes on")
 	})
 }
 
-func TestARequestSentAheadOfAParkedPopIsAnsweredAfterIt(t *testing.T) {
+func TestRequestPipelinedAfterAParkedPopIsServed(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		ask(t, conn, 20*time.Second)
+		longPoll(t, conn, 20*time.Second)
 		_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
 		require.NoError(t, err)
 		p.deliver()
-		_, body := answer(t, r)
+		_, body := readResponse(t, r)
 		require.Contains(t, body, `"hello"`)
-		res, _ := answer(t, r)
+		res, _ := readResponse(t, r)
 		require.Equal(t, http.StatusOK, res.StatusCode)
 	})
 }
 
-func TestRequestsSentAheadKeepTheirOrderWhileTheConnectionChangesHands(t *testing.T) {
+func TestPipelinedRequestsKeepTheirOrderAcrossHijacks(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		var sent strings.Builder
 		var want []string
@@ -203,21 +203,21 @@ func TestRequestsSentAheadKeepTheirOrderWhileTheConnectionChangesHands(t *testin
 		conn, r := p.dial()
 		go func() { _, _ = io.WriteString(conn, sent.String()) }()
 		for _, pattern := range want {
-			_, body := answer(t, r)
+			_, body := readResponse(t, r)
 			require.Regexp(t, pattern, body)
 		}
 	})
 }
 
-func TestAFailureOfAParkedPopIsTold(t *testing.T) {
+func TestParkedPopReportsItsError(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		ask(t, conn, 20*time.Second)
+		longPoll(t, conn, 20*time.Second)
 		p.store.mu.Lock()
 		p.store.err = errors.New("lost")
 		p.store.mu.Unlock()
 		p.hub.Wake(store.DefaultTenant(), "q", "p")
-		res, body := answer(t, r)
+		res, body := readResponse(t, r)
 		require.Equal(t, http.StatusInternalServerError, res.StatusCode)
 		require.Equal(t, `{"error":"pop failed"}`, body)
 		require.Equal(t, "application/json", res.Header.Get("Content-Type"))
@@ -225,31 +225,31 @@ func TestAFailureOfAParkedPopIsTold(t *testing.T) {
 	})
 }
 
-func TestALeavingClientEndsItsParkedPop(t *testing.T) {
+func TestDisconnectCancelsAParkedPop(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, _ := p.dial()
-		ask(t, conn, 20*time.Second)
+		longPoll(t, conn, 20*time.Second)
 		other, r := p.dial()
-		ask(t, other, 20*time.Second)
+		longPoll(t, other, 20*time.Second)
 		require.Eventually(t, func() bool { return p.svc.Waiting() == 2 }, 10*time.Second, time.Millisecond)
 		require.NoError(t, conn.Close())
 		require.Eventually(t, func() bool {
 			_, metrics := p.call(http.MethodGet, "/metrics/prometheus", "")
-			return strings.Contains(metrics, `http_server_active_requests 2`) || // the one that asks, too
+			return strings.Contains(metrics, `http_server_active_requests 2`) || // includes the metrics request itself
 				strings.Contains(metrics, `http_server_active_requests{otel_scope_name="",otel_scope_schema_url="",otel_scope_version=""} 2`)
 		}, 10*time.Second, 10*time.Millisecond)
 		p.deliver()
-		_, body := answer(t, r)
+		_, body := readResponse(t, r)
 		require.Contains(t, body, `"hello"`, "the message is not lost on it")
 	})
 }
 
-func TestAStopAnswersParkedPopsAndClosesTheirConnections(t *testing.T) {
+func TestStopCompletesParkedPopsAndClosesConnections(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		parked, r := p.dial()
-		ask(t, parked, 20*time.Second)
+		longPoll(t, parked, 20*time.Second)
 		idle, ri := p.dial()
-		ask(t, idle, 300*time.Millisecond)
+		longPoll(t, idle, 300*time.Millisecond)
 		readHead(t, ri)
 		stopped := make(chan error, 1)
 		go func() { stopped <- p.stop() }()
@@ -265,24 +265,24 @@ func TestAStopAnswersParkedPopsAndClosesTheirConnections(t *testing.T) {
 	})
 }
 
-func TestALeavingLotServesOnAndEndsConnectionsByTheirAnswers(t *testing.T) {
+func TestLeaveClosesParkedConnectionsAfterTheirResponse(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		parked, r := p.dial()
-		ask(t, parked, 20*time.Second)
+		longPoll(t, parked, 20*time.Second)
 		resting, ri := p.dial()
-		ask(t, resting, 200*time.Millisecond)
+		longPoll(t, resting, 200*time.Millisecond)
 		readHead(t, ri)
 		p.server.Leave()
 		p.deliver()
-		res, body := answer(t, r)
+		res, body := readResponse(t, r)
 		require.Contains(t, body, `"data":"hello"`)
 		require.True(t, res.Close)
 		_, err := r.ReadByte()
 		require.ErrorIs(t, err, io.EOF)
 
-		ask(t, resting, 20*time.Second)
+		longPoll(t, resting, 20*time.Second)
 		p.deliver()
-		res, body = answer(t, ri)
+		res, body = readResponse(t, ri)
 		require.Contains(t, body, `"data":"hello"`)
 		require.True(t, res.Close)
 	})
@@ -299,7 +299,7 @@ func TestAStopWaitsForPopsThatAreParkedAfterItBegan(t *testing.T) {
 		select {
 		case err := <-stopped:
 			require.Fail(t, "the pop is not answered yet", "%v", err)
-		case <-time.After(20 * httpapi.ParkAfter): // the server is done with it long before
+		case <-time.After(20 * httpapi.ParkAfter): // far longer than the server needs to stop
 		}
 		p.svc.Close()
 		require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "))
@@ -307,10 +307,10 @@ func TestAStopWaitsForPopsThatAreParkedAfterItBegan(t *testing.T) {
 	})
 }
 
-func TestAStopCutsParkedPopsAtItsDeadline(t *testing.T) {
+func TestStopClosesParkedPopsAtItsDeadline(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		ask(t, conn, 20*time.Second)
+		longPoll(t, conn, 20*time.Second)
 		require.Eventually(t, func() bool { return p.api.Parked() == 1 }, 10*time.Second, time.Millisecond)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -320,8 +320,8 @@ func TestAStopCutsParkedPopsAtItsDeadline(t *testing.T) {
 	})
 }
 
-// TestParkedPopsCostLittle runs alone, so that the memory is its own. Both ends of
-// each connection are counted.
+// TestParkedPopsCostLittle does not run in parallel, because it measures the memory of the process.
+// The measurement includes both ends of each connection.
 func TestParkedPopsCostLittle(t *testing.T) { //nolint:paralleltest // see above
 	const pops, bound = 2000, 20 << 10
 	p := setupParking(t)
@@ -352,11 +352,11 @@ func TestParkedPopsCostLittle(t *testing.T) { //nolint:paralleltest // see above
 	}
 }
 
-// inUse is the memory of heap and stacks.
+// inUse returns the bytes in use by the heap and the stacks.
 func inUse() int64 {
 	var m runtime.MemStats
 	runtime.GC()
-	runtime.GC() // what pools still hold after the first
+	runtime.GC() // a second collection empties the pools
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapInuse + m.StackInuse)
 }

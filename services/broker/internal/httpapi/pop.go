@@ -10,12 +10,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// popping is a route for pops: with nothing, whatever is asked for, under
-// maintenance.
+// popping wraps a pop handler. During pop maintenance it responds with 204 to every request.
 func (a *API) popping(h echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if a.deps.Modes.PopMaintenance() {
-			return nothing(c)
+			return noContent(c)
 		}
 		return h(c)
 	}
@@ -30,8 +29,8 @@ func (a *API) popQueue(c echo.Context) error {
 	return a.pop(c, pop.Request{Route: pop.Wildcard, Queue: queue})
 }
 
-// popPartition handles GET /api/v1/pop/queue/:queue/partition/*. An empty
-// partition is as good as none.
+// popPartition handles GET /api/v1/pop/queue/:queue/partition/*. An empty partition selects any
+// partition.
 func (a *API) popPartition(c echo.Context) error {
 	queue, err := name(c, "queue", wire.KindQueue)
 	if err != nil {
@@ -47,7 +46,7 @@ func (a *API) popPartition(c echo.Context) error {
 	return a.pop(c, pop.Request{Route: pop.Specific, Queue: queue, Partition: partition})
 }
 
-// noLabels is what a discovery pop without labels is told.
+// noLabels is the response to a discovery pop without a namespace or a task.
 const noLabels = `{"success":false,"error":"namespace or task is required","messages":[]}`
 
 // popDiscover handles GET /api/v1/pop.
@@ -65,30 +64,30 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 	}
 	req.Tenant = a.tenant(c)
 	describePop(c.Request().Context(), &req)
-	body, err := a.answerPop(c, req)
+	body, err := a.runPop(c, req)
 	defer a.deps.Replies.Sent(body)
-	a.dismiss(c.Response()) // again: it may have waited
+	a.closeIfLeaving(c.Response()) // checked again, because the pop may have waited
 	switch {
 	case err != nil:
 		return err
 	case body == nil:
-		return nothing(c)
+		return noContent(c)
 	}
 	return respond(c, http.StatusOK, body)
 }
 
-// Consumers send the same query again and again: keptQueries of them are remembered as they
-// were understood, each of keptQueryBytes at most.
+// Consumers repeat the same query, so up to keptQueries parsed queries are cached. Requests longer
+// than keptQueryBytes are not cached.
 const (
 	keptQueries    = 1024
 	keptQueryBytes = 256
 )
 
-// answerPop pops, and parks the connection of a pop that waits for long.
-func (a *API) answerPop(c echo.Context, req pop.Request) ([]byte, error) {
+// runPop runs a pop, and parks its connection if it waits longer than parkAfter.
+func (a *API) runPop(c echo.Context, req pop.Request) ([]byte, error) {
 	began, ctx := time.Now(), c.Request().Context()
 	popper, ok := a.deps.Pop.(Parker)
-	if !ok || !a.lot.takes(c.Request()) {
+	if !ok || !a.parking.canPark(c.Request()) {
 		return a.deps.Pop.Pop(ctx, req)
 	}
 	body, parked, err := popper.Begin(ctx, req)
@@ -98,7 +97,7 @@ func (a *API) answerPop(c echo.Context, req pop.Request) ([]byte, error) {
 		}
 		return body, err
 	}
-	if a.lot.park(c, parked, began) {
+	if a.parking.park(c, parked, began) {
 		return nil, errParked
 	}
 	return parked.Wait(ctx)

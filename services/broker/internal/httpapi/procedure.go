@@ -15,45 +15,44 @@ import (
 )
 
 const (
-	// managementCalls is how many calls of the management routes use the database at
-	// the same time. Some of them take a processor of it for a second: messages must not
-	// wait because a few people look at their numbers.
+	// managementCalls is how many management calls may use the database concurrently. Some of them
+	// occupy a database core for a second, and dashboards must not delay messages.
 	managementCalls = 4
-	// managementTimeout is how long a call that only reads may take, the wait for its
-	// turn included.
+	// managementTimeout limits a read-only call, including its wait for a slot.
 	managementTimeout = 15 * time.Second
 )
 
-// office lets management routes use the database, few at a time and behind the messages.
-type office struct {
-	desks *semaphore.Weighted
+// managementSlots limits the concurrency of management calls. They also pass admission control, at
+// a lower priority than messages.
+type managementSlots struct {
+	free  *semaphore.Weighted
 	admit func(ctx context.Context) (release func(), err error)
 }
 
-func newOffice(admit func(ctx context.Context) (func(), error)) *office {
+func newManagementSlots(admit func(ctx context.Context) (func(), error)) *managementSlots {
 	if admit == nil {
 		admit = func(context.Context) (func(), error) { return func() {}, nil }
 	}
-	return &office{desks: semaphore.NewWeighted(managementCalls), admit: admit}
+	return &managementSlots{free: semaphore.NewWeighted(managementCalls), admit: admit}
 }
 
-// enter waits for a turn. This surface has no answer for too many requests: whoever
-// gets no turn is told what it is told without a connection.
-func (o *office) enter(ctx context.Context) (leave func(), err error) {
-	if err := o.desks.Acquire(ctx, 1); err != nil {
+// acquire waits for a slot. The management routes do not use 429, so a call that gets no slot fails
+// as if the connection pool were exhausted.
+func (o *managementSlots) acquire(ctx context.Context) (leave func(), err error) {
+	if err := o.free.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("%w: %w", pgdb.ErrExhausted, err)
 	}
 	release, err := o.admit(ctx)
 	if err != nil {
-		o.desks.Release(1)
+		o.free.Release(1)
 		if errors.Is(err, admission.ErrOverloaded) {
-			return nil, fmt.Errorf("%w: %v", pgdb.ErrExhausted, err) //nolint:errorlint // it would be answered as such
+			return nil, fmt.Errorf("%w: %v", pgdb.ErrExhausted, err) //nolint:errorlint // wrapping it would produce a 429
 		}
 		return nil, err
 	}
 	return func() {
 		release()
-		o.desks.Release(1)
+		o.free.Release(1)
 	}, nil
 }
 
@@ -73,16 +72,16 @@ func (a *API) lookup(c echo.Context, verb string, call procedureCall) error {
 func (a *API) passThrough(c echo.Context, verb string, meaning error, call procedureCall) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), managementTimeout)
 	defer cancel()
-	doc, err := a.ask(ctx, verb, call)
+	doc, err := a.manage(ctx, verb, call)
 	if err != nil {
 		return err
 	}
 	return respond(c, statusOf(resultError(doc, meaning)), doc)
 }
 
-// ask makes a call of a management route when it is its turn.
-func (a *API) ask(ctx context.Context, verb string, call procedureCall) (store.RawJSON, error) {
-	leave, err := a.office.enter(ctx)
+// manage runs a management call once a slot is free.
+func (a *API) manage(ctx context.Context, verb string, call procedureCall) (store.RawJSON, error) {
+	leave, err := a.slots.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -14,11 +14,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Management calls take a place behind the messages, and give it back.
+// Management calls pass admission control and release their slots.
 func TestManagementCallsAreAdmitted(t *testing.T) {
 	t.Parallel()
 	var inside, most, admitted atomic.Int64
-	var raising sync.Mutex // or a lower number could replace a higher one
+	var raising sync.Mutex // protects the update of the peak, so that a lower value cannot replace a higher one
 	b := setupWith(t, func(d *httpapi.Deps) {
 		d.Admit = func(context.Context) (func(), error) {
 			admitted.Add(1)
@@ -52,13 +52,13 @@ func TestManagementCallsAreAdmitted(t *testing.T) {
 	require.Zero(t, inside.Load())
 }
 
-// There is no 429 on this surface.
-func TestManagementCallsWithoutAPlaceSayPool(t *testing.T) {
+// The management routes never respond with 429.
+func TestManagementCallWithoutASlotReturnsPoolError(t *testing.T) {
 	t.Parallel()
 	b := setupWith(t, func(d *httpapi.Deps) {
 		d.Admit = func(context.Context) (func(), error) { return nil, admission.ErrOverloaded }
 	})
-	for range 2 * httpapi.ManagementCalls { // none of them keeps a desk
+	for range 2 * httpapi.ManagementCalls { // a rejected call must release its slot
 		b.want(http.MethodGet, "/api/v1/resources/queues", "", http.StatusServiceUnavailable,
 			`{"error":"pool","detail":"the connections of this broker to the database are busy"}`)
 	}

@@ -13,7 +13,7 @@ import (
 // push handles POST /api/v1/push.
 func (a *API) push(c echo.Context) error {
 	unwatch(c.Request().Context())
-	return a.withItems(c, intake, func(b *body) error {
+	return a.withItems(c, classPush, func(b *body) error {
 		items, warnings, err := wire.ReadPush(b.bytes())
 		if err != nil {
 			return err

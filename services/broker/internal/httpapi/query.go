@@ -10,14 +10,14 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Bounds of the pages that management routes answer.
+// Page limits of the management routes.
 const (
 	pageLimitMax  = 1000
 	pageOffsetMax = 1<<31 - 1
 )
 
-// query parses the query string; url.Values of the standard library would drop
-// what does not parse.
+// query parses the query string. Unlike URL.Query, it reports malformed input instead of dropping
+// it.
 func query(c echo.Context) (url.Values, error) {
 	q, err := url.ParseQuery(c.Request().URL.RawQuery)
 	if err != nil {
@@ -66,13 +66,13 @@ func (a *API) ignoringQuery(h echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// rejectingQuery serves a route that deletes, seeks or redrives and has no parameters.
+// rejectingQuery serves a route that deletes, seeks or replays. It rejects any parameter.
 func (a *API) rejectingQuery(h echo.HandlerFunc) echo.HandlerFunc {
 	return a.withQuery(strictlyEmpty, func(c echo.Context, _ *wire.Fields) error { return h(c) })
 }
 
-// rejectingBody serves a route that deletes or redrives and reads no body: a filter that
-// is sent there would not be applied. Clients send nothing, or {}.
+// rejectingBody serves a route that deletes or replays. It rejects any body other than {}, because
+// a filter sent there would not be applied.
 func (a *API) rejectingBody(h echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if c.Request().ContentLength != 0 {
@@ -84,11 +84,12 @@ func (a *API) rejectingBody(h echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// pageToken is the parameter after, behind which a page begins. An offset would contradict it.
+// pageToken reads the parameter after, the position where a page starts. It cannot be combined with
+// an offset.
 func pageToken(p *wire.Fields, offset int) string {
 	token := p.Text("after")
-	if fault := textFault(token); fault != "" {
-		p.Reject("after", "%s", fault)
+	if problem := textProblem(token); problem != "" {
+		p.Reject("after", "%s", problem)
 	}
 	if token != "" && offset > 0 {
 		p.Reject("after", "and offset exclude each other")
@@ -96,13 +97,13 @@ func pageToken(p *wire.Fields, offset int) string {
 	return token
 }
 
-// pageBounds is the size of a page and the number of rows before it.
+// pageBounds reads the parameters limit and offset.
 func pageBounds(p *wire.Fields, limit int) (size, offset int) {
 	return p.Limit("limit", limit, 1, pageLimitMax), p.Int("offset", 0, 0, pageOffsetMax)
 }
 
-// wholeLimit is the limit of a route whose response has no place to say that it was cut, so a
-// warning does, with advice. The default is the maximum.
+// wholeLimit reads the limit of a route whose response cannot report truncation. If the limit is
+// too high, it adds a warning with the advice. The default is the maximum.
 func wholeLimit(p *wire.Fields, most int, advice string) int {
 	limit := p.Limit("limit", most, 1, most)
 	if p.Clamped("limit", most, 1, most+1) > most {
@@ -123,7 +124,7 @@ func (a *API) popParameters(c echo.Context) (wire.PopQuery, error) {
 		if pop, err = wire.ReadPop(values, a.cfg.PopDefaults); err != nil {
 			return wire.PopQuery{}, err
 		}
-		if !pop.Relative && len(c.Request().RequestURI) <= keptQueryBytes { // the query holds on to all of it
+		if !pop.Relative && len(c.Request().RequestURI) <= keptQueryBytes { // the cached strings keep the whole URI in memory
 			a.pops.Add(text, pop)
 		}
 	}

@@ -21,11 +21,11 @@ func (a *API) addResourceRoutes() {
 	a.route(http.MethodPost, "/api/v1/partitions/changed", ReadOnly, a.partitionsChanged)
 }
 
-// noQueue is the answer of a procedure that does not know a queue.
+// noQueue is the result that the procedures return for an unknown queue.
 const noQueue = `{"error":"Queue not found"}`
 
-// listQueues handles GET /api/v1/resources/queues. The whole list is answered, whatever
-// clients send beside stats.
+// listQueues handles GET /api/v1/resources/queues. It always returns the whole list and ignores
+// filters.
 func (a *API) listQueues(c echo.Context, p *wire.Fields) error {
 	cached := p.WordOr("stats", "live", "live", "cached") == "cached"
 	return a.procedure(c, "queue list", func(ctx context.Context) (store.RawJSON, error) {
@@ -87,13 +87,13 @@ func (a *API) tasks(c echo.Context) error {
 // partitionsChanged handles POST /api/v1/partitions/changed.
 func (a *API) partitionsChanged(c echo.Context) error {
 	return a.withBody(c, func(body []byte) error {
-		asked, w, err := wire.ReadChanged(body)
+		requested, w, err := wire.ReadChanged(body)
 		if err != nil {
 			return err
 		}
 		a.warn(c, w)
-		entries := make([]store.ChangedEntry, len(asked))
-		for i, e := range asked {
+		entries := make([]store.ChangedEntry, len(requested))
+		for i, e := range requested {
 			entries[i] = store.ChangedEntry(e)
 		}
 		return a.procedure(c, "partition list", func(ctx context.Context) (store.RawJSON, error) {

@@ -21,16 +21,16 @@ import (
 
 const jsonType = "application/json"
 
-// allowPrefix is what echo lists although it is answered 405 like any other
-// method that a route does not have.
+// allowPrefix is removed from the Allow header. echo always lists OPTIONS, but the broker responds
+// to it with 405.
 const allowPrefix = http.MethodOptions + ", "
 
-// respond writes a JSON answer.
+// respond writes a JSON response.
 func respond(c echo.Context, status int, body []byte) error {
 	return respondAs(c, status, jsonType, body)
 }
 
-// respondAs writes an answer of any type.
+// respondAs writes a response of any content type.
 func respondAs(c echo.Context, status int, contentType string, body []byte) error {
 	expectWrite(c, len(body))
 	announce(c.Request(), len(body))
@@ -40,22 +40,21 @@ func respondAs(c echo.Context, status int, contentType string, body []byte) erro
 	c.Response().WriteHeader(status)
 	_, err := c.Response().Write(body)
 	if c.Request().Context().Err() != nil {
-		return nil //nolint:nilerr // writing fails because the client has left, and nobody is there to be told
+		return nil //nolint:nilerr // the client has disconnected, so the error cannot be reported
 	}
 	return err
 }
 
-// respondIn is respond with a body that is written into lent memory, of which it
-// takes about size bytes.
+// respondIn is like respond, but renders the body into a pooled buffer of about size bytes.
 func (a *API) respondIn(c echo.Context, status, size int, write func(dst []byte) []byte) error {
 	body := write(a.deps.Replies.Get(size))
 	defer a.deps.Replies.Put(body)
 	return respond(c, status, body)
 }
 
-// nothing answers 204, which has neither a body nor headers that describe one:
-// strict clients break on a Content-Length there.
-func nothing(c echo.Context) error {
+// noContent responds with 204 and without headers that describe a body. Strict clients fail on a
+// Content-Length there.
+func noContent(c echo.Context) error {
 	expectWrite(c, 0)
 	return c.NoContent(http.StatusNoContent)
 }
@@ -70,15 +69,14 @@ func failedStatus(c echo.Context, err error) int {
 	return f.status
 }
 
-// answerTimeout is how long a client may pause while it takes an answer, beyond
-// what a slow line needs.
-const answerTimeout = 30 * time.Second
+// responseTimeout is how long a client may pause while it reads a response, in addition to the
+// transfer time at the slowest accepted rate.
+const responseTimeout = 30 * time.Second
 
-// expectWrite gives a client as long to take the answer as it has to send one.
-// Every answer sets the deadline: the connection may still have that of an
-// earlier one.
+// expectWrite sets the write deadline for a response of the given size. Every response must set it,
+// because the connection may still have the deadline of an earlier one.
 func expectWrite(c echo.Context, size int) {
-	_ = http.NewResponseController(c.Response()).SetWriteDeadline(time.Now().Add(answerTimeout + transferTime(int64(size))))
+	_ = http.NewResponseController(c.Response()).SetWriteDeadline(time.Now().Add(responseTimeout + transferTime(int64(size))))
 }
 
 type errorBody struct {
@@ -87,11 +85,12 @@ type errorBody struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// fail answers an error and logs it where an operator has to know.
+// fail writes the response for an error, and logs the error if the broker or the database caused
+// it.
 func (a *API) fail(c echo.Context, err error) {
 	ctx := c.Request().Context()
 	f := failureOf(ctx, err)
-	a.logFailure(ctx, c.Request().Method, c.Path(), func() []slog.Attr { return placeOf(c) }, f, err)
+	a.logFailure(ctx, c.Request().Method, c.Path(), func() []slog.Attr { return requestAttrs(c) }, f, err)
 	if c.Response().Committed {
 		return
 	}
@@ -110,7 +109,7 @@ func (a *API) fail(c echo.Context, err error) {
 	_ = respond(c, f.status, errorJSON(f))
 }
 
-// reject answers a refusal.
+// reject writes the error body of the routes for keys and timers.
 func reject(c echo.Context, status int, r *wire.Refusal) {
 	setRetryAfter(c, r)
 	if r.Hint != "" {
@@ -119,17 +118,17 @@ func reject(c echo.Context, status int, r *wire.Refusal) {
 	_ = respond(c, status, wire.AppendRefusal(nil, r))
 }
 
-// setRetryAfter tells when a refused request may be sent again, if ever.
+// setRetryAfter sets Retry-After if the rejected request may be retried.
 func setRetryAfter(c echo.Context, r *wire.Refusal) {
 	if seconds := r.RetrySeconds(); seconds > 0 {
 		c.Response().Header().Set(echo.HeaderRetryAfter, strconv.Itoa(seconds))
 	}
 }
 
-// headerTimersHint names the route by which a refused batch can do a part of its work.
+// headerTimersHint names the route through which a rejected batch can still cancel its timers.
 const headerTimersHint = "x-queen-timers-hint"
 
-// retryAfter is when a refused client may ask again.
+// retryAfter returns the default value of the Retry-After header.
 func retryAfter() string { return strconv.Itoa(int(admission.RetryAfter / time.Second)) }
 
 func errorJSON(f failure) []byte {
@@ -140,13 +139,13 @@ func errorJSON(f failure) []byte {
 	return body
 }
 
-// placeOf is the queue, the partition and the group that the address of a request names. Of
-// what bodies name, those who work on it log their failures.
-func placeOf(c echo.Context) []slog.Attr {
+// requestAttrs returns log attributes for the queue, partition and group in the URL of a request.
+// Names in the body are logged by the engine.
+func requestAttrs(c echo.Context) []slog.Attr {
 	var place []slog.Attr
 	add := func(key, raw string) {
 		if name, err := url.PathUnescape(raw); err == nil && name != "" {
-			place = append(place, slog.String(key, name)) //nolint:sloglint // one of pkg/logging
+			place = append(place, slog.String(key, name)) //nolint:sloglint // the key is a constant of pkg/logging
 		}
 	}
 	add(logging.KeyQueue, c.Param("queue"))
@@ -161,15 +160,15 @@ func placeOf(c echo.Context) []slog.Attr {
 	return place
 }
 
-// placeOfPop is that of a pop.
-func placeOfPop(req *pop.Request) []slog.Attr {
+// popAttrs is like requestAttrs for a parsed pop.
+func popAttrs(req *pop.Request) []slog.Attr {
 	return []slog.Attr{
 		slog.String(logging.KeyQueue, req.Queue), slog.String(logging.KeyPartition, req.Partition), slog.String(logging.KeyGroup, req.Query.Group),
 	}
 }
 
-// logFailure logs 5xx as errors. During an outage of the database every request
-// fails in the same way, so those lines are thinned out.
+// logFailure logs 5xx responses as errors. During a database outage every request fails in the same
+// way, so those lines are rate-limited.
 func (a *API) logFailure(ctx context.Context, method, route string, place func() []slog.Attr, f failure, err error) {
 	if f.status < http.StatusInternalServerError || errors.Is(err, errPanic) {
 		return
@@ -179,7 +178,7 @@ func (a *API) logFailure(ctx context.Context, method, route string, place func()
 		a.deps.Log.LogAttrs(ctx, slog.LevelError, "request failed", append(append(attrs, place()...), logging.Err(err))...)
 	}
 	if f.rejection != nil && f.status == http.StatusServiceUnavailable {
-		if f.rejection.Cause != nil { // else somebody has switched it off
+		if f.rejection.Cause != nil { // without a cause, the feature was paused on purpose
 			a.outage.Do(line)
 		}
 		return

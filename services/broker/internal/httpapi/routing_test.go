@@ -19,7 +19,7 @@ import (
 
 const noRoute = `{"error":"Not Found","code":"no_such_route"}`
 
-func TestUnknownRoutesAnswerTheEnvelope(t *testing.T) {
+func TestUnknownRoutesReturnAJSONError(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, tc := range []struct{ method, path string }{
@@ -35,7 +35,7 @@ func TestUnknownRoutesAnswerTheEnvelope(t *testing.T) {
 	}
 }
 
-func TestWrongMethodNamesTheRightOnes(t *testing.T) {
+func TestWrongMethodListsAllowedMethods(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, tc := range []struct{ method, path, allow string }{
@@ -56,12 +56,12 @@ func TestWrongMethodNamesTheRightOnes(t *testing.T) {
 	}
 }
 
-// somewhere is a path that the route matches.
+// somewhere returns a path that the route matches.
 func somewhere(route string) string {
 	return strings.ReplaceAll(param.ReplaceAllString(route, "00000000-0000-0000-0000-000000000001"), "*", "rest")
 }
 
-// matching are the methods of every route that matches a path, and by how many
+// matching returns the methods of all routes that match a path, and the number of matching
 // patterns.
 func matching(routes []httpapi.Route, path string) (methods []string, patterns int) {
 	seen := map[string]bool{}
@@ -86,7 +86,7 @@ func routes(t *testing.T) []httpapi.Route {
 	return api.Routes()
 }
 
-// What is true of every route needs no list of them.
+// The test covers every registered route, so new routes need no entry here.
 func TestMethodsThatAPathDoesNotHaveAreRejected(t *testing.T) {
 	t.Parallel()
 	b, all := setup(t), routes(t)
@@ -110,13 +110,13 @@ func TestMethodsThatAPathDoesNotHaveAreRejected(t *testing.T) {
 	}
 }
 
-func TestPathsThatGoOnBeyondEveryRouteAreUnknown(t *testing.T) {
+func TestExtraPathSegmentsAreNotFound(t *testing.T) {
 	t.Parallel()
 	b, all := setup(t), routes(t)
 	for _, r := range all {
 		path := somewhere(r.Path) + "/no/such/route"
 		if known, _ := matching(all, path); known != nil {
-			continue // below it there is one that takes all that is left
+			continue // a wildcard route below it matches any longer path
 		}
 		for _, method := range []string{r.Method, "BREW"} {
 			b.want(method, path, "", http.StatusNotFound, noRoute)
@@ -124,7 +124,7 @@ func TestPathsThatGoOnBeyondEveryRouteAreUnknown(t *testing.T) {
 	}
 }
 
-func TestHeadIsAnsweredWhereReadingIsHarmless(t *testing.T) {
+func TestHeadIsServedOnRoutesWithoutSideEffects(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.pop = func(context.Context, pop.Request) ([]byte, error) {
@@ -203,7 +203,7 @@ func TestMalformedEscapesAreBadRequests(t *testing.T) {
 	b.want("GET", "/api/v1/pop/queue/q?consumerGroup=%zz", "", http.StatusBadRequest, `{"error":"bad query: URL escape \"%zz\""}`)
 }
 
-// Strict clients take a length or a type on a 204 for a body that never comes.
+// Strict clients that see a length or a type on a 204 wait for a body.
 func TestNoContentIsBareAndKeepsTheConnection(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -225,7 +225,7 @@ func TestNoContentIsBareAndKeepsTheConnection(t *testing.T) {
 	require.Equal(t, `{"status":"ok","engine":"segments-rust"}`, string(body))
 }
 
-func TestPanicCostsOneRequest(t *testing.T) {
+func TestPanicFailsOnlyItsRequest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.pop = func(context.Context, pop.Request) ([]byte, error) { panic("a bug") }

@@ -15,8 +15,8 @@ import (
 
 const (
 	readHeaderTimeout = 10 * time.Second
-	// idleTimeout outlasts the 60 s after which common load balancers drop idle
-	// connections, so that they never send a request into a closing one.
+	// idleTimeout is longer than the 60 s after which common load balancers drop idle connections,
+	// so that they never send a request on a connection that the broker is closing.
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 128 << 10
 	addrVariables  = "PORT or QUEEN_BIND_ADDR"
@@ -59,7 +59,7 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// Addr is where the server listens; it is for after Start.
+// Addr returns the address that the server listens on. Call it after Start.
 func (s *Server) Addr() string { return s.ln.Addr().String() }
 
 // Run serves until Stop.
@@ -71,27 +71,26 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Leave tells clients to leave: from now on an answer ends its connection, so that the
-// next request goes elsewhere. Connections that rest are left alone, since a request
-// may be on its way on them.
+// Leave makes every further response close its connection, so that clients move to another broker.
+// Idle connections stay open, because a request may already be in transit on them.
 func (s *Server) Leave() {
 	s.api.leaving.Store(true)
 }
 
-// Stop closes the port, tells clients to leave and waits for running requests.
-// At the deadline of ctx their connections are cut.
+// Stop closes the port, calls Leave and waits for running requests. When ctx expires it closes
+// their connections.
 func (s *Server) Stop(ctx context.Context) error {
 	s.Leave()
 	s.api.fast.Close()
-	s.api.lot.close()
+	s.api.parking.close()
 	var errs []error
 	if err := s.api.http.Shutdown(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("drain: %w", err), s.api.http.Close())
 	}
-	if err := s.api.fast.Wait(ctx); err != nil { // first: its pops may yet go to the lot
+	if err := s.api.fast.Wait(ctx); err != nil { // first, because its pops may still be parked
 		errs = append(errs, fmt.Errorf("drain the fast path: %w", err))
 	}
-	if err := s.api.lot.wait(ctx); err != nil {
+	if err := s.api.parking.wait(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("drain parked pops: %w", err))
 	}
 	return errors.Join(errs...)

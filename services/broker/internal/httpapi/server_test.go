@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
-func TestStopWaitsForRunningRequestsAndTellsClientsToLeave(t *testing.T) {
+func TestStopDrainsRequestsAndClosesConnections(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	parked, wake := make(chan struct{}), make(chan struct{})
@@ -48,7 +48,7 @@ func TestStopWaitsForRunningRequestsAndTellsClientsToLeave(t *testing.T) {
 	require.NoError(t, <-stopped)
 }
 
-func TestLeavingEndsConnectionsByTheirAnswersOnly(t *testing.T) {
+func TestLeaveClosesConnectionsOnlyAfterAResponse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	waiting, wake := make(chan struct{}), make(chan struct{})
@@ -60,7 +60,7 @@ func TestLeavingEndsConnectionsByTheirAnswersOnly(t *testing.T) {
 	closes := func(conn io.Writer, r *bufio.Reader) bool {
 		_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
 		require.NoError(t, err)
-		res, _ := answer(t, r)
+		res, _ := readResponse(t, r)
 		require.Equal(t, http.StatusOK, res.StatusCode)
 		return res.Close
 	}
@@ -75,15 +75,15 @@ func TestLeavingEndsConnectionsByTheirAnswersOnly(t *testing.T) {
 	close(wake)
 	late, rl := b.dial()
 	require.True(t, closes(late, rl), "new connections are still served")
-	require.True(t, closes(resting, ri), "one that rests may send a request")
-	require.Contains(t, readHead(t, rb), "Connection: close\r\n", "one that was asked before")
+	require.True(t, closes(resting, ri), "an idle connection may still send a request")
+	require.Contains(t, readHead(t, rb), "Connection: close\r\n", "a request that began before Leave")
 	for _, r := range []*bufio.Reader{rl, ri} {
 		_, err = r.ReadByte()
 		require.ErrorIs(t, err, io.EOF)
 	}
 }
 
-func TestStopCutsWhatOutlastsTheDeadline(t *testing.T) {
+func TestStopClosesConnectionsAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	parked, ended := make(chan struct{}), make(chan struct{})
@@ -103,7 +103,7 @@ func TestStopCutsWhatOutlastsTheDeadline(t *testing.T) {
 	<-ended
 }
 
-func TestTakenPortIsNamed(t *testing.T) {
+func TestPortInUseErrorNamesThePort(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	err := httpapi.NewServer(b.addr, b.api, logtest.New(t)).Start(t.Context())
@@ -111,7 +111,7 @@ func TestTakenPortIsNamed(t *testing.T) {
 	require.ErrorContains(t, err, "another process uses this port, change PORT or QUEEN_BIND_ADDR")
 }
 
-func TestTheLogOfAFailureNamesWhatItConcerns(t *testing.T) {
+func TestFailureLogNamesQueuePartitionAndGroup(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.pop = func(context.Context, pop.Request) ([]byte, error) { return nil, errors.New("broken") }

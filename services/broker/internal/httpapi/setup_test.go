@@ -30,13 +30,13 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
-// fakes stand in for the engines. Each function may be replaced by a test; the
-// defaults answer something recognisable.
+// fakes stand in for the engines. A test may replace each function; the defaults return
+// recognisable values.
 type fakes struct {
 	push      func(ctx context.Context, items []wire.PushItem) ([]wire.PushResult, error)
 	pop       func(ctx context.Context, req pop.Request) ([]byte, error)
 	ack       func(req wire.AckRequest) []wire.AckResult
-	ackErr    error // refuses acks as a whole
+	ackErr    error // fails the whole ack request
 	extend    func(lease string, seconds int) (wire.ExtendResult, error)
 	run       func(req wire.TxRequest) (wire.TxResponse, error)
 	configure func(queue string, options json.RawMessage, merge bool) (store.RawJSON, error)
@@ -45,7 +45,7 @@ type fakes struct {
 	ping      func(ctx context.Context) error
 	modes     modesFake
 
-	mu      sync.Mutex
+	mu      sync.Mutex // protects changed
 	changed []string
 }
 
@@ -89,8 +89,8 @@ type (
 	ackFake   struct{ *fakes }
 	txFake    struct{ *fakes }
 	storeFake struct{ *fakes }
-	// lettersFake only lists.
-	lettersFake struct {
+	// deadLettersFake implements only the listing.
+	deadLettersFake struct {
 		*fakes
 		httpapi.DeadLetters
 	}
@@ -125,13 +125,13 @@ func (f storeFake) ListQueues(_ context.Context, _ uuid.UUID, cached bool) (stor
 func (f storeFake) GetQueue(_ context.Context, _ uuid.UUID, queue string) (store.RawJSON, error) {
 	return f.queues("get", queue)
 }
-func (f lettersFake) DLQMessages(_ context.Context, filter store.DLQFilter) (store.RawJSON, error) {
+func (f deadLettersFake) DLQMessages(_ context.Context, filter store.DLQFilter) (store.RawJSON, error) {
 	return f.dlq(filter)
 }
 func (f dbFake) Ping(ctx context.Context) error { return f.ping(ctx) }
 func (f dbFake) Stat() pgdb.Stat                { return pgdb.Stat{Size: 7, Idle: 3} }
 
-// modesFake are modes in memory. err says that the record cannot be reached.
+// modesFake keeps the modes in memory. A non-nil err simulates an unreachable database.
 type modesFake struct {
 	push, pop atomic.Bool
 	err       error
@@ -170,7 +170,7 @@ func (f *fakes) notified(_ uuid.UUID, queue, partition string) {
 	f.changed = append(f.changed, "notify "+queue+"/"+partition)
 }
 
-// bundle is a surface over fakes that listens on a free port.
+// bundle is an API over fakes that listens on a free port.
 type bundle struct {
 	*fakes
 	t      testing.TB
@@ -179,8 +179,8 @@ type bundle struct {
 	client *http.Client
 	api    *httpapi.API
 	server *httpapi.Server
-	fast   bool         // connections that are dialled begin on the fast path
-	stop   func() error // stops the server and reports how that went
+	fast   bool         // dial moves new connections to the fast path
+	stop   func() error // stops the server and returns its error
 }
 
 func setup(t *testing.T, adjust ...func(*httpapi.Config)) *bundle {
@@ -213,7 +213,7 @@ func start(t testing.TB, cfg httpapi.Config, replace func(*httpapi.Deps)) *bundl
 	t.Cleanup(func() { require.NoError(t, tel.Shutdown(context.WithoutCancel(t.Context()))) })
 	deps := httpapi.Deps{
 		Push: pushFake{b.fakes}, Pop: popFake{b.fakes}, Ack: ackFake{b.fakes}, Transaction: txFake{b.fakes},
-		Store: storeFake{b.fakes}, DeadLetters: lettersFake{fakes: b.fakes}, Database: dbFake{b.fakes}, QueueChanged: b.queueChanged, Notify: b.notified,
+		Store: storeFake{b.fakes}, DeadLetters: deadLettersFake{fakes: b.fakes}, Database: dbFake{b.fakes}, QueueChanged: b.queueChanged, Notify: b.notified,
 		Modes: &b.modes, FlagsChanged: b.flagsChanged,
 		MeshStats: func() any { return map[string]string{"some": "stats"} },
 		Log:       log, Meter: tel.Meters.Meter(""), Prometheus: tel.Handler(log), Tracers: tel.Tracers, Propagator: tel.Propagator,
@@ -252,16 +252,16 @@ func (b *bundle) call(method, path, body string) (*http.Response, string) {
 	return res, string(got)
 }
 
-// want sends a request and compares status and body of the answer, which must be JSON.
-func (b *bundle) want(method, path, body string, status int, answer string) {
+// want sends a request and checks the status and the JSON body of the response.
+func (b *bundle) want(method, path, body string, status int, response string) {
 	b.t.Helper()
 	res, got := b.call(method, path, body)
 	require.Equal(b.t, status, res.StatusCode, "%s %s: %s", method, path, got)
-	require.Equal(b.t, answer, got, "%s %s", method, path)
+	require.Equal(b.t, response, got, "%s %s", method, path)
 	require.Equal(b.t, "application/json", res.Header.Get("Content-Type"), "%s %s", method, path)
 }
 
-// dial opens a connection for requests written by hand.
+// dial opens a connection for raw requests.
 func (b *bundle) dial() (net.Conn, *bufio.Reader) {
 	b.t.Helper()
 	var d net.Dialer
@@ -270,14 +270,14 @@ func (b *bundle) dial() (net.Conn, *bufio.Reader) {
 	b.t.Cleanup(func() { _ = conn.Close() })
 	r := bufio.NewReader(conn)
 	for i := 0; b.fast && i < fastpath.Streak; i++ {
-		_, err := io.WriteString(conn, "GET /api/v1/pop HTTP/1.1\r\nHost: x\r\n\r\n") // refused before anybody is asked
+		_, err := io.WriteString(conn, "GET /api/v1/pop HTTP/1.1\r\nHost: x\r\n\r\n") // rejected before it reaches the engine
 		require.NoError(b.t, err)
-		answer(b.t, r)
+		readResponse(b.t, r)
 	}
 	return conn, r
 }
 
-// readHead reads status line and headers as they came over the wire.
+// readHead reads the raw status line and headers.
 func readHead(t *testing.T, r *bufio.Reader) string {
 	t.Helper()
 	var head strings.Builder

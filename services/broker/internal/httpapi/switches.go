@@ -9,8 +9,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// switchesBody is the state of the switches and of the view of quotas. Mirrored is
-// for changes.
+// switchesBody reports the switches and a summary of the quotas. Mirrored is set only in the
+// response to a change.
 type switchesBody struct {
 	KV             bool  `json:"kvEnabled"`
 	TimersSchedule bool  `json:"timersScheduleEnabled"`
@@ -51,13 +51,13 @@ func (a *API) setSwitches(c echo.Context) error {
 		a.warn(c, warnings)
 		mirrored := a.deps.Switches.SetSwitches(c.Request().Context(), store.KVSwitchChange(change))
 		a.deps.FlagsChanged()
-		answer := a.switchesBody(a.deps.Switches.Switches())
-		answer.Mirrored = &mirrored
+		resp := a.switchesBody(a.deps.Switches.Switches())
+		resp.Mirrored = &mirrored
 		if !mirrored {
-			answer.Error = "switches_not_stored"
-			answer.Detail = "the change could not be stored in the database: it holds on this broker only, and other brokers and the sweeper do not see it"
-			return respondValue(c, failedStatus(c, errNotStored), answer)
+			resp.Error = "switches_not_stored"
+			resp.Detail = "the change could not be stored in the database: it holds on this broker only, and other brokers and the sweeper do not see it"
+			return respondValue(c, failedStatus(c, errNotStored), resp)
 		}
-		return respondValue(c, http.StatusOK, answer)
+		return respondValue(c, http.StatusOK, resp)
 	})
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Timers keeps messages that are delivered later. Its errors are *wire.Refusal.
+// Timers stores messages for later delivery. Its errors are *wire.Refusal.
 type Timers interface {
 	Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.RawJSON, error)
 	Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (store.RawJSON, error)
@@ -41,7 +41,7 @@ var (
 	cancelTimerNames = wire.NewNames("txn").Strict()
 )
 
-// Limits of what the timer routes take in the path and the query.
+// Limits on the path and the query of the timer routes.
 const (
 	maxTimerKeyBytes    = 1024
 	maxTimerPrefixBytes = 128
@@ -49,7 +49,7 @@ const (
 	timersLimitMax      = 1000
 )
 
-// Reasons that only the routes have.
+// Reasons for rejecting a request on timers before it reaches the engine.
 const (
 	reasonBadQuery       = "timers_bad_query"
 	reasonTimerCondition = "timers_bad_condition"
@@ -63,7 +63,7 @@ const (
 	reasonCountPage      = "timers_count_not_paged"
 )
 
-// rejectTimers is a 400 of the timer routes.
+// rejectTimers returns a timers_bad_request error.
 func rejectTimers(reason, format string, args ...any) error {
 	return &wire.Refusal{Code: timers.CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
@@ -73,7 +73,7 @@ func (a *API) applyTimers(c echo.Context) error {
 	if problem := unsupportedCondition(c); problem != "" {
 		return rejectTimers(reasonTimerCondition, "%s", problem)
 	}
-	b, err := a.bodies.read(c.Response(), c.Request(), intake)
+	b, err := a.bodies.read(c.Response(), c.Request(), classPush)
 	if err != nil {
 		return timersBodyError(err)
 	}
@@ -95,7 +95,7 @@ func (a *API) applyTimers(c echo.Context) error {
 	})
 }
 
-// timersBodyError gives what is wrong with a body the envelope of the family.
+// timersBodyError converts an error about the body to the format of the timer routes.
 func timersBodyError(err error) error {
 	var bad *wire.Error
 	switch {
@@ -179,8 +179,8 @@ func (a *API) listTimers(c echo.Context) error {
 		a.warn(c, wire.Warnings{fmt.Sprintf(`parameter "limit" is not a whole number and counts as %d`, limit)})
 	}
 	after := q.Text("after")
-	if fault := textFault(after); fault != "" {
-		return rejectTimers(reasonBadQuery, "after: %s", fault)
+	if problem := textProblem(after); problem != "" {
+		return rejectTimers(reasonBadQuery, "after: %s", problem)
 	}
 	doc, err := a.deps.Timers.List(c.Request().Context(), a.tenant(c), queue, after, limit)
 	if err != nil {
@@ -199,8 +199,8 @@ func (a *API) countTimers(c echo.Context, queue string, q *wire.Fields) error {
 	case len(prefix) > maxTimerPrefixBytes:
 		return rejectTimers(reasonPrefixTooLong, "prefix: longer than %d bytes", maxTimerPrefixBytes)
 	}
-	if fault := textFault(prefix); fault != "" {
-		return rejectTimers(reasonPrefixInvalid, "prefix: %s", fault)
+	if problem := textProblem(prefix); problem != "" {
+		return rejectTimers(reasonPrefixInvalid, "prefix: %s", problem)
 	}
 	n, err := a.deps.Timers.Count(c.Request().Context(), a.tenant(c), queue, prefix)
 	if err != nil {
@@ -211,7 +211,7 @@ func (a *API) countTimers(c echo.Context, queue string, q *wire.Fields) error {
 	}{n})
 }
 
-// timerNames are the queue and the key in the path, each decoded once.
+// timerNames returns the queue and the key in the path, each decoded once.
 func timerNames(c echo.Context) (queue, key string, err error) {
 	if queue, err = timersQueue(c); err != nil {
 		return "", "", err
@@ -220,15 +220,15 @@ func timerNames(c echo.Context) (queue, key string, err error) {
 	if err != nil {
 		return "", "", rejectTimers(reasonBadName, "bad timerKey in the path: %v", err)
 	}
-	fault := textFault(key)
+	problem := textProblem(key)
 	switch {
 	case key == "":
-		fault = "missing in the path"
+		problem = "missing in the path"
 	case len(key) > maxTimerKeyBytes:
-		fault = fmt.Sprintf("longer than %d bytes", maxTimerKeyBytes)
+		problem = fmt.Sprintf("longer than %d bytes", maxTimerKeyBytes)
 	}
-	if fault != "" {
-		return "", "", rejectTimers(reasonBadName, "timerKey: %s", fault)
+	if problem != "" {
+		return "", "", rejectTimers(reasonBadName, "timerKey: %s", problem)
 	}
 	return queue, key, nil
 }
@@ -244,7 +244,7 @@ func timersQueue(c echo.Context) (string, error) {
 	return queue, timerName(wire.KindQueue, wire.KindQueue, queue)
 }
 
-// timerName checks a name that the wire limits, under the name that it has here.
+// timerName validates a name of the given kind. The error refers to it as called.
 func timerName(kind, called, value string) error {
 	if err := wire.CheckName(kind, value); err != nil {
 		return rejectTimers(reasonBadName, "%s: %s", called, strings.TrimPrefix(err.Error(), kind+": "))
@@ -252,8 +252,8 @@ func timerName(kind, called, value string) error {
 	return nil
 }
 
-// textFault is what keeps a text from being one for PostgreSQL, "" for nothing.
-func textFault(s string) string {
+// textProblem returns the reason why PostgreSQL cannot store s as text, or "" if it can.
+func textProblem(s string) string {
 	switch {
 	case !utf8.ValidString(s):
 		return "not valid UTF-8"

@@ -27,10 +27,10 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// timersFake notes the calls and answers with them.
+// timersFake returns a description of each call as its result.
 type timersFake struct{ rejection error }
 
-func (f *timersFake) answer(format string, args ...any) (store.RawJSON, error) {
+func (f *timersFake) response(format string, args ...any) (store.RawJSON, error) {
 	if f.rejection != nil {
 		return nil, f.rejection
 	}
@@ -45,15 +45,15 @@ func (f *timersFake) Apply(_ context.Context, _ uuid.UUID, sub string, ops json.
 }
 
 func (f *timersFake) Cancel(_ context.Context, _ uuid.UUID, queue, key, txn string) (store.RawJSON, error) {
-	return f.answer("cancel %s|%s|%s", queue, key, txn)
+	return f.response("cancel %s|%s|%s", queue, key, txn)
 }
 
 func (f *timersFake) Peek(_ context.Context, _ uuid.UUID, queue, key string) (store.RawJSON, error) {
-	return f.answer("peek %s|%s", queue, key)
+	return f.response("peek %s|%s", queue, key)
 }
 
 func (f *timersFake) List(_ context.Context, _ uuid.UUID, queue, after string, limit int) (store.RawJSON, error) {
-	return f.answer("list %s|%s|%d", queue, after, limit)
+	return f.response("list %s|%s|%d", queue, after, limit)
 }
 
 func (f *timersFake) Count(_ context.Context, _ uuid.UUID, queue, prefix string) (int64, error) {
@@ -116,7 +116,7 @@ func TestBadTimerPathsAreRejected(t *testing.T) {
 	}
 }
 
-// rejected expects the envelope of the family.
+// rejected requires an error response in the format of the timer routes.
 func (b *bundle) rejected(method, path, body string, status int, code, reason string) http.Header {
 	b.t.Helper()
 	res, got := b.call(method, path, body)
@@ -166,7 +166,7 @@ func TestTimersAreCountedByPrefix(t *testing.T) {
 	}
 }
 
-func TestHeadOfTimersIsHarmless(t *testing.T) {
+func TestHeadOnTimersHasNoSideEffects(t *testing.T) {
 	t.Parallel()
 	b, _ := setupTimers(t)
 	for _, path := range []string{"/api/v1/timers/q", "/api/v1/timers/q/k"} {
@@ -181,7 +181,7 @@ func TestHeadOfTimersIsHarmless(t *testing.T) {
 	}
 }
 
-func TestBadTimerBodiesHaveTheEnvelopeOfTheFamily(t *testing.T) {
+func TestBadTimerBodiesUseTheTimerErrorFormat(t *testing.T) {
 	t.Parallel()
 	b, _ := setupTimers(t)
 	for _, body := range []string{"", "{", "7", "null", `{"operations":7}`, `{}`, "[]x", "\xff"} {
@@ -203,18 +203,18 @@ func TestRejectedTimersCarryTheirHeaders(t *testing.T) {
 	}
 }
 
-// deaf hears of timers and does nothing.
-type deaf struct{}
+// noopAnnouncer ignores notifications about timers.
+type noopAnnouncer struct{}
 
-func (deaf) TimerDue(time.Time, time.Duration) {}
+func (noopAnnouncer) TimerDue(time.Time, time.Duration) {}
 
-// newTimers is the real thing over a database.
+// newTimers returns the real timer service on a database.
 func newTimers(t testing.TB, db *store.Store) *timers.Service {
 	t.Helper()
 	keeper, err := quota.New(quota.Config{}, quota.Deps{Store: db, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
 	s, err := timers.New(timers.Deps{
-		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, mint.NewSource()), Quota: keeper, Announcer: deaf{}, Meter: noop.Meter{},
+		Store: db, Edge: timers.NewEdge(timers.Config{}, keeper, mint.NewSource()), Quota: keeper, Announcer: noopAnnouncer{}, Meter: noop.Meter{},
 	})
 	require.NoError(t, err)
 	return s
@@ -252,16 +252,16 @@ func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	db := store.New(pgtest.New(t))
 	service := newTimers(t, db)
 	b := setupWith(t, func(d *httpapi.Deps) { d.Timers, d.DeadLetters = service, db })
-	var letters []store.TimerLetter
+	var deadLetters []store.TimerLetter
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
 		res, body := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q.task","timerKey":"`+key+`","delayMs":0,"txn":"txn-`+key+`",`+
 			`"partition":"lane","payload":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}]`)
 		require.Equal(t, http.StatusOK, res.StatusCode, body)
-		letters = append(letters, store.TimerLetter{
+		deadLetters = append(deadLetters, store.TimerLetter{
 			TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q.task", Key: key}, Payload: []byte(payload), Error: "broken",
 		})
 	}
-	archived, _, err := db.TimersDeadLetter(t.Context(), letters, 0)
+	archived, _, err := db.TimersDeadLetter(t.Context(), deadLetters, 0)
 	require.NoError(t, err)
 	require.Equal(t, 3, archived)
 
@@ -289,7 +289,7 @@ func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	b.want("GET", "/api/v1/timers/q.task?mode=count&prefix=j", "", http.StatusOK, `{"count":0}`)
 }
 
-// FuzzTimersBody finds no body that is answered with anything but what is listed.
+// FuzzTimersBody checks that every body gets one of the expected statuses.
 func FuzzTimersBody(f *testing.F) {
 	listed := map[int][]string{
 		http.StatusBadRequest:            {"timers_bad_request"},
@@ -313,15 +313,15 @@ func FuzzTimersBody(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		res := httptest.NewRecorder()
 		api.ServeHTTP(res, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/api/v1/timers", strings.NewReader(string(body))))
-		var answer struct {
+		var response struct {
 			Error   string            `json:"error"`
 			Results []json.RawMessage `json:"results"`
 		}
-		require.NoError(t, json.Unmarshal(res.Body.Bytes(), &answer), "%s", res.Body)
+		require.NoError(t, json.Unmarshal(res.Body.Bytes(), &response), "%s", res.Body)
 		if res.Code == http.StatusOK {
-			require.NotNil(t, answer.Results)
+			require.NotNil(t, response.Results)
 			return
 		}
-		require.Contains(t, listed[res.Code], answer.Error, "%d %s", res.Code, res.Body)
+		require.Contains(t, listed[res.Code], response.Error, "%d %s", res.Code, res.Body)
 	})
 }

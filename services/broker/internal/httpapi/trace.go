@@ -18,11 +18,11 @@ import (
 
 const traceScope = "github.com/queenmq/queen/services/broker/internal/httpapi"
 
-// traced puts a span around every request but probes and scrapes, as the child of
-// what the request names (traceparent).
+// traced creates a span for every request except probes and scrapes. Its parent is taken from the
+// traceparent header.
 //
-// Nothing is said of a request before the sampler has taken it: otelecho, which builds
-// its attributes first, was measured to cost a request 10 us that nobody records.
+// Attributes are built only after the sampler has accepted the span. otelecho builds them first,
+// which adds a noticeable cost to requests that are not sampled.
 func (a *API) traced(next echo.HandlerFunc) echo.HandlerFunc {
 	tracer := a.deps.Tracers.Tracer(traceScope)
 	start := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
@@ -34,7 +34,7 @@ func (a *API) traced(next echo.HandlerFunc) echo.HandlerFunc {
 		ctx := a.deps.Propagator.Extract(r.Context(), propagation.HeaderCarrier(r.Header))
 		ctx, span := tracer.Start(ctx, "request", start...)
 		if !span.IsRecording() {
-			return next(c) // and nobody further on has to know
+			return next(c) // the unsampled span is not added to the context
 		}
 		c.SetRequest(r.WithContext(ctx))
 		defer span.End()
@@ -49,7 +49,7 @@ func (a *API) traced(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// isProbe tells whether nobody wants to see a trace of each request of a route.
+// isProbe reports whether a route is polled by monitoring, whose requests are not worth tracing.
 func isProbe(route string) bool {
 	return route == "/health" || route == "/metrics" || route == "/metrics/prometheus"
 }
@@ -66,33 +66,33 @@ func nameRequest(span trace.Span, c echo.Context) {
 		semconv.URLScheme("http"), semconv.URLPath(r.URL.Path), semconv.NetworkPeerAddress(peer))
 }
 
-// describePush says on the span of a request what it pushes, and where if that is one
-// partition.
+// describePush adds the number of messages to the request's span, and the queue and partition if
+// all items share them.
 func describePush(ctx context.Context, items []wire.PushItem) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() || len(items) == 0 {
 		return
 	}
 	span.SetAttributes(semconv.MessagingOperationTypeSend, semconv.MessagingBatchMessageCount(len(items)))
-	queue, lane := true, true
+	queue, samePartition := true, true
 	for i := range items {
 		queue = queue && items[i].Queue == items[0].Queue
-		lane = lane && queue && items[i].Partition == items[0].Partition
+		samePartition = samePartition && queue && items[i].Partition == items[0].Partition
 	}
 	if queue {
 		span.SetAttributes(semconv.MessagingDestinationName(items[0].Queue))
 	}
-	if lane {
+	if samePartition {
 		span.SetAttributes(partition(items[0].Partition))
 	}
 }
 
-// partition is the attribute of a partition's name.
+// partition returns the span attribute for a partition name.
 func partition(name string) attribute.KeyValue {
 	return semconv.MessagingDestinationPartitionID(name)
 }
 
-// describePop says on the span of a request what it asks for.
+// describePop adds the group, queue and partition of a pop to the request's span.
 func describePop(ctx context.Context, req *pop.Request) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
@@ -107,7 +107,7 @@ func describePop(ctx context.Context, req *pop.Request) {
 	}
 }
 
-// describeAck says on the span of a request what it settles.
+// describeAck adds the number of acks and their group to the request's span.
 func describeAck(ctx context.Context, req *wire.AckRequest) {
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() || len(req.Items) == 0 {

@@ -17,18 +17,18 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
-// tracing are the ways in which a request may be traced.
+// tracing lists the tracing configurations to compare.
 var tracing = []struct {
 	name    string
-	sampler sdktrace.Sampler // nil: nobody asked for traces
+	sampler sdktrace.Sampler // nil disables tracing
 }{
 	{"untraced", nil},
 	{"unsampled", sdktrace.ParentBased(sdktrace.TraceIDRatioBased(0))},
 	{"sampled", sdktrace.AlwaysSample()},
 }
 
-// BenchmarkTracing pushes a message to a surface without an engine, over a connection
-// and without one, and tells what tracing costs as a part of that.
+// BenchmarkTracing reports the relative cost of tracing for a push to an API with a fake engine,
+// with and without a network connection.
 func BenchmarkTracing(b *testing.B) {
 	for name, send := range map[string]func(*bundle) func(){"http": overHTTP, "surface": withoutNetwork} {
 		b.Run(name, func(b *testing.B) { compareTracing(b, send) })
@@ -38,11 +38,11 @@ func BenchmarkTracing(b *testing.B) {
 func compareTracing(b *testing.B, sender func(*bundle) func()) {
 	requests := make([]func(), len(tracing))
 	for i, way := range tracing {
-		requests[i] = sender(surfaceOf(b, way.sampler))
+		requests[i] = sender(apiWithSampler(b, way.sampler))
 	}
 	took := make([][]time.Duration, len(tracing))
 	for b.Loop() {
-		// In turns, so that what else the machine does falls on all of them.
+		// Alternate between the variants, so that background load affects them equally.
 		for i, send := range requests {
 			began := time.Now()
 			send()
@@ -62,8 +62,8 @@ func median(took []time.Duration) time.Duration {
 	return took[len(took)/2]
 }
 
-// surfaceOf builds a surface whose requests are traced as a sampler wishes.
-func surfaceOf(b *testing.B, sampler sdktrace.Sampler) *bundle {
+// apiWithSampler builds an API that traces requests with the given sampler.
+func apiWithSampler(b *testing.B, sampler sdktrace.Sampler) *bundle {
 	return setupWith(b, func(d *httpapi.Deps) {
 		d.Tracers, d.Propagator = nil, propagation.TraceContext{}
 		if sampler != nil {

@@ -22,9 +22,9 @@ const (
 	unwanted = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
 )
 
-// tracedSurface is a surface whose spans are recorded as the caller wishes, and always
-// where he says nothing.
-func tracedSurface(t *testing.T) (*bundle, *tracetest.SpanRecorder) {
+// tracedAPI returns an API that follows the caller's sampling decision, and samples requests that
+// carry none.
+func tracedAPI(t *testing.T) (*bundle, *tracetest.SpanRecorder) {
 	t.Helper()
 	spans := tracetest.NewSpanRecorder()
 	b := setupWith(t, func(d *httpapi.Deps) {
@@ -44,7 +44,7 @@ func (b *bundle) as(traceparent, method, path, body string) int {
 
 func TestARequestIsASpanOfTheCallersTrace(t *testing.T) {
 	t.Parallel()
-	b, spans := tracedSurface(t)
+	b, spans := tracedAPI(t)
 	require.Equal(t, http.StatusCreated, b.as(caller, "POST", "/api/v1/push", `{"items":[{"queue":"q","partition":"p","payload":"secret"}]}`))
 	require.Len(t, spans.Ended(), 1)
 	s := spans.Ended()[0]
@@ -61,7 +61,7 @@ func TestARequestIsASpanOfTheCallersTrace(t *testing.T) {
 	}
 }
 
-func TestSpansNameWhatRequestsAreAbout(t *testing.T) {
+func TestSpansCarryRequestAttributes(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		method, path, body string
@@ -89,7 +89,7 @@ func TestSpansNameWhatRequestsAreAbout(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, spans := tracedSurface(t)
+			b, spans := tracedAPI(t)
 			b.as(caller, tc.method, tc.path, tc.body)
 			require.Len(t, spans.Ended(), 1)
 			require.Equal(t, tc.span, spans.Ended()[0].Name())
@@ -109,7 +109,7 @@ func TestSpansNameWhatRequestsAreAbout(t *testing.T) {
 
 func TestOnlyFailuresOfTheBrokerAreErrors(t *testing.T) {
 	t.Parallel()
-	b, spans := tracedSurface(t)
+	b, spans := tracedAPI(t)
 	b.ackErr = errors.New("broken")
 	b.as(caller, "POST", "/api/v1/push", `nonsense`)
 	b.as(caller, "POST", "/api/v1/ack", `{"transactionId":"a","partitionId":"00000000-0000-0000-0000-000000000001"}`)
@@ -118,9 +118,9 @@ func TestOnlyFailuresOfTheBrokerAreErrors(t *testing.T) {
 	require.Equal(t, codes.Error, spans.Ended()[1].Status().Code)
 }
 
-func TestProbesAndUnwantedRequestsAreNotTraced(t *testing.T) {
+func TestProbesAndUnsampledRequestsAreNotTraced(t *testing.T) {
 	t.Parallel()
-	b, spans := tracedSurface(t)
+	b, spans := tracedAPI(t)
 	for _, path := range []string{"/health", "/metrics", "/metrics/prometheus"} {
 		require.Equal(t, http.StatusOK, b.as(caller, "GET", path, ""))
 	}

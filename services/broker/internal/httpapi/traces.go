@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 )
 
-// Traces is the part of the store behind the routes of traces.
+// Traces is the part of the store that the trace routes use.
 type Traces interface {
 	RecordTrace(ctx context.Context, t store.Trace) (store.RawJSON, error)
 	MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p store.PageArgs) (store.RawJSON, error)
@@ -28,7 +28,7 @@ const (
 	traceNamesLimitDefault = 50
 )
 
-// kindTraceName is what errors call the name of a trace.
+// kindTraceName identifies a trace name in error messages.
 const kindTraceName = "traceName"
 
 func (a *API) addTraceRoutes() {
@@ -50,7 +50,7 @@ func (a *API) recordTrace(c echo.Context) error {
 			return badRequest("bad body: partitionId: the UUID that a popped message carries is needed")
 		}
 		a.warn(c, w)
-		doc, err := a.ask(c.Request().Context(), "trace", func(ctx context.Context) (store.RawJSON, error) {
+		doc, err := a.manage(c.Request().Context(), "trace", func(ctx context.Context) (store.RawJSON, error) {
 			return a.deps.Traces.RecordTrace(ctx, store.Trace{
 				Tenant: a.tenant(c), PartitionID: t.PartitionID, TransactionID: t.TransactionID, ConsumerGroup: t.ConsumerGroup,
 				EventType: t.EventType, Data: t.Data, WorkerID: traceWorker, Names: t.Names,
@@ -91,8 +91,8 @@ func (a *API) tracesByName(c echo.Context, p *wire.Fields) error {
 	if err != nil {
 		return err
 	}
-	if fault := textFault(traceName); fault != "" {
-		return badRequest(kindTraceName + ": " + fault)
+	if problem := textProblem(traceName); problem != "" {
+		return badRequest(kindTraceName + ": " + problem)
 	}
 	page, err := tracePage(p, tracesLimitDefault)
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// transaction handles POST /api/v1/transaction. Its own failures have the
-// envelope of its answers.
+// transaction handles POST /api/v1/transaction. Its rejections use the same body format as its
+// successful responses.
 func (a *API) transaction(c echo.Context) error {
 	if problem := unsupportedCondition(c); problem != "" {
 		return rejectTransaction(c, badRequest(problem))
 	}
-	return a.withItems(c, intake, func(b *body) error {
+	return a.withItems(c, classPush, func(b *body) error {
 		req, w, err := wire.ReadTransaction(b.bytes())
 		if err == nil {
 			err = req.Check()
@@ -34,8 +34,8 @@ func (a *API) transaction(c echo.Context) error {
 	})
 }
 
-// rejectTransaction answers a request that cannot be served, or whose riders may not
-// be carried out now. Any other error is answered as on every route.
+// rejectTransaction writes the response for a malformed transaction, or for one whose key or timer
+// operations are currently not allowed. It returns any other error unchanged.
 func rejectTransaction(c echo.Context, err error) error {
 	var malformed *wire.Error
 	var rejection *wire.Refusal

@@ -20,7 +20,7 @@ const (
 	warningLogBurst    = 5
 )
 
-// warnings tells operators of requests that were served although a part was not understood.
+// warnings counts and logs requests that were served although part of them was not understood.
 type warnings struct {
 	requests metric.Int64Counter
 	log      *rate.Limiter

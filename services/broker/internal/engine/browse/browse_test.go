@@ -23,12 +23,12 @@ var (
 	errLost   = errors.New("connection lost")
 )
 
-// fakeStore has one partition. What was read of it is noted.
+// fakeStore has one partition and records what is read from it.
 type fakeStore struct {
 	listing  string
 	segments []store.Segment
 	place    store.Place
-	missing  bool // the partition
+	missing  bool // the partition does not exist
 	state    store.RawJSON
 	err      error
 
@@ -79,7 +79,7 @@ func (f *fakeStore) SegmentsBelow(_ context.Context, _ uuid.UUID, below int64, m
 	return out, nil
 }
 
-// bench is a service over a fake.
+// bench is a Service with a fake store.
 type bench struct {
 	*fakeStore
 	*browse.Service
@@ -113,7 +113,7 @@ func (b *bench) stored(payloads ...string) {
 	b.segments = append(b.segments, store.Segment{Base: base, End: base + int64(len(frames)) - 1, CreatedAt: time.Unix(1, 5e6), Blob: blob})
 }
 
-// listed makes the listing show frames, given as base and index.
+// listed sets the frames that the listing returns, as pairs of base offset and index.
 func (b *bench) listed(places ...[2]int) {
 	var rows []string
 	for _, p := range places {
@@ -217,7 +217,7 @@ func TestAMessageIsShownWhole(t *testing.T) {
 	require.Empty(t, b.search)
 }
 
-func TestMessagesThatAreNotThere(t *testing.T) {
+func TestMissingMessagesAreNotFound(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(b *bench)

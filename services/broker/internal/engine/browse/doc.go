@@ -1,3 +1,4 @@
-// Package browse shows messages to people: it adds to what the database knows of a
-// message what only its segment holds, within bounds of bytes and of segments.
+// Package browse renders stored messages for the management routes. It combines a message's state
+// in the database with the contents of its segment, and limits the bytes and segments that it
+// reads.
 package browse

@@ -14,18 +14,18 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// millis is how the management routes write an instant.
+// millis is the time format of the management routes.
 const millis = "2006-01-02T15:04:05.000Z"
 
-// found is one message where it is stored.
+// found is a message with its offset and creation time.
 type found struct {
 	offset int64
 	at     time.Time
 	frame  segment.Frame
 }
 
-// Message shows one message whole: the newest one of a partition with that transaction id.
-// The error is ErrNotFound, ErrDecode, or that of the database.
+// Message returns the newest message in a partition with the given transaction id, including its
+// whole payload. The error is ErrNotFound, ErrDecode or a database error.
 func (s *Service) Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error) {
 	m, err := s.find(ctx, tenant, partition, txn)
 	if err != nil {
@@ -53,8 +53,8 @@ func (s *Service) Message(ctx context.Context, tenant, partition uuid.UUID, txn 
 	return encode(doc)
 }
 
-// find reads a message where the sidecar says that it is, or searches for it where the
-// sidecar has been purged.
+// find reads a message at the offset recorded in the sidecar. If the sidecar has been purged, it
+// searches the segments.
 func (s *Service) find(ctx context.Context, tenant, partition uuid.UUID, txn string) (found, error) {
 	place, exists, err := s.Store.FindMessage(ctx, tenant, partition, segment.Hash(txn))
 	switch {
@@ -101,8 +101,8 @@ func (s *Service) search(ctx context.Context, partition uuid.UUID, below int64, 
 	return found{}, ErrNotFound
 }
 
-// lastIn is the last message of a segment with that transaction id. A segment that
-// cannot be read has none.
+// lastIn returns the last message in a segment with the given transaction id. An unreadable segment
+// is logged and skipped.
 func (s *Service) lastIn(ctx context.Context, partition uuid.UUID, seg store.Segment, txn string) (found, bool) {
 	at := -1
 	err := s.Reader.Unpack(seg.Blob, 0, int(seg.End-seg.Base+1), func(i int, f segment.Frame) error {

@@ -14,8 +14,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// page is a listing as the database answers it, and as it goes to the client when the
-// messages have been filled in.
+// page is a message listing. The database returns it without contents, and Page fills them in.
 type page struct {
 	Messages []message       `json:"messages"`
 	Mode     json.RawMessage `json:"mode"`
@@ -46,20 +45,21 @@ type message struct {
 	LeaseExpiresAt   *string         `json:"leaseExpiresAt"`
 	Data             json.RawMessage `json:"data"`
 	Payload          json.RawMessage `json:"payload"`
-	// Error is why the message has no contents, if its segment is damaged.
+	// Error is set if the message has no contents because its segment is damaged.
 	Error string `json:"error,omitempty"`
-	// Of a payload that is too long to be shown: its length and its beginning.
+	// PayloadBytes and PayloadPreview give the length and the start of a payload that is too long
+	// to show.
 	PayloadBytes   int    `json:"payloadBytes,omitempty"`
 	PayloadPreview string `json:"payloadPreview,omitempty"`
 }
 
-// place is where a message is: the segment and the frame in it.
+// place identifies a segment and a frame in it.
 type place struct {
 	Seq      int64 `json:"seq"`
 	FrameIdx int   `json:"frameIdx"`
 }
 
-// Page lists messages with what is in their segments, each of which is read once.
+// Page lists messages with their contents. It reads each segment once.
 func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, error) {
 	doc, err := s.Store.ListMessages(ctx, f)
 	if err != nil {
@@ -77,14 +77,14 @@ func (s *Service) Page(ctx context.Context, f store.MessageFilter) ([]byte, erro
 	for _, key := range keys {
 		if seg, found := segments[key]; found {
 			s.fill(ctx, key, seg.Blob, members[key])
-			delete(segments, key) // for the collector: the others still come
+			delete(segments, key) // lets the blob be collected while the others are processed
 		}
 	}
 	return encode(&p)
 }
 
-// bySegment are the segments of some messages, in the order of these, and the messages
-// of each by their frames.
+// bySegment groups messages by segment and frame index. It returns the segments in order of first
+// appearance.
 func bySegment(messages []message) ([]store.SegmentKey, map[store.SegmentKey]map[int]*message) {
 	var keys []store.SegmentKey
 	members := make(map[store.SegmentKey]map[int]*message)
@@ -100,8 +100,8 @@ func bySegment(messages []message) ([]store.SegmentKey, map[store.SegmentKey]map
 	return keys, members
 }
 
-// fill gives the messages of one segment their contents. Where the segment is damaged
-// they stay without.
+// fill sets the contents of the messages of one segment. If the segment is damaged, it sets their
+// Error instead.
 func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, members map[int]*message) {
 	first, last := -1, -1
 	for i := range members {
@@ -112,7 +112,7 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 	}
 	err := s.Reader.Unpack(blob, first, last-first+1, func(i int, f segment.Frame) error {
 		if m := members[i]; m != nil {
-			s.reveal(m, &f)
+			s.copyFrame(m, &f)
 		}
 		return nil
 	})
@@ -126,8 +126,8 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 	}
 }
 
-// reveal copies a frame, which is valid only now, into its message.
-func (s *Service) reveal(m *message, f *segment.Frame) {
+// copyFrame copies a frame into its message, because the frame's memory is reused.
+func (s *Service) copyFrame(m *message, f *segment.Frame) {
 	id, txn := f.MessageID, strings.Clone(f.TransactionID)
 	m.ID, m.TransactionID = &id, &txn
 	if trace := traceOf(f); trace != nil {

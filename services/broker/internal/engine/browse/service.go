@@ -15,13 +15,13 @@ import (
 )
 
 var (
-	// ErrNotFound says that there is no such message, or none any more.
+	// ErrNotFound means that the message does not exist or has been deleted.
 	ErrNotFound = errors.New("message not found")
-	// ErrDecode says that the message is there and cannot be read.
+	// ErrDecode means that the message exists but cannot be decoded.
 	ErrDecode = errors.New("frame decode failed")
 )
 
-// Store is the part of the store behind the views of messages.
+// Store is the part of the store that a Service uses.
 type Store interface {
 	ListMessages(ctx context.Context, f store.MessageFilter) (store.RawJSON, error)
 	FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (store.Place, bool, error)
@@ -31,16 +31,15 @@ type Store interface {
 	SegmentsBelow(ctx context.Context, partition uuid.UUID, below int64, maxRows int, maxBytes int64) ([]store.Segment, error)
 }
 
-// Config bounds what is read and shown. Zero means the default.
+// Config limits how much is read and returned. A zero field selects its default.
 type Config struct {
-	// PreviewBytes is the longest payload that a listing shows; of a longer one it
-	// shows the beginning. One message alone is shown whole.
+	// PreviewBytes is the longest payload that a listing includes. Longer ones are cut to a
+	// preview. Message always returns the whole payload.
 	PreviewBytes int
-	// PageBytes bounds the segments, as they are stored, that are read for one page
-	// beyond its first. Messages in others are listed without their payloads.
+	// PageBytes limits the stored size of the segments read for one page, not counting the first.
+	// Messages in further segments are listed without payloads.
 	PageBytes int64
-	// ScanSegments bounds the segments that are searched for a message of which the
-	// sidecar knows nothing any more.
+	// ScanSegments limits the segments searched for a message whose sidecar has been purged.
 	ScanSegments int
 }
 
@@ -57,14 +56,14 @@ const (
 	scanBytes = 8 << 20
 )
 
-// Deps are what a Service works with.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Store  Store
 	Reader *segment.Reader
 	Logger *slog.Logger
 }
 
-// Service shows messages. It is safe for concurrent use.
+// Service renders stored messages. It is safe for concurrent use.
 type Service struct {
 	cfg Config
 	Deps
@@ -78,7 +77,7 @@ func New(cfg Config, deps Deps) *Service {
 	return &Service{cfg, deps}
 }
 
-// encode writes JSON for people: without escapes of characters that are harmless here.
+// encode returns JSON without HTML escaping, so that it is easier to read.
 func encode(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -89,7 +88,7 @@ func encode(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
 }
 
-// shown is a payload as JSON; null for an empty one.
+// shown returns a payload as JSON, or null if it is empty.
 func shown(payload []byte) json.RawMessage {
 	if len(payload) == 0 {
 		return json.RawMessage("null")
@@ -97,7 +96,7 @@ func shown(payload []byte) json.RawMessage {
 	return store.AsJSON(payload)
 }
 
-// orNil is a text or null.
+// orNil returns nil for the empty string, which encodes as null.
 func orNil(text string) *string {
 	if text == "" {
 		return nil
@@ -105,7 +104,7 @@ func orNil(text string) *string {
 	return &text
 }
 
-// traceOf is the trace id of a frame or null.
+// traceOf returns the trace id of a frame, or nil.
 func traceOf(f *segment.Frame) *uuid.UUID {
 	if !f.HasTrace {
 		return nil

@@ -1,3 +1,3 @@
-// Package errtext turns errors of the database into the texts that clients see
-// on single items.
+// Package errtext turns database errors into the texts that clients see, and recognises the errors
+// that indicate an outage.
 package errtext

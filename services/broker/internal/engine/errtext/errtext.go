@@ -8,20 +8,20 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// The texts for what is no message of the database.
+// Texts for errors that do not come from the database server.
 const (
 	Pool    = "pool"
 	Timeout = "the database did not answer in time"
 )
 
-// coded is a message of the database.
+// coded is an error from the database server.
 type coded interface {
 	error
 	SQLState() string
 }
 
-// Of returns the text for an error: the database's own message when there is
-// one, without the names of our calls around it.
+// Of returns the client's text for an error. For a server error that is the server's message,
+// without the context that callers wrapped around it.
 func Of(err error) string {
 	text, answered := Database(err)
 	switch {
@@ -36,7 +36,7 @@ func Of(err error) string {
 	}
 }
 
-// Database returns the message of an error that the database answered with.
+// Database returns the server's message if err comes from the database server.
 func Database(err error) (text string, ok bool) {
 	var db coded
 	if !errors.As(err, &db) {
@@ -45,14 +45,14 @@ func Database(err error) (text string, ok bool) {
 	return message(db), true
 }
 
-// Canceled tells that the database ended a statement which took too long.
+// Canceled reports whether the database cancelled a statement that took too long.
 func Canceled(err error) bool {
 	var db coded
 	return errors.As(err, &db) && db.SQLState() == "57014"
 }
 
-// message takes the driver's frame ("ERROR: " before, " (SQLSTATE ...)" after)
-// off a message, leaving what the procedure or the server said.
+// message strips the prefix ("ERROR: ") and the suffix (" (SQLSTATE ...)") that the driver adds to
+// the server's message.
 func message(err coded) string {
 	text := strings.TrimSuffix(err.Error(), " (SQLSTATE "+err.SQLState()+")")
 	if severity, rest, ok := strings.Cut(text, ": "); ok && strings.ToUpper(severity) == severity {

@@ -44,7 +44,7 @@ func outageCause(err error) string {
 	case errors.Is(err, pgdb.ErrPool):
 		return "the database cannot be reached"
 	case state == "57014", state == "" && timedOut(err):
-		return "" // one slow statement is no outage
+		return "" // one slow statement is not an outage
 	case hasClass(state, "53"):
 		return "the database is out of resources"
 	case hasClass(state, "58"):

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 )
 
-func TestCausesThatLieWithTheDatabase(t *testing.T) {
+func TestDatabaseErrorsAreClassified(t *testing.T) {
 	t.Parallel()
 	state := func(code string) error { return fmt.Errorf("push: %w", &pgconn.PgError{Code: code}) }
 	const unknown = "; it may have committed the request all the same"

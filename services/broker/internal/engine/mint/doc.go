@@ -1,2 +1,2 @@
-// Package mint makes message, worker and transaction ids.
+// Package mint generates message, worker and transaction ids.
 package mint

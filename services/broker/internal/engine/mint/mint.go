@@ -15,16 +15,16 @@ import (
 // bufferSize holds the randomness of 256 ids.
 const bufferSize = 4096
 
-// Source makes version 7 ids, ascending within the process. Randomness is read in
-// blocks, and the clock once for all ids of a request: measured 29 ns an id for
-// 100 of them, against 160 ns for uuid.NewV7FromReader.
+// Source generates version 7 UUIDs that ascend within the process. It reads randomness in blocks
+// and the clock once per call, which is several times faster than uuid.NewV7FromReader for a batch
+// of ids.
 type Source struct {
 	readers sync.Pool     // of *bufio.Reader over crypto/rand
 	last    atomic.Uint64 // the time of the latest id, in steps
 }
 
-// stepBits is the part of an id's time below the millisecond: 12 bits of it, in
-// steps of 256 ns, of which a millisecond has 3907.
+// stepBits is the width of the sub-millisecond part of an id's time. It counts steps of 256 ns, and
+// a millisecond has 3907 of them.
 const stepBits = 12
 
 // NewSource returns a source for concurrent use.
@@ -55,8 +55,8 @@ func (s *Source) Fill(ids []uuid.UUID) error {
 	return nil
 }
 
-// reserve takes n steps that nobody else has, the first of which is now, or the next
-// free one.
+// reserve allocates n consecutive time steps and returns the first. That is the current time, or
+// the next unused step if that is later.
 func (s *Source) reserve(n uint64) uint64 {
 	now := steps(time.Now())
 	for {

@@ -25,7 +25,7 @@ func TestFillAscendsWithoutRepeating(t *testing.T) {
 	}
 }
 
-func TestIDsTellTheTime(t *testing.T) {
+func TestIDsContainTheTime(t *testing.T) {
 	t.Parallel()
 	s := mint.NewSource()
 	before := time.Now().UnixMilli()

@@ -1,14 +1,12 @@
-// Package scrape shows what a broker knows of the whole installation when its metrics are
-// collected: lifetime totals, rates and dead letters of queues, read from the database,
-// and the pops that wait at this broker.
+// Package scrape exports installation-wide metrics from a broker: lifetime totals, per-queue rates
+// and dead-letter counts from the database, and the pops waiting on this broker.
 //
-// The database is asked by one call, which is bounded in time, and the answer serves
-// whoever collects within the next seconds. A call that takes long is not waited for where
-// there is an earlier answer that is not old: with thousands of queues at work it takes as
-// long as all the rest. While none can be had the families that come from it are missing,
-// and all others are there.
+// One database call with a timeout reads all values, and its result is cached for a few seconds. If
+// a recent result exists, a scrape does not wait for a slow call, which with thousands of active
+// queues takes as long as the rest of the scrape. While the database is unavailable its metrics are
+// omitted and all others are still exported.
 //
-// Series are bounded: of the queues, the first Config.MaxQueues have series of their own,
-// and all others are one, named other. Which they are the database decides, so that all
-// brokers show the same.
+// The number of series is bounded. The first Config.MaxQueues queues have their own series, and the
+// rest are summed under the name "other". The database selects those queues, so all brokers export
+// the same ones.
 package scrape

@@ -8,16 +8,15 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// instruments are the families that a look at the database fills, and those that tell
-// of this broker.
+// instruments holds the metrics that are read from the database and those of this broker.
 type instruments struct {
 	all []metric.Observable
 
-	totals         [9]metric.Int64ObservableCounter
-	acks           metric.Int64ObservableCounter
-	rates          [8]metric.Float64ObservableGauge
-	ackRate, lag   metric.Float64ObservableGauge
-	letters, depth metric.Int64ObservableGauge
+	totals                  [9]metric.Int64ObservableCounter
+	acks                    metric.Int64ObservableCounter
+	rates                   [8]metric.Float64ObservableGauge
+	ackRate, lag            metric.Float64ObservableGauge
+	totalDeadLetters, depth metric.Int64ObservableGauge
 
 	parked, healthy metric.Int64ObservableGauge
 }
@@ -27,18 +26,18 @@ var totals = [...]struct { //nolint:gochecknoglobals // a constant
 	name, help string
 	value      func(*store.WorkerMetrics) int64
 }{
-	{"push_requests", "Push requests of all brokers, ever.", func(w *store.WorkerMetrics) int64 { return w.PushRequests }},
-	{"push_messages", "Messages stored by all brokers, ever.", func(w *store.WorkerMetrics) int64 { return w.PushMessages }},
-	{"pop_requests", "Pop requests of all brokers, ever.", func(w *store.WorkerMetrics) int64 { return w.PopRequests }},
-	{"pop_messages", "Messages delivered by all brokers, ever.", func(w *store.WorkerMetrics) int64 { return w.PopMessages }},
-	{"ack_requests", "Requests with acks of all brokers, ever.", func(w *store.WorkerMetrics) int64 { return w.AckRequests }},
-	{"ack_messages", "Acks settled by all brokers, ever, refused ones included.", func(w *store.WorkerMetrics) int64 { return w.AckSuccess + w.AckFailed }},
-	{"transactions", "Transactions of all brokers, ever.", func(w *store.WorkerMetrics) int64 { return w.Transactions }},
-	{"db_errors", "Work of all brokers that the database did not do, ever.", func(w *store.WorkerMetrics) int64 { return w.DatabaseErrors }},
-	{"dlq", "Messages that all brokers have dead-lettered, ever.", func(w *store.WorkerMetrics) int64 { return w.DeadLetters }},
+	{"push_requests", "Push requests of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PushRequests }},
+	{"push_messages", "Messages stored by all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PushMessages }},
+	{"pop_requests", "Pop requests of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PopRequests }},
+	{"pop_messages", "Messages delivered by all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.PopMessages }},
+	{"ack_requests", "Requests with acks of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.AckRequests }},
+	{"ack_messages", "Acks processed by all brokers since installation, including rejected ones.", func(w *store.WorkerMetrics) int64 { return w.AckSuccess + w.AckFailed }},
+	{"transactions", "Transactions of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.Transactions }},
+	{"db_errors", "Failed database calls of all brokers since installation.", func(w *store.WorkerMetrics) int64 { return w.DatabaseErrors }},
+	{"dlq", "Messages that all brokers have dead-lettered since installation.", func(w *store.WorkerMetrics) int64 { return w.DeadLetters }},
 }
 
-// rates are the gauges of queues. Each tells of the last minute that is known.
+// rates are the per-queue gauges. Each covers the last recorded minute.
 var rates = [...]struct { //nolint:gochecknoglobals // a constant
 	name, unit, help string
 	value            func(*store.QueueRate) float64
@@ -59,7 +58,7 @@ func (in *instruments) cluster(meter metric.Meter) error {
 		in.totals[i], errs[i] = meter.Int64ObservableCounter("queen.cluster."+c.name, metric.WithDescription(c.help))
 		in.all = append(in.all, in.totals[i])
 	}
-	in.acks, errs[len(totals)] = meter.Int64ObservableCounter("queen.cluster.ack", metric.WithDescription("Acks settled by all brokers, ever, by result."))
+	in.acks, errs[len(totals)] = meter.Int64ObservableCounter("queen.cluster.ack", metric.WithDescription("Acks processed by all brokers since installation, by result."))
 	in.all = append(in.all, in.acks)
 	return errors.Join(errs...)
 }
@@ -74,9 +73,9 @@ func (in *instruments) queues(meter metric.Meter) error {
 		metric.WithDescription("Acks of a queue in its last minute, by result."))
 	in.lag, errs[len(rates)+1] = meter.Float64ObservableGauge("queen.queue.pop_lag", metric.WithUnit("ms"),
 		metric.WithDescription("Age of the messages of a queue at their delivery, in its last minute."))
-	in.letters, errs[len(rates)+2] = meter.Int64ObservableGauge("queen.dlq_depth", metric.WithDescription("Dead letters of all queues."))
+	in.totalDeadLetters, errs[len(rates)+2] = meter.Int64ObservableGauge("queen.dlq_depth", metric.WithDescription("Dead letters of all queues."))
 	in.depth, errs[len(rates)+3] = meter.Int64ObservableGauge("queen.dlq_depth_by_queue", metric.WithDescription("Dead letters of a queue."))
-	in.all = append(in.all, in.ackRate, in.lag, in.letters, in.depth)
+	in.all = append(in.all, in.ackRate, in.lag, in.totalDeadLetters, in.depth)
 	return errors.Join(errs...)
 }
 
@@ -85,12 +84,12 @@ func (in *instruments) local(meter metric.Meter) error {
 	in.parked, errs[0] = meter.Int64ObservableGauge("queen.parked_long_polls",
 		metric.WithDescription("Pops that wait at this broker, by queue."))
 	in.healthy, errs[1] = meter.Int64ObservableGauge("queen.file_buffer_db_healthy",
-		metric.WithDescription("1 while the database answers this broker."))
+		metric.WithDescription("1 while this broker can reach the database."))
 	in.all = append(in.all, in.parked, in.healthy)
 	return errors.Join(errs[:]...)
 }
 
-// observe tells what the database said.
+// observe records the values from the database.
 func (in *instruments) observe(s *snapshot, o metric.Observer) {
 	scope := scopeKey.String("cluster")
 	cluster := labelled(scope)
@@ -109,13 +108,13 @@ func (in *instruments) observe(s *snapshot, o metric.Observer) {
 		o.ObserveFloat64(in.lag, r.AvgLagMillis, r.mean)
 		o.ObserveFloat64(in.lag, r.MaxLagMillis, r.longest)
 	}
-	o.ObserveInt64(in.letters, s.letters, cluster)
+	o.ObserveInt64(in.totalDeadLetters, s.totalDeadLetters, cluster)
 	for i := range s.deadLetters {
 		o.ObserveInt64(in.depth, s.deadLetters[i].count, s.deadLetters[i].queue)
 	}
 }
 
-// observeLocal tells of this broker.
+// observeLocal records the values of this broker.
 func (in *instruments) observeLocal(parked map[string]int64, healthy bool, o metric.Observer) {
 	for name, n := range parked {
 		o.ObserveInt64(in.parked, n, labelled(queueKey.String(name)))

@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// Fresh is how long an answer of the database serves, also that there is none.
+	// Fresh is how long the result of a database read is cached, even if the read failed.
 	Fresh = 3 * time.Second
-	// Timeout is how long a scrape waits for another answer while it has one that is not
-	// old. The new one is for the next scrape then.
+	// Timeout is how long a scrape waits for a refresh if the cached result is younger than Old. A
+	// slower refresh benefits the next scrape.
 	Timeout = 20 * time.Millisecond
-	// Old is the age from which an answer has to be waited for.
+	// Old is the age of the cached result at which a scrape waits for the full refresh.
 	Old = 30 * time.Second
-	// ReadTimeout bounds the call, with the wait for a connection.
+	// ReadTimeout limits the database call, including the wait for a connection.
 	ReadTimeout = time.Second
-	// quiet is the least time between two lines about a failure.
-	quiet = 30 * time.Second
+	// logInterval is the minimum time between two log lines about a failure.
+	logInterval = 30 * time.Second
 )
 
-// Other is the name under which queues are added up that have no series of their own.
+// Other is the queue name under which queues without their own series are summed.
 const Other = "other"
 
 // Store is what a Scrape needs of the database.
@@ -36,42 +36,41 @@ type Store interface {
 	PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error)
 }
 
-// Config bounds what is shown.
+// Config limits the number of series.
 type Config struct {
-	MaxQueues int // with series of their own
+	MaxQueues int // number of queues with their own series
 }
 
-// Deps are what a Scrape works with.
+// Deps holds the dependencies of a Scrape.
 type Deps struct {
 	Store Store
-	// Waiting is how many pops wait at this broker, by name of queue and all together.
+	// Waiting returns the number of pops waiting on this broker, per queue and in total.
 	Waiting func() (byQueue map[string]int64, all int64)
 	Meter   metric.Meter
 	Log     *slog.Logger
 }
 
-// Scrape answers those who collect. It is safe for concurrent use. Its Run is a lifecycle
-// component.
+// Scrape supplies the metrics when they are collected. It is safe for concurrent use. Its Run
+// method is a lifecycle component.
 type Scrape struct {
 	Deps
 	cfg    Config
-	wanted chan struct{} // holds a token while somebody wants a look
+	wanted chan struct{} // holds a token while a refresh is requested
 
-	mu      sync.Mutex
+	mu      sync.Mutex // protects the fields below; not held during the database call
 	running bool
 	errors  logging.Quiet
-	known   *snapshot // nil: the last look failed
-	at      time.Time // of that look
+	known   *snapshot // nil if the last refresh failed
+	at      time.Time // time of the last refresh
 	shown   map[string]bool
-	next    chan struct{} // closed at the end of the look that is wanted or under way; nil: none is
+	next    chan struct{} // closed when the pending refresh ends; nil if none is pending
 }
 
-// New makes the families part of what is collected. It fails only when an instrument
-// cannot be created.
+// New registers the metrics. It fails only if an instrument cannot be created.
 func New(cfg Config, deps Deps) (*Scrape, error) {
-	s := &Scrape{Deps: deps, cfg: cfg, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: quiet}}
+	s := &Scrape{Deps: deps, cfg: cfg, wanted: make(chan struct{}, 1), errors: logging.Quiet{Every: logInterval}}
 	var in instruments
-	err := errors.Join(in.cluster(deps.Meter), in.queues(deps.Meter), in.local(deps.Meter), unbuilt(deps.Meter))
+	err := errors.Join(in.cluster(deps.Meter), in.queues(deps.Meter), in.local(deps.Meter), registerPlaceholders(deps.Meter))
 	if err != nil {
 		return nil, fmt.Errorf("create the metrics of the installation: %w", err)
 	}
@@ -85,7 +84,7 @@ func New(cfg Config, deps Deps) (*Scrape, error) {
 	return s, nil
 }
 
-// Run looks at the database whenever somebody wants to know, until ctx ends.
+// Run refreshes the values from the database on request, until ctx ends.
 func (s *Scrape) Run(ctx context.Context) error {
 	s.run(true)
 	defer s.run(false)
@@ -94,7 +93,7 @@ func (s *Scrape) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-s.wanted:
-			s.look(ctx)
+			s.refresh(ctx)
 		}
 	}
 }
@@ -105,12 +104,12 @@ func (s *Scrape) run(on bool) {
 	s.running = on
 	if !on {
 		s.known = nil
-		s.over()
+		s.wakeWaiters()
 	}
 }
 
-// over tells those who wait for a look. The caller holds mu.
-func (s *Scrape) over() {
+// wakeWaiters releases the scrapes that wait for a refresh. The caller holds mu.
+func (s *Scrape) wakeWaiters() {
 	if s.next != nil {
 		close(s.next)
 		s.next = nil
@@ -118,17 +117,17 @@ func (s *Scrape) over() {
 }
 
 func (s *Scrape) observe(ctx context.Context, in *instruments, o metric.Observer) {
-	known, shown := s.learn(ctx)
+	known, shown := s.current(ctx)
 	if known != nil {
 		in.observe(known, o)
 	}
 	in.observeLocal(s.parked(shown), known != nil, o)
 }
 
-// learn is what the database says, nil where it does not answer, and the queues with series
-// of their own as far as they were ever known. Those who ask at once share a look.
-func (s *Scrape) learn(ctx context.Context) (known *snapshot, shown map[string]bool) {
-	if next, timeout := s.ask(); next != nil {
+// current returns the values from the database, or nil if it is unavailable, and the last known set
+// of queues with their own series. Concurrent callers share one refresh.
+func (s *Scrape) current(ctx context.Context) (known *snapshot, shown map[string]bool) {
+	if next, timeout := s.requestRefresh(); next != nil {
 		limit := time.NewTimer(timeout)
 		defer limit.Stop()
 		select {
@@ -142,8 +141,9 @@ func (s *Scrape) learn(ctx context.Context) (known *snapshot, shown map[string]b
 	return s.known, s.shown
 }
 
-// ask wants a look unless what is known is fresh, and tells how long to wait for it.
-func (s *Scrape) ask() (next <-chan struct{}, timeout time.Duration) {
+// requestRefresh requests a refresh unless the cached result is fresh, and returns how long to wait
+// for it.
+func (s *Scrape) requestRefresh() (next <-chan struct{}, timeout time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	age := time.Since(s.at)
@@ -154,7 +154,7 @@ func (s *Scrape) ask() (next <-chan struct{}, timeout time.Duration) {
 		s.next = make(chan struct{})
 		select {
 		case s.wanted <- struct{}{}:
-		default: // there is one
+		default: // already requested
 		}
 	}
 	if s.known != nil && age < Old {
@@ -163,15 +163,15 @@ func (s *Scrape) ask() (next <-chan struct{}, timeout time.Duration) {
 	return s.next, ReadTimeout
 }
 
-// look asks the database.
-func (s *Scrape) look(ctx context.Context) {
+// refresh reads the values from the database.
+func (s *Scrape) refresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	m, err := s.Store.PrometheusMetrics(ctx, s.cfg.MaxQueues)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.at = time.Now()
-	defer s.over()
+	defer s.wakeWaiters()
 	if err == nil {
 		s.known, s.shown = newSnapshot(&m), namesOf(&m)
 		return
@@ -182,7 +182,7 @@ func (s *Scrape) look(ctx context.Context) {
 	}
 }
 
-// namesOf are the queues with series of their own: each has a figure of dead letters.
+// namesOf returns the queues with their own series. Each of them has a dead-letter count.
 func namesOf(m *store.PrometheusMetrics) map[string]bool {
 	names := make(map[string]bool, len(m.DeadLetters))
 	for i := range m.DeadLetters {
@@ -191,8 +191,8 @@ func namesOf(m *store.PrometheusMetrics) map[string]bool {
 	return names
 }
 
-// parked is how many pops wait, by what stands for their queues. Those that name no queue
-// are among the others.
+// parked returns the number of waiting pops per queue label. Pops that name no queue count as
+// Other.
 func (s *Scrape) parked(shown map[string]bool) map[string]int64 {
 	byQueue, all := s.Waiting()
 	parked := make(map[string]int64, len(byQueue))

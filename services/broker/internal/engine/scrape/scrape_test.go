@@ -21,26 +21,26 @@ import (
 
 var errAway = errors.New("away")
 
-// database answers what a test says.
+// database is a fake store whose result the test sets.
 type database struct {
-	mu     sync.Mutex
-	answer store.PrometheusMetrics
-	err    error
-	takes  time.Duration
-	calls  int
-	asked  int // queues
+	mu        sync.Mutex // protects the fields below
+	result    store.PrometheusMetrics
+	err       error
+	takes     time.Duration
+	calls     int
+	maxQueues int // the maxQueues argument
 }
 
 func (d *database) PrometheusMetrics(ctx context.Context, maxQueues int) (store.PrometheusMetrics, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.calls++
-	d.asked = maxQueues
+	d.maxQueues = maxQueues
 	select {
 	case <-ctx.Done():
 		return store.PrometheusMetrics{}, ctx.Err()
 	case <-time.After(d.takes):
-		return d.answer, d.err
+		return d.result, d.err
 	}
 }
 
@@ -53,13 +53,13 @@ type bundle struct {
 	all    int64
 }
 
-// on runs a test inside a bubble.
+// on runs a test inside a synctest bubble.
 func on(t *testing.T, test func(t *testing.T, b *bundle)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log, lines := logtest.NewRecorder()
-		b := &bundle{reader: sdk.NewManualReader(), log: lines, db: &database{answer: store.PrometheusMetrics{
+		b := &bundle{reader: sdk.NewManualReader(), log: lines, db: &database{result: store.PrometheusMetrics{
 			Cluster: store.WorkerMetrics{Counted: store.Counted{PushMessages: 7, AckSuccess: 4, AckFailed: 1}, DeadLetters: 2, DatabaseErrors: 3},
 			Rates: []store.QueueRate{
 				{Queue: "q", AgeSeconds: 30, PushMessages: 60, AckFailed: 5, AvgLagMillis: 1.5, MaxLagMillis: 9, Parked: 0.5}, {Queue: "other", PopEmpty: 8},
@@ -86,7 +86,7 @@ func on(t *testing.T, test func(t *testing.T, b *bundle)) {
 	})
 }
 
-// collect is what somebody sees who collects now.
+// collect returns the current value of every series.
 func (b *bundle) collect(t *testing.T) map[string]float64 {
 	t.Helper()
 	var rm metricdata.ResourceMetrics
@@ -118,10 +118,10 @@ func (b *bundle) collect(t *testing.T) map[string]float64 {
 	return got
 }
 
-func TestWhatTheDatabaseSaysIsShown(t *testing.T) {
+func TestDatabaseValuesAreExported(t *testing.T) {
 	on(t, func(t *testing.T, b *bundle) {
 		got := b.collect(t)
-		require.Equal(t, 17, b.db.asked)
+		require.Equal(t, 17, b.db.maxQueues)
 		for name, want := range map[string]float64{
 			"queen.cluster.push_messages scope=cluster": 7, "queen.cluster.ack_messages scope=cluster": 5, "queen.cluster.dlq scope=cluster": 2,
 			"queen.cluster.db_errors scope=cluster": 3, "queen.cluster.pop_messages scope=cluster": 0,
@@ -140,10 +140,10 @@ func TestWhatTheDatabaseSaysIsShown(t *testing.T) {
 	})
 }
 
-func TestAnAnswerServesForAWhile(t *testing.T) {
+func TestResultIsCached(t *testing.T) {
 	on(t, func(t *testing.T, b *bundle) {
 		b.collect(t)
-		b.db.answer.Cluster.PushMessages = 8
+		b.db.result.Cluster.PushMessages = 8
 		time.Sleep(scrape.Fresh - 1)
 		require.InDelta(t, 7, b.collect(t)["queen.cluster.push_messages scope=cluster"], 0)
 		require.Equal(t, 1, b.db.calls)
@@ -153,7 +153,7 @@ func TestAnAnswerServesForAWhile(t *testing.T) {
 	})
 }
 
-func TestWithoutTheDatabaseTheRestIsShown(t *testing.T) {
+func TestLocalMetricsSurviveAnOutage(t *testing.T) {
 	on(t, func(t *testing.T, b *bundle) {
 		b.parked, b.all = map[string]int64{"q": 2}, 2
 		b.collect(t)
@@ -168,7 +168,7 @@ func TestWithoutTheDatabaseTheRestIsShown(t *testing.T) {
 			require.InDelta(t, 2, got["queen.parked_long_polls queue=q"], 0, "its name was known")
 			b.collect(t)
 		}
-		require.Equal(t, 4, b.db.calls, "that it does not answer also serves for a while")
+		require.Equal(t, 4, b.db.calls, "a failure is cached too")
 		require.Equal(t, 1, strings.Count(b.log.String(), "metrics of the installation are missing"))
 		b.db.err = nil
 		time.Sleep(scrape.Fresh)
@@ -176,7 +176,7 @@ func TestWithoutTheDatabaseTheRestIsShown(t *testing.T) {
 	})
 }
 
-func TestADatabaseThatHangsIsNotWaitedForLong(t *testing.T) {
+func TestHangingDatabaseTimesOut(t *testing.T) {
 	on(t, func(t *testing.T, b *bundle) {
 		b.db.takes = time.Hour
 		began := time.Now()
@@ -186,7 +186,7 @@ func TestADatabaseThatHangsIsNotWaitedForLong(t *testing.T) {
 	})
 }
 
-func TestASlowAnswerIsForTheNextScrape(t *testing.T) {
+func TestSlowRefreshServesTheNextScrape(t *testing.T) {
 	on(t, func(t *testing.T, b *bundle) {
 		const name = "queen.cluster.push_messages scope=cluster"
 		collect := func() (stored float64, took time.Duration) {
@@ -198,7 +198,7 @@ func TestASlowAnswerIsForTheNextScrape(t *testing.T) {
 		require.InDelta(t, 7, stored, 0, "there is no other")
 		require.Equal(t, b.db.takes, took)
 
-		b.db.answer.Cluster.PushMessages = 8
+		b.db.result.Cluster.PushMessages = 8
 		time.Sleep(scrape.Fresh)
 		stored, took = collect()
 		require.InDelta(t, 7, stored, 0)
@@ -209,13 +209,13 @@ func TestASlowAnswerIsForTheNextScrape(t *testing.T) {
 		require.Zero(t, took)
 		require.Equal(t, 2, b.db.calls)
 
-		b.db.answer.Cluster.PushMessages = 9
+		b.db.result.Cluster.PushMessages = 9
 		time.Sleep(scrape.Old)
 		stored, took = collect()
-		require.InDelta(t, 9, stored, 0, "what is known is old")
+		require.InDelta(t, 9, stored, 0, "the cached result is old")
 		require.Equal(t, b.db.takes, took)
 		b.db.takes = 0
-		b.db.answer.Cluster.PushMessages = 10
+		b.db.result.Cluster.PushMessages = 10
 		time.Sleep(scrape.Fresh)
 		stored, took = collect()
 		require.InDelta(t, 10, stored, 0)
@@ -223,10 +223,10 @@ func TestASlowAnswerIsForTheNextScrape(t *testing.T) {
 	})
 }
 
-func TestPopsOfQueuesWithoutSeriesAreTheOthers(t *testing.T) {
+func TestPopsOfQueuesWithoutSeriesCountAsOther(t *testing.T) {
 	on(t, func(t *testing.T, b *bundle) {
 		require.NotContains(t, b.collect(t), "queen.parked_long_polls queue=other", "none wait")
-		// Two wait for queues of a namespace, and are counted for none.
+		// Two of the 16 pops wait on a namespace and belong to no queue.
 		b.parked, b.all = map[string]int64{"q": 2, "hidden": 3, "unheard-of": 4, "other": 5}, 16
 		got := b.collect(t)
 		require.InDelta(t, 2, got["queen.parked_long_polls queue=q"], 0)

@@ -14,13 +14,13 @@ const (
 	scopeKey  = attribute.Key("scope")
 )
 
-// snapshot is an answer of the database, with its labels ready: they are what costs
-// time when there are many queues.
+// snapshot is the result of a database read with its attribute sets prebuilt, because building them
+// is the main cost when there are many queues.
 type snapshot struct {
-	cluster     store.WorkerMetrics
-	rates       []rate
-	deadLetters []letters
-	letters     int64
+	cluster          store.WorkerMetrics
+	rates            []rate
+	deadLetters      []deadLetterCount
+	totalDeadLetters int64
 }
 
 type rate struct {
@@ -28,13 +28,13 @@ type rate struct {
 	queue, success, failed, mean, longest metric.MeasurementOption
 }
 
-type letters struct {
+type deadLetterCount struct {
 	count int64
 	queue metric.MeasurementOption
 }
 
 func newSnapshot(m *store.PrometheusMetrics) *snapshot {
-	s := &snapshot{cluster: m.Cluster, rates: make([]rate, len(m.Rates)), deadLetters: make([]letters, len(m.DeadLetters))}
+	s := &snapshot{cluster: m.Cluster, rates: make([]rate, len(m.Rates)), deadLetters: make([]deadLetterCount, len(m.DeadLetters))}
 	for i := range m.Rates {
 		queue := queueKey.String(m.Rates[i].Queue)
 		s.rates[i] = rate{
@@ -44,8 +44,8 @@ func newSnapshot(m *store.PrometheusMetrics) *snapshot {
 		}
 	}
 	for i := range m.DeadLetters {
-		s.deadLetters[i] = letters{m.DeadLetters[i].Count, labelled(queueKey.String(m.DeadLetters[i].Queue))}
-		s.letters += m.DeadLetters[i].Count
+		s.deadLetters[i] = deadLetterCount{m.DeadLetters[i].Count, labelled(queueKey.String(m.DeadLetters[i].Queue))}
+		s.totalDeadLetters += m.DeadLetters[i].Count
 	}
 	return s
 }

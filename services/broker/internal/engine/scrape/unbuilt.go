@@ -8,9 +8,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// unbuilt are the families of what this version does not have: a disk spool, and queues in
-// memory. Dashboards and alerts made for them find zeros.
-func unbuilt(meter metric.Meter) error {
+// registerPlaceholders registers the metrics of features that this version lacks: the disk spool
+// and in-memory queues. Dashboards and alerts that use them see zeros.
+func registerPlaceholders(meter metric.Meter) error {
 	var errs []error
 	for _, g := range []struct{ name, unit, help string }{
 		{"queen.file_buffer_pending", "", "Messages in the disk spool: none, this version has no spool."},
@@ -37,7 +37,7 @@ func unbuilt(meter metric.Meter) error {
 	return errors.Join(errs...)
 }
 
-// zero observes nothing of anything.
+// zero returns a callback that observes 0 for each label value.
 func zero(key attribute.Key, values ...string) metric.Int64Callback {
 	return func(_ context.Context, o metric.Int64Observer) error {
 		if key == "" {

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// conn is a connection that is taken. One goroutine owns it, but for idle, and for in while
-// the client is watched.
+// conn is a connection on the fast path. One goroutine owns all fields, except that idle is shared
+// with Close and that the watch goroutine uses in while it runs.
 type conn struct {
 	server *Server
 	net    net.Conn
-	idle   atomic.Bool // whoever clears it decides: another request, or the end
+	idle   atomic.Bool // cleared either by the next request or by Close; the first one wins
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -26,20 +26,21 @@ type conn struct {
 	in       *bufio.Reader
 	out      *bufio.Writer
 	watching bool
-	watched  chan error // nil when the next request has begun
-	passedOn bool       // somebody else has to close it
+	watched  chan error // result of watch; nil means that the next request has begun
+	passedOn bool       // the connection has a new owner, which closes it
 
-	heads    [keptHeads]head // the latest first
+	heads    [keptHeads]head // most recently used first
 	body     body
 	response response
 	header   http.Header
 	date     date
 }
 
-// serve answers a request whose head net/http has read, and those that follow it.
+// serve handles a request whose head net/http has already read, and the plain requests that follow
+// it.
 func (c *conn) serve(buffers *bufio.ReadWriter, first *http.Request) {
 	c.ctx, c.cancel = context.WithCancel(c.server.cfg.Context(c.net))
-	defer c.end() // also of a panic, which net/http recovers from
+	defer c.end() // also runs on a panic, which net/http recovers
 	c.remote, c.header, c.watched = first.RemoteAddr, make(http.Header), make(chan error, 1)
 	c.takeOver(buffers)
 	for r := c.adopt(first); r != nil; r = c.request() {
@@ -50,7 +51,7 @@ func (c *conn) serve(buffers *bufio.ReadWriter, first *http.Request) {
 	c.server.cfg.GiveBack(c.passOn(), bytes.Clone(buffered(c.in)))
 }
 
-// takeOver has the buffers, with what is in them, work on the connection itself.
+// takeOver makes net/http's buffers read directly from the connection, keeping their contents.
 func (c *conn) takeOver(buffers *bufio.ReadWriter) {
 	c.in, c.out = buffers.Reader, buffers.Writer
 	unread := bytes.Clone(buffered(c.in))
@@ -65,7 +66,7 @@ func (c *conn) end() {
 	}
 }
 
-// exchange answers a request, and reports whether another one may follow.
+// exchange serves one request and reports whether another one may follow.
 func (c *conn) exchange(r *http.Request) bool {
 	_ = c.net.SetReadDeadline(time.Time{})
 	_ = c.net.SetWriteDeadline(time.Time{})
@@ -80,13 +81,13 @@ func (c *conn) exchange(r *http.Request) bool {
 	}
 	stays := c.response.finish()
 	_ = c.net.SetReadDeadline(time.Now().Add(c.server.cfg.IdleTimeout))
-	if c.body.left > 0 { // even before closing, which would reset the connection under the answer
+	if c.body.left > 0 { // drain even before a close, because unread data would reset the connection and lose the response
 		_, _ = io.Copy(io.Discard, &c.body)
 	}
 	return stays && c.body.left == 0
 }
 
-// watch waits for the next request while this one is served, and so sees its client leave.
+// watch reads ahead while a request is served, to detect a disconnect.
 func (c *conn) watch() {
 	_, err := c.in.Peek(1)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -95,10 +96,10 @@ func (c *conn) watch() {
 	c.watched <- err
 }
 
-// await reports whether another request has begun, and is to be served.
+// await waits for the next request and reports whether it should be served.
 func (c *conn) await() bool {
 	c.idle.Store(true)
-	if c.server.closing.Load() { // a later Close finds it idle
+	if c.server.closing.Load() { // a later Close sees idle and closes the connection
 		return false
 	}
 	var err error
@@ -110,8 +111,8 @@ func (c *conn) await() bool {
 	return c.idle.Swap(false) && err == nil
 }
 
-// skipLineEnds is await for what comes after the empty lines that some clients send behind
-// a body (RFC 9112, 2.2), as many as net/http lets pass.
+// skipLineEnds skips the empty lines that some clients send after a body (RFC 9112, 2.2), up to the
+// number that net/http allows. Its result is that of await.
 func (c *conn) skipLineEnds() bool {
 	for range len(endOfHead) {
 		if first := buffered(c.in)[0]; first != '\r' && first != '\n' {
@@ -124,11 +125,11 @@ func (c *conn) skipLineEnds() bool {
 	return true
 }
 
-// passOn lets go of the connection, which nobody reads then and has no deadline.
+// passOn gives up the connection, after stopping any read and clearing its deadlines.
 func (c *conn) passOn() net.Conn {
 	if c.watching {
 		_ = c.net.SetReadDeadline(time.Unix(1, 0))
-		<-c.watched //nolint:errcheck // the next reader meets what lasts of it
+		<-c.watched //nolint:errcheck // the next reader sees any lasting error
 	}
 	c.watching, c.passedOn = false, true
 	_ = c.net.SetDeadline(time.Time{})

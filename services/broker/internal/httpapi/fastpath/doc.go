@@ -1,30 +1,29 @@
-// Package fastpath serves HTTP/1.1 connections that send plain requests one after the
-// other, without what net/http's server builds anew for each of them: a context, a goroutine,
-// a response with its buffers, and three maps of headers. For requests of one message that
-// is more work than the broker's own (BenchmarkExchange).
+// Package fastpath serves HTTP/1.1 connections that send a series of plain requests. It avoids
+// the allocations that net/http's server makes for every request: a context, a goroutine, a
+// response with its buffers, and three header maps. For a request with one message, those cost
+// more than the broker's own work (see BenchmarkExchange).
 //
-// The protocol stays the business of net/http. Its server accepts every connection, its
-// parser reads every head, and it gets back, unread, whatever is not plain, so that nothing
-// is ever refused here:
+// net/http still implements the protocol. Its server accepts every connection and its parser
+// reads every head. Any request that is not plain is returned to it unread, so this package
+// never rejects a request:
 //
 //	            Streak plain requests in a row
 //	net/http ──────────────────────────────────▶ serving ── hijacked ──▶ the handler's
 //	    ▲                                         ▲   │
-//	    │                         a plain request │   │ answered
+//	    │                         a plain request │   │ response
 //	    │             anything else               │   ▼
 //	    └───────────────────────────────────────── idle ── timeout, Close ──▶ closed
 //
-// A plain request is a GET or a POST of HTTP/1.1 that Config.Takes wants, keeps its
-// connection, expects nothing, is within MaxBody and MaxHeaders, and whose head has arrived
-// whole within one buffer. Consumers mostly repeat their heads byte for byte, so each
-// connection keeps the last few that were parsed; one that differs, if only in its length or
-// its trace, is parsed anew and saves less.
+// A plain request is an HTTP/1.1 keep-alive GET or POST that Config.Takes accepts, has no Expect
+// header, is within MaxBody and MaxHeaders, and whose whole head is in the read buffer. Consumers
+// usually repeat their heads byte for byte, so each connection caches the last few parsed heads.
+// A head that differs at all, even in Content-Length or traceparent, is parsed again.
 //
-// # What a handler has to know
+// # Rules for handlers
 //
-// A request may be served again, so it must not be changed in a way that shows the second
-// time. Its context is that of the connection: it ends when a read or a write fails, and
-// when the client of a request without a body leaves. An answer is final (no 1xx), names
-// its own Content-Type, and ends the connection unless it declares its Content-Length.
-// Of http.ResponseController there are the deadlines and Hijack.
+// The same *http.Request may be served again, so a handler must not modify it in a way that
+// affects the next use. Its context belongs to the connection and is cancelled when a read or a
+// write fails, or when the client of a request without a body disconnects. A response must be
+// final (no 1xx) and set its own Content-Type. Without a Content-Length it closes the
+// connection. http.ResponseController supports only the deadlines and Hijack.
 package fastpath

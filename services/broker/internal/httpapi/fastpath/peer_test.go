@@ -15,11 +15,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
-// script is a client that sends its packets without waiting, and then has nothing more to say.
+// script is a client that sends its packets without waiting for responses and then closes its side.
 type script struct {
 	net.Conn
-	packets []string
-	answers io.Writer
+	packets   []string
+	responses io.Writer
 }
 
 func (s *script) Read(p []byte) (int, error) {
@@ -33,19 +33,18 @@ func (s *script) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (s *script) Write(p []byte) (int, error)    { return s.answers.Write(p) }
+func (s *script) Write(p []byte) (int, error)    { return s.responses.Write(p) }
 func (*script) SetReadDeadline(time.Time) error  { return nil }
 func (*script) SetWriteDeadline(time.Time) error { return nil }
 
 // play returns when the server has closed the connection.
-func (g *rig) play(answers io.Writer, packets ...string) {
+func (g *rig) play(responses io.Writer, packets ...string) {
 	ours, theirs := net.Pipe()
-	g.serve(&script{Conn: theirs, packets: packets, answers: answers})
+	g.serve(&script{Conn: theirs, packets: packets, responses: responses})
 	_, _ = io.Copy(io.Discard, ours)
 }
 
-// Whatever a client sends, and wherever the network cuts it, it is understood and answered
-// as by net/http alone.
+// Any input, split at any point, must get the same responses as from net/http alone.
 func FuzzSameAsNetHTTP(f *testing.F) {
 	const head = "POST /a HTTP/1.1\r\nHost: x\r\n"
 	for _, sent := range []string{
@@ -72,21 +71,21 @@ func FuzzSameAsNetHTTP(f *testing.F) {
 			f.Add(sent, uint(cut))
 		}
 	}
-	aside := regexp.MustCompile("(Date: .*|Connection: close)\r\n") // whose place among the headers differs
+	aside := regexp.MustCompile("(Date: .*|Connection: close)\r\n") // the position of these headers differs
 	f.Fuzz(func(t *testing.T, sent string, cut uint) {
 		cut %= uint(len(sent) + 1)
 		streak := strings.Repeat(get, fastpath.Streak)
-		answers := func(on bool) string {
+		responses := func(on bool) string {
 			var all bytes.Buffer
 			newRig(on, nil).play(&all, streak+sent[:cut], sent[cut:]+streak+sent+get)
 			return aside.ReplaceAllString(all.String(), "")
 		}
-		require.Equal(t, answers(false), answers(true))
+		require.Equal(t, responses(false), responses(true))
 	})
 }
 
-// BenchmarkExchange compares small requests with what they cost in net/http, without a
-// network. Its figure is how many times faster they are.
+// BenchmarkExchange reports how many times faster the fast path serves small requests than net/http
+// does, without a network.
 func BenchmarkExchange(b *testing.B) {
 	for name, request := range map[string]func(i int) string{
 		"same heads": func(int) string { return post("/own", "message") },

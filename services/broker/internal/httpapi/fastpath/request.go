@@ -12,34 +12,34 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// MaxBody is the largest body of a plain request, in bytes: as much as net/http reads
-// in vain to keep a connection.
+// MaxBody is the largest body of a plain request, in bytes. It equals the amount of unread body
+// that net/http discards to keep a connection alive.
 const MaxBody = 256 << 10
 
-// MaxHeaders is the most header names of a plain request. Heads are kept, the first one for as
-// long as the connection, and a name of one byte takes a slot of a map and a slice.
+// MaxHeaders is the maximum number of header names in a plain request. Parsed heads are cached, the
+// first for the life of the connection, and even a one-byte name costs a map entry and a slice.
 const MaxHeaders = 64
 
-// keptHeads are enough for a consumer that pushes: its pop, its ack, and two more.
+// keptHeads is the size of the cache of parsed heads. It covers a pop, an ack and two pushes.
 const keptHeads = 4
 
 const endOfHead = "\r\n\r\n"
 
-// plain says whether a request may be served here.
+// plain reports whether the fast path can serve a request.
 func (s *Server) plain(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodPost) && r.Proto == "HTTP/1.1" && !r.Close &&
 		r.ContentLength >= 0 && r.ContentLength <= MaxBody && len(r.Header) <= MaxHeaders && r.Header["Expect"] == nil &&
 		r.Host != "" && strings.HasPrefix(r.RequestURI, "/") && s.cfg.Takes(r)
 }
 
-// head is a request line with its headers, and what it was parsed into.
+// head is the text of a request line and its headers, with the parsed request.
 type head struct {
 	text    []byte
 	request *http.Request
 }
 
-// request takes the head of a plain request from what has arrived. If it is anything else,
-// nothing is taken and the result is nil.
+// request consumes the head of a plain request from the buffer. For any other input it consumes
+// nothing and returns nil.
 func (c *conn) request() *http.Request {
 	arrived := buffered(c.in)
 	at := slices.IndexFunc(c.heads[:], func(h head) bool { return h.request != nil && bytes.HasPrefix(arrived, h.text) })
@@ -54,19 +54,19 @@ func (c *conn) request() *http.Request {
 	h := c.heads[at]
 	copy(c.heads[1:], c.heads[:at])
 	c.heads[0] = h
-	_, _ = c.in.Discard(len(h.text)) // they are there
+	_, _ = c.in.Discard(len(h.text)) // already buffered, so this cannot fail
 	return h.request
 }
 
-// adopt makes a request one of this connection.
+// adopt binds a request to this connection's context and body.
 func (c *conn) adopt(r *http.Request) *http.Request {
 	r = r.WithContext(c.ctx)
 	r.RemoteAddr, r.Body = c.remote, &c.body
 	return r
 }
 
-// parse reads the head with which the bytes begin, and tells its size. It returns nil unless
-// the head is whole and net/http's server would accept it.
+// parse reads the head at the start of arrived and returns its size. It returns nil unless the head
+// is complete and net/http's server would accept it.
 func parse(arrived []byte) (r *http.Request, size int) {
 	if size = bytes.Index(arrived, []byte(endOfHead)); size < 0 {
 		return nil, 0
@@ -74,10 +74,10 @@ func parse(arrived []byte) (r *http.Request, size int) {
 	size += len(endOfHead)
 	in := bufio.NewReaderSize(bytes.NewReader(arrived[:size]), size)
 	r, err := http.ReadRequest(in)
-	if err != nil || in.Buffered() > 0 { // bare line feeds may have ended it sooner
+	if err != nil || in.Buffered() > 0 { // bare line feeds may have ended the head earlier
 		return nil, 0
 	}
-	// What the server checks, and the parser does not.
+	// net/http's server makes these checks, but http.ReadRequest does not.
 	for name := range r.Header {
 		if !httpguts.ValidHeaderFieldName(name) {
 			return nil, 0
@@ -89,21 +89,21 @@ func parse(arrived []byte) (r *http.Request, size int) {
 	return r, size
 }
 
-// buffered is what can be read without waiting. It is valid until the next read.
+// buffered returns the bytes that can be read without blocking. They are valid until the next read.
 func buffered(in *bufio.Reader) []byte {
 	there, _ := in.Peek(in.Buffered())
 	return there
 }
 
-// body is that of the request at hand.
+// body is the body of the current request.
 type body struct {
 	conn *conn
 	left int64
-	err  error // that has ended it early
+	err  error // the error that ended it early
 }
 
-// Arrived says of the body of a request that all of it can be read without waiting. It does
-// not know that of those which net/http serves.
+// Arrived reports whether the whole body of a request can be read without blocking. It is always
+// false for requests that net/http serves.
 func Arrived(r *http.Request) bool {
 	b, ok := r.Body.(*body)
 	return ok && b.left <= int64(b.conn.in.Buffered())
@@ -128,5 +128,5 @@ func (b *body) Read(p []byte) (n int, _ error) {
 	return n, b.err
 }
 
-// Close does nothing: what is left is skipped after the answer.
+// Close does nothing. Unread bytes are discarded after the response.
 func (*body) Close() error { return nil }

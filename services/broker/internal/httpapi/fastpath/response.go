@@ -11,18 +11,19 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// response is the answer to the request at hand.
+// response is the http.ResponseWriter of the current request.
 type response struct {
 	conn  *conn
-	begun bool  // its head is written
-	last  bool  // of the connection
-	left  int64 // bytes of its body
+	begun bool  // the head has been written
+	last  bool  // the connection closes after this response
+	left  int64 // body bytes still to be written
 }
 
 // Header implements http.ResponseWriter.
 func (w *response) Header() http.Header { return w.conn.header }
 
-// WriteHeader implements http.ResponseWriter. Errors stay with the buffer until finish.
+// WriteHeader implements http.ResponseWriter. The buffer keeps any write error, and finish reports
+// it.
 func (w *response) WriteHeader(status int) {
 	c := w.conn
 	if w.begun || c.passedOn {
@@ -36,7 +37,7 @@ func (w *response) WriteHeader(status int) {
 	line = append(line, http.StatusText(status)...)
 	line = append(append(line, "\r\nDate: "...), c.date.now()...)
 	line = append(line, "\r\n"...)
-	// Nearly all answers have these two headers, which need no sorting.
+	// Nearly all responses have only these two headers, so skip the sorting in Header.Write.
 	if kind := c.header["Content-Type"]; declared && len(c.header) == 2 && len(kind) == 1 && httpguts.ValidHeaderFieldValue(kind[0]) {
 		line = strconv.AppendInt(append(line, "Content-Length: "...), length, 10)
 		line = append(append(line, "\r\nContent-Type: "...), kind[0]...)
@@ -48,7 +49,8 @@ func (w *response) WriteHeader(status int) {
 	_, _ = c.out.WriteString("\r\n")
 }
 
-// frame decides where the answer ends (RFC 9112, 6.3), and whether the connection does.
+// frame determines the length of the response (RFC 9112, 6.3) and whether the connection closes
+// after it.
 func (w *response) frame(status int, length int64, declared bool) {
 	c := w.conn
 	w.last = c.body.err != nil || c.server.closing.Load() || httpguts.HeaderValuesContainsToken(c.header["Connection"], "close")
@@ -89,16 +91,16 @@ func (w *response) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// finish sends what is left of the answer, and reports whether the connection stays.
+// finish flushes the response and reports whether the connection stays open.
 func (w *response) finish() bool {
 	w.WriteHeader(http.StatusOK)
 	return w.conn.out.Flush() == nil && w.left == 0 && !w.last
 }
 
-// SetReadDeadline is for http.ResponseController.
+// SetReadDeadline supports http.ResponseController.
 func (w *response) SetReadDeadline(t time.Time) error { return w.conn.net.SetReadDeadline(t) }
 
-// SetWriteDeadline is for http.ResponseController.
+// SetWriteDeadline supports http.ResponseController.
 func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.net.SetWriteDeadline(t) }
 
 // Hijack implements http.Hijacker.

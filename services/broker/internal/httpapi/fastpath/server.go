@@ -9,34 +9,37 @@ import (
 	"time"
 )
 
-// Streak is with which plain request in a row a connection is taken. Changing sides costs
-// about what six requests save, which a client that keeps mixing in others would lose.
+// Streak is the number of consecutive plain requests after which a connection moves to the fast
+// path. A move costs about as much as six requests save, so a client that often mixes in other
+// requests should stay with net/http.
 const Streak = 16
 
-// Config says what a Server serves. All of it is required.
+// Config configures a Server. All fields are required.
 type Config struct {
 	// Handler serves all requests, on either path.
 	Handler http.Handler
-	// Takes says, by its head alone, whether the handler of a request keeps the rules of
+	// Takes reports, from the head alone, whether the handler of a request follows the rules of
 	// this package.
 	Takes func(*http.Request) bool
-	// Context makes that of a connection which is taken. Every request searches it several times
-	// for its span, so the long chain of net/http is not built upon.
+	// Context creates the context of a connection on the fast path. It does not derive from
+	// net/http's long context chain, because every request searches the chain several times for its
+	// span.
 	Context func(net.Conn) context.Context
-	// GiveBack has net/http serve a connection again, beginning with the unread bytes.
+	// GiveBack returns a connection to net/http, together with its unread bytes.
 	GiveBack func(conn net.Conn, unread []byte)
-	// IdleTimeout bounds the wait for a request, and for a body that nobody has asked for.
+	// IdleTimeout limits the wait for a request, and for the rest of a body that the handler did
+	// not read.
 	IdleTimeout time.Duration
 }
 
-// Server is the handler of an http.Server without TLS, whose ConnContext calls Track. That
-// server's Shutdown does not know of the connections that are taken: see Close and Wait.
+// Server is the handler for an http.Server without TLS whose ConnContext calls Track. That server's
+// Shutdown does not cover connections on the fast path; use Close and Wait for them.
 type Server struct {
 	cfg     Config
 	closing atomic.Bool
-	empty   chan struct{} // closed when it is closing and has no connection
+	empty   chan struct{} // closed after Close, when no connection is left
 
-	mu    sync.Mutex
+	mu    sync.Mutex // protects conns and the closing of empty
 	conns map[*conn]struct{}
 }
 
@@ -53,12 +56,13 @@ type candidate struct {
 
 type candidateKey struct{}
 
-// Track returns the context for a connection that may be taken.
+// Track returns the context for a new connection, which makes it eligible for the fast path.
 func Track(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, candidateKey{}, &candidate{net: conn})
 }
 
-// ServeHTTP serves a request, and where it completes a streak all plain ones that follow.
+// ServeHTTP serves a request. If the request completes a streak, it also serves all plain requests
+// that follow.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if c := s.admit(r); c != nil {
 		defer s.leave(c)
@@ -70,8 +74,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.cfg.Handler.ServeHTTP(w, r)
 }
 
-// admit counts a request, and returns its connection if that is to be taken. It is listed
-// before net/http lets go of it, so that a stop finds it on one side or the other.
+// admit counts a request and returns its connection if that should move to the fast path. The
+// connection is registered before the hijack, so that a shutdown always finds it on one of the two
+// paths.
 func (s *Server) admit(r *http.Request) *conn {
 	from, ok := r.Context().Value(candidateKey{}).(*candidate)
 	if !ok {
@@ -102,15 +107,15 @@ func (s *Server) leave(c *conn) {
 	}
 }
 
-// Connections is how many are taken now.
+// Connections returns the number of connections on the fast path.
 func (s *Server) Connections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
 
-// Close takes no more connections, closes the idle ones, and has the others end with their
-// answers.
+// Close stops taking over connections and closes the idle ones. The others close after their
+// current response.
 func (s *Server) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,8 +129,8 @@ func (s *Server) Close() {
 	}
 }
 
-// Wait returns, after Close, when no connection is left. At the end of ctx it cuts them, and
-// returns the error of ctx if there were any.
+// Wait blocks, after Close, until no connection is left. When ctx expires it closes the remaining
+// ones and, if there were any, returns the error of ctx.
 func (s *Server) Wait(ctx context.Context) (err error) {
 	select {
 	case <-s.empty:

@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
-// taken runs a test, by a clock of its own, on a connection that the fast path has.
+// taken runs a test with a fake clock on a connection that is on the fast path.
 func taken(t *testing.T, own http.HandlerFunc, test func(t *testing.T, g *rig, c *client)) {
 	t.Helper()
 	t.Parallel()
@@ -32,7 +32,7 @@ func (g *rig) holds() int {
 	return g.Connections()
 }
 
-func TestAConnectionIsTakenByAStreakAndGivenBackForAnythingElse(t *testing.T) {
+func TestConnectionMovesAfterAStreakAndReturnsOnOtherRequests(t *testing.T) {
 	taken(t, nil, func(t *testing.T, g *rig, c *client) {
 		for _, request := range []string{
 			getOther,
@@ -42,7 +42,7 @@ func TestAConnectionIsTakenByAStreakAndGivenBackForAnythingElse(t *testing.T) {
 			post("/a", strings.Repeat("b", fastpath.MaxBody+1)),
 			withHeaders(fastpath.MaxHeaders + 1),
 		} {
-			for range 2 { // the second time it breaks a streak
+			for range 2 { // the second request interrupts a streak
 				res, _ := c.call(request)
 				require.Equal(t, http.StatusOK, res.StatusCode)
 				for range fastpath.Streak - 1 {
@@ -62,7 +62,7 @@ func TestAConnectionIsTakenByAStreakAndGivenBackForAnythingElse(t *testing.T) {
 	})
 }
 
-// withHeaders is a request with so many of them, beside its Host.
+// withHeaders returns a request with n headers in addition to Host.
 func withHeaders(n int) string {
 	request := []byte("GET /a HTTP/1.1\r\nHost: x\r\n")
 	for i := range n {
@@ -71,7 +71,7 @@ func withHeaders(n int) string {
 	return string(request) + "\r\n"
 }
 
-// lingers answers after an hour, unless the client leaves.
+// lingers responds after an hour, unless the client disconnects.
 func lingers(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-time.After(time.Hour):
@@ -93,7 +93,7 @@ func TestOnlyAnIdleConnectionTimesOut(t *testing.T) {
 	})
 }
 
-func TestAClientThatLeavesEndsItsRequest(t *testing.T) {
+func TestDisconnectCancelsTheRequest(t *testing.T) {
 	taken(t, lingers, func(t *testing.T, g *rig, c *client) {
 		c.send(getOwn)
 		time.Sleep(2 * idleTimeout)
@@ -103,7 +103,7 @@ func TestAClientThatLeavesEndsItsRequest(t *testing.T) {
 	})
 }
 
-func TestABodyThatNobodyReadsIsNotTakenForARequest(t *testing.T) {
+func TestUnreadBodyIsNotParsedAsARequest(t *testing.T) {
 	taken(t, func(w http.ResponseWriter, _ *http.Request) { say(w, "no") }, func(t *testing.T, _ *rig, c *client) {
 		c.call(post("/own", strings.Repeat(getOther, 1000)) + get)
 		_, body := c.answer()
@@ -126,7 +126,7 @@ func TestABodyThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestOnlyABodyThatIsWholeHasArrived(t *testing.T) {
+func TestArrivedRequiresTheWholeBody(t *testing.T) {
 	taken(t, func(w http.ResponseWriter, r *http.Request) { say(w, fmt.Sprint(fastpath.Arrived(r))) }, func(t *testing.T, g *rig, c *client) {
 		_, whole := c.call(post("/own", "whole"))
 		_, ordinary := g.dial(t, 0).call(post("/own", "whole"))
@@ -135,7 +135,7 @@ func TestOnlyABodyThatIsWholeHasArrived(t *testing.T) {
 	})
 }
 
-func TestAnAnswerThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
+func TestWriteTimeoutClosesTheConnection(t *testing.T) {
 	taken(t, func(w http.ResponseWriter, _ *http.Request) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Second))
 		say(w, "unheard")
@@ -146,7 +146,7 @@ func TestAnAnswerThatMissesItsDeadlineEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestAnAnswerWhoseEndIsInDoubtIsTheLast(t *testing.T) {
+func TestResponseWithoutAValidLengthClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	threeBytes := func(header, value string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
@@ -172,7 +172,7 @@ func TestAnAnswerWhoseEndIsInDoubtIsTheLast(t *testing.T) {
 	}
 }
 
-func TestAHijackerGetsWhatWasSentAheadAndNoDeadline(t *testing.T) {
+func TestHijackKeepsPipelinedBytesAndClearsDeadlines(t *testing.T) {
 	taken(t, func(w http.ResponseWriter, _ *http.Request) {
 		conn, buffers, _ := http.NewResponseController(w).Hijack()
 		go func() { _, _ = io.Copy(conn, buffers) }()
@@ -190,7 +190,7 @@ func TestAHijackerGetsWhatWasSentAheadAndNoDeadline(t *testing.T) {
 	})
 }
 
-func TestCloseEndsIdleConnectionsAndWaitsForAnswers(t *testing.T) {
+func TestCloseEndsIdleConnectionsAndWaitsForResponses(t *testing.T) {
 	taken(t, lingers, func(t *testing.T, g *rig, busy *client) {
 		idle := g.dial(t, fastpath.Streak)
 		busy.send(getOwn)
@@ -210,7 +210,7 @@ func TestCloseEndsIdleConnectionsAndWaitsForAnswers(t *testing.T) {
 	})
 }
 
-func TestWaitCutsWhatOutlastsIt(t *testing.T) {
+func TestWaitClosesConnectionsAtItsDeadline(t *testing.T) {
 	taken(t, lingers, func(t *testing.T, g *rig, c *client) {
 		c.send(getOwn)
 		synctest.Wait()

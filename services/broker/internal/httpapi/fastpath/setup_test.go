@@ -22,8 +22,8 @@ import (
 const (
 	idleTimeout = time.Minute
 	get         = "GET /a?b=c HTTP/1.1\r\nHost: x\r\n\r\n"
-	getOther    = "GET /other HTTP/1.1\r\nHost: x\r\n\r\n" // which is not wanted
-	getOwn      = "GET /own HTTP/1.1\r\nHost: x\r\n\r\n"   // which the test answers
+	getOther    = "GET /other HTTP/1.1\r\nHost: x\r\n\r\n" // Takes rejects this request
+	getOwn      = "GET /own HTTP/1.1\r\nHost: x\r\n\r\n"   // the test's own handler serves this request
 )
 
 func post(path, body string) string {
@@ -36,7 +36,8 @@ type rig struct {
 	http *http.Server
 }
 
-// newRig has own answer /own, and mirror the rest. Unless it is on, nothing is taken.
+// newRig serves /own with own and all other paths with mirror. If on is false, the fast path takes
+// no connection.
 func newRig(on bool, own http.HandlerFunc) *rig {
 	g := &rig{}
 	g.Server = fastpath.New(fastpath.Config{
@@ -58,7 +59,7 @@ func newRig(on bool, own http.HandlerFunc) *rig {
 	return g
 }
 
-// mirror answers with all that it is told.
+// mirror responds with a dump of the request.
 func mirror(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	say(w, fmt.Sprintln(r.Method, r.Host, r.URL, r.Proto, r.RemoteAddr, r.Header, r.ContentLength, err)+string(body))
@@ -66,7 +67,7 @@ func mirror(w http.ResponseWriter, r *http.Request) {
 
 func say(w http.ResponseWriter, text string) {
 	w.Header()["Content-Type"], w.Header()["Content-Length"] = []string{"text/plain"}, []string{strconv.Itoa(len(text))}
-	if len(text)%2 == 0 { // a head of more than those two is written differently
+	if len(text)%2 == 0 { // a response with a third header takes another code path
 		w.Header().Set("Cache-Control", "no-store")
 	}
 	_, _ = io.WriteString(w, text)
@@ -74,7 +75,7 @@ func say(w http.ResponseWriter, text string) {
 
 func (g *rig) serve(conn net.Conn) { _ = g.http.Serve(&once{conn}) }
 
-// once accepts one connection.
+// once is a listener that accepts one connection.
 type once struct{ conn net.Conn }
 
 func (l *once) Accept() (conn net.Conn, err error) {
@@ -86,7 +87,7 @@ func (l *once) Accept() (conn net.Conn, err error) {
 func (*once) Close() error   { return nil }
 func (*once) Addr() net.Addr { return &net.TCPAddr{} }
 
-// rewound reads from elsewhere.
+// rewound is a connection that reads from a separate reader.
 type rewound struct {
 	net.Conn
 	from io.Reader
@@ -94,7 +95,7 @@ type rewound struct {
 
 func (c rewound) Read(p []byte) (int, error) { return c.from.Read(p) }
 
-// client is the far end of a pipe.
+// client is the client's end of a pipe.
 type client struct {
 	net.Conn
 	t  *testing.T
@@ -133,7 +134,7 @@ func (c *client) answer() (*http.Response, string) {
 	return res, body.String()
 }
 
-// closesAfter reads to the end, and tells how long that took.
+// closesAfter reads until EOF and returns how long that took.
 func (c *client) closesAfter() time.Duration {
 	began := time.Now()
 	_, _ = io.Copy(io.Discard, c.in)
