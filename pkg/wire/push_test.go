@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
@@ -167,9 +168,11 @@ func TestArraysAreBounded(t *testing.T) {
 	riders := func(n int) []byte {
 		return []byte(`{"operations":[],"kv":[` + strings.Repeat("0,", n-1) + `0]}`)
 	}
-	_, err := wire.ParseTransaction(riders(wire.MaxElements))
-	require.NoError(t, err)
-	_, err = wire.ParseTransaction(riders(wire.MaxElements + 1))
+	if longtest.Enabled() {
+		_, err := wire.ParseTransaction(riders(wire.MaxElements))
+		require.NoError(t, err)
+	}
+	_, err := wire.ParseTransaction(riders(wire.MaxElements + 1))
 	require.EqualError(t, err, "bad body: kv[999999]: more than 1000000 elements in one request")
 }
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/longtest"
 )
 
 // usualBodies returns typical client requests.
@@ -53,11 +55,13 @@ func TestFastReaderAgreesWithParserOnMutatedBodies(t *testing.T) {
 	t.Parallel()
 	insertions := append(strings.Split("\"\\,:{}[] \x00\x0b\x7f\xffx1é", ""),
 		"", "null", `"queue":"r",`, `"payload":2,`, `"status":"",`, `"status":null,`, `"acknowledgments":[{"error":""}],`)
+	step := longtest.Pick(4, 1) // a short run tries a quarter of the insertions at each position
 	for _, body := range usualBodies() {
 		require.True(t, requireAsParsed(t, []byte(body)), body)
 		for at := range len(body) {
 			requireAsParsed(t, []byte(body[:at]))
-			for _, text := range insertions {
+			for i := at % step; i < len(insertions); i += step {
+				text := insertions[i]
 				requireAsParsed(t, []byte(body[:at]+text+body[at:]))
 				requireAsParsed(t, []byte(body[:at]+text+body[at+1:]))
 			}

@@ -39,7 +39,7 @@ func TestArguments(t *testing.T) {
 	for want, args := range map[string][]string{
 		"flag provided but not defined: -quick":  {"--quick"},
 		"one URL is allowed, not 2":              {"http://a", "http://b"},
-		"begins with http:// or https://":        {"localhost:6632"},
+		"begin with http:// or https://":         {"localhost:6632"},
 		"must begin with":                        {"postgres://u:sesame@h/d"},
 		"name a host":                            {"http://"},
 		"must not have a query or a fragment":    {"http://a/?b=c"},

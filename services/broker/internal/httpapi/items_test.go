@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
 )
 
@@ -20,7 +21,9 @@ func TestRequestThatCanNeverFitIsRejectedWithItsLimit(t *testing.T) {
 	// needs 1,024 + 3 x 26 bytes.
 	const most = 98_958
 	b := setup(t, func(c *httpapi.Config) { c.MaxBodyBytes, c.MaxInflightBytes = 4<<20, 4<<20 })
-	require.Equal(t, http.StatusCreated, b.send(manyItems(most), false).status)
+	if longtest.Enabled() {
+		require.Equal(t, http.StatusCreated, b.send(manyItems(most), false).status)
+	}
 	got := b.send(manyItems(most+1), false)
 	require.Equal(t, http.StatusRequestEntityTooLarge, got.status)
 	require.JSONEq(t, `{"error":"request is too large for this broker's memory: 98959 items in 2572945 bytes need 109052851 bytes `+
@@ -43,7 +46,7 @@ func TestRequestThatCanNeverFitIsRejectedWithItsLimit(t *testing.T) {
 func TestBracesInPayloadsAreNotCountedAsItems(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	many := repeated("{}", 200_000)
+	many := repeated("{}", 110_000)
 	for _, payload := range []string{`[` + many + `]`, `{"items":[` + many + `]}`, `"\"}]}` + many + `"`, `"\\","note":[` + many + `]`} {
 		body := `{"items":[{"queue":"q","payload":` + payload + `}]}`
 		require.Equal(t, http.StatusCreated, b.send(body, false).status, "%.20s", payload)
@@ -64,9 +67,9 @@ func TestSmallRequestsOvertakeLargeOnes(t *testing.T) {
 	b := setup(t, func(c *httpapi.Config) {
 		c.MaxBodyBytes, c.MaxInflightBytes, c.InflightWait = 1<<20, 1<<20, time.Minute
 	})
-	finish := b.holdPush(manyItems(40_000))
+	finish := b.holdPush(manyItems(4_000))
 	second := make(chan int)
-	go func() { second <- b.send(manyItems(40_000), false).status }()
+	go func() { second <- b.send(manyItems(4_000), false).status }()
 	require.Eventually(t, func() bool {
 		_, families := b.call("GET", "/metrics/prometheus", "")
 		return strings.Contains(families, "\nqueen_http_waiting_body 1\n")

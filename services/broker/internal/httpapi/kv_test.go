@@ -306,12 +306,12 @@ func TestRejectedTenantsGetTheirStatus(t *testing.T) {
 	for i := range 60 { // use up a minute of the rate, so that the limit still applies on a slow machine
 		puts = append(puts, fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","value":1,"forever":true}`, i))
 	}
-	limited.response("POST", batch, "["+strings.Join(puts, ",")+"]", 200)
+	limited.members("POST", batch, "["+strings.Join(puts, ",")+"]", 200)
 	limited.rejected("POST", batch, put, 429, "rate_limited", "")
 	res, _ := limited.call("POST", batch, put)
 	require.Regexp(t, `^([345]\d|60)$`, res.Header.Get("Retry-After"))
 	require.Equal(t, 1, faults.calls, "a rejected call uses no connection")
-	limited.response("GET", "/api/v1/kv/n/k", "", 200)
+	limited.members("GET", "/api/v1/kv/n/k", "", 200)
 }
 
 func TestKeyDatabaseErrorStatuses(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/pb33f/go-yaml"
@@ -25,14 +26,26 @@ func descriptionText(t *testing.T) string {
 	return string(text)
 }
 
-// described returns the parsed openapi.yaml.
+var (
+	parsedMu    sync.Mutex // protects parsed and parsedModel, which resolve their schemas lazily
+	parsed      libopenapi.Document
+	parsedModel *libopenapi.DocumentModel[v3.Document]
+)
+
+// described returns the parsed openapi.yaml, for exclusive use until the test ends. Parsing
+// is slow, so the tests share one copy.
 func described(t *testing.T) (libopenapi.Document, *v3.Document) {
 	t.Helper()
-	doc, err := libopenapi.NewDocument([]byte(descriptionText(t)))
-	require.NoError(t, err)
-	model, err := doc.BuildV3Model()
-	require.NoError(t, err)
-	return doc, &model.Model
+	parsedMu.Lock()
+	t.Cleanup(parsedMu.Unlock)
+	if parsedModel == nil {
+		var err error
+		parsed, err = libopenapi.NewDocument([]byte(descriptionText(t)))
+		require.NoError(t, err)
+		parsedModel, err = parsed.BuildV3Model()
+		require.NoError(t, err)
+	}
+	return parsed, &parsedModel.Model
 }
 
 // operation is one OpenAPI operation, including the parameters that it inherits from its path.

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
@@ -111,8 +112,8 @@ func (p *parking) deliver() {
 
 const longPoll = "GET /api/v1/pop/queue/q?wait=true&timeout=%d HTTP/1.1\r\nHost: x\r\n\r\n"
 
-// longPoll sends a waiting pop and gives it time to be parked.
-func longPoll(t *testing.T, conn io.Writer, timeout time.Duration) {
+// sendLongPoll sends a waiting pop and gives it time to be parked.
+func sendLongPoll(t *testing.T, conn io.Writer, timeout time.Duration) {
 	t.Helper()
 	_, err := fmt.Fprintf(conn, longPoll, timeout.Milliseconds())
 	require.NoError(t, err)
@@ -134,7 +135,7 @@ func TestParkedPopGetsTheUsualResponse(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		for range 3 { // on one connection
-			longPoll(t, conn, 20*time.Second)
+			sendLongPoll(t, conn, 20*time.Second)
 			p.deliver()
 			parked, body := readResponse(t, r)
 			require.Equal(t, http.StatusOK, parked.StatusCode)
@@ -159,12 +160,12 @@ func TestAParkedPopEndsAtItsTimeout(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
 		began := time.Now()
-		longPoll(t, conn, 400*time.Millisecond)
+		sendLongPoll(t, conn, 400*time.Millisecond)
 		head := readHead(t, r)
 		require.GreaterOrEqual(t, time.Since(began), 400*time.Millisecond)
 		require.True(t, strings.HasPrefix(head, "HTTP/1.1 204 No Content\r\n"), head)
 		require.NotContains(t, head, "Content-")
-		longPoll(t, conn, 400*time.Millisecond)
+		sendLongPoll(t, conn, 400*time.Millisecond)
 		require.True(t, strings.HasPrefix(readHead(t, r), "HTTP/1.1 204 "), "the connection goes on")
 	})
 }
@@ -172,7 +173,7 @@ func TestAParkedPopEndsAtItsTimeout(t *testing.T) {
 func TestRequestPipelinedAfterAParkedPopIsServed(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		longPoll(t, conn, 20*time.Second)
+		sendLongPoll(t, conn, 20*time.Second)
 		_, err := io.WriteString(conn, "GET /status HTTP/1.1\r\nHost: x\r\n\r\n")
 		require.NoError(t, err)
 		p.deliver()
@@ -212,7 +213,7 @@ func TestPipelinedRequestsKeepTheirOrderAcrossHijacks(t *testing.T) {
 func TestParkedPopReportsItsError(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		longPoll(t, conn, 20*time.Second)
+		sendLongPoll(t, conn, 20*time.Second)
 		p.store.mu.Lock()
 		p.store.err = errors.New("lost")
 		p.store.mu.Unlock()
@@ -228,9 +229,9 @@ func TestParkedPopReportsItsError(t *testing.T) {
 func TestDisconnectCancelsAParkedPop(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, _ := p.dial()
-		longPoll(t, conn, 20*time.Second)
+		sendLongPoll(t, conn, 20*time.Second)
 		other, r := p.dial()
-		longPoll(t, other, 20*time.Second)
+		sendLongPoll(t, other, 20*time.Second)
 		require.Eventually(t, func() bool { return p.svc.Waiting() == 2 }, 10*time.Second, time.Millisecond)
 		require.NoError(t, conn.Close())
 		require.Eventually(t, func() bool {
@@ -247,9 +248,9 @@ func TestDisconnectCancelsAParkedPop(t *testing.T) {
 func TestStopCompletesParkedPopsAndClosesConnections(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		parked, r := p.dial()
-		longPoll(t, parked, 20*time.Second)
+		sendLongPoll(t, parked, 20*time.Second)
 		idle, ri := p.dial()
-		longPoll(t, idle, 300*time.Millisecond)
+		sendLongPoll(t, idle, 300*time.Millisecond)
 		readHead(t, ri)
 		stopped := make(chan error, 1)
 		go func() { stopped <- p.stop() }()
@@ -268,9 +269,9 @@ func TestStopCompletesParkedPopsAndClosesConnections(t *testing.T) {
 func TestLeaveClosesParkedConnectionsAfterTheirResponse(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		parked, r := p.dial()
-		longPoll(t, parked, 20*time.Second)
+		sendLongPoll(t, parked, 20*time.Second)
 		resting, ri := p.dial()
-		longPoll(t, resting, 200*time.Millisecond)
+		sendLongPoll(t, resting, 200*time.Millisecond)
 		readHead(t, ri)
 		p.server.Leave()
 		p.deliver()
@@ -280,7 +281,7 @@ func TestLeaveClosesParkedConnectionsAfterTheirResponse(t *testing.T) {
 		_, err := r.ReadByte()
 		require.ErrorIs(t, err, io.EOF)
 
-		longPoll(t, resting, 20*time.Second)
+		sendLongPoll(t, resting, 20*time.Second)
 		p.deliver()
 		res, body = readResponse(t, ri)
 		require.Contains(t, body, `"data":"hello"`)
@@ -310,7 +311,7 @@ func TestAStopWaitsForPopsThatAreParkedAfterItBegan(t *testing.T) {
 func TestStopClosesParkedPopsAtItsDeadline(t *testing.T) {
 	onBothPaths(t, func(t *testing.T, p *parking) {
 		conn, r := p.dial()
-		longPoll(t, conn, 20*time.Second)
+		sendLongPoll(t, conn, 20*time.Second)
 		require.Eventually(t, func() bool { return p.api.Parked() == 1 }, 10*time.Second, time.Millisecond)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -323,7 +324,8 @@ func TestStopClosesParkedPopsAtItsDeadline(t *testing.T) {
 // TestParkedPopsCostLittle does not run in parallel, because it measures the memory of the process.
 // The measurement includes both ends of each connection.
 func TestParkedPopsCostLittle(t *testing.T) { //nolint:paralleltest // see above
-	const pops, bound = 2000, 20 << 10
+	const bound = 20 << 10
+	pops := longtest.Pick(400, 2000)
 	p := setupParking(t)
 	before := inUse()
 	conns := make([]net.Conn, pops)
@@ -338,7 +340,7 @@ func TestParkedPopsCostLittle(t *testing.T) { //nolint:paralleltest // see above
 	}
 	var each int64
 	require.Eventually(t, func() bool {
-		each = (inUse() - before) / pops
+		each = (inUse() - before) / int64(pops)
 		return p.svc.Waiting() == pops && each <= bound
 	}, 30*time.Second, 200*time.Millisecond, "%d bytes for each", each)
 	t.Logf("%d bytes for each of %d parked pops", each, pops)
