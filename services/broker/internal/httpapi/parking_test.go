@@ -23,6 +23,7 @@ import (
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
@@ -72,8 +73,8 @@ func setupParking(t *testing.T) *parking {
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
 	p.svc, err = pop.New(pop.Config{}, pop.Deps{
-		Store: p.store, Reader: reader, Admission: gate, Hub: p.hub, Partitions: memo, IDs: mint.NewSource(),
-		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+		Store: p.store, Settings: settings.New(settings.Config{}, p.store), Reader: reader, Admission: gate, Hub: p.hub,
+		Partitions: memo, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 	p.bundle = setupWith(t, func(d *httpapi.Deps) { d.Pop = p.svc })
