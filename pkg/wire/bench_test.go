@@ -18,7 +18,7 @@ func pushBody(n int) []byte {
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(&b, `{"queue":"bench","partition":"lane-7","transactionId":%q,"payload":{"d":%q}}`,
+		fmt.Fprintf(&b, `{"queue":"bench","partition":"part-7","transactionId":%q,"payload":{"d":%q}}`,
 			uuid.NewString(), strings.Repeat("x", 240))
 	}
 	b.WriteString(`]}`)
@@ -79,7 +79,7 @@ func BenchmarkParseTransaction100(b *testing.B) {
 }
 
 func BenchmarkAppendPop100x256(b *testing.B) {
-	h := wire.PopHeader{Queue: "bench", Partition: "lane-7", PartitionID: uuid.NewString(), LeaseID: uuid.NewString(), Group: "g", PartitionsClaimed: 1}
+	h := wire.PopHeader{Queue: "bench", Partition: "part-7", PartitionID: uuid.NewString(), LeaseID: uuid.NewString(), Group: "g", PartitionsClaimed: 1}
 	m := wire.PopMessage{
 		ID: uuid.New(), TransactionID: uuid.NewString(), Data: []byte(`{"d":"` + strings.Repeat("x", 248) + `"}`),
 	}

@@ -93,7 +93,7 @@ func (readers) Workload(ctx context.Context, f store.TimeseriesFilter) (store.Ra
 	return series("workload")(ctx, f)
 }
 
-const nobody = `"_tenant":"00000000-0000-0000-0000-000000000000"`
+const zeroTenant = `"_tenant":"00000000-0000-0000-0000-000000000000"`
 
 func setupReaders(t *testing.T) *bundle {
 	t.Helper()
@@ -106,24 +106,24 @@ func TestAnalyticsQueriesBecomeFilters(t *testing.T) {
 	const base = "/api/v1/"
 	asked := func(reader, filter string) string { return `{"asked":` + filter + `,"reader":"` + reader + `"}` }
 	for path, response := range map[string]string{
-		"status": asked("status", `{`+nobody+`}`),
+		"status": asked("status", `{`+zeroTenant+`}`),
 		"analytics/queue-lag?queue=q&from=2026-05-01T10:00:00Z&to=2026-05-01&to=x": `{"error":"from must not be after to"}`,
 		"analytics/queue-lag?queue=q&from=2026-05-01T10:00:00%2B02:00&to=2026-05-01T09:00": asked("lag",
-			`{`+nobody+`,"queue":"q","from":"2026-05-01T08:00:00Z","to":"2026-05-01T09:00:00Z"}`),
-		"analytics/queue-ops?queue=&whatever=1":                          asked("ops", `{`+nobody+`}`),
-		"analytics/queue-parked-replicas?queue=a%2Fb":                    asked("parked", `{`+nobody+`,"queue":"a/b"}`),
-		"analytics/retention?groupBy=task":                               asked("retention", `{`+nobody+`,"groupBy":"task"}`),
-		"analytics/system-metrics?hostname=h&workerId=0":                 asked("system", `{`+nobody+`,"hostname":"h","workerId":0}`),
-		"analytics/worker-metrics?namespace=n&task=t":                    asked("worker", `{`+nobody+`,"namespace":"n","task":"t"}`),
-		"analytics/workload?groupBy=queue":                               asked("workload", `{`+nobody+`,"groupBy":"queue"}`),
+			`{`+zeroTenant+`,"queue":"q","from":"2026-05-01T08:00:00Z","to":"2026-05-01T09:00:00Z"}`),
+		"analytics/queue-ops?queue=&whatever=1":                          asked("ops", `{`+zeroTenant+`}`),
+		"analytics/queue-parked-replicas?queue=a%2Fb":                    asked("parked", `{`+zeroTenant+`,"queue":"a/b"}`),
+		"analytics/retention?groupBy=task":                               asked("retention", `{`+zeroTenant+`,"groupBy":"task"}`),
+		"analytics/system-metrics?hostname=h&workerId=0":                 asked("system", `{`+zeroTenant+`,"hostname":"h","workerId":0}`),
+		"analytics/worker-metrics?namespace=n&task=t":                    asked("worker", `{`+zeroTenant+`,"namespace":"n","task":"t"}`),
+		"analytics/workload?groupBy=queue":                               asked("workload", `{`+zeroTenant+`,"groupBy":"queue"}`),
 		"analytics/postgres-stats":                                       asked("postgres", `null`),
-		"analytics/dlq-signatures?queue=q":                               asked("signatures", `{`+nobody+`,"queue":"q","limit":200}`),
-		"analytics/dlq-signatures?queue=q&limit=1001":                    asked("signatures", `{`+nobody+`,"queue":"q","limit":1000}`),
-		"analytics/dlq-signatures?queue=q&limit=-5":                      asked("signatures", `{`+nobody+`,"queue":"q","limit":1}`),
-		"analytics/partition-liveness":                                   asked("liveness", `{`+nobody+`,"limit":20}`),
-		"analytics/partition-liveness?namespace=&limit=201":              asked("liveness", `{`+nobody+`,"namespace":"","limit":200}`),
-		"status/analytics?interval=day&queue=q":                          asked("volume", `{`+nobody+`,"queue":"q","interval":"day"}`),
-		"status/analytics?interval=fortnight":                            asked("volume", `{`+nobody+`}`),
+		"analytics/dlq-signatures?queue=q":                               asked("signatures", `{`+zeroTenant+`,"queue":"q","limit":200}`),
+		"analytics/dlq-signatures?queue=q&limit=1001":                    asked("signatures", `{`+zeroTenant+`,"queue":"q","limit":1000}`),
+		"analytics/dlq-signatures?queue=q&limit=-5":                      asked("signatures", `{`+zeroTenant+`,"queue":"q","limit":1}`),
+		"analytics/partition-liveness":                                   asked("liveness", `{`+zeroTenant+`,"limit":20}`),
+		"analytics/partition-liveness?namespace=&limit=201":              asked("liveness", `{`+zeroTenant+`,"namespace":"","limit":200}`),
+		"status/analytics?interval=day&queue=q":                          asked("volume", `{`+zeroTenant+`,"queue":"q","interval":"day"}`),
+		"status/analytics?interval=fortnight":                            asked("volume", `{`+zeroTenant+`}`),
 		"status/queues/a%2Fb?includePartitions=true":                     asked("detail", `"a/b"`),
 		"resources/queues/q/depth?group=g":                               asked("depth", `"q/g"`),
 		"resources/overview":                                             asked("overview", `null`),

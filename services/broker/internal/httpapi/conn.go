@@ -160,8 +160,8 @@ func unwatch(ctx context.Context) {
 
 // outliveClient keeps a request that changes something running when its client closes
 // the connection. The server cannot tell a client that has left from one that closed
-// only its sending half and waits for the response. Reads and pops are given up, since
-// a pop would lease messages to nobody.
+// only its sending half and waits for the response. Reads and pops are cancelled, because
+// a pop would lease messages that no client receives.
 func outliveClient(c echo.Context) {
 	switch r := c.Request(); {
 	case r.Method == http.MethodGet, r.Method == http.MethodHead:

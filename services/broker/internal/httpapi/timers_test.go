@@ -255,7 +255,7 @@ func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	var deadLetters []store.TimerLetter
 	for key, payload := range map[string]string{"json": `{"x":1}`, "text": `not JSON`, "nul": `"\u0000"`} {
 		res, body := b.call("POST", "/api/v1/timers", `[{"op":"schedule","queue":"q.task","timerKey":"`+key+`","delayMs":0,"txn":"txn-`+key+`",`+
-			`"partition":"lane","payload":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}]`)
+			`"partition":"part","payload":"`+base64.StdEncoding.EncodeToString([]byte(payload))+`"}]`)
 		require.Equal(t, http.StatusOK, res.StatusCode, body)
 		deadLetters = append(deadLetters, store.TimerLetter{
 			TimerKey: store.TimerKey{Tenant: store.DefaultTenant(), Queue: "q.task", Key: key}, Payload: []byte(payload), Error: "broken",
@@ -265,7 +265,7 @@ func TestTimersThatCouldNotBeDeliveredAreListed(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 3, archived)
 
-	res, body := b.call("GET", "/api/v1/dlq?consumerGroup=__timer__&queue=q.task&partition=lane", "")
+	res, body := b.call("GET", "/api/v1/dlq?consumerGroup=__timer__&queue=q.task&partition=part", "")
 	require.Equal(t, http.StatusOK, res.StatusCode, body)
 	var page struct {
 		Messages []struct {

@@ -30,7 +30,7 @@ var tracing = []struct {
 // BenchmarkTracing reports the relative cost of tracing for a push to an API with a fake engine,
 // with and without a network connection.
 func BenchmarkTracing(b *testing.B) {
-	for name, send := range map[string]func(*bundle) func(){"http": overHTTP, "surface": withoutNetwork} {
+	for name, send := range map[string]func(*bundle) func(){"http": overHTTP, "handler": withoutNetwork} {
 		b.Run(name, func(b *testing.B) { compareTracing(b, send) })
 	}
 }

@@ -77,7 +77,7 @@ func TestSpansCarryRequestAttributes(t *testing.T) {
 			"POST", "/api/v1/ack/batch", `{"consumerGroup":"g","acknowledgments":[{"transactionId":"a","partitionId":"00000000-0000-0000-0000-000000000001"}]}`,
 			"POST /api/v1/ack/batch", "messaging.consumer.group.name=g messaging.batch.message_count=1", "",
 		},
-		"lanes of a queue": {
+		"partitions of a queue": {
 			"POST", "/api/v1/push", `{"items":[{"queue":"q","partition":"a","payload":1},{"queue":"q","partition":"b","payload":1}]}`,
 			"POST /api/v1/push", "messaging.destination.name=q messaging.batch.message_count=2", "messaging.destination.partition.id",
 		},

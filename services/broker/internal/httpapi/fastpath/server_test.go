@@ -106,7 +106,7 @@ func TestDisconnectCancelsTheRequest(t *testing.T) {
 func TestUnreadBodyIsNotParsedAsARequest(t *testing.T) {
 	taken(t, func(w http.ResponseWriter, _ *http.Request) { say(w, "no") }, func(t *testing.T, _ *rig, c *client) {
 		c.call(post("/own", strings.Repeat(getOther, 1000)) + get)
-		_, body := c.answer()
+		_, body := c.readResponse()
 		require.Contains(t, body, "/a?b=c")
 
 		c.call(strings.TrimSuffix(post("/own", "never"), "ver"))
@@ -202,7 +202,7 @@ func TestCloseEndsIdleConnectionsAndWaitsForResponses(t *testing.T) {
 		go func() { waited <- g.Wait(t.Context()) }()
 		require.Equal(t, 1, g.holds(), "no more are taken")
 		require.Empty(t, waited)
-		res, body := busy.answer()
+		res, body := busy.readResponse()
 		require.Equal(t, "late", body)
 		require.True(t, res.Close)
 		require.NoError(t, <-waited)

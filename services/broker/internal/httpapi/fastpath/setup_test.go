@@ -120,10 +120,10 @@ func (c *client) send(request string) { go func() { _, _ = io.WriteString(c, req
 func (c *client) call(request string) (*http.Response, string) {
 	c.t.Helper()
 	c.send(request)
-	return c.answer()
+	return c.readResponse()
 }
 
-func (c *client) answer() (*http.Response, string) {
+func (c *client) readResponse() (*http.Response, string) {
 	c.t.Helper()
 	res, err := http.ReadResponse(c.in, nil)
 	require.NoError(c.t, err)
