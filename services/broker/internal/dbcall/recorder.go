@@ -13,32 +13,32 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 )
 
-// This file counts the calls of the database by which messages are stored, claimed
-// and acknowledged: how many, for how much, and how long they take. A call is a
-// transaction, which ends with its commit.
+// This file records the number, size and duration of the database calls that push, pop and
+// acknowledge messages. Each call is one transaction, and its duration includes the commit.
 
-// Op is what a call is for.
+// Op is the kind of a database call.
 type Op int
 
-// The kinds of calls, and what their items are.
+// The kinds of call, each with the items that it counts.
 const (
-	Push Op = iota // messages submitted, repeats included
+	Push Op = iota // messages submitted, including retries
 	Pop            // messages claimed
-	Ack            // batches whose cursor was to move
+	Ack            // cursor updates attempted
 	ops
 )
 
-// String is the label of the kind.
+// String returns the value of the metric label.
 func (o Op) String() string { return [ops]string{"push", "pop", "ack"}[o] }
 
-// Recorder counts calls. It is safe for concurrent use; nil counts nothing.
+// Recorder records metrics of database calls. It is safe for concurrent use. Fired does nothing on
+// a nil Recorder.
 type Recorder struct {
 	fired, items metric.Int64Counter
 	duration     metric.Float64Histogram
 	kinds        [ops]*kind
 }
 
-// kind is what is kept of one kind of calls.
+// kind holds the labels and statistics of one Op.
 type kind struct {
 	add    []metric.AddOption
 	record []metric.RecordOption
@@ -47,7 +47,7 @@ type kind struct {
 	size   recent
 }
 
-// NewRecorder returns a Recorder that has counted nothing.
+// NewRecorder creates the instruments of a Recorder.
 func NewRecorder(meter metric.Meter) (*Recorder, error) {
 	r := &Recorder{}
 	var errs [4]error
@@ -67,14 +67,14 @@ func NewRecorder(meter metric.Meter) (*Recorder, error) {
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("create the metrics of batches: %w", err)
 	}
-	for _, k := range r.kinds { // shown from the start: what appears with its first increment has no rate
+	for _, k := range r.kinds { // export zeros, because rate() misses the first increment of a new series
 		r.fired.Add(context.Background(), 0, k.add...)
 		r.items.Add(context.Background(), 0, k.add...)
 	}
 	return r, nil
 }
 
-// observe shows what was recorded lately.
+// observe registers the gauges for the recent sizes and durations of calls.
 func (r *Recorder) observe(meter metric.Meter) error {
 	_, err1 := meter.Float64ObservableGauge("queen.fusion.items_per_batch",
 		metric.WithDescription("Items of a call, on average over the last minutes."),
@@ -98,7 +98,7 @@ func (r *Recorder) observe(meter metric.Meter) error {
 	return errors.Join(err1, err2)
 }
 
-// Fired counts a call that took so long.
+// Fired records one call with its number of items and its duration.
 func (r *Recorder) Fired(ctx context.Context, op Op, items int, took time.Duration) {
 	if r == nil {
 		return
@@ -111,19 +111,19 @@ func (r *Recorder) Fired(ctx context.Context, op Op, items int, took time.Durati
 	k.size.add(time.Now(), items)
 }
 
-// EachMillis tells the median and the 99th percentile of the calls of lately, in
-// milliseconds, as 0.5 and 0.99.
+// EachMillis calls tell with the median ("0.5") and the 99th percentile ("0.99") of recent call
+// durations, in milliseconds.
 func (r *Recorder) EachMillis(op Op, tell func(quantile string, value float64)) {
 	r.kinds[op].millis.Each(tell)
 }
 
-// window is how long a value counts in a mean at least; it counts twice as long at most.
+// window is the period of a recent mean. A value stays in the mean for one to two windows.
 const window = time.Minute
 
-// recent is the mean of what was added lately.
+// recent is a moving average over the current and the previous window.
 type recent struct {
-	mu            sync.Mutex
-	began         time.Time // the current window
+	mu            sync.Mutex // protects the fields below
+	began         time.Time  // start of the current window
 	now, previous sum
 }
 
@@ -137,7 +137,7 @@ func (r *recent) add(at time.Time, items int) {
 	r.now.items += int64(items)
 }
 
-// mean is 0 while nothing was added.
+// mean returns the average, or 0 if both windows are empty.
 func (r *recent) mean(at time.Time) float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -145,7 +145,7 @@ func (r *recent) mean(at time.Time) float64 {
 	return float64(r.now.items+r.previous.items) / float64(max(r.now.count+r.previous.count, 1))
 }
 
-// turn begins another window when the current one is over.
+// turn starts a new window if the current one has ended. The caller holds r.mu.
 func (r *recent) turn(at time.Time) {
 	switch age := at.Sub(r.began); {
 	case age >= 2*window:

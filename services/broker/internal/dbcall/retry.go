@@ -16,8 +16,8 @@ const (
 	LastPause  = 500 * time.Millisecond
 )
 
-// Definite says that a failed call changed nothing and may succeed when
-// repeated: its transaction was aborted, or it never started.
+// Definite reports whether a failed call is safe to retry and may then succeed, because its
+// transaction was aborted or never started.
 func Definite(err error) bool {
 	switch store.Classify(err) {
 	case store.RetryLater:
@@ -29,9 +29,9 @@ func Definite(err error) bool {
 	}
 }
 
-// Retry calls op until it succeeds, fails in a way that repeating cannot mend, or
-// the deadline passes; it returns the last error. No attempt starts after the
-// deadline; one that has started is bounded by pgdb.Until and the statement deadline.
+// Retry calls op until it succeeds, fails with an error that is not Definite, or runs out of time,
+// and returns the last error. No retry starts after the deadline. A running attempt is bounded by
+// pgdb.Until and the statement timeout.
 func Retry(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
@@ -42,7 +42,7 @@ func Retry(ctx context.Context, deadline time.Time, op func(context.Context) err
 	}
 }
 
-// RetryRead is Retry for a call that changes nothing: a lost answer is no reason to stop.
+// RetryRead is Retry for a read-only call, which is also safe to retry after a lost response.
 func RetryRead(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	ctx = pgdb.Until(ctx, deadline)
 	for attempt := 0; ; attempt++ {
@@ -53,23 +53,23 @@ func RetryRead(ctx context.Context, deadline time.Time, op func(context.Context)
 	}
 }
 
-// RetrySeries are calls that one goroutine makes one after the other, for each partition of a
-// request. Each has its first attempt, even behind its deadline, unless the one before has
-// found no connection: an outage must not take the time to notice it once for each partition.
+// RetrySeries retries the calls that one goroutine makes in sequence, one for each partition of a
+// request. Each call gets a first attempt even after the deadline, unless the previous call could
+// not get a connection. A request thus waits for a connection timeout once, not once per partition.
 type RetrySeries struct{ outage error }
 
-// Do is the function Retry as a part of the series.
+// Do is Retry for one call of the series.
 func (s *RetrySeries) Do(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	return Retry(ctx, deadline, s.guard(deadline, op))
 }
 
-// Read is the function RetryRead as a part of the series.
+// Read is RetryRead for one call of the series.
 func (s *RetrySeries) Read(ctx context.Context, deadline time.Time, op func(context.Context) error) error {
 	return RetryRead(ctx, deadline, s.guard(deadline, op))
 }
 
-// Outage is the error of the last call, if that has found no connection for as long as it
-// could be repeated.
+// Outage returns the error of the last call if its final attempt could not get a connection, and
+// nil otherwise.
 func (s *RetrySeries) Outage() error { return s.outage }
 
 func (s *RetrySeries) guard(deadline time.Time, op func(context.Context) error) func(context.Context) error {
@@ -85,9 +85,9 @@ func (s *RetrySeries) guard(deadline time.Time, op func(context.Context) error) 
 	}
 }
 
-// Pause waits before the attempt after attempt (counted from 0), with jitter so
-// that transactions that collided do not collide again. It reports false, without
-// waiting, when the pause would outlast the deadline, and when ctx ends.
+// Pause waits after the given attempt, counted from 0. The wait has jitter, so that transactions
+// that collided do not collide again. Pause returns false if ctx ends, or at once if the wait would
+// outlast the deadline.
 func Pause(ctx context.Context, attempt int, deadline time.Time) bool {
 	d := pause(attempt)
 	if time.Until(deadline) <= d {
@@ -103,11 +103,11 @@ func Pause(ctx context.Context, attempt int, deadline time.Time) bool {
 	}
 }
 
-// pause doubles from FirstPause to LastPause and takes a random part of the
-// upper half of it.
+// pause returns a random duration between half and all of a backoff that doubles from FirstPause to
+// LastPause.
 func pause(attempt int) time.Duration {
 	d := LastPause
-	if attempt < 7 { // 5 ms << 7 is beyond LastPause
+	if attempt < 7 { // 5 ms << 7 exceeds LastPause
 		d = min(FirstPause<<attempt, LastPause)
 	}
 	return d/2 + rand.N(d/2)

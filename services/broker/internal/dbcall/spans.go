@@ -9,18 +9,17 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 )
 
-// The span of a shared transaction is a child of the first request that is recorded, so it is
-// recorded whenever one of its requests is, whatever the sampler says. It links to every
-// recorded request in it, and each of them links back. If no request is recorded there is no
-// span, and nothing is allocated.
+// The span of a shared transaction is a child of its first sampled request, so it is recorded
+// whenever one of its requests is. It links to every sampled request, and each of them links back.
+// If no request is sampled, no span is created and nothing is allocated.
 
 const scope = "github.com/queenmq/queen/services/broker"
 
-// RequestsKey is how many recorded requests a transaction carries. A span keeps only so
-// many links (OTEL_SPAN_LINK_COUNT_LIMIT).
+// RequestsKey is the span attribute for the number of sampled requests in a transaction. The links
+// do not show this reliably, because OTEL_SPAN_LINK_COUNT_LIMIT caps them.
 const RequestsKey = attribute.Key("queen.requests")
 
-// RecordedSpan is the span of the request whose context it is, or nil when nobody records it.
+// RecordedSpan returns the span of ctx, or nil if it is not being recorded.
 func RecordedSpan(ctx context.Context) trace.Span {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		return span
@@ -28,13 +27,13 @@ func RecordedSpan(ctx context.Context) trace.Span {
 	return nil
 }
 
-// SpanSet are the recorded requests that share something. The zero one is empty.
+// SpanSet collects the spans of the requests that share a transaction. The zero value is empty.
 type SpanSet struct {
 	list  []trace.Span
 	known map[trace.SpanID]struct{}
 }
 
-// Add takes in the request of a span, once. Nil, and one that nobody records, is none.
+// Add adds a span, unless it is nil, not being recorded, or already in the set.
 func (s *SpanSet) Add(span trace.Span) {
 	if span == nil || !span.IsRecording() {
 		return
@@ -50,8 +49,8 @@ func (s *SpanSet) Add(span trace.Span) {
 	s.list = append(s.list, span)
 }
 
-// Start begins the span of what the requests share. Whoever happens to do the work may
-// be none of them, so without any the context that is returned carries no span.
+// Start starts the span of the shared transaction. If the set is empty, the returned context has no
+// span, because ctx may belong to an unrelated request that happens to run the transaction.
 func (s *SpanSet) Start(ctx context.Context, name string) (context.Context, trace.Span) {
 	if len(s.list) == 0 {
 		if RecordedSpan(ctx) != nil {
@@ -72,7 +71,7 @@ func (s *SpanSet) Start(ctx context.Context, name string) (context.Context, trac
 	return ctx, shared
 }
 
-// FailSpan notes on the span of a context that its work failed.
+// FailSpan sets the status of the span in ctx to an error, if err is not nil.
 func FailSpan(ctx context.Context, err error) {
 	if span := RecordedSpan(ctx); span != nil && err != nil {
 		span.SetStatus(codes.Error, err.Error())

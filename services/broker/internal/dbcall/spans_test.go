@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// unrecorded is the context of a request that the sampler has left out.
+// unrecorded returns the context of a request that was not sampled.
 func unrecorded() context.Context {
 	return trace.ContextWithSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2},

@@ -15,9 +15,9 @@ import (
 // Waiter is one caller's input to a batch and, once it is finished, its result.
 type Waiter[In, Out any] struct {
 	In    In
-	Since time.Time // when it was created
+	Since time.Time // creation time
 
-	span trace.Span // of the request; nil if it is not recorded
+	span trace.Span // the request's span; nil if it is not recorded
 	done chan struct{}
 	out  Out
 	err  error
@@ -54,8 +54,8 @@ func StartSpan[In, Out any](ctx context.Context, name string, batch []*Waiter[In
 type Policy[In, Out any] struct {
 	// Concurrency is how many batches run at once (default 1).
 	Concurrency int
-	// StuckAfter is when a running batch stops counting against Concurrency, so that one
-	// locked row does not hold up all other requests. Zero means never.
+	// StuckAfter is how long a running batch counts against Concurrency, so that one locked row
+	// does not hold up all other requests. Zero means no limit.
 	StuckAfter time.Duration
 	// NotBefore returns the earliest start of the next batch, given when the previous one
 	// started. It runs under the batcher's lock. Call Recheck when its result changes.
@@ -66,7 +66,7 @@ type Policy[In, Out any] struct {
 	// Accept reports whether w joins the batch. It is called for each waiter in order of
 	// arrival, under the batcher's lock. A rejected waiter is offered to the next batch.
 	Accept func(batch []*Waiter[In, Out], w *Waiter[In, Out]) bool
-	// Flush runs a batch and sees to it that every waiter in it is finished.
+	// Flush runs a batch and must finish every waiter in it, possibly after returning.
 	Flush func(batch []*Waiter[In, Out])
 }
 
@@ -211,7 +211,8 @@ func (b *Batcher[In, Out]) take() (batch []*Waiter[In, Out]) {
 	return batch
 }
 
-// flush runs a batch and reports whether it was counted off as stuck.
+// flush runs a batch and reports whether it outlasted StuckAfter, in which case it has already been
+// subtracted from b.running.
 func (b *Batcher[In, Out]) flush(batch []*Waiter[In, Out], release func()) (stuck bool) {
 	defer release()
 	if len(batch) == 0 {

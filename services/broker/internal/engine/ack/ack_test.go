@@ -43,7 +43,7 @@ const (
 	unresolved = "unresolvable: transaction not in the ack window (hash purged or never pushed); if leased, the message redelivers"
 )
 
-// call is one use of AckItems.
+// call records one call of AckItems.
 type call struct {
 	Partition     uuid.UUID
 	Group, Worker string
@@ -51,11 +51,11 @@ type call struct {
 	Statuses      []store.AckStatus
 }
 
-// fakeStore answers by partition; errors come first, in order.
+// fakeStore returns its queued errors first, in order, and then the outcome set for each partition.
 type fakeStore struct {
 	calls    []call
 	outcomes map[uuid.UUID]store.AckOutcome
-	effects  store.AckEffects // of every call
+	effects  store.AckEffects // returned by every call
 	errs     map[uuid.UUID][]error
 	onCall   func()
 
@@ -64,7 +64,7 @@ type fakeStore struct {
 	letters      []store.DeadLetter
 	filed        store.DLQOutcome
 
-	committed int64 // of every cursor
+	committed int64 // offset of every cursor
 	leases    map[string][]store.CursorKey
 	searched  [][]string
 	onSearch  func()
@@ -74,7 +74,7 @@ type fakeStore struct {
 	renewErr error
 	renewal  []any
 
-	// The whole batches: calls, and what each answers before all are carried out.
+	// Calls of AckWhole, and the errors that it returns before it starts to succeed.
 	whole    [][]store.AckRow
 	wholeErr []error
 	rejected map[uuid.UUID]string
@@ -150,7 +150,7 @@ type bundle struct {
 	registry *leases.Registry
 }
 
-// ended is an announced end of a lease.
+// ended records the announcement that a lease has ended.
 type ended struct {
 	Tenant, Partition uuid.UUID
 	Group             string
@@ -332,7 +332,7 @@ func TestAFailingGroupLeavesTheOthersAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		errs  []error
 		text  string
-		calls int // 0: more than one
+		calls int // 0 means more than one
 	}{
 		"no connection":      {many(fmt.Errorf("ack: %w", pgdb.ErrPool)), "pool", 0},
 		"aborted for good":   {many(aborted), "could not serialize", 0},
@@ -433,7 +433,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 
 func TestExtend(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { // a search has to begin within MaxWait
+	synctest.Test(t, func(t *testing.T) { // a search must start within MaxWait
 		b := setup(t)
 		b.store.leases = map[string][]store.CursorKey{"w": {{PartitionID: pid1, Group: "g"}}}
 		b.store.renewed, b.store.expires = 1, "2026-03-01T08:00:00.000123Z"
@@ -466,7 +466,7 @@ func TestALeaseOfThisBrokerIsNotSearched(t *testing.T) {
 
 func TestAnUnknownLeaseRenewsNothing(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { // a search has to begin within MaxWait
+	synctest.Test(t, func(t *testing.T) { // a search must start within MaxWait
 		b := setup(t)
 		res, err := b.svc.Extend(t.Context(), tenant, "w", 30)
 		require.NoError(t, err)
@@ -475,12 +475,12 @@ func TestAnUnknownLeaseRenewsNothing(t *testing.T) {
 	})
 }
 
-// Whoever asks during a search shares the next one, which begins after a pause.
+// Renewals that arrive during a search share the next one, which starts after a pause.
 func TestUnknownLeasesAreSearchedTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
-		const took = 100 * time.Microsecond // so that nobody queues for too long
+		const took = 100 * time.Microsecond // short enough that no renewal times out in the queue
 		b.store.onSearch = func() { time.Sleep(took) }
 		start := time.Now()
 		var wg sync.WaitGroup
@@ -504,7 +504,7 @@ func TestUnknownLeasesAreSearchedTogether(t *testing.T) {
 		cancel()
 		_, err := b.svc.Extend(ctx, tenant, "d", 30)
 		require.ErrorIs(t, err, context.Canceled)
-		time.Sleep(time.Second) // the search ends
+		time.Sleep(time.Second) // let the search end
 	})
 }
 
@@ -531,6 +531,6 @@ func TestARenewalQueuesBehindASearchAsLongAsForASlot(t *testing.T) {
 		require.ErrorIs(t, err, ack.ErrOverloaded)
 		close(end)
 		require.NoError(t, <-first, "a search that has begun is waited for")
-		time.Sleep(time.Minute) // the pauses
+		time.Sleep(time.Minute) // let the pauses after the searches end
 	})
 }

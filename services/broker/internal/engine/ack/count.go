@@ -5,8 +5,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// count has the queues of a request count what was carried out of it. Items that name
-// no partition have no queue.
+// count adds the results of a request to the counters of their queues. Items with an invalid
+// partition id are counted without a queue.
 func (s *Service) count(results []wire.AckResult, groups []*group) {
 	var t collector.Tally
 	nameless := len(results)

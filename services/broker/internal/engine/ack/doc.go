@@ -1,13 +1,13 @@
-// Package ack carries out acknowledgements and lease renewals.
+// Package ack handles acknowledgements and lease renewals.
 //
-// The items of a request are sorted into groups of one partition, lease and consumer group.
-// Each takes one of three ways, which differ in nothing but speed:
+// The items of a request are grouped by partition, lease and consumer group. Each group takes one
+// of three paths, which differ only in speed:
 //
-//	whole    the registry knows it as a batch that was delivered here: the cursor moves
-//	         to its end, in a transaction that others share (package ackfusion)
-//	foreign  several completed messages under a lease that is not known here: the same,
-//	         if the database finds that they are the leased batch
-//	by hash  everything else, and what the first two refuse: the database resolves each
-//	         message, in a call for this group alone. For messages that are older than
-//	         the sidecar it asks for their ids first (package lateack)
+//	full batch  The ack registry shows that this broker delivered exactly these messages.
+//	            The cursor moves to the end of the batch in a shared transaction (ackfusion).
+//	foreign     Several messages are completed under a lease that this broker does not know.
+//	            They take the same path, and the database checks that they are the leased batch.
+//	by hash     All other groups, and those that the first two paths reject. The database
+//	            resolves each message, in one call per group. For messages older than the
+//	            sidecar, a LateResolver supplies the ids.
 package ack

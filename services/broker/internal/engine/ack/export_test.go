@@ -2,7 +2,7 @@ package ack
 
 import "github.com/queenmq/queen/pkg/wire"
 
-// Groups are the positions of items by group, and those that belong to none.
+// Groups returns the positions of the items in each group, and those of the rejected items.
 func Groups(items []wire.AckItem) (groups [][]int, rejected []int) {
 	results := make([]wire.AckResult, len(items))
 	for _, g := range split(items, results) {

@@ -15,9 +15,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Extend renews every live lease of a worker. The registry knows where the leases
-// are that this broker has given out, or has renewed before; others are searched
-// once.
+// Extend renews every live lease with the given id. The registry knows the cursors of leases that
+// this broker has granted or renewed. Any other lease is searched for in the database once.
 func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error) {
 	res := wire.ExtendResult{LeaseID: leaseID}
 	deadline := time.Now().Add(s.deadline)
@@ -42,11 +41,11 @@ func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, secon
 	return res, err
 }
 
-// maxKeep bounds, in seconds, how long a renewed lease is remembered. One that is
-// forgotten is searched again.
+// maxKeep limits how long the registry remembers a renewed lease, in seconds. After that, the next
+// renewal searches for it again.
 const maxKeep = 24 * 60 * 60
 
-// cursors are all cursors at which a lease can be live.
+// cursors returns all cursors on which the lease may be live.
 func (s *Service) cursors(ctx context.Context, leaseID string) ([]store.CursorKey, error) {
 	known, ok := s.Registry.Partitions(leaseID)
 	if !ok {

@@ -20,11 +20,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
 )
 
-// The wire texts for items that could not act.
+// Error texts for items that had no effect.
 const (
 	textStale = "already committed: the cursor moved past this message before this ack"
 	textLost  = "unresolvable: transaction not in the ack window (hash purged or never pushed); if leased, the message redelivers"
-	// These two take the offset.
+	// These two are formatted with the item's offset.
 	textMismatched = "invalid offset: the message at %d has another transactionId"
 	textOutside    = "invalid offset: %d is not in the leased batch"
 )
@@ -34,35 +34,36 @@ type groupKey struct {
 	lease, group string
 }
 
-// group is the part of a request that is one database call.
+// group is the items of a request that share a partition, a lease and a consumer group. They are
+// acknowledged in one database call.
 type group struct {
 	groupKey
 	items    []int // positions in the request
 	hashes   [][16]byte
 	statuses []store.AckStatus
-	offsets  []int64 // nil if no item carries one
-	// unleased are those of the items that name no lease, if the others do; see join.
+	offsets  []int64 // nil if no item has an offset
+	// unleased holds the items without a lease id that join merged into this group.
 	unleased *group
-	// batch is set while the group is known to be a whole batch.
+	// batch is set if the registry recognized the group as a full batch.
 	batch leases.Taken
-	// foreign is set in its place when the database has to find that out.
+	// foreign is set instead if the database has to check that the group is a full batch.
 	foreign bool
-	// unsure is set when the batch may have been committed, and the answer lost.
+	// unsure is set if the database's response was lost, so the batch may have been committed.
 	unsure bool
-	// err is why the group, or its dead letter, was not carried out.
+	// err is the error that failed the group or its dead letter.
 	err error
 }
 
-// split sorts items into groups, in order of appearance, and answers those whose
-// partition id is none. Items of a group mostly stand together: it is looked up once
-// for all of them, and they lie in memory that is made once for all groups.
+// split groups the items in order of first appearance, and rejects those with an invalid partition
+// id. The items of a group are usually adjacent, so the group is looked up once per run of items,
+// and all groups share one set of backing arrays.
 func split(items []wire.AckItem, results []wire.AckResult) []*group {
 	var groups []*group
 	byKey := make(map[groupKey]*group)
 	room := group{
 		items: make([]int, 0, len(items)), hashes: make([][16]byte, 0, len(items)), statuses: make([]store.AckStatus, 0, len(items)),
 	}
-	var g *group // of the item before
+	var g *group // the group of the previous item
 	for i := range items {
 		it := &items[i]
 		if g == nil || !together(it, &items[i-1]) {
@@ -84,9 +85,8 @@ func split(items []wire.AckItem, results []wire.AckResult) []*group {
 	return groups
 }
 
-// join moves items that name no lease into the first group that names one for the same
-// cursor. In a call of their own they would not see its failed items, and could move the
-// cursor past them.
+// join moves items without a lease id into the first group that has one for the same cursor. A
+// separate call would not see that group's failed items, and could move the cursor past them.
 func join(groups []*group, items []wire.AckItem) []*group {
 	if len(groups) < 2 || !slices.ContainsFunc(groups, func(g *group) bool { return g.lease == "" }) {
 		return groups
@@ -124,20 +124,20 @@ func (g *group) add(i int, it *wire.AckItem) {
 	g.statuses = append(g.statuses, store.AckStatus(it.Status))
 }
 
-// together says that two items are of one group.
+// together reports whether two items belong to the same group.
 func together(a, b *wire.AckItem) bool {
 	return a.PartitionID == b.PartitionID && a.LeaseID == b.LeaseID && a.Group == b.Group
 }
 
-// close leaves the memory behind the items of a group to the next one. A group that
-// goes on later gets some of its own.
+// close clips the group's slices, because the next group uses the memory that follows them. If the
+// group gets more items later, append reallocates.
 func (g *group) close() {
 	if g != nil {
 		g.items, g.hashes, g.statuses = slices.Clip(g.items), slices.Clip(g.hashes), slices.Clip(g.statuses)
 	}
 }
 
-// completed says that nothing but success was reported.
+// completed reports whether every item has the status completed.
 func (g *group) completed() bool {
 	for _, s := range g.statuses {
 		if s != store.AckCompleted {
@@ -147,7 +147,7 @@ func (g *group) completed() bool {
 	return true
 }
 
-// runGroup makes the call of one group and fills in its results.
+// runGroup acknowledges one group by hash and fills in its results.
 func (s *Service) runGroup(
 	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, g *group,
 ) {
@@ -163,7 +163,7 @@ func (s *Service) runGroup(
 	}
 	if !out.OK {
 		g.reject(results, out.Error)
-		if g.unleased != nil { // a lease that is not valid does not concern them
+		if g.unleased != nil { // an invalid lease does not affect items that named none
 			s.runGroup(ctx, calls, deadline, tenant, items, results, g.unleased)
 			g.err = g.unleased.err
 		}
@@ -176,13 +176,14 @@ func (s *Service) runGroup(
 	}
 	if out.Released {
 		s.Late.Forget(g.lateLease())
-		// After a lost answer the partition may long be leased anew: it has to be looked at, not cleared.
+		// After a lost response the partition may have been leased again, so it must be checked
+		// instead of being marked as drained.
 		s.released(tenant, g, !out.DLQ && !out.Dropped && g.completed() && !g.unsure)
 	}
 }
 
-// submit sends a group to the database, and again with the ids of old messages if it asks
-// for them. It asks once more only if a purge or another lease came in between.
+// submit sends a group to the database. If the database needs the ids of old messages, submit reads
+// them and sends the group again. This repeats only if a purge or a new lease intervenes.
 func (s *Service) submit(ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, g *group) (out store.AckReport, err error) {
 	lease := g.lateLease()
 	acks := store.AckItems{
@@ -206,9 +207,8 @@ func (g *group) lateLease() Lease {
 	return Lease{CursorKey: store.CursorKey{PartitionID: g.partition, Group: g.group}, Worker: g.lease}
 }
 
-// settled looks whether a refusal only says that the batch was committed before
-// its answer was lost. A cursor at the end of the batch proves that all of it is
-// done.
+// settled checks whether the group was rejected only because an earlier attempt, whose response was
+// lost, had already committed it. A cursor at or past the end of the batch proves that.
 func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, rejection store.AckReport) (store.AckReport, error) {
 	var committed int64
 	var found bool
@@ -223,8 +223,8 @@ func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, rej
 	return rejection, err
 }
 
-// handOff completes a dead-letter request and adjusts the results: the lease
-// ends with it, or the item that asked for it is rejected.
+// handOff stores the dead letter that an ack produced and updates the results. On success the lease
+// ends. Otherwise the item that caused the dead letter fails.
 func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
 	head := out.Effects.Head()
 	rejection, err := s.Letters.File(ctx, deadline, deadletter.Poison{
@@ -246,7 +246,7 @@ func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.
 	}
 }
 
-// abort reports that the call of a group has failed.
+// abort fails every item of the group with err.
 func (g *group) abort(results []wire.AckResult, err error) {
 	g.err = err
 	g.reject(results, errtext.Of(err))
@@ -263,7 +263,7 @@ func (g *group) reject(results []wire.AckResult, text string) {
 	}
 }
 
-// accept reports a group that was carried out, with the items that could not act.
+// accept fills in the results of a committed group, including errors for items that had no effect.
 func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 	for n, i := range g.items {
 		r := &results[i]
@@ -287,8 +287,8 @@ func (g *group) accept(results []wire.AckResult, out *store.AckReport) {
 	}
 }
 
-// released tells whom it concerns that a lease has ended; full says that its whole
-// batch was settled.
+// released reports the end of a lease to the registry and the announcer. full is true if the whole
+// batch was completed.
 func (s *Service) released(tenant uuid.UUID, g *group, full bool) {
 	s.Registry.Released(g.partition, g.group, g.lease)
 	s.Announcer.Released(tenant, g.partition, g.group, "", "", full)

@@ -12,8 +12,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 )
 
-// The groups of a request in which items of several partitions and leases stand in
-// any order, some of them in runs.
+// The request mixes items of several partitions and leases in random order, with some adjacent
+// runs.
 func TestItemsAreGroupedWhereverTheyStand(t *testing.T) {
 	t.Parallel()
 	ids := []string{uuid.NewString(), uuid.NewString(), uuid.NewString(), "none"}

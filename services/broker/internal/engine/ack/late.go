@@ -16,18 +16,18 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// This file supplies the transaction ids of leased messages that are older than the
-// sidecar, so that a group which lags or replays can acknowledge them like any others.
+// This file supplies the transaction ids of leased messages that are older than the sidecar, so
+// that a lagging or replaying group can acknowledge them like any others.
 //
-// The database resolves every ack, but cannot decode segments. When a part of a leased
-// batch lies below txns_start, it does nothing and names that part. The caller reads the
-// ids here and sends the ack again with them. They are cached for the next ack under the
-// same lease, so a batch that is acknowledged message by message is read once.
+// The database resolves every ack, but cannot decode segments. When part of a leased batch lies
+// below txns_start, it changes nothing and returns that range. The caller reads the ids here and
+// sends the ack again with them. The ids are cached per lease, so a batch that is acknowledged
+// message by message is read only once.
 
 const (
 	// lateCacheBytes bounds the cache: it holds the ids of about 250,000 messages.
 	lateCacheBytes = 4 << 20
-	// lateEntryBytes is what an entry costs beside its texts and hashes.
+	// lateEntryBytes is the overhead of a cache entry, excluding its strings and hashes.
 	lateEntryBytes = 256
 )
 
@@ -36,28 +36,28 @@ type OldIDStore interface {
 	PurgedSpan(ctx context.Context, partition uuid.UUID, first, last int64) (segments []store.Segment, purged bool, err error)
 }
 
-// Lease is a cursor and the lease that an ack names for it, "" for none.
+// Lease identifies a cursor and the lease id that an ack gives for it, which may be empty.
 type Lease struct {
 	store.CursorKey
 	Worker string
 }
 
-// LateResolver reads and caches ids. It is safe for concurrent use; a nil one has no ids and
-// is never asked for any.
+// LateResolver reads and caches the ids of old messages. It is safe for concurrent use. On a nil
+// LateResolver, Known returns nil, and the database then never requests ids.
 type LateResolver struct {
 	store  OldIDStore
 	reader *segment.Reader
 
 	mu sync.Mutex // protects cache and size
-	// An offset never changes its id, so an entry that outlives its lease does no harm.
+	// The id at an offset never changes, so an entry that outlives its lease is harmless.
 	cache *simplelru.LRU[Lease, *store.OldIDs]
 	size  int
 }
 
-// NewLateResolver returns a resolver over a store.
+// NewLateResolver returns a LateResolver with an empty cache.
 func NewLateResolver(s OldIDStore, reader *segment.Reader) *LateResolver {
 	r := &LateResolver{store: s, reader: reader}
-	// It fails only for a size below 1.
+	// NewLRU fails only for a size below 1.
 	r.cache, _ = simplelru.NewLRU(math.MaxInt, func(l Lease, ids *store.OldIDs) { r.size -= cost(l, ids) })
 	return r
 }
@@ -90,8 +90,8 @@ func (r *LateResolver) Forget(l Lease) {
 	r.cache.Remove(l)
 }
 
-// Read returns the ids of the offsets that the database has asked for. Attempts start
-// until the deadline.
+// Read reads and caches the ids of the offsets that the database requested. It retries until the
+// deadline.
 func (r *LateResolver) Read(ctx context.Context, deadline time.Time, l Lease, purged store.OffsetRange) (*store.OldIDs, error) {
 	var segments []store.Segment
 	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) (err error) {
@@ -109,7 +109,7 @@ func (r *LateResolver) Read(ctx context.Context, deadline time.Time, l Lease, pu
 	return ids, nil
 }
 
-// hashes returns the ids of the end of a range, as far back as its segments are stored.
+// hashes returns the id hashes of the longest suffix of span whose segments are still stored.
 func (r *LateResolver) hashes(segments []store.Segment, span store.OffsetRange) ([]byte, error) {
 	byEnd := make(map[int64]store.Segment, len(segments))
 	for _, s := range segments {
@@ -133,7 +133,7 @@ func (r *LateResolver) hashes(segments []store.Segment, span store.OffsetRange) 
 }
 
 func (r *LateResolver) remember(l Lease, ids *store.OldIDs) {
-	// The names may point into the body of a request.
+	// The strings may point into the request body, which the cache must not retain.
 	l.Group, l.Worker = strings.Clone(l.Group), strings.Clone(l.Worker)
 	r.mu.Lock()
 	defer r.mu.Unlock()

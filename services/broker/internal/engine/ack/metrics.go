@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// metrics counts items by the status sent, and by what became of it.
+// metrics counts items by their status and outcome.
 type metrics struct {
 	items [statuses][outcomes]*telemetry.Counter
 }

@@ -27,20 +27,20 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// ErrOverloaded refuses a request that changed nothing.
+// ErrOverloaded rejects a request before it has changed anything.
 var ErrOverloaded = admission.ErrOverloaded
 
-// ErrUnavailable comes with the results of a request that did not reach the database
-// and settled no item.
+// ErrUnavailable is returned, together with the results, if the database was unavailable and no
+// item succeeded.
 var ErrUnavailable = errors.New("database unavailable")
 
-// DeadlineDefault is how long a request keeps trying.
+// DeadlineDefault is the default of Config.Deadline.
 const DeadlineDefault = 10 * time.Second
 
-// piecemealLeases bounds the leases that are known to be acknowledged in parts.
+// partialLeases is the capacity of Service.partial.
 const piecemealLeases = 1024
 
-// Store is the part of the store that acknowledging needs.
+// Store is the part of the store that a Service needs.
 type Store interface {
 	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
@@ -48,46 +48,47 @@ type Store interface {
 	RenewLanes(ctx context.Context, worker string, seconds int, at []store.CursorKey) (renewed int, expiresAt string, err error)
 }
 
-// Batches commits whole batches: an ackfusion.Fuser, or a Direct.
+// Batches commits full batches. ackfusion.Fuser and ackfusion.Direct implement it.
 type Batches interface {
 	Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.Result, error)
 }
 
-// Announcer hears of leases that have ended.
+// Announcer is notified when a lease ends.
 type Announcer interface {
 	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
 }
 
 // Config holds the settings of a Service. Zero values take the defaults.
 type Config struct {
-	// Deadline is how long a request may start another attempt (default 10 s).
+	// Deadline is how long a request retries (default 10 s).
 	Deadline time.Duration
 }
 
-// Deps are what a Service works with.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Store      Store
 	Batches    Batches
-	Registry   *leases.Registry // nil remembers nothing
-	Late       *LateResolver    // nil leaves batches beyond the ack window to the registry
+	Registry   *leases.Registry // nil disables the registry
+	Late       *LateResolver    // if nil, only the registry can resolve messages older than the sidecar
 	Letters    *deadletter.Filer
 	Admission  *admission.Gate
 	Announcer  Announcer
-	Counters   *collector.Counters // nil counts nothing
-	Partitions *partitions.Memo    // names the queues for them
+	Counters   *collector.Counters // nil disables counting
+	Partitions *partitions.Memo    // maps partitions to queues for Counters
 	Meter      metric.Meter
 	Logger     *slog.Logger
 }
 
-// Service carries out acknowledgements. It is safe for concurrent use.
+// Service handles acknowledgements and lease renewals. It is safe for concurrent use.
 type Service struct {
 	Deps
 	deadline time.Duration
 	metrics  *metrics
 	finder   *fusion.Batcher[string, []store.CursorKey]
-	// piecemeal are leases under which an ack was no whole batch: nor will the next one be.
+	// partial holds the leases for which an ack was not a full batch. Their later acks cannot be
+	// full batches either, so they skip that path.
 	piecemeal *lru.Cache[string, struct{}]
-	// failures keeps an outage from filling the log; the metrics count them all.
+	// failures limits the log rate during an outage. The metrics count every failure.
 	failures rate.Sometimes
 }
 
@@ -109,12 +110,12 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return s, nil
 }
 
-// Ack carries out the acknowledgements of one request and returns one result for
-// each, in request order. Groups of one partition, lease and consumer group are
-// independent: a failing one does not affect the others. A client that leaves
-// after admission does not stop its acknowledgements half way. An error without
-// results (ErrOverloaded, or the context's) means that nothing was changed. ErrUnavailable
-// comes with the results.
+// Ack applies the acknowledgements of one request and returns one result for each, in request
+// order. Groups of one partition, lease and consumer group succeed or fail independently. Once the
+// request is admitted, a client that disconnects does not interrupt it.
+//
+// ErrOverloaded and the context's error come without results and mean that nothing was changed.
+// ErrUnavailable comes with results.
 func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest) ([]wire.AckResult, error) {
 	results := make([]wire.AckResult, len(req.Items))
 	for i := range req.Items {
@@ -140,10 +141,10 @@ func unavailable(results []wire.AckResult, groups []*group) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, groups[i].err)
 }
 
-// run carries out the groups: first those that go by their hashes, then the whole
-// batches, and those of them that were refused by their hashes, too. Groups on one
-// cursor keep their order, since a whole batch is alone on its cursor. The steps by hash
-// share a deadline, and an outage that the first has waited out ends the request.
+// run acknowledges the groups in three steps: those that need hashes, the full batches, and then,
+// by hash, the full batches that were rejected. Groups on the same cursor keep their order, because
+// a group that shares its cursor is never treated as a full batch. The two steps by hash share a
+// deadline, and an outage that lasts through the first step ends the request.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
 	whole, rest := s.sort(groups)
 	deadline := time.Now().Add(s.deadline)
@@ -173,7 +174,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckIte
 	return nil
 }
 
-// byHash works through groups one after another under one slot.
+// byHash acknowledges groups one after another, holding one admission slot.
 func (s *Service) byHash(
 	ctx context.Context, calls *dbcall.RetrySeries, deadline time.Time, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group,
 ) error {
@@ -185,7 +186,7 @@ func (s *Service) byHash(
 		return err
 	}
 	defer release()
-	// A group must not be left half done because its client did not wait.
+	// A client that disconnects must not leave a group half done.
 	work := context.WithoutCancel(ctx)
 	for _, g := range groups {
 		s.runGroup(work, calls, deadline, tenant, items, results, g)

@@ -11,11 +11,11 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 )
 
-// wholeBatch is the report of an ack that completed its batch.
+// fullBatch is the report of an ack that completed its whole batch.
 var wholeBatch = store.AckReport{AckOutcome: store.AckOutcome{OK: true, Released: true}}
 
-// sort tells the groups that are exactly a batch which this broker has delivered,
-// or look like one of another broker, all of it completed, from the rest.
+// classify separates full batches from the other groups. A full batch has only completed items, and
+// either matches a batch that this broker delivered or looks like another broker's batch.
 func (s *Service) sort(groups []*group) (whole, rest []*group) {
 	shared := cursorsOf(groups)
 	for _, g := range groups {
@@ -33,14 +33,15 @@ func (s *Service) sort(groups []*group) (whole, rest []*group) {
 	return whole, rest
 }
 
-// foreign says that a group is likely to be a whole batch that another broker has
-// delivered; the database decides. A single message is as likely to be a part of one.
+// foreign reports whether a group is probably a full batch that another broker delivered. The
+// database makes the final check. A single message does not qualify, because it is just as likely
+// to be part of a larger batch.
 func (s *Service) foreign(g *group) bool {
 	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.piecemeal.Contains(g.lease) &&
 		(g.offsets == nil || store.Consecutive(g.offsets))
 }
 
-// row is the cursor move of a whole batch.
+// row returns the cursor update for a full batch.
 func (g *group) row() store.AckRow {
 	row := store.AckRow{PartitionID: g.partition, Group: g.group, Worker: g.lease, End: g.batch.End, Count: len(g.hashes)}
 	if g.foreign {
@@ -52,8 +53,8 @@ func (g *group) row() store.AckRow {
 	return row
 }
 
-// cursorsOf finds the cursors on which more than one group acts; nil for none,
-// which is the rule.
+// cursorsOf reports for each cursor whether more than one group uses it. It returns nil in the
+// common case of a single group.
 func cursorsOf(groups []*group) map[store.CursorKey]bool {
 	if len(groups) < 2 {
 		return nil
@@ -67,8 +68,8 @@ func cursorsOf(groups []*group) map[store.CursorKey]bool {
 	return shared
 }
 
-// commit moves the cursors of whole batches to their ends. It returns the groups
-// that have to go by their hashes. An error means that nothing was changed.
+// commit moves the cursors of full batches to their ends. It returns the groups that must be
+// retried by hash. An error means that nothing was changed.
 func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.AckResult, whole []*group) (again []*group, err error) {
 	if len(whole) == 0 {
 		return nil, nil
@@ -92,7 +93,7 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 			s.piecemeal.Add(g.lease, struct{}{})
 			again = append(again, g)
 		case ackfusion.Unknown:
-			if g.foreign { // without its end the cursor cannot tell what became of it
+			if g.foreign { // the batch's end is unknown, so the cursor cannot show whether it committed
 				s.fail(ctx, results, g, v.Err)
 				continue
 			}
@@ -111,8 +112,7 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 	return again, nil
 }
 
-// fail refuses a group of which nothing was committed. The batch is remembered for
-// the next try.
+// fail fails a full batch and returns it to the registry for the client's next attempt.
 func (s *Service) fail(ctx context.Context, results []wire.AckResult, g *group, err error) {
 	s.putBack(g)
 	if !errors.Is(err, ErrOverloaded) {

@@ -22,7 +22,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// delivered tells the registry of a batch of ids.
+// delivered records a batch of ids in the registry.
 func (b *bundle) delivered(partition uuid.UUID, worker string, end int64, ids ...string) {
 	var hashes []byte
 	for _, id := range ids {
@@ -122,7 +122,7 @@ func TestAWholeBatchMayCarryItsOffsets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		lease   string
-		offsets []int64 // of a and b
+		offsets []int64 // offsets of the items a and b
 		whole   bool
 	}{
 		"known here":        {"w", []int64{6, 7}, true},
@@ -164,8 +164,8 @@ func TestARejectedBatchGoesByItsHashes(t *testing.T) {
 	require.Len(t, b.store.calls, 1)
 }
 
-// The hash form cannot tell its own lease's end from any other: it would call the
-// batch refused that is done.
+// An ack by hash cannot tell whether its own earlier attempt ended the lease. Without reading the
+// cursor, it would report a committed batch as rejected.
 func TestALostAnswerIsLookedUp(t *testing.T) {
 	t.Parallel()
 	lost := fmt.Errorf("ack batch: %w", context.DeadlineExceeded)
@@ -222,7 +222,7 @@ func TestAnAbortedBatchIsTriedAgain(t *testing.T) {
 	})
 }
 
-// fill takes all slots until the returned function is called.
+// fill holds all admission slots until the returned function is called.
 func (b *bundle) fill(t *testing.T) (free func()) {
 	t.Helper()
 	var held []func()
@@ -255,7 +255,7 @@ func TestOverloadForgetsNoBatch(t *testing.T) {
 	require.Len(t, b.store.whole, 1)
 }
 
-// Once something was changed an overload is the answer of its items alone.
+// Once part of a request is committed, overload fails only the remaining items.
 func TestOverloadAfterAPartWasDone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -282,7 +282,7 @@ func (overloaded) Ack(context.Context, []store.AckRow) ([]ackfusion.Result, erro
 	return nil, ack.ErrOverloaded
 }
 
-// thenFull fills the gate after the whole batches.
+// thenFull commits the full batches and then takes all admission slots.
 type thenFull struct {
 	ack.Batches
 	fill func()
@@ -308,7 +308,7 @@ func (committing) Ack(_ context.Context, batches []store.AckRow) ([]ackfusion.Re
 	return make([]ackfusion.Result, len(batches)), nil
 }
 
-// What an ack costs beside its transaction.
+// This measures the cost of an ack without its database transaction.
 func BenchmarkAckOfAWholeBatch(b *testing.B) {
 	for _, n := range []int{1, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -1,3 +1,6 @@
-// Package deadletter completes the dead-letter hand-off of a poison message,
-// whose offset the database reports and whose content only the broker can read.
+// Package deadletter stores and replays dead letters.
+//
+// When an ack gives up on a message, the database reports only its offset, because it cannot decode
+// segments. Filer reads the message and stores it as a dead letter. Replayer pushes a dead letter
+// again as a new message.
 package deadletter

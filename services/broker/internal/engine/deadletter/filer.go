@@ -19,42 +19,44 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 )
 
-// Rejected is the wire text for a hand-off whose message is gone.
+// Rejected is the error text for a message that cannot be dead-lettered because it is missing or
+// unreadable.
 const Rejected = "dlq rejected"
 
-// DefaultReason is filed when no acknowledgement gave one.
+// DefaultReason is stored if no acknowledgement gave a reason.
 const DefaultReason = "Retries exhausted"
 
-// Store is the part of the store that the hand-off needs.
+// Store is the part of the store that a Filer needs.
 type Store interface {
 	SegmentAt(ctx context.Context, partition uuid.UUID, offset int64) (store.Segment, bool, error)
 	DLQHead(ctx context.Context, d store.DeadLetter) (store.DLQOutcome, error)
 }
 
-// Poison is a message whose cursor stands before it, its lease still held.
+// Poison identifies a message to dead-letter. It is the next message of its cursor, and its lease
+// is still held.
 type Poison struct {
 	PartitionID uuid.UUID
 	Group       string
-	Worker      string // holder of the lease, which the ack has prolonged for the hand-off
+	Worker      string // the lease id; the ack extended the lease to cover this step
 	Offset      int64
 	Reason      string // see Reason
 }
 
-// Filer completes hand-offs. It is safe for concurrent use.
+// Filer stores dead letters. It is safe for concurrent use.
 type Filer struct {
 	store  Store
 	reader *segment.Reader
 	logger *slog.Logger
 }
 
-// NewFiler returns a filer over a store.
+// NewFiler returns a Filer that reads segments with r.
 func NewFiler(s Store, r *segment.Reader, l *slog.Logger) *Filer {
 	return &Filer{store: s, reader: r, logger: l}
 }
 
-// File files one message and moves its cursor past it. It returns a wire text
-// when that was refused, and an error when the database failed. Attempts start
-// until the deadline.
+// File stores one message as a dead letter and moves its cursor past it, retrying until the
+// deadline. It returns an error text for the client if the message was rejected, and an error if
+// the database failed.
 func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejection string, err error) {
 	letter, rejection, err := f.letter(ctx, deadline, p)
 	if rejection != "" || err != nil {
@@ -63,7 +65,7 @@ func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejecti
 	return f.head(ctx, deadline, letter)
 }
 
-// letter reads the message.
+// read builds the dead letter from the message's segment.
 func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store.DeadLetter, string, error) {
 	var seg store.Segment
 	var found bool
@@ -76,7 +78,7 @@ func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store
 		return store.DeadLetter{}, "", fmt.Errorf("read poison message: %w", err)
 	}
 	if !found {
-		return store.DeadLetter{}, Rejected, nil // retention was faster
+		return store.DeadLetter{}, Rejected, nil // retention has already deleted it
 	}
 	frame, err := f.reader.Frame(seg.Blob, int(p.Offset-seg.Base))
 	if err != nil {
@@ -91,8 +93,8 @@ func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store
 	}, "", nil
 }
 
-// head files the letter. After a lost answer it asks again; being told then that
-// the lease is gone means that the first time did it.
+// insert stores the dead letter. It retries after a lost response. If the retry finds the lease
+// gone, the first attempt has committed.
 func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadLetter) (rejection string, err error) {
 	ctx, lost := pgdb.Until(ctx, deadline), false
 	for attempt := 0; ; attempt++ {
@@ -115,8 +117,8 @@ func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadL
 	}
 }
 
-// Reason picks the error text for a dead letter: that of the item at position head, else
-// the first that a negative acknowledgement gives. item returns an item by its position.
+// Reason picks the error text for a dead letter from n items: that of the item at position head, or
+// else the first one given by an item that is not completed. item returns the item at a position.
 func Reason(n, head int, item func(int) *wire.AckItem) string {
 	text := item(head).Error
 	for i := 0; i < n && text == ""; i++ {
@@ -127,8 +129,8 @@ func Reason(n, head int, item func(int) *wire.AckItem) string {
 	return text
 }
 
-// storable drops what a text column refuses: a reason must not keep its message
-// from being filed (design rule 9).
+// storable removes the bytes that a text column rejects, so that a bad reason cannot prevent a dead
+// letter from being stored (invariant dead-letters-accept-any-payload).
 func storable(text string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(text, "\uFFFD"), "\x00", "")
 }

@@ -26,7 +26,7 @@ var (
 
 const leaseGone = "invalid or expired lease"
 
-// fakeStore holds one segment and answers filings from a list.
+// fakeStore holds one segment and returns a list of responses from DLQHead.
 type fakeStore struct {
 	segment store.Segment
 	found   bool
@@ -91,7 +91,7 @@ func TestTheMessageIsFiledAsItWasSent(t *testing.T) {
 func TestReasons(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		errors []string // of a completed item and of failed ones, the last of which is the head
+		errors []string // one completed item, then failed items; the last one is dead-lettered
 		want   string
 	}{
 		"of the poison message":             {[]string{"", "other", "mine"}, "mine"},

@@ -14,48 +14,48 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 )
 
-// ReplayPrefix is what the transaction id of a replayed message begins with; the id of its
-// dead letter follows. So a letter that is replayed twice is a duplicate.
+// ReplayPrefix and the dead letter's id form the transaction id of a replayed message, so a second
+// replay of the same dead letter is a duplicate.
 const ReplayPrefix = "dlq:"
 
-// ReplayDeadlineDefault is how long a move keeps trying.
+// ReplayDeadlineDefault is how long a replay retries by default.
 const ReplayDeadlineDefault = 10 * time.Second
 
-// ReplayStore is the part of the store that a move needs.
+// ReplayStore is the part of the store that a Replayer needs.
 type ReplayStore interface {
 	DLQReplay(ctx context.Context, r store.Replay) (store.Replayed, error)
 }
 
-// Announcer hears of committed messages.
+// Announcer is notified of committed messages.
 type Announcer interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 }
 
-// ReplayDeps are what a Replayer works with.
+// ReplayDeps are the dependencies of a Replayer.
 type ReplayDeps struct {
 	Store     ReplayStore
 	Packer    *segment.Packer
 	IDs       *mint.Source
 	Announcer Announcer
-	Counters  *collector.Counters // nil counts nothing
+	Counters  *collector.Counters // nil disables counting
 }
 
-// Replayer moves dead letters. It is safe for concurrent use.
+// Replayer moves dead letters back into partitions. It is safe for concurrent use.
 type Replayer struct {
 	deadline time.Duration
 	ReplayDeps
 }
 
-// NewReplayer returns a service whose moves keep trying until the deadline, the default when
+// NewReplayer returns a Replayer that retries for the given time, or for ReplayDeadlineDefault if
 // that is zero.
 func NewReplayer(deadline time.Duration, deps ReplayDeps) *Replayer {
 	return &Replayer{cmp.Or(deadline, ReplayDeadlineDefault), deps}
 }
 
-// Move is one letter on its way to a partition.
+// Move is a request to replay one dead letter into a partition.
 type Move struct {
 	Tenant           uuid.UUID
-	ProducerSub      string // who asks, "" for nobody
+	ProducerSub      string // the authenticated caller, or ""
 	Letter           store.Letter
 	Queue, Partition string
 }
@@ -63,13 +63,13 @@ type Move struct {
 // Moved is the outcome of a Move.
 type Moved struct {
 	store.Replayed
-	MessageID     uuid.UUID // of the new message; zero when it was not stored
+	MessageID     uuid.UUID // id of the new message; zero if none was stored
 	TransactionID string
 }
 
-// Move writes the letter as a new message at the end of a partition and deletes it, in one
-// transaction, and announces the message. After an error nothing was done, unless
-// store.Ambiguous says that the answer was lost.
+// Move appends the dead letter to a partition as a new message and deletes it, in one transaction,
+// and then announces the message. An error means that nothing was changed, unless store.Ambiguous
+// reports that the response was lost.
 func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 	id, err := s.IDs.New()
 	if err != nil {

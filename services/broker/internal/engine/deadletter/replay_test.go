@@ -17,7 +17,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 )
 
-// fakeReplayStore answers from a list, and then that it moved the letter.
+// fakeReplayStore returns its list of responses, and after that reports success.
 type fakeReplayStore struct {
 	answers []any // error or store.Replayed
 	calls   []store.Replay

@@ -20,7 +20,7 @@ import (
 
 const mib = 1 << 20
 
-// noise is a payload that does not compress; payloads are opaque here.
+// noise returns an incompressible payload. It is not JSON, which this layer does not check.
 func noise(size int) string {
 	raw := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte([]byte(fmt.Sprintf("%032d", rand.Int64())))).Read(raw) // never fails
@@ -34,7 +34,7 @@ func noises(sizes ...int) (payloads []string) {
 	return payloads
 }
 
-// partitionOf makes the items of one partition; the transaction id of each is its index.
+// partitionOf returns items for one partition, each with its index as its transaction id.
 func partitionOf(payloads []string) (items []wire.PushItem) {
 	for i, payload := range payloads {
 		items = append(items, item("q", "a", fmt.Sprint(i), payload))
@@ -42,7 +42,7 @@ func partitionOf(payloads []string) (items []wire.PushItem) {
 	return items
 }
 
-// counts checks every call against the bound, and tells how many messages each had.
+// counts checks every call against the byte limit and returns the number of messages in each.
 func (b *bundle) counts(t *testing.T) (counts []int) {
 	t.Helper()
 	for _, call := range b.store.calls {
@@ -56,7 +56,7 @@ func (b *bundle) counts(t *testing.T) (counts []int) {
 	return counts
 }
 
-// requireStored compares the partition with the items, in order.
+// requireStored checks that the partition holds exactly the items, in order.
 func (b *bundle) requireStored(t *testing.T, items []wire.PushItem) {
 	t.Helper()
 	frames := b.stored(t, "q", "a")
@@ -73,13 +73,14 @@ func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
 	rs := b.push(t, item("q", "a", "", noise(3*mib)), item("q", "b", "", noise(3*mib)),
 		item("q", "c", "", noise(3*mib)), item("q", "huge", "", noise(9*mib)), item("q", "d", "", "1"))
 	require.Equal(t, slices.Repeat([]string{"queued"}, 5), statuses(rs))
-	// Bundles of different partitions have no order: beside a slow one the next is begun.
+	// Bundles for different partitions are unordered, because the next one starts while a slow one
+	// still runs.
 	require.ElementsMatch(t, []int{2, 1, 1, 1}, b.counts(t), "a and b; c; huge; d")
 }
 
 func TestRule15APartitionIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
 	t.Parallel()
-	const framing = 1024 // is more than the frames and the blob add to two payloads
+	const framing = 1024 // an upper bound on what frames and blob add to two payloads
 	same := strings.Repeat("a", 3*mib)
 	for name, c := range map[string]struct {
 		payloads []string
@@ -108,7 +109,7 @@ func TestRule15NoPieceOvertakesOneThatAnOutageHasFailed(t *testing.T) {
 		b, items := setup(t, push.Config{}), partitionOf(noises(5*mib, 5*mib, 5*mib))
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call > 1 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes) {
-				return false, pgdb.ErrPool // for as long as the second is tried
+				return false, pgdb.ErrPool // fail every attempt of the second piece
 			}
 			return true, nil
 		}
@@ -128,7 +129,7 @@ func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
 		b.push(t, items[1])
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
 			if call > 2 && slices.Equal(segments[0].Hashes, b.store.calls[1][0].Hashes[:16]) {
-				return false, pgdb.ErrPool // for the first piece without its duplicate
+				return false, pgdb.ErrPool // fail the first piece once its duplicate is removed
 			}
 			return true, nil
 		}

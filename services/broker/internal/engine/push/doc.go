@@ -1,4 +1,4 @@
-// Package push answers push requests: it gives messages their ids, settles
-// repeats within the request, hands each partition's part to fusion and puts the
-// outcomes into request order.
+// Package push handles push requests. It generates message ids, resolves duplicates within the
+// request, passes each partition's messages to pushfusion, and returns the results in request
+// order.
 package push

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// The kinds of failures that the store tells apart.
+// One error for each class that store.Classify distinguishes.
 var (
 	errAborted   error = &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
 	errUndefined error = &pgconn.PgError{Severity: "ERROR", Code: "42883", Message: "function does not exist"}
@@ -23,27 +23,27 @@ var (
 
 type partitionName struct{ queue, partition string }
 
-// fakePartition is one partition: its segments and the ids of its frames.
+// fakePartition holds the segments of one partition and the id hashes of their frames.
 type fakePartition struct {
 	id       uuid.UUID
 	segments []store.Segment
-	hashes   map[string]int64 // to offset
+	hashes   map[string]int64 // maps a hash to its offset
 	last     int64
 }
 
-// fakeStore is a small model of the log: one transaction per call, a probe over
-// all that is stored, all or nothing per segment.
+// fakeStore is a small model of the log. Each call is one transaction, deduplication checks all
+// stored messages, and a segment is stored entirely or not at all.
 type fakeStore struct {
 	mu         sync.Mutex
 	partitions map[partitionName]*fakePartition
-	windows    map[string]int // by queue; absent means 3600
+	windows    map[string]int // dedup window by queue; 3600 if absent
 	calls      [][]store.PushSegment
-	// fail is asked on every call, from 1. The call takes effect before the
-	// error is returned when committed is true.
+	// fail is called for every push, numbered from 1. If committed is true, the push takes effect
+	// before the error is returned.
 	fail func(call int, segments []store.PushSegment) (committed bool, err error)
-	// settingsErr fails QueueSettings.
+	// settingsErr fails every call of QueueSettings.
 	settingsErr error
-	// settingsErrs fails one QueueSettings each, before that.
+	// settingsErrs fail one call of QueueSettings each, and take precedence over settingsErr.
 	settingsErrs []error
 	// gone makes SegmentAt find nothing.
 	gone bool
@@ -141,7 +141,7 @@ func failFirst(err error) func(int, []store.PushSegment) (bool, error) {
 	}
 }
 
-// loseFirst commits the first call and loses its answer.
+// loseFirst commits the first call and loses its response.
 func loseFirst(call int, _ []store.PushSegment) (bool, error) {
 	if call == 1 {
 		return true, errLost

@@ -157,8 +157,8 @@ func (s scripted) PushBundle(context.Context, []store.PushSegment, store.LockWai
 	return s.results, nil
 }
 
-// Many requests race with random failures; every message answered queued is
-// stored exactly once, and nothing else is.
+// Many requests race while the store fails at random. Every message reported as queued must be
+// stored exactly once, and no other message may be stored.
 func TestEveryQueuedMessageIsStoredExactlyOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})

@@ -11,7 +11,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 )
 
-// parts turns the groups of a request into what fusion stores.
+// parts converts the groups of a request into the input of pushfusion.
 func (r *request) parts(deadline time.Time) []pushfusion.Part {
 	parts := make([]pushfusion.Part, len(r.groups))
 	messages := make([]pushfusion.Message, 0, len(r.items))
@@ -32,7 +32,7 @@ func (r *request) parts(deadline time.Time) []pushfusion.Part {
 	return parts
 }
 
-// rejected tells that no part was begun.
+// rejected reports whether every message failed with ErrOverloaded, so that nothing was attempted.
 func rejected(parts []pushfusion.Part) bool {
 	for i := range parts {
 		for m := range parts[i].Messages {
@@ -44,7 +44,7 @@ func rejected(parts []pushfusion.Part) bool {
 	return true
 }
 
-// collect puts the outcomes where the items were.
+// collect copies the outcome of each message into the result of its item.
 func (r *request) collect(parts []pushfusion.Part) {
 	for i := range r.groups {
 		for m, n := range r.groups[i].items {
@@ -63,7 +63,7 @@ func (r *request) collect(parts []pushfusion.Part) {
 	}
 }
 
-// count has the queues count what was stored.
+// count adds the stored messages to the counters of their queues.
 func (r *request) count() {
 	var t collector.Tally
 	for i := range r.groups {

@@ -8,7 +8,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// leader marks an item that is stored itself.
+// leader is the value of request.follows for an item that does not repeat an earlier one.
 const leader = -1
 
 // request is the state of one push request. One goroutine owns it.
@@ -20,16 +20,16 @@ type request struct {
 	results []wire.PushResult
 	follows []int32 // index of the first item with the same id in the same partition, or leader
 	groups  []group
-	broken  bool // the database failed some of it
-	stored  bool // some item is in the log, by this request or an earlier one
-	outage  bool // some item failed because the database was unavailable
+	broken  bool // a database error failed at least one item
+	stored  bool // at least one item is stored, by this request or an earlier one
+	outage  bool // at least one item failed because the database was unavailable
 }
 
 // group is the part of a request that goes to one partition.
 type group struct {
 	queue, partition string
-	items            []int32 // that are stored themselves, in request order
-	minted           bool    // every transaction id was minted for this request
+	items            []int32 // positions of the items to store, in request order
+	minted           bool    // every transaction id was generated for this request
 }
 
 type partitionKey struct{ queue, partition string }
@@ -39,8 +39,8 @@ type idKey struct {
 	id    string
 }
 
-// plan mints ids, finds repeats within the request and sorts the rest by partition,
-// keeping request order within a partition.
+// plan generates ids, finds duplicates within the request, and groups the other items by partition
+// in request order.
 func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*request, error) {
 	r := &request{
 		Service: s, tenant: tenant, sub: sub, items: items,
@@ -54,8 +54,8 @@ func (s *Service) plan(tenant uuid.UUID, sub string, items []wire.PushItem) (*re
 	return r, nil
 }
 
-// mint gives every item its message id, and its transaction id where the client
-// named none. The texts share one string: one allocation instead of one each.
+// mint generates every item's message id, which also serves as its transaction id if the client
+// gave none. The transaction ids are slices of one string, to save an allocation per item.
 func (r *request) mint() error {
 	ids := make([]uuid.UUID, len(r.items))
 	if err := r.IDs.Fill(ids); err != nil {
@@ -96,7 +96,7 @@ func (r *request) partitions() []int32 {
 	for i := range r.items {
 		it := &r.items[i]
 		if last >= 0 && r.groups[last].queue == it.Queue && r.groups[last].partition == it.Partition {
-			partitionOf[i] = last // runs of one partition are the rule
+			partitionOf[i] = last // adjacent items usually share a partition
 			continue
 		}
 		key := partitionKey{it.Queue, it.Partition}
@@ -118,7 +118,7 @@ func (r *request) partitions() []int32 {
 	return partitionOf
 }
 
-// assign hands every first item of its id to its group; a repeat follows it.
+// assign adds the first item with each id to its group, and links later items with that id to it.
 func (r *request) assign(partitionOf []int32) {
 	var seen map[idKey]int32
 	sizes := make([]int32, len(r.groups))
@@ -155,7 +155,7 @@ func (r *request) assign(partitionOf []int32) {
 	}
 }
 
-// settleFollowers gives repeats within the request the fate of their leader.
+// settleFollowers gives each duplicate within the request the result of its leader.
 func (r *request) settleFollowers() {
 	for i, first := range r.follows {
 		if first == leader {

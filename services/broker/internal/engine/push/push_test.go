@@ -195,7 +195,7 @@ func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
 		b := setup(t, push.Config{})
 		old := b.push(t, item("q", "a", "1", "1"), item("q", "a", "2", "1"))
 		more := b.push(t, item("q", "a", "3", "1"))
-		synctest.Wait() // a bundle that is just ending could take one partition without the other
+		synctest.Wait() // otherwise a finishing bundle could pick up one partition without the other
 		rs := b.push(t, item("q", "a", "n1", "1"), item("q", "a", "3", "1"), item("q", "a", "1", "1"),
 			item("q", "b", "1", "1"), item("q", "a", "n2", "1"), item("q", "a", "2", "1"))
 		require.Equal(t, []string{"queued", "duplicate", "duplicate", "queued", "queued", "duplicate"}, statuses(rs))

@@ -17,37 +17,36 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// ErrOverloaded refuses a request of which nothing was stored.
+// ErrOverloaded rejects a request before anything is stored.
 var ErrOverloaded = admission.ErrOverloaded
 
-// ErrHeld says that maintenance keeps pushes away from the database. Every item has
-// its result, and none is stored.
+// ErrHeld means that push maintenance is on and nothing was stored. It comes with a result for
+// every item.
 var ErrHeld = errors.New("push maintenance is on")
 
-// ErrUnavailable says that no item is known to be stored, because the database was
-// unavailable. Every item has its result.
+// ErrUnavailable means that the database was unavailable and no item is known to be stored. It
+// comes with a result for every item.
 var ErrUnavailable = errors.New("the database is unavailable")
 
-// heldText tells the client of an item why.
+// heldText is the error text of each item during push maintenance.
 const heldText = "push maintenance is on and this broker has no disk spool: nothing was stored"
 
-// DeadlineDefault is how long a request keeps trying.
+// DeadlineDefault is the default of Config.Deadline.
 const DeadlineDefault = 10 * time.Second
 
 // Config holds the settings of a Service. Zero values take the defaults.
 type Config struct {
-	// Deadline is how long after its arrival a request may start another
-	// attempt (default 10 s, QUEEN_PUSH_DEADLINE_MS).
+	// Deadline is how long a request retries (default 10 s, QUEEN_PUSH_DEADLINE_MS).
 	Deadline time.Duration
 }
 
-// Deps are what a Service works with.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Fuser     *pushfusion.Fuser
 	Admission *admission.Gate
 	IDs       *mint.Source
-	Counters  *collector.Counters // nil counts nothing
-	// Held says that nothing may reach the database; nil: that never happens.
+	Counters  *collector.Counters // nil disables counting
+	// Held reports whether push maintenance is on. It may be nil.
 	Held  func() bool
 	Meter metric.Meter
 }
@@ -68,11 +67,12 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return &Service{Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m}, nil
 }
 
-// Push stores the items of one request and returns one result for each, in
-// request order. It returns when every item has its verdict, and never while
-// payload bytes are still being read: a client that leaves after admission does
-// not stop its messages half way. An error (ErrOverloaded, or the context's)
-// means that nothing was stored; with ErrHeld and ErrUnavailable there are results.
+// Push stores the items of one request and returns one result for each, in request order. It
+// returns only when every item has a result and the payloads are no longer being read, so a client
+// that disconnects after admission does not interrupt it.
+//
+// ErrOverloaded and the context's error come without results and mean that nothing was stored.
+// ErrHeld and ErrUnavailable come with results.
 func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string, items []wire.PushItem) ([]wire.PushResult, error) {
 	if len(items) == 0 {
 		return nil, nil
@@ -104,7 +104,7 @@ func (s *Service) Push(ctx context.Context, tenant uuid.UUID, producerSub string
 	return r.results, nil
 }
 
-// hold answers a request under maintenance.
+// hold fails every item of a request during push maintenance.
 func (s *Service) hold(items []wire.PushItem) ([]wire.PushResult, error) {
 	r := &request{Service: s, items: items, results: make([]wire.PushResult, len(items))}
 	if err := r.mint(); err != nil {

@@ -10,17 +10,17 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Direct is a Fuser that fuses nothing: one call for each batch, under one slot
-// for the request.
+// Direct replaces Fuser when ack fusion is off. It makes one database call per batch, and holds one
+// admission slot for the whole request.
 type Direct struct {
 	Store     Store
 	Admission *admission.Gate
 	Batches   *dbcall.Recorder
-	// Deadline is how long a request may start another attempt (default 10 s).
+	// Deadline is how long a request retries (default 10 s).
 	Deadline time.Duration
 }
 
-// Ack is Fuser.Ack.
+// Ack has the same contract as Fuser.Ack.
 func (d *Direct) Ack(ctx context.Context, rows []store.AckRow) ([]Result, error) {
 	deadline := time.Now().Add(cmp.Or(d.Deadline, DeadlineDefault))
 	release, err := d.Admission.Acquire(ctx, admission.Ack)

@@ -17,43 +17,42 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// State is what became of a row.
+// State is the outcome of one row.
 type State int
 
-// The states.
+// The values of State.
 const (
-	Committed State = iota // the batch is done and its lease has ended
-	Rejected               // the database refused: nothing was changed
-	Unknown                // the answer was lost
-	Failed                 // nothing was changed, for a reason that lies not in the row
+	Committed State = iota // the cursor has moved and the lease has ended
+	Rejected               // the database rejected the row and changed nothing
+	Unknown                // the database's response was lost
+	Failed                 // the call failed and changed nothing
 )
 
-// Result is the outcome of one row. Err is nil for Committed and Rejected, and
-// ErrOverloaded for a row that nobody had time for.
+// Result is the outcome of one row. Err is nil for Committed and Rejected. It is ErrOverloaded if
+// the row timed out while waiting for a batch or a slot.
 type Result struct {
 	State State
 	Err   error
 }
 
-// ErrOverloaded refuses what changed nothing.
+// ErrOverloaded rejects an ack before it has changed anything.
 var ErrOverloaded = admission.ErrOverloaded
 
-// Store is the part of the store that fusion needs.
+// Store is the part of the store that a Fuser needs.
 type Store interface {
 	AckWhole(ctx context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error)
 }
 
 // Config holds the settings of a Fuser. Zero values take the defaults.
 type Config struct {
-	// Shards divides the partitions (default 1).
+	// Shards is the number of batchers among which partitions are divided (default 1).
 	Shards int
-	// Hold is the tick in which flights are measured (default 3 ms). It delays
-	// nothing.
+	// Hold is the unit of stuckTicks (default 3 ms). It does not delay acks.
 	Hold time.Duration
-	// MaxRows is the most rows of one transaction (default 128).
+	// MaxRows is the maximum number of rows in one transaction (default 128).
 	MaxRows int
-	// Deadline is how long after its oldest row came a flight may start another attempt
-	// (default 10 s).
+	// Deadline is how long a batch retries, counted from the arrival of its oldest row (default 10
+	// s).
 	Deadline time.Duration
 }
 
@@ -64,12 +63,12 @@ const (
 	MaxRowsDefault  = 128
 	DeadlineDefault = 10 * time.Second
 
-	// stuckTicks is after how many ticks a flight counts as stuck: about 0.1 s,
-	// several times the slowest ordinary commit.
+	// stuckTicks is the multiple of Hold after which a batch counts as stuck. By default that is
+	// about 0.1 s, several times the duration of a slow commit.
 	stuckTicks = 32
 )
 
-// Deps are what a Fuser works with.
+// Deps are the dependencies of a Fuser.
 type Deps struct {
 	Store     Store
 	Admission *admission.Gate

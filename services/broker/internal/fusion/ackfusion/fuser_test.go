@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// call is one transaction; the fake answers it when it is told to.
+// call is one transaction. It blocks until the test sends its response.
 type call struct {
 	rows  []store.AckRow
 	wait  bool
@@ -34,7 +34,7 @@ type call struct {
 }
 
 type answer struct {
-	errors map[byte]string // by partition
+	errors map[byte]string // error text by partition
 	err    error
 }
 
@@ -45,7 +45,7 @@ func (c *call) partitions() (partitions []byte) {
 	return partitions
 }
 
-// fakeStore shows every call to the test.
+// fakeStore passes every call to the test.
 type fakeStore struct{ calls chan *call }
 
 func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
@@ -89,7 +89,7 @@ func setup(t *testing.T, cfg ackfusion.Config, slots int) *bundle {
 	return b
 }
 
-// on runs a test inside a bubble, over one shard.
+// on runs a test in a synctest bubble, with one shard by default.
 func on(t *testing.T, cfg ackfusion.Config, test func(t *testing.T, b *bundle)) {
 	t.Helper()
 	t.Parallel()
@@ -102,12 +102,12 @@ func on(t *testing.T, cfg ackfusion.Config, test func(t *testing.T, b *bundle)) 
 	})
 }
 
-// row is the ack of a partition by a worker of the same number.
+// row returns an ack whose partition and worker are both derived from the given number.
 func row(partition byte) store.AckRow {
 	return store.AckRow{PartitionID: uuid.UUID{partition}, Group: "g", Worker: fmt.Sprint("w", partition), End: 7, Count: 3}
 }
 
-// request is an Ack under way.
+// request is a call of Ack that runs in the background.
 type request struct {
 	results []ackfusion.Result
 	err     error
@@ -125,7 +125,7 @@ func (b *bundle) ack(rows ...store.AckRow) *request {
 	return r
 }
 
-// next is the call that has come in.
+// next returns the next call of the store.
 func (b *bundle) next() *call {
 	b.t.Helper()
 	synctest.Wait()
@@ -260,7 +260,7 @@ func TestRule13NoBundleWaitsForOneCursor(t *testing.T) {
 		require.True(t, alone.wait)
 		bundle.answer(answer{})
 		require.True(t, free.done)
-		// The held one keeps nothing from flying.
+		// The ack that waits for its lock does not delay later batches.
 		for partition := range byte(5) {
 			r := b.ack(row(10 + partition))
 			b.next().answer(answer{})
@@ -291,7 +291,7 @@ func TestAStuckFlightIsLeftToItself(t *testing.T) {
 		b.next().answer(answer{})
 		require.True(t, gathered.done)
 
-		// Nothing waits when it turns out to be stuck: the next row leads.
+		// If no ack is waiting when a batch becomes stuck, the next ack starts a batch at once.
 		time.Sleep(time.Second)
 		b.ack(row(1))
 		first = b.next()
@@ -405,7 +405,8 @@ func TestNobodyWaitsLongerThanAdmissionAllows(t *testing.T) {
 }
 
 func TestRowsThatNoFlightTakesAreWithdrawn(t *testing.T) {
-	// With an hour of patience for flights the shard waits for the first.
+	// A Hold of one hour keeps the first batch from ever counting as stuck, so the shard waits for
+	// it.
 	on(t, ackfusion.Config{Hold: time.Hour}, func(t *testing.T, b *bundle) {
 		b.ack(row(1))
 		first := b.next()
@@ -433,7 +434,7 @@ func TestAClientThatLeaves(t *testing.T) {
 	})
 }
 
-// counting commits at once and remembers what it committed.
+// counting is a store that commits at once and records the rows.
 type counting struct {
 	flying, most atomic.Int32
 	rows, calls  atomic.Int64
@@ -538,7 +539,7 @@ func BenchmarkAckOfOneBatch(b *testing.B) {
 	}
 }
 
-// acquire takes a slot if there is one.
+// acquire takes a slot if one is free.
 func acquire(t *testing.T, g *admission.Gate) (release func(), ok bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -563,7 +564,7 @@ func TestTheWaitForASlotCountsTowardsTheDeadline(t *testing.T) {
 			release()
 		}
 		b.next().reply <- answer{err: pgdb.ErrPool}
-		time.Sleep(time.Second) // in which it is repeated all the same
+		time.Sleep(time.Second) // the batch is still retried for minRetry
 		b.next().reply <- answer{err: pgdb.ErrPool}
 		b.wg.Wait()
 		require.ErrorIs(t, r.results[0].Err, pgdb.ErrPool)

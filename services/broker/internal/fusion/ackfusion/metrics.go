@@ -13,13 +13,13 @@ import (
 	"github.com/queenmq/queen/pkg/logging"
 )
 
-// summaryEvery is how often the log tells how well acks share transactions.
+// summaryEvery is the interval of the log line that reports rows per commit.
 const summaryEvery = 10 * time.Second
 
 type metrics struct {
 	flights, batches metric.Int64Counter
 
-	// Since the last summary.
+	// Totals since the last summary.
 	commits, rows atomic.Int64
 	logger        *slog.Logger
 	summary       rate.Sometimes
@@ -33,7 +33,7 @@ func newMetrics(meter metric.Meter, logger *slog.Logger) (*metrics, error) {
 	var err1, err2 error
 	m.flights, err1 = meter.Int64Counter("queen.ack.fusion.commits", metric.WithDescription("Transactions of full-batch acks."))
 	m.batches, err2 = meter.Int64Counter("queen.ack.fusion.rows", metric.WithDescription("Cursors moved, or refused, by those transactions."))
-	m.summary.Do(func() {}) // the first one comes after an interval
+	m.summary.Do(func() {}) // delay the first summary by one interval
 	return m, errors.Join(err1, err2)
 }
 

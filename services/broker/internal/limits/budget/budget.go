@@ -1,8 +1,3 @@
-// Package budget shares a number of bytes of memory among requests.
-//
-// Large requests get their share in order of arrival. One that needs more than the
-// whole budget runs alone. Small requests pass them, and have a reserve beside the
-// budget, so that they keep flowing while large ones run or wait.
 package budget
 
 import (
@@ -12,16 +7,16 @@ import (
 )
 
 const (
-	// reserveShare is the reserve for small requests, and smallShare the most that a
-	// small request holds, as parts of the budget.
+	// The reserve for small requests is 1/reserveShare of the budget, and a request is small if it
+	// holds at most 1/smallShare of the budget.
 	reserveShare = 8
 	smallShare   = 32
-	// extendShare is the part of the free bytes that Extend hands out, so that there
-	// is always something left for the next request.
+	// Extend grants at most 1/extendShare of the free bytes, so that some are always left for the
+	// next request.
 	extendShare = 4
 )
 
-// class is the size of a request.
+// class says whether a request is small or large.
 type class int
 
 const (
@@ -30,21 +25,22 @@ const (
 	classes
 )
 
-// Budget is safe for concurrent use. A nil one has no limit.
+// Budget is a number of bytes that requests share. It is safe for concurrent use. A nil Budget has
+// no limit.
 type Budget struct {
 	size int64
 
-	mu      sync.Mutex // protects what follows, and the fields of every Hold
+	mu      sync.Mutex // protects the fields below and those of every Hold
 	used    [classes]int64
-	stalled [classes]int64     // the part of used whose holders wait for more
+	stalled [classes]int64     // the part of used that belongs to holds waiting in Grow
 	waiting [classes]list.List // of *waiter, oldest first
-	repaid  chan struct{}      // closed when an overdraft ends; nil when nobody waits for that
+	repaid  chan struct{}      // closed when an overdraft ends; nil until a caller asks for it
 }
 
-// New returns a budget of size bytes. The reserve is an eighth more.
+// New returns a budget of size bytes, plus a reserve of one eighth for small requests.
 func New(size int64) *Budget { return &Budget{size: size} }
 
-// Size is the budget without its reserve, in bytes.
+// Size returns the size of the budget in bytes, excluding the reserve.
 func (b *Budget) Size() int64 {
 	if b == nil {
 		return 0
@@ -52,10 +48,10 @@ func (b *Budget) Size() int64 {
 	return b.size
 }
 
-// Small reports whether a request of n bytes passes the large ones.
+// Small reports whether a request of n bytes may use the reserve and overtake large requests.
 func (b *Budget) Small(n int64) bool { return n <= b.Size()/smallShare }
 
-// Used is the number of bytes that are held.
+// Used returns the number of bytes that are held.
 func (b *Budget) Used() int64 {
 	if b == nil {
 		return 0
@@ -65,7 +61,7 @@ func (b *Budget) Used() int64 {
 	return b.used[small] + b.used[large]
 }
 
-// Waiting is the number of requests that wait in Grow.
+// Waiting returns the number of requests that are waiting in Grow.
 func (b *Budget) Waiting() int {
 	if b == nil {
 		return 0
@@ -104,7 +100,7 @@ func (b *Budget) AwaitRepayment(ctx context.Context) error {
 // Overdrawn reports whether AwaitRepayment would wait.
 func (b *Budget) Overdrawn() bool { return b.overdraft() != nil }
 
-// overdraft returns a channel that is closed when the overdraft ends, or nil without one.
+// overdraft returns a channel that is closed when the overdraft ends, or nil if there is none.
 func (b *Budget) overdraft() <-chan struct{} {
 	if b == nil {
 		return nil
@@ -126,21 +122,21 @@ func (b *Budget) classOf(n int64) class {
 	return large
 }
 
-// free is the number of bytes that a request of a class may take. It may be negative.
+// free returns the number of bytes available to a class. It may be negative.
 func (b *Budget) free(c class) int64 {
 	reserve := b.size/reserveShare - b.used[small]
 	shared := b.size - b.used[large]
 	switch {
 	case c == large:
 		return shared + min(reserve, 0)
-	case b.waiting[large].Len() > 0: // small requests must not starve it
+	case b.waiting[large].Len() > 0: // small requests must not starve a waiting large one
 		return reserve
 	}
 	return reserve + max(shared, 0)
 }
 
-// fits reports whether h may grow to n bytes. It also may when all others that are in its
-// way wait themselves, since they would otherwise wait for each other.
+// fits reports whether h may grow to n bytes. To avoid a deadlock, it may also exceed the budget if
+// all holds that block it are themselves waiting.
 func (b *Budget) fits(h *Hold, n int64) bool {
 	c := b.classOf(n)
 	switch {
@@ -159,7 +155,7 @@ type waiter struct {
 	granted chan struct{}
 }
 
-// grant serves those who wait, as far as there is room.
+// grant serves waiters in order while they fit. The caller holds b.mu.
 func (b *Budget) grant() {
 	for _, c := range [...]class{large, small} {
 		for e := b.waiting[c].Front(); e != nil; e = b.waiting[c].Front() {

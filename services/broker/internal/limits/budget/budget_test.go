@@ -10,7 +10,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/budget"
 )
 
-// size has a reserve of 400 bytes, and requests of up to 100 bytes are small.
+// A budget of this size has a reserve of 400 bytes, and treats requests of up to 100 bytes as
+// small.
 const size = 3200
 
 func take(t *testing.T, b *budget.Budget, n int64) *budget.Hold {
@@ -26,7 +27,7 @@ func fits(b *budget.Budget, n int64) bool {
 	return h.TryGrow(n)
 }
 
-// grow lets h wait for n bytes, and returns once it has them or waits.
+// grow starts h.Grow in the background, and returns once it has finished or is waiting.
 func grow(ctx context.Context, h *budget.Hold, n int64) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- h.Grow(ctx, n) }()

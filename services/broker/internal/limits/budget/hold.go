@@ -2,15 +2,15 @@ package budget
 
 import "context"
 
-// Hold is the share of one request. One goroutine at a time uses it, and does not copy
-// it while it holds bytes. The zero value belongs to no budget and has no limit.
+// Hold is one request's share of a Budget. It is not safe for concurrent use, and must not be
+// copied while it holds bytes. The zero value belongs to no budget and has no limit.
 type Hold struct {
 	budget *Budget
 	bytes  int64
 	class  class
 }
 
-// Bytes is how much is held.
+// Bytes returns the size of the share.
 func (h *Hold) Bytes() int64 { return h.bytes }
 
 func (h *Hold) set(n int64, c class) {
@@ -19,7 +19,7 @@ func (h *Hold) set(n int64, c class) {
 	h.budget.used[c] += n
 }
 
-// TryGrow raises the share to n bytes if that takes no waiting.
+// TryGrow raises the share to n bytes if that is possible without waiting.
 func (h *Hold) TryGrow(n int64) bool {
 	b := h.budget
 	if b == nil || n <= h.bytes {
@@ -36,8 +36,8 @@ func (h *Hold) TryGrow(n int64) bool {
 	return true
 }
 
-// Grow raises the share to n bytes, waiting for its turn. The error is the cause of
-// the end of ctx; the share is unchanged then.
+// Grow raises the share to n bytes, waiting in line if necessary. If ctx ends first, it returns the
+// cause and leaves the share unchanged.
 func (h *Hold) Grow(ctx context.Context, n int64) error {
 	if h.TryGrow(n) {
 		return nil
@@ -65,8 +65,8 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 	return context.Cause(ctx)
 }
 
-// Extend raises the share towards n bytes without waiting, by at most a quarter of what
-// is free, and returns the new share.
+// Extend raises the share towards n bytes without waiting, by at most a quarter of the free bytes,
+// and returns the new share.
 func (h *Hold) Extend(n int64) int64 {
 	b := h.budget
 	if b == nil || n <= h.bytes {
@@ -82,7 +82,7 @@ func (h *Hold) Extend(n int64) int64 {
 	return h.bytes
 }
 
-// Set makes the share n bytes, whether or not they are free.
+// Set changes the share to n bytes, even if that overdraws the budget.
 func (h *Hold) Set(n int64) {
 	b := h.budget
 	if b == nil || n == 0 && h.bytes == 0 {
@@ -98,8 +98,8 @@ func (h *Hold) Set(n int64) {
 // Release gives the whole share back. The Hold may grow again.
 func (h *Hold) Release() { h.Set(0) }
 
-// Detach leaves n bytes in the budget in place of the share, whether or not they are
-// free. Budget.Adopt takes them over.
+// Detach changes the share to n bytes, like Set, and then empties the Hold without releasing them.
+// Budget.Adopt takes them over.
 func (h *Hold) Detach(n int64) {
 	h.Set(n)
 	h.bytes = 0

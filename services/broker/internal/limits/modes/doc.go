@@ -1,9 +1,8 @@
-// Package modes keeps operators' flags: what holds traffic back, and what is switched
-// off. They are read by every request, so they are in memory; the database has them
-// for other processes and for the next start.
+// Package modes holds the operator's flags: the maintenance modes and the feature switches. Every
+// request reads them, so they are kept in memory. The database stores them for other processes and
+// for restarts.
 //
-// A change holds here at once and is recorded then. Others see it when they read the
-// flags, which they do every second, and sooner when they are told. What could not be
-// recorded holds in this process alone until the record itself changes: then somebody
-// has decided anew.
+// A change takes effect in this process first and is then stored. Other processes poll the flags
+// every second, or sooner after a hint. If storing fails, the change applies only to this process,
+// until an operator changes the stored value.
 package modes

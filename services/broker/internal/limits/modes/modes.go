@@ -10,27 +10,25 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// The flags of Modes, in their order in the set.
+// Positions of the flags of Modes in its Set.
 const (
 	pushFlag = iota
 	popFlag
 )
 
-// Deps are what Modes work with.
+// Deps are the dependencies of Modes.
 type Deps struct {
 	Store  Store
 	Meter  metric.Meter
 	Logger *slog.Logger
-	// PopsHeld is called when pop maintenance begins, and must not block; nil: nobody
-	// waits.
+	// PopsHeld is called when pop maintenance starts. It must not block, and may be nil.
 	PopsHeld func()
 }
 
-// Modes are the two that hold traffic back: maintenance of pushes and of pops. They
-// are safe for concurrent use.
+// Modes holds the push and pop maintenance flags. It is safe for concurrent use.
 type Modes struct{ *Set }
 
-// New returns Modes of which none is on until the first reading.
+// New returns Modes with both flags off until they are first read.
 func New(deps Deps) (*Modes, error) {
 	m := &Modes{NewSet(deps.Store, deps.Logger,
 		Flag{Key: store.FlagPushMaintenance, Name: "pushMaintenance"}, Flag{Key: store.FlagPopMaintenance, Name: "popMaintenance"})}
@@ -42,7 +40,7 @@ func New(deps Deps) (*Modes, error) {
 	return m, m.show(deps.Meter)
 }
 
-// show makes the gauges that tell whether traffic is held back.
+// registerGauges exports both flags as gauges.
 func (m *Modes) show(meter metric.Meter) error {
 	gauge := func(name, help string, on func() bool) error {
 		_, err := meter.Int64ObservableGauge(name, metric.WithDescription(help), metric.WithInt64Callback(
@@ -65,25 +63,24 @@ func bit(on bool) int64 {
 	return 0
 }
 
-// Start reads the flags once, so that the first request finds them known. What cannot
-// be read is tried again by Run.
+// Start reads the flags once before the first request. It ignores an error, because Run retries.
 func (m *Modes) Start(ctx context.Context) error {
 	_ = m.Read(ctx)
 	return nil
 }
 
-// PushMaintenance says whether nothing that is pushed may reach the database.
+// PushMaintenance reports whether pushes must be kept from the database.
 func (m *Modes) PushMaintenance() bool { return m.InForce().On(pushFlag) }
 
-// PopMaintenance says whether every pop is to be answered with nothing.
+// PopMaintenance reports whether every pop must return an empty response.
 func (m *Modes) PopMaintenance() bool { return m.InForce().On(popFlag) }
 
-// SetPush switches maintenance of pushes. mirrored is that of Change.
+// SetPush turns push maintenance on or off, and reports whether the change was stored.
 func (m *Modes) SetPush(ctx context.Context, on bool) (mirrored bool) {
 	return m.Change(ctx, map[store.Flag]bool{store.FlagPushMaintenance: on})
 }
 
-// SetPop switches maintenance of pops. mirrored is that of Change.
+// SetPop turns pop maintenance on or off, and reports whether the change was stored.
 func (m *Modes) SetPop(ctx context.Context, on bool) (mirrored bool) {
 	return m.Change(ctx, map[store.Flag]bool{store.FlagPopMaintenance: on})
 }

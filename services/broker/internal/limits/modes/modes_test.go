@@ -25,12 +25,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var errDown = errors.New("database is down")
 
-// fakeStore records flags in memory.
+// fakeStore stores flags in memory.
 type fakeStore struct {
 	mu       sync.Mutex
 	recorded map[store.Flag]bool
 	err      error
-	during   func() // called in the middle of a reading
+	during   func() // called in the middle of a read
 }
 
 func (f *fakeStore) Flags(_ context.Context, flags ...store.Flag) (map[store.Flag]bool, error) {
@@ -57,7 +57,7 @@ func (f *fakeStore) SetFlags(_ context.Context, flags map[store.Flag]bool) error
 	return f.err
 }
 
-// record is what another process does.
+// record stores a flag as another process would.
 func (f *fakeStore) record(flag store.Flag, on bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +74,7 @@ type bundle struct {
 	*modes.Modes
 	db   *fakeStore
 	log  *logtest.Recorder
-	held int // how often pops were held
+	held int // calls of PopsHeld
 }
 
 func setup(t *testing.T) *bundle {
@@ -87,7 +87,7 @@ func setup(t *testing.T) *bundle {
 	return b
 }
 
-// run is setup with the loop that reads the flags, inside a synctest bubble.
+// run calls setup and starts the polling loop. It must be called in a synctest bubble.
 func run(t *testing.T) *bundle {
 	t.Helper()
 	b := setup(t)

@@ -11,10 +11,10 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// Every is how often flags are read.
+// Every is the interval at which Run polls the flags.
 const Every = time.Second
 
-// Store is where flags are recorded.
+// Store persists flags.
 type Store interface {
 	Flags(ctx context.Context, flags ...store.Flag) (map[store.Flag]bool, error)
 	SetFlags(ctx context.Context, flags map[store.Flag]bool) error
@@ -23,37 +23,37 @@ type Store interface {
 // Flag is one flag of a Set.
 type Flag struct {
 	Key     store.Flag
-	Name    string // in the log
-	Default bool   // while it is not recorded
+	Name    string // name in the log
+	Default bool   // value if none is stored
 }
 
-// Bits are the flags of a Set at one instant, in its order.
+// Bits is a snapshot of the flags of a Set, with one bit per flag in the order given to NewSet.
 type Bits uint32
 
-// On says whether a flag is on.
+// On reports whether flag i is on.
 func (b Bits) On(i int) bool { return b&(1<<i) != 0 }
 
-// with is b with the bits of mask replaced by those of values.
+// with returns b with the bits in mask replaced by those of values.
 func (b Bits) with(mask, values Bits) Bits { return b&^mask | values&mask }
 
-// Set is up to 32 flags. It is safe for concurrent use.
+// Set holds up to 32 flags. It is safe for concurrent use.
 type Set struct {
 	store Store
 	log   *slog.Logger
 	flags []Flag
 	keys  []store.Flag
-	// flipped hears of every change in force, under the lock; it may be nil.
+	// flipped is called, with mu held, whenever the effective flags change. It may be nil.
 	flipped func(was, is Bits)
 	kick    chan struct{}
 	inForce atomic.Uint32
 
-	mu       sync.Mutex
-	recorded Bits // as it was last read
-	unsaved  Bits // mask of those that are in force here alone
-	changes  int  // made here; a reading that was begun before one says nothing
+	mu       sync.Mutex // protects the fields below and serializes writes of inForce
+	recorded Bits       // the stored values, as last read or written
+	unsaved  Bits       // mask of the flags whose local change is not stored
+	changes  int        // counts local changes, so that Read can discard a result that one overtook
 }
 
-// NewSet returns a set in which the defaults are in force.
+// NewSet returns a Set in which every flag has its default value.
 func NewSet(db Store, log *slog.Logger, flags ...Flag) *Set {
 	s := &Set{store: db, log: log, flags: flags, kick: make(chan struct{}, 1)}
 	for _, f := range flags {
@@ -64,7 +64,7 @@ func NewSet(db Store, log *slog.Logger, flags ...Flag) *Set {
 	return s
 }
 
-// bits are the flags as they are recorded, or else by default.
+// bits converts stored flags to Bits, using the default for each missing flag.
 func (s *Set) bits(recorded map[store.Flag]bool) (b Bits) {
 	for i, f := range s.flags {
 		on, ok := recorded[f.Key]
@@ -75,10 +75,10 @@ func (s *Set) bits(recorded map[store.Flag]bool) (b Bits) {
 	return b
 }
 
-// InForce are the flags as they are in force here.
+// InForce returns the flags that are in effect in this process.
 func (s *Set) InForce() Bits { return Bits(s.inForce.Load()) }
 
-// Read reads the flags and puts them in force; when that fails, they stay.
+// Read loads the stored flags and applies them. On an error the flags keep their values.
 func (s *Set) Read(ctx context.Context) error {
 	s.mu.Lock()
 	before := s.changes
@@ -99,8 +99,8 @@ func (s *Set) Read(ctx context.Context) error {
 	return nil
 }
 
-// Change changes flags: here at once, and then on record. mirrored tells whether they
-// are on record; otherwise the change holds here alone.
+// Change applies flags in this process and then stores them. If it returns false, they could not be
+// stored and apply only to this process.
 func (s *Set) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored bool) {
 	var mask Bits
 	for i, f := range s.flags {
@@ -121,7 +121,7 @@ func (s *Set) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored b
 	return true
 }
 
-// change puts a change in force; note says what is known of its record.
+// change applies a local change. It calls note under the lock to update unsaved and recorded.
 func (s *Set) change(ctx context.Context, mask, values Bits, note func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,8 +130,7 @@ func (s *Set) change(ctx context.Context, mask, values Bits, note func()) {
 	s.force(ctx, s.InForce().with(mask, values))
 }
 
-// force puts flags in force and logs those that have flipped. The caller holds the
-// lock.
+// apply makes next the effective flags and logs each one that changed. The caller holds s.mu.
 func (s *Set) force(ctx context.Context, next Bits) {
 	was := Bits(s.inForce.Swap(uint32(next)))
 	for i, f := range s.flags {
@@ -144,8 +143,8 @@ func (s *Set) force(ctx context.Context, next Bits) {
 	}
 }
 
-// Run reads the flags at once, every second, and when kicked, until ctx ends. It logs
-// the beginning and the end of a time in which they cannot be read.
+// Run reads the flags immediately, then every second and after each Kick, until ctx ends. It logs
+// when reads start to fail and when they recover.
 func (s *Set) Run(ctx context.Context) error {
 	every := time.NewTicker(Every)
 	defer every.Stop()
@@ -169,10 +168,10 @@ func (s *Set) Run(ctx context.Context) error {
 	}
 }
 
-// Kick has the flags read now. It does not wait.
+// Kick makes Run read the flags now. It does not block.
 func (s *Set) Kick() {
 	select {
 	case s.kick <- struct{}{}:
-	default: // they are about to be read
+	default: // a read is already pending
 	}
 }
