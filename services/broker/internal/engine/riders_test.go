@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -197,51 +196,51 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil  func(e *engine, req *wire.TxRequest)
 		reason string // of an answer
-		status int    // of an error of the wire
+		code   string // of the error
 	}{
 		"a required key that is taken": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", "1", ""), put("taken", "1", `,"expect":0,"required":true`))
-		}, wire.ReasonKVPrecondition, 0},
+		}, wire.ReasonKVPrecondition, ""},
 		"a malformed operation on a key": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", "1", ""), `{"op":"put","ns":"n","key":"k","value":1}`)
-		}, wire.ReasonBadRequest, 0},
-		"two writes of one key": {func(_ *engine, req *wire.TxRequest) { req.KV = list(incr("count"), incr("count")) }, wire.ReasonBadRequest, 0},
+		}, wire.ReasonBadRequest, ""},
+		"two writes of one key": {func(_ *engine, req *wire.TxRequest) { req.KV = list(incr("count"), incr("count")) }, wire.ReasonBadRequest, ""},
 		"a value that is long when it is stored": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", "1", ""), put("big", "1e65536", ""))
-		}, wire.ReasonTooLarge, 0},
-		"a value that jsonb refuses": {func(_ *engine, req *wire.TxRequest) { req.KV = list(put("new", `"\u0000"`, "")) }, wire.ReasonBadRequest, 0},
+		}, wire.ReasonTooLarge, ""},
+		"a value that jsonb refuses": {func(_ *engine, req *wire.TxRequest) { req.KV = list(put("new", `"\u0000"`, "")) }, wire.ReasonBadRequest, ""},
 		"a value that is long": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", `"`+strings.Repeat("x", 65535)+`"`, ""))
-		}, wire.ReasonTooLarge, 0},
+		}, wire.ReasonTooLarge, ""},
 		"65 operations on keys": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(strings.Repeat(incr("count")+",", 64) + incr("count"))
-		}, "", http.StatusBadRequest},
+		}, "", wire.ReasonBadRequest},
 		"a malformed timer": {func(_ *engine, req *wire.TxRequest) {
 			req.Timers = list(schedule("new", 0), `{"op":"cancel","queue":"later"}`)
-		}, wire.ReasonBadRequest, 0},
-		"two operations on one timer": {func(_ *engine, req *wire.TxRequest) { req.Timers = list(schedule("new", 0), cancel("new")) }, wire.ReasonBadRequest, 0},
-		"a timer beyond the horizon":  {func(_ *engine, req *wire.TxRequest) { req.Timers = list(schedule("new", 91*24*time.Hour)) }, wire.ReasonTimerHorizon, 0},
+		}, wire.ReasonBadRequest, ""},
+		"two operations on one timer": {func(_ *engine, req *wire.TxRequest) { req.Timers = list(schedule("new", 0), cancel("new")) }, wire.ReasonBadRequest, ""},
+		"a timer beyond the horizon":  {func(_ *engine, req *wire.TxRequest) { req.Timers = list(schedule("new", 91*24*time.Hour)) }, wire.ReasonTimerHorizon, ""},
 		"a payload that is no base64": {func(_ *engine, req *wire.TxRequest) {
 			req.Timers = list(strings.Replace(schedule("new", 0), "==", "*", 1))
-		}, "", http.StatusBadRequest},
+		}, "", wire.ReasonBadRequest},
 		"a timer with a delay in seconds": {func(_ *engine, req *wire.TxRequest) {
 			req.Timers = list(strings.Replace(schedule("new", 0), `"op"`, `"delaySeconds":1,"op"`, 1))
-		}, wire.ReasonBadRequest, 0},
-		"a stored transaction id":   {func(_ *engine, req *wire.TxRequest) { req.Ops = append(req.Ops, pushOp("dst", "a", "stored")) }, wire.ReasonDuplicate, 0},
-		"an unknown transaction id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.TransactionID = "ghost" }, wire.ReasonAckRejected, 0},
-		"a lease of somebody else":  {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.LeaseID = "somebody" }, wire.ReasonAckRejected, 0},
+		}, wire.ReasonBadRequest, ""},
+		"a stored transaction id":   {func(_ *engine, req *wire.TxRequest) { req.Ops = append(req.Ops, pushOp("dst", "a", "stored")) }, wire.ReasonDuplicate, ""},
+		"an unknown transaction id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.TransactionID = "ghost" }, wire.ReasonAckRejected, ""},
+		"a lease of somebody else":  {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.LeaseID = "somebody" }, wire.ReasonAckRejected, ""},
 		"a partition that is not there": {func(_ *engine, req *wire.TxRequest) {
 			req.Ops[1].Ack.PartitionID = "0199aa10-1111-7abc-8def-000000000001"
-		}, wire.ReasonAckRejected, 0},
-		"a partition that is no id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.PartitionID = "nope" }, wire.ReasonAckRejected, 0},
+		}, wire.ReasonAckRejected, ""},
+		"a partition that is no id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.PartitionID = "nope" }, wire.ReasonAckRejected, ""},
 		"keys that are switched off": {func(e *engine, _ *wire.TxRequest) {
 			off := false
 			e.quota.SetSwitches(e.t.Context(), store.KVSwitchChange{KV: &off})
-		}, "", http.StatusForbidden},
+		}, "", "kv_disabled"},
 		"timers that are switched off": {func(e *engine, _ *wire.TxRequest) {
 			off := false
 			e.quota.SetSwitches(e.t.Context(), store.KVSwitchChange{TimersSchedule: &off})
-		}, "", http.StatusForbidden},
+		}, "", "timers_disabled"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -254,7 +253,7 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 			require.Equal(t, before, e.state())
 			require.False(t, resp.Success)
 			require.Equal(t, c.reason, resp.Reason, resp.Error)
-			require.Equal(t, c.status, statusOf(t, err))
+			require.Equal(t, c.code, codeOf(t, err))
 
 			on := true
 			e.quota.SetSwitches(t.Context(), store.KVSwitchChange{KV: &on, TimersSchedule: &on})
@@ -264,19 +263,19 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// statusOf is the status of an error of the wire, 0 for no error.
-func statusOf(t *testing.T, err error) int {
+// codeOf returns the code that a client sees for err, or "" for no error.
+func codeOf(t *testing.T, err error) string {
 	t.Helper()
 	if err == nil {
-		return 0
+		return ""
 	}
 	var malformed *wire.Error
 	if errors.As(err, &malformed) {
-		return malformed.Status
+		return wire.ReasonBadRequest
 	}
 	var rejection *wire.Refusal
 	require.ErrorAs(t, err, &rejection)
-	return rejection.Status
+	return rejection.Code
 }
 
 // A bundle that is interrupted while it waits for any of its locks leaves no trace.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strconv"
 	"sync"
 
@@ -235,7 +234,7 @@ func memberOf(name []byte) uint {
 func (in *inspector) member(op *operation, name []byte) error {
 	m := memberOf(name)
 	if op.seen&m != 0 {
-		return in.fault(http.StatusBadRequest, reasonRepeated, "%q is given twice", name)
+		return in.fault(CodeBadRequest, reasonRepeated, "%q is given twice", name)
 	}
 	op.seen |= m
 	if m == memberKeys && in.dec.PeekKind() == '[' {
@@ -267,7 +266,7 @@ func (in *inspector) member(op *operation, name []byte) error {
 		op.delta = len(value)
 	}
 	if op.value > in.limits.MaxValueBytes {
-		return in.fault(http.StatusRequestEntityTooLarge, reasonValue,
+		return in.fault(wire.CodePayloadTooLarge, reasonValue,
 			"the value has %d bytes as compact JSON with numbers written out in full, %d are allowed", op.value, in.limits.MaxValueBytes)
 	}
 	return nil
@@ -312,7 +311,7 @@ func (in *inspector) keys(op *operation) error {
 		}
 	}
 	if op.keys > in.limits.MaxKeys {
-		return in.fault(http.StatusBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
+		return in.fault(CodeBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
 	}
 	_, err := in.dec.ReadToken()
 	if err != nil {
@@ -330,7 +329,7 @@ func (in *inspector) key(value []byte) error {
 		return nil // escapes only make it shorter
 	}
 	if n := len(unquoted(value)); n > in.limits.MaxKeyBytes {
-		return in.fault(http.StatusRequestEntityTooLarge, reasonKey, "a key of %d bytes, %d are allowed", n, in.limits.MaxKeyBytes)
+		return in.fault(wire.CodePayloadTooLarge, reasonKey, "a key of %d bytes, %d are allowed", n, in.limits.MaxKeyBytes)
 	}
 	return nil
 }
@@ -372,13 +371,9 @@ func (in *inspector) skip() error {
 }
 
 // fault names the operation that is being read.
-func (in *inspector) fault(status int, reason, format string, args ...any) error {
-	code := CodeBadRequest
-	if status == http.StatusRequestEntityTooLarge {
-		code = wire.CodePayloadTooLarge
-	}
+func (in *inspector) fault(code, reason, format string, args ...any) error {
 	return &wire.Refusal{
-		Status: status, Code: code, Reason: reason,
+		Code: code, Reason: reason,
 		Detail: fmt.Sprintf("operation %d: ", in.demand.Ops-1) + fmt.Sprintf(format, args...),
 	}
 }
@@ -400,5 +395,5 @@ func unquoted(value []byte) []byte {
 func badBody(detail string) error { return badRequest(ReasonBadBody, "%s", detail) }
 
 func badRequest(reason, format string, args ...any) error {
-	return &wire.Refusal{Status: http.StatusBadRequest, Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &wire.Refusal{Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }

@@ -3,7 +3,6 @@ package kv_test
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -61,24 +60,23 @@ func TestLimitsOfACallOnBothSides(t *testing.T) {
 	for name, tc := range map[string]struct {
 		good, bad     string
 		inTransaction bool
-		status        int
-		reason        string
+		code, reason  string
 	}{
-		"operations":                  {repeat(aGet, 256), repeat(aGet, 257), false, 400, "kv_too_many_ops"},
-		"operations in a transaction": {repeat(aGet, 64), repeat(aGet, 65), true, 400, "kv_too_many_ops"},
-		"keys":                        {many(1024), many(1025), false, 400, "kv_too_many_keys"},
-		"keys of pages":               {repeat(page, 4), repeat(page, 5), false, 400, "kv_too_many_keys"},
-		"keys in a transaction":       {many(256), many(257), true, 400, "kv_too_many_keys"},
-		"a value":                     {put(65536), put(65537), false, 413, "kv_value_too_large"},
-		"a key":                       {get(strings.Repeat("k", 512)), get(strings.Repeat("k", 513)), false, 413, "kv_key_too_large"},
-		"a key with escapes":          {get(strings.Repeat(`\u006b`, 512)), get(strings.Repeat(`\u006b`, 513)), false, 413, "kv_key_too_large"},
-		"a key counts bytes":          {get(strings.Repeat("é", 256)), get(strings.Repeat("é", 257)), false, 413, "kv_key_too_large"},
-		"a key of many":               {`[{"op":"getMany","keys":["a"]}]`, `[{"op":"getMany","keys":["a","` + strings.Repeat("k", 513) + `"]}]`, false, 413, "kv_key_too_large"},
-		"a prefix":                    {prefix(512), prefix(513), false, 413, "kv_key_too_large"},
-		"a member given twice":        {`[{"op":"get","x":1,"x":2}]`, `[{"op":"get","\u006fp":"put"}]`, false, 400, "kv_bad_request"},
-		"what is no array":            {`[]`, `{}`, false, 400, "kv_bad_body"},
-		"what is no JSON":             {`[1]`, `[1`, false, 400, "kv_bad_body"},
-		"what is no key":              {`[{"op":"get","key":7}]`, `[{"op":"get","key":}]`, false, 400, "kv_bad_body"},
+		"operations":                  {repeat(aGet, 256), repeat(aGet, 257), false, kv.CodeBadRequest, "kv_too_many_ops"},
+		"operations in a transaction": {repeat(aGet, 64), repeat(aGet, 65), true, kv.CodeBadRequest, "kv_too_many_ops"},
+		"keys":                        {many(1024), many(1025), false, kv.CodeBadRequest, "kv_too_many_keys"},
+		"keys of pages":               {repeat(page, 4), repeat(page, 5), false, kv.CodeBadRequest, "kv_too_many_keys"},
+		"keys in a transaction":       {many(256), many(257), true, kv.CodeBadRequest, "kv_too_many_keys"},
+		"a value":                     {put(65536), put(65537), false, wire.CodePayloadTooLarge, "kv_value_too_large"},
+		"a key":                       {get(strings.Repeat("k", 512)), get(strings.Repeat("k", 513)), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
+		"a key with escapes":          {get(strings.Repeat(`\u006b`, 512)), get(strings.Repeat(`\u006b`, 513)), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
+		"a key counts bytes":          {get(strings.Repeat("é", 256)), get(strings.Repeat("é", 257)), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
+		"a key of many":               {`[{"op":"getMany","keys":["a"]}]`, `[{"op":"getMany","keys":["a","` + strings.Repeat("k", 513) + `"]}]`, false, wire.CodePayloadTooLarge, "kv_key_too_large"},
+		"a prefix":                    {prefix(512), prefix(513), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
+		"a member given twice":        {`[{"op":"get","x":1,"x":2}]`, `[{"op":"get","\u006fp":"put"}]`, false, kv.CodeBadRequest, "kv_bad_request"},
+		"what is no array":            {`[]`, `{}`, false, kv.CodeBadRequest, "kv_bad_body"},
+		"what is no JSON":             {`[1]`, `[1`, false, kv.CodeBadRequest, "kv_bad_body"},
+		"what is no key":              {`[{"op":"get","key":7}]`, `[{"op":"get","key":}]`, false, kv.CodeBadRequest, "kv_bad_body"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -87,13 +85,8 @@ func TestLimitsOfACallOnBothSides(t *testing.T) {
 			_, err = kv.Inspect(json.RawMessage(tc.bad), kv.DefaultLimits(), tc.inTransaction)
 			var r *wire.Refusal
 			require.ErrorAs(t, err, &r)
-			require.Equal(t, tc.status, r.Status)
+			require.Equal(t, tc.code, r.Code)
 			require.Equal(t, tc.reason, r.Reason, r.Detail)
-			code := "kv_bad_request"
-			if tc.status == http.StatusRequestEntityTooLarge {
-				code = "payload_too_large"
-			}
-			require.Equal(t, code, r.Code)
 		})
 	}
 }

@@ -52,7 +52,7 @@ func outcomeOf(a Answer, err error) int {
 		return lost
 	case err == nil:
 		return applied
-	case errors.As(err, &r) && r.Status < 500:
+	case errors.As(err, &r) && !failed(r):
 		return rejected
 	}
 	return broken

@@ -3,7 +3,6 @@ package kv
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"github.com/queenmq/queen/pkg/pgdb"
@@ -42,11 +41,16 @@ func rejection(err error) error {
 }
 
 func rejectedFor(r *store.KVRefused) *wire.Refusal {
-	out := &wire.Refusal{Status: http.StatusBadRequest, Code: CodeBadRequest, Reason: r.Reason, Detail: r.Detail}
+	out := &wire.Refusal{Code: CodeBadRequest, Reason: r.Reason, Detail: r.Detail}
 	if r.TooLarge {
-		out.Status, out.Code = http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge
+		out.Code = wire.CodePayloadTooLarge
 	}
 	return out
+}
+
+// failed reports whether a rejection is caused by the broker or the database, not by the request.
+func failed(r *wire.Refusal) bool {
+	return r.Code == quota.CodeKVUnavailable || r.Code == codeMisconfigured || r.Code == codeError
 }
 
 // failure is the table of what else the database does.
@@ -66,19 +70,19 @@ func failure(err error) *wire.Refusal {
 	case store.Transient:
 		return unavailable(text, "")
 	case store.RetryLater:
-		return &wire.Refusal{Status: http.StatusInternalServerError, Code: codeMisconfigured, Detail: text}
+		return &wire.Refusal{Code: codeMisconfigured, Detail: text}
 	}
-	return &wire.Refusal{Status: http.StatusInternalServerError, Code: codeError, Detail: text}
+	return &wire.Refusal{Code: codeError, Detail: text}
 }
 
 func unavailable(reason, detail string) *wire.Refusal {
 	return &wire.Refusal{
-		Status: http.StatusServiceUnavailable, Code: quota.CodeKVUnavailable, Reason: reason, Detail: detail, RetryAfter: retryAfter,
+		Code: quota.CodeKVUnavailable, Reason: reason, Detail: detail, RetryAfter: retryAfter,
 	}
 }
 
 func misread(reason, detail string) error {
-	return &wire.Refusal{Status: http.StatusInternalServerError, Code: codeError, Reason: reason, Detail: detail}
+	return &wire.Refusal{Code: codeError, Reason: reason, Detail: detail}
 }
 
 func sqlState(err error) string {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/http"
 	"time"
 
 	"github.com/google/uuid"
@@ -143,7 +142,7 @@ func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessag
 // refund gives a charge back, unless the call may have been carried out.
 func (s *Service) refund(c *quota.Charge, err error) {
 	var r *wire.Refusal
-	if errors.As(err, &r) && r.Status >= http.StatusInternalServerError && store.Ambiguous(r.Cause) {
+	if errors.As(err, &r) && failed(r) && store.Ambiguous(r.Cause) {
 		return
 	}
 	c.Refund()

@@ -3,7 +3,6 @@ package timers_test
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -43,11 +42,11 @@ func schedule(changes map[string]any) string {
 	return string(text)
 }
 
-func requireRejected(t *testing.T, err error, status int, code, reason, detail string) {
+func requireRejected(t *testing.T, err error, code, reason, detail string) {
 	t.Helper()
 	var rejected *wire.Refusal
 	require.ErrorAs(t, err, &rejected)
-	require.Equal(t, []any{status, code, reason}, []any{rejected.Status, rejected.Code, rejected.Reason}, rejected.Detail)
+	require.Equal(t, []any{code, reason}, []any{rejected.Code, rejected.Reason}, rejected.Detail)
 	require.Contains(t, rejected.Detail, detail)
 }
 
@@ -115,7 +114,7 @@ func TestTheSoonestScheduleCounts(t *testing.T) {
 
 func TestBadOperationsAreRejected(t *testing.T) {
 	t.Parallel()
-	const bad, code = http.StatusBadRequest, timers.CodeBadRequest
+	const code = timers.CodeBadRequest
 	edge := newEdge(timers.Config{})
 	for _, c := range []struct {
 		name, ops, reason, detail string
@@ -151,7 +150,7 @@ func TestBadOperationsAreRejected(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			_, err := edge.Prepare(tenant, json.RawMessage(c.ops), false)
-			requireRejected(t, err, bad, code, c.reason, c.detail)
+			requireRejected(t, err, code, c.reason, c.detail)
 		})
 	}
 }
@@ -168,7 +167,7 @@ func TestNamesUpToTheirLimitsPass(t *testing.T) {
 func TestARiderIsCalledByItsName(t *testing.T) {
 	t.Parallel()
 	_, err := newEdge(timers.Config{}).Prepare(tenant, json.RawMessage(`[1]`), true)
-	requireRejected(t, err, http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonBadOp, "timers[0]: ")
+	requireRejected(t, err, timers.CodeBadRequest, timers.ReasonBadOp, "timers[0]: ")
 }
 
 func TestTheOperationsOfACallAreBounded(t *testing.T) {
@@ -185,7 +184,7 @@ func TestTheOperationsOfACallAreBounded(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, c.limit, p.Count)
 		_, err = edge.Prepare(tenant, ops(c.limit+1), false)
-		requireRejected(t, err, http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonTooManyOps, fmt.Sprintf("more than %d", c.limit))
+		requireRejected(t, err, timers.CodeBadRequest, timers.ReasonTooManyOps, fmt.Sprintf("more than %d", c.limit))
 	}
 }
 
@@ -200,7 +199,7 @@ func TestTheHorizonIsTheTenants(t *testing.T) {
 			require.NoError(t, err, delay)
 			continue
 		}
-		requireRejected(t, err, http.StatusForbidden, timers.CodeHorizonExceeded, timers.ReasonHorizon, "3600000 milliseconds")
+		requireRejected(t, err, timers.CodeHorizonExceeded, timers.ReasonHorizon, "3600000 milliseconds")
 	}
 }
 
@@ -216,7 +215,7 @@ func TestPayloadsAreMeasuredDecoded(t *testing.T) {
 			require.NoError(t, err, payload)
 			continue
 		}
-		requireRejected(t, err, http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "4 are allowed")
+		requireRejected(t, err, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "4 are allowed")
 	}
 }
 
@@ -231,7 +230,7 @@ func TestTheUsualPayloadLimitIsAMebibyte(t *testing.T) {
 			require.NoError(t, err)
 			continue
 		}
-		requireRejected(t, err, http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "1048576 are allowed")
+		requireRejected(t, err, wire.CodePayloadTooLarge, timers.ReasonPayloadTooLarge, "1048576 are allowed")
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -39,7 +38,7 @@ const (
 
 // badRequest is a 400 of the family.
 func badRequest(reason, format string, args ...any) *wire.Refusal {
-	return &wire.Refusal{Status: http.StatusBadRequest, Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
+	return &wire.Refusal{Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
 // The rest of the reasons.
@@ -70,7 +69,7 @@ func rejectionOf(err error) *wire.Refusal {
 
 func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 	if strings.HasPrefix(r.Text, procedurePrefix) {
-		return &wire.Refusal{Status: http.StatusBadRequest, Code: CodeBadRequest, Reason: r.Text, Detail: r.Hint}
+		return &wire.Refusal{Code: CodeBadRequest, Reason: r.Text, Detail: r.Hint}
 	}
 	return badRequest(ReasonPayloadNotBase64, "%s", r.Text) // the decoder speaks for itself
 }
@@ -101,11 +100,11 @@ func failure(err error) *wire.Refusal {
 
 func unavailable(reason, detail string) *wire.Refusal {
 	return &wire.Refusal{
-		Status: http.StatusServiceUnavailable, Code: quota.CodeTimersAbsent, Reason: reason, Detail: detail, RetryAfter: retryAfter,
+		Code: quota.CodeTimersAbsent, Reason: reason, Detail: detail, RetryAfter: retryAfter,
 	}
 }
 
 // broken is a failure that repeating does not cure.
 func broken(code, reason, detail string) *wire.Refusal {
-	return &wire.Refusal{Status: http.StatusInternalServerError, Code: code, Reason: reason, Detail: detail}
+	return &wire.Refusal{Code: code, Reason: reason, Detail: detail}
 }

@@ -3,7 +3,6 @@ package timers
 import (
 	"bytes"
 	"encoding/hex"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -310,7 +309,7 @@ func (s *scan) checkDelay() error {
 	millis, _ := strconv.ParseFloat(string(s.values[fieldDelay]), 64)
 	if allowed := s.horizon.Milliseconds(); millis > float64(allowed) {
 		r := s.reject(ReasonHorizon, "delayMs is beyond the horizon of %d milliseconds", allowed)
-		r.Status, r.Code = http.StatusForbidden, CodeHorizonExceeded
+		r.Code = CodeHorizonExceeded
 		return r
 	}
 	delay := time.Duration(max(millis, 0) * float64(time.Millisecond))
@@ -331,7 +330,7 @@ func (s *scan) checkPayload() error {
 		return s.reject(ReasonPayloadNotBase64, "payload must be base64 with its padding; blanks and line breaks are allowed in it")
 	case size > s.edge.maxPayload:
 		r := s.reject(ReasonPayloadTooLarge, "payload has %d bytes, %d are allowed", size, s.edge.maxPayload)
-		r.Status, r.Code = http.StatusRequestEntityTooLarge, wire.CodePayloadTooLarge
+		r.Code = wire.CodePayloadTooLarge
 		return r
 	}
 	s.payloadBytes += int64(size)

@@ -202,7 +202,7 @@ func TestOnlySchedulesMeetTheSwitch(t *testing.T) {
 	} {
 		var rejected *wire.Refusal
 		require.ErrorAs(t, b.rejection(b.Service, ops), &rejected)
-		require.Equal(t, []any{http.StatusServiceUnavailable, quota.CodeTimersDisabled}, []any{rejected.Status, rejected.Code})
+		require.Equal(t, []any{quota.CodeTimersDisabled}, []any{rejected.Code})
 		require.Positive(t, rejected.RetryAfter)
 		require.Equal(t, hinted, rejected.Hint != "")
 	}
@@ -220,7 +220,7 @@ func TestTheEdgeComesBeforeTheGate(t *testing.T) {
 	off := false
 	b.keeper.SetSwitches(t.Context(), store.KVSwitchChange{TimersSchedule: &off})
 	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"payload": "?"})+"]"),
-		http.StatusBadRequest, timers.CodeBadRequest, timers.ReasonPayloadNotBase64, "")
+		timers.CodeBadRequest, timers.ReasonPayloadNotBase64, "")
 }
 
 func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
@@ -228,7 +228,7 @@ func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
 	b := setup(t)
 	b.limit("max_timers, max_timer_horizon_s", "3, 60")
 	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"delayMs": 60001})+"]"),
-		http.StatusForbidden, timers.CodeHorizonExceeded, timers.ReasonHorizon, "60000 milliseconds")
+		timers.CodeHorizonExceeded, timers.ReasonHorizon, "60000 milliseconds")
 
 	// Each of these is refused by the procedure, and given back.
 	for range 4 {
@@ -238,7 +238,7 @@ func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
 	}
 	b.apply(schedule(map[string]any{"timerKey": "1"}), schedule(map[string]any{"timerKey": "2"}), schedule(map[string]any{"delayMs": 60000}))
 	requireRejected(t, b.rejection(b.Service, "["+schedule(nil)+"]"),
-		http.StatusForbidden, quota.CodeTimersQuota, quota.CodeTimersQuota, "")
+		quota.CodeTimersQuota, quota.CodeTimersQuota, "")
 	b.apply(cancelOp)
 }
 
@@ -258,7 +258,7 @@ func TestWhatTheProcedureRejectsIsTheReason(t *testing.T) {
 		`[` + schedule(map[string]any{"other": json.RawMessage("1e999999")}) + `]`: "QTIMER the operations cannot be read as JSON: value overflows numeric format",
 	} {
 		err := b.rejection(b.Service, ops)
-		requireRejected(t, err, http.StatusBadRequest, timers.CodeBadRequest, reason, "")
+		requireRejected(t, err, timers.CodeBadRequest, reason, "")
 	}
 	var rejected *wire.Refusal
 	require.ErrorAs(t, b.rejection(b.Service, `[{}]`), &rejected)
@@ -317,33 +317,32 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		err          error
-		status       int
 		code, reason string
 	}{
-		{fmt.Errorf("%w: %w", pgdb.ErrExhausted, context.DeadlineExceeded), 503, "timers_unavailable", "timers_pool_exhausted"},
-		{fmt.Errorf("%w: %w", pgdb.ErrPool, context.DeadlineExceeded), 503, "timers_unavailable", "connection"},
-		{fmt.Errorf("call: %w", context.DeadlineExceeded), 503, "timers_unavailable", "timers_timeout"},
-		{state("57014"), 503, "timers_unavailable", "timers_timeout"},
-		{errors.New("broken pipe"), 503, "timers_unavailable", "connection"},
-		{state("40001"), 503, "timers_unavailable", "said 40001"},
-		{state("40P01"), 503, "timers_unavailable", "said 40P01"},
-		{state("08006"), 503, "timers_unavailable", "said 08006"},
-		{state("53300"), 503, "timers_unavailable", "said 53300"},
-		{state("57P01"), 503, "timers_unavailable", "said 57P01"},
-		{state("58030"), 503, "timers_unavailable", "said 58030"},
-		{state("42883"), 500, "timers_misconfigured", ""},
-		{state("XX000"), 500, "timers_error", ""},
-		{&store.TimersRefused{Text: "invalid base64 end sequence"}, 400, "timers_bad_request", "timers_payload_not_base64"},
+		{fmt.Errorf("%w: %w", pgdb.ErrExhausted, context.DeadlineExceeded), "timers_unavailable", "timers_pool_exhausted"},
+		{fmt.Errorf("%w: %w", pgdb.ErrPool, context.DeadlineExceeded), "timers_unavailable", "connection"},
+		{fmt.Errorf("call: %w", context.DeadlineExceeded), "timers_unavailable", "timers_timeout"},
+		{state("57014"), "timers_unavailable", "timers_timeout"},
+		{errors.New("broken pipe"), "timers_unavailable", "connection"},
+		{state("40001"), "timers_unavailable", "said 40001"},
+		{state("40P01"), "timers_unavailable", "said 40P01"},
+		{state("08006"), "timers_unavailable", "said 08006"},
+		{state("53300"), "timers_unavailable", "said 53300"},
+		{state("57P01"), "timers_unavailable", "said 57P01"},
+		{state("58030"), "timers_unavailable", "said 58030"},
+		{state("42883"), "timers_misconfigured", ""},
+		{state("XX000"), "timers_error", ""},
+		{&store.TimersRefused{Text: "invalid base64 end sequence"}, "timers_bad_request", "timers_payload_not_base64"},
 	} {
 		s := b.over(&broken{err: c.err})
-		want := []any{c.status, c.code, c.reason}
+		want := []any{c.code, c.reason}
 		_, peeked := s.Peek(t.Context(), tenant, "q", "k")
 		_, cancelled := s.Cancel(t.Context(), tenant, "q", "k", "")
 		for _, err := range []error{b.rejection(s, `[`+schedule(nil)+`]`), peeked, cancelled} {
 			var rejected *wire.Refusal
 			require.ErrorAs(t, err, &rejected)
-			require.Equal(t, want, []any{rejected.Status, rejected.Code, rejected.Reason})
-			require.Equal(t, c.status == 503, rejected.RetryAfter == time.Second)
+			require.Equal(t, want, []any{rejected.Code, rejected.Reason})
+			require.Equal(t, c.code == "timers_unavailable", rejected.RetryAfter == time.Second)
 			require.ErrorIs(t, err, c.err, "it is for the log")
 		}
 	}
@@ -402,9 +401,9 @@ func TestAnswersThatAreShortAreNoSuccess(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	s := b.over(&broken{applied: store.TimersApplied{Results: store.RawJSON(`[]`), Next: time.Now()}})
-	requireRejected(t, b.rejection(s, `[`+schedule(nil)+`]`), http.StatusInternalServerError, timers.CodeError, "timers_result_missing", "0 results for 1")
+	requireRejected(t, b.rejection(s, `[`+schedule(nil)+`]`), timers.CodeError, "timers_result_missing", "0 results for 1")
 	_, err := s.Cancel(t.Context(), tenant, "q", "k", "")
-	requireRejected(t, err, http.StatusInternalServerError, timers.CodeError, "timers_result_missing", "")
+	requireRejected(t, err, timers.CodeError, "timers_result_missing", "")
 	require.Len(t, b.hints, 2, "what was committed is announced")
 }
 

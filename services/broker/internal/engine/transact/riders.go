@@ -157,8 +157,8 @@ func (s *Service) decline(err error) (wire.TxResponse, error) {
 		return s.rejection(wire.ReasonTooLarge, text)
 	case rejection.Code == timers.CodeHorizonExceeded:
 		return s.rejection(wire.ReasonTimerHorizon, text)
-	case rejection.Status == http.StatusBadRequest:
-		return wire.TxResponse{}, &wire.Error{Status: rejection.Status, Text: text}
+	case rejection.Code == kv.CodeBadRequest, rejection.Code == timers.CodeBadRequest:
+		return wire.TxResponse{}, &wire.Error{Status: http.StatusBadRequest, Text: text}
 	}
 	return wire.TxResponse{}, rejection
 }

@@ -339,22 +339,21 @@ func TestSwitchesAndQuotasHoldRidersBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*controls)
 		req    wire.TxRequest
-		status int
 		code   string
 	}{
-		"keys are switched off":             {func(c *controls) { c.switches.KV = false }, riders(putOp, scheduleOp(0)), http.StatusForbidden, "kv_disabled"},
-		"schedules are switched off":        {func(c *controls) { c.switches.TimersSchedule = false }, riders(putOp, scheduleOp(0)), http.StatusForbidden, "timers_disabled"},
-		"cancels go on":                     {func(c *controls) { c.switches.TimersSchedule = false }, riders("", cancelOp), 0, ""},
-		"keys do not care for schedules":    {func(c *controls) { c.switches.TimersSchedule = false }, riders(putOp, cancelOp), 0, ""},
-		"timers do not care for keys":       {func(c *controls) { c.switches.KV = false }, riders("", scheduleOp(0)), 0, ""},
-		"the tenant is disabled":            {func(c *controls) { c.quota.Enabled = false }, riders(putOp, ""), http.StatusForbidden, "feature_gated"},
-		"no room for rows":                  {func(c *controls) { c.quota.KVRows = room }, riders(putOp, ""), http.StatusForbidden, "kv_quota_exceeded"},
-		"no room for rows is none for gets": {func(c *controls) { c.quota.KVRows = room }, riders(`{"op":"get","ns":"n","key":"k"}`, cancelOp), 0, ""},
-		"no room for timers":                {func(c *controls) { c.quota.TimerRows = room }, riders(putOp, scheduleOp(0)), http.StatusForbidden, "timers_quota_exceeded"},
+		"keys are switched off":             {func(c *controls) { c.switches.KV = false }, riders(putOp, scheduleOp(0)), "kv_disabled"},
+		"schedules are switched off":        {func(c *controls) { c.switches.TimersSchedule = false }, riders(putOp, scheduleOp(0)), "timers_disabled"},
+		"cancels go on":                     {func(c *controls) { c.switches.TimersSchedule = false }, riders("", cancelOp), ""},
+		"keys do not care for schedules":    {func(c *controls) { c.switches.TimersSchedule = false }, riders(putOp, cancelOp), ""},
+		"timers do not care for keys":       {func(c *controls) { c.switches.KV = false }, riders("", scheduleOp(0)), ""},
+		"the tenant is disabled":            {func(c *controls) { c.quota.Enabled = false }, riders(putOp, ""), "feature_gated"},
+		"no room for rows":                  {func(c *controls) { c.quota.KVRows = room }, riders(putOp, ""), "kv_quota_exceeded"},
+		"no room for rows is none for gets": {func(c *controls) { c.quota.KVRows = room }, riders(`{"op":"get","ns":"n","key":"k"}`, cancelOp), ""},
+		"no room for timers":                {func(c *controls) { c.quota.TimerRows = room }, riders(putOp, scheduleOp(0)), "timers_quota_exceeded"},
 		"no rate": {func(c *controls) {
 			none := int64(0)
 			c.quota.MaxWritesPerSec = &none
-		}, riders(putOp, ""), http.StatusTooManyRequests, "rate_limited"},
+		}, riders(putOp, ""), "rate_limited"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -371,9 +370,8 @@ func TestSwitchesAndQuotasHoldRidersBack(t *testing.T) {
 			}
 			var rejection *wire.Refusal
 			require.ErrorAs(t, err, &rejection)
-			require.Equal(t, c.status, rejection.Status)
 			require.Equal(t, c.code, rejection.Code)
-			require.Equal(t, c.status == http.StatusTooManyRequests, rejection.RetryAfter > 0, "what is final is not to be repeated")
+			require.Equal(t, c.code == wire.CodeRateLimited, rejection.RetryAfter > 0, "what is final is not to be repeated")
 			require.NotEmpty(t, rejection.Detail)
 			require.Empty(t, r.store.calls)
 			if c.code == "timers_disabled" || c.code == "timers_quota_exceeded" {

@@ -2,7 +2,6 @@ package quota
 
 import (
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/google/uuid"
@@ -57,9 +56,9 @@ func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 // switchedOff refuses for a while, but for good inside a transaction: its sender would
 // otherwise repeat all the rest of it too, and take this broker for a broken one.
 func switchedOff(code, detail string, rider bool) *wire.Refusal {
-	r := &wire.Refusal{Status: http.StatusServiceUnavailable, Code: code, RetryAfter: pauseRetry, Detail: detail}
+	r := &wire.Refusal{Code: code, RetryAfter: pauseRetry, Detail: detail}
 	if rider {
-		r.Status, r.RetryAfter = http.StatusForbidden, 0
+		r.RetryAfter = 0
 	}
 	return r
 }
@@ -121,7 +120,7 @@ func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 	if !ok {
 		q.rejected(overQuota)
 		return nil, &wire.Refusal{
-			Status: http.StatusForbidden, Code: q.quota, Reason: q.quota,
+			Code: q.quota, Reason: q.quota,
 			Detail: fmt.Sprintf("the quota of %s is used up; reading and deleting stay possible", resourceNames()[full]),
 		}
 	}
@@ -141,16 +140,16 @@ func (k *Keeper) granted(id uuid.UUID, q *request) *wire.Refusal {
 			return nil
 		}
 		return &wire.Refusal{
-			Status: http.StatusServiceUnavailable, Code: q.absent, Reason: ReasonUnread, RetryAfter: hotFloor,
+			Code: q.absent, Reason: ReasonUnread, RetryAfter: hotFloor,
 			Detail: "the quotas of tenants have not been read yet",
 		}
 	}
 	quota := r.quota(id)
 	switch {
 	case !quota.Enabled:
-		return &wire.Refusal{Status: http.StatusForbidden, Code: wire.CodeFeatureGated, Detail: q.noun + " are disabled for this tenant"}
+		return &wire.Refusal{Code: wire.CodeFeatureGated, Detail: q.noun + " are disabled for this tenant"}
 	case k.cfg.RequireGrant && !quota.Granted:
-		return &wire.Refusal{Status: http.StatusForbidden, Code: wire.CodeFeatureGated, Detail: q.noun + " are not granted to this tenant"}
+		return &wire.Refusal{Code: wire.CodeFeatureGated, Detail: q.noun + " are not granted to this tenant"}
 	}
 	return nil
 }
@@ -178,7 +177,7 @@ func (k *Keeper) paced(t *tenant, q *request) *wire.Refusal {
 			wait = k.cfg.Refresh // until the quota can have changed
 		}
 		return &wire.Refusal{
-			Status: http.StatusTooManyRequests, Code: wire.CodeRateLimited, RetryAfter: wait,
+			Code: wire.CodeRateLimited, RetryAfter: wait,
 			Detail: fmt.Sprintf("%g operations per second are allowed for %s", float64(b.limiter.Limit()), b.whose),
 		}
 	}

@@ -3,7 +3,6 @@ package quota_test
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -104,11 +103,10 @@ func run(t *testing.T, cfg quota.Config, quotas ...store.KVQuota) (*quota.Keeper
 func limit(n int64) *int64 { return &n }
 
 // rejected requires a refusal with that status and code, and returns when to come again.
-func rejected(t *testing.T, err error, status int, code string) time.Duration {
+func rejected(t *testing.T, err error, code string) time.Duration {
 	t.Helper()
 	var r *wire.Refusal
 	require.ErrorAs(t, err, &r)
-	require.Equal(t, status, r.Status, r)
 	require.Equal(t, code, r.Code, r)
 	return r.RetryAfter
 }
@@ -125,17 +123,17 @@ func TestRatesAreKeptPerTenantAndKind(t *testing.T) {
 		k, _ := run(t, quota.Config{ReadRate: 2, ReadBurst: 4, WriteRate: 1, WriteBurst: 2})
 		one(t, k, quota.KVDemand{Reads: 4})
 		_, err := k.KV(acme, quota.KVDemand{Reads: 1})
-		require.Equal(t, 500*time.Millisecond, rejected(t, err, http.StatusTooManyRequests, "rate_limited"))
+		require.Equal(t, 500*time.Millisecond, rejected(t, err, "rate_limited"))
 		one(t, k, quota.KVDemand{Writes: 2})
 		_, err = k.Timers(acme, quota.TimersDemand{Schedules: 2})
-		require.Equal(t, 2*time.Second, rejected(t, err, http.StatusTooManyRequests, "rate_limited"))
+		require.Equal(t, 2*time.Second, rejected(t, err, "rate_limited"))
 		_, err = k.KV(uuid.UUID{15: 8}, quota.KVDemand{Reads: 4, Writes: 2})
 		require.NoError(t, err, "another tenant has buckets of its own")
 
 		time.Sleep(500 * time.Millisecond)
 		one(t, k, quota.KVDemand{Reads: 1})
 		_, err = k.KV(acme, quota.KVDemand{Reads: 1})
-		rejected(t, err, http.StatusTooManyRequests, "rate_limited")
+		rejected(t, err, "rate_limited")
 	})
 }
 
@@ -145,7 +143,7 @@ func TestCallLargerThanTheBurstPassesAndLeavesADebt(t *testing.T) {
 		k, _ := run(t, quota.Config{WriteRate: 10, WriteBurst: 20})
 		one(t, k, quota.KVDemand{Writes: 50})
 		_, err := k.KV(acme, quota.KVDemand{Writes: 1})
-		require.Equal(t, 3100*time.Millisecond, rejected(t, err, http.StatusTooManyRequests, "rate_limited"))
+		require.Equal(t, 3100*time.Millisecond, rejected(t, err, "rate_limited"))
 		time.Sleep(5 * time.Second) // three to pay the debt, two to fill the bucket
 		one(t, k, quota.KVDemand{Writes: 50})
 	})
@@ -158,7 +156,7 @@ func TestRejectedCallTakesNoTokens(t *testing.T) {
 		one(t, k, quota.KVDemand{Writes: 1})
 		for range 10 {
 			_, err := k.KV(acme, quota.KVDemand{Reads: 5, Writes: 1})
-			rejected(t, err, http.StatusTooManyRequests, "rate_limited")
+			rejected(t, err, "rate_limited")
 		}
 		one(t, k, quota.KVDemand{Reads: 5})
 	})
@@ -179,7 +177,7 @@ func TestCellBoundsAllTenantsTogether(t *testing.T) {
 		k, _ := run(t, quota.Config{CellRate: 10})
 		one(t, k, quota.KVDemand{Reads: 5, Writes: 5})
 		_, err := k.KV(uuid.UUID{15: 8}, quota.KVDemand{Reads: 1})
-		require.Equal(t, 100*time.Millisecond, rejected(t, err, http.StatusTooManyRequests, "rate_limited"))
+		require.Equal(t, 100*time.Millisecond, rejected(t, err, "rate_limited"))
 	})
 }
 
@@ -190,9 +188,9 @@ func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 			store.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxReadsPerSec: limit(1), MaxWritesPerSec: limit(0)})
 		one(t, k, quota.KVDemand{Reads: 4}) // the burst keeps its proportion
 		_, err := k.KV(acme, quota.KVDemand{Reads: 1})
-		require.Equal(t, time.Second, rejected(t, err, http.StatusTooManyRequests, "rate_limited"))
+		require.Equal(t, time.Second, rejected(t, err, "rate_limited"))
 		_, err = k.KV(acme, quota.KVDemand{Writes: 1})
-		require.Equal(t, quota.RefreshDefault, rejected(t, err, http.StatusTooManyRequests, "rate_limited"),
+		require.Equal(t, quota.RefreshDefault, rejected(t, err, "rate_limited"),
 			"a rate of 0 admits nothing until the quota is another one")
 
 		f.set(func(f *fakeStore) { f.quotas = nil })
@@ -210,27 +208,27 @@ func TestGateRejectsInOrder(t *testing.T) {
 		f.set(func(f *fakeStore) { f.switches.KV = false })
 		time.Sleep(2 * time.Second)
 		_, err := k.KV(acme, write)
-		require.Positive(t, rejected(t, err, http.StatusServiceUnavailable, "kv_disabled"))
+		require.Positive(t, rejected(t, err, "kv_disabled"))
 		write.Rider = true
 		_, err = k.KV(acme, write)
-		require.Zero(t, rejected(t, err, http.StatusForbidden, "kv_disabled"), "a transaction need not come again")
+		require.Zero(t, rejected(t, err, "kv_disabled"), "a transaction need not come again")
 
 		f.set(func(f *fakeStore) { f.switches.KV = true })
 		time.Sleep(2 * time.Second)
 		_, err = k.KV(acme, write)
-		rejected(t, err, http.StatusForbidden, "feature_gated")
+		rejected(t, err, "feature_gated")
 
 		f.set(func(f *fakeStore) { f.quotas[0].Enabled = true })
 		time.Sleep(quota.RefreshDefault)
 		_, err = k.KV(acme, write)
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 
 		f.set(func(f *fakeStore) { f.quotas[0].MaxRows = nil })
 		time.Sleep(quota.RefreshDefault)
 		_, err = k.KV(acme, write)
 		require.NoError(t, err)
 		_, err = k.KV(acme, write)
-		rejected(t, err, http.StatusTooManyRequests, "rate_limited")
+		rejected(t, err, "rate_limited")
 	})
 }
 
@@ -257,8 +255,8 @@ func TestGrantIsNeededOnlyWhereItIsRequired(t *testing.T) {
 				require.NoError(t, errors.Join(err, timerErr), tc)
 				continue
 			}
-			rejected(t, err, http.StatusForbidden, "feature_gated")
-			rejected(t, timerErr, http.StatusForbidden, "feature_gated")
+			rejected(t, err, "feature_gated")
+			rejected(t, timerErr, "feature_gated")
 		}
 	})
 }
@@ -269,9 +267,9 @@ func TestRequiredGrantThatCannotBeReadIsNoRejectionForGood(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, k.Start(t.Context()), "a broker starts without its quotas")
 	_, err = k.KV(acme, quota.KVDemand{Reads: 1})
-	require.Positive(t, rejected(t, err, http.StatusServiceUnavailable, "kv_unavailable"))
+	require.Positive(t, rejected(t, err, "kv_unavailable"))
 	_, err = k.Timers(acme, quota.TimersDemand{Schedules: 1})
-	require.Positive(t, rejected(t, err, http.StatusServiceUnavailable, "timers_unavailable"))
+	require.Positive(t, rejected(t, err, "timers_unavailable"))
 }
 
 // full is the quota of a tenant that may have 100 rows and has so many.
@@ -287,7 +285,7 @@ func TestOccupancyBlocksAtTheLimitAndReleasesWellBelow(t *testing.T) {
 		k, f := run(t, quota.Config{}, full(99, 1))
 		one(t, k, aRow)
 		_, err := k.KV(acme, aRow)
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 		one(t, k, quota.KVDemand{Reads: 1})
 		one(t, k, quota.KVDemand{Writes: 1}) // a delete
 
@@ -309,10 +307,10 @@ func TestCallThatIsTooLargeForWhatIsLeftBlocksNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := run(t, quota.Config{}, full(95, 1))
 		_, err := k.KV(acme, quota.KVDemand{Writes: 6, Rows: 6})
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 		one(t, k, quota.KVDemand{Writes: 5, Rows: 5})
 		_, err = k.KV(acme, aRow)
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 	})
 }
 
@@ -324,14 +322,14 @@ func TestBytesAndTimersHaveLimitsToo(t *testing.T) {
 		})
 		one(t, k, quota.KVDemand{Writes: 1, Rows: 1, Bytes: 6})
 		_, err := k.KV(acme, quota.KVDemand{Writes: 1, Rows: 1, Bytes: 1})
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 
 		_, err = k.Timers(acme, quota.TimersDemand{Schedules: 3, Others: true})
-		rejected(t, err, http.StatusForbidden, "timers_quota_exceeded")
+		rejected(t, err, "timers_quota_exceeded")
 		_, err = k.Timers(acme, quota.TimersDemand{Schedules: 2})
 		require.NoError(t, err)
 		_, err = k.Timers(acme, quota.TimersDemand{Schedules: 1})
-		rejected(t, err, http.StatusForbidden, "timers_quota_exceeded")
+		rejected(t, err, "timers_quota_exceeded")
 		_, err = k.Timers(acme, quota.TimersDemand{Others: true})
 		require.NoError(t, err, "nothing but a schedule is ever refused")
 	})
@@ -349,18 +347,18 @@ func TestChargeIsGivenBackOnceAndUntilTheNextMeasurement(t *testing.T) {
 		charge, err = k.KV(acme, whole)
 		require.NoError(t, err, "it was given back once")
 		_, err = k.KV(acme, aRow)
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 
 		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 1)} })
 		time.Sleep(quota.RefreshDefault)
 		_, err = k.KV(acme, aRow)
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded") // the same measurement, read again
+		rejected(t, err, "kv_quota_exceeded") // the same measurement, read again
 
 		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 2)} })
 		time.Sleep(quota.RefreshDefault)
 		charge.Refund()
 		_, err = k.KV(acme, quota.KVDemand{Writes: 1, Rows: 51})
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 		one(t, k, quota.KVDemand{Writes: 1, Rows: 50})
 		var none *quota.Charge
 		none.Refund()
@@ -396,7 +394,7 @@ func TestFailedReadingKeepsTheLast(t *testing.T) {
 		time.Sleep(2 * quota.RefreshDefault)
 		require.Equal(t, store.KVSwitches{KV: true, TimersFire: true}, k.Switches())
 		_, err := k.KV(acme, aRow)
-		rejected(t, err, http.StatusForbidden, "kv_quota_exceeded")
+		rejected(t, err, "kv_quota_exceeded")
 		require.GreaterOrEqual(t, k.Summary().Age, quota.RefreshDefault)
 
 		before := f.count(&f.reads)
@@ -413,7 +411,7 @@ func TestScheduleIsRejectedWithAHint(t *testing.T) {
 		require.True(t, k.SetSwitches(t.Context(), store.KVSwitchChange{TimersSchedule: new(bool)}))
 		for others, hinted := range map[bool]bool{true: true, false: false} {
 			_, err := k.Timers(acme, quota.TimersDemand{Schedules: 1, Others: others})
-			require.Positive(t, rejected(t, err, http.StatusServiceUnavailable, "timers_disabled"))
+			require.Positive(t, rejected(t, err, "timers_disabled"))
 			var r *wire.Refusal
 			require.ErrorAs(t, err, &r)
 			require.Equal(t, hinted, r.Hint != "")
