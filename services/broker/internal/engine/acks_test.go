@@ -17,14 +17,13 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// side is one of two installations that are to answer alike: some brokers over a
-// database of their own.
+// side is one of two installations that must give the same responses. Each has its own database.
 type side struct {
 	brokers []*engine
-	batches [][]message // every leased batch so far, by number
+	batches [][]message // every batch leased so far, in order
 }
 
-// cursors is what the acks have left behind, without what is random.
+// cursors describes the cursors of a queue, leaving out ids and times.
 func (s *side) cursors(queue string) (rows []string) {
 	e := s.brokers[0]
 	require.NoError(e.t, e.db.Do(e.t.Context(), "test", func(ctx context.Context, conn *pgx.Conn) error {
@@ -55,10 +54,10 @@ func (s *side) expire(queue string) {
 	}))
 }
 
-// ackPick is one acknowledgement of a message of a batch.
+// ackPick selects a message of a batch and how to acknowledge it.
 type ackPick struct {
 	batch, message int
-	lease          int // the batch whose lease is named; -1 for none
+	lease          int // the batch whose lease id is sent; -1 for none
 	status         string
 }
 
@@ -88,7 +87,7 @@ func (s *side) transact(broker int, picks []ackPick, group string, push wire.Pus
 	return resp, err
 }
 
-// choose draws one of the choices. Unlike the generators of numbers it favours none.
+// choose draws one of the choices uniformly. rapid's integer generators favour small values.
 func choose[T any](t *rapid.T, label string, choices ...T) T {
 	n := 0
 	for _, bit := range rapid.SliceOfN(rapid.Bool(), 10, 10).Draw(t, label) {
@@ -109,11 +108,11 @@ func upTo(t *rapid.T, label string, n int) int {
 	return choose(t, label, all...)
 }
 
-// drawAcks picks whole batches mostly, and all the ways in which an ack can be
-// something else.
+// drawAcks draws mostly full batches, and sometimes a partial batch, a negative ack, a repeated id
+// or a wrong lease.
 func drawAcks(t *rapid.T, batches [][]message) (picks []ackPick) {
 	for range choose(t, "batches", 1, 1, 2) {
-		// Mostly a recent batch.
+		// Prefer a recent batch.
 		n := max(0, len(batches)-1-choose(t, "age", 0, 0, 0, 0, 1, 2))
 		status := wire.AckCompleted
 		lease := choose(t, "lease", n, n, n, n, n, n, n, -1, 0)
@@ -123,9 +122,9 @@ func drawAcks(t *rapid.T, batches [][]message) (picks []ackPick) {
 		}
 		of = rapid.Permutation(of).Draw(t, "order")
 		switch upTo(t, "form", 9) {
-		case 0: // a part
+		case 0: // part of the batch
 			of = of[:1+upTo(t, "part", len(of))]
-		case 1: // a signal
+		case 1: // one negative ack
 			of[upTo(t, "poison", len(of))].status = choose(t, "signal",
 				wire.AckFailed, wire.AckRetry, wire.AckDLQ)
 		case 2: // one id twice
@@ -137,8 +136,8 @@ func drawAcks(t *rapid.T, batches [][]message) (picks []ackPick) {
 	return picks
 }
 
-// The accelerators must not be seen: two brokers with them and one without, over
-// databases of their own, answer the same requests in the same words.
+// The optimizations must be invisible to clients. Two brokers with them and one without, on
+// separate databases, must give identical responses to the same requests.
 func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
@@ -162,7 +161,7 @@ func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
 			}
 		}
 		sent := 0
-		last := 0 // the broker of the last batch
+		last := 0 // the broker that delivered the last batch
 		pop := func(at string, broker int) {
 			n := 1 + upTo(t, "batch", 4)
 			both("pop", func(s *side) any {
@@ -184,7 +183,7 @@ func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
 				var msgs []wire.PushItem
 				for range 1 + upTo(t, "messages", 4) {
 					sent++
-					// With the window off some ids repeat.
+					// Repeat some ids. They are stored if deduplication is off.
 					msgs = append(msgs, item(queue, at, fmt.Sprint("m", sent-choose(t, "repeat", 0, 0, 0, 0, 1))))
 				}
 				both("push", func(s *side) any { return statuses(s.brokers[broker].pushed(msgs...)) })
@@ -242,7 +241,7 @@ func TestABatchOfAnotherBrokerIsAckedByItsHashes(t *testing.T) {
 	a, b := broker(t, db, false), broker(t, db, false)
 	a.queued(items("q", "p", "m", 4)...)
 	ms := a.popped("q", of("p"), batch(4))
-	// The other broker does not know the batch, and moves its cursor behind this one's back.
+	// The other broker does not know the batch, and moves the cursor without notifying this one.
 	rs := b.settle(wire.AckCompleted, ms[:2]...)
 	require.False(t, rs[0].LeaseReleased)
 	rs = a.settle(wire.AckCompleted, ms...)

@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/pushfusion"
 )
 
-// figures is what was counted of a queue, or of all.
+// stats holds the counters of one queue or of the whole broker.
 type figures struct {
 	PushRequests, PushMessages, PopRequests, PopMessages, PopEmpty int64
 	AckRequests, AckSuccess, AckFailed, Transactions               int64
@@ -26,12 +26,12 @@ const columns = `coalesce(sum(push_requests), 0)::bigint, coalesce(sum(push_mess
 	coalesce(sum(pop_messages), 0)::bigint, coalesce(sum(pop_empty), 0)::bigint, coalesce(sum(ack_requests), 0)::bigint,
 	coalesce(sum(ack_success), 0)::bigint, coalesce(sum(ack_failed), 0)::bigint, coalesce(sum(transactions), 0)::bigint`
 
-// flush writes what the engine has counted so far.
+// flush writes the engine's counters to the database.
 func (e *engine) flush() {
 	e.t.Helper()
 	ended, end := context.WithCancel(context.Background())
 	end()
-	require.NoError(e.t, e.collector.Run(ended)) // its last flush is its only one
+	require.NoError(e.t, e.collector.Run(ended)) // with a cancelled context, Run flushes once and returns
 }
 
 func (e *engine) counted(from string, args ...any) (f figures) {
@@ -49,7 +49,7 @@ func (e *engine) scan(dest []any, sql string, args ...any) {
 	}))
 }
 
-// ofQueue and ofAll flush and read.
+// ofQueue flushes the counters and returns those of one queue.
 func (e *engine) ofQueue(name string) figures {
 	e.t.Helper()
 	e.flush()
@@ -66,7 +66,7 @@ func TestPushesPopsAndAcksAreCountedForTheirQueues(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(append(items("a", "p", "m", 5), append(items("b", "p", "m", 2), items("a", "r", "m", 1)...)...)...)
-	e.pushed(item("a", "p", "m0"), item("a", "p", "m9"), item("a", "p", "m9")) // a duplicate, a message and its repeat
+	e.pushed(item("a", "p", "m0"), item("a", "p", "m9"), item("a", "p", "m9")) // a duplicate, a new message and a duplicate of that
 	want := figures{PushRequests: 2, PushMessages: 7}
 	require.Equal(t, want, e.ofQueue("a"))
 	require.Equal(t, figures{PushRequests: 1, PushMessages: 2}, e.ofQueue("b"))
@@ -146,13 +146,13 @@ func TestTheLagIsTheAgeAtDelivery(t *testing.T) {
 	e.queued(items("q", "p", "m", 3)...)
 	e.queued(items("q", "p", "n", 1)...)
 	e.exec(`UPDATE queen.log_segments SET created_at = now() - interval '10 s' WHERE base_offset = 0`)
-	e.exec(`UPDATE queen.log_segments SET created_at = now() + interval '1 h' WHERE base_offset = 3`) // by a clock that is ahead
+	e.exec(`UPDATE queen.log_segments SET created_at = now() + interval '1 h' WHERE base_offset = 3`) // as if written by a clock that runs ahead
 	require.Len(t, e.popped("q"), 4)
 	e.flush()
 	var mean, longest, worker float64
 	e.scan([]any{&mean, &longest}, `SELECT sum(avg_lag_ms), max(max_lag_ms) FROM queen.queue_lag_metrics`)
 	e.scan([]any{&worker}, `SELECT max(max_lag_ms) FROM queen.worker_metrics`)
-	const slack = 5000 // of a slow machine
+	const slack = 5000 // milliseconds allowed for a slow machine
 	require.InDelta(t, 7500+slack/2, mean, slack/2, "three messages of 10 s, one that is new")
 	require.InDelta(t, 10_000+slack/2, longest, slack/2)
 	require.InDelta(t, longest, worker, 1e-6)
@@ -185,7 +185,7 @@ func TestParkedPopsAreSeen(t *testing.T) {
 		return n
 	}
 	var queue, replica float64
-	require.Eventually(t, func() bool { // the flush during which it is parked may miss it for its queue
+	require.Eventually(t, func() bool { // the first flush may not yet count the parked pop for its queue
 		n := parked()
 		e.scan([]any{&queue}, `SELECT coalesce(sum(parked_count), 0) FROM queen.queue_lag_metrics`)
 		return n == 1 && queue > 0
@@ -197,7 +197,7 @@ func TestParkedPopsAreSeen(t *testing.T) {
 	require.Eventually(t, func() bool { return parked() == 0 }, 10*time.Second, 10*time.Millisecond)
 }
 
-// broken is a database that refuses pushes.
+// broken is a store that fails every push.
 type broken struct{ pushfusion.Store }
 
 func (broken) PushBundle(context.Context, []store.PushSegment, store.LockWait) ([]store.PushVerdict, error) {

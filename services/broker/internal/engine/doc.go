@@ -1,12 +1,12 @@
-// Package engine groups what each kind of request does, apart from HTTP.
+// Package engine groups the handling of each kind of request, independent of HTTP.
 //
-//	push, pop, ack  store, lease and acknowledge messages
-//	transact        pushes, acks, keys and timers in one transaction
-//	kv, timers      key/value state and timers
-//	deadletter      files dead letters and replays them
-//	browse, scrape  show messages and installation-wide metrics
-//	mint, errtext   generate ids and per-item error texts for the others
+//	push, pop, ack   store, lease and acknowledge messages
+//	transact         runs pushes, acks, keys and timers in one transaction
+//	kv, timers       key/value state and timers
+//	deadletter       stores dead letters and replays them
+//	browse, scrape   show messages and installation-wide metrics
+//	mint, errtext    generate ids and per-item error texts for the others
 //
-// These packages may import each other, fusion, notify, cache, limits and dbcall. The tests
-// in this folder run them together against PostgreSQL.
+// These packages may import each other, fusion, notify, cache, limits and dbcall. The tests in this
+// folder run them together against PostgreSQL.
 package engine

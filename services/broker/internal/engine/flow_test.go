@@ -121,7 +121,7 @@ func TestOneIDPushedConcurrentlyIsStoredOnce(t *testing.T) {
 	require.Equal(t, 1, queued)
 }
 
-// losing commits every first call of a request and loses its answer.
+// losing commits every other push call but reports a timeout, as if the response were lost.
 type losing struct {
 	pushfusion.Store
 	mu    sync.Mutex
@@ -216,7 +216,7 @@ func TestAnAckWithoutLeaseDeadLettersAfterExpiry(t *testing.T) {
 	e.queued(items("q", "a", "m", 2)...)
 	ms := e.popped("q", lease(1))
 	held := ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted)
-	require.Eventually(t, func() bool { // the lease has run out once it cannot be extended
+	require.Eventually(t, func() bool { // wait for the lease to expire
 		res, err := e.ack.Extend(context.Background(), tenant, "nobody", 1)
 		return err == nil && res.Renewed == 0 && e.expired(ms[0])
 	}, 20*time.Second, 50*time.Millisecond)
@@ -229,8 +229,8 @@ func TestAnAckWithoutLeaseDeadLettersAfterExpiry(t *testing.T) {
 	require.Equal(t, []string{"m1"}, ids(e.popped("q")))
 }
 
-// expired tells whether a lease is over, by an ack of a message that is in no
-// batch: it changes nothing and is refused for its lease only once that is over.
+// expired reports whether a lease has ended. It acknowledges an unknown id, which changes nothing
+// and fails with a lease error only after the lease has ended.
 func (e *engine) expired(m message) bool {
 	ghost := ackOf(m, store.QueueModeGroup, wire.AckCompleted)
 	ghost.TransactionID = "ghost"
@@ -278,7 +278,7 @@ func TestParkedPopsAreWoken(t *testing.T) {
 		ms  []message
 		err error
 	}
-	// A wait of a minute: only a wake (or a re-check, within a second) ends it.
+	// The pop waits for a minute, so only a wake-up or the periodic recheck ends it in time.
 	start := func(e *engine, options ...option) <-chan result {
 		out := make(chan result, 1)
 		go func() {
@@ -332,8 +332,8 @@ func TestParkedPopsAreWoken(t *testing.T) {
 	})
 }
 
-// Consumers with long polls and producers on a few partitions: everything arrives, in
-// order within a partition, nothing twice since nobody fails.
+// Long-polling consumers and a producer share a few partitions. Every message must arrive in
+// partition order, and only once, because no consumer fails.
 func TestConsumersReceiveEveryMessageInOrder(t *testing.T) {
 	t.Parallel()
 	const partitions, rounds, consumers = 4, 25, 4

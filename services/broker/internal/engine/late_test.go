@@ -9,8 +9,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Below txns_start the registry knows more than the sidecar does. No answer may show
-// whether an ack has met it.
+// Below txns_start, the registry knows ids that the sidecar has dropped. The response to an ack
+// must not depend on whether the registry served it.
 func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 	t.Parallel()
 	const (
@@ -21,7 +21,7 @@ func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		purge   string
-		acked   []string // of the batch a1, a2, b0
+		acked   []string // the leased batch is a1, a2, b0
 		settled bool
 	}{
 		"the batch":                     {purgeAll, []string{"a1", "a2", "b0"}, true},
@@ -54,8 +54,8 @@ func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 	}
 }
 
-// leaseAcrossSegments leases a1, a2 and b0 of two segments, and answers messages of that
-// lease with the ids that are asked for.
+// leaseAcrossSegments leases a1, a2 and b0, which span two segments. It returns messages that have
+// this lease and the given ids.
 func (e *engine) leaseAcrossSegments(queue string, named []string) (ms []message) {
 	e.queued(item(queue, "p", "a0"), item(queue, "p", "a1"), item(queue, "p", "a2"))
 	e.queued(item(queue, "p", "b0"), item(queue, "p", "b1"))
@@ -67,7 +67,7 @@ func (e *engine) leaseAcrossSegments(queue string, named []string) (ms []message
 	return ms
 }
 
-// completes says whether an ack of messages succeeds for each, and ends their lease.
+// completes reports whether an ack succeeds for every message and ends their lease.
 func (e *engine) completes(ms []message) bool {
 	var acks []wire.AckItem
 	for _, m := range ms {
@@ -80,7 +80,7 @@ func (e *engine) completes(ms []message) bool {
 	return all
 }
 
-// commits says whether a transaction that completes messages succeeds.
+// commits reports whether a transaction that completes the messages succeeds.
 func (e *engine) commits(ms []message) bool {
 	var ops []wire.TxOp
 	for _, m := range ms {

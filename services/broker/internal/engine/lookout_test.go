@@ -20,7 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/notify/timerpoll"
 )
 
-// probing counts the questions for timers.
+// pollCounter counts the polls for due timers.
 type probing struct {
 	*store.Store
 	n atomic.Int64
@@ -32,7 +32,7 @@ func (p *probing) TimersDue(ctx context.Context, shards []int16, limit int) (sto
 	return due, err
 }
 
-// watchOut runs a lookout in the engine, without any sweeper.
+// startTimerPoller runs a timer poller in the engine. No sweeper is running.
 func (e *engine) watchOut() *probing {
 	p := &probing{Store: e.store}
 	l, err := timerpoll.New(timerpoll.Deps{
@@ -44,7 +44,7 @@ func (e *engine) watchOut() *probing {
 	return p
 }
 
-// schedule schedules a timer for now; nobody is told.
+// schedule schedules a timer that is due now, without sending a hint.
 func (e *engine) schedule(queue, key string) {
 	e.t.Helper()
 	op := fmt.Sprintf(`[{"op":"schedule","queue":%q,"partition":"p","timerKey":%q,"txn":%q,"_messageId":%q,"delayMs":0,"payload":%q}]`,
@@ -53,7 +53,7 @@ func (e *engine) schedule(queue, key string) {
 	require.NoError(e.t, err)
 }
 
-// fire does what a sweeper does, except that nobody is told.
+// fire fires n timers as a sweeper would, but sends no hint.
 func (e *engine) fire(n int) {
 	e.t.Helper()
 	packer, err := segment.NewPacker(3)
@@ -78,8 +78,8 @@ func (e *engine) fire(n int) {
 
 func discovering(r *pop.Request) { r.Route, r.Queue, r.Query.Namespace = pop.Discover, "", "labels" }
 
-// delays fires timers for parked pops of every kind, one by one and without a hint,
-// and adds up how long the pops take to find them.
+// delays fires timers one at a time, without hints, for parked pops of every kind. It returns the
+// total time that the pops took to find the messages.
 func (e *engine) delays(rounds int, probes *probing) (sum time.Duration) {
 	e.t.Helper()
 	e.configure("labelled", `{"namespace":"labels"}`)
@@ -98,7 +98,7 @@ func (e *engine) delays(rounds int, probes *probing) (sum time.Duration) {
 			}()
 			require.Eventually(e.t, func() bool { return e.pop.Waiting() == 1 }, 20*time.Second, time.Millisecond)
 			e.schedule(queue, fmt.Sprint(round))
-			if probes != nil { // timers of another broker have to be seen first
+			if probes != nil { // the poller must first see the timer, as it would one from another broker
 				seen := probes.n.Load()
 				require.Eventually(e.t, func() bool { return probes.n.Load() > seen+1 }, 20*time.Second, time.Millisecond)
 			}
@@ -110,8 +110,8 @@ func (e *engine) delays(rounds int, probes *probing) (sum time.Duration) {
 	return sum
 }
 
-// A lost hint costs up to a second. Where there is none at all, a message that a timer
-// has become must be found sooner.
+// The periodic recheck finds a message within a second. Without any hints, the timer poller must
+// find the message of a fired timer sooner than that.
 func TestMessagesOfTimersAreFoundWithoutHints(t *testing.T) {
 	t.Parallel()
 	for name, cold := range map[string]bool{"hot list": false, "no hot list": true} {

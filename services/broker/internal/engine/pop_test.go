@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// behind stores messages as another broker would whose hints are lost.
+// pushWithoutHint stores n messages like another broker whose hints are lost.
 func (e *engine) behind(queue, partition string, n int) {
 	e.t.Helper()
 	packer, err := segment.NewPacker(3)
@@ -40,7 +40,7 @@ func (e *engine) exec(sql string, args ...any) {
 	}))
 }
 
-// parked is a long poll under way.
+// parked starts a long poll in the background.
 func (e *engine) parked(queue string, options ...option) <-chan []message {
 	out := make(chan []message, 1)
 	go func() {
@@ -61,12 +61,12 @@ func TestRule11ALostHintCostsAtMostTwoSeconds(t *testing.T) {
 	} {
 		e.behind(queue, "p", 1)
 		require.Len(t, e.popped(queue, append(options, autoAck)...), 1)
-		for range 3 { // each is announced to nobody
+		for range 3 { // no push sends a hint
 			out := e.parked(queue, append(options, autoAck)...)
 			select {
 			case <-out:
 				require.Fail(t, "nothing is there", queue)
-			case <-time.After(300 * time.Millisecond): // it has looked by now
+			case <-time.After(300 * time.Millisecond): // by now the pop has found nothing and is parked
 			}
 			e.behind(queue, "p", 1)
 			began := time.Now()
@@ -87,8 +87,8 @@ func TestRule12ARecordDeletedBehindTheBrokersBackIsSeededAnew(t *testing.T) {
 	e.exec(`DELETE FROM queen.consumer_groups_metadata WHERE consumer_group = 'g'`)
 	e.queued(items("q", "c", "c", 1)...)
 
-	// It starts anew, and whatever its subscription says now is recorded: by this pop
-	// or, while an empty scan holds the registration of the group, by the next.
+	// The group starts again, and its subscription is recorded again. The next pop does that, or a
+	// later one if an empty scan is holding the group's registration lock.
 	got, records := map[string]bool{}, 0
 	require.Eventually(t, func() bool {
 		for _, m := range e.popped("q", group("g"), autoAck, partitionsOf(10)) {
@@ -101,7 +101,7 @@ func TestRule12ARecordDeletedBehindTheBrokersBackIsSeededAnew(t *testing.T) {
 	}, 10*time.Second, 10*time.Millisecond)
 }
 
-// registered waits until a group has its record, and its ring.
+// registered waits until a group's subscription is recorded, and then rescans its ring.
 func (e *engine) registered(queue, group string) {
 	e.t.Helper()
 	require.Eventually(e.t, func() (known bool) {
@@ -137,7 +137,7 @@ func TestANewGroupGetsWhatMakesThePartitionItWaitsFor(t *testing.T) {
 	require.Contains(t, string(body), "awaited")
 }
 
-// A shared claim misses a partition in which the group has no cursor yet.
+// A fused claim skips a partition in which the group has no cursor yet.
 func TestANewPartitionHasItsTurnAmongPartitionsWithABacklog(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
@@ -174,7 +174,7 @@ func TestDelayedPartitionsAreLeftAloneAndHideNoOther(t *testing.T) {
 	require.Empty(t, e.popped("q", group("g"), partitionsOf(1)))
 	require.Never(t, func() bool {
 		_, ready := e.hot.Age(tenant, "q", "g")
-		return ready > 1 // the watch may have seen the one that was served
+		return ready > 1 // the periodic recheck may have marked the partition that was served
 	}, 1500*time.Millisecond, 50*time.Millisecond)
 }
 
@@ -199,7 +199,7 @@ func TestRule14APartitionWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
 	case <-time.After(300 * time.Millisecond):
 	}
 	require.NoError(t, tx.Commit(t.Context()))
-	var freed, claimed time.Time // by the database: how long the claim takes to commit is no matter
+	var freed, claimed time.Time // use the database's clock, so that the claim's commit time does not count
 	e.scan([]any{&freed}, `SELECT now()`)
 	require.Equal(t, []string{"held"}, ids(<-out))
 	e.scan([]any{&claimed}, `SELECT lease_acquired_at FROM queen.log_consumers WHERE consumer_group = 'g'`)

@@ -18,8 +18,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 )
 
-// watched counts transactions, and deadlocks that end them: those are tried again,
-// and nobody hears of them.
+// watched counts transactions, commits and deadlocks. The service retries after a deadlock, so the
+// test could not otherwise see one.
 type watched struct {
 	transact.Store
 	calls, deadlocks, commits atomic.Int64
@@ -38,8 +38,8 @@ func (w *watched) Transaction(ctx context.Context, tx store.Transaction) (store.
 	return out, err
 }
 
-// deadlocks is how many the server has broken up in this database. Sessions tell of
-// theirs when they end, at the latest, so it ends all others.
+// deadlocks returns the number of deadlocks that the server detected in this database. It first
+// terminates all other sessions, because a session may report its statistics only when it ends.
 func (e *engine) deadlocks() (n int64) {
 	e.t.Helper()
 	conn, err := e.db.Session(e.t.Context())
@@ -52,8 +52,8 @@ func (e *engine) deadlocks() (n int64) {
 	return n
 }
 
-// Bundles that name the same keys, timers, partitions and cursors in whatever order,
-// with pushes, pops and calls of keys and timers beside them, never deadlock.
+// Transactions that use the same keys, timers, partitions and cursors in random order never
+// deadlock, even beside pushes, pops and standalone key and timer operations.
 func TestBundlesInAnyOrderNeverDeadlock(t *testing.T) {
 	t.Parallel()
 	const (

@@ -20,7 +20,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 )
 
-// The operations of riders. more begins with a comma, or is empty.
+// These functions build key and timer operations. more is empty or starts with a comma.
 func put(key, value, more string) string {
 	return fmt.Sprintf(`{"op":"put","ns":"n","key":%q,"value":%s,"forever":true%s}`, key, value, more)
 }
@@ -39,7 +39,7 @@ func cancel(key string) string {
 
 func list(ops ...string) json.RawMessage { return json.RawMessage("[" + strings.Join(ops, ",") + "]") }
 
-// answer is a transaction's as its client reads it.
+// response is a transaction's response as a client decodes it.
 type answer struct {
 	TransactionID string
 	Success       bool
@@ -76,7 +76,7 @@ func (e *engine) transact(req wire.TxRequest) answer {
 	return read(e.t, resp)
 }
 
-// state is all that a bundle may touch.
+// state dumps every table that a transaction can change.
 func (e *engine) state() (text string) {
 	e.t.Helper()
 	e.scan([]any{&text}, `SELECT jsonb_pretty(jsonb_build_object(
@@ -91,7 +91,8 @@ func (e *engine) state() (text string) {
 	return text
 }
 
-// scene is a batch under way, with keys and timers in all states that a bundle meets.
+// prepare creates messages, keys and timers for a transaction to act on, and returns a leased
+// batch.
 func (e *engine) scene() []message {
 	e.t.Helper()
 	e.queued(items("src", "a", "m", 3)...)
@@ -103,7 +104,7 @@ func (e *engine) scene() []message {
 	return e.popped("src")
 }
 
-// full is a bundle that does a little of everything, to new rows and to old ones.
+// full returns a transaction with every kind of operation, on both new and existing rows.
 func full(ms []message) wire.TxRequest {
 	return wire.TxRequest{
 		Ops: []wire.TxOp{
@@ -141,7 +142,7 @@ func TestABundleWithRiders(t *testing.T) {
 	require.Len(t, e.popped("dst", partitionsOf(5)), 3)
 }
 
-// A bundle of riders alone is answered like any other.
+// A transaction with only key or timer operations gets the usual response.
 func TestBundlesOfRidersAlone(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
@@ -166,7 +167,8 @@ func TestBundlesOfRidersAlone(t *testing.T) {
 	require.Equal(t, 0, *lost.FailedIndex)
 }
 
-// The gate of the client suites: the first one passes, the second one finds the key.
+// Clients use a required putIfAbsent to run work once: the first transaction commits, and the
+// second finds the key.
 func TestARequiredKeyLetsOneBundlePass(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
@@ -195,8 +197,8 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		spoil  func(e *engine, req *wire.TxRequest)
-		reason string // of an answer
-		code   string // of the error
+		reason string // in the response
+		code   string // in the error
 	}{
 		"a required key that is taken": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", "1", ""), put("taken", "1", `,"expect":0,"required":true`))
@@ -278,7 +280,7 @@ func codeOf(t *testing.T, err error) string {
 	return rejection.Code
 }
 
-// A bundle that is interrupted while it waits for any of its locks leaves no trace.
+// A transaction that is interrupted while it waits for any of its locks changes nothing.
 func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	t.Parallel()
 	for name, held := range map[string]string{
@@ -290,7 +292,7 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := setup(t)
-			// Only the bundle that is to miss its deadline has a short one.
+			// Only the transaction that must time out gets a short deadline.
 			cfg, deps := e.db.Config(), e.tx.Deps
 			cfg.StatementTimeout = 400
 			impatient, err := pgdb.Open(t.Context(), cfg)
@@ -334,8 +336,8 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 	}
 }
 
-// kill ends the session that waits for the locks of tx. pg_stat_activity would not do: a
-// transaction keeps its first look at it, and never sees a session that connects later.
+// kill terminates the session that waits for the locks of tx. It reads pg_locks, because a
+// transaction keeps its first snapshot of pg_stat_activity and would miss a later session.
 func kill(t *testing.T, tx pgx.Tx) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -346,7 +348,7 @@ func kill(t *testing.T, tx pgx.Tx) {
 	}, 10*time.Second, time.Millisecond)
 }
 
-// Of bundles that require the same key one commits, and the others know its value.
+// Of concurrent transactions that require the same key, one commits and the others get its value.
 func TestOneOfManyBundlesGetsTheKey(t *testing.T) {
 	t.Parallel()
 	const many = 12
@@ -384,13 +386,13 @@ func TestOneOfManyBundlesGetsTheKey(t *testing.T) {
 	require.Equal(t, "2", string(count.Results[0].Value))
 }
 
-// An ack that is refused by its position is tried by its hashes; the riders, which were
-// rolled back with the first attempt, take effect once.
+// A rejected full-batch ack is retried by hash. The key and timer operations were rolled back with
+// the first attempt, so they take effect once.
 func TestRidersTakeEffectOnceWhenAnAckIsTriedInBothForms(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	ms := e.scene()
-	broker(t, e.db, false).settle(wire.AckCompleted, ms[0]) // behind the back of this one
+	broker(t, e.db, false).settle(wire.AckCompleted, ms[0]) // the first broker does not learn of this ack
 	w := &watched{Store: e.tx.Store}
 	e.tx.Store = w
 	req := wire.TxRequest{KV: list(incr("count")), Timers: list(schedule("new", time.Hour))}

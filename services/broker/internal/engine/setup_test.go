@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 
 var tenant = store.DefaultTenant()
 
-// engine is the whole message plane over one database.
+// engine is the push, pop, ack and transaction services of one broker.
 type engine struct {
 	t     *testing.T
 	db    *pgdb.DB
@@ -63,14 +63,14 @@ type engine struct {
 	ack   *ack.Service
 	tx    *transact.Service
 	quota *quota.Keeper
-	// collector writes what the engine has counted, when it is told to.
+	// collector writes the engine's counters when flush is called.
 	collector *collector.Collector
 
 	registry *leases.Registry
 	whole    atomic.Int64 // acks that took the fast path
 }
 
-// counting counts the batches that are committed without a look at their hashes.
+// counting counts the acks that take the full-batch path.
 type counting struct {
 	ack.Batches
 	n *atomic.Int64
@@ -81,7 +81,7 @@ func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.
 	return c.Batches.Ack(ctx, batches)
 }
 
-// between wraps the store that the push service sees.
+// storeWrapper wraps the store that pushes use.
 type between func(pushfusion.Store) pushfusion.Store
 
 func setup(t *testing.T, wraps ...between) *engine {
@@ -89,16 +89,16 @@ func setup(t *testing.T, wraps ...between) *engine {
 	return broker(t, pgtest.New(t), false, wraps...)
 }
 
-// broker is an engine over a database that others may share. A plain one has no
-// ack accelerators.
+// broker returns an engine on a database that other engines may share. A plain one has no ack
+// fusion, pop fusion or registry of batches.
 func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...between) *engine {
 	t.Helper()
 	return assemble(t, db, shape{plain: plain, pops: pop.Config{PendingGate: true}}, wraps...)
 }
 
-// shape is what an engine consists of.
+// variant selects the optimizations of an engine.
 type shape struct {
-	plain bool // no ack accelerators
+	plain bool // no ack fusion, pop fusion or registry of batches
 	cold  bool // no hot list
 	pops  pop.Config
 }
@@ -170,7 +170,7 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	return e
 }
 
-// loop runs a loop until the test ends.
+// loop runs a background loop until the test ends.
 func (e *engine) loop(loop func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -202,7 +202,7 @@ func item(queue, partition, id string) wire.PushItem {
 	return wire.PushItem{Queue: queue, Partition: partition, TransactionID: id, Payload: []byte(`{"id":"` + id + `"}`)}
 }
 
-// items are messages of one partition whose ids are a prefix and a number.
+// items returns n messages for one partition, whose ids are the prefix and a number.
 func items(queue, partition, prefix string, n int) []wire.PushItem {
 	out := make([]wire.PushItem, n)
 	for i := range out {
@@ -218,7 +218,7 @@ func (e *engine) pushed(batch ...wire.PushItem) []wire.PushResult {
 	return rs
 }
 
-// queued pushes and requires that everything was stored.
+// queued pushes messages and requires that all were stored.
 func (e *engine) queued(batch ...wire.PushItem) []wire.PushResult {
 	e.t.Helper()
 	rs := e.pushed(batch...)
@@ -288,12 +288,12 @@ func ackOf(m message, group, status string) wire.AckItem {
 func (e *engine) acked(acks ...wire.AckItem) []wire.AckResult {
 	rs, err := e.ack.Ack(context.Background(), tenant, wire.AckRequest{Items: acks})
 	if err != nil {
-		e.t.Error(err) // also called from other goroutines than the test's
+		e.t.Error(err) // also called outside the test's goroutine, so it cannot use require
 	}
 	return rs
 }
 
-// settle acknowledges messages of queue mode with one status and requires success.
+// settle acknowledges messages in queue mode with one status and requires success.
 func (e *engine) settle(status string, ms ...message) []wire.AckResult {
 	e.t.Helper()
 	acks := make([]wire.AckItem, 0, len(ms))

@@ -16,19 +16,19 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
-// relay is consumers of one group that take messages one by one, and what they got.
+// consumers pop single messages for one group and record what they complete.
 type relay struct {
 	*engine
-	reject func(n int) bool // nack the n-th delivery
+	reject func(n int) bool // reports whether to fail the n-th delivery
 
 	mu   sync.Mutex
-	got  map[string][]string // by partition, what was acknowledged as completed
+	got  map[string][]string // completed ids by partition
 	left int
 	n    int
 	done context.CancelFunc
 }
 
-// run consumes until everything has been acknowledged.
+// run consumes until every message is completed.
 func (r *relay) run(ctx context.Context, consumers int) {
 	var wg sync.WaitGroup
 	for range consumers {
@@ -48,8 +48,8 @@ func (r *relay) run(ctx context.Context, consumers int) {
 	wg.Wait()
 }
 
-// settle notes a message and then acknowledges it: the next one of its partition cannot be
-// delivered before.
+// settle records a message before it acknowledges it, so that the next message of its partition
+// cannot be recorded first.
 func (r *relay) settle(m message) {
 	r.mu.Lock()
 	r.n++
@@ -76,8 +76,8 @@ func (r *relay) settle(m message) {
 	}
 }
 
-// TestSingleMessagesKeepTheirOrderAmongManyConsumers lets more consumers than partitions take single
-// messages, with and without what was pushed in memory, and with failures in between.
+// More consumers than partitions pop single messages, with and without the optimizations, and with
+// occasional failures.
 func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 	t.Parallel()
 	const partitions, rounds = 3, 40

@@ -12,7 +12,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 )
 
-// BenchmarkCall compares a call through the service with the bare call of the store.
+// BenchmarkCall compares a call through the service with a direct call of the store.
 func BenchmarkCall(b *testing.B) {
 	st := store.New(pgtest.New(b))
 	s := newService(b, kv.Config{}, st, noQuotas{})

@@ -1,7 +1,6 @@
-// Package kv carries out operations on keys: it looks at them before the database
-// does, asks whether the tenant may, and turns what the database answers into what
-// the wire says.
+// Package kv handles key/value operations outside transactions. It checks their limits and the
+// tenant's quota before it takes a connection, and converts database errors to API errors.
 //
-// Operations on single keys that meet share a call of the database (see fuser): most of
-// what such a call costs is not its statement.
+// Concurrent operations on single keys share one database call (see fuser), because most of the
+// cost of such a call is overhead.
 package kv

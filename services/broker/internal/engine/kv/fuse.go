@@ -23,7 +23,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// FlightsDefault is how many batches of key operations run at once by default.
+// ConcurrencyDefault is the default of Config.Concurrency.
 const FlightsDefault = 12
 
 const (
@@ -31,25 +31,24 @@ const (
 	maxBatchBytes = 256 << 10
 	// batchTimeout is how long an operation waits for a batch before it runs alone.
 	batchTimeout = time.Second
-	// stuckAfter is when a batch that waits for a row or a connection stops counting as running.
+	// stuckAfter is how long a batch that waits for a row or a connection counts as running.
 	stuckAfter = 100 * time.Millisecond
 )
 
 // opsKey is the span attribute for the number of operations in a batch.
 const opsKey = attribute.Key("queen.operations")
 
-// fuser lets concurrent operations on single keys share a database call, because most of the
-// cost of a call is not in its statement.
+// fuser lets concurrent operations on single keys share a database call.
 //
-// Only one batch at a time writes a given key, so increments of a hot counter queue here and
-// not on its row lock. If a batch is rejected, its operations are repeated one by one, so that
-// each caller only sees the errors of its own.
+// Only one batch at a time writes a given key, so increments of a hot counter queue here and not on
+// its row lock. If a batch is rejected, its operations are repeated one by one, so that each caller
+// sees only its own errors.
 type fuser struct {
 	store   Store
 	batcher *fusion.Batcher[keyOp, store.RawJSON]
 	seed    maphash.Seed
 
-	coalesced atomic.Int64 // operations that shared the call of another
+	coalesced atomic.Int64 // operations that shared another operation's call
 	written   sync.Map     // hashes of the keys that running batches write
 }
 
@@ -160,8 +159,8 @@ func (f *fuser) apply(batch []*waiter) (results []store.RawJSON, err error) {
 	return results, err
 }
 
-// repeatable reports that nothing was applied, for a reason that may concern only one of the
-// operations.
+// repeatable reports whether a batch failed without effect, for a reason that may concern only one
+// of its operations.
 func repeatable(err error) bool {
 	var rejected *store.KVRefused
 	return errors.As(err, &rejected) || !store.Ambiguous(err) && !errors.Is(err, pgdb.ErrPool)
@@ -176,7 +175,7 @@ func (f *fuser) hash(tenant uuid.UUID, s single) uint64 {
 	return h.Sum64()
 }
 
-// elements is what an array holds.
+// elements returns the text between the brackets of a JSON array.
 func elements(array []byte) []byte {
 	trimmed := bytes.TrimSpace(array)
 	return bytes.TrimSpace(trimmed[1 : len(trimmed)-1])
@@ -205,8 +204,8 @@ func distribute(results store.RawJSON, n int) ([]store.RawJSON, error) {
 	return each, nil
 }
 
-// alone is the array that a result would be in if its operation had been the only
-// one: its member "index" tells the place.
+// alone converts one result of a batch to the response that its operation would have got by itself:
+// an array of one element whose "index" is 0.
 func alone(element []byte, index int) (store.RawJSON, error) {
 	at, err := valueOffset(element, "index")
 	if err != nil {
@@ -221,7 +220,7 @@ func alone(element []byte, index int) (store.RawJSON, error) {
 	return append(append(out, element[at+len(digits):]...), ']'), nil
 }
 
-// valueOffset is where the value of a member begins.
+// valueOffset returns the offset in object at which the value of the named member starts.
 func valueOffset(object []byte, name string) (int, error) {
 	dec := jsontext.NewDecoder(bytes.NewBuffer(object))
 	if _, err := dec.ReadToken(); err != nil {

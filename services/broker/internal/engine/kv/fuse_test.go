@@ -25,7 +25,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 )
 
-// heldStore answers each call when it is told to, every operation with its place.
+// heldStore blocks each call until the test releases it, and then returns one indexed result per
+// operation.
 type heldStore struct {
 	fakeStore
 	calls chan heldCall
@@ -67,15 +68,15 @@ func op(kind string, key int) string {
 	return fmt.Sprintf(`{"op":%q,"ns":"n","key":"k%d","value":1,"delta":1,"forever":true}`, kind, key)
 }
 
-// crowd are clients of a service, each with one call.
+// clients runs concurrent clients of a service, each of which makes one call.
 type crowd struct {
 	t       *testing.T
 	service *kv.Service
-	answers sync.Map // operation to what it got: a string or an error
+	answers sync.Map // maps an operation to its response, a string or an error
 	all     sync.WaitGroup
 }
 
-// send has a client call, and returns when it waits for something.
+// send starts a client and returns once it is blocked.
 func (c *crowd) send(of uuid.UUID, operation string) {
 	c.all.Go(func() {
 		a, err := c.service.Apply(c.t.Context(), of, json.RawMessage("[ "+operation+" ]"))
@@ -88,7 +89,7 @@ func (c *crowd) send(of uuid.UUID, operation string) {
 	synctest.Wait()
 }
 
-// answered makes sure that an operation was answered as if it had been alone.
+// requireResult checks that an operation got the same response as if it had run alone.
 func (c *crowd) answered(operation string) {
 	c.t.Helper()
 	got, _ := c.answers.Load(operation)
@@ -108,7 +109,7 @@ func TestOperationsThatWaitShareTheNextCall(t *testing.T) {
 			c.send(tenant, o)
 		}
 		c.send(other, op("get", 5))
-		c.send(tenant, op("put", 1)) // a key that is written already
+		c.send(tenant, op("put", 1)) // a running batch already writes this key
 		c.send(tenant, op("incr", 0))
 
 		first.answer <- nil
@@ -130,7 +131,7 @@ func TestOperationsThatWaitShareTheNextCall(t *testing.T) {
 	})
 }
 
-// A hot counter takes one flight at a time, and holds up nobody else.
+// Writes of a hot key run one batch at a time and do not delay other keys.
 func TestAKeyIsWrittenByOneFlightAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -157,7 +158,6 @@ func TestAKeyIsWrittenByOneFlightAtATime(t *testing.T) {
 	})
 }
 
-// The bounds of a flight.
 func TestAFlightTakesThirtyTwoOperations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -205,8 +205,8 @@ func TestAFlightTakesAQuarterOfAMebibyte(t *testing.T) {
 	})
 }
 
-// Whatever a call is refused for concerns one of its operations: each is repeated alone.
-// What may have been carried out is not, and what had no connection would have none.
+// The error of a batch may concern only one of its operations, so each is repeated alone. A batch
+// is not repeated if it may have committed, or if it could not get a connection.
 func TestARejectedFlightIsRepeatedOneByOne(t *testing.T) {
 	t.Parallel()
 	for name, of := range map[string]struct {
@@ -271,7 +271,7 @@ func TestCallsThatSayMoreGoAlone(t *testing.T) {
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, ops)
-				own := <-h.calls // though the only flight is under way
+				own := <-h.calls // starts although the concurrency limit is reached
 				require.False(t, own.together)
 				own.answer <- nil
 				first.answer <- nil
@@ -299,7 +299,7 @@ func TestWithoutFlightsEveryCallGoesAlone(t *testing.T) {
 	})
 }
 
-// A flight that waits for a row does not keep others, who do not want that row.
+// A batch that waits for a row lock does not block operations on other rows.
 func TestAStuckFlightIsNotCounted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -344,7 +344,7 @@ func TestAnOperationWaitsASecondForItsFlight(t *testing.T) {
 		default:
 		}
 		time.Sleep(time.Nanosecond)
-		alone := <-h.calls // the database has the row wait, or refuses
+		alone := <-h.calls // the database decides whether it waits for the row or fails
 		require.False(t, alone.together)
 		first.answer <- nil
 		alone.answer <- nil
@@ -352,8 +352,8 @@ func TestAnOperationWaitsASecondForItsFlight(t *testing.T) {
 	})
 }
 
-// Against the database: whatever meets, each caller hears what it would have heard alone,
-// and every increment is there once.
+// This test uses PostgreSQL. However the operations are batched, each caller gets the response that
+// it would have got alone, and every increment is applied exactly once.
 func TestCrowdsOfRealCallers(t *testing.T) {
 	t.Parallel()
 	const clients, rounds = 24, 40
@@ -366,7 +366,7 @@ func TestCrowdsOfRealCallers(t *testing.T) {
 		wg.Go(func() {
 			for i := range rounds {
 				switch (c + i) % 4 {
-				case 0: // a mistake of one is nobody else's
+				case 0: // an invalid operation must not fail the others
 					_, err := s.Apply(t.Context(), tenant, json.RawMessage(`[{"op":"get","ns":"Not A Namespace","key":"k"}]`))
 					if err == nil || !strings.Contains(err.Error(), "kv_bad_namespace") {
 						t.Errorf("got %v", err)
@@ -394,7 +394,7 @@ func TestCrowdsOfRealCallers(t *testing.T) {
 	require.Contains(t, string(a.Results), fmt.Sprintf(`"value": %d`, applied.Load()))
 }
 
-// A row that somebody holds for long delays its own callers alone.
+// A row that stays locked for a long time delays only the operations on that row.
 func TestALockedKeyHoldsUpNobodyElse(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
@@ -416,7 +416,7 @@ func TestALockedKeyHoldsUpNobodyElse(t *testing.T) {
 					}
 				})
 			}
-			free.Wait() // while the row is held
+			free.Wait() // the row is still locked
 			return nil
 		})
 	}))
@@ -437,7 +437,7 @@ func TestASharedCallIsLinkedWithItsRequests(t *testing.T) {
 		}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls
-		c.send(tenant, op("get", 1)) // leads, and nobody records it
+		c.send(tenant, op("get", 1)) // starts the first batch and is not sampled
 		one, a := rec.Request("one")
 		two, b := rec.Request("two")
 		sendAs(one, op("get", 2))

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Defaults of Limits, and what the database admits at the most.
+// Defaults of Limits, and the database's limits inside a transaction.
 const (
 	MaxOpsDefault        = 256
 	MaxKeysDefault       = 1024
@@ -24,46 +24,46 @@ const (
 	maxKeysInTransaction = 256
 )
 
-// Pages of a prefix.
+// Page sizes of getPrefix.
 const (
 	pageDefault = 100
 	pageMax     = 1000
 )
 
-// Limits are the bounds of one call, checked before a connection is taken. The
-// database has its own, which these can only undercut.
+// Limits bound one call. They are checked before a connection is taken, and can only be stricter
+// than the database's own limits.
 type Limits struct {
-	MaxOps        int // operations
-	MaxKeys       int // keys: one for an operation on one, all that a read of many may return
-	MaxValueBytes int // of one value, as valueSize counts
-	MaxKeyBytes   int // of one key
+	MaxOps        int // number of operations
+	MaxKeys       int // number of keys, counting all that a getMany or getPrefix may return
+	MaxValueBytes int // size of one value, as measured by valueSize
+	MaxKeyBytes   int // size of one key
 }
 
-// DefaultLimits are the limits of the database, but for the keys.
+// DefaultLimits returns the database's own limits, except that MaxKeys is lower.
 func DefaultLimits() Limits {
 	return Limits{MaxOps: MaxOpsDefault, MaxKeys: MaxKeysDefault, MaxValueBytes: MaxValueBytesDefault, MaxKeyBytes: MaxKeyBytesDefault}
 }
 
-// inTransaction are the limits inside a transaction.
+// inTransaction returns the limits that apply inside a transaction.
 func (l Limits) inTransaction() Limits {
 	l.MaxOps = min(l.MaxOps, maxOpsInTransaction)
 	l.MaxKeys = min(l.MaxKeys, maxKeysInTransaction)
 	return l
 }
 
-// Demand is what operations ask for.
+// Demand summarizes the resources that the operations of a call need.
 type Demand struct {
 	Ops, Keys     int
-	Reads, Writes int   // operations; an unknown one counts as a read
-	Rows, Bytes   int64 // upper bounds of what may be created
+	Reads, Writes int   // numbers of operations; an unknown one counts as a read
+	Rows, Bytes   int64 // upper bounds on the data that may be created
 }
 
-// Quota is the demand as the gate of tenants wants it.
+// Quota converts d to the form that the quota check takes.
 func (d Demand) Quota(rider bool) quota.KVDemand {
 	return quota.KVDemand{Reads: d.Reads, Writes: d.Writes, Rows: d.Rows, Bytes: d.Bytes, Rider: rider}
 }
 
-// Codes and reasons of refusals. Most reasons come from the database.
+// Error codes and reasons. Most other reasons come from the database.
 const (
 	CodeBadRequest = "kv_bad_request"
 
@@ -75,9 +75,9 @@ const (
 	reasonRepeated = CodeBadRequest
 )
 
-// Inspect looks at an array of operations: whether it keeps to the limits, and what
-// it asks for. What is wrong with an operation otherwise is left to the database,
-// which has the one table of that. The error is a *wire.Refusal.
+// Inspect checks an array of operations against the limits and returns their demand. All other
+// validation is left to the database, so that its rules exist only once. The error is a
+// *wire.Refusal.
 func Inspect(ops json.RawMessage, l Limits, inTransaction bool) (Demand, error) {
 	if inTransaction {
 		l = l.inTransaction()
@@ -86,27 +86,27 @@ func Inspect(ops json.RawMessage, l Limits, inTransaction bool) (Demand, error) 
 	return in.Demand, err
 }
 
-// single is the one operation of a call, if it is on a single key.
+// single describes an operation on one key.
 type single struct {
-	namespace, key []byte // as they were sent
+	namespace, key []byte // raw JSON, as sent
 	writes         bool
-	required       bool // or anything else is said of it
+	required       bool // the member "required" is present, with any value
 }
 
-// inspection is what is known of a call.
+// inspection is the result of inspecting a call.
 type inspection struct {
 	Demand
 	kinds kinds
 	last  single
 }
 
-// single is the operation of a call that may be carried out together with others.
+// single returns the call's only operation, if that may join a batch.
 func (i *inspection) single() (single, bool) {
 	n := i.kinds[get] + i.kinds[put] + i.kinds[putIfAbsent] + i.kinds[remove] + i.kinds[incr]
 	return i.last, i.Ops == 1 && n == 1 && !i.last.required && i.last.key != nil
 }
 
-// inspect is Inspect that tells more.
+// inspect is Inspect with the details that batching and metrics need.
 func inspect(ops json.RawMessage, l Limits) (inspection, error) {
 	in, _ := inspectors.Get().(*inspector)
 	if in == nil {
@@ -119,7 +119,7 @@ func inspect(ops json.RawMessage, l Limits) (inspection, error) {
 
 var inspectors sync.Pool // of *inspector
 
-// inspector reads operations once, and copies nothing of them.
+// inspector reads the operations in one pass without copying them.
 type inspector struct {
 	dec    *jsontext.Decoder
 	buf    bytes.Buffer
@@ -133,7 +133,7 @@ func (in *inspector) inspect(ops []byte, l Limits) (Demand, error) {
 	in.buf = *bytes.NewBuffer(ops)
 	in.dec.Reset(&in.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	in.limits, in.demand, in.kinds, in.last = l, Demand{}, kinds{}, single{}
-	defer func() { in.buf = bytes.Buffer{} }() // the bytes are the caller's
+	defer func() { in.buf = bytes.Buffer{} }() // the pool must not retain the caller's bytes
 	if kind := in.dec.PeekKind(); kind != '[' {
 		return Demand{}, badBody("operations must be an array")
 	}
@@ -154,14 +154,14 @@ func (in *inspector) inspect(ops []byte, l Limits) (Demand, error) {
 	return in.demand, nil
 }
 
-// operation is what matters of one operation.
+// operation holds the parts of one operation that count towards the demand.
 type operation struct {
 	what  int
 	seen  uint
-	keys  int // of getMany
-	limit int // of getPrefix
-	value int // bytes
-	delta int // bytes
+	keys  int // number of keys of a getMany
+	limit int // page size of a getPrefix
+	value int // size of the value in bytes
+	delta int // size of the delta in bytes
 }
 
 func (in *inspector) operation() error {
@@ -193,8 +193,8 @@ func (in *inspector) operation() error {
 	return nil
 }
 
-// The members of an operation that the database reads. Given twice, one of them
-// would be looked at here and the other one there.
+// The members that the inspector reads. A duplicate is rejected, because the inspector could check
+// one occurrence while the database uses the other.
 const (
 	memberOp uint = 1 << iota
 	memberKey
@@ -272,7 +272,7 @@ func (in *inspector) member(op *operation, name []byte) error {
 	return nil
 }
 
-// kindOf is the kind of an operation by its name.
+// kindOf returns the kind of the operation with the given name.
 func kindOf(name []byte) int {
 	switch string(name) {
 	case "get":
@@ -304,7 +304,7 @@ func (in *inspector) keys(op *operation) error {
 			return badBody(err.Error())
 		}
 		if op.keys++; op.keys > in.limits.MaxKeys {
-			break // the count refuses it
+			break // rejected below
 		}
 		if err := in.key(value); err != nil {
 			return err
@@ -323,10 +323,10 @@ func (in *inspector) keys(op *operation) error {
 // key checks the size of a key or a prefix.
 func (in *inspector) key(value []byte) error {
 	if value[0] != '"' {
-		return nil // the database says what it thinks of it
+		return nil // the database reports a wrong type
 	}
 	if n := len(value) - len(`""`); n <= in.limits.MaxKeyBytes {
-		return nil // escapes only make it shorter
+		return nil // unescaping can only shorten it
 	}
 	if n := len(unquoted(value)); n > in.limits.MaxKeyBytes {
 		return in.fault(wire.CodePayloadTooLarge, reasonKey, "a key of %d bytes, %d are allowed", n, in.limits.MaxKeyBytes)
@@ -370,7 +370,7 @@ func (in *inspector) skip() error {
 	return nil
 }
 
-// fault names the operation that is being read.
+// reject returns an error that names the current operation.
 func (in *inspector) fault(code, reason, format string, args ...any) error {
 	return &wire.Refusal{
 		Code: code, Reason: reason,
@@ -378,7 +378,7 @@ func (in *inspector) fault(code, reason, format string, args ...any) error {
 	}
 }
 
-// unquoted is the text of a JSON string; of anything else, what it looks like.
+// unquoted returns the content of a JSON string. Any other value is returned unchanged.
 func unquoted(value []byte) []byte {
 	if value[0] != '"' {
 		return value
@@ -387,11 +387,11 @@ func unquoted(value []byte) []byte {
 	if bytes.IndexByte(inner, '\\') < 0 {
 		return inner
 	}
-	text, _ := jsontext.AppendUnquote(nil, value) // the database refuses what is mangled
+	text, _ := jsontext.AppendUnquote(nil, value) // the database rejects invalid escapes
 	return text
 }
 
-// badBody refuses a body that is no JSON or none of the right form.
+// badBody rejects a body that is not JSON or has the wrong structure.
 func badBody(detail string) error { return badRequest(ReasonBadBody, "%s", detail) }
 
 func badRequest(reason, format string, args ...any) error {

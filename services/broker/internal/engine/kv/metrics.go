@@ -29,15 +29,15 @@ func operationNames() [operations]string {
 	return [operations]string{"get", "getMany", "getPrefix", "put", "putIfAbsent", "delete", "incr", "unknown"}
 }
 
-// kinds are how many operations of each kind a call has.
+// kinds counts the operations of a call by kind.
 type kinds [operations]int
 
-// What becomes of a call, and of each of its operations.
+// The outcomes of a call, which apply to each of its operations.
 const (
-	applied  = iota // carried out, conditional writes that were not applied included
+	applied  = iota // committed, even if a conditional write had no effect
 	lost            // a required write was not applied
-	rejected        // for what it asked
-	broken          // by the database
+	rejected        // the request was invalid
+	broken          // the database failed
 	outcomes
 )
 
@@ -58,7 +58,7 @@ func outcomeOf(a Answer, err error) int {
 	return broken
 }
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
+// metrics holds prebuilt attribute sets, so that counting does not allocate.
 type metrics struct {
 	operations, bytes metric.Int64Counter
 	duration          metric.Float64Histogram
@@ -101,14 +101,14 @@ func newMetrics(meter metric.Meter, s *shed, coalesced func() int64) (*metrics, 
 	return m, nil
 }
 
-// add is the label of a series, which is shown from the start.
+// add returns the options for one series, and exports that series as zero from the start.
 func add(c metric.Int64Counter, attrs ...attribute.KeyValue) []metric.AddOption {
 	label := []metric.AddOption{metric.WithAttributeSet(attribute.NewSet(attrs...))}
 	c.Add(context.Background(), 0, label...)
 	return label
 }
 
-// surface are the families that dashboards know beside those.
+// registerDashboardMetrics creates the remaining metric families, which existing dashboards use.
 func (m *metrics) surface(meter metric.Meter, coalesced func() int64) error {
 	var errs [3]error
 	m.bytes, errs[0] = meter.Int64Counter("queen.kv.bytes",
@@ -130,7 +130,7 @@ func (m *metrics) surface(meter metric.Meter, coalesced func() int64) error {
 	return errors.Join(errs[:]...)
 }
 
-// moved counts the bytes of operations, and of what was answered.
+// moved counts the bytes of a request's operations and of its results.
 func (m *metrics) moved(in, out int) {
 	m.bytes.Add(context.Background(), int64(in), m.written...)
 	m.bytes.Add(context.Background(), int64(out), m.read...)

@@ -7,9 +7,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// clampPages gives every getPrefix a limit that is at most the given one. The last of
-// two members of one name counts, so that it is added where one is there already.
-// The operations have been inspected, and are sound.
+// clampPages lowers the page size of every getPrefix to at most limit. It appends a "limit" member
+// even if one exists, because jsonb keeps the last duplicate. The operations must have passed
+// inspection.
 func clampPages(ops json.RawMessage, limit int) json.RawMessage {
 	var elements []json.RawMessage
 	if json.Unmarshal(ops, &elements) != nil {
@@ -29,7 +29,7 @@ func clampPages(ops json.RawMessage, limit int) json.RawMessage {
 	return append(out, ']')
 }
 
-// pageOver tells whether an operation asks for a longer page than limit.
+// pageOver reports whether op is a getPrefix whose page size exceeds limit.
 func pageOver(op json.RawMessage, limit int) (want int, over bool) {
 	var page struct {
 		Op    any             `json:"op"`
@@ -42,7 +42,7 @@ func pageOver(op json.RawMessage, limit int) (want int, over bool) {
 	if page.Limit != nil {
 		var err error
 		if asked, err = strconv.ParseFloat(string(page.Limit), 64); err != nil {
-			return 0, false // null, or what the database refuses
+			return 0, false // null, or a value that the database rejects
 		}
 	}
 	return limit, asked > float64(limit)

@@ -12,24 +12,24 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Codes of what fails without being anybody's fault.
+// Codes of failures that the request did not cause.
 const (
 	codeMisconfigured = "kv_misconfigured"
 	codeError         = "kv_error"
 )
 
-// retryAfter is when a call may come again that found the database busy or away.
+// retryAfter is the Retry-After of a call that found the database busy or unavailable.
 const retryAfter = time.Second
 
-// codeCanceled is the SQLSTATE of a statement that took too long.
+// codeCanceled is the SQLSTATE of a statement timeout.
 const codeCanceled = "57014"
 
-// paused refuses a write while calls find no connection.
+// paused rejects a write while the connection pool is exhausted.
 func paused() error {
 	return unavailable("kv_standalone_paused", "writes outside of transactions are paused while the connections for keys are used up")
 }
 
-// rejection is what the wire says about a call of the store that failed.
+// rejection converts an error of the store to an API error.
 func rejection(err error) error {
 	var asked *store.KVRefused
 	r := failure(err)
@@ -53,7 +53,7 @@ func failed(r *wire.Refusal) bool {
 	return r.Code == quota.CodeKVUnavailable || r.Code == codeMisconfigured || r.Code == codeError
 }
 
-// failure is the table of what else the database does.
+// failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
 	text, answered := errtext.Database(err)
 	switch {

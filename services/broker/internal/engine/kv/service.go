@@ -15,7 +15,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Store carries out operations on keys. It has a pool of its own.
+// Store runs key/value operations. It has its own connection pool.
 type Store interface {
 	KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error)
 	KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (store.RawJSON, error)
@@ -23,39 +23,38 @@ type Store interface {
 	KVNamespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 }
 
-// Gate decides what tenants may do.
+// Gate applies switches, quotas and rate limits. quota.Keeper implements it.
 type Gate interface {
 	KV(tenant uuid.UUID, d quota.KVDemand) (*quota.Charge, error)
 	KVPoolRejected(reads, writes bool)
 }
 
-// Config holds the bounds of the service.
+// Config holds the settings of a Service. Zero values take the defaults.
 type Config struct {
 	Limits    Limits
-	PageLimit int // rows of a page (default 1000, the most that the database gives)
-	// ShedAfter is how many calls in a row may find no connection before writes are
-	// turned away (default 5).
+	PageLimit int // maximum rows per page (default 1000, which is also the database's limit)
+	// ShedAfter is the number of consecutive calls that find the pool exhausted before writes are
+	// rejected (default 5).
 	ShedAfter int
-	// Flights is how many calls may be under way that carry single operations, while
-	// others wait to share the next one (default 12). Negative: every call goes alone.
+	// Concurrency is the number of batches of single-key operations that run at once (default 12).
+	// A negative value disables batching.
 	Flights int
 }
 
-// Deps are what a Service works with.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Store Store
 	Gate  Gate
 	Meter metric.Meter
 }
 
-// Service carries out operations on keys outside of transactions. It is safe for
-// concurrent use.
+// Service runs key/value operations outside transactions. It is safe for concurrent use.
 type Service struct {
 	cfg     Config
 	store   Store
 	gate    Gate
 	shed    shed
-	fuser   *fuser // nil: every call goes alone
+	fuser   *fuser // nil if batching is disabled
 	metrics *metrics
 }
 
@@ -81,18 +80,17 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return s, err
 }
 
-// Answer is what became of operations: results by position, or a required write that
-// was not applied, and with it nothing.
+// Answer is the outcome of a call. It holds either the results in request order, or the required
+// write that failed and rolled the call back.
 type Answer struct {
-	Results json.RawMessage // an array
+	Results json.RawMessage // a JSON array
 	Lost    *wire.KVLost
 }
 
-// nothing is the answer to no operations.
+// noResults is the response to an empty array of operations.
 const nothing = `[]`
 
-// Apply carries out operations of one tenant, all of them or none. The error is a
-// *wire.Refusal.
+// Apply runs the operations of one tenant atomically. The error is a *wire.Refusal.
 func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Answer, error) {
 	in, err := inspect(ops, s.cfg.Limits)
 	if err != nil {
@@ -115,7 +113,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 		return Answer{}, paused()
 	}
 	began := time.Now()
-	// A client that leaves does not stop a call: it would cost a connection.
+	// A client that disconnects does not cancel the call, because that would close the connection.
 	results, err := s.call(context.WithoutCancel(ctx), tenant, ops, &in)
 	answer, err := s.settle(d, results, err)
 	if err != nil || answer.Lost != nil {
@@ -126,12 +124,12 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	return answer, err
 }
 
-// Carried counts operations that a transaction has carried out.
+// Carried counts operations that were committed as part of a transaction.
 func (s *Service) Carried(ops int) {
 	s.metrics.operations.Add(context.Background(), int64(ops), s.metrics.carried...)
 }
 
-// call has the database carry out operations, single ones together with others.
+// call sends the operations to the database, in a batch if they are a single operation on one key.
 func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessage, in *inspection) (store.RawJSON, error) {
 	if one, ok := in.single(); ok && s.fuser != nil {
 		return s.fuser.do(ctx, tenant, ops, one)
@@ -139,7 +137,7 @@ func (s *Service) call(ctx context.Context, tenant uuid.UUID, ops json.RawMessag
 	return s.store.KVApply(ctx, tenant, ops)
 }
 
-// refund gives a charge back, unless the call may have been carried out.
+// refund returns the quota charge, unless the call may have committed.
 func (s *Service) refund(c *quota.Charge, err error) {
 	var r *wire.Refusal
 	if errors.As(err, &r) && failed(r) && store.Ambiguous(r.Cause) {
@@ -148,7 +146,7 @@ func (s *Service) refund(c *quota.Charge, err error) {
 	c.Refund()
 }
 
-// settle turns what the store answers into an answer or a refusal.
+// settle converts the store's response to an Answer or an API error.
 func (s *Service) settle(d Demand, results store.RawJSON, err error) (Answer, error) {
 	s.pool(d, err)
 	var lost *store.KVPrecondition
@@ -165,7 +163,7 @@ func (s *Service) settle(d Demand, results store.RawJSON, err error) (Answer, er
 	return Answer{Results: results}, nil
 }
 
-// List is one page of a namespace for the console. It counts as one read.
+// List returns one page of a namespace for the console. It counts as one read.
 func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error) {
 	if p.Limit > s.cfg.PageLimit || p.Limit == 0 && s.cfg.PageLimit < pageDefault {
 		p.Limit = s.cfg.PageLimit
@@ -173,7 +171,7 @@ func (s *Service) List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (s
 	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVList(ctx, tenant, p) })
 }
 
-// Namespaces are the namespaces of a tenant. It counts as one read.
+// Namespaces returns the namespaces of a tenant. It counts as one read.
 func (s *Service) Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error) {
 	return s.console(tenant, func() (store.RawJSON, error) { return s.store.KVNamespaces(ctx, tenant) })
 }

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 var tenant = store.DefaultTenant()
 
-// fakeStore answers what it is told to, and keeps what it was asked.
+// fakeStore returns preset responses and records its calls.
 type fakeStore struct {
 	err  error
 	ops  string
@@ -55,10 +55,10 @@ func (f *fakeStore) KVNamespaces(context.Context, uuid.UUID) (store.RawJSON, err
 	return store.RawJSON(`[]`), f.err
 }
 
-// quotas is a store of quotas with one tenant that may have 100 rows.
+// quotas is a quota store with one tenant, limited to 100 rows.
 type quotas struct{}
 
-func (quotas) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, error) { return nil, nil } //nolint:nilnil // nothing is recorded
+func (quotas) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, error) { return nil, nil } //nolint:nilnil // no flag is stored
 func (quotas) SetFlags(context.Context, map[store.Flag]bool) error               { return nil }
 func (quotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 	limit := int64(100)
@@ -132,7 +132,7 @@ func TestWritesArePausedWhileCallsFindNoConnection(t *testing.T) {
 	})
 }
 
-// noQuotas is a store without quotas.
+// noQuotas is a quota store without any rows.
 type noQuotas struct{ quotas }
 
 func (noQuotas) KVQuotas(context.Context, int) ([]store.KVQuota, error) { return nil, nil }
@@ -220,7 +220,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	other := open(t, cfg)
-	cfg.StatementTimeout, cfg.ServerEnds = 1500, true // it binds the calls that wait for nobody, too
+	cfg.StatementTimeout, cfg.ServerEnds = 1500, true // long enough for the calls that are not blocked, which it also limits
 	db := open(t, cfg)
 	s := newService(t, kv.Config{}, store.New(db), noQuotas{})
 	require.Empty(t, apply(t, s, aPut))

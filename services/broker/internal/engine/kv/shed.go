@@ -8,40 +8,39 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 )
 
-// ShedAfterDefault is how many calls in a row may find no connection.
+// ShedAfterDefault is the default of Config.ShedAfter.
 const ShedAfterDefault = 5
 
-// shedFor is how long writes are turned away after the last call that found no
-// connection. Then they try again: reads alone need not come along to find out.
+// shedFor is how long writes are rejected after the last call that found the pool exhausted. It
+// lets writes resume even if no read arrives to show that the pool has recovered.
 const shedFor = time.Second
 
-// shed turns writes away while calls find no connection. It ends as soon as any call
-// has one, or a second after the last that had none; if writes then find none again,
-// it goes on at once.
+// shed rejects writes while the pool is exhausted. It stops as soon as any call gets a connection,
+// or after shedFor. If the next write finds the pool exhausted again, it resumes immediately.
 type shed struct {
 	after    int64
-	rejected atomic.Int64 // calls in a row
-	last     atomic.Int64 // Unix nanoseconds of the last of them
+	rejected atomic.Int64 // consecutive calls that found the pool exhausted
+	last     atomic.Int64 // time of the last such call, in Unix nanoseconds
 }
 
 func (s *shed) on() bool {
 	return s.rejected.Load() >= s.after && time.Since(time.Unix(0, s.last.Load())) < shedFor
 }
 
-// noConnection notes a call that found none.
+// noConnection records a call that found the pool exhausted.
 func (s *shed) noConnection() {
 	s.last.Store(time.Now().UnixNano())
 	s.rejected.Add(1)
 }
 
-// connected notes a call that had a connection, whatever became of it.
+// connected records a call that got a connection, whatever its outcome.
 func (s *shed) connected() {
 	if s.rejected.Load() != 0 {
 		s.rejected.Store(0)
 	}
 }
 
-// pool notes whether a call had a connection.
+// pool records whether a call got a connection.
 func (s *Service) pool(d Demand, err error) {
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):

@@ -7,10 +7,10 @@ import (
 	"unicode/utf8"
 )
 
-// valueSize is the size of a well-formed JSON value as kv_value_size_v1 counts it: no
-// blanks between tokens, the shortest escapes in strings, and numbers without an
-// exponent. The way a client formats a value therefore does not matter, and a short
-// text such as 1e100000 is rejected before PostgreSQL expands it.
+// valueSize returns the size of a well-formed JSON value as kv_value_size_v1 counts it: no
+// whitespace between tokens, the shortest escapes in strings, and numbers without an exponent. The
+// client's formatting therefore does not matter, and a short text such as 1e100000 is rejected
+// before PostgreSQL expands it.
 func valueSize(value []byte) int {
 	size := 0
 	for i := 0; i < len(value); {
@@ -49,7 +49,7 @@ func stringSize(text []byte) (read, size int) {
 	return read + 1, read + 1 - saved
 }
 
-// codeUnitSize is how many bytes a UTF-16 code unit needs in a JSON string.
+// codeUnitSize returns the number of bytes that a UTF-16 code unit needs in a JSON string.
 func codeUnitSize(r rune) int {
 	switch {
 	case utf16.IsSurrogate(r):
@@ -85,7 +85,7 @@ func numberSize(text []byte) (read, size int) {
 		for read = start + 1; read < len(text) && isDigit(text[read]); {
 			read++
 		}
-		e, _ := strconv.ParseInt(string(text[start:read]), 10, 32) // saturates
+		e, _ := strconv.ParseInt(string(text[start:read]), 10, 32) // saturates on overflow
 		exponent = int(e)
 	}
 	size = 1

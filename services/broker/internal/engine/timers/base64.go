@@ -1,7 +1,7 @@
 package timers
 
-// The classes of what a base64 text may hold: the decoder of PostgreSQL passes over
-// these blanks, and only over these.
+// The classes of bytes in base64 text. blank is exactly the whitespace that PostgreSQL's decoder
+// skips.
 const (
 	other byte = iota
 	digit
@@ -9,7 +9,7 @@ const (
 	padding
 )
 
-// alphabet gives every byte its class.
+// alphabet maps each byte to its class.
 var alphabet = func() (classes [256]byte) {
 	for _, c := range []byte("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/") {
 		classes[c] = digit
@@ -21,10 +21,11 @@ var alphabet = func() (classes [256]byte) {
 	return classes
 }()
 
-// decodedSize is how many bytes a base64 text stands for. It decodes nothing: a
-// payload may be large, and only the database needs its bytes. What it accepts, the
-// decoder of PostgreSQL accepts and understands as every other decoder does; that
-// one also takes text behind the padding, and loses bytes of it.
+// decodedSize validates base64 text and returns its decoded size. It does not decode it, because a
+// payload may be large and only the database needs the bytes.
+//
+// It accepts only text that PostgreSQL decodes like any other decoder. In particular it rejects
+// data after the padding, which PostgreSQL accepts and partly drops.
 func decodedSize(text []byte) (size int, ok bool) {
 	var digits, pads int
 	for _, c := range text {

@@ -10,8 +10,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 )
 
-// FuzzDecodedSize finds no text that is measured otherwise than Go decodes it, once
-// the blanks are gone that PostgreSQL passes over.
+// FuzzDecodedSize checks that decodedSize agrees with Go's decoder, after removing the whitespace
+// that PostgreSQL skips.
 func FuzzDecodedSize(f *testing.F) {
 	for _, text := range []string{"", "QQ==", "QUI=", "QUJD", "Q Q\t=\r\n=", "QQ=", "QQ=Q", "=", "====", "QUJD====", "QU\vJD", "-_==", "\u00a0"} {
 		f.Add(text)

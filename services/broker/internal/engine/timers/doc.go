@@ -1,3 +1,4 @@
-// Package timers carries out operations on timers: what the edge checks and adds
-// before anybody takes a connection, and the calls of the store behind the routes.
+// Package timers handles requests that schedule, cancel and read timers. Edge validates operations
+// and adds message ids before a connection is taken, also for transactions. Service applies quotas
+// and calls the store.
 package timers

@@ -21,19 +21,19 @@ const (
 
 // Config holds the limits of one call. Zero values take the defaults.
 type Config struct {
-	// MaxPayloadBytes bounds a payload, counted after base64.
+	// MaxPayloadBytes limits the decoded size of a payload.
 	MaxPayloadBytes int
-	// MaxOps bounds the operations of one call.
+	// MaxOps limits the number of operations in one call.
 	MaxOps int
 }
 
-// Horizons tells how far ahead a tenant may schedule.
+// Horizons returns how far ahead a tenant may schedule.
 type Horizons interface {
 	Horizon(tenant uuid.UUID) time.Duration
 }
 
-// Edge checks operations and makes them ready for the database. It is safe for
-// concurrent use.
+// Edge validates timer operations and prepares them for the database. It is safe for concurrent
+// use.
 type Edge struct {
 	maxPayload, maxOps int
 	horizons           Horizons
@@ -50,27 +50,26 @@ func NewEdge(cfg Config, horizons Horizons, ids *mint.Source) *Edge {
 	}
 }
 
-// Prepared are operations that the edge lets through.
+// Prepared holds validated operations.
 type Prepared struct {
-	// Ops is what the database gets: every schedule has a message id. It may be part
-	// of what was prepared.
+	// Ops is the JSON array for the database, in which every schedule has a message id. It may
+	// share memory with the input of Prepare.
 	Ops json.RawMessage
-	// Count is how many operations there are, Schedules how many of them schedule or
+	// Count is the number of operations, and Schedules the number of those that schedule or
 	// reschedule.
 	Count, Schedules int
-	// Others tells that there is something else beside the schedules.
+	// Others is true if any operation is not a schedule or reschedule.
 	Others bool
-	// Soonest is the least delay of the schedules, never below zero.
+	// Soonest is the shortest delay of the schedules. It is never negative.
 	Soonest time.Duration
 
 	kinds        []Kind
 	payloadBytes int64
 }
 
-// Prepare checks the operations of one call, a JSON array, and gives every schedule
-// its message id. rider tells that they ride in a transaction, which calls the array
-// by another name. What is refused comes back as *wire.Refusal; cancels and unknown
-// operations are left to the procedure.
+// Prepare validates a JSON array of operations and gives every schedule a message id. inTransaction
+// selects the name that error texts use for the array. A validation error is a *wire.Refusal.
+// Cancels and unknown operations are left for the procedure to validate.
 func (e *Edge) Prepare(tenant uuid.UUID, ops json.RawMessage, rider bool) (Prepared, error) {
 	s := e.scans.Get().(*scan)
 	defer e.scans.Put(s)

@@ -18,7 +18,7 @@ import (
 
 var tenant = store.DefaultTenant()
 
-// horizons is one horizon for everybody.
+// horizons gives every tenant the same horizon.
 type horizons time.Duration
 
 func (h horizons) Horizon(uuid.UUID) time.Duration { return time.Duration(h) }
@@ -27,7 +27,7 @@ func newEdge(cfg timers.Config) *timers.Edge {
 	return timers.NewEdge(cfg, horizons(time.Hour), mint.NewSource())
 }
 
-// schedule is an operation whose members may be replaced, and dropped by nil.
+// schedule returns a schedule operation. changes replaces its members, and a nil value removes one.
 func schedule(changes map[string]any) string {
 	op := map[string]any{"op": "schedule", "queue": "q", "timerKey": "k", "delayMs": 5, "txn": "t", "payload": "e30="}
 	for name, value := range changes {
@@ -222,7 +222,7 @@ func TestPayloadsAreMeasuredDecoded(t *testing.T) {
 func TestTheUsualPayloadLimitIsAMebibyte(t *testing.T) {
 	t.Parallel()
 	edge := newEdge(timers.Config{})
-	// 1398104 characters are 1048578 bytes without padding, two less with it.
+	// 1398104 characters decode to 1048578 bytes, less one byte for each padding character.
 	for tail, fine := range map[string]bool{"==": true, "A=": false, "AA": false} {
 		payload := strings.Repeat("A", 1398102) + tail
 		_, err := edge.Prepare(tenant, json.RawMessage(`[`+schedule(map[string]any{"payload": payload})+`]`), false)

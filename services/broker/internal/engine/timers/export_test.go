@@ -1,4 +1,4 @@
 package timers
 
-// DecodedSize is how many bytes a base64 text stands for.
+// DecodedSize exports decodedSize for tests.
 func DecodedSize(text []byte) (size int, ok bool) { return decodedSize(text) }

@@ -13,7 +13,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// The calls, as metrics name them.
+// The database calls that the duration metric distinguishes.
 const (
 	callApply = iota
 	callPeek
@@ -29,15 +29,15 @@ const (
 	callKey   = attribute.Key("call")
 )
 
-// procedureReason stands for everything that a procedure refuses: its texts name
-// operations, and so are without number. otherReason stands for the rest.
+// procedureReason is the label for all rejections by a procedure, whose texts name operations and
+// would make the label unbounded. otherReason is the label for any other unlisted reason.
 const (
 	procedureReason = "procedure"
 	otherReason     = "other"
 )
 
-// countedReasons are the labels of refusals; a refusal without a reason of its own
-// counts under its code.
+// countedReasons returns the label values for rejections. A rejection whose reason is not listed is
+// counted under its code.
 func countedReasons() []string {
 	return []string{
 		ReasonBadBody, ReasonBadOp, ReasonTooManyOps, ReasonServerOwned, ReasonQueueRequired, ReasonDelayRequired, ReasonPayloadRequired,
@@ -47,13 +47,13 @@ func countedReasons() []string {
 	}
 }
 
-// operation is the label of one operation and what became of it.
+// operation is the kind and status of one operation, used as a metric label.
 type operation struct {
 	kind   Kind
 	status string
 }
 
-// outcomes are the operations that there can be.
+// outcomes returns every possible combination of kind and status.
 func outcomes() []operation {
 	return []operation{
 		{Schedule, "scheduled"}, {Schedule, "rescheduled"}, {Schedule, "too_late"},
@@ -62,7 +62,7 @@ func outcomes() []operation {
 	}
 }
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
+// metrics holds prebuilt attribute sets, so that counting does not allocate.
 type metrics struct {
 	operations, rejected, payload metric.Int64Counter
 	duration                      metric.Float64Histogram
@@ -89,8 +89,8 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	return m, nil
 }
 
-// prepare makes the attribute sets, and every counter exist from the start: what
-// appears with its first increment has no rate.
+// prepare builds the attribute sets and exports every counter as zero, because rate() misses the
+// first increment of a new series.
 func (m *metrics) prepare(ctx context.Context) {
 	m.payload.Add(ctx, 0)
 	for _, o := range outcomes() {
@@ -106,7 +106,7 @@ func (m *metrics) prepare(ctx context.Context) {
 	}
 }
 
-// applied counts operations that were carried out.
+// applied counts committed operations.
 func (m *metrics) applied(ctx context.Context, kinds []Kind, statuses []string, payloadBytes int64) {
 	for i, status := range statuses {
 		if label, ok := m.outcomes[operation{kinds[i], status}]; ok {
@@ -116,7 +116,7 @@ func (m *metrics) applied(ctx context.Context, kinds []Kind, statuses []string, 
 	m.payload.Add(ctx, payloadBytes)
 }
 
-// rejection counts a refused call.
+// rejection counts a rejected call.
 func (m *metrics) rejection(ctx context.Context, r *wire.Refusal) {
 	label := r.Code
 	switch _, known := m.reasons[r.Reason]; {

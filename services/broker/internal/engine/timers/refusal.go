@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Codes of the family.
+// Error codes of the timer routes.
 const (
 	CodeBadRequest      = "timers_bad_request"
 	CodeHorizonExceeded = "timer_horizon_exceeded"
@@ -22,7 +22,7 @@ const (
 	CodeError           = "timers_error"
 )
 
-// Reasons of refusals. The procedure has more, texts that begin with QTIMER.
+// Reasons for rejecting a request. The procedure adds its own, which start with QTIMER.
 const (
 	ReasonBadBody          = "timers_bad_body"
 	ReasonBadOp            = "timers_bad_op"
@@ -36,12 +36,12 @@ const (
 	ReasonHorizon          = "timers_horizon"
 )
 
-// badRequest is a 400 of the family.
+// badRequest returns the error for an invalid request.
 func badRequest(reason, format string, args ...any) *wire.Refusal {
 	return &wire.Refusal{Code: CodeBadRequest, Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
-// The rest of the reasons.
+// Reasons for failures that the request did not cause.
 const (
 	reasonPool       = "timers_pool_exhausted"
 	reasonTimeout    = "timers_timeout"
@@ -50,13 +50,13 @@ const (
 	reasonMissing    = "timers_result_missing"
 )
 
-// retryAfter is when a call that met no healthy database may come again.
+// retryAfter is the Retry-After of a call that found the database busy or unavailable.
 const retryAfter = time.Second
 
-// procedurePrefix begins what the procedures refuse calls with.
+// procedurePrefix starts the texts of the errors that the timer procedures raise.
 const procedurePrefix = "QTIMER"
 
-// rejectionOf is what a failed call of the store is answered with.
+// rejectionOf converts an error of the store to an API error.
 func rejectionOf(err error) *wire.Refusal {
 	var asked *store.TimersRefused
 	r := failure(err)
@@ -71,10 +71,10 @@ func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 	if strings.HasPrefix(r.Text, procedurePrefix) {
 		return &wire.Refusal{Code: CodeBadRequest, Reason: r.Text, Detail: r.Hint}
 	}
-	return badRequest(ReasonPayloadNotBase64, "%s", r.Text) // the decoder speaks for itself
+	return badRequest(ReasonPayloadNotBase64, "%s", r.Text) // the error comes from PostgreSQL's base64 decoder
 }
 
-// failure is the table of what else the database does.
+// failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
 	text, answered := errtext.Database(err)
 	switch {
@@ -104,7 +104,7 @@ func unavailable(reason, detail string) *wire.Refusal {
 	}
 }
 
-// broken is a failure that repeating does not cure.
+// broken returns an error that a retry will not fix.
 func broken(code, reason, detail string) *wire.Refusal {
 	return &wire.Refusal{Code: code, Reason: reason, Detail: detail}
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 )
 
-// Kind tells operations apart.
+// Kind is the type of a timer operation.
 type Kind uint8
 
-// The operations.
+// The values of Kind.
 const (
-	Unknown Kind = iota // the procedure refuses it
+	Unknown Kind = iota // rejected by the procedure
 	Schedule
 	Reschedule
 	Cancel
@@ -28,13 +28,13 @@ const (
 
 var kindNames = [...]string{Unknown: "unknown", Schedule: "schedule", Reschedule: "reschedule", Cancel: "cancel"}
 
-// String is the operation as the wire names it.
+// String returns the operation's name in the API.
 func (k Kind) String() string { return kindNames[k] }
 
 func (k Kind) schedules() bool { return k == Schedule || k == Reschedule }
 
-// The members that the edge knows. Each may be given once: of several, the database
-// would take the last, and the checks would have looked at another.
+// The members that the scan reads. A duplicate is rejected, because the scan could check one
+// occurrence while the database uses the other.
 const (
 	fieldOp = iota
 	fieldQueue
@@ -72,23 +72,24 @@ func fieldOf(key []byte) int {
 	return fields
 }
 
-// scan is one walk through the operations of a call. Its memory serves the next one.
+// scan is the state of one pass over the operations of a call. It is pooled, and its buffers are
+// reused.
 type scan struct {
 	edge    *Edge
 	dec     *jsontext.Decoder
-	buf     bytes.Buffer // what dec reads
+	buf     bytes.Buffer // the input of dec
 	ops     []byte
-	array   string // what the client calls the array
+	array   string // the array's name in the request, for error texts
 	horizon time.Duration
 
 	kinds        []Kind
-	starts       []int // where the members of each schedule begin
+	starts       []int // offset in ops of the first member of each schedule
 	soonest      time.Duration
 	payloadBytes int64
 
 	ids     []uuid.UUID
-	scratch []byte // a text without its escapes
-	// values are the members of the operation at hand, nil for those it lacks.
+	scratch []byte // buffer for unescaped strings
+	// values holds the members of the current operation. Missing ones are nil.
 	values [fields][]byte
 }
 
@@ -101,15 +102,15 @@ func (s *scan) begin(e *Edge, ops []byte, rider bool) {
 	}
 	s.kinds, s.starts, s.soonest, s.payloadBytes = s.kinds[:0], s.starts[:0], 0, 0
 	s.buf = *bytes.NewBuffer(ops)
-	// Duplicate names matter for the members that are looked at, and are found
-	// there; unpaired surrogate escapes are for jsonb to refuse.
+	// The scan itself finds duplicates of the members that it reads, and jsonb rejects unpaired
+	// surrogate escapes.
 	s.dec.Reset(&s.buf, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 }
 
-// scratchKept is how much memory for escaped texts a scan keeps.
+// scratchKept is the largest scratch buffer that a pooled scan keeps.
 const scratchKept = 64 << 10
 
-// forget lets go of what belongs to a request.
+// forget drops all references to the request's memory.
 func (s *scan) forget() {
 	s.ops, s.buf, s.values = nil, bytes.Buffer{}, [fields][]byte{}
 	s.dec.Reset(&s.buf)
@@ -118,7 +119,7 @@ func (s *scan) forget() {
 	}
 }
 
-// run looks at every operation. The refusal is that of the first bad one.
+// run checks every operation and returns the error of the first invalid one.
 func (s *scan) run() error {
 	if s.dec.PeekKind() != '[' {
 		return s.unreadable("an array of operations is needed", nil)
@@ -150,7 +151,7 @@ func (s *scan) unreadable(text string, err error) error {
 	return badRequest(ReasonBadBody, "%s: %s", s.array, text)
 }
 
-// reject is a refusal of the operation at hand.
+// reject returns an error that names the current operation.
 func (s *scan) reject(reason, format string, args ...any) *wire.Refusal {
 	at := s.array + "[" + strconv.Itoa(len(s.kinds)) + "]"
 	r := badRequest(reason, format, args...)
@@ -158,7 +159,7 @@ func (s *scan) reject(reason, format string, args ...any) *wire.Refusal {
 	return r
 }
 
-// operation reads one operation and checks it if it schedules.
+// operation reads one operation, and validates it if it is a schedule.
 func (s *scan) operation() error {
 	if s.dec.PeekKind() != '{' {
 		if err := s.dec.SkipValue(); err != nil {
@@ -184,7 +185,7 @@ func (s *scan) operation() error {
 	return nil
 }
 
-// members collects the members of an object up to its end.
+// members reads the members of the current object into s.values.
 func (s *scan) members() error {
 	s.values = [fields][]byte{}
 	for s.dec.PeekKind() == '"' {
@@ -192,7 +193,7 @@ func (s *scan) members() error {
 		if err != nil {
 			return s.unreadable("", err)
 		}
-		key, _ := s.text(quoted) // a mangled surrogate is part of no name that matters
+		key, _ := s.text(quoted) // a name with an invalid surrogate matches no known member
 		if len(key) > 0 && key[0] == '_' {
 			return s.reject(ReasonServerOwned, "names that begin with an underscore are the server's")
 		}
@@ -210,7 +211,7 @@ func (s *scan) members() error {
 		if s.values[field] != nil {
 			return s.reject(ReasonBadOp, "%q is given twice", key)
 		}
-		// The decoder's bytes are valid until its next step only.
+		// The decoder's bytes are valid only until its next call, so slice the input instead.
 		end := int(s.dec.InputOffset())
 		s.values[field] = s.ops[end-len(value) : end : end]
 	}
@@ -220,8 +221,8 @@ func (s *scan) members() error {
 	return nil
 }
 
-// text is a JSON string without quotes and escapes, which rarely needs a copy. ok is
-// false for what is no string, or holds an unpaired surrogate.
+// text returns the content of a JSON string, copying it only if it has escapes. ok is false if the
+// value is not a string or contains an unpaired surrogate.
 func (s *scan) text(value []byte) (text []byte, ok bool) {
 	if len(value) == 0 || value[0] != '"' {
 		return nil, false
@@ -244,7 +245,7 @@ func (s *scan) kind() Kind {
 	return Unknown
 }
 
-// check looks at what only a schedule has.
+// check validates the members of a schedule.
 func (s *scan) check() error {
 	if queue, _ := s.text(s.values[fieldQueue]); len(queue) == 0 {
 		return s.reject(ReasonQueueRequired, "queue must be a text that is not empty")
@@ -264,13 +265,13 @@ func (s *scan) check() error {
 	return s.checkPayload()
 }
 
-// isNumber tells a JSON number from other values, all of them well formed, and none.
+// isNumber reports whether value, which is well-formed JSON or empty, is a number.
 func isNumber(value []byte) bool {
 	return len(value) > 0 && (value[0] == '-' || '0' <= value[0] && value[0] <= '9')
 }
 
-// checkNames holds the names against the limits of the log, into which a timer must
-// fit one day. What is missing is for the procedure to tell.
+// checkNames applies the limits for the names of a message, because the timer becomes one when it
+// fires. The procedure reports missing names.
 func (s *scan) checkNames() error {
 	for _, n := range [...]struct {
 		field      int
@@ -290,7 +291,8 @@ func (s *scan) checkNames() error {
 	return nil
 }
 
-// isPlain is the quick way out for nearly every name: it is within each limit.
+// isPlain reports whether a name is short printable ASCII and therefore within every limit. Nearly
+// all names are, and skip the full check.
 func isPlain(name []byte) bool {
 	if len(name) > wire.MaxQueueNameChars {
 		return false
@@ -303,9 +305,9 @@ func isPlain(name []byte) bool {
 	return true
 }
 
-// checkDelay holds the delay against the horizon. Delays below zero mean now.
+// checkDelay checks the delay against the horizon. A negative delay means now.
 func (s *scan) checkDelay() error {
-	// An error would say that the number is out of range, and then it is infinite.
+	// The only possible error is an overflow, and the result is then infinite.
 	millis, _ := strconv.ParseFloat(string(s.values[fieldDelay]), 64)
 	if allowed := s.horizon.Milliseconds(); millis > float64(allowed) {
 		r := s.reject(ReasonHorizon, "delayMs is beyond the horizon of %d milliseconds", allowed)
@@ -337,14 +339,14 @@ func (s *scan) checkPayload() error {
 	return nil
 }
 
-// The member that the edge adds, which is never the last one of its object.
+// The member that stamp inserts. It goes first in its object, so it ends with a comma.
 const (
 	idHead = `"_messageId":"`
 	idTail = `",`
 	idSize = len(idHead) + 36 + len(idTail)
 )
 
-// stamp writes the operations anew, with a fresh message id in each schedule.
+// stamp returns a copy of the operations with a new message id in each schedule.
 func (s *scan) stamp(source *mint.Source) ([]byte, error) {
 	s.ids = slices.Grow(s.ids[:0], len(s.starts))[:len(s.starts)]
 	if err := source.Fill(s.ids); err != nil {

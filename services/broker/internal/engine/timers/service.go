@@ -16,7 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Store is the part of the store that keeps timers.
+// Store is the part of the store that a Service needs.
 type Store interface {
 	TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.TimersApplied, error)
 	TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error)
@@ -24,20 +24,20 @@ type Store interface {
 	TimersCount(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error)
 }
 
-// Quota tells what a tenant may schedule.
+// Quota applies switches, quotas and rate limits. quota.Keeper implements it.
 type Quota interface {
 	Timers(tenant uuid.UUID, d quota.TimersDemand) (*quota.Charge, error)
-	// TimersPoolRejected hears of a call with schedules that got no connection.
+	// TimersPoolRejected counts a call with schedules that found the pool exhausted.
 	TimersPoolRejected()
 }
 
-// Announcer hears of timers that were scheduled: the nearest is due at an instant of
-// the database's clock, in from now. It does not block.
+// Announcer is notified when timers are scheduled, and must not block. TimerDue receives the
+// earliest due time by the database's clock, and how long that is from now.
 type Announcer interface {
 	TimerDue(at time.Time, in time.Duration)
 }
 
-// Deps are what a Service works with.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Store     Store
 	Edge      *Edge
@@ -46,8 +46,8 @@ type Deps struct {
 	Meter     metric.Meter
 }
 
-// Service carries out calls of the timer routes. Its errors are *wire.Refusal, or
-// that of the context of a reader who has left. It is safe for concurrent use.
+// Service handles the timer routes. It returns a *wire.Refusal on failure, or the context's error
+// if the client of a read has disconnected. It is safe for concurrent use.
 type Service struct {
 	Deps
 	metrics *metrics
@@ -62,9 +62,9 @@ func New(deps Deps) (*Service, error) {
 	return &Service{Deps: deps, metrics: m}, nil
 }
 
-// Apply carries out the operations of one call, a JSON array, all of them or none,
-// and returns the array of their results. producerSub is who asks, "" for nobody. A
-// client that leaves does not stop a call that was let through.
+// Apply runs a JSON array of operations atomically and returns the array of their results.
+// producerSub is the authenticated caller, or "". Once the call has passed its checks, a client
+// that disconnects does not interrupt it.
 func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (store.RawJSON, error) {
 	p, err := s.Edge.Prepare(tenant, ops, false)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 	return out, nil
 }
 
-// apply carries out prepared operations, and announces what they have scheduled.
+// apply runs prepared operations and announces the earliest timer that they scheduled.
 func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub string, p *Prepared) (store.RawJSON, error) {
 	began := time.Now()
 	applied, err := s.Store.TimersApply(ctx, tenant, producerSub, p.Ops)
@@ -99,7 +99,8 @@ func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 		return nil, err
 	}
 	if !applied.Next.IsZero() {
-		// The delays count from the start of the transaction, which was later than this.
+		// Delays count from the start of the transaction, which was after began, so this errs
+		// early.
 		s.Announcer.TimerDue(applied.Next, max(p.Soonest-time.Since(began), 0))
 	}
 	if len(applied.Statuses) != p.Count {
@@ -109,8 +110,8 @@ func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 	return applied.Results, nil
 }
 
-// Cancel takes one timer back and returns its result. No switch and no quota is in
-// its way. txn is only echoed when there is no such timer.
+// Cancel cancels one timer and returns the result. Switches and quotas do not apply. txn is used
+// only to be echoed if the timer does not exist.
 func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn string) (store.RawJSON, error) {
 	op := struct {
 		Op    string `json:"op"`
@@ -126,14 +127,14 @@ func (s *Service) Cancel(ctx context.Context, tenant uuid.UUID, queue, key, txn 
 	if err != nil {
 		return nil, s.reject(ctx, err)
 	}
-	var result [1]json.RawMessage // apply has counted it
+	var result [1]json.RawMessage // apply has checked that there is one result
 	if err := json.Unmarshal(results, &result); err != nil {
 		return nil, s.reject(ctx, broken(CodeError, reasonUnreadable, err.Error()))
 	}
 	return result[0], nil
 }
 
-// Peek returns one timer with its payload; a miss has "found" false.
+// Peek returns one timer with its payload. If it does not exist, "found" is false.
 func (s *Service) Peek(ctx context.Context, tenant uuid.UUID, queue, key string) (store.RawJSON, error) {
 	defer s.metrics.took(ctx, callPeek, time.Now())
 	out, err := s.Store.TimerPeek(ctx, tenant, queue, key)
@@ -147,21 +148,21 @@ func (s *Service) List(ctx context.Context, tenant uuid.UUID, queue, after strin
 	return out, s.reject(ctx, err)
 }
 
-// Count tells how many timers of a queue have a key that begins with prefix.
+// Count returns the number of timers of a queue whose key starts with prefix.
 func (s *Service) Count(ctx context.Context, tenant uuid.UUID, queue, prefix string) (int64, error) {
 	defer s.metrics.took(ctx, callCount, time.Now())
 	n, err := s.Store.TimersCount(ctx, tenant, queue, prefix)
 	return n, s.reject(ctx, err)
 }
 
-// reject gives an error its form, and counts it.
+// reject converts err to an API error and counts it.
 func (s *Service) reject(ctx context.Context, err error) error {
 	var r *wire.Refusal
 	switch {
 	case err == nil:
 		return nil
 	case errors.As(err, &r):
-	case ctx.Err() != nil: // the client has left, and nothing is wrong
+	case ctx.Err() != nil: // the client disconnected, which is not a failure
 		return err
 	default:
 		r = rejectionOf(err)

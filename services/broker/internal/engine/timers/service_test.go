@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// hint is what an announcer was told.
+// hint records one call of TimerDue.
 type hint struct {
 	at time.Time
 	in time.Duration
@@ -50,7 +50,7 @@ type hintsSeen []hint
 
 func (h *hintsSeen) TimerDue(at time.Time, in time.Duration) { *h = append(*h, hint{at, in}) }
 
-// bundle is a service over a database.
+// fixture is a service with a real database.
 type bundle struct {
 	*timers.Service
 	t      *testing.T
@@ -71,7 +71,7 @@ func setup(t *testing.T) *bundle {
 	return b
 }
 
-// limit sets a quota, and lets the keeper read it.
+// limit stores a quota and makes the keeper read it.
 func (b *bundle) limit(columns, values string) {
 	b.t.Helper()
 	b.exec(fmt.Sprintf(`INSERT INTO queen.kv_quota (tenant_id, %s) VALUES ('%s', %s)`, columns, tenant, values))
@@ -92,7 +92,7 @@ func (b *bundle) over(s timers.Store) *timers.Service {
 	return service
 }
 
-// apply carries out operations and decodes their results.
+// apply runs operations and decodes their results.
 func (b *bundle) apply(ops ...string) []map[string]any {
 	b.t.Helper()
 	out, err := b.Apply(b.t.Context(), tenant, "somebody", json.RawMessage("["+strings.Join(ops, ",")+"]"))
@@ -110,7 +110,7 @@ func (b *bundle) exec(sql string) {
 	}))
 }
 
-// peek decodes one timer.
+// peek returns one timer, decoded.
 func (b *bundle) peek(queue, key string) map[string]any {
 	b.t.Helper()
 	doc, err := b.Peek(b.t.Context(), tenant, queue, key)
@@ -180,7 +180,7 @@ func TestTimersAreListedAndCounted(t *testing.T) {
 	require.Equal(t, int64(2), n)
 }
 
-// rejection is the error of a call.
+// rejection runs operations and returns the error.
 func (b *bundle) rejection(s *timers.Service, ops string) error {
 	b.t.Helper()
 	out, err := s.Apply(b.t.Context(), tenant, "", json.RawMessage(ops))
@@ -230,7 +230,7 @@ func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
 	requireRejected(t, b.rejection(b.Service, "["+schedule(map[string]any{"delayMs": 60001})+"]"),
 		timers.CodeHorizonExceeded, timers.ReasonHorizon, "60000 milliseconds")
 
-	// Each of these is refused by the procedure, and given back.
+	// The procedure rejects each of these, so their charges are refunded.
 	for range 4 {
 		var rejected *wire.Refusal
 		require.ErrorAs(t, b.rejection(b.Service, "["+schedule(nil)+","+schedule(nil)+"]"), &rejected)
@@ -294,7 +294,7 @@ func TestTheNearestTimerIsAnnounced(t *testing.T) {
 	require.Len(t, b.hints, 2, "nothing was scheduled")
 }
 
-// broken is a store whose calls fail, or answer what they should not.
+// broken is a store that returns errors or malformed results.
 type broken struct {
 	timers.Store
 	applied store.TimersApplied
@@ -349,7 +349,7 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 	require.Empty(t, b.hints)
 }
 
-// rejections counts the calls with schedules that got no connection.
+// rejections counts the calls with schedules that found the pool exhausted.
 type rejections struct {
 	*quota.Keeper
 	pool int
@@ -419,8 +419,8 @@ func TestAReaderWhoLeavesIsNotRejected(t *testing.T) {
 	require.Contains(t, string(out), "scheduled")
 }
 
-// The edge and the decoder of PostgreSQL agree: what the one lets through, the other
-// understands as Go does. Only text behind the padding is told apart.
+// PostgreSQL decodes every payload that Edge accepts to the same bytes as Go. The two disagree only
+// about data after the padding, which Edge rejects.
 func TestTheDatabaseDecodesWhatTheEdgeLetsThrough(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
@@ -488,7 +488,7 @@ func TestMetricsAreThereBeforeTheFirstTimer(t *testing.T) {
 	}
 }
 
-// with is a service with the metrics of another one over another store.
+// with returns a copy of s that uses another store and shares its metrics.
 func (b *bundle) with(s *timers.Service, other timers.Store) *timers.Service {
 	changed := *s
 	changed.Store = other

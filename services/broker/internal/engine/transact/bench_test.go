@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// kind is a store that carries everything out at once and remembers nothing.
+// nullStore is a store that succeeds at once and records nothing.
 type kind struct {
 	*fakeStore
 	out store.TransactionResult
@@ -20,7 +20,7 @@ func (k kind) Transaction(context.Context, store.Transaction) (store.Transaction
 	return k.out, nil
 }
 
-// What a bundle of a push and an ack costs beside its commit.
+// This measures the cost of a transaction with one push and one ack, without its commit.
 func BenchmarkBundleWithoutRiders(b *testing.B) {
 	s := setup(b)
 	s.svc.Store = kind{s.store, store.TransactionResult{Pushes: make([]store.PushVerdict, 1), Acks: []store.AckOutcome{{OK: true}}}}

@@ -12,8 +12,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
 )
 
-// complete announces the timers of a committed bundle, files its dead letters, notes in
-// the results what each ack did, and announces its messages and the leases that it ended.
+// complete does the work that follows a commit. It announces timers, stores dead letters, records
+// the effect of each ack in the results, and announces ended leases and new messages.
 func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 	if next := out.Timers.Next; !next.IsZero() {
 		b.Announcer.TimerDue(next, b.riders.soonest())
@@ -42,8 +42,8 @@ func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 	}
 }
 
-// file completes one hand-off. When it cannot, the lease expires, the message
-// redelivers, and its next negative acknowledgement asks for the hand-off again.
+// file stores one dead letter and reports whether it succeeded. If not, the lease expires, the
+// message is redelivered, and its next negative ack dead-letters it again.
 func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out *store.AckOutcome) bool {
 	a := &b.tx.Acks[n]
 	p := deadletter.Poison{
@@ -58,7 +58,7 @@ func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out 
 	switch {
 	case err != nil:
 		b.Logger.ErrorContext(ctx, "dead-letter hand-off failed", append(place, logging.Err(err))...)
-	case rejection != "": // the partition or the lease went away meanwhile: the message redelivers
+	case rejection != "": // the partition or the lease is gone; if the message still exists, it is redelivered
 		b.Logger.WarnContext(ctx, "dead-letter hand-off was refused", append(place, slog.String(logging.KeyReason, rejection))...)
 	}
 	if rejection == "" && err == nil {

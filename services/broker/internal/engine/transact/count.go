@@ -2,7 +2,7 @@ package transact
 
 import "github.com/queenmq/queen/pkg/collector"
 
-// count has the queues of a committed bundle count what was done to them.
+// count adds a committed transaction to the counters of its queues.
 func (b *bundle) count() {
 	var t collector.Tally
 	for i := range b.tx.Pushes {

@@ -10,20 +10,20 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// metrics counts by prepared attribute sets, so that counting allocates nothing.
+// metrics holds prebuilt attribute sets, so that counting does not allocate.
 type metrics struct {
 	bundles, riders metric.Int64Counter
 	labels          map[string][]metric.AddOption
-	kinds           map[string]metric.AddOption // of riders
+	kinds           map[string]metric.AddOption // labels for key and timer operations
 }
 
-// Outcomes of a bundle beside the reasons of the wire.
+// Outcomes of a transaction, in addition to the wire.Reason values.
 const (
 	outcomeCommitted  = "committed"
 	outcomeOverloaded = "overloaded"
 	outcomeUnknown    = "unknown"
 	outcomeFailed     = "failed"
-	outcomeHeldBack   = "held_back" // by switches, quotas or rates of keys and timers
+	outcomeHeldBack   = "held_back" // rejected by a switch, quota or rate limit for keys or timers
 )
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
@@ -71,7 +71,7 @@ func (m *metrics) answered(ctx context.Context, resp wire.TxResponse, err error)
 	m.bundles.Add(ctx, 1, m.labels[outcome]...)
 }
 
-// carried counts the riders of a committed bundle.
+// countKVTimers counts the key and timer operations of a committed transaction.
 func (m *metrics) carried(ctx context.Context, r *riders) {
 	if r == nil {
 		return

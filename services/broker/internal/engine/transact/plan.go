@@ -16,19 +16,19 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
 )
 
-// bundle is the state of one transaction. One goroutine owns it.
+// request is the state of one transaction. One goroutine owns it.
 type bundle struct {
 	*Service
-	id        string // of this call; no message id
+	id        string // the id in the response, unrelated to the ids of messages
 	req       wire.TxRequest
 	tx        store.Transaction
 	results   []wire.TxResult
-	acks      [][]int // by position in tx.Acks: its operations
+	acks      [][]int // for each entry of tx.Acks, the positions of its operations
 	taken     []leases.Taken
-	riders    *riders   // nil without any
-	rejection string    // why it cannot be submitted at all
-	until     time.Time // when no attempt is repeated any more
-	// submitted: the database may have seen it.
+	riders    *riders   // nil if there are no key or timer operations
+	rejection string    // set if planning found that the transaction cannot be submitted
+	until     time.Time // deadline for retries
+	// submitted is set once the database may have seen the transaction.
 	submitted bool
 }
 
@@ -44,14 +44,14 @@ type ackKey struct {
 	group, lease string
 }
 
-// partition gathers the frames of one segment.
+// partition collects the frames of one segment.
 type partition struct {
 	partitionKey
 	frames []segment.Frame
-	given  bool // the client named one of its transaction ids
+	given  bool // the client supplied at least one of the transaction ids
 }
 
-// plan turns operations into segments and ack groups, in order of appearance.
+// plan turns the operations into segments and ack groups, in order of first appearance.
 func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *riders) (*bundle, error) {
 	ids := make([]uuid.UUID, len(req.Ops)+1)
 	if err := s.IDs.Fill(ids); err != nil {
@@ -70,8 +70,8 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *ride
 	return b, nil
 }
 
-// planPushes packs one segment per partition. A repeat of a transaction id in its partition
-// is answered with the first one's message id and stored once.
+// planPushes packs one segment per partition. A transaction id that repeats within a partition is
+// stored once, and its duplicates get the first message's id.
 func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 	var segments []*partition
 	byName := make(map[partitionKey]*partition)
@@ -120,9 +120,9 @@ func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 	return nil
 }
 
-// planAcks makes one ack of all operations on one (partition, group, lease). An
-// operation without a lease joins one that names its own: a second ack would find
-// the lease that the first one has ended.
+// planAcks combines the operations on one partition, group and lease into one ack. An operation
+// without a lease id joins an ack that has one for the same cursor, because a separate ack would
+// find that the first had already ended the lease.
 func (b *bundle) planAcks() {
 	byKey := make(map[ackKey]int)
 	named := b.namedLeases()
@@ -160,7 +160,7 @@ func (b *bundle) planAcks() {
 	}
 }
 
-// namedLeases is the first lease that operations name for each (partition, group).
+// namedLeases returns the first lease id that the operations give for each partition and group.
 func (b *bundle) namedLeases() map[ackKey]string {
 	named := make(map[ackKey]string)
 	for i := range b.req.Ops {
@@ -168,7 +168,7 @@ func (b *bundle) namedLeases() map[ackKey]string {
 		if op.Kind != wire.TxAck || op.Ack.LeaseID == "" {
 			continue
 		}
-		// One that cannot be read refuses the bundle anyway.
+		// planAcks rejects the transaction if the id is invalid.
 		id, _ := partitions.ParseID(op.Ack.PartitionID)
 		if key := (ackKey{id, op.Ack.Group, ""}); named[key] == "" {
 			named[key] = op.Ack.LeaseID
@@ -177,9 +177,9 @@ func (b *bundle) namedLeases() map[ackKey]string {
 	return named
 }
 
-// lease says which lease an ack needs: the one its operations name, else one of
-// those the request requires, which the database compares with the holder of the
-// row under its lock. Without either the ack is not checked.
+// lease sets the lease that an ack requires. That is the ack's own lease id, or else any of the
+// request's required leases, which the database compares with the holder under the row lock. If
+// there is neither, the lease is not checked.
 func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 	if own != "" {
 		a.Worker = own
@@ -190,14 +190,14 @@ func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 	return a
 }
 
-// mark says for every push what is known of its partition's window, so that no partition is
-// locked while a window is searched (design rule 7). That ids were minted for this
-// request holds for one submission only (rule 5).
+// setWatermarks gives every push its partition's dedup watermark, so that the database does not
+// scan a dedup window while it holds a partition lock (invariant no-dedup-scan-under-lock).
+// Generated ids skip the check on their first submission only (invariant generated-ids).
 //
-// A read that is given up behind the deadline ends the request with ErrOverloaded: a silent
-// database is not waited for partition by partition.
+// If a read times out after the deadline, it returns ErrOverloaded, so that the request does not
+// wait for an unresponsive database once per partition.
 func (b *bundle) mark(ctx context.Context) error {
-	pushes := slices.Clone(b.tx.Pushes) // the submitted ones are not ours any more
+	pushes := slices.Clone(b.tx.Pushes) // a slice that was passed to the store must not change
 	for i := range pushes {
 		p := &pushes[i]
 		if p.Verified == store.VerifiedMinted && !b.submitted {
@@ -218,7 +218,7 @@ func (b *bundle) partitionOf(p *store.TxPush) dedup.Partition {
 	return dedup.Partition{Tenant: b.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
 }
 
-// remember tells the cache what was written.
+// remember adds the committed segments to the dedup cache.
 func (b *bundle) remember(results []store.PushVerdict) {
 	for i := range b.tx.Pushes {
 		p, v := &b.tx.Pushes[i], &results[i]

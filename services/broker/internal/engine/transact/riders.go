@@ -16,38 +16,38 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
-// Quota decides what a tenant may do with keys and timers. The charges are kept by
-// bundles that have committed, or may have.
+// Quota applies switches, quotas and rate limits to key and timer operations. A transaction keeps
+// its charges only if it has committed, or may have.
 type Quota interface {
 	KV(tenant uuid.UUID, d quota.KVDemand) (*quota.Charge, error)
 	Timers(tenant uuid.UUID, d quota.TimersDemand) (*quota.Charge, error)
 }
 
-// Timers makes operations on timers ready for the database. The message ids that it
-// mints are part of them, so that every submission of a bundle promises the same.
+// Timers prepares timer operations for the database. It embeds the generated message ids in them,
+// so every retry of a transaction uses the same ids.
 type Timers interface {
 	Prepare(tenant uuid.UUID, ops json.RawMessage, rider bool) (timers.Prepared, error)
 }
 
-// riders are the operations on keys and timers that share the fate of a bundle.
+// kvTimerOps are the key and timer operations of a transaction.
 type riders struct {
 	kv      json.RawMessage
 	keys    kv.Demand
 	timers  timers.Prepared
 	charges []*quota.Charge
-	began   time.Time // the last submission
+	began   time.Time // start of the last submission
 }
 
-// soonest is how long it is until the first of the timers is due. The delays count from
-// the start of the transaction, which was later than that of its submission.
+// soonest returns the time until the first timer is due. Delays count from the start of the
+// database transaction, which was after began, so the result errs early.
 func (r *riders) soonest() time.Duration { return max(r.timers.Soonest-time.Since(r.began), 0) }
 
-// board checks the riders of a request and charges the tenant for them; nil when
-// there are none. The checks come first: what can never be carried out is refused
-// whatever the switches say.
+// prepareKVTimers validates the key and timer operations of a request and charges the tenant for
+// them. It returns nil if there are none. Validation comes first, so that a request that can never
+// succeed gets the same error whatever the switches are.
 func (s *Service) board(tenant uuid.UUID, req *wire.TxRequest) (*riders, error) {
 	if !req.HasRiders() {
-		return nil, nil //nolint:nilnil // most bundles have none
+		return nil, nil //nolint:nilnil // most transactions have none
 	}
 	r := &riders{kv: req.KV}
 	var err error
@@ -92,14 +92,14 @@ func (r *riders) refund() {
 	}
 }
 
-// settle gives the charges back unless the bundle has committed, or may have.
+// settle refunds the charges unless the transaction has committed, or may have.
 func (r *riders) settle(resp wire.TxResponse, err error) {
 	if r != nil && !resp.Success && !errors.Is(err, ErrUnknown) {
 		r.refund()
 	}
 }
 
-// join makes the riders part of what is submitted.
+// join adds the operations to tx.
 func (r *riders) join(tx *store.Transaction, sub string) {
 	if r == nil {
 		return
@@ -110,7 +110,7 @@ func (r *riders) join(tx *store.Transaction, sub string) {
 	}
 }
 
-// results renders what became of the riders; first is the place of the first one.
+// results renders the results of the operations, numbered from first.
 func (r *riders) results(first int, out *store.TransactionResult) (text []byte, err error) {
 	if r == nil {
 		return nil, nil
@@ -136,13 +136,13 @@ func (r *riders) results(first int, out *store.TransactionResult) (text []byte, 
 	return text, nil
 }
 
-// rolledBack ends the text of every refusal that has its own reason.
+// rolledBack is the suffix of the error texts built in this file.
 const rolledBack = "; transaction rolled back"
 
-// decline answers for riders that were refused before the database saw the bundle.
-// What is too large or too far ahead is refused as by the database: with a reason,
-// in an answer that is final. What is malformed is a bad request, as in any other
-// part of the body. The rest is up to switches, quotas and rates.
+// decline builds the response for key or timer operations that were rejected before submission. A
+// value that is too large or a timer that is too far ahead gets the same final response as from the
+// database. A malformed operation is a bad request, like any other malformed part of the body.
+// Errors from switches, quotas and rate limits are returned unchanged.
 func (s *Service) decline(err error) (wire.TxResponse, error) {
 	var rejection *wire.Refusal
 	if !errors.As(err, &rejection) {
@@ -171,7 +171,7 @@ func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 	return wire.TxResponse{TransactionID: id[0].String(), Reason: reason, Error: text + rolledBack}, nil
 }
 
-// lost is the verdict on a bundle of which a required write was not applied.
+// lost builds the response for a transaction whose required write was not applied.
 func (b *bundle) lost(p *store.KVPrecondition) wire.TxResponse {
 	resp := b.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+rolledBack)
 	resp.Lost = &wire.TxLost{Known: p.Known, Reason: p.Reason, Version: p.Version, Value: p.Value}

@@ -36,10 +36,10 @@ func scheduleOp(delay time.Duration) string {
 	return fmt.Sprintf(`{"op":"schedule","queue":"q","timerKey":"t","delayMs":%d,"txn":"x","payload":"MQ=="}`, delay.Milliseconds())
 }
 
-// room is how many rows and timers the tenant of riding may have.
+// room is the quota of the limited tenant, in rows and in timers.
 const room = 4
 
-// controls is what an operator has set.
+// controls is a store of switches and quotas.
 type controls struct {
 	switches store.KVSwitches
 	quota    store.KVQuota
@@ -55,7 +55,7 @@ func (c *controls) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 	return []store.KVQuota{c.quota}, nil
 }
 
-// riding is a service whose tenant has room for a few keys and timers.
+// limited is a service whose tenant has a quota of a few keys and timers.
 type riding struct {
 	*bundle
 	keeper *quota.Keeper
@@ -76,7 +76,7 @@ func ride(t *testing.T, changes ...func(*controls)) *riding {
 	r.keeper, err = quota.New(quota.Config{}, quota.Deps{Store: c, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	once, cancel := context.WithCancel(t.Context())
-	cancel() // so that everything is read once
+	cancel() // Run then reads everything once and returns
 	require.NoError(t, r.keeper.Run(once))
 	r.svc.Quota, r.svc.Timers = r.keeper, timers.NewEdge(timers.Config{}, r.keeper, mint.NewSource())
 	return r
@@ -87,7 +87,7 @@ func (r *riding) send(t *testing.T, req wire.TxRequest) (wire.TxResponse, error)
 	return r.svc.Run(t.Context(), tenant, "sub", req)
 }
 
-// charged tells whether anything is charged for keys and for timers.
+// charged reports whether the tenant has been charged for keys and for timers.
 func (r *riding) charged(t *testing.T) (keys, timers bool) {
 	t.Helper()
 	c, err := r.keeper.KV(tenant, quota.KVDemand{Writes: 1, Rows: room})
@@ -148,7 +148,7 @@ func TestRidersAreSubmittedWithTheirBundle(t *testing.T) {
 	require.Greater(t, r.due[0].in, time.Hour-time.Minute)
 }
 
-// A bundle of riders alone looks like any other.
+// A transaction with only key and timer operations is submitted like any other.
 func TestRidersAlone(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -205,7 +205,8 @@ func TestALostPreconditionIsAResult(t *testing.T) {
 	}, rendered(t, resp), "what the database has cut is not guessed")
 }
 
-// A position that is refused is looked for by its hashes, with all the riders.
+// When a full-batch ack is rejected and retried by hash, the retry includes all key and timer
+// operations.
 func TestRidersGoWithTheOtherFormOfAnAck(t *testing.T) {
 	t.Parallel()
 	r := ride(t)
@@ -228,7 +229,7 @@ func TestRidersGoWithTheOtherFormOfAnAck(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// What a tenant is charged for stays charged when it was written, or may have been.
+// A charge is kept only if the transaction has committed, or may have.
 func TestChargesFollowTheOutcome(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -279,7 +280,7 @@ func TestNothingIsChargedForABundleThatDoesNotStart(t *testing.T) {
 	require.Empty(t, r.store.calls)
 }
 
-// What can be seen without the database is answered without it.
+// Errors that the broker can detect itself are returned without a database call.
 func TestRidersAreCheckedAtTheEdge(t *testing.T) {
 	t.Parallel()
 	repeat := func(op string, n int) string { return strings.TrimSuffix(strings.Repeat(op+",", n), ",") }

@@ -30,24 +30,23 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// The errors of Run, beside *wire.Error for requests this broker cannot serve.
+// The errors of Run, in addition to *wire.Error and *wire.Refusal.
 var (
-	// ErrOverloaded refuses a request that changed nothing.
+	// ErrOverloaded rejects a request before it has changed anything.
 	ErrOverloaded = admission.ErrOverloaded
-	// ErrUnknown says that the answer of the database was lost or cannot be read: the bundle is
-	// either committed or not, as a whole.
+	// ErrUnknown means that the database's response was lost or unreadable. The transaction has
+	// either committed as a whole or not at all.
 	ErrUnknown = errors.New("outcome of the transaction is unknown")
-	// ErrFailed says that the bundle was rolled back, for a reason that lies not
-	// in the request.
+	// ErrFailed means that the transaction was rolled back for a reason other than its content.
 	ErrFailed = errors.New("transaction failed")
 )
 
-// Bounds of the work on one bundle.
+// Time limits of one transaction.
 const (
-	// DeadlineDefault is how long a request keeps trying.
+	// DeadlineDefault is the default of Config.Deadline.
 	DeadlineDefault = 10 * time.Second
-	// letterTimeout is how long the dead letters of a committed bundle are
-	// tried before the lease is left to expire.
+	// deadLetterTimeout is how long storing the dead letters of a committed transaction is retried.
+	// After that their leases are left to expire.
 	letterTimeout = 3 * time.Second
 )
 
@@ -56,7 +55,7 @@ type Store interface {
 	Transaction(ctx context.Context, t store.Transaction) (store.TransactionResult, error)
 }
 
-// Announcer hears of committed messages and timers, and of leases that have ended.
+// Announcer is notified of committed messages and timers, and of ended leases.
 type Announcer interface {
 	Wake(tenant uuid.UUID, queue, partition string)
 	Released(tenant, partition uuid.UUID, group, queue, name string, full bool)
@@ -65,28 +64,29 @@ type Announcer interface {
 
 // Config holds the settings of a Service. Zero values take the defaults.
 type Config struct {
-	// Deadline is how long a request may start another attempt (default 10 s).
+	// Deadline is how long a request retries (default 10 s).
 	Deadline time.Duration
-	// KV bounds the operations on keys (default: as kv.DefaultLimits).
+	// KV limits the key operations (default kv.DefaultLimits).
 	KV kv.Limits
 }
 
-// Deps are what a Service works with.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Store      Store
 	Packer     *segment.Packer
-	Late       *ack.LateResolver // nil leaves batches beyond the ack window to the registry
+	Late       *ack.LateResolver // if nil, only the registry can resolve messages older than the sidecar
 	Letters    *deadletter.Filer
 	Admission  *admission.Gate
 	Announcer  Announcer
-	Registry   *leases.Registry // nil remembers nothing
-	Marks      *dedup.Cache     // nil vouches for nothing
+	Registry   *leases.Registry // nil disables the registry
+	Marks      *dedup.Cache     // nil disables dedup watermarks
 	IDs        *mint.Source
-	Counters   *collector.Counters // nil counts nothing
-	Partitions *partitions.Memo    // names the queues for them
+	Counters   *collector.Counters // nil disables counting
+	Partitions *partitions.Memo    // maps partitions to queues for Counters
 	Quota      Quota
 	Timers     Timers
-	// KeysCarried hears how many operations on keys a bundle has committed. It may be nil.
+	// KeysCarried is called with the number of key operations that a transaction committed. It may
+	// be nil.
 	KeysCarried func(ops int)
 	Meter       metric.Meter
 	Logger      *slog.Logger
@@ -98,7 +98,7 @@ type Service struct {
 	deadline time.Duration
 	limits   kv.Limits
 	metrics  *metrics
-	// failures keeps an outage from filling the log; the metrics count them all.
+	// failures limits the log rate during an outage. The metrics count every failure.
 	failures rate.Sometimes
 }
 
@@ -114,11 +114,10 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	}, nil
 }
 
-// Run carries out one bundle, all of it or nothing. A bundle that the database
-// refused is an answer and no error. An error is ErrOverloaded, ErrUnknown,
-// ErrFailed, the context's, a *wire.Error, or for riders that may not be carried out
-// now a *wire.Refusal. A client that leaves after admission does not stop its bundle
-// half way.
+// Run executes one transaction atomically. A rejection by the database is reported in the response,
+// not as an error. The error is ErrOverloaded, ErrUnknown, ErrFailed, the context's error, a
+// *wire.Error, or a *wire.Refusal from a switch, quota or rate limit. Once the request is admitted,
+// a client that disconnects does not interrupt it.
 func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
 	resp, err := s.run(ctx, tenant, producerSub, req)
 	s.metrics.answered(ctx, resp, err)
@@ -138,7 +137,7 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string,
 	return resp, err
 }
 
-// carry takes a bundle to the database.
+// execute plans a transaction, takes an admission slot and commits it.
 func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *riders) (wire.TxResponse, error) {
 	b, err := s.plan(tenant, producerSub, req, r)
 	if err != nil {
@@ -159,8 +158,8 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 	return b.commit(context.WithoutCancel(ctx))
 }
 
-// commit submits the bundle until it has an answer, and completes what follows
-// from a commit.
+// commit submits the transaction and does the work that follows a commit. It submits again if
+// full-batch acks must be retried by hash, or if the database needs the ids of old messages.
 func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 	out, err := b.submit(ctx)
 	for ackRejected(err) && b.byHash() || out.Purged != nil {
@@ -184,10 +183,10 @@ func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 	return b.committed(&out)
 }
 
-// readOldIDs gives the acks the ids of old messages that the database has asked for. It
-// asks once more only if a purge or another lease came in between.
+// readOldIDs adds to the acks the ids of old messages that the database requested. The database
+// requests them again only if a purge or a new lease intervenes.
 func (b *bundle) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
-	b.tx.Acks = slices.Clone(b.tx.Acks) // the submitted ones are not ours any more
+	b.tx.Acks = slices.Clone(b.tx.Acks) // a slice that was passed to the store must not change
 	for i, span := range purged {
 		if a := &b.tx.Acks[i]; !span.Empty() {
 			if a.Old, err = b.Late.Read(ctx, b.until, leaseOf(a), span); err != nil {
@@ -203,7 +202,7 @@ func ackRejected(err error) bool {
 	return errors.As(err, &rejected) && rejected.Reason == store.TxReasonAckRejected
 }
 
-// failed answers for a bundle that has not committed, or of which nobody knows.
+// failed builds the response for a transaction that did not commit or whose outcome is unknown.
 func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error) {
 	var rejected *store.TxRefused
 	var lost *store.KVPrecondition
@@ -222,7 +221,7 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
 	case answered && !store.Ambiguous(err):
 		resp = b.rejected(wire.ReasonDBError, text)
-	default: // no answer, or none that can be read
+	default: // the response was lost or is unreadable
 		return resp, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 	if resp.Reason == wire.ReasonDBError {
@@ -232,8 +231,8 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 	return resp, nil
 }
 
-// complain logs what the database refused: the client has it in an answer with status
-// 200, so that nothing else tells the operator. The first partition stands for all of them.
+// logFailure logs an unexpected database error. The client receives it with status 200, so the
+// operator would otherwise not see it. Only the first partition is logged.
 func (b *bundle) complain(ctx context.Context, err error) {
 	b.failures.Do(func() {
 		attrs := []slog.Attr{slog.Int(logging.KeyCount, len(b.req.Ops))}

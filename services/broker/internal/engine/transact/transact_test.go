@@ -42,9 +42,9 @@ var (
 type fakeStore struct {
 	calls   []store.Transaction
 	errs    []error
-	acks    []store.AckOutcome // nil: all carried out
+	acks    []store.AckOutcome // nil means that all succeed
 	effects map[int]store.AckEffects
-	kv      string // results
+	kv      string // JSON results of the key operations
 	timers  store.TimersApplied
 	onCall  func()
 
@@ -93,7 +93,7 @@ func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOut
 	return store.DLQOutcome{OK: true}, nil
 }
 
-// due is what sweepers are told of a timer.
+// due records one call of TimerDue.
 type due struct {
 	at time.Time
 	in time.Duration
@@ -106,7 +106,7 @@ type bundle struct {
 	partitions *partitions.Memo
 	reader     *segment.Reader
 	woken      []partitions.Partition
-	full       []bool // by released lease
+	full       []bool // the argument full of each call of Released
 	due        []due
 
 	registry *leases.Registry
@@ -303,7 +303,7 @@ func TestFailures(t *testing.T) {
 	for name, c := range map[string]struct {
 		errs  []error
 		want  error
-		calls int // 0: more than one
+		calls int // 0 means more than one
 	}{
 		"aborted in passing": {[]error{aborted, aborted}, nil, 3},
 		"aborted for good":   {many(aborted), transact.ErrFailed, 0},
@@ -429,7 +429,7 @@ func TestAnAnswerThatCannotBeReadIsAnUnknownOutcome(t *testing.T) {
 	require.Len(t, b.store.calls, 1)
 }
 
-// delivered tells the registry of a batch of ids.
+// delivered records a batch of ids in the registry.
 func (b *bundle) delivered(partition uuid.UUID, worker string, end int64, ids ...string) {
 	var hashes []byte
 	for _, id := range ids {
@@ -529,7 +529,7 @@ func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
 	}
 }
 
-// silentWindows is a database that answers no read of a dedup window.
+// silentWindows is a store whose reads of dedup windows never return.
 type silentWindows struct{ dedup.Store }
 
 func (silentWindows) Lane(ctx context.Context, _ uuid.UUID, _, _ string, _ int, _ uuid.UUID, _ int) (store.LaneState, bool, error) {

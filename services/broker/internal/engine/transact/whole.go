@@ -7,9 +7,9 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 )
 
-// recognise gives the positional form to the acks that are exactly a batch which
-// this broker has delivered, all of it completed. Of the batches of the others
-// nothing is to be expected any more.
+// takeFullBatches converts each ack that completes exactly a batch delivered by this broker into a
+// move of the cursor to the batch's end. For all other acks the registry forgets the batch, because
+// it can no longer be acknowledged in one piece.
 func (b *bundle) recognise() {
 	for i, may := range b.mayBeWhole() {
 		a := &b.tx.Acks[i]
@@ -24,8 +24,8 @@ func (b *bundle) recognise() {
 	}
 }
 
-// mayBeWhole says of each ack whether it names a lease, completes all of its messages, and
-// is alone on its cursor.
+// mayBeFull reports for each ack whether it has a lease id, completes all of its messages, and is
+// the only ack on its cursor.
 func (b *bundle) mayBeWhole() []bool {
 	cursors := make(map[store.CursorKey]int, len(b.tx.Acks))
 	for i := range b.tx.Acks {
@@ -51,14 +51,15 @@ func completed(a *store.TxAck) bool {
 	return !slices.ContainsFunc(a.Statuses, func(s store.AckStatus) bool { return s != store.AckCompleted })
 }
 
-// byHash takes the positional form back, and tells whether there was one: the
-// other form may be accepted, and says better why it is not.
+// byHash converts the full-batch acks back to acks by hash, and reports whether there were any. An
+// ack by hash may succeed where the other form was rejected, and otherwise gives a more precise
+// error.
 func (b *bundle) byHash() bool {
 	if len(b.taken) == 0 {
 		return false
 	}
 	b.taken = nil
-	acks := slices.Clone(b.tx.Acks) // the submitted ones are not ours any more
+	acks := slices.Clone(b.tx.Acks) // a slice that was passed to the store must not change
 	for i := range acks {
 		acks[i].Whole, acks[i].End = false, 0
 	}
@@ -66,7 +67,7 @@ func (b *bundle) byHash() bool {
 	return true
 }
 
-// putBack remembers the batches of a bundle of which nothing was committed.
+// putBack returns the batches of a transaction that did not commit to the registry.
 func (b *bundle) putBack() {
 	for _, t := range b.taken {
 		b.Registry.PutBack(t)

@@ -22,29 +22,29 @@ const (
 )
 
 const (
-	// hotShare is by how much sooner than others the quotas are read while a tenant
-	// is close to a limit, and hotFloor how soon at the most.
+	// While a tenant is close to a limit, quotas are read hotShare times as often, but at most once
+	// per hotFloor.
 	hotShare = 10
 	hotFloor = time.Second
-	// pauseRetry is when a request may come again that met a switch: sooner would
-	// only be refused again, since people flip switches.
+	// pauseRetry is the Retry-After of a request that a switch rejected. It is long because
+	// switches are changed by hand.
 	pauseRetry = 5 * time.Second
 )
 
-// Config holds the bounds. Zero values of the first group mean the defaults.
+// Config holds the limits. In the first group of fields, zero values take the defaults.
 type Config struct {
-	MaxTenants     int           // whose rates and occupancy are remembered
-	Refresh        time.Duration // between two readings of the quotas
-	ReleasePercent int           // of a limit, below which a blocked tenant may go on
-	HotPercent     int           // of a limit, from which the quotas are read sooner
+	MaxTenants     int           // number of tenants whose rates and usage are kept in memory
+	Refresh        time.Duration // interval between reads of the quotas
+	ReleasePercent int           // percentage of a limit below which a blocked tenant is unblocked
+	HotPercent     int           // percentage of a limit from which quotas are read more often
 	Horizon        time.Duration // how far ahead timers may be scheduled
 
-	// RequireGrant refuses tenants without a quota row.
+	// RequireGrant rejects tenants without a quota row.
 	RequireGrant bool
-	// Tokens per second and in a full bucket, per tenant; a rate of 0 sets no bound.
+	// Token bucket rates per second and sizes, for each tenant. A rate of 0 means no limit.
 	ReadRate, ReadBurst, WriteRate, WriteBurst int
-	// CellRate bounds the operations of all tenants together, with a burst of one
-	// second; 0 sets no bound.
+	// CellRate limits the operations per second of all tenants together, with a burst of one
+	// second. 0 means no limit.
 	CellRate int
 }
 
@@ -57,13 +57,13 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Store is where switches, quotas and usage are recorded.
+// Store persists switches, quotas and usage.
 type Store interface {
 	modes.Store
 	KVQuotas(ctx context.Context, tenants int) ([]store.KVQuota, error)
 }
 
-// Deps are what a Keeper works with.
+// Deps are the dependencies of a Keeper.
 type Deps struct {
 	Store  Store
 	Meter  metric.Meter

@@ -10,7 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// Codes and reasons of refusals.
+// Error codes and reasons.
 const (
 	CodeKVDisabled     = "kv_disabled"
 	CodeKVQuota        = "kv_quota_exceeded"
@@ -22,25 +22,25 @@ const (
 	ReasonUnread = "quotas_not_read"
 )
 
-// timersHint is what the author of a batch reads that was refused for its schedules.
+// timersHint is added to the error of a call that mixes rejected schedules with other operations.
 const timersHint = "cancel with DELETE /api/v1/timers/:queue/:timerKey, which is never refused"
 
-// KVDemand is what a call of key/value operations asks for.
+// KVDemand summarizes the resources that a call of key/value operations needs.
 type KVDemand struct {
-	Reads, Writes int   // operations
-	Rows, Bytes   int64 // upper bounds of what may be created
-	Rider         bool  // inside a transaction
+	Reads, Writes int   // numbers of operations
+	Rows, Bytes   int64 // upper bounds on the data that may be created
+	Rider         bool  // the operations are part of a transaction
 }
 
-// TimersDemand is what a call of timer operations asks for.
+// TimersDemand summarizes the resources that a call of timer operations needs.
 type TimersDemand struct {
-	Schedules int  // schedules and reschedules
-	Others    bool // the batch holds something else too
-	Rider     bool // inside a transaction
+	Schedules int  // number of schedules and reschedules
+	Others    bool // the call also has other operations
+	Rider     bool // the operations are part of a transaction
 }
 
-// KV lets a call of key/value operations pass or refuses it; the error then is a
-// *wire.Refusal. The charge is nil when there is nothing to give back.
+// KV admits a call of key/value operations, or rejects it with a *wire.Refusal. The charge is nil
+// if there is nothing to refund.
 func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 	rejected := func(reason int) { k.metrics.rejectedKV(reason, d.Reads > 0, d.Writes > 0) }
 	if !k.Switches().KV {
@@ -53,8 +53,9 @@ func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 	})
 }
 
-// switchedOff refuses for a while, but for good inside a transaction: its sender would
-// otherwise repeat all the rest of it too, and take this broker for a broken one.
+// switchedOff returns the error for a disabled feature. It is retryable, except inside a
+// transaction, whose client would repeat all the other operations too and treat this broker as
+// broken.
 func switchedOff(code, detail string, rider bool) *wire.Refusal {
 	r := &wire.Refusal{Code: code, RetryAfter: pauseRetry, Detail: detail}
 	if rider {
@@ -63,11 +64,11 @@ func switchedOff(code, detail string, rider bool) *wire.Refusal {
 	return r
 }
 
-// Timers lets a call of timer operations pass or refuses it, as KV does. Only
-// schedules are ever refused, but with them the whole call.
+// Timers is like KV for timer operations. Only schedules are limited, but a rejection applies to
+// the whole call.
 func (k *Keeper) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
 	if d.Schedules == 0 {
-		return nil, nil //nolint:nilnil // nothing is charged, and there is nothing to refuse
+		return nil, nil //nolint:nilnil // a call without schedules is neither charged nor rejected
 	}
 	c, err := k.schedule(id, d)
 	if err != nil && d.Others && !d.Rider {
@@ -91,16 +92,16 @@ func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal)
 	})
 }
 
-// request is a demand as the gates see it.
+// request is the common form of KVDemand and TimersDemand.
 type request struct {
-	noun          string // for people
-	absent, quota string // codes
+	noun          string // "keys" or "timers", for error texts
+	absent, quota string // error codes
 	rejected      func(reason int)
 	reads, writes int
 	more          [resources]int64
 }
 
-// pass is admit with an error that is nil when there is none.
+// pass calls admit and converts its nil *wire.Refusal to a nil error.
 func (k *Keeper) pass(id uuid.UUID, q request) (*Charge, error) {
 	c, rejection := k.admit(id, q)
 	if rejection != nil {
@@ -109,7 +110,7 @@ func (k *Keeper) pass(id uuid.UUID, q request) (*Charge, error) {
 	return c, nil
 }
 
-// admit asks grant, occupancy and rate, in this order.
+// admit checks the grant, the usage and the rate, in that order.
 func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 	if rejection := k.granted(id, &q); rejection != nil {
 		q.rejected(overQuota)
@@ -132,7 +133,7 @@ func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 	return charge, nil
 }
 
-// granted asks whether a tenant may use keys and timers at all.
+// granted checks whether a tenant may use keys and timers at all.
 func (k *Keeper) granted(id uuid.UUID, q *request) *wire.Refusal {
 	r := k.quotas.Load()
 	if r == nil {
@@ -154,14 +155,14 @@ func (k *Keeper) granted(id uuid.UUID, q *request) *wire.Refusal {
 	return nil
 }
 
-// bucket is one of the buckets that a request takes tokens from.
+// bucket is a token bucket and the number of tokens that a request needs from it.
 type bucket struct {
 	limiter *rate.Limiter
 	n       int
 	whose   string
 }
 
-// paced takes the tokens of a request.
+// takeTokens takes a request's tokens from all of its buckets, or from none.
 func (k *Keeper) paced(t *tenant, q *request) *wire.Refusal {
 	reads, writes := t.limits()
 	take := tokens{now: time.Now()}
@@ -174,7 +175,7 @@ func (k *Keeper) paced(t *tenant, q *request) *wire.Refusal {
 		}
 		take.giveBack()
 		if never {
-			wait = k.cfg.Refresh // until the quota can have changed
+			wait = k.cfg.Refresh // the quota cannot change before the next read
 		}
 		return &wire.Refusal{
 			Code: wire.CodeRateLimited, RetryAfter: wait,

@@ -16,7 +16,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 )
 
-// Keeper knows what tenants may do. It is safe for concurrent use.
+// Keeper holds the switches, quotas and usage, and admits or rejects calls. It is safe for
+// concurrent use.
 type Keeper struct {
 	cfg     Config
 	store   Store
@@ -25,19 +26,20 @@ type Keeper struct {
 
 	switches *modes.Set
 
-	quotas  atomic.Pointer[reading] // nil until the first reading
+	quotas  atomic.Pointer[reading] // nil until the first successful read
 	tenants *lru.Cache[uuid.UUID, *tenant]
 	cell    *rate.Limiter
 	hot     atomic.Int64
 }
 
-// reading is what the database said about all tenants.
+// snapshot is the result of one read of all quotas and usage.
 type reading struct {
 	byTenant map[uuid.UUID]store.KVQuota
 	at       time.Time
 }
 
-// New returns a Keeper that lets pass what needs no grant, until Run has read more.
+// New returns a Keeper. Until the quotas are read, it applies only the configured rates, or rejects
+// every call if grants are required.
 func New(cfg Config, deps Deps) (*Keeper, error) {
 	cfg = cfg.withDefaults()
 	k := &Keeper{cfg: cfg, store: deps.Store, log: deps.Logger, cell: limiter(cfg.CellRate, cfg.CellRate)}
@@ -50,15 +52,14 @@ func New(cfg Config, deps Deps) (*Keeper, error) {
 	return k, err
 }
 
-// Start reads all of it once, so that the first request finds it known. What cannot be
-// read is tried again by Run.
+// Start reads the switches and quotas once before the first request. It ignores errors, because Run
+// retries.
 func (k *Keeper) Start(ctx context.Context) error {
 	_, _ = k.switches.Read(ctx), k.readQuotas(ctx)
 	return nil
 }
 
-// Run reads the switches every second, and the quotas as often as they are needed,
-// until ctx ends.
+// Run polls the switches and the quotas until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	var both errgroup.Group
 	both.Go(func() error { return k.switches.Run(ctx) })
@@ -69,8 +70,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return both.Wait()
 }
 
-// watchQuotas looks every second whether the quotas are due: a tenant may come close
-// to a limit at any time.
+// watchQuotas checks every second whether the quotas are due to be read, because a tenant can
+// approach a limit at any time.
 func (k *Keeper) watchQuotas(ctx context.Context) {
 	every := time.NewTicker(hotFloor)
 	defer every.Stop()
@@ -89,10 +90,10 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 	}
 }
 
-// timeout is how old a reading of the quotas may get.
+// maxAge returns the time after which the quotas are read again.
 func (k *Keeper) timeout(failed bool) time.Duration {
 	if failed || k.hot.Load() > 0 {
-		// The ticks come a little early or late: half of one is let off.
+		// Subtract half a tick, because ticks arrive slightly early or late.
 		return max(k.cfg.Refresh/hotShare, hotFloor) - hotFloor/2
 	}
 	return k.cfg.Refresh - hotFloor/2
@@ -109,7 +110,7 @@ func (k *Keeper) countHot() {
 	k.hot.Store(hot)
 }
 
-// outage logs the beginning and the end of a time in which quotas cannot be read.
+// outage logs when reads of the quotas start to fail and when they recover.
 type outage struct{ on bool }
 
 func (o *outage) tell(ctx context.Context, log *slog.Logger, err error) {
@@ -123,7 +124,7 @@ func (o *outage) tell(ctx context.Context, log *slog.Logger, err error) {
 	o.on = err != nil
 }
 
-// readQuotas reads the quotas and the usage, and applies them to the tenants at work.
+// readQuotas reads the quotas and usage, and applies them to the tenants in memory.
 func (k *Keeper) readQuotas(ctx context.Context) error {
 	list, err := k.store.KVQuotas(ctx, k.cfg.MaxTenants)
 	if err != nil {
@@ -140,7 +141,7 @@ func (k *Keeper) readQuotas(ctx context.Context) error {
 	return nil
 }
 
-// quota is that of a tenant; without a row it is enabled, and without limits.
+// quota returns a tenant's quota. A tenant without a row is enabled and has no limits.
 func (r *reading) quota(id uuid.UUID) store.KVQuota {
 	if r != nil {
 		if q, ok := r.byTenant[id]; ok {
@@ -150,7 +151,7 @@ func (r *reading) quota(id uuid.UUID) store.KVQuota {
 	return store.KVQuota{Tenant: id, Enabled: true}
 }
 
-// tenant is the state of a tenant, made when it is not remembered.
+// tenant returns the state of a tenant, creating it if it is not in memory.
 func (k *Keeper) tenant(id uuid.UUID) *tenant {
 	if t, ok := k.tenants.Get(id); ok {
 		return t
@@ -163,8 +164,8 @@ func (k *Keeper) tenant(id uuid.UUID) *tenant {
 	return made
 }
 
-// Horizon is how far ahead a tenant may schedule timers: the cell's horizon, narrowed
-// by its own.
+// Horizon returns how far ahead a tenant may schedule timers: the configured horizon or the
+// tenant's own, whichever is shorter.
 func (k *Keeper) Horizon(id uuid.UUID) time.Duration {
 	q := k.quotas.Load().quota(id)
 	if q.MaxHorizonS == nil || *q.MaxHorizonS >= int64(k.cfg.Horizon/time.Second) {
@@ -173,14 +174,14 @@ func (k *Keeper) Horizon(id uuid.UUID) time.Duration {
 	return time.Duration(max(*q.MaxHorizonS, 0)) * time.Second
 }
 
-// Summary is what the keeper knows of quotas.
+// Summary describes the quotas that a Keeper has loaded.
 type Summary struct {
-	Tenants int           // with a quota or usage on record
-	Age     time.Duration // of the reading; 0 before the first
+	Tenants int           // tenants with a stored quota or usage
+	Age     time.Duration // time since the last read; 0 before the first
 	Hot     int           // tenants close to a limit
 }
 
-// Summary tells how fresh the view is.
+// Summary returns the size and age of the loaded quotas.
 func (k *Keeper) Summary() Summary {
 	r := k.quotas.Load()
 	if r == nil {

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Reasons of refusals, as metrics show them. A missing grant counts as a quota.
+// Reasons for a rejection, as labelled in metrics. A missing grant counts as overQuota.
 const (
 	rateLimited = iota
 	overQuota
@@ -23,7 +23,7 @@ func reasonNames() [reasons]string {
 	return [reasons]string{"rate_limited", "quota", "pool", "disabled"}
 }
 
-// maxShown is how many tenants the occupancy gauges name, those closest to a limit.
+// maxShown limits the series of the occupancy gauge to those closest to a limit.
 const maxShown = 100
 
 type metrics struct {
@@ -43,7 +43,7 @@ func newMetrics(meter metric.Meter, k *Keeper) (*metrics, error) {
 	}
 	for r, name := range reasonNames() {
 		m.reasons[r] = metric.WithAttributeSet(attribute.NewSet(attribute.String("reason", name)))
-		// Shown from the start, so that an alert does not wait for the first refusal.
+		// Export zeros, so that an alert sees the first rejection as an increase.
 		for _, c := range []metric.Int64Counter{m.reads, m.writes, m.timers} {
 			c.Add(context.Background(), 0, m.reasons[r])
 		}
@@ -65,11 +65,11 @@ func (m *metrics) rejectedTimers(reason int) {
 	m.timers.Add(context.Background(), 1, m.reasons[reason])
 }
 
-// KVPoolRejected counts a call that got no connection, or was turned away because
-// others got none.
+// KVPoolRejected counts a call that found the pool exhausted, or was rejected because earlier calls
+// did.
 func (k *Keeper) KVPoolRejected(reads, writes bool) { k.metrics.rejectedKV(noPool, reads, writes) }
 
-// TimersPoolRejected counts a call with schedules that got no connection.
+// TimersPoolRejected counts a call with schedules that found the pool exhausted.
 func (k *Keeper) TimersPoolRejected() { k.metrics.rejectedTimers(noPool) }
 
 func observe(meter metric.Meter, k *Keeper) error {
@@ -114,13 +114,13 @@ func bit(on bool) int {
 	return 0
 }
 
-// fill is how full one resource of a tenant is.
+// fill is the used fraction of one resource of a tenant.
 type fill struct {
 	tenant, resource string
 	share            float64
 }
 
-// fullest are the resources of tenants that have limits, the fullest first.
+// fullest returns the limited resources with the highest used fractions, in descending order.
 func (k *Keeper) fullest(most int) []fill {
 	var all []fill
 	for _, t := range k.tenants.Values() {

@@ -21,14 +21,14 @@ import (
 
 var acme = uuid.UUID{15: 7}
 
-// fakeStore answers what it is told to.
+// fakeStore returns preset switches and quotas.
 type fakeStore struct {
 	mu       sync.Mutex
 	switches store.KVSwitches
 	quotas   []store.KVQuota
 	err      error
-	reads    int // of quotas
-	looks    int // at switches
+	reads    int // reads of the quotas
+	looks    int // reads of the switches
 	tenants  int
 }
 
@@ -66,7 +66,7 @@ func (f *fakeStore) KVQuotas(_ context.Context, tenants int) ([]store.KVQuota, e
 	defer f.mu.Unlock()
 	f.reads++
 	f.tenants = tenants
-	return slices.Clone(f.quotas), f.err // they are read without the lock
+	return slices.Clone(f.quotas), f.err // the caller reads them without the lock
 }
 
 func (f *fakeStore) set(change func(*fakeStore)) {
@@ -83,7 +83,7 @@ func (f *fakeStore) count(what *int) int {
 
 var errDown = errors.New("down")
 
-// run starts a keeper over a store in which all is on, inside a synctest bubble.
+// run starts a keeper with all switches on. It must be called in a synctest bubble.
 func run(t *testing.T, cfg quota.Config, quotas ...store.KVQuota) (*quota.Keeper, *fakeStore) {
 	t.Helper()
 	f := &fakeStore{switches: store.KVSwitches{KV: true, TimersSchedule: true, TimersFire: true}, quotas: quotas}
@@ -102,7 +102,7 @@ func run(t *testing.T, cfg quota.Config, quotas ...store.KVQuota) (*quota.Keeper
 
 func limit(n int64) *int64 { return &n }
 
-// rejected requires a refusal with that status and code, and returns when to come again.
+// rejected requires a rejection with the given code, and returns its Retry-After.
 func rejected(t *testing.T, err error, code string) time.Duration {
 	t.Helper()
 	var r *wire.Refusal
@@ -144,7 +144,7 @@ func TestCallLargerThanTheBurstPassesAndLeavesADebt(t *testing.T) {
 		one(t, k, quota.KVDemand{Writes: 50})
 		_, err := k.KV(acme, quota.KVDemand{Writes: 1})
 		require.Equal(t, 3100*time.Millisecond, rejected(t, err, "rate_limited"))
-		time.Sleep(5 * time.Second) // three to pay the debt, two to fill the bucket
+		time.Sleep(5 * time.Second) // 3 s to repay the debt and 2 s to fill the bucket
 		one(t, k, quota.KVDemand{Writes: 50})
 	})
 }
@@ -186,7 +186,7 @@ func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, f := run(t, quota.Config{ReadRate: 100, ReadBurst: 400, WriteRate: 100, WriteBurst: 200},
 			store.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxReadsPerSec: limit(1), MaxWritesPerSec: limit(0)})
-		one(t, k, quota.KVDemand{Reads: 4}) // the burst keeps its proportion
+		one(t, k, quota.KVDemand{Reads: 4}) // the burst keeps its ratio to the rate
 		_, err := k.KV(acme, quota.KVDemand{Reads: 1})
 		require.Equal(t, time.Second, rejected(t, err, "rate_limited"))
 		_, err = k.KV(acme, quota.KVDemand{Writes: 1})
@@ -245,7 +245,7 @@ func TestGrantIsNeededOnlyWhereItIsRequired(t *testing.T) {
 			{true, []store.KVQuota{{Tenant: acme, Granted: true, Enabled: true}}, true},
 			{true, []store.KVQuota{{Tenant: acme, Granted: true, Enabled: false}}, false},
 			{false, []store.KVQuota{{Tenant: acme, Granted: true, Enabled: false}}, false},
-			{true, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, false}, // usage alone is no grant
+			{true, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, false}, // a usage row is not a grant
 			{false, []store.KVQuota{{Tenant: acme, Granted: false, Enabled: true}}, true},
 		} {
 			k, _ := run(t, quota.Config{RequireGrant: tc.required}, tc.quotas...)
@@ -272,7 +272,7 @@ func TestRequiredGrantThatCannotBeReadIsNoRejectionForGood(t *testing.T) {
 	require.Positive(t, rejected(t, err, "timers_unavailable"))
 }
 
-// full is the quota of a tenant that may have 100 rows and has so many.
+// full returns the quota of a tenant that is limited to 100 rows and uses the given number.
 func full(rows, computedAtMs int64) store.KVQuota {
 	return store.KVQuota{Tenant: acme, Granted: true, Enabled: true, MaxRows: limit(100), KVRows: rows, ComputedAtMs: computedAtMs}
 }
@@ -352,7 +352,7 @@ func TestChargeIsGivenBackOnceAndUntilTheNextMeasurement(t *testing.T) {
 		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 1)} })
 		time.Sleep(quota.RefreshDefault)
 		_, err = k.KV(acme, aRow)
-		rejected(t, err, "kv_quota_exceeded") // the same measurement, read again
+		rejected(t, err, "kv_quota_exceeded") // the same measurement was read again
 
 		f.set(func(f *fakeStore) { f.quotas = []store.KVQuota{full(50, 2)} })
 		time.Sleep(quota.RefreshDefault)
@@ -375,7 +375,7 @@ func TestHotTenantHasTheQuotasReadSooner(t *testing.T) {
 		require.Equal(t, before, f.count(&f.reads))
 		require.Zero(t, k.Summary().Hot)
 
-		one(t, k, aRow) // 80 of 100
+		one(t, k, aRow) // 80 of 100 rows
 		time.Sleep(20 * time.Second)
 		require.InDelta(t, before+7, f.count(&f.reads), 1, "every three seconds")
 		require.Equal(t, 1, k.Summary().Hot)

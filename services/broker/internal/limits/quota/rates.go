@@ -6,8 +6,7 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// limiter is a bucket of burst tokens that is filled by perSecond; a rate of 0 sets
-// no bound.
+// limiter returns a token bucket. A rate of 0 means no limit.
 func limiter(perSecond, burst int) *rate.Limiter {
 	if perSecond <= 0 {
 		return rate.NewLimiter(rate.Inf, 0)
@@ -15,13 +14,13 @@ func limiter(perSecond, burst int) *rate.Limiter {
 	return rate.NewLimiter(rate.Limit(perSecond), max(burst, 1))
 }
 
-// adjust gives a bucket the rate of a quota, or the configured one. A quota sets the
-// rate; the burst follows in the proportion of the configuration.
+// adjust sets a bucket to the tenant's rate, or to the configured one if quota is nil. With a
+// tenant's rate, the burst keeps the configured ratio of burst to rate.
 func adjust(l *rate.Limiter, quota *int64, perSecond, burst int) *rate.Limiter {
 	limit, size := rate.Inf, 0
 	switch {
 	case quota != nil && *quota <= 0:
-		limit = 0 // and an empty bucket: nothing passes
+		limit = 0 // with a size of 0, this rejects everything
 	case quota != nil:
 		limit, size = rate.Limit(*quota), proportional(*quota, perSecond, burst)
 	case perSecond > 0:
@@ -38,8 +37,8 @@ func adjust(l *rate.Limiter, quota *int64, perSecond, burst int) *rate.Limiter {
 	return l
 }
 
-// proportional is the burst of a tenant's own rate: twice the rate, unless the
-// configuration says otherwise.
+// proportional returns the burst for a tenant's own rate. It uses the configured ratio of burst to
+// rate, or 2 if no rate is configured.
 func proportional(own int64, perSecond, burst int) int {
 	ratio := 2.0
 	if perSecond > 0 {
@@ -50,15 +49,15 @@ func proportional(own int64, perSecond, burst int) int {
 
 const maxBurst = 1 << 30
 
-// tokens are taken from buckets, from all of them or from none.
+// tokens tracks the tokens that a request has taken, so that they can be returned if another bucket
+// rejects it.
 type tokens struct {
 	now   time.Time
 	taken []*rate.Reservation
 }
 
-// take takes n tokens, or none and tells how long to wait for them. A bucket that
-// can never hold n gives all it can hold and the rest as a debt. never tells that
-// the bucket admits nothing.
+// take takes n tokens, or takes none and returns how long to wait for them. If n exceeds the burst,
+// the excess becomes a debt. never is true if the bucket admits nothing.
 func (t *tokens) take(l *rate.Limiter, n int) (wait time.Duration, never bool) {
 	if n == 0 || l.Limit() == rate.Inf {
 		return 0, false
@@ -71,7 +70,7 @@ func (t *tokens) take(l *rate.Limiter, n int) (wait time.Duration, never bool) {
 		part := min(n, burst)
 		r := l.ReserveN(t.now, part)
 		if !r.OK() {
-			return 0, true // the burst has just become smaller
+			return 0, true // the burst was lowered concurrently
 		}
 		if wait = r.DelayFrom(t.now); first && wait > 0 {
 			r.CancelAt(t.now)
@@ -83,7 +82,7 @@ func (t *tokens) take(l *rate.Limiter, n int) (wait time.Duration, never bool) {
 	return 0, false
 }
 
-// giveBack undoes what was taken.
+// giveBack returns all tokens that were taken.
 func (t *tokens) giveBack() {
 	for i := len(t.taken) - 1; i >= 0; i-- {
 		t.taken[i].CancelAt(t.now)

@@ -7,7 +7,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/modes"
 )
 
-// The switches, in their order in the set. What is not recorded is on.
+// Positions of the switches in the Set. A switch that is not stored is on.
 const (
 	kvSwitch = iota
 	scheduleSwitch
@@ -22,24 +22,24 @@ func switchFlags() []modes.Flag {
 	}
 }
 
-// Switches are the operator's switches as they are in force here.
+// Switches returns the switches that are in effect in this process.
 func (k *Keeper) Switches() store.KVSwitches {
 	b := k.switches.InForce()
 	return store.KVSwitches{KV: b.On(kvSwitch), TimersSchedule: b.On(scheduleSwitch), TimersFire: b.On(fireSwitch)}
 }
 
-// RefreshSwitches reads the switches and returns what is in force then; when they
-// cannot be read, that is what was in force before.
+// RefreshSwitches reads the switches and returns them. If the read fails, it returns their previous
+// values.
 func (k *Keeper) RefreshSwitches(ctx context.Context) store.KVSwitches {
-	_ = k.switches.Read(ctx) // the loop that reads them every second tells of failures
+	_ = k.switches.Read(ctx) // the polling loop logs failures
 	return k.Switches()
 }
 
-// SetSwitches changes switches: here at once, and then on record. mirrored tells
-// whether they are on record; otherwise the change holds here alone.
+// SetSwitches applies a change in this process and then stores it. If it returns false, the change
+// could not be stored and applies only to this process.
 func (k *Keeper) SetSwitches(ctx context.Context, c store.KVSwitchChange) (mirrored bool) {
 	return k.switches.Change(ctx, c.Flags())
 }
 
-// Kick has the switches read now. It does not wait.
+// Kick makes Run read the switches now. It does not block.
 func (k *Keeper) Kick() { k.switches.Kick() }

@@ -9,17 +9,17 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// tenant is what this broker knows and has counted of one tenant.
+// tenant is this broker's state of one tenant: its quota, usage and token buckets.
 type tenant struct {
 	id uuid.UUID
 
-	mu            sync.Mutex
+	mu            sync.Mutex // protects the fields below
 	quota         store.KVQuota
 	use           [resources]use
 	reads, writes *rate.Limiter
 }
 
-// The resources that a tenant occupies.
+// The resources that a quota limits.
 const (
 	rows = iota
 	bytes
@@ -29,18 +29,17 @@ const (
 
 func resourceNames() [resources]string { return [resources]string{"rows", "bytes", "timers"} }
 
-// use is how much of one resource a tenant occupies.
+// use is a tenant's usage of one resource.
 type use struct {
-	limit    int64 // noLimit for none
+	limit    int64 // noLimit if there is none
 	measured int64
-	delta    int64 // let pass since the measurement
+	delta    int64 // admitted since the measurement
 	blocked  bool
 }
 
 const noLimit = -1
 
-// adopt takes over what was read. What was let pass is forgotten when there is
-// another measurement.
+// adopt applies a newly read quota. If it has a new measurement, the local deltas are reset.
 func (t *tenant) adopt(q store.KVQuota, cfg *Config) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,8 +63,8 @@ func (t *tenant) adopt(q store.KVQuota, cfg *Config) {
 	t.writes = adjust(t.writes, q.MaxWritesPerSec, cfg.WriteRate, cfg.WriteBurst)
 }
 
-// room tells whether that much more may come, and blocks a resource that has reached
-// its limit: it opens again only well below.
+// room reports whether the usage may grow by more. A resource that has reached its limit stays
+// blocked until its usage falls below releasePercent of the limit.
 func (u *use) room(more int64, releasePercent int) bool {
 	if u.limit == noLimit || more == 0 {
 		return true
@@ -78,14 +77,14 @@ func (u *use) room(more int64, releasePercent int) bool {
 	return !u.blocked && more <= u.limit-used
 }
 
-// release ends a block below the given share of the limit.
+// release unblocks the resource if its usage is below percent of the limit.
 func (u *use) release(percent int) {
 	if u.blocked && (u.limit == noLimit || u.share() < float64(percent)/100) {
 		u.blocked = false
 	}
 }
 
-// share is how much of the limit is used.
+// share returns the used fraction of the limit.
 func (u *use) share() float64 {
 	switch u.limit {
 	case noLimit:
@@ -96,7 +95,7 @@ func (u *use) share() float64 {
 	return float64(u.measured+u.delta) / float64(u.limit)
 }
 
-// isHot tells whether a tenant is close to one of its limits.
+// isHot reports whether the tenant uses at least percent of any limit.
 func (t *tenant) isHot(percent int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,7 +107,8 @@ func (t *tenant) isHot(percent int) bool {
 	return false
 }
 
-// occupy charges what a request may create, or names the resource that has no room.
+// occupy charges the tenant for the data that a request may create, or returns the resource that is
+// full.
 func (t *tenant) occupy(more [resources]int64, releasePercent int) (c *Charge, full int, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -126,7 +126,7 @@ func (t *tenant) occupy(more [resources]int64, releasePercent int) (c *Charge, f
 	return &Charge{tenant: t, measuredAt: t.quota.ComputedAtMs, more: more}, 0, true
 }
 
-// Charge is what a request was charged for what it may create.
+// Charge is the usage that was added for one request, kept so that it can be refunded.
 type Charge struct {
 	tenant     *tenant
 	measuredAt int64
@@ -134,9 +134,9 @@ type Charge struct {
 	once       sync.Once
 }
 
-// Refund gives back what was charged: for a call that did not reach the database, or
-// that it refused. One whose outcome is unknown keeps its charge. A charge that a
-// newer measurement has made obsolete is not given back. Tokens never are.
+// Refund undoes the charge of a call that did not reach the database or was rejected by it. A call
+// whose outcome is unknown must keep its charge. Refund does nothing once a newer measurement has
+// replaced the charge, and it never returns rate tokens.
 func (c *Charge) Refund() {
 	if c == nil {
 		return
@@ -154,7 +154,7 @@ func (c *Charge) Refund() {
 	})
 }
 
-// limits are the rate limiters of a tenant.
+// limits returns the tenant's rate limiters.
 func (t *tenant) limits() (reads, writes *rate.Limiter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
