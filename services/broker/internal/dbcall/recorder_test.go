@@ -41,7 +41,7 @@ func collected(t *testing.T, reader sdk.Reader) map[string]float64 {
 	return got
 }
 
-func TestCallsAreCountedByWhatTheyAreFor(t *testing.T) {
+func TestCallsAreCountedByKind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdk.NewManualReader()
@@ -54,7 +54,7 @@ func TestCallsAreCountedByWhatTheyAreFor(t *testing.T) {
 				"queen.batch_rtt op=" + op + ",quantile=0.5": 0, "queen.batch_rtt op=" + op + ",quantile=0.99": 0,
 			})
 		}
-		require.Equal(t, want, collected(t, reader), "all are there before anything happens")
+		require.Equal(t, want, collected(t, reader), "every series exists from the start")
 
 		r.Fired(t.Context(), dbcall.Push, 10, 4*time.Millisecond)
 		r.Fired(t.Context(), dbcall.Push, 30, 4*time.Millisecond)
@@ -69,7 +69,7 @@ func TestCallsAreCountedByWhatTheyAreFor(t *testing.T) {
 	})
 }
 
-func TestTheSizeOfBatchesIsThatOfLately(t *testing.T) {
+func TestMeanBatchSizeCoversRecentCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		reader := sdk.NewManualReader()
@@ -90,7 +90,7 @@ func TestTheSizeOfBatchesIsThatOfLately(t *testing.T) {
 	})
 }
 
-func TestNobodyNeedsToCount(t *testing.T) {
+func TestNilRecorderIgnoresCalls(t *testing.T) {
 	t.Parallel()
 	var r *dbcall.Recorder
 	r.Fired(t.Context(), dbcall.Push, 1, time.Second)

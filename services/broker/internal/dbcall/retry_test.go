@@ -30,8 +30,8 @@ func TestDefinite(t *testing.T) {
 		"lock not available":      {sqlState("55P03"), true},
 		"function being replaced": {sqlState("42883"), true},
 		"no connection":           {fmt.Errorf("ack: %w", pgdb.ErrPool), true},
-		"lost answer":             {fmt.Errorf("ack: %w", context.DeadlineExceeded), false},
-		"refused by a procedure":  {sqlState("P0001"), false},
+		"lost response":           {fmt.Errorf("ack: %w", context.DeadlineExceeded), false},
+		"rejected by a procedure": {sqlState("P0001"), false},
 		"unique violation":        {sqlState("23505"), false},
 		"anything else":           {errors.New("x"), false},
 	} {
@@ -42,16 +42,16 @@ func TestDefinite(t *testing.T) {
 	}
 }
 
-func TestReadRepeatsAfterALostAnswer(t *testing.T) {
+func TestRetryReadRetriesAfterALostResponse(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
 			err   error
 			calls int
 		}{
-			"no answer in time":      {context.DeadlineExceeded, 2},
-			"session ended":          {sqlState("57P01"), 2},
-			"refused by a procedure": {sqlState("P0001"), 1},
+			"timeout":                 {context.DeadlineExceeded, 2},
+			"session ended":           {sqlState("57P01"), 2},
+			"rejected by a procedure": {sqlState("P0001"), 1},
 		} {
 			calls := 0
 			err := dbcall.RetryRead(t.Context(), time.Now().Add(time.Second), func(context.Context) error {
@@ -66,7 +66,7 @@ func TestReadRepeatsAfterALostAnswer(t *testing.T) {
 	})
 }
 
-func TestDoRepeatsUntilItSucceeds(t *testing.T) {
+func TestRetryRepeatsUntilSuccess(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
@@ -81,16 +81,16 @@ func TestDoRepeatsUntilItSucceeds(t *testing.T) {
 	})
 }
 
-func TestDoEnds(t *testing.T) {
+func TestRetryStops(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		err    error
 		cancel bool
 		within time.Duration
 	}{
-		"at the deadline":        {sqlState("40001"), false, 2 * time.Second},
-		"at an error that stays": {sqlState("P0001"), false, 0},
-		"when its context ends":  {sqlState("40001"), true, 0},
+		"at the deadline":       {sqlState("40001"), false, 2 * time.Second},
+		"at a permanent error":  {sqlState("P0001"), false, 0},
+		"when its context ends": {sqlState("40001"), true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -125,7 +125,7 @@ func TestPausesGrowToTheirBound(t *testing.T) {
 	})
 }
 
-func TestASeriesEndsBehindItsDeadlineOnlyByAnOutage(t *testing.T) {
+func TestSeriesStopsAfterItsDeadlineOnlyDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]int{nil: 10, sqlState("57014"): 10, sqlState("22023"): 10, pgdb.ErrPool: 1} {
 		synctest.Test(t, func(t *testing.T) {

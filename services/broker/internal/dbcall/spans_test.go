@@ -44,9 +44,9 @@ func TestASharedSpanIsLinkedWithItsRequests(t *testing.T) {
 func TestWithoutARecordedRequestThereIsNoSpan(t *testing.T) {
 	t.Parallel()
 	r := telemetrytest.New(t)
-	stranger, _ := r.Request("whoever does the work")
+	unrelated, _ := r.Request("unrelated request")
 	for name, ctx := range map[string]context.Context{
-		"nobody traces": context.Background(), "left out by the sampler": unrecorded(), "of another request": stranger,
+		"no tracer": context.Background(), "not sampled": unrecorded(), "of another request": unrelated,
 	} {
 		var none dbcall.SpanSet
 		ctx, span := none.Start(ctx, "flush")
@@ -58,7 +58,7 @@ func TestWithoutARecordedRequestThereIsNoSpan(t *testing.T) {
 	require.Empty(t, r.Ended())
 }
 
-func TestRequestsThatNobodyRecordsCostNoMemory(t *testing.T) {
+func TestUnsampledRequestsDoNotAllocate(t *testing.T) {
 	ctx := unrecorded()
 	require.Zero(t, testing.AllocsPerRun(100, func() {
 		var set dbcall.SpanSet
@@ -68,7 +68,7 @@ func TestRequestsThatNobodyRecordsCostNoMemory(t *testing.T) {
 	}))
 }
 
-func TestAFailureIsNoted(t *testing.T) {
+func TestFailSpanSetsErrorStatus(t *testing.T) {
 	t.Parallel()
 	r := telemetrytest.New(t)
 	ctx, span := r.Request("a")

@@ -138,7 +138,7 @@ func drawAcks(t *rapid.T, batches [][]message) (picks []ackPick) {
 
 // The optimizations must be invisible to clients. Two brokers with them and one without, on
 // separate databases, must give identical responses to the same requests.
-func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
+func TestAckResponsesAreTheSameWithAndWithoutOptimizations(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	fast := &side{brokers: []*engine{broker(t, db, false), broker(t, db, false)}}
@@ -157,7 +157,7 @@ func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
 		both := func(what string, do func(s *side) any) {
 			a, b := do(fast), do(plain)
 			if diff := cmp.Diff(b, a); diff != "" {
-				t.Fatalf("%s: plain and accelerated differ: %s", what, diff)
+				t.Fatalf("%s: plain and optimized differ: %s", what, diff)
 			}
 		}
 		sent := 0
@@ -173,7 +173,7 @@ func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
 			})
 		}
 		for range 15 {
-			at, broker := choose(t, "lane", "a", "a", "b"), upTo(t, "broker", 2)
+			at, broker := choose(t, "partition", "a", "a", "b"), upTo(t, "broker", 2)
 			step := upTo(t, "step", 10)
 			if len(fast.batches) == 0 {
 				step = min(step, 3)
@@ -216,12 +216,12 @@ func TestAcksAnswerAlikeWithAndWithoutAccelerators(t *testing.T) {
 		}
 		both("cursors", func(s *side) any { return s.cursors(queue) })
 	})
-	require.Zero(t, plain.brokers[0].whole.Load())
-	require.Greater(t, fast.brokers[0].whole.Load(), int64(20))
-	require.Greater(t, fast.brokers[1].whole.Load(), int64(20))
+	require.Zero(t, plain.brokers[0].fullBatches.Load())
+	require.Greater(t, fast.brokers[0].fullBatches.Load(), int64(20))
+	require.Greater(t, fast.brokers[1].fullBatches.Load(), int64(20))
 }
 
-func TestRule16ABatchWithARepeatedIDIsAckedByItsHashes(t *testing.T) {
+func TestBatchWithARepeatedIDIsAckedByHash(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.configure("q", `{"dedupWindowSeconds":0}`)
@@ -231,11 +231,11 @@ func TestRule16ABatchWithARepeatedIDIsAckedByItsHashes(t *testing.T) {
 	ms := e.popped("q", of("a"), batch(3))
 	require.Len(t, ms, 3)
 	require.True(t, e.settle(wire.AckCompleted, ms...)[0].LeaseReleased)
-	require.Zero(t, e.whole.Load())
+	require.Zero(t, e.fullBatches.Load())
 	require.Empty(t, e.popped("q", of("a")))
 }
 
-func TestABatchOfAnotherBrokerIsAckedByItsHashes(t *testing.T) {
+func TestBatchFromAnotherBrokerIsAckedByHash(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	a, b := broker(t, db, false), broker(t, db, false)
@@ -282,13 +282,13 @@ func TestALeaseIsExtendedByAnyBroker(t *testing.T) {
 	}
 }
 
-func TestAWholeAckEndsTheLeaseItsBrokerRemembers(t *testing.T) {
+func TestFullBatchAckRemovesTheLeaseFromTheRegistry(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(items("q", "a", "m", 3)...)
 	ms := e.popped("q", of("a"))
 	e.settle(wire.AckCompleted, ms...)
-	require.EqualValues(t, 1, e.whole.Load())
+	require.EqualValues(t, 1, e.fullBatches.Load())
 	_, known := e.registry.Partitions(ms[0].LeaseID)
 	require.False(t, known)
 	e.queued(items("q", "a", "n", 1)...)

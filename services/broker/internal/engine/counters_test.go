@@ -17,7 +17,7 @@ import (
 )
 
 // stats holds the counters of one queue or of the whole broker.
-type figures struct {
+type stats struct {
 	PushRequests, PushMessages, PopRequests, PopMessages, PopEmpty int64
 	AckRequests, AckSuccess, AckFailed, Transactions               int64
 }
@@ -34,7 +34,7 @@ func (e *engine) flush() {
 	require.NoError(e.t, e.collector.Run(ended)) // with a cancelled context, Run flushes once and returns
 }
 
-func (e *engine) counted(from string, args ...any) (f figures) {
+func (e *engine) counted(from string, args ...any) (f stats) {
 	e.t.Helper()
 	e.scan([]any{
 		&f.PushRequests, &f.PushMessages, &f.PopRequests, &f.PopMessages, &f.PopEmpty, &f.AckRequests, &f.AckSuccess, &f.AckFailed, &f.Transactions,
@@ -50,13 +50,13 @@ func (e *engine) scan(dest []any, sql string, args ...any) {
 }
 
 // ofQueue flushes the counters and returns those of one queue.
-func (e *engine) ofQueue(name string) figures {
+func (e *engine) ofQueue(name string) stats {
 	e.t.Helper()
 	e.flush()
 	return e.counted(`queen.queue_lag_metrics AS m JOIN queen.queues AS q ON q.id = m.queue_id WHERE q.name = $1`, name)
 }
 
-func (e *engine) ofAll() figures {
+func (e *engine) ofAll() stats {
 	e.t.Helper()
 	e.flush()
 	return e.counted(`queen.worker_metrics`)
@@ -67,44 +67,44 @@ func TestPushesPopsAndAcksAreCountedForTheirQueues(t *testing.T) {
 	e := setup(t)
 	e.queued(append(items("a", "p", "m", 5), append(items("b", "p", "m", 2), items("a", "r", "m", 1)...)...)...)
 	e.pushed(item("a", "p", "m0"), item("a", "p", "m9"), item("a", "p", "m9")) // a duplicate, a new message and a duplicate of that
-	want := figures{PushRequests: 2, PushMessages: 7}
+	want := stats{PushRequests: 2, PushMessages: 7}
 	require.Equal(t, want, e.ofQueue("a"))
-	require.Equal(t, figures{PushRequests: 1, PushMessages: 2}, e.ofQueue("b"))
-	require.Equal(t, figures{PushRequests: 2, PushMessages: 9}, e.ofAll(), "a request with two queues is one")
+	require.Equal(t, stats{PushRequests: 1, PushMessages: 2}, e.ofQueue("b"))
+	require.Equal(t, stats{PushRequests: 2, PushMessages: 9}, e.ofAll(), "a request for two queues counts once")
 
 	ms := e.popped("a", of("p"), batch(4))
 	require.Empty(t, e.popped("a", of("p")))
 	want.PopRequests, want.PopMessages, want.PopEmpty = 2, 4, 1
 	require.Equal(t, want, e.ofQueue("a"))
 	require.Len(t, e.popped("b", autoAck), 2)
-	require.Equal(t, figures{PushRequests: 1, PushMessages: 2, PopRequests: 1, PopMessages: 2, AckSuccess: 2}, e.ofQueue("b"))
+	require.Equal(t, stats{PushRequests: 1, PushMessages: 2, PopRequests: 1, PopMessages: 2, AckSuccess: 2}, e.ofQueue("b"))
 
-	ghost := ms[3]
-	ghost.TransactionID = "ghost"
+	unknown := ms[3]
+	unknown.TransactionID = "ghost"
 	nowhere := ms[3]
 	nowhere.PartitionID = "no id"
 	var acks []wire.AckItem
-	for _, m := range []message{ms[0], ms[1], ghost, nowhere} {
+	for _, m := range []message{ms[0], ms[1], unknown, nowhere} {
 		acks = append(acks, ackOf(m, store.QueueModeGroup, wire.AckCompleted))
 	}
 	rs := e.acked(acks...)
 	require.True(t, rs[0].Success && rs[1].Success && !rs[2].Success && !rs[3].Success)
 	want.AckRequests, want.AckSuccess, want.AckFailed = 1, 2, 1
 	require.Equal(t, want, e.ofQueue("a"))
-	require.Equal(t, figures{
+	require.Equal(t, stats{
 		PushRequests: 2, PushMessages: 9, PopRequests: 3, PopMessages: 6, PopEmpty: 1, AckRequests: 1, AckSuccess: 4, AckFailed: 2,
-	}, e.ofAll(), "an item that names no partition counts for the process alone")
+	}, e.ofAll(), "an item with an invalid partition id counts only in the totals")
 }
 
-func TestAnAckOfWhatAnotherBrokerDeliveredFindsItsQueue(t *testing.T) {
+func TestAckOnAnotherBrokerIsCountedForItsQueue(t *testing.T) {
 	t.Parallel()
 	db := pgtest.New(t)
 	a, b := broker(t, db, false), broker(t, db, true)
 	a.queued(items("q", "p", "m", 3)...)
 	ms := a.popped("q")
 	b.settle(wire.AckCompleted, ms...)
-	require.Equal(t, figures{AckRequests: 1, AckSuccess: 3}, b.ofQueue("q"))
-	require.Equal(t, figures{PushRequests: 1, PushMessages: 3, PopRequests: 1, PopMessages: 3, AckRequests: 1, AckSuccess: 3}, a.ofQueue("q"))
+	require.Equal(t, stats{AckRequests: 1, AckSuccess: 3}, b.ofQueue("q"))
+	require.Equal(t, stats{PushRequests: 1, PushMessages: 3, PopRequests: 1, PopMessages: 3, AckRequests: 1, AckSuccess: 3}, a.ofQueue("q"))
 }
 
 func TestADiscoveryPopCountsForTheQueuesItFinds(t *testing.T) {
@@ -116,10 +116,10 @@ func TestADiscoveryPopCountsForTheQueuesItFinds(t *testing.T) {
 	require.Len(t, ms, 2)
 	require.Empty(t, e.popped("", discover))
 	e.settle(wire.AckCompleted, ms...)
-	require.Equal(t, figures{PushRequests: 1, PushMessages: 2, PopMessages: 2, AckRequests: 1, AckSuccess: 2}, e.ofQueue("shop.orders"))
-	require.Equal(t, figures{
+	require.Equal(t, stats{PushRequests: 1, PushMessages: 2, PopMessages: 2, AckRequests: 1, AckSuccess: 2}, e.ofQueue("shop.orders"))
+	require.Equal(t, stats{
 		PushRequests: 1, PushMessages: 2, PopRequests: 2, PopMessages: 2, PopEmpty: 1, AckRequests: 1, AckSuccess: 2,
-	}, e.ofAll(), "its requests name no queue")
+	}, e.ofAll(), "discovery requests count only in the totals")
 }
 
 func TestTransactionsAreCountedForEveryQueueTheyTouch(t *testing.T) {
@@ -132,8 +132,8 @@ func TestTransactionsAreCountedForEveryQueueTheyTouch(t *testing.T) {
 		pushOp("dst", "x", "d"), pushOp("dst", "y", "d"), pushOp("dst", "x", "d"))
 	require.True(t, resp.Success, resp.Error)
 	require.False(t, e.run(nil, pushOp("dst", "x", "d")).Success, "a duplicate: nothing is counted")
-	require.Equal(t, figures{Transactions: 1, PushMessages: 2}, e.ofQueue("dst"))
-	require.Equal(t, figures{PushRequests: 1, PushMessages: 2, PopRequests: 1, PopMessages: 2, AckSuccess: 2, Transactions: 1}, e.ofQueue("src"))
+	require.Equal(t, stats{Transactions: 1, PushMessages: 2}, e.ofQueue("dst"))
+	require.Equal(t, stats{PushRequests: 1, PushMessages: 2, PopRequests: 1, PopMessages: 2, AckSuccess: 2, Transactions: 1}, e.ofQueue("src"))
 	before.PushMessages += 2
 	before.AckSuccess += 2
 	before.Transactions++
@@ -168,12 +168,12 @@ func TestDeadLettersAreCounted(t *testing.T) {
 	require.True(t, e.run([]string{ms[0].LeaseID}, ackOp(ms[0], wire.AckDLQ, "")).Success)
 	require.Len(t, e.dead("q"), 2)
 	e.flush()
-	var letters int64
-	e.scan([]any{&letters}, `SELECT sum(dlq_count)::bigint FROM queen.worker_metrics`)
-	require.Equal(t, int64(2), letters)
+	var filer int64
+	e.scan([]any{&filer}, `SELECT sum(dlq_count)::bigint FROM queen.worker_metrics`)
+	require.Equal(t, int64(2), filer)
 }
 
-func TestParkedPopsAreSeen(t *testing.T) {
+func TestParkedPopsAreCounted(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(item("q", "p", "first"))
@@ -204,11 +204,11 @@ func (broken) PushBundle(context.Context, []store.PushSegment, store.LockWait) (
 	return nil, &pgconn.PgError{Code: "P0001", Message: "no"}
 }
 
-func TestWhatTheDatabaseDoesNotDoIsCounted(t *testing.T) {
+func TestDatabaseFailuresAreCounted(t *testing.T) {
 	t.Parallel()
 	e := setup(t, func(s pushfusion.Store) pushfusion.Store { return broken{s} })
 	require.Equal(t, []string{wire.StatusFailed, wire.StatusFailed}, statuses(e.pushed(items("q", "p", "m", 2)...)))
-	e.behind("q", "p", 1)
+	e.pushWithoutHint("q", "p", 1)
 	ms := e.popped("q", of("p"))
 	e.exec(`CREATE FUNCTION public.refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no'; END $$`)
 	e.exec(`CREATE TRIGGER refuse BEFORE UPDATE ON queen.log_consumers FOR EACH ROW EXECUTE FUNCTION public.refuse()`)
@@ -217,7 +217,7 @@ func TestWhatTheDatabaseDoesNotDoIsCounted(t *testing.T) {
 	e.exec(`ALTER FUNCTION queen.log_pop_specific_bin_v1 RENAME TO hidden`)
 	_, err := e.try(t.Context(), "q", of("p"))
 	require.ErrorIs(t, err, pop.ErrFailed)
-	require.Equal(t, figures{PushRequests: 1, PopRequests: 1, PopMessages: 1, AckRequests: 1, AckFailed: 1}, e.ofAll())
+	require.Equal(t, stats{PushRequests: 1, PopRequests: 1, PopMessages: 1, AckRequests: 1, AckFailed: 1}, e.ofAll())
 	var failures int64
 	e.scan([]any{&failures}, `SELECT sum(db_errors)::bigint FROM queen.worker_metrics`)
 	require.Equal(t, int64(3), failures)

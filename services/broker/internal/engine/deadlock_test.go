@@ -54,11 +54,11 @@ func (e *engine) deadlocks() (n int64) {
 
 // Transactions that use the same keys, timers, partitions and cursors in random order never
 // deadlock, even beside pushes, pops and standalone key and timer operations.
-func TestBundlesInAnyOrderNeverDeadlock(t *testing.T) {
+func TestTransactionsInAnyOrderNeverDeadlock(t *testing.T) {
 	t.Parallel()
 	const (
 		names   = 4
-		bundles = 8
+		workers = 8
 	)
 	lasting := 10 * time.Second
 	if testing.Short() {
@@ -87,7 +87,7 @@ func TestBundlesInAnyOrderNeverDeadlock(t *testing.T) {
 			return nil
 		})
 	}
-	riders := func() (kv, timers []string) {
+	randomOps := func() (kv, timers []string) {
 		for _, i := range rand.Perm(names) {
 			kv = append(kv, incr(fmt.Sprint("k", i)))
 		}
@@ -96,13 +96,13 @@ func TestBundlesInAnyOrderNeverDeadlock(t *testing.T) {
 		}
 		return kv[rand.IntN(2):], timers[rand.IntN(2):]
 	}
-	for range bundles {
+	for range workers {
 		loop(func() error {
 			var req wire.TxRequest
 			for _, i := range rand.Perm(names) {
 				req.Ops = append(req.Ops, pushOp(fmt.Sprint("dst", i%2), fmt.Sprint(i), ""), ackOp(acked[i], wire.AckCompleted, ""))
 			}
-			kv, timers := riders()
+			kv, timers := randomOps()
 			req.KV, req.Timers = list(kv...), list(timers...)
 			resp, err := e.tx.Run(context.Background(), tenant, "", req)
 			if err == nil && !resp.Success {
@@ -112,12 +112,12 @@ func TestBundlesInAnyOrderNeverDeadlock(t *testing.T) {
 		})
 	}
 	loop(func() error {
-		kv, _ := riders()
+		kv, _ := randomOps()
 		_, err := e.store.KVApply(context.Background(), tenant, list(kv...))
 		return err
 	})
 	loop(func() error {
-		_, timers := riders()
+		_, timers := randomOps()
 		_, err := e.store.TimersApply(context.Background(), tenant, "", list(timers...))
 		return err
 	})
@@ -137,5 +137,5 @@ func TestBundlesInAnyOrderNeverDeadlock(t *testing.T) {
 	require.Zero(t, w.deadlocks.Load())
 	require.Greater(t, w.commits.Load(), int64(names))
 	require.Zero(t, e.deadlocks())
-	t.Logf("%d bundles", w.commits.Load())
+	t.Logf("%d transactions", w.commits.Load())
 }

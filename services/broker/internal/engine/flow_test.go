@@ -24,7 +24,7 @@ func TestPushPopAck(t *testing.T) {
 	require.Equal(t, pushed[0].MessageID, first[0].ID)
 	require.JSONEq(t, `{"id":"m0"}`, string(first[0].Data))
 	require.Equal(t, 1, first[0].DeliveryAttempt)
-	require.Empty(t, e.popped("q"), "one lease per lane and group")
+	require.Empty(t, e.popped("q"), "one lease per partition and group")
 
 	rs := e.settle(wire.AckCompleted, first[2])
 	require.True(t, rs[0].LeaseReleased, "implicit completion reached the end of the batch")
@@ -124,7 +124,7 @@ func TestOneIDPushedConcurrentlyIsStoredOnce(t *testing.T) {
 // losing commits every other push call but reports a timeout, as if the response were lost.
 type losing struct {
 	pushfusion.Store
-	mu    sync.Mutex
+	mu    sync.Mutex // protects the fields below
 	calls int
 }
 
@@ -138,7 +138,7 @@ func (l *losing) PushBundle(ctx context.Context, segments []store.PushSegment, w
 	return results, err
 }
 
-func TestALostAnswerStoresNothingTwice(t *testing.T) {
+func TestLostResponseStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	lost := &losing{}
 	e := setup(t, func(s pushfusion.Store) pushfusion.Store { lost.Store = s; return lost })
@@ -232,9 +232,9 @@ func TestAnAckWithoutLeaseDeadLettersAfterExpiry(t *testing.T) {
 // expired reports whether a lease has ended. It acknowledges an unknown id, which changes nothing
 // and fails with a lease error only after the lease has ended.
 func (e *engine) expired(m message) bool {
-	ghost := ackOf(m, store.QueueModeGroup, wire.AckCompleted)
-	ghost.TransactionID = "ghost"
-	return e.acked(ghost)[0].Error == "invalid or expired lease"
+	unknown := ackOf(m, store.QueueModeGroup, wire.AckCompleted)
+	unknown.TransactionID = "ghost"
+	return e.acked(unknown)[0].Error == "invalid or expired lease"
 }
 
 func TestAckResults(t *testing.T) {
@@ -243,11 +243,11 @@ func TestAckResults(t *testing.T) {
 	e.queued(items("q", "a", "m", 4)...)
 	ms := e.popped("q")
 	e.settle(wire.AckCompleted, ms[1])
-	ghost := ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted)
-	ghost.TransactionID = "ghost"
-	empty := ghost
+	unknown := ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted)
+	unknown.TransactionID = "ghost"
+	empty := unknown
 	empty.TransactionID = ""
-	rs := e.acked(ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted), ackOf(ms[0], store.QueueModeGroup, wire.AckFailed), ghost, empty,
+	rs := e.acked(ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted), ackOf(ms[0], store.QueueModeGroup, wire.AckFailed), unknown, empty,
 		ackOf(ms[2], store.QueueModeGroup, wire.AckCompleted), ackOf(ms[2], store.QueueModeGroup, wire.AckCompleted))
 	require.True(t, rs[0].Success && rs[0].Noop)
 	require.Contains(t, rs[1].Error, "already committed")
@@ -256,8 +256,8 @@ func TestAckResults(t *testing.T) {
 	require.True(t, rs[4].Success && !rs[4].Noop && !rs[4].LeaseReleased)
 	require.True(t, rs[5].Success && !rs[5].Noop)
 
-	stranger := ackOf(ms[3], "nobody", wire.AckCompleted)
-	require.Equal(t, "consumer not found", e.acked(stranger)[0].Error)
+	otherGroup := ackOf(ms[3], "nobody", wire.AckCompleted)
+	require.Equal(t, "consumer not found", e.acked(otherGroup)[0].Error)
 	e.settle(wire.AckCompleted, ms[3])
 	require.Equal(t, "invalid or expired lease", e.acked(ackOf(ms[3], store.QueueModeGroup, wire.AckCompleted))[0].Error)
 }
@@ -319,7 +319,7 @@ func TestParkedPopsAreWoken(t *testing.T) {
 		require.NoError(t, r.err)
 		require.Equal(t, []string{"x"}, ids(r.ms))
 	})
-	t.Run("by time alone", func(t *testing.T) {
+	t.Run("by the end of a delay", func(t *testing.T) {
 		t.Parallel()
 		e := setup(t)
 		e.configure("q", `{"delayedProcessing":1}`)
@@ -328,7 +328,7 @@ func TestParkedPopsAreWoken(t *testing.T) {
 		r := <-start(e)
 		require.NoError(t, r.err)
 		require.Equal(t, []string{"x"}, ids(r.ms))
-		require.GreaterOrEqual(t, time.Since(began), time.Second, "not before its time")
+		require.GreaterOrEqual(t, time.Since(began), time.Second, "the delay is respected")
 	})
 }
 
@@ -379,7 +379,7 @@ func TestConsumersReceiveEveryMessageInOrder(t *testing.T) {
 	for r := range rounds {
 		all := make([]wire.PushItem, 0, 2*partitions)
 		for l := range partitions {
-			partition := fmt.Sprint("lane", l)
+			partition := fmt.Sprint("p", l)
 			all = append(all, items("q", partition, fmt.Sprint("r", r, "-"), 2)...)
 			want[partition] = append(want[partition], fmt.Sprint("r", r, "-0"), fmt.Sprint("r", r, "-1"))
 		}

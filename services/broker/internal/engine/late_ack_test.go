@@ -11,7 +11,7 @@ import (
 
 // Below txns_start, the registry knows ids that the sidecar has dropped. The response to an ack
 // must not depend on whether the registry served it.
-func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
+func TestLateAcksGetTheSameResponseFromEveryBroker(t *testing.T) {
 	t.Parallel()
 	const (
 		purgeAll   = `DELETE FROM queen.log_txns; UPDATE queen.log_partitions SET txns_start = 5`
@@ -24,16 +24,16 @@ func TestLateAcksAreAnsweredAlikeByEveryBroker(t *testing.T) {
 		acked   []string // the leased batch is a1, a2, b0
 		settled bool
 	}{
-		"the batch":                     {purgeAll, []string{"a1", "a2", "b0"}, true},
-		"in another order":              {purgeAll, []string{"b0", "a1", "a2"}, true},
-		"across the edge of the window": {purgeFirst, []string{"a1", "a2", "b0"}, true},
-		"partly evicted":                {purgeAll + ";" + evictFirst, []string{"a1", "a2", "b0"}, true},
-		"wholly evicted":                {purgeAll + ";" + evictAll, []string{"a1", "a2", "b0"}, true},
-		"more than were evicted":        {purgeAll + ";" + evictFirst, []string{"a1", "a2", "x", "b0"}, false},
-		"its end":                       {purgeAll, []string{"a2", "b0"}, true},
-		"a neighbour of the batch":      {purgeAll, []string{"a1", "a2", "b1"}, false},
-		"a stranger at the edge":        {purgeFirst, []string{"x", "a2", "b0"}, false},
-		"a stranger within the window":  {evictFirst, []string{"x", "a2", "b0"}, false},
+		"the batch":                               {purgeAll, []string{"a1", "a2", "b0"}, true},
+		"in another order":                        {purgeAll, []string{"b0", "a1", "a2"}, true},
+		"across the edge of the window":           {purgeFirst, []string{"a1", "a2", "b0"}, true},
+		"partly evicted":                          {purgeAll + ";" + evictFirst, []string{"a1", "a2", "b0"}, true},
+		"wholly evicted":                          {purgeAll + ";" + evictAll, []string{"a1", "a2", "b0"}, true},
+		"more than were evicted":                  {purgeAll + ";" + evictFirst, []string{"a1", "a2", "x", "b0"}, false},
+		"the end of the batch":                    {purgeAll, []string{"a2", "b0"}, true},
+		"an id just after the batch":              {purgeAll, []string{"a1", "a2", "b1"}, false},
+		"an unknown id at the edge of the window": {purgeFirst, []string{"x", "a2", "b0"}, false},
+		"an unknown id within the window":         {evictFirst, []string{"x", "a2", "b0"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -17,11 +17,11 @@ import (
 )
 
 // consumers pop single messages for one group and record what they complete.
-type relay struct {
+type consumers struct {
 	*engine
 	reject func(n int) bool // reports whether to fail the n-th delivery
 
-	mu   sync.Mutex
+	mu   sync.Mutex          // protects the fields below
 	got  map[string][]string // completed ids by partition
 	left int
 	n    int
@@ -29,7 +29,7 @@ type relay struct {
 }
 
 // run consumes until every message is completed.
-func (r *relay) run(ctx context.Context, consumers int) {
+func (r *consumers) run(ctx context.Context, consumers int) {
 	var wg sync.WaitGroup
 	for range consumers {
 		wg.Go(func() {
@@ -50,7 +50,7 @@ func (r *relay) run(ctx context.Context, consumers int) {
 
 // settle records a message before it acknowledges it, so that the next message of its partition
 // cannot be recorded first.
-func (r *relay) settle(m message) {
+func (r *consumers) settle(m message) {
 	r.mu.Lock()
 	r.n++
 	status := wire.AckCompleted
@@ -82,22 +82,22 @@ func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 	t.Parallel()
 	const partitions, rounds = 3, 40
 	for name, c := range map[string]struct {
-		shape
+		variant
 		reject func(n int) bool
 	}{
-		"accelerated":         {shape{}, nil},
-		"with failures":       {shape{}, func(n int) bool { return n%7 == 0 }},
-		"no segment cache":    {shape{pops: pop.Config{SegmentCache: -1}}, nil},
-		"no accelerators":     {shape{plain: true}, nil},
-		"no hot list, either": {shape{plain: true, cold: true}, nil},
+		"all optimizations":         {variant{}, nil},
+		"with failures":             {variant{}, func(n int) bool { return n%7 == 0 }},
+		"no segment cache":          {variant{pops: pop.Config{SegmentCache: -1}}, nil},
+		"no fusion":                 {variant{plain: true}, nil},
+		"no fusion and no hot list": {variant{plain: true, cold: true}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e := assemble(t, pgtest.New(t), c.shape)
+			e := assemble(t, pgtest.New(t), c.variant)
 			e.configure("q", `{"retryLimit":100}`)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			r := &relay{engine: e, reject: c.reject, got: make(map[string][]string), left: partitions * rounds, done: cancel}
+			r := &consumers{engine: e, reject: c.reject, got: make(map[string][]string), left: partitions * rounds, done: cancel}
 			want := make(map[string][]string)
 			var pushing sync.WaitGroup
 			pushing.Go(func() {
@@ -105,7 +105,7 @@ func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 					some := min(1+rand.IntN(4), rounds-n)
 					var all []wire.PushItem
 					for l := range partitions {
-						partition := fmt.Sprint("lane", l)
+						partition := fmt.Sprint("p", l)
 						for i := range some {
 							all = append(all, item("q", partition, fmt.Sprint(n+i)))
 							want[partition] = append(want[partition], fmt.Sprint(n+i))
@@ -135,7 +135,7 @@ func TestADeletedSubscriptionIsRegisteredAgainUnderTraffic(t *testing.T) {
 	}
 	e.queued(all...)
 	flowing, deleted := make(chan struct{}), make(chan struct{})
-	r := &relay{engine: e, got: make(map[string][]string), left: messages + 1, done: cancel, reject: func(n int) bool {
+	r := &consumers{engine: e, got: make(map[string][]string), left: messages + 1, done: cancel, reject: func(n int) bool {
 		if n == messages/2 {
 			close(flowing)
 			<-deleted

@@ -16,7 +16,7 @@ import (
 )
 
 // pushWithoutHint stores n messages like another broker whose hints are lost.
-func (e *engine) behind(queue, partition string, n int) {
+func (e *engine) pushWithoutHint(queue, partition string, n int) {
 	e.t.Helper()
 	packer, err := segment.NewPacker(3)
 	require.NoError(e.t, err)
@@ -53,22 +53,22 @@ func (e *engine) parked(queue string, options ...option) <-chan []message {
 	return out
 }
 
-func TestRule11ALostHintCostsAtMostTwoSeconds(t *testing.T) {
+func TestParkedPopFindsAMessageWithoutAHint(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	for queue, options := range map[string][]option{
 		"any": {group("g")}, "one": {group("g"), of("p")},
 	} {
-		e.behind(queue, "p", 1)
+		e.pushWithoutHint(queue, "p", 1)
 		require.Len(t, e.popped(queue, append(options, autoAck)...), 1)
 		for range 3 { // no push sends a hint
 			out := e.parked(queue, append(options, autoAck)...)
 			select {
 			case <-out:
-				require.Fail(t, "nothing is there", queue)
+				require.Fail(t, "the pop returned although the queue is empty", queue)
 			case <-time.After(300 * time.Millisecond): // by now the pop has found nothing and is parked
 			}
-			e.behind(queue, "p", 1)
+			e.pushWithoutHint(queue, "p", 1)
 			began := time.Now()
 			require.Len(t, <-out, 1, queue)
 			require.Less(t, time.Since(began), 2*time.Second, queue)
@@ -76,7 +76,7 @@ func TestRule11ALostHintCostsAtMostTwoSeconds(t *testing.T) {
 	}
 }
 
-func TestRule12ARecordDeletedBehindTheBrokersBackIsSeededAnew(t *testing.T) {
+func TestGroupDeletedInTheDatabaseIsSeededAgain(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(items("q", "a", "a", 2)...)
@@ -111,7 +111,7 @@ func (e *engine) registered(queue, group string) {
 	require.NoError(e.t, e.hot.Reseed(e.t.Context(), tenant, queue, group))
 }
 
-func TestRule12AnEmptyRingDoesNotStandInForTheRecord(t *testing.T) {
+func TestDeletedSubscriptionIsRestoredDespiteAnEmptyRing(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	out := e.parked("q", group("g"), mode("new"))
@@ -122,7 +122,7 @@ func TestRule12AnEmptyRingDoesNotStandInForTheRecord(t *testing.T) {
 	require.Equal(t, []string{"awaited"}, ids(<-out))
 }
 
-func TestANewGroupGetsWhatMakesThePartitionItWaitsFor(t *testing.T) {
+func TestNewGroupGetsTheMessageThatCreatesItsPartition(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	req := pop.Request{Tenant: tenant, Queue: "q"}
@@ -138,7 +138,7 @@ func TestANewGroupGetsWhatMakesThePartitionItWaitsFor(t *testing.T) {
 }
 
 // A fused claim skips a partition in which the group has no cursor yet.
-func TestANewPartitionHasItsTurnAmongPartitionsWithABacklog(t *testing.T) {
+func TestNewPartitionIsServedDespiteBacklogs(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	const partitions = 16
@@ -156,16 +156,16 @@ func TestANewPartitionHasItsTurnAmongPartitionsWithABacklog(t *testing.T) {
 	require.Contains(t, got, "awaited")
 }
 
-func TestDelayedPartitionsAreLeftAloneAndHideNoOther(t *testing.T) {
+func TestDelayedPartitionsAreSkippedAndDoNotHideOthers(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.configure("q", `{"delayedProcessing":3600}`)
 	for i := range 100 {
-		e.behind("q", fmt.Sprint(i), 1)
+		e.pushWithoutHint("q", fmt.Sprint(i), 1)
 	}
 	require.Empty(t, e.popped("q", group("g")))
 	e.registered("q", "g")
-	e.behind("q", "due", 1)
+	e.pushWithoutHint("q", "due", 1)
 	e.exec(`UPDATE queen.log_segments SET created_at = created_at - interval '2 hours'
 		WHERE partition_id = (SELECT id FROM queen.log_partitions WHERE name = 'due')`)
 	e.hot.MarkGroup(tenant, "q", "due", "g")
@@ -178,7 +178,7 @@ func TestDelayedPartitionsAreLeftAloneAndHideNoOther(t *testing.T) {
 	}, 1500*time.Millisecond, 50*time.Millisecond)
 }
 
-func TestRule14APartitionWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
+func TestPartitionWithALockedCursorIsRetried(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(items("q", "a", "a", 1)...)
@@ -195,7 +195,7 @@ func TestRule14APartitionWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
 	out := e.parked("q", group("g"))
 	select {
 	case <-out:
-		require.Fail(t, "the lane is locked")
+		require.Fail(t, "the pop returned although the cursor is locked")
 	case <-time.After(300 * time.Millisecond):
 	}
 	require.NoError(t, tx.Commit(t.Context()))
@@ -203,14 +203,14 @@ func TestRule14APartitionWhoseRowWasLockedIsTriedAgainSoon(t *testing.T) {
 	e.scan([]any{&freed}, `SELECT now()`)
 	require.Equal(t, []string{"held"}, ids(<-out))
 	e.scan([]any{&claimed}, `SELECT lease_acquired_at FROM queen.log_consumers WHERE consumer_group = 'g'`)
-	require.Less(t, claimed.Sub(freed), 500*time.Millisecond, "it was not left for the re-check")
+	require.Less(t, claimed.Sub(freed), 500*time.Millisecond, "the retry must not wait for the periodic recheck")
 }
 
 func TestSmallPopsOfALargeSegmentDeliverEveryFrameInOrder(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	const n = 500
-	e.behind("q", "p", n)
+	e.pushWithoutHint("q", "p", n)
 	for i := 0; i < n; i += 5 {
 		take := []option{group("g"), batch(5), autoAck}
 		if i%2 == 0 {

@@ -66,8 +66,8 @@ type engine struct {
 	// collector writes the engine's counters when flush is called.
 	collector *collector.Collector
 
-	registry *leases.Registry
-	whole    atomic.Int64 // acks that took the fast path
+	registry    *leases.Registry
+	fullBatches atomic.Int64 // acks that took the fast path
 }
 
 // counting counts the acks that take the full-batch path.
@@ -82,30 +82,30 @@ func (c counting) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.
 }
 
 // storeWrapper wraps the store that pushes use.
-type between func(pushfusion.Store) pushfusion.Store
+type storeWrapper func(pushfusion.Store) pushfusion.Store
 
-func setup(t *testing.T, wraps ...between) *engine {
+func setup(t *testing.T, wraps ...storeWrapper) *engine {
 	t.Helper()
 	return broker(t, pgtest.New(t), false, wraps...)
 }
 
 // broker returns an engine on a database that other engines may share. A plain one has no ack
 // fusion, pop fusion or registry of batches.
-func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...between) *engine {
+func broker(t *testing.T, db *pgdb.DB, plain bool, wraps ...storeWrapper) *engine {
 	t.Helper()
-	return assemble(t, db, shape{plain: plain, pops: pop.Config{PendingGate: true}}, wraps...)
+	return assemble(t, db, variant{plain: plain, pops: pop.Config{PendingGate: true}}, wraps...)
 }
 
 // variant selects the optimizations of an engine.
-type shape struct {
+type variant struct {
 	plain bool // no ack fusion, pop fusion or registry of batches
 	cold  bool // no hot list
 	pops  pop.Config
 }
 
-func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
+func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engine {
 	t.Helper()
-	plain := is.plain
+	plain := v.plain
 	e := &engine{t: t, db: db, store: store.New(db), registry: leases.New(leases.Config{LeasesOnly: plain})}
 	logger := slog.New(slog.DiscardHandler)
 	packer, err := segment.NewPacker(3)
@@ -116,11 +116,11 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	require.NoError(t, err)
 	memo, err := partitions.NewMemo(1024)
 	require.NoError(t, err)
-	hub, ids, letters := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
+	hub, ids, filer := wake.NewHub(), mint.NewSource(), deadletter.NewFiler(e.store, reader, logger)
 	late := ack.NewLateResolver(e.store, reader)
 	options := settings.New(settings.Config{}, e.store)
 	announcer := &announce.Announcer{Local: announce.Local{Waker: hub, Partitions: memo}}
-	if !is.cold {
+	if !v.cold {
 		e.hot, err = hotlist.New(hotlist.Config{}, hotlist.Deps{Store: e.store, Settings: options, Waker: hub, Meter: noop.Meter{}, Logger: logger})
 		require.NoError(t, err)
 		announcer.HotList = e.hot
@@ -141,25 +141,25 @@ func assemble(t *testing.T, db *pgdb.DB, is shape, wraps ...between) *engine {
 	require.NoError(t, err)
 	e.push, err = push.New(push.Config{}, push.Deps{Fuser: fuser, Admission: gate, IDs: ids, Counters: counters, Meter: noop.Meter{}})
 	require.NoError(t, err)
-	var together *popfusion.Fuser
+	var popFuser *popfusion.Fuser
 	if !plain {
-		together, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: e.store, Admission: gate, Meter: noop.Meter{}})
+		popFuser, err = popfusion.New(popfusion.Config{}, popfusion.Deps{Store: e.store, Admission: gate, Meter: noop.Meter{}})
 		require.NoError(t, err)
 	}
-	e.pop, err = pop.New(is.pops, pop.Deps{
-		Store: e.store, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: together, Registry: e.registry, IDs: ids,
+	e.pop, err = pop.New(v.pops, pop.Deps{
+		Store: e.store, Settings: options, Reader: reader, Admission: gate, Hub: hub, Partitions: memo, HotList: e.hot, Fusion: popFuser, Registry: e.registry, IDs: ids,
 		Counters: counters, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{
-		Store: e.store, Batches: counting{e.batches(gate, plain), &e.whole}, Registry: e.registry, Letters: letters, Late: late, Admission: gate, Announcer: announcer,
+		Store: e.store, Batches: counting{e.batches(gate, plain), &e.fullBatches}, Registry: e.registry, Letters: filer, Late: late, Admission: gate, Announcer: announcer,
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.quota, err = quota.New(quota.Config{}, quota.Deps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
 	require.NoError(t, err)
 	e.tx, err = transact.New(transact.Config{}, transact.Deps{
-		Store: e.store, Packer: packer, Letters: letters, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
+		Store: e.store, Packer: packer, Letters: filer, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
 		Quota: e.quota, Timers: timers.NewEdge(timers.Config{}, e.quota, ids),
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})

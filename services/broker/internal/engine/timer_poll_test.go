@@ -21,20 +21,20 @@ import (
 )
 
 // pollCounter counts the polls for due timers.
-type probing struct {
+type pollCounter struct {
 	*store.Store
 	n atomic.Int64
 }
 
-func (p *probing) TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error) {
+func (p *pollCounter) TimersDue(ctx context.Context, shards []int16, limit int) (store.TimersDue, error) {
 	due, err := p.Store.TimersDue(ctx, shards, limit)
 	p.n.Add(1)
 	return due, err
 }
 
 // startTimerPoller runs a timer poller in the engine. No sweeper is running.
-func (e *engine) watchOut() *probing {
-	p := &probing{Store: e.store}
+func (e *engine) startTimerPoller() *pollCounter {
+	p := &pollCounter{Store: e.store}
 	l, err := timerpoll.New(timerpoll.Deps{
 		Store: p, Waiting: e.pop.Waiting, FirstParked: e.pop.FirstParked(), Looks: []func(context.Context) error{e.hot.Look, e.pop.Look},
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
@@ -80,7 +80,7 @@ func discovering(r *pop.Request) { r.Route, r.Queue, r.Query.Namespace = pop.Dis
 
 // delays fires timers one at a time, without hints, for parked pops of every kind. It returns the
 // total time that the pops took to find the messages.
-func (e *engine) delays(rounds int, probes *probing) (sum time.Duration) {
+func (e *engine) delays(rounds int, polls *pollCounter) (sum time.Duration) {
 	e.t.Helper()
 	e.configure("labelled", `{"namespace":"labels"}`)
 	kinds := map[string][]option{
@@ -98,9 +98,9 @@ func (e *engine) delays(rounds int, probes *probing) (sum time.Duration) {
 			}()
 			require.Eventually(e.t, func() bool { return e.pop.Waiting() == 1 }, 20*time.Second, time.Millisecond)
 			e.schedule(queue, fmt.Sprint(round))
-			if probes != nil { // the poller must first see the timer, as it would one from another broker
-				seen := probes.n.Load()
-				require.Eventually(e.t, func() bool { return probes.n.Load() > seen+1 }, 20*time.Second, time.Millisecond)
+			if polls != nil { // the poller must first see the timer, as it would one from another broker
+				seen := polls.n.Load()
+				require.Eventually(e.t, func() bool { return polls.n.Load() > seen+1 }, 20*time.Second, time.Millisecond)
 			}
 			e.fire(1)
 			fired := time.Now()
@@ -112,17 +112,17 @@ func (e *engine) delays(rounds int, probes *probing) (sum time.Duration) {
 
 // The periodic recheck finds a message within a second. Without any hints, the timer poller must
 // find the message of a fired timer sooner than that.
-func TestMessagesOfTimersAreFoundWithoutHints(t *testing.T) {
+func TestTimerPollerFindsFiredTimersSoonerThanTheRecheck(t *testing.T) {
 	t.Parallel()
 	for name, cold := range map[string]bool{"hot list": false, "no hot list": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const rounds = 3
-			is := shape{cold: cold, pops: pop.Config{PendingGate: true, InitialInterval: time.Second}}
-			ordinary := assemble(t, pgtest.New(t), is).delays(rounds, nil)
-			e := assemble(t, pgtest.New(t), is)
-			quick := e.delays(rounds, e.watchOut())
-			t.Logf("%d messages were found after %v in all, without the lookout after %v", 3*rounds, quick, ordinary)
+			v := variant{cold: cold, pops: pop.Config{PendingGate: true, InitialInterval: time.Second}}
+			ordinary := assemble(t, pgtest.New(t), v).delays(rounds, nil)
+			e := assemble(t, pgtest.New(t), v)
+			quick := e.delays(rounds, e.startTimerPoller())
+			t.Logf("finding %d messages took %v with the poller and %v without", 3*rounds, quick, ordinary)
 			require.Less(t, 2*quick, ordinary)
 		})
 	}

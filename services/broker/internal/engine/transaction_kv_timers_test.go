@@ -40,7 +40,7 @@ func cancel(key string) string {
 func list(ops ...string) json.RawMessage { return json.RawMessage("[" + strings.Join(ops, ",") + "]") }
 
 // response is a transaction's response as a client decodes it.
-type answer struct {
+type response struct {
 	TransactionID string
 	Success       bool
 	Ok            *bool
@@ -63,13 +63,13 @@ type result struct {
 	DeliverAt                               *time.Time
 }
 
-func read(t testing.TB, resp wire.TxResponse) (a answer) {
+func read(t testing.TB, resp wire.TxResponse) (a response) {
 	t.Helper()
 	require.NoError(t, json.Unmarshal(wire.AppendTxResponse(nil, resp), &a))
 	return a
 }
 
-func (e *engine) transact(req wire.TxRequest) answer {
+func (e *engine) transact(req wire.TxRequest) response {
 	e.t.Helper()
 	resp, err := e.tx.Run(e.t.Context(), tenant, "me", req)
 	require.NoError(e.t, err)
@@ -93,7 +93,7 @@ func (e *engine) state() (text string) {
 
 // prepare creates messages, keys and timers for a transaction to act on, and returns a leased
 // batch.
-func (e *engine) scene() []message {
+func (e *engine) prepare() []message {
 	e.t.Helper()
 	e.queued(items("src", "a", "m", 3)...)
 	e.queued(item("dst", "a", "stored"))
@@ -115,10 +115,10 @@ func full(ms []message) wire.TxRequest {
 	}
 }
 
-func TestABundleWithRiders(t *testing.T) {
+func TestTransactionWithKeysAndTimers(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	ms := e.scene()
+	ms := e.prepare()
 	a := e.transact(full(ms))
 	require.True(t, a.Success, a.Error)
 	types := make([]string, 0, len(a.Results))
@@ -143,13 +143,13 @@ func TestABundleWithRiders(t *testing.T) {
 }
 
 // A transaction with only key or timer operations gets the usual response.
-func TestBundlesOfRidersAlone(t *testing.T) {
+func TestTransactionsWithOnlyKeysOrTimers(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	e.scene()
+	e.prepare()
 	a := e.transact(wire.TxRequest{KV: list(`{"op":"putIfAbsent","ns":"n","key":"taken","value":1,"ttlSeconds":9}`, incr("count"))})
 	require.True(t, a.Success, a.Error)
-	require.False(t, *a.Results[0].Applied, "what is not required does not fail the bundle")
+	require.False(t, *a.Results[0].Applied, "a write that is not required does not fail the transaction")
 	require.Equal(t, "exists", a.Results[0].Reason)
 	require.Equal(t, "putIfAbsent", a.Results[0].Op)
 	require.Equal(t, "6", string(a.Results[1].Value))
@@ -169,7 +169,7 @@ func TestBundlesOfRidersAlone(t *testing.T) {
 
 // Clients use a required putIfAbsent to run work once: the first transaction commits, and the
 // second finds the key.
-func TestARequiredKeyLetsOneBundlePass(t *testing.T) {
+func TestRequiredKeyLetsOneTransactionCommit(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	for i, want := range []bool{true, false} {
@@ -184,7 +184,7 @@ func TestARequiredKeyLetsOneBundlePass(t *testing.T) {
 		require.False(t, *a.Ok)
 		require.Equal(t, wire.ReasonKVPrecondition, a.Reason)
 		require.Equal(t, "exists", a.KVReason)
-		require.Equal(t, 1, *a.FailedIndex, "the push is 0, the rider is 1")
+		require.Equal(t, 1, *a.FailedIndex, "the push has index 0 and the key operation index 1")
 		require.Equal(t, "0", string(a.Value))
 		require.Positive(t, a.Version)
 		require.NotNil(t, a.Results)
@@ -193,7 +193,7 @@ func TestARequiredKeyLetsOneBundlePass(t *testing.T) {
 	require.Len(t, e.popped("dst"), 1)
 }
 
-func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
+func TestFailedTransactionWithKeysAndTimersChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		spoil  func(e *engine, req *wire.TxRequest)
@@ -210,7 +210,7 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 		"a value that is long when it is stored": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", "1", ""), put("big", "1e65536", ""))
 		}, wire.ReasonTooLarge, ""},
-		"a value that jsonb refuses": {func(_ *engine, req *wire.TxRequest) { req.KV = list(put("new", `"\u0000"`, "")) }, wire.ReasonBadRequest, ""},
+		"a value that jsonb rejects": {func(_ *engine, req *wire.TxRequest) { req.KV = list(put("new", `"\u0000"`, "")) }, wire.ReasonBadRequest, ""},
 		"a value that is long": {func(_ *engine, req *wire.TxRequest) {
 			req.KV = list(put("new", `"`+strings.Repeat("x", 65535)+`"`, ""))
 		}, wire.ReasonTooLarge, ""},
@@ -222,7 +222,7 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 		}, wire.ReasonBadRequest, ""},
 		"two operations on one timer": {func(_ *engine, req *wire.TxRequest) { req.Timers = list(schedule("new", 0), cancel("new")) }, wire.ReasonBadRequest, ""},
 		"a timer beyond the horizon":  {func(_ *engine, req *wire.TxRequest) { req.Timers = list(schedule("new", 91*24*time.Hour)) }, wire.ReasonTimerHorizon, ""},
-		"a payload that is no base64": {func(_ *engine, req *wire.TxRequest) {
+		"a payload that is not base64": {func(_ *engine, req *wire.TxRequest) {
 			req.Timers = list(strings.Replace(schedule("new", 0), "==", "*", 1))
 		}, "", wire.ReasonBadRequest},
 		"a timer with a delay in seconds": {func(_ *engine, req *wire.TxRequest) {
@@ -230,11 +230,11 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 		}, wire.ReasonBadRequest, ""},
 		"a stored transaction id":   {func(_ *engine, req *wire.TxRequest) { req.Ops = append(req.Ops, pushOp("dst", "a", "stored")) }, wire.ReasonDuplicate, ""},
 		"an unknown transaction id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.TransactionID = "ghost" }, wire.ReasonAckRejected, ""},
-		"a lease of somebody else":  {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.LeaseID = "somebody" }, wire.ReasonAckRejected, ""},
-		"a partition that is not there": {func(_ *engine, req *wire.TxRequest) {
+		"another consumer's lease":  {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.LeaseID = "somebody" }, wire.ReasonAckRejected, ""},
+		"an unknown partition": {func(_ *engine, req *wire.TxRequest) {
 			req.Ops[1].Ack.PartitionID = "0199aa10-1111-7abc-8def-000000000001"
 		}, wire.ReasonAckRejected, ""},
-		"a partition that is no id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.PartitionID = "nope" }, wire.ReasonAckRejected, ""},
+		"an invalid partition id": {func(_ *engine, req *wire.TxRequest) { req.Ops[1].Ack.PartitionID = "nope" }, wire.ReasonAckRejected, ""},
 		"keys that are switched off": {func(e *engine, _ *wire.TxRequest) {
 			off := false
 			e.quota.SetSwitches(e.t.Context(), store.KVSwitchChange{KV: &off})
@@ -247,7 +247,7 @@ func TestAFailedBundleWithRidersLeavesNoTrace(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := setup(t)
-			ms := e.scene()
+			ms := e.prepare()
 			req := full(ms)
 			c.spoil(e, &req)
 			before := e.state()
@@ -281,7 +281,7 @@ func codeOf(t *testing.T, err error) string {
 }
 
 // A transaction that is interrupted while it waits for any of its locks changes nothing.
-func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
+func TestInterruptedTransactionChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, held := range map[string]string{
 		"a key":       `SELECT FROM queen.kv WHERE key = 'count' FOR UPDATE`,
@@ -295,13 +295,13 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 			// Only the transaction that must time out gets a short deadline.
 			cfg, deps := e.db.Config(), e.tx.Deps
 			cfg.StatementTimeout = 400
-			impatient, err := pgdb.Open(t.Context(), cfg)
+			shortTimeout, err := pgdb.Open(t.Context(), cfg)
 			require.NoError(t, err)
-			t.Cleanup(impatient.Close)
-			deps.Store = store.New(impatient)
-			hasty, err := transact.New(transact.Config{Deadline: time.Nanosecond}, deps)
+			t.Cleanup(shortTimeout.Close)
+			deps.Store = store.New(shortTimeout)
+			shortDeadline, err := transact.New(transact.Config{Deadline: time.Nanosecond}, deps)
 			require.NoError(t, err)
-			ms := e.scene()
+			ms := e.prepare()
 			before := e.state()
 
 			holder, err := e.db.Session(t.Context())
@@ -312,7 +312,7 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 			_, err = lock.Exec(t.Context(), held)
 			require.NoError(t, err)
 
-			_, err = hasty.Run(t.Context(), tenant, "", full(ms))
+			_, err = shortDeadline.Run(t.Context(), tenant, "", full(ms))
 			require.ErrorIs(t, err, transact.ErrFailed, "at the deadline of its statement")
 
 			ended := make(chan error, 1)
@@ -326,7 +326,7 @@ func TestAnInterruptedBundleWithRidersLeavesNoTrace(t *testing.T) {
 			gone, cancel := context.WithCancel(t.Context())
 			cancel()
 			_, err = e.tx.Run(gone, tenant, "", full(ms))
-			require.ErrorIs(t, err, context.Canceled, "when its client has left before it began")
+			require.ErrorIs(t, err, context.Canceled, "when its client disconnected before it started")
 
 			require.NoError(t, lock.Rollback(t.Context()))
 			require.Equal(t, before, e.state())
@@ -349,7 +349,7 @@ func kill(t *testing.T, tx pgx.Tx) {
 }
 
 // Of concurrent transactions that require the same key, one commits and the others get its value.
-func TestOneOfManyBundlesGetsTheKey(t *testing.T) {
+func TestOneOfManyTransactionsGetsTheKey(t *testing.T) {
 	t.Parallel()
 	const many = 12
 	e := setup(t)
@@ -366,20 +366,20 @@ func TestOneOfManyBundlesGetsTheKey(t *testing.T) {
 		})
 	}
 	require.NoError(t, all.Wait())
-	answers := make([]answer, many)
-	for i := range answers {
-		answers[i] = read(t, responses[i])
+	decoded := make([]response, many)
+	for i := range decoded {
+		decoded[i] = read(t, responses[i])
 	}
-	winner := slices.IndexFunc(answers, func(a answer) bool { return a.Success })
+	winner := slices.IndexFunc(decoded, func(a response) bool { return a.Success })
 	require.GreaterOrEqual(t, winner, 0)
-	for i, a := range answers {
+	for i, a := range decoded {
 		if i == winner {
 			continue
 		}
 		require.Equal(t, wire.ReasonKVPrecondition, a.Reason, a.Error)
 		require.Equal(t, 2, *a.FailedIndex)
 		require.Equal(t, fmt.Sprint(winner), string(a.Value))
-		require.Equal(t, answers[winner].Results[2].Version, a.Version)
+		require.Equal(t, decoded[winner].Results[2].Version, a.Version)
 	}
 	require.Equal(t, []string{fmt.Sprint("by", winner)}, ids(e.popped("dst", partitionsOf(3))))
 	count := e.transact(wire.TxRequest{KV: list(incr("count"))})
@@ -388,10 +388,10 @@ func TestOneOfManyBundlesGetsTheKey(t *testing.T) {
 
 // A rejected full-batch ack is retried by hash. The key and timer operations were rolled back with
 // the first attempt, so they take effect once.
-func TestRidersTakeEffectOnceWhenAnAckIsTriedInBothForms(t *testing.T) {
+func TestKeysAndTimersApplyOnceWhenAnAckIsRetriedByHash(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
-	ms := e.scene()
+	ms := e.prepare()
 	broker(t, e.db, false).settle(wire.AckCompleted, ms[0]) // the first broker does not learn of this ack
 	w := &watched{Store: e.tx.Store}
 	e.tx.Store = w

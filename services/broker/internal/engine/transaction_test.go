@@ -27,7 +27,7 @@ func (e *engine) run(leases []string, ops ...wire.TxOp) wire.TxResponse {
 	return resp
 }
 
-func TestABundleMovesMessagesAtomically(t *testing.T) {
+func TestTransactionMovesMessagesAtomically(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.queued(items("src", "a", "m", 2)...)
@@ -43,7 +43,7 @@ func TestABundleMovesMessagesAtomically(t *testing.T) {
 	require.Len(t, dst, 2)
 }
 
-func TestRejectedBundlesLeaveNoTrace(t *testing.T) {
+func TestRejectedTransactionsChangeNothing(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		reason, text string
@@ -55,9 +55,9 @@ func TestRejectedBundlesLeaveNoTrace(t *testing.T) {
 			return e.run(nil, pushOp("dst", "b", "n"), pushOp("dst", "a", "d"), ackOp(ms[0], wire.AckCompleted, ms[0].LeaseID))
 		}},
 		"unknown transaction id": {wire.ReasonAckRejected, "unknown transactionId", func(e *engine, ms []message) wire.TxResponse {
-			ghost := ms[1]
-			ghost.TransactionID = "ghost"
-			return e.run([]string{ms[0].LeaseID}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, ""), ackOp(ghost, wire.AckCompleted, ""))
+			unknown := ms[1]
+			unknown.TransactionID = "ghost"
+			return e.run([]string{ms[0].LeaseID}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, ""), ackOp(unknown, wire.AckCompleted, ""))
 		}},
 		"foreign lease of the operation": {wire.ReasonAckRejected, "rolled back", func(e *engine, ms []message) wire.TxResponse {
 			return e.run([]string{ms[0].LeaseID}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, "somebody"))
@@ -88,7 +88,7 @@ func TestRejectedBundlesLeaveNoTrace(t *testing.T) {
 	}
 }
 
-func TestABundleDeadLetters(t *testing.T) {
+func TestTransactionStoresDeadLetter(t *testing.T) {
 	t.Parallel()
 	e := setup(t)
 	e.configure("src", `{"retryLimit":0}`)

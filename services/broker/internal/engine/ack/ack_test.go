@@ -61,7 +61,7 @@ type fakeStore struct {
 
 	segmentFound bool
 	segment      store.Segment
-	letters      []store.DeadLetter
+	deadLetters  []store.DeadLetter
 	filed        store.DLQOutcome
 
 	committed int64 // offset of every cursor
@@ -75,16 +75,16 @@ type fakeStore struct {
 	renewal  []any
 
 	// Calls of AckWhole, and the errors that it returns before it starts to succeed.
-	whole    [][]store.AckRow
-	wholeErr []error
+	full     [][]store.AckRow
+	fullErr  []error
 	rejected map[uuid.UUID]string
 }
 
 func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, _ bool) ([]store.AckOutcome, error) {
-	f.whole = append(f.whole, rows)
-	if len(f.wholeErr) > 0 {
-		err := f.wholeErr[0]
-		f.wholeErr = f.wholeErr[1:]
+	f.full = append(f.full, rows)
+	if len(f.fullErr) > 0 {
+		err := f.fullErr[0]
+		f.fullErr = f.fullErr[1:]
 		if err != nil {
 			return nil, err
 		}
@@ -132,7 +132,7 @@ func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment,
 }
 
 func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {
-	f.letters = append(f.letters, d)
+	f.deadLetters = append(f.deadLetters, d)
 	return f.filed, nil
 }
 
@@ -282,7 +282,7 @@ func TestEachItemReportsItsOwnEffect(t *testing.T) {
 	}, b.ack(t, items...))
 }
 
-func TestARequestThatSettlesNothingInAnOutageIsUnavailable(t *testing.T) {
+func TestRequestIsUnavailableIfNoItemSucceedsDuringAnOutage(t *testing.T) {
 	t.Parallel()
 	for text, failure := range map[string]error{
 		"the disk of the database is full": &pgconn.PgError{Severity: "ERROR", Code: "53100", Message: "no space"},
@@ -291,7 +291,7 @@ func TestARequestThatSettlesNothingInAnOutageIsUnavailable(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := setup(t)
-			b.store.errs[pid1], b.store.wholeErr = slices.Repeat([]error{failure}, 1000), slices.Repeat([]error{failure}, 1000)
+			b.store.errs[pid1], b.store.fullErr = slices.Repeat([]error{failure}, 1000), slices.Repeat([]error{failure}, 1000)
 			b.delivered(pid1, "whole", 7, "a")
 			for _, lease := range []string{"w", "whole"} {
 				rs, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: []wire.AckItem{item("a", pid1, wire.AckCompleted, lease)}})
@@ -300,7 +300,7 @@ func TestARequestThatSettlesNothingInAnOutageIsUnavailable(t *testing.T) {
 				require.Equal(t, text, rs[0].Detail)
 			}
 			rs := b.ack(t, item("b", pid2, wire.AckCompleted, "w"), item("a", pid1, wire.AckCompleted, "w"))
-			require.True(t, rs[0].Success, "one settled item makes it a result, and no error")
+			require.True(t, rs[0].Success, "one successful item prevents the error")
 			require.Equal(t, text, rs[1].Detail)
 		})
 	}
@@ -319,7 +319,7 @@ func TestAMalformedPartitionIDFailsItsItemOnly(t *testing.T) {
 	require.Equal(t, `invalid input syntax for type uuid: ""`, b.ack(t, bad)[0].Error)
 }
 
-func TestAFailingGroupLeavesTheOthersAlone(t *testing.T) {
+func TestFailingGroupDoesNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	many := func(err error) (errs []error) {
 		for range 1000 {
@@ -334,11 +334,11 @@ func TestAFailingGroupLeavesTheOthersAlone(t *testing.T) {
 		text  string
 		calls int // 0 means more than one
 	}{
-		"no connection":      {many(fmt.Errorf("ack: %w", pgdb.ErrPool)), "pool", 0},
-		"aborted for good":   {many(aborted), "could not serialize", 0},
-		"aborted in passing": {[]error{aborted, aborted}, "", 3},
-		"lost answer":        {many(fmt.Errorf("ack: %w", context.DeadlineExceeded)), "the database did not answer in time", 1},
-		"refused":            {many(rejected), "data exception", 1},
+		"no connection":       {many(fmt.Errorf("ack: %w", pgdb.ErrPool)), "pool", 0},
+		"aborted every time":  {many(aborted), "could not serialize", 0},
+		"aborted temporarily": {[]error{aborted, aborted}, "", 3},
+		"lost response":       {many(fmt.Errorf("ack: %w", context.DeadlineExceeded)), "the database did not answer in time", 1},
+		"refused":             {many(rejected), "data exception", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -359,7 +359,7 @@ func TestAFailingGroupLeavesTheOthersAlone(t *testing.T) {
 	}
 }
 
-func TestDeadLetterHandOff(t *testing.T) {
+func TestAckStoresDeadLetter(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.outcomes[pid1] = store.AckOutcome{OK: true, DLQ: true, Offset: 7, Worker: "w"}
@@ -371,14 +371,14 @@ func TestDeadLetterHandOff(t *testing.T) {
 		{Index: 1, TransactionID: "x", Success: true, LeaseReleased: true, Unapplied: true},
 		{Index: 2, TransactionID: "poison", Success: true, LeaseReleased: true, DLQ: true},
 	}, b.ack(t, item("head", pid1, wire.AckCompleted, "w"), early, poison))
-	require.Len(t, b.store.letters, 1)
-	require.Equal(t, "poison", b.store.letters[0].TransactionID)
-	require.Equal(t, "boom", b.store.letters[0].Error)
-	require.Equal(t, "w", b.store.letters[0].Worker)
+	require.Len(t, b.store.deadLetters, 1)
+	require.Equal(t, "poison", b.store.deadLetters[0].TransactionID)
+	require.Equal(t, "boom", b.store.deadLetters[0].Error)
+	require.Equal(t, "w", b.store.deadLetters[0].Worker)
 	require.Equal(t, []ended{{tenant, pid1, "g", false}}, b.ended)
 }
 
-func TestARejectedHandOffFailsTheItemThatAskedForIt(t *testing.T) {
+func TestRejectedDeadLetterFailsItsItem(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.segmentFound = false
@@ -404,7 +404,7 @@ func TestOnlyAReleasedPartitionIsAnnounced(t *testing.T) {
 	require.Equal(t, []ended{{tenant, pid1, "g", true}, {tenant, pid2, "g", false}}, b.ended)
 }
 
-func TestAClientThatLeavesDoesNotStopItsAcks(t *testing.T) {
+func TestDisconnectDoesNotInterruptAcks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -519,7 +519,7 @@ func TestExtendFailsWithItsCause(t *testing.T) {
 	})
 }
 
-func TestARenewalQueuesBehindASearchAsLongAsForASlot(t *testing.T) {
+func TestRenewalWaitsForASearchUpToMaxWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, end := setup(t), make(chan struct{})
@@ -530,7 +530,7 @@ func TestARenewalQueuesBehindASearchAsLongAsForASlot(t *testing.T) {
 		_, err := b.svc.Extend(t.Context(), tenant, "other", 30)
 		require.ErrorIs(t, err, ack.ErrOverloaded)
 		close(end)
-		require.NoError(t, <-first, "a search that has begun is waited for")
+		require.NoError(t, <-first, "a renewal waits for a search that has started")
 		time.Sleep(time.Minute) // let the pauses after the searches end
 	})
 }

@@ -9,7 +9,7 @@ import (
 // partition id are counted without a queue.
 func (s *Service) count(results []wire.AckResult, groups []*group) {
 	var t collector.Tally
-	nameless := len(results)
+	withoutQueue := len(results)
 	for _, g := range groups {
 		var n collector.Counts
 		for _, i := range g.items {
@@ -19,11 +19,11 @@ func (s *Service) count(results []wire.AckResult, groups []*group) {
 				n.AckFailed++
 			}
 		}
-		nameless -= len(g.items)
+		withoutQueue -= len(g.items)
 		t.Add(s.Partitions.Queue(g.partition), &n)
 	}
-	if nameless > 0 {
-		t.Add(collector.Key{}, &collector.Counts{AckFailed: int64(nameless)})
+	if withoutQueue > 0 {
+		t.Add(collector.Key{}, &collector.Counts{AckFailed: int64(withoutQueue)})
 	}
 	s.Counters.AddTally(&t, &collector.Counts{AckRequests: 1})
 }

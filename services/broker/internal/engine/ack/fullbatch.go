@@ -12,11 +12,11 @@ import (
 )
 
 // fullBatch is the report of an ack that completed its whole batch.
-var wholeBatch = store.AckReport{AckOutcome: store.AckOutcome{OK: true, Released: true}}
+var fullBatch = store.AckReport{AckOutcome: store.AckOutcome{OK: true, Released: true}}
 
 // classify separates full batches from the other groups. A full batch has only completed items, and
 // either matches a batch that this broker delivered or looks like another broker's batch.
-func (s *Service) sort(groups []*group) (whole, rest []*group) {
+func (s *Service) classify(groups []*group) (full, rest []*group) {
 	shared := cursorsOf(groups)
 	for _, g := range groups {
 		ok := g.lease != "" && !shared[store.CursorKey{PartitionID: g.partition, Group: g.group}] && g.completed()
@@ -25,19 +25,19 @@ func (s *Service) sort(groups []*group) (whole, rest []*group) {
 			g.foreign = !ok && s.foreign(g)
 		}
 		if ok || g.foreign {
-			whole = append(whole, g)
+			full = append(full, g)
 		} else {
 			rest = append(rest, g)
 		}
 	}
-	return whole, rest
+	return full, rest
 }
 
 // foreign reports whether a group is probably a full batch that another broker delivered. The
 // database makes the final check. A single message does not qualify, because it is just as likely
 // to be part of a larger batch.
 func (s *Service) foreign(g *group) bool {
-	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.piecemeal.Contains(g.lease) &&
+	return len(g.hashes) > 1 && s.Registry.Foreign(g.lease) && !s.partial.Contains(g.lease) &&
 		(g.offsets == nil || store.Consecutive(g.offsets))
 }
 
@@ -70,27 +70,27 @@ func cursorsOf(groups []*group) map[store.CursorKey]bool {
 
 // commit moves the cursors of full batches to their ends. It returns the groups that must be
 // retried by hash. An error means that nothing was changed.
-func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.AckResult, whole []*group) (again []*group, err error) {
-	if len(whole) == 0 {
+func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.AckResult, full []*group) (again []*group, err error) {
+	if len(full) == 0 {
 		return nil, nil
 	}
-	batches := make([]store.AckRow, len(whole))
-	for i, g := range whole {
+	batches := make([]store.AckRow, len(full))
+	for i, g := range full {
 		batches[i] = g.row()
 	}
-	verdicts, err := s.Batches.Ack(ctx, batches)
+	outcomes, err := s.Batches.Ack(ctx, batches)
 	if err != nil {
-		s.putBack(whole...)
+		s.putBack(full...)
 		return nil, err
 	}
 	overloaded := 0
-	for i, g := range whole {
-		switch v := verdicts[i]; v.State {
+	for i, g := range full {
+		switch v := outcomes[i]; v.State {
 		case ackfusion.Committed:
-			g.accept(results, &wholeBatch)
+			g.accept(results, &fullBatch)
 			s.released(tenant, g, true)
 		case ackfusion.Rejected:
-			s.piecemeal.Add(g.lease, struct{}{})
+			s.partial.Add(g.lease, struct{}{})
 			again = append(again, g)
 		case ackfusion.Unknown:
 			if g.foreign { // the batch's end is unknown, so the cursor cannot show whether it committed
@@ -106,7 +106,7 @@ func (s *Service) commit(ctx context.Context, tenant uuid.UUID, results []wire.A
 			}
 		}
 	}
-	if overloaded == len(whole) {
+	if overloaded == len(full) {
 		return nil, ErrOverloaded
 	}
 	return again, nil

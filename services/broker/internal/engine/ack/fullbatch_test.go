@@ -50,7 +50,7 @@ func done(results []wire.AckResult) bool {
 	return true
 }
 
-func TestAWholeBatchIsOneMoveOfTheCursor(t *testing.T) {
+func TestFullBatchIsOneCursorUpdate(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a", "b")
@@ -61,16 +61,16 @@ func TestAWholeBatchIsOneMoveOfTheCursor(t *testing.T) {
 	require.Equal(t, [][]store.AckRow{
 		{{PartitionID: pid1, Group: "g", Worker: "w", End: 7, Count: 2}},
 		{{PartitionID: pid2, Group: "g", Worker: "w", End: 9, Count: 1}},
-	}, b.store.whole)
+	}, b.store.full)
 	require.Equal(t, []ended{{tenant, pid1, "g", true}, {tenant, pid2, "g", true}}, b.ended)
 	_, ok := b.registry.Partitions("w")
 	require.False(t, ok)
 }
 
-func TestWhatIsNotAWholeBatchGoesByItsHashes(t *testing.T) {
+func TestPartialBatchIsAckedByHash(t *testing.T) {
 	t.Parallel()
 	for name, items := range map[string][]wire.AckItem{
-		"a part":                   {item("a", pid1, wire.AckCompleted, "w")},
+		"partial batch":            {item("a", pid1, wire.AckCompleted, "w")},
 		"a negative status":        {item("a", pid1, wire.AckCompleted, "w"), item("b", pid1, wire.AckFailed, "w")},
 		"a repeated id":            {item("a", pid1, wire.AckCompleted, "w"), item("b", pid1, wire.AckCompleted, "w"), item("a", pid1, wire.AckCompleted, "w")},
 		"no lease":                 {item("a", pid1, wire.AckCompleted, ""), item("b", pid1, wire.AckCompleted, "")},
@@ -81,25 +81,25 @@ func TestWhatIsNotAWholeBatchGoesByItsHashes(t *testing.T) {
 			b := setup(t)
 			b.delivered(pid1, "w", 7, "a", "b")
 			b.ack(t, items...)
-			require.Empty(t, b.store.whole)
+			require.Empty(t, b.store.full)
 			require.False(t, b.known(pid1, "w", "a", "b"), "the cursor may have moved")
 		})
 	}
 }
 
-func TestAStrangersAckForgetsNoBatch(t *testing.T) {
+func TestAckWithAnotherLeaseKeepsTheRegistryEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a", "b")
 	b.store.rejected = map[uuid.UUID]string{pid1: "invalid or expired lease"}
 	b.ack(t, item("a", pid1, wire.AckCompleted, "x"), item("b", pid1, wire.AckCompleted, "x"))
-	require.Len(t, b.store.calls, 1, "refused, it goes by its hashes")
+	require.Len(t, b.store.calls, 1, "a rejected batch is retried by hash")
 	b.ack(t, item("c", pid1, wire.AckCompleted, "x"), item("d", pid1, wire.AckCompleted, "x"))
-	require.Len(t, b.store.whole, 1, "and so does the next part, at once")
+	require.Len(t, b.store.full, 1, "the next ack of that lease goes straight to the hash path")
 	require.True(t, b.known(pid1, "w", "a", "b"))
 }
 
-func TestABatchOfAnotherBrokerIsNamedByItsHashes(t *testing.T) {
+func TestForeignBatchIsSentWithItsHashes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	one, two := item("a", pid1, wire.AckCompleted, "w"), item("b", pid1, wire.AckCompleted, "w")
@@ -109,21 +109,21 @@ func TestABatchOfAnotherBrokerIsNamedByItsHashes(t *testing.T) {
 	b.ack(t, one)
 	require.Equal(t, [][]store.AckRow{
 		{{PartitionID: pid1, Group: "g", Worker: "w", Count: 2, Hashes: [][16]byte{segment.Hash("a"), segment.Hash("b")}}},
-	}, b.store.whole, "not one message")
+	}, b.store.full, "a single message is not treated as a full batch")
 
-	b.store.wholeErr = []error{context.DeadlineExceeded}
+	b.store.fullErr = []error{context.DeadlineExceeded}
 	b.store.outcomes[pid1], b.store.committed = store.AckOutcome{Error: "invalid or expired lease"}, 5
 	for _, r := range b.ack(t, one, two) {
-		require.False(t, r.Success, "after a lost answer no cursor proves a batch whose end is not known")
+		require.False(t, r.Success, "the cursor cannot resolve a lost response if the batch's end is unknown")
 	}
 }
 
-func TestAWholeBatchMayCarryItsOffsets(t *testing.T) {
+func TestFullBatchMayIncludeOffsets(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		lease   string
 		offsets []int64 // offsets of the items a and b
-		whole   bool
+		full    bool
 	}{
 		"known here":        {"w", []int64{6, 7}, true},
 		"swapped":           {"w", []int64{7, 6}, false},
@@ -141,17 +141,17 @@ func TestAWholeBatchMayCarryItsOffsets(t *testing.T) {
 				items[i].Offset, items[i].HasOffset = c.offsets[i], true
 			}
 			b.ack(t, items...)
-			if !c.whole {
-				require.Empty(t, b.store.whole)
+			if !c.full {
+				require.Empty(t, b.store.full)
 				return
 			}
 			require.Empty(t, b.store.calls)
-			require.EqualValues(t, 7, b.store.whole[0][0].End)
+			require.EqualValues(t, 7, b.store.full[0][0].End)
 		})
 	}
 }
 
-func TestARejectedBatchGoesByItsHashes(t *testing.T) {
+func TestRejectedBatchIsRetriedByHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
@@ -166,7 +166,7 @@ func TestARejectedBatchGoesByItsHashes(t *testing.T) {
 
 // An ack by hash cannot tell whether its own earlier attempt ended the lease. Without reading the
 // cursor, it would report a committed batch as rejected.
-func TestALostAnswerIsLookedUp(t *testing.T) {
+func TestLostResponseIsResolvedByReadingTheCursor(t *testing.T) {
 	t.Parallel()
 	lost := fmt.Errorf("ack batch: %w", context.DeadlineExceeded)
 	gone := store.AckOutcome{Error: "invalid or expired lease"}
@@ -184,10 +184,10 @@ func TestALostAnswerIsLookedUp(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			b.delivered(pid1, "w", 7, "a")
-			b.store.wholeErr = []error{lost}
+			b.store.fullErr = []error{lost}
 			b.store.outcomes[pid1], b.store.committed = c.byHash, c.committed
 			require.Equal(t, []wire.AckResult{c.want}, b.ack(t, item("a", pid1, wire.AckCompleted, "w")))
-			require.Len(t, b.store.whole, 1)
+			require.Len(t, b.store.full, 1)
 			require.Len(t, b.store.calls, 1)
 			if c.want.LeaseReleased {
 				require.Equal(t, []ended{{tenant, pid1, "g", false}}, b.ended, "rule 11: it may be late, and about an earlier lease")
@@ -196,29 +196,29 @@ func TestALostAnswerIsLookedUp(t *testing.T) {
 	}
 }
 
-func TestAFailedBatchFailsItsItemsAndCanBeTriedAgain(t *testing.T) {
+func TestFailedBatchFailsItsItemsAndCanBeRetried(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
 	b.delivered(pid2, "w", 7, "b")
-	b.store.wholeErr = []error{&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}}
+	b.store.fullErr = []error{&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}}
 	rs := b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckCompleted, "w"))
 	require.Equal(t, wire.AckResult{TransactionID: "a", Error: "data exception"}, rs[0])
 	require.True(t, done(rs[1:]))
 	require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
-	require.Len(t, b.store.whole, 3)
+	require.Len(t, b.store.full, 3)
 	require.Empty(t, b.store.calls)
 }
 
-func TestAnAbortedBatchIsTriedAgain(t *testing.T) {
+func TestAbortedBatchIsRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		b.delivered(pid1, "w", 7, "a")
 		aborted := &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
-		b.store.wholeErr = []error{aborted, aborted}
+		b.store.fullErr = []error{aborted, aborted}
 		require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
-		require.Len(t, b.store.whole, 3)
+		require.Len(t, b.store.full, 3)
 	})
 }
 
@@ -240,23 +240,23 @@ func (b *bundle) fill(t *testing.T) (free func()) {
 	}
 }
 
-func TestOverloadForgetsNoBatch(t *testing.T) {
+func TestOverloadKeepsTheRegistryEntry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
-	whole, part := item("a", pid1, wire.AckCompleted, "w"), item("x", pid2, wire.AckCompleted, "w")
+	full, part := item("a", pid1, wire.AckCompleted, "w"), item("x", pid2, wire.AckCompleted, "w")
 	free := b.fill(t)
-	for _, items := range [][]wire.AckItem{{whole}, {whole, part}} {
+	for _, items := range [][]wire.AckItem{{full}, {full, part}} {
 		_, err := b.svc.Ack(t.Context(), tenant, wire.AckRequest{Items: items})
 		require.ErrorIs(t, err, ack.ErrOverloaded)
 	}
 	free()
-	require.True(t, done(b.ack(t, whole)))
-	require.Len(t, b.store.whole, 1)
+	require.True(t, done(b.ack(t, full)))
+	require.Len(t, b.store.full, 1)
 }
 
 // Once part of a request is committed, overload fails only the remaining items.
-func TestOverloadAfterAPartWasDone(t *testing.T) {
+func TestOverloadAfterAPartialCommitFailsOnlyTheRest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w", 7, "a")
@@ -294,7 +294,7 @@ func (f thenFull) Ack(ctx context.Context, batches []store.AckRow) ([]ackfusion.
 	return results, err
 }
 
-func TestWithoutARegistryAcksGoByTheirHashes(t *testing.T) {
+func TestAcksUseHashesWithoutARegistry(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.svc.Registry = (*leases.Registry)(nil)
@@ -309,7 +309,7 @@ func (committing) Ack(_ context.Context, batches []store.AckRow) ([]ackfusion.Re
 }
 
 // This measures the cost of an ack without its database transaction.
-func BenchmarkAckOfAWholeBatch(b *testing.B) {
+func BenchmarkAckOfAFullBatch(b *testing.B) {
 	for _, n := range []int{1, 100} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			s := build(b)
@@ -334,13 +334,13 @@ func BenchmarkAckOfAWholeBatch(b *testing.B) {
 	}
 }
 
-func TestTheStepsOfARequestWaitOutOneOutageTogether(t *testing.T) {
+func TestStepsOfARequestShareOneDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		b.delivered(pid1, "w", 7, "a")
 		outage := slices.Repeat([]error{pgdb.ErrPool}, 1000)
-		b.store.wholeErr, b.store.errs[pid2] = outage, outage
+		b.store.fullErr, b.store.errs[pid2] = outage, outage
 		began := time.Now()
 		for _, r := range b.ack(t, item("a", pid1, wire.AckCompleted, "w"), item("b", pid2, wire.AckFailed, "w")) {
 			require.False(t, r.Success)
@@ -348,8 +348,8 @@ func TestTheStepsOfARequestWaitOutOneOutageTogether(t *testing.T) {
 		}
 		require.LessOrEqual(t, time.Since(began), ack.DeadlineDefault)
 
-		b.store.wholeErr = nil
+		b.store.fullErr = nil
 		require.True(t, done(b.ack(t, item("a", pid1, wire.AckCompleted, "w"))))
-		require.Len(t, b.store.whole, 1, "the batch was remembered")
+		require.Len(t, b.store.full, 1, "the batch was remembered")
 	})
 }

@@ -60,7 +60,7 @@ type group struct {
 func split(items []wire.AckItem, results []wire.AckResult) []*group {
 	var groups []*group
 	byKey := make(map[groupKey]*group)
-	room := group{
+	backing := group{
 		items: make([]int, 0, len(items)), hashes: make([][16]byte, 0, len(items)), statuses: make([]store.AckStatus, 0, len(items)),
 	}
 	var g *group // the group of the previous item
@@ -75,7 +75,7 @@ func split(items []wire.AckItem, results []wire.AckResult) []*group {
 			}
 			key := groupKey{id, it.LeaseID, it.Group}
 			if g = byKey[key]; g == nil {
-				g = &group{groupKey: key, items: room.items[i:i], hashes: room.hashes[i:i], statuses: room.statuses[i:i]}
+				g = &group{groupKey: key, items: backing.items[i:i], hashes: backing.hashes[i:i], statuses: backing.statuses[i:i]}
 				byKey[key] = g
 				groups = append(groups, g)
 			}
@@ -172,7 +172,7 @@ func (s *Service) runGroup(
 	s.Admission.Commit()
 	g.accept(results, &out)
 	if out.DLQ {
-		s.handOff(ctx, deadline, items, results, g, &out)
+		s.storeDeadLetter(ctx, deadline, items, results, g, &out)
 	}
 	if out.Released {
 		s.Late.Forget(g.lateLease())
@@ -218,14 +218,14 @@ func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, rej
 		return err
 	})
 	if err == nil && found && committed >= g.batch.End {
-		return wholeBatch, nil
+		return fullBatch, nil
 	}
 	return rejection, err
 }
 
-// handOff stores the dead letter that an ack produced and updates the results. On success the lease
+// storeDeadLetter stores the dead letter that an ack produced and updates the results. On success the lease
 // ends. Otherwise the item that caused the dead letter fails.
-func (s *Service) handOff(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
+func (s *Service) storeDeadLetter(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
 	head := out.Effects.Head()
 	rejection, err := s.Letters.File(ctx, deadline, deadletter.Poison{
 		PartitionID: g.partition, Group: g.group, Worker: out.Worker, Offset: out.Offset,

@@ -14,7 +14,7 @@ import (
 
 // The request mixes items of several partitions and leases in random order, with some adjacent
 // runs.
-func TestItemsAreGroupedWhereverTheyStand(t *testing.T) {
+func TestItemsAreGroupedInAnyOrder(t *testing.T) {
 	t.Parallel()
 	ids := []string{uuid.NewString(), uuid.NewString(), uuid.NewString(), "none"}
 	for seed := range uint64(200) {

@@ -38,7 +38,7 @@ var ErrUnavailable = errors.New("database unavailable")
 const DeadlineDefault = 10 * time.Second
 
 // partialLeases is the capacity of Service.partial.
-const piecemealLeases = 1024
+const partialLeases = 1024
 
 // Store is the part of the store that a Service needs.
 type Store interface {
@@ -87,7 +87,7 @@ type Service struct {
 	finder   *fusion.Batcher[string, []store.CursorKey]
 	// partial holds the leases for which an ack was not a full batch. Their later acks cannot be
 	// full batches either, so they skip that path.
-	piecemeal *lru.Cache[string, struct{}]
+	partial *lru.Cache[string, struct{}]
 	// failures limits the log rate during an outage. The metrics count every failure.
 	failures rate.Sometimes
 }
@@ -98,12 +98,12 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create ack metrics: %w", err)
 	}
-	piecemeal, err := lru.New[string, struct{}](piecemealLeases)
+	partial, err := lru.New[string, struct{}](partialLeases)
 	if err != nil {
 		return nil, fmt.Errorf("create the memory of leases: %w", err)
 	}
 	s := &Service{
-		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, piecemeal: piecemeal,
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial,
 		failures: rate.Sometimes{Interval: time.Second},
 	}
 	s.finder = fusion.NewBatcher(fusion.Policy[string, []store.CursorKey]{Flush: s.findLeases})
@@ -146,21 +146,21 @@ func unavailable(results []wire.AckResult, groups []*group) error {
 // a group that shares its cursor is never treated as a full batch. The two steps by hash share a
 // deadline, and an outage that lasts through the first step ends the request.
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, items []wire.AckItem, results []wire.AckResult, groups []*group) error {
-	whole, rest := s.sort(groups)
+	full, rest := s.classify(groups)
 	deadline := time.Now().Add(s.deadline)
 	var calls dbcall.RetrySeries
 	if err := s.byHash(ctx, &calls, deadline, tenant, items, results, rest); err != nil {
-		s.putBack(whole...)
+		s.putBack(full...)
 		return err
 	}
 	if outage := calls.Outage(); outage != nil {
-		for _, g := range whole {
+		for _, g := range full {
 			s.fail(ctx, results, g, outage)
 		}
 		return nil
 	}
-	undone := whole
-	again, err := s.commit(ctx, tenant, results, whole)
+	undone := full
+	again, err := s.commit(ctx, tenant, results, full)
 	if err == nil {
 		undone = again
 		err = s.byHash(context.WithoutCancel(ctx), &calls, deadline, tenant, items, results, again)

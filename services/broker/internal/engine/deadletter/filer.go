@@ -58,15 +58,15 @@ func NewFiler(s Store, r *segment.Reader, l *slog.Logger) *Filer {
 // deadline. It returns an error text for the client if the message was rejected, and an error if
 // the database failed.
 func (f *Filer) File(ctx context.Context, deadline time.Time, p Poison) (rejection string, err error) {
-	letter, rejection, err := f.letter(ctx, deadline, p)
+	dead, rejection, err := f.read(ctx, deadline, p)
 	if rejection != "" || err != nil {
 		return rejection, err
 	}
-	return f.head(ctx, deadline, letter)
+	return f.insert(ctx, deadline, dead)
 }
 
 // read builds the dead letter from the message's segment.
-func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store.DeadLetter, string, error) {
+func (f *Filer) read(ctx context.Context, deadline time.Time, p Poison) (store.DeadLetter, string, error) {
 	var seg store.Segment
 	var found bool
 	err := dbcall.RetryRead(ctx, deadline, func(ctx context.Context) error {
@@ -95,10 +95,10 @@ func (f *Filer) letter(ctx context.Context, deadline time.Time, p Poison) (store
 
 // insert stores the dead letter. It retries after a lost response. If the retry finds the lease
 // gone, the first attempt has committed.
-func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadLetter) (rejection string, err error) {
+func (f *Filer) insert(ctx context.Context, deadline time.Time, dead store.DeadLetter) (rejection string, err error) {
 	ctx, lost := pgdb.Until(ctx, deadline), false
 	for attempt := 0; ; attempt++ {
-		out, err := f.store.DLQHead(ctx, letter)
+		out, err := f.store.DLQHead(ctx, dead)
 		if err == nil {
 			if !out.OK && !lost {
 				return out.Error, nil
@@ -106,7 +106,7 @@ func (f *Filer) head(ctx context.Context, deadline time.Time, letter store.DeadL
 			return "", nil
 		}
 		if !dbcall.Definite(err) {
-			if !store.Ambiguous(err) || letter.Worker == "" {
+			if !store.Ambiguous(err) || dead.Worker == "" {
 				return "", fmt.Errorf("file poison message: %w", err)
 			}
 			lost = true

@@ -28,11 +28,11 @@ const leaseGone = "invalid or expired lease"
 
 // fakeStore holds one segment and returns a list of responses from DLQHead.
 type fakeStore struct {
-	segment store.Segment
-	found   bool
-	segErrs []error
-	answers []any // error or store.DLQOutcome
-	letters []store.DeadLetter
+	segment     store.Segment
+	found       bool
+	segErrs     []error
+	responses   []any // error or store.DLQOutcome
+	deadLetters []store.DeadLetter
 }
 
 func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment, bool, error) {
@@ -45,12 +45,12 @@ func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment,
 }
 
 func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {
-	f.letters = append(f.letters, d)
-	if len(f.answers) == 0 {
+	f.deadLetters = append(f.deadLetters, d)
+	if len(f.responses) == 0 {
 		return store.DLQOutcome{OK: true}, nil
 	}
-	a := f.answers[0]
-	f.answers = f.answers[1:]
+	a := f.responses[0]
+	f.responses = f.responses[1:]
 	if err, ok := a.(error); ok {
 		return store.DLQOutcome{}, err
 	}
@@ -75,7 +75,7 @@ func setup(t *testing.T) (*fakeStore, *deadletter.Filer, deadletter.Poison) {
 
 func soon() time.Time { return time.Now().Add(time.Second) }
 
-func TestTheMessageIsFiledAsItWasSent(t *testing.T) {
+func TestDeadLetterKeepsTheOriginalMessage(t *testing.T) {
 	t.Parallel()
 	f, filer, p := setup(t)
 	p.Reason = "boom"
@@ -85,7 +85,7 @@ func TestTheMessageIsFiledAsItWasSent(t *testing.T) {
 	require.Equal(t, []store.DeadLetter{{
 		PartitionID: uuid.UUID{1}, Group: "g", Worker: "w", Offset: 41, MessageID: uuid.UUID{9},
 		TransactionID: "poison", Payload: []byte(`{"a":"\u0000"}`), Error: "boom",
-	}}, f.letters)
+	}}, f.deadLetters)
 }
 
 func TestReasons(t *testing.T) {
@@ -94,10 +94,10 @@ func TestReasons(t *testing.T) {
 		errors []string // one completed item, then failed items; the last one is dead-lettered
 		want   string
 	}{
-		"of the poison message":             {[]string{"", "other", "mine"}, "mine"},
-		"the first, when it gave none":      {[]string{"completed", "", "first", "second", ""}, "first"},
-		"the default, when nobody gave one": {[]string{"", ""}, "Retries exhausted"},
-		"without what a text cannot hold":   {[]string{"", "a\x00b\xffc"}, "ab\uFFFDc"},
+		"of the poison message":                            {[]string{"", "other", "mine"}, "mine"},
+		"the first reason, if the poison message has none": {[]string{"completed", "", "first", "second", ""}, "first"},
+		"the default, if no item has a reason":             {[]string{"", ""}, "Retries exhausted"},
+		"invalid bytes are removed":                        {[]string{"", "a\x00b\xffc"}, "ab\uFFFDc"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -107,7 +107,7 @@ func TestReasons(t *testing.T) {
 			})
 			_, err := filer.File(t.Context(), soon(), p)
 			require.NoError(t, err)
-			require.Equal(t, c.want, f.letters[0].Error)
+			require.Equal(t, c.want, f.deadLetters[0].Error)
 		})
 	}
 }
@@ -116,21 +116,21 @@ func TestOutcomes(t *testing.T) {
 	t.Parallel()
 	ok, gone := store.DLQOutcome{OK: true}, store.DLQOutcome{Error: leaseGone}
 	for name, c := range map[string]struct {
-		prepare   func(*fakeStore, *deadletter.Poison)
-		rejection string
-		err       error
-		letters   int
+		prepare     func(*fakeStore, *deadletter.Poison)
+		rejection   string
+		err         error
+		deadLetters int
 	}{
 		"segment gone":    {func(f *fakeStore, _ *deadletter.Poison) { f.found = false }, "dlq rejected", nil, 0},
 		"segment corrupt": {func(f *fakeStore, _ *deadletter.Poison) { f.segment.Blob = f.segment.Blob[:9] }, "dlq rejected", nil, 0},
-		"aborts in passing": {func(f *fakeStore, _ *deadletter.Poison) {
+		"temporary aborts": {func(f *fakeStore, _ *deadletter.Poison) {
 			f.segErrs = []error{errAborted, errLost}
-			f.answers = []any{errAborted, ok}
+			f.responses = []any{errAborted, ok}
 		}, "", nil, 2},
-		"lease gone":                        {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{gone} }, leaseGone, nil, 1},
-		"lost answer, filed the first time": {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{errLost, gone} }, "", nil, 2},
-		"refused":                           {func(f *fakeStore, _ *deadletter.Poison) { f.answers = []any{errRejected} }, "", errRejected, 1},
-		"segment unreadable":                {func(f *fakeStore, _ *deadletter.Poison) { f.segErrs = []error{errRejected} }, "", errRejected, 0},
+		"lease gone": {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{gone} }, leaseGone, nil, 1},
+		"lost response, stored by the first attempt": {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errLost, gone} }, "", nil, 2},
+		"refused":            {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errRejected} }, "", errRejected, 1},
+		"segment unreadable": {func(f *fakeStore, _ *deadletter.Poison) { f.segErrs = []error{errRejected} }, "", errRejected, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -140,7 +140,7 @@ func TestOutcomes(t *testing.T) {
 				rejection, err := filer.File(t.Context(), soon(), p)
 				require.ErrorIs(t, err, c.err)
 				require.Equal(t, c.rejection, rejection)
-				require.Len(t, f.letters, c.letters)
+				require.Len(t, f.deadLetters, c.deadLetters)
 			})
 		})
 	}
@@ -151,11 +151,11 @@ func TestAttemptsEndAtTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, filer, p := setup(t)
 		for range 1000 {
-			f.answers = append(f.answers, errAborted)
+			f.responses = append(f.responses, errAborted)
 		}
 		_, err := filer.File(t.Context(), soon(), p)
 		require.ErrorIs(t, err, errAborted)
-		require.NotEmpty(t, f.answers)
-		require.Greater(t, len(f.letters), 3)
+		require.NotEmpty(t, f.responses)
+		require.Greater(t, len(f.deadLetters), 3)
 	})
 }

@@ -19,17 +19,17 @@ import (
 
 // fakeReplayStore returns its list of responses, and after that reports success.
 type fakeReplayStore struct {
-	answers []any // error or store.Replayed
-	calls   []store.Replay
+	responses []any // error or store.Replayed
+	calls     []store.Replay
 }
 
 func (f *fakeReplayStore) DLQReplay(_ context.Context, r store.Replay) (store.Replayed, error) {
 	f.calls = append(f.calls, r)
-	if len(f.answers) == 0 {
+	if len(f.responses) == 0 {
 		return store.Replayed{Result: store.ReplayMoved, Offset: 7}, nil
 	}
-	a := f.answers[0]
-	f.answers = f.answers[1:]
+	a := f.responses[0]
+	f.responses = f.responses[1:]
 	if err, failed := a.(error); failed {
 		return store.Replayed{}, err
 	}
@@ -40,27 +40,27 @@ type woken []string
 
 func (w *woken) Wake(_ uuid.UUID, queue, partition string) { *w = append(*w, queue+"/"+partition) }
 
-func setupReplayer(t *testing.T, answers ...any) (*deadletter.Replayer, *fakeReplayStore, *woken) {
+func setupReplayer(t *testing.T, responses ...any) (*deadletter.Replayer, *fakeReplayStore, *woken) {
 	t.Helper()
 	packer, err := segment.NewPacker(segment.DefaultLevel)
 	require.NoError(t, err)
-	f, w := &fakeReplayStore{answers: answers}, &woken{}
+	f, w := &fakeReplayStore{responses: responses}, &woken{}
 	return deadletter.NewReplayer(0, deadletter.ReplayDeps{Store: f, Packer: packer, IDs: mint.NewSource(), Announcer: w}), f, w
 }
 
-var letter = store.Letter{ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Payload: []byte(`{"a":1}`)}
+var dead = store.Letter{ID: uuid.MustParse("0190b7a4-0000-7000-8000-000000000001"), Payload: []byte(`{"a":1}`)}
 
 func move() deadletter.Move {
-	return deadletter.Move{Tenant: store.DefaultTenant(), ProducerSub: "me", Letter: letter, Queue: "q", Partition: "p"}
+	return deadletter.Move{Tenant: store.DefaultTenant(), ProducerSub: "me", Letter: dead, Queue: "q", Partition: "p"}
 }
 
-func TestAMoveIsAPushOfOneMessage(t *testing.T) {
+func TestReplayPushesOneMessage(t *testing.T) {
 	t.Parallel()
 	s, f, w := setupReplayer(t)
 	out, err := s.Move(t.Context(), move())
 	require.NoError(t, err)
 	require.Equal(t, store.Replayed{Result: store.ReplayMoved, Offset: 7}, out.Replayed)
-	require.Equal(t, "dlq:"+letter.ID.String(), out.TransactionID)
+	require.Equal(t, "dlq:"+dead.ID.String(), out.TransactionID)
 	require.Equal(t, woken{"q/p"}, *w)
 	require.Len(t, f.calls, 1)
 	want := segment.Hash(out.TransactionID)
@@ -69,10 +69,10 @@ func TestAMoveIsAPushOfOneMessage(t *testing.T) {
 	require.NoError(t, err)
 	frame, err := reader.Frame(f.calls[0].Blob, 0)
 	require.NoError(t, err)
-	require.Equal(t, segment.Frame{MessageID: out.MessageID, TransactionID: out.TransactionID, ProducerSub: "me", Payload: letter.Payload}, frame)
+	require.Equal(t, segment.Frame{MessageID: out.MessageID, TransactionID: out.TransactionID, ProducerSub: "me", Payload: dead.Payload}, frame)
 }
 
-func TestNothingIsAnnouncedThatWasNotMoved(t *testing.T) {
+func TestUnsuccessfulReplayIsNotAnnounced(t *testing.T) {
 	t.Parallel()
 	for _, result := range []store.ReplayResult{store.ReplayDuplicate, store.ReplayGone} {
 		s, _, w := setupReplayer(t, store.Replayed{Result: result, Offset: 3})
@@ -84,7 +84,7 @@ func TestNothingIsAnnouncedThatWasNotMoved(t *testing.T) {
 	}
 }
 
-func TestMovesThatSurelyFailedAreRepeated(t *testing.T) {
+func TestAbortedReplayIsRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		aborted := fmt.Errorf("replay: %w", &pgconn.PgError{Severity: "ERROR", Code: "40P01"})
@@ -98,7 +98,7 @@ func TestMovesThatSurelyFailedAreRepeated(t *testing.T) {
 	})
 }
 
-func TestOtherFailuresAreNot(t *testing.T) {
+func TestOtherReplayFailuresAreNotRetried(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]error{
 		"lost":    fmt.Errorf("replay: %w", context.DeadlineExceeded),

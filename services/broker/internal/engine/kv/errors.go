@@ -31,10 +31,10 @@ func paused() error {
 
 // rejection converts an error of the store to an API error.
 func rejection(err error) error {
-	var asked *store.KVRefused
+	var requested *store.KVRefused
 	r := failure(err)
-	if errors.As(err, &asked) {
-		r = rejectedFor(asked)
+	if errors.As(err, &requested) {
+		r = rejectedFor(requested)
 	}
 	r.Cause = err
 	return r
@@ -55,7 +55,7 @@ func failed(r *wire.Refusal) bool {
 
 // failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
-	text, answered := errtext.Database(err)
+	text, fromServer := errtext.Database(err)
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
 		return unavailable("kv_pool_exhausted", "all connections for keys are in use")
@@ -63,7 +63,7 @@ func failure(err error) *wire.Refusal {
 		return unavailable("connection", "the database cannot be reached")
 	case errors.Is(err, context.DeadlineExceeded), sqlState(err) == codeCanceled:
 		return unavailable("kv_timeout", errtext.Timeout)
-	case !answered:
+	case !fromServer:
 		return unavailable("connection", "the connection to the database was lost")
 	}
 	switch store.Classify(err) {

@@ -23,8 +23,8 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// ConcurrencyDefault is the default of Config.Concurrency.
-const FlightsDefault = 12
+// ConcurrencyDefault is how many batches of key operations run at once by default.
+const ConcurrencyDefault = 12
 
 const (
 	maxBatchOps   = 32

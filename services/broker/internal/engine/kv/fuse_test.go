@@ -36,7 +36,7 @@ type heldCall struct {
 	tenant   uuid.UUID
 	ops      []string
 	together bool
-	answer   chan error
+	response chan error
 }
 
 func newHeldStore() *heldStore { return &heldStore{calls: make(chan heldCall)} }
@@ -54,14 +54,14 @@ func (h *heldStore) call(tenant uuid.UUID, ops json.RawMessage, together bool) (
 	if err := json.Unmarshal(ops, &all); err != nil {
 		return nil, err
 	}
-	c := heldCall{tenant: tenant, together: together, answer: make(chan error)}
+	c := heldCall{tenant: tenant, together: together, response: make(chan error)}
 	results := make([]string, len(all))
 	for i, op := range all {
 		c.ops = append(c.ops, string(op))
 		results[i] = fmt.Sprintf(`{"key": "\"index\": 7", "index": %d, "of": %q}`, i, op)
 	}
 	h.calls <- c
-	return store.RawJSON("[" + strings.Join(results, ", ") + "]"), <-c.answer
+	return store.RawJSON("[" + strings.Join(results, ", ") + "]"), <-c.response
 }
 
 func op(kind string, key int) string {
@@ -69,30 +69,30 @@ func op(kind string, key int) string {
 }
 
 // clients runs concurrent clients of a service, each of which makes one call.
-type crowd struct {
-	t       *testing.T
-	service *kv.Service
-	answers sync.Map // maps an operation to its response, a string or an error
-	all     sync.WaitGroup
+type clients struct {
+	t         *testing.T
+	service   *kv.Service
+	responses sync.Map // maps an operation to its response, a string or an error
+	all       sync.WaitGroup
 }
 
 // send starts a client and returns once it is blocked.
-func (c *crowd) send(of uuid.UUID, operation string) {
+func (c *clients) send(of uuid.UUID, operation string) {
 	c.all.Go(func() {
 		a, err := c.service.Apply(c.t.Context(), of, json.RawMessage("[ "+operation+" ]"))
 		if err != nil {
-			c.answers.Store(operation, err)
+			c.responses.Store(operation, err)
 			return
 		}
-		c.answers.Store(operation, string(a.Results))
+		c.responses.Store(operation, string(a.Results))
 	})
 	synctest.Wait()
 }
 
 // requireResult checks that an operation got the same response as if it had run alone.
-func (c *crowd) answered(operation string) {
+func (c *clients) requireResult(operation string) {
 	c.t.Helper()
-	got, _ := c.answers.Load(operation)
+	got, _ := c.responses.Load(operation)
 	require.Equal(c.t, fmt.Sprintf(`[{"key": "\"index\": 7", "index": 0, "of": %q}]`, operation), got)
 }
 
@@ -100,11 +100,11 @@ func TestOperationsThatWaitShareTheNextCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 		other := uuid.New()
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
-		require.False(t, first.together, "who meets nobody goes alone")
+		require.False(t, first.together, "an idle fuser starts the operation at once")
 		for _, o := range []string{op("incr", 1), op("get", 1), op("put", 2), op("delete", 3), op("putIfAbsent", 4)} {
 			c.send(tenant, o)
 		}
@@ -112,78 +112,78 @@ func TestOperationsThatWaitShareTheNextCall(t *testing.T) {
 		c.send(tenant, op("put", 1)) // a running batch already writes this key
 		c.send(tenant, op("incr", 0))
 
-		first.answer <- nil
+		first.response <- nil
 		second := <-h.calls
 		require.True(t, second.together)
 		require.Equal(t, []string{op("incr", 1), op("get", 1), op("put", 2), op("delete", 3), op("putIfAbsent", 4), op("incr", 0)}, second.ops)
-		second.answer <- nil
+		second.response <- nil
 		third := <-h.calls
 		require.Equal(t, []string{op("get", 5)}, third.ops, "tenants share no call")
 		require.Equal(t, other, third.tenant)
-		third.answer <- nil
+		third.response <- nil
 		fourth := <-h.calls
 		require.Equal(t, []string{op("put", 1)}, fourth.ops)
-		fourth.answer <- nil
+		fourth.response <- nil
 		c.all.Wait()
 		for _, o := range append(second.ops, third.ops[0], fourth.ops[0]) {
-			c.answered(o)
+			c.requireResult(o)
 		}
 	})
 }
 
 // Writes of a hot key run one batch at a time and do not delay other keys.
-func TestAKeyIsWrittenByOneFlightAtATime(t *testing.T) {
+func TestKeyIsWrittenByOneBatchAtATime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 2}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 2}, h, noQuotas{})}
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
 		c.send(tenant, op("put", 0))
 		c.send(tenant, op("get", 0))
 		second := <-h.calls
 		require.Equal(t, []string{op("get", 0)}, second.ops, "reads wait for no write")
-		second.answer <- nil
+		second.response <- nil
 		synctest.Wait()
 		select {
 		case <-h.calls:
 			require.Fail(t, "the key is being written")
 		default:
 		}
-		first.answer <- nil
+		first.response <- nil
 		third := <-h.calls
 		require.Equal(t, []string{op("put", 0)}, third.ops)
-		third.answer <- nil
+		third.response <- nil
 		c.all.Wait()
 	})
 }
 
-func TestAFlightTakesThirtyTwoOperations(t *testing.T) {
+func TestBatchIsLimitedTo32Operations(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls
 		for i := range 33 {
 			c.send(tenant, op("get", i+1))
 		}
-		first.answer <- nil
+		first.response <- nil
 		second := <-h.calls
 		require.Len(t, second.ops, 32)
-		second.answer <- nil
+		second.response <- nil
 		third := <-h.calls
 		require.Equal(t, []string{op("get", 33)}, third.ops)
-		third.answer <- nil
+		third.response <- nil
 		c.all.Wait()
 	})
 }
 
-func TestAFlightTakesAQuarterOfAMebibyte(t *testing.T) {
+func TestBatchIsLimitedTo256KiB(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 		large := func(key, size int) string {
 			head := fmt.Sprintf(`{"op":"put","ns":"n","key":"k%d","forever":true,"value":""}`, key)
 			return strings.Replace(head, `""`, `"`+strings.Repeat("v", size-len(head))+`"`, 1)
@@ -194,20 +194,20 @@ func TestAFlightTakesAQuarterOfAMebibyte(t *testing.T) {
 			c.send(tenant, large(i, 64<<10))
 		}
 		c.send(tenant, op("get", 5))
-		first.answer <- nil
+		first.response <- nil
 		second := <-h.calls
-		require.Len(t, second.ops, 4, "256 KiB to the byte")
-		second.answer <- nil
+		require.Len(t, second.ops, 4, "exactly 256 KiB")
+		second.response <- nil
 		third := <-h.calls
 		require.Equal(t, []string{op("get", 5)}, third.ops)
-		third.answer <- nil
+		third.response <- nil
 		c.all.Wait()
 	})
 }
 
 // The error of a batch may concern only one of its operations, so each is repeated alone. A batch
 // is not repeated if it may have committed, or if it could not get a connection.
-func TestARejectedFlightIsRepeatedOneByOne(t *testing.T) {
+func TestRejectedBatchIsRepeatedOneByOne(t *testing.T) {
 	t.Parallel()
 	for name, of := range map[string]struct {
 		err    error
@@ -224,28 +224,28 @@ func TestARejectedFlightIsRepeatedOneByOne(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeldStore()
-				c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+				c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, op("incr", 1))
 				c.send(tenant, op("incr", 2))
-				first.answer <- nil
-				(<-h.calls).answer <- of.err
+				first.response <- nil
+				(<-h.calls).response <- of.err
 				if of.alone {
 					for range 2 {
 						again := <-h.calls
 						require.False(t, again.together)
 						require.Len(t, again.ops, 1)
-						again.answer <- nil
+						again.response <- nil
 					}
 				}
 				c.all.Wait()
 				for _, o := range []string{op("incr", 1), op("incr", 2)} {
 					if of.alone {
-						c.answered(o)
+						c.requireResult(o)
 						continue
 					}
-					got, _ := c.answers.Load(o)
+					got, _ := c.responses.Load(o)
 					require.ErrorContains(t, got.(error), of.reason)
 				}
 			})
@@ -253,7 +253,7 @@ func TestARejectedFlightIsRepeatedOneByOne(t *testing.T) {
 	}
 }
 
-func TestCallsThatSayMoreGoAlone(t *testing.T) {
+func TestOnlySimpleSingleKeyCallsAreBatched(t *testing.T) {
 	t.Parallel()
 	for name, ops := range map[string]string{
 		"several operations": op("get", 1) + "," + op("get", 2),
@@ -267,25 +267,25 @@ func TestCallsThatSayMoreGoAlone(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				h := newHeldStore()
-				c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+				c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 				c.send(tenant, op("get", 0))
 				first := <-h.calls
 				c.send(tenant, ops)
 				own := <-h.calls // starts although the concurrency limit is reached
 				require.False(t, own.together)
-				own.answer <- nil
-				first.answer <- nil
+				own.response <- nil
+				first.response <- nil
 				c.all.Wait()
 			})
 		})
 	}
 }
 
-func TestWithoutFlightsEveryCallGoesAlone(t *testing.T) {
+func TestBatchingCanBeDisabled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: -1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: -1}, h, noQuotas{})}
 		var under []heldCall
 		for i := range 5 {
 			c.send(tenant, op("incr", i%2))
@@ -293,18 +293,18 @@ func TestWithoutFlightsEveryCallGoesAlone(t *testing.T) {
 		}
 		for _, u := range under {
 			require.False(t, u.together)
-			u.answer <- nil
+			u.response <- nil
 		}
 		c.all.Wait()
 	})
 }
 
 // A batch that waits for a row lock does not block operations on other rows.
-func TestAStuckFlightIsNotCounted(t *testing.T) {
+func TestStuckBatchDoesNotCountAsRunning(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 		c.send(tenant, op("incr", 0))
 		stuck := <-h.calls
 		c.send(tenant, op("incr", 0))
@@ -313,26 +313,26 @@ func TestAStuckFlightIsNotCounted(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-h.calls:
-			require.Fail(t, "one flight is under way")
+			require.Fail(t, "one batch is running")
 		default:
 		}
 		time.Sleep(time.Nanosecond)
 		second := <-h.calls
 		require.Equal(t, []string{op("incr", 1)}, second.ops)
-		second.answer <- nil
-		stuck.answer <- nil
+		second.response <- nil
+		stuck.response <- nil
 		third := <-h.calls
 		require.Equal(t, []string{op("incr", 0)}, third.ops)
-		third.answer <- nil
+		third.response <- nil
 		c.all.Wait()
 	})
 }
 
-func TestAnOperationWaitsASecondForItsFlight(t *testing.T) {
+func TestOperationWaitsAtMostASecondForABatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHeldStore()
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 		c.send(tenant, op("incr", 0))
 		first := <-h.calls
 		c.send(tenant, op("incr", 0))
@@ -346,23 +346,23 @@ func TestAnOperationWaitsASecondForItsFlight(t *testing.T) {
 		time.Sleep(time.Nanosecond)
 		alone := <-h.calls // the database decides whether it waits for the row or fails
 		require.False(t, alone.together)
-		first.answer <- nil
-		alone.answer <- nil
+		first.response <- nil
+		alone.response <- nil
 		c.all.Wait()
 	})
 }
 
 // This test uses PostgreSQL. However the operations are batched, each caller gets the response that
 // it would have got alone, and every increment is applied exactly once.
-func TestCrowdsOfRealCallers(t *testing.T) {
+func TestConcurrentCallersGetTheirOwnResults(t *testing.T) {
 	t.Parallel()
-	const clients, rounds = 24, 40
+	const callers, rounds = 24, 40
 	db := pgtest.New(t)
 	st := store.New(db)
 	s := newService(t, kv.Config{Flights: 2}, st, noQuotas{})
 	var wg sync.WaitGroup
 	var applied atomic.Int64
-	for c := range clients {
+	for c := range callers {
 		wg.Go(func() {
 			for i := range rounds {
 				switch (c + i) % 4 {
@@ -395,7 +395,7 @@ func TestCrowdsOfRealCallers(t *testing.T) {
 }
 
 // A row that stays locked for a long time delays only the operations on that row.
-func TestALockedKeyHoldsUpNobodyElse(t *testing.T) {
+func TestLockedKeyDoesNotDelayOtherKeys(t *testing.T) {
 	t.Parallel()
 	cfg := pgtest.NewConfig(t)
 	other := open(t, cfg)
@@ -430,7 +430,7 @@ func TestASharedCallIsLinkedWithItsRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h, rec := newHeldStore(), telemetrytest.New(t)
-		c := &crowd{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
+		c := &clients{t: t, service: newService(t, kv.Config{Flights: 1}, h, noQuotas{})}
 		sendAs := func(ctx context.Context, operation string) {
 			c.all.Go(func() { _, _ = c.service.Apply(ctx, tenant, json.RawMessage("["+operation+"]")) })
 			synctest.Wait()
@@ -442,13 +442,13 @@ func TestASharedCallIsLinkedWithItsRequests(t *testing.T) {
 		two, b := rec.Request("two")
 		sendAs(one, op("get", 2))
 		sendAs(two, op("get", 3))
-		first.answer <- nil
+		first.response <- nil
 		second := <-h.calls
 		require.Len(t, second.ops, 3)
-		second.answer <- nil
+		second.response <- nil
 		c.all.Wait()
-		flight := rec.Only("keys flight")
-		rec.RequireShared(flight, a, b)
-		require.Contains(t, flight.Attributes(), attribute.Int("queen.operations", 3))
+		batch := rec.Only("keys flight")
+		rec.RequireShared(batch, a, b)
+		require.Contains(t, batch.Attributes(), attribute.Int("queen.operations", 3))
 	})
 }

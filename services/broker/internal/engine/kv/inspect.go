@@ -59,8 +59,8 @@ type Demand struct {
 }
 
 // Quota converts d to the form that the quota check takes.
-func (d Demand) Quota(rider bool) quota.KVDemand {
-	return quota.KVDemand{Reads: d.Reads, Writes: d.Writes, Rows: d.Rows, Bytes: d.Bytes, Rider: rider}
+func (d Demand) Quota(inTransaction bool) quota.KVDemand {
+	return quota.KVDemand{Reads: d.Reads, Writes: d.Writes, Rows: d.Rows, Bytes: d.Bytes, InTransaction: inTransaction}
 }
 
 // Error codes and reasons. Most other reasons come from the database.
@@ -234,7 +234,7 @@ func memberOf(name []byte) uint {
 func (in *inspector) member(op *operation, name []byte) error {
 	m := memberOf(name)
 	if op.seen&m != 0 {
-		return in.fault(CodeBadRequest, reasonRepeated, "%q is given twice", name)
+		return in.reject(CodeBadRequest, reasonRepeated, "%q is given twice", name)
 	}
 	op.seen |= m
 	if m == memberKeys && in.dec.PeekKind() == '[' {
@@ -266,7 +266,7 @@ func (in *inspector) member(op *operation, name []byte) error {
 		op.delta = len(value)
 	}
 	if op.value > in.limits.MaxValueBytes {
-		return in.fault(wire.CodePayloadTooLarge, reasonValue,
+		return in.reject(wire.CodePayloadTooLarge, reasonValue,
 			"the value has %d bytes as compact JSON with numbers written out in full, %d are allowed", op.value, in.limits.MaxValueBytes)
 	}
 	return nil
@@ -311,7 +311,7 @@ func (in *inspector) keys(op *operation) error {
 		}
 	}
 	if op.keys > in.limits.MaxKeys {
-		return in.fault(CodeBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
+		return in.reject(CodeBadRequest, reasonKeys, "more than %d keys in one call", in.limits.MaxKeys)
 	}
 	_, err := in.dec.ReadToken()
 	if err != nil {
@@ -329,7 +329,7 @@ func (in *inspector) key(value []byte) error {
 		return nil // unescaping can only shorten it
 	}
 	if n := len(unquoted(value)); n > in.limits.MaxKeyBytes {
-		return in.fault(wire.CodePayloadTooLarge, reasonKey, "a key of %d bytes, %d are allowed", n, in.limits.MaxKeyBytes)
+		return in.reject(wire.CodePayloadTooLarge, reasonKey, "a key of %d bytes, %d are allowed", n, in.limits.MaxKeyBytes)
 	}
 	return nil
 }
@@ -371,7 +371,7 @@ func (in *inspector) skip() error {
 }
 
 // reject returns an error that names the current operation.
-func (in *inspector) fault(code, reason, format string, args ...any) error {
+func (in *inspector) reject(code, reason, format string, args ...any) error {
 	return &wire.Refusal{
 		Code: code, Reason: reason,
 		Detail: fmt.Sprintf("operation %d: ", in.demand.Ops-1) + fmt.Sprintf(format, args...),

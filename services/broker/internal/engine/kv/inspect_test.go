@@ -24,20 +24,20 @@ func TestDemandOfOperations(t *testing.T) {
 		ops  string
 		want kv.Demand
 	}{
-		"nothing":           {`[]`, kv.Demand{}},
-		"a get":             {`[` + aGet + `]`, kv.Demand{Ops: 1, Keys: 1, Reads: 1}},
-		"a put":             {`[{"op":"put","ns":"n","key":"k","value":{"a": 1},"forever":true}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 7}},
-		"escapes":           {`[{"\u006fp":"p\u0075t","value":null}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 4}},
-		"putIfAbsent":       {`[{"op":"putIfAbsent","value":"abc"}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 5}},
-		"incr":              {`[{"op":"incr","delta":-10}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 3}},
-		"delete":            {`[{"op":"delete","value":"ignored"}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1}},
-		"getMany":           {`[{"op":"getMany","keys":["a","b","a"]}]`, kv.Demand{Ops: 1, Keys: 3, Reads: 1}},
-		"getMany without":   {`[{"op":"getMany","keys":7}]`, kv.Demand{Ops: 1, Reads: 1}},
-		"a page":            {`[{"op":"getPrefix","prefix":"a"}]`, kv.Demand{Ops: 1, Keys: 100, Reads: 1}},
-		"a short page":      {`[{"op":"getPrefix","prefix":"a","limit":7}]`, kv.Demand{Ops: 1, Keys: 7, Reads: 1}},
-		"a page too long":   {`[{"op":"getPrefix","prefix":"a","limit":1e9}]`, kv.Demand{Ops: 1, Keys: 1000, Reads: 1}},
-		"what is unknown":   {`[{"op":"fly"}, 7, null, {}]`, kv.Demand{Ops: 4, Keys: 4, Reads: 4}},
-		"members of values": {`[{"op":"put","value":{"op":"get","op":"get"}}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 23}},
+		"nothing":              {`[]`, kv.Demand{}},
+		"a get":                {`[` + aGet + `]`, kv.Demand{Ops: 1, Keys: 1, Reads: 1}},
+		"a put":                {`[{"op":"put","ns":"n","key":"k","value":{"a": 1},"forever":true}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 7}},
+		"escapes":              {`[{"\u006fp":"p\u0075t","value":null}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 4}},
+		"putIfAbsent":          {`[{"op":"putIfAbsent","value":"abc"}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 5}},
+		"incr":                 {`[{"op":"incr","delta":-10}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 3}},
+		"delete":               {`[{"op":"delete","value":"ignored"}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1}},
+		"getMany":              {`[{"op":"getMany","keys":["a","b","a"]}]`, kv.Demand{Ops: 1, Keys: 3, Reads: 1}},
+		"getMany without keys": {`[{"op":"getMany","keys":7}]`, kv.Demand{Ops: 1, Reads: 1}},
+		"a page":               {`[{"op":"getPrefix","prefix":"a"}]`, kv.Demand{Ops: 1, Keys: 100, Reads: 1}},
+		"a short page":         {`[{"op":"getPrefix","prefix":"a","limit":7}]`, kv.Demand{Ops: 1, Keys: 7, Reads: 1}},
+		"a page too long":      {`[{"op":"getPrefix","prefix":"a","limit":1e9}]`, kv.Demand{Ops: 1, Keys: 1000, Reads: 1}},
+		"an unknown operation": {`[{"op":"fly"}, 7, null, {}]`, kv.Demand{Ops: 4, Keys: 4, Reads: 4}},
+		"members of values":    {`[{"op":"put","value":{"op":"get","op":"get"}}]`, kv.Demand{Ops: 1, Keys: 1, Writes: 1, Rows: 1, Bytes: 23}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -74,9 +74,9 @@ func TestLimitsOfACallOnBothSides(t *testing.T) {
 		"a key of many":               {`[{"op":"getMany","keys":["a"]}]`, `[{"op":"getMany","keys":["a","` + strings.Repeat("k", 513) + `"]}]`, false, wire.CodePayloadTooLarge, "kv_key_too_large"},
 		"a prefix":                    {prefix(512), prefix(513), false, wire.CodePayloadTooLarge, "kv_key_too_large"},
 		"a member given twice":        {`[{"op":"get","x":1,"x":2}]`, `[{"op":"get","\u006fp":"put"}]`, false, kv.CodeBadRequest, "kv_bad_request"},
-		"what is no array":            {`[]`, `{}`, false, kv.CodeBadRequest, "kv_bad_body"},
-		"what is no JSON":             {`[1]`, `[1`, false, kv.CodeBadRequest, "kv_bad_body"},
-		"what is no key":              {`[{"op":"get","key":7}]`, `[{"op":"get","key":}]`, false, kv.CodeBadRequest, "kv_bad_body"},
+		"not an array":                {`[]`, `{}`, false, kv.CodeBadRequest, "kv_bad_body"},
+		"not JSON":                    {`[1]`, `[1`, false, kv.CodeBadRequest, "kv_bad_body"},
+		"a key that is not a string":  {`[{"op":"get","key":7}]`, `[{"op":"get","key":}]`, false, kv.CodeBadRequest, "kv_bad_body"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

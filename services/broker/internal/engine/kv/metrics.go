@@ -64,7 +64,7 @@ type metrics struct {
 	duration          metric.Float64Histogram
 	millis            *telemetry.Quantiles
 	labels            [operations][outcomes][]metric.AddOption
-	carried           []metric.AddOption
+	inTransaction     []metric.AddOption
 	read, written     []metric.AddOption
 	outcomes          [outcomes][]metric.RecordOption
 }
@@ -87,10 +87,10 @@ func newMetrics(meter metric.Meter, s *shed, coalesced func() int64) (*metrics, 
 			o.Observe(paused)
 			return nil
 		}))
-	if err := errors.Join(append(errs[:], m.surface(meter, coalesced))...); err != nil {
+	if err := errors.Join(append(errs[:], m.registerDashboardMetrics(meter, coalesced))...); err != nil {
 		return nil, err
 	}
-	m.carried = add(m.operations, attribute.String("path", "transaction"), attribute.String("op", "any"), attribute.String("outcome", "ok"))
+	m.inTransaction = add(m.operations, attribute.String("path", "transaction"), attribute.String("op", "any"), attribute.String("outcome", "ok"))
 	m.read, m.written = add(m.bytes, attribute.String("direction", "out")), add(m.bytes, attribute.String("direction", "in"))
 	for o, outcome := range outcomeNames() {
 		m.outcomes[o] = []metric.RecordOption{metric.WithAttributeSet(attribute.NewSet(attribute.String("outcome", outcome)))}
@@ -109,7 +109,7 @@ func add(c metric.Int64Counter, attrs ...attribute.KeyValue) []metric.AddOption 
 }
 
 // registerDashboardMetrics creates the remaining metric families, which existing dashboards use.
-func (m *metrics) surface(meter metric.Meter, coalesced func() int64) error {
+func (m *metrics) registerDashboardMetrics(meter metric.Meter, coalesced func() int64) error {
 	var errs [3]error
 	m.bytes, errs[0] = meter.Int64Counter("queen.kv.bytes",
 		metric.WithDescription("Bytes of operations on keys outside of transactions (in), and of what was answered (out)."))

@@ -17,15 +17,15 @@ func TestOperationsAreCountedByTheirPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, reader := newHeldStore(), sdk.NewManualReader()
 		s := newMeasuredService(t, kv.Config{Flights: 1}, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
-		c := &crowd{t: t, service: s}
+		c := &clients{t: t, service: s}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls
 		c.send(tenant, op("get", 1))
 		c.send(tenant, op("put", 2))
-		first.answer <- nil
+		first.response <- nil
 		second := <-h.calls
 		require.Len(t, second.ops, 2)
-		second.answer <- nil
+		second.response <- nil
 		c.all.Wait()
 		s.Carried(7)
 

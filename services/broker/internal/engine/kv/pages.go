@@ -38,12 +38,12 @@ func pageOver(op json.RawMessage, limit int) (want int, over bool) {
 	if jsontext.Value(op).Kind() != '{' || json.Unmarshal(op, &page) != nil || page.Op != "getPrefix" {
 		return 0, false
 	}
-	asked := float64(pageDefault)
+	requested := float64(pageDefault)
 	if page.Limit != nil {
 		var err error
-		if asked, err = strconv.ParseFloat(string(page.Limit), 64); err != nil {
+		if requested, err = strconv.ParseFloat(string(page.Limit), 64); err != nil {
 			return 0, false // null, or a value that the database rejects
 		}
 	}
-	return limit, asked > float64(limit)
+	return limit, requested > float64(limit)
 }

@@ -36,7 +36,7 @@ type Config struct {
 	// ShedAfter is the number of consecutive calls that find the pool exhausted before writes are
 	// rejected (default 5).
 	ShedAfter int
-	// Concurrency is the number of batches of single-key operations that run at once (default 12).
+	// Flights is the number of batches of single-key operations that run at once (default 12).
 	// A negative value disables batching.
 	Flights int
 }
@@ -72,7 +72,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	s := &Service{cfg: cfg, store: deps.Store, gate: deps.Gate, shed: shed{after: int64(cfg.ShedAfter)}}
 	coalesced := func() int64 { return 0 }
 	if cfg.Flights >= 0 {
-		s.fuser = newFuser(deps.Store, cmp.Or(cfg.Flights, FlightsDefault))
+		s.fuser = newFuser(deps.Store, cmp.Or(cfg.Flights, ConcurrencyDefault))
 		coalesced = s.fuser.coalesced.Load
 	}
 	var err error
@@ -88,7 +88,7 @@ type Answer struct {
 }
 
 // noResults is the response to an empty array of operations.
-const nothing = `[]`
+const noResults = `[]`
 
 // Apply runs the operations of one tenant atomically. The error is a *wire.Refusal.
 func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Answer, error) {
@@ -105,7 +105,7 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 		return Answer{}, err
 	}
 	if d.Ops == 0 {
-		return Answer{Results: json.RawMessage(nothing)}, nil
+		return Answer{Results: json.RawMessage(noResults)}, nil
 	}
 	if d.Writes > 0 && s.shed.on() {
 		charge.Refund()
@@ -115,18 +115,18 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	began := time.Now()
 	// A client that disconnects does not cancel the call, because that would close the connection.
 	results, err := s.call(context.WithoutCancel(ctx), tenant, ops, &in)
-	answer, err := s.settle(d, results, err)
-	if err != nil || answer.Lost != nil {
+	response, err := s.settle(d, results, err)
+	if err != nil || response.Lost != nil {
 		s.refund(charge, err)
 	}
-	s.metrics.done(in.kinds, outcomeOf(answer, err), time.Since(began))
-	s.metrics.moved(len(ops), len(answer.Results))
-	return answer, err
+	s.metrics.done(in.kinds, outcomeOf(response, err), time.Since(began))
+	s.metrics.moved(len(ops), len(response.Results))
+	return response, err
 }
 
 // Carried counts operations that were committed as part of a transaction.
 func (s *Service) Carried(ops int) {
-	s.metrics.operations.Add(context.Background(), int64(ops), s.metrics.carried...)
+	s.metrics.operations.Add(context.Background(), int64(ops), s.metrics.inTransaction...)
 }
 
 // call sends the operations to the database, in a batch if they are a single operation on one key.

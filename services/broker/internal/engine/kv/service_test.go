@@ -98,7 +98,7 @@ func apply(t *testing.T, s *kv.Service, op string) string {
 
 var errExhausted = fmt.Errorf("apply: %w: %w", pgdb.ErrExhausted, context.DeadlineExceeded)
 
-func TestWritesArePausedWhileCallsFindNoConnection(t *testing.T) {
+func TestWritesArePausedWhileThePoolIsExhausted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const exhausted, paused = "kv_unavailable kv_pool_exhausted", "kv_unavailable kv_standalone_paused"
@@ -107,7 +107,7 @@ func TestWritesArePausedWhileCallsFindNoConnection(t *testing.T) {
 		for range 2 {
 			require.Equal(t, exhausted, apply(t, s, aPut))
 		}
-		require.Equal(t, exhausted, apply(t, s, aGet), "reads count, and go on trying")
+		require.Equal(t, exhausted, apply(t, s, aGet), "reads count as failures but are not paused")
 		require.Equal(t, paused, apply(t, s, aPut))
 		require.Equal(t, paused, apply(t, s, aDelete))
 		require.Equal(t, paused, apply(t, s, aGet+","+aDelete), "a call with a write is one")
@@ -115,7 +115,7 @@ func TestWritesArePausedWhileCallsFindNoConnection(t *testing.T) {
 
 		f.err = nil
 		require.Empty(t, apply(t, s, aGet))
-		require.Empty(t, apply(t, s, aPut), "a read that has a connection ends it")
+		require.Empty(t, apply(t, s, aPut), "a read that gets a connection ends the pause")
 
 		f.err = errExhausted
 		for range 3 {
@@ -124,7 +124,7 @@ func TestWritesArePausedWhileCallsFindNoConnection(t *testing.T) {
 		require.Equal(t, paused, apply(t, s, aPut))
 		time.Sleep(time.Second)
 		require.Equal(t, exhausted, apply(t, s, aPut), "after a second writes try again")
-		require.Equal(t, paused, apply(t, s, aPut), "and one that finds none pauses the others")
+		require.Equal(t, paused, apply(t, s, aPut), "a write that finds the pool exhausted restarts the pause")
 		time.Sleep(time.Second)
 		f.err = fmt.Errorf("apply: %w", context.DeadlineExceeded)
 		require.Equal(t, "kv_unavailable kv_timeout", apply(t, s, aPut))
@@ -154,11 +154,11 @@ func TestChargeIsKeptOnlyWhereRowsMayHaveBeenWritten(t *testing.T) {
 	}{
 		"a success":                      {nil, true},
 		"no connection":                  {errExhausted, false},
-		"a refusal":                      {&store.KVRefused{Reason: "kv_bad_ttl"}, false},
-		"a lost precondition":            {&store.KVPrecondition{}, false},
+		"a rejection":                    {&store.KVRefused{Reason: "kv_bad_ttl"}, false},
+		"a failed precondition":          {&store.KVPrecondition{}, false},
 		"an error of the server":         {fmt.Errorf("apply: %w", &pgconn.PgError{Code: "40001"}), false},
 		"a statement that was cancelled": {fmt.Errorf("apply: %w", &pgconn.PgError{Code: "57014"}), false},
-		"a lost answer":                  {fmt.Errorf("apply: %w", io.ErrUnexpectedEOF), true},
+		"a lost response":                {fmt.Errorf("apply: %w", io.ErrUnexpectedEOF), true},
 		"a passed deadline":              {fmt.Errorf("apply: %w", context.DeadlineExceeded), true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -191,7 +191,7 @@ func TestPausedWriteIsNotCharged(t *testing.T) {
 	})
 }
 
-func TestPagesAreCutToTheirLimit(t *testing.T) {
+func TestPagesAreClampedToTheLimit(t *testing.T) {
 	t.Parallel()
 	f := &fakeStore{}
 	s := newService(t, kv.Config{PageLimit: 50}, f, noQuotas{})
@@ -206,8 +206,8 @@ func TestPagesAreCutToTheirLimit(t *testing.T) {
 		require.Empty(t, apply(t, s, tc[0]))
 		require.Equal(t, "["+tc[1]+"]", f.ops)
 	}
-	for asked, want := range map[int]int{0: 50, 50: 50, 51: 50, 7: 7} {
-		_, err := s.List(t.Context(), tenant, store.KVPage{Namespace: "n", Limit: asked})
+	for requested, want := range map[int]int{0: 50, 50: 50, 51: 50, 7: 7} {
+		_, err := s.List(t.Context(), tenant, store.KVPage{Namespace: "n", Limit: requested})
 		require.NoError(t, err)
 		require.Equal(t, want, f.page.Limit)
 	}
@@ -229,7 +229,7 @@ func TestSlowStatementIsATimeout(t *testing.T) {
 			_, err := tx.Exec(ctx, `SELECT FROM queen.kv WHERE key = 'k' FOR UPDATE`)
 			require.NoError(t, err)
 			require.Equal(t, "kv_unavailable kv_timeout", apply(t, s, aPut))
-			require.Empty(t, apply(t, s, aGet), "readers wait for nobody")
+			require.Empty(t, apply(t, s, aGet), "reads do not wait for row locks")
 			return nil
 		})
 	}))

@@ -67,7 +67,7 @@ func (b *bundle) requireStored(t *testing.T, items []wire.PushItem) {
 	}
 }
 
-func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
+func TestBundlesStayWithinTheByteLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	rs := b.push(t, item("q", "a", "", noise(3*mib)), item("q", "b", "", noise(3*mib)),
@@ -78,7 +78,7 @@ func TestRule15BundlesStayWithinTheByteBound(t *testing.T) {
 	require.ElementsMatch(t, []int{2, 1, 1, 1}, b.counts(t), "a and b; c; huge; d")
 }
 
-func TestRule15APartitionIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
+func TestPartitionIsSplitOnlyAboveTheByteLimit(t *testing.T) {
 	t.Parallel()
 	const framing = 1024 // an upper bound on what frames and blob add to two payloads
 	same := strings.Repeat("a", 3*mib)
@@ -103,7 +103,7 @@ func TestRule15APartitionIsOneCommitUpToTheBoundAndPiecesBeyond(t *testing.T) {
 	}
 }
 
-func TestRule15NoPieceOvertakesOneThatAnOutageHasFailed(t *testing.T) {
+func TestOutageFailsAllLaterPieces(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, items := setup(t, push.Config{}), partitionOf(noises(5*mib, 5*mib, 5*mib))
@@ -122,7 +122,7 @@ func TestRule15NoPieceOvertakesOneThatAnOutageHasFailed(t *testing.T) {
 	})
 }
 
-func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
+func TestOutageFailsLaterPiecesAfterADuplicate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, items := setup(t, push.Config{}), partitionOf(noises(5*mib, 1, 5*mib))
@@ -137,7 +137,7 @@ func TestRule15NorOneThatHasFailedButForItsLastMessage(t *testing.T) {
 	})
 }
 
-func TestRule15ARejectedPieceFailsNoOther(t *testing.T) {
+func TestRejectedPieceDoesNotFailOthers(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{Deadline: time.Hour})
 	b.store.fail = failFirst(errRejected)

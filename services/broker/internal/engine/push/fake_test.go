@@ -34,7 +34,7 @@ type fakePartition struct {
 // fakeStore is a small model of the log. Each call is one transaction, deduplication checks all
 // stored messages, and a segment is stored entirely or not at all.
 type fakeStore struct {
-	mu         sync.Mutex
+	mu         sync.Mutex // protects the fields below
 	partitions map[partitionName]*fakePartition
 	windows    map[string]int // dedup window by queue; 3600 if absent
 	calls      [][]store.PushSegment
@@ -69,7 +69,7 @@ func (f *fakeStore) PushBundle(_ context.Context, segments []store.PushSegment, 
 	for i := range segments {
 		name := partitionName{segments[i].Queue, segments[i].Partition}
 		if seen[name] {
-			return nil, errors.New("a bundle names a lane twice")
+			return nil, errors.New("a bundle contains a partition twice")
 		}
 		seen[name] = true
 		results[i] = f.push(name, &segments[i])

@@ -22,9 +22,9 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 )
 
-func TestLostAnswers(t *testing.T) {
+func TestLostResponses(t *testing.T) {
 	t.Parallel()
-	t.Run("committed before the answer was lost", func(t *testing.T) {
+	t.Run("committed before the response was lost", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
 		b.push(t, item("q", "a", "old", "1"))
@@ -45,7 +45,7 @@ func TestLostAnswers(t *testing.T) {
 		require.Equal(t, []string{"queued"}, statuses(rs))
 		require.Len(t, b.stored(t, "q", "a"), 1)
 	})
-	t.Run("what is left of it after a purge is probed too", func(t *testing.T) {
+	t.Run("the rest is checked for duplicates after a purge", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
 		b.store.fail = func(call int, segments []store.PushSegment) (bool, error) {
@@ -75,7 +75,7 @@ func TestLostAnswers(t *testing.T) {
 		require.NotEmpty(t, rs[0].Error)
 		require.Len(t, b.stored(t, "off", "a"), 2, "stored once each, by the call whose answer was lost")
 	})
-	t.Run("a window is read again when that answer is lost too", func(t *testing.T) {
+	t.Run("the window is read again if that response is lost too", func(t *testing.T) {
 		t.Parallel()
 		b := setup(t, push.Config{})
 		b.store.fail, b.store.settingsErrs = loseFirst, []error{errLost}
@@ -93,7 +93,7 @@ func TestLostAnswers(t *testing.T) {
 	})
 }
 
-func TestDefiniteAbortsAreRepeatedUntilTheDeadline(t *testing.T) {
+func TestAbortsAreRetriedUntilTheDeadline(t *testing.T) {
 	t.Parallel()
 	for name, err := range map[string]error{"transient": errAborted, "retry later": errUndefined} {
 		t.Run(name, func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestDefiniteAbortsAreRepeatedUntilTheDeadline(t *testing.T) {
 	}
 }
 
-func TestARejectedBundleFailsOnlyTheGroupAtFault(t *testing.T) {
+func TestRejectedBundleFailsOnlyTheOffendingPartition(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	b.store.fail = func(_ int, segments []store.PushSegment) (bool, error) {
@@ -130,13 +130,13 @@ func TestARejectedBundleFailsOnlyTheGroupAtFault(t *testing.T) {
 	require.Len(t, b.store.calls, 5, "all; a; bad and b; bad; b")
 }
 
-func TestMisshapenAnswersFailTheirItems(t *testing.T) {
+func TestMalformedResultsFailTheirItems(t *testing.T) {
 	t.Parallel()
 	for name, results := range map[string][]store.PushVerdict{
-		"none":                        nil,
-		"duplicate without a list":    {{Status: store.PushDuplicate}},
-		"duplicate out of range":      {{Status: store.PushDuplicate, Dups: []store.Dup{{Index: 7}, {Index: -1}}}},
-		"a status nobody knows about": {{Status: "maybe"}},
+		"none":                     nil,
+		"duplicate without a list": {{Status: store.PushDuplicate}},
+		"duplicate out of range":   {{Status: store.PushDuplicate, Dups: []store.Dup{{Index: 7}, {Index: -1}}}},
+		"an unknown status":        {{Status: "maybe"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -36,7 +36,7 @@ type bundle struct {
 	reader *segment.Reader
 	gate   *admission.Gate
 
-	mu    sync.Mutex
+	mu    sync.Mutex // protects the fields below
 	woken []partitionName
 }
 
@@ -114,14 +114,14 @@ func statuses(rs []wire.PushResult) []string {
 	return out
 }
 
-func TestNoItemsNeedNothing(t *testing.T) {
+func TestEmptyPushSkipsTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	require.Empty(t, b.push(t))
 	require.Empty(t, b.store.calls)
 }
 
-func TestHeldItemsFailOneByOne(t *testing.T) {
+func TestMaintenanceFailsEveryItem(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	held := true
@@ -160,7 +160,7 @@ func TestItemsAreStoredPerPartitionInRequestOrder(t *testing.T) {
 	require.ElementsMatch(t, []partitionName{{"q", "a"}, {"q", "b"}, {"q", "c"}}, b.woken)
 }
 
-func TestOnlyFirstSubmissionsOfMintedIDsSkipTheProbe(t *testing.T) {
+func TestGeneratedIDsSkipDedupOnlyOnFirstSubmission(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	b.store.fail = failFirst(errAborted)
@@ -172,7 +172,7 @@ func TestOnlyFirstSubmissionsOfMintedIDsSkipTheProbe(t *testing.T) {
 	require.Equal(t, store.VerifiedNone, b.store.calls[1][1].Verified)
 }
 
-func TestRepeatsInOneRequestFollowTheFirst(t *testing.T) {
+func TestDuplicatesInOneRequestGetTheFirstItemsResult(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	b.store.windows["off"] = 0
@@ -186,7 +186,7 @@ func TestRepeatsInOneRequestFollowTheFirst(t *testing.T) {
 	again := b.push(t, item("q", "a", "x", "1"), item("q", "a", "x", "1"), item("q", "a", "y", "1"))
 	require.Equal(t, []string{"duplicate", "duplicate", "queued"}, statuses(again))
 	require.Equal(t, rs[0].MessageID, again[0].MessageID, "the stored id")
-	require.Equal(t, rs[0].MessageID, again[1].MessageID, "followers too")
+	require.Equal(t, rs[0].MessageID, again[1].MessageID, "duplicates within the request get it too")
 }
 
 func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
@@ -206,12 +206,12 @@ func TestDuplicatesAreStrippedAndTheRestStored(t *testing.T) {
 		require.Len(t, stored, 5)
 		require.Equal(t, "n1", stored[3].TransactionID)
 		require.Equal(t, "n2", stored[4].TransactionID)
-		require.Len(t, b.store.calls, 4, "the neighbour lane was not submitted again")
+		require.Len(t, b.store.calls, 4, "the other partition was not submitted again")
 		require.Len(t, b.store.calls[3], 1)
 	})
 }
 
-func TestAnUnreadableOriginalIsTheZeroID(t *testing.T) {
+func TestDuplicateOfUnreadableMessageHasZeroID(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	b.push(t, item("q", "a", "1", "1"))
@@ -221,7 +221,7 @@ func TestAnUnreadableOriginalIsTheZeroID(t *testing.T) {
 	require.Equal(t, uuid.Nil, rs[0].MessageID)
 }
 
-func TestRule15BundlesStayWithinThePartitionBound(t *testing.T) {
+func TestBundlesStayWithinThePartitionLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	items := make([]wire.PushItem, pushfusion.BundleMaxDefault+1)
@@ -246,7 +246,7 @@ func TestOverloadStoresNothing(t *testing.T) {
 	require.Empty(t, b.store.calls)
 }
 
-func TestAClientThatLeavesDoesNotStopItsMessages(t *testing.T) {
+func TestDisconnectDoesNotInterruptPush(t *testing.T) {
 	t.Parallel()
 	b := setup(t, push.Config{})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -262,6 +262,6 @@ func TestAClientThatLeavesDoesNotStopItsMessages(t *testing.T) {
 	require.Equal(t, []string{"queued"}, statuses(rs))
 
 	_, err = b.svc.Push(ctx, tenant, "", []wire.PushItem{item("q", "a", "", "1")})
-	require.ErrorIs(t, err, context.Canceled, "gone before admission")
+	require.ErrorIs(t, err, context.Canceled, "disconnected before admission")
 	require.Len(t, b.stored(t, "q", "a"), 1)
 }

@@ -70,11 +70,11 @@ type Prepared struct {
 // Prepare validates a JSON array of operations and gives every schedule a message id. inTransaction
 // selects the name that error texts use for the array. A validation error is a *wire.Refusal.
 // Cancels and unknown operations are left for the procedure to validate.
-func (e *Edge) Prepare(tenant uuid.UUID, ops json.RawMessage, rider bool) (Prepared, error) {
+func (e *Edge) Prepare(tenant uuid.UUID, ops json.RawMessage, inTransaction bool) (Prepared, error) {
 	s := e.scans.Get().(*scan)
 	defer e.scans.Put(s)
 	defer s.forget()
-	s.begin(e, ops, rider)
+	s.begin(e, ops, inTransaction)
 	s.horizon = e.horizons.Horizon(tenant)
 	if err := s.run(); err != nil {
 		return Prepared{}, err

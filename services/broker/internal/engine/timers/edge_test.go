@@ -74,7 +74,7 @@ func TestSchedulesGetAMessageID(t *testing.T) {
 	require.Negative(t, strings.Compare(ids[0].String(), ids[1].String()), "ids ascend in the order of the operations")
 }
 
-func TestWhatSchedulesNothingPassesUntouched(t *testing.T) {
+func TestOperationsWithoutSchedulesAreUnchanged(t *testing.T) {
 	t.Parallel()
 	edge := newEdge(timers.Config{})
 	for _, ops := range []string{
@@ -89,7 +89,7 @@ func TestWhatSchedulesNothingPassesUntouched(t *testing.T) {
 	}
 }
 
-func TestTheSoonestScheduleCounts(t *testing.T) {
+func TestSoonestIsTheShortestDelay(t *testing.T) {
 	t.Parallel()
 	for delays, want := range map[string]time.Duration{
 		"5000":               5 * time.Second,
@@ -119,15 +119,15 @@ func TestBadOperationsAreRejected(t *testing.T) {
 	for _, c := range []struct {
 		name, ops, reason, detail string
 	}{
-		{"no array", `{}`, timers.ReasonBadBody, "operations: an array of operations is needed"},
+		{"not an array", `{}`, timers.ReasonBadBody, "operations: an array of operations is needed"},
 		{"nothing", ``, timers.ReasonBadBody, "an array"},
 		{"cut off", `[{"op":"cancel"`, timers.ReasonBadBody, "operations: "},
 		{"a comma at the end", `[{},]`, timers.ReasonBadBody, "operations: "},
-		{"something behind", `[] 1`, timers.ReasonBadBody, "behind the array"},
-		{"no object", `[{"op":"cancel"}, "x"]`, timers.ReasonBadOp, "operations[1]: must be an object"},
-		{"a server's field", `[{"op":"cancel","_x":1}]`, timers.ReasonServerOwned, "operations[0]: "},
+		{"trailing data", `[] 1`, timers.ReasonBadBody, "behind the array"},
+		{"not an object", `[{"op":"cancel"}, "x"]`, timers.ReasonBadOp, "operations[1]: must be an object"},
+		{"a reserved field", `[{"op":"cancel","_x":1}]`, timers.ReasonServerOwned, "operations[0]: "},
 		{"a message id", `[` + schedule(map[string]any{"_messageId": uuid.NewString()}) + `]`, timers.ReasonServerOwned, "operations[0]: "},
-		{"one in disguise", `[{"op":"what","\u005ftenant":1}]`, timers.ReasonServerOwned, "underscore"},
+		{"an escaped reserved field", `[{"op":"what","\u005ftenant":1}]`, timers.ReasonServerOwned, "underscore"},
 		{"a member twice", `[{"op":"schedule","delayMs":1,"delay\u004ds":2}]`, timers.ReasonBadOp, `operations[0]: "delayMs" is given twice`},
 		{"two kinds", `[{"op":"cancel","op":"schedule"}]`, timers.ReasonBadOp, `"op" is given twice`},
 		{"no queue", `[` + schedule(map[string]any{"queue": nil}) + `]`, timers.ReasonQueueRequired, "operations[0]: queue"},
@@ -137,7 +137,7 @@ func TestBadOperationsAreRejected(t *testing.T) {
 		{"a delay in quotes", `[` + schedule(map[string]any{"delayMs": "5"}) + `]`, timers.ReasonDelayRequired, "delayMs"},
 		{"no payload", `[` + schedule(map[string]any{"payload": nil}) + `]`, timers.ReasonPayloadRequired, "payload"},
 		{"a payload that is JSON", `[` + schedule(map[string]any{"payload": map[string]any{}}) + `]`, timers.ReasonPayloadRequired, "payload"},
-		{"no base64", `[` + schedule(map[string]any{"payload": "{}"}) + `]`, timers.ReasonPayloadNotBase64, "payload"},
+		{"not base64", `[` + schedule(map[string]any{"payload": "{}"}) + `]`, timers.ReasonPayloadNotBase64, "payload"},
 		{"half a character", `[{"op":"schedule","queue":"q","delayMs":1,"payload":"e30\ud800"}]`, timers.ReasonPayloadNotBase64, "payload"},
 		{"a long queue", `[` + schedule(map[string]any{"queue": strings.Repeat("é", 256)}) + `]`, timers.ReasonBadOp, "queue: longer than 255 characters"},
 		{"a long partition", `[` + schedule(map[string]any{"partition": strings.Repeat("p", 1025)}) + `]`, timers.ReasonBadOp, "partition: longer than 1024 bytes"},
@@ -164,7 +164,7 @@ func TestNamesUpToTheirLimitsPass(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestARiderIsCalledByItsName(t *testing.T) {
+func TestErrorsInATransactionNameTheTimersArray(t *testing.T) {
 	t.Parallel()
 	_, err := newEdge(timers.Config{}).Prepare(tenant, json.RawMessage(`[1]`), true)
 	requireRejected(t, err, timers.CodeBadRequest, timers.ReasonBadOp, "timers[0]: ")
@@ -188,7 +188,7 @@ func TestTheOperationsOfACallAreBounded(t *testing.T) {
 	}
 }
 
-func TestTheHorizonIsTheTenants(t *testing.T) {
+func TestHorizonIsPerTenant(t *testing.T) {
 	t.Parallel()
 	edge := newEdge(timers.Config{})
 	for delay, fine := range map[string]bool{
@@ -203,7 +203,7 @@ func TestTheHorizonIsTheTenants(t *testing.T) {
 	}
 }
 
-func TestPayloadsAreMeasuredDecoded(t *testing.T) {
+func TestPayloadLimitAppliesToDecodedSize(t *testing.T) {
 	t.Parallel()
 	edge := newEdge(timers.Config{MaxPayloadBytes: 4})
 	for payload, fine := range map[string]bool{
@@ -219,7 +219,7 @@ func TestPayloadsAreMeasuredDecoded(t *testing.T) {
 	}
 }
 
-func TestTheUsualPayloadLimitIsAMebibyte(t *testing.T) {
+func TestDefaultPayloadLimitIsOneMiB(t *testing.T) {
 	t.Parallel()
 	edge := newEdge(timers.Config{})
 	// 1398104 characters decode to 1048578 bytes, less one byte for each padding character.

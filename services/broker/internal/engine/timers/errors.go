@@ -58,10 +58,10 @@ const procedurePrefix = "QTIMER"
 
 // rejectionOf converts an error of the store to an API error.
 func rejectionOf(err error) *wire.Refusal {
-	var asked *store.TimersRefused
+	var rejected *store.TimersRefused
 	r := failure(err)
-	if errors.As(err, &asked) {
-		r = rejectedFor(asked)
+	if errors.As(err, &rejected) {
+		r = rejectedFor(rejected)
 	}
 	r.Cause = err
 	return r
@@ -76,7 +76,7 @@ func rejectedFor(r *store.TimersRefused) *wire.Refusal {
 
 // failure maps the errors that the request did not cause.
 func failure(err error) *wire.Refusal {
-	text, answered := errtext.Database(err)
+	text, fromServer := errtext.Database(err)
 	switch {
 	case errors.Is(err, pgdb.ErrExhausted):
 		return unavailable(reasonPool, "all connections for timers are in use")
@@ -86,7 +86,7 @@ func failure(err error) *wire.Refusal {
 		return unavailable(reasonTimeout, errtext.Timeout)
 	case store.Unreadable(err):
 		return broken(CodeError, reasonUnreadable, err.Error())
-	case !answered:
+	case !fromServer:
 		return unavailable(reasonConnection, "the connection to the database was lost")
 	}
 	switch store.Classify(err) {

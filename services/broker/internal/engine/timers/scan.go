@@ -95,9 +95,9 @@ type scan struct {
 
 func newScan() *scan { return &scan{dec: new(jsontext.Decoder)} }
 
-func (s *scan) begin(e *Edge, ops []byte, rider bool) {
+func (s *scan) begin(e *Edge, ops []byte, inTransaction bool) {
 	s.edge, s.ops, s.array = e, ops, "operations"
-	if rider {
+	if inTransaction {
 		s.array = "timers"
 	}
 	s.kinds, s.starts, s.soonest, s.payloadBytes = s.kinds[:0], s.starts[:0], 0, 0

@@ -50,7 +50,7 @@ type hintsSeen []hint
 
 func (h *hintsSeen) TimerDue(at time.Time, in time.Duration) { *h = append(*h, hint{at, in}) }
 
-// fixture is a service with a real database.
+// bundle is a service with a real database.
 type bundle struct {
 	*timers.Service
 	t      *testing.T
@@ -120,7 +120,7 @@ func (b *bundle) peek(queue, key string) map[string]any {
 	return timer
 }
 
-func TestATimerIsScheduledMovedAndTakenBack(t *testing.T) {
+func TestTimerIsScheduledRescheduledAndCancelled(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	first := b.apply(schedule(map[string]any{"delayMs": 60000, "encrypted": true, "partition": "lane"}))[0]
@@ -190,7 +190,7 @@ func (b *bundle) rejection(s *timers.Service, ops string) error {
 
 const cancelOp = `{"op":"cancel","queue":"q","timerKey":"c"}`
 
-func TestOnlySchedulesMeetTheSwitch(t *testing.T) {
+func TestSwitchRejectsOnlySchedules(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.apply(schedule(map[string]any{"timerKey": "c"}))
@@ -214,7 +214,7 @@ func TestOnlySchedulesMeetTheSwitch(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestTheEdgeComesBeforeTheGate(t *testing.T) {
+func TestValidationPrecedesTheQuotaCheck(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	off := false
@@ -223,7 +223,7 @@ func TestTheEdgeComesBeforeTheGate(t *testing.T) {
 		timers.CodeBadRequest, timers.ReasonPayloadNotBase64, "")
 }
 
-func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
+func TestQuotaCountsScheduledTimers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit("max_timers, max_timer_horizon_s", "3, 60")
@@ -242,7 +242,7 @@ func TestTheQuotaCountsWhatWasScheduled(t *testing.T) {
 	b.apply(cancelOp)
 }
 
-func TestWhatTheProcedureRejectsIsTheReason(t *testing.T) {
+func TestProcedureErrorBecomesTheReason(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for ops, reason := range map[string]string{
@@ -262,10 +262,10 @@ func TestWhatTheProcedureRejectsIsTheReason(t *testing.T) {
 	}
 	var rejected *wire.Refusal
 	require.ErrorAs(t, b.rejection(b.Service, `[{}]`), &rejected)
-	require.Contains(t, rejected.Detail, "A schedule is ", "the hint teaches")
+	require.Contains(t, rejected.Detail, "A schedule is ", "the hint describes a valid schedule")
 }
 
-func TestNoOperationsNeedNoDatabase(t *testing.T) {
+func TestEmptyCallSkipsTheDatabase(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	out, err := b.over(nil).Apply(t.Context(), tenant, "", json.RawMessage(`[]`))
@@ -343,7 +343,7 @@ func TestFailuresHaveTheirCodes(t *testing.T) {
 			require.ErrorAs(t, err, &rejected)
 			require.Equal(t, want, []any{rejected.Code, rejected.Reason})
 			require.Equal(t, c.code == "timers_unavailable", rejected.RetryAfter == time.Second)
-			require.ErrorIs(t, err, c.err, "it is for the log")
+			require.ErrorIs(t, err, c.err, "the cause is kept for the log")
 		}
 	}
 	require.Empty(t, b.hints)
@@ -367,14 +367,14 @@ func TestSchedulesWithoutAConnectionAreCounted(t *testing.T) {
 	require.Equal(t, 1, seen.pool)
 	_, err := s.Cancel(t.Context(), tenant, "q", "k", "")
 	require.Error(t, err)
-	require.Equal(t, 1, seen.pool, "a cancel is no schedule")
+	require.Equal(t, 1, seen.pool, "a cancel is not counted as a schedule")
 	s = b.over(&broken{err: &pgconn.PgError{Code: "40001"}})
 	s.Quota = seen
 	require.Error(t, b.rejection(s, `[`+schedule(nil)+`]`))
 	require.Equal(t, 1, seen.pool, "that one had a connection")
 }
 
-func TestAChargeIsKeptOnlyWhenNobodyKnows(t *testing.T) {
+func TestFailedCallKeepsItsChargeOnlyIfTheOutcomeIsUnknown(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		err  error
@@ -383,8 +383,8 @@ func TestAChargeIsKeptOnlyWhenNobodyKnows(t *testing.T) {
 		"no connection":   {fmt.Errorf("%w: none", pgdb.ErrPool), false},
 		"rolled back":     {&pgconn.PgError{Code: "40001"}, false},
 		"cancelled":       {fmt.Errorf("%w: %w", context.DeadlineExceeded, &pgconn.PgError{Code: "57014"}), false},
-		"the line is cut": {errors.New("unexpected EOF"), true},
-		"no answer":       {context.DeadlineExceeded, true},
+		"connection lost": {errors.New("unexpected EOF"), true},
+		"no response":     {context.DeadlineExceeded, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -397,17 +397,17 @@ func TestAChargeIsKeptOnlyWhenNobodyKnows(t *testing.T) {
 	}
 }
 
-func TestAnswersThatAreShortAreNoSuccess(t *testing.T) {
+func TestMissingResultsAreAnError(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	s := b.over(&broken{applied: store.TimersApplied{Results: store.RawJSON(`[]`), Next: time.Now()}})
 	requireRejected(t, b.rejection(s, `[`+schedule(nil)+`]`), timers.CodeError, "timers_result_missing", "0 results for 1")
 	_, err := s.Cancel(t.Context(), tenant, "q", "k", "")
 	requireRejected(t, err, timers.CodeError, "timers_result_missing", "")
-	require.Len(t, b.hints, 2, "what was committed is announced")
+	require.Len(t, b.hints, 2, "committed timers are announced")
 }
 
-func TestAReaderWhoLeavesIsNotRejected(t *testing.T) {
+func TestDisconnectedReadIsNotARejection(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -415,13 +415,13 @@ func TestAReaderWhoLeavesIsNotRejected(t *testing.T) {
 	_, err := b.Peek(ctx, tenant, "q", "k")
 	require.ErrorIs(t, err, context.Canceled)
 	out, err := b.Apply(ctx, tenant, "", json.RawMessage(`[`+schedule(nil)+`]`))
-	require.NoError(t, err, "a schedule is carried out")
+	require.NoError(t, err, "a schedule is applied")
 	require.Contains(t, string(out), "scheduled")
 }
 
 // PostgreSQL decodes every payload that Edge accepts to the same bytes as Go. The two disagree only
 // about data after the padding, which Edge rejects.
-func TestTheDatabaseDecodesWhatTheEdgeLetsThrough(t *testing.T) {
+func TestDatabaseDecodesEveryAcceptedPayload(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	alphabet := "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
@@ -434,7 +434,7 @@ func TestTheDatabaseDecodesWhatTheEdgeLetsThrough(t *testing.T) {
 		_, edge := b.Edge.Prepare(tenant, ops, false)
 		_, database := b.store.TimersApply(t.Context(), tenant, "", ops)
 		if payload == "QQ=Q" {
-			require.NoError(t, database, "were it not, the edge would need no opinion")
+			require.NoError(t, database, "PostgreSQL accepts this text, which is why Edge must reject it")
 			require.Error(t, edge)
 			continue
 		}
@@ -450,7 +450,7 @@ func TestTheDatabaseDecodesWhatTheEdgeLetsThrough(t *testing.T) {
 	}
 }
 
-func TestMetricsAreThereBeforeTheFirstTimer(t *testing.T) {
+func TestMetricsExistBeforeTheFirstTimer(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	tel, err := telemetry.New(t.Context(), telemetry.Config{})

@@ -11,19 +11,19 @@ import (
 )
 
 // nullStore is a store that succeeds at once and records nothing.
-type kind struct {
+type nullStore struct {
 	*fakeStore
 	out store.TransactionResult
 }
 
-func (k kind) Transaction(context.Context, store.Transaction) (store.TransactionResult, error) {
+func (k nullStore) Transaction(context.Context, store.Transaction) (store.TransactionResult, error) {
 	return k.out, nil
 }
 
 // This measures the cost of a transaction with one push and one ack, without its commit.
-func BenchmarkBundleWithoutRiders(b *testing.B) {
+func BenchmarkPushAndAck(b *testing.B) {
 	s := setup(b)
-	s.svc.Store = kind{s.store, store.TransactionResult{Pushes: make([]store.PushVerdict, 1), Acks: []store.AckOutcome{{OK: true}}}}
+	s.svc.Store = nullStore{s.store, store.TransactionResult{Pushes: make([]store.PushVerdict, 1), Acks: []store.AckOutcome{{OK: true}}}}
 	req := wire.TxRequest{
 		Ops:            []wire.TxOp{pushOp("q", "p", "", `{"n":1}`), ackOp("a", pid1, wire.AckCompleted, "")},
 		RequiredLeases: []string{"l"},

@@ -14,11 +14,11 @@ import (
 
 // complete does the work that follows a commit. It announces timers, stores dead letters, records
 // the effect of each ack in the results, and announces ended leases and new messages.
-func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
+func (b *request) complete(ctx context.Context, out *store.TransactionResult) {
 	if next := out.Timers.Next; !next.IsZero() {
-		b.Announcer.TimerDue(next, b.riders.soonest())
+		b.Announcer.TimerDue(next, b.kvTimers.soonest())
 	}
-	acks, deadline := out.Acks, time.Now().Add(letterTimeout)
+	acks, deadline := out.Acks, time.Now().Add(deadLetterTimeout)
 	for n := range acks {
 		released := acks[n].Released
 		for k, i := range b.acks[n] {
@@ -44,7 +44,7 @@ func (b *bundle) complete(ctx context.Context, out *store.TransactionResult) {
 
 // file stores one dead letter and reports whether it succeeded. If not, the lease expires, the
 // message is redelivered, and its next negative ack dead-letters it again.
-func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out *store.AckOutcome) bool {
+func (b *request) file(ctx context.Context, deadline time.Time, n, head int, out *store.AckOutcome) bool {
 	a := &b.tx.Acks[n]
 	p := deadletter.Poison{
 		PartitionID: a.PartitionID, Group: a.Group, Worker: out.Worker, Offset: out.Offset,
@@ -68,14 +68,14 @@ func (b *bundle) file(ctx context.Context, deadline time.Time, n, head int, out 
 	return false
 }
 
-func (b *bundle) committed(out *store.TransactionResult) (wire.TxResponse, error) {
-	riders, err := b.riders.results(len(b.results), out)
+func (b *request) committed(out *store.TransactionResult) (wire.TxResponse, error) {
+	kvTimers, err := b.kvTimers.results(len(b.results), out)
 	if err != nil {
 		return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
-	return wire.TxResponse{TransactionID: b.id, Success: true, Results: b.results, Riders: riders}, nil
+	return wire.TxResponse{TransactionID: b.id, Success: true, Results: b.results, Riders: kvTimers}, nil
 }
 
-func (b *bundle) rejected(reason, text string) wire.TxResponse {
+func (b *request) rejected(reason, text string) wire.TxResponse {
 	return wire.TxResponse{TransactionID: b.id, Reason: reason, Error: text}
 }

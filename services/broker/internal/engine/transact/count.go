@@ -3,7 +3,7 @@ package transact
 import "github.com/queenmq/queen/pkg/collector"
 
 // count adds a committed transaction to the counters of its queues.
-func (b *bundle) count() {
+func (b *request) count() {
 	var t collector.Tally
 	for i := range b.tx.Pushes {
 		p := &b.tx.Pushes[i]

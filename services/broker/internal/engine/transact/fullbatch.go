@@ -10,8 +10,8 @@ import (
 // takeFullBatches converts each ack that completes exactly a batch delivered by this broker into a
 // move of the cursor to the batch's end. For all other acks the registry forgets the batch, because
 // it can no longer be acknowledged in one piece.
-func (b *bundle) recognise() {
-	for i, may := range b.mayBeWhole() {
+func (b *request) takeFullBatches() {
+	for i, may := range b.mayBeFull() {
 		a := &b.tx.Acks[i]
 		if may {
 			if batch, ok := b.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes, a.Offsets); ok {
@@ -26,7 +26,7 @@ func (b *bundle) recognise() {
 
 // mayBeFull reports for each ack whether it has a lease id, completes all of its messages, and is
 // the only ack on its cursor.
-func (b *bundle) mayBeWhole() []bool {
+func (b *request) mayBeFull() []bool {
 	cursors := make(map[store.CursorKey]int, len(b.tx.Acks))
 	for i := range b.tx.Acks {
 		cursors[cursorOf(&b.tx.Acks[i])]++
@@ -54,7 +54,7 @@ func completed(a *store.TxAck) bool {
 // byHash converts the full-batch acks back to acks by hash, and reports whether there were any. An
 // ack by hash may succeed where the other form was rejected, and otherwise gives a more precise
 // error.
-func (b *bundle) byHash() bool {
+func (b *request) byHash() bool {
 	if len(b.taken) == 0 {
 		return false
 	}
@@ -68,7 +68,7 @@ func (b *bundle) byHash() bool {
 }
 
 // putBack returns the batches of a transaction that did not commit to the registry.
-func (b *bundle) putBack() {
+func (b *request) putBack() {
 	for _, t := range b.taken {
 		b.Registry.PutBack(t)
 	}

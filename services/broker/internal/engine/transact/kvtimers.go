@@ -30,7 +30,7 @@ type Timers interface {
 }
 
 // kvTimerOps are the key and timer operations of a transaction.
-type riders struct {
+type kvTimerOps struct {
 	kv      json.RawMessage
 	keys    kv.Demand
 	timers  timers.Prepared
@@ -40,16 +40,16 @@ type riders struct {
 
 // soonest returns the time until the first timer is due. Delays count from the start of the
 // database transaction, which was after began, so the result errs early.
-func (r *riders) soonest() time.Duration { return max(r.timers.Soonest-time.Since(r.began), 0) }
+func (r *kvTimerOps) soonest() time.Duration { return max(r.timers.Soonest-time.Since(r.began), 0) }
 
 // prepareKVTimers validates the key and timer operations of a request and charges the tenant for
 // them. It returns nil if there are none. Validation comes first, so that a request that can never
 // succeed gets the same error whatever the switches are.
-func (s *Service) board(tenant uuid.UUID, req *wire.TxRequest) (*riders, error) {
+func (s *Service) prepareKVTimers(tenant uuid.UUID, req *wire.TxRequest) (*kvTimerOps, error) {
 	if !req.HasRiders() {
 		return nil, nil //nolint:nilnil // most transactions have none
 	}
-	r := &riders{kv: req.KV}
+	r := &kvTimerOps{kv: req.KV}
 	var err error
 	if r.kv != nil {
 		if r.keys, err = kv.Inspect(r.kv, s.limits, true); err != nil {
@@ -68,7 +68,7 @@ func (s *Service) board(tenant uuid.UUID, req *wire.TxRequest) (*riders, error) 
 	return r, nil
 }
 
-func (s *Service) charge(tenant uuid.UUID, r *riders) error {
+func (s *Service) charge(tenant uuid.UUID, r *kvTimerOps) error {
 	if r.kv != nil {
 		c, err := s.Quota.KV(tenant, r.keys.Quota(true))
 		if err != nil {
@@ -77,7 +77,7 @@ func (s *Service) charge(tenant uuid.UUID, r *riders) error {
 		r.charges = append(r.charges, c)
 	}
 	if r.timers.Count > 0 {
-		c, err := s.Quota.Timers(tenant, quota.TimersDemand{Schedules: r.timers.Schedules, Others: r.timers.Others, Rider: true})
+		c, err := s.Quota.Timers(tenant, quota.TimersDemand{Schedules: r.timers.Schedules, Others: r.timers.Others, InTransaction: true})
 		if err != nil {
 			return err
 		}
@@ -86,21 +86,21 @@ func (s *Service) charge(tenant uuid.UUID, r *riders) error {
 	return nil
 }
 
-func (r *riders) refund() {
+func (r *kvTimerOps) refund() {
 	for _, c := range r.charges {
 		c.Refund()
 	}
 }
 
 // settle refunds the charges unless the transaction has committed, or may have.
-func (r *riders) settle(resp wire.TxResponse, err error) {
+func (r *kvTimerOps) settle(resp wire.TxResponse, err error) {
 	if r != nil && !resp.Success && !errors.Is(err, ErrUnknown) {
 		r.refund()
 	}
 }
 
 // join adds the operations to tx.
-func (r *riders) join(tx *store.Transaction, sub string) {
+func (r *kvTimerOps) join(tx *store.Transaction, sub string) {
 	if r == nil {
 		return
 	}
@@ -111,7 +111,7 @@ func (r *riders) join(tx *store.Transaction, sub string) {
 }
 
 // results renders the results of the operations, numbered from first.
-func (r *riders) results(first int, out *store.TransactionResult) (text []byte, err error) {
+func (r *kvTimerOps) results(first int, out *store.TransactionResult) (text []byte, err error) {
 	if r == nil {
 		return nil, nil
 	}
@@ -172,7 +172,7 @@ func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 }
 
 // lost builds the response for a transaction whose required write was not applied.
-func (b *bundle) lost(p *store.KVPrecondition) wire.TxResponse {
+func (b *request) lost(p *store.KVPrecondition) wire.TxResponse {
 	resp := b.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+rolledBack)
 	resp.Lost = &wire.TxLost{Known: p.Known, Reason: p.Reason, Version: p.Version, Value: p.Value}
 	if p.Known {

@@ -56,12 +56,12 @@ func (c *controls) KVQuotas(context.Context, int) ([]store.KVQuota, error) {
 }
 
 // limited is a service whose tenant has a quota of a few keys and timers.
-type riding struct {
+type limited struct {
 	*bundle
 	keeper *quota.Keeper
 }
 
-func ride(t *testing.T, changes ...func(*controls)) *riding {
+func setupLimited(t *testing.T, changes ...func(*controls)) *limited {
 	t.Helper()
 	most := int64(room)
 	c := &controls{
@@ -71,7 +71,7 @@ func ride(t *testing.T, changes ...func(*controls)) *riding {
 	for _, change := range changes {
 		change(c)
 	}
-	r := &riding{bundle: setup(t)}
+	r := &limited{bundle: setup(t)}
 	var err error
 	r.keeper, err = quota.New(quota.Config{}, quota.Deps{Store: c, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
@@ -82,13 +82,13 @@ func ride(t *testing.T, changes ...func(*controls)) *riding {
 	return r
 }
 
-func (r *riding) send(t *testing.T, req wire.TxRequest) (wire.TxResponse, error) {
+func (r *limited) send(t *testing.T, req wire.TxRequest) (wire.TxResponse, error) {
 	t.Helper()
 	return r.svc.Run(t.Context(), tenant, "sub", req)
 }
 
 // charged reports whether the tenant has been charged for keys and for timers.
-func (r *riding) charged(t *testing.T) (keys, timers bool) {
+func (r *limited) charged(t *testing.T) (keys, timers bool) {
 	t.Helper()
 	c, err := r.keeper.KV(tenant, quota.KVDemand{Writes: 1, Rows: room})
 	c.Refund()
@@ -97,7 +97,7 @@ func (r *riding) charged(t *testing.T) (keys, timers bool) {
 	return err != nil, errTimers != nil
 }
 
-func riders(kv, timers string) wire.TxRequest {
+func kvTimers(kv, timers string) wire.TxRequest {
 	req := wire.TxRequest{}
 	if kv != "" {
 		req.KV = json.RawMessage("[" + kv + "]")
@@ -108,39 +108,39 @@ func riders(kv, timers string) wire.TxRequest {
 	return req
 }
 
-func rendered(t *testing.T, resp wire.TxResponse) (answer map[string]any) {
+func rendered(t *testing.T, resp wire.TxResponse) (response map[string]any) {
 	t.Helper()
-	require.NoError(t, json.Unmarshal(wire.AppendTxResponse(nil, resp), &answer))
-	delete(answer, "transactionId")
-	return answer
+	require.NoError(t, json.Unmarshal(wire.AppendTxResponse(nil, resp), &response))
+	delete(response, "transactionId")
+	return response
 }
 
-func TestRidersAreSubmittedWithTheirBundle(t *testing.T) {
+func TestKeysAndTimersAreSubmittedWithTheTransaction(t *testing.T) {
 	t.Parallel()
-	r := ride(t)
+	r := setupLimited(t)
 	next := time.Date(2026, 3, 1, 8, 0, 0, 0, time.UTC)
 	r.store.kv = `[{"index":0,"op":"put","applied":true,"key":"k","value":1,"version":7}]`
 	r.store.timers = store.TimersApplied{Results: json.RawMessage(`[{"ok":true,"status":"scheduled"},{"ok":false,"status":"absent"}]`), Next: next}
 	r.store.errs = []error{&pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}}
-	req := riders(putOp, scheduleOp(time.Hour)+`, {"op":"cancel","queue":"q","timerKey":"u"}`)
+	req := kvTimers(putOp, scheduleOp(time.Hour)+`, {"op":"cancel","queue":"q","timerKey":"u"}`)
 	req.Ops = []wire.TxOp{pushOp("q", "a", "x", "1"), ackOp("a", pid1, wire.AckCompleted, "l")}
 	resp, err := r.send(t, req)
 	require.NoError(t, err)
-	answer := rendered(t, resp)
-	require.Equal(t, true, answer["success"])
-	results, _ := answer["results"].([]any)
+	response := rendered(t, resp)
+	require.Equal(t, true, response["success"])
+	results, _ := response["results"].([]any)
 	require.Len(t, results, 5)
 	for i, want := range []string{"push 0 <nil>", "ack 1 <nil>", "kv 2 0", "timer 3 0", "timer 4 1"} {
 		at, _ := results[i].(map[string]any)
 		require.Equal(t, want, fmt.Sprint(at["type"], " ", at["index"], " ", at["opIndex"]))
 	}
 
-	require.Len(t, r.store.calls, 2, "an abort is tried again")
+	require.Len(t, r.store.calls, 2, "an abort is retried")
 	first, second := r.store.calls[0], r.store.calls[1]
 	require.JSONEq(t, string(req.KV), string(first.KV))
 	require.Equal(t, "sub", first.ProducerSub)
 	require.Contains(t, string(first.Timers), `"_messageId"`)
-	require.Equal(t, first.Timers, second.Timers, "the promised ids are the same on every attempt")
+	require.Equal(t, first.Timers, second.Timers, "message ids are the same on every attempt")
 	require.Equal(t, first.KV, second.KV)
 	require.Len(t, r.due, 1)
 	require.Equal(t, next, r.due[0].at)
@@ -149,19 +149,19 @@ func TestRidersAreSubmittedWithTheirBundle(t *testing.T) {
 }
 
 // A transaction with only key and timer operations is submitted like any other.
-func TestRidersAlone(t *testing.T) {
+func TestTransactionWithOnlyKeysAndTimers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		req          wire.TxRequest
 		kv, timers   string
 		kind, status string
 	}{
-		"keys":   {riders(putOp, ""), `[{"index":0,"applied":true,"status":"x"}]`, "", wire.RiderKV, "x"},
-		"timers": {riders("", cancelOp), "", `[{"ok":true,"status":"cancelled"}]`, wire.RiderTimer, "cancelled"},
+		"keys":   {kvTimers(putOp, ""), `[{"index":0,"applied":true,"status":"x"}]`, "", wire.RiderKV, "x"},
+		"timers": {kvTimers("", cancelOp), "", `[{"ok":true,"status":"cancelled"}]`, wire.RiderTimer, "cancelled"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := ride(t)
+			r := setupLimited(t)
 			r.store.kv, r.store.timers.Results = c.kv, json.RawMessage(c.timers)
 			resp, err := r.send(t, c.req)
 			require.NoError(t, err)
@@ -178,12 +178,12 @@ func TestRidersAlone(t *testing.T) {
 	}
 }
 
-func TestALostPreconditionIsAResult(t *testing.T) {
+func TestFailedPreconditionIsAResponse(t *testing.T) {
 	t.Parallel()
-	r := ride(t)
+	r := setupLimited(t)
 	r.delivered(pid1, "l", 7, "a")
 	r.store.errs = []error{&store.KVPrecondition{Known: true, Index: 2, Reason: "exists", Version: 9, Value: json.RawMessage(`"theirs"`)}}
-	req := riders(putOp, scheduleOp(0))
+	req := kvTimers(putOp, scheduleOp(0))
 	req.Ops = []wire.TxOp{pushOp("q", "a", "x", "1"), pushOp("q", "a", "x", "1"), ackOp("a", pid1, wire.AckCompleted, "l")}
 	resp, err := r.send(t, req)
 	require.NoError(t, err)
@@ -192,28 +192,28 @@ func TestALostPreconditionIsAResult(t *testing.T) {
 		"error": "required kv operation 2 was not applied: exists; transaction rolled back", "results": []any{},
 	}, rendered(t, resp))
 	_, known := r.registry.Match(pid1, "g", "l", [][16]byte{segment.Hash("a")})
-	require.True(t, known, "the batch is still to be settled")
+	require.True(t, known, "the batch is still unacknowledged")
 	require.Len(t, r.store.calls, 1)
 	require.Empty(t, r.woken)
 	require.Empty(t, r.due)
 
 	r.store.errs = []error{&store.KVPrecondition{}}
-	resp, err = r.send(t, riders(putOp, ""))
+	resp, err = r.send(t, kvTimers(putOp, ""))
 	require.NoError(t, err)
 	require.Equal(t, map[string]any{
 		"success": false, "ok": false, "reason": "kv_precondition", "error": "a required kv operation was not applied; transaction rolled back", "results": []any{},
-	}, rendered(t, resp), "what the database has cut is not guessed")
+	}, rendered(t, resp), "truncated details are left out")
 }
 
 // When a full-batch ack is rejected and retried by hash, the retry includes all key and timer
 // operations.
-func TestRidersGoWithTheOtherFormOfAnAck(t *testing.T) {
+func TestRetryByHashIncludesKeysAndTimers(t *testing.T) {
 	t.Parallel()
-	r := ride(t)
+	r := setupLimited(t)
 	r.delivered(pid1, "w1", 7, "a")
 	r.store.kv, r.store.timers.Results = `[{}]`, json.RawMessage(`[{}]`)
 	r.store.errs = []error{&store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: batch partly committed"}}
-	req := riders(putOp, scheduleOp(0))
+	req := kvTimers(putOp, scheduleOp(0))
 	req.Ops = []wire.TxOp{ackOp("a", pid1, wire.AckCompleted, "w1")}
 	resp, err := r.send(t, req)
 	require.NoError(t, err)
@@ -238,22 +238,22 @@ func TestChargesFollowTheOutcome(t *testing.T) {
 		kept bool
 	}{
 		"committed":                 {nil, pushOp("q", "a", "x", "1"), true},
-		"the answer lost":           {context.DeadlineExceeded, pushOp("q", "a", "x", "1"), true},
+		"a lost response":           {context.DeadlineExceeded, pushOp("q", "a", "x", "1"), true},
 		"a session that ended":      {&pgconn.PgError{Severity: "FATAL", Code: "57P01", Message: "terminating connection"}, pushOp("q", "a", "x", "1"), true},
 		"refused":                   {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, pushOp("q", "a", "x", "1"), false},
-		"a lost precondition":       {&store.KVPrecondition{}, pushOp("q", "a", "x", "1"), false},
+		"a failed precondition":     {&store.KVPrecondition{}, pushOp("q", "a", "x", "1"), false},
 		"a data error":              {&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "x"}, pushOp("q", "a", "x", "1"), false},
 		"not submitted":             {nil, wire.TxOp{Kind: wire.TxAck, Ack: wire.AckItem{PartitionID: "nope"}}, false},
 		"committed, without pushes": {nil, ackOp("a", pid1, wire.AckCompleted, ""), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := ride(t)
+			r := setupLimited(t)
 			r.store.kv, r.store.timers.Results = `[{}]`, json.RawMessage(`[{}]`)
 			if c.err != nil {
 				r.store.errs = []error{c.err}
 			}
-			req := riders(putOp, scheduleOp(0))
+			req := kvTimers(putOp, scheduleOp(0))
 			req.Ops = []wire.TxOp{c.op}
 			_, _ = r.send(t, req)
 			keys, timers := r.charged(t)
@@ -262,18 +262,18 @@ func TestChargesFollowTheOutcome(t *testing.T) {
 	}
 }
 
-func TestNothingIsChargedForABundleThatDoesNotStart(t *testing.T) {
+func TestUnsubmittedTransactionIsNotCharged(t *testing.T) {
 	t.Parallel()
-	r := ride(t)
+	r := setupLimited(t)
 	for range 2 {
 		_, err := r.gate.Acquire(t.Context(), admission.Push)
 		require.NoError(t, err)
 	}
-	_, err := r.send(t, riders(putOp, scheduleOp(0)))
+	_, err := r.send(t, kvTimers(putOp, scheduleOp(0)))
 	require.ErrorIs(t, err, transact.ErrOverloaded)
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = r.svc.Run(gone, tenant, "", riders(putOp, scheduleOp(0)))
+	_, err = r.svc.Run(gone, tenant, "", kvTimers(putOp, scheduleOp(0)))
 	require.ErrorIs(t, err, context.Canceled)
 	keys, timers := r.charged(t)
 	require.False(t, keys || timers)
@@ -281,7 +281,7 @@ func TestNothingIsChargedForABundleThatDoesNotStart(t *testing.T) {
 }
 
 // Errors that the broker can detect itself are returned without a database call.
-func TestRidersAreCheckedAtTheEdge(t *testing.T) {
+func TestKeysAndTimersAreValidatedBeforeSubmission(t *testing.T) {
 	t.Parallel()
 	repeat := func(op string, n int) string { return strings.TrimSuffix(strings.Repeat(op+",", n), ",") }
 	for name, c := range map[string]struct {
@@ -289,27 +289,27 @@ func TestRidersAreCheckedAtTheEdge(t *testing.T) {
 		reason string
 		text   string
 	}{
-		"65 operations on keys": {riders(repeat(putOp, 65), ""), wire.ReasonBadRequest, "kv_too_many_ops: "},
+		"65 operations on keys": {kvTimers(repeat(putOp, 65), ""), wire.ReasonBadRequest, "kv_too_many_ops: "},
 		"257 keys": {
-			riders(`{"op":"getMany","ns":"n","keys":[`+repeat(`"k"`, 257)+`]}`, ""), wire.ReasonBadRequest, "kv_too_many_keys: ",
+			kvTimers(`{"op":"getMany","ns":"n","keys":[`+repeat(`"k"`, 257)+`]}`, ""), wire.ReasonBadRequest, "kv_too_many_keys: ",
 		},
-		"257 operations on timers": {riders("", repeat(cancelOp, 257)), wire.ReasonBadRequest, "timers_too_many_ops: "},
-		"a field of the server":    {riders("", `{"op":"cancel","_messageId":"x"}`), wire.ReasonBadRequest, "timers_server_owned_field: timers[0]: "},
-		"a payload that is no base64": {
-			riders("", strings.Replace(scheduleOp(0), "MQ==", "*", 1)), wire.ReasonBadRequest, "timers_payload_not_base64: timers[0]: ",
+		"257 operations on timers": {kvTimers("", repeat(cancelOp, 257)), wire.ReasonBadRequest, "timers_too_many_ops: "},
+		"a reserved field":         {kvTimers("", `{"op":"cancel","_messageId":"x"}`), wire.ReasonBadRequest, "timers_server_owned_field: timers[0]: "},
+		"a payload that is not base64": {
+			kvTimers("", strings.Replace(scheduleOp(0), "MQ==", "*", 1)), wire.ReasonBadRequest, "timers_payload_not_base64: timers[0]: ",
 		},
-		"a timer after the horizon": {riders("", cancelOp+","+scheduleOp(91*24*time.Hour)), wire.ReasonTimerHorizon, "timers_horizon: timers[1]: "},
+		"a timer after the horizon": {kvTimers("", cancelOp+","+scheduleOp(91*24*time.Hour)), wire.ReasonTimerHorizon, "timers_horizon: timers[1]: "},
 		"a value that is too large": {
-			riders(strings.Replace(putOp, `:1,`, `:"`+strings.Repeat("x", 65535)+`",`, 1), ""), wire.ReasonTooLarge, "kv_value_too_large: operation 0: ",
+			kvTimers(strings.Replace(putOp, `:1,`, `:"`+strings.Repeat("x", 65535)+`",`, 1), ""), wire.ReasonTooLarge, "kv_value_too_large: operation 0: ",
 		},
 		"a payload that is too large": {
-			riders("", strings.Replace(scheduleOp(0), "MQ==", strings.Repeat("A", (1<<20+3)/3*4), 1)), wire.ReasonTooLarge, "timers_payload_too_large: timers[0]: ",
+			kvTimers("", strings.Replace(scheduleOp(0), "MQ==", strings.Repeat("A", (1<<20+3)/3*4), 1)), wire.ReasonTooLarge, "timers_payload_too_large: timers[0]: ",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			off := func(c *controls) { c.switches = store.KVSwitches{} }
-			for _, r := range []*riding{ride(t), ride(t, off)} {
+			for _, r := range []*limited{setupLimited(t), setupLimited(t, off)} {
 				resp, err := r.send(t, c.req)
 				require.Empty(t, r.store.calls)
 				if c.reason == wire.ReasonBadRequest {
@@ -328,37 +328,37 @@ func TestRidersAreCheckedAtTheEdge(t *testing.T) {
 			}
 		})
 	}
-	r := ride(t)
+	r := setupLimited(t)
 	r.store.kv, r.store.timers.Results = `[`+repeat(`{}`, 64)+`]`, json.RawMessage(`[`+repeat(`{}`, 256)+`]`)
-	resp, err := r.send(t, riders(repeat(`{"op":"get","ns":"n","key":"k"}`, 64), repeat(cancelOp, 256)))
+	resp, err := r.send(t, kvTimers(repeat(`{"op":"get","ns":"n","key":"k"}`, 64), repeat(cancelOp, 256)))
 	require.NoError(t, err)
 	require.True(t, resp.Success, "the most that is allowed")
 }
 
-func TestSwitchesAndQuotasHoldRidersBack(t *testing.T) {
+func TestSwitchesAndQuotasRejectTransactions(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(*controls)
 		req    wire.TxRequest
 		code   string
 	}{
-		"keys are switched off":             {func(c *controls) { c.switches.KV = false }, riders(putOp, scheduleOp(0)), "kv_disabled"},
-		"schedules are switched off":        {func(c *controls) { c.switches.TimersSchedule = false }, riders(putOp, scheduleOp(0)), "timers_disabled"},
-		"cancels go on":                     {func(c *controls) { c.switches.TimersSchedule = false }, riders("", cancelOp), ""},
-		"keys do not care for schedules":    {func(c *controls) { c.switches.TimersSchedule = false }, riders(putOp, cancelOp), ""},
-		"timers do not care for keys":       {func(c *controls) { c.switches.KV = false }, riders("", scheduleOp(0)), ""},
-		"the tenant is disabled":            {func(c *controls) { c.quota.Enabled = false }, riders(putOp, ""), "feature_gated"},
-		"no room for rows":                  {func(c *controls) { c.quota.KVRows = room }, riders(putOp, ""), "kv_quota_exceeded"},
-		"no room for rows is none for gets": {func(c *controls) { c.quota.KVRows = room }, riders(`{"op":"get","ns":"n","key":"k"}`, cancelOp), ""},
-		"no room for timers":                {func(c *controls) { c.quota.TimerRows = room }, riders(putOp, scheduleOp(0)), "timers_quota_exceeded"},
+		"keys are switched off":                 {func(c *controls) { c.switches.KV = false }, kvTimers(putOp, scheduleOp(0)), "kv_disabled"},
+		"schedules are switched off":            {func(c *controls) { c.switches.TimersSchedule = false }, kvTimers(putOp, scheduleOp(0)), "timers_disabled"},
+		"cancels still work":                    {func(c *controls) { c.switches.TimersSchedule = false }, kvTimers("", cancelOp), ""},
+		"keys ignore the schedule switch":       {func(c *controls) { c.switches.TimersSchedule = false }, kvTimers(putOp, cancelOp), ""},
+		"timers ignore the key switch":          {func(c *controls) { c.switches.KV = false }, kvTimers("", scheduleOp(0)), ""},
+		"the tenant is disabled":                {func(c *controls) { c.quota.Enabled = false }, kvTimers(putOp, ""), "feature_gated"},
+		"no room for rows":                      {func(c *controls) { c.quota.KVRows = room }, kvTimers(putOp, ""), "kv_quota_exceeded"},
+		"a full row quota does not affect gets": {func(c *controls) { c.quota.KVRows = room }, kvTimers(`{"op":"get","ns":"n","key":"k"}`, cancelOp), ""},
+		"no room for timers":                    {func(c *controls) { c.quota.TimerRows = room }, kvTimers(putOp, scheduleOp(0)), "timers_quota_exceeded"},
 		"no rate": {func(c *controls) {
 			none := int64(0)
 			c.quota.MaxWritesPerSec = &none
-		}, riders(putOp, ""), "rate_limited"},
+		}, kvTimers(putOp, ""), "rate_limited"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := ride(t, c.change)
+			r := setupLimited(t, c.change)
 			if c.req.KV != nil {
 				r.store.kv = `[{}]`
 			}
@@ -372,32 +372,32 @@ func TestSwitchesAndQuotasHoldRidersBack(t *testing.T) {
 			var rejection *wire.Refusal
 			require.ErrorAs(t, err, &rejection)
 			require.Equal(t, c.code, rejection.Code)
-			require.Equal(t, c.code == wire.CodeRateLimited, rejection.RetryAfter > 0, "what is final is not to be repeated")
+			require.Equal(t, c.code == wire.CodeRateLimited, rejection.RetryAfter > 0, "a final rejection has no Retry-After")
 			require.NotEmpty(t, rejection.Detail)
 			require.Empty(t, r.store.calls)
 			if c.code == "timers_disabled" || c.code == "timers_quota_exceeded" {
 				keys, _ := r.charged(t)
-				require.False(t, keys, "the keys that went before are given back")
+				require.False(t, keys, "the charge for the keys is refunded")
 			}
 		})
 	}
 }
 
-func TestResultsThatDoNotFitAreAnUnknownOutcome(t *testing.T) {
+func TestMismatchedResultsAreAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	for _, results := range []string{`[]`, `[{},{}]`, `{}`, `[1]`, ``} {
-		r := ride(t)
+		r := setupLimited(t)
 		r.store.kv = results
-		_, err := r.send(t, riders(putOp, ""))
+		_, err := r.send(t, kvTimers(putOp, ""))
 		require.ErrorIs(t, err, transact.ErrUnknown, results)
 		keys, _ := r.charged(t)
 		require.True(t, keys, "it has been written")
 	}
 }
 
-func TestBundlesWithRidersAreCounted(t *testing.T) {
+func TestTransactionsWithKeysAndTimersAreCounted(t *testing.T) {
 	t.Parallel()
-	r := ride(t)
+	r := setupLimited(t)
 	reader := sdk.NewManualReader()
 	deps := r.svc.Deps
 	deps.Meter = sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test")
@@ -405,18 +405,18 @@ func TestBundlesWithRidersAreCounted(t *testing.T) {
 	r.svc, err = transact.New(transact.Config{}, deps)
 	require.NoError(t, err)
 	r.store.kv, r.store.timers.Results = `[{},{}]`, json.RawMessage(`[{}]`)
-	_, err = r.send(t, riders(putOp+","+putOp, cancelOp))
+	_, err = r.send(t, kvTimers(putOp+","+putOp, cancelOp))
 	require.NoError(t, err)
 	r.store.errs = []error{&store.KVPrecondition{}}
-	_, err = r.send(t, riders(putOp, ""))
+	_, err = r.send(t, kvTimers(putOp, ""))
 	require.NoError(t, err)
-	_, err = r.send(t, riders("", scheduleOp(91*24*time.Hour)))
+	_, err = r.send(t, kvTimers("", scheduleOp(91*24*time.Hour)))
 	require.NoError(t, err)
-	_, err = r.send(t, riders("", strings.Repeat(cancelOp+",", 256)+cancelOp))
+	_, err = r.send(t, kvTimers("", strings.Repeat(cancelOp+",", 256)+cancelOp))
 	require.Error(t, err)
 	_, err = r.keeper.KV(tenant, quota.KVDemand{Rows: room - 2})
 	require.NoError(t, err)
-	_, err = r.send(t, riders(putOp, ""))
+	_, err = r.send(t, kvTimers(putOp, ""))
 	require.Error(t, err)
 
 	var all metricdata.ResourceMetrics

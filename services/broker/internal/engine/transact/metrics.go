@@ -12,9 +12,9 @@ import (
 
 // metrics holds prebuilt attribute sets, so that counting does not allocate.
 type metrics struct {
-	bundles, riders metric.Int64Counter
-	labels          map[string][]metric.AddOption
-	kinds           map[string]metric.AddOption // labels for key and timer operations
+	transactions, kvTimers metric.Int64Counter
+	labels                 map[string][]metric.AddOption
+	kinds                  map[string]metric.AddOption // labels for key and timer operations
 }
 
 // Outcomes of a transaction, in addition to the wire.Reason values.
@@ -40,17 +40,17 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		m.kinds[kind] = metric.WithAttributeSet(attribute.NewSet(attribute.String("kind", kind)))
 	}
 	var err error
-	m.riders, err = meter.Int64Counter("queen.transaction.riders",
+	m.kvTimers, err = meter.Int64Counter("queen.transaction.riders",
 		metric.WithDescription("Operations on keys and timers that were committed by transactions."))
 	if err != nil {
 		return nil, err
 	}
-	m.bundles, err = meter.Int64Counter("queen.transaction.bundles",
+	m.transactions, err = meter.Int64Counter("queen.transaction.bundles",
 		metric.WithDescription("Transactions by outcome; a refused one is counted under its reason."))
 	return m, err
 }
 
-func (m *metrics) answered(ctx context.Context, resp wire.TxResponse, err error) {
+func (m *metrics) record(ctx context.Context, resp wire.TxResponse, err error) {
 	outcome := resp.Reason
 	var malformed *wire.Error
 	var heldBack *wire.Refusal
@@ -68,14 +68,14 @@ func (m *metrics) answered(ctx context.Context, resp wire.TxResponse, err error)
 	case resp.Success:
 		outcome = outcomeCommitted
 	}
-	m.bundles.Add(ctx, 1, m.labels[outcome]...)
+	m.transactions.Add(ctx, 1, m.labels[outcome]...)
 }
 
 // countKVTimers counts the key and timer operations of a committed transaction.
-func (m *metrics) carried(ctx context.Context, r *riders) {
+func (m *metrics) countKVTimers(ctx context.Context, r *kvTimerOps) {
 	if r == nil {
 		return
 	}
-	m.riders.Add(ctx, int64(r.keys.Ops), m.kinds[wire.RiderKV])
-	m.riders.Add(ctx, int64(r.timers.Count), m.kinds[wire.RiderTimer])
+	m.kvTimers.Add(ctx, int64(r.keys.Ops), m.kinds[wire.RiderKV])
+	m.kvTimers.Add(ctx, int64(r.timers.Count), m.kinds[wire.RiderTimer])
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // request is the state of one transaction. One goroutine owns it.
-type bundle struct {
+type request struct {
 	*Service
 	id        string // the id in the response, unrelated to the ids of messages
 	req       wire.TxRequest
@@ -25,9 +25,9 @@ type bundle struct {
 	results   []wire.TxResult
 	acks      [][]int // for each entry of tx.Acks, the positions of its operations
 	taken     []leases.Taken
-	riders    *riders   // nil if there are no key or timer operations
-	rejection string    // set if planning found that the transaction cannot be submitted
-	until     time.Time // deadline for retries
+	kvTimers  *kvTimerOps // nil if there are no key or timer operations
+	rejection string      // set if planning found that the transaction cannot be submitted
+	until     time.Time   // deadline for retries
 	// submitted is set once the database may have seen the transaction.
 	submitted bool
 }
@@ -52,15 +52,15 @@ type partition struct {
 }
 
 // plan turns the operations into segments and ack groups, in order of first appearance.
-func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *riders) (*bundle, error) {
+func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTimerOps) (*request, error) {
 	ids := make([]uuid.UUID, len(req.Ops)+1)
 	if err := s.IDs.Fill(ids); err != nil {
 		return nil, err
 	}
-	b := &bundle{
+	b := &request{
 		until:   time.Now().Add(s.deadline),
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
-		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), riders: r,
+		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
 	r.join(&b.tx, sub)
 	if err := b.planPushes(sub, ids); err != nil {
@@ -72,7 +72,7 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *ride
 
 // planPushes packs one segment per partition. A transaction id that repeats within a partition is
 // stored once, and its duplicates get the first message's id.
-func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
+func (b *request) planPushes(sub string, ids []uuid.UUID) error {
 	var segments []*partition
 	byName := make(map[partitionKey]*partition)
 	first := make(map[idKey]int)
@@ -123,7 +123,7 @@ func (b *bundle) planPushes(sub string, ids []uuid.UUID) error {
 // planAcks combines the operations on one partition, group and lease into one ack. An operation
 // without a lease id joins an ack that has one for the same cursor, because a separate ack would
 // find that the first had already ended the lease.
-func (b *bundle) planAcks() {
+func (b *request) planAcks() {
 	byKey := make(map[ackKey]int)
 	named := b.namedLeases()
 	for i := range b.req.Ops {
@@ -161,7 +161,7 @@ func (b *bundle) planAcks() {
 }
 
 // namedLeases returns the first lease id that the operations give for each partition and group.
-func (b *bundle) namedLeases() map[ackKey]string {
+func (b *request) namedLeases() map[ackKey]string {
 	named := make(map[ackKey]string)
 	for i := range b.req.Ops {
 		op := &b.req.Ops[i]
@@ -180,7 +180,7 @@ func (b *bundle) namedLeases() map[ackKey]string {
 // lease sets the lease that an ack requires. That is the ack's own lease id, or else any of the
 // request's required leases, which the database compares with the holder under the row lock. If
 // there is neither, the lease is not checked.
-func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
+func (b *request) lease(a store.TxAck, own string) store.TxAck {
 	if own != "" {
 		a.Worker = own
 	} else {
@@ -196,7 +196,7 @@ func (b *bundle) lease(a store.TxAck, own string) store.TxAck {
 //
 // If a read times out after the deadline, it returns ErrOverloaded, so that the request does not
 // wait for an unresponsive database once per partition.
-func (b *bundle) mark(ctx context.Context) error {
+func (b *request) setWatermarks(ctx context.Context) error {
 	pushes := slices.Clone(b.tx.Pushes) // a slice that was passed to the store must not change
 	for i := range pushes {
 		p := &pushes[i]
@@ -214,12 +214,12 @@ func (b *bundle) mark(ctx context.Context) error {
 	return nil
 }
 
-func (b *bundle) partitionOf(p *store.TxPush) dedup.Partition {
+func (b *request) partitionOf(p *store.TxPush) dedup.Partition {
 	return dedup.Partition{Tenant: b.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
 }
 
 // remember adds the committed segments to the dedup cache.
-func (b *bundle) remember(results []store.PushVerdict) {
+func (b *request) remember(results []store.PushVerdict) {
 	for i := range b.tx.Pushes {
 		p, v := &b.tx.Pushes[i], &results[i]
 		b.Marks.Wrote(b.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)

@@ -47,7 +47,7 @@ const (
 	DeadlineDefault = 10 * time.Second
 	// deadLetterTimeout is how long storing the dead letters of a committed transaction is retried.
 	// After that their leases are left to expire.
-	letterTimeout = 3 * time.Second
+	deadLetterTimeout = 3 * time.Second
 )
 
 // Store is the part of the store that transactions need.
@@ -120,7 +120,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 // a client that disconnects does not interrupt it.
 func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
 	resp, err := s.run(ctx, tenant, producerSub, req)
-	s.metrics.answered(ctx, resp, err)
+	s.metrics.record(ctx, resp, err)
 	if errors.Is(err, ErrUnknown) || errors.Is(err, ErrFailed) || resp.Reason == wire.ReasonDBError {
 		s.Counters.DatabaseFailed()
 	}
@@ -128,17 +128,17 @@ func (s *Service) Run(ctx context.Context, tenant uuid.UUID, producerSub string,
 }
 
 func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest) (wire.TxResponse, error) {
-	r, err := s.board(tenant, &req)
+	r, err := s.prepareKVTimers(tenant, &req)
 	if err != nil {
 		return s.decline(err)
 	}
-	resp, err := s.carry(ctx, tenant, producerSub, req, r)
+	resp, err := s.execute(ctx, tenant, producerSub, req, r)
 	r.settle(resp, err)
 	return resp, err
 }
 
 // execute plans a transaction, takes an admission slot and commits it.
-func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *riders) (wire.TxResponse, error) {
+func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *kvTimerOps) (wire.TxResponse, error) {
 	b, err := s.plan(tenant, producerSub, req, r)
 	if err != nil {
 		return wire.TxResponse{}, err
@@ -146,7 +146,7 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 	if b.rejection != "" {
 		return b.rejected(wire.ReasonAckRejected, b.rejection), nil
 	}
-	if err := b.mark(ctx); err != nil {
+	if err := b.setWatermarks(ctx); err != nil {
 		return wire.TxResponse{}, err
 	}
 	release, err := s.Admission.Acquire(ctx, admission.Push)
@@ -154,13 +154,13 @@ func (s *Service) carry(ctx context.Context, tenant uuid.UUID, producerSub strin
 		return wire.TxResponse{}, err
 	}
 	defer release()
-	b.recognise()
+	b.takeFullBatches()
 	return b.commit(context.WithoutCancel(ctx))
 }
 
 // commit submits the transaction and does the work that follows a commit. It submits again if
 // full-batch acks must be retried by hash, or if the database needs the ids of old messages.
-func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
+func (b *request) commit(ctx context.Context) (wire.TxResponse, error) {
 	out, err := b.submit(ctx)
 	for ackRejected(err) && b.byHash() || out.Purged != nil {
 		if err := b.readOldIDs(ctx, out.Purged); err != nil {
@@ -175,9 +175,9 @@ func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 	b.Admission.Commit()
 	b.remember(out.Pushes)
 	b.count()
-	b.metrics.carried(ctx, b.riders)
-	if b.riders != nil && b.KeysCarried != nil {
-		b.KeysCarried(b.riders.keys.Ops)
+	b.metrics.countKVTimers(ctx, b.kvTimers)
+	if b.kvTimers != nil && b.KeysCarried != nil {
+		b.KeysCarried(b.kvTimers.keys.Ops)
 	}
 	b.complete(ctx, &out)
 	return b.committed(&out)
@@ -185,7 +185,7 @@ func (b *bundle) commit(ctx context.Context) (wire.TxResponse, error) {
 
 // readOldIDs adds to the acks the ids of old messages that the database requested. The database
 // requests them again only if a purge or a new lease intervenes.
-func (b *bundle) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
+func (b *request) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
 	b.tx.Acks = slices.Clone(b.tx.Acks) // a slice that was passed to the store must not change
 	for i, span := range purged {
 		if a := &b.tx.Acks[i]; !span.Empty() {
@@ -203,10 +203,10 @@ func ackRejected(err error) bool {
 }
 
 // failed builds the response for a transaction that did not commit or whose outcome is unknown.
-func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error) {
+func (b *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
 	var rejected *store.TxRefused
 	var lost *store.KVPrecondition
-	text, answered := errtext.Database(err)
+	text, fromServer := errtext.Database(err)
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &lost):
@@ -219,13 +219,13 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 	case dbcall.Definite(err):
 		b.putBack()
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
-	case answered && !store.Ambiguous(err):
+	case fromServer && !store.Ambiguous(err):
 		resp = b.rejected(wire.ReasonDBError, text)
 	default: // the response was lost or is unreadable
 		return resp, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 	if resp.Reason == wire.ReasonDBError {
-		b.complain(ctx, err)
+		b.logFailure(ctx, err)
 	}
 	b.putBack()
 	return resp, nil
@@ -233,7 +233,7 @@ func (b *bundle) failed(ctx context.Context, err error) (wire.TxResponse, error)
 
 // logFailure logs an unexpected database error. The client receives it with status 200, so the
 // operator would otherwise not see it. Only the first partition is logged.
-func (b *bundle) complain(ctx context.Context, err error) {
+func (b *request) logFailure(ctx context.Context, err error) {
 	b.failures.Do(func() {
 		attrs := []slog.Attr{slog.Int(logging.KeyCount, len(b.req.Ops))}
 		if i := slices.IndexFunc(b.req.Ops, func(op wire.TxOp) bool { return op.Kind == wire.TxPush }); i >= 0 {
@@ -244,16 +244,16 @@ func (b *bundle) complain(ctx context.Context, err error) {
 	})
 }
 
-func (b *bundle) submit(ctx context.Context) (out store.TransactionResult, err error) {
+func (b *request) submit(ctx context.Context) (out store.TransactionResult, err error) {
 	err = dbcall.Retry(ctx, b.until, func(ctx context.Context) error {
 		if b.submitted {
-			if err := b.mark(ctx); err != nil {
+			if err := b.setWatermarks(ctx); err != nil {
 				return err
 			}
 		}
 		b.submitted = true
-		if b.riders != nil {
-			b.riders.began = time.Now()
+		if b.kvTimers != nil {
+			b.kvTimers.began = time.Now()
 		}
 		var err error
 		out, err = b.Store.Transaction(ctx, b.tx)

@@ -48,10 +48,10 @@ type fakeStore struct {
 	timers  store.TimersApplied
 	onCall  func()
 
-	segment store.Segment
-	found   bool
-	letters []store.DeadLetter
-	filed   []error
+	segment     store.Segment
+	found       bool
+	deadLetters []store.DeadLetter
+	filed       []error
 }
 
 func (f *fakeStore) Transaction(ctx context.Context, tx store.Transaction) (store.TransactionResult, error) {
@@ -84,7 +84,7 @@ func (f *fakeStore) SegmentAt(context.Context, uuid.UUID, int64) (store.Segment,
 }
 
 func (f *fakeStore) DLQHead(_ context.Context, d store.DeadLetter) (store.DLQOutcome, error) {
-	f.letters = append(f.letters, d)
+	f.deadLetters = append(f.deadLetters, d)
 	if len(f.filed) > 0 {
 		err := f.filed[0]
 		f.filed = f.filed[1:]
@@ -192,7 +192,7 @@ func TestPushesBecomeOneSegmentPerPartition(t *testing.T) {
 	require.Len(t, r, 4)
 	require.Equal(t, first.MessageID, r[0].MessageID)
 	require.Equal(t, wire.TxResult{Op: wire.TxPush, TransactionID: "x", MessageID: r[0].MessageID, QueueName: "q", Duplicate: true}, r[2])
-	require.False(t, r[1].Duplicate, "another lane")
+	require.False(t, r[1].Duplicate, "another partition")
 	require.Equal(t, r[3].MessageID.String(), r[3].TransactionID)
 	require.ElementsMatch(t, []partitions.Partition{{Tenant: tenant, Queue: "q", Partition: "a"}, {Tenant: tenant, Queue: "r", Partition: "a"}}, b.woken)
 
@@ -203,7 +203,7 @@ func TestPushesBecomeOneSegmentPerPartition(t *testing.T) {
 	}
 }
 
-func TestAnAckWithoutLeaseJoinsTheOneThatNamesIt(t *testing.T) {
+func TestAckWithoutLeaseJoinsTheAckWithOne(t *testing.T) {
 	t.Parallel()
 	for name, ops := range map[string][]wire.TxOp{
 		"named first": {ackOp("a", pid1, wire.AckCompleted, "l1"), ackOp("b", pid1, wire.AckCompleted, "")},
@@ -220,7 +220,7 @@ func TestAnAckWithoutLeaseJoinsTheOneThatNamesIt(t *testing.T) {
 	}
 }
 
-func TestAcksAreGroupedAndCarryTheirLease(t *testing.T) {
+func TestAcksAreGroupedWithTheirLease(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		leases []string
@@ -250,7 +250,7 @@ func TestAcksAreGroupedAndCarryTheirLease(t *testing.T) {
 	}
 }
 
-func TestRejectedBundles(t *testing.T) {
+func TestRejectedTransactions(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{wire.ReasonDuplicate, wire.ReasonAckRejected, wire.ReasonMisaligned, wire.ReasonDBError} {
 		t.Run(reason, func(t *testing.T) {
@@ -278,7 +278,7 @@ func TestAMalformedPartitionIDRollsBack(t *testing.T) {
 	require.Empty(t, b.store.calls)
 }
 
-func TestOnlyFirstSubmissionsOfMintedIDsSkipTheProbe(t *testing.T) {
+func TestGeneratedIDsSkipDedupOnlyOnFirstSubmission(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.errs = []error{&pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}}
@@ -305,10 +305,10 @@ func TestFailures(t *testing.T) {
 		want  error
 		calls int // 0 means more than one
 	}{
-		"aborted in passing": {[]error{aborted, aborted}, nil, 3},
-		"aborted for good":   {many(aborted), transact.ErrFailed, 0},
-		"no connection":      {many(fmt.Errorf("transaction: %w", pgdb.ErrPool)), pgdb.ErrPool, 0},
-		"lost answer":        {many(fmt.Errorf("transaction: %w", context.DeadlineExceeded)), transact.ErrUnknown, 1},
+		"aborted temporarily": {[]error{aborted, aborted}, nil, 3},
+		"aborted every time":  {many(aborted), transact.ErrFailed, 0},
+		"no connection":       {many(fmt.Errorf("transaction: %w", pgdb.ErrPool)), pgdb.ErrPool, 0},
+		"lost response":       {many(fmt.Errorf("transaction: %w", context.DeadlineExceeded)), transact.ErrUnknown, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -328,14 +328,14 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
+func TestDeadLettersAreStoredAfterTheCommit(t *testing.T) {
 	t.Parallel()
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40001", Message: "could not serialize"}
 	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	for name, c := range map[string]struct {
-		filed   []error
-		letters int
-		wakes   int
+		filed       []error
+		deadLetters int
+		wakes       int
 	}{
 		"at once":            {nil, 1, 2},
 		"on another attempt": {[]error{aborted}, 2, 2},
@@ -355,8 +355,8 @@ func TestDeadLettersAreFiledAfterTheCommit(t *testing.T) {
 			filed := c.wakes == 2
 			require.Equal(t, []bool{filed, !filed}, []bool{resp.Results[0].DLQ, resp.Results[0].Unapplied})
 			require.False(t, resp.Results[1].DLQ)
-			require.Len(t, b.store.letters, c.letters)
-			require.Equal(t, "boom", b.store.letters[0].Error)
+			require.Len(t, b.store.deadLetters, c.deadLetters)
+			require.Equal(t, "boom", b.store.deadLetters[0].Error)
 			require.Len(t, b.woken, c.wakes)
 		})
 	}
@@ -371,7 +371,7 @@ func TestReleasedPartitionsAreAnnounced(t *testing.T) {
 	require.Equal(t, []partitions.Partition{{Tenant: tenant, Queue: "src", Partition: "p"}}, b.woken)
 }
 
-func TestAClientThatLeavesDoesNotStopItsBundle(t *testing.T) {
+func TestDisconnectDoesNotInterruptTransaction(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -395,7 +395,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 	require.Empty(t, b.store.calls)
 }
 
-func TestAnythingElseTheDatabaseAnswersIsARejection(t *testing.T) {
+func TestOtherDatabaseErrorsAreRejections(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.errs = []error{fmt.Errorf("transaction: %w", &pgconn.PgError{Severity: "ERROR", Code: "22001", Message: "too long"})}
@@ -403,7 +403,7 @@ func TestAnythingElseTheDatabaseAnswersIsARejection(t *testing.T) {
 	require.Equal(t, wire.TxResponse{TransactionID: resp.TransactionID, Reason: wire.ReasonDBError, Error: "too long"}, resp)
 }
 
-func TestWhatTheDatabaseRejectsIsInTheLog(t *testing.T) {
+func TestDatabaseErrorsAreLogged(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	logger, lines := logtest.NewRecorder()
@@ -420,7 +420,7 @@ func TestWhatTheDatabaseRejectsIsInTheLog(t *testing.T) {
 	require.NotContains(t, lines.String(), "confidential")
 }
 
-func TestAnAnswerThatCannotBeReadIsAnUnknownOutcome(t *testing.T) {
+func TestUnreadableResponseIsAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.store.errs = []error{errors.New("transaction: read the answer")}
@@ -444,7 +444,7 @@ func (b *bundle) try(t *testing.T, ops ...wire.TxOp) (wire.TxResponse, error) {
 	return b.svc.Run(t.Context(), tenant, "", wire.TxRequest{Ops: ops})
 }
 
-func TestAWholeBatchIsAcknowledgedByItsEnd(t *testing.T) {
+func TestFullBatchIsAcknowledgedByItsEnd(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w1", 7, "a", "b")
@@ -463,10 +463,10 @@ func TestAWholeBatchIsAcknowledgedByItsEnd(t *testing.T) {
 	require.False(t, ok, "the cursor has moved")
 }
 
-func TestWhatIsNotAWholeBatchGoesByItsHashes(t *testing.T) {
+func TestPartialBatchIsAckedByHash(t *testing.T) {
 	t.Parallel()
 	for name, ops := range map[string][]wire.TxOp{
-		"a signal":                 {ackOp("a", pid1, wire.AckCompleted, "w1"), ackOp("b", pid1, wire.AckFailed, "w1")},
+		"a negative ack":           {ackOp("a", pid1, wire.AckCompleted, "w1"), ackOp("b", pid1, wire.AckFailed, "w1")},
 		"a repeated id":            {ackOp("a", pid1, wire.AckCompleted, "w1"), ackOp("b", pid1, wire.AckCompleted, "w1"), ackOp("a", pid1, wire.AckCompleted, "w1")},
 		"no lease":                 {ackOp("a", pid1, wire.AckCompleted, ""), ackOp("b", pid1, wire.AckCompleted, "")},
 		"another lease":            {ackOp("a", pid1, wire.AckCompleted, "w"), ackOp("b", pid1, wire.AckCompleted, "w")},
@@ -485,7 +485,7 @@ func TestWhatIsNotAWholeBatchGoesByItsHashes(t *testing.T) {
 	}
 }
 
-func TestARejectedPositionGoesByItsHashes(t *testing.T) {
+func TestRejectedFullBatchIsRetriedByHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.delivered(pid1, "w1", 7, "a")
@@ -496,7 +496,7 @@ func TestARejectedPositionGoesByItsHashes(t *testing.T) {
 	require.Len(t, b.store.calls, 2)
 	require.True(t, b.store.calls[0].Acks[0].Whole)
 	require.False(t, b.store.calls[1].Acks[0].Whole)
-	require.Equal(t, store.VerifiedNone, b.store.calls[1].Pushes[0].Verified, "a minted id is new once")
+	require.Equal(t, store.VerifiedNone, b.store.calls[1].Pushes[0].Verified, "a generated id skips deduplication only once")
 
 	b.delivered(pid1, "w1", 7, "a")
 	rejection := &store.TxRefused{Reason: store.TxReasonAckRejected, Text: "QTXN ack failed: invalid or expired lease"}
@@ -506,7 +506,7 @@ func TestARejectedPositionGoesByItsHashes(t *testing.T) {
 	require.Equal(t, rejection.Text, resp.Error)
 }
 
-func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
+func TestRolledBackTransactionCanBeRetried(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		err  error
@@ -514,7 +514,7 @@ func TestABundleThatWasRolledBackCanBeTriedAgain(t *testing.T) {
 	}{
 		"a duplicate":     {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, true},
 		"a data error":    {&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "x"}, true},
-		"the answer lost": {context.DeadlineExceeded, false},
+		"a lost response": {context.DeadlineExceeded, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -537,7 +537,7 @@ func (silentWindows) Lane(ctx context.Context, _ uuid.UUID, _, _ string, _ int, 
 	return store.LaneState{}, false, ctx.Err()
 }
 
-func TestColdPartitionsAreWaitedForUntilOneDeadline(t *testing.T) {
+func TestReadsOfColdPartitionsShareOneDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
@@ -552,6 +552,6 @@ func TestColdPartitionsAreWaitedForUntilOneDeadline(t *testing.T) {
 		_, err = b.svc.Run(t.Context(), tenant, "", req)
 		require.ErrorIs(t, err, transact.ErrOverloaded)
 		require.Equal(t, transact.DeadlineDefault, time.Since(began))
-		require.Empty(t, b.store.calls, "rule 7: no window is searched under a lock instead")
+		require.Empty(t, b.store.calls, "the dedup window must not be scanned under a lock instead")
 	})
 }

@@ -30,10 +30,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type call struct {
 	rows  []store.AckRow
 	wait  bool
-	reply chan answer
+	reply chan respond
 }
 
-type answer struct {
+type respond struct {
 	errors map[byte]string // error text by partition
 	err    error
 }
@@ -49,7 +49,7 @@ func (c *call) partitions() (partitions []byte) {
 type fakeStore struct{ calls chan *call }
 
 func (f *fakeStore) AckWhole(_ context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
-	c := &call{rows, wait, make(chan answer)}
+	c := &call{rows, wait, make(chan respond)}
 	f.calls <- c
 	a := <-c.reply
 	if a.err != nil {
@@ -143,63 +143,63 @@ func (b *bundle) idle() bool {
 	return len(b.store.calls) == 0
 }
 
-func (c *call) answer(a answer) {
+func (c *call) respond(a respond) {
 	c.reply <- a
 	synctest.Wait()
 }
 
 func committed(n int) []ackfusion.Result { return make([]ackfusion.Result, n) }
 
-func TestAnIdleShardFliesAtOnce(t *testing.T) {
+func TestIdleShardFlushesImmediately(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		start := time.Now()
 		r := b.ack(row(1))
 		c := b.next()
 		require.Equal(t, []store.AckRow{row(1)}, c.rows)
 		require.True(t, c.wait)
-		require.False(t, r.done, "nothing is answered before the commit")
-		c.answer(answer{})
+		require.False(t, r.done, "no ack returns before the commit")
+		c.respond(respond{})
 		require.True(t, r.done)
 		require.Equal(t, committed(1), r.results)
 		require.Zero(t, time.Since(start))
 	})
 }
 
-func TestWhatComesDuringAFlightFliesTogether(t *testing.T) {
+func TestAcksThatArriveDuringAFlushShareTheNext(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		first := b.ack(row(1))
 		c := b.next()
 		later := []*request{b.ack(row(2)), b.ack(row(3), row(4))}
-		require.True(t, b.idle(), "one flight at a time")
-		c.answer(answer{})
+		require.True(t, b.idle(), "one batch at a time")
+		c.respond(respond{})
 		require.True(t, first.done)
 		c = b.next()
 		require.Equal(t, []byte{2, 3, 4}, c.partitions())
 		require.False(t, c.wait)
-		c.answer(answer{})
+		c.respond(respond{})
 		require.Equal(t, committed(1), later[0].results)
 		require.Equal(t, committed(2), later[1].results)
 	})
 }
 
-func TestRowsOfOneLeaseAreOneRowUpToTheLargerEnd(t *testing.T) {
+func TestRowsOfOneLeaseAreMergedWithTheLargerEnd(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.ack(row(1))
 		c := b.next()
-		longer, stranger, shorter := row(2), row(2), row(2)
-		longer.End, longer.Count, stranger.Worker, shorter.End = 9, 5, "x", 1
-		rs := []*request{b.ack(row(2)), b.ack(longer), b.ack(stranger), b.ack(shorter)}
-		c.answer(answer{})
+		longer, unrelated, shorter := row(2), row(2), row(2)
+		longer.End, longer.Count, unrelated.Worker, shorter.End = 9, 5, "x", 1
+		rs := []*request{b.ack(row(2)), b.ack(longer), b.ack(unrelated), b.ack(shorter)}
+		c.respond(respond{})
 		c = b.next()
-		require.Equal(t, []store.AckRow{longer, stranger}, c.rows, "different workers never fold")
-		c.answer(answer{})
+		require.Equal(t, []store.AckRow{longer, unrelated}, c.rows, "rows of different leases are not merged")
+		c.respond(respond{})
 		for _, r := range rs {
 			require.Equal(t, committed(1), r.results)
 		}
 	})
 }
 
-func TestRowsByHashesAreNotFolded(t *testing.T) {
+func TestRowsWithHashesAreNotMerged(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		b.ack(row(0))
 		b.ack(row(1))
@@ -208,71 +208,71 @@ func TestRowsByHashesAreNotFolded(t *testing.T) {
 			named.Hashes = [][16]byte{{i}}
 			b.ack(named)
 		}
-		b.next().answer(answer{})
+		b.next().respond(respond{})
 		c := b.next()
 		require.Equal(t, []byte{1, 1, 1}, c.partitions())
-		c.answer(answer{})
+		c.respond(respond{})
 	})
 }
 
-func TestABundleHasBounds(t *testing.T) {
+func TestBatchIsLimitedToMaxRows(t *testing.T) {
 	on(t, ackfusion.Config{MaxRows: 2}, func(t *testing.T, b *bundle) {
 		b.ack(row(1), row(2), row(3), row(4), row(5))
 		for _, want := range [][]byte{{1, 2}, {3, 4}, {5}} {
 			c := b.next()
 			require.Equal(t, want, c.partitions())
-			c.answer(answer{})
+			c.respond(respond{})
 		}
 	})
 }
 
-func TestShardsFlyBesideEachOther(t *testing.T) {
+func TestShardsFlushConcurrently(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, ackfusion.Config{Shards: 2}, 8)
 		other := row(2)
 		other.PartitionID[15] = 1
 		r := b.ack(row(1), other)
-		b.next().answer(answer{})
+		b.next().respond(respond{})
 		require.False(t, r.done)
-		b.next().answer(answer{})
+		b.next().respond(respond{})
 		require.Equal(t, committed(2), r.results)
 	})
 }
 
-func TestARejectionConcernsItsRowAlone(t *testing.T) {
+func TestRejectionAffectsOnlyItsRow(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		r := b.ack(row(1), row(2))
-		b.next().answer(answer{errors: map[byte]string{1: "invalid or expired lease"}})
+		b.next().respond(respond{errors: map[byte]string{1: "invalid or expired lease"}})
 		require.Equal(t, []ackfusion.Result{{State: ackfusion.Rejected}, {State: ackfusion.Committed}}, r.results)
 	})
 }
 
-func TestRule13NoBundleWaitsForOneCursor(t *testing.T) {
+func TestBatchDoesNotWaitForALockedCursor(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		held, free := b.ack(row(1), row(2)), b.ack(row(3))
-		b.next().answer(answer{errors: map[byte]string{1: store.AckBusy}})
+		b.next().respond(respond{errors: map[byte]string{1: store.AckBusy}})
 		bundle, alone := b.next(), b.next()
 		if len(bundle.partitions()) != 1 || bundle.partitions()[0] != 3 {
 			bundle, alone = alone, bundle
 		}
 		require.Equal(t, []byte{1}, alone.partitions())
 		require.True(t, alone.wait)
-		bundle.answer(answer{})
+		bundle.respond(respond{})
 		require.True(t, free.done)
 		// The ack that waits for its lock does not delay later batches.
 		for partition := range byte(5) {
 			r := b.ack(row(10 + partition))
-			b.next().answer(answer{})
+			b.next().respond(respond{})
 			require.True(t, r.done)
 		}
 		require.False(t, held.done)
-		alone.answer(answer{})
+		alone.respond(respond{})
 		require.Equal(t, committed(2), held.results)
 	})
 }
 
-func TestAStuckFlightIsLeftToItself(t *testing.T) {
+func TestStuckBatchDoesNotBlockTheShard(t *testing.T) {
 	on(t, ackfusion.Config{Hold: time.Millisecond}, func(t *testing.T, b *bundle) {
 		stuck := b.ack(row(1))
 		first := b.next()
@@ -282,14 +282,14 @@ func TestAStuckFlightIsLeftToItself(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		c := b.next()
 		require.Equal(t, []byte{2}, c.partitions())
-		gathered := b.ack(row(3))
-		first.answer(answer{})
+		batched := b.ack(row(3))
+		first.respond(respond{})
 		require.True(t, stuck.done)
-		require.True(t, b.idle(), "the end of a stuck flight starts none")
-		c.answer(answer{})
+		require.True(t, b.idle(), "the end of a stuck batch does not start another")
+		c.respond(respond{})
 		require.True(t, waiting.done)
-		b.next().answer(answer{})
-		require.True(t, gathered.done)
+		b.next().respond(respond{})
+		require.True(t, batched.done)
 
 		// If no ack is waiting when a batch becomes stuck, the next ack starts a batch at once.
 		time.Sleep(time.Second)
@@ -297,9 +297,9 @@ func TestAStuckFlightIsLeftToItself(t *testing.T) {
 		first = b.next()
 		time.Sleep(time.Second)
 		r := b.ack(row(2))
-		b.next().answer(answer{})
+		b.next().respond(respond{})
 		require.True(t, r.done)
-		first.answer(answer{})
+		first.respond(respond{})
 	})
 }
 
@@ -308,14 +308,14 @@ func TestErrors(t *testing.T) {
 	aborted := &pgconn.PgError{Severity: "ERROR", Code: "40P01", Message: "deadlock detected"}
 	rejected := &pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "data exception"}
 	lost := context.DeadlineExceeded
-	t.Run("an abort is tried again", func(t *testing.T) {
+	t.Run("an abort is retried", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ack(row(1), row(2))
 			for range 3 {
-				b.next().answer(answer{err: aborted})
+				b.next().respond(respond{err: aborted})
 				time.Sleep(100 * time.Millisecond)
 			}
-			b.next().answer(answer{})
+			b.next().respond(respond{})
 			require.Equal(t, committed(2), r.results)
 		})
 	})
@@ -326,7 +326,7 @@ func TestErrors(t *testing.T) {
 			for !r.done {
 				select {
 				case c := <-b.store.calls:
-					c.answer(answer{err: aborted})
+					c.respond(respond{err: aborted})
 				default:
 					time.Sleep(time.Millisecond)
 				}
@@ -335,24 +335,24 @@ func TestErrors(t *testing.T) {
 			require.LessOrEqual(t, time.Since(start), time.Second+time.Millisecond)
 		})
 	})
-	t.Run("a lost answer is unknown", func(t *testing.T) {
+	t.Run("a lost response gives Unknown", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ack(row(1), row(2))
-			b.next().answer(answer{err: lost})
+			b.next().respond(respond{err: lost})
 			require.Equal(t, []ackfusion.Result{{State: ackfusion.Unknown, Err: lost}, {State: ackfusion.Unknown, Err: lost}}, r.results)
 		})
 	})
-	t.Run("a row that fails for good fails by itself", func(t *testing.T) {
+	t.Run("a permanent error fails only its row", func(t *testing.T) {
 		on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 			r := b.ack(row(1), row(2), row(3))
-			b.next().answer(answer{err: rejected})
+			b.next().respond(respond{err: rejected})
 			for range 3 {
 				c := b.next()
 				require.Len(t, c.rows, 1)
 				if c.partitions()[0] == 2 {
-					c.answer(answer{err: rejected})
+					c.respond(respond{err: rejected})
 				} else {
-					c.answer(answer{})
+					c.respond(respond{})
 				}
 			}
 			require.Equal(t, []ackfusion.Result{{}, {State: ackfusion.Failed, Err: rejected}, {}}, r.results)
@@ -367,15 +367,15 @@ func TestTooManyWaitingRequestsAreRejected(t *testing.T) {
 		}
 		r := b.ack(row(9))
 		require.ErrorIs(t, r.err, ackfusion.ErrOverloaded)
-		b.next().answer(answer{})
-		b.next().answer(answer{})
+		b.next().respond(respond{})
+		b.next().respond(respond{})
 		r = b.ack(row(9))
-		b.next().answer(answer{})
+		b.next().respond(respond{})
 		require.Equal(t, committed(1), r.results)
 	})
 }
 
-func TestNobodyWaitsLongerThanAdmissionAllows(t *testing.T) {
+func TestAckWaitsAtMostMaxWaitForASlot(t *testing.T) {
 	overloaded := []ackfusion.Result{{State: ackfusion.Failed, Err: ackfusion.ErrOverloaded}}
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		var held []func()
@@ -392,19 +392,19 @@ func TestNobodyWaitsLongerThanAdmissionAllows(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		require.Equal(t, overloaded, lead.results, "no slot")
-		require.True(t, late.done, "what came meanwhile is refused with it")
+		require.True(t, late.done, "acks that arrived in the meantime are rejected too")
 		require.Equal(t, overloaded[0], late.results[0])
 
 		for _, release := range held {
 			release()
 		}
 		r := b.ack(row(1))
-		b.next().answer(answer{})
-		require.Equal(t, committed(1), r.results, "the shard goes on")
+		b.next().respond(respond{})
+		require.Equal(t, committed(1), r.results, "the shard still works")
 	})
 }
 
-func TestRowsThatNoFlightTakesAreWithdrawn(t *testing.T) {
+func TestQueuedRowsTimeOut(t *testing.T) {
 	// A Hold of one hour keeps the first batch from ever counting as stuck, so the shard waits for
 	// it.
 	on(t, ackfusion.Config{Hold: time.Hour}, func(t *testing.T, b *bundle) {
@@ -416,18 +416,18 @@ func TestRowsThatNoFlightTakesAreWithdrawn(t *testing.T) {
 		require.Equal(t, []ackfusion.Result{
 			{State: ackfusion.Failed, Err: ackfusion.ErrOverloaded}, {State: ackfusion.Failed, Err: ackfusion.ErrOverloaded},
 		}, r.results)
-		first.answer(answer{})
+		first.respond(respond{})
 	})
 }
 
-func TestAClientThatLeaves(t *testing.T) {
+func TestClientDisconnect(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var r request
 		b.wg.Go(func() { r.results, r.err = b.fuser.Ack(ctx, []store.AckRow{row(1)}) })
 		c := b.next()
 		cancel()
-		c.answer(answer{})
+		c.respond(respond{})
 		require.Equal(t, committed(1), r.results)
 		_, err := b.fuser.Ack(ctx, []store.AckRow{row(1)})
 		require.ErrorIs(t, err, context.Canceled)
@@ -436,13 +436,13 @@ func TestAClientThatLeaves(t *testing.T) {
 
 // counting is a store that commits at once and records the rows.
 type counting struct {
-	flying, most atomic.Int32
-	rows, calls  atomic.Int64
+	running, most atomic.Int32
+	rows, calls   atomic.Int64
 }
 
 func (c *counting) AckWhole(_ context.Context, rows []store.AckRow, wait bool) ([]store.AckOutcome, error) {
-	c.most.Store(max(c.most.Load(), c.flying.Add(1)))
-	defer c.flying.Add(-1)
+	c.most.Store(max(c.most.Load(), c.running.Add(1)))
+	defer c.running.Add(-1)
 	c.calls.Add(1)
 	c.rows.Add(int64(len(rows)))
 	out := make([]store.AckOutcome, len(rows))
@@ -504,11 +504,11 @@ func TestDirect(t *testing.T) {
 		b.wg.Go(func() {
 			results, _ = d.Ack(context.Background(), []store.AckRow{row(1), row(2), row(3), row(4)})
 		})
-		for _, a := range []answer{{err: aborted}, {}, {errors: map[byte]string{2: "no leased batch"}}, {err: lost}, {err: rejected}} {
+		for _, a := range []respond{{err: aborted}, {}, {errors: map[byte]string{2: "no leased batch"}}, {err: lost}, {err: rejected}} {
 			c := b.next()
 			require.Len(t, c.rows, 1)
 			require.True(t, c.wait)
-			c.answer(a)
+			c.respond(a)
 			time.Sleep(time.Second)
 		}
 		b.wg.Wait()
@@ -563,9 +563,9 @@ func TestTheWaitForASlotCountsTowardsTheDeadline(t *testing.T) {
 		for _, release := range releases {
 			release()
 		}
-		b.next().reply <- answer{err: pgdb.ErrPool}
+		b.next().reply <- respond{err: pgdb.ErrPool}
 		time.Sleep(time.Second) // the batch is still retried for minRetry
-		b.next().reply <- answer{err: pgdb.ErrPool}
+		b.next().reply <- respond{err: pgdb.ErrPool}
 		b.wg.Wait()
 		require.ErrorIs(t, r.results[0].Err, pgdb.ErrPool)
 	})

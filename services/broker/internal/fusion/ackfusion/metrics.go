@@ -17,7 +17,7 @@ import (
 const summaryEvery = 10 * time.Second
 
 type metrics struct {
-	flights, batches metric.Int64Counter
+	transactions, batches metric.Int64Counter
 
 	// Totals since the last summary.
 	commits, rows atomic.Int64
@@ -31,14 +31,14 @@ func newMetrics(meter metric.Meter, logger *slog.Logger) (*metrics, error) {
 		summary: rate.Sometimes{Interval: summaryEvery},
 	}
 	var err1, err2 error
-	m.flights, err1 = meter.Int64Counter("queen.ack.fusion.commits", metric.WithDescription("Transactions of full-batch acks."))
+	m.transactions, err1 = meter.Int64Counter("queen.ack.fusion.commits", metric.WithDescription("Transactions of full-batch acks."))
 	m.batches, err2 = meter.Int64Counter("queen.ack.fusion.rows", metric.WithDescription("Cursors moved, or refused, by those transactions."))
 	m.summary.Do(func() {}) // delay the first summary by one interval
 	return m, errors.Join(err1, err2)
 }
 
 func (m *metrics) committed(ctx context.Context, rows int) {
-	m.flights.Add(ctx, 1)
+	m.transactions.Add(ctx, 1)
 	m.batches.Add(ctx, int64(rows))
 	m.commits.Add(1)
 	m.rows.Add(int64(rows))

@@ -14,7 +14,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
 )
 
-func TestAFlightIsLinkedWithItsRequests(t *testing.T) {
+func TestFlushSpanIsLinkedWithItsRequests(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		rec := telemetrytest.New(t)
 		ack := func(ctx context.Context, rows ...store.AckRow) {
@@ -28,9 +28,9 @@ func TestAFlightIsLinkedWithItsRequests(t *testing.T) {
 		two, c := rec.Request("two")
 		ack(one, row(2), row(3))
 		ack(two, row(2)) // the same row
-		first.answer(answer{})
+		first.respond(respond{})
 		rec.RequireShared(rec.Only("ack flush"), l)
-		b.next().answer(answer{err: context.DeadlineExceeded})
+		b.next().respond(respond{err: context.DeadlineExceeded})
 
 		require.Len(t, rec.Named("ack flush"), 2)
 		shared := rec.Named("ack flush")[1]
@@ -40,15 +40,15 @@ func TestAFlightIsLinkedWithItsRequests(t *testing.T) {
 	})
 }
 
-func TestAFlightOfOthersIsNoPartOfTheLeadersTrace(t *testing.T) {
+func TestFlushIsNotPartOfAnUnrelatedTrace(t *testing.T) {
 	on(t, ackfusion.Config{}, func(t *testing.T, b *bundle) {
 		rec := telemetrytest.New(t)
 		leader, _ := rec.Request("leader")
 		b.wg.Go(func() { _, _ = b.fuser.Ack(leader, []store.AckRow{row(1)}) })
 		first := b.next()
 		b.ack(row(2))
-		first.answer(answer{})
-		b.next().answer(answer{})
+		first.respond(respond{})
+		b.next().respond(respond{})
 		rec.Only("ack flush")
 	})
 }

@@ -51,7 +51,7 @@ func TestLargeRequestsShareTheBudgetAndSmallOnesItsReserve(t *testing.T) {
 	require.EqualValues(t, 600, b.Used())
 }
 
-func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
+func TestSmallRequestsOvertakeALargeOneWithoutStarvingIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(size)
@@ -61,7 +61,7 @@ func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
 		for range 4 {
 			take(t, b, 100)
 		}
-		require.False(t, fits(b, 1), "only the reserve is theirs meanwhile")
+		require.False(t, fits(b, 1), "small requests get only the reserve while a large one waits")
 		require.Empty(t, done)
 		first.Release()
 		require.NoError(t, <-done, "more than the budget runs alone")
@@ -69,7 +69,7 @@ func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
 	})
 }
 
-func TestHoldersThatAllNeedMoreDoNotWaitForEachOther(t *testing.T) {
+func TestGrowingHoldsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(size)
@@ -84,7 +84,7 @@ func TestHoldersThatAllNeedMoreDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
-func TestARequestThatGivesUpMakesWayForTheNext(t *testing.T) {
+func TestCancelledWaiterUnblocksTheNext(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(size)
@@ -101,7 +101,7 @@ func TestARequestThatGivesUpMakesWayForTheNext(t *testing.T) {
 	})
 }
 
-func TestExtendLeavesSomethingForTheNext(t *testing.T) {
+func TestExtendLeavesBytesForOtherRequests(t *testing.T) {
 	t.Parallel()
 	b := budget.New(size)
 	for _, want := range []int64{800, 600, 450} {
@@ -112,7 +112,7 @@ func TestExtendLeavesSomethingForTheNext(t *testing.T) {
 	require.EqualValues(t, 200, h.Extend(200))
 }
 
-func TestAnOverdraftIsAwaitedUntilItIsRepaid(t *testing.T) {
+func TestAwaitRepaymentBlocksWhileOverdrawn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(size)

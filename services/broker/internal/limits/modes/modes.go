@@ -37,11 +37,11 @@ func New(deps Deps) (*Modes, error) {
 			deps.PopsHeld()
 		}
 	}
-	return m, m.show(deps.Meter)
+	return m, m.registerGauges(deps.Meter)
 }
 
 // registerGauges exports both flags as gauges.
-func (m *Modes) show(meter metric.Meter) error {
+func (m *Modes) registerGauges(meter metric.Meter) error {
 	gauge := func(name, help string, on func() bool) error {
 		_, err := meter.Int64ObservableGauge(name, metric.WithDescription(help), metric.WithInt64Callback(
 			func(_ context.Context, o metric.Int64Observer) error {

@@ -27,7 +27,7 @@ var errDown = errors.New("database is down")
 
 // fakeStore stores flags in memory.
 type fakeStore struct {
-	mu       sync.Mutex
+	mu       sync.Mutex // protects the fields below
 	recorded map[store.Flag]bool
 	err      error
 	during   func() // called in the middle of a read
@@ -102,7 +102,7 @@ func run(t *testing.T) *bundle {
 	return b
 }
 
-func TestNothingIsHeldUntilSomebodySaysSo(t *testing.T) {
+func TestMaintenanceIsOffByDefault(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	require.False(t, b.PushMaintenance())
@@ -117,7 +117,7 @@ func TestNothingIsHeldUntilSomebodySaysSo(t *testing.T) {
 	require.Equal(t, map[store.Flag]bool{store.FlagPushMaintenance: false, store.FlagPopMaintenance: true}, b.db.recorded)
 }
 
-func TestWhatIsOnRecordHoldsFromTheStart(t *testing.T) {
+func TestStoredFlagsApplyFromTheStart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.db.record(store.FlagPopMaintenance, true)
@@ -142,7 +142,7 @@ func TestFlagOfAnotherProcessIsSeenWithinASecond(t *testing.T) {
 		b.Kick()
 		b.Kick()
 		synctest.Wait()
-		require.False(t, b.PushMaintenance(), "a hint makes it sooner")
+		require.False(t, b.PushMaintenance(), "a hint triggers an immediate read")
 	})
 }
 
@@ -161,7 +161,7 @@ func TestOutageIsLoggedOnceAndKeepsTheFlags(t *testing.T) {
 	})
 }
 
-func TestPopsAreToldWhenTheyAreHeld(t *testing.T) {
+func TestPopsHeldIsCalledWhenPopMaintenanceStarts(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.SetPush(t.Context(), true)
@@ -177,7 +177,7 @@ func TestPopsAreToldWhenTheyAreHeld(t *testing.T) {
 	require.Equal(t, 2, b.held, "also by another process")
 }
 
-func TestFlipIsLoggedOnceByName(t *testing.T) {
+func TestChangeIsLoggedOnceByName(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.db.record(store.FlagPopMaintenance, true)
@@ -192,7 +192,7 @@ func TestFlipIsLoggedOnceByName(t *testing.T) {
 	require.Contains(t, b.log.String(), "switch=pushMaintenance on=true")
 }
 
-func TestChangeThatIsNotOnRecordHoldsHere(t *testing.T) {
+func TestUnstoredChangeAppliesLocally(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.db.fail(errDown)
@@ -202,22 +202,22 @@ func TestChangeThatIsNotOnRecordHoldsHere(t *testing.T) {
 	b.db.fail(nil)
 	b.db.record(store.FlagPopMaintenance, true)
 	require.NoError(t, b.Read(t.Context()))
-	require.True(t, b.PushMaintenance(), "what is on record has not changed")
-	require.True(t, b.PopMaintenance(), "the other flag follows the record")
+	require.True(t, b.PushMaintenance(), "the stored value has not changed")
+	require.True(t, b.PopMaintenance(), "the other flag follows its stored value")
 
 	b.db.record(store.FlagPushMaintenance, true)
 	require.NoError(t, b.Read(t.Context()))
 	b.db.record(store.FlagPushMaintenance, false)
 	require.NoError(t, b.Read(t.Context()))
-	require.False(t, b.PushMaintenance(), "somebody has decided anew")
+	require.False(t, b.PushMaintenance(), "a new stored value overrides the local change")
 
 	require.True(t, b.SetPush(t.Context(), true))
 	b.db.record(store.FlagPushMaintenance, false)
 	require.NoError(t, b.Read(t.Context()))
-	require.False(t, b.PushMaintenance(), "once on record, the record counts again")
+	require.False(t, b.PushMaintenance(), "after a successful change the stored value applies again")
 }
 
-func TestReadingThatAChangeOvertookIsDropped(t *testing.T) {
+func TestReadOvertakenByAChangeIsDiscarded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.db.during = func() {
@@ -228,7 +228,7 @@ func TestReadingThatAChangeOvertookIsDropped(t *testing.T) {
 	require.True(t, b.PopMaintenance())
 }
 
-func TestModesAreShown(t *testing.T) {
+func TestModesAreExportedAsGauges(t *testing.T) {
 	t.Parallel()
 	reader := sdk.NewManualReader()
 	m, err := modes.New(modes.Deps{

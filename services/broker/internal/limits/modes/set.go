@@ -95,7 +95,7 @@ func (s *Set) Read(ctx context.Context) error {
 	now := s.bits(read)
 	s.unsaved &^= s.recorded ^ now
 	s.recorded = now
-	s.force(ctx, now.with(s.unsaved, s.InForce()))
+	s.apply(ctx, now.with(s.unsaved, s.InForce()))
 	return nil
 }
 
@@ -127,11 +127,11 @@ func (s *Set) change(ctx context.Context, mask, values Bits, note func()) {
 	defer s.mu.Unlock()
 	s.changes++
 	note()
-	s.force(ctx, s.InForce().with(mask, values))
+	s.apply(ctx, s.InForce().with(mask, values))
 }
 
 // apply makes next the effective flags and logs each one that changed. The caller holds s.mu.
-func (s *Set) force(ctx context.Context, next Bits) {
+func (s *Set) apply(ctx context.Context, next Bits) {
 	was := Bits(s.inForce.Swap(uint32(next)))
 	for i, f := range s.flags {
 		if was.On(i) != next.On(i) {

@@ -29,14 +29,14 @@ const timersHint = "cancel with DELETE /api/v1/timers/:queue/:timerKey, which is
 type KVDemand struct {
 	Reads, Writes int   // numbers of operations
 	Rows, Bytes   int64 // upper bounds on the data that may be created
-	Rider         bool  // the operations are part of a transaction
+	InTransaction bool  // the operations are part of a transaction
 }
 
 // TimersDemand summarizes the resources that a call of timer operations needs.
 type TimersDemand struct {
-	Schedules int  // number of schedules and reschedules
-	Others    bool // the call also has other operations
-	Rider     bool // the operations are part of a transaction
+	Schedules     int  // number of schedules and reschedules
+	Others        bool // the call also has other operations
+	InTransaction bool // the operations are part of a transaction
 }
 
 // KV admits a call of key/value operations, or rejects it with a *wire.Refusal. The charge is nil
@@ -45,7 +45,7 @@ func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 	rejected := func(reason int) { k.metrics.rejectedKV(reason, d.Reads > 0, d.Writes > 0) }
 	if !k.Switches().KV {
 		rejected(disabled)
-		return nil, switchedOff(CodeKVDisabled, "operations on keys are switched off by an operator", d.Rider)
+		return nil, switchedOff(CodeKVDisabled, "operations on keys are switched off by an operator", d.InTransaction)
 	}
 	return k.pass(id, request{
 		noun: "keys", absent: CodeKVUnavailable, quota: CodeKVQuota, rejected: rejected,
@@ -56,9 +56,9 @@ func (k *Keeper) KV(id uuid.UUID, d KVDemand) (*Charge, error) {
 // switchedOff returns the error for a disabled feature. It is retryable, except inside a
 // transaction, whose client would repeat all the other operations too and treat this broker as
 // broken.
-func switchedOff(code, detail string, rider bool) *wire.Refusal {
+func switchedOff(code, detail string, inTransaction bool) *wire.Refusal {
 	r := &wire.Refusal{Code: code, RetryAfter: pauseRetry, Detail: detail}
-	if rider {
+	if inTransaction {
 		r.RetryAfter = 0
 	}
 	return r
@@ -71,7 +71,7 @@ func (k *Keeper) Timers(id uuid.UUID, d TimersDemand) (*Charge, error) {
 		return nil, nil //nolint:nilnil // a call without schedules is neither charged nor rejected
 	}
 	c, err := k.schedule(id, d)
-	if err != nil && d.Others && !d.Rider {
+	if err != nil && d.Others && !d.InTransaction {
 		err.Hint = timersHint
 	}
 	if err != nil {
@@ -84,7 +84,7 @@ func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal)
 	if !k.Switches().TimersSchedule {
 		k.metrics.rejectedTimers(disabled)
 		return nil, switchedOff(CodeTimersDisabled,
-			"scheduling timers is switched off by an operator; timers that are pending are delivered and can be cancelled", d.Rider)
+			"scheduling timers is switched off by an operator; timers that are pending are delivered and can be cancelled", d.InTransaction)
 	}
 	return k.admit(id, request{
 		noun: "timers", absent: CodeTimersAbsent, quota: CodeTimersQuota, rejected: k.metrics.rejectedTimers,
@@ -125,7 +125,7 @@ func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 			Detail: fmt.Sprintf("the quota of %s is used up; reading and deleting stay possible", resourceNames()[full]),
 		}
 	}
-	if rejection := k.paced(t, &q); rejection != nil {
+	if rejection := k.takeTokens(t, &q); rejection != nil {
 		charge.Refund()
 		q.rejected(rateLimited)
 		return nil, rejection
@@ -163,7 +163,7 @@ type bucket struct {
 }
 
 // takeTokens takes a request's tokens from all of its buckets, or from none.
-func (k *Keeper) paced(t *tenant, q *request) *wire.Refusal {
+func (k *Keeper) takeTokens(t *tenant, q *request) *wire.Refusal {
 	reads, writes := t.limits()
 	take := tokens{now: time.Now()}
 	for _, b := range []bucket{

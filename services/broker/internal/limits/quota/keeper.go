@@ -26,14 +26,14 @@ type Keeper struct {
 
 	switches *modes.Set
 
-	quotas  atomic.Pointer[reading] // nil until the first successful read
+	quotas  atomic.Pointer[snapshot] // nil until the first successful read
 	tenants *lru.Cache[uuid.UUID, *tenant]
 	cell    *rate.Limiter
 	hot     atomic.Int64
 }
 
 // snapshot is the result of one read of all quotas and usage.
-type reading struct {
+type snapshot struct {
 	byTenant map[uuid.UUID]store.KVQuota
 	at       time.Time
 }
@@ -78,7 +78,7 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 	var outage outage
 	var last time.Time
 	for {
-		if k.countHot(); time.Since(last) >= k.timeout(outage.on) {
+		if k.countHot(); time.Since(last) >= k.maxAge(outage.on) {
 			outage.tell(ctx, k.log, k.readQuotas(ctx))
 			last = time.Now()
 		}
@@ -91,7 +91,7 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 }
 
 // maxAge returns the time after which the quotas are read again.
-func (k *Keeper) timeout(failed bool) time.Duration {
+func (k *Keeper) maxAge(failed bool) time.Duration {
 	if failed || k.hot.Load() > 0 {
 		// Subtract half a tick, because ticks arrive slightly early or late.
 		return max(k.cfg.Refresh/hotShare, hotFloor) - hotFloor/2
@@ -130,7 +130,7 @@ func (k *Keeper) readQuotas(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next := &reading{byTenant: make(map[uuid.UUID]store.KVQuota, len(list)), at: time.Now()}
+	next := &snapshot{byTenant: make(map[uuid.UUID]store.KVQuota, len(list)), at: time.Now()}
 	for i := range list {
 		next.byTenant[list[i].Tenant] = list[i]
 	}
@@ -142,7 +142,7 @@ func (k *Keeper) readQuotas(ctx context.Context) error {
 }
 
 // quota returns a tenant's quota. A tenant without a row is enabled and has no limits.
-func (r *reading) quota(id uuid.UUID) store.KVQuota {
+func (r *snapshot) quota(id uuid.UUID) store.KVQuota {
 	if r != nil {
 		if q, ok := r.byTenant[id]; ok {
 			return q

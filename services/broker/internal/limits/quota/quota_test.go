@@ -23,13 +23,13 @@ var acme = uuid.UUID{15: 7}
 
 // fakeStore returns preset switches and quotas.
 type fakeStore struct {
-	mu       sync.Mutex
-	switches store.KVSwitches
-	quotas   []store.KVQuota
-	err      error
-	reads    int // reads of the quotas
-	looks    int // reads of the switches
-	tenants  int
+	mu          sync.Mutex // protects the fields below
+	switches    store.KVSwitches
+	quotas      []store.KVQuota
+	err         error
+	reads       int // reads of the quotas
+	switchReads int // reads of the switches
+	tenants     int
 }
 
 func (f *fakeStore) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, error) {
@@ -38,7 +38,7 @@ func (f *fakeStore) Flags(context.Context, ...store.Flag) (map[store.Flag]bool, 
 	recorded := map[store.Flag]bool{
 		store.FlagKV: f.switches.KV, store.FlagTimersSchedule: f.switches.TimersSchedule, store.FlagTimersFire: f.switches.TimersFire,
 	}
-	f.looks++
+	f.switchReads++
 	return recorded, f.err
 }
 
@@ -171,7 +171,7 @@ func TestZeroRateSetsNoBound(t *testing.T) {
 	})
 }
 
-func TestCellBoundsAllTenantsTogether(t *testing.T) {
+func TestCellRateLimitsAllTenantsTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := run(t, quota.Config{CellRate: 10})
@@ -191,7 +191,7 @@ func TestQuotaSetsTheRatesOfATenant(t *testing.T) {
 		require.Equal(t, time.Second, rejected(t, err, "rate_limited"))
 		_, err = k.KV(acme, quota.KVDemand{Writes: 1})
 		require.Equal(t, quota.RefreshDefault, rejected(t, err, "rate_limited"),
-			"a rate of 0 admits nothing until the quota is another one")
+			"a rate of 0 admits nothing until the quota changes")
 
 		f.set(func(f *fakeStore) { f.quotas = nil })
 		time.Sleep(quota.RefreshDefault + time.Second)
@@ -209,7 +209,7 @@ func TestGateRejectsInOrder(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		_, err := k.KV(acme, write)
 		require.Positive(t, rejected(t, err, "kv_disabled"))
-		write.Rider = true
+		write.InTransaction = true
 		_, err = k.KV(acme, write)
 		require.Zero(t, rejected(t, err, "kv_disabled"), "a transaction need not come again")
 
@@ -261,7 +261,7 @@ func TestGrantIsNeededOnlyWhereItIsRequired(t *testing.T) {
 	})
 }
 
-func TestRequiredGrantThatCannotBeReadIsNoRejectionForGood(t *testing.T) {
+func TestUnreadableGrantIsARetryableRejection(t *testing.T) {
 	t.Parallel()
 	k, err := quota.New(quota.Config{RequireGrant: true}, quota.Deps{Store: &fakeStore{err: errDown}, Meter: noop.Meter{}, Logger: logtest.New(t)})
 	require.NoError(t, err)
@@ -302,7 +302,7 @@ func TestOccupancyBlocksAtTheLimitAndReleasesWellBelow(t *testing.T) {
 	})
 }
 
-func TestCallThatIsTooLargeForWhatIsLeftBlocksNobody(t *testing.T) {
+func TestOversizedCallDoesNotBlockTheTenant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := run(t, quota.Config{}, full(95, 1))
@@ -331,11 +331,11 @@ func TestBytesAndTimersHaveLimitsToo(t *testing.T) {
 		_, err = k.Timers(acme, quota.TimersDemand{Schedules: 1})
 		rejected(t, err, "timers_quota_exceeded")
 		_, err = k.Timers(acme, quota.TimersDemand{Others: true})
-		require.NoError(t, err, "nothing but a schedule is ever refused")
+		require.NoError(t, err, "only schedules are rejected")
 	})
 }
 
-func TestChargeIsGivenBackOnceAndUntilTheNextMeasurement(t *testing.T) {
+func TestChargeIsRefundedOnceAndOnlyBeforeTheNextMeasurement(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, f := run(t, quota.Config{}, full(0, 1))
@@ -345,7 +345,7 @@ func TestChargeIsGivenBackOnceAndUntilTheNextMeasurement(t *testing.T) {
 		charge.Refund()
 		charge.Refund()
 		charge, err = k.KV(acme, whole)
-		require.NoError(t, err, "it was given back once")
+		require.NoError(t, err, "it was refunded once")
 		_, err = k.KV(acme, aRow)
 		rejected(t, err, "kv_quota_exceeded")
 
@@ -365,7 +365,7 @@ func TestChargeIsGivenBackOnceAndUntilTheNextMeasurement(t *testing.T) {
 	})
 }
 
-func TestHotTenantHasTheQuotasReadSooner(t *testing.T) {
+func TestQuotasAreReadMoreOftenNearALimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, f := run(t, quota.Config{}, full(79, 1))
@@ -384,7 +384,7 @@ func TestHotTenantHasTheQuotasReadSooner(t *testing.T) {
 	})
 }
 
-func TestFailedReadingKeepsTheLast(t *testing.T) {
+func TestFailedReadKeepsThePreviousQuotas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		k, f := run(t, quota.Config{}, full(100, 1))
@@ -400,7 +400,7 @@ func TestFailedReadingKeepsTheLast(t *testing.T) {
 		before := f.count(&f.reads)
 		f.set(func(f *fakeStore) { f.err = nil })
 		time.Sleep(4 * time.Second)
-		require.Greater(t, f.count(&f.reads), before, "a failure is made good soon")
+		require.Greater(t, f.count(&f.reads), before, "a failed read is retried soon")
 	})
 }
 
@@ -422,7 +422,7 @@ func TestScheduleIsRejectedWithAHint(t *testing.T) {
 	})
 }
 
-func TestHorizonIsNarrowedByTheTenantsOwn(t *testing.T) {
+func TestTenantHorizonShortensTheConfiguredOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for own, want := range map[int64]time.Duration{-1: 0, 0: 0, 59: 59 * time.Second, 60: time.Minute, 61: time.Minute, 1 << 62: time.Minute} {

@@ -23,7 +23,7 @@ func TestSwitchOfAnotherProcessIsSeenWithinASecond(t *testing.T) {
 		k.Kick()
 		k.Kick()
 		synctest.Wait()
-		require.True(t, k.Switches().KV, "a hint makes it sooner")
+		require.True(t, k.Switches().KV, "a hint triggers an immediate read")
 	})
 }
 
