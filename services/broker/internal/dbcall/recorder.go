@@ -51,11 +51,11 @@ type kind struct {
 func NewRecorder(meter metric.Meter) (*Recorder, error) {
 	r := &Recorder{}
 	var errs [4]error
-	r.fired, errs[0] = meter.Int64Counter("queen.batches_fired", metric.WithDescription("Calls of the database, by what they were for."))
+	r.fired, errs[0] = meter.Int64Counter("queen.batches_fired", metric.WithDescription("Database calls that push, pop or acknowledge messages, by operation."))
 	r.items, errs[1] = meter.Int64Counter("queen.batch_items_fired",
-		metric.WithDescription("Messages pushed and popped by those calls, repeats included, and batches acknowledged."))
+		metric.WithDescription("Messages pushed (including retries), messages popped and batches acknowledged by database calls."))
 	r.duration, errs[2] = meter.Float64Histogram("queen.commit.duration", metric.WithUnit("s"),
-		metric.WithDescription("Duration of those calls, to the end of their commit."),
+		metric.WithDescription("Duration of push, pop and ack database calls, including the commit."),
 		metric.WithExplicitBucketBoundaries(.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10))
 	for o := range ops {
 		label := metric.WithAttributeSet(attribute.NewSet(attribute.String("op", o.String())))
@@ -65,7 +65,7 @@ func NewRecorder(meter metric.Meter) (*Recorder, error) {
 	}
 	errs[3] = r.observe(meter)
 	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("create the metrics of batches: %w", err)
+		return nil, fmt.Errorf("create database call metrics: %w", err)
 	}
 	for _, k := range r.kinds { // export zeros, because rate() misses the first increment of a new series
 		r.fired.Add(context.Background(), 0, k.add...)
@@ -77,7 +77,7 @@ func NewRecorder(meter metric.Meter) (*Recorder, error) {
 // observe registers the gauges for the recent sizes and durations of calls.
 func (r *Recorder) observe(meter metric.Meter) error {
 	_, err1 := meter.Float64ObservableGauge("queen.fusion.items_per_batch",
-		metric.WithDescription("Items of a call, on average over the last minutes."),
+		metric.WithDescription("Average number of items per database call over the last minutes."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			for _, k := range r.kinds {
 				o.Observe(k.size.mean(time.Now()), k.label)
@@ -85,7 +85,7 @@ func (r *Recorder) observe(meter metric.Meter) error {
 			return nil
 		}))
 	_, err2 := meter.Float64ObservableGauge("queen.batch_rtt", metric.WithUnit("ms"),
-		metric.WithDescription("Duration of a call: median and 99th percentile of the last minutes."),
+		metric.WithDescription("Median and 99th percentile of the duration of database calls over the last minutes."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			for op, k := range r.kinds {
 				name := attribute.String("op", Op(op).String())

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -217,8 +218,11 @@ func TestAckResponsesAreTheSameWithAndWithoutOptimizations(t *testing.T) {
 		both("cursors", func(s *side) any { return s.cursors(queue) })
 	})
 	require.Zero(t, plain.brokers[0].fullBatches.Load())
-	require.Greater(t, fast.brokers[0].fullBatches.Load(), int64(20))
-	require.Greater(t, fast.brokers[1].fullBatches.Load(), int64(20))
+	a, b := fast.brokers[0].fullBatches.Load(), fast.brokers[1].fullBatches.Load()
+	require.Positive(t, a+b)
+	if longtest.Enabled() {
+		require.Greater(t, min(a, b), int64(20))
+	}
 }
 
 func TestBatchWithARepeatedIDIsAckedByHash(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
@@ -60,10 +61,6 @@ func TestTransactionsInAnyOrderNeverDeadlock(t *testing.T) {
 		names   = 4
 		workers = 8
 	)
-	lasting := 10 * time.Second
-	if testing.Short() {
-		lasting = time.Second
-	}
 	e := setup(t)
 	w := &watched{Store: e.tx.Store}
 	e.tx.Store = w
@@ -74,12 +71,12 @@ func TestTransactionsInAnyOrderNeverDeadlock(t *testing.T) {
 	for i := range names {
 		acked[i] = e.popped(fmt.Sprint("src", i))[0]
 	}
-	ctx, cancelAll := context.WithTimeout(t.Context(), lasting)
+	ctx, cancelAll := context.WithTimeout(t.Context(), longtest.Pick(time.Second/2, 10*time.Second))
 	defer cancelAll()
 	var all errgroup.Group
 	loop := func(once func() error) {
 		all.Go(func() error {
-			for ctx.Err() == nil {
+			for first := true; first || ctx.Err() == nil; first = false {
 				if err := once(); err != nil {
 					return err
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
@@ -176,12 +177,13 @@ func TestPushesSurviveTheDeletionOfTheirQueue(t *testing.T) {
 			}
 		}
 	})
-	for i := range 60 {
+	rounds := longtest.Pick(20, 60)
+	for i := range rounds {
 		e.queued(item("q", "a", ""), item("q", fmt.Sprint("p", i%3), ""), item("other", "a", ""))
 	}
 	close(stop)
 	wg.Wait()
-	require.Len(t, e.popped("other"), 60)
+	require.Len(t, e.popped("other"), rounds)
 }
 
 func TestFailedMessagesEndAsDeadLetters(t *testing.T) {
@@ -217,7 +219,7 @@ func TestAnAckWithoutLeaseDeadLettersAfterExpiry(t *testing.T) {
 	ms := e.popped("q", lease(1))
 	held := ackOf(ms[0], store.QueueModeGroup, wire.AckCompleted)
 	require.Eventually(t, func() bool { // wait for the lease to expire
-		res, err := e.ack.Extend(context.Background(), tenant, "nobody", 1)
+		res, err := e.ack.Extend(context.Background(), tenant, "unknown", 1)
 		return err == nil && res.Renewed == 0 && e.expired(ms[0])
 	}, 20*time.Second, 50*time.Millisecond)
 	require.Equal(t, "invalid or expired lease", e.acked(held)[0].Error)
@@ -256,7 +258,7 @@ func TestAckResults(t *testing.T) {
 	require.True(t, rs[4].Success && !rs[4].Noop && !rs[4].LeaseReleased)
 	require.True(t, rs[5].Success && !rs[5].Noop)
 
-	otherGroup := ackOf(ms[3], "nobody", wire.AckCompleted)
+	otherGroup := ackOf(ms[3], "unknown", wire.AckCompleted)
 	require.Equal(t, "consumer not found", e.acked(otherGroup)[0].Error)
 	e.settle(wire.AckCompleted, ms[3])
 	require.Equal(t, "invalid or expired lease", e.acked(ackOf(ms[3], store.QueueModeGroup, wire.AckCompleted))[0].Error)

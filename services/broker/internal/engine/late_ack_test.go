@@ -19,6 +19,9 @@ func TestLateAcksGetTheSameResponseFromEveryBroker(t *testing.T) {
 		evictFirst = `DELETE FROM queen.log_segments WHERE base_offset = 0`
 		evictAll   = `DELETE FROM queen.log_segments WHERE base_offset < 5`
 	)
+	// The cases share a database, so they run in sequence: each purge affects all partitions.
+	e := setup(t)
+	ackers := map[string]*engine{"same": e, "other": broker(t, e.db, false), "plain": broker(t, e.db, true)}
 	for name, c := range map[string]struct {
 		purge   string
 		acked   []string // the leased batch is a1, a2, b0
@@ -36,11 +39,9 @@ func TestLateAcksGetTheSameResponseFromEveryBroker(t *testing.T) {
 		"an unknown id within the window":         {evictFirst, []string{"x", "a2", "b0"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			e := setup(t)
-			for who, acker := range map[string]*engine{"same": e, "other": broker(t, e.db, false), "plain": broker(t, e.db, true)} {
+			for who, acker := range ackers {
 				for route, complete := range map[string]func([]message) bool{"ack": acker.completes, "transaction": acker.commits} {
-					queue := who + "-" + route
+					queue := name + "-" + who + "-" + route
 					ms := e.leaseAcrossSegments(queue, c.acked)
 					e.exec(c.purge)
 					require.Equal(t, c.settled, complete(ms), queue)

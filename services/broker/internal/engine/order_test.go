@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
@@ -80,7 +81,8 @@ func (r *consumers) settle(m message) {
 // occasional failures.
 func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 	t.Parallel()
-	const partitions, rounds = 3, 40
+	const partitions = 3
+	rounds := longtest.Pick(10, 40)
 	for name, c := range map[string]struct {
 		variant
 		reject func(n int) bool
@@ -124,7 +126,7 @@ func TestSingleMessagesKeepTheirOrderAmongManyConsumers(t *testing.T) {
 
 func TestADeletedSubscriptionIsRegisteredAgainUnderTraffic(t *testing.T) {
 	t.Parallel()
-	const messages = 200
+	messages := longtest.Pick(60, 200)
 	e := setup(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

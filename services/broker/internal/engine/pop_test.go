@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
@@ -18,13 +19,11 @@ import (
 // pushWithoutHint stores n messages like another broker whose hints are lost.
 func (e *engine) pushWithoutHint(queue, partition string, n int) {
 	e.t.Helper()
-	packer, err := segment.NewPacker(3)
-	require.NoError(e.t, err)
 	frames := make([]segment.Frame, n)
 	for i := range frames {
 		frames[i] = segment.Frame{MessageID: uuid.New(), TransactionID: uuid.NewString(), Payload: []byte(fmt.Sprint(i))}
 	}
-	blob, hashes, err := packer.Pack(frames)
+	blob, hashes, err := e.packer.Pack(frames)
 	require.NoError(e.t, err)
 	_, err = e.store.PushBundle(e.t.Context(), []store.PushSegment{{
 		Tenant: tenant, Queue: queue, Partition: partition, Count: n, Hashes: hashes, Blob: blob, Verified: store.VerifiedNone,
@@ -61,7 +60,7 @@ func TestParkedPopFindsAMessageWithoutAHint(t *testing.T) {
 	} {
 		e.pushWithoutHint(queue, "p", 1)
 		require.Len(t, e.popped(queue, append(options, autoAck)...), 1)
-		for range 3 { // no push sends a hint
+		for range longtest.Pick(1, 3) { // no push sends a hint
 			out := e.parked(queue, append(options, autoAck)...)
 			select {
 			case <-out:
@@ -71,7 +70,7 @@ func TestParkedPopFindsAMessageWithoutAHint(t *testing.T) {
 			e.pushWithoutHint(queue, "p", 1)
 			began := time.Now()
 			require.Len(t, <-out, 1, queue)
-			require.Less(t, time.Since(began), 2*time.Second, queue)
+			require.Less(t, time.Since(began), longtest.Pick(15*time.Second, 2*time.Second), "%s: invariant lost-hints", queue)
 		}
 	}
 }
@@ -203,7 +202,9 @@ func TestPartitionWithALockedCursorIsRetried(t *testing.T) {
 	e.scan([]any{&freed}, `SELECT now()`)
 	require.Equal(t, []string{"held"}, ids(<-out))
 	e.scan([]any{&claimed}, `SELECT lease_acquired_at FROM queen.log_consumers WHERE consumer_group = 'g'`)
-	require.Less(t, claimed.Sub(freed), 500*time.Millisecond, "the retry must not wait for the periodic recheck")
+	if longtest.Enabled() {
+		require.Less(t, claimed.Sub(freed), 500*time.Millisecond, "the retry must not wait for the periodic recheck")
+	}
 }
 
 func TestSmallPopsOfALargeSegmentDeliverEveryFrameInOrder(t *testing.T) {

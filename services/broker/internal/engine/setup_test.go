@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/segment"
@@ -42,6 +44,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// Every step of a property test is a database call. -rapid.checks still overrides this.
+	if err := flag.Set("rapid.checks", longtest.Pick("10", "100")); err != nil {
+		panic(err)
+	}
 	code := pgtest.Main(m)
 	if err := goleak.Find(); err != nil && code == 0 {
 		fmt.Fprintln(os.Stderr, err)
@@ -54,15 +60,16 @@ var tenant = store.DefaultTenant()
 
 // engine is the push, pop, ack and transaction services of one broker.
 type engine struct {
-	t     *testing.T
-	db    *pgdb.DB
-	store *store.Store
-	hot   *hotlist.List
-	push  *push.Service
-	pop   *pop.Service
-	ack   *ack.Service
-	tx    *transact.Service
-	quota *quota.Keeper
+	t      *testing.T
+	db     *pgdb.DB
+	store  *store.Store
+	packer *segment.Packer
+	hot    *hotlist.List
+	push   *push.Service
+	pop    *pop.Service
+	ack    *ack.Service
+	tx     *transact.Service
+	quota  *quota.Keeper
 	// collector writes the engine's counters when flush is called.
 	collector *collector.Collector
 
@@ -110,6 +117,7 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	logger := slog.New(slog.DiscardHandler)
 	packer, err := segment.NewPacker(3)
 	require.NoError(t, err)
+	e.packer = packer
 	reader, err := segment.NewReader(0)
 	require.NoError(t, err)
 	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -56,8 +57,6 @@ func (e *engine) schedule(queue, key string) {
 // fire fires n timers as a sweeper would, but sends no hint.
 func (e *engine) fire(n int) {
 	e.t.Helper()
-	packer, err := segment.NewPacker(3)
-	require.NoError(e.t, err)
 	claimed, err := e.store.TimersClaim(e.t.Context(), store.TimerClaim{Shards: store.Shards(0), Lease: time.Minute, Rows: n})
 	require.NoError(e.t, err)
 	require.Len(e.t, claimed, n)
@@ -65,7 +64,7 @@ func (e *engine) fire(n int) {
 	for _, c := range claimed {
 		s := store.FireSegment{Tenant: c.Tenant, Queue: c.Queue, Partition: c.Partition, Keys: []string{c.Key}}
 		s.Tokens = append(s.Tokens, c.Token)
-		s.Blob, s.Hashes, err = packer.Pack([]segment.Frame{{MessageID: c.MessageID, TransactionID: c.Txn, Payload: c.Payload}})
+		s.Blob, s.Hashes, err = e.packer.Pack([]segment.Frame{{MessageID: c.MessageID, TransactionID: c.Txn, Payload: c.Payload}})
 		require.NoError(e.t, err)
 		segments = append(segments, s)
 	}
@@ -113,6 +112,7 @@ func (e *engine) delays(rounds int, polls *pollCounter) (sum time.Duration) {
 // The periodic recheck finds a message within a second. Without any hints, the timer poller must
 // find the message of a fired timer sooner than that.
 func TestTimerPollerFindsFiredTimersSoonerThanTheRecheck(t *testing.T) {
+	longtest.Skip(t)
 	t.Parallel()
 	for name, cold := range map[string]bool{"hot list": false, "no hot list": true} {
 		t.Run(name, func(t *testing.T) {

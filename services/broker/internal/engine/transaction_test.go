@@ -60,10 +60,10 @@ func TestRejectedTransactionsChangeNothing(t *testing.T) {
 			return e.run([]string{ms[0].LeaseID}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, ""), ackOp(unknown, wire.AckCompleted, ""))
 		}},
 		"foreign lease of the operation": {wire.ReasonAckRejected, "rolled back", func(e *engine, ms []message) wire.TxResponse {
-			return e.run([]string{ms[0].LeaseID}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, "somebody"))
+			return e.run([]string{ms[0].LeaseID}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, "other"))
 		}},
 		"foreign leases of the request": {wire.ReasonAckRejected, "rolled back", func(e *engine, ms []message) wire.TxResponse {
-			return e.run([]string{"somebody", "else"}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, ""))
+			return e.run([]string{"other", "else"}, pushOp("dst", "a", "n"), ackOp(ms[0], wire.AckCompleted, ""))
 		}},
 		"unknown partition": {wire.ReasonAckRejected, "rolled back", func(e *engine, ms []message) wire.TxResponse {
 			nowhere := ms[0]

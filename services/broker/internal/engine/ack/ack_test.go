@@ -338,7 +338,7 @@ func TestFailingGroupDoesNotAffectOthers(t *testing.T) {
 		"aborted every time":  {many(aborted), "could not serialize", 0},
 		"aborted temporarily": {[]error{aborted, aborted}, "", 3},
 		"lost response":       {many(fmt.Errorf("ack: %w", context.DeadlineExceeded)), "the database did not answer in time", 1},
-		"refused":             {many(rejected), "data exception", 1},
+		"rejected":            {many(rejected), "data exception", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

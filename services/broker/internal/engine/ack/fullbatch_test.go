@@ -190,7 +190,7 @@ func TestLostResponseIsResolvedByReadingTheCursor(t *testing.T) {
 			require.Len(t, b.store.full, 1)
 			require.Len(t, b.store.calls, 1)
 			if c.want.LeaseReleased {
-				require.Equal(t, []ended{{tenant, pid1, "g", false}}, b.ended, "rule 11: it may be late, and about an earlier lease")
+				require.Equal(t, []ended{{tenant, pid1, "g", false}}, b.ended, "the announcement may be late and concern an earlier lease")
 			}
 		})
 	}

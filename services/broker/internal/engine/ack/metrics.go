@@ -30,7 +30,7 @@ const (
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
 	m := &metrics{}
-	items, err := telemetry.NewCounters(meter, "queen.ack.items", "Acknowledged items by the status sent and by what became of it.")
+	items, err := telemetry.NewCounters(meter, "queen.ack.items", "Acknowledged items by the status sent and by outcome.")
 	for s, status := range [statuses]string{wire.AckCompleted, wire.AckFailed, wire.AckRetry, wire.AckDLQ} {
 		for o, outcome := range [outcomes]string{"accepted", "noop", "refused"} {
 			m.items[s][o] = items.With(attribute.String("status", status), attribute.String("outcome", outcome))

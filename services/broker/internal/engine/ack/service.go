@@ -100,7 +100,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	}
 	partial, err := lru.New[string, struct{}](partialLeases)
 	if err != nil {
-		return nil, fmt.Errorf("create the memory of leases: %w", err)
+		return nil, fmt.Errorf("create lease cache: %w", err)
 	}
 	s := &Service{
 		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial,

@@ -129,7 +129,7 @@ func TestOutcomes(t *testing.T) {
 		}, "", nil, 2},
 		"lease gone": {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{gone} }, leaseGone, nil, 1},
 		"lost response, stored by the first attempt": {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errLost, gone} }, "", nil, 2},
-		"refused":            {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errRejected} }, "", errRejected, 1},
+		"rejected":           {func(f *fakeStore, _ *deadletter.Poison) { f.responses = []any{errRejected} }, "", errRejected, 1},
 		"segment unreadable": {func(f *fakeStore, _ *deadletter.Poison) { f.segErrs = []error{errRejected} }, "", errRejected, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -101,8 +101,8 @@ func TestAbortedReplayIsRetried(t *testing.T) {
 func TestOtherReplayFailuresAreNotRetried(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]error{
-		"lost":    fmt.Errorf("replay: %w", context.DeadlineExceeded),
-		"refused": fmt.Errorf("replay: %w", &pgconn.PgError{Severity: "ERROR", Code: "P0001"}),
+		"lost":     fmt.Errorf("replay: %w", context.DeadlineExceeded),
+		"rejected": fmt.Errorf("replay: %w", &pgconn.PgError{Severity: "ERROR", Code: "P0001"}),
 	} {
 		s, f, w := setupReplayer(t, failure)
 		_, err := s.Move(t.Context(), move())

@@ -26,7 +26,7 @@ const codeCanceled = "57014"
 
 // paused rejects a write while the connection pool is exhausted.
 func paused() error {
-	return unavailable("kv_standalone_paused", "writes outside of transactions are paused while the connections for keys are used up")
+	return unavailable("kv_standalone_paused", "writes outside transactions are paused while all connections for keys are in use")
 }
 
 // rejection converts an error of the store to an API error.

@@ -64,7 +64,7 @@ type keyOp struct {
 type waiter = fusion.Waiter[keyOp, store.RawJSON]
 
 // errAlone tells a caller to run its operation by itself.
-var errAlone = errors.New("repeat it alone")
+var errAlone = errors.New("repeat the operation outside a batch")
 
 func newFuser(st Store, concurrency int) *fuser {
 	f := &fuser{store: st, seed: maphash.MakeSeed()}
@@ -213,7 +213,7 @@ func alone(element []byte, index int) (store.RawJSON, error) {
 	}
 	digits := strconv.Itoa(index)
 	if !bytes.HasPrefix(element[at:], []byte(digits)) {
-		return nil, fmt.Errorf("it is not that of operation %d", index)
+		return nil, fmt.Errorf("result does not belong to operation %d", index)
 	}
 	out := make([]byte, 0, len(element)+2)
 	out = append(append(append(out, '['), element[:at]...), '0')
@@ -240,5 +240,5 @@ func valueOffset(object []byte, name string) (int, error) {
 			return int(dec.InputOffset()) - len(value), nil
 		}
 	}
-	return 0, fmt.Errorf("it has no %q", name)
+	return 0, fmt.Errorf("member %q is missing", name)
 }

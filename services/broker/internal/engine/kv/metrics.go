@@ -73,12 +73,12 @@ func newMetrics(meter metric.Meter, s *shed, coalesced func() int64) (*metrics, 
 	m := &metrics{millis: telemetry.NewQuantiles()}
 	var errs [3]error
 	m.operations, errs[0] = meter.Int64Counter("queen.kv.ops", metric.WithDescription(
-		"Operations on keys that reached the database, by path (of their own, or in a transaction), kind and what became of their call."))
+		"Key operations that reached the database, by path (standalone or transaction), kind and outcome of their call."))
 	m.duration, errs[1] = meter.Float64Histogram("queen.kv.duration", metric.WithUnit("s"),
-		metric.WithDescription("Duration of the calls of the database, with the wait for a connection."),
+		metric.WithDescription("Duration of database calls for keys, including the wait for a connection."),
 		metric.WithExplicitBucketBoundaries(.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10))
 	_, errs[2] = meter.Int64ObservableGauge("queen.kv.writes_paused",
-		metric.WithDescription("1 while writes are turned away because calls find no connection."),
+		metric.WithDescription("1 while writes are rejected because the connection pool is exhausted."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			paused := int64(0)
 			if s.on() {
@@ -112,9 +112,9 @@ func add(c metric.Int64Counter, attrs ...attribute.KeyValue) []metric.AddOption 
 func (m *metrics) registerDashboardMetrics(meter metric.Meter, coalesced func() int64) error {
 	var errs [3]error
 	m.bytes, errs[0] = meter.Int64Counter("queen.kv.bytes",
-		metric.WithDescription("Bytes of operations on keys outside of transactions (in), and of what was answered (out)."))
+		metric.WithDescription("Bytes of standalone key operations (in) and of their results (out)."))
 	_, errs[1] = meter.Float64ObservableGauge("queen.kv.op_duration", metric.WithUnit("ms"),
-		metric.WithDescription("Duration of the calls of the database: median and 99th percentile of the last minutes."),
+		metric.WithDescription("Median and 99th percentile of the duration of database calls for keys over the last minutes."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			m.millis.Each(func(quantile string, value float64) {
 				o.Observe(value, metric.WithAttributes(attribute.String("quantile", quantile)))
@@ -122,7 +122,7 @@ func (m *metrics) registerDashboardMetrics(meter metric.Meter, coalesced func() 
 			return nil
 		}))
 	_, errs[2] = meter.Int64ObservableCounter("queen.kv.singleflight_coalesced",
-		metric.WithDescription("Operations on single keys that went along in the call of another."),
+		metric.WithDescription("Single-key operations that shared a database call with an earlier one."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(coalesced())
 			return nil

@@ -156,9 +156,9 @@ func (s *Service) settle(d Demand, results store.RawJSON, err error) (Answer, er
 	case err != nil:
 		return Answer{}, rejection(err)
 	case len(results) == 0 || string(results) == "null":
-		return Answer{}, misread("kv_result_missing", "the database answered nothing")
+		return Answer{}, misread("kv_result_missing", "the database returned no result")
 	case results[0] != '[':
-		return Answer{}, misread("kv_result_unreadable", "the database answered something else than an array")
+		return Answer{}, misread("kv_result_unreadable", "the database returned a result that is not an array")
 	}
 	return Answer{Results: results}, nil
 }
@@ -187,7 +187,7 @@ func (s *Service) console(tenant uuid.UUID, read func() (store.RawJSON, error)) 
 	case err != nil:
 		return nil, rejection(err)
 	case len(out) == 0 || string(out) == "null":
-		return nil, misread("kv_result_missing", "the database answered nothing")
+		return nil, misread("kv_result_missing", "the database returned no result")
 	}
 	return out, nil
 }

@@ -39,7 +39,7 @@ func BenchmarkPush(b *testing.B) {
 	const messages = 100
 	for _, partitions := range []int{1, 64} {
 		for _, ids := range []string{"minted", "given"} {
-			b.Run(fmt.Sprintf("lanes=%d/ids=%s", partitions, ids), func(b *testing.B) {
+			b.Run(fmt.Sprintf("partitions=%d/ids=%s", partitions, ids), func(b *testing.B) {
 				s := setupWith(b, push.Config{}, noop.Meter{}, nullStore{}, time.Minute)
 				rng := rand.New(rand.NewPCG(1, 2))
 				items := make([]wire.PushItem, messages)

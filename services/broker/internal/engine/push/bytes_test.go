@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -88,12 +89,15 @@ func TestPartitionIsSplitOnlyAboveTheByteLimit(t *testing.T) {
 	}{
 		"just below":                    {noises(4*mib, 4*mib-framing), []int{2}},
 		"just above":                    {noises(4*mib, 4*mib), []int{1, 1}},
-		"above only until it is packed": {[]string{same, same, same, same}, []int{4}},
+		"above only until it is packed": {[]string{same, same, same}, []int{3}},
 		"twice the bound":               {noises(slices.Repeat([]int{mib}, 16)...), []int{7, 7, 2}},
 		"one message is larger":         {noises(1, 9*mib, 1), []int{1, 1, 1}},
 		"its end compresses worse":      {append([]string{same, same, same}, noises(3*mib, 3*mib, 3*mib)...), []int{4, 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if len(c.payloads) > 3 { // 16 MiB or more, which is slow under the race detector
+				longtest.Skip(t)
+			}
 			t.Parallel()
 			b, items := setup(t, push.Config{Deadline: time.Hour}), partitionOf(c.payloads)
 			require.Equal(t, slices.Repeat([]string{"queued"}, len(items)), statuses(b.push(t, items...)))

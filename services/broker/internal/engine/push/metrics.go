@@ -14,7 +14,7 @@ type metrics struct {
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
-	items, err := telemetry.NewCounters(meter, "queen.push.items", "Pushed items by the status they were answered with.")
+	items, err := telemetry.NewCounters(meter, "queen.push.items", "Pushed items by their status in the response.")
 	of := func(status string) *telemetry.Counter { return items.With(attribute.String("status", status)) }
 	return &metrics{queued: of(wire.StatusQueued), duplicate: of(wire.StatusDuplicate), failed: of(wire.StatusFailed)}, err
 }

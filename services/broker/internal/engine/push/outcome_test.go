@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -73,7 +74,7 @@ func TestLostResponses(t *testing.T) {
 		rs := b.push(t, item("off", "a", "", "1"), item("q", "a", "", "2"), item("off", "a", "", "3"))
 		require.Equal(t, []string{"failed", "queued", "failed"}, statuses(rs))
 		require.NotEmpty(t, rs[0].Error)
-		require.Len(t, b.stored(t, "off", "a"), 2, "stored once each, by the call whose answer was lost")
+		require.Len(t, b.stored(t, "off", "a"), 2, "stored once each, by the call whose response was lost")
 	})
 	t.Run("the window is read again if that response is lost too", func(t *testing.T) {
 		t.Parallel()
@@ -181,7 +182,7 @@ func TestEveryQueuedMessageIsStoredExactlyOnce(t *testing.T) {
 	var wg sync.WaitGroup
 	for w := range 2 {
 		wg.Go(func() {
-			for n := range 40 {
+			for n := range longtest.Pick(14, 40) {
 				items := make([]wire.PushItem, 0, 7)
 				for k := range 1 + n%7 {
 					id := ""

@@ -123,7 +123,7 @@ func TestBadOperationsAreRejected(t *testing.T) {
 		{"nothing", ``, timers.ReasonBadBody, "an array"},
 		{"cut off", `[{"op":"cancel"`, timers.ReasonBadBody, "operations: "},
 		{"a comma at the end", `[{},]`, timers.ReasonBadBody, "operations: "},
-		{"trailing data", `[] 1`, timers.ReasonBadBody, "behind the array"},
+		{"trailing data", `[] 1`, timers.ReasonBadBody, "after the array"},
 		{"not an object", `[{"op":"cancel"}, "x"]`, timers.ReasonBadOp, "operations[1]: must be an object"},
 		{"a reserved field", `[{"op":"cancel","_x":1}]`, timers.ReasonServerOwned, "operations[0]: "},
 		{"a message id", `[` + schedule(map[string]any{"_messageId": uuid.NewString()}) + `]`, timers.ReasonServerOwned, "operations[0]: "},
@@ -239,7 +239,7 @@ func BenchmarkPrepare256Schedules(b *testing.B) {
 	var ops []string
 	for i := range 256 {
 		ops = append(ops, schedule(map[string]any{
-			"queue": "reminders", "timerKey": fmt.Sprintf("order-%d", i), "txn": uuid.NewString(), "partition": fmt.Sprintf("lane-%d", i%10),
+			"queue": "reminders", "timerKey": fmt.Sprintf("order-%d", i), "txn": uuid.NewString(), "partition": fmt.Sprintf("p-%d", i%10),
 			"payload": strings.Repeat("QUJD", 67) + "QUI=", // 203 bytes
 		}))
 	}

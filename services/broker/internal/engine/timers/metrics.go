@@ -76,11 +76,11 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 	m := &metrics{outcomes: make(map[operation]metric.MeasurementOption), reasons: make(map[string]metric.MeasurementOption)}
 	var errs [4]error
 	m.operations, errs[0] = meter.Int64Counter("queen.timers.operations",
-		metric.WithDescription("Operations on timers that were carried out, by kind and by what became of them."))
-	m.rejected, errs[1] = meter.Int64Counter("queen.timers.refused", metric.WithDescription("Calls of the timer routes that were refused, by reason."))
+		metric.WithDescription("Committed timer operations, by kind and status."))
+	m.rejected, errs[1] = meter.Int64Counter("queen.timers.refused", metric.WithDescription("Calls of the timer routes that were rejected, by reason."))
 	m.payload, errs[2] = meter.Int64Counter("queen.timers.payload", metric.WithUnit("By"), metric.WithDescription("Payload bytes of scheduled timers."))
 	m.duration, errs[3] = meter.Float64Histogram("queen.timers.call.duration", metric.WithUnit("s"),
-		metric.WithDescription("Duration of calls of the database for timers, the wait for a connection included."),
+		metric.WithDescription("Duration of database calls for timers, including the wait for a connection."),
 		metric.WithExplicitBucketBoundaries(.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err

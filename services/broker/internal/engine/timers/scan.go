@@ -139,7 +139,7 @@ func (s *scan) run() error {
 		return s.unreadable("", err)
 	}
 	if rest := bytes.TrimLeft(s.ops[s.dec.InputOffset():], " \t\r\n"); len(rest) > 0 {
-		return s.unreadable("nothing is allowed behind the array", nil)
+		return s.unreadable("unexpected data after the array", nil)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func (s *scan) members() error {
 		}
 		key, _ := s.text(quoted) // a name with an invalid surrogate matches no known member
 		if len(key) > 0 && key[0] == '_' {
-			return s.reject(ReasonServerOwned, "names that begin with an underscore are the server's")
+			return s.reject(ReasonServerOwned, "names that begin with an underscore are reserved for the server")
 		}
 		field := fieldOf(key)
 		if field == fields {

@@ -95,7 +95,7 @@ func (b *bundle) over(s timers.Store) *timers.Service {
 // apply runs operations and decodes their results.
 func (b *bundle) apply(ops ...string) []map[string]any {
 	b.t.Helper()
-	out, err := b.Apply(b.t.Context(), tenant, "somebody", json.RawMessage("["+strings.Join(ops, ",")+"]"))
+	out, err := b.Apply(b.t.Context(), tenant, "other", json.RawMessage("["+strings.Join(ops, ",")+"]"))
 	require.NoError(b.t, err)
 	var results []map[string]any
 	require.NoError(b.t, json.Unmarshal(out, &results))
@@ -123,10 +123,10 @@ func (b *bundle) peek(queue, key string) map[string]any {
 func TestTimerIsScheduledRescheduledAndCancelled(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	first := b.apply(schedule(map[string]any{"delayMs": 60000, "encrypted": true, "partition": "lane"}))[0]
+	first := b.apply(schedule(map[string]any{"delayMs": 60000, "encrypted": true, "partition": "p1"}))[0]
 	require.Equal(t, []any{true, "scheduled", "q", "k", "t"}, []any{first["ok"], first["status"], first["queue"], first["timerKey"], first["txn"]})
 	timer := b.peek("q", "k")
-	require.Equal(t, []any{true, first["messageId"], "somebody", "e30=", true, false, "lane"}, []any{
+	require.Equal(t, []any{true, first["messageId"], "other", "e30=", true, false, "p1"}, []any{
 		timer["found"], timer["messageId"], timer["producerSub"], timer["payload"], timer["encrypted"], timer["payloadZstd"], timer["partition"],
 	})
 

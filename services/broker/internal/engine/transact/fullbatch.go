@@ -10,30 +10,30 @@ import (
 // takeFullBatches converts each ack that completes exactly a batch delivered by this broker into a
 // move of the cursor to the batch's end. For all other acks the registry forgets the batch, because
 // it can no longer be acknowledged in one piece.
-func (b *request) takeFullBatches() {
-	for i, may := range b.mayBeFull() {
-		a := &b.tx.Acks[i]
+func (t *request) takeFullBatches() {
+	for i, may := range t.mayBeFull() {
+		a := &t.tx.Acks[i]
 		if may {
-			if batch, ok := b.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes, a.Offsets); ok {
+			if batch, ok := t.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes, a.Offsets); ok {
 				a.Whole, a.End = true, batch.End
-				b.taken = append(b.taken, batch)
+				t.taken = append(t.taken, batch)
 				continue
 			}
 		}
-		b.Registry.Forget(a.PartitionID, a.Group, a.Worker)
+		t.Registry.Forget(a.PartitionID, a.Group, a.Worker)
 	}
 }
 
 // mayBeFull reports for each ack whether it has a lease id, completes all of its messages, and is
 // the only ack on its cursor.
-func (b *request) mayBeFull() []bool {
-	cursors := make(map[store.CursorKey]int, len(b.tx.Acks))
-	for i := range b.tx.Acks {
-		cursors[cursorOf(&b.tx.Acks[i])]++
+func (t *request) mayBeFull() []bool {
+	cursors := make(map[store.CursorKey]int, len(t.tx.Acks))
+	for i := range t.tx.Acks {
+		cursors[cursorOf(&t.tx.Acks[i])]++
 	}
-	may := make([]bool, len(b.tx.Acks))
+	may := make([]bool, len(t.tx.Acks))
 	for i := range may {
-		a := &b.tx.Acks[i]
+		a := &t.tx.Acks[i]
 		may[i] = a.Worker != "" && completed(a) && cursors[cursorOf(a)] == 1
 	}
 	return may
@@ -54,22 +54,22 @@ func completed(a *store.TxAck) bool {
 // byHash converts the full-batch acks back to acks by hash, and reports whether there were any. An
 // ack by hash may succeed where the other form was rejected, and otherwise gives a more precise
 // error.
-func (b *request) byHash() bool {
-	if len(b.taken) == 0 {
+func (t *request) byHash() bool {
+	if len(t.taken) == 0 {
 		return false
 	}
-	b.taken = nil
-	acks := slices.Clone(b.tx.Acks) // a slice that was passed to the store must not change
+	t.taken = nil
+	acks := slices.Clone(t.tx.Acks) // a slice that was passed to the store must not change
 	for i := range acks {
 		acks[i].Whole, acks[i].End = false, 0
 	}
-	b.tx.Acks = acks
+	t.tx.Acks = acks
 	return true
 }
 
 // putBack returns the batches of a transaction that did not commit to the registry.
-func (b *request) putBack() {
-	for _, t := range b.taken {
-		b.Registry.PutBack(t)
+func (t *request) putBack() {
+	for _, batch := range t.taken {
+		t.Registry.PutBack(batch)
 	}
 }

@@ -26,7 +26,7 @@ type Quota interface {
 // Timers prepares timer operations for the database. It embeds the generated message ids in them,
 // so every retry of a transaction uses the same ids.
 type Timers interface {
-	Prepare(tenant uuid.UUID, ops json.RawMessage, rider bool) (timers.Prepared, error)
+	Prepare(tenant uuid.UUID, ops json.RawMessage, inTransaction bool) (timers.Prepared, error)
 }
 
 // kvTimerOps are the key and timer operations of a transaction.
@@ -172,11 +172,11 @@ func (s *Service) rejection(reason, text string) (wire.TxResponse, error) {
 }
 
 // lost builds the response for a transaction whose required write was not applied.
-func (b *request) lost(p *store.KVPrecondition) wire.TxResponse {
-	resp := b.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+rolledBack)
+func (t *request) lost(p *store.KVPrecondition) wire.TxResponse {
+	resp := t.rejected(wire.ReasonKVPrecondition, "a required kv operation was not applied"+rolledBack)
 	resp.Lost = &wire.TxLost{Known: p.Known, Reason: p.Reason, Version: p.Version, Value: p.Value}
 	if p.Known {
-		resp.Lost.Index = len(b.req.Ops) + p.Index
+		resp.Lost.Index = len(t.req.Ops) + p.Index
 		resp.Error = fmt.Sprintf("required kv operation %d was not applied: %s%s", p.Index, p.Reason, rolledBack)
 	}
 	return resp

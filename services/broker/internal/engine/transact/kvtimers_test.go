@@ -240,7 +240,7 @@ func TestChargesFollowTheOutcome(t *testing.T) {
 		"committed":                 {nil, pushOp("q", "a", "x", "1"), true},
 		"a lost response":           {context.DeadlineExceeded, pushOp("q", "a", "x", "1"), true},
 		"a session that ended":      {&pgconn.PgError{Severity: "FATAL", Code: "57P01", Message: "terminating connection"}, pushOp("q", "a", "x", "1"), true},
-		"refused":                   {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, pushOp("q", "a", "x", "1"), false},
+		"rejected":                  {&store.TxRefused{Reason: store.TxReasonDuplicate, Text: "QDUP"}, pushOp("q", "a", "x", "1"), false},
 		"a failed precondition":     {&store.KVPrecondition{}, pushOp("q", "a", "x", "1"), false},
 		"a data error":              {&pgconn.PgError{Severity: "ERROR", Code: "22000", Message: "x"}, pushOp("q", "a", "x", "1"), false},
 		"not submitted":             {nil, wire.TxOp{Kind: wire.TxAck, Ack: wire.AckItem{PartitionID: "nope"}}, false},

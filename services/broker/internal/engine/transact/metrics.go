@@ -46,7 +46,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 		return nil, err
 	}
 	m.transactions, err = meter.Int64Counter("queen.transaction.bundles",
-		metric.WithDescription("Transactions by outcome; a refused one is counted under its reason."))
+		metric.WithDescription("Transactions by outcome; a rejected one is counted under its reason."))
 	return m, err
 }
 

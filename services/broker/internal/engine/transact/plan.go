@@ -57,38 +57,38 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTi
 	if err := s.IDs.Fill(ids); err != nil {
 		return nil, err
 	}
-	b := &request{
+	t := &request{
 		until:   time.Now().Add(s.deadline),
 		Service: s, id: ids[len(req.Ops)].String(), req: req,
 		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
-	r.join(&b.tx, sub)
-	if err := b.planPushes(sub, ids); err != nil {
+	r.join(&t.tx, sub)
+	if err := t.planPushes(sub, ids); err != nil {
 		return nil, err
 	}
-	b.planAcks()
-	return b, nil
+	t.planAcks()
+	return t, nil
 }
 
 // planPushes packs one segment per partition. A transaction id that repeats within a partition is
 // stored once, and its duplicates get the first message's id.
-func (b *request) planPushes(sub string, ids []uuid.UUID) error {
+func (t *request) planPushes(sub string, ids []uuid.UUID) error {
 	var segments []*partition
 	byName := make(map[partitionKey]*partition)
 	first := make(map[idKey]int)
-	for i := range b.req.Ops {
-		op := &b.req.Ops[i]
+	for i := range t.req.Ops {
+		op := &t.req.Ops[i]
 		if op.Kind != wire.TxPush {
 			continue
 		}
-		r := &b.results[i]
+		r := &t.results[i]
 		*r = wire.TxResult{Op: wire.TxPush, TransactionID: op.Push.TransactionID, MessageID: ids[i], QueueName: op.Push.Queue}
 		if r.TransactionID == "" {
 			r.TransactionID = ids[i].String()
 		}
 		key := partitionKey{op.Push.Queue, op.Push.Partition}
 		if f, repeated := first[idKey{key, r.TransactionID}]; repeated {
-			r.MessageID, r.Duplicate = b.results[f].MessageID, true
+			r.MessageID, r.Duplicate = t.results[f].MessageID, true
 			continue
 		}
 		first[idKey{key, r.TransactionID}] = i
@@ -105,7 +105,7 @@ func (b *request) planPushes(sub string, ids []uuid.UUID) error {
 		})
 	}
 	for _, l := range segments {
-		packed, err := b.Packer.Build(segment.Destination{Tenant: b.tx.Tenant, Queue: l.queue, Partition: l.partition}, l.frames)
+		packed, err := t.Packer.Build(segment.Destination{Tenant: t.tx.Tenant, Queue: l.queue, Partition: l.partition}, l.frames)
 		if err != nil {
 			return fmt.Errorf("pack segment: %w", err)
 		}
@@ -113,7 +113,7 @@ func (b *request) planPushes(sub string, ids []uuid.UUID) error {
 		if l.given {
 			verified = store.VerifiedNone
 		}
-		b.tx.Pushes = append(b.tx.Pushes, store.TxPush{
+		t.tx.Pushes = append(t.tx.Pushes, store.TxPush{
 			Queue: l.queue, Partition: l.partition, Count: packed.Count, Hashes: packed.Hashes, Blob: packed.Blob, Verified: verified,
 		})
 	}
@@ -123,18 +123,18 @@ func (b *request) planPushes(sub string, ids []uuid.UUID) error {
 // planAcks combines the operations on one partition, group and lease into one ack. An operation
 // without a lease id joins an ack that has one for the same cursor, because a separate ack would
 // find that the first had already ended the lease.
-func (b *request) planAcks() {
+func (t *request) planAcks() {
 	byKey := make(map[ackKey]int)
-	named := b.namedLeases()
-	for i := range b.req.Ops {
-		op := &b.req.Ops[i]
+	named := t.namedLeases()
+	for i := range t.req.Ops {
+		op := &t.req.Ops[i]
 		if op.Kind != wire.TxAck {
 			continue
 		}
-		b.results[i] = wire.TxResult{Op: wire.TxAck, TransactionID: op.Ack.TransactionID}
+		t.results[i] = wire.TxResult{Op: wire.TxAck, TransactionID: op.Ack.TransactionID}
 		id, err := partitions.ParseID(op.Ack.PartitionID)
 		if err != nil {
-			b.rejection = fmt.Sprintf("QTXN ack references partition %q: %s; transaction rolled back", op.Ack.PartitionID, err)
+			t.rejection = fmt.Sprintf("QTXN ack references partition %q: %s; transaction rolled back", op.Ack.PartitionID, err)
 			return
 		}
 		key := ackKey{id, op.Ack.Group, op.Ack.LeaseID}
@@ -143,12 +143,12 @@ func (b *request) planAcks() {
 		}
 		n, ok := byKey[key]
 		if !ok {
-			n = len(b.tx.Acks)
+			n = len(t.tx.Acks)
 			byKey[key] = n
-			b.tx.Acks = append(b.tx.Acks, b.lease(store.TxAck{PartitionID: id, Group: op.Ack.Group}, key.lease))
-			b.acks = append(b.acks, nil)
+			t.tx.Acks = append(t.tx.Acks, t.lease(store.TxAck{PartitionID: id, Group: op.Ack.Group}, key.lease))
+			t.acks = append(t.acks, nil)
 		}
-		a := &b.tx.Acks[n]
+		a := &t.tx.Acks[n]
 		offset := store.NoOffset
 		if op.Ack.HasOffset {
 			offset = op.Ack.Offset
@@ -156,15 +156,15 @@ func (b *request) planAcks() {
 		a.Offsets = store.AppendOffset(a.Offsets, len(a.Hashes), offset)
 		a.Hashes = append(a.Hashes, segment.Hash(op.Ack.TransactionID))
 		a.Statuses = append(a.Statuses, store.AckStatus(op.Ack.Status))
-		b.acks[n] = append(b.acks[n], i)
+		t.acks[n] = append(t.acks[n], i)
 	}
 }
 
 // namedLeases returns the first lease id that the operations give for each partition and group.
-func (b *request) namedLeases() map[ackKey]string {
+func (t *request) namedLeases() map[ackKey]string {
 	named := make(map[ackKey]string)
-	for i := range b.req.Ops {
-		op := &b.req.Ops[i]
+	for i := range t.req.Ops {
+		op := &t.req.Ops[i]
 		if op.Kind != wire.TxAck || op.Ack.LeaseID == "" {
 			continue
 		}
@@ -180,13 +180,13 @@ func (b *request) namedLeases() map[ackKey]string {
 // lease sets the lease that an ack requires. That is the ack's own lease id, or else any of the
 // request's required leases, which the database compares with the holder under the row lock. If
 // there is neither, the lease is not checked.
-func (b *request) lease(a store.TxAck, own string) store.TxAck {
+func (t *request) lease(a store.TxAck, own string) store.TxAck {
 	if own != "" {
 		a.Worker = own
 	} else {
-		a.Workers = b.req.RequiredLeases
+		a.Workers = t.req.RequiredLeases
 	}
-	a.Old = b.Late.Known(leaseOf(&a))
+	a.Old = t.Late.Known(leaseOf(&a))
 	return a
 }
 
@@ -196,32 +196,32 @@ func (b *request) lease(a store.TxAck, own string) store.TxAck {
 //
 // If a read times out after the deadline, it returns ErrOverloaded, so that the request does not
 // wait for an unresponsive database once per partition.
-func (b *request) setWatermarks(ctx context.Context) error {
-	pushes := slices.Clone(b.tx.Pushes) // a slice that was passed to the store must not change
+func (t *request) setWatermarks(ctx context.Context) error {
+	pushes := slices.Clone(t.tx.Pushes) // a slice that was passed to the store must not change
 	for i := range pushes {
 		p := &pushes[i]
-		if p.Verified == store.VerifiedMinted && !b.submitted {
+		if p.Verified == store.VerifiedMinted && !t.submitted {
 			continue
 		}
 		began := time.Now()
-		m := b.Marks.Mark(ctx, b.partitionOf(p), p.Hashes)
-		if time.Since(began) >= dedup.WaitDefault && time.Until(b.until) <= 0 {
+		m := t.Marks.Mark(ctx, t.partitionOf(p), p.Hashes)
+		if time.Since(began) >= dedup.WaitDefault && time.Until(t.until) <= 0 {
 			return ErrOverloaded
 		}
 		p.PartitionID, p.Window, p.Verified, p.Suspects = m.PartitionID, m.Window, m.Verified, m.Suspects
 	}
-	b.tx.Pushes = pushes
+	t.tx.Pushes = pushes
 	return nil
 }
 
-func (b *request) partitionOf(p *store.TxPush) dedup.Partition {
-	return dedup.Partition{Tenant: b.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
+func (t *request) partitionOf(p *store.TxPush) dedup.Partition {
+	return dedup.Partition{Tenant: t.tx.Tenant, Queue: p.Queue, Partition: p.Partition}
 }
 
 // remember adds the committed segments to the dedup cache.
-func (b *request) remember(results []store.PushVerdict) {
-	for i := range b.tx.Pushes {
-		p, v := &b.tx.Pushes[i], &results[i]
-		b.Marks.Wrote(b.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
+func (t *request) remember(results []store.PushVerdict) {
+	for i := range t.tx.Pushes {
+		p, v := &t.tx.Pushes[i], &results[i]
+		t.Marks.Wrote(t.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
 	}
 }

@@ -139,14 +139,14 @@ func (s *Service) run(ctx context.Context, tenant uuid.UUID, producerSub string,
 
 // execute plans a transaction, takes an admission slot and commits it.
 func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub string, req wire.TxRequest, r *kvTimerOps) (wire.TxResponse, error) {
-	b, err := s.plan(tenant, producerSub, req, r)
+	t, err := s.plan(tenant, producerSub, req, r)
 	if err != nil {
 		return wire.TxResponse{}, err
 	}
-	if b.rejection != "" {
-		return b.rejected(wire.ReasonAckRejected, b.rejection), nil
+	if t.rejection != "" {
+		return t.rejected(wire.ReasonAckRejected, t.rejection), nil
 	}
-	if err := b.setWatermarks(ctx); err != nil {
+	if err := t.setWatermarks(ctx); err != nil {
 		return wire.TxResponse{}, err
 	}
 	release, err := s.Admission.Acquire(ctx, admission.Push)
@@ -154,42 +154,42 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 		return wire.TxResponse{}, err
 	}
 	defer release()
-	b.takeFullBatches()
-	return b.commit(context.WithoutCancel(ctx))
+	t.takeFullBatches()
+	return t.commit(context.WithoutCancel(ctx))
 }
 
 // commit submits the transaction and does the work that follows a commit. It submits again if
 // full-batch acks must be retried by hash, or if the database needs the ids of old messages.
-func (b *request) commit(ctx context.Context) (wire.TxResponse, error) {
-	out, err := b.submit(ctx)
-	for ackRejected(err) && b.byHash() || out.Purged != nil {
-		if err := b.readOldIDs(ctx, out.Purged); err != nil {
-			b.putBack()
+func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
+	out, err := t.submit(ctx)
+	for ackRejected(err) && t.byHash() || out.Purged != nil {
+		if err := t.readOldIDs(ctx, out.Purged); err != nil {
+			t.putBack()
 			return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrFailed, err)
 		}
-		out, err = b.submit(ctx)
+		out, err = t.submit(ctx)
 	}
 	if err != nil {
-		return b.failed(ctx, err)
+		return t.failed(ctx, err)
 	}
-	b.Admission.Commit()
-	b.remember(out.Pushes)
-	b.count()
-	b.metrics.countKVTimers(ctx, b.kvTimers)
-	if b.kvTimers != nil && b.KeysCarried != nil {
-		b.KeysCarried(b.kvTimers.keys.Ops)
+	t.Admission.Commit()
+	t.remember(out.Pushes)
+	t.count()
+	t.metrics.countKVTimers(ctx, t.kvTimers)
+	if t.kvTimers != nil && t.KeysCarried != nil {
+		t.KeysCarried(t.kvTimers.keys.Ops)
 	}
-	b.complete(ctx, &out)
-	return b.committed(&out)
+	t.complete(ctx, &out)
+	return t.committed(&out)
 }
 
 // readOldIDs adds to the acks the ids of old messages that the database requested. The database
 // requests them again only if a purge or a new lease intervenes.
-func (b *request) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
-	b.tx.Acks = slices.Clone(b.tx.Acks) // a slice that was passed to the store must not change
+func (t *request) readOldIDs(ctx context.Context, purged []store.OffsetRange) (err error) {
+	t.tx.Acks = slices.Clone(t.tx.Acks) // a slice that was passed to the store must not change
 	for i, span := range purged {
-		if a := &b.tx.Acks[i]; !span.Empty() {
-			if a.Old, err = b.Late.Read(ctx, b.until, leaseOf(a), span); err != nil {
+		if a := &t.tx.Acks[i]; !span.Empty() {
+			if a.Old, err = t.Late.Read(ctx, t.until, leaseOf(a), span); err != nil {
 				return err
 			}
 		}
@@ -203,60 +203,60 @@ func ackRejected(err error) bool {
 }
 
 // failed builds the response for a transaction that did not commit or whose outcome is unknown.
-func (b *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
+func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error) {
 	var rejected *store.TxRefused
 	var lost *store.KVPrecondition
 	text, fromServer := errtext.Database(err)
 	var resp wire.TxResponse
 	switch {
 	case errors.As(err, &lost):
-		resp = b.lost(lost)
+		resp = t.lost(lost)
 	case errors.As(err, &rejected):
-		resp = b.rejected(rejected.Reason, rejected.Text)
+		resp = t.rejected(rejected.Reason, rejected.Text)
 	case errors.Is(err, ErrOverloaded):
-		b.putBack()
+		t.putBack()
 		return resp, err
 	case dbcall.Definite(err):
-		b.putBack()
+		t.putBack()
 		return resp, fmt.Errorf("%w: %w", ErrFailed, err)
 	case fromServer && !store.Ambiguous(err):
-		resp = b.rejected(wire.ReasonDBError, text)
+		resp = t.rejected(wire.ReasonDBError, text)
 	default: // the response was lost or is unreadable
 		return resp, fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 	if resp.Reason == wire.ReasonDBError {
-		b.logFailure(ctx, err)
+		t.logFailure(ctx, err)
 	}
-	b.putBack()
+	t.putBack()
 	return resp, nil
 }
 
 // logFailure logs an unexpected database error. The client receives it with status 200, so the
 // operator would otherwise not see it. Only the first partition is logged.
-func (b *request) logFailure(ctx context.Context, err error) {
-	b.failures.Do(func() {
-		attrs := []slog.Attr{slog.Int(logging.KeyCount, len(b.req.Ops))}
-		if i := slices.IndexFunc(b.req.Ops, func(op wire.TxOp) bool { return op.Kind == wire.TxPush }); i >= 0 {
-			push := &b.req.Ops[i].Push
+func (t *request) logFailure(ctx context.Context, err error) {
+	t.failures.Do(func() {
+		attrs := []slog.Attr{slog.Int(logging.KeyCount, len(t.req.Ops))}
+		if i := slices.IndexFunc(t.req.Ops, func(op wire.TxOp) bool { return op.Kind == wire.TxPush }); i >= 0 {
+			push := &t.req.Ops[i].Push
 			attrs = append(attrs, slog.String(logging.KeyQueue, push.Queue), slog.String(logging.KeyPartition, push.Partition))
 		}
-		b.Logger.LogAttrs(ctx, slog.LevelError, "transaction failed", append(attrs, logging.Err(err))...)
+		t.Logger.LogAttrs(ctx, slog.LevelError, "transaction failed", append(attrs, logging.Err(err))...)
 	})
 }
 
-func (b *request) submit(ctx context.Context) (out store.TransactionResult, err error) {
-	err = dbcall.Retry(ctx, b.until, func(ctx context.Context) error {
-		if b.submitted {
-			if err := b.setWatermarks(ctx); err != nil {
+func (t *request) submit(ctx context.Context) (out store.TransactionResult, err error) {
+	err = dbcall.Retry(ctx, t.until, func(ctx context.Context) error {
+		if t.submitted {
+			if err := t.setWatermarks(ctx); err != nil {
 				return err
 			}
 		}
-		b.submitted = true
-		if b.kvTimers != nil {
-			b.kvTimers.began = time.Now()
+		t.submitted = true
+		if t.kvTimers != nil {
+			t.kvTimers.began = time.Now()
 		}
 		var err error
-		out, err = b.Store.Transaction(ctx, b.tx)
+		out, err = t.Store.Transaction(ctx, t.tx)
 		return err
 	})
 	return out, err

@@ -423,7 +423,7 @@ func TestDatabaseErrorsAreLogged(t *testing.T) {
 func TestUnreadableResponseIsAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	b.store.errs = []error{errors.New("transaction: read the answer")}
+	b.store.errs = []error{errors.New("transaction: read the response")}
 	_, err := b.svc.Run(t.Context(), tenant, "", wire.TxRequest{Ops: []wire.TxOp{pushOp("q", "a", "x", "1")}})
 	require.ErrorIs(t, err, transact.ErrUnknown)
 	require.Len(t, b.store.calls, 1)

@@ -32,7 +32,7 @@ func newMetrics(meter metric.Meter, logger *slog.Logger) (*metrics, error) {
 	}
 	var err1, err2 error
 	m.transactions, err1 = meter.Int64Counter("queen.ack.fusion.commits", metric.WithDescription("Transactions of full-batch acks."))
-	m.batches, err2 = meter.Int64Counter("queen.ack.fusion.rows", metric.WithDescription("Cursors moved, or refused, by those transactions."))
+	m.batches, err2 = meter.Int64Counter("queen.ack.fusion.rows", metric.WithDescription("Cursor updates, accepted or rejected, in transactions of full-batch acks."))
 	m.summary.Do(func() {}) // delay the first summary by one interval
 	return m, errors.Join(err1, err2)
 }

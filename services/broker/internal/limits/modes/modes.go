@@ -51,8 +51,8 @@ func (m *Modes) registerGauges(meter metric.Meter) error {
 		return err
 	}
 	return errors.Join(
-		gauge("queen.maintenance_mode_enabled", "1 while maintenance keeps pushes away from the database.", m.PushMaintenance),
-		gauge("queen.pop_maintenance_mode_enabled", "1 while maintenance has every pop answered with nothing.", m.PopMaintenance),
+		gauge("queen.maintenance_mode_enabled", "1 while push maintenance is on.", m.PushMaintenance),
+		gauge("queen.pop_maintenance_mode_enabled", "1 while pop maintenance is on.", m.PopMaintenance),
 	)
 }
 

@@ -157,7 +157,7 @@ func TestOutageIsLoggedOnceAndKeepsTheFlags(t *testing.T) {
 		b.db.fail(nil)
 		time.Sleep(2 * modes.Every)
 		require.Equal(t, 1, strings.Count(b.log.String(), "switches cannot be read"), b.log)
-		require.Equal(t, 1, strings.Count(b.log.String(), "switches are read again"), b.log)
+		require.Equal(t, 1, strings.Count(b.log.String(), "switches can be read again"), b.log)
 	})
 }
 
@@ -187,7 +187,7 @@ func TestChangeIsLoggedOnceByName(t *testing.T) {
 	b.SetPush(t.Context(), true)
 	b.SetPop(t.Context(), true)
 	require.NoError(t, b.Read(t.Context()))
-	require.Equal(t, 2, strings.Count(b.log.String(), "switch has flipped"), b.log)
+	require.Equal(t, 2, strings.Count(b.log.String(), "switch changed"), b.log)
 	require.Contains(t, b.log.String(), "switch=popMaintenance on=true")
 	require.Contains(t, b.log.String(), "switch=pushMaintenance on=true")
 }
@@ -197,7 +197,7 @@ func TestUnstoredChangeAppliesLocally(t *testing.T) {
 	b := setup(t)
 	b.db.fail(errDown)
 	require.False(t, b.SetPush(t.Context(), true))
-	require.Contains(t, b.log.String(), "they hold in this process alone")
+	require.Contains(t, b.log.String(), "applies only to this process")
 	require.Error(t, b.Read(t.Context()))
 	b.db.fail(nil)
 	b.db.record(store.FlagPopMaintenance, true)

@@ -111,7 +111,7 @@ func (s *Set) Change(ctx context.Context, flags map[store.Flag]bool) (mirrored b
 	values := s.bits(flags)
 	s.change(ctx, mask, values, func() { s.unsaved |= mask })
 	if err := s.store.SetFlags(ctx, flags); err != nil {
-		s.log.WarnContext(ctx, "switches could not be recorded, they hold in this process alone", logging.Err(err))
+		s.log.WarnContext(ctx, "switches could not be stored, the change applies only to this process", logging.Err(err))
 		return false
 	}
 	s.change(ctx, mask, values, func() {
@@ -135,7 +135,7 @@ func (s *Set) apply(ctx context.Context, next Bits) {
 	was := Bits(s.inForce.Swap(uint32(next)))
 	for i, f := range s.flags {
 		if was.On(i) != next.On(i) {
-			s.log.WarnContext(ctx, "switch has flipped", slog.String(logging.KeySwitch, f.Name), slog.Bool(logging.KeyOn, next.On(i)))
+			s.log.WarnContext(ctx, "switch changed", slog.String(logging.KeySwitch, f.Name), slog.Bool(logging.KeyOn, next.On(i)))
 		}
 	}
 	if was != next && s.flipped != nil {
@@ -154,9 +154,9 @@ func (s *Set) Run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil && !failing:
-			s.log.WarnContext(ctx, "switches cannot be read, they stay as they are", logging.Err(err))
+			s.log.WarnContext(ctx, "switches cannot be read, keeping the previous values", logging.Err(err))
 		case err == nil && failing:
-			s.log.InfoContext(ctx, "switches are read again")
+			s.log.InfoContext(ctx, "switches can be read again")
 		}
 		failing = err != nil
 		select {

@@ -23,7 +23,7 @@ const (
 )
 
 // timersHint is added to the error of a call that mixes rejected schedules with other operations.
-const timersHint = "cancel with DELETE /api/v1/timers/:queue/:timerKey, which is never refused"
+const timersHint = "cancel with DELETE /api/v1/timers/:queue/:timerKey, which is never rejected"
 
 // KVDemand summarizes the resources that a call of key/value operations needs.
 type KVDemand struct {

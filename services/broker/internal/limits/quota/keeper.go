@@ -90,7 +90,7 @@ func (k *Keeper) watchQuotas(ctx context.Context) {
 	}
 }
 
-// maxAge returns the time after which the quotas are read again.
+// maxAge returns the time after which the quotas can be read again.
 func (k *Keeper) maxAge(failed bool) time.Duration {
 	if failed || k.hot.Load() > 0 {
 		// Subtract half a tick, because ticks arrive slightly early or late.
@@ -117,9 +117,9 @@ func (o *outage) tell(ctx context.Context, log *slog.Logger, err error) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil && !o.on:
-		log.WarnContext(ctx, "quotas cannot be read, the last reading stays", logging.Err(err))
+		log.WarnContext(ctx, "quotas cannot be read, keeping the previous values", logging.Err(err))
 	case err == nil && o.on:
-		log.InfoContext(ctx, "quotas are read again")
+		log.InfoContext(ctx, "quotas can be read again")
 	}
 	o.on = err != nil
 }

@@ -34,10 +34,10 @@ type metrics struct {
 func newMetrics(meter metric.Meter, k *Keeper) (*metrics, error) {
 	m := &metrics{}
 	var errs [4]error
-	m.reads, errs[0] = meter.Int64Counter("queen.kv.read_rejected", metric.WithDescription("Calls with reads of keys that were refused, by reason."))
-	m.writes, errs[1] = meter.Int64Counter("queen.kv.write_rejected", metric.WithDescription("Calls with writes of keys that were refused, by reason."))
+	m.reads, errs[0] = meter.Int64Counter("queen.kv.read_rejected", metric.WithDescription("Calls with reads of keys that were rejected, by reason."))
+	m.writes, errs[1] = meter.Int64Counter("queen.kv.write_rejected", metric.WithDescription("Calls with writes of keys that were rejected, by reason."))
 	m.timers, errs[2] = meter.Int64Counter("queen.timers.schedule_rejected",
-		metric.WithDescription("Calls with schedules of timers that were refused, by reason."))
+		metric.WithDescription("Calls with schedules of timers that were rejected, by reason."))
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
@@ -76,15 +76,15 @@ func observe(meter metric.Meter, k *Keeper) error {
 	var gauges [4]metric.Int64ObservableGauge
 	var errs [6]error
 	for i, g := range [...]struct{ name, help string }{
-		{"queen.kv.quota_tenants", "Tenants with a quota or usage on record."},
-		{"queen.kv.quota_hot", "Tenants at work that are close to one of their limits."},
+		{"queen.kv.quota_tenants", "Tenants with a stored quota or usage."},
+		{"queen.kv.quota_hot", "Active tenants that are close to one of their limits."},
 		{"queen.kv.enabled", "1 while operations on keys are switched on."},
 		{"queen.timers.schedule_enabled", "1 while the scheduling of timers is switched on."},
 	} {
 		gauges[i], errs[i] = meter.Int64ObservableGauge(g.name, metric.WithDescription(g.help))
 	}
 	age, err := meter.Float64ObservableGauge("queen.kv.quota_age", metric.WithUnit("s"),
-		metric.WithDescription("Age of the reading of quotas; 0 before the first."))
+		metric.WithDescription("Time since the quotas were last read; 0 before the first read."))
 	errs[4] = err
 	share, err := meter.Float64ObservableGauge("queen.kv.occupancy", metric.WithDescription(
 		"Share of its limit that a tenant occupies: rows, bytes or timers. The hundred tenants closest to a limit are shown."))
