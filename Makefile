@@ -22,10 +22,10 @@ CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecyc
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
-# these always run with -count=1. compat has its own target. The slow suites come first, so that
-# the others fill in beside them.
-SLOW_SUITES = $(shell go list ./services/tests/e2e ./services/tests/deploy/dashboards ./services/tests/e2e/retention)
-SUITES      = $(SLOW_SUITES) $(filter-out %/compat $(SLOW_SUITES),$(shell go list ./services/tests/...))
+# these always run with -count=1. compat has its own target. The largest suite comes first, so
+# that the others run beside it.
+LARGEST_SUITE = $(shell go list ./services/tests/e2e)
+SUITES        = $(LARGEST_SUITE) $(filter-out %/compat $(LARGEST_SUITE),$(shell go list ./services/tests/...))
 
 # The suites use one build of the services instead of linking their own.
 TEST_BIN      := $(BIN)/test
@@ -103,7 +103,7 @@ chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUB
 test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the concurrent packages)
 	@echo "unit and SQL tests"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
-	@echo "end-to-end suites"; $(WITH_BINARIES) $(GO_TEST) -count=1 -p 3 $(SUITES)
+	@echo "end-to-end suites"; $(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(SUITES)
 	@echo "with three brokers"; $(WITH_BINARIES) QUEEN_TEST_BROKERS=3 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 # One package runs at a time, because some long tests measure time or memory.

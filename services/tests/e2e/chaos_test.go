@@ -21,7 +21,7 @@ const (
 )
 
 // chaosStride returns the minimum number of acknowledged pushes between two faults.
-func chaosStride() int { return longtest.Pick(50, 2000) }
+func chaosStride() int { return longtest.Pick(10, 2000) }
 
 // TestChaos kills three brokers and restarts their PostgreSQL while producers send single messages
 // in a closed loop and consumers ack and nack them. The long form uses the benchmark's W1 load,

@@ -86,10 +86,13 @@ func (w *worker) push(ctx context.Context, name string, partitions []string, siz
 }
 
 // pause delays a retry, so that a client does not spin while the broker is down.
-func pause(ctx context.Context) {
+func pause(ctx context.Context) { sleep(ctx, longtest.Pick(25*time.Millisecond, 10*time.Millisecond)) }
+
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
-	case <-time.After(10 * time.Millisecond):
+	case <-time.After(d):
 	}
 }
 

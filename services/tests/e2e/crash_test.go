@@ -26,7 +26,7 @@ func TestBrokerMayEndAtAnyMoment(t *testing.T) {
 			rng, _ := seeded(t)
 			x := startLoad(t, b, queueName(t), rng, loadOptions{pushers: longtest.Pick(2, 6), readers: longtest.Pick(4, 6), pushSize: 8, popStyle: defaultPopStyle(), limit: 110 * time.Second})
 			for range longtest.Pick(2, 5) {
-				x.advance(50, progressLimit)
+				x.advance(longtest.Pick(20, 50), progressLimit)
 				select { // a random moment is what the test needs
 				case <-t.Context().Done():
 				case <-time.After(time.Duration(rng.IntN(300)) * time.Millisecond):

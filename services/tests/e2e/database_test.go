@@ -61,7 +61,7 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 			rng, _ := seeded(t)
 			before := footprints(t, s.Broker)
 			x := startLoad(t, s.Broker, queueName(t), rng, loadOptions{pushers: longtest.Pick(2, 6), readers: longtest.Pick(4, 6), pushSize: 4, popStyle: defaultPopStyle(), limit: 3 * time.Minute})
-			x.advance(100, progressLimit)
+			x.advance(longtest.Pick(20, 100), progressLimit)
 
 			c.fail(t, s)
 			select {
@@ -70,8 +70,8 @@ func TestDatabaseFailsForAWhile(t *testing.T) {
 			}
 			stored := x.l.pushedCount()
 			c.heal(t, s)
-			took := x.advance(50, outageRecovery)
-			t.Logf("%d pushes before, 50 more %s after the outage, slowest request %s", stored, took.Round(time.Millisecond), s.Slowest())
+			took := x.advance(longtest.Pick(10, 50), longtest.Pick(progressLimit, outageRecovery))
+			t.Logf("%d pushes before, more were stored %s after the outage, slowest request %s", stored, took.Round(time.Millisecond), s.Slowest())
 			x.finish()
 			require.Less(t, s.Slowest().Took, requestBound, "a request hung: %s", s.Slowest())
 			requireNoLeak(t, s.Broker, before)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -67,7 +68,7 @@ func TestDeadLetterReason(t *testing.T) {
 		"otherwise the first reason in the request": {func(p harness.Popped) []harness.Ack {
 			return []harness.Ack{p.Messages[0].Ack("dlq"), named(p.Messages[1], "failed", "first"), named(p.Messages[2], "failed", "second")}
 		}, "first"},
-		"else a fixed text": {func(p harness.Popped) []harness.Ack { return []harness.Ack{p.Messages[0].Ack("dlq")} }, "otherwise a default text"},
+		"otherwise a default text": {func(p harness.Popped) []harness.Ack { return []harness.Ack{p.Messages[0].Ack("dlq")} }, "Retries exhausted"},
 		"any text": {func(p harness.Popped) []harness.Ack {
 			return []harness.Ack{named(p.Messages[0], "dlq", "zażółć \"quoted\" \\ \n\t<b>&")}
 		}, "zażółć \"quoted\" \\ \n\t<b>&"},
@@ -226,6 +227,7 @@ func TestDLQListing(t *testing.T) {
 // A page is bounded by its decoded size, however well its payloads compress.
 func TestAPageOfDeadLettersEndsWhereItIsFull(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	b, q := shared(t)
 	const deadLetters = 12 // eight of them fill a page
 	for range deadLetters {

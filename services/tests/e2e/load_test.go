@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
@@ -61,8 +62,9 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 		x.pushers.Go(func() {
 			for n := 0; pushing.Err() == nil; n++ {
 				w.push(ctx, fmt.Sprintf("%d-%d", i, n), x.partitions, 1+w.rng.IntN(o.pushSize))
-				if !o.popStyle.steady {
-					pause(pushing) // consumers that let leases expire have to keep up
+				if !o.popStyle.steady || !longtest.Enabled() {
+					// Consumers that let leases expire must be able to keep up.
+					sleep(pushing, longtest.Pick(50*time.Millisecond, 10*time.Millisecond))
 				}
 			}
 		})

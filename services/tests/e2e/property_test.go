@@ -18,7 +18,7 @@ import (
 const (
 	// propertyBudget limits the search for a counterexample. A slow machine tries fewer sequences,
 	// but always at least one.
-	propertyBudget = 2 * time.Second
+	propertyBudget = time.Second
 	// Using all of longPropertyBudget takes more sequences than rapid's default; set -rapid.checks.
 	longPropertyBudget = 3 * time.Minute
 

@@ -74,7 +74,7 @@ func TestFirstPopDecidesWhereAGroupStarts(t *testing.T) {
 func drain(t *testing.T, b *harness.Broker, path string) []string {
 	t.Helper()
 	var got []string
-	for empty := 0; empty < 8; { // one broker may not know yet what another has stored
+	for empty := 0; empty < 4; { // one broker may not know yet what another has stored
 		p, err := b.TryPop(t.Context(), path+"&autoAck=true")
 		require.NoError(t, err)
 		if len(p.Messages) > 0 {

@@ -6,16 +6,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
 
-// TestSwitchesChangeNoResponse runs one scenario of every kind against a broker with each
-// optimization off, and with all of them off. `make test-engine` runs the whole suite that way.
+// TestSwitchesChangeNoResponse runs one scenario of every kind against a broker with all
+// optimizations off. The long form also switches each one off alone, and `make test-engine` runs
+// the whole suite that way.
 func TestSwitchesChangeNoResponse(t *testing.T) {
 	t.Parallel()
 	settings := map[string][]string{"everything off": switches()}
-	for _, s := range switches() {
-		settings[s] = []string{s}
+	if longtest.Enabled() {
+		for _, s := range switches() {
+			settings[s] = []string{s}
+		}
 	}
 	for name, env := range settings {
 		t.Run(name, func(t *testing.T) {

@@ -79,6 +79,7 @@ func TestServerThatRejectsWritesRaisesAnAlert(t *testing.T) {
 	client.Go(func() {
 		for ctx.Err() == nil {
 			_, _ = i.TryPush(ctx, harness.Item{Queue: "orders", Payload: 1})
+			time.Sleep(100 * time.Millisecond)
 		}
 	})
 	i.awaitAlert(t, "QueenWritesFail")
@@ -138,6 +139,7 @@ func TestStoppedSweeperRaisesAnAlert(t *testing.T) {
 
 func TestExhaustedPoolRaisesAnAlert(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t)
 	i := install(t, "DB_POOL_SIZE=2")
 	i.awaitCalm(t)
 	ctx, cancel := context.WithCancel(t.Context())

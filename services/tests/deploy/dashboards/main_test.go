@@ -29,7 +29,7 @@ func install(t *testing.T, brokerEnv ...string) *installation {
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 1, Sweepers: 1, Env: brokerEnv})
 	i := &installation{
 		Broker: inst.Broker, sweeper: inst.Sweepers[0], alerts: map[string]string{},
-		maintainer: harness.StartMaintainer(t, inst.DB, "STATS_INTERVAL_MS=1000"),
+		maintainer: harness.StartMaintainer(t, inst.DB, "STATS_INTERVAL_MS=1000", "RETENTION_INTERVAL=1000"),
 	}
 	for name, rule := range readAlerts(t) {
 		i.alerts[name] = rule.Expr

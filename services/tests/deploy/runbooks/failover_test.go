@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pglocal"
 	"github.com/queenmq/queen/services/tests/internal/harness"
 )
@@ -42,6 +43,7 @@ func produce(t *testing.T, b *harness.Broker, queue, partition string) *producer
 		defer close(p.done)
 		for ctx.Err() == nil {
 			p.push(ctx, b)
+			time.Sleep(longtest.Pick(20*time.Millisecond, 0))
 		}
 	}()
 	t.Cleanup(p.stop)

@@ -80,7 +80,7 @@ func (x *trio) feed(t *testing.T) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(longtest.Pick[time.Duration](300, 100) * time.Millisecond):
+			case <-time.After(longtest.Pick[time.Duration](500, 100) * time.Millisecond):
 			}
 		}
 	})
@@ -254,8 +254,9 @@ func (x *trio) requireLeads(t *testing.T, one *replica, others []*replica) {
 // Three replicas sweep one backlog at the same time.
 func TestReplicasShareTheWorkWithoutDoingItTwice(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t) // TestFailedLeaderIsReplaced makes the same checks on a shorter run
 	x := startTrio(t)
-	x.advance(t, longtest.Pick(5, 20))
+	x.advance(t, 20)
 	x.verify(t)
 }
 

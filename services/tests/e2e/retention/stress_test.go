@@ -267,15 +267,16 @@ func TestPushesGoOnWhileTheirPartitionIsSwept(t *testing.T) {
 	t.Parallel()
 	x := own(t)
 	x.Configure(t, x.queue, `{"retentionEnabled":true,"retentionSeconds":3600}`)
-	makeBacklog(t, x, 1, 20000)
+	backlog := longtest.Pick(4000, 20000)
+	makeBacklog(t, x, 1, backlog)
 	first := func() int64 { return harness.Value[int64](t, x.DB, `SELECT log_start FROM queen.log_partitions`) }
 	// The sweep starts together with the pushes, and has enough steps to outlast ten pushes even on
 	// a slow machine.
 	release := hold(t, x.DB)
-	harness.StartMaintainer(t, x.DB, "RETENTION_BATCH_SIZE=100")
+	harness.StartMaintainer(t, x.DB, fmt.Sprint("RETENTION_BATCH_SIZE=", backlog/200))
 	release()
 	slowest, pushes := time.Duration(0), 0
-	for first() < 20000 {
+	for first() < int64(backlog) {
 		began := time.Now()
 		x.PushQueued(t, harness.Item{Queue: x.queue, Partition: "part-000", Payload: 1})
 		slowest = max(slowest, time.Since(began))

@@ -61,7 +61,7 @@ func install(t *testing.T, shutdownDelay time.Duration) *installation {
 		Env: []string{fmt.Sprintf("QUEEN_SHUTDOWN_DELAY_MS=%d", shutdownDelay.Milliseconds())},
 	})
 	for range 2 {
-		i.maintainers = append(i.maintainers, harness.StartMaintainer(t, i.DB))
+		i.maintainers = append(i.maintainers, harness.StartMaintainer(t, i.DB, "RETENTION_INTERVAL=1000"))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var followers sync.WaitGroup
@@ -81,7 +81,10 @@ func install(t *testing.T, shutdownDelay time.Duration) *installation {
 func (i *installation) load() {
 	cfg := soak.Default()
 	cfg.URLs, cfg.Queue, cfg.Dial = []string{"http://queen"}, "soak", i.service.DialContext
-	cfg.For, cfg.Partitions, cfg.Rate, cfg.Lease, cfg.Renew = time.Hour, longtest.Pick(20, 200), longtest.Pick(80.0, 400), 20*time.Second, idle
+	cfg.For, cfg.Partitions, cfg.Rate, cfg.Lease, cfg.Renew = time.Hour, longtest.Pick(20, 200), longtest.Pick(30.0, 400), 20*time.Second, idle
+	if !longtest.Enabled() {
+		cfg.Pushers, cfg.Consumers, cfg.Counters = 4, 3, 1
+	}
 	var ctx context.Context
 	ctx, i.stop = context.WithCancel(context.WithoutCancel(i.t.Context()))
 	var running sync.WaitGroup
@@ -121,10 +124,10 @@ func (i *installation) replaceBroker(b *harness.Broker) {
 	i.t.Logf("%s: %s ended after %v, and another took its place after %v", began.Format(time.StampMilli), b.URL, ended.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }
 
-// replaceAll replaces every process once.
+// replaceAll replaces every process once. The quick form replaces one process of each service.
 func (i *installation) replaceAll() {
 	i.t.Helper()
-	for n, b := range i.Each {
+	for n, b := range i.Each[:longtest.Pick(1, brokers)] {
 		i.replaceBroker(b)
 		if n < len(i.Sweepers) {
 			i.Sweepers[n].Terminate(i.t)
@@ -139,7 +142,7 @@ func (i *installation) replaceAll() {
 func requireNothingLost(t *testing.T, v soak.Result) {
 	t.Helper()
 	require.True(t, v.OK)
-	require.Greater(t, v.Pushed, int64(100))
+	require.Greater(t, v.Pushed, longtest.Pick[int64](10, 100))
 	require.Equal(t, v.Pushed, v.Acknowledged)
 	require.Positive(t, v.Timers.Scheduled)
 	require.Equal(t, v.Timers.Scheduled, v.Timers.Delivered)

@@ -14,7 +14,7 @@ import (
 
 const (
 	// probeEvery is the interval of the readiness probe.
-	probeEvery = 50 * time.Millisecond
+	probeEvery = 100 * time.Millisecond
 	// lag is how long a change of the endpoints takes to reach the clients.
 	lag = 300 * time.Millisecond
 )

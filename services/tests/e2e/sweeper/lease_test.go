@@ -81,6 +81,7 @@ func TestSweepersStealLapsedLeases(t *testing.T) {
 					t.Error(err)
 					return
 				}
+				pass(ctx, longtest.Pick(30, 0))
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func TestTimersNeedNoHints(t *testing.T) {
 		require.Equal(t, r[0]["messageId"], (<-popped).Messages[0].ID)
 		took := time.Since(began)
 		t.Logf("arrived after %s", took)
-		require.Less(t, took, 5*time.Second, "1.1 s on an idle machine")
+		require.Less(t, took, longtest.Pick(20*time.Second, 5*time.Second), "1.1 s on an idle machine")
 	}
 }
 

@@ -234,6 +234,10 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 	if err != nil {
 		return nil, err
 	}
+	// Parsing takes a second, which must not count towards the first request of a test.
+	if _, err := s.contract(); err != nil {
+		return nil, err
+	}
 	n := cmp.Or(setup.Brokers, run.brokers)
 	setup.Env = slices.Concat(run.brokerEnv, setup.Env)
 	all := &Broker{DB: db}

@@ -7,15 +7,20 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pollEvery is the polling interval of Eventually.
-const pollEvery = 20 * time.Millisecond
+// Eventually polls less often the longer it waits, because a poll costs processor time that the
+// services under test need.
+const (
+	pollEvery       = 20 * time.Millisecond
+	maxPollInterval = 200 * time.Millisecond
+)
 
 // Eventually polls until done returns true, and fails the test after the limit.
 func Eventually(t testing.TB, limit time.Duration, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); !done(); {
+	deadline := time.Now().Add(limit)
+	for pause := pollEvery; !done(); pause = min(pause*5/4, maxPollInterval) {
 		require.True(t, time.Now().Before(deadline), "not within %s: %s", limit, what)
-		time.Sleep(pollEvery)
+		time.Sleep(pause)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/queenmq/queen/pkg/longtest"
 	"github.com/queenmq/queen/pkg/pglocal"
 	"github.com/queenmq/queen/services/tests/internal/contract"
 	"github.com/queenmq/queen/services/tests/internal/process"
@@ -141,12 +142,19 @@ func newSuite(dir, data string) *suite {
 	return s
 }
 
+// maxVerifiedBytes is the size of the largest response that the quick tests check against the
+// description. Larger ones have the same shape as small ones and take seconds to check.
+const maxVerifiedBytes = 64 << 10
+
 // maxDeviations is the maximum number of deviations that a run reports.
 const maxDeviations = 20
 
 // verify checks a broker's response against the OpenAPI description. A deviation fails the whole
 // run and not the current test, which may be about something else.
 func (s *suite) verify(req *http.Request, a Response) {
+	if len(a.Body) > maxVerifiedBytes && !longtest.Enabled() {
+		return
+	}
 	c, err := s.contract()
 	if err == nil {
 		err = c.Verify(req, contract.Response(a))

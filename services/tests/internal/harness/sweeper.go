@@ -3,9 +3,6 @@ package harness
 import (
 	"fmt"
 	"testing"
-	"time"
-
-	"github.com/stretchr/testify/require"
 )
 
 // Sweeper is one running sweeper.
@@ -45,6 +42,6 @@ func (s *Sweeper) AwaitPeers(t testing.TB, brokers, sweepers int) {
 	t.Helper()
 	for role, want := range map[string]int{"broker": brokers, "sweeper": sweepers} {
 		series := fmt.Sprintf("queen_mesh_members{role=%q}", role)
-		require.Eventually(t, func() bool { return s.Metric(t, series) == float64(want) }, bootTimeout, 10*time.Millisecond, series)
+		Eventually(t, bootTimeout, series, func() bool { return s.Metric(t, series) == float64(want) })
 	}
 }
