@@ -86,7 +86,7 @@ func TestSweeperLosesItsConnectionInAFire(t *testing.T) {
 	claims := c.claimed(t)
 	require.Positive(t, claims)
 	require.Zero(t, c.stored(t))
-	harness.Eventually(t, timeout, "it notices", func() bool { return strings.Contains(s.Log(), "answer of a fire was lost") })
+	harness.Eventually(t, timeout, "it notices", func() bool { return strings.Contains(s.Log(), "response to a fire was lost") })
 	began := time.Now()
 	proxy.Heal()
 	c.requireOnce(t)
