@@ -51,7 +51,7 @@ func (s *Store) ack(ctx context.Context, name, call string, args ...any) (ackRes
 		return v, err
 	}
 	if err := json.Unmarshal(text, &v); err != nil {
-		return v, fmt.Errorf("%s: %w: %w", name, errAnswer, err)
+		return v, fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
 	}
 	return v, nil
 }
@@ -196,13 +196,13 @@ func ackOutcomes(text RawJSON, n int) ([]AckOutcome, error) {
 		ackResult
 	}
 	if err := json.Unmarshal(text, &resp); err != nil {
-		return nil, fmt.Errorf("ack batch: %w: %w", errAnswer, err)
+		return nil, fmt.Errorf("ack batch: %w: %w", errUnreadable, err)
 	}
 	if n == 1 && resp.Results == nil {
 		resp.Results = []ackResult{resp.ackResult}
 	}
 	if len(resp.Results) != n {
-		return nil, fmt.Errorf("ack batch: %w: %d results for %d rows", errAnswer, len(resp.Results), n)
+		return nil, fmt.Errorf("ack batch: %w: %d results for %d rows", errUnreadable, len(resp.Results), n)
 	}
 	out := make([]AckOutcome, n)
 	for i, v := range resp.Results {
@@ -246,7 +246,7 @@ func (s *Store) renew(ctx context.Context, call string, args ...any) (renewed in
 		ExpiresAt string `json:"expiresAt"`
 	}
 	if err := json.Unmarshal(text, &resp); err != nil {
-		return 0, "", fmt.Errorf("renew lease: %w: %w", errAnswer, err)
+		return 0, "", fmt.Errorf("renew lease: %w: %w", errUnreadable, err)
 	}
 	return resp.Renewed, resp.ExpiresAt, nil
 }

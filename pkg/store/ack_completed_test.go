@@ -15,8 +15,8 @@ import (
 	"github.com/queenmq/queen/pkg/store"
 )
 
-// answerOf runs an ack procedure and returns its result without the empty lists.
-func (b *bench) answerOf(call string, args ...any) map[string]any {
+// resultOf runs an ack procedure and returns its result without the empty lists.
+func (b *bench) resultOf(call string, args ...any) map[string]any {
 	b.t.Helper()
 	var text []byte
 	b.one([]any{&text}, call, args...)
@@ -42,8 +42,8 @@ func (b *bench) sameAck(pid uuid.UUID, worker string, ids []uint64, ready func(g
 	for _, id := range ids {
 		split = append(split, hash(id))
 	}
-	want := b.answerOf(`SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, NULL)`, pid, groups[0], worker, split)
-	got := b.answerOf(`SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, groups[1], worker, slices.Concat(split...))
+	want := b.resultOf(`SELECT queen.log_ack_by_hash_v1($1, $2, $3, $4, NULL)`, pid, groups[0], worker, split)
+	got := b.resultOf(`SELECT queen.log_ack_completed_v1($1, $2, $3, $4)`, pid, groups[1], worker, slices.Concat(split...))
 	require.Equal(b.t, want, got, "%v", ids)
 	require.Equal(b.t, b.state(pid, groups[0]), b.state(pid, groups[1]), "%v", ids)
 	return got
@@ -89,7 +89,7 @@ func TestAckOfCompletedMessagesAgreesWithAckByHash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if name == "no cursor" {
-				got := b.in(t).answerOf(`SELECT queen.log_ack_completed_v1($1, 'nobody', 'w', $2)`, pid, hash(1))
+				got := b.in(t).resultOf(`SELECT queen.log_ack_completed_v1($1, 'nobody', 'w', $2)`, pid, hash(1))
 				require.Equal(t, map[string]any{"ok": false, "error": "consumer not found"}, got)
 				return
 			}

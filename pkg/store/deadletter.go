@@ -43,7 +43,7 @@ func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQO
 	}
 	var out DLQOutcome
 	if err := json.Unmarshal(text, &out); err != nil {
-		return DLQOutcome{}, fmt.Errorf("dead-letter: %w: %w", errAnswer, err)
+		return DLQOutcome{}, fmt.Errorf("dead-letter: %w: %w", errUnreadable, err)
 	}
 	return out, nil
 }

@@ -113,7 +113,7 @@ func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
 	}
 	var out Replayed
 	if err := json.Unmarshal(text, &out); err != nil {
-		return Replayed{}, fmt.Errorf("replay dead letter: %w: %w", errAnswer, err)
+		return Replayed{}, fmt.Errorf("replay dead letter: %w: %w", errUnreadable, err)
 	}
 	return out, nil
 }

@@ -29,7 +29,7 @@ const (
 func Classify(err error) Class {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
-		if err == nil || errors.Is(err, errAnswer) || isRejected(err) {
+		if err == nil || errors.Is(err, errUnreadable) || isRejected(err) {
 			return Permanent
 		}
 		return Transient
@@ -82,11 +82,11 @@ func class(pg *pgconn.PgError) string {
 	return strings.ToUpper(pg.Code[:2])
 }
 
-// errAnswer marks a procedure result that could not be decoded.
-var errAnswer = errors.New("unreadable result")
+// errUnreadable marks a procedure result that could not be decoded.
+var errUnreadable = errors.New("unreadable result")
 
 // Unreadable reports whether a call succeeded but its result could not be decoded.
-func Unreadable(err error) bool { return errors.Is(err, errAnswer) }
+func Unreadable(err error) bool { return errors.Is(err, errUnreadable) }
 
 // Locked reports whether a call timed out waiting for a row lock (lock_not_available).
 func Locked(err error) bool {

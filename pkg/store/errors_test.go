@@ -44,7 +44,7 @@ func TestErrorsAreClassifiedBySQLState(t *testing.T) {
 		"no connection to a server starting up": {errors.Join(pgdb.ErrPool, &pgconn.PgError{Code: "57P03"}), Transient, false},
 		"a passed deadline":                     {fmt.Errorf("push: %w", context.DeadlineExceeded), Transient, true},
 		"a broken connection":                   {fmt.Errorf("push: %w", io.ErrUnexpectedEOF), Transient, true},
-		"an unreadable result":                  {fmt.Errorf("push: %w: %w", errAnswer, io.ErrUnexpectedEOF), Permanent, true},
+		"an unreadable result":                  {fmt.Errorf("push: %w: %w", errUnreadable, io.ErrUnexpectedEOF), Permanent, true},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -125,7 +125,7 @@ func TestSeekResponseFormat(t *testing.T) {
 	}
 	require.Equal(t, map[string]any{"success": false, "error": "Partition not found"}, b.seekPartition("q", "none", "g", toEnd))
 	for _, call := range []string{`queen.log_seek_consumer_group_v1('g', 'q')`, `queen.log_seek_partition_v1('g', 'q', 'p')`} {
-		require.Equal(t, map[string]any{"success": false, "error": "Must specify either toEnd=true or a timestamp"}, b.answerOf(`SELECT `+call))
+		require.Equal(t, map[string]any{"success": false, "error": "Must specify either toEnd=true or a timestamp"}, b.resultOf(`SELECT `+call))
 	}
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`), "nothing else was touched")
 }
@@ -138,7 +138,7 @@ func TestSeekClearsTheCursor(t *testing.T) {
 	for _, seek := range []func(){
 		func() { b.seek("q", "g", epoch) },
 		func() { b.seekPartition("q", "p", "g", epoch) },
-		func() { b.answerOf(`SELECT queen.log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`) },
+		func() { b.resultOf(`SELECT queen.log_seek_consumer_group_v1('g', 'q', FALSE, 'epoch')`) },
 		func() { b.exec(`SELECT queen.log_seek_one_v1($1, 7, 0, 'g', FALSE, 'epoch')`, pid) },
 	} {
 		b.exec(`DELETE FROM queen.log_consumers`)
@@ -345,9 +345,9 @@ func TestDeleteUnknownGroup(t *testing.T) {
 	b.cursorAt(pid, "h", 3)
 	want := map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 0.0, "metadataDeleted": true}
 	require.Equal(t, want, b.deleteGroup("g", true))
-	require.Equal(t, want, b.answerOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
+	require.Equal(t, want, b.resultOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
 	want["queueName"] = "none"
-	require.Equal(t, want, b.answerOf(`SELECT queen.delete_consumer_group_for_queue_v1('g', 'none')`))
+	require.Equal(t, want, b.resultOf(`SELECT queen.delete_consumer_group_for_queue_v1('g', 'none')`))
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM queen.log_consumers`))
 }
 
@@ -374,10 +374,10 @@ func TestDeletionInOneTransaction(t *testing.T) {
 	}
 	require.Equal(t, [3]int64{6, 3, 3}, left("g"))
 	require.Equal(t, map[string]any{"success": true, "consumerGroup": "g", "queueName": "q", "deletedPartitions": 2.0, "metadataDeleted": false},
-		b.answerOf(`SELECT queen.delete_consumer_group_for_queue_v1('g', 'q', FALSE)`))
+		b.resultOf(`SELECT queen.delete_consumer_group_for_queue_v1('g', 'q', FALSE)`))
 	require.Equal(t, [3]int64{4, 3, 2}, left("g"))
 	require.Equal(t, map[string]any{"success": true, "consumerGroup": "g", "deletedPartitions": 2.0, "metadataDeleted": true},
-		b.answerOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
+		b.resultOf(`SELECT queen.log_delete_consumer_group_v1('g')`))
 	require.Equal(t, [3]int64{2, 1, 1}, left("g"), "another tenant keeps its own")
 	require.Equal(t, [3]int64{6, 3, 3}, left("h"))
 }

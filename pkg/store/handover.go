@@ -168,7 +168,7 @@ func (c *ackAndPop) results() ([]AckOutcome, NextServed, error) {
 	}
 	for i, at := range c.handed {
 		if at < 1 || int(at) > len(served.Handed) || i >= len(c.lasts) {
-			return nil, NextServed{}, fmt.Errorf("ack and pop: %w: handover %d of %d", errAnswer, at, len(served.Handed))
+			return nil, NextServed{}, fmt.Errorf("ack and pop: %w: handover %d of %d", errUnreadable, at, len(served.Handed))
 		}
 		served.Handed[at-1] = c.lasts[i]
 		row := c.next.Handovers[at-1].Row

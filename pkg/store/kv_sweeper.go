@@ -106,7 +106,7 @@ func (s *Store) document(ctx context.Context, name string, dest any, call string
 		return err
 	}
 	if err := json.Unmarshal(text, dest); err != nil {
-		return fmt.Errorf("%s: %w: %w", name, errAnswer, err)
+		return fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 		return resp, err
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {
-		return resp, fmt.Errorf("%s: %w: %w", name, errAnswer, err)
+		return resp, fmt.Errorf("%s: %w: %w", name, errUnreadable, err)
 	}
 	if p.Began != nil {
 		*p.Began = began

@@ -24,7 +24,7 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 		return PopListResult{}, err
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {
-		return PopListResult{}, fmt.Errorf("pop list: %w: %w", errAnswer, err)
+		return PopListResult{}, fmt.Errorf("pop list: %w: %w", errUnreadable, err)
 	}
 	var result PopListResult
 	var err error
@@ -50,7 +50,7 @@ func parseStates(text []byte) (states []CandidateState, unseeded bool, err error
 		Unseeded  bool      `json:"unseeded"`
 	}
 	if err := json.Unmarshal(text, &rows); err != nil {
-		return nil, false, fmt.Errorf("%w: %w", errAnswer, err)
+		return nil, false, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	states = make([]CandidateState, len(rows))
 	for i, r := range rows {

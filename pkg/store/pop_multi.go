@@ -133,18 +133,18 @@ func (a *multiResult) assign(claims []PopClaim) ([]PopServed, error) {
 	served := make([]PopServed, len(claims))
 	for i, at := range a.partitionAt {
 		if at < 1 || int(at) > len(claims) {
-			return nil, fmt.Errorf("%w: claim %d of %d", errAnswer, at, len(claims))
+			return nil, fmt.Errorf("%w: claim %d of %d", errUnreadable, at, len(claims))
 		}
 		s := &served[at-1]
 		s.Partition, s.PartitionID, s.DeliveryAttempt, s.LastOffset = claims[at-1].Partition, a.pids[i], max(int(a.tries[i]), 1), a.lasts[i]
 	}
 	for i, at := range a.segAt {
 		if at < 1 || int(at) > len(claims) || served[at-1].PartitionID == uuid.Nil {
-			return nil, fmt.Errorf("%w: a slice of claim %d of %d", errAnswer, at, len(claims))
+			return nil, fmt.Errorf("%w: a slice of claim %d of %d", errUnreadable, at, len(claims))
 		}
 		s := &served[at-1]
 		if n := len(s.Segments); n > 0 && s.Segments[n-1].Base >= a.bases[i] {
-			return nil, fmt.Errorf("%w: slices out of order", errAnswer) // only a wrong query plan could cause this
+			return nil, fmt.Errorf("%w: slices out of order", errUnreadable) // only a wrong query plan could cause this
 		}
 		s.Segments = append(s.Segments, PoppedSegment{
 			Base: a.bases[i], Start: int(a.starts[i]), Take: int(a.takes[i]), Count: int(a.counts[i]), CreatedAt: a.times[i], Blob: a.blobs[i],

@@ -51,7 +51,7 @@ func (a popResult) popped() ([]Popped, error) {
 		}
 		for k, s := range p.Segments {
 			if n == len(a.blobs) {
-				return nil, fmt.Errorf("%s: %w: %d blobs, more are described", a.name, errAnswer, len(a.blobs))
+				return nil, fmt.Errorf("%s: %w: %d blobs, more are described", a.name, errUnreadable, len(a.blobs))
 			}
 			out.Segments[k] = PoppedSegment{Base: s.Seq, Start: s.StartOff, Take: s.Take, Count: s.Count, CreatedAt: s.CreatedAt, Blob: a.blobs[n]}
 			n++
@@ -59,7 +59,7 @@ func (a popResult) popped() ([]Popped, error) {
 		popped[i] = out
 	}
 	if n != len(a.blobs) {
-		return nil, fmt.Errorf("%s: %w: %d blobs, %d are described", a.name, errAnswer, len(a.blobs), n)
+		return nil, fmt.Errorf("%s: %w: %d blobs, %d are described", a.name, errUnreadable, len(a.blobs), n)
 	}
 	return popped, nil
 }

@@ -71,7 +71,7 @@ func (c *metricsColumns) metrics() (PrometheusMetrics, error) {
 	m := PrometheusMetrics{Rates: make([]QueueRate, len(c.queues)), DeadLetters: make([]QueueDeadLetters, len(c.dlqQueues))}
 	if c.cluster != nil {
 		if err := json.Unmarshal(c.cluster, &m.Cluster); err != nil {
-			return m, fmt.Errorf("read metrics: %w: %w", errAnswer, err)
+			return m, fmt.Errorf("read metrics: %w: %w", errUnreadable, err)
 		}
 	}
 	for i := range c.queues {

@@ -46,7 +46,7 @@ func (s *Store) PushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 	}
 	results, err := parseResults(text, len(segs))
 	if err != nil {
-		return nil, fmt.Errorf("push: %w: %w", errAnswer, err)
+		return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
 	}
 	return results, nil
 }

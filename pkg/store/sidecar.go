@@ -108,7 +108,7 @@ func (s *Store) sidecar(ctx context.Context, name, call string, args ...any) (Si
 		return Sidecar{}, err
 	}
 	if !p.valid() {
-		return Sidecar{}, fmt.Errorf("%s: %w: %d rows, %d bytes of hashes", name, errAnswer, len(p.Bases), len(p.Hashes))
+		return Sidecar{}, fmt.Errorf("%s: %w: %d rows, %d bytes of hashes", name, errUnreadable, len(p.Bases), len(p.Hashes))
 	}
 	if newest != nil {
 		p.Newest = *newest

@@ -154,7 +154,7 @@ func refreshStats(ctx context.Context, tx pgx.Tx, pageSize, queues int) (StatsSu
 	}
 	var sum StatsSummary
 	if err := json.Unmarshal(doc, &sum); err != nil {
-		return StatsSummary{}, fmt.Errorf("%w: %w", errAnswer, err)
+		return StatsSummary{}, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	return sum, statsBegan(ctx, tx, statsRefreshJob)
 }

@@ -56,7 +56,7 @@ func timersApplied(text []byte) (TimersApplied, error) {
 		DeliverAt time.Time `json:"deliverAt"` // scheduled and rescheduled only
 	}
 	if err := json.Unmarshal(text, &results); err != nil {
-		return TimersApplied{}, fmt.Errorf("timer operations: %w: %w", errAnswer, err)
+		return TimersApplied{}, fmt.Errorf("timer operations: %w: %w", errUnreadable, err)
 	}
 	out := TimersApplied{Results: text, Statuses: make([]string, len(results))}
 	for i, r := range results {

@@ -154,7 +154,7 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 		return nil, err
 	}
 	if len(result) != len(segs) {
-		return nil, fmt.Errorf("fire timers: %w: %d results for %d segments", errAnswer, len(result), len(segs))
+		return nil, fmt.Errorf("fire timers: %w: %d results for %d segments", errUnreadable, len(result), len(segs))
 	}
 	results := make([]FireVerdict, len(segs))
 	for i, a := range result {

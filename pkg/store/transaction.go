@@ -221,13 +221,13 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 		Purged []OffsetRange `json:"purged"`
 	}
 	if err := json.Unmarshal(text, &resp); err != nil {
-		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", errAnswer, err)
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %w", errUnreadable, err)
 	}
 	if resp.Purged != nil && len(resp.Purged) == len(t.Acks) {
 		return TransactionResult{Purged: resp.Purged}, nil
 	}
 	if len(resp.Pushes) != len(t.Pushes) || len(resp.Acks) != len(t.Acks) {
-		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d results for %d pushes and %d acks", errAnswer,
+		return TransactionResult{}, fmt.Errorf("transaction: %w: %d and %d results for %d pushes and %d acks", errUnreadable,
 			len(resp.Pushes), len(resp.Acks), len(t.Pushes), len(t.Acks))
 	}
 	result := TransactionResult{Acks: make([]AckOutcome, len(t.Acks)), KV: resp.KV}
@@ -244,7 +244,7 @@ func decodeTransaction(text []byte, t Transaction) (TransactionResult, error) {
 	}
 	for _, a := range resp.Acks {
 		if a.Index < 0 || a.Index >= len(t.Acks) {
-			return TransactionResult{}, fmt.Errorf("transaction: %w: result for ack %d of %d", errAnswer, a.Index, len(t.Acks))
+			return TransactionResult{}, fmt.Errorf("transaction: %w: result for ack %d of %d", errUnreadable, a.Index, len(t.Acks))
 		}
 		result.Acks[a.Index] = a.outcome()
 		if a.Effects != nil {

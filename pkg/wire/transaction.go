@@ -30,7 +30,7 @@ type TxOp struct {
 type TxRequest struct {
 	Ops            []TxOp // request order
 	RequiredLeases []string
-	// KV and Timers are the arrays of operations on keys and timers (the riders), in the form of
+	// KV and Timers are the arrays of operations on keys and timers, in the form of
 	// Operations.Array. An absent or empty array is nil.
 	KV, Timers json.RawMessage
 }
@@ -97,9 +97,9 @@ func (t *txReader) member(p *parser, name string) (bool, error) {
 	case p.dec.PeekKind() == 'n':
 		return false, nil
 	case name == "kv":
-		return true, p.rider(&t.req.KV, txKeyOperations)
+		return true, p.operations(&t.req.KV, txKeyOperations)
 	case name == "timers":
-		return true, p.rider(&t.req.Timers, timerOperations)
+		return true, p.operations(&t.req.Timers, timerOperations)
 	}
 	return true, p.leases(&t.req)
 }
@@ -198,14 +198,14 @@ func (p *parser) leases(req *TxRequest) error {
 	})
 }
 
-// rider reads an array of operations on keys or timers and stores it unless it is empty.
-func (p *parser) rider(rider *json.RawMessage, set operationSet) error {
+// operations reads an array of operations on keys or timers and stores it unless it is empty.
+func (p *parser) operations(into *json.RawMessage, set operationSet) error {
 	if kind := p.dec.PeekKind(); kind != '[' {
 		return p.wrongKind("an array of operations at the TOP LEVEL of the request", kind)
 	}
 	ops, err := set.read(p)
 	if err == nil && jsontext.Value(ops.Array[1:]).Kind() != ']' {
-		*rider = ops.Array
+		*into = ops.Array
 	}
 	return err
 }

@@ -72,7 +72,7 @@ type engine struct {
 	hot        *hotlist.List // nil when switched off
 
 	mesh        *announce.Mesh
-	timerPoller *timerpoll.Lookout
+	timerPoller *timerpoll.Poller
 	announcer   *announce.Announcer
 
 	pushes       *push.Service
@@ -121,7 +121,7 @@ func (e *engine) buildBasics() (err error) {
 }
 
 func (e *engine) buildLimits() (err error) {
-	e.modes, err = modes.New(modes.Deps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: e.hub.Rouse})
+	e.modes, err = modes.New(modes.Deps{Store: e.store, Meter: e.meter("modes"), Logger: e.log, PopsHeld: e.hub.WakeAll})
 	if err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (e *engine) buildPops() (err error) {
 func (e *engine) buildAnnouncer() (err error) {
 	e.timerPoller, err = timerpoll.New(timerpoll.Deps{
 		Store: e.store, Linked: e.mesh.Sweepers, Waiting: e.pops.Waiting, FirstParked: e.pops.FirstParked(),
-		Looks: []func(context.Context) error{e.hot.Look, e.pops.Look}, Meter: e.meter("lookout"), Logger: e.log,
+		Polls: []func(context.Context) error{e.hot.Poll, e.pops.Poll}, Meter: e.meter("lookout"), Logger: e.log,
 	})
 	if err != nil {
 		return err
@@ -272,13 +272,13 @@ func (e *engine) buildWriters() (err error) {
 	}
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
 	e.acks, err = ack.New(ack.Config{}, ack.Deps{
-		Store: e.store, Batches: wholeBatches, Registry: e.registry, Letters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
+		Store: e.store, Batches: wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Counters: e.counters, Partitions: e.partitions, Meter: e.meter("ack"), Logger: e.log,
 	})
 	if err != nil {
 		return err
 	}
-	e.keys, err = kv.New(kv.Config{Limits: kvLimits(cfg), PageLimit: cfg.KV.PrefixLimit, ShedAfter: cfg.KV.ShedAfter, Flights: cfg.KVFlights()}, kv.Deps{
+	e.keys, err = kv.New(kv.Config{Limits: kvLimits(cfg), PageLimit: cfg.KV.PrefixLimit, ShedAfter: cfg.KV.ShedAfter, Concurrency: cfg.KVConcurrency()}, kv.Deps{
 		Store: e.keysStore, Gate: e.quotas, Meter: e.meter("kv"),
 	})
 	if err != nil {
@@ -294,8 +294,8 @@ func (e *engine) buildWriters() (err error) {
 	})
 	// Keys and timers in a transaction count against the same quotas, but use the main pool.
 	e.transactions, err = transact.New(transact.Config{KV: kvLimits(cfg)}, transact.Deps{
-		Store: e.store, Packer: e.packer, Letters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
-		Registry: e.registry, Marks: e.dedup, Partitions: e.partitions, Quota: e.quotas, Timers: edge, KeysCarried: e.keys.Carried,
+		Store: e.store, Packer: e.packer, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
+		Registry: e.registry, Dedup: e.dedup, Partitions: e.partitions, Quota: e.quotas, Timers: edge, CountKVOps: e.keys.CountTransactionOps,
 		IDs: e.ids, Counters: e.counters, Meter: e.meter("transact"), Logger: e.log,
 	})
 	return err

@@ -45,9 +45,9 @@ type KV struct {
 	HotPercent int `envconfig:"QUEEN_KV_QUOTA_HOT_PERCENT" default:"80"`
 	// ShedAfter is how many calls in a row may fail to get a connection before writes are rejected.
 	ShedAfter int `envconfig:"QUEEN_KV_STANDALONE_SHED_AFTER" default:"5"`
-	// Flights limits the concurrent calls for single operations. Further operations wait and share
+	// Concurrency limits the concurrent calls for single operations. Further operations wait and share
 	// the next call. 0 means half of the connections, at most 12, and -1 switches batching off.
-	Flights int `envconfig:"QUEEN_KV_FLIGHTS" default:"0"`
+	Concurrency int `envconfig:"QUEEN_KV_FLIGHTS" default:"0"`
 }
 
 // These are the limits that the database enforces.
@@ -92,7 +92,7 @@ func (k KV) Validate() error {
 		env.Between("QUEEN_KV_WRITE_BURST", k.WriteBurst, 1, kvMaxRate),
 		env.Between("QUEEN_KV_CELL_RATE", k.CellRate, 0, kvMaxRate),
 		env.Between("QUEEN_KV_MAX_TENANTS", k.MaxTenants, 1, kvMaxTenants),
-		env.Between("QUEEN_KV_FLIGHTS", k.Flights, -1, kvMaxPool),
+		env.Between("QUEEN_KV_FLIGHTS", k.Concurrency, -1, kvMaxPool),
 		env.MillisBetween("QUEEN_KV_QUOTA_REFRESH_MS", k.QuotaRefresh, 0, maxWait),
 	}
 	if k.PoolSize != 0 && (k.PoolSize < kvMinPool || k.PoolSize > kvMaxPool) {
@@ -112,13 +112,13 @@ func (c *Config) KVPoolSize() int {
 	return max(low, min(c.Postgres.PoolSize/share, high))
 }
 
-// KVFlights returns how many calls for single operations run at once, or -1 for no batching.
-func (c *Config) KVFlights() int {
+// KVConcurrency returns how many calls for single operations run at once, or -1 for no batching.
+func (c *Config) KVConcurrency() int {
 	// Batched operations are cheaper. Fewer than a dozen concurrent calls gain little more, and
 	// make operations wait longer.
 	const share, high = 2, 12
-	if c.KV.Flights != 0 {
-		return c.KV.Flights
+	if c.KV.Concurrency != 0 {
+		return c.KV.Concurrency
 	}
 	return min(c.KVPoolSize()/share, high)
 }

@@ -100,7 +100,7 @@ func TestKeyBatchConcurrencyFollowsTheConnections(t *testing.T) {
 		cleanEnv(t, "QUEEN_KV_POOL_SIZE", tc.connections, "QUEEN_KV_FLIGHTS", tc.own)
 		got, err := config.Load()
 		require.NoError(t, err)
-		require.Equal(t, tc.want, got.KVFlights(), tc)
+		require.Equal(t, tc.want, got.KVConcurrency(), tc)
 	}
 }
 

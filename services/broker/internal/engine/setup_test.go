@@ -160,14 +160,14 @@ func assemble(t *testing.T, db *pgdb.DB, v variant, wraps ...storeWrapper) *engi
 	})
 	require.NoError(t, err)
 	e.ack, err = ack.New(ack.Config{}, ack.Deps{
-		Store: e.store, Batches: counting{e.batches(gate, plain), &e.fullBatches}, Registry: e.registry, Letters: filer, Late: late, Admission: gate, Announcer: announcer,
+		Store: e.store, Batches: counting{e.batches(gate, plain), &e.fullBatches}, Registry: e.registry, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer,
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
 	e.quota, err = quota.New(quota.Config{}, quota.Deps{Store: e.store, Meter: noop.Meter{}, Logger: logger})
 	require.NoError(t, err)
 	e.tx, err = transact.New(transact.Config{}, transact.Deps{
-		Store: e.store, Packer: packer, Letters: filer, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
+		Store: e.store, Packer: packer, DeadLetters: filer, Late: late, Admission: gate, Announcer: announcer, Registry: e.registry, IDs: ids,
 		Quota: e.quota, Timers: timers.NewEdge(timers.Config{}, e.quota, ids),
 		Counters: counters, Partitions: memo, Meter: noop.Meter{}, Logger: logger,
 	})

@@ -37,7 +37,7 @@ func (p *pollCounter) TimersDue(ctx context.Context, shards []int16, limit int) 
 func (e *engine) startTimerPoller() *pollCounter {
 	p := &pollCounter{Store: e.store}
 	l, err := timerpoll.New(timerpoll.Deps{
-		Store: p, Waiting: e.pop.Waiting, FirstParked: e.pop.FirstParked(), Looks: []func(context.Context) error{e.hot.Look, e.pop.Look},
+		Store: p, Waiting: e.pop.Waiting, FirstParked: e.pop.FirstParked(), Polls: []func(context.Context) error{e.hot.Poll, e.pop.Poll},
 		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(e.t, err)

@@ -50,7 +50,7 @@ type Transactor interface {
 
 // Keys runs operations on keys. Its errors are *wire.Refusal.
 type Keys interface {
-	Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (kv.Answer, error)
+	Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (kv.Outcome, error)
 	List(ctx context.Context, tenant uuid.UUID, p store.KVPage) (store.RawJSON, error)
 	Namespaces(ctx context.Context, tenant uuid.UUID) (store.RawJSON, error)
 }
@@ -80,23 +80,23 @@ type Database interface {
 
 // Deps holds the dependencies of an API.
 type Deps struct {
-	Push        Pusher
-	Pop         Popper
-	Ack         Acker
-	Transaction Transactor
-	Keys        Keys
-	Switches    Switches
-	Modes       Modes
-	Timers      Timers
-	Store       Store
-	Browser     Browser
-	DeadLetters DeadLetters
-	Mover       Mover
-	Traces      Traces
-	Groups      Groups
-	GroupNews   GroupNews
-	Analytics   Analytics
-	Database    Database
+	Push          Pusher
+	Pop           Popper
+	Ack           Acker
+	Transaction   Transactor
+	Keys          Keys
+	Switches      Switches
+	Modes         Modes
+	Timers        Timers
+	Store         Store
+	Browser       Browser
+	DeadLetters   DeadLetters
+	Mover         Mover
+	Traces        Traces
+	Groups        Groups
+	GroupListener GroupListener
+	Analytics     Analytics
+	Database      Database
 	// Admit waits until a management call may use the database, and returns a function that
 	// releases the slot. If Admit is nil, calls are admitted at once.
 	Admit func(ctx context.Context) (release func(), err error)

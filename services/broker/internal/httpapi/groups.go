@@ -30,8 +30,8 @@ type Groups interface {
 	DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, group string, metadata bool, step store.GroupStep) (store.GroupStep, error)
 }
 
-// GroupNews is notified after cursors have been moved or removed and the change is committed.
-type GroupNews interface {
+// GroupListener is notified after cursors have been moved or removed and the change is committed.
+type GroupListener interface {
 	// CursorMoved reports one partition, and CursorsMoved all partitions of a queue. If
 	// CursorsMoved fails, pops on this broker may notice the change late.
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
@@ -164,7 +164,7 @@ func (a *API) seekInSteps(c echo.Context, queue, group string, to store.SeekTo) 
 		return a.deps.Groups.SeekStep(ctx, tenant, queue, group, to, step)
 	})
 	if err != nil {
-		a.deps.GroupNews.CursorMoved(tenant, queue, "", group) // earlier steps may have moved cursors
+		a.deps.GroupListener.CursorMoved(tenant, queue, "", group) // earlier steps may have moved cursors
 	}
 	return step.Answer, err
 }
@@ -191,7 +191,7 @@ func (a *API) repair(c echo.Context, queue, group string, doc store.RawJSON) sto
 	// Continue even if the client disconnects, because the cursors have already moved.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Request().Context()), repairTimeout)
 	defer cancel()
-	err := a.deps.GroupNews.CursorsMoved(ctx, a.tenant(c), queue, group)
+	err := a.deps.GroupListener.CursorsMoved(ctx, a.tenant(c), queue, group)
 	if err == nil {
 		return doc
 	}
@@ -240,7 +240,7 @@ func (a *API) seekPartition(c echo.Context) error {
 		}
 		status := statusOf(resultError(doc, errNotFound))
 		if status == http.StatusOK {
-			a.deps.GroupNews.CursorMoved(tenant, queue, partition, group)
+			a.deps.GroupListener.CursorMoved(tenant, queue, partition, group)
 		}
 		return respond(c, status, doc)
 	})
@@ -298,7 +298,7 @@ func (a *API) deleteFromQueue(c echo.Context, queue, group string, metadata bool
 	step, err := a.inSteps(c, deleteVerb, step, func(ctx context.Context, step store.GroupStep) (store.GroupStep, error) {
 		return a.deps.Groups.DeleteGroupStep(ctx, tenant, queue, group, metadata, step)
 	})
-	a.deps.GroupNews.GroupDeleted(tenant, queue, group) // after an error as well: earlier steps have removed cursors
+	a.deps.GroupListener.GroupDeleted(tenant, queue, group) // after an error as well: earlier steps have removed cursors
 	return step, err
 }
 

@@ -74,7 +74,7 @@ func (f *groupsFake) GroupDeleted(_ uuid.UUID, queue, group string) {
 
 func setupGroups(t *testing.T, f *groupsFake) *bundle {
 	t.Helper()
-	return setupWith(t, func(d *httpapi.Deps) { d.Groups, d.GroupNews = f, f })
+	return setupWith(t, func(d *httpapi.Deps) { d.Groups, d.GroupListener = f, f })
 }
 
 const (

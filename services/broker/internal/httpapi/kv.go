@@ -118,10 +118,10 @@ func (a *API) kvWrite(c echo.Context, op string, read func(body []byte) ([]byte,
 }
 
 // kvOne runs one operation on the key in the path.
-func (a *API) kvOne(c echo.Context, op string, members []byte) (kv.Answer, error) {
+func (a *API) kvOne(c echo.Context, op string, members []byte) (kv.Outcome, error) {
 	namespace, key, err := kvNames(c)
 	if err != nil {
-		return kv.Answer{}, err
+		return kv.Outcome{}, err
 	}
 	return a.deps.Keys.Apply(c.Request().Context(), a.tenant(c), wire.AppendKVOperation(nil, op, namespace, key, members))
 }

@@ -73,7 +73,7 @@ func (l *parkedConns) park(c echo.Context, parked *pop.Parked, began time.Time) 
 		_, _ = io.ReadFull(buffered, s.early) // already buffered, so this cannot fail
 	}
 	l.admit(s)
-	parked.Answer(s.complete)
+	parked.OnResult(s.complete)
 	go s.run()
 	return true
 }

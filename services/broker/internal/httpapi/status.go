@@ -69,7 +69,7 @@ func classify(err error) failure {
 		return failure{status: http.StatusRequestEntityTooLarge}
 	case code == wire.CodeRateLimited:
 		return failure{status: http.StatusTooManyRequests}
-	case code == quota.CodeKVUnavailable, code == quota.CodeTimersAbsent, switchedOff:
+	case code == quota.CodeKVUnavailable, code == quota.CodeTimersUnavailable, switchedOff:
 		return failure{status: http.StatusServiceUnavailable}
 	case rejection != nil:
 		return failure{status: http.StatusInternalServerError}

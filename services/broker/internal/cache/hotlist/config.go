@@ -118,7 +118,7 @@ type Waker interface {
 // Peers sends hints to the other brokers. Its methods do not block.
 type Peers interface {
 	// Taken announces the result of a claim.
-	Taken(t Taking)
+	Taken(t PeerClaim)
 }
 
 // Deps holds the dependencies of a List.

@@ -201,10 +201,10 @@ func (l *List) Contended(tenant uuid.UUID, queue, group string) bool {
 	return n[ready]+n[inflight] > 0 || now <= r.locked.Load()
 }
 
-// News returns a running total of the messages announced to a group, including those that were
+// Announced returns a running total of the messages announced to a group, including those that were
 // claimed since. Only the difference between two calls is meaningful. ok is false if the group has
 // no ring.
-func (l *List) News(tenant uuid.UUID, queue, group string) (n int64, ok bool) {
+func (l *List) Announced(tenant uuid.UUID, queue, group string) (n int64, ok bool) {
 	if l == nil {
 		return 0, false
 	}

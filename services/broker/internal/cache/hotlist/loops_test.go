@@ -435,18 +435,18 @@ func TestPollRunsTheWatchQueryImmediately(t *testing.T) {
 	t.Parallel()
 	live(t, Config{}, func(t *testing.T, b *fixture) {
 		time.Sleep(10 * time.Second)
-		require.NoError(t, b.Look(t.Context()))
+		require.NoError(t, b.Poll(t.Context()))
 		b.store.mu.Lock()
 		b.store.recent["q/g"] = []store.PartitionRef{{ID: idOf("p"), Name: "p"}}
 		b.store.mu.Unlock()
 		_, state := b.ask()
 		require.Equal(t, Empty, state)
 		began := time.Now()
-		require.NoError(t, b.Look(t.Context()))
+		require.NoError(t, b.Poll(t.Context()))
 		<-b.waker.woken
 		_, state = b.ask()
 		require.Equal(t, Served, state)
 		require.Equal(t, began, time.Now())
 	})
-	require.NoError(t, (*List)(nil).Look(t.Context()))
+	require.NoError(t, (*List)(nil).Poll(t.Context()))
 }

@@ -163,7 +163,7 @@ func (m *machine) step(t *rapid.T) {
 	case 12:
 		m.peerClaim(t, name, hinted)
 	case 13: // a forged or very late hint
-		m.Taken(Taking{
+		m.Taken(PeerClaim{
 			Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: rapid.IntRange(1, 4).Draw(t, "count"),
 			Emptied: rapid.Bool().Draw(t, "emptied"), Leased: rapid.Bool().Draw(t, "leased"),
 		})
@@ -195,7 +195,7 @@ func (m *machine) peerClaim(t *rapid.T, name string, hinted bool) {
 		l.committed = end
 	}
 	if hinted {
-		m.Taken(Taking{Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: int(end - from), Emptied: end == l.last(), Leased: lease})
+		m.Taken(PeerClaim{Tenant: tenant, Queue: "q", Partition: name, Group: "g", Count: int(end - from), Emptied: end == l.last(), Leased: lease})
 	}
 }
 

@@ -2,8 +2,8 @@ package hotlist
 
 import "github.com/google/uuid"
 
-// Taking describes a successful claim of one partition for a group.
-type Taking struct {
+// PeerClaim describes a successful claim of one partition for a group.
+type PeerClaim struct {
 	Tenant                  uuid.UUID
 	Queue, Partition, Group string
 	Count                   int  // number of messages claimed
@@ -22,7 +22,7 @@ func (c *Checkout) announce(results []Result) {
 		if v.Kind > TookAutoAck || v.Count <= 0 {
 			continue
 		}
-		q.list.deps.Peers.Taken(Taking{
+		q.list.deps.Peers.Taken(PeerClaim{
 			Tenant: q.tenant, Queue: q.queue, Partition: v.Partition, Group: c.ring.group,
 			Count: v.Count, Emptied: v.BatchEnd >= v.LastOffset, Leased: v.Kind == Took,
 		})
@@ -31,7 +31,7 @@ func (c *Checkout) announce(results []Result) {
 
 // Taken records a claim by another broker. This avoids empty claims during the lease, and after it
 // if no messages remain.
-func (l *List) Taken(t Taking) {
+func (l *List) Taken(t PeerClaim) {
 	if l == nil {
 		return
 	}
@@ -69,7 +69,7 @@ func (l *List) Shared(tenant uuid.UUID, queue, group string) bool {
 //
 // Queues with a deferral are skipped, because their pending count also drives the window. So are
 // checked-out partitions, whose own claim returns the current state.
-func (s *shard) takenByPeer(i int32, t *Taking, now int64, o *deferral) {
+func (s *shard) takenByPeer(i int32, t *PeerClaim, now int64, o *deferral) {
 	x := s.slot(i)
 	if o.defers() || x.state == idle || x.state == inflight {
 		return

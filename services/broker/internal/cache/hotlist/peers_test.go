@@ -10,18 +10,18 @@ import (
 // fakePeers records the announced claims.
 type fakePeers struct {
 	mu    sync.Mutex
-	taken []Taking
+	taken []PeerClaim
 }
 
-func (p *fakePeers) Taken(t Taking) {
+func (p *fakePeers) Taken(t PeerClaim) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.taken = append(p.taken, t)
 }
 
 // taking builds a claim by another broker.
-func taking(n int, emptied, leased bool) Taking {
-	return Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: n, Emptied: emptied, Leased: leased}
+func taking(n int, emptied, leased bool) PeerClaim {
+	return PeerClaim{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: n, Emptied: emptied, Leased: leased}
 }
 
 func TestPeerClaimTransitions(t *testing.T) {
@@ -118,7 +118,7 @@ func TestClaimsAreAnnouncedToPeers(t *testing.T) {
 	v.Count = 2
 	b.result(v)
 	b.is(Nothing)
-	require.Equal(t, []Taking{taking(4, true, true), taking(2, false, false)}, peers.taken)
+	require.Equal(t, []PeerClaim{taking(4, true, true), taking(2, false, false)}, peers.taken)
 }
 
 func TestAGroupIsSharedWhileOthersClaimForIt(t *testing.T) {

@@ -416,21 +416,21 @@ func TestWatchMarksRecentlyWrittenPartitions(t *testing.T) {
 	t.Parallel()
 	b := setup(t, Config{})
 	b.reseed()
-	require.NoError(t, b.Look(t.Context()))
+	require.NoError(t, b.Poll(t.Context()))
 	require.Len(t, b.store.watches, 1, "a new ring is assumed to have a waiter")
 	b.advance(WaiterTimeoutDefault + 1)
 	b.store.recent = map[string][]store.PartitionRef{"q/g": {{ID: idOf("p"), Name: "p"}}}
-	require.NoError(t, b.Look(t.Context()))
+	require.NoError(t, b.Poll(t.Context()))
 	require.Len(t, b.store.watches, 1, "no pop is waiting")
 	b.store.watches = nil
 	_, state := b.ask()
 	require.Equal(t, Empty, state)
-	require.NoError(t, b.Look(t.Context()))
+	require.NoError(t, b.Poll(t.Context()))
 	require.Equal(t, []time.Duration{WaiterTimeoutDefault + 1 + WatchSpan - WatchTick}, b.store.watches, "the query covers the missed runs")
 	require.Equal(t, []string{"p"}, b.waker.take())
 	require.Equal(t, ready, b.stateOf("p"))
 	b.advance(WaiterTimeoutDefault + 1)
-	require.NoError(t, b.Look(t.Context()))
+	require.NoError(t, b.Poll(t.Context()))
 	require.Len(t, b.store.watches, 1, "the waiter has timed out")
 }
 

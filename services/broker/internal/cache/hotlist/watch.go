@@ -14,7 +14,7 @@ import (
 // watchLoop runs the watch query once per WatchTick.
 func (l *List) watchLoop(ctx context.Context) {
 	every(ctx, WatchTick, nil, func(ctx context.Context) time.Duration {
-		if err := l.Look(ctx); err != nil && ctx.Err() == nil {
+		if err := l.Poll(ctx); err != nil && ctx.Err() == nil {
 			l.deps.Logger.WarnContext(ctx, "hot list could not watch for new work and will try again",
 				slog.String(logging.KeyComponent, component), logging.Err(err))
 		}
@@ -22,10 +22,10 @@ func (l *List) watchLoop(ctx context.Context) {
 	})
 }
 
-// Look runs the watch query, which marks the recently written partitions of all rings with waiting
+// Poll runs the watch query, which marks the recently written partitions of all rings with waiting
 // pops. Callers that expect new messages may call it between ticks. For a ring that missed a run,
 // because the query failed or no pop was waiting, it reads back to the ring's last run.
-func (l *List) Look(ctx context.Context) error {
+func (l *List) Poll(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}

@@ -36,7 +36,7 @@ func TestStaleReleaseHintIsRevalidated(t *testing.T) {
 		"its number is reassigned":  {func(b *fixture) { others(collectMin)(b); b.queueOf().collect(); others(collectMin + 1)(b) }, true},
 		"the watch fails": {func(b *fixture) {
 			b.store.err = errDown
-			require.Error(b.t, b.Look(b.t.Context()))
+			require.Error(b.t, b.Poll(b.t.Context()))
 			b.store.err = nil
 		}, true},
 	} {
@@ -48,7 +48,7 @@ func TestStaleReleaseHintIsRevalidated(t *testing.T) {
 			b.releasedByPeer("p")
 			c.meanwhile(b)
 			require.False(t, b.ringOf().busy(), "the hints made all partitions idle")
-			require.NoError(t, b.Look(t.Context()))
+			require.NoError(t, b.Poll(t.Context()))
 			require.Equal(t, c.rescanned, b.ringOf().rescan.requested)
 			require.Equal(t, !c.rescanned, b.stateOf("p") == ready)
 			require.Empty(t, b.ringOf().takeUnverified(), "a partition is revalidated once")
@@ -65,7 +65,7 @@ func TestCursorMoveTriggersOneRepair(t *testing.T) {
 	}{{time.Time{}, false}, {time.Unix(1, 0), true}, {time.Unix(1, 0), false}, {time.Unix(2, 0), true}, {time.Time{}, false}} {
 		b.reseed()
 		b.store.moved = c.moved
-		require.NoError(t, b.Look(t.Context()))
+		require.NoError(t, b.Poll(t.Context()))
 		require.Equal(t, c.rescanned, b.ringOf().rescan.moved, c.moved)
 	}
 }
@@ -77,7 +77,7 @@ func TestRingIsDroppedWhenItsGroupIsRecreated(t *testing.T) {
 		b.reseed()
 		b.advance(time.Second)
 		b.store.age = age
-		require.NoError(t, b.Look(t.Context()))
+		require.NoError(t, b.Poll(t.Context()))
 		require.Equal(t, kept, b.ringOf() != nil, age)
 	}
 }

@@ -189,7 +189,7 @@ func build(t testing.TB) *bundle {
 	logger := slog.New(slog.DiscardHandler)
 	b.svc, err = ack.New(ack.Config{}, ack.Deps{
 		Store: b.store, Batches: &ackfusion.Direct{Store: b.store, Admission: b.gate}, Registry: b.registry,
-		Letters: deadletter.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
+		DeadLetters: deadletter.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
 		Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)

@@ -49,7 +49,7 @@ const maxKeep = 24 * 60 * 60
 func (s *Service) cursors(ctx context.Context, leaseID string) ([]store.CursorKey, error) {
 	known, ok := s.Registry.Partitions(leaseID)
 	if !ok {
-		return s.finder.Do(ctx, leaseID, s.Admission.Patience())
+		return s.finder.Do(ctx, leaseID, s.Admission.Timeout())
 	}
 	at := make([]store.CursorKey, len(known))
 	for i, l := range known {

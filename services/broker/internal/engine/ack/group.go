@@ -227,7 +227,7 @@ func (s *Service) settled(ctx context.Context, deadline time.Time, g *group, rej
 // ends. Otherwise the item that caused the dead letter fails.
 func (s *Service) storeDeadLetter(ctx context.Context, deadline time.Time, items []wire.AckItem, results []wire.AckResult, g *group, out *store.AckReport) {
 	head := out.Effects.Head()
-	rejection, err := s.Letters.File(ctx, deadline, deadletter.Poison{
+	rejection, err := s.DeadLetters.File(ctx, deadline, deadletter.Poison{
 		PartitionID: g.partition, Group: g.group, Worker: out.Worker, Offset: out.Offset,
 		Reason: deadletter.Reason(len(g.items), head, func(n int) *wire.AckItem { return &items[g.items[n]] }),
 	})

@@ -66,17 +66,17 @@ type Config struct {
 
 // Deps are the dependencies of a Service.
 type Deps struct {
-	Store      Store
-	Batches    Batches
-	Registry   *leases.Registry // nil disables the registry
-	Late       *LateResolver    // if nil, only the registry can resolve messages older than the sidecar
-	Letters    *deadletter.Filer
-	Admission  *admission.Gate
-	Announcer  Announcer
-	Counters   *collector.Counters // nil disables counting
-	Partitions *partitions.Memo    // maps partitions to queues for Counters
-	Meter      metric.Meter
-	Logger     *slog.Logger
+	Store       Store
+	Batches     Batches
+	Registry    *leases.Registry // nil disables the registry
+	Late        *LateResolver    // if nil, only the registry can resolve messages older than the sidecar
+	DeadLetters *deadletter.Filer
+	Admission   *admission.Gate
+	Announcer   Announcer
+	Counters    *collector.Counters // nil disables counting
+	Partitions  *partitions.Memo    // maps partitions to queues for Counters
+	Meter       metric.Meter
+	Logger      *slog.Logger
 }
 
 // Service handles acknowledgements and lease renewals. It is safe for concurrent use.

@@ -45,7 +45,7 @@ func outcomeNames() [outcomes]string {
 	return [outcomes]string{"ok", "precondition", "refused", "failed"}
 }
 
-func outcomeOf(a Answer, err error) int {
+func outcomeOf(a Outcome, err error) int {
 	var r *wire.Refusal
 	switch {
 	case a.Lost != nil:

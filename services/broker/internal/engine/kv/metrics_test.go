@@ -16,7 +16,7 @@ func TestOperationsAreCountedByTheirPath(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h, reader := newHeldStore(), sdk.NewManualReader()
-		s := newMeasuredService(t, kv.Config{Flights: 1}, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
+		s := newMeasuredService(t, kv.Config{Concurrency: 1}, h, noQuotas{}, sdk.NewMeterProvider(sdk.WithReader(reader)).Meter("test"))
 		c := &clients{t: t, service: s}
 		c.send(tenant, op("get", 0))
 		first := <-h.calls
@@ -27,7 +27,7 @@ func TestOperationsAreCountedByTheirPath(t *testing.T) {
 		require.Len(t, second.ops, 2)
 		second.response <- nil
 		c.all.Wait()
-		s.Carried(7)
+		s.CountTransactionOps(7)
 
 		var rm metricdata.ResourceMetrics
 		require.NoError(t, reader.Collect(t.Context(), &rm))

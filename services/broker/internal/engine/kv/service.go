@@ -36,9 +36,9 @@ type Config struct {
 	// ShedAfter is the number of consecutive calls that find the pool exhausted before writes are
 	// rejected (default 5).
 	ShedAfter int
-	// Flights is the number of batches of single-key operations that run at once (default 12).
+	// Concurrency is the number of batches of single-key operations that run at once (default 12).
 	// A negative value disables batching.
-	Flights int
+	Concurrency int
 }
 
 // Deps are the dependencies of a Service.
@@ -71,8 +71,8 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	}
 	s := &Service{cfg: cfg, store: deps.Store, gate: deps.Gate, shed: shed{after: int64(cfg.ShedAfter)}}
 	coalesced := func() int64 { return 0 }
-	if cfg.Flights >= 0 {
-		s.fuser = newFuser(deps.Store, cmp.Or(cfg.Flights, ConcurrencyDefault))
+	if cfg.Concurrency >= 0 {
+		s.fuser = newFuser(deps.Store, cmp.Or(cfg.Concurrency, ConcurrencyDefault))
 		coalesced = s.fuser.coalesced.Load
 	}
 	var err error
@@ -80,9 +80,9 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	return s, err
 }
 
-// Answer is the outcome of a call. It holds either the results in request order, or the required
+// Outcome is the outcome of a call. It holds either the results in request order, or the required
 // write that failed and rolled the call back.
-type Answer struct {
+type Outcome struct {
 	Results json.RawMessage // a JSON array
 	Lost    *wire.KVLost
 }
@@ -91,10 +91,10 @@ type Answer struct {
 const noResults = `[]`
 
 // Apply runs the operations of one tenant atomically. The error is a *wire.Refusal.
-func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Answer, error) {
+func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (Outcome, error) {
 	in, err := inspect(ops, s.cfg.Limits)
 	if err != nil {
-		return Answer{}, err
+		return Outcome{}, err
 	}
 	d := in.Demand
 	if in.kinds[getPrefix] > 0 && s.cfg.PageLimit < pageMax {
@@ -102,15 +102,15 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	}
 	charge, err := s.gate.KV(tenant, d.Quota(false))
 	if err != nil {
-		return Answer{}, err
+		return Outcome{}, err
 	}
 	if d.Ops == 0 {
-		return Answer{Results: json.RawMessage(noResults)}, nil
+		return Outcome{Results: json.RawMessage(noResults)}, nil
 	}
 	if d.Writes > 0 && s.shed.on() {
 		charge.Refund()
 		s.gate.KVPoolRejected(d.Reads > 0, true)
-		return Answer{}, paused()
+		return Outcome{}, paused()
 	}
 	began := time.Now()
 	// A client that disconnects does not cancel the call, because that would close the connection.
@@ -124,8 +124,8 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, ops json.RawMessa
 	return response, err
 }
 
-// Carried counts operations that were committed as part of a transaction.
-func (s *Service) Carried(ops int) {
+// CountTransactionOps counts operations that were committed as part of a transaction.
+func (s *Service) CountTransactionOps(ops int) {
 	s.metrics.operations.Add(context.Background(), int64(ops), s.metrics.inTransaction...)
 }
 
@@ -146,21 +146,21 @@ func (s *Service) refund(c *quota.Charge, err error) {
 	c.Refund()
 }
 
-// settle converts the store's response to an Answer or an API error.
-func (s *Service) settle(d Demand, results store.RawJSON, err error) (Answer, error) {
+// settle converts the store's response to an Outcome or an API error.
+func (s *Service) settle(d Demand, results store.RawJSON, err error) (Outcome, error) {
 	s.pool(d, err)
 	var lost *store.KVPrecondition
 	switch {
 	case errors.As(err, &lost):
-		return Answer{Lost: &wire.KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
+		return Outcome{Lost: &wire.KVLost{Known: lost.Known, Index: lost.Index, Reason: lost.Reason, Version: lost.Version, Value: lost.Value}}, nil
 	case err != nil:
-		return Answer{}, rejection(err)
+		return Outcome{}, rejection(err)
 	case len(results) == 0 || string(results) == "null":
-		return Answer{}, misread("kv_result_missing", "the database returned no result")
+		return Outcome{}, misread("kv_result_missing", "the database returned no result")
 	case results[0] != '[':
-		return Answer{}, misread("kv_result_unreadable", "the database returned a result that is not an array")
+		return Outcome{}, misread("kv_result_unreadable", "the database returned a result that is not an array")
 	}
-	return Answer{Results: results}, nil
+	return Outcome{Results: results}, nil
 }
 
 // List returns one page of a namespace for the console. It counts as one read.

@@ -16,7 +16,7 @@ func TestPopsOfOnePartitionShareACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setupFused(t, pop.Config{})
 		b.known(t, "a", "b", "c")
-		var outs []<-chan answer
+		var outs []<-chan result
 		for _, partition := range []string{"a", "b", "c"} {
 			b.store.add([]store.Popped{b.claimOf(t, partition, 0, "1")})
 		}
@@ -30,15 +30,15 @@ func TestPopsOfOnePartitionShareACall(t *testing.T) {
 		for _, release := range releases {
 			release()
 		}
-		deliverFused := map[string]bool{}
+		got := map[string]bool{}
 		leases := map[string]bool{}
 		for _, out := range outs {
 			a := <-out
 			require.NoError(t, a.err)
 			r := decode(t, a.body)
-			deliverFused[r.Partition], leases[r.LeaseID] = true, true
+			got[r.Partition], leases[r.LeaseID] = true, true
 		}
-		require.Len(t, deliverFused, 3)
+		require.Len(t, got, 3)
 		require.Len(t, leases, 3, "each has a lease of its own")
 		require.Len(t, b.store.multis, 1)
 		require.Zero(t, b.store.count("list"))

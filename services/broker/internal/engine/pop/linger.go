@@ -56,7 +56,7 @@ func (p *poll) estimate(ctx context.Context, g *batchFill) error {
 	}
 	defer release()
 	q := &p.req.Query
-	g.announced, g.counted = p.HotList.News(p.req.Tenant, p.req.Queue, q.Group)
+	g.announced, g.counted = p.HotList.Announced(p.req.Tenant, p.req.Queue, q.Group)
 	g.available, err = p.Store.PopEstimate(ctx, p.req.Tenant, p.req.Queue, q.Group, q.Partitions, p.budget())
 	return err
 }
@@ -64,7 +64,7 @@ func (p *poll) estimate(ctx context.Context, g *batchFill) error {
 // full reports whether the batch is full. It queries the database only when enough messages were
 // announced to the hot list. Errors are left to the next check or to the claim.
 func (p *poll) full(ctx context.Context, g *batchFill) bool {
-	n, counted := p.HotList.News(p.req.Tenant, p.req.Queue, p.req.Query.Group)
+	n, counted := p.HotList.Announced(p.req.Tenant, p.req.Queue, p.req.Query.Group)
 	if counted && g.counted && int64(g.available)+n-g.announced < int64(p.budget()) {
 		return false
 	}

@@ -45,7 +45,7 @@ const (
 func (p *Parked) Request() Request { return p.req }
 
 // Begin makes one attempt. It returns either the result or a Parked pop, on which the caller must
-// then call Answer or Wait.
+// then call OnResult or Wait.
 func (s *Service) Begin(ctx context.Context, req Request) ([]byte, *Parked, error) {
 	worker, err := s.IDs.New()
 	if err != nil {
@@ -172,7 +172,7 @@ func (p *Parked) resume() {
 }
 
 // callerErr returns the context error of the caller of Wait. It runs under p.mu, because that
-// context no longer matters once Answer has replaced the caller.
+// context no longer matters once OnResult has replaced the caller.
 func (p *Parked) callerErr() error {
 	if p.gone == nil {
 		return nil
@@ -233,9 +233,9 @@ func (p *Parked) finish(ctx context.Context, err error) {
 	}
 }
 
-// Answer calls f with the result: at once if it is available, otherwise later on a goroutine of
-// this package. It replaces an earlier Answer or Wait.
-func (p *Parked) Answer(f func(body []byte, err error)) { p.subscribe(f, nil) }
+// OnResult calls f with the result: at once if it is available, otherwise later on a goroutine of
+// this package. It replaces an earlier OnResult or Wait.
+func (p *Parked) OnResult(f func(body []byte, err error)) { p.subscribe(f, nil) }
 
 func (p *Parked) subscribe(f func(body []byte, err error), gone func() error) {
 	p.mu.Lock()

@@ -200,9 +200,9 @@ func TestHugeBatchesAreCutToTheResponseLimit(t *testing.T) {
 		q.Group = group
 		_, err := b.svc.Pop(t.Context(), wildcard(q))
 		require.NoError(t, err)
-		runProbe := b.store.calls[len(b.store.calls)-1].args.Budget
-		require.LessOrEqual(t, int64(runProbe*(400+len(group)))+b.store.calls[len(b.store.calls)-1].args.MaxBytes, int64(16<<20))
-		require.Greater(t, runProbe, 5_000)
+		queried := b.store.calls[len(b.store.calls)-1].args.Budget
+		require.LessOrEqual(t, int64(queried*(400+len(group)))+b.store.calls[len(b.store.calls)-1].args.MaxBytes, int64(16<<20))
+		require.Greater(t, queried, 5_000)
 	}
 }
 

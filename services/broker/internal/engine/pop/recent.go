@@ -30,10 +30,10 @@ type ring struct {
 	watches []*watch
 }
 
-// Look wakes the parked pops for which messages were written in the last few seconds, except those
+// Poll wakes the parked pops for which messages were written in the last few seconds, except those
 // that the hot list serves. It is an extra re-check for a caller that expects new messages. The
 // regular re-check finds whatever it misses.
-func (s *Service) Look(ctx context.Context) error {
+func (s *Service) Poll(ctx context.Context) error {
 	rings, discoveries := s.rechecks.rings()
 	for some := range slices.Chunk(rings, pollBatch) {
 		if err := s.pollRecent(ctx, some); err != nil {
@@ -56,11 +56,11 @@ func (s *Service) Look(ctx context.Context) error {
 
 // pollRecent reads the recently written partitions of the given groups.
 func (s *Service) pollRecent(ctx context.Context, rings []ring) error {
-	runProbe := make([]store.HotlistRing, len(rings))
+	queried := make([]store.HotlistRing, len(rings))
 	for i := range rings {
-		runProbe[i] = rings[i].HotlistRing
+		queried[i] = rings[i].HotlistRing
 	}
-	rows, err := s.Store.HotlistRecent(ctx, runProbe, pollSpan, pollPartitions)
+	rows, err := s.Store.HotlistRecent(ctx, queried, pollSpan, pollPartitions)
 	if err != nil {
 		return fmt.Errorf("poll for recent messages: %w", err)
 	}

@@ -22,7 +22,7 @@ func specific(partition string) pop.Request {
 // pollNow polls once and waits until the woken pops are idle again.
 func (b *fixture) pollNow(t *testing.T) {
 	t.Helper()
-	require.NoError(t, b.svc.Look(t.Context()))
+	require.NoError(t, b.svc.Poll(t.Context()))
 	synctest.Wait()
 }
 
@@ -103,7 +103,7 @@ func TestPollFindsTheNextMessageOfAServedPartition(t *testing.T) {
 		first := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		second := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		b.store.write("q", "p")
-		for _, out := range []<-chan answer{first, second} {
+		for _, out := range []<-chan result{first, second} {
 			b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
 			b.pollNow(t)
 			require.NotNil(t, (<-out).body)
@@ -116,7 +116,7 @@ func TestPollWakesAPopForEachPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t, calm)
-		var outs []<-chan answer
+		var outs []<-chan result
 		for range 5 {
 			outs = append(outs, b.start(t.Context(), wildcard(query(true, 10*time.Second))))
 		}

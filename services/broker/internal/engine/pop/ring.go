@@ -58,7 +58,7 @@ func (p *poll) claimFused(ctx context.Context, how mode) error {
 		c, _ = p.HotList.Checkout(p.req.Tenant, p.req.Queue, p.req.Query.Group, 1, p.budget())
 		return p.claimFor(c)
 	}
-	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Board: choose, MaxStoredBytes: &p.memory.stored})
+	out, err := p.Fusion.Do(ctx, p.fusionKey(), popfusion.Claim{Want: p.budget(), Age: age, Shared: shared, Waited: time.Since(p.came), Choose: choose, MaxStoredBytes: &p.memory.stored})
 	switch {
 	case err != nil:
 		return err

@@ -126,7 +126,7 @@ func TestParkedPopsShareOneQueryASecond(t *testing.T) {
 		const pops = 2000
 		b := setupRing(t, pop.Config{})
 		b.known(t)
-		outs := make([]<-chan answer, pops)
+		outs := make([]<-chan result, pops)
 		for i := range outs {
 			outs[i] = b.start(t.Context(), wildcard(query(true, 15*time.Second)))
 		}
@@ -146,7 +146,7 @@ func TestSpecificPopsShareTheirProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const pops = 100
 		b := setupRing(t, pop.Config{PendingGate: true})
-		outs := make([]<-chan answer, pops)
+		outs := make([]<-chan result, pops)
 		req := pop.Request{Tenant: tenant, Route: pop.Specific, Queue: "q", Partition: "p", Query: query(true, 15*time.Second)}
 		for i := range outs {
 			outs[i] = b.start(t.Context(), req)
@@ -240,8 +240,8 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 				body, parked, err := b.svc.Begin(t.Context(), wildcard(query(true, 10*time.Second)))
 				require.NoError(t, err)
 				require.Nil(t, body)
-				var deliverFused answer
-				parked.Answer(func(body []byte, err error) { deliverFused = answer{body: body, err: err} })
+				var got result
+				parked.OnResult(func(body []byte, err error) { got = result{body: body, err: err} })
 				b.store.onClaim = parked.Cancel
 				b.store.states = map[string]store.CandidateState{"a": {Partition: "a", State: store.StateEmpty}}
 				if pending {
@@ -249,9 +249,9 @@ func TestADisconnectCancelsTheRunningAttempt(t *testing.T) {
 				}
 				b.list.Pushed(tenant, "q", "a", 1)
 				synctest.Wait()
-				require.Equal(t, pending, deliverFused.body != nil)
+				require.Equal(t, pending, got.body != nil)
 				if !pending {
-					require.ErrorIs(t, deliverFused.err, context.Canceled)
+					require.ErrorIs(t, got.err, context.Canceled)
 				}
 				require.Zero(t, b.svc.Waiting())
 			})
@@ -280,7 +280,7 @@ func TestOnePopIsWokenForEachReadyPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setupRing(t, pop.Config{})
 		b.known(t)
-		outs := make([]<-chan answer, 10)
+		outs := make([]<-chan result, 10)
 		for i := range outs {
 			outs[i] = b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		}

@@ -103,7 +103,7 @@ type Deps struct {
 	Decoding *budget.Budget
 	Counters *collector.Counters // nil counts nothing
 	// Suspended reports pop maintenance mode, in which pops return empty without querying the
-	// database. Hub.Rouse ends the parked ones. It may be nil.
+	// database. Hub.WakeAll ends the parked ones. It may be nil.
 	Suspended func() bool
 	IDs       *mint.Source
 	Meter     metric.Meter

@@ -58,11 +58,11 @@ func TestWaitingPopsEndWhenTheyAreSuspended(t *testing.T) {
 				b := setup(t, pop.Config{})
 				var suspended atomic.Bool
 				b.svc.Suspended = suspended.Load
-				outs := []<-chan answer{b.start(t.Context(), req), b.start(t.Context(), req)}
+				outs := []<-chan result{b.start(t.Context(), req), b.start(t.Context(), req)}
 				time.Sleep(2 * time.Second)
 				suspended.Store(true)
 				b.store.add([]store.Popped{b.claimOf(t, "p", 0, "1")})
-				b.hub.Rouse()
+				b.hub.WakeAll()
 				for _, out := range outs {
 					a := <-out
 					require.NoError(t, a.err)
@@ -89,7 +89,7 @@ func TestLingeringPopEndsWhenItIsSuspended(t *testing.T) {
 		out := b.start(t.Context(), wildcard(query(true, 10*time.Second)))
 		time.Sleep(2 * time.Second)
 		suspended.Store(true)
-		b.hub.Rouse()
+		b.hub.WakeAll()
 		a := <-out
 		require.NoError(t, a.err)
 		require.Nil(t, a.body)

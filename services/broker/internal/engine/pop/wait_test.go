@@ -14,19 +14,19 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-type answer struct {
+type result struct {
 	body []byte
 	err  error
 	took time.Duration
 }
 
 // start runs a pop in the background until it has finished or is idle.
-func (b *fixture) start(ctx context.Context, req pop.Request) <-chan answer {
-	out := make(chan answer, 1)
+func (b *fixture) start(ctx context.Context, req pop.Request) <-chan result {
+	out := make(chan result, 1)
 	begin := time.Now()
 	go func() {
 		body, err := b.svc.Pop(ctx, req)
-		out <- answer{body, err, time.Since(begin)}
+		out <- result{body, err, time.Since(begin)}
 	}()
 	synctest.Wait()
 	return out
@@ -208,7 +208,7 @@ func TestManyParkedPopsShareTheirReChecks(t *testing.T) {
 		const pops = 200
 		b := setup(t, pop.Config{})
 		b.store.hidden = true // leased or delayed: the probe alone cannot help
-		outs := make([]<-chan answer, 0, pops)
+		outs := make([]<-chan result, 0, pops)
 		for range pops {
 			outs = append(outs, b.start(t.Context(), wildcard(query(true, 15*time.Second))))
 			time.Sleep(5 * time.Millisecond)

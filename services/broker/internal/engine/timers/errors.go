@@ -100,7 +100,7 @@ func failure(err error) *wire.Refusal {
 
 func unavailable(reason, detail string) *wire.Refusal {
 	return &wire.Refusal{
-		Code: quota.CodeTimersAbsent, Reason: reason, Detail: detail, RetryAfter: retryAfter,
+		Code: quota.CodeTimersUnavailable, Reason: reason, Detail: detail, RetryAfter: retryAfter,
 	}
 }
 

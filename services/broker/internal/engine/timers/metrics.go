@@ -42,7 +42,7 @@ func countedReasons() []string {
 	return []string{
 		ReasonBadBody, ReasonBadOp, ReasonTooManyOps, ReasonServerOwned, ReasonQueueRequired, ReasonDelayRequired, ReasonPayloadRequired,
 		ReasonPayloadNotBase64, ReasonPayloadTooLarge, ReasonHorizon, procedureReason, reasonPool, reasonTimeout, reasonConnection,
-		reasonUnreadable, reasonMissing, quota.CodeTimersAbsent, CodeMisconfigured, CodeError,
+		reasonUnreadable, reasonMissing, quota.CodeTimersUnavailable, CodeMisconfigured, CodeError,
 		wire.CodeRateLimited, wire.CodeFeatureGated, quota.CodeTimersDisabled, quota.CodeTimersQuota, otherReason,
 	}
 }

@@ -50,7 +50,7 @@ func (t *request) file(ctx context.Context, deadline time.Time, n, head int, out
 		PartitionID: a.PartitionID, Group: a.Group, Worker: out.Worker, Offset: out.Offset,
 		Reason: deadletter.Reason(len(t.acks[n]), head, func(k int) *wire.AckItem { return &t.req.Ops[t.acks[n][k]].Ack }),
 	}
-	rejection, err := t.Letters.File(ctx, deadline, p)
+	rejection, err := t.DeadLetters.File(ctx, deadline, p)
 	place := []any{
 		slog.String(logging.KeyPartitionID, a.PartitionID.String()),
 		slog.String(logging.KeyGroup, a.Group), slog.Int64(logging.KeyOffset, out.Offset),

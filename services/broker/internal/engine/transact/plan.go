@@ -204,7 +204,7 @@ func (t *request) setWatermarks(ctx context.Context) error {
 			continue
 		}
 		began := time.Now()
-		m := t.Marks.Mark(ctx, t.partitionOf(p), p.Hashes)
+		m := t.Dedup.Mark(ctx, t.partitionOf(p), p.Hashes)
 		if time.Since(began) >= dedup.WaitDefault && time.Until(t.until) <= 0 {
 			return ErrOverloaded
 		}
@@ -222,6 +222,6 @@ func (t *request) partitionOf(p *store.TxPush) dedup.Partition {
 func (t *request) remember(results []store.PushVerdict) {
 	for i := range t.tx.Pushes {
 		p, v := &t.tx.Pushes[i], &results[i]
-		t.Marks.Wrote(t.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
+		t.Dedup.Wrote(t.partitionOf(p), v.PartitionID, v.BaseOffset, v.CreatedAt, p.Hashes)
 	}
 }

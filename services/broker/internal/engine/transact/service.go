@@ -72,24 +72,24 @@ type Config struct {
 
 // Deps are the dependencies of a Service.
 type Deps struct {
-	Store      Store
-	Packer     *segment.Packer
-	Late       *ack.LateResolver // if nil, only the registry can resolve messages older than the sidecar
-	Letters    *deadletter.Filer
-	Admission  *admission.Gate
-	Announcer  Announcer
-	Registry   *leases.Registry // nil disables the registry
-	Marks      *dedup.Cache     // nil disables dedup watermarks
-	IDs        *mint.Source
-	Counters   *collector.Counters // nil disables counting
-	Partitions *partitions.Memo    // maps partitions to queues for Counters
-	Quota      Quota
-	Timers     Timers
-	// KeysCarried is called with the number of key operations that a transaction committed. It may
+	Store       Store
+	Packer      *segment.Packer
+	Late        *ack.LateResolver // if nil, only the registry can resolve messages older than the sidecar
+	DeadLetters *deadletter.Filer
+	Admission   *admission.Gate
+	Announcer   Announcer
+	Registry    *leases.Registry // nil disables the registry
+	Dedup       *dedup.Cache     // nil disables dedup watermarks
+	IDs         *mint.Source
+	Counters    *collector.Counters // nil disables counting
+	Partitions  *partitions.Memo    // maps partitions to queues for Counters
+	Quota       Quota
+	Timers      Timers
+	// CountKVOps is called with the number of key operations that a transaction committed. It may
 	// be nil.
-	KeysCarried func(ops int)
-	Meter       metric.Meter
-	Logger      *slog.Logger
+	CountKVOps func(ops int)
+	Meter      metric.Meter
+	Logger     *slog.Logger
 }
 
 // Service runs transactions. It is safe for concurrent use.
@@ -176,8 +176,8 @@ func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
 	t.remember(out.Pushes)
 	t.count()
 	t.metrics.countKVTimers(ctx, t.kvTimers)
-	if t.kvTimers != nil && t.KeysCarried != nil {
-		t.KeysCarried(t.kvTimers.keys.Ops)
+	if t.kvTimers != nil && t.CountKVOps != nil {
+		t.CountKVOps(t.kvTimers.keys.Ops)
 	}
 	t.complete(ctx, &out)
 	return t.committed(&out)

@@ -141,7 +141,7 @@ func setup(t testing.TB) *bundle {
 	require.NoError(t, err)
 	logger := slog.New(slog.DiscardHandler)
 	b.svc, err = transact.New(transact.Config{}, transact.Deps{
-		Store: b.store, Packer: packer, Letters: deadletter.NewFiler(b.store, b.reader, logger), Admission: b.gate,
+		Store: b.store, Packer: packer, DeadLetters: deadletter.NewFiler(b.store, b.reader, logger), Admission: b.gate,
 		Announcer: b, Registry: b.registry, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: logger,
 	})
 	require.NoError(t, err)
@@ -542,7 +542,7 @@ func TestReadsOfColdPartitionsShareOneDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		var err error
-		b.svc.Marks, err = dedup.New(dedup.Config{Bytes: 1 << 20}, dedup.Deps{Store: silentWindows{}, Meter: noop.Meter{}, Logger: b.svc.Logger})
+		b.svc.Dedup, err = dedup.New(dedup.Config{Bytes: 1 << 20}, dedup.Deps{Store: silentWindows{}, Meter: noop.Meter{}, Logger: b.svc.Logger})
 		require.NoError(t, err)
 		var req wire.TxRequest
 		for i := range 20 {

@@ -139,7 +139,7 @@ func (f *Fuser) Ack(ctx context.Context, batches []store.AckRow) ([]Result, erro
 	for shard, together := range byShard {
 		f.shards[shard].Add(together...)
 	}
-	results, timeout := make([]Result, len(batches)), f.Admission.Patience()
+	results, timeout := make([]Result, len(batches)), f.Admission.Timeout()
 	ctx = context.WithoutCancel(ctx)
 	for i, w := range waiters {
 		if results[i], err = f.shards[f.shardOf(w.In.PartitionID)].Wait(ctx, w, timeout); err != nil {

@@ -22,7 +22,7 @@ func (g *group) flush(batch []*waiter) {
 	m := store.MultiPop{Tenant: g.key.Tenant, Queue: g.key.Queue, Group: g.key.Group, AutoAck: g.key.AutoAck}
 	var claiming []*waiter
 	for _, w := range batch {
-		c, ok := w.In.Board()
+		c, ok := w.In.Choose()
 		switch {
 		case !ok:
 			w.Finish(Outcome{State: NoPartition}, nil)

@@ -33,10 +33,10 @@ type Claim struct {
 	Shared bool
 	// Waited is how long the request has been at this broker.
 	Waited time.Duration
-	// Board names the partition, or reports false when there is none left. It is called
+	// Choose names the partition, or reports false when there is none left. It is called
 	// at most once, before Do returns, from another goroutine.
-	Board func() (store.PopClaim, bool)
-	// MaxStoredBytes is read after Board and added to the call's store.MultiPop.MaxStoredBytes. It
+	Choose func() (store.PopClaim, bool)
+	// MaxStoredBytes is read after Choose and added to the call's store.MultiPop.MaxStoredBytes. It
 	// may be nil.
 	MaxStoredBytes *int64
 }
@@ -46,7 +46,7 @@ type State int
 
 // The states.
 const (
-	NoPartition State = iota // Board had no partition
+	NoPartition State = iota // Choose had no partition
 	Missed                   // the shared claim returned nothing for the partition
 	Served
 )
@@ -169,7 +169,7 @@ func (f *Fuser) Do(ctx context.Context, k Key, c Claim) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer leave()
-	return f.group(k).shared.Do(ctx, c, f.Admission.Patience())
+	return f.group(k).shared.Do(ctx, c, f.Admission.Timeout())
 }
 
 // Pace throttles a pop that claims alone. Call done exactly once, with the number of messages that

@@ -120,7 +120,7 @@ func (b *fixture) pop(ctx context.Context, group, partition string, want int) *r
 	r := &request{}
 	b.wg.Go(func() {
 		claim := popfusion.Claim{Want: want, Age: b.age, Shared: b.shared, Waited: b.waited}
-		claim.Board = func() (store.PopClaim, bool) {
+		claim.Choose = func() (store.PopClaim, bool) {
 			return store.PopClaim{Partition: partition, Budget: want, MaxBytes: 20 << 20}, partition != ""
 		}
 		r.out, r.err = b.fuser.Do(ctx, keyOf(group), claim)
@@ -385,11 +385,11 @@ func TestWithSeveralBrokersSmallBatchesWaitLongerThanLargeOnes(t *testing.T) {
 
 func TestWithSeveralBrokersParkedTimeCountsButTheIntervalHolds(t *testing.T) {
 	t.Parallel()
-	const took, heapFloor = time.Millisecond, 10 * time.Millisecond
+	const took, interval = time.Millisecond, 10 * time.Millisecond
 	for name, c := range map[string]struct{ rest, waited, want time.Duration }{
-		"the announcement came late":         {time.Second, 4 * time.Millisecond, heapFloor - 4*time.Millisecond},
+		"the announcement came late":         {time.Second, 4 * time.Millisecond, interval - 4*time.Millisecond},
 		"parked for long: others may follow": {time.Second, time.Minute, took},
-		"right after a local call":           {0, time.Minute, heapFloor - took},
+		"right after a local call":           {0, time.Minute, interval - took},
 	} {
 		t.Run(name, func(t *testing.T) {
 			on(t, popfusion.Config{}, func(t *testing.T, b *fixture) {

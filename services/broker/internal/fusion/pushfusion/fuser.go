@@ -218,7 +218,7 @@ func (f *Fuser) Push(ctx context.Context, parts []Part) {
 		f.pushTogether(ctx, parts)
 		return
 	}
-	timeout := f.Admission.Patience()
+	timeout := f.Admission.Timeout()
 	for some := range slices.Chunk(parts, partsAtOnce) {
 		select {
 		case <-timeout: // nothing was stored for that long: see await
@@ -227,7 +227,7 @@ func (f *Fuser) Push(ctx context.Context, parts []Part) {
 			}
 		default:
 			if f.pushTogether(ctx, some) {
-				timeout = f.Admission.Patience()
+				timeout = f.Admission.Timeout()
 			}
 		}
 	}
@@ -274,7 +274,7 @@ func (f *Fuser) await(b *request, parts []Part) {
 		select {
 		case <-b.done:
 			return
-		case <-f.Admission.Patience():
+		case <-f.Admission.Timeout():
 		}
 		now := b.stored.Load()
 		if now == stored {

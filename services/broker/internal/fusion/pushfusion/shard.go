@@ -12,8 +12,8 @@ import (
 // partition is a partition that has waiting parts or a batch in flight.
 type partition struct {
 	Key
-	waiting []*Part
-	bytes   int // size of the waiting parts
+	waiting  []*Part
+	bytes    int // size of the waiting parts
 	inFlight bool
 }
 

@@ -256,7 +256,7 @@ func TestSharedTimeoutFiresWithinOnePercentOfMaxWait(t *testing.T) {
 			waiters.Go(func() {
 				time.Sleep(after)
 				began := time.Now()
-				<-g.Patience()
+				<-g.Timeout()
 				assert.Equal(t, want, time.Since(began), "beginning after %s", after)
 			})
 		}

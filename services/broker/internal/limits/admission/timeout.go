@@ -17,9 +17,9 @@ type sharedTimeout struct {
 	expired chan struct{}
 }
 
-// Patience returns a channel that is closed after MaxWait, or up to 1 % earlier. Callers of Enter
+// Timeout returns a channel that is closed after MaxWait, or up to 1 % earlier. Callers of Enter
 // use it to time out their waiting requests.
-func (g *Gate) Patience() <-chan struct{} {
+func (g *Gate) Timeout() <-chan struct{} {
 	p := &g.timeout
 	p.mu.Lock()
 	defer p.mu.Unlock()

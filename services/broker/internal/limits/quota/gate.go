@@ -12,12 +12,12 @@ import (
 
 // Error codes and reasons.
 const (
-	CodeKVDisabled     = "kv_disabled"
-	CodeKVQuota        = "kv_quota_exceeded"
-	CodeKVUnavailable  = "kv_unavailable"
-	CodeTimersDisabled = "timers_disabled"
-	CodeTimersQuota    = "timers_quota_exceeded"
-	CodeTimersAbsent   = "timers_unavailable"
+	CodeKVDisabled        = "kv_disabled"
+	CodeKVQuota           = "kv_quota_exceeded"
+	CodeKVUnavailable     = "kv_unavailable"
+	CodeTimersDisabled    = "timers_disabled"
+	CodeTimersQuota       = "timers_quota_exceeded"
+	CodeTimersUnavailable = "timers_unavailable"
 
 	ReasonUnread = "quotas_not_read"
 )
@@ -87,7 +87,7 @@ func (k *Keeper) schedule(id uuid.UUID, d TimersDemand) (*Charge, *wire.Refusal)
 			"scheduling timers is switched off by an operator; timers that are pending are delivered and can be cancelled", d.InTransaction)
 	}
 	return k.admit(id, request{
-		noun: "timers", absent: CodeTimersAbsent, quota: CodeTimersQuota, rejected: k.metrics.rejectedTimers,
+		noun: "timers", absent: CodeTimersUnavailable, quota: CodeTimersQuota, rejected: k.metrics.rejectedTimers,
 		writes: d.Schedules, more: [resources]int64{timers: int64(d.Schedules)},
 	})
 }

@@ -28,7 +28,7 @@ type Timers interface{ Due(in time.Duration) }
 // forward a hint. Its methods do not block.
 type Peers interface {
 	Pushed(tenant uuid.UUID, queue, partition string, count int)
-	Taken(t hotlist.Taking)
+	Taken(t hotlist.PeerClaim)
 	Released(r Release)
 	CursorMoved(tenant uuid.UUID, queue, partition, group string)
 	QueueChanged(tenant uuid.UUID, queue string, deleted bool)

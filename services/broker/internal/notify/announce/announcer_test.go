@@ -49,7 +49,7 @@ type (
 func (h hotList) Pushed(_ uuid.UUID, q, p string, n int) { h.note("hot pushed %s/%s %d", q, p, n) }
 func (h hotList) Mark(_ uuid.UUID, q, p string, n int)   { h.note("hot mark %s/%s %d", q, p, n) }
 func (h hotList) MarkGroup(_ uuid.UUID, q, p, g string)  { h.note("hot mark %s/%s of %s", q, p, g) }
-func (h hotList) Taken(t hotlist.Taking) {
+func (h hotList) Taken(t hotlist.PeerClaim) {
 	h.note("hot taken %s/%s of %s", t.Queue, t.Partition, t.Group)
 }
 func (h hotList) DropGroup(_ uuid.UUID, q, g string) { h.note("hot drop %s of %s", g, q) }
@@ -66,7 +66,7 @@ func (p peers) Pushed(_ uuid.UUID, q, l string, n int)     { p.note("peers pushe
 func (p peers) CursorMoved(_ uuid.UUID, q, l, g string)    { p.note("peers moved %s/%s of %s", q, l, g) }
 func (p peers) QueueChanged(_ uuid.UUID, q string, d bool) { p.note("peers changed %s %t", q, d) }
 func (c cache) QueueChanged(_ uuid.UUID, q string, d bool) { c.note("cache changed %s %t", q, d) }
-func (p peers) Taken(t hotlist.Taking) {
+func (p peers) Taken(t hotlist.PeerClaim) {
 	p.note("peers taken %s/%s of %s", t.Queue, t.Partition, t.Group)
 }
 func (p peers) TimerDue(at time.Time) { p.note("peers timer %s", at.UTC().Format(time.RFC3339)) }
@@ -247,7 +247,7 @@ func (noopWaker) FreePinned(uuid.UUID, string, string, string) {}
 func TestAPeersClaimReachesOnlyTheHotList(t *testing.T) {
 	t.Parallel()
 	c := &calls{}
-	taking := hotlist.Taking{Queue: "q", Partition: "p", Group: "g"}
+	taking := hotlist.PeerClaim{Queue: "q", Partition: "p", Group: "g"}
 	a := &announce.Announcer{Local: announce.Local{HotList: hotList{c}, Waker: waker{c}}, Peers: peers{c}}
 	a.Local.Taken(taking)
 	require.Equal(t, []string{"hot taken q/p of g"}, c.take())

@@ -31,7 +31,7 @@ type HotList interface {
 	// MarkGroup marks a partition in one group.
 	MarkGroup(tenant uuid.UUID, queue, partition, group string)
 	// Taken records a claim by another broker.
-	Taken(t hotlist.Taking)
+	Taken(t hotlist.PeerClaim)
 	// Repair rescans the ring of a group whose cursors have moved, and DropGroup removes it.
 	Repair(ctx context.Context, tenant uuid.UUID, queue, group string) error
 	DropGroup(tenant uuid.UUID, queue, group string)
@@ -83,7 +83,7 @@ func (l *Local) Marked(tenant uuid.UUID, queue, partition string, count int) {
 }
 
 // Taken handles a claim by a peer.
-func (l *Local) Taken(t hotlist.Taking) {
+func (l *Local) Taken(t hotlist.PeerClaim) {
 	if l.HotList != nil {
 		l.HotList.Taken(t)
 	}

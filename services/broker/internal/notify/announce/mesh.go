@@ -82,7 +82,7 @@ func (m *Mesh) receive(h hints.Hint) {
 		// The wake is debounced, which leaves time for a hint that the messages were claimed.
 		local.Pushed(h.Tenant, h.Queue, h.Partition, h.Count)
 	case hints.Taken:
-		local.Taken(hotlist.Taking{
+		local.Taken(hotlist.PeerClaim{
 			Tenant: h.Tenant, Queue: h.Queue, Partition: h.Partition, Group: h.Group, Count: h.Count, Emptied: h.Emptied, Leased: h.Leased,
 		})
 	case hints.CursorMoved:
@@ -107,7 +107,7 @@ func (p peers) Pushed(tenant uuid.UUID, queue, partition string, count int) {
 	p.pool.Send(hints.Hint{Kind: hints.Pushed, Tenant: tenant, Queue: queue, Partition: partition, Count: count})
 }
 
-func (p peers) Taken(t hotlist.Taking) {
+func (p peers) Taken(t hotlist.PeerClaim) {
 	p.pool.Send(hints.Hint{
 		Kind: hints.Taken, Tenant: t.Tenant, Queue: t.Queue, Partition: t.Partition, Group: t.Group,
 		Count: t.Count, Emptied: t.Emptied, Leased: t.Leased,

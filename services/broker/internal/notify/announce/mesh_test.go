@@ -49,7 +49,7 @@ func (b *broker) taken() []string {
 func (b *broker) Pushed(_ uuid.UUID, q, p string, n int) { b.note("pushed %s/%s %d", q, p, n) }
 func (b *broker) Mark(_ uuid.UUID, q, p string, n int)   { b.note("mark %s/%s %d", q, p, n) }
 func (b *broker) MarkGroup(_ uuid.UUID, q, p, g string)  { b.note("mark %s/%s of %s", q, p, g) }
-func (b *broker) Taken(k hotlist.Taking)                 { b.note("taken %+v", k) }
+func (b *broker) Taken(k hotlist.PeerClaim)              { b.note("taken %+v", k) }
 func (b *broker) DropGroup(_ uuid.UUID, q, g string)     { b.note("drop %s of %s", g, q) }
 func (b *broker) Repair(_ context.Context, _ uuid.UUID, q, g string) error {
 	b.note("repair %s of %s", g, q)
@@ -115,9 +115,9 @@ func TestAnnouncementsAreAppliedByPeers(t *testing.T) {
 		{func(a *announce.Announcer) { a.Wake(tenant, "q", "") }, []string{"pushed q/ 1"}},
 		{
 			func(a *announce.Announcer) {
-				a.Peers.Taken(hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})
+				a.Peers.Taken(hotlist.PeerClaim{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})
 			},
-			[]string{fmt.Sprintf("taken %+v", hotlist.Taking{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})},
+			[]string{fmt.Sprintf("taken %+v", hotlist.PeerClaim{Tenant: tenant, Queue: "q", Partition: "p", Group: "g", Count: 4, Emptied: true})},
 		},
 		{
 			func(a *announce.Announcer) { a.Released(tenant, partition, "g", "q", "p", true) },

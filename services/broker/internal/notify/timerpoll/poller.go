@@ -51,17 +51,17 @@ type Deps struct {
 	Linked func() bool
 	// Waiting returns the number of parked pops.
 	Waiting func() int
-	// Looks are the poll functions. Each finds recently written messages and wakes the pops for
+	// Polls are the poll functions. Each finds recently written messages and wakes the pops for
 	// them.
-	Looks []func(ctx context.Context) error
+	Polls []func(ctx context.Context) error
 	// FirstParked signals that a pop began to wait while no other did.
 	FirstParked <-chan struct{}
 	Meter       metric.Meter
 	Logger      *slog.Logger
 }
 
-// Lookout is the timer poller. It is safe for concurrent use.
-type Lookout struct {
+// Poller is the timer poller. It is safe for concurrent use.
+type Poller struct {
 	deps    Deps
 	metrics *metrics
 	start   time.Time
@@ -75,8 +75,8 @@ type Lookout struct {
 }
 
 // New builds a poller. It fails only when an instrument cannot be created.
-func New(deps Deps) (*Lookout, error) {
-	l := &Lookout{
+func New(deps Deps) (*Poller, error) {
+	l := &Poller{
 		deps: deps, start: time.Now(), kicked: make(chan struct{}, 1),
 		budget: rate.NewLimiter(rate.Limit(time.Second/time.Microsecond/Share), int(Reserve/time.Microsecond)),
 	}
@@ -87,18 +87,18 @@ func New(deps Deps) (*Lookout, error) {
 	return l, nil
 }
 
-func (l *Lookout) now() time.Duration { return time.Since(l.start) }
+func (l *Poller) now() time.Duration { return time.Since(l.start) }
 
 // Due records that this broker scheduled a timer that is due after the duration in. It does not
 // lock or allocate.
-func (l *Lookout) Due(in time.Duration) {
+func (l *Poller) Due(in time.Duration) {
 	if in <= ProbeEvery { // a probe finds later timers in time
 		l.expect(in)
 	}
 }
 
 // expect extends the polling period to cover a timer that is due after the duration in.
-func (l *Lookout) expect(in time.Duration) {
+func (l *Poller) expect(in time.Duration) {
 	now := int64(l.now())
 	until := now + int64(max(in, 0)+PollFor)
 	for {
@@ -115,7 +115,7 @@ func (l *Lookout) expect(in time.Duration) {
 	}
 }
 
-func (l *Lookout) kick() {
+func (l *Poller) kick() {
 	select {
 	case l.kicked <- struct{}{}:
 	default:
@@ -123,7 +123,7 @@ func (l *Lookout) kick() {
 }
 
 // Run probes and polls until ctx ends.
-func (l *Lookout) Run(ctx context.Context) error {
+func (l *Poller) Run(ctx context.Context) error {
 	t := time.NewTimer(never)
 	defer t.Stop()
 	for {
@@ -139,7 +139,7 @@ func (l *Lookout) Run(ctx context.Context) error {
 }
 
 // runOnce runs the probe and the poll if they are due, and returns how long to sleep.
-func (l *Lookout) runOnce(ctx context.Context) time.Duration {
+func (l *Poller) runOnce(ctx context.Context) time.Duration {
 	switch {
 	case l.deps.Waiting() == 0:
 		return never // FirstParked ends the sleep
@@ -160,7 +160,7 @@ func (l *Lookout) runOnce(ctx context.Context) time.Duration {
 }
 
 // probe checks whether a timer is due soon, and returns the pause until the next probe.
-func (l *Lookout) probe(ctx context.Context) time.Duration {
+func (l *Poller) probe(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	due, err := l.deps.Store.TimersDue(ctx, store.Shards(0), 1)
@@ -177,12 +177,12 @@ func (l *Lookout) probe(ctx context.Context) time.Duration {
 }
 
 // poll calls all poll functions, and returns the time of the next poll.
-func (l *Lookout) poll(ctx context.Context) (next time.Duration) {
+func (l *Poller) poll(ctx context.Context) (next time.Duration) {
 	began := l.now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var errs []error
-	for _, poll := range l.deps.Looks {
+	for _, poll := range l.deps.Polls {
 		errs = append(errs, poll(ctx))
 	}
 	err := errors.Join(errs...)

@@ -20,7 +20,7 @@ import (
 
 // fixture is a poller with a fake store, for use in a synctest bubble.
 type fixture struct {
-	*timerpoll.Lookout
+	*timerpoll.Poller
 	t      *testing.T
 	began  time.Time
 	parked chan struct{}
@@ -72,9 +72,9 @@ func live(t *testing.T, test func(t *testing.T, b *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fixture{t: t, began: time.Now(), parked: make(chan struct{}, 1)}
 		var err error
-		b.Lookout, err = timerpoll.New(timerpoll.Deps{
+		b.Poller, err = timerpoll.New(timerpoll.Deps{
 			Store: b, Linked: b.linked.Load, Waiting: func() int { return int(b.waiting.Load()) }, FirstParked: b.parked,
-			Looks: []func(context.Context) error{b.poll}, Meter: noop.Meter{}, Logger: logtest.New(t),
+			Polls: []func(context.Context) error{b.poll}, Meter: noop.Meter{}, Logger: logtest.New(t),
 		})
 		require.NoError(t, err)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -118,8 +118,8 @@ func (h *Hub) signal(t Topic, r Reason) {
 	}
 }
 
-// Rouse wakes every idle waiter, and makes the busy ones check again before they become idle.
-func (h *Hub) Rouse() {
+// WakeAll wakes every idle waiter, and makes the busy ones check again before they become idle.
+func (h *Hub) WakeAll() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, g := range h.sets {

@@ -261,7 +261,7 @@ func TestRouseReachesIdleAndBusyWaiters(t *testing.T) {
 	ws := append(register(h, 3, topic("q", "", "a")), register(h, 2, topic("q", "p", "a"))...)
 	ws = append(ws, idle(h, topic("", "", "a")))
 	busy := h.Register(topic("q", "", "a"), wake.Func(func() { t.Error("woken while busy") }))
-	h.Rouse()
+	h.WakeAll()
 	require.Equal(t, 6, count(ws))
 	require.True(t, busy.Rest(), "a busy waiter checks again")
 	for _, w := range append(ws, &waiter{Waiter: busy}) {
