@@ -127,7 +127,7 @@ func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // DialTimeout implements memberlist.Transport.
 func (*transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", addr, timeout) // memberlist passes no context
+	return net.DialTimeout("tcp", addr, timeout) //nolint:noctx // memberlist passes no context
 }
 
 // StreamCh implements memberlist.Transport.

@@ -22,7 +22,7 @@ func (r *Reader) Decode(blob []byte, start, limit int) (*Decoded, error) {
 		for range start {
 			var err error
 			if _, rest, err = cutBody(rest); err != nil {
-				return nil // the segment has no frame at start
+				return nil //nolint:nilerr // the segment has no frame at start
 			}
 		}
 		d.take(rest, limit)

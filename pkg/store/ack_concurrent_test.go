@@ -171,7 +171,7 @@ func TestAcksRacePops(t *testing.T) {
 	require.NoError(t, group.Wait())
 	row := b.state(pid, store.QueueModeGroup)
 	require.Equal(t, messages-1, row.Committed)
-	require.EqualValues(t, messages, row.Consumed)
+	require.Equal(t, messages, row.Consumed)
 	require.Nil(t, row.Worker)
 }
 

@@ -69,7 +69,7 @@ func (n *Names) Strict() *Names {
 func (n *Names) index(name string) int {
 	i := slices.Index(n.known, name)
 	if i < 0 {
-		panic("wire: " + name + " is not among the known names") //nolint:forbidigo // independent of the request
+		panic("wire: " + name + " is not among the known names") // a programming error, independent of the request
 	}
 	return i
 }

@@ -11,7 +11,7 @@ import (
 
 // Below txns_start, the registry knows ids that the sidecar has dropped. The response to an ack
 // must not depend on whether the registry served it.
-func TestLateAcksGetTheSameResponseFromEveryBroker(t *testing.T) {
+func TestLateAcksGetTheSameResponseFromEveryBroker(t *testing.T) { //nolint:tparallel // the subtests share one database
 	t.Parallel()
 	const (
 		purgeAll   = `DELETE FROM queen.log_txns; UPDATE queen.log_partitions SET txns_start = 5`

@@ -193,7 +193,7 @@ func TestRequiredKeyLetsOneTransactionCommit(t *testing.T) {
 	require.Len(t, e.popped("dst"), 1)
 }
 
-func TestFailedTransactionWithKeysAndTimersChangesNothing(t *testing.T) {
+func TestFailedTransactionWithKeysAndTimersChangesNothing(t *testing.T) { //nolint:tparallel // the subtests share one database
 	t.Parallel()
 	e := setup(t)
 	ms := e.prepare()

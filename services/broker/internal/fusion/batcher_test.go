@@ -55,24 +55,24 @@ func run(t *testing.T, p policy, n int) (batches [][]int) {
 
 func TestPolicyDecidesTheBatches(t *testing.T) {
 	t.Parallel()
-	const halfMs = 500 * time.Microsecond
+	const halfStep = 500 * time.Microsecond
 	for name, c := range map[string]struct {
 		policy policy
 		want   [][]int
 	}{
 		"one batch at a time": {policy{}, [][]int{{1}, {2, 3, 4, 5}}},
 		"two at a time":       {policy{Concurrency: 2}, [][]int{{1}, {2}, {3, 4, 5}}},
-		"a stuck batch":       {policy{StuckAfter: 5 * halfMs}, [][]int{{1}, {2, 3}, {4, 5}}},
+		"a stuck batch":       {policy{StuckAfter: 5 * halfStep}, [][]int{{1}, {2, 3}, {4, 5}}},
 		"a size limit": {
 			policy{Accept: func(batch []*waiter, _ *waiter) bool { return len(batch) < 3 }},
 			[][]int{{1}, {2, 3, 4}, {5}},
 		},
 		"a delayed start": {
-			policy{NotBefore: func(waiting []*waiter, _ time.Time) time.Time { return waiting[0].Since.Add(3 * halfMs) }},
+			policy{NotBefore: func(waiting []*waiter, _ time.Time) time.Time { return waiting[0].Since.Add(3 * halfStep) }},
 			[][]int{{1, 2}, {3, 4, 5}},
 		},
 		"a wait for a slot": {
-			policy{Acquire: func() (func(), error) { time.Sleep(5 * halfMs); return func() {}, nil }},
+			policy{Acquire: func() (func(), error) { time.Sleep(5 * halfStep); return func() {}, nil }},
 			[][]int{{1, 2, 3}, {4, 5}},
 		},
 	} {

@@ -55,7 +55,7 @@ func contentCoding(w http.ResponseWriter, r *http.Request) (string, error) {
 			coding = codingZstd
 		default:
 			w.Header().Set(echo.HeaderAcceptEncoding, codingGzip+", "+codingZstd)
-			return "", fmt.Errorf("Content-Encoding %.100q is not supported; %w", sent, errEncoding) //nolint:staticcheck // begins with the name of a header
+			return "", fmt.Errorf("Content-Encoding %.100q is not supported; %w", sent, errEncoding)
 		}
 	}
 	return coding, nil

@@ -49,7 +49,7 @@ func resultError(doc []byte, meaning error) error {
 	}
 	switch {
 	case json.Unmarshal(doc, &result) != nil, result.Error == nil, string(result.Error) == "null":
-		return nil
+		return nil //nolint:nilerr // a document that is not an object reports no error
 	case result.Invalid != nil:
 		return errInvalid
 	}

@@ -79,7 +79,7 @@ func TestBundlesStayWithinTheByteLimit(t *testing.T) {
 	require.ElementsMatch(t, []int{2, 1, 1, 1}, b.counts(t), "a and b; c; huge; d")
 }
 
-func TestPartitionIsSplitOnlyAboveTheByteLimit(t *testing.T) {
+func TestPartitionIsSplitOnlyAboveTheByteLimit(t *testing.T) { //nolint:tparallel // each subtest holds many MiB
 	t.Parallel()
 	const framing = 1024 // an upper bound on what frames and blob add to two payloads
 	same := strings.Repeat("a", 3*mib)

@@ -152,12 +152,12 @@ func (s *Service) decline(err error) (wire.TxResponse, error) {
 	if rejection.Reason != "" {
 		text = rejection.Reason + ": " + text
 	}
-	switch {
-	case rejection.Code == wire.CodePayloadTooLarge:
+	switch rejection.Code {
+	case wire.CodePayloadTooLarge:
 		return s.rejection(wire.ReasonTooLarge, text)
-	case rejection.Code == timers.CodeHorizonExceeded:
+	case timers.CodeHorizonExceeded:
 		return s.rejection(wire.ReasonTimerHorizon, text)
-	case rejection.Code == kv.CodeBadRequest, rejection.Code == timers.CodeBadRequest:
+	case kv.CodeBadRequest, timers.CodeBadRequest:
 		return wire.TxResponse{}, &wire.Error{Status: http.StatusBadRequest, Text: text}
 	}
 	return wire.TxResponse{}, rejection

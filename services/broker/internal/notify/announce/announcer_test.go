@@ -249,9 +249,9 @@ func TestAPeersClaimReachesOnlyTheHotList(t *testing.T) {
 	c := &calls{}
 	taking := hotlist.PeerClaim{Queue: "q", Partition: "p", Group: "g"}
 	a := &announce.Announcer{Local: announce.Local{HotList: hotList{c}, Waker: waker{c}}, Peers: peers{c}}
-	a.Local.Taken(taking)
+	a.Taken(taking)
 	require.Equal(t, []string{"hot taken q/p of g"}, c.take())
 	a.Peers, a.HotList = nil, nil
-	a.Local.Taken(taking)
+	a.Taken(taking)
 	require.Empty(t, c.take())
 }
