@@ -22,10 +22,11 @@ CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecyc
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
-# these always run with -count=1. compat has its own target. The largest suite comes first, so
-# that the others run beside it.
+# these always run with -count=1. compat and deploy have their own targets.
+# The largest suite comes first, so that the others run beside it.
 LARGEST_SUITE = $(shell go list ./services/tests/e2e)
-SUITES        = $(LARGEST_SUITE) $(filter-out %/compat $(LARGEST_SUITE),$(shell go list ./services/tests/...))
+DEPLOY_SUITES = $(shell go list ./services/tests/deploy/...)
+SUITES        = $(LARGEST_SUITE) $(filter-out %/compat $(DEPLOY_SUITES) $(LARGEST_SUITE),$(shell go list ./services/tests/...))
 
 # The suites use one build of the services instead of linking their own.
 TEST_BIN      := $(BIN)/test
@@ -37,7 +38,7 @@ GO_TEST := go test -vet=off
 # Settings that disable an optimization. No response may depend on them.
 SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
 
-# The part of the end-to-end suite that `make test` repeats with three brokers.
+# The part of the end-to-end suite that `make test-cluster` repeats with three brokers.
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
@@ -104,12 +105,19 @@ test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the
 	@echo "unit and SQL tests"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
 	@echo "end-to-end suites"; $(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(SUITES)
-	@echo "with three brokers"; $(WITH_BINARIES) QUEEN_TEST_BROKERS=3 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
+
+.PHONY: test-cluster
+test-cluster: test-binaries ## Repeat the client and concurrency tests with three brokers
+	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
+
+.PHONY: deploy-test
+deploy-test: test-binaries ## Test the dashboards, alerts, runbooks and compose file in deploy/
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(DEPLOY_SUITES)
 
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
-	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(SUITES)
+	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(SUITES) $(DEPLOY_SUITES)
 
 .PHONY: test-binaries
 test-binaries:

@@ -18,32 +18,35 @@ import (
 const (
 	// stuckAfter is how long a partition may have deliverable messages while consumers are waiting.
 	stuckAfter = 5 * time.Second
+
+	// chaosRounds is the number of rounds of faults.
+	chaosRounds = 8
+
+	// chaosStride is the minimum number of acknowledged pushes between two faults.
+	chaosStride = 2000
 )
 
-// chaosStride returns the minimum number of acknowledged pushes between two faults.
-func chaosStride() int { return longtest.Pick(10, 2000) }
-
 // TestChaos kills three brokers and restarts their PostgreSQL while producers send single messages
-// in a closed loop and consumers ack and nack them. The long form uses the benchmark's W1 load,
+// in a closed loop and consumers ack and nack them. That is the benchmark's W1 load,
 // which saturates the machine. Every acknowledged push must reach every group, in order within each
 // partition. After the last fault no partition may be stuck and nothing may have leaked.
 func TestChaos(t *testing.T) {
+	longtest.Skip(t) // crash_test.go and outage_test.go inject each fault alone
 	rng, seed := seeded(t)
 	t.Logf("seed %d", seed)
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 3, Server: true, Env: []string{"QUEEN_STMT_TIMEOUT_MS=3000", "QUEEN_PUSH_DEADLINE_MS=4000"}})
-	rounds, limit := longtest.Pick(1, 8), longtest.Pick(3*time.Minute, 20*time.Minute)
 	before := footprints(t, inst.Broker)
 	x := startLoad(t, inst.Broker, queueName(t), rng, loadOptions{
-		pushers: longtest.Pick(4, 64), readers: longtest.Pick(4, 16), pushSize: 1, popStyle: popStyle{lease: 3, wait: 2000, batch: 100, steady: true}, limit: limit,
+		pushers: 64, readers: 16, pushSize: 1, popStyle: popStyle{lease: 3, wait: 2000, batch: 100, steady: true}, limit: 20 * time.Minute,
 	})
-	x.advance(chaosStride(), progressLimit) // warm up partitions and connections
-	t.Logf("%.0f pushes a second before the first fault", float64(4*chaosStride())/x.advance(4*chaosStride(), progressLimit).Seconds())
+	x.advance(chaosStride, progressLimit) // warm up partitions and connections
+	t.Logf("%.0f pushes a second before the first fault", 4*chaosStride/x.advance(4*chaosStride, progressLimit).Seconds())
 	c := &chaos{t: t, inst: inst, rng: rng, load: x}
-	for range rounds {
+	for range chaosRounds {
 		c.round()
 	}
 	inst.DB.Pool.Reset() // the restarts also ended the test's own sessions
-	x.advance(chaosStride(), progressLimit)
+	x.advance(chaosStride, progressLimit)
 	x.drainPushes()
 	x.requireNothingStuck(progressLimit)
 	x.verify()
@@ -69,8 +72,8 @@ func (c *chaos) round() {
 	var faults []fault
 	restarts := newRestarts(c.inst.Each)
 	for i := range c.inst.Each {
-		for range longtest.Pick(1, 2) {
-			delay := c.millis(longtest.Pick(400, 1200))
+		for range 2 {
+			delay := c.millis(1200)
 			faults = append(faults, fault{fmt.Sprintf("broker %d killed, back after %s", i, delay), func() { restarts.kill(c.t.Context(), i, delay) }})
 		}
 	}
@@ -80,10 +83,10 @@ func (c *chaos) round() {
 	c.rng.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 	began := time.Now()
 	for _, f := range faults {
-		c.load.advance(chaosStride(), progressLimit)
+		c.load.advance(chaosStride, progressLimit)
 		select { // a random moment is what the test needs
 		case <-c.t.Context().Done():
-		case <-time.After(c.millis(longtest.Pick(200, 900))):
+		case <-time.After(c.millis(900)):
 		}
 		c.t.Logf("%6.2fs, %d pushed: %s", time.Since(began).Seconds(), c.load.l.pushedCount(), f.name)
 		f.run()

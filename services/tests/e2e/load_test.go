@@ -62,7 +62,7 @@ func startLoad(t *testing.T, b *harness.Broker, queue string, rng *rand.Rand, o 
 		x.pushers.Go(func() {
 			for n := 0; pushing.Err() == nil; n++ {
 				w.push(ctx, fmt.Sprintf("%d-%d", i, n), x.partitions, 1+w.rng.IntN(o.pushSize))
-				if !o.popStyle.steady || !longtest.Enabled() {
+				if !o.popStyle.steady {
 					// Consumers that let leases expire must be able to keep up.
 					sleep(pushing, longtest.Pick(50*time.Millisecond, 10*time.Millisecond))
 				}

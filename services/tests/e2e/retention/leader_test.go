@@ -205,6 +205,9 @@ func TestFailedLeaderIsReplaced(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name != "killed" && name != "stopped" {
+				longtest.Skip(t) // the other failures end the session in one of the same two ways
+			}
 			x := startTrio(t)
 			for range longtest.Pick(1, 2) {
 				leader, session := x.leader(t)

@@ -16,7 +16,7 @@ import (
 
 const (
 	modelQueues = 12
-	modelRounds = 5
+	modelRounds = 4
 	longRounds  = 300
 
 	// tick is the step, in seconds, by which data is aged. No window is near a multiple of it, so

@@ -24,11 +24,12 @@ import (
 // two must be accounted for.
 func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t) // pkg/store tests the lock order, and crash_test.go looks for lost writes
 	inst := harness.StartSetup(t, harness.Setup{Brokers: 2, Server: true})
 	h := &stress{
 		fixture:  &fixture{Broker: inst.Broker, queue: queueName(t), sweep: new(cycles)},
 		aged:     &ledger{queue: "aged", partitions: 20},
-		fleeting: &ledger{queue: "fleeting", partitions: longtest.Pick(100, 400)},
+		fleeting: &ledger{queue: "fleeting", partitions: 400},
 		doomed:   &ledger{queue: "doomed", partitions: 10},
 	}
 	followPartitions(t, h.DB)
@@ -41,7 +42,7 @@ func TestNoDeadlockAndNoLostWrite(t *testing.T) {
 	h.start(ctx, x)
 	select {
 	case <-t.Context().Done():
-	case <-time.After(longtest.Pick(3*time.Second, 2*time.Minute)):
+	case <-time.After(2 * time.Minute):
 	}
 	harness.Eventually(t, time.Minute, "every kind of removal has happened", func() bool { return h.sawEveryKind(t) })
 	harness.Eventually(t, time.Minute, "a partition has been removed and made again", func() bool { return h.madeAgain(t) > 0 })
@@ -59,17 +60,17 @@ func (h *stress) ledgers() []*ledger { return []*ledger{h.aged, h.fleeting, h.do
 
 func (h *stress) start(ctx context.Context, x *workload) {
 	for range 4 {
-		x.loop(ctx, "push", loopPause(10), h.push)
+		x.loop(ctx, "push", 10*time.Millisecond, h.push)
 	}
 	for range 2 {
-		x.loop(ctx, "transaction", loopPause(20), h.transact)
-		x.loop(ctx, "consume", loopPause(10), h.consumeSome)
+		x.loop(ctx, "transaction", 20*time.Millisecond, h.transact)
+		x.loop(ctx, "consume", 10*time.Millisecond, h.consumeSome)
 	}
-	x.loop(ctx, "seek", loopPause(50), h.seek)
-	x.loop(ctx, "delete a queue", loopPause(200), h.deleteQueue)
-	x.loop(ctx, "remove empty partitions", loopPause(50), h.removePartitions)
-	x.loop(ctx, "refresh the statistics", loopPause(100), h.refresh)
-	x.loop(ctx, "read a queue", loopPause(100), h.readQueue)
+	x.loop(ctx, "seek", 50*time.Millisecond, h.seek)
+	x.loop(ctx, "delete a queue", 200*time.Millisecond, h.deleteQueue)
+	x.loop(ctx, "remove empty partitions", 50*time.Millisecond, h.removePartitions)
+	x.loop(ctx, "refresh the statistics", 100*time.Millisecond, h.refresh)
+	x.loop(ctx, "read a queue", 100*time.Millisecond, h.readQueue)
 }
 
 // push sends one request to each of a random subset of the queues.

@@ -175,6 +175,7 @@ func isKey(what string) bool { return slices.Contains([]string{"count", "read", 
 
 func TestReplacingEveryProcessWithoutDelayCausesOnlyRetryableErrors(t *testing.T) {
 	t.Parallel()
+	longtest.Skip(t) // TestBrokerMayEndAtAnyMoment in e2e also stops a broker without delay
 	i := install(t, 0)
 	for range longtest.Pick(1, rounds) {
 		i.replaceAll()

@@ -40,7 +40,7 @@ type Setup struct {
 	Brokers int
 	// Server gives the test a PostgreSQL server of its own.
 	Server bool
-	// MaxConnections is max_connections for that server. 0 means a generous default.
+	// MaxConnections is max_connections for that server. 0 means 100.
 	MaxConnections int
 	// Owner runs the services as the owner of the schema, and brokers then apply the schema at
 	// startup. Otherwise they run as a role that owns nothing.
@@ -149,19 +149,20 @@ func (s *Installation) awaitMesh(t testing.TB, setup Setup) {
 func (s *Installation) database(t testing.TB, setup Setup) *Database {
 	t.Helper()
 	if setup.Server {
-		seed, err := current.seed()
+		var err error
+		folder := "postgres-" + strconv.FormatInt(time.Now().UnixNano(), 36)
+		s.Server, err = current.startSeeded(t.Context(), folder, cmp.Or(setup.MaxConnections, connectionsOfOneTest))
 		require.NoError(t, err)
-		s.Server, err = current.startServer(t.Context(), "postgres-"+strconv.FormatInt(time.Now().UnixNano(), 36), seed, setup.MaxConnections)
-		require.NoError(t, err)
-		db, err := openDatabase(t.Context(), s.Server.URL("postgres"), "postgres")
+		owner, name := setup.Owner || current.owner(), seedDatabase
+		if owner {
+			name = "postgres" // empty, so that the brokers apply the schema
+		}
+		db, err := openDatabase(t.Context(), s.Server.URL("postgres"), name)
 		require.NoError(t, err)
 		t.Cleanup(db.Pool.Close)
-		if setup.Owner || current.owner() {
+		if owner {
 			db.asOwner()
-			return db
 		}
-		require.NoError(t, createRuntimeRole(t.Context(), db.Pool))
-		require.NoError(t, current.migrate(t.Context(), db))
 		return db
 	}
 	return newDatabase(t, func(ctx context.Context, pg *postgres) (*Database, error) {

@@ -1,8 +1,8 @@
 package harness
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -44,11 +44,12 @@ type Database struct {
 func (d *Database) asOwner() { d.env, d.owned = d.ownerEnv, true }
 
 func (s *suite) startPostgres() (*postgres, error) {
-	url := os.Getenv("QUEEN_TEST_PG_URL")
+	url := os.Getenv(variableServer)
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	if url == "" {
-		server, err := s.startServer(ctx, "postgres", "", 0)
+	private := url == ""
+	if private {
+		server, err := s.startSeeded(ctx, "postgres", plentyOfConnections)
 		if err != nil {
 			return nil, err
 		}
@@ -59,6 +60,9 @@ func (s *suite) startPostgres() (*postgres, error) {
 		return nil, fmt.Errorf("connect to PostgreSQL: %w", err)
 	}
 	s.onClose(admin.Close)
+	if private {
+		return &postgres{url: url, admin: admin}, nil // the seed has the role
+	}
 	if err := createRuntimeRole(ctx, admin); err != nil {
 		return nil, err
 	}
@@ -69,19 +73,51 @@ func (s *suite) startPostgres() (*postgres, error) {
 	return &postgres{url: url, admin: admin}, nil
 }
 
-// plentyOfConnections is enough for many tests at once.
-const plentyOfConnections = 600
+const (
+	// variableServer names an existing server to use instead of a private one.
+	variableServer = "QUEEN_TEST_PG_URL"
 
-// makeSeed initializes one cluster and returns its data folder. Copying that is much cheaper than
-// running initdb for every test that needs a private server.
+	plentyOfConnections  = 600 // for the suite's server, which many tests use at once
+	connectionsOfOneTest = 100
+
+	// seedDatabase is the database of the seed that has the schema.
+	seedDatabase = "queen_seed"
+)
+
+// makeSeed creates a cluster with the runtime role and seedDatabase, and returns its data folder.
+// Copying it is much cheaper than running initdb and migrate for every private server.
 func (s *suite) makeSeed() (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	server, err := s.startServer(ctx, "seed", "", 0)
+	server, err := s.startServer(ctx, "seed", "", connectionsOfOneTest)
 	if err != nil {
 		return "", err
 	}
-	return server.DataDir(), server.Stop(ctx)
+	admin, err := pgxpool.New(ctx, server.URL("postgres"))
+	if err != nil {
+		return "", fmt.Errorf("connect to PostgreSQL: %w", err)
+	}
+	_, err = admin.Exec(ctx, "CREATE DATABASE "+seedDatabase+" STRATEGY file_copy")
+	err = errors.Join(err, createRuntimeRole(ctx, admin))
+	admin.Close()
+	if err != nil {
+		return "", err
+	}
+	db, err := openDatabase(ctx, server.URL("postgres"), seedDatabase)
+	if err != nil {
+		return "", err
+	}
+	db.Pool.Close()
+	return server.DataDir(), errors.Join(s.migrate(ctx, db), server.Stop(ctx))
+}
+
+// startSeeded runs a private server on a copy of the seed.
+func (s *suite) startSeeded(ctx context.Context, name string, connections int) (*pglocal.Server, error) {
+	seed, err := s.seed()
+	if err != nil {
+		return nil, err
+	}
+	return s.startServer(ctx, name, seed, connections)
 }
 
 // startServer runs a private server without durability. Its data is a copy of seed, or a new
@@ -89,7 +125,7 @@ func (s *suite) makeSeed() (string, error) {
 func (s *suite) startServer(ctx context.Context, name, seed string, connections int) (*pglocal.Server, error) {
 	server, err := pglocal.Start(ctx, pglocal.Options{
 		Dir: filepath.Join(s.data, name), Fast: true, Seed: seed,
-		Settings: map[string]string{"max_connections": strconv.Itoa(cmp.Or(connections, plentyOfConnections))},
+		Settings: map[string]string{"max_connections": strconv.Itoa(connections)},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("start PostgreSQL: %w", err)

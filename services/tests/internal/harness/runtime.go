@@ -85,8 +85,11 @@ func (s *suite) migrate(ctx context.Context, db *Database) error {
 	return nil
 }
 
-// makeTemplate migrates a database from which the tests' databases are copied.
+// makeTemplate returns a migrated database from which the tests' databases are copied.
 func (s *suite) makeTemplate() (string, error) {
+	if os.Getenv(variableServer) == "" {
+		return seedDatabase, nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	pg, err := s.postgres()
