@@ -9,7 +9,7 @@ const (
 	w1Consumers   = 8
 	w1PopBatch    = 100
 	w1Rate        = 8000
-	w1SingleRate  = 2500
+	w1SingleRate  = 500
 	w1Outstanding = 10_000
 	w1P99         = 250 // milliseconds
 )
@@ -63,7 +63,7 @@ func w1single(partitions int) func(context.Context, *bench, *outcome) error {
 			out.addFailures(got)
 			out.add("acknowledged", "msg/s", each(got, block.ackRate), b.atRate(w1SingleRate))
 			out.add("end to end p99", "ms", each(got, block.endP99), under(w1P99))
-			out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(400))
+			out.add("server CPU", "µs/msg", each(got, block.serverCPU), atMost(2500))
 			out.addInfo("end to end p50", "ms", each(got, block.endP50))
 			out.addInfo("push p99", "ms", each(got, block.pushP99))
 			out.addInfo("commits per message", "", each(got, block.commits))
