@@ -236,9 +236,9 @@ type TimerLetter struct {
 	Error   string
 }
 
-// TimersDeadLetter dead-timers unclaimed timers that have failed at least minAttempts times
+// TimersDeadLetter dead-letters unclaimed timers that have failed at least minAttempts times
 // (log_timers_dlq_v1). A payload that is not JSON, or that jsonb rejects, is stored in a form that
-// DecodeSnapshot reverses (invariant dead-timers-accept-any-payload).
+// DecodeSnapshot reverses (invariant dead-letters-accept-any-payload).
 func (s *Store) TimersDeadLetter(ctx context.Context, timers []TimerLetter, minAttempts int) (archived, skipped int, err error) {
 	payloads := make([]string, len(timers))
 	for i := range timers {
