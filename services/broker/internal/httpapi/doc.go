@@ -4,4 +4,6 @@
 // Routes are registered in api.go and described in openapi.yaml. The table in status.go maps every
 // error to its HTTP status. body.go reads request bodies within memory budgets, and parking.go
 // holds the connections of waiting pops.
+//
+// This package may import engine, cache and limits.
 package httpapi

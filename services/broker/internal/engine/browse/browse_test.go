@@ -223,7 +223,7 @@ func TestMissingMessagesAreNotFound(t *testing.T) {
 		change func(b *bench)
 		want   error
 	}{
-		"no lane":        {func(b *bench) { b.missing = true }, browse.ErrNotFound},
+		"no partition":   {func(b *bench) { b.missing = true }, browse.ErrNotFound},
 		"no segment":     {func(b *bench) { b.segments = nil }, browse.ErrNotFound},
 		"damage":         {func(b *bench) { b.segments[0].Blob = []byte("x") }, browse.ErrDecode},
 		"deleted since":  {func(b *bench) { b.state = nil }, browse.ErrNotFound},
