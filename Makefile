@@ -14,19 +14,19 @@ SERVICES := broker maintainer sweeper queen
 # Packages that are tested in process. go test may cache their results.
 UNIT_PACKAGES = $(shell go list $(filter-out ./services/tests/... ./charts/tests/...,$(PACKAGES)))
 
-# The packages among them whose goroutines share memory. RACE=1 tests these with the race detector.
-# pkg/store and pkg/schema are left out, because their concurrency is inside PostgreSQL.
-CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecycle pgdb rates segment socket worker/...) \
-	$(addprefix ./services/broker/internal/,$(addsuffix /...,app cache dbcall engine fusion httpapi limits notify)) \
-	./services/maintainer/internal/... ./services/sweeper/internal/...)
+# The packages among them in which many goroutines share memory. RACE=1 tests these with the race
+# detector; `make test-race` does so for all packages.
+CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecycle) \
+	$(addprefix ./services/broker/internal/,cache/hotlist cache/leases engine/ack engine/kv engine/pop fusion/... httpapi/fastpath limits/... notify/...))
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
-# these always run with -count=1. compat and deploy have their own targets.
+# these always run with -count=1. The cluster, deploy and compat suites have their own targets.
 # The largest suite comes first, so that the others run beside it.
-LARGEST_SUITE = $(shell go list ./services/tests/e2e)
-DEPLOY_SUITES = $(shell go list ./services/tests/deploy/...)
-SUITES        = $(LARGEST_SUITE) $(filter-out %/compat $(DEPLOY_SUITES) $(LARGEST_SUITE),$(shell go list ./services/tests/...))
+LARGEST_SUITE  = $(shell go list ./services/tests/e2e)
+CLUSTER_SUITES = $(shell go list $(addprefix ./services/tests/e2e/,retention sweeper rolling))
+DEPLOY_SUITES  = $(shell go list ./services/tests/deploy/...)
+SUITES         = $(LARGEST_SUITE) $(filter-out %/compat $(CLUSTER_SUITES) $(DEPLOY_SUITES) $(LARGEST_SUITE),$(shell go list ./services/tests/...))
 
 # The suites use one build of the services instead of linking their own.
 TEST_BIN      := $(BIN)/test
@@ -83,7 +83,7 @@ image: $(BIN)/image ## Build the container images into .bin/images/, without a c
 		-revision $(COMMIT) -created $(SOURCE_DATE_EPOCH) $(IMAGES)
 
 .PHONY: image-test
-image-test: ## Test the images: size, content, and that the same source gives the same digests
+image-test: ## Test the size and content of the images
 	cd $(IMAGE) && GOWORK=off $(GO_TEST) -count=1 ./...
 
 # The cluster test builds images for this machine's architecture under a new tag, because a cluster
@@ -107,7 +107,8 @@ test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the
 	@echo "end-to-end suites"; $(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(SUITES)
 
 .PHONY: test-cluster
-test-cluster: test-binaries ## Repeat the client and concurrency tests with three brokers
+test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, three brokers
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(CLUSTER_SUITES)
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 .PHONY: deploy-test
@@ -117,7 +118,8 @@ deploy-test: test-binaries ## Test the dashboards, alerts, runbooks and compose 
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
-	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(SUITES) $(DEPLOY_SUITES)
+	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(DEPLOY_SUITES)
+	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory image-test chart-test
 
 .PHONY: test-binaries
 test-binaries:
@@ -131,13 +133,14 @@ compat-test: ## Check that the last release's data, binaries, Go API, routes, va
 # procedures that depend on that order by accident.
 PG_MAJOR ?= 18
 PG_TESTS ?= ./pkg/schema ./pkg/store
+PG_RUN   ?= .
 
 .PHONY: test-postgres
-test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs for the run (PG_MAJOR=, PG_TESTS=)
+test-postgres: ## Test the SQL on a newer PostgreSQL, which micromamba installs for the run (PG_MAJOR=, PG_TESTS=, PG_RUN=)
 	@command -v micromamba >/dev/null || { echo "micromamba must be on the PATH; or put a newer PostgreSQL on the PATH and run make test" >&2; exit 1; }
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && chmod 755 "$$dir" && \
 		micromamba create --yes --quiet --prefix "$$dir/env" --override-channels --channel conda-forge postgresql=$(PG_MAJOR) && \
-		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -timeout 20m $(PG_TESTS)
+		export PATH="$$dir/env/bin:$$PATH" QUEEN_TEST_PG_MAJOR=$(PG_MAJOR) && postgres --version && $(GO_TEST) -count=1 -p 2 -timeout 20m -run '$(PG_RUN)' $(PG_TESTS)
 
 .PHONY: chart-test
 chart-test: $(CHART_TOOLS) ## Check the Helm chart: unit tests, rendered manifests and documentation
@@ -199,7 +202,7 @@ bench-admin: ## Benchmark management routes and scrapes on 5 million messages (A
 
 .PHONY: lint
 lint: $(GOLANGCI) ## Run golangci-lint in the pinned version, including go vet and the import rules
-	$(GOLANGCI) run $(PACKAGES)
+	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
 	cd $(IMAGE) && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...
 
 .PHONY: fmt

@@ -2,6 +2,7 @@ package charttests
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -117,6 +118,9 @@ var contexts = []string{
 
 // Changing any value must change either the rendered objects or the rendering error.
 func TestEveryValueChangesSomething(t *testing.T) {
+	if os.Getenv("QUEEN_TEST_LONG") != "1" {
+		t.Skip("renders the chart for every value: run make test-long")
+	}
 	t.Parallel()
 	leaves, _ := readValues(t)
 	for _, leaf := range leaves {

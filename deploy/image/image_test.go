@@ -158,6 +158,9 @@ func checkTar(t *testing.T, path, tag string, img v1.Image) {
 // The digest does not depend on the source's location or on the presence of a repository, but it
 // does depend on the revision.
 func TestTheSameSourceGivesTheSameDigest(t *testing.T) {
+	if os.Getenv("QUEEN_TEST_LONG") != "1" {
+		t.Skip("builds the images several times: run make test-long")
+	}
 	elsewhere := t.TempDir()
 	for _, part := range []string{"go.work", "go.work.sum", "sql", "pkg", "services", "charts/tests"} {
 		copyTo(t, elsewhere, part)
