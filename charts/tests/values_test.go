@@ -118,10 +118,10 @@ var contexts = []string{
 
 // Changing any value must change either the rendered objects or the rendering error.
 func TestEveryValueChangesSomething(t *testing.T) {
+	t.Parallel()
 	if os.Getenv("QUEEN_TEST_LONG") != "1" {
 		t.Skip("renders the chart for every value: run make test-long")
 	}
-	t.Parallel()
 	leaves, _ := readValues(t)
 	for _, leaf := range leaves {
 		t.Run(leaf.Name(), func(t *testing.T) {
