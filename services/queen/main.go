@@ -16,6 +16,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 
 	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no system CA certificates
@@ -23,6 +25,7 @@ import (
 	"github.com/queenmq/queen/pkg/cli"
 	broker "github.com/queenmq/queen/services/broker/command"
 	maintainer "github.com/queenmq/queen/services/maintainer/command"
+	"github.com/queenmq/queen/services/queen/internal/supervise"
 	sweeper "github.com/queenmq/queen/services/sweeper/command"
 )
 
@@ -52,11 +55,11 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return exitOK
 	}
 	switch args[0] {
-	case nameBroker:
+	case supervise.Broker:
 		return broker.Run(args[1:], stdout, stderr)
-	case nameMaintainer:
+	case supervise.Maintainer:
 		return maintainer.Run(args[1:], stdout, stderr)
-	case nameSweeper:
+	case supervise.Sweeper:
 		return sweeper.Run(args[1:], stdout, stderr)
 	}
 	if cli.HelpOrVersion(args, usage, stdout) {
@@ -76,5 +79,22 @@ func runAll(stdout, stderr io.Writer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return supervise(ctx, self, os.Environ(), stdout, stderr)
+	return supervise.Run(ctx, self, services(os.Environ(), stdout, stderr))
+}
+
+// services returns the three services with the given environment. Unless it configures peers, the
+// broker and the sweeper form a mesh on loopback.
+func services(env []string, stdout, stderr io.Writer) []supervise.Service {
+	hasPeers := slices.ContainsFunc(env, func(e string) bool {
+		return strings.HasPrefix(e, "QUEEN_MESH_PEERS=") || strings.HasPrefix(e, "QUEEN_UDP_PEERS=")
+	})
+	var all []supervise.Service
+	for _, name := range supervise.Names() {
+		s := supervise.Service{Name: name, Env: env, Stdout: stdout, Stderr: stderr}
+		if !hasPeers {
+			s.Env = slices.Concat(env, supervise.MeshEnv(name, supervise.BrokerMeshPort, supervise.SweeperMeshPort))
+		}
+		all = append(all, s)
+	}
+	return all
 }

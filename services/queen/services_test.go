@@ -16,6 +16,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/freeport"
 	"github.com/queenmq/queen/pkg/pgtest"
+	"github.com/queenmq/queen/services/queen/internal/supervise"
 )
 
 // variableChild turns the test binary into the program under test.
@@ -42,7 +43,7 @@ func TestAllServicesWorkTogether(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- supervise(ctx, self, env, os.Stdout, os.Stderr) }()
+	go func() { done <- supervise.Run(ctx, self, services(env, os.Stdout, os.Stderr)) }()
 
 	base := "http://127.0.0.1:" + port
 	require.Eventually(t, func() bool { status, _ := call(t, base+"/health", ""); return status == http.StatusOK }, time.Minute, 20*time.Millisecond)
