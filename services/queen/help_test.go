@@ -12,7 +12,7 @@ func TestEveryCommandHasHelpAndVersion(t *testing.T) {
 	t.Setenv("PG_PORT", "none") // makes any command fail that reads its configuration
 	t.Setenv("QUEEN_URL", "none")
 	for command, usageOf := range map[string]string{
-		"": "queen", "version": "queen", "broker": "broker", "broker migrate": "broker", "broker version": "broker",
+		"": "queen", "version": "queen", "dev": "queen dev", "broker": "broker", "broker migrate": "broker", "broker version": "broker",
 		"broker check": "broker check", "broker check --json nowhere": "broker check",
 		"maintainer": "maintainer", "maintainer run-once": "maintainer", "maintainer run-once --dry-run": "maintainer",
 		"sweeper": "sweeper", "sweeper run-once": "sweeper", "sweeper version": "sweeper",

@@ -2,6 +2,7 @@
 // installation runs each service separately.
 //
 //	queen                           run a broker, a maintainer and a sweeper
+//	queen dev [ARGUMENTS]           the same on loopback, with a private PostgreSQL
 //	queen broker [ARGUMENTS]        run the broker, like its own binary
 //	queen maintainer [ARGUMENTS]    run the maintainer
 //	queen sweeper [ARGUMENTS]       run the sweeper
@@ -25,16 +26,22 @@ import (
 	"github.com/queenmq/queen/pkg/cli"
 	broker "github.com/queenmq/queen/services/broker/command"
 	maintainer "github.com/queenmq/queen/services/maintainer/command"
+	"github.com/queenmq/queen/services/queen/internal/dev"
 	"github.com/queenmq/queen/services/queen/internal/supervise"
 	sweeper "github.com/queenmq/queen/services/sweeper/command"
 )
 
 const usage = `usage: queen [broker | maintainer | sweeper] [arguments of that service]
+       queen dev [--dir FOLDER] [--port PORT] [--reset]
        queen version
 
-Without arguments it runs one of each until SIGINT or SIGTERM, or until one ends.
+To try Queen, run queen dev. It starts PostgreSQL and all services on this machine.
+
+Without arguments queen runs one of each service on the PostgreSQL that the PG_* variables
+name, until SIGINT or SIGTERM, or until one of them ends.
 --help (or -h) and --version work with every command.
-Settings are environment variables; see docs/configuration.md.
+Settings are environment variables; see
+https://github.com/queenmq/queen/blob/main/docs/configuration.md
 `
 
 // Exit codes.
@@ -55,6 +62,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return exitOK
 	}
 	switch args[0] {
+	case "dev":
+		return dev.Command(args[1:], stdout, stderr)
 	case supervise.Broker:
 		return broker.Run(args[1:], stdout, stderr)
 	case supervise.Maintainer:

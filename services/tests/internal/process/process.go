@@ -1,4 +1,4 @@
-// Package process builds and runs the service binaries for the local stack, the benchmark and the
+// Package process builds and runs the service binaries for the benchmark and the
 // test suites.
 package process
 

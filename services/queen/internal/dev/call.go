@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 	"net/http"
 )
 
-// call sends one JSON request and decodes the response, whose status must be want.
+// call sends one JSON request and decodes the response, unless into is nil. The status must be want.
 func call(ctx context.Context, method, target string, body any, want int, into any) error {
 	var r io.Reader
 	if body != nil {
@@ -36,5 +36,18 @@ func call(ctx context.Context, method, target string, body any, want int, into a
 	if res.StatusCode != want {
 		return fmt.Errorf("%s %s returned %s: %s", method, target, res.Status, text)
 	}
+	if into == nil {
+		return nil
+	}
 	return json.Unmarshal(text, into)
+}
+
+// waitReady waits until a URL returns 200.
+func waitReady(ctx context.Context, url string) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, readyTimeout, fmt.Errorf("no response within %s", readyTimeout))
+	defer cancel()
+	_, err := until(ctx, func() (bool, error) {
+		return call(ctx, http.MethodGet, url, nil, http.StatusOK, nil) == nil, nil
+	})
+	return err
 }

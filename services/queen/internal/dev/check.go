@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"context"
@@ -89,7 +89,7 @@ func checkRetention(ctx context.Context, base string, c *console) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, retentionTimeout, fmt.Errorf("the message is still there after %s", retentionTimeout))
 	defer cancel()
 	body := map[string]any{"queue": retentionQueue, "options": map[string]any{"maxWaitTimeSeconds": 1}}
-	if err := call(ctx, http.MethodPost, base+"/api/v1/configure", body, http.StatusOK, new(json.RawMessage)); err != nil {
+	if err := call(ctx, http.MethodPost, base+"/api/v1/configure", body, http.StatusOK, nil); err != nil {
 		return fmt.Errorf("configure: %w", err)
 	}
 	var pushed []pushResult

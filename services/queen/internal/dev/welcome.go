@@ -1,9 +1,9 @@
-package main
+package dev
 
 import "fmt"
 
 // welcome returns the text that is printed once the stack is ready.
-func welcome(base string, cfg config) string {
+func welcome(cfg config) string {
 	return fmt.Sprintf(`
   Queen is ready:  %[1]s
   Health and metrics: broker %[2]s, maintainer %[3]s, sweeper %[4]s
@@ -23,7 +23,8 @@ func welcome(base string, cfg config) string {
     curl -s %[1]s/api/v1/timers -d '{"operations":[{"op":"schedule","queue":"reminders","timerKey":"cart-7","txn":"cart-7","delayMs":5000,"payload":"'$(printf '{"cart":7}' | base64)'"}]}'
     curl -s '%[1]s/api/v1/pop/queue/reminders?wait=true&timeout=10000&autoAck=true'
 
-  Data and logs are in %[5]s/. Ctrl-C stops everything; make run RESET=1 starts empty.
+  Data and logs are in %[5]s. Ctrl-C stops everything.
+  To start empty, use queen dev --reset (in a checkout: make run RESET=1).
 
-`, base, loopback(cfg.opsPort), loopback(cfg.maintainerOpsPort), loopback(cfg.sweeperOpsPort), defaultDir)
+`, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir)
 }
