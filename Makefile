@@ -21,12 +21,12 @@ CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecyc
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
-# these always run with -count=1. The cluster, deploy and compat suites have their own targets.
-# The largest suite comes first, so that the others run beside it.
+# these always run with -count=1. The cluster, deploy, compat and install suites have their own
+# targets. The largest suite comes first, so that the others run beside it.
 LARGEST_SUITE  = $(shell go list ./services/tests/e2e)
 CLUSTER_SUITES = $(shell go list $(addprefix ./services/tests/e2e/,retention sweeper rolling))
 DEPLOY_SUITES  = $(shell go list ./services/tests/deploy/...)
-SUITES         = $(LARGEST_SUITE) $(filter-out %/compat $(CLUSTER_SUITES) $(DEPLOY_SUITES) $(LARGEST_SUITE),$(shell go list ./services/tests/...))
+SUITES         = $(LARGEST_SUITE) $(filter-out %/compat %/install $(CLUSTER_SUITES) $(DEPLOY_SUITES) $(LARGEST_SUITE),$(shell go list ./services/tests/...))
 
 # The suites use one build of the services instead of linking their own.
 TEST_BIN      := $(BIN)/test
@@ -41,7 +41,8 @@ SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_
 # The part of the end-to-end suite that `make test-cluster` repeats with three brokers.
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
+# The pattern skips the tags of Go modules, such as services/queen/v1.2.3.
+VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -X github.com/queenmq/queen/pkg/buildinfo.version=$(VERSION) -X github.com/queenmq/queen/pkg/buildinfo.commit=$(COMMIT)
 
@@ -50,8 +51,13 @@ TAGS := grpcnotrace
 
 GOLANGCI := $(BIN)/golangci-lint
 
-# The image builder is a separate module outside the workspace.
-IMAGE := deploy/image
+# The builders of the images and of the release files are separate modules outside the workspace.
+IMAGE    := deploy/image
+PACKAGER := deploy/dist
+BUILDERS := $(IMAGE) $(PACKAGER)
+
+# services/queen requires its siblings at a commit instead of replacing them, so `make pin` tidies it.
+UNPINNED_MODULES := $(filter-out services/queen,$(MODULES))
 
 CHART       := charts/queen
 CHART_TOOLS := $(addprefix $(BIN)/,helm helm-unittest helm-docs)
@@ -63,7 +69,7 @@ help: ## List the targets
 
 .PHONY: run
 run: ## Start PostgreSQL and Queen locally and check them with a first message (RESET=1 starts empty)
-	@go build -o $(BIN)/queen-local ./services/tests/cmd/local && exec $(BIN)/queen-local
+	@go build -o $(BIN)/queen ./services/queen && exec $(BIN)/queen dev --dir .local $(if $(filter 1,$(RESET)),--reset)
 
 .PHONY: build
 build: ## Build the services into .bin/
@@ -86,6 +92,29 @@ image: $(BIN)/image ## Build the container images into .bin/images/, without a c
 image-test: ## Test the size and content of the images
 	cd $(IMAGE) && GOWORK=off $(GO_TEST) -count=1 ./...
 
+DIST           ?= $(BIN)/dist
+DIST_PLATFORMS ?= linux/amd64,linux/arm64,darwin/amd64,darwin/arm64
+
+# The programs in the archives and the Debian packages, as NAME=PACKAGE.
+DIST_PROGRAMS := queen=./services/queen $(foreach s,broker maintainer sweeper,queen-$(s)=./services/$(s))
+
+DIST_VERSION = $(VERSION:v%=%)
+HOST         = $(shell go env GOHOSTOS)/$(shell go env GOHOSTARCH)
+ARCHIVE      = $(abspath $(DIST))/queen_$(DIST_VERSION)_$(subst /,_,$(HOST)).tar.gz
+PACKAGE      = $(BIN)/packager -out '$(DIST)' -version '$(DIST_VERSION)' -created $(SOURCE_DATE_EPOCH) -tags $(TAGS) -ldflags '$(LDFLAGS)'
+
+.PHONY: archive
+archive: $(BIN)/packager ## Build only the release archive for this machine into .bin/dist/ (DIST=)
+	@$(PACKAGE) -platforms $(HOST) $(DIST_PROGRAMS)
+
+.PHONY: install-test
+install-test: archive ## Install from the archive and from git outside the checkout, and run queen dev
+	QUEEN_TEST_ARCHIVE=$(ARCHIVE) $(GO_TEST) -count=1 -timeout 20m ./services/tests/e2e/install
+
+.PHONY: pin
+pin: ## Make the installable modules require their siblings at the last commit
+	go run ./services/tests/cmd/pin
+
 # The cluster test builds images for this machine's architecture under a new tag, because a cluster
 # keeps its cached image for a tag that it has seen.
 IMAGE_TAG ?= e2e-$(shell date +%s)
@@ -97,7 +126,8 @@ chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUB
 	QUEEN_TEST_CLUSTER=1 go test -count=1 ./charts/tests/cluster -run Requirements
 	$(BIN)/image -source . -out $(E2E)/images -platforms linux/$$(go env GOARCH) -version $(IMAGE_TAG) -revision $(COMMIT)
 	$(BIN)/image -source . -out $(E2E)/images -platforms linux/$$(go env GOARCH) -version $(IMAGE_TAG) -revision $(COMMIT) \
-		queenmq/queen-soak=github.com/queenmq/queen/services/tests/cmd/soak
+		queenmq/queen-soak=github.com/queenmq/queen/services/tests/cmd/soak \
+		queenmq/queen-test-proxy=github.com/queenmq/queen/charts/tests/cluster/proxy
 	QUEEN_TEST_CLUSTER=1 IMAGE_TAG=$(IMAGE_TAG) go test -count=1 -timeout 60m -v ./charts/tests/cluster -run Chart
 
 .PHONY: test
@@ -203,7 +233,7 @@ bench-admin: ## Benchmark management routes and scrapes on 5 million messages (A
 .PHONY: lint
 lint: $(GOLANGCI) ## Run golangci-lint in the pinned version, including go vet and the import rules
 	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
-	cd $(IMAGE) && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...
+	for m in $(BUILDERS); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
 
 .PHONY: fmt
 fmt: $(GOLANGCI) ## Format the Go code
@@ -211,15 +241,14 @@ fmt: $(GOLANGCI) ## Format the Go code
 
 .PHONY: tidy
 tidy: ## Tidy the go.mod files
-	@for m in $(MODULES) $(IMAGE); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
+	@for m in $(UNPINNED_MODULES) $(BUILDERS); do echo "tidy $$m"; (cd $$m && GOWORK=off go mod tidy); done
 
 .PHONY: verify
 verify: ## Check formatting, go.mod files, and that every module builds on its own
-	@out=$$(gofmt -l $(MODULES)); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
-	@for m in $(MODULES); do echo "verify $$m"; \
+	@out=$$(gofmt -l $(MODULES) $(BUILDERS)); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }
+	@for m in $(UNPINNED_MODULES); do echo "verify $$m"; \
 		(cd $$m && GOWORK=off go mod tidy -diff && GOWORK=off go build -ldflags=-w -o /dev/null ./...); done
-	@echo "verify $(IMAGE)"; out=$$(gofmt -l $(IMAGE)); [ -z "$$out" ] || { echo "gofmt would change:"; echo "$$out"; exit 1; }; \
-		cd $(IMAGE) && GOWORK=off go mod tidy -diff
+	@for m in $(BUILDERS); do echo "verify $$m"; (cd $$m && GOWORK=off go mod tidy -diff); done
 	@for f in deploy/grafana/queen-*.json; do cmp $$f $(CHART)/files/dashboards/$${f##*/} || exit 1; done
 	@cmp deploy/prometheus/alerts.yaml $(CHART)/files/alerts.yaml
 
@@ -232,6 +261,10 @@ chart-files: ## Copy dashboards and alerts of deploy/ into the chart, which can 
 $(BIN)/image: $(wildcard $(IMAGE)/*.go) $(IMAGE)/go.mod $(IMAGE)/go.sum
 	@mkdir -p $(BIN)
 	cd $(IMAGE) && GOWORK=off go build -o $@ .
+
+$(BIN)/packager: $(wildcard $(PACKAGER)/*.go) $(PACKAGER)/go.mod
+	@mkdir -p $(BIN)
+	@cd $(PACKAGER) && GOWORK=off go build -o $@ .
 
 # The linter and apidiff are tools of a separate module, so that their dependencies stay out of the
 # product's. `go tool` keeps the linked binary in the build cache, so a new clone only copies it.
