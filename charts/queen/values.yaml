@@ -3,6 +3,11 @@
 #
 # Only the database is required:
 #   helm install queen charts/queen --set database.existingSecret=my-database-app
+# or, for a trial:
+#   helm install queen charts/queen --set postgresql.trial=true
+#
+# A parent chart may also set `enabled`, for the condition of its dependency. It has no default
+# here, because a default would override the dependency's tags.
 
 # -- Overrides the chart name in resource names and labels
 nameOverride: ""
@@ -13,21 +18,22 @@ commonLabels: {}
 # -- Annotations added to every resource
 commonAnnotations: {}
 
+# Values shared with a parent chart. Keys that this chart does not know are ignored.
 global:
-  # -- Registry of all images; overrides `image.registry`. Any setting of `defaults` may also be
-  # set in `global`, where it has the lowest precedence
+  # -- Registry of all images; overrides `image.registry` and `postgresql.image.registry`
   imageRegistry: ""
-  # -- Image pull secrets, such as `[{name: registry}]`; overrides `image.pullSecrets`
+  # -- Image pull secrets, as `[registry]` or `[{name: registry}]`; overrides `image.pullSecrets`
   imagePullSecrets: []
 
 image:
-  # -- Registry of all images; defaults to the container runtime's
+  # -- Registry of the services' images; defaults to the container runtime's
   registry: ""
-  # -- Tag of all images; defaults to the chart's app version
+  # -- Tag of the services' images; defaults to the chart's app version. In a values file, quote a
+  # tag of digits that has a dot or a leading zero
   tag: ""
   # -- Image pull policy
   pullPolicy: IfNotPresent
-  # -- Image pull secrets, such as `[{name: registry}]`
+  # -- Image pull secrets, as `[registry]` or `[{name: registry}]`
   pullSecrets: []
 
 # The database is required: PostgreSQL 15 or newer, reached directly or through a pooler in
@@ -82,6 +88,49 @@ database:
       # -- Key in that secret
       key: ca.crt
 
+# One small PostgreSQL inside the release. It is not for production: it has no replica, backup or
+# TLS, and the services connect as its superuser.
+postgresql:
+  # -- Run the trial database instead of using `database`. Not for production
+  trial: false
+  image:
+    # -- Registry; defaults to the container runtime's
+    registry: ""
+    # -- Image repository. Like the official image, it must read `POSTGRES_PASSWORD` and `PGDATA`,
+    # pass its arguments to the server, and contain `pg_isready`
+    repository: postgres
+    # -- Image tag
+    tag: "17"
+    # -- Image digest (`sha256:...`); overrides the tag
+    digest: ""
+    # -- Image pull policy
+    pullPolicy: IfNotPresent
+  # -- Secret with the key `password`. By default a password is generated at installation and
+  # reused on upgrades. Set this for tools that only render templates
+  existingSecret: ""
+  volume:
+    # -- Size of a persistent volume, such as `2Gi`. Without it, the data is deleted with the pod
+    size: ""
+    # -- Storage class; defaults to the cluster's
+    storageClassName: ""
+  # -- Resources
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+    limits:
+      memory: 1Gi
+  # -- Security context of the pod. 999 is the user of the official image. On OpenShift, set the
+  # three ids to null
+  podSecurityContext:
+    runAsNonRoot: true
+    runAsUser: 999
+    runAsGroup: 999
+    fsGroup: 999
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile:
+      type: RuntimeDefault
+
 schema:
   # -- How the schema is applied: `boot` (by the brokers at startup, one at a time), `job` (by a
   # hook before install and upgrade, with its own credentials) or `none` (by you, with `broker
@@ -112,6 +161,17 @@ schema:
     annotations: {}
     # -- Annotations of the job's pod
     podAnnotations: {}
+    # -- (list) Sidecars of the job, such as a database proxy; defaults to
+    # `defaults.extraContainers`. They are stopped when the migration ends
+    extraContainers: null
+    # -- (list) Init containers of the job; defaults to `defaults.initContainers`
+    initContainers: null
+    # -- (list) Volumes of the job; defaults to `defaults.extraVolumes`
+    extraVolumes: null
+    # -- (list) Volume mounts of the job's container; defaults to `defaults.extraVolumeMounts`
+    extraVolumeMounts: null
+    # -- (list) Entries of the job's /etc/hosts; defaults to `defaults.hostAliases`
+    hostAliases: null
 
 logging:
   # -- Lowest level that is logged: `trace`, `debug`, `info`, `warn`, `error` or `off`
@@ -218,8 +278,14 @@ defaults:
   extraVolumes: []
   # -- Additional volume mounts of the service's container
   extraVolumeMounts: []
-  # -- Additional containers
+  # -- Sidecars, such as a database proxy. The schema job also runs them
   extraContainers: []
+  # -- (bool) Run `extraContainers` as native sidecars, which start before the service and stop
+  # after it; defaults to true on Kubernetes 1.29 and newer
+  nativeSidecars: null
+  # -- Lifecycle hooks of the service's container. The images have no shell. The grace period
+  # grows by the seconds of a `preStop.sleep`
+  lifecycle: {}
   # -- Init containers
   initContainers: []
   # -- Entries of /etc/hosts
@@ -236,7 +302,8 @@ broker:
     tag: ""
     # -- Image digest (`sha256:...`); overrides any tag
     digest: ""
-  # -- Number of brokers, or the minimum if `broker.autoscaling` is enabled
+  # -- Number of brokers, or the minimum if `broker.autoscaling` is enabled. 0 stops all
+  # brokers and removes the autoscaler
   replicas: 2
   # -- Database connections per broker. With all defaults, a rolling update of three brokers
   # fits a server with 100 connections
@@ -244,38 +311,42 @@ broker:
   # -- Additional connections per broker, for keys and timers
   keyValuePoolSize: 4
   # -- Resources. There is no CPU limit, because a throttled broker holds its database
-  # transactions longer and so delays the other brokers
+  # transactions longer and so delays the other brokers. The memory limit can be as low as 256Mi,
+  # and a request of 512Mi is lowered to a smaller limit
   resources:
     requests:
       cpu: 500m
       memory: 512Mi
     limits:
       memory: 2Gi
-  # Upper bounds of a broker's memory use. Rendering fails if their sum exceeds the memory
-  # limit.
+  # Upper bounds of a broker's memory use. Sizes that are not set are derived from the memory
+  # limit, and are at their largest from 1501Mi. Rendering fails if the sum exceeds the limit.
   memory:
-    # -- Cache of the transaction ids in dedup windows
-    dedupCacheMiB: 512
-    # -- Registry of delivered batches
-    ackRegistryMiB: 64
-    # -- Cache of large segments that have been delivered in part
-    segmentCacheMiB: 32
-    # -- Request bodies in memory. The same amount again is reserved for their items and for
-    # large pops, and an eighth for slow uploads. Below 256, a request whose items do not fit
-    # gets 413
-    requestBodiesMiB: 256
+    # -- (int) Cache of the transaction ids in dedup windows; 12 to 512, by the memory limit
+    dedupCacheMiB: null
+    # -- (int) Registry of delivered batches; 4 to 64, by the memory limit
+    ackRegistryMiB: null
+    # -- (int) Cache of large segments that have been delivered in part; 6 to 32, by the memory
+    # limit
+    segmentCacheMiB: null
+    # -- (int) Request bodies in memory; 16 to 256, by the memory limit, and at least
+    # `broker.maxBodyMiB`. The same amount again is reserved for their items and for large pops,
+    # and an eighth for slow uploads. Below 256, a request whose items do not fit gets 413
+    requestBodiesMiB: null
     # -- Everything else: the process, its connections, and 128 MiB for pop responses and their
     # segments. The broker assumes 192
     baseMiB: 192
-  # -- Largest request body
-  maxBodyMiB: 64
+  # -- (int) Largest request body; defaults to 64, or to `broker.memory.requestBodiesMiB` if that
+  # is less
+  maxBodyMiB: null
   longPoll:
     # -- How long a pop without a `timeout` waits
     defaultSeconds: 30
     # -- Longest `timeout` that your clients use. Ingress and route timeouts must be longer
     maxSeconds: 60
-    # -- Pops that may wait at once per broker, at about 8 KiB each
-    maxParked: 20000
+    # -- (int) Pops that may wait at once per broker, at about 8 KiB each; 1024 to 20000, by the
+    # memory limit
+    maxParked: null
   shutdown:
     # -- How long a stopping broker keeps serving while unready, so that endpoints and proxies
     # have time to remove it
@@ -285,7 +356,7 @@ broker:
   minReadySeconds: 5
   autoscaling:
     # -- Scale brokers by load. Without metrics-server or an equivalent, the minimum number
-    # runs. Enabling this later drops to one broker for a few seconds, until the autoscaler acts
+    # runs
     enabled: true
     # -- (int) Minimum number of brokers; defaults to `broker.replicas`
     minReplicas: null
@@ -324,8 +395,12 @@ broker:
     enabled: true
     # -- Number of brokers that may be unavailable at once
     maxUnavailable: 1
+    # -- (int) Number or percentage of brokers that must stay available; replaces
+    # `maxUnavailable`, and also creates a budget for a single pod
+    minAvailable: null
 
-# Maintainers run retention and update statistics. One leads at a time.
+# Maintainers run retention and update statistics. They take turns: each retention cycle is led
+# by the one that holds the lock.
 maintainer:
   # -- Run maintainers. Without them, retention deletes nothing
   enabled: true
@@ -352,6 +427,9 @@ maintainer:
     enabled: true
     # -- Number of maintainers that may be unavailable at once
     maxUnavailable: 1
+    # -- (int) Number or percentage of maintainers that must stay available; replaces
+    # `maxUnavailable`, and also creates a budget for a single pod
+    minAvailable: null
 
 # Sweepers fire timers and delete expired keys. They share the work.
 sweeper:
@@ -364,7 +442,8 @@ sweeper:
     tag: ""
     # -- Image digest (`sha256:...`); overrides any tag
     digest: ""
-  # -- Number of sweepers, or the minimum if `sweeper.autoscaling` is enabled
+  # -- Number of sweepers, or the minimum if `sweeper.autoscaling` is enabled. 0 stops all
+  # sweepers and removes the autoscaler
   replicas: 2
   # -- Database connections per sweeper. Add one for each additional parallel transaction
   # (`QUEEN_SWEEPER_PARALLELISM`)
@@ -402,6 +481,9 @@ sweeper:
     enabled: true
     # -- Number of sweepers that may be unavailable at once
     maxUnavailable: 1
+    # -- (int) Number or percentage of sweepers that must stay available; replaces
+    # `maxUnavailable`, and also creates a budget for a single pod
+    minAvailable: null
 
 # Brokers and sweepers notify each other of new work, which saves up to a second of latency.
 # Queen also works without these hints.
@@ -521,6 +603,9 @@ service:
   loadBalancerSourceRanges: []
   # -- `Local` preserves client addresses behind a load balancer
   externalTrafficPolicy: ""
+  # -- Prefer nearby brokers: `PreferClose` (Kubernetes 1.31), `PreferSameZone` or
+  # `PreferSameNode` (1.34)
+  trafficDistribution: ""
   sessionAffinity:
     # -- Route each client to the same broker. This is optional, because any broker can serve
     # any request
@@ -540,12 +625,10 @@ ingress:
   annotations: {}
   # -- Labels
   labels: {}
-  # -- Hosts and their paths
+  # -- Hosts. Each may have `paths`, such as `[{path: /api, pathType: Prefix}]`; the default is
+  # all of the broker's paths except `/internal/`
   hosts:
     - host: queen.example.com
-      paths:
-        - path: /
-          pathType: Prefix
   # -- TLS settings, in Kubernetes format
   tls: []
   # -- Request timeout; must be longer than `broker.longPoll.maxSeconds`
@@ -562,11 +645,9 @@ gateway:
   labels: {}
   # -- Annotations
   annotations: {}
-  # -- Requests that the route matches
-  matches:
-    - path:
-        type: PathPrefix
-        value: /
+  # -- Requests that the route matches, in Gateway API format; defaults to all of the broker's
+  # paths except `/internal/`
+  matches: []
   # -- Filters, in Gateway API format
   filters: []
   # -- Request timeout; must be longer than `broker.longPoll.maxSeconds`
@@ -606,7 +687,8 @@ networkPolicy:
     to: []
     # -- (int) Port of the collector; defaults to the endpoint's port
     port: null
-  # -- Additional egress rules in Kubernetes format, for example for `auth.jwks.url`
+  # -- Additional egress rules in Kubernetes format, for example for `auth.jwks.url` or a
+  # database proxy. They also apply to the schema job
   extraEgress: []
 
 # The monitors and the rule need the Prometheus operator's custom resource definitions.
@@ -672,7 +754,8 @@ telemetry:
   sampler: parentbased_traceidratio
   # -- Fraction of traces to record, from 0 to 1, for a ratio-based sampler
   samplerRatio: 0.05
-  # -- Additional resource attributes; pod, node and namespace are already set
+  # -- Additional resource attributes; pod, node and namespace are already set. Write values as
+  # plain text, because the chart encodes them
   resourceAttributes: {}
   headersSecret:
     # -- Secret with headers for the endpoint, such as `authorization=...`
@@ -685,7 +768,7 @@ serviceAccount:
   create: true
   # -- Name of the service account; defaults to the release's name
   name: ""
-  # -- Annotations
+  # -- Annotations, also of the schema job's service account
   annotations: {}
   # -- Mount its token into pods
   automount: false

@@ -43,20 +43,3 @@ then. Cancel requests do not count against max_connections.
 {{- $reserve := div (add $max 9) 10 -}}
 {{- toJson (dict "rows" $rows "total" $total "max" $max "reserve" $reserve "usable" (sub $max $reserve)) -}}
 {{- end -}}
-
-{{/*
-The most memory that a broker can use, in MiB, as JSON. The broker computes the same sum from
-its variables, with a base of 192 MiB, and sets its garbage collector to stay within it. Pop
-responses and their segments use part of the base, and share the second requestBodiesMiB with
-request items.
-*/}}
-{{- define "queen.memory" -}}
-{{- $memory := .set.memory -}}
-{{- $bodies := int $memory.requestBodiesMiB -}}
-{{- $parked := div (add (mul (int .set.longPoll.maxParked) 8) 1023) 1024 -}}
-{{- $eighth := div (add $bodies 7) 8 -}}
-{{- $total := add (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) (mul 2 $bodies) $eighth $parked (int $memory.baseMiB) -}}
-{{- $text := printf "dedupCacheMiB %d + ackRegistryMiB %d + segmentCacheMiB %d + requestBodiesMiB 2 x %d + an eighth of it %d + parked pops %d (longPoll.maxParked x 8 KiB) + baseMiB %d = %d MiB"
-  (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) $bodies $eighth $parked (int $memory.baseMiB) $total -}}
-{{- toJson (dict "total" $total "text" $text) -}}
-{{- end -}}

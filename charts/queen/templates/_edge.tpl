@@ -4,7 +4,7 @@ Each has its own annotations for these limits.
 */}}
 {{- define "queen.ingress.annotations" -}}
 {{- $seconds := int .Values.ingress.timeoutSeconds -}}
-{{- $body := int .Values.broker.maxBodyMiB -}}
+{{- $body := int (include "queen.settings" (dict "root" . "name" "broker") | fromJson).maxBodyMiB -}}
 {{- if eq .Values.ingress.controller "nginx" -}}
 nginx.ingress.kubernetes.io/proxy-read-timeout: {{ $seconds | quote }}
 nginx.ingress.kubernetes.io/proxy-send-timeout: {{ $seconds | quote }}
@@ -18,4 +18,49 @@ haproxy-ingress.github.io/proxy-body-size: "{{ $body }}m"
 {{- else if eq .Values.ingress.controller "alb" -}}
 alb.ingress.kubernetes.io/load-balancer-attributes: idle_timeout.timeout_seconds={{ $seconds }}
 {{- end -}}
+{{- end -}}
+
+{{/*
+The paths that an Ingress or a route publishes by default: all but /internal/. An Ingress cannot
+exclude a path, so they are listed. / and /assets are for the dashboard. Some versions of
+ingress-nginx reject a dot in an Exact or Prefix path.
+*/}}
+{{- define "queen.publicPaths" -}}
+- {path: /api, pathType: Prefix}
+- {path: /streams, pathType: Prefix}
+- {path: /auth, pathType: Prefix}
+- {path: /health, pathType: Exact}
+- {path: /status, pathType: Exact}
+- {path: /metrics, pathType: Prefix}
+- {path: /openapi.yaml, pathType: ImplementationSpecific}
+- {path: /assets, pathType: Prefix}
+- {path: /, pathType: Exact}
+{{- end -}}
+
+{{/* The matches of each rule of the route, as JSON. Before Gateway API 1.2, a rule takes at most 8. */}}
+{{- define "queen.route.rules" -}}
+{{- if .Values.gateway.matches -}}
+{{- toJson (list .Values.gateway.matches) -}}
+{{- else -}}
+{{- $matches := list -}}
+{{- range include "queen.publicPaths" . | fromYamlArray -}}
+{{- $matches = append $matches (dict "path" (dict "type" (ternary "PathPrefix" "Exact" (eq .pathType "Prefix")) "value" .path)) -}}
+{{- end -}}
+{{- toJson (chunk 8 $matches) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The values whose paths include /internal/, as JSON. A match without a path matches all. */}}
+{{- define "queen.publishesInternal" -}}
+{{- $values := list -}}
+{{- $covers := "^/($|internal(/|$))" -}}
+{{- range ternary .Values.ingress.hosts list .Values.ingress.enabled -}}
+{{- range .paths -}}
+{{- if and (ne .pathType "Exact") (regexMatch $covers .path) }}{{ $values = append $values "ingress.hosts[].paths" }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- range ternary .Values.gateway.matches list .Values.gateway.enabled -}}
+{{- if and (ne (dig "path" "type" "" .) "Exact") (regexMatch $covers (dig "path" "value" "/" .)) }}{{ $values = append $values "gateway.matches" }}{{ end -}}
+{{- end -}}
+{{- toJson (uniq $values) -}}
 {{- end -}}

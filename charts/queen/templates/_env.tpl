@@ -35,7 +35,9 @@ owner that has its own secret. The port of a host defaults to 5432.
 {{- $own := ternary .root.Values.schema.job.database.existingSecret "" (.owner | default false) -}}
 {{- $secret := $own | default (include "queen.database.secret" .root) -}}
 {{- $keys := merge (dict) (ternary .root.Values.schema.job.database.secretKeys dict (not (empty $own))) $db.secretKeys -}}
-{{- if include "queen.database.parts" .root }}
+{{- if include "queen.trial" .root }}
+{{- include "queen.trial.env" .root }}
+{{- else if include "queen.database.parts" .root }}
 {{- range $part := list
   (dict "env" "PG_HOST" "value" $db.host "key" $keys.host)
   (dict "env" "PG_PORT" "value" ($db.port | default (ternary 5432 "" (not (empty $db.host)))) "key" $keys.port "default" 5432)
@@ -86,6 +88,17 @@ of processors from the CPU limit automatically.
 {{- end }}
 {{- end -}}
 
+{{/*
+Values are percent-encoded, so that neither OpenTelemetry nor Kubernetes interprets them. The Go
+SDK does not decode keys, so only their separators are encoded, and $ is escaped for Kubernetes.
+*/}}
+{{- define "queen.resourceAttributes" -}}
+k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=$(POD_UID),k8s.node.name=$(NODE_NAME),k8s.container.name={{ .name }}
+{{- range $key, $value := .root.Values.telemetry.resourceAttributes -}}
+,{{ $key | replace "," "%2C" | replace "=" "%3D" | replace "$" "$$" }}={{ include "queen.text" $value | urlquery | replace "+" "%20" }}
+{{- end -}}
+{{- end -}}
+
 {{/* The standard OpenTelemetry variables: the collector's address and the pod's identity. */}}
 {{- define "queen.env.telemetry" -}}
 {{- with .root.Values.telemetry }}
@@ -97,8 +110,7 @@ of processors from the CPU limit automatically.
 - name: NODE_NAME
   {{- include "queen.env.field" "spec.nodeName" | nindent 2 }}
 - name: OTEL_RESOURCE_ATTRIBUTES
-  value: k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=$(POD_UID),k8s.node.name=$(NODE_NAME),k8s.container.name={{ $.name }}
-    {{- range $key, $value := .resourceAttributes }},{{ $key }}={{ include "queen.text" $value }}{{ end }}
+  value: {{ include "queen.resourceAttributes" $ | quote }}
 - name: OTEL_EXPORTER_OTLP_ENDPOINT
   value: {{ .endpoint | quote }}
 - name: OTEL_EXPORTER_OTLP_PROTOCOL

@@ -1,8 +1,9 @@
 {{/* These checks fail the rendering if settings cannot work, and say what to change. */}}
 {{- define "queen.guards" -}}
+{{- include "queen.guard.enabled" . -}}
 {{- include "queen.guard.names" . -}}
 {{- include "queen.guard.ports" . -}}
-{{- include "queen.guard.database" . -}}
+{{- include (ternary "queen.guard.database" "queen.guard.trial" (empty (include "queen.trial" .))) . -}}
 {{- include "queen.guard.schema" . -}}
 {{- include "queen.guard.spool" . -}}
 {{- include "queen.guard.guards" . -}}
@@ -10,6 +11,7 @@
 {{- range $name := include "queen.services" . | fromJsonArray -}}
 {{- $ctx := dict "root" $ "name" $name "set" (include "queen.settings" (dict "root" $ "name" $name) | fromJson) -}}
 {{- include "queen.guard.replicas" $ctx -}}
+{{- include "queen.guard.budget" $ctx -}}
 {{- include "queen.guard.strategy" $ctx -}}
 {{- include "queen.guard.grace" $ctx -}}
 {{- include "queen.guard.startup" $ctx -}}
@@ -21,6 +23,13 @@
 {{- end -}}
 {{- end -}}
 {{- include "queen.guard.connections" . -}}
+{{- end -}}
+
+{{/* Helm does not render a dependency whose condition is false, so here nothing has read the value. */}}
+{{- define "queen.guard.enabled" -}}
+{{- if eq (toString .Values.enabled) "false" -}}
+{{- fail (printf "\n\nenabled is false, which only a parent chart can act on. Add `condition: %s.enabled` to the dependency in the parent's Chart.yaml, or leave the value out.\n" .Chart.Name) -}}
+{{- end -}}
 {{- end -}}
 
 {{/*
@@ -46,7 +55,7 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- define "queen.guard.database" -}}
 {{- with .Values.database -}}
 {{- if not (or .existingSecret .url .host) -}}
-{{- fail "\n\nNo database is configured. Queen keeps everything in PostgreSQL 15 or newer.\n\n- Create a secret with its URL and name it, as CloudNativePG does with <cluster>-app:\n    kubectl create secret generic queen-database --from-literal=uri='postgres://user:password@host:5432/queen'\n    --set database.existingSecret=queen-database\n- Only for a trial: --set database.url='postgres://user:password@host:5432/queen'\n" -}}
+{{- fail "\n\nNo database is configured. Queen keeps everything in PostgreSQL 15 or newer.\n\n- Create a secret with its URL and name it, as CloudNativePG does with <cluster>-app:\n    kubectl create secret generic queen-database --from-literal=uri='postgres://user:password@host:5432/queen'\n    --set database.existingSecret=queen-database\n- Only for a trial: --set postgresql.trial=true, which adds a small PostgreSQL to the release, or\n    --set database.url='postgres://user:password@host:5432/queen'\n" -}}
 {{- end -}}
 {{- if and .existingSecret (or .url .password) -}}
 {{- fail "\n\ndatabase.existingSecret and database.url or database.password are both set, but only one may provide the password. Remove the value and keep the secret, which is safer.\n" -}}
@@ -72,6 +81,10 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- end -}}
 {{- if and .Values.schema.job.database.existingSecret (ne .Values.schema.mode "job") -}}
 {{- fail (printf "\n\nschema.job.database.existingSecret is set with schema.mode=%s, which has no job that would use it. Set schema.mode=job, or leave the secret out.\n" .Values.schema.mode) -}}
+{{- end -}}
+{{- if and (eq .Values.schema.mode "job") .Values.schema.job.extraContainers
+  (not (include "queen.nativeSidecars" (dict "root" . "set" (include "queen.schema.settings" . | fromJson)))) -}}
+{{- fail (printf "\n\nschema.job.extraContainers needs native sidecars, or the job would never finish. They need Kubernetes 1.29, and this is %s. On 1.28 with the feature gate SidecarContainers, set defaults.nativeSidecars=true.\n" .Capabilities.KubeVersion.Version) -}}
 {{- end -}}
 {{- if and .Values.schema.runtimeRole (eq .Values.schema.mode "none") -}}
 {{- fail "\n\nschema.runtimeRole is set with schema.mode=none, so the chart cannot grant it any privileges. Set schema.mode=job, or pass QUEEN_RUNTIME_ROLE to the `broker migrate` that you run.\n" -}}
@@ -110,7 +123,7 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- end -}}
 {{- end -}}
 {{- if and .Values.ingress.enabled (not .Values.ingress.hosts) -}}
-{{- fail "\n\ningress.enabled is set without ingress.hosts, so it would route nothing. Set it, such as --set 'ingress.hosts[0].host=queen.example.com,ingress.hosts[0].paths[0].path=/,ingress.hosts[0].paths[0].pathType=Prefix'.\n" -}}
+{{- fail "\n\ningress.enabled is set without ingress.hosts, so it would route nothing. Set it, such as --set 'ingress.hosts[0].host=queen.example.com'.\n" -}}
 {{- end -}}
 {{- end -}}
 
@@ -134,6 +147,13 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- end -}}
 {{- end -}}
 
+{{/* A maxUnavailable of 1 is the default, which minAvailable replaces. */}}
+{{- define "queen.guard.budget" -}}
+{{- if and (not (kindIs "invalid" .set.pdb.minAvailable)) (ne (include "queen.text" (.set.pdb.maxUnavailable | default 1)) "1") -}}
+{{- fail (printf "\n\n%s.pdb.minAvailable and %s.pdb.maxUnavailable are both set, but a disruption budget takes only one. Remove one of them.\n" .name .name) -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "queen.guard.strategy" -}}
 {{- $rolling := .set.strategy.rollingUpdate | default dict -}}
 {{- if and (eq .set.strategy.type "RollingUpdate") (eq (include "queen.kind" .) "Deployment")
@@ -147,8 +167,10 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- $drain := include "queen.drain" . | int -}}
 {{- if lt $grace $drain -}}
 {{- $delay := dig "shutdown" "delaySeconds" 0 .set | int -}}
-{{- fail (printf "\n\n%s: terminationGracePeriodSeconds is %d, and the drain may take shutdown.delaySeconds %d + shutdown.timeoutSeconds %d = %d: pods would be killed while serving requests. Set %s.terminationGracePeriodSeconds to at least %d, or leave it out, or shorten the drain.\n"
-  .name $grace $delay (int .set.shutdown.timeoutSeconds) $drain .name $drain) -}}
+{{- $sleep := include "queen.preStopSleep" . -}}
+{{- $sleep = ternary "" (printf "lifecycle.preStop.sleep.seconds %s + " $sleep) (eq $sleep "0") -}}
+{{- fail (printf "\n\n%s: terminationGracePeriodSeconds is %d, and the drain may take %sshutdown.delaySeconds %d + shutdown.timeoutSeconds %d = %d: pods would be killed while serving requests. Set %s.terminationGracePeriodSeconds to at least %d, or leave it out, or shorten the drain.\n"
+  .name $grace $sleep $delay (int .set.shutdown.timeoutSeconds) $drain .name $drain) -}}
 {{- end -}}
 {{- end -}}
 
@@ -248,7 +270,7 @@ QUEEN_LOG_JSON: logging.json
 {{- with include "queen.memoryLimit" . -}}
 {{- $limit := div (int64 .) 1048576 -}}
 {{- if gt (int64 $memory.total) $limit -}}
-{{- fail (printf "\n\nbroker: its caches and budgets add up to more than its limit of %d MiB: %s. Set broker.resources.limits.memory to at least %dMi, or lower broker.memory.dedupCacheMiB or broker.memory.requestBodiesMiB.\n" $limit $memory.text (int64 $memory.total)) -}}
+{{- fail (printf "\n\nbroker: its caches and budgets add up to more than its limit of %d MiB: %s. Set broker.resources.limits.memory to at least %dMi, or lower or remove the sizes that you set, such as broker.memory.dedupCacheMiB, broker.memory.requestBodiesMiB or broker.maxBodyMiB. Sizes that are not set follow the limit down to 256Mi.\n" $limit $memory.text (int64 $memory.total)) -}}
 {{- end -}}
 {{- end -}}
 {{- if gt (int .set.maxBodyMiB) (int .set.memory.requestBodiesMiB) -}}

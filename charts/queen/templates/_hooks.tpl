@@ -1,10 +1,3 @@
-{{/* The context of a one-off pod that runs the broker's binary. It uses the default pod settings. */}}
-{{- define "queen.hook" -}}
-{{- $set := include "queen.settings" (dict "root" .root "name" "") | fromJson -}}
-{{- $_ := set $set "image" .root.Values.broker.image -}}
-{{- toJson $set -}}
-{{- end -}}
-
 {{/*
 Annotations of the objects that exist only while the schema job runs. The weights set their
 order.
@@ -38,4 +31,14 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 - name: QUEEN_RUNTIME_ROLE
   value: {{ include "queen.text" . | quote }}
 {{- end }}
+{{- end -}}
+
+{{/* The settings of the schema job's pod, as JSON. Those of schema.job override the defaults. */}}
+{{- define "queen.schema.settings" -}}
+{{- $set := include "queen.settings" (dict "root" . "name" "") | fromJson -}}
+{{- include "queen.overlay" (dict "base" $set "over" (pick .Values.schema.job
+  "resources" "extraContainers" "initContainers" "extraVolumes" "extraVolumeMounts" "hostAliases")) -}}
+{{- /* A job with an ordinary extra container would never finish, so it has native sidecars or none. */ -}}
+{{- if not $set.nativeSidecars }}{{ $_ := unset $set "nativeSidecars" }}{{ end -}}
+{{- toJson $set -}}
 {{- end -}}

@@ -3,8 +3,9 @@ Names and labels. Every named template takes a dict with root (the top-level con
 (broker, maintainer or sweeper) and set (that service's settings, from queen.settings).
 */}}
 
+{{/* In a dependency, .Chart.Name is the alias, which may have capitals and underscores. */}}
 {{- define "queen.name" -}}
-{{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" -}}
+{{- .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" | trunc 63 | trimSuffix "-" -}}
 {{- end -}}
 
 {{/* With the longest suffix this is 63 characters, the limit for labels and host names. */}}
@@ -81,13 +82,30 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{/* A digest identifies the image exactly, so it overrides the tag. */}}
+{{/* The image of a service. */}}
 {{- define "queen.image" -}}
-{{- $image := .set.image -}}
 {{- $common := .root.Values.image -}}
-{{- $registry := .root.Values.global.imageRegistry | default $common.registry -}}
-{{- $tag := $image.tag | default $common.tag | default .root.Chart.AppVersion -}}
-{{- if $registry }}{{ trimSuffix "/" $registry }}/{{ end -}}
-{{- $image.repository -}}
-{{- if $image.digest }}@{{ $image.digest }}{{ else }}:{{ $tag }}{{ end -}}
+{{- $tag := include "queen.image.tag" $common | default .root.Chart.AppVersion -}}
+{{- /* The schema job and the test run the broker's image. */ -}}
+{{- $image := (get .root.Values (ternary .name "broker" (has .name (list "maintainer" "sweeper")))).image -}}
+{{- include "queen.image.reference" (dict "root" .root "image" $image "registry" $common.registry "tag" $tag) -}}
+{{- end -}}
+
+{{/* A digest identifies the image exactly, so it overrides the image's tag and the fallback in "tag". */}}
+{{- define "queen.image.reference" -}}
+{{- with (.root.Values.global).imageRegistry | default .registry }}{{ trimSuffix "/" . }}/{{ end -}}
+{{- .image.repository -}}
+{{- if .image.digest }}@{{ .image.digest }}{{ else }}:{{ include "queen.image.tag" .image | default .tag }}{{ end -}}
+{{- end -}}
+
+{{/*
+The tag of an image block as text. Helm reads a number in a values file as a float, which is exact
+only below 2^53.
+*/}}
+{{- define "queen.image.tag" -}}
+{{- if and (kindIs "float64" .tag) (ge .tag 9007199254740992.0) -}}
+{{- fail (printf "\n\nThe image tag %v has too many digits for a number, so Helm has rounded it. Put it in quotes, or use --set-string.\n" .tag) -}}
+{{- else if not (kindIs "invalid" .tag) -}}
+{{- include "queen.text" .tag -}}
+{{- end -}}
 {{- end -}}

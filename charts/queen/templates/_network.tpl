@@ -18,8 +18,10 @@ spec:
   ingress:
     {{- . | nindent 4 }}
   {{- end }}
+  {{- if ne .name "postgresql" }}
   egress:
     {{- include "queen.network.egress" . | nindent 4 }}
+  {{- end }}
 {{- end -}}
 
 {{/* One rule, with ports and peers. Without peers it allows all. */}}
@@ -53,7 +55,13 @@ spec:
 
 {{- define "queen.network.ingress" -}}
 {{- $policy := .root.Values.networkPolicy -}}
-{{- if has .name (list "broker" "maintainer" "sweeper") -}}
+{{- if eq .name "postgresql" -}}
+{{- $peers := list -}}
+{{- range include "queen.services" .root | fromJsonArray -}}
+{{- $peers = concat $peers (include "queen.network.pods" (dict "root" $.root "name" .) | fromYamlArray) -}}
+{{- end -}}
+{{ include "queen.network.rule" (dict "way" "from" "peers" $peers "tcp" (list 5432)) }}
+{{- else if has .name (list "broker" "maintainer" "sweeper") -}}
 {{ include "queen.network.rule" (dict "way" "from" "peers" $policy.scrapers "tcp" (list (include "queen.opsPort" .))) }}
 {{- if eq .name "broker" }}
 {{- $clients := $policy.clients }}
@@ -79,9 +87,17 @@ spec:
 {{ include "queen.network.rule" (dict "way" "to" "peers" $brokers "tcp" (list 6632)) }}
 {{- else }}
 {{- $port := $policy.database.port | default .root.Values.database.port | default 5432 }}
-{{ include "queen.network.rule" (dict "way" "to" "peers" $policy.database.to "tcp" (list $port)) }}
+{{- $database := $policy.database.to }}
+{{- if include "queen.trial" .root }}
+{{- $database = include "queen.network.pods" (dict "root" .root "name" "postgresql") | fromYamlArray }}
+{{- end }}
+{{ include "queen.network.rule" (dict "way" "to" "peers" $database "tcp" (list $port)) }}
 {{- if ne .name "schema" }}
 {{- include "queen.network.services" . }}
+{{- end }}
+{{- /* A database proxy in the schema job needs the same egress as in the services. */}}
+{{- with $policy.extraEgress }}
+{{ toYaml . }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -98,8 +114,5 @@ spec:
 {{- $given := regexFind "^https?://[^/]*:[0-9]+" . | splitList ":" | last }}
 {{- $port := $values.networkPolicy.otlp.port | default $given | default (ternary 443 80 (hasPrefix "https:" .)) }}
 {{ include "queen.network.rule" (dict "way" "to" "peers" $values.networkPolicy.otlp.to "tcp" (list $port)) }}
-{{- end }}
-{{- with $values.networkPolicy.extraEgress }}
-{{ toYaml . }}
 {{- end }}
 {{- end -}}

@@ -1,6 +1,10 @@
 {{/* The warnings that NOTES.txt prints, as a JSON list. */}}
 {{- define "queen.warnings" -}}
 {{- $list := list -}}
+{{- if include "queen.trial" . -}}
+{{- $loss := ternary "with the release" "with its pod; postgresql.volume.size keeps them" (not (empty .Values.postgresql.volume.size)) -}}
+{{- $list = append $list (printf "The trial database (postgresql.trial) is not for production. It has no replica, backup or TLS.\nAll messages are deleted %s." $loss) -}}
+{{- end -}}
 {{- with .Values.database -}}
 {{- $url := .url | default "" -}}
 {{- if or .url .password -}}
@@ -38,6 +42,30 @@
 {{- if .Values.broker.autoscaling.enabled -}}
 {{- $list = append $list "Brokers with a spool are autoscaled (broker.autoscaling.enabled). Messages on the volume of\na removed broker are delivered only when that broker returns." -}}
 {{- end -}}
+{{- end -}}
+{{- range $name := include "queen.services" . | fromJsonArray -}}
+{{- $ctx := dict "root" $ "name" $name "set" (include "queen.settings" (dict "root" $ "name" $name) | fromJson) -}}
+{{- $pods := include "queen.minReplicas" $ctx | int -}}
+{{- $kept := include "queen.text" ($ctx.set.pdb.minAvailable | default 0) -}}
+{{- if hasSuffix "%" $kept }}{{ $kept = div (add (mul (trimSuffix "%" $kept) $pods) 99) 100 }}{{ end -}}
+{{- if not $pods -}}
+{{- $list = append $list (printf "No %s runs (%s.replicas is 0)." $name $name) -}}
+{{- else if and $ctx.set.pdb.enabled (ge (int $kept) $pods) -}}
+{{- $list = append $list (printf "%s.pdb.minAvailable allows no eviction with %d pods, so their nodes cannot be drained." $name $pods) -}}
+{{- end -}}
+{{- end -}}
+{{- if and (not .Values.broker.replicas) (eq .Values.schema.mode "boot") -}}
+{{- $list = append $list "No broker applies the schema (schema.mode is boot). Maintainers and sweepers are unready\nunless it is already up to date." -}}
+{{- end -}}
+{{- $job := dict "root" . "set" (include "queen.schema.settings" . | fromJson) -}}
+{{- if and (eq .Values.schema.mode "job") $job.set.extraContainers (not (include "queen.nativeSidecars" $job)) -}}
+{{- $list = append $list "The schema job runs without defaults.extraContainers, because native sidecars need\nKubernetes 1.29." -}}
+{{- end -}}
+{{- with (include "queen.global" . | fromJson).ignored -}}
+{{- $list = append $list (printf "These globals are ignored, because their form differs from that of the same setting in\ndefaults: %s." (join ", " .)) -}}
+{{- end -}}
+{{- range include "queen.publishesInternal" . | fromJsonArray -}}
+{{- $list = append $list (printf "%s publishes /internal/, which is not for clients. Leave it out to\npublish all other paths." .) -}}
 {{- end -}}
 {{- if and .Values.ingress.enabled (not .Values.ingress.tls) -}}
 {{- $list = append $list "The Ingress has no TLS (ingress.tls)." -}}

@@ -21,23 +21,15 @@ spec:
   affinity:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- with .set.hostAliases }}
-  hostAliases:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with .set.dnsConfig }}
-  dnsConfig:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- with .set.initContainers }}
+  {{- with include "queen.initContainers" . | fromYamlArray }}
   initContainers:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   containers:
     - name: {{ .name }}
       {{- include "queen.container" . | nindent 6 }}
-    {{- with .set.extraContainers }}
-    {{- toYaml . | nindent 4 }}
+    {{- if and .set.extraContainers (not (include "queen.nativeSidecars" .)) }}
+    {{- toYaml .set.extraContainers | nindent 4 }}
     {{- end }}
   {{- with .set.extraVolumes }}
   volumes:
@@ -45,13 +37,32 @@ spec:
   {{- end }}
 {{- end -}}
 
-{{/* Settings shared by the pods of the services, the schema job and the test. */}}
+{{/* Whether extra containers run as native sidecars, which Kubernetes enables by default from 1.29. */}}
+{{- define "queen.nativeSidecars" -}}
+{{- if dig "nativeSidecars" (semverCompare ">=1.29.0-0" .root.Capabilities.KubeVersion.Version) .set }}true{{ end -}}
+{{- end -}}
+
+{{/*
+The init containers, followed by the native sidecars. Kubernetes starts a native sidecar before
+the main container and stops it after that container has exited.
+*/}}
+{{- define "queen.initContainers" -}}
+{{- $containers := .set.initContainers | default list -}}
+{{- if include "queen.nativeSidecars" . -}}
+{{- range .set.extraContainers -}}
+{{- $containers = append $containers (set (deepCopy .) "restartPolicy" "Always") -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $containers -}}
+{{- end -}}
+
+{{/* Settings shared by all pods. */}}
 {{- define "queen.pod.common" -}}
 automountServiceAccountToken: {{ .root.Values.serviceAccount.automount }}
 enableServiceLinks: false
 securityContext:
   {{- toYaml (include "queen.podSecurity" . | fromJson) | nindent 2 }}
-{{- with .root.Values.global.imagePullSecrets | default .root.Values.image.pullSecrets }}
+{{- with include "queen.pullSecrets" .root | fromYamlArray }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -64,6 +75,14 @@ nodeSelector:
 {{- end }}
 {{- with .set.tolerations }}
 tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .set.hostAliases }}
+hostAliases:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .set.dnsConfig }}
+dnsConfig:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
@@ -112,6 +131,10 @@ ports:
     path: {{ $path }}
     port: ops
   {{- toYaml (get $.set.probes $probe) | nindent 2 }}
+{{- end }}
+{{- with .set.lifecycle }}
+lifecycle:
+  {{- toYaml . | nindent 2 }}
 {{- end }}
 resources:
   {{- toYaml (.set.resources | default dict) | nindent 2 }}

@@ -3,10 +3,22 @@ The settings of a service, as JSON. Its own override defaults, which override gl
 merged key by key, and other values are replaced. With the name "", no service's settings apply.
 */}}
 {{- define "queen.settings" -}}
+{{- $global := (include "queen.global" .root | fromJson).settings -}}
+{{- $defaults := deepCopy .root.Values.defaults -}}
+{{- /* values.yaml has an empty entry for most settings, which must not hide the one in global. */ -}}
+{{- range keys $global -}}
+{{- if not (get $defaults .) }}{{ $_ := unset $defaults . }}{{ end -}}
+{{- end -}}
+{{- $own := get .root.Values .name | default dict -}}
 {{- $set := dict -}}
-{{- range list .root.Values.global .root.Values.defaults (get .root.Values .name | default dict) -}}
+{{- range list $global $defaults $own -}}
 {{- include "queen.overlay" (dict "base" $set "over" .) -}}
 {{- end -}}
+{{- /* A hook can have only one handler, so it is replaced as a whole. */ -}}
+{{- range $hook, $handler := $own.lifecycle }}{{ $_ := set $set.lifecycle $hook $handler }}{{ end -}}
+{{- /* An autoscaler cannot have a minimum of 0. */ -}}
+{{- if and $set.autoscaling (not $set.replicas) }}{{ $_ := set $set.autoscaling "enabled" false }}{{ end -}}
+{{- if eq .name "broker" }}{{ include "queen.memory.derive" (dict "name" .name "set" $set) }}{{ end -}}
 {{- toJson $set -}}
 {{- end -}}
 
@@ -69,9 +81,13 @@ print as 2.68e+08.
 {{- end -}}
 {{- end -}}
 
-{{/* The drain time, which is the broker's shutdown delay plus the shutdown timeout. */}}
+{{/* The drain time, which is the sum of a preStop sleep, the broker's shutdown delay and the shutdown timeout. */}}
 {{- define "queen.drain" -}}
-{{- add (dig "shutdown" "delaySeconds" 0 .set | int) (.set.shutdown.timeoutSeconds | int) -}}
+{{- add (include "queen.preStopSleep" .) (dig "shutdown" "delaySeconds" 0 .set | int) (.set.shutdown.timeoutSeconds | int) -}}
+{{- end -}}
+
+{{- define "queen.preStopSleep" -}}
+{{- (((.set.lifecycle).preStop).sleep).seconds | int -}}
 {{- end -}}
 
 {{/* The minimum and maximum number of pods, not counting surge pods. */}}
@@ -94,7 +110,7 @@ print as 2.68e+08.
 {{/* The extra pods of a rolling update. A StatefulSet has none, because it stops each pod first. */}}
 {{- define "queen.surge" -}}
 {{- $surge := dig "strategy" "rollingUpdate" "maxSurge" "25%" .set -}}
-{{- if or (eq .set.strategy.type "Recreate") (eq (include "queen.kind" .) "StatefulSet") -}}
+{{- if or (eq .set.strategy.type "Recreate") (eq (include "queen.kind" .) "StatefulSet") (not .set.replicas) -}}
 0
 {{- else if hasSuffix "%" (include "queen.text" $surge) -}}
 {{- $parts := mul (trimSuffix "%" $surge | int) (include "queen.maxReplicas" . | int) -}}

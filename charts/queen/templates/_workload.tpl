@@ -1,13 +1,16 @@
 {{/* The Deployment of a service, or the StatefulSet of brokers that have a spool. */}}
 {{- define "queen.workload" -}}
 {{- $kind := include "queen.kind" . -}}
+{{- $replicas := include "queen.replicas" . -}}
+{{- $annotations := deepCopy (.set.annotations | default dict) -}}
+{{- if and $replicas (.set.autoscaling).enabled }}{{ $_ := set $annotations "queen-replicas-in-manifest" "true" }}{{ end -}}
 apiVersion: apps/v1
 kind: {{ $kind }}
 metadata:
-  {{- include "queen.metadata" (merge (dict "labels" .set.labels "annotations" .set.annotations) .) | nindent 2 }}
+  {{- include "queen.metadata" (merge (dict "labels" .set.labels "annotations" $annotations) .) | nindent 2 }}
 spec:
-  {{- if not (dig "autoscaling" "enabled" false .set) }}
-  replicas: {{ int .set.replicas }}
+  {{- with $replicas }}
+  replicas: {{ . }}
   {{- end }}
   revisionHistoryLimit: {{ int .set.revisionHistoryLimit }}
   {{- with .set.minReadySeconds }}
@@ -28,6 +31,34 @@ spec:
   {{- end }}
   template:
     {{- include "queen.pod" . | nindent 4 }}
+{{- end -}}
+
+{{/*
+The replicas of a workload, or nothing if the manifest must leave them to the autoscaler.
+
+- An installation starts with the autoscaler's minimum, so that `helm install --wait` waits for it.
+- An upgrade repeats the current number. If it left the field out, Helm would reset it to 1.
+- Without a cluster (`helm template`, Argo CD), the current number is unknown, and a fixed one
+  would undo the autoscaler's work at every sync. lookup then returns nothing, whereas a cluster
+  returns a list object even if it is empty. Secrets are the kind that Helm itself must list.
+- An autoscaled workload whose manifest never had the field does not get it, because a rollback
+  would then remove it. The annotation tells the two cases apart.
+*/}}
+{{- define "queen.replicas" -}}
+{{- $namespace := .root.Release.Namespace -}}
+{{- $name := include "queen.service.name" . -}}
+{{- $min := include "queen.minReplicas" . -}}
+{{- if not (.set.autoscaling).enabled -}}
+{{- $min -}}
+{{- else -}}
+{{- $live := lookup "apps/v1" (include "queen.kind" .) $namespace $name -}}
+{{- if not $live -}}
+{{- if lookup "v1" "Secret" $namespace "" }}{{ $min }}{{ end -}}
+{{- else if or (dig "metadata" "annotations" "queen-replicas-in-manifest" "" $live) (not $live.spec.replicas)
+  (not (lookup "autoscaling/v2" "HorizontalPodAutoscaler" $namespace $name)) -}}
+{{- max $min (min $live.spec.replicas (include "queen.maxReplicas" .)) -}}
+{{- end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Brokers can start in parallel, because the schema's lock serializes them. */}}
@@ -111,15 +142,20 @@ spec:
   {{- end }}
 {{- end -}}
 
-{{/* A disruption budget for a single pod would only block the draining of its node. */}}
+{{/* A disruption budget for a single pod would only block the draining of its node, so it needs minAvailable. */}}
 {{- define "queen.pdb" -}}
-{{- if and .set.pdb.enabled (gt (include "queen.minReplicas" . | int) 1) -}}
+{{- $byMinimum := not (kindIs "invalid" .set.pdb.minAvailable) -}}
+{{- if and .set.pdb.enabled (gt (include "queen.minReplicas" . | int) (ternary 0 1 $byMinimum)) -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   {{- include "queen.metadata" . | nindent 2 }}
 spec:
-  maxUnavailable: {{ .set.pdb.maxUnavailable }}
+  {{- if $byMinimum }}
+  minAvailable: {{ include "queen.text" .set.pdb.minAvailable }}
+  {{- else }}
+  maxUnavailable: {{ include "queen.text" (.set.pdb.maxUnavailable | default 1) }}
+  {{- end }}
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -7,6 +7,10 @@
 ---
 {{ include "queen.networkPolicy" (dict "root" . "name" "check") }}
 {{- end }}
+{{- if include "queen.trial" . }}
+---
+{{ include "queen.networkPolicy" (dict "root" . "name" "postgresql") }}
+{{- end }}
 {{- if eq .Values.schema.mode "job" }}
 ---
 {{ include "queen.networkPolicy" (dict "root" . "name" "schema") }}

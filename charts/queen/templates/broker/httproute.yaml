@@ -13,17 +13,19 @@ spec:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   rules:
+    {{- range include "queen.route.rules" $ | fromJsonArray }}
     - matches:
-        {{- toYaml .matches | nindent 8 }}
-      {{- with .filters }}
+        {{- toYaml . | nindent 8 }}
+      {{- with $.Values.gateway.filters }}
       filters:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       timeouts:
-        request: {{ int .timeoutSeconds }}s
-        backendRequest: {{ int .timeoutSeconds }}s
+        request: {{ int $.Values.gateway.timeoutSeconds }}s
+        backendRequest: {{ int $.Values.gateway.timeoutSeconds }}s
       backendRefs:
         - name: {{ include "queen.service.name" $ctx }}
           port: {{ int $.Values.service.port }}
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -20,7 +20,7 @@ spec:
     - {{ with .host }}host: {{ . | quote }}
       {{ end }}http:
         paths:
-          {{- range .paths }}
+          {{- range .paths | default (include "queen.publicPaths" $ | fromYamlArray) }}
           - path: {{ .path }}
             pathType: {{ .pathType }}
             backend:

@@ -16,6 +16,9 @@ spec:
   {{- with .externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
+  {{- with .trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   {{- if .sessionAffinity.enabled }}
   sessionAffinity: ClientIP
   sessionAffinityConfig:

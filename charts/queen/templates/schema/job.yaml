@@ -1,7 +1,6 @@
 {{- if eq .Values.schema.mode "job" -}}
 {{- $job := .Values.schema.job -}}
-{{- $set := include "queen.hook" (dict "root" .) | fromJson -}}
-{{- $_ := set $set "resources" ($job.resources | default dict) -}}
+{{- $set := include "queen.schema.settings" . | fromJson -}}
 {{- $ctx := dict "root" . "name" "schema" "set" $set -}}
 {{- $hook := include "queen.schema.annotations" (dict "weight" 0) | fromYaml -}}
 apiVersion: batch/v1
@@ -23,6 +22,10 @@ spec:
       restartPolicy: Never
       serviceAccountName: {{ include "queen.schema.serviceAccountName" . | quote }}
       {{- include "queen.pod.common" $ctx | nindent 6 }}
+      {{- with include "queen.initContainers" $ctx | fromYamlArray }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: migrate
           image: {{ include "queen.image" $ctx }}
@@ -34,4 +37,12 @@ spec:
             {{- include "queen.schema.env" $ctx | trim | nindent 12 }}
           resources:
             {{- toYaml ($job.resources | default dict) | nindent 12 }}
+          {{- with $set.extraVolumeMounts }}
+          volumeMounts:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+      {{- with $set.extraVolumes }}
+      volumes:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
 {{- end }}

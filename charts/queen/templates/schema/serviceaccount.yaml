@@ -1,5 +1,7 @@
 {{- if and (eq .Values.schema.mode "job") .Values.serviceAccount.create -}}
 {{- $hook := include "queen.schema.annotations" (dict "weight" -10) | fromYaml -}}
+{{- /* A database proxy gets its cloud identity from these annotations. */ -}}
+{{- $hook = merge $hook (.Values.serviceAccount.annotations | default dict) -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,4 @@
-{{- if and .Values.sweeper.enabled .Values.sweeper.autoscaling.enabled -}}
 {{- $ctx := dict "root" . "name" "sweeper" "set" (include "queen.settings" (dict "root" . "name" "sweeper") | fromJson) -}}
+{{- if and $ctx.set.enabled $ctx.set.autoscaling.enabled }}
 {{ include "queen.hpa" $ctx }}
 {{- end }}

@@ -1,6 +1,6 @@
 {{- if .Values.tests.enabled -}}
-{{- $set := include "queen.hook" (dict "root" .) | fromJson -}}
-{{- $_ := set $set "resources" .Values.tests.resources -}}
+{{- /* The test only calls the brokers, so it needs none of their sidecars and volumes. */ -}}
+{{- $set := include "queen.settings" (dict "root" . "name" "") | fromJson -}}
 {{- $ctx := dict "root" . "name" "check" "set" $set -}}
 {{- /* The pod is kept until the next test, so that its report can be read. */ -}}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" -}}
