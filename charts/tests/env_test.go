@@ -1,7 +1,9 @@
 package charttests
 
 import (
+	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -118,4 +120,22 @@ func documentedVariables(t *testing.T, service string) variables {
 	}
 	require.Greater(t, len(read.names), 10, service)
 	return read
+}
+
+func TestResourceAttributesStayText(t *testing.T) {
+	t.Parallel()
+	const text = "a,b=c #d: \"e\" 100% +$(PG_URL)\né"
+	pod, _ := renderYAML(t, fmt.Sprintf(`telemetry: {endpoint: "http://c:4318", resourceAttributes: {example.com/team: %q, "a,b=c": 12345678}}`, text)).Pod("broker")
+	got := map[string]string{}
+	for pair := range strings.SplitSeq(pod.Env()["OTEL_RESOURCE_ATTRIBUTES"].Value, ",") {
+		key, value, _ := strings.Cut(pair, "=")
+		if strings.HasPrefix(key, "k8s.") {
+			continue
+		}
+		require.NotContains(t, value, "$(", "Kubernetes would expand it")
+		decoded, err := url.PathUnescape(value)
+		require.NoError(t, err)
+		got[key] = decoded
+	}
+	require.Equal(t, map[string]string{"example.com/team": text, "a%2Cb%3Dc": "12345678"}, got)
 }

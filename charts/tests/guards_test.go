@@ -40,14 +40,14 @@ func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 		"connections of a share of surge pods": {beside: []string{"broker.strategy.rollingUpdate.maxSurge=34%"}, fits: "database.maxConnections=108", fails: "database.maxConnections=107", advice: []string{
 			"broker      (3 pods + 2 during an update)",
 		}},
-		"memory": {fits: "broker.resources.limits.memory=1501Mi", fails: "broker.resources.limits.memory=1500Mi", advice: []string{
-			"= 1501 MiB", "Set broker.resources.limits.memory to at least 1501Mi", "broker.memory.dedupCacheMiB", "broker.memory.requestBodiesMiB",
+		"memory": {fits: "broker.resources.limits.memory=256Mi", fails: "broker.resources.limits.memory=255Mi", advice: []string{
+			"= 256 MiB", "Set broker.resources.limits.memory to at least 256Mi", "broker.memory.dedupCacheMiB", "broker.memory.requestBodiesMiB",
 		}},
-		"memory by caches": {beside: []string{"broker.resources.limits.memory=2Gi"}, fits: "broker.memory.dedupCacheMiB=1059", fails: "broker.memory.dedupCacheMiB=1060", advice: []string{
+		"memory by caches": {beside: []string{"broker.resources.limits.memory=2Gi"}, fits: "broker.memory.dedupCacheMiB=1804", fails: "broker.memory.dedupCacheMiB=1805", advice: []string{
 			"more than its limit of 2048 MiB",
 		}},
-		"memory in other units": {fits: "broker.resources.limits.memory=1573912576", fails: "broker.resources.limits.memory=1573912575", advice: []string{
-			"more than its limit of 1500 MiB",
+		"memory in other units": {fits: "broker.resources.limits.memory=268435456", fails: "broker.resources.limits.memory=268435455", advice: []string{
+			"more than its limit of 255 MiB",
 		}},
 		"pods to replace": {fits: "broker.strategy.rollingUpdate.maxUnavailable=0", fails: "broker.strategy.rollingUpdate.maxSurge=0", advice: []string{
 			"Set broker.strategy.rollingUpdate.maxSurge or maxUnavailable to 1",
@@ -57,16 +57,20 @@ func TestLimitsAreEnforcedAtTheirBoundaries(t *testing.T) {
 		}},
 		"a port for hints":      {fits: "hints.port=6641", fails: "hints.port=6640", advice: []string{"where brokers serve operations", "hints.port=6633"}},
 		"a port that is unused": {beside: []string{"hints.port=6632"}, fits: "hints.enabled=false", fails: "hints.enabled=true", advice: []string{"where brokers serve clients"}},
-		"body":                  {fits: "broker.maxBodyMiB=256", fails: "broker.maxBodyMiB=257", advice: []string{"broker.memory.requestBodiesMiB 256"}},
+		"body":                  {beside: []string{"broker.memory.requestBodiesMiB=256"}, fits: "broker.maxBodyMiB=256", fails: "broker.maxBodyMiB=257", advice: []string{"broker.memory.requestBodiesMiB 256"}},
 		"grace": {fits: "broker.terminationGracePeriodSeconds=30", fails: "broker.terminationGracePeriodSeconds=29", advice: []string{
 			"shutdown.delaySeconds 5 + shutdown.timeoutSeconds 25 = 30", "Set broker.terminationGracePeriodSeconds to at least 30",
 		}},
 		"grace of maintainers": {fits: "maintainer.terminationGracePeriodSeconds=25", fails: "maintainer.terminationGracePeriodSeconds=24", advice: []string{
 			"Set maintainer.terminationGracePeriodSeconds to at least 25",
 		}},
-		"grace by delay":   {beside: []string{"broker.terminationGracePeriodSeconds=40"}, fits: "broker.shutdown.delaySeconds=15", fails: "broker.shutdown.delaySeconds=16", advice: []string{"at least 41"}},
-		"replicas":         {fits: "broker.replicas=3", fails: "broker.replicas=4", advice: []string{"broker.autoscaling.maxReplicas is 3", "broker.autoscaling.enabled=false"}},
-		"default of polls": {fits: "broker.longPoll.defaultSeconds=60", fails: "broker.longPoll.defaultSeconds=61", advice: []string{"broker.longPoll.maxSeconds 60"}},
+		"grace by a sleep": {beside: []string{"broker.terminationGracePeriodSeconds=40"}, fits: "broker.lifecycle.preStop.sleep.seconds=10", fails: "broker.lifecycle.preStop.sleep.seconds=11", advice: []string{
+			"lifecycle.preStop.sleep.seconds 11 + shutdown.delaySeconds 5",
+		}},
+		"connections of the trial database": {beside: []string{"database.existingSecret=", "postgresql.trial=true"}, fits: "database.maxConnections=300", fails: "database.maxConnections=301", advice: []string{"allows 300 connections"}},
+		"grace by delay":                    {beside: []string{"broker.terminationGracePeriodSeconds=40"}, fits: "broker.shutdown.delaySeconds=15", fails: "broker.shutdown.delaySeconds=16", advice: []string{"at least 41"}},
+		"replicas":                          {fits: "broker.replicas=3", fails: "broker.replicas=4", advice: []string{"broker.autoscaling.maxReplicas is 3", "broker.autoscaling.enabled=false"}},
+		"default of polls":                  {fits: "broker.longPoll.defaultSeconds=60", fails: "broker.longPoll.defaultSeconds=61", advice: []string{"broker.longPoll.maxSeconds 60"}},
 		"ingress timeout": {beside: []string{"ingress.enabled=true"}, fits: "ingress.timeoutSeconds=61", fails: "ingress.timeoutSeconds=60", advice: []string{
 			"Set ingress.timeoutSeconds to more than 60", "broker.longPoll.maxSeconds",
 		}},
@@ -116,6 +120,11 @@ func TestContradictionsAreRejected(t *testing.T) {
 		"node port on ClusterIP":     {[]string{"database.existingSecret=x", "service.nodePort=30001"}, "Set service.type=NodePort or LoadBalancer"},
 		"balancer class on NodePort": {[]string{"database.existingSecret=x", "service.type=NodePort", "service.loadBalancerClass=c"}, "Set service.type=LoadBalancer"},
 		"Ingress without hosts":      {[]string{"database.existingSecret=x", "ingress.enabled=true", "ingress.hosts=null"}, "ingress.hosts[0].host"},
+		"trial and secret":           {[]string{"postgresql.trial=true", "database.existingSecret=x"}, "a database of your own: database.existingSecret."},
+		"trial and parts":            {[]string{"postgresql.trial=true", "database.host=h", "database.port=1"}, "database.host, database.port."},
+		"trial and job":              {[]string{"postgresql.trial=true", "schema.mode=job"}, "Set schema.mode=boot"},
+		"both kinds of budget":       {[]string{"database.existingSecret=x", "sweeper.pdb.minAvailable=1", "sweeper.pdb.maxUnavailable=2"}, "sweeper.pdb.minAvailable and sweeper.pdb.maxUnavailable"},
+		"disabled without a parent":  {[]string{"database.existingSecret=x", "enabled=false"}, "condition: queen.enabled"},
 		"a variable set twice":       {[]string{"database.existingSecret=x", "broker.config.A=1", "broker.extraEnv[0].name=A"}, "both set A"},
 	} {
 		t.Run(name, func(t *testing.T) {

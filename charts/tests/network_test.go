@@ -165,3 +165,27 @@ func connections(all map[string]network.Place, allowed func(network.Place, netwo
 	}
 	return found
 }
+
+func TestOnlyTheServicesReachTheTrialDatabase(t *testing.T) {
+	t.Parallel()
+	file := helm.ChartDir + "/ci/trial-values.yaml"
+	objects := render(t, scenario{"ci/trial-values.yaml", helm.Values{Files: []string{file}}}, newestKube).objects
+	policies := manifest.All[*networkingv1.NetworkPolicy](objects)
+	all := places(objects)
+	require.ElementsMatch(t, []string{"broker: postgresql", "maintainer: postgresql", "sweeper: postgresql"},
+		connections(all, func(place network.Place, port network.Port) bool {
+			return network.Egress(policies, place, all["postgresql"], port) && network.Ingress(policies, place, all["postgresql"], port)
+		}))
+	require.False(t, network.Egress(policies, all["broker"], all["other db"], ports["postgresql"]))
+	require.False(t, network.Egress(policies, all["postgresql"], all["internet"], ports["https"]))
+}
+
+func TestAProxyInTheSchemaJobGetsTheExtraEgress(t *testing.T) {
+	t.Parallel()
+	objects := renderYAML(t, "{schema: {mode: job}, networkPolicy: {enabled: true, extraEgress: [{ports: [{port: 443, protocol: TCP}]}]}}")
+	policies := manifest.All[*networkingv1.NetworkPolicy](objects)
+	all := places(objects)
+	for component, open := range map[string]bool{"schema": true, "broker": true, "check": false} {
+		require.Equal(t, open, network.Egress(policies, all[component], all["internet"], ports["https"]), component)
+	}
+}

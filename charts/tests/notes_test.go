@@ -25,9 +25,10 @@ func TestNotesMatchGoldenFiles(t *testing.T) {
 		return helm.Values{Files: []string{filepath.Join(helm.ChartDir, "ci", name+"-values.yaml")}}
 	}
 	for name, values := range map[string]helm.Values{
-		"defaults": {Set: []string{"database.existingSecret=x"}},
-		"trial":    {Set: []string{"database.url=postgres://u:p@queen-pgbouncer:6432/queen"}},
-		"job":      file("job"), "none": file("none"), "spool": file("spool"), "edge": file("edge"),
+		"defaults":       {Set: []string{"database.existingSecret=x"}},
+		"trial-database": file("trial"),
+		"trial":          {Set: []string{"database.url=postgres://u:p@queen-pgbouncer:6432/queen"}},
+		"job":            file("job"), "none": file("none"), "spool": file("spool"), "edge": file("edge"),
 		"monitoring": file("monitoring"), "brokers-only": file("brokers-only"), "full": file("full"),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,6 +68,10 @@ func TestNotesWarn(t *testing.T) {
 		"of tokens":                      {[]string{"database.existingSecret=x", "auth.enabled=true", "auth.existingSecret=y"}, "auth.enabled needs a broker that supports it"},
 		"of encryption":                  {[]string{"database.existingSecret=x", "encryption.existingSecret=y"}, "stores plain text"},
 		"of a spool":                     {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi"}, "does not use the volume"},
+		"of no broker":                   {[]string{"database.existingSecret=x", "broker.replicas=0"}, "No broker applies the schema"},
+		"of a budget that blocks drains": {[]string{"database.existingSecret=x", "broker.pdb.minAvailable=51%"}, "broker.pdb.minAvailable allows no eviction"},
+		"of a foreign global":            {[]string{"database.existingSecret=x", "global.config.mail.host=h"}, "global.config"},
+		"of a route to /internal/":       {[]string{"database.existingSecret=x", "gateway.enabled=true", "gateway.parentRefs[0].name=g", "gateway.matches[0].method=GET"}, "gateway.matches publishes /internal/"},
 		"of plain HTTP":                  {[]string{"database.existingSecret=x", "ingress.enabled=true"}, "has no TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -97,19 +102,25 @@ func TestTheKeyForHintsSurvivesUpgrades(t *testing.T) {
 
 func hintsKey(t *testing.T, server *helm.Server, values helm.Values) []byte {
 	t.Helper()
-	text, err := server.Install(helm.Rendering{Values: values})
-	require.NoError(t, err)
-	_, text, _ = strings.Cut(text, "\nMANIFEST:\n")
-	text, _, _ = strings.Cut(text, "\nNOTES:\n")
-	objects, err := manifest.Parse(text)
-	require.NoError(t, err)
-	for _, secret := range manifest.All[*corev1.Secret](objects) {
+	for _, secret := range manifest.All[*corev1.Secret](install(t, server, values)) {
 		if secret.Name == "queen-hints" {
 			return secret.Data["gossip-key"]
 		}
 	}
 	require.Fail(t, "no secret for hints")
 	return nil
+}
+
+// install returns the objects that Helm would create in the server's cluster.
+func install(t *testing.T, server *helm.Server, values helm.Values) manifest.Objects {
+	t.Helper()
+	text, err := server.Install(helm.Rendering{Values: values})
+	require.NoError(t, err)
+	_, text, _ = strings.Cut(text, "\nMANIFEST:\n")
+	text, _, _ = strings.Cut(text, "\nNOTES:\n")
+	objects, err := manifest.Parse(text)
+	require.NoError(t, err)
+	return objects
 }
 
 func notes(t *testing.T, server *helm.Server, values helm.Values) string {

@@ -12,17 +12,20 @@ import (
 	"k8s.io/pod-security-admission/api"
 	"k8s.io/pod-security-admission/policy"
 
+	"github.com/queenmq/queen/charts/tests/internal/helm"
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// eachPod runs a test on all pods of the matrix.
+// eachPod runs a test on all pods of the matrix that run one of Queen's images.
 func eachPod(t *testing.T, test func(t *testing.T, r rendered, pod manifest.Pod)) {
 	t.Helper()
 	eachRendering(t, func(t *testing.T, r rendered) {
 		pods := r.objects.Pods()
 		require.NotEmpty(t, pods)
 		for _, pod := range pods {
-			test(t, r, pod)
+			if pod.Component() != "postgresql" {
+				test(t, r, pod)
+			}
 		}
 	})
 }
@@ -33,9 +36,11 @@ func TestPodsPassTheRestrictedSecurityStandard(t *testing.T) {
 	evaluator, err := policy.NewEvaluator(policy.DefaultChecks(), nil)
 	require.NoError(t, err)
 	restricted := api.LevelVersion{Level: api.LevelRestricted, Version: api.LatestVersion()}
-	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
-		for _, result := range evaluator.EvaluatePod(restricted, &pod.Meta, &pod.Spec) {
-			require.True(t, result.Allowed, "%s: %s %s", pod.Owner, result.ForbiddenReason, result.ForbiddenDetail)
+	eachRendering(t, func(t *testing.T, r rendered) {
+		for _, pod := range r.objects.Pods() {
+			for _, result := range evaluator.EvaluatePod(restricted, &pod.Meta, &pod.Spec) {
+				require.True(t, result.Allowed, "%s: %s %s", pod.Owner, result.ForbiddenReason, result.ForbiddenDetail)
+			}
 		}
 	})
 }
@@ -83,16 +88,14 @@ func TestPodsUseTheirServiceImage(t *testing.T) {
 	t.Parallel()
 	reference := regexp.MustCompile(`^([a-z0-9.-]+/)?queenmq/queen-(broker|maintainer|sweeper)(:[A-Za-z0-9_][\w.-]*|@sha256:[0-9a-f]{64})$`)
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
-		for i := range pod.Spec.Containers {
-			image := pod.Spec.Containers[i].Image
-			require.Regexp(t, reference, image)
-			require.NotContains(t, image, ":latest")
-			want := pod.Component()
-			if !pod.Service {
-				want = "broker" // The broker's image provides migrate and check.
-			}
-			require.Contains(t, image, "queen-"+want, pod.Owner)
+		image := pod.Spec.Containers[0].Image
+		require.Regexp(t, reference, image)
+		require.NotContains(t, image, ":latest")
+		want := pod.Component()
+		if !pod.Service {
+			want = "broker" // The broker's image provides migrate and check.
 		}
+		require.Contains(t, image, "queen-"+want, pod.Owner)
 	})
 }
 
@@ -232,4 +235,24 @@ func milliseconds(t *testing.T, text string) int64 {
 	_, err := fmt.Sscan(text, &number)
 	require.NoError(t, err)
 	return number
+}
+
+// Helm reads a number as an integer from --set, and as a float from a values file.
+func TestTagsOfDigitsAreKept(t *testing.T) {
+	t.Parallel()
+	objects := renderAny(t, helm.Rendering{Values: helm.Values{
+		YAML: "{image: {tag: 9007199254740991}, sweeper: {image: {tag: 0}}}",
+		Set:  []string{"database.existingSecret=x", "broker.image.tag=202612270415001234"},
+	}})
+	for component, image := range map[string]string{
+		"broker": "broker:202612270415001234", "check": "broker:202612270415001234",
+		"maintainer": "maintainer:9007199254740991", "sweeper": "sweeper:0",
+	} {
+		pod, _ := objects.Pod(component)
+		require.Equal(t, "queenmq/queen-"+image, pod.Spec.Containers[0].Image)
+	}
+	for tag, message := range map[string]string{"9007199254740993": "Put it in quotes", "1.10": "at '/image/tag': got number"} {
+		_, err := helm.Rendering{Values: helm.Values{YAML: "image: {tag: " + tag + "}", Set: []string{"database.existingSecret=x"}}}.Template()
+		require.ErrorContains(t, err, message)
+	}
 }

@@ -185,7 +185,7 @@ func TestAutoscalersHaveTheirTargets(t *testing.T) {
 			require.NotEmpty(t, hpa.Spec.Metrics)
 			require.LessOrEqual(t, *hpa.Spec.MinReplicas, hpa.Spec.MaxReplicas)
 			require.GreaterOrEqual(t, *hpa.Spec.Behavior.ScaleDown.StabilizationWindowSeconds, int32(300), "scaling down ends long polls")
-			require.NotContains(t, hpa.Name, "maintainer", "maintainers must not autoscale, because only one leads")
+			require.NotContains(t, hpa.Name, "maintainer", "maintainers must not autoscale, because they take turns")
 		}
 		for _, pod := range r.objects.Pods() {
 			if pod.Service {
@@ -233,6 +233,10 @@ func TestDeploymentsKeepEveryPodDuringAnUpdate(t *testing.T) {
 	t.Parallel()
 	eachRendering(t, func(t *testing.T, r rendered) {
 		for _, deployment := range manifest.All[*appsv1.Deployment](r.objects) {
+			if strings.HasSuffix(deployment.Name, "-postgresql") {
+				require.Equal(t, appsv1.RecreateDeploymentStrategyType, deployment.Spec.Strategy.Type, "two servers must not share the data")
+				continue
+			}
 			rolling := deployment.Spec.Strategy.RollingUpdate
 			require.Equal(t, "0", rolling.MaxUnavailable.String(), deployment.Name)
 			require.Equal(t, "1", rolling.MaxSurge.String(), deployment.Name)

@@ -16,7 +16,7 @@ import (
 var open = []string{
 	"global", "defaults.podSecurityContext", "defaults.podSecurityContext.seccompProfile", "defaults.securityContext",
 	"defaults.securityContext.capabilities", "broker.autoscaling.behavior", "sweeper.autoscaling.behavior",
-	"monitoring.dashboards.labels",
+	"monitoring.dashboards.labels", "postgresql.podSecurityContext",
 }
 
 // Helm reports all schema errors at once, so one rendering checks every level.
@@ -56,7 +56,7 @@ func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 		}
 		var value any = []any{[]any{true}} // This is neither a scalar, a map nor a list of objects.
 		if _, isList := leaf.Default.([]any); isList {
-			value = "text"
+			value = true
 		}
 		wrong = append(wrong, "/"+strings.Join(leaf.Path, "/"))
 		merge(all, values.Nested(leaf.Path, value))
@@ -71,13 +71,17 @@ func TestWrongTypesAreRejectedForEveryValue(t *testing.T) {
 func TestBadValuesAreRejected(t *testing.T) {
 	t.Parallel()
 	for pair, message := range map[string]string{
-		"broker.replicas=0":                            "at '/broker/replicas': minimum: got 0, want 1",
-		"broker.replicas=-1":                           "at '/broker/replicas': minimum: got -1, want 1",
+		"broker.pdb.minAvailable=101%":                 "at '/broker/pdb/minAvailable'",
+		"broker.replicas=-1":                           "at '/broker/replicas': minimum: got -1, want 0",
+		"image.tag=-1":                                 "at '/image/tag': minimum: got -1, want 0",
+		"enabled=maybe":                                "at '/enabled': got string",
+		"service.trafficDistribution=Near":             "at '/service/trafficDistribution': value must be one of",
+		"broker.lifecycle.onStop.sleep.seconds=1":      "at '/broker/lifecycle': additional properties 'onStop' not allowed",
 		"broker.replicas=two":                          "at '/broker/replicas': got string, want integer",
 		"broker.poolSize=1":                            "at '/broker/poolSize': minimum: got 1, want 2",
 		"broker.keyValuePoolSize=-4":                   "at '/broker/keyValuePoolSize': minimum: got -4",
 		"broker.memory.dedupCacheMiB=0":                "at '/broker/memory/dedupCacheMiB': minimum: got 0, want 1",
-		"broker.memory.dedupCacheMiB=512Mi":            "at '/broker/memory/dedupCacheMiB': got string, want integer",
+		"broker.memory.dedupCacheMiB=512Mi":            "at '/broker/memory/dedupCacheMiB': got string, want null or integer",
 		"broker.shutdown.delaySeconds=-1":              "at '/broker/shutdown/delaySeconds': minimum: got -1, want 0",
 		"broker.shutdown.delaySeconds=301":             "at '/broker/shutdown/delaySeconds': maximum: got 301, want 300",
 		"broker.longPoll.maxParked=-1":                 "at '/broker/longPoll/maxParked': minimum: got -1",

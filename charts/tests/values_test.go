@@ -57,6 +57,7 @@ func TestSchemaHasNoUndocumentedValues(t *testing.T) {
 		for name := range properties {
 			_, common := defaults[name]
 			switch {
+			case len(path) == 0 && name == "enabled": // A default would override a parent's tags.
 			case len(path) == 1 && strings.Contains("global broker maintainer sweeper", path[0]) && common:
 			case strings.HasSuffix(strings.Join(path, "."), "resources"), strings.Contains(strings.Join(path, "."), "probes."),
 				strings.HasSuffix(strings.Join(path, "."), "broker.shutdown"), strings.Contains(strings.Join(path, "."), "secretKeys"):
@@ -106,6 +107,11 @@ var changes = map[string]any{
 	"telemetry.protocol": "grpc", "telemetry.sampler": "always_on", "telemetry.samplerRatio": 0.7, "telemetry.endpoint": "http://changed:4318",
 	"extraObjects":                   []any{map[string]any{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"name": "changed"}}},
 	"schema.job.database.secretKeys": map[string]any{"uri": "changed"}, "tenancy.trustedProxy": false,
+	"schema.job.extraContainers": []any{map[string]any{"name": "changed"}}, "schema.job.initContainers": []any{map[string]any{"name": "changed"}},
+	"schema.job.extraVolumes": []any{map[string]any{"name": "changed"}}, "schema.job.extraVolumeMounts": []any{map[string]any{"name": "changed"}},
+	"schema.job.hostAliases": []any{map[string]any{"ip": "10.9.9.9"}}, "defaults.nativeSidecars": false,
+	"defaults.lifecycle":          map[string]any{"preStop": map[string]any{"sleep": map[string]any{"seconds": 7}}},
+	"postgresql.image.pullPolicy": "Never", "postgresql.volume.size": "77Gi", "service.trafficDistribution": "PreferClose",
 	"monitoring.serviceMonitor.interval": "77s", "monitoring.serviceMonitor.scrapeTimeout": "7s",
 	"monitoring.podMonitor.interval": "77s", "monitoring.podMonitor.scrapeTimeout": "7s",
 }
@@ -114,6 +120,7 @@ var changes = map[string]any{
 // features.
 var contexts = []string{
 	"ci/full-values.yaml", "ci/secret-parts-values.yaml", "ci/minimal-values.yaml", "ci/parts-values.yaml", "ci/single-values.yaml", "ci/edge-values.yaml", "ci/monitoring-values.yaml",
+	"ci/trial-values.yaml", "examples/database-proxy.yaml",
 }
 
 // Changing any value must change either the rendered objects or the rendering error.
@@ -152,7 +159,7 @@ func shows(t *testing.T, context, overlay string) bool {
 	return withoutKey(before) != withoutKey(after)
 }
 
-// withoutKey removes the generated key, which differs in every rendering.
+// withoutKey removes the generated secrets, which differ in every rendering.
 func withoutKey(text string) string {
 	return generatedKey.ReplaceAllString(text, "")
 }

@@ -13,9 +13,6 @@ ingress:
   timeoutSeconds: 150
   hosts:
     - host: queen.example.com
-      paths:
-        - path: /
-          pathType: Prefix
   tls:
     - secretName: queen-tls
       hosts: [queen.example.com]

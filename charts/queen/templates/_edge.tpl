@@ -22,7 +22,7 @@ alb.ingress.kubernetes.io/load-balancer-attributes: idle_timeout.timeout_seconds
 
 {{/*
 The paths that an Ingress or a route publishes by default: all but /internal/. An Ingress cannot
-exclude a path, so they are listed. / and /assets are for the dashboard. Some versions of
+exclude a path, so they are listed. The last three are for the dashboard. Some versions of
 ingress-nginx reject a dot in an Exact or Prefix path.
 */}}
 {{- define "queen.publicPaths" -}}
@@ -34,6 +34,7 @@ ingress-nginx reject a dot in an Exact or Prefix path.
 - {path: /metrics, pathType: Prefix}
 - {path: /openapi.yaml, pathType: ImplementationSpecific}
 - {path: /assets, pathType: Prefix}
+- {path: /favicon.ico, pathType: ImplementationSpecific}
 - {path: /, pathType: Exact}
 {{- end -}}
 

@@ -6,7 +6,7 @@ form that is meant for another chart. That must not fail the release.
 {{- define "queen.global" -}}
 {{- $strings := list "labels" "annotations" "podLabels" "podAnnotations" "nodeSelector" -}}
 {{- $forms := dict
-  "map" (concat $strings (list "affinity" "podSecurityContext" "securityContext" "probes" "shutdown" "strategy" "config" "dnsConfig"))
+  "map" (concat $strings (list "affinity" "podSecurityContext" "securityContext" "probes" "shutdown" "strategy" "config" "dnsConfig" "lifecycle"))
   "objects" (list "tolerations" "topologySpreadConstraints" "extraEnv" "extraEnvFrom" "extraVolumes" "extraVolumeMounts" "extraContainers" "initContainers" "hostAliases")
   "string" (list "priorityClassName")
   "number" (list "terminationGracePeriodSeconds" "databaseWaitSeconds" "goMemoryPercent" "revisionHistoryLimit" "minReadySeconds") -}}
@@ -48,6 +48,7 @@ form that is meant for another chart. That must not fail the release.
   "config" "^[A-Z][A-Z0-9_]*$"
   "affinity" "^(node|pod|podAnti)Affinity$"
   "dnsConfig" "^(nameservers|searches|options)$"
+  "lifecycle" "^(postStart|preStop|stopSignal)$"
   "shutdown" "^(timeout|margin)Seconds$"
   "strategy" "^(type|rollingUpdate)$"
   "probes" "^(startup|readiness|liveness)$"
@@ -63,6 +64,25 @@ true
 {{- range keys $entry }}{{ if not (regexMatch "(Seconds|Threshold)$" .) }}true{{ end }}{{ end -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+Removes from a service's settings, in place, the variables of global that would conflict with
+others. A parent may set LOG_LEVEL for all of its charts, which is no reason to fail.
+*/}}
+{{- define "queen.global.dropVariables" -}}
+{{- $taken := include "queen.variables.taken" . | fromJsonArray -}}
+{{- $defaults := .root.Values.defaults -}}
+{{- $own := get .root.Values .name -}}
+{{- range $taken -}}
+{{- if not (has . (keys ($defaults.config | default dict) ($own.config | default dict))) }}{{ $_ := unset ($.set.config | default dict) . }}{{ end -}}
+{{- end -}}
+{{- if not (or $defaults.extraEnv $own.extraEnv) -}}
+{{- $taken = concat $taken (keys (.set.config | default dict)) -}}
+{{- $kept := list -}}
+{{- range .set.extraEnv }}{{ if not (has .name $taken) }}{{ $kept = append $kept . }}{{ end }}{{ end -}}
+{{- $_ := set .set "extraEnv" $kept -}}
 {{- end -}}
 {{- end -}}
 

@@ -239,11 +239,8 @@ LOG_LEVEL: logging.level
 QUEEN_LOG_JSON: logging.json
 {{- end -}}
 
-{{- define "queen.guard.variables" -}}
-{{- $instead := include "queen.variables.chart" . | fromYaml -}}
-{{- range $name, $value := include "queen.variables.service" . | fromYaml -}}
-{{- $_ := set $instead $name (printf "%s.%s" $.name $value) -}}
-{{- end -}}
+{{/* The variables of a service that config and extraEnv may not set, as JSON. */}}
+{{- define "queen.variables.taken" -}}
 {{- $bare := deepCopy .set -}}
 {{- $_ := set $bare "config" dict -}}
 {{- $_ := set $bare "extraEnv" list -}}
@@ -251,6 +248,15 @@ QUEEN_LOG_JSON: logging.json
 {{- range include "queen.env" (dict "root" .root "name" .name "set" $bare) | fromYamlArray -}}
 {{- $taken = append $taken .name -}}
 {{- end -}}
+{{- toJson $taken -}}
+{{- end -}}
+
+{{- define "queen.guard.variables" -}}
+{{- $instead := include "queen.variables.chart" . | fromYaml -}}
+{{- range $name, $value := include "queen.variables.service" . | fromYaml -}}
+{{- $_ := set $instead $name (printf "%s.%s" $.name $value) -}}
+{{- end -}}
+{{- $taken := include "queen.variables.taken" . | fromJsonArray -}}
 {{- $given := keys (.set.config | default dict) -}}
 {{- range .set.extraEnv -}}
 {{- if has .name $given -}}

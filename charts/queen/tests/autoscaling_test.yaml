@@ -17,7 +17,7 @@ tests:
     asserts:
       - equal: {path: spec.behavior.scaleDown.stabilizationWindowSeconds, value: 600}
       - equal: {path: spec.behavior.scaleDown.policies, value: [{type: Pods, value: 1, periodSeconds: 120}]}
-  - it: leaves the number of brokers to the autoscaler
+  - it: leaves the number of brokers to the autoscaler when there is no cluster to ask
     template: broker/workload.yaml
     asserts:
       - notExists: {path: spec.replicas}
@@ -68,3 +68,16 @@ tests:
     asserts:
       - equal: {path: spec.scaleTargetRef.name, value: RELEASE-NAME-queen-sweeper}
       - equal: {path: spec.maxReplicas, value: 3}
+  - it: stops all brokers with 0 replicas, whatever the autoscaler's minimum
+    set:
+      broker.replicas: 0
+      broker.autoscaling.minReplicas: 2
+    asserts:
+      - {template: broker/workload.yaml, equal: {path: spec.replicas, value: 0}}
+      - {template: broker/hpa.yaml, hasDocuments: {count: 0}}
+  - it: stops all sweepers with 0 replicas
+    set:
+      sweeper: {replicas: 0, autoscaling: {enabled: true}}
+    asserts:
+      - {template: sweeper/deployment.yaml, equal: {path: spec.replicas, value: 0}}
+      - {template: sweeper/hpa.yaml, hasDocuments: {count: 0}}

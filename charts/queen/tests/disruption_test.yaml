@@ -40,3 +40,16 @@ tests:
       broker.pdb.maxUnavailable: 0
     asserts:
       - failedTemplate: {errorPattern: "/broker/pdb/maxUnavailable"}
+  - it: replaces maxUnavailable with minAvailable
+    template: broker/pdb.yaml
+    set:
+      broker.pdb.minAvailable: 50%
+    asserts:
+      - equal: {path: spec.minAvailable, value: 50%}
+      - notExists: {path: spec.maxUnavailable}
+  - it: accepts a minAvailable of 0, also for a single pod
+    template: broker/pdb.yaml
+    set:
+      broker: {replicas: 1, pdb: {minAvailable: 0}}
+    asserts:
+      - equal: {path: spec.minAvailable, value: 0}

@@ -57,3 +57,25 @@ tests:
       ingress: {enabled: true, timeoutSeconds: 60}
     asserts:
       - failedTemplate: {errorPattern: "ingress.timeoutSeconds to more than 60"}
+  - it: limits bodies to the size that follows from the memory limit
+    template: broker/ingress.yaml
+    set:
+      ingress.enabled: true
+      broker.resources.limits.memory: 256Mi
+    asserts:
+      - equal: {path: "metadata.annotations['nginx.ingress.kubernetes.io/proxy-body-size']", value: 16m}
+  - it: uses only the paths that are given
+    set:
+      ingress: {enabled: true, hosts: [{host: a.example.com, paths: [{path: /, pathType: Prefix}]}]}
+      gateway: {enabled: true, parentRefs: [{name: public}], matches: [{path: {type: PathPrefix, value: /}}]}
+    asserts:
+      - {template: broker/ingress.yaml, lengthEqual: {path: "spec.rules[0].http.paths", count: 1}}
+      - {template: broker/ingress.yaml, isSubset: {path: "spec.rules[0].http.paths[0]", content: {path: /, pathType: Prefix}}}
+      - {template: broker/httproute.yaml, lengthEqual: {path: spec.rules, count: 1}}
+      - {template: broker/httproute.yaml, equal: {path: "spec.rules[0].matches", value: [{path: {type: PathPrefix, value: /}}]}}
+  - it: sets the traffic distribution
+    template: broker/service.yaml
+    set:
+      service.trafficDistribution: PreferClose
+    asserts:
+      - equal: {path: spec.trafficDistribution, value: PreferClose}

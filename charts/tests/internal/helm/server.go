@@ -54,7 +54,7 @@ func (s *Server) Install(r Rendering) (string, error) {
 // kinds lists the kinds and their resource names by group and version.
 var kinds = map[string]map[string]string{
 	"v1": {"Pod": "pods", "Service": "services", "Secret": "secrets", "ConfigMap": "configmaps",
-		"ServiceAccount": "serviceaccounts", "Namespace": "namespaces"},
+		"ServiceAccount": "serviceaccounts", "PersistentVolumeClaim": "persistentvolumeclaims", "Namespace": "namespaces"},
 	"apps/v1":              {"Deployment": "deployments", "StatefulSet": "statefulsets"},
 	"batch/v1":             {"Job": "jobs"},
 	"autoscaling/v2":       {"HorizontalPodAutoscaler": "horizontalpodautoscalers"},
