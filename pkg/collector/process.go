@@ -1,13 +1,9 @@
 package collector
 
 import (
-	"bytes"
 	"math"
-	"os"
 	"runtime"
 	"runtime/metrics"
-	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/queenmq/queen/pkg/store"
@@ -40,15 +36,6 @@ func (p *process) sample(f *store.MetricsFlush) {
 	f.System.Uptime = int64(now.Sub(p.began).Seconds())
 	f.Worker.AvgLoopLag, f.Worker.MaxLoopLag = p.schedule()
 	p.at, p.user, p.system = now, user, system
-}
-
-// processorTime returns the CPU time used since the process started.
-func processorTime() (user, system time.Duration) {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0, 0 // unreachable: every platform supports RUSAGE_SELF
-	}
-	return time.Duration(u.Utime.Nano()), time.Duration(u.Stime.Nano())
 }
 
 // share returns part as a fraction of an interval, in hundredths of a percent.
@@ -98,15 +85,11 @@ func since(h *metrics.Float64Histogram, before []uint64) (mean, longest *float64
 	return &sum, &top
 }
 
-// ResidentBytes returns the resident memory of the process. Without /proc, it returns the memory
-// that the Go runtime has obtained from the system.
+// ResidentBytes returns the resident memory of the process. Where the system does not report it, it
+// returns the memory that the Go runtime has obtained from the system.
 func ResidentBytes() int64 {
-	if statm, err := os.ReadFile("/proc/self/statm"); err == nil {
-		if fields := bytes.Fields(statm); len(fields) > 1 {
-			if pages, err := strconv.ParseInt(string(fields[1]), 10, 64); err == nil {
-				return pages * int64(os.Getpagesize())
-			}
-		}
+	if size, ok := residentSet(); ok {
+		return size
 	}
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

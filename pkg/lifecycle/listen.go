@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"syscall"
 )
 
 // Listen opens a TCP listener. Its errors say which variable to change.
@@ -15,11 +14,11 @@ func Listen(ctx context.Context, addr, variable string) (net.Listener, error) {
 	switch {
 	case err == nil:
 		return ln, nil
-	case errors.Is(err, syscall.EADDRINUSE):
+	case errors.Is(err, errPortInUse):
 		return nil, fmt.Errorf("listen on %s: another process uses this port, change %s: %w", addr, variable, err)
-	case errors.Is(err, syscall.EACCES):
+	case errors.Is(err, errPortForbidden):
 		return nil, fmt.Errorf("listen on %s: no permission for this port, change %s: %w", addr, variable, err)
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case errors.Is(err, errForeignAddress):
 		return nil, fmt.Errorf("listen on %s: not an address of this machine, change %s: %w", addr, variable, err)
 	}
 	return nil, fmt.Errorf("listen on %s (%s): %w", addr, variable, err)
