@@ -49,7 +49,8 @@ LDFLAGS := -X github.com/queenmq/queen/pkg/buildinfo.version=$(VERSION) -X githu
 # Omits gRPC's trace pages, which Queen does not serve. That makes a binary a sixth smaller.
 TAGS := grpcnotrace
 
-GOLANGCI := $(BIN)/golangci-lint
+GOLANGCI      := $(BIN)/golangci-lint
+RELEASE_TOOLS := $(addprefix $(BIN)/,actionlint crane nfpm)
 
 # The builders of the images and of the release files are separate modules outside the workspace.
 IMAGE    := deploy/image
@@ -103,6 +104,19 @@ HOST         = $(shell go env GOHOSTOS)/$(shell go env GOHOSTARCH)
 ARCHIVE      = $(abspath $(DIST))/queen_$(DIST_VERSION)_$(subst /,_,$(HOST)).tar.gz
 PACKAGE      = $(BIN)/packager -out '$(DIST)' -version '$(DIST_VERSION)' -created $(SOURCE_DATE_EPOCH) -tags $(TAGS) -ldflags '$(LDFLAGS)'
 
+.PHONY: dist
+dist: $(BIN)/packager $(BIN)/nfpm $(BIN)/helm ## Build the archives, Debian packages, chart and checksums into .bin/dist/ (DIST=, DIST_PLATFORMS=, VERSION=)
+	@$(PACKAGE) -platforms '$(DIST_PLATFORMS)' -nfpm $(BIN)/nfpm -helm $(BIN)/helm $(DIST_PROGRAMS)
+
+.PHONY: build-windows
+build-windows: ## Build the three services for Windows into .bin/windows/
+	@for s in $(filter-out queen,$(SERVICES)); do echo "build $$s"; CGO_ENABLED=0 GOOS=windows \
+		go build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(BIN)/windows/queen-$$s.exe ./services/$$s; done
+
+.PHONY: dist-test
+dist-test: ## Test the builder of the release files, and type-check the programs for Windows and macOS
+	cd $(PACKAGER) && GOWORK=off GOGC=400 $(GO_TEST) -count=1 ./...
+
 .PHONY: archive
 archive: $(BIN)/packager ## Build only the release archive for this machine into .bin/dist/ (DIST=)
 	@$(PACKAGE) -platforms $(HOST) $(DIST_PROGRAMS)
@@ -149,7 +163,7 @@ deploy-test: test-binaries ## Test the dashboards, alerts, runbooks and compose 
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
 	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(DEPLOY_SUITES)
-	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory image-test chart-test
+	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory image-test dist-test chart-test
 
 .PHONY: test-binaries
 test-binaries:
@@ -231,7 +245,8 @@ bench-admin: ## Benchmark management routes and scrapes on 5 million messages (A
 	@go run ./services/tests/cmd/bench -table admin -json .bin/bench-admin.json $(ARGS)
 
 .PHONY: lint
-lint: $(GOLANGCI) ## Run golangci-lint in the pinned version, including go vet and the import rules
+lint: $(GOLANGCI) $(BIN)/actionlint ## Run golangci-lint, including go vet and the import rules, and actionlint
+	$(BIN)/actionlint .github/workflows/*.yml
 	GOGC=400 GOMEMLIMIT=3GiB $(GOLANGCI) run $(PACKAGES)
 	for m in $(BUILDERS); do (cd $$m && GOWORK=off $(GOLANGCI) run --config $(CURDIR)/.golangci.yml ./...); done
 
@@ -271,6 +286,10 @@ $(BIN)/packager: $(wildcard $(PACKAGER)/*.go) $(PACKAGER)/go.mod
 $(GOLANGCI): .tools/go.mod .tools/go.sum
 	@mkdir -p $(BIN)
 	cd .tools && tool=$$(GOWORK=off go tool -n golangci-lint) && install -m 755 "$$tool" $@
+
+$(RELEASE_TOOLS): .tools/release/go.mod .tools/release/go.sum
+	@mkdir -p $(BIN)
+	cd .tools/release && tool=$$(GOWORK=off go tool -n $(@F)) && install -m 755 "$$tool" $@
 
 # Helm, helm-unittest and helm-docs share a module, so that the Kubernetes libraries are compiled
 # once for all three. Helm's default Kubernetes version is set by the linker.

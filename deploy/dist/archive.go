@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path"
 	"path/filepath"
@@ -42,6 +43,32 @@ func writeArchive(target, folder string, created time.Time, files []file) error 
 		return err
 	}
 	return os.WriteFile(target, out.Bytes(), 0o644)
+}
+
+// readArchive returns the files of a .tar.gz.
+func readArchive(source string) ([]file, error) {
+	packed, err := os.ReadFile(source)
+	if err != nil {
+		return nil, err
+	}
+	unzipped, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return nil, err
+	}
+	var files []file
+	for archive := tar.NewReader(unzipped); ; {
+		header, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			return files, nil
+		} else if err != nil {
+			return nil, err
+		}
+		data, err := io.ReadAll(archive)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{header.Name, header.Mode, data})
+	}
 }
 
 // writeChecksums writes SHA256SUMS in the format of sha256sum. It covers the release files of

@@ -104,6 +104,11 @@ func run(ctx context.Context, o options) error {
 			return fmt.Errorf("%s/%s: %w", p.os, p.arch, err)
 		}
 	}
+	if o.helm != "" {
+		if err := writeChart(ctx, o); err != nil {
+			return fmt.Errorf("chart: %w", err)
+		}
+	}
 	return writeChecksums(o.out)
 }
 
@@ -111,7 +116,7 @@ func run(ctx context.Context, o options) error {
 func buildPlatform(ctx context.Context, o options, p platform) error {
 	name := fmt.Sprintf("queen_%s_%s_%s", o.version, p.os, p.arch)
 	fmt.Println("build " + name)
-	var files []file
+	var programs []file
 	bin, err := os.MkdirTemp("", "queen-dist-")
 	if err != nil {
 		return err
@@ -128,13 +133,18 @@ func buildPlatform(ctx context.Context, o options, p platform) error {
 		if err != nil {
 			return err
 		}
-		files = append(files, file{prog.name, 0o755, data})
+		programs = append(programs, file{prog.name, 0o755, data})
 	}
 	docs, err := documents(ctx, o, p)
 	if err != nil {
 		return err
 	}
-	return writeArchive(filepath.Join(o.out, name+".tar.gz"), name, o.created, append(files, docs...))
+	if o.nfpm != "" && p.os == "linux" {
+		if err := writeDebian(ctx, o, p.arch, programs, docs); err != nil {
+			return err
+		}
+	}
+	return writeArchive(filepath.Join(o.out, name+".tar.gz"), name, o.created, slices.Concat(programs, docs))
 }
 
 // documents returns the text files that accompany the programs.

@@ -1,0 +1,94 @@
+# Publishes a release when a version tag is pushed. docs/releasing.md describes the steps.
+name: release
+
+on:
+  push:
+    tags:
+      - v[0-9]+.[0-9]+.[0-9]+
+      - v[0-9]+.[0-9]+.[0-9]+-*
+
+permissions: {}
+
+concurrency: release-${{ github.ref }}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility test builds the last release
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.work
+          cache: false
+      - run: .ci/run
+      - run: make build-windows
+
+  publish:
+    needs: check
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: write # the release and the tag of the Go module
+      packages: write # the chart
+    env:
+      TAG: ${{ github.ref_name }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.work
+          cache: false
+
+      - name: Build everything before anything is published
+        run: make dist image "$PWD/.bin/crane" VERSION="$TAG" IMAGE_VERSION="${TAG#v}"
+
+      # The chart names its images without a registry, which means Docker Hub.
+      - name: Publish the images
+        env:
+          DOCKERHUB_USERNAME: ${{ secrets.DOCKERHUB_USERNAME }}
+          DOCKERHUB_TOKEN: ${{ secrets.DOCKERHUB_TOKEN }}
+        run: |
+          .bin/crane auth login index.docker.io --username "$DOCKERHUB_USERNAME" --password-stdin <<<"$DOCKERHUB_TOKEN"
+          for layout in .bin/images/*/; do
+            .bin/crane push "$layout" "docker.io/queenmq/$(basename "$layout"):${TAG#v}"
+          done
+
+      - name: Publish the chart
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          .bin/helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          .bin/helm push ".bin/dist/queen-${TAG#v}.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+
+      # Go finds the versions of a module in a subfolder under tags with that folder as their prefix.
+      # The tag exists already if this job is repeated.
+      - name: Tag the module for go install
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          commit=$(git rev-parse HEAD)
+          tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/tags/services/queen/$TAG" --jq .object.sha) || tagged=
+          if [ "$tagged" != "$commit" ]; then
+            gh api "repos/$GITHUB_REPOSITORY/git/refs" -f ref="refs/tags/services/queen/$TAG" -f sha="$commit"
+          fi
+
+      - name: Publish the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          prerelease=false
+          if [[ $TAG == *-* ]]; then prerelease=true; fi
+          gh release create "$TAG" .bin/dist/* --verify-tag --prerelease="$prerelease" --title "Queen ${TAG#v}" \
+            --notes "The [changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$TAG/CHANGELOG.md) lists the changes."
