@@ -55,6 +55,9 @@ func (c *cycle) all(ctx context.Context) error {
 	if err := c.makePlan(ctx); err != nil {
 		return err
 	}
+	if err := c.tolerate(ctx, c.recordLeader(ctx)); err != nil {
+		return err
+	}
 	if err := c.tolerate(ctx, c.scheduleEviction(ctx)); err != nil {
 		return err
 	}

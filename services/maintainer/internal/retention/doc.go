@@ -1,5 +1,5 @@
 // Package retention deletes data according to each queue's retention options. Any number of
-// replicas can run it; an advisory lock elects one leader per cycle.
+// replicas can run it. They take turns: whichever holds an advisory lock leads that one cycle.
 //
 // # Cycle
 //
@@ -97,6 +97,9 @@
 // Eviction-only runs are included in the next cycle's line. Errors of cycles and of the lock
 // release are logged at most once per ErrorLogInterval. Errors of the metrics purge do not fail the
 // cycle and are logged at most once per PurgeLogInterval. Metrics and spans are per phase. The
-// gauges of due work have no value on a replica that is not the leader, or whose cycle ended early;
-// the time since the last success is always exported.
+// gauges of due work have no value on a replica whose last cycle was skipped or ended early; the
+// time since the last success is always exported.
+//
+// The leader gauge is 1 on the replica that leads the current cycle or led the latest one. Each
+// leader records itself in the database, and a scrape of an earlier leader reads that record.
 package retention

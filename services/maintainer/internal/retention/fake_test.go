@@ -60,6 +60,7 @@ type database struct {
 	mu     sync.Mutex // protects the fields below
 	queues []*fakeQueue
 	holder *fakeSession // holds the advisory lock
+	leader uuid.UUID    // led the latest cycle
 	opened int
 	down   error // returned by attempts to connect
 
@@ -114,6 +115,12 @@ func (d *database) open(context.Context) (session, error) {
 	}
 	d.opened++
 	return &fakeSession{db: d}, nil
+}
+
+func (d *database) ledLatest(_ context.Context, replica uuid.UUID) (bool, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.down == nil && d.leader == replica, d.down
 }
 
 func (d *database) locked() bool {
@@ -183,6 +190,13 @@ func (s *fakeSession) OthersAtWork(ctx context.Context) (bool, error) {
 	s.db.mu.Lock()
 	defer s.db.mu.Unlock()
 	return s.db.others != nil && s.db.others(time.Now()), nil
+}
+
+func (s *fakeSession) RecordLeader(_ context.Context, replica uuid.UUID) error {
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.db.leader = replica
+	return nil
 }
 
 func (s *fakeSession) TryLock(ctx context.Context) (bool, error) {
@@ -569,7 +583,7 @@ func bubble(t *testing.T, cfg Config, test func(t *testing.T, b *fixture)) {
 
 func newReplica(t *testing.T, cfg Config, db *database, log *slog.Logger) *Retention {
 	t.Helper()
-	r, err := newRetention(cfg, Deps{Log: log, Meter: noop.Meter{}}, db.open)
+	r, err := newRetention(cfg, Deps{Log: log, Meter: noop.Meter{}}, db.open, db.ledLatest)
 	require.NoError(t, err)
 	return r
 }

@@ -88,6 +88,15 @@ func (l *leader) lead(ctx context.Context, work func(context.Context) error) err
 	return nil
 }
 
+// recordLeader stores that this replica leads, so that the previous leader's gauge drops to 0. A
+// single cycle is not recorded, because its process exports no metrics.
+func (l *leader) recordLeader(ctx context.Context) error {
+	if l.single {
+		return nil
+	}
+	return l.session.RecordLeader(ctx, l.replica)
+}
+
 // lost reports whether the session, and therefore the lock, is gone.
 func (l *leader) lost() bool { return l.session == nil || l.session.Closed() }
 

@@ -22,17 +22,23 @@ type metrics struct {
 	phases, durations                   metric.Float64Histogram
 
 	// The gauges read these values.
-	leading   atomic.Int64
-	held      atomic.Int64 // unknown unless this replica is the leader
+	led       atomic.Bool  // this replica got the lock at its last attempt
+	held      atomic.Int64 // unknown unless led is set
 	oldest    atomic.Int64 // nanoseconds, or unknown
 	succeeded atomic.Int64 // last success, in Unix nanoseconds
+
+	// ledLatest reads from the database whether no other replica has led a cycle since this one did.
+	ledLatest func(context.Context) (bool, error)
 }
+
+// leaderCheckTimeout limits how long a scrape waits for the database.
+const leaderCheckTimeout = 500 * time.Millisecond
 
 // unknown marks a gauge that has no value.
 const unknown = -1
 
-func newMetrics(meter metric.Meter) (*metrics, error) {
-	m := &metrics{}
+func newMetrics(meter metric.Meter, ledLatest func(context.Context) (bool, error)) (*metrics, error) {
+	m := &metrics{ledLatest: ledLatest}
 	m.leads(false)
 	m.succeeded.Store(time.Now().UnixNano()) // count from startup, so that cycles that never succeed are visible
 	var errs []error
@@ -89,13 +95,13 @@ func buckets() metric.HistogramOption {
 
 func (m *metrics) gauges(meter metric.Meter) error {
 	_, err1 := meter.Int64ObservableGauge("queen.retention.leader",
-		metric.WithDescription("1 while the last cycle was this replica's own, 0 while another had the lock or the cycle was aborted."),
-		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(m.leading.Load())
+		metric.WithDescription("1 on the replica that leads the current cycle or led the latest one, 0 on all others. Replicas take turns."),
+		metric.WithInt64Callback(func(ctx context.Context, o metric.Int64Observer) error {
+			o.Observe(m.leader(ctx))
 			return nil
 		}))
 	_, err2 := meter.Int64ObservableGauge("queen.retention.held_lanes",
-		metric.WithDescription("Partitions that are due and held by a slow group; none while this replica does not lead."),
+		metric.WithDescription("Partitions that are due and held by a slow group; none if this replica skipped or aborted its last cycle."),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			if n := m.held.Load(); n != unknown {
 				o.Observe(n)
@@ -103,7 +109,7 @@ func (m *metrics) gauges(meter metric.Meter) error {
 			return nil
 		}))
 	_, err3 := meter.Float64ObservableGauge("queen.retention.oldest_due", metric.WithUnit("s"),
-		metric.WithDescription("For how long the oldest segment has been due, held ones included; none while this replica does not lead."),
+		metric.WithDescription("For how long the oldest segment has been due, held ones included; none if this replica skipped or aborted its last cycle."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			if n := m.oldest.Load(); n != unknown {
 				o.Observe(float64(n) / 1e9)
@@ -119,14 +125,28 @@ func (m *metrics) gauges(meter metric.Meter) error {
 	return errors.Join(err1, err2, err3, err4)
 }
 
+// leader returns the value of the leader gauge. The lock is free between cycles, so several
+// replicas can each have got it at their last attempt, and only the database knows which was the
+// latest. If the database does not respond, the replica reports its own last attempt.
+func (m *metrics) leader(ctx context.Context) int64 {
+	if !m.led.Load() {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderCheckTimeout)
+	defer cancel()
+	if latest, err := m.ledLatest(ctx); err == nil && !latest {
+		return 0
+	}
+	return 1
+}
+
 // leads records whether this replica took the lock and kept it for the whole cycle. Otherwise it
 // clears the gauges of due work, which only the leader knows.
 func (m *metrics) leads(got bool) {
+	m.led.Store(got)
 	if got {
-		m.leading.Store(1)
 		return
 	}
-	m.leading.Store(0)
 	m.held.Store(unknown)
 	m.oldest.Store(unknown)
 }

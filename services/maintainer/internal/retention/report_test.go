@@ -157,7 +157,7 @@ func TestMetricsOfACycle(t *testing.T) {
 	bubble(t, Config{Cleanup: true}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
 		log, _ := logtest.NewRecorder()
-		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open)
+		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		require.NoError(t, err)
 		_, partitions := b.busy()
 		l := r.newLeader()
@@ -226,10 +226,36 @@ func TestMetricsOfACycle(t *testing.T) {
 	})
 }
 
+func TestLeaderGaugeDropsWhenAnotherReplicaLeads(t *testing.T) {
+	bubble(t, Config{}, func(t *testing.T, b *fixture) {
+		reader := sdkmetric.NewManualReader()
+		log, _ := logtest.NewRecorder()
+		r, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
+		require.NoError(t, err)
+		other, err := newRetention(b.cfg, Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t")}, b.db.open, b.db.ledLatest)
+		require.NoError(t, err)
+		gauge := func() float64 { return series(t, reader)["queen.retention.leader"] }
+
+		_, err = r.newLeader().cycle(t.Context())
+		require.NoError(t, err)
+		_, err = other.Once(t.Context())
+		require.NoError(t, err)
+		require.EqualValues(t, 1, gauge(), "run-once does not count")
+
+		_, err = other.newLeader().cycle(t.Context())
+		require.NoError(t, err)
+		require.Zero(t, gauge())
+		require.Contains(t, series(t, reader), "queen.retention.oldest_due", "alerts need it between this replica's cycles")
+
+		b.db.down = errLost
+		require.EqualValues(t, 1, gauge(), "without the database, the replica's own last attempt counts")
+	})
+}
+
 func TestSeriesExistFromTheStart(t *testing.T) {
 	bubble(t, Config{}, func(t *testing.T, b *fixture) {
 		reader := sdkmetric.NewManualReader()
-		_, err := newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open)
+		_, err := newRetention(b.cfg, Deps{Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("t")}, b.db.open, b.db.ledLatest)
 		require.NoError(t, err)
 		time.Sleep(time.Minute)
 		got := series(t, reader)
@@ -259,7 +285,7 @@ func TestSpansOfACycle(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
-		r, err := newRetention(b.cfg, deps, b.db.open)
+		r, err := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
 		require.NoError(t, err)
 		b.db.hook = func(call string) error { return map[bool]error{true: errLost}[call == "Position"] }
 		_, err = r.Once(t.Context())
@@ -284,7 +310,7 @@ func TestAStepIsASpanThatNamesItsPartition(t *testing.T) {
 		spans := tracetest.NewSpanRecorder()
 		log, _ := logtest.NewRecorder()
 		deps := Deps{Log: log, Meter: sdkmetric.NewMeterProvider().Meter("t"), Tracers: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))}
-		r, err := newRetention(b.cfg, deps, b.db.open)
+		r, err := newRetention(b.cfg, deps, b.db.open, b.db.ledLatest)
 		require.NoError(t, err)
 		_, err = r.Once(t.Context())
 		require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/google/uuid"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
@@ -27,6 +28,7 @@ type Deps struct {
 // advisory lock serializes their work.
 type Retention struct {
 	cfg     Config
+	replica uuid.UUID // identifies this process as the leader of a cycle
 	open    opener
 	log     *slog.Logger
 	metrics *metrics
@@ -35,11 +37,12 @@ type Retention struct {
 
 // New returns a Retention. It does not connect to the database.
 func New(cfg Config, deps Deps) (*Retention, error) {
-	return newRetention(cfg, deps, sessions(deps.Store))
+	return newRetention(cfg, deps, sessions(deps.Store), deps.Store.LedLatestCycle)
 }
 
-func newRetention(cfg Config, deps Deps, open opener) (*Retention, error) {
-	m, err := newMetrics(deps.Meter)
+func newRetention(cfg Config, deps Deps, open opener, led leaderCheck) (*Retention, error) {
+	replica := uuid.New()
+	m, err := newMetrics(deps.Meter, func(ctx context.Context) (bool, error) { return led(ctx, replica) })
 	if err != nil {
 		return nil, fmt.Errorf("create retention metrics: %w", err)
 	}
@@ -47,7 +50,7 @@ func newRetention(cfg Config, deps Deps, open opener) (*Retention, error) {
 		deps.Tracers = noop.NewTracerProvider()
 	}
 	return &Retention{
-		cfg: cfg.withDefaults(), open: open, log: deps.Log, metrics: m,
+		cfg: cfg.withDefaults(), replica: replica, open: open, log: deps.Log, metrics: m,
 		tracer: deps.Tracers.Tracer(traceScope),
 	}, nil
 }

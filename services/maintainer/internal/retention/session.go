@@ -16,6 +16,7 @@ type session interface {
 	Closed() bool
 	TryLock(ctx context.Context) (bool, error)
 	Unlock(ctx context.Context) error
+	RecordLeader(ctx context.Context, replica uuid.UUID) error
 	SetLockWait(ctx context.Context, wait time.Duration) error
 	OthersAtWork(ctx context.Context) (bool, error)
 
@@ -42,6 +43,9 @@ type session interface {
 
 // opener opens a session.
 type opener func(ctx context.Context) (session, error)
+
+// leaderCheck reports whether a replica led the latest cycle; see store.Store.LedLatestCycle.
+type leaderCheck func(ctx context.Context, replica uuid.UUID) (bool, error)
 
 func sessions(s *store.Store) opener {
 	return func(ctx context.Context) (session, error) {
