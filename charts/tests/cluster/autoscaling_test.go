@@ -73,18 +73,15 @@ func (r *release) requireBrokers(t *testing.T, want int32) {
 	r.logf(t, "that took %.0f s", time.Since(began).Seconds())
 }
 
-// minBrokers is the autoscaler's minimum number of brokers.
+// minBrokers is the default number of brokers, and the autoscaler's minimum.
 const minBrokers = 2
 
-// requireMinBrokers waits for the autoscaler to reach its minimum. An autoscaled Deployment
-// starts with one pod.
-func (r *release) requireMinBrokers(t *testing.T) {
+// requireUpgradeKeepsScale requires that an upgrade leaves the number of autoscaled brokers alone.
+// The default autoscaler waits for minutes before it scales down.
+func (r *release) requireUpgradeKeepsScale(t *testing.T) {
 	t.Helper()
-	r.eventually(t, 2*time.Minute, fmt.Sprintf("the autoscaler has started %d brokers", minBrokers), func() string {
-		if n := len(r.names(t, broker)); n < minBrokers {
-			return fmt.Sprintf("%d brokers", n)
-		}
-		return ""
-	})
-	r.requireHealthy(t)
+	const scaledTo = minBrokers + 1
+	r.kube(t, "scale", "deployment", r.objectName(broker), fmt.Sprintf("--replicas=%d", scaledTo))
+	r.upgrade(t, "broker.autoscaling.enabled=true")
+	require.Len(t, r.names(t, broker), scaledTo)
 }

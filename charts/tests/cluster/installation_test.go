@@ -24,19 +24,22 @@ func TestClusterRequirements(t *testing.T) {
 	requireCluster(t)
 }
 
-// TestChart follows one installation from install to uninstall. The steps depend on each other, so
-// the test stops at the first failure.
+// TestChart tries three short-lived installations, and then follows one from install to uninstall.
+// Steps depend on earlier ones, so the test stops at the first failure.
 func TestChart(t *testing.T) {
 	t.Parallel()
 	c := requireCluster(t)
 	c.makeNamespace(t)
-	queen := &release{cluster: c, name: "queen", database: []string{"database.existingSecret=" + secretOf(mainDatabase, owner)}}
+	queen := c.newRelease("queen", "database.existingSecret="+secretOf(mainDatabase, owner))
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
 	}{
 		{"images", c.loadImages},
+		{"trial database", func(t *testing.T) { testTrial(t, c) }},
+		{"dependency of another chart", func(t *testing.T) { testDependency(t, c) }},
 		{"PostgreSQL", c.startPostgres},
+		{"database proxy as a sidecar", func(t *testing.T) { testProxy(t, c) }},
 		{"install", func(t *testing.T) { testInstall(t, queen) }},
 		{"rolling restart under load", func(t *testing.T) { testRollingRestart(t, queen) }},
 		{"pods deleted and evicted under load", func(t *testing.T) { testDisruptions(t, queen) }},
@@ -70,7 +73,7 @@ func (c *cluster) makeNamespace(t *testing.T) {
 }
 
 func testInstall(t *testing.T, r *release) {
-	r.install(t)
+	r.install(t, minBrokers)
 	r.requireRestricted(t)
 	r.requireOneMesh(t)
 	r.test(t)

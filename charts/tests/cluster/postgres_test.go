@@ -21,9 +21,10 @@ const (
 
 	mainDatabase  = "queen"
 	freshDatabase = "fresh"
+	proxyDatabase = "proxied"
 )
 
-// startPostgres starts a server with two databases, a role that owns them, and one that
+// startPostgres starts a server with three databases, a role that owns them, and one that
 // owns nothing and may create nothing.
 func (c *cluster) startPostgres(t *testing.T) {
 	t.Helper()
@@ -32,7 +33,7 @@ func (c *cluster) startPostgres(t *testing.T) {
 	version := c.sql(t, "postgres", "SHOW server_version")
 	c.logf(t, "PostgreSQL %s is ready", version)
 	c.sql(t, "postgres", fmt.Sprintf("CREATE ROLE %q LOGIN PASSWORD 'owner'; CREATE ROLE %q LOGIN PASSWORD 'runtime'", owner, runtime))
-	for _, database := range []string{mainDatabase, freshDatabase} {
+	for _, database := range []string{mainDatabase, freshDatabase, proxyDatabase} {
 		c.sql(t, "postgres", fmt.Sprintf("CREATE DATABASE %s OWNER %q", database, owner))
 		for role, password := range map[string]string{owner: "owner", runtime: "runtime"} {
 			c.databaseSecret(t, database, role, password)

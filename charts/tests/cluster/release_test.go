@@ -26,8 +26,17 @@ const (
 type release struct {
 	*cluster
 	name string
+	// chart is the chart's folder. If it is a parent's, prefix is the path of Queen's values in it.
+	chart, prefix string
+	// files are the values files.
+	files []string
 	// database holds the values for the database connection and the schema mode.
 	database []string
+}
+
+// newRelease returns a release of the chart with testdata/values.yaml.
+func (c *cluster) newRelease(name string, database ...string) *release {
+	return &release{cluster: c, name: name, chart: chartDir, files: []string{"testdata/values.yaml"}, database: database}
 }
 
 // runHelm runs helm with this release's settings.
@@ -40,26 +49,33 @@ func (r *release) runHelm(t *testing.T, args ...string) string {
 
 // values returns the arguments for an installation or upgrade.
 func (r *release) values(set []string) []string {
-	args := []string{"--values", "testdata/values.yaml", "--wait", "--timeout", timeout.String(), "--set", "image.tag=" + r.tag}
-	if r.registry != "" {
-		args = append(args, "--set", "image.registry="+r.registry)
+	args := []string{"--wait", "--timeout", timeout.String()}
+	for _, file := range r.files {
+		args = append(args, "--values", file)
 	}
-	for _, pair := range slices.Concat(r.database, set) {
-		args = append(args, "--set", pair)
+	images := []string{"image.tag=" + r.tag}
+	if r.registry != "" {
+		images = append(images, "image.registry="+r.registry)
+	}
+	for _, pair := range slices.Concat(images, r.database, set) {
+		args = append(args, "--set", r.prefix+pair)
 	}
 	return args
 }
 
-func (r *release) install(t *testing.T, set ...string) {
+// install requires that the given number of brokers is ready as soon as Helm returns.
+func (r *release) install(t *testing.T, brokers int, set ...string) {
 	t.Helper()
-	r.runHelm(t, append([]string{"install", r.name, chartDir}, r.values(set)...)...)
+	r.runHelm(t, append([]string{"install", r.name, r.chart}, r.values(set)...)...)
+	pods := slices.DeleteFunc(r.pods(t, broker), func(pod corev1.Pod) bool { return !ready(&pod) })
+	require.GreaterOrEqual(t, len(pods), brokers, "brokers that are ready when helm install --wait returns")
 	r.requireHealthy(t)
 }
 
 // upgrade changes the release and waits until the old pods are gone.
 func (r *release) upgrade(t *testing.T, set ...string) {
 	t.Helper()
-	r.runHelm(t, append([]string{"upgrade", r.name, chartDir}, r.values(set)...)...)
+	r.runHelm(t, append([]string{"upgrade", r.name, r.chart}, r.values(set)...)...)
 	r.requireHealthy(t)
 }
 
@@ -132,7 +148,7 @@ func ready(pod *corev1.Pod) bool {
 
 func requireNoRestart(t *testing.T, pod *corev1.Pod) {
 	t.Helper()
-	for _, s := range pod.Status.ContainerStatuses {
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		require.Zero(t, s.RestartCount, "%s was started again: %v", pod.Name, s.LastTerminationState)
 	}
 }

@@ -41,15 +41,15 @@ func (r *release) requireRunsAsRuntime(t *testing.T, database string) {
 // testSecondInstallation installs a second release into an empty database, with the connection
 // given in parts and the default autoscaling. The two releases must not interfere with each other.
 func testSecondInstallation(t *testing.T, first *release) {
-	r := &release{cluster: first.cluster, name: "fresh", database: append(byJob(freshDatabase), "database.secretKeys.uri=")}
-	r.install(t, "broker.autoscaling.enabled=true")
-	r.requireMinBrokers(t)
+	r := first.newRelease("fresh", append(byJob(freshDatabase), "database.secretKeys.uri=")...)
+	r.install(t, minBrokers, "broker.autoscaling.enabled=true")
 	r.requireRunsAsRuntime(t, freshDatabase)
 	r.requireOneMesh(t)
 	first.requireOneMesh(t)
 	r.test(t)
 	partitions := r.sql(t, mainDatabase, fmt.Sprintf("SELECT count(*) FROM pg_stat_activity WHERE datname = '%s'", freshDatabase))
 	require.NotEqual(t, "0", partitions)
+	r.requireUpgradeKeepsScale(t)
 	testUninstall(t, r)
 	first.requireHealthy(t)
 }

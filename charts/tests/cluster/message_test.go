@@ -1,0 +1,41 @@
+package cluster_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// api returns the path at which the API server forwards requests to a broker's pod or Service.
+func (r *release) api(object, path string) string {
+	return fmt.Sprintf("/api/v1/namespaces/%s/%s:%d/proxy/api/v1%s", r.namespace, object, brokerPort, path)
+}
+
+func (r *release) service() string { return "services/" + r.objectName(broker) }
+
+// push stores one message.
+func (r *release) push(t *testing.T, queue, text string) {
+	t.Helper()
+	r.pushTo(t, r.service(), queue, text)
+}
+
+// pushTo is push through the given pod or Service.
+func (r *release) pushTo(t *testing.T, object, queue, text string) {
+	t.Helper()
+	body := fmt.Sprintf(`{"items":[{"queue":%q,"payload":{"text":%q}}]}`, queue, text)
+	require.Contains(t, r.feed(t, body, "create", "--raw", r.api(object, "/push"), "--filename", "-"), `"queued"`)
+}
+
+// requirePop requires that the queue delivers exactly the message that push stored.
+func (r *release) requirePop(t *testing.T, queue, text string) {
+	t.Helper()
+	out := r.kube(t, "get", "--raw", r.api(r.service(), "/pop/queue/"+queue+"?batch=10&autoAck=true&wait=true&timeout=20000"))
+	var popped struct {
+		Messages []struct{ Data struct{ Text string } }
+	}
+	require.NoError(t, json.Unmarshal([]byte(out), &popped), out)
+	require.Len(t, popped.Messages, 1, out)
+	require.Equal(t, text, popped.Messages[0].Data.Text, out)
+}
