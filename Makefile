@@ -70,7 +70,7 @@ help: ## List the targets
 
 .PHONY: run
 run: ## Start PostgreSQL and Queen locally and check them with a first message (RESET=1 starts empty)
-	@go build -o $(BIN)/queen ./services/queen && exec $(BIN)/queen dev --dir .local $(if $(filter 1,$(RESET)),--reset)
+	@go build -o $(BIN)/queen ./services/queen && exec $(BIN)/queen dev --dir .local $(if $(RESET),--reset='$(RESET)')
 
 .PHONY: build
 build: ## Build the services into .bin/

@@ -33,6 +33,8 @@ func fromGit(t *testing.T) (commit string, env []string) {
 	t.Helper()
 	env, err := pin.Mirror(t.Context(), checkout, t.TempDir())
 	require.NoError(t, err)
+	// These are the settings of the archive, whose dependencies are then compiled only once.
+	env = append(env, "CGO_ENABLED=0", "GOFLAGS=-trimpath -tags=grpcnotrace")
 	return run(t, checkout, nil, "git", "rev-parse", "HEAD"), env
 }
 
