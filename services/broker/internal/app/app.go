@@ -96,40 +96,6 @@ func (a *App) assemble(ctx context.Context) (err error) {
 	return a.listeners()
 }
 
-// listeners builds the client and the operations listener.
-func (a *App) listeners() error {
-	e := a.engine
-	deps := httpapi.Deps{
-		Push: e.pushes, Pop: e.pops, Ack: e.acks, Transaction: e.transactions, Keys: e.keys, Timers: e.timers,
-		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Traces: e.store, Database: a.db,
-		Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
-		GroupListener: e.announcer, QueueChanged: e.announcer.QueueChanged, FlagsChanged: e.announcer.FlagsChanged,
-		Notify: e.announcer.Wake, MeshStats: e.mesh.Stats,
-		Log: a.log, Meter: e.meter("httpapi"), Prometheus: a.tel.Handler(a.log), Propagator: a.tel.Propagator,
-	}
-	if a.tel.Tracing {
-		deps.Tracers = a.tel.Tracers
-	}
-	api, err := httpapi.New(httpapi.Config{
-		FastPath:         a.cfg.Server.FastPath,
-		Version:          buildinfo.Version(),
-		MaxBodyBytes:     a.cfg.Server.MaxBodyBytes,
-		MaxInflightBytes: a.cfg.Server.MaxInflightBytes,
-		MaxItemBytes:     a.cfg.ItemBytes(),
-		MaxWaiting:       a.cfg.Budget.MaxWaiting,
-		FetchSafeFloor:   a.cfg.Sink.SafeFloor,
-		PopDefaults:      popDefaults(a.cfg),
-	}, deps)
-	if err != nil {
-		return fmt.Errorf("build the HTTP surface: %w", err)
-	}
-	a.server = httpapi.NewServer(a.cfg.Server.Addr(), api, a.log)
-	a.ops = opsserver.New(a.cfg.Ops, opsserver.Deps{
-		Log: a.log, Metrics: deps.Prometheus, Ready: func(context.Context) error { return a.ready() }, Health: a.db.Ping,
-	})
-	return nil
-}
-
 // ready reports whether the broker accepts requests. Losing the database does not make it unready,
 // because that would remove all replicas at once, even for requests that need no database. The
 // health route reports that case. A schema that is too new does make it unready, because its

@@ -2,7 +2,6 @@ package config
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,27 +24,28 @@ import (
 
 // Config is the configuration of a broker. Each field is logged as one block at startup.
 type Config struct {
-	Server    Server
-	Ops       opsserver.Config
-	Postgres  pgdb.Config
-	Engine    Engine
-	Fusion    Fusion
-	Dedup     Dedup
-	Hotlist   Hotlist
-	PopFusion PopFusion
-	Acks      Acks
-	Budget    Budget
-	Flow      Flow
-	KV        KV
-	Timers    Timers
-	Sink      Sink
-	Browse    Browse
-	Metrics   collector.Config
-	Mesh      hints.Config
-	Security  Security
-	Logging   logging.Config
-	Rates     Rates
-	Telemetry telemetry.Settings
+	Server     Server
+	Ops        opsserver.Config
+	Postgres   pgdb.Config
+	Engine     Engine
+	Fusion     Fusion
+	Dedup      Dedup
+	Hotlist    Hotlist
+	PopFusion  PopFusion
+	Acks       Acks
+	Budget     Budget
+	Flow       Flow
+	KV         KV
+	Timers     Timers
+	Sink       Sink
+	Browse     Browse
+	Metrics    collector.Config
+	Mesh       hints.Config
+	Security   Security
+	Encryption Encryption
+	Logging    logging.Config
+	Rates      Rates
+	Telemetry  telemetry.Settings
 }
 
 // Server configures the process and its client listener.
@@ -130,53 +130,6 @@ const maxPreviewBytes = 1 << 20
 func (b Browse) Validate() error {
 	return env.Between("QUEEN_BROWSE_PREVIEW_BYTES", b.PreviewBytes, 1, maxPreviewBytes)
 }
-
-// Security holds the security settings. This version implements none of them, and does not start if
-// one is switched on.
-type Security struct {
-	JWT     bool `envconfig:"JWT_ENABLED" default:"false"`
-	Tenancy bool `envconfig:"QUEEN_TENANCY_HEADER" default:"false"`
-	// TrustedProxy declares that only a proxy, which sets the tenant, can reach the broker. Tenancy
-	// requires it, since a client could otherwise choose whose keys it reads.
-	TrustedProxy bool `envconfig:"QUEEN_KV_TRUSTED_PROXY" default:"false"`
-	// EncryptionKey only leads to a warning: queues that ask for encryption are
-	// stored as plain text.
-	EncryptionKey env.Secret `envconfig:"QUEEN_ENCRYPTION_KEY"`
-}
-
-// Validate rejects security features that are not implemented.
-func (s Security) Validate() error {
-	var problems []error
-	if s.JWT {
-		problems = append(problems, &env.ValueError{
-			Name: "JWT_ENABLED", Value: "true", Allowed: "only false (this version has no authentication)",
-		})
-	}
-	if s.Tenancy {
-		problems = append(problems, &env.ValueError{
-			Name: "QUEEN_TENANCY_HEADER", Value: "true", Allowed: "only false (this version has one tenant)",
-		})
-	}
-	if s.Tenancy && !s.TrustedProxy {
-		problems = append(problems, &env.ValueError{
-			Name: "QUEEN_KV_TRUSTED_PROXY", Value: "false", Allowed: "with QUEEN_TENANCY_HEADER only true (a proxy must set the tenant)",
-		})
-	}
-	if key := s.EncryptionKey.Reveal(); key != "" && !isKey(key) {
-		problems = append(problems, &env.ValueError{
-			Name: "QUEEN_ENCRYPTION_KEY", Value: s.EncryptionKey.String(), Allowed: "64 hexadecimal digits or nothing",
-		})
-	}
-	return errors.Join(problems...)
-}
-
-// isKey reports whether text encodes a 256-bit key.
-func isKey(text string) bool {
-	key, err := hex.DecodeString(text)
-	return err == nil && len(key) == keyBytes
-}
-
-const keyBytes = 32
 
 const (
 	maxBytes = 1 << 40
@@ -311,6 +264,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))
 	env.Show(ctx, log, "security", &c.Security)
+	env.Show(ctx, log, "encryption", &c.Encryption)
 	env.Show(ctx, log, "logging", &c.Logging)
 	env.Show(ctx, log, "rates", &c.Rates)
 	env.Show(ctx, log, "telemetry", &c.Telemetry)
@@ -320,7 +274,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 
 func (c *Config) warn(ctx context.Context, log *slog.Logger) {
 	c.Mesh.WarnOpen(ctx, log)
-	if c.Security.EncryptionKey != "" {
+	if c.Encryption.Key != "" {
 		log.WarnContext(ctx, "this version does not encrypt payloads", slog.String(logging.KeyVariable, "QUEEN_ENCRYPTION_KEY"))
 	}
 	if c.KV.MaxReadBytes < kvReadBytes {
