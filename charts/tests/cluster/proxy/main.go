@@ -9,18 +9,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"os"
 )
 
 func main() {
-	if err := run(context.Background(), os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "proxy:", err)
-		os.Exit(1)
-	}
+	fmt.Fprintln(os.Stderr, "proxy:", run(context.Background(), os.Args[1:]))
+	os.Exit(1)
 }
 
+// run returns only if it fails.
 func run(ctx context.Context, args []string) error {
 	if len(args) != 2 {
 		return errors.New("usage: proxy LISTEN_ADDRESS TARGET_ADDRESS")
@@ -43,7 +41,7 @@ func forward(ctx context.Context, client net.Conn, target string) {
 	defer client.Close()
 	server, err := new(net.Dialer).DialContext(ctx, "tcp", target)
 	if err != nil {
-		slog.Default().ErrorContext(ctx, "cannot reach the target", slog.Any("error", err))
+		fmt.Fprintln(os.Stderr, "proxy:", err)
 		return
 	}
 	go func() {
