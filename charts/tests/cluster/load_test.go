@@ -40,7 +40,7 @@ type result struct {
 func (c *cluster) startLoad(t *testing.T, r *release, name string, rate int) *load {
 	t.Helper()
 	l := &load{cluster: c, pod: "soak-" + name}
-	c.apply(t, l.manifest(r.url(), rate))
+	c.apply(t, l.manifest(r.url(t), rate))
 	c.eventually(t, 2*time.Minute, fmt.Sprintf("%s pushes up to %d messages a second", l.pod, rate), func() string {
 		if strings.Contains(l.logs(t), " pushed ") {
 			return ""

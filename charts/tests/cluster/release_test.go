@@ -1,7 +1,7 @@
 package cluster_test
 
 import (
-	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,7 +104,13 @@ func (r *release) objectName(suffix string) string {
 	return r.name + "-queen-" + suffix
 }
 
-func (r *release) url() string { return fmt.Sprintf("http://%s:%d", r.objectName(broker), brokerPort) }
+// url returns the address of the brokers' Service. It has no host name, because a failed lookup on a
+// busy node would count as an error of the load.
+func (r *release) url(t *testing.T) string {
+	t.Helper()
+	service := get[corev1.Service](t, r.cluster, "service", r.objectName(broker))
+	return "http://" + net.JoinHostPort(service.Spec.ClusterIP, strconv.Itoa(brokerPort))
+}
 
 // selector returns the label selector of the release, or of one of its services.
 func (r *release) selector(service string) string {
