@@ -344,8 +344,8 @@ broker:
     defaultSeconds: 30
     # -- Longest `timeout` that your clients use. Ingress and route timeouts must be longer
     maxSeconds: 60
-    # -- (int) Pops that may wait at once per broker, at about 8 KiB each; 1024 to 20000, by the
-    # memory limit
+    # -- (int) Pops that may wait at once per broker, at about 8 KiB each, or 64 KiB with TLS;
+    # 1024 (128 with TLS) to 20000, by the memory limit
     maxParked: null
   shutdown:
     # -- How long a stopping broker keeps serving while unready, so that endpoints and proxies
@@ -499,21 +499,28 @@ hints:
   # -- Key in that secret
   secretKey: gossip-key
 
-# Authentication is not implemented in Queen 0.1.0. Its brokers exit if it is enabled.
+# With only `auth.enabled`, the chart generates a secret that signs tokens, and the notes show how
+# to get one.
 auth:
   # -- Require a JSON web token from clients
   enabled: false
   # -- Accepted algorithms: `HS256`, `HS384`, `HS512`, `RS256` (which includes the longer ones),
-  # `RS384`, `RS512`, `EdDSA`, or `auto` for all
-  algorithm: HS256
-  # -- Secret with the key material
+  # `RS384`, `RS512`, `ES256`, `ES384`, `EdDSA`, or `auto` for all. Defaults to `auto` with a
+  # public key or `auth.jwks.url`, and otherwise to `HS256`
+  algorithm: ""
+  # -- Secret with the shared secret or the public key. If no key is given at all, a shared secret
+  # is generated at installation and reused on upgrades. Set this for tools that only render
+  # templates, such as Argo CD
   existingSecret: ""
   secretKeys:
-    # -- Key of the shared secret, for HS algorithms. With `auto`, set the key that the secret
-    # lacks to an empty string
+    # -- Key of the shared secret, at least 32 bytes, for HS algorithms. Set it to an empty string
+    # if the secret has only a public key
     secret: jwt-secret
-    # -- Key of a PEM public key, for the other algorithms. Leave it empty to use `auth.jwks`
+    # -- Key of a PEM public key. It is read if `auth.algorithm` is set and is not an HS algorithm,
+    # or if `auth.secretKeys.secret` is empty. Set it to an empty string if the secret has none
     publicKey: jwt-public-key
+  # -- Public key in PEM, instead of one in the secret: `--set-file auth.publicKey=key.pem`
+  publicKey: ""
   jwks:
     # -- URL of the public keys
     url: ""
@@ -521,13 +528,20 @@ auth:
     refreshSeconds: 3600
     # -- Timeout of a fetch
     timeoutMilliseconds: 5000
+    caSecret:
+      # -- Secret with a private certificate authority of that URL, in PEM. Brokers then trust
+      # only these authorities, also for PostgreSQL and traces
+      name: ""
+      # -- Key in that secret
+      key: ca.crt
   # -- Required issuer of tokens
   issuer: ""
   # -- Required audience of tokens
   audience: ""
   # -- Allowed clock skew
   clockSkewSeconds: 30
-  # -- Paths that need no token
+  # -- Paths that need no token. With `tenancy.claim`, the metrics need one regardless, because
+  # they name the queues of all tenants
   skipPaths:
     - /health
     - /metrics/prometheus
@@ -548,19 +562,38 @@ auth:
     # -- Name of the role that may only push
     writeOnly: ""
 
-# Tenancy is not implemented in Queen 0.1.0. Its brokers exit if it is enabled.
+# Tenants have separate queues, keys and timers. By default there is one tenant.
 tenancy:
+  # -- Claim of the token that holds the tenant's UUID; needs `auth.enabled`
+  claim: ""
   # -- Take the tenant from the header `x-queen-tenant`
   header: false
   # -- Confirm that the brokers are reachable only through a proxy that sets this header
   trustedProxy: false
 
-# Payload encryption is not implemented in Queen 0.1.0. Its brokers warn and store plain text.
-encryption:
-  # -- Secret with the key, 64 hexadecimal digits
+# TLS on the brokers' client port. Probes and scrapes use the operations port, which is plain HTTP.
+tls:
+  # -- Secret with `tls.crt` and `tls.key`, such as one from cert-manager. Brokers load a renewed
+  # certificate without a restart
   existingSecret: ""
-  # -- Key in that secret
+  # -- Name in the certificate that `helm test` and a gateway verify; defaults to
+  # `<service>.<namespace>.svc`
+  serverName: ""
+  clientCASecret:
+    # -- Secret with certificate authorities in PEM. Clients then need a certificate from one of them
+    name: ""
+    # -- Key in that secret
+    key: ca.crt
+
+# Keys for queues with the option encryptionEnabled. The chart never generates one, because
+# messages are lost with their key.
+encryption:
+  # -- Secret with the keys, each of 64 hexadecimal digits
+  existingSecret: ""
+  # -- Entry of that secret with the key that encrypts; empty to decrypt only
   secretKey: encryption-key
+  # -- Entry of that secret with comma-separated keys that only decrypt, for a rotation
+  oldKeysSecretKey: ""
 
 # The spool stores pushes on disk while the database is down, and makes the brokers a
 # StatefulSet with one volume each. Queen 0.1.0 does not implement it and logs a warning.
@@ -618,7 +651,7 @@ ingress:
   enabled: false
   # -- Ingress class
   className: ""
-  # -- Controller whose timeout and size annotations are added: `nginx`, `haproxy`,
+  # -- Controller whose timeout, size and TLS annotations are added: `nginx`, `haproxy`,
   # `haproxy-ingress` or `alb`. With `none`, set them in `ingress.annotations`
   controller: nginx
   # -- Annotations; they override the generated ones
@@ -626,7 +659,7 @@ ingress:
   # -- Labels
   labels: {}
   # -- Hosts. Each may have `paths`, such as `[{path: /api, pathType: Prefix}]`; the default is
-  # all of the broker's paths except `/internal/`
+  # all of the broker's paths except `/internal/` and, with `auth.enabled`, `/metrics`
   hosts:
     - host: queen.example.com
   # -- TLS settings, in Kubernetes format
@@ -646,15 +679,22 @@ gateway:
   # -- Annotations
   annotations: {}
   # -- Requests that the route matches, in Gateway API format; defaults to all of the broker's
-  # paths except `/internal/`
+  # paths except `/internal/` and, with `auth.enabled`, `/metrics`
   matches: []
   # -- Filters, in Gateway API format
   filters: []
   # -- Request timeout; must be longer than `broker.longPoll.maxSeconds`
   timeoutSeconds: 75
+  backendTLS:
+    # -- With `tls.existingSecret`, create a BackendTLSPolicy so that the gateway connects with TLS.
+    # Needs Gateway API 1.4
+    enabled: true
+    # -- Authorities of the brokers' certificate, such as `[{group: "", kind: ConfigMap, name:
+    # queen-ca}]`; defaults to the public ones
+    caCertificateRefs: []
 
 networkPolicy:
-  # -- Restrict ingress to the pods, and limit their egress to DNS, PostgreSQL, traces and hints
+  # -- Restrict ingress to the pods, and limit their egress to DNS, PostgreSQL, JWKS, traces and hints
   enabled: false
   # -- Peers that may reach the brokers; by default, all pods in the namespace. Add your Ingress
   # or Gateway. An empty list allows all
@@ -687,8 +727,13 @@ networkPolicy:
     to: []
     # -- (int) Port of the collector; defaults to the endpoint's port
     port: null
-  # -- Additional egress rules in Kubernetes format, for example for `auth.jwks.url` or a
-  # database proxy. They also apply to the schema job
+  jwks:
+    # -- Location of the server of `auth.jwks.url`. An empty list allows all
+    to: []
+    # -- (int) Port of that server; defaults to the URL's port
+    port: null
+  # -- Additional egress rules in Kubernetes format, for example for a database proxy. They also
+  # apply to the schema job
   extraEgress: []
 
 # The monitors and the rule need the Prometheus operator's custom resource definitions.
@@ -777,6 +822,14 @@ serviceAccount:
 tests:
   # -- Create the test pod
   enabled: true
+  tokenSecret:
+    # -- Secret with an admin token. The test needs one if the brokers have only public keys, and
+    # otherwise signs its own
+    name: ""
+    # -- Key in that secret
+    key: token
+  # -- Secret with `tls.crt` and `tls.key`; the test needs it with `tls.clientCASecret`
+  clientCertSecret: ""
   # -- Resources
   resources:
     requests:

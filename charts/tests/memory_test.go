@@ -33,7 +33,11 @@ func renderSizes(t *testing.T, limit string, set ...string) brokerSizes {
 	}
 	resources := pod.Spec.Containers[0].Resources
 	most := resources.Limits.Memory().Value()
-	require.LessOrEqual(t, (s.dedup+s.acks+s.segments+192)*mebibyte+s.inflight*mebibyte*17/8+s.parked*8192, most)
+	perPop := int64(8 << 10)
+	if pod.Env()["QUEEN_TLS_CERT"].Value != "" {
+		perPop = 64 << 10
+	}
+	require.LessOrEqual(t, (s.dedup+s.acks+s.segments+192)*mebibyte+s.inflight*mebibyte*17/8+s.parked*perPop, most)
 	require.LessOrEqual(t, s.body, s.inflight, "the broker would not start")
 	require.Equal(t, min(most, 512*mebibyte), resources.Requests.Memory().Value())
 	return s
@@ -62,4 +66,11 @@ func TestSizesThatAreSetTakePrecedence(t *testing.T) {
 func TestALowerBaseDoesNotEnlargeDerivedSizes(t *testing.T) {
 	t.Parallel()
 	renderSizes(t, "300Mi", "broker.memory.baseMiB=0")
+}
+
+func TestSizesFitTheLimitWithTLS(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"256Mi", "1501Mi"} {
+		renderSizes(t, limit, "tls.existingSecret=y")
+	}
 }

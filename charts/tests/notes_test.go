@@ -29,7 +29,8 @@ func TestNotesMatchGoldenFiles(t *testing.T) {
 		"trial-database": file("trial"),
 		"trial":          {Set: []string{"database.url=postgres://u:p@queen-pgbouncer:6432/queen"}},
 		"job":            file("job"), "none": file("none"), "spool": file("spool"), "edge": file("edge"),
-		"monitoring": file("monitoring"), "brokers-only": file("brokers-only"), "full": file("full"),
+		"monitoring": file("monitoring"), "brokers-only": file("brokers-only"), "full": file("full"), "oidc": file("oidc"),
+		"secure": {Files: []string{filepath.Join(helm.ChartDir, "examples", "secure.yaml")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -60,19 +61,21 @@ func TestNotesWarn(t *testing.T) {
 		set     []string
 		warning string
 	}{
-		"of a password among the values": {[]string{"database.url=postgres://u:p@h/d?sslmode=require"}, "Helm stores it in the release"},
-		"of poolers":                     {[]string{"database.url=postgres://u:p@h:6432/d?sslmode=require"}, "must use session mode"},
-		"of plain connections":           {[]string{"database.url=postgres://u:p@h/d"}, "not required to use TLS"},
-		"of no maintainer":               {[]string{"database.existingSecret=x", "maintainer.enabled=false"}, "nothing is ever deleted"},
-		"of no sweeper":                  {[]string{"database.existingSecret=x", "sweeper.enabled=false"}, "timers wait"},
-		"of tokens":                      {[]string{"database.existingSecret=x", "auth.enabled=true", "auth.existingSecret=y"}, "auth.enabled needs a broker that supports it"},
-		"of encryption":                  {[]string{"database.existingSecret=x", "encryption.existingSecret=y"}, "stores plain text"},
-		"of a spool":                     {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi"}, "does not use the volume"},
-		"of no broker":                   {[]string{"database.existingSecret=x", "broker.replicas=0"}, "No broker applies the schema"},
-		"of a budget that blocks drains": {[]string{"database.existingSecret=x", "broker.pdb.minAvailable=51%"}, "broker.pdb.minAvailable allows no eviction"},
-		"of a foreign global":            {[]string{"database.existingSecret=x", "global.config.mail.host=h"}, "global.config"},
-		"of a route to /internal/":       {[]string{"database.existingSecret=x", "gateway.enabled=true", "gateway.parentRefs[0].name=g", "gateway.matches[0].method=GET"}, "gateway.matches publishes /internal/"},
-		"of plain HTTP":                  {[]string{"database.existingSecret=x", "ingress.enabled=true"}, "has no TLS"},
+		"of a password among the values":  {[]string{"database.url=postgres://u:p@h/d?sslmode=require"}, "Helm stores it in the release"},
+		"of poolers":                      {[]string{"database.url=postgres://u:p@h:6432/d?sslmode=require"}, "must use session mode"},
+		"of plain connections":            {[]string{"database.url=postgres://u:p@h/d"}, "not required to use TLS"},
+		"of no maintainer":                {[]string{"database.existingSecret=x", "maintainer.enabled=false"}, "nothing is ever deleted"},
+		"of no sweeper":                   {[]string{"database.existingSecret=x", "sweeper.enabled=false"}, "timers wait"},
+		"of an open node port":            {[]string{"database.existingSecret=x", "service.type=NodePort"}, "Authentication is off. Anyone who can reach the NodePort Service"},
+		"of an open load balancer":        {[]string{"database.existingSecret=x", "service.type=LoadBalancer"}, "Authentication is off. Anyone who can reach the LoadBalancer Service"},
+		"of a test without a token":       {[]string{"database.existingSecret=x", "auth.enabled=true", "auth.jwks.url=https://id"}, "set tests.tokenSecret.name"},
+		"of a test without a certificate": {[]string{"database.existingSecret=x", "tls.existingSecret=y", "tls.clientCASecret.name=z"}, "Set tests.clientCertSecret"},
+		"of a spool":                      {[]string{"database.existingSecret=x", "spool.enabled=true", "spool.volume.size=1Gi"}, "does not use the volume"},
+		"of no broker":                    {[]string{"database.existingSecret=x", "broker.replicas=0"}, "No broker applies the schema"},
+		"of a budget that blocks drains":  {[]string{"database.existingSecret=x", "broker.pdb.minAvailable=51%"}, "broker.pdb.minAvailable allows no eviction"},
+		"of a foreign global":             {[]string{"database.existingSecret=x", "global.config.mail.host=h"}, "global.config"},
+		"of a route to /internal/":        {[]string{"database.existingSecret=x", "gateway.enabled=true", "gateway.parentRefs[0].name=g", "gateway.matches[0].method=GET"}, "gateway.matches publishes /internal/"},
+		"of plain HTTP":                   {[]string{"database.existingSecret=x", "ingress.enabled=true"}, "has no TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -115,5 +115,5 @@ func or(value, otherwise string) string {
 	return value
 }
 
-// generatedKey matches the key for hints and the trial password, which differ in every rendering.
-var generatedKey = regexp.MustCompile(`(gossip-key"?|  password): .*`)
+// generatedKey matches the generated keys and the trial password, which differ in every rendering.
+var generatedKey = regexp.MustCompile(`(gossip-key"?|"jwt-secret"|  password): .*`)

@@ -23,8 +23,11 @@ import (
 // create.
 var foreignSecrets = []string{
 	"x", "queen-db", "queen-db-app", "queen-db-runtime", "queen-db-owner", "queen-db-superuser", "queen-db-ca", "queen-hints-key",
-	"queen-jwt", "queen-encryption", "queen-otlp",
+	"queen-jwt", "queen-encryption", "queen-otlp", "queen-test-token",
 }
+
+// certificates is the folder in which pods have their certificates.
+const certificates = "/etc/queen/"
 
 func names[T any, P interface {
 	*T
@@ -41,8 +44,8 @@ func TestSecretsAndConfigMapsThatPodsNameExist(t *testing.T) {
 	t.Parallel()
 	eachPod(t, func(t *testing.T, r rendered, pod manifest.Pod) {
 		secrets := names(manifest.All[*corev1.Secret](r.objects))
-		if !pod.Service {
-			secrets = nil // Hooks run before the chart's secrets exist.
+		if pod.Component() == "schema" {
+			secrets = nil // The job runs before the chart's secrets exist.
 		}
 		for name, variable := range pod.Env() {
 			if variable.ValueFrom == nil || variable.ValueFrom.SecretKeyRef == nil {
@@ -166,9 +169,10 @@ func TestTheClientServiceReachesBrokersAlone(t *testing.T) {
 				number, _ := pod.Port(services[i].Spec.Ports[0].TargetPort.String(), corev1.ProtocolTCP)
 				require.EqualValues(t, 6632, number)
 				require.Equal(t, "6632", pod.Env()["PORT"].Value)
+				require.Equal(t, pod.Env()["QUEEN_TLS_CERT"].Value != "", *services[i].Spec.Ports[0].AppProtocol == "https")
 			}
 			if pod.Component() == "check" {
-				require.Equal(t, []string{"check", "http://" + services[i].Name + ":6632"}, pod.Spec.Containers[0].Args)
+				require.Equal(t, []string{"check", *services[i].Spec.Ports[0].AppProtocol + "://" + services[i].Name + ":6632"}, pod.Spec.Containers[0].Args)
 			}
 		}
 	})
@@ -307,7 +311,7 @@ func TestSecretsStayInSecrets(t *testing.T) {
 	secret := regexp.MustCompile(`(PASSWORD|SECRET|_KEY$|PG_URL|HEADERS)`)
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		for name, variable := range pod.Env() {
-			if secret.MatchString(name) {
+			if secret.MatchString(name) && !strings.HasPrefix(variable.Value, certificates) {
 				require.NotNil(t, variable.ValueFrom, "%s: %s is readable", pod.Owner, name)
 			}
 		}

@@ -94,6 +94,7 @@ var changes = map[string]any{
 	"defaults.hostAliases": []any{map[string]any{"ip": "10.9.9.9"}}, "broker.memory.baseMiB": 1000000, "broker.longPoll.maxSeconds": 1,
 	"defaults.databaseWaitSeconds": 61, "broker.pdb.maxUnavailable": 2, "maintainer.pdb.maxUnavailable": 2, "sweeper.pdb.maxUnavailable": 2,
 	"auth.algorithm": "HS512", "auth.skipPaths": []any{"/changed"}, "auth.jwks.url": "https://changed.example.com",
+	"auth.publicKey": "-----BEGIN PUBLIC KEY-----", "networkPolicy.jwks.to": []any{map[string]any{"podSelector": map[string]any{}}},
 	"spool.volume.accessModes": []any{"ReadWriteOncePod"}, "spool.volume.size": "77Gi", "spool.mountPath": "/changed",
 	"spool.volume.whenDeleted": "Delete", "spool.volume.whenScaled": "Delete", "service.type": "NodePort", "service.nodePort": 30077,
 	"service.loadBalancerSourceRanges": []any{"10.9.0.0/16"}, "service.externalTrafficPolicy": "Cluster", "ingress.controller": "alb",
@@ -120,7 +121,7 @@ var changes = map[string]any{
 // features.
 var contexts = []string{
 	"ci/full-values.yaml", "ci/secret-parts-values.yaml", "ci/minimal-values.yaml", "ci/parts-values.yaml", "ci/single-values.yaml", "ci/edge-values.yaml", "ci/monitoring-values.yaml",
-	"ci/trial-values.yaml", "examples/database-proxy.yaml",
+	"ci/trial-values.yaml", "ci/oidc-values.yaml", "examples/database-proxy.yaml",
 }
 
 // Changing any value must change either the rendered objects or the rendering error.

@@ -12,3 +12,8 @@ hints:
   # the secret first:
   #   kubectl create secret generic queen-hints-key --from-literal=gossip-key="$(openssl rand -base64 36)"
   existingSecret: queen-hints-key
+
+auth:
+  # This is used with auth.enabled=true, where a new secret would invalidate every token:
+  #   kubectl create secret generic queen-jwt --from-literal=jwt-secret="$(openssl rand -hex 32)"
+  existingSecret: queen-jwt

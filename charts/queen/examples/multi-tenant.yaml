@@ -1,8 +1,5 @@
-# This example needs a broker with authentication and tenancy. Version 0.1.0 exits if
-# auth.enabled or tenancy.header is set. The chart still renders them, with a warning.
-#
-# Many tenants share one installation. A proxy authenticates callers and sets the header
-# x-queen-tenant, and only the proxy can reach the brokers. Use this file on top of ha.yaml.
+# Many tenants share one installation. An identity provider issues their tokens, and a claim in each
+# token names the tenant. Use this file on top of ha.yaml.
 database:
   # The services' role owns nothing, so a compromised broker can change only Queen's rows. The
   # "CloudNativePG" section of the chart's README shows how to create the role.
@@ -28,20 +25,15 @@ schema:
 auth:
   enabled: true
   # Public keys keep the identity provider's secrets out of the cluster.
-  algorithm: RS256
   jwks:
     url: https://id.example.com/.well-known/jwks.json
   issuer: https://id.example.com
   audience: queen
-  # Health checks stay open for load balancers. Metrics name the queues of all tenants, so they
-  # are scraped on the operations port instead.
-  skipPaths:
-    - /health
 
 tenancy:
-  header: true
-  # This is safe only because of the network policy below.
-  trustedProxy: true
+  # The claim holds a UUID. If a proxy authenticates callers and sets x-queen-tenant instead, use
+  # header and trustedProxy, and allow only that proxy in networkPolicy.clients.
+  claim: tenant_id
 
 broker:
   config:
@@ -57,7 +49,7 @@ broker:
 
 networkPolicy:
   enabled: true
-  # Allow only the proxy, because any client that reaches a broker can claim any tenant.
+  # Clients come through a proxy that terminates TLS.
   clients:
     - namespaceSelector:
         matchLabels:
@@ -70,18 +62,16 @@ networkPolicy:
       - podSelector:
           matchLabels:
             cnpg.io/cluster: queen-db
-  extraEgress:
-    # This is for auth.jwks.url. Restrict it to the identity provider's addresses.
-    - to:
-        - ipBlock:
-            cidr: 0.0.0.0/0
-            except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16]
-      ports:
-        - port: 443
-          protocol: TCP
+  jwks:
+    # Restrict this to the identity provider's addresses.
+    to:
+      - ipBlock:
+          cidr: 0.0.0.0/0
+          except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16]
 
-# The test has no token, and its tenant has no row in queen.kv_quota. Once you have both, run it
-# manually:
-#   queen-broker check --token TOKEN https://queen.example.com
 tests:
-  enabled: false
+  # helm test needs an admin token from the identity provider, for the default tenant
+  # (00000000-0000-0000-0000-000000000001), which also needs its row in queen.kv_quota:
+  #   kubectl create secret generic queen-test-token --from-literal=token="$TOKEN"
+  tokenSecret:
+    name: queen-test-token

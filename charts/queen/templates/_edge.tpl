@@ -1,29 +1,44 @@
 {{/*
 Ingress controllers time requests out after a minute by default, and some reject large bodies.
-Each has its own annotations for these limits.
+Each has its own annotations for these limits, and for TLS to the brokers.
 */}}
 {{- define "queen.ingress.annotations" -}}
 {{- $seconds := int .Values.ingress.timeoutSeconds -}}
 {{- $body := int (include "queen.settings" (dict "root" . "name" "broker") | fromJson).maxBodyMiB -}}
+{{- $tls := include "queen.tls" . -}}
 {{- if eq .Values.ingress.controller "nginx" -}}
 nginx.ingress.kubernetes.io/proxy-read-timeout: {{ $seconds | quote }}
 nginx.ingress.kubernetes.io/proxy-send-timeout: {{ $seconds | quote }}
 nginx.ingress.kubernetes.io/proxy-body-size: "{{ $body }}m"
 nginx.ingress.kubernetes.io/proxy-buffering: "off"
+{{- if $tls }}
+nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+{{- end -}}
 {{- else if eq .Values.ingress.controller "haproxy" -}}
 haproxy.org/timeout-server: "{{ $seconds }}s"
+{{- if $tls }}
+haproxy.org/server-ssl: "true"
+{{- end -}}
 {{- else if eq .Values.ingress.controller "haproxy-ingress" -}}
 haproxy-ingress.github.io/timeout-server: "{{ $seconds }}s"
 haproxy-ingress.github.io/proxy-body-size: "{{ $body }}m"
+{{- if $tls }}
+haproxy-ingress.github.io/backend-protocol: h1-ssl
+{{- end -}}
 {{- else if eq .Values.ingress.controller "alb" -}}
 alb.ingress.kubernetes.io/load-balancer-attributes: idle_timeout.timeout_seconds={{ $seconds }}
+{{- if $tls }}
+alb.ingress.kubernetes.io/backend-protocol: HTTPS
+alb.ingress.kubernetes.io/healthcheck-protocol: HTTPS
+{{- end -}}
 {{- end -}}
 {{- end -}}
 
 {{/*
 The paths that an Ingress or a route publishes by default: all but /internal/. An Ingress cannot
 exclude a path, so they are listed. The last three are for the dashboard. Some versions of
-ingress-nginx reject a dot in an Exact or Prefix path.
+ingress-nginx reject a dot in an Exact or Prefix path. Metrics name the queues and need no token, so
+an installation with authentication does not publish them.
 */}}
 {{- define "queen.publicPaths" -}}
 - {path: /api, pathType: Prefix}
@@ -31,7 +46,9 @@ ingress-nginx reject a dot in an Exact or Prefix path.
 - {path: /auth, pathType: Prefix}
 - {path: /health, pathType: Exact}
 - {path: /status, pathType: Exact}
+{{- if not .Values.auth.enabled }}
 - {path: /metrics, pathType: Prefix}
+{{- end }}
 - {path: /openapi.yaml, pathType: ImplementationSpecific}
 - {path: /assets, pathType: Prefix}
 - {path: /favicon.ico, pathType: ImplementationSpecific}
@@ -51,16 +68,19 @@ ingress-nginx reject a dot in an Exact or Prefix path.
 {{- end -}}
 {{- end -}}
 
-{{/* The values whose paths include /internal/, as JSON. A match without a path matches all. */}}
-{{- define "queen.publishesInternal" -}}
+{{/*
+The values whose own paths include a top-level folder, such as "internal", as JSON. A match without
+a path matches all.
+*/}}
+{{- define "queen.publishes" -}}
 {{- $values := list -}}
-{{- $covers := "^/($|internal(/|$))" -}}
-{{- range ternary .Values.ingress.hosts list .Values.ingress.enabled -}}
+{{- $covers := printf "^/($|%s(/|$))" .folder -}}
+{{- range ternary .root.Values.ingress.hosts list .root.Values.ingress.enabled -}}
 {{- range .paths -}}
 {{- if and (ne .pathType "Exact") (regexMatch $covers .path) }}{{ $values = append $values "ingress.hosts[].paths" }}{{ end -}}
 {{- end -}}
 {{- end -}}
-{{- range ternary .Values.gateway.matches list .Values.gateway.enabled -}}
+{{- range ternary .root.Values.gateway.matches list .root.Values.gateway.enabled -}}
 {{- if and (ne (dig "path" "type" "" .) "Exact") (regexMatch $covers (dig "path" "value" "/" .)) }}{{ $values = append $values "gateway.matches" }}{{ end -}}
 {{- end -}}
 {{- toJson (uniq $values) -}}

@@ -190,58 +190,19 @@ k8s.namespace.name=$(POD_NAMESPACE),k8s.pod.name=$(QUEEN_SERVER_ID),k8s.pod.uid=
 - name: FILE_BUFFER_DIR
   value: {{ .root.Values.spool.mountPath }}
 {{- end }}
-{{- include "queen.env.guards" .root }}
+{{- include "queen.env.auth" .root }}
+{{- include "queen.env.tls" .root }}
 {{- end -}}
 
-{{/* The variables for authentication, tenancy and encryption. */}}
-{{- define "queen.env.guards" -}}
-{{- with .Values.auth }}
-{{- if .enabled }}
-- name: JWT_ENABLED
-  value: "true"
-- name: JWT_ALGORITHM
-  value: {{ .algorithm }}
-{{- $shared := hasPrefix "HS" .algorithm }}
-{{- if and .existingSecret .secretKeys.secret (or $shared (eq .algorithm "auto")) }}
-- name: JWT_SECRET
-  {{- include "queen.env.secret" (dict "secret" .existingSecret "key" .secretKeys.secret) | nindent 2 }}
-{{- end }}
-{{- if and .existingSecret .secretKeys.publicKey (not $shared) }}
-- name: JWT_PUBLIC_KEY
-  {{- include "queen.env.secret" (dict "secret" .existingSecret "key" .secretKeys.publicKey) | nindent 2 }}
-{{- end }}
-{{- if .jwks.url }}
-- name: JWT_JWKS_URL
-  value: {{ .jwks.url | quote }}
-- name: JWT_JWKS_REFRESH_INTERVAL
-  value: {{ int .jwks.refreshSeconds | quote }}
-- name: JWT_JWKS_TIMEOUT_MS
-  value: {{ int .jwks.timeoutMilliseconds | quote }}
-{{- end }}
-{{- range $name, $value := dict "JWT_ISSUER" .issuer "JWT_AUDIENCE" .audience "JWT_ROLES_CLAIM" .claims.role
-  "JWT_ROLES_ARRAY_CLAIM" .claims.roles "JWT_ROLE_ADMIN" .roles.admin "JWT_ROLE_READ_WRITE" .roles.readWrite
-  "JWT_ROLE_READ_ONLY" .roles.readOnly "JWT_ROLE_WRITE_ONLY" .roles.writeOnly }}
-{{- if $value }}
+{{/* Sweepers need the keys too, because they store the messages of timers. */}}
+{{- define "queen.env.encryption" -}}
+{{- $encryption := .root.Values.encryption -}}
+{{- if and $encryption.existingSecret (ne .name "maintainer") }}
+{{- range $name, $key := dict "QUEEN_ENCRYPTION_KEY" $encryption.secretKey "QUEEN_ENCRYPTION_OLD_KEYS" $encryption.oldKeysSecretKey }}
+{{- if $key }}
 - name: {{ $name }}
-  value: {{ $value | quote }}
+  {{- include "queen.env.secret" (dict "secret" $encryption.existingSecret "key" $key) | nindent 2 }}
 {{- end }}
-{{- end }}
-- name: JWT_CLOCK_SKEW
-  value: {{ int .clockSkewSeconds | quote }}
-- name: JWT_SKIP_PATHS
-  value: {{ join "," .skipPaths | quote }}
-{{- end }}
-{{- end }}
-{{- if .Values.tenancy.header }}
-- name: QUEEN_TENANCY_HEADER
-  value: "true"
-- name: QUEEN_KV_TRUSTED_PROXY
-  value: {{ .Values.tenancy.trustedProxy | quote }}
-{{- end }}
-{{- with .Values.encryption }}
-{{- if .existingSecret }}
-- name: QUEEN_ENCRYPTION_KEY
-  {{- include "queen.env.secret" (dict "secret" .existingSecret "key" .secretKey) | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end -}}
@@ -267,6 +228,7 @@ old pod that restarts during an update keeps its old settings, and a rollback re
 {{- if eq .name "broker" }}
 {{ include "queen.env.broker" . }}
 {{- end }}
+{{- include "queen.env.encryption" . }}
 {{- include "queen.env.hints" . }}
 {{- include "queen.env.telemetry" . }}
 {{- range $name, $value := .set.config }}

@@ -6,7 +6,10 @@
 {{- include (ternary "queen.guard.database" "queen.guard.trial" (empty (include "queen.trial" .))) . -}}
 {{- include "queen.guard.schema" . -}}
 {{- include "queen.guard.spool" . -}}
-{{- include "queen.guard.guards" . -}}
+{{- include "queen.guard.auth" . -}}
+{{- include "queen.guard.tls" . -}}
+{{- include "queen.guard.encryption" . -}}
+{{- include "queen.guard.gateway" . -}}
 {{- include "queen.guard.service" . -}}
 {{- range $name := include "queen.services" . | fromJsonArray -}}
 {{- $ctx := dict "root" $ "name" $name "set" (include "queen.settings" (dict "root" $ "name" $name) | fromJson) -}}
@@ -97,17 +100,18 @@ letter and have no dots. Helm and values.schema.json already require lowercase.
 {{- end -}}
 {{- end -}}
 
-{{- define "queen.guard.guards" -}}
-{{- with .Values.auth -}}
-{{- $key := ternary .secretKeys.secret .secretKeys.publicKey (hasPrefix "HS" .algorithm) -}}
-{{- if eq .algorithm "auto" }}{{ $key = or .secretKeys.secret .secretKeys.publicKey }}{{ end -}}
-{{- if and .enabled (not (and .existingSecret $key)) (or (hasPrefix "HS" .algorithm) (not .jwks.url)) -}}
-{{- fail (printf "\n\nauth.enabled is set without a key to check %s tokens with. Set auth.existingSecret (with auth.secretKeys.secret for HS algorithms, auth.secretKeys.publicKey for the others), or auth.jwks.url where public keys are fetched.\n" .algorithm) -}}
+{{- define "queen.guard.encryption" -}}
+{{- with .Values.encryption -}}
+{{- if and .oldKeysSecretKey (not .existingSecret) -}}
+{{- fail "\n\nencryption.oldKeysSecretKey is set without a secret to read it from. Set encryption.existingSecret.\n" -}}
+{{- end -}}
+{{- if and .existingSecret (not (or .secretKey .oldKeysSecretKey)) -}}
+{{- fail "\n\nencryption.existingSecret is set, but none of its keys is named. Set encryption.secretKey, or encryption.oldKeysSecretKey to decrypt only.\n" -}}
 {{- end -}}
 {{- end -}}
-{{- if and .Values.tenancy.header (not .Values.tenancy.trustedProxy) -}}
-{{- fail "\n\ntenancy.header is set without tenancy.trustedProxy. Any client could read any tenant's data. Put a proxy in front of the brokers that sets x-queen-tenant, and confirm it with tenancy.trustedProxy=true.\n" -}}
 {{- end -}}
+
+{{- define "queen.guard.gateway" -}}
 {{- if and .Values.gateway.enabled (not .Values.gateway.parentRefs) -}}
 {{- fail "\n\ngateway.enabled is set without gateway.parentRefs: the route would belong to no gateway. Set it, such as --set 'gateway.parentRefs[0].name=my-gateway'.\n" -}}
 {{- end -}}
@@ -230,9 +234,6 @@ QUEEN_SYNC_ENABLED: hints.enabled
 QUEEN_MESH_PEERS: hints.enabled
 QUEEN_MESH_PORT: hints.port
 QUEEN_SYNC_SECRET: hints.existingSecret
-JWT_ENABLED: auth.enabled
-QUEEN_TENANCY_HEADER: tenancy.header
-QUEEN_KV_TRUSTED_PROXY: tenancy.trustedProxy
 QUEEN_ENCRYPTION_KEY: encryption.existingSecret
 FILE_BUFFER_DIR: spool.enabled
 LOG_LEVEL: logging.level

@@ -42,3 +42,28 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- if not $set.nativeSidecars }}{{ $_ := unset $set "nativeSidecars" }}{{ end -}}
 {{- toJson $set -}}
 {{- end -}}
+
+{{/* The test's credentials. Without a token, it signs its own with the brokers' shared secret. */}}
+{{- define "queen.check.env" -}}
+{{- $jwt := include "queen.auth.variables" . | fromJson -}}
+{{- if (.Values.tests.tokenSecret).name }}
+- name: QUEEN_TOKEN
+  {{- include "queen.env.secret" (dict "secret" .Values.tests.tokenSecret.name "key" (.Values.tests.tokenSecret.key | default "token")) | nindent 2 }}
+{{- else if $jwt.JWT_SECRET }}
+{{- range $jwt }}
+{{ toYaml (list .) }}
+{{- end }}
+{{- end }}
+{{- if include "queen.tls" . }}
+- name: QUEEN_CA_CERT
+  value: /etc/queen/tls/tls.crt
+- name: QUEEN_SERVER_NAME
+  value: {{ include "queen.tls.serverName" . | quote }}
+{{- end }}
+{{- if .Values.tests.clientCertSecret }}
+- name: QUEEN_CLIENT_CERT
+  value: /etc/queen/client/tls.crt
+- name: QUEEN_CLIENT_KEY
+  value: /etc/queen/client/tls.key
+{{- end }}
+{{- end -}}

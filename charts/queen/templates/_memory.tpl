@@ -1,3 +1,8 @@
+{{/* The memory of a waiting pop in KiB. A TLS connection keeps its buffers while it waits. */}}
+{{- define "queen.memory.parkedKiB" -}}
+{{- if include "queen.tls" .root }}64{{ else }}8{{ end -}}
+{{- end -}}
+
 {{/*
 The most memory that a broker can use, in MiB, as JSON. The broker computes the same sum from
 its variables, with a base of 192 MiB, and sets its garbage collector to stay within it. Pop
@@ -7,11 +12,12 @@ request items.
 {{- define "queen.memory" -}}
 {{- $memory := .set.memory -}}
 {{- $bodies := int $memory.requestBodiesMiB -}}
-{{- $parked := div (add (mul (int .set.longPoll.maxParked) 8) 1023) 1024 -}}
+{{- $each := include "queen.memory.parkedKiB" . | int -}}
+{{- $parked := div (add (mul (int .set.longPoll.maxParked) $each) 1023) 1024 -}}
 {{- $eighth := div (add $bodies 7) 8 -}}
 {{- $total := add (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) (mul 2 $bodies) $eighth $parked (int $memory.baseMiB) -}}
-{{- $text := printf "dedupCacheMiB %d + ackRegistryMiB %d + segmentCacheMiB %d + requestBodiesMiB 2 x %d + an eighth of it %d + parked pops %d (longPoll.maxParked x 8 KiB) + baseMiB %d = %d MiB"
-  (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) $bodies $eighth $parked (int $memory.baseMiB) $total -}}
+{{- $text := printf "dedupCacheMiB %d + ackRegistryMiB %d + segmentCacheMiB %d + requestBodiesMiB 2 x %d + an eighth of it %d + parked pops %d (longPoll.maxParked x %d KiB) + baseMiB %d = %d MiB"
+  (int $memory.dedupCacheMiB) (int $memory.ackRegistryMiB) (int $memory.segmentCacheMiB) $bodies $eighth $parked $each (int $memory.baseMiB) $total -}}
 {{- toJson (dict "total" $total "text" $text) -}}
 {{- end -}}
 
@@ -25,13 +31,14 @@ fraction of their range. queen.guard.memory rejects a sum that is still too larg
 {{- define "queen.memory.derive" -}}
 {{- $set := .set -}}
 {{- $body := int $set.maxBodyMiB -}}
+{{- $parked := include "queen.memory.parkedKiB" . | int -}}
 {{- /* The cost of a unit is in KiB. */ -}}
 {{- $terms := list
   (dict "in" $set.memory "key" "dedupCacheMiB" "least" 12 "full" 512 "cost" 1024)
   (dict "in" $set.memory "key" "ackRegistryMiB" "least" 4 "full" 64 "cost" 1024)
   (dict "in" $set.memory "key" "segmentCacheMiB" "least" 6 "full" 32 "cost" 1024)
   (dict "in" $set.memory "key" "requestBodiesMiB" "least" (max 16 $body) "full" (max 256 $body) "cost" 2176)
-  (dict "in" $set.longPoll "key" "maxParked" "least" 1024 "full" 20000 "cost" 8) -}}
+  (dict "in" $set.longPoll "key" "maxParked" "least" (div 8192 $parked) "full" 20000 "cost" $parked) -}}
 {{- $unset := list -}}
 {{- $range := 0 -}}
 {{- range $terms -}}

@@ -111,8 +111,16 @@ spec:
 {{ include "queen.network.rule" (dict "way" "to" "peers" $peers "tcp" $port "udp" $port) }}
 {{- end }}
 {{- with $values.telemetry.endpoint }}
-{{- $given := regexFind "^https?://[^/]*:[0-9]+" . | splitList ":" | last }}
-{{- $port := $values.networkPolicy.otlp.port | default $given | default (ternary 443 80 (hasPrefix "https:" .)) }}
-{{ include "queen.network.rule" (dict "way" "to" "peers" $values.networkPolicy.otlp.to "tcp" (list $port)) }}
+{{ include "queen.network.url" (dict "url" . "policy" $values.networkPolicy.otlp) }}
 {{- end }}
+{{- if and (eq .name "broker") $values.auth.enabled $values.auth.jwks.url }}
+{{ include "queen.network.url" (dict "url" $values.auth.jwks.url "policy" ($values.networkPolicy.jwks | default dict)) }}
+{{- end }}
+{{- end -}}
+
+{{/* The egress rule for a URL. The port in the policy's values overrides the URL's. */}}
+{{- define "queen.network.url" -}}
+{{- $given := regexFind "^https?://[^/]*:[0-9]+(/|$)" .url | trimSuffix "/" | splitList ":" | last -}}
+{{- $port := .policy.port | default $given | default (ternary 443 80 (hasPrefix "https:" .url)) -}}
+{{ include "queen.network.rule" (dict "way" "to" "peers" .policy.to "tcp" (list $port)) }}
 {{- end -}}

@@ -29,14 +29,6 @@
 {{- if not .Values.sweeper.enabled -}}
 {{- $list = append $list "There is no sweeper (sweeper.enabled): timers wait, and expired keys stay." -}}
 {{- end -}}
-{{- range $value, $on := dict "auth.enabled" .Values.auth.enabled "tenancy.header" .Values.tenancy.header -}}
-{{- if $on -}}
-{{- $list = append $list (printf "%s needs a broker that supports it. Version 0.1.0 exits at startup." $value) -}}
-{{- end -}}
-{{- end -}}
-{{- if .Values.encryption.existingSecret -}}
-{{- $list = append $list "encryption.existingSecret needs a broker that supports it. Version 0.1.0 stores plain text." -}}
-{{- end -}}
 {{- if .Values.spool.enabled -}}
 {{- $list = append $list "spool.enabled needs a broker that supports it. Version 0.1.0 does not use the volume." -}}
 {{- if .Values.broker.autoscaling.enabled -}}
@@ -64,11 +56,58 @@
 {{- with (include "queen.global" . | fromJson).ignored -}}
 {{- $list = append $list (printf "These globals are ignored, because their form differs from that of the same setting in\ndefaults: %s." (join ", " .)) -}}
 {{- end -}}
-{{- range include "queen.publishesInternal" . | fromJsonArray -}}
+{{- range include "queen.publishes" (dict "root" . "folder" "internal") | fromJsonArray -}}
 {{- $list = append $list (printf "%s publishes /internal/, which is not for clients. Leave it out to\npublish all other paths." .) -}}
 {{- end -}}
 {{- if and .Values.ingress.enabled (not .Values.ingress.tls) -}}
 {{- $list = append $list "The Ingress has no TLS (ingress.tls)." -}}
+{{- end -}}
+{{- toJson (concat $list (include "queen.warnings.security" . | fromJsonArray)) -}}
+{{- end -}}
+
+{{/* The warnings about authentication and TLS, as a JSON list. */}}
+{{- define "queen.warnings.security" -}}
+{{- $list := list -}}
+{{- $jwt := include "queen.auth.variables" . | fromJson -}}
+{{- $clientCA := include "queen.tls.clientCA" . -}}
+{{- $proxies := list -}}
+{{- if .Values.ingress.enabled }}{{ $proxies = append $proxies "the Ingress" }}{{ end -}}
+{{- if .Values.gateway.enabled }}{{ $proxies = append $proxies "the gateway" }}{{ end -}}
+{{- /* With client certificates, the Service admits only known clients, but a proxy passes on anyone's requests. */ -}}
+{{- $direct := list -}}
+{{- if and (has .Values.service.type (list "NodePort" "LoadBalancer")) (not $clientCA) -}}
+{{- $direct = list (printf "the %s Service" .Values.service.type) -}}
+{{- end -}}
+{{- if include "queen.auth.required" $jwt -}}
+{{- if and $direct (not (include "queen.tls" .)) -}}
+{{- $list = append $list (printf "Tokens reach %s without TLS, unless a load balancer adds it.\nSet tls.existingSecret." (first $direct)) -}}
+{{- end -}}
+{{- if not $jwt.JWT_TENANT_CLAIM -}}
+{{- with concat $direct (include "queen.publishes" (dict "root" . "folder" "metrics") | fromJsonArray) -}}
+{{- $list = append $list (printf "/metrics/prometheus needs no token and names the queues. It is published by\n%s." (join " and " .)) -}}
+{{- end -}}
+{{- end -}}
+{{- if and $jwt.JWT_JWKS_URL (hasPrefix "HS" (toString ($jwt.JWT_ALGORITHM).value)) -}}
+{{- $list = append $list "auth.jwks.url has no effect with an HS algorithm. Set auth.algorithm=auto." -}}
+{{- end -}}
+{{- if and .Values.tests.enabled (not $jwt.JWT_SECRET) (not (.Values.tests.tokenSecret).name) -}}
+{{- $list = append $list "helm test will fail with 401, because it has no token and cannot sign one. Put an admin token\nfrom your identity provider into a secret and set tests.tokenSecret.name." -}}
+{{- end -}}
+{{- else -}}
+{{- with concat $proxies $direct -}}
+{{- $list = append $list (printf "Authentication is off. Anyone who can reach %s\ncan read every message and delete every queue. Set auth.enabled=true." (join " or " .)) -}}
+{{- end -}}
+{{- end -}}
+{{- if $clientCA -}}
+{{- if and .Values.tests.enabled (not .Values.tests.clientCertSecret) -}}
+{{- $list = append $list "helm test will fail, because the brokers require a client certificate and it has none.\nSet tests.clientCertSecret." -}}
+{{- end -}}
+{{- with $proxies -}}
+{{- $list = append $list (printf "The brokers require a client certificate (tls.clientCASecret). Configure one for\n%s." (join " and " .)) -}}
+{{- end -}}
+{{- end -}}
+{{- if and (include "queen.tls" .) .Values.ingress.enabled (eq .Values.ingress.controller "none") -}}
+{{- $list = append $list "The brokers serve HTTPS. Tell your Ingress controller so, in ingress.annotations or\nservice.annotations." -}}
 {{- end -}}
 {{- toJson $list -}}
 {{- end -}}

@@ -31,7 +31,7 @@ spec:
     {{- if and .set.extraContainers (not (include "queen.nativeSidecars" .)) }}
     {{- toYaml .set.extraContainers | nindent 4 }}
     {{- end }}
-  {{- with .set.extraVolumes }}
+  {{- with concat (include "queen.certificates" . | fromJson).volumes (.set.extraVolumes | default list) }}
   volumes:
     {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -145,7 +145,7 @@ volumeMounts:
 {{- end -}}
 
 {{- define "queen.mounts" -}}
-{{- $mounts := .set.extraVolumeMounts | default list -}}
+{{- $mounts := concat (include "queen.certificates" . | fromJson).mounts (.set.extraVolumeMounts | default list) -}}
 {{- if eq (include "queen.kind" .) "StatefulSet" -}}
 {{- $mounts = prepend $mounts (dict "name" "spool" "mountPath" .root.Values.spool.mountPath) -}}
 {{- end -}}

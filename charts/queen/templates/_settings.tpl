@@ -18,7 +18,7 @@ merged key by key, and other values are replaced. With the name "", no service's
 {{- range $hook, $handler := $own.lifecycle }}{{ $_ := set $set.lifecycle $hook $handler }}{{ end -}}
 {{- /* An autoscaler cannot have a minimum of 0. */ -}}
 {{- if and $set.autoscaling (not $set.replicas) }}{{ $_ := set $set.autoscaling "enabled" false }}{{ end -}}
-{{- if eq .name "broker" }}{{ include "queen.memory.derive" (dict "name" .name "set" $set) }}{{ end -}}
+{{- if eq .name "broker" }}{{ include "queen.memory.derive" (dict "root" .root "name" .name "set" $set) }}{{ end -}}
 {{- if and .name (or $global.config $global.extraEnv) -}}
 {{- include "queen.global.dropVariables" (dict "root" .root "name" .name "set" $set) -}}
 {{- end -}}

@@ -30,7 +30,7 @@ spec:
       port: {{ int .port }}
       targetPort: http
       protocol: TCP
-      appProtocol: http
+      appProtocol: {{ include "queen.scheme" $ }}
       {{- with .nodePort }}
       nodePort: {{ int . }}
       {{- end }}

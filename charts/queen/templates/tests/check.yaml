@@ -18,9 +18,20 @@ spec:
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       args:
         - check
-        - http://{{ include "queen.service.name" (dict "root" . "name" "broker") }}:{{ int .Values.service.port }}
+        - {{ include "queen.scheme" . }}://{{ include "queen.service.name" (dict "root" . "name" "broker") }}:{{ int .Values.service.port }}
+      {{- with include "queen.check.env" . | trim }}
+      env:
+        {{- . | nindent 8 }}
+      {{- end }}
       securityContext:
         {{- toYaml ($set.securityContext | default dict) | nindent 8 }}
       resources:
         {{- toYaml (.Values.tests.resources | default dict) | nindent 8 }}
+  {{- $certificates := include "queen.certificates" $ctx | fromJson }}
+  {{- if $certificates.volumes }}
+      volumeMounts:
+        {{- toYaml $certificates.mounts | nindent 8 }}
+  volumes:
+    {{- toYaml $certificates.volumes | nindent 4 }}
+  {{- end }}
 {{- end }}

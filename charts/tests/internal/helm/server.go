@@ -62,7 +62,7 @@ var kinds = map[string]map[string]string{
 	"networking.k8s.io/v1": {"Ingress": "ingresses", "NetworkPolicy": "networkpolicies"},
 	"monitoring.coreos.com/v1": {"ServiceMonitor": "servicemonitors", "PodMonitor": "podmonitors",
 		"PrometheusRule": "prometheusrules"},
-	"gateway.networking.k8s.io/v1": {"HTTPRoute": "httproutes"},
+	"gateway.networking.k8s.io/v1": {"HTTPRoute": "httproutes", "BackendTLSPolicy": "backendtlspolicies"},
 }
 
 // discovery returns the response to an API discovery request.

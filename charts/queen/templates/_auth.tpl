@@ -1,0 +1,126 @@
+{{/*
+Where the keys that verify tokens come from, as JSON; empty without auth.enabled.
+- algorithm: the value of JWT_ALGORITHM
+- secret: the Secret with the shared secret, if one is used; generated: whether the chart creates it
+- publicKeySecret: the Secret with the public key, if one is used
+
+No shared secret is generated beside public keys, because whoever can read it can sign tokens.
+*/}}
+{{- define "queen.auth" -}}
+{{- $keys := dict -}}
+{{- with .Values.auth -}}
+{{- if .enabled -}}
+{{- $public := or .jwks.url .publicKey -}}
+{{- $stored := and .existingSecret .secretKeys.publicKey (not .publicKey) -}}
+{{- /* Both keys have default names, so with no algorithm only an empty secretKeys.secret selects the public one. */ -}}
+{{- if and (not .algorithm) .secretKeys.secret }}{{ $stored = false }}{{ end -}}
+{{- $algorithm := .algorithm | default (ternary "HS256" "auto" (empty (or $public $stored))) -}}
+{{- $_ := set $keys "algorithm" $algorithm -}}
+{{- if and $stored (not (hasPrefix "HS" $algorithm)) }}{{ $_ := set $keys "publicKeySecret" .existingSecret }}{{ end -}}
+{{- if and .secretKeys.secret (regexMatch "^(HS|auto)" $algorithm) -}}
+{{- if .existingSecret -}}
+{{- $_ := set $keys "secret" .existingSecret -}}
+{{- else if not $public -}}
+{{- $_ := set $keys "secret" (printf "%s-auth" (include "queen.fullname" $)) -}}
+{{- $_ := set $keys "generated" true -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $keys -}}
+{{- end -}}
+
+{{/* The brokers' variables for authentication and tenancy. */}}
+{{- define "queen.env.auth" -}}
+{{- $keys := include "queen.auth" . | fromJson -}}
+{{- $tenant := .Values.tenancy.claim -}}
+{{- with .Values.auth }}
+{{- if .enabled }}
+- name: JWT_ENABLED
+  value: "true"
+- name: JWT_ALGORITHM
+  value: {{ $keys.algorithm }}
+{{- if $keys.secret }}
+- name: JWT_SECRET
+  {{- include "queen.env.secret" (dict "secret" $keys.secret "key" .secretKeys.secret) | nindent 2 }}
+{{- end }}
+{{- if $keys.publicKeySecret }}
+- name: JWT_PUBLIC_KEY
+  {{- include "queen.env.secret" (dict "secret" $keys.publicKeySecret "key" .secretKeys.publicKey) | nindent 2 }}
+{{- end }}
+{{- if .jwks.url }}
+- name: JWT_JWKS_URL
+  value: {{ .jwks.url | quote }}
+- name: JWT_JWKS_REFRESH_INTERVAL
+  value: {{ int .jwks.refreshSeconds | quote }}
+- name: JWT_JWKS_TIMEOUT_MS
+  value: {{ int .jwks.timeoutMilliseconds | quote }}
+{{- if (.jwks.caSecret).name }}
+{{- /* Go trusts the certificates in this folder instead of the binary's public ones. */}}
+- name: SSL_CERT_DIR
+  value: /etc/queen/jwks-ca
+{{- end }}
+{{- end }}
+{{- range $name, $value := dict "JWT_PUBLIC_KEY" .publicKey "JWT_ISSUER" .issuer "JWT_AUDIENCE" .audience "JWT_TENANT_CLAIM" $tenant
+  "JWT_ROLES_CLAIM" .claims.role "JWT_ROLES_ARRAY_CLAIM" .claims.roles "JWT_ROLE_ADMIN" .roles.admin
+  "JWT_ROLE_READ_WRITE" .roles.readWrite "JWT_ROLE_READ_ONLY" .roles.readOnly "JWT_ROLE_WRITE_ONLY" .roles.writeOnly }}
+{{- if $value }}
+- name: {{ $name }}
+  value: {{ $value | replace "$" "$$" | quote }}
+{{- end }}
+{{- end }}
+- name: JWT_CLOCK_SKEW
+  value: {{ int .clockSkewSeconds | quote }}
+- name: JWT_SKIP_PATHS
+  value: {{ join "," .skipPaths | quote }}
+{{- end }}
+{{- end }}
+{{- if .Values.tenancy.header }}
+- name: QUEEN_TENANCY_HEADER
+  value: "true"
+- name: QUEEN_KV_TRUSTED_PROXY
+  value: {{ .Values.tenancy.trustedProxy | quote }}
+{{- end }}
+{{- end -}}
+
+{{/*
+The brokers' JWT_* variables by name, as JSON. They include those of config and extraEnv, which
+can switch authentication on or change what a token must contain.
+*/}}
+{{- define "queen.auth.variables" -}}
+{{- $set := include "queen.settings" (dict "root" . "name" "broker") | fromJson -}}
+{{- $variables := dict -}}
+{{- range include "queen.env" (dict "root" . "name" "broker" "set" $set) | fromYamlArray -}}
+{{- if hasPrefix "JWT_" .name }}{{ $_ := set $variables .name . }}{{ end -}}
+{{- end -}}
+{{- toJson $variables -}}
+{{- end -}}
+
+{{/* Not empty if the variables from queen.auth.variables switch authentication on. */}}
+{{- define "queen.auth.required" -}}
+{{- if regexMatch "^(?i)(1|true|yes|on)$" (toString (.JWT_ENABLED).value) }}true{{ end -}}
+{{- end -}}
+
+{{- define "queen.guard.auth" -}}
+{{- $keys := include "queen.auth" . | fromJson -}}
+{{- with .Values.auth -}}
+{{- if .enabled -}}
+{{- $shared := hasPrefix "HS" $keys.algorithm -}}
+{{- if and $shared (or .publicKey (and .jwks.url (not $keys.secret))) -}}
+{{- fail (printf "\n\nauth.algorithm is %s, which cannot use auth.jwks.url or auth.publicKey. Set auth.algorithm=auto, or the algorithm of your keys.\n" $keys.algorithm) -}}
+{{- end -}}
+{{- if not (or $keys.secret $keys.publicKeySecret .publicKey .jwks.url) -}}
+{{- fail (printf "\n\nauth.enabled is set without a key to check %s tokens with. Set auth.existingSecret (with auth.secretKeys.secret for HS algorithms, auth.secretKeys.publicKey for the others), auth.publicKey or auth.jwks.url. For a generated secret, leave out auth.algorithm and auth.secretKeys.\n" $keys.algorithm) -}}
+{{- end -}}
+{{- if and (.jwks.caSecret).name (not (hasPrefix "https://" (.jwks.url | default ""))) -}}
+{{- fail "\n\nauth.jwks.caSecret.name is set, but auth.jwks.url is not an https:// URL. Set the URL, or leave the secret out.\n" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and .Values.tenancy.claim (not .Values.auth.enabled) -}}
+{{- fail "\n\ntenancy.claim is set, but brokers read no tokens. Set auth.enabled=true.\n" -}}
+{{- end -}}
+{{- if and .Values.tenancy.header (not .Values.tenancy.trustedProxy) -}}
+{{- fail "\n\ntenancy.header is set without tenancy.trustedProxy. Any client could read any tenant's data. Put a proxy in front of the brokers that sets x-queen-tenant, and confirm it with tenancy.trustedProxy=true. Without a proxy, use tenancy.claim.\n" -}}
+{{- end -}}
+{{- end -}}

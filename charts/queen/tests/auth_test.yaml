@@ -1,0 +1,76 @@
+suite: authentication
+templates: [broker/workload.yaml, secret-auth.yaml, tests/check.yaml]
+release: {name: queen}
+set:
+  database.existingSecret: queen-db-app
+  auth.enabled: true
+tests:
+  - it: gives a generated secret to the brokers and the test
+    asserts:
+      - template: secret-auth.yaml
+        equal: {path: metadata.name, value: queen-auth}
+      - template: broker/workload.yaml
+        contains:
+          path: &broker spec.template.spec.containers[0].env
+          content: &generated {name: JWT_SECRET, valueFrom: {secretKeyRef: {name: queen-auth, key: jwt-secret}}}
+      - template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_ALGORITHM, value: HS256}}
+      - template: tests/check.yaml
+        contains: {path: &test "spec.containers[0].env", content: *generated}
+  - it: generates nothing beside an existing secret
+    set: {auth.existingSecret: mine}
+    asserts:
+      - &none
+        template: secret-auth.yaml
+        hasDocuments: {count: 0}
+      - template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_ALGORITHM, value: HS256}}
+      - &noPublicKey
+        template: broker/workload.yaml
+        notContains: {path: *broker, content: {name: JWT_PUBLIC_KEY}, any: true}
+  - it: accepts the algorithms of JWKS keys, and no shared secret
+    set: {auth.jwks.url: "https://id.example.com/jwks"}
+    asserts:
+      - *none
+      - &auto
+        template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_ALGORITHM, value: auto}}
+      - &noSecret
+        template: broker/workload.yaml
+        notContains: {path: *broker, content: {name: JWT_SECRET}, any: true}
+      - template: tests/check.yaml
+        notExists: {path: *test}
+  - it: uses an existing shared secret beside JWKS
+    set: {auth.jwks.url: "https://id.example.com/jwks", auth.existingSecret: mine}
+    asserts:
+      - *auto
+      - *noPublicKey
+      - template: tests/check.yaml
+        contains: {path: *test, content: {name: JWT_SECRET, valueFrom: {secretKeyRef: {name: mine, key: jwt-secret}}}}
+  - it: takes a public key as a value
+    set: {auth.publicKey: "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n"}
+    asserts:
+      - *none
+      - *auto
+      - *noSecret
+      - template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_PUBLIC_KEY, value: "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n"}}
+  - it: takes a public key from a secret
+    set: {auth.existingSecret: mine, auth.secretKeys.secret: ""}
+    asserts:
+      - *auto
+      - *noSecret
+      - template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_PUBLIC_KEY, valueFrom: {secretKeyRef: {name: mine, key: jwt-public-key}}}}
+  - it: gives the test what its token must contain
+    set: {auth.issuer: me, tenancy.claim: org, broker.config.JWT_ALLOW_WEAK_SECRET: true}
+    template: tests/check.yaml
+    asserts:
+      - contains: {path: *test, content: {name: JWT_ISSUER, value: me}}
+      - contains: {path: *test, content: {name: JWT_TENANT_CLAIM, value: org}}
+      - contains: {path: *test, content: {name: JWT_ALLOW_WEAK_SECRET, value: "true"}}
+  - it: gives the test only its token if it has one
+    set: {tests.tokenSecret.name: mine}
+    template: tests/check.yaml
+    asserts:
+      - equal: {path: *test, value: [{name: QUEEN_TOKEN, valueFrom: {secretKeyRef: {name: mine, key: token}}}]}

@@ -1,0 +1,93 @@
+package charttests
+
+import (
+	"encoding/base64"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/queenmq/queen/charts/tests/internal/helm"
+	"github.com/queenmq/queen/charts/tests/internal/manifest"
+	"github.com/queenmq/queen/charts/tests/internal/network"
+)
+
+// An upgrade must reuse the generated secret, or every token would become invalid.
+func TestTheSecretForTokensSurvivesUpgrades(t *testing.T) {
+	t.Parallel()
+	const kept = "kept since the installation"
+	fresh := helm.NewServer(t, "1.37", nil)
+	old := helm.NewServer(t, "1.37", map[string]string{
+		"/api/v1/namespaces/default/secrets/queen-auth": `{"kind":"Secret","apiVersion":"v1","metadata":{"name":"queen-auth","namespace":"default",` +
+			`"labels":{"app.kubernetes.io/managed-by":"Helm"},"annotations":{"meta.helm.sh/release-name":"queen","meta.helm.sh/release-namespace":"default"}},` +
+			`"data":{"jwt-secret":"` + base64.StdEncoding.EncodeToString([]byte(kept)) + `"}}`,
+	})
+	secret := func(server *helm.Server) string {
+		secrets := manifest.All[*corev1.Secret](install(t, server, helm.Values{Set: []string{"database.existingSecret=x", "hints.enabled=false", "auth.enabled=true"}}))
+		require.Len(t, secrets, 1)
+		return string(secrets[0].Data["jwt-secret"])
+	}
+	require.Equal(t, kept, secret(old))
+	first := secret(fresh)
+	require.Len(t, first, 64)
+	require.NotEqual(t, first, secret(fresh), "the secret must be random")
+}
+
+func TestCertificatesThatVariablesNameAreMounted(t *testing.T) {
+	t.Parallel()
+	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
+		var mounted []string
+		for _, mount := range pod.Spec.Containers[0].VolumeMounts {
+			i := slices.IndexFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == mount.Name && v.Secret != nil })
+			if i < 0 {
+				continue
+			}
+			mounted = append(mounted, mount.MountPath)
+			for _, item := range pod.Spec.Volumes[i].Secret.Items {
+				mounted = append(mounted, path.Join(mount.MountPath, item.Path))
+			}
+		}
+		for name, variable := range pod.Env() {
+			if strings.HasPrefix(variable.Value, certificates) {
+				require.Contains(t, mounted, variable.Value, "%s: %s", pod.Owner, name)
+			}
+		}
+	})
+}
+
+func TestOnlyBrokersReachTheJWKSServer(t *testing.T) {
+	t.Parallel()
+	objects := renderSet(t, "database.existingSecret=x", "networkPolicy.enabled=true", "auth.enabled=true",
+		"auth.jwks.url=https://id.example.com:8443/realms/a:1/keys", "networkPolicy.jwks.to[0].ipBlock.cidr=203.0.113.0/24")
+	policies, all := manifest.All[*networkingv1.NetworkPolicy](objects), places(objects)
+	reaches := func(from, to string, port int32) bool {
+		return network.Egress(policies, all[from], all[to], network.Port{Number: port, Protocol: corev1.ProtocolTCP})
+	}
+	require.True(t, reaches("broker", "internet", 8443))
+	require.False(t, reaches("broker", "internet", 443))
+	require.False(t, reaches("broker", "collector", 8443))
+	require.False(t, reaches("sweeper", "internet", 8443))
+}
+
+func TestMetricsAreNotPublishedWithAuthentication(t *testing.T) {
+	t.Parallel()
+	for auth, published := range map[string]bool{"false": true, "true": false} {
+		ingress := manifest.All[*networkingv1.Ingress](renderSet(t, "database.existingSecret=x", "ingress.enabled=true", "auth.enabled="+auth))[0]
+		require.Equal(t, published, slices.ContainsFunc(ingress.Spec.Rules[0].HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
+			return p.Path == "/metrics"
+		}), "auth.enabled=%s", auth)
+	}
+}
+
+// helm upgrade --reuse-values renders with the old chart's values, which lack the newer ones.
+func TestSecurityValuesMayBeMissing(t *testing.T) {
+	t.Parallel()
+	renderSet(t, "database.existingSecret=x", "networkPolicy.enabled=true", "gateway.enabled=true", "gateway.parentRefs[0].name=g",
+		"auth.enabled=true", "auth.algorithm=RS256", "auth.jwks.url=https://id.example.com", "encryption.existingSecret=y",
+		"tls=null", "auth.publicKey=null", "auth.jwks.caSecret=null", "tenancy.claim=null", "encryption.oldKeysSecretKey=null",
+		"gateway.backendTLS=null", "networkPolicy.jwks=null", "tests.tokenSecret=null", "tests.clientCertSecret=null")
+}
