@@ -161,7 +161,9 @@ linters:
           list-mode: lax
           files: ["**/broker/internal/dbcall/**", "**/broker/internal/config/**", "**/broker/internal/check/**", "!$test"]
           deny:
-            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "dbcall, config and check import nothing of the broker"}
+            - {pkg: github.com/queenmq/queen/services/broker/internal, desc: "dbcall, config and check import nothing of the broker, apart from the settings of auth"}
+          allow:
+            - github.com/queenmq/queen/services/broker/internal/httpapi/auth
         maintainer:
           list-mode: lax
           files: ["**/services/maintainer/**"]

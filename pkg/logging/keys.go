@@ -115,6 +115,7 @@ const (
 	KeyStatus            = "status"
 	// KeyStep names a step of a larger job.
 	KeyStep       = "step"
+	KeySubject    = "subject"
 	KeySwitch     = "switch"
 	KeyTenant     = "tenant"
 	KeyTenants    = "tenants"

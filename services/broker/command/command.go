@@ -18,11 +18,12 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/config"
 )
 
-const usage = `usage: broker [migrate | check | version]
+const usage = `usage: broker [migrate | check | token | version]
 
   (no argument)  serve until SIGINT or SIGTERM
   migrate        apply the schema to the database and exit
   check [URL]    test a running installation over HTTP; see check --help
+  token          print a token that is signed with JWT_SECRET; see token --help
   version        print the version
 
 --help (or -h) and --version work with every command.
@@ -53,7 +54,9 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	}
 	switch {
 	case command == "check":
-		return check.Command(args[1:], os.Getenv, stdout, stderr)
+		return check.Command(args[1:], getenvWithToken(stderr), stdout, stderr)
+	case command == "token":
+		return token(args[1:], stdout, stderr)
 	case cli.HelpOrVersion(args, usage, stdout):
 		return exitOK
 	case len(args) > 1:

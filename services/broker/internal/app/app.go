@@ -19,6 +19,7 @@ import (
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
 const serviceName = "queen-broker"
@@ -47,6 +48,7 @@ type App struct {
 	db        *boot.Database
 	keysDB    *boot.Database
 	engine    *engine
+	auth      *auth.Authenticator
 	server    *httpapi.Server
 	ops       *opsserver.Server
 	state     atomic.Int32
@@ -126,6 +128,7 @@ func (a *App) Run(ctx context.Context) error {
 		Started: func() {
 			a.state.Store(serving)
 			close(a.started)
+			a.warnIfOpen(ctx)
 			a.log.InfoContext(ctx, "broker is ready", slog.String(logging.KeyAddr, a.server.Addr()), slog.Duration(logging.KeyElapsed, time.Since(began)))
 		},
 		Asked: func() {
@@ -163,6 +166,7 @@ func (a *App) Run(ctx context.Context) error {
 	}
 	g.Add(lifecycle.Component{Name: "parked pops", Run: a.engine.pops.Run})
 	g.Add(lifecycle.Component{Name: "lookout", Run: a.engine.timerPoller.Run})
+	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
 	err := g.Run(ctx)
 	if err == nil {

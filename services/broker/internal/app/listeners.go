@@ -7,12 +7,18 @@ import (
 	"github.com/queenmq/queen/pkg/buildinfo"
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
 // listeners builds the client and the operations listener.
 func (a *App) listeners() error {
 	e := a.engine
+	var err error
+	if a.auth, err = auth.New(a.cfg.Security, a.log); err != nil {
+		return err
+	}
 	deps := httpapi.Deps{
+		Auth: a.auth,
 		Push: e.pushes, Pop: e.pops, Ack: e.acks, Transaction: e.transactions, Keys: e.keys, Timers: e.timers,
 		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Traces: e.store, Database: a.db,
 		Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,

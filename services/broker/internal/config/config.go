@@ -20,6 +20,7 @@ import (
 	"github.com/queenmq/queen/pkg/opsserver"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/telemetry"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
 // Config is the configuration of a broker. Each field is logged as one block at startup.
@@ -41,7 +42,7 @@ type Config struct {
 	Browse     Browse
 	Metrics    collector.Config
 	Mesh       hints.Config
-	Security   Security
+	Security   auth.Config
 	Encryption Encryption
 	Logging    logging.Config
 	Rates      Rates

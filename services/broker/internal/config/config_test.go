@@ -189,15 +189,14 @@ func TestEveryProblemOfEveryBlockIsNamedAtOnce(t *testing.T) {
 		`QUEEN_V2_ZSTD_LEVEL="23": a whole number between 1 and 22 is allowed`,
 		`POP_WAIT_BACKOFF_MULTIPLIER="0.5": a number between 1 and 1000 is allowed`,
 		`DEFAULT_SUBSCRIPTION_MODE="newest": all or new is allowed`,
-		`JWT_ENABLED="true": only false (this version has no authentication) is allowed`,
+		`JWT_ALGORITHM=HS256 needs JWT_SECRET`,
 		`QUEEN_ENCRYPTION_KEY="<set:6 chars>": 64 hexadecimal digits or nothing is allowed`,
-		`QUEEN_TENANCY_HEADER="true": only false (this version has one tenant) is allowed`,
 		`LOG_LEVEL="chatty": one level out of trace`,
 		`QUEEN_OPS_ADDR="6640": host:port`,
 	} {
 		require.ErrorContains(t, err, want)
 	}
-	require.ErrorContains(t, err, "configuration: 17 problems\n")
+	require.ErrorContains(t, err, "configuration: 16 problems\n")
 }
 
 func TestBindAddressTakesHostsOnly(t *testing.T) {

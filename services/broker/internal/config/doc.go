@@ -1,3 +1,3 @@
-// Package config reads and validates the environment variables of a broker. It imports no other
-// package of the broker.
+// Package config reads and validates the environment variables of a broker. Of the broker it
+// imports only httpapi/auth, which declares its own settings.
 package config

@@ -115,9 +115,9 @@ func TestGrantsAreRequiredWithTenancyOrExplicitly(t *testing.T) {
 	require.ErrorContains(t, err, `QUEEN_KV_TRUSTED_PROXY="false": with QUEEN_TENANCY_HEADER only true`)
 
 	cleanEnv(t, "QUEEN_KV_TRUSTED_PROXY", "true", "QUEEN_TENANCY_HEADER", "true")
-	_, err = config.Load()
-	require.ErrorContains(t, err, "QUEEN_TENANCY_HEADER")
-	require.NotContains(t, err.Error(), "QUEEN_KV_TRUSTED_PROXY")
+	got, err = config.Load()
+	require.NoError(t, err)
+	require.True(t, got.KV.RequireGrant)
 }
 
 func TestReadBytesThatDoNothingAreWarnedAbout(t *testing.T) {

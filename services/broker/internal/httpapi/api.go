@@ -13,7 +13,6 @@ import (
 	"github.com/labstack/echo/v4"
 	"golang.org/x/time/rate"
 
-	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
@@ -42,6 +41,7 @@ type API struct {
 	slots   *managementSlots
 	metrics *metrics
 	routes  []Route
+	rules   map[routeKey]*rule
 	outage  rate.Sometimes
 	began   time.Time
 	leaving atomic.Bool // the broker is shutting down, so responses close their connections
@@ -59,7 +59,7 @@ func New(cfg Config, deps Deps) (*API, error) {
 		deps.FlagsChanged = func() {}
 	}
 	a := &API{
-		cfg: cfg, deps: deps, echo: echo.New(), bodies: newBodies(cfg), began: time.Now(),
+		cfg: cfg, deps: deps, echo: echo.New(), bodies: newBodies(cfg), began: time.Now(), rules: map[routeKey]*rule{},
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, slots: newManagementSlots(deps.Admit),
 	}
 	a.parking = newParkedConns(a)
@@ -162,14 +162,6 @@ func (a *API) closeIfLeaving(w http.ResponseWriter) {
 		w.Header().Set(echo.HeaderConnection, "close")
 	}
 }
-
-// tenant returns the tenant of a request. Tenancy is not implemented, so this is always the default
-// tenant.
-func (a *API) tenant(echo.Context) uuid.UUID { return store.DefaultTenant() }
-
-// producer returns the authenticated sender. Authentication is not implemented, so this is always
-// empty.
-func (a *API) producer(echo.Context) string { return "" }
 
 // name decodes and checks a name in the path.
 func name(c echo.Context, param, kind string) (string, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -80,6 +81,7 @@ type Database interface {
 
 // Deps holds the dependencies of an API.
 type Deps struct {
+	Auth          *auth.Authenticator
 	Push          Pusher
 	Pop           Popper
 	Ack           Acker

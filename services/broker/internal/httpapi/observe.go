@@ -19,8 +19,8 @@ const (
 	otherMethod = "other"
 )
 
-// observe is the middleware around every request. It turns errors and panics into responses and
-// records the request metrics.
+// observe is the middleware around every request. It runs the guard, turns errors and panics into
+// responses, and records the request metrics.
 func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		began := time.Now()
@@ -28,7 +28,8 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		a.metrics.requests.Add(1)
 		left := int64(1)
 		defer func() { a.metrics.active.Add(-left) }()
-		err := a.guarded(c, next)
+		rule := a.ruleOf(c)
+		err := a.recovering(c, rule, next)
 		if errors.Is(err, errParked) {
 			left = 0 // parkedConn records the metrics
 			return nil
@@ -36,13 +37,14 @@ func (a *API) observe(next echo.HandlerFunc) echo.HandlerFunc {
 		if err != nil {
 			a.fail(c, routingError(err))
 		}
+		a.audit(c, rule)
 		a.account(c.Request().Context(), c.Path(), c.Request().Method, c.Response().Status, time.Since(began))
 		return nil
 	}
 }
 
-// guarded runs the handler and recovers from a panic, so that only the request fails.
-func (a *API) guarded(c echo.Context, next echo.HandlerFunc) (err error) {
+// recovering runs the guard and the handler and recovers from a panic, so that only the request fails.
+func (a *API) recovering(c echo.Context, rule *rule, next echo.HandlerFunc) (err error) {
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -58,11 +60,8 @@ func (a *API) guarded(c echo.Context, next echo.HandlerFunc) (err error) {
 		}
 		err = fmt.Errorf("%w: %v", errPanic, p)
 	}()
-	if hasExtraSegments(c) {
-		return errNoRoute
-	}
-	if c.Request().Method == http.MethodOptions && c.Get(echo.ContextKeyHeaderAllow) != nil {
-		return errMethod // the router would respond with 204
+	if err := a.guard(c, rule); err != nil {
+		return err
 	}
 	outliveClient(c)
 	return next(c)

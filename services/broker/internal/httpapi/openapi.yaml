@@ -28,12 +28,18 @@ info:
       authentication is on. `public` needs no token; `read-only` takes the roles read-only,
       read-write and admin; `write-only` takes write-only, read-write and admin;
       `read-write` takes read-write and admin; `admin` takes admin.
+    - With tenancy on, a request belongs to the tenant in its token or in the header `x-queen-tenant`.
+      A header that is not one UUID is a 400 on every route that belongs to a tenant. With
+      `JWT_TENANT_CLAIM`, the routes that cover all tenants need an admin token of the default tenant.
+    - With authentication on, an unknown route or method is treated as `read-write`.
     - `x-queen-rest-of-path` marks a path parameter that may contain unescaped slashes.
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
   - url: /
     description: The broker that serves this document
-security: []
+security:
+  - bearer: []
+  - {} # authentication is off
 tags:
   - {name: messages, description: 'Push, pop and acknowledge; leases and transactions.'}
   - {name: queues, description: Queues with their options and statistics.}
@@ -72,6 +78,8 @@ paths:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/PushResult'}}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -131,6 +139,8 @@ paths:
                 anyOf:
                   - {$ref: '#/components/schemas/Error'}
                   - {$ref: '#/components/schemas/NoLabels'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -160,6 +170,8 @@ paths:
         "200": {$ref: '#/components/responses/Popped'}
         "204": {$ref: '#/components/responses/NothingToDeliver'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -191,6 +203,8 @@ paths:
         "200": {$ref: '#/components/responses/Popped'}
         "204": {$ref: '#/components/responses/NothingToDeliver'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -212,6 +226,8 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/Acknowledged'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -234,6 +250,8 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/Acknowledged'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -271,6 +289,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/ExtendResult'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -302,6 +322,7 @@ paths:
                   - {$ref: '#/components/schemas/TransactionCommitted'}
                   - {$ref: '#/components/schemas/TransactionRefused'}
         "400": {$ref: '#/components/responses/TransactionNotTaken'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/TransactionNotTaken'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
@@ -358,6 +379,8 @@ paths:
                 anyOf:
                   - {$ref: '#/components/schemas/Error'}
                   - {$ref: '#/components/schemas/InvalidOption'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -387,6 +410,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QueueList'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -406,6 +431,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QueueDetail'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -422,6 +449,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QueueDeleted'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -445,6 +474,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QueueDepth'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -461,6 +492,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Overview'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -488,6 +521,8 @@ paths:
                           required: [namespace]
                           properties:
                             namespace: {type: string}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -515,6 +550,8 @@ paths:
                           required: [task]
                           properties:
                             task: {type: string}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -547,6 +584,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/ChangedPartitions'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -567,6 +606,8 @@ paths:
           content:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/Group'}}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -593,6 +634,8 @@ paths:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/LaggingPartition'}}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -624,6 +667,8 @@ paths:
                 type: object
                 additionalProperties: {$ref: '#/components/schemas/GroupCursors'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
     delete:
@@ -641,6 +686,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/GroupDeleted'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -679,6 +726,8 @@ paths:
                   newTimestamp: {type: string, format: date-time}
                   rowsUpdated: {type: integer, minimum: 0}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -703,6 +752,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/GroupOfQueueDeleted'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -731,6 +782,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QueueSought'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404":
           description: There is no such queue, or it has no partitions.
           content:
@@ -771,6 +824,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/PartitionSought'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404":
           description: There is no such partition.
           content:
@@ -809,6 +864,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLetterPage'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
     delete:
@@ -830,6 +887,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLettersPurged'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -860,6 +919,8 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/Replayed'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404":
           description: There is no such dead letter.
           content:
@@ -924,6 +985,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/MessagePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -944,6 +1007,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/MessageDetail'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -960,6 +1025,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/AtAddress'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NothingAtAddress'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -977,6 +1044,8 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/Replayed'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NothingAtAddress'}
         "500": {$ref: '#/components/responses/NotReplayedOrFailure'}
         "503": {$ref: '#/components/responses/NotReplayedOrFailure'}
@@ -1014,6 +1083,8 @@ paths:
                   success: {type: boolean, const: true}
                   traceId: {type: string, format: uuid}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404":
           description: The partition belongs to another tenant.
           content:
@@ -1047,6 +1118,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TraceNamePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1076,6 +1149,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/NamedTracePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1101,6 +1176,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TracePage'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1124,6 +1201,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Status'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1152,6 +1231,8 @@ paths:
                   queues: {type: array, items: {$ref: '#/components/schemas/QueueStatus'}}
                   pagination: {$ref: '#/components/schemas/Pagination'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1171,6 +1252,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QueueActivity'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
@@ -1216,6 +1299,8 @@ paths:
                   from: {type: string, format: date-time}
                   to: {type: string, format: date-time}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1232,6 +1317,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StatsRefreshed'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1253,6 +1340,8 @@ paths:
             application/json:
               schema: {type: array, items: {$ref: '#/components/schemas/QueueLagPoint'}}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1281,6 +1370,8 @@ paths:
                       series: {type: array, items: {$ref: '#/components/schemas/QueueOpsPoint'}}
                       queues: {type: array, items: {type: string}}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1325,6 +1416,8 @@ paths:
                             hostname: {type: string}
                             workerId: {type: integer}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1376,6 +1469,8 @@ paths:
                                 key: {type: [string, "null"], description: null for partitions that are gone.}
                                 queues: {type: integer, minimum: 0}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1405,6 +1500,8 @@ paths:
                       replicaCount: {type: integer, minimum: 0}
                       replicas: {type: array, items: {$ref: '#/components/schemas/SystemReplica'}}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1437,6 +1534,8 @@ paths:
                       queues: {type: array, items: {$ref: '#/components/schemas/WorkerQueue'}}
                       summary: {$ref: '#/components/schemas/WorkerSums'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1473,6 +1572,8 @@ paths:
                       rows: {type: array, items: {$ref: '#/components/schemas/WorkloadRow'}}
                       tenant: {$ref: '#/components/schemas/Workload'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1500,6 +1601,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/DeadLetterSignatures'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1530,6 +1633,8 @@ paths:
                   capturedAt: {type: string, format: date-time}
                   rows: {type: array, items: {$ref: '#/components/schemas/PartitionLiveness'}}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1545,6 +1650,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PostgresStats'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
         "503": {$ref: '#/components/responses/Unavailable'}
 
@@ -1584,6 +1691,7 @@ paths:
                       results: {type: array, items: {$ref: '#/components/schemas/KeyResult'}}
                   - {$ref: '#/components/schemas/KeyPreconditionLost'}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
@@ -1631,6 +1739,7 @@ paths:
               schema: {$ref: '#/components/schemas/KeyResult'}
         "304": {description: The key has a version that `If-None-Match` names.}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "412": {$ref: '#/components/responses/KeyConditionFailed'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
@@ -1654,6 +1763,7 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/KeyWritten'}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "412": {$ref: '#/components/responses/KeyConditionFailed'}
@@ -1676,6 +1786,7 @@ paths:
       responses:
         "200": {$ref: '#/components/responses/KeyWritten'}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "412": {$ref: '#/components/responses/KeyConditionFailed'}
@@ -1710,6 +1821,7 @@ paths:
                         namespace: {type: string}
                         keys: {type: integer, minimum: 1}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "429": {$ref: '#/components/responses/RefusedForNow'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
@@ -1744,6 +1856,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/KeyPage'}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
@@ -1786,6 +1899,7 @@ paths:
                 properties:
                   results: {type: array, items: {$ref: '#/components/schemas/TimerResult'}}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
         "403": {$ref: '#/components/responses/RefusedForbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/RefusedTooLarge'}
@@ -1831,6 +1945,8 @@ paths:
                     properties:
                       count: {type: integer, minimum: 0}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
 
@@ -1859,6 +1975,8 @@ paths:
                   - {$ref: '#/components/schemas/TimerFound'}
                   - {$ref: '#/components/schemas/TimerMissing'}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
     delete:
@@ -1879,6 +1997,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TimerResult'}
         "400": {$ref: '#/components/responses/RefusedBadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/RefusedFailure'}
         "503": {$ref: '#/components/responses/RefusedUnavailable'}
 
@@ -1894,6 +2014,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Switches'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
     post:
       operationId: setSwitches
@@ -1919,6 +2041,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/SwitchesSet'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -1939,6 +2063,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Maintenance'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
     post:
       operationId: setMaintenance
@@ -1960,6 +2086,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/MaintenanceSet'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -1979,6 +2107,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PopMaintenance'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
     post:
       operationId: setPopMaintenance
@@ -2000,6 +2130,8 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/PopMaintenance'}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -2020,6 +2152,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SharedState'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
 
   /api/v1/status/buffers:
@@ -2035,13 +2169,15 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Buffers'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
 
   /auth/me:
     get:
       operationId: me
       summary: Show the identity of the caller
-      description: Without authentication, every client is an operator.
+      description: With authentication on it needs a valid token, but no role. Without, every client is an admin.
       tags: [operations]
       x-queen-access: public
       responses:
@@ -2050,6 +2186,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Identity'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
 
   /auth/login:
@@ -2058,9 +2196,10 @@ paths:
       summary: Show the login page
       tags: [operations]
       x-queen-access: public
+      security: []
       responses:
         "200":
-          description: A page explaining that login requires a proxy.
+          description: A page that explains how to authenticate.
           content:
             text/html:
               schema: {type: string}
@@ -2072,6 +2211,7 @@ paths:
       summary: Log out (the broker has no sessions)
       tags: [operations]
       x-queen-access: public
+      security: []
       responses:
         "200":
           description: Done.
@@ -2112,6 +2252,8 @@ paths:
                 properties:
                   status: {const: ok}
         "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "408": {$ref: '#/components/responses/TooSlow'}
         "413": {$ref: '#/components/responses/TooLarge'}
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
@@ -2126,6 +2268,8 @@ paths:
       x-queen-access: admin
       responses:
         "200": {$ref: '#/components/responses/MeshStats'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
 
   /internal/api/inter-instance/stats:
@@ -2136,6 +2280,8 @@ paths:
       x-queen-access: admin
       responses:
         "200": {$ref: '#/components/responses/MeshStats'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
 
   /health:
@@ -2144,6 +2290,7 @@ paths:
       summary: Check the database connection
       tags: [operations]
       x-queen-access: public
+      security: []
       responses:
         "200":
           description: The database is reachable.
@@ -2173,6 +2320,8 @@ paths:
                 properties:
                   status: {const: ok}
                   engine: {const: segments-rust}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
 
   /metrics:
     get:
@@ -2187,6 +2336,8 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Counters'}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
         "500": {$ref: '#/components/responses/Failure'}
 
   /metrics/prometheus:
@@ -2201,6 +2352,8 @@ paths:
           content:
             text/plain:
               schema: {type: string}
+        "401": {$ref: '#/components/responses/Unauthenticated'}
+        "403": {$ref: '#/components/responses/Forbidden'}
 
   /openapi.yaml:
     get:
@@ -2208,6 +2361,7 @@ paths:
       summary: Show this description
       tags: [operations]
       x-queen-access: public
+      security: []
       responses:
         "200":
           description: The description.
@@ -2216,6 +2370,12 @@ paths:
               schema: {type: string}
 
 components:
+  securitySchemes:
+    bearer:
+      type: http
+      scheme: bearer
+      bearerFormat: JWT
+      description: Required if the broker runs with `JWT_ENABLED=true`.
   headers:
     RetryAfter:
       description: Seconds after which the request may be sent again.
@@ -2377,6 +2537,18 @@ components:
       schema: {type: integer, format: int32, minimum: 0, default: 0}
 
   responses:
+    Unauthenticated:
+      description: The token is missing, malformed, expired or not trusted.
+      headers:
+        WWW-Authenticate: {description: The scheme `Bearer`., schema: {type: string}}
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Error'}
+    Forbidden:
+      description: The token lacks the role or the tenant that the route needs.
+      content:
+        application/json:
+          schema: {$ref: '#/components/schemas/Forbidden'}
     Replayed:
       description: The result of the replay.
       content:
@@ -2513,10 +2685,13 @@ components:
     RefusedForbidden:
       description: |
         The code is `kv_quota_exceeded`, `timers_quota_exceeded`, `timer_horizon_exceeded`, or
-        `feature_gated` for a tenant without a grant.
+        `feature_gated` for a tenant without a grant. Or the token lacks the role or the tenant.
       content:
         application/json:
-          schema: {$ref: '#/components/schemas/Refusal'}
+          schema:
+            anyOf:
+              - {$ref: '#/components/schemas/Refusal'}
+              - {$ref: '#/components/schemas/Forbidden'}
     RefusedTooLarge:
       description: The code is `payload_too_large`; the reason says which part.
       content:
@@ -2569,6 +2744,12 @@ components:
         error: {type: string, minLength: 1}
         code: {type: string, description: A machine-readable code., examples: [segment_corrupt]}
         detail: {type: string, description: A human-readable cause.}
+    Forbidden:
+      type: object
+      required: [error, detail]
+      properties:
+        error: {const: Insufficient permissions}
+        detail: {type: string, description: What the route needs.}
     NoLabels:
       type: object
       required: [success, error, messages]
@@ -4353,8 +4534,13 @@ components:
         worker: {const: 0}
     Identity:
       type: object
-      required: [user_id, email, clusters, acting_cluster, act_cluster_header, is_operator, operator_enabled, operator_live, standalone]
+      required: [authenticated, subject, roles, tenant, expiresAt, user_id, email, clusters, acting_cluster, act_cluster_header, is_operator, operator_enabled, operator_live, standalone]
       properties:
+        authenticated: {type: boolean, description: False if authentication is off.}
+        subject: {type: [string, "null"], description: The token's `sub`.}
+        roles: {type: array, items: {type: string, enum: [admin, read-write, read-only, write-only]}}
+        tenant: {type: string, format: uuid}
+        expiresAt: {type: [string, "null"], description: When the token expires.}
         user_id: {type: string}
         email: {type: string}
         clusters:

@@ -62,7 +62,8 @@ func (a *API) pop(c echo.Context, req pop.Request) error {
 	if req.Route == pop.Discover && req.Query.Namespace == "" && req.Query.Task == "" {
 		return respond(c, statusOf(errInvalid), []byte(noLabels))
 	}
-	req.Tenant = a.tenant(c)
+	caller := a.caller(c)
+	req.Tenant, req.Query.Timeout = caller.Tenant, caller.Wait(req.Query.Timeout)
 	describePop(c.Request().Context(), &req)
 	body, err := a.runPop(c, req)
 	defer a.deps.Replies.Sent(body)

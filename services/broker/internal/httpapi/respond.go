@@ -101,6 +101,11 @@ func (a *API) fail(c echo.Context, err error) {
 	case f.status == http.StatusMethodNotAllowed:
 		allow, _ := c.Get(echo.ContextKeyHeaderAllow).(string)
 		c.Response().Header().Set(echo.HeaderAllow, strings.TrimPrefix(allow, allowPrefix))
+	case f.status == http.StatusUnauthorized:
+		c.Response().Header().Set(echo.HeaderWWWAuthenticate, `Bearer realm="queen"`)
+		if c.Path() == identityPath {
+			f.code = "auth_required" // dashboards look for it
+		}
 	case f.retryLater():
 		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
 	case f.status == http.StatusRequestTimeout, f.status == statusClientGone:
@@ -154,6 +159,9 @@ func requestAttrs(c echo.Context) []slog.Attr {
 	}
 	add(logging.KeyPartitionID, c.Param("partitionId"))
 	add(logging.KeyGroup, c.Param("group"))
+	if queue := c.QueryParam("queue"); queue != "" && c.Param("queue") == "" {
+		place = append(place, slog.String(logging.KeyQueue, queue))
+	}
 	if group := c.QueryParam("consumerGroup"); group != "" {
 		place = append(place, slog.String(logging.KeyGroup, group))
 	}

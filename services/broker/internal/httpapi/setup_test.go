@@ -25,6 +25,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/httpapi"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
@@ -195,6 +196,14 @@ func setup(t *testing.T, adjust ...func(*httpapi.Config)) *bundle {
 	return start(t, cfg, func(*httpapi.Deps) {})
 }
 
+// noAuth returns an Authenticator with authentication and tenancy off.
+func noAuth(t testing.TB) *auth.Authenticator {
+	t.Helper()
+	a, err := auth.New(auth.Config{}, nil)
+	require.NoError(t, err)
+	return a
+}
+
 // setupWith replaces some of the fakes.
 func setupWith(t testing.TB, replace func(*httpapi.Deps)) *bundle {
 	t.Helper()
@@ -212,6 +221,7 @@ func start(t testing.TB, cfg httpapi.Config, replace func(*httpapi.Deps)) *bundl
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, tel.Shutdown(context.WithoutCancel(t.Context()))) })
 	deps := httpapi.Deps{
+		Auth: noAuth(t),
 		Push: pushFake{b.fakes}, Pop: popFake{b.fakes}, Ack: ackFake{b.fakes}, Transaction: txFake{b.fakes},
 		Store: storeFake{b.fakes}, DeadLetters: deadLettersFake{fakes: b.fakes}, Database: dbFake{b.fakes}, QueueChanged: b.queueChanged, Notify: b.notified,
 		Modes: &b.modes, FlagsChanged: b.flagsChanged,

@@ -16,6 +16,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
@@ -46,12 +47,20 @@ func classify(err error) failure {
 		filter    *store.BrowseRefused
 		call      *callError
 		damaged   *pop.DamagedError
+		denied    *auth.Error
 	)
 	if errors.As(err, &rejection) {
 		code = rejection.Code
 	}
 	switchedOff := code == quota.CodeKVDisabled || code == quota.CodeTimersDisabled
 	switch {
+	case errors.As(err, &denied) && denied.Kind == auth.Unauthenticated:
+		return failure{status: http.StatusUnauthorized, text: denied.Text, detail: denied.Detail}
+	case denied != nil && denied.Kind == auth.Malformed:
+		return failure{status: http.StatusBadRequest, text: denied.Text}
+	case denied != nil:
+		return failure{status: http.StatusForbidden, text: denied.Text, detail: denied.Detail}
+
 	case errors.Is(err, errEncoding):
 		return failure{status: http.StatusUnsupportedMediaType, text: err.Error()}
 	case errors.Is(err, push.ErrUnavailable), errors.Is(err, ack.ErrUnavailable): // regardless of their cause

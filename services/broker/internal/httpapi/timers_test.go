@@ -308,7 +308,7 @@ func FuzzTimersBody(f *testing.F) {
 	}
 	service := newTimers(f, store.New(pgtest.New(f)))
 	api, err := httpapi.New(httpapi.Config{MaxBodyBytes: 1 << 20, MaxInflightBytes: 4 << 20},
-		httpapi.Deps{Timers: service, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+		httpapi.Deps{Auth: noAuth(f), Timers: service, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		res := httptest.NewRecorder()

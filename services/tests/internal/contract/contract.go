@@ -25,6 +25,9 @@ const (
 	allowMissing = "a 405 response has no Allow header"
 )
 
+// badTenant is the response of any route to a malformed tenant header.
+const badTenant = `{"error":"invalid x-queen-tenant header (must be a UUID)"}`
+
 // Contract checks responses against an OpenAPI description. It is safe for concurrent use.
 type Contract struct {
 	check responses.ResponseBodyValidator
@@ -66,10 +69,15 @@ func (c *Contract) Verify(req *http.Request, a Response) error {
 			p = literal
 		}
 	}
+	undescribed := p == nil || p.item.GetOperations().GetOrZero(strings.ToLower(req.Method)) == nil
 	switch {
+	case undescribed && (a.Status == http.StatusUnauthorized || a.Status == http.StatusForbidden):
+		return nil // authentication comes before routing
+	case a.Status == http.StatusBadRequest && req.Header.Get("x-queen-tenant") != "" && string(a.Body) == badTenant:
+		return nil
 	case p == nil:
 		return a.mustBe(req, http.StatusNotFound, noSuchRoute)
-	case a.Status == http.StatusMethodNotAllowed && p.item.GetOperations().GetOrZero(strings.ToLower(req.Method)) == nil:
+	case a.Status == http.StatusMethodNotAllowed && undescribed:
 		if a.Header.Get("Allow") == "" {
 			return errors.New(allowMissing)
 		}

@@ -1,0 +1,155 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	env "github.com/queenmq/queen/pkg/config"
+)
+
+// MinSecretBytes is the shortest HMAC secret that is accepted without JWT_ALLOW_WEAK_SECRET. One
+// token is enough to guess a short secret offline.
+const MinSecretBytes = 32
+
+const (
+	maxRefreshSeconds = 7 * 24 * 3600
+	maxSkewSeconds    = 24 * 3600
+	maxJWKSTimeout    = time.Minute
+)
+
+// Config holds the settings of authentication and tenancy.
+type Config struct {
+	Enabled bool `envconfig:"JWT_ENABLED" default:"false"`
+	// Algorithm selects the accepted algorithms; see Config.algorithms.
+	Algorithm       string     `envconfig:"JWT_ALGORITHM" default:"HS256" allowed:"hs256,hs384,hs512,rs256,rs384,rs512,es256,es384,eddsa,auto"`
+	Secret          env.Secret `envconfig:"JWT_SECRET"`
+	AllowWeakSecret bool       `envconfig:"JWT_ALLOW_WEAK_SECRET" default:"false"`
+	// PublicKey holds one or more PEM blocks. If it is set, JWKSURL is not used.
+	PublicKey          string        `envconfig:"JWT_PUBLIC_KEY"`
+	JWKSURL            Endpoint      `envconfig:"JWT_JWKS_URL"`
+	JWKSRefreshSeconds int           `envconfig:"JWT_JWKS_REFRESH_INTERVAL" default:"3600"`
+	JWKSTimeout        time.Duration `envconfig:"JWT_JWKS_TIMEOUT_MS" default:"5000"`
+
+	Issuer      string `envconfig:"JWT_ISSUER"`
+	Audience    string `envconfig:"JWT_AUDIENCE"`
+	SkewSeconds int    `envconfig:"JWT_CLOCK_SKEW" default:"30"`
+	// SkipPaths lists paths that need no token. An entry that ends in a slash is a prefix.
+	SkipPaths string `envconfig:"JWT_SKIP_PATHS" default:"/health,/metrics/prometheus,/metrics,/"`
+
+	RolesClaim      string `envconfig:"JWT_ROLES_CLAIM" default:"role"`
+	RolesArrayClaim string `envconfig:"JWT_ROLES_ARRAY_CLAIM" default:"roles"`
+	RoleAdmin       string `envconfig:"JWT_ROLE_ADMIN" default:"admin"`
+	RoleReadWrite   string `envconfig:"JWT_ROLE_READ_WRITE" default:"read-write"`
+	RoleReadOnly    string `envconfig:"JWT_ROLE_READ_ONLY" default:"read-only"`
+	RoleWriteOnly   string `envconfig:"JWT_ROLE_WRITE_ONLY" default:"write-only"`
+
+	// TenantClaim names the claim that holds the caller's tenant, and switches tenancy on.
+	TenantClaim string `envconfig:"JWT_TENANT_CLAIM"`
+	// TenantHeader takes the tenant from a header instead. It requires TrustedProxy, the operator's
+	// statement that only a proxy which sets this header can reach the broker.
+	TenantHeader bool `envconfig:"QUEEN_TENANCY_HEADER" default:"false"`
+	TrustedProxy bool `envconfig:"QUEEN_KV_TRUSTED_PROXY" default:"false"`
+}
+
+// Endpoint is a URL that is printed without its credentials and its query.
+type Endpoint string
+
+func (e Endpoint) String() string {
+	u, err := e.parse()
+	if err != nil {
+		return "(not a URL)"
+	}
+	u.User, u.RawQuery = nil, ""
+	return u.String()
+}
+
+func (e Endpoint) parse() (*url.URL, error) { return url.Parse(strings.TrimSpace(string(e))) }
+
+// Resolve restores the standard spelling of the algorithm, which is read in any letter case.
+func (c *Config) Resolve() {
+	for _, alg := range allAlgorithms() {
+		if strings.EqualFold(c.Algorithm, string(alg)) {
+			c.Algorithm = string(alg)
+		}
+	}
+}
+
+// Tenancy reports whether requests can belong to other tenants than the default one.
+func (c Config) Tenancy() bool { return c.TenantHeader || c.TenantClaim != "" }
+
+func (c Config) skew() time.Duration { return time.Duration(c.SkewSeconds) * time.Second }
+
+// usesJWKS reports whether public keys come from the JWKS endpoint.
+func (c Config) usesJWKS() bool { return c.JWKSURL != "" && strings.TrimSpace(c.PublicKey) == "" }
+
+func (c Config) skipPaths() []string {
+	var paths []string
+	for path := range strings.SplitSeq(c.SkipPaths, ",") {
+		if path = strings.TrimSpace(path); path != "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// Validate rejects settings that are unsafe, or under which no token could be accepted.
+func (c Config) Validate() error {
+	var problems []error
+	if c.TenantHeader && !c.TrustedProxy {
+		problems = append(problems, &env.ValueError{
+			Name: "QUEEN_KV_TRUSTED_PROXY", Value: "false", Allowed: "with QUEEN_TENANCY_HEADER only true (a proxy must set the tenant)",
+		})
+	}
+	if !c.Enabled {
+		if c.TenantClaim != "" {
+			problems = append(problems, &env.ValueError{Name: "JWT_ENABLED", Value: "false", Allowed: "with JWT_TENANT_CLAIM only true"})
+		}
+		return errors.Join(problems...)
+	}
+	if i := slices.IndexFunc(c.skipPaths(), func(path string) bool { return path[0] != '/' }); i >= 0 {
+		problems = append(problems, &env.ValueError{Name: "JWT_SKIP_PATHS", Value: c.skipPaths()[i], Allowed: "a comma-separated list of paths that begin with /"})
+	}
+	if u, err := c.JWKSURL.parse(); c.JWKSURL != "" && (err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http") {
+		problems = append(problems, &env.ValueError{Name: "JWT_JWKS_URL", Value: c.JWKSURL.String(), Allowed: "a URL that begins with https:// or http://"})
+	}
+	return errors.Join(append(problems,
+		c.checkSecret(), c.checkKeys(),
+		env.Between("JWT_JWKS_REFRESH_INTERVAL", c.JWKSRefreshSeconds, 1, maxRefreshSeconds),
+		env.MillisBetween("JWT_JWKS_TIMEOUT_MS", c.JWKSTimeout, time.Millisecond, maxJWKSTimeout),
+		env.Between("JWT_CLOCK_SKEW", c.SkewSeconds, 0, maxSkewSeconds),
+	)...)
+}
+
+func (c Config) checkSecret() error {
+	allowed := ""
+	switch secret := c.Secret.Reveal(); {
+	case strings.Contains(secret, "-----BEGIN"):
+		// Anyone who has a public key could sign tokens if it were used as a secret.
+		allowed = "only a random secret (a public key belongs in JWT_PUBLIC_KEY)"
+	case secret != "" && len(secret) < MinSecretBytes && !c.AllowWeakSecret:
+		allowed = fmt.Sprintf("without JWT_ALLOW_WEAK_SECRET=true only a secret of at least %d bytes", MinSecretBytes)
+	default:
+		return nil
+	}
+	return &env.ValueError{Name: "JWT_SECRET", Value: c.Secret.String(), Allowed: allowed}
+}
+
+// checkKeys checks that the public keys are readable and that some accepted algorithm has a key.
+func (c Config) checkKeys() error {
+	keys, err := parsePEM(c.PublicKey)
+	switch {
+	case err != nil:
+		return fmt.Errorf("JWT_PUBLIC_KEY: %w", err)
+	case len(c.usableAlgorithms(keys)) > 0:
+		return nil
+	case c.Algorithm == algorithmAuto:
+		return errors.New("JWT_ENABLED=true needs JWT_SECRET, JWT_PUBLIC_KEY or JWT_JWKS_URL")
+	case isHMAC(algorithm(c.Algorithm)):
+		return fmt.Errorf("JWT_ALGORITHM=%s needs JWT_SECRET; for JWT_PUBLIC_KEY or JWT_JWKS_URL, set JWT_ALGORITHM to auto or to the keys' algorithm", c.Algorithm)
+	}
+	return fmt.Errorf("JWT_ALGORITHM=%s needs JWT_JWKS_URL, or a JWT_PUBLIC_KEY for that algorithm", c.Algorithm)
+}

@@ -1,0 +1,25 @@
+package auth
+
+// Kind says why a request is rejected.
+type Kind int
+
+// The kinds of rejection.
+const (
+	Unauthenticated Kind = iota + 1 // the token is missing or not valid
+	Forbidden                       // the caller is known, but may not do this
+	Malformed                       // the tenant header cannot be read
+)
+
+// Error rejects a request. Existing clients may match Text.
+type Error struct {
+	Kind   Kind
+	Text   string
+	Detail string // may be empty
+}
+
+func (e *Error) Error() string { return e.Text }
+
+func unauthenticated(text, detail string) error { return &Error{Unauthenticated, text, detail} }
+
+// Forbid returns the error for a caller that lacks a permission.
+func Forbid(detail string) error { return &Error{Forbidden, "Insufficient permissions", detail} }

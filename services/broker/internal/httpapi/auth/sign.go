@@ -1,0 +1,81 @@
+package auth
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+	"github.com/google/uuid"
+)
+
+// Grant describes a token to be signed.
+type Grant struct {
+	Roles    Roles
+	Subject  string    // may be empty
+	Tenant   uuid.UUID // used if the configuration has a tenant claim
+	Lifetime time.Duration
+}
+
+// ParseRole returns the role with the given name, or with the given value in tokens.
+func (c Config) ParseRole(text string) (Roles, error) {
+	name := strings.ReplaceAll(strings.ToLower(text), "_", "-")
+	for _, r := range c.roles() {
+		if name == r.name || text != "" && text == r.claim {
+			return r.role, nil
+		}
+	}
+	return 0, fmt.Errorf("unknown role %q: %s are allowed", text, strings.Join((^Roles(0)).Names(), ", "))
+}
+
+// Sign returns a token that a broker with this configuration accepts.
+func (c Config) Sign(g Grant, now time.Time) (string, error) {
+	accepted := c.algorithms()
+	at := slices.IndexFunc(accepted, isHMAC)
+	switch {
+	case c.Secret == "":
+		return "", errors.New("JWT_SECRET is not set; with public keys, tokens come from their issuer")
+	case at < 0:
+		return "", fmt.Errorf("JWT_ALGORITHM=%s accepts no token that is signed with JWT_SECRET", c.Algorithm)
+	}
+	roles, err := c.roleClaim(g.Roles)
+	if err := errors.Join(err, c.checkSecret(), checkSubject(g.Subject)); err != nil {
+		return "", err
+	}
+	// The claim has whole seconds. Rounding up keeps a short lifetime from ending early.
+	expires := now.Add(g.Lifetime).Add(time.Second - 1)
+	standard := jwt.Claims{Issuer: c.Issuer, Subject: g.Subject, IssuedAt: jwt.NewNumericDate(now), Expiry: jwt.NewNumericDate(expires)}
+	if c.Audience != "" {
+		standard.Audience = jwt.Audience{c.Audience}
+	}
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: accepted[at], Key: c.hmacKey()}, new(jose.SignerOptions).WithType("JWT"))
+	if err != nil {
+		return "", err
+	}
+	token := jwt.Signed(signer).Claims(standard).Claims(roles)
+	if c.TenantClaim != "" {
+		token = token.Claims(map[string]any{c.TenantClaim: g.Tenant.String()})
+	}
+	return token.Serialize()
+}
+
+func (c Config) roleClaim(roles Roles) (map[string]any, error) {
+	var values []string
+	for _, r := range c.roles() {
+		if roles&r.role == 0 {
+			continue
+		}
+		if r.claim == "" {
+			return nil, fmt.Errorf("no token can have the role %s, because its JWT_ROLE variable is empty", r.name)
+		}
+		values = append(values, r.claim)
+	}
+	if len(values) == 1 && c.RolesClaim != "" {
+		return map[string]any{c.RolesClaim: values[0]}, nil
+	}
+	return map[string]any{cmp.Or(c.RolesArrayClaim, c.RolesClaim): values}, nil
+}
