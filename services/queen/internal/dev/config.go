@@ -19,6 +19,9 @@ type config struct {
 	dir      string // absolute; holds the database and the logs
 	reset    bool
 	database string // PG_URL or PG_HOST, if one of them names the user's own server
+	// protected names a variable under which clients need a token, a certificate or a grant. The
+	// built-in checks and the printed examples have none of these.
+	protected string
 
 	api                                  port
 	brokerOps, maintainerOps, sweeperOps port
@@ -68,6 +71,14 @@ func loadConfig(args []string, getenv func(string) string) (config, error) {
 		if env(name) != "" {
 			cfg.database = cmp.Or(cfg.database, name)
 		}
+	}
+	for _, name := range []string{"JWT_ENABLED", "QUEEN_TENANCY_HEADER"} {
+		if on, _ := parseSwitch(env(name)); on { // the broker reports an invalid value
+			cfg.protected = name
+		}
+	}
+	if env("QUEEN_TLS_CERT") != "" {
+		cfg.protected = "QUEEN_TLS_CERT"
 	}
 	if cfg.reset && cfg.database != "" {
 		problems = append(problems, fmt.Errorf("--reset deletes only the private database and cannot be combined with %s", cfg.database))

@@ -83,15 +83,21 @@ func TestOnlyDefaultInternalPortsAreReplaced(t *testing.T) {
 
 	cfg := load("")
 	cfg.brokerOps.number, cfg.sweeperOps.number = taken, free
-	require.NoError(t, cfg.choosePorts())
+	require.NoError(t, cfg.choosePorts(true))
 	require.Equal(t, free, cfg.api.number)
 	require.NotEqual(t, taken, cfg.brokerOps.number)
 	require.NotEqual(t, free, cfg.sweeperOps.number)
 
+	cfg = load("")
+	unused := freeport.For(t)
+	cfg.brokerOps.number = unused
+	require.NoError(t, cfg.choosePorts(false))
+	require.NotEqual(t, unused, cfg.brokerOps.number, "another process is about to use the defaults")
+
 	for _, setting := range []string{"PORT=", "OPS_PORT="} {
 		cfg = load(setting + strconv.Itoa(taken))
-		require.ErrorContains(t, cfg.choosePorts(), "choose another one with "+setting)
+		require.ErrorContains(t, cfg.choosePorts(true), "choose another one with "+setting)
 	}
 	cfg = load("MESH_PORT=" + strconv.Itoa(free))
-	require.ErrorContains(t, cfg.choosePorts(), "PORT and MESH_PORT are both")
+	require.ErrorContains(t, cfg.choosePorts(true), "PORT and MESH_PORT are both")
 }

@@ -1,7 +1,9 @@
 package dev
 
 import (
+	"context"
 	"fmt"
+	"net"
 
 	"github.com/queenmq/queen/pkg/freeport"
 )
@@ -15,9 +17,23 @@ type port struct {
 
 func (p port) address() string { return freeport.Address(p.number) }
 
+// defaultsLock is a UDP address that no service uses. The `queen dev` that binds it may use the
+// default ports. Without it, two that start together would both find those ports free.
+const defaultsLock = "127.0.0.1:6640"
+
+// lockDefaultPorts reports whether this process may use the default ports until it calls release.
+func lockDefaultPorts(ctx context.Context) (locked bool, release func()) {
+	conn, err := new(net.ListenConfig).ListenPacket(ctx, "udp", defaultsLock)
+	if err != nil {
+		return false, func() {}
+	}
+	return true, func() { _ = conn.Close() }
+}
+
 // choosePorts checks that the fixed ports are free, and replaces the other ports if they are taken.
-// A second `queen dev` therefore needs only its own --dir and --port.
-func (c *config) choosePorts() error {
+// A second `queen dev` therefore needs only its own --dir and --port. Unless mayUseDefaults is set,
+// it replaces them even if they are free.
+func (c *config) choosePorts(mayUseDefaults bool) error {
 	ports := []*port{&c.api, &c.brokerOps, &c.maintainerOps, &c.sweeperOps, &c.brokerMesh, &c.sweeperMesh}
 	used := map[int]string{}
 	for _, p := range ports {
@@ -33,7 +49,7 @@ func (c *config) choosePorts() error {
 		used[p.number] = p.setting
 	}
 	for _, p := range ports {
-		if p.fixed || used[p.number] == "" && freeport.Try(p.number) == nil {
+		if p.fixed || mayUseDefaults && used[p.number] == "" && freeport.Try(p.number) == nil {
 			continue
 		}
 		var err error

@@ -36,7 +36,9 @@ func (s *stack) run(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	if err := s.cfg.choosePorts(); err != nil {
+	locked, release := lockDefaultPorts(ctx)
+	defer release()
+	if err := s.cfg.choosePorts(locked); err != nil {
 		return err
 	}
 	if s.cfg.database != "" {
@@ -153,6 +155,9 @@ func (s *stack) check(ctx context.Context) error {
 		if err := waitReady(ctx, "http://"+s.opsAddress(name)+"/ready"); err != nil {
 			return s.withLog(name, fmt.Errorf("the %s is not ready: %w", name, err))
 		}
+	}
+	if s.cfg.protected != "" {
+		return nil
 	}
 	for _, step := range []struct {
 		name, service string

@@ -4,6 +4,15 @@ import "fmt"
 
 // welcome returns the text that is printed once the stack is ready.
 func welcome(cfg config) string {
+	if cfg.protected != "" {
+		return fmt.Sprintf(`
+  Queen is ready on %s. No test message was sent, because %s is set.
+  With the same variables, queen broker check tests it, and queen broker token prints a token.
+
+  Data and logs are in %s. Ctrl-C stops everything.
+
+`, cfg.api.address(), cfg.protected, cfg.dir)
+	}
 	return fmt.Sprintf(`
   Queen is ready:  %[1]s
   Health and metrics: broker %[2]s, maintainer %[3]s, sweeper %[4]s
@@ -24,7 +33,7 @@ func welcome(cfg config) string {
     curl -s '%[1]s/api/v1/pop/queue/reminders?wait=true&timeout=10000&autoAck=true'
 
   Data and logs are in %[5]s. Ctrl-C stops everything.
-  To start empty, use queen dev --reset (in a checkout: make run RESET=1).
+  To start empty, add --reset to this command (or RESET=1 to make run).
 
 `, cfg.url(), cfg.brokerOps.address(), cfg.maintainerOps.address(), cfg.sweeperOps.address(), cfg.dir)
 }
