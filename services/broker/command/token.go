@@ -101,7 +101,7 @@ func parseLifetime(text string) (time.Duration, error) {
 	lifetime, err := time.ParseDuration(text)
 	if digits, ok := strings.CutSuffix(text, "d"); ok {
 		var days uint64
-		days, err = strconv.ParseUint(digits, 10, 16)
+		days, err = strconv.ParseUint(digits, 10, 16) // 16 bits of days fit a Duration
 		lifetime = time.Duration(days) * day
 	}
 	if err != nil || lifetime < time.Second || lifetime > maxTokenDays*day {

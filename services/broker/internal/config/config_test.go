@@ -18,6 +18,7 @@ import (
 	"github.com/queenmq/queen/pkg/rates"
 	"github.com/queenmq/queen/pkg/telemetry"
 	"github.com/queenmq/queen/services/broker/internal/config"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 )
 
 // cleanEnv hides the caller's environment variables. Tests that use it change the process
@@ -69,6 +70,11 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 		Metrics: collector.Config{Flush: time.Minute, MaxQueues: 1000},
 		Mesh: hints.Config{
 			Enabled: true, Port: 6633, BindAddr: "0.0.0.0", Heartbeat: time.Second, DeadThreshold: 5 * time.Second,
+		},
+		Security: auth.Config{
+			Algorithm: "HS256", JWKSRefreshSeconds: 3600, JWKSTimeout: 5 * time.Second, SkewSeconds: 30,
+			SkipPaths: "/health,/metrics/prometheus,/metrics,/", RolesClaim: "role", RolesArrayClaim: "roles",
+			RoleAdmin: "admin", RoleReadWrite: "read-write", RoleReadOnly: "read-only", RoleWriteOnly: "write-only",
 		},
 		Logging:   logging.Config{Level: logging.Level(slog.LevelInfo)},
 		Rates:     config.Rates{Config: rates.Config{Every: 10 * time.Second}, TopQueues: 10},

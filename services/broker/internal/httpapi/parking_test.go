@@ -63,7 +63,7 @@ type parking struct {
 	hub   *wake.Hub
 }
 
-func setupParking(t *testing.T) *parking {
+func setupParking(t *testing.T, adjust ...func(*httpapi.Deps)) *parking {
 	t.Helper()
 	p := &parking{store: &claims{}, hub: wake.NewHub()}
 	gate, err := admission.New(admission.Config{Slots: 6}, noop.Meter{})
@@ -77,7 +77,12 @@ func setupParking(t *testing.T) *parking {
 		Partitions: memo, IDs: mint.NewSource(), Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
-	p.bundle = setupWith(t, func(d *httpapi.Deps) { d.Pop = p.svc })
+	p.bundle = setupWith(t, func(d *httpapi.Deps) {
+		d.Pop = p.svc
+		for _, fn := range adjust {
+			fn(d)
+		}
+	})
 	t.Cleanup(p.svc.Close)
 	return p
 }

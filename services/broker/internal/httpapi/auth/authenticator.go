@@ -67,7 +67,9 @@ func New(cfg Config, log *slog.Logger) (*Authenticator, error) {
 	a.anonymous.Roles = 0
 	a.algorithms, a.secret, a.skipPaths = cfg.usableAlgorithms(a.static), cfg.hmacKey(), cfg.skipPaths()
 	if cfg.usesJWKS() {
-		a.jwks = newJWKS(cfg, log)
+		if a.jwks, err = newJWKS(cfg, log); err != nil {
+			return nil, err
+		}
 	}
 	return a, nil
 }

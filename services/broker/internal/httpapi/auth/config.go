@@ -33,6 +33,8 @@ type Config struct {
 	JWKSURL            Endpoint      `envconfig:"JWT_JWKS_URL"`
 	JWKSRefreshSeconds int           `envconfig:"JWT_JWKS_REFRESH_INTERVAL" default:"3600"`
 	JWKSTimeout        time.Duration `envconfig:"JWT_JWKS_TIMEOUT_MS" default:"5000"`
+	// JWKSCACert is the path of the PEM certificates that the endpoint's certificate must chain to.
+	JWKSCACert string `envconfig:"JWT_JWKS_CA_CERT"`
 
 	Issuer      string `envconfig:"JWT_ISSUER"`
 	Audience    string `envconfig:"JWT_AUDIENCE"`

@@ -3,6 +3,8 @@ package auth
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,6 +12,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -45,14 +48,25 @@ type jwks struct {
 	refetched time.Time
 }
 
-func newJWKS(cfg Config, log *slog.Logger) *jwks {
+func newJWKS(cfg Config, log *slog.Logger) (*jwks, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	if cfg.JWKSCACert != "" {
+		text, err := os.ReadFile(cfg.JWKSCACert)
+		if err != nil {
+			return nil, fmt.Errorf("JWT_JWKS_CA_CERT must be the path of a PEM file: %w", err)
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("JWT_JWKS_CA_CERT: %s holds no PEM certificate", cfg.JWKSCACert)
+		}
+	}
 	j := &jwks{endpoint: cfg.JWKSURL, log: log, client: &http.Client{
 		Timeout:       cfg.JWKSTimeout,
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 	j.current.Store(&keySet{})
-	return j
+	return j, nil
 }
 
 // find returns the keys for a token and the set that they belong to. If there are none, the issuer

@@ -1,0 +1,63 @@
+package command
+
+import (
+	"bytes"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/config/configtest"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
+)
+
+const testSecret = "0123456789abcdef0123456789abcdef"
+
+func runToken(args string) (code int, stdout, stderr string) {
+	var out, problems bytes.Buffer
+	return Run(append([]string{"token"}, strings.Fields(args)...), &out, &problems), out.String(), problems.String()
+}
+
+func TestTokenIsAcceptedUnderTheSameSettings(t *testing.T) {
+	const tenant = "0b0e7a52-6f0c-4d0e-9a53-3c1d1f0a7e11"
+	configtest.Environment(t, []string{"JWT_"}, "JWT_ENABLED", "true", "JWT_SECRET", testSecret, "JWT_ALGORITHM", " hs512",
+		"JWT_ISSUER", "us", "JWT_AUDIENCE", "queen", "JWT_ROLE_READ_ONLY", "viewer", "JWT_TENANT_CLAIM", "org")
+	var cfg auth.Config
+	require.NoError(t, config.Load(&cfg))
+	broker, err := auth.New(cfg, nil)
+	require.NoError(t, err)
+
+	code, token, problems := runToken("--role read-only --role Write_Only --subject billing --ttl 3650d --tenant " + tenant)
+	require.Equal(t, exitOK, code, problems)
+	caller, err := broker.Authenticate(t.Context(), http.Header{"Authorization": {token}})
+	require.NoError(t, err)
+	require.Equal(t, []any{"billing", auth.ReadOnly | auth.WriteOnly, tenant}, []any{caller.Subject, caller.Roles, caller.Tenant.String()})
+	require.WithinDuration(t, time.Now().Add(maxTokenDays*day), caller.Expires, time.Hour)
+}
+
+func TestTokenNamesWhatIsWrong(t *testing.T) {
+	configtest.Environment(t, []string{"JWT_"}, "JWT_SECRET", testSecret)
+	for args, want := range map[string]string{
+		"":                         "--role is required",
+		"--role boss":              "admin, read-write, read-only, write-only are allowed",
+		"--role admin --ttl 0s":    "between 1s and 3650d",
+		"--role admin --ttl 3651d": "between 1s and 3650d",
+		"--role admin --tenant x":  "a UUID is required",
+		"--role admin extra":       "unknown arguments",
+		"--role admin --tenant 0b0e7a52-6f0c-4d0e-9a53-3c1d1f0a7e11": "JWT_TENANT_CLAIM must name",
+	} {
+		code, token, problems := runToken(args)
+		require.Equal(t, exitUsage, code, args)
+		require.Empty(t, token, args)
+		require.Contains(t, problems, want)
+	}
+	for secret, want := range map[string]string{"": "JWT_SECRET is not set", "short": "at least 32 bytes"} {
+		t.Setenv("JWT_SECRET", secret)
+		code, _, problems := runToken("--role admin")
+		require.Equal(t, exitFailed, code)
+		require.Contains(t, problems, want)
+	}
+}

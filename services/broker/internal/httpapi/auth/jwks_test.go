@@ -1,0 +1,157 @@
+package auth
+
+import (
+	"crypto"
+	"encoding/pem"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/stretchr/testify/require"
+)
+
+// provider is a JWKS endpoint without a socket, so that tests can use synctest's clock.
+type provider struct {
+	mu      sync.Mutex // protects the fields below
+	status  int        // 0 means unreachable
+	body    string
+	fetches int
+}
+
+func (p *provider) RoundTrip(*http.Request) (*http.Response, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.fetches++; p.status == 0 {
+		return nil, errors.New("unreachable")
+	}
+	res := httptest.NewRecorder()
+	res.Header().Set("Location", "/elsewhere")
+	res.WriteHeader(p.status)
+	_, _ = res.WriteString(p.body)
+	return res.Result(), nil
+}
+
+func (p *provider) serve(status int, body string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.status, p.body = status, body
+}
+
+func jwk(id string, key crypto.Signer) string {
+	return string(must(jose.JSONWebKey{KeyID: id, Key: key.Public()}.MarshalJSON()))
+}
+
+func keysOf(keys ...string) string { return `{"keys":[` + strings.Join(keys, ",") + `]}` }
+
+// withProvider runs a test with a started Authenticator whose endpoint serves body.
+func withProvider(t *testing.T, status int, body string, test func(*testing.T, *Authenticator, *provider)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.Algorithm, cfg.Secret, cfg.JWKSURL = "auto", "", "https://example.test/keys"
+		a, p := build(t, cfg), &provider{status: status, body: body}
+		a.jwks.client.Transport = p
+		require.NoError(t, a.Start(t.Context()))
+		go func() { _ = a.Run(t.Context()) }()
+		test(t, a, p)
+	})
+}
+
+func TestJWKSVerifiesEveryKindOfKeyAndSkipsTheRest(t *testing.T) {
+	t.Parallel()
+	forEncryption := newEd25519()
+	keys := []string{`{"kty":"oct","kid":"s","k":"c2VjcmV0"}`, `{"kty":"new"}`, `7`, `{"use":"enc",` + jwk("enc", forEncryption)[1:]}
+	for alg, key := range privateKeys() {
+		keys = append(keys, jwk(string(alg), key))
+	}
+	withProvider(t, http.StatusOK, keysOf(keys...), func(t *testing.T, a *Authenticator, _ *provider) {
+		for alg, key := range privateKeys() {
+			for _, id := range []string{string(alg), ""} {
+				_, err := present(t, a, signWith(alg, key, id, `{}`))
+				require.NoError(t, err, alg)
+			}
+		}
+		_, err := present(t, a, signWith(jose.EdDSA, forEncryption, "enc", `{}`))
+		require.EqualError(t, err, "Unknown key ID")
+		_, err = present(t, a, signWith(jose.EdDSA, newEd25519(), "EdDSA", `{}`))
+		require.EqualError(t, err, "Invalid token signature")
+	})
+}
+
+func TestJWKSRotation(t *testing.T) {
+	t.Parallel()
+	old, next := newEd25519(), newEd25519()
+	oldToken, nextToken := signWith(jose.EdDSA, old, "old", `{}`), signWith(jose.EdDSA, next, "next", `{}`)
+	withProvider(t, http.StatusOK, keysOf(jwk("old", old)), func(t *testing.T, a *Authenticator, p *provider) {
+		must(present(t, a, oldToken))
+		for range 10 {
+			_, err := present(t, a, nextToken)
+			require.EqualError(t, err, "Unknown key ID")
+		}
+		require.Equal(t, 2, p.fetches, "unknown key ids cause one fetch in a while")
+
+		p.serve(http.StatusOK, keysOf(jwk("old", old), jwk("next", next)))
+		time.Sleep(refetchInterval)
+		must(present(t, a, nextToken))
+		must(present(t, a, oldToken))
+
+		p.serve(http.StatusOK, keysOf(jwk("next", next)))
+		time.Sleep(time.Hour)
+		_, err := present(t, a, oldToken)
+		require.EqualError(t, err, "Unknown key ID", "removing a key ends its cached tokens")
+		must(present(t, a, nextToken))
+	})
+}
+
+func TestFailedFetchKeepsTheKnownKeys(t *testing.T) {
+	t.Parallel()
+	key := newEd25519()
+	padded := func(doc string, size int) string { return doc + strings.Repeat(" ", size-len(doc)) }
+	withProvider(t, 0, "", func(t *testing.T, a *Authenticator, p *provider) {
+		p.serve(http.StatusOK, padded(keysOf(jwk("k", key)), MaxJWKSBytes))
+		must(present(t, a, signWith(jose.EdDSA, key, "k", `{}`))) // the first token repeats the fetch that failed at startup
+
+		for _, bad := range []struct {
+			status int
+			body   string
+		}{{0, ""}, {500, keysOf()}, {302, keysOf()}, {200, "<html>"}, {200, "{}"}, {200, padded(keysOf(), MaxJWKSBytes+1)}} {
+			p.serve(bad.status, bad.body)
+			before := p.fetches
+			time.Sleep(time.Hour)
+			synctest.Wait()
+			require.Equal(t, before+1, p.fetches)
+			a.cache.Purge()
+			_, err := present(t, a, signWith(jose.EdDSA, key, "k", `{}`))
+			require.NoError(t, err, "after %d %.20s", bad.status, bad.body)
+		}
+	})
+}
+
+func TestJWKSBehindAPrivateCA(t *testing.T) {
+	t.Parallel()
+	key := newEd25519()
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, keysOf(jwk("k", key)))
+	}))
+	defer server.Close()
+	cfg, token := testConfig(), signWith(jose.EdDSA, key, "k", `{}`)
+	cfg.Algorithm, cfg.JWKSURL = "EdDSA", Endpoint(server.URL)
+	_, err := present(t, build(t, cfg), token)
+	require.EqualError(t, err, "Unknown key ID", "the certificate is not trusted")
+
+	cfg.JWKSCACert = filepath.Join(t.TempDir(), "ca.pem")
+	_, err = New(cfg, nil)
+	require.ErrorContains(t, err, "JWT_JWKS_CA_CERT")
+
+	require.NoError(t, os.WriteFile(cfg.JWKSCACert, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	must(present(t, build(t, cfg), token))
+}

@@ -1,0 +1,30 @@
+package httpapi
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+)
+
+// HeaderAdmitted is set by the handlers of ReportCallers. It holds the tenant and the producer.
+const HeaderAdmitted = "Admitted"
+
+// RouterEntries returns every method and path of the router itself.
+func (a *API) RouterEntries() []*echo.Route { return a.echo.Routes() }
+
+// ReportCallers replaces the handlers by one that reports the caller, except those of the pop of a
+// queue and of /auth/me. It also adds GET /unclassified without a class. Call it before the first
+// request.
+func (a *API) ReportCallers() {
+	report := func(c echo.Context) error {
+		c.Response().Header().Set(HeaderAdmitted, a.tenant(c).String()+" "+a.producer(c))
+		return noContent(c)
+	}
+	for _, r := range a.echo.Routes() {
+		if r.Path != popPath+"/queue/:queue" && !strings.HasPrefix(r.Path, identityPath) {
+			a.echo.Add(r.Method, r.Path, report)
+		}
+	}
+	a.echo.Add(http.MethodGet, "/unclassified", report)
+}
