@@ -43,6 +43,13 @@ func (a *App) listeners() error {
 		return fmt.Errorf("build the HTTP surface: %w", err)
 	}
 	a.server = httpapi.NewServer(a.cfg.Server.Addr(), api, a.log)
+	if files := a.cfg.TLS; files.On() {
+		if err := a.server.UseTLS(httpapi.TLSConfig{
+			Cert: files.Cert, Key: files.Key, ClientCA: files.ClientCA, MaxParked: a.cfg.Flow.MaxParked,
+		}); err != nil {
+			return fmt.Errorf("set up TLS: %w", err)
+		}
+	}
 	a.ops = opsserver.New(a.cfg.Ops, opsserver.Deps{
 		Log: a.log, Metrics: deps.Prometheus, Ready: func(context.Context) error { return a.ready() }, Health: a.db.Ping,
 	})

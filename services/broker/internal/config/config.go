@@ -43,6 +43,7 @@ type Config struct {
 	Metrics    collector.Config
 	Mesh       hints.Config
 	Security   auth.Config
+	TLS        TLS
 	Encryption Encryption
 	Logging    logging.Config
 	Rates      Rates
@@ -265,6 +266,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))
 	env.Show(ctx, log, "security", &c.Security)
+	env.Show(ctx, log, "tls", &c.TLS)
 	env.Show(ctx, log, "encryption", &c.Encryption)
 	env.Show(ctx, log, "logging", &c.Logging)
 	env.Show(ctx, log, "rates", &c.Rates)

@@ -37,7 +37,6 @@ type API struct {
 	bodies  *bodies
 	parking *parkedConns
 	fast    *fastpath.Server
-	http    *http.Server
 	slots   *managementSlots
 	metrics *metrics
 	routes  []Route
@@ -63,10 +62,7 @@ func New(cfg Config, deps Deps) (*API, error) {
 		outage: rate.Sometimes{First: 1, Interval: outageLogInterval}, slots: newManagementSlots(deps.Admit),
 	}
 	a.parking = newParkedConns(a)
-	a.fast = fastpath.New(fastpath.Config{
-		Handler: a, Takes: a.takesFastPath, Context: connContext, GiveBack: a.resume, IdleTimeout: idleTimeout,
-	})
-	a.http = newHTTPServer(a.fast, deps.Log)
+	a.fast = a.newHTTPServer()
 	var err error
 	if a.pops, err = lru.New[string, wire.Pop](keptQueries); err != nil {
 		return nil, fmt.Errorf("create the cache of pop queries: %w", err)

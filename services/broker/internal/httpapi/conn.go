@@ -10,7 +10,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/queenmq/queen/pkg/socket"
-	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
 // A deadline that is at least farDeadline away may expire up to deadlineSlack late.
@@ -19,7 +18,7 @@ const (
 	deadlineSlack = time.Second
 )
 
-// clientConn wraps the client connections that net/http serves. For each small request, net/http
+// clientConn wraps the connections without TLS that net/http serves. For each small request, net/http
 // changes deadlines nine times and starts a background read that it then interrupts, which is a
 // noticeable part of the cost of a push. clientConn applies a deadline only while a read or write
 // is in progress, and skips the background read if the handler does not need it.
@@ -140,7 +139,7 @@ type connKey struct{}
 
 // withConn stores the connection in the context of its requests.
 func withConn(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(fastpath.Track(ctx, conn), connKey{}, conn)
+	return context.WithValue(ctx, connKey{}, conn)
 }
 
 // connContext is like withConn for the fast path.
@@ -165,10 +164,18 @@ func unwatch(ctx context.Context) {
 func outliveClient(c echo.Context) {
 	switch r := c.Request(); {
 	case r.Method == http.MethodGet, r.Method == http.MethodHead:
-	case c.Path() == pushPath, c.Path() == ackPath, c.Path() == ackBatchPath:
-		// These call unwatch, which has the same effect without copying the request.
+	case r.TLS == nil && (c.Path() == pushPath || c.Path() == ackPath || c.Path() == ackBatchPath):
+		// These call unwatch, which has the same effect on a clientConn without copying the request.
 	default:
 		c.SetRequest(r.WithContext(context.WithoutCancel(r.Context())))
+	}
+}
+
+// abandonConnection closes the connection after the response to a request that broke off. Under
+// HTTP/2 only the stream has failed, and the header would end the connection that others share.
+func abandonConnection(c echo.Context) {
+	if c.Request().ProtoMajor == 1 {
+		c.Response().Header().Set(echo.HeaderConnection, "close")
 	}
 }
 

@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -12,8 +14,8 @@ import (
 	"time"
 
 	"github.com/labstack/echo/v4"
+	"golang.org/x/net/http/httpguts"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
@@ -28,7 +30,7 @@ type parkedConn struct {
 	early  []byte // bytes of a pipelined next request
 	byte   [1]byte
 
-	warning string // value of the header Queen-Warning, if any
+	header http.Header // of the response, as middleware and the handler left it; nil if empty
 
 	completed chan struct{}
 	body      []byte
@@ -82,19 +84,19 @@ func (s *parkedConn) watch() bool {
 
 // reply writes the response and reports whether the connection stays open.
 func (s *parkedConn) reply() bool {
-	status, body, extra := s.outcome()
+	if s.header == nil {
+		s.header = make(http.Header)
+	}
+	status, body := s.outcome()
 	defer s.account(status)
 	defer s.releaseBody()
 	if status == statusClientGone {
 		return false
 	}
-	if s.warning != "" {
-		extra += wire.HeaderWarning + ": " + s.warning + "\r\n"
-	}
-	stays := !s.owner.api.leaving.Load()
+	stays := !s.owner.api.leaving.Load() && !httpguts.HeaderValuesContainsToken(s.header[echo.HeaderConnection], "close")
 	_ = s.conn.SetReadDeadline(time.Time{})
 	_ = s.conn.SetWriteDeadline(time.Now().Add(responseTimeout + transferTime(int64(len(body)))))
-	parts := net.Buffers{appendHead(nil, status, len(body), stays, extra), body}
+	parts := net.Buffers{responseHead(status, s.header, len(body), stays), body}
 	_, err := parts.WriteTo(s.conn)
 	_ = s.conn.SetWriteDeadline(time.Time{})
 	return stays && err == nil
@@ -112,49 +114,46 @@ func (s *parkedConn) logAttrs() []slog.Attr {
 	return popAttrs(&req)
 }
 
-// outcome returns the status and body of the response. extra is an optional header line.
-func (s *parkedConn) outcome() (status int, body []byte, extra string) {
+// outcome returns the status and body of the response, and sets Retry-After if it applies.
+func (s *parkedConn) outcome() (status int, body []byte) {
 	switch {
 	case s.err != nil:
 		ctx := context.Background()
 		f := failureOf(ctx, s.err)
 		if errors.Is(s.err, context.Canceled) {
-			return statusClientGone, nil, ""
+			return statusClientGone, nil
 		}
 		s.owner.api.logFailure(ctx, http.MethodGet, s.route, s.logAttrs, f, s.err)
 		if f.retryLater() {
-			extra = echo.HeaderRetryAfter + ": " + retryAfter() + "\r\n"
+			s.header.Set(echo.HeaderRetryAfter, retryAfter())
 		}
-		return f.status, errorJSON(f), extra
+		return f.status, errorJSON(f)
 	case s.body == nil:
-		return http.StatusNoContent, nil, ""
+		return http.StatusNoContent, nil
 	}
-	return http.StatusOK, s.body, ""
+	return http.StatusOK, s.body
 }
 
-// appendHead appends the status line and the headers of a response.
-func appendHead(dst []byte, status, size int, stays bool, extra string) []byte {
-	dst = append(dst, "HTTP/1.1 "...)
-	dst = strconv.AppendInt(dst, int64(status), 10)
-	dst = append(dst, ' ')
-	dst = append(dst, http.StatusText(status)...)
-	dst = append(dst, "\r\nDate: "...)
-	dst = time.Now().UTC().AppendFormat(dst, http.TimeFormat)
+// responseHead completes header and returns it with the status line.
+func responseHead(status int, header http.Header, size int, stays bool) []byte {
+	header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	if status != http.StatusNoContent {
-		dst = append(dst, "\r\nContent-Type: "+jsonType+"\r\nContent-Length: "...)
-		dst = strconv.AppendInt(dst, int64(size), 10)
+		header.Set(echo.HeaderContentType, jsonType)
+		header.Set(echo.HeaderContentLength, strconv.Itoa(size))
 	}
-	dst = append(dst, "\r\n"...)
-	dst = append(dst, extra...)
 	if !stays {
-		dst = append(dst, "Connection: close\r\n"...)
+		header.Set(echo.HeaderConnection, "close")
 	}
-	return append(dst, "\r\n"...)
+	var head bytes.Buffer
+	fmt.Fprintf(&head, "HTTP/1.1 %d %s\r\n", status, http.StatusText(status))
+	_ = header.Write(&head) // writing to a buffer cannot fail
+	head.WriteString("\r\n")
+	return head.Bytes()
 }
 
 // next waits for the client to begin its next request.
 func (s *parkedConn) next() bool {
-	s.body, s.parked = nil, nil
+	s.body, s.parked, s.header = nil, nil, nil
 	if len(s.early) > 0 {
 		return true
 	}

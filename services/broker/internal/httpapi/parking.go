@@ -12,7 +12,6 @@ import (
 	"github.com/labstack/echo/v4"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 )
 
@@ -45,7 +44,7 @@ func newParkedConns(a *API) *parkedConns {
 
 // canPark reports whether the connection of a request can be parked. It must be a keep-alive
 // HTTP/1.1 connection of the Server, and the request must have no span that has to stay open until
-// the response.
+// the response. A connection with TLS stays with net/http, which alone sets Request.TLS.
 func (l *parkedConns) canPark(r *http.Request) bool {
 	return r.Context().Value(connKey{}) != nil && !trace.SpanFromContext(r.Context()).IsRecording() && r.TLS == nil && r.ProtoMajor == 1 && r.ProtoMinor == 1 &&
 		!r.Close && r.ContentLength == 0
@@ -64,7 +63,9 @@ func (l *parkedConns) park(c echo.Context, parked *pop.Parked, began time.Time) 
 	}
 	c.Response().Committed = true // parkedConn writes the response
 	s := &parkedConn{owner: l, conn: conn, parked: parked, began: began, route: c.Path(), completed: make(chan struct{})}
-	s.warning = c.Response().Header().Get(wire.HeaderWarning)
+	if header := c.Response().Header(); len(header) > 0 {
+		s.header = header.Clone()
+	}
 	if r, ok := conn.(*clientConn); ok && len(r.first) == 0 {
 		s.conn = r.Conn
 	}
@@ -167,7 +168,7 @@ func (a *API) resume(conn net.Conn, first []byte) {
 		conn, first = c.Conn, append(first, c.first...)
 	}
 	ln := &oneConnListener{conn: &clientConn{Conn: conn, first: first}, addr: conn.LocalAddr()}
-	if _ = a.http.Serve(ln); ln.conn != nil { // the server is stopping
+	if _ = a.fast.Serve(ln); ln.conn != nil { // the server is stopping
 		_ = conn.Close()
 	}
 }

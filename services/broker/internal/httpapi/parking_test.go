@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/labstack/echo/v4"
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/metric/noop"
 
@@ -61,6 +62,7 @@ type parking struct {
 	svc   *pop.Service
 	store *claims
 	hub   *wake.Hub
+	deps  httpapi.Deps
 }
 
 func setupParking(t *testing.T, adjust ...func(*httpapi.Deps)) *parking {
@@ -82,6 +84,7 @@ func setupParking(t *testing.T, adjust ...func(*httpapi.Deps)) *parking {
 		for _, fn := range adjust {
 			fn(d)
 		}
+		p.deps = *d
 	})
 	t.Cleanup(p.svc.Close)
 	return p
@@ -367,4 +370,37 @@ func inUse() int64 {
 	runtime.GC() // a second collection empties the pools
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapInuse + m.StackInuse)
+}
+
+func TestParkedPopKeepsTheHeadersOfMiddleware(t *testing.T) {
+	onBothPaths(t, func(t *testing.T, p *parking) {
+		p.api.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
+			return func(c echo.Context) error {
+				c.Response().Header()["Vary"] = []string{"Origin", "Authorization"}
+				c.Response().Header().Set("X-Request-Id", "7")
+				return next(c)
+			}
+		})
+		for status, finish := range map[int]func(){
+			http.StatusOK: p.deliver,
+			http.StatusInternalServerError: func() {
+				p.store.mu.Lock()
+				p.store.err = errors.New("lost")
+				p.store.mu.Unlock()
+				p.hub.Wake(store.DefaultTenant(), "q", "p")
+			},
+		} {
+			conn, r := p.dial()
+			_, err := fmt.Fprintf(conn, longPoll, 20_000)
+			require.NoError(t, err)
+			require.Eventually(t, func() bool { return p.api.Parked() == 1 }, 10*time.Second, time.Millisecond)
+			finish()
+			res, _ := readResponse(t, r)
+			require.Equal(t, status, res.StatusCode)
+			require.Equal(t, []string{"Origin", "Authorization"}, res.Header["Vary"])
+			require.Equal(t, "7", res.Header.Get("X-Request-Id"))
+			require.NoError(t, conn.Close())
+			require.Eventually(t, func() bool { return p.api.Parked() == 0 }, 10*time.Second, time.Millisecond)
+		}
+	})
 }

@@ -109,7 +109,7 @@ func (a *API) fail(c echo.Context, err error) {
 	case f.retryLater():
 		c.Response().Header().Set(echo.HeaderRetryAfter, retryAfter())
 	case f.status == http.StatusRequestTimeout, f.status == statusClientGone:
-		c.Response().Header().Set(echo.HeaderConnection, "close")
+		abandonConnection(c)
 	}
 	_ = respond(c, f.status, errorJSON(f))
 }

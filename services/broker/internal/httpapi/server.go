@@ -7,10 +7,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/services/broker/internal/httpapi/fastpath"
 )
 
 const (
@@ -27,6 +29,7 @@ type Server struct {
 	addr string
 	log  *slog.Logger
 	api  *API
+	tls  *serverTLS // nil without TLS
 	ln   net.Listener
 }
 
@@ -37,15 +40,12 @@ func NewServer(addr string, api *API, log *slog.Logger) *Server {
 
 // newHTTPServer sets no deadline for a whole request, because that would end long polls.
 // Headers, bodies and responses each have their own.
-func newHTTPServer(handler http.Handler, log *slog.Logger) *http.Server {
-	return &http.Server{
-		Handler:           handler,
-		ReadHeaderTimeout: readHeaderTimeout,
-		ConnContext:       withConn,
-		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-	}
+func (a *API) newHTTPServer() *fastpath.Server {
+	return fastpath.New(fastpath.Config{
+		Handler: a, Takes: a.takesFastPath, Context: connContext, ConnContext: withConn, GiveBack: a.resume,
+		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		ErrorLog: newErrorLog(a.deps.Log),
+	})
 }
 
 // Start opens the port.
@@ -54,7 +54,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.ln = clientListener{ln}
+	s.ln = ln
 	s.log.InfoContext(ctx, "listening for clients", slog.String(logging.KeyAddr, ln.Addr().String()))
 	return nil
 }
@@ -64,11 +64,23 @@ func (s *Server) Addr() string { return s.ln.Addr().String() }
 
 // Run serves until Stop.
 func (s *Server) Run(ctx context.Context) error {
-	if err := s.api.http.Serve(s.ln); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.serve(ctx); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve: %w", err)
 	}
 	<-ctx.Done() // Serve returns when the stop begins
 	return nil
+}
+
+func (s *Server) serve(ctx context.Context) error {
+	if s.tls == nil {
+		return s.api.fast.Serve(clientListener{s.ln})
+	}
+	var reloading sync.WaitGroup
+	defer reloading.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	reloading.Go(func() { s.tls.files.watch(ctx) })
+	return s.api.fast.ServeTLS(s.ln, s.tls.config(), s.tls.http2)
 }
 
 // Leave makes every further response close its connection, so that clients move to another broker.
@@ -81,14 +93,10 @@ func (s *Server) Leave() {
 // their connections.
 func (s *Server) Stop(ctx context.Context) error {
 	s.Leave()
-	s.api.fast.Close()
 	s.api.parking.close()
 	var errs []error
-	if err := s.api.http.Shutdown(ctx); err != nil {
-		errs = append(errs, fmt.Errorf("drain: %w", err), s.api.http.Close())
-	}
-	if err := s.api.fast.Wait(ctx); err != nil { // first, because its pops may still be parked
-		errs = append(errs, fmt.Errorf("drain the fast path: %w", err))
+	if err := s.api.fast.Shutdown(ctx); err != nil { // first, because running pops may still be parked
+		errs = append(errs, fmt.Errorf("drain: %w", err))
 	}
 	if err := s.api.parking.wait(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("drain parked pops: %w", err))

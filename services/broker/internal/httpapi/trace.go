@@ -61,9 +61,13 @@ func nameRequest(span trace.Span, c echo.Context) {
 		route = unmatched
 	}
 	span.SetName(method + " " + route)
+	scheme := "http"
+	if r.TLS != nil {
+		scheme = "https"
+	}
 	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
 	span.SetAttributes(semconv.HTTPRequestMethodKey.String(method), semconv.HTTPRoute(route),
-		semconv.URLScheme("http"), semconv.URLPath(r.URL.Path), semconv.NetworkPeerAddress(peer))
+		semconv.URLScheme(scheme), semconv.URLPath(r.URL.Path), semconv.NetworkPeerAddress(peer))
 }
 
 // describePush adds the number of messages to the request's span, and the queue and partition if

@@ -14,11 +14,11 @@ import (
 )
 
 // conn is a connection on the fast path. One goroutine owns all fields, except that idle is shared
-// with Close and that the watch goroutine uses in while it runs.
+// with Shutdown and that the watch goroutine uses in while it runs.
 type conn struct {
 	server *Server
 	net    net.Conn
-	idle   atomic.Bool // cleared either by the next request or by Close; the first one wins
+	idle   atomic.Bool // cleared either by the next request or by Shutdown; the first one wins
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -30,6 +30,7 @@ type conn struct {
 	passedOn bool       // the connection has a new owner, which closes it
 
 	heads    [keptHeads]head // most recently used first
+	current  requestCopy
 	body     body
 	response response
 	header   http.Header
@@ -75,7 +76,7 @@ func (c *conn) exchange(r *http.Request) bool {
 	if c.watching = r.ContentLength == 0; c.watching {
 		go c.watch()
 	}
-	c.server.cfg.Handler.ServeHTTP(&c.response, r)
+	c.server.cfg.Handler.ServeHTTP(&c.response, c.current.of(r))
 	if c.passedOn {
 		return false
 	}
@@ -99,7 +100,7 @@ func (c *conn) watch() {
 // await waits for the next request and reports whether it should be served.
 func (c *conn) await() bool {
 	c.idle.Store(true)
-	if c.server.closing.Load() { // a later Close sees idle and closes the connection
+	if c.server.closing.Load() { // a later Shutdown sees idle and closes the connection
 		return false
 	}
 	var err error

@@ -12,18 +12,19 @@
 //	    ▲                                         ▲   │
 //	    │                         a plain request │   │ response
 //	    │             anything else               │   ▼
-//	    └───────────────────────────────────────── idle ── timeout, Close ──▶ closed
+//	    └───────────────────────────────────────── idle ── timeout, Shutdown ──▶ closed
 //
 // A plain request is an HTTP/1.1 keep-alive GET or POST that Config.Takes accepts, has no Expect
 // header, is within MaxBody and MaxHeaders, and whose whole head is in the read buffer. Consumers
 // usually repeat their heads byte for byte, so each connection caches the last few parsed heads.
 // A head that differs at all, even in Content-Length or traceparent, is parsed again.
+// Connections with TLS stay with net/http.
 //
 // # Rules for handlers
 //
-// The same *http.Request may be served again, so a handler must not modify it in a way that
-// affects the next use. Its context belongs to the connection and is cancelled when a read or a
-// write fails, or when the client of a request without a body disconnects. A response must be
-// final (no 1xx) and set its own Content-Type. Without a Content-Length it closes the
-// connection. http.ResponseController supports only the deadlines and Hijack.
+// A handler may modify its request, but must not keep it, because the next request reuses the
+// memory. The context belongs to the connection and is cancelled when a read or a write fails, or
+// when the client of a request without a body disconnects. A response must be final (no 1xx) and
+// set its own Content-Type. Without a Content-Length it closes the connection.
+// http.ResponseController supports only the deadlines and Hijack.
 package fastpath

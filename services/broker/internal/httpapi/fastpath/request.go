@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -32,7 +33,8 @@ func (s *Server) plain(r *http.Request) bool {
 		r.Host != "" && strings.HasPrefix(r.RequestURI, "/") && s.cfg.Takes(r)
 }
 
-// head is the text of a request line and its headers, with the parsed request.
+// head is the text of a request line and its headers, with the parsed request. Handlers get only
+// copies of that request.
 type head struct {
 	text    []byte
 	request *http.Request
@@ -63,6 +65,32 @@ func (c *conn) adopt(r *http.Request) *http.Request {
 	r = r.WithContext(c.ctx)
 	r.RemoteAddr, r.Body = c.remote, &c.body
 	return r
+}
+
+// requestCopy is the request that a handler gets. It shares nothing mutable with the parsed head, so
+// the changes of one handler cannot reach a later request. Its memory is reused.
+type requestCopy struct {
+	request http.Request
+	url     url.URL
+	header  http.Header
+	values  []string // backs the values of header
+}
+
+// of overwrites the copy with r and returns it.
+func (c *requestCopy) of(r *http.Request) *http.Request {
+	if c.header == nil {
+		c.header = make(http.Header, len(r.Header))
+	}
+	clear(c.header)
+	c.values = c.values[:0]
+	for name, values := range r.Header {
+		from := len(c.values)
+		c.values = append(c.values, values...)
+		c.header[name] = slices.Clip(c.values[from:])
+	}
+	c.request, c.url = *r, *r.URL
+	c.request.URL, c.request.Header = &c.url, c.header
+	return &c.request
 }
 
 // parse reads the head at the start of arrived and returns its size. It returns nil unless the head

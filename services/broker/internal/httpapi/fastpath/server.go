@@ -2,6 +2,9 @@ package fastpath
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
+	"log"
 	"net"
 	"net/http"
 	"sync"
@@ -16,7 +19,7 @@ const Streak = 16
 
 // Config configures a Server. All fields are required.
 type Config struct {
-	// Handler serves all requests, on either path.
+	// Handler serves all requests, on either path. Middleware goes around it.
 	Handler http.Handler
 	// Takes reports, from the head alone, whether the handler of a request follows the rules of
 	// this package.
@@ -25,17 +28,25 @@ type Config struct {
 	// net/http's long context chain, because every request searches the chain several times for its
 	// span.
 	Context func(net.Conn) context.Context
+	// ConnContext extends the context of a connection that net/http serves.
+	ConnContext func(context.Context, net.Conn) context.Context
 	// GiveBack returns a connection to net/http, together with its unread bytes.
 	GiveBack func(conn net.Conn, unread []byte)
 	// IdleTimeout limits the wait for a request, and for the rest of a body that the handler did
 	// not read.
 	IdleTimeout time.Duration
+
+	// These are passed to net/http.
+	ReadHeaderTimeout time.Duration
+	MaxHeaderBytes    int
+	ErrorLog          *log.Logger
 }
 
-// Server is the handler for an http.Server without TLS whose ConnContext calls Track. That server's
-// Shutdown does not cover connections on the fast path; use Close and Wait for them.
+// Server is an HTTP server with a fast path. It keeps its http.Server private and is not an
+// http.Handler, because a handler between the two would miss the requests on the fast path.
 type Server struct {
 	cfg     Config
+	http    *http.Server
 	closing atomic.Bool
 	empty   chan struct{} // closed after Close, when no connection is left
 
@@ -45,7 +56,22 @@ type Server struct {
 
 // New builds a Server.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, empty: make(chan struct{}), conns: make(map[*conn]struct{})}
+	s := &Server{cfg: cfg, empty: make(chan struct{}), conns: make(map[*conn]struct{})}
+	s.http = &http.Server{
+		Handler: http.HandlerFunc(s.handle), ConnContext: s.track, ErrorLog: cfg.ErrorLog,
+		ReadHeaderTimeout: cfg.ReadHeaderTimeout, IdleTimeout: cfg.IdleTimeout, MaxHeaderBytes: cfg.MaxHeaderBytes,
+	}
+	return s
+}
+
+// Serve serves the connections of ln, like http.Server.Serve.
+func (s *Server) Serve(ln net.Listener) error { return s.http.Serve(ln) }
+
+// ServeTLS serves the connections of ln over TLS. They never move to the fast path. It must be the
+// only call that serves.
+func (s *Server) ServeTLS(ln net.Listener, config *tls.Config, http2 *http.HTTP2Config) error {
+	s.http.HTTP2 = http2
+	return s.http.Serve(tls.NewListener(ln, config))
 }
 
 // candidate is a connection that net/http serves.
@@ -56,14 +82,19 @@ type candidate struct {
 
 type candidateKey struct{}
 
-// Track returns the context for a new connection, which makes it eligible for the fast path.
-func Track(ctx context.Context, conn net.Conn) context.Context {
+// track returns the context of a new connection. Only a connection without TLS becomes a candidate,
+// because Request.TLS and HTTP/2 exist only in net/http.
+func (s *Server) track(ctx context.Context, conn net.Conn) context.Context {
+	ctx = s.cfg.ConnContext(ctx, conn)
+	if _, secure := conn.(*tls.Conn); secure {
+		return ctx
+	}
 	return context.WithValue(ctx, candidateKey{}, &candidate{net: conn})
 }
 
-// ServeHTTP serves a request. If the request completes a streak, it also serves all plain requests
-// that follow.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// handle serves a request from net/http. If the request completes a streak, it also serves all
+// plain requests that follow.
+func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	if c := s.admit(r); c != nil {
 		defer s.leave(c)
 		if _, buffers, err := http.NewResponseController(w).Hijack(); err == nil {
@@ -114,9 +145,20 @@ func (s *Server) Connections() int {
 	return len(s.conns)
 }
 
-// Close stops taking over connections and closes the idle ones. The others close after their
+// Shutdown closes the listeners and the idle connections of both paths, and waits for running
+// requests. When ctx expires it closes their connections.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.closeIdle()
+	err := s.http.Shutdown(ctx)
+	if err != nil {
+		err = errors.Join(err, s.http.Close())
+	}
+	return errors.Join(err, s.wait(ctx))
+}
+
+// closeIdle stops taking over connections and closes the idle ones. The others close after their
 // current response.
-func (s *Server) Close() {
+func (s *Server) closeIdle() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closing.Swap(true) && len(s.conns) == 0 {
@@ -129,9 +171,9 @@ func (s *Server) Close() {
 	}
 }
 
-// Wait blocks, after Close, until no connection is left. When ctx expires it closes the remaining
+// wait blocks, after closeIdle, until no connection is left. When ctx expires it closes the remaining
 // ones and, if there were any, returns the error of ctx.
-func (s *Server) Wait(ctx context.Context) (err error) {
+func (s *Server) wait(ctx context.Context) (err error) {
 	select {
 	case <-s.empty:
 	case <-ctx.Done():

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -190,35 +192,83 @@ func TestHijackKeepsPipelinedBytesAndClearsDeadlines(t *testing.T) {
 	})
 }
 
-func TestCloseEndsIdleConnectionsAndWaitsForResponses(t *testing.T) {
+func TestShutdownEndsIdleConnectionsAndWaitsForResponses(t *testing.T) {
 	taken(t, lingers, func(t *testing.T, g *rig, busy *client) {
-		idle := g.dial(t, fastpath.Streak)
+		idle, ordinary := g.dial(t, fastpath.Streak), g.dial(t, 1)
 		busy.send(getOwn)
 		require.Equal(t, 2, g.holds())
-		g.Close()
-		require.Zero(t, idle.closesAfter())
-		g.dial(t, fastpath.Streak)
 		waited := make(chan error, 1)
-		go func() { waited <- g.Wait(t.Context()) }()
-		require.Equal(t, 1, g.holds(), "no more are taken")
+		go func() { waited <- g.Shutdown(t.Context()) }()
+		require.Zero(t, idle.closesAfter())
+		require.Zero(t, ordinary.closesAfter())
+		require.Equal(t, 1, g.holds())
 		require.Empty(t, waited)
 		res, body := busy.readResponse()
 		require.Equal(t, "late", body)
 		require.True(t, res.Close)
 		require.NoError(t, <-waited)
-		g.Close()
+		require.NoError(t, g.Shutdown(t.Context()))
 	})
 }
 
-func TestWaitClosesConnectionsAtItsDeadline(t *testing.T) {
+func TestShutdownClosesConnectionsAtItsDeadline(t *testing.T) {
 	taken(t, lingers, func(t *testing.T, g *rig, c *client) {
 		c.send(getOwn)
 		synctest.Wait()
-		g.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		require.ErrorIs(t, g.Wait(ctx), context.DeadlineExceeded)
+		require.ErrorIs(t, g.Shutdown(ctx), context.DeadlineExceeded)
 		require.Zero(t, c.closesAfter())
 		require.Zero(t, g.holds())
 	})
+}
+
+func TestChangesToARequestDoNotReachLaterOnes(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, r *http.Request) {
+		mirror(w, r)
+		r.Header["Accept"][0] = "changed"
+		r.Header.Add("Accept", "added")
+		r.Header.Del("Authorization")
+		r.Header.Set("X-Tenant", "added")
+		r.URL.RawQuery, r.Host, r.RemoteAddr, r.Method, r.ContentLength = "changed", "changed", "changed", http.MethodPut, 0
+		r.Header, r.Body = nil, http.NoBody
+	}, func(t *testing.T, g *rig, c *client) {
+		const request = "POST /own?a=b HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer t\r\nAccept: a\r\nAccept: b\r\nContent-Length: 2\r\n\r\nhi"
+		_, want := g.dial(t, 0).call(request)
+		require.Contains(t, want, "Accept:[a b] Authorization:[Bearer t]")
+		for range 3 {
+			_, got := c.call(request)
+			require.Equal(t, want, got)
+		}
+		_, other := c.call(get)
+		require.Contains(t, other, "map[]", "the headers of another head")
+		require.Equal(t, 1, g.holds())
+	})
+}
+
+func TestAddingToAHeaderLeavesTheOthersAlone(t *testing.T) {
+	taken(t, func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Add("A", "3")
+		r.Header.Add("B", "4")
+		mirror(w, r)
+	}, func(t *testing.T, _ *rig, c *client) {
+		_, got := c.call("GET /own HTTP/1.1\r\nHost: x\r\nA: 1\r\nB: 2\r\n\r\n")
+		require.Contains(t, got, "map[A:[1 3] B:[2 4]]")
+	})
+}
+
+// Middleware around net/http's handler would miss the requests on the fast path.
+func TestNoHandlerFitsBetweenNetHTTPAndTheFastPath(t *testing.T) {
+	t.Parallel()
+	server := reflect.TypeFor[*fastpath.Server]()
+	handler := reflect.TypeFor[http.Handler]()
+	require.False(t, server.Implements(handler))
+	for field := range server.Elem().Fields() {
+		require.False(t, field.IsExported(), field.Name)
+	}
+	for method := range server.Methods() {
+		for _, passed := range slices.Concat(slices.Collect(method.Type.Ins()), slices.Collect(method.Type.Outs())) {
+			require.False(t, passed == reflect.TypeFor[*http.Server]() || passed.Implements(handler), method.Name)
+		}
+	}
 }

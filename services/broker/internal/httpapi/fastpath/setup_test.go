@@ -31,10 +31,7 @@ func post(path, body string) string {
 }
 
 // rig is net/http's server with a fast path.
-type rig struct {
-	*fastpath.Server
-	http *http.Server
-}
+type rig struct{ *fastpath.Server }
 
 // newRig serves /own with own and all other paths with mirror. If on is false, the fast path takes
 // no connection.
@@ -53,9 +50,9 @@ func newRig(on bool, own http.HandlerFunc) *rig {
 		GiveBack: func(conn net.Conn, unread []byte) {
 			g.serve(rewound{conn, io.MultiReader(bytes.NewReader(unread), conn)})
 		},
-		IdleTimeout: idleTimeout,
+		ConnContext: func(ctx context.Context, _ net.Conn) context.Context { return ctx },
+		IdleTimeout: idleTimeout, ReadHeaderTimeout: idleTimeout, ErrorLog: log.New(io.Discard, "", 0),
 	})
-	g.http = &http.Server{Handler: g, ConnContext: fastpath.Track, ReadHeaderTimeout: idleTimeout, ErrorLog: log.New(io.Discard, "", 0)}
 	return g
 }
 
@@ -73,7 +70,7 @@ func say(w http.ResponseWriter, text string) {
 	_, _ = io.WriteString(w, text)
 }
 
-func (g *rig) serve(conn net.Conn) { _ = g.http.Serve(&once{conn}) }
+func (g *rig) serve(conn net.Conn) { _ = g.Serve(&once{conn}) }
 
 // once is a listener that accepts one connection.
 type once struct{ conn net.Conn }
