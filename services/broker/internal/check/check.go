@@ -36,7 +36,7 @@ type check struct {
 func Run(ctx context.Context, o Options, out reporter) bool {
 	queue := "queen-check-" + uuid.NewString()[:13]
 	c := &check{
-		client: newClient(o.URL, o.Token), queue: queue, timeout: o.Timeout, out: out, passed: map[string]bool{},
+		client: newClient(o), queue: queue, timeout: o.Timeout, out: out, passed: map[string]bool{},
 		report: &Report{URL: redacted(o.URL), Queue: queue, OK: true},
 	}
 	defer c.http.CloseIdleConnections()

@@ -96,9 +96,13 @@ func TestOtherServersAreRecognised(t *testing.T) {
 		"redirected (302, to https://elsewhere.example/): give the URL of the broker itself": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "https://elsewhere.example/", http.StatusFound)
 		},
-		"access denied (401): Authentication required; pass a token with --token or QUEEN_TOKEN": func(w http.ResponseWriter, _ *http.Request) {
+		"access denied (401): Authentication required; pass a valid token with --token or QUEEN_TOKEN": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusUnauthorized)
 			fmt.Fprint(w, `{"error":"Authentication required"}`)
+		},
+		"access denied (403): Insufficient permissions; the check needs a token with the admin role": func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, `{"error":"Insufficient permissions"}`)
 		},
 		"status 502: upstream": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusBadGateway)

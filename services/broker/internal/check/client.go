@@ -2,6 +2,7 @@ package check
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,9 +30,9 @@ type client struct {
 	http        *http.Client
 }
 
-func newClient(base, token string) *client {
-	return &client{base: base, token: token, http: &http.Client{
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment},
+func newClient(o Options) *client {
+	return &client{base: o.URL, token: o.Token, http: &http.Client{
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS},
 		// A broker never redirects, so a redirect means that the URL is wrong.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
@@ -105,7 +106,7 @@ func (c *client) send(ctx context.Context, method, path string, body []byte) (re
 		if ctx.Err() != nil {
 			return response{}, context.Cause(ctx)
 		}
-		return response{}, err
+		return response{}, withTLSAdvice(err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
@@ -147,8 +148,13 @@ func (a response) rejection() error {
 	}
 	text := a.errorText()
 	switch {
-	case a.status == http.StatusUnauthorized || a.status == http.StatusForbidden:
-		return fmt.Errorf("access denied (%d): %s; pass a token with --token or QUEEN_TOKEN", a.status, text)
+	case a.status == http.StatusUnauthorized:
+		return fmt.Errorf("access denied (401): %s; pass a valid token with --token or QUEEN_TOKEN", cmp.Or(text, a.kind()))
+	case a.status == http.StatusForbidden:
+		return fmt.Errorf("access denied (403): %s; the check needs a token with the admin role (--token or QUEEN_TOKEN)", cmp.Or(text, a.kind()))
+	case a.status == http.StatusBadRequest && text == "" && bytes.Contains(a.body, []byte("HTTPS")):
+		// Go's server and nginx say so in the body.
+		return errors.New("this port expects TLS: use a URL that begins with https://")
 	case text == "":
 		return fmt.Errorf("unexpected response %d with %s: is this a Queen broker?", a.status, a.kind())
 	}

@@ -1,7 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
@@ -37,13 +39,18 @@ const usage = `usage: broker check [flags] [URL]
 Tests a running installation: health, configure, push, pop, ack, a timer, a key,
 delete. It uses its own queue and leaves nothing behind. The URL is that of a
 broker or a load balancer. It defaults to QUEEN_URL, and then to
-http://localhost:$PORT (6632).
+localhost:$PORT (6632), with https if QUEEN_TLS_CERT is set.
 
-  --timeout 30s   timeout of each step, including the wait for the timer
-  --json          report in JSON
-  --token TOKEN   bearer token, if one is required; defaults to QUEEN_TOKEN
-  --help, -h      print this text
-  --version       print the version
+  --timeout 30s        timeout of each step, including the wait for the timer
+  --json               report in JSON
+  --token TOKEN        bearer token, if one is required; defaults to QUEEN_TOKEN
+  --ca-cert FILE       PEM file of the CAs to trust; defaults to QUEEN_CA_CERT
+  --client-cert FILE   PEM client certificate; defaults to QUEEN_CLIENT_CERT
+  --client-key FILE    its private key; defaults to QUEEN_CLIENT_KEY
+  --server-name NAME   name to expect in the broker's certificate, if it is not
+                       the URL's host; defaults to QUEEN_SERVER_NAME
+  --help, -h           print this text
+  --version            print the version
 
 Exit code: 0 all steps passed, 1 a step failed, 2 wrong arguments.
 `
@@ -53,6 +60,7 @@ type Options struct {
 	URL     string        // of a broker, without a trailing slash
 	Timeout time.Duration // of one step
 	Token   string        // bearer; may be empty
+	TLS     *tls.Config   // nil for the defaults
 	JSON    bool          // report in JSON instead of text
 }
 
@@ -92,6 +100,7 @@ func parse(args []string, getenv func(string) string) (Options, error) {
 	flags.DurationVar(&o.Timeout, "timeout", defaultTimeout, "")
 	flags.StringVar(&o.Token, "token", getenv(tokenVariable), "")
 	flags.BoolVar(&o.JSON, "json", false, "")
+	secure := tlsFlags(flags, getenv)
 	var rest []string
 	for {
 		if err := flags.Parse(args); err != nil {
@@ -111,24 +120,32 @@ func parse(args []string, getenv func(string) string) (Options, error) {
 	if strings.ContainsAny(o.Token, "\r\n\x00") {
 		return o, errors.New("the token must be one line")
 	}
-	target, err := targetOf(rest, getenv)
-	o.URL = target
+	target := getenv("QUEEN_URL")
+	if len(rest) == 1 {
+		target = rest[0]
+	}
+	if target == "" {
+		target, secure.brokerCert = localURL(getenv), getenv(brokerCertVariable)
+	}
+	var err error
+	if o.URL, err = baseURL(target); err != nil {
+		return o, err
+	}
+	o.TLS, err = secure.config(o.URL)
 	return o, err
 }
 
-// targetOf returns the URL to check, from the arguments or the environment.
-func targetOf(rest []string, getenv func(string) string) (string, error) {
-	text := getenv("QUEEN_URL")
-	if len(rest) == 1 {
-		text = rest[0]
+// localURL returns the URL of a broker that runs on this machine with the same environment.
+func localURL(getenv func(string) string) string {
+	scheme := "http"
+	if getenv(brokerCertVariable) != "" {
+		scheme = "https"
 	}
-	if text == "" {
-		port := getenv("PORT")
-		if port == "" {
-			port = defaultPort
-		}
-		text = "http://localhost:" + port
-	}
+	return scheme + "://localhost:" + cmp.Or(getenv("PORT"), defaultPort)
+}
+
+// baseURL checks a URL and removes its trailing slashes.
+func baseURL(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil:
