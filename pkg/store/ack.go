@@ -125,7 +125,7 @@ func (s *Store) AckAt(ctx context.Context, pid uuid.UUID, group, worker string, 
 
 // Ack is AckAt for a partition addressed by names (log_ack_v1).
 func (s *Store) Ack(ctx context.Context, tenant uuid.UUID, queue, partition, group, worker string, upto int64, ok bool, count int) (AckOutcome, error) {
-	v, err := s.ack(ctx, "ack by name", `SELECT queen.log_ack_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+	v, err := s.of(tenant).ack(ctx, "ack by name", `SELECT queen.log_ack_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		queue, partition, group, worker, upto, ok, count, tenant)
 	return released(v), err
 }

@@ -52,60 +52,60 @@ func (s *Store) filtered(ctx context.Context, name, call string, filter any) (Ra
 
 // Analytics returns the message volume over time (get_analytics_v1).
 func (s *Store) Analytics(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read message volume", `SELECT queen.get_analytics_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read message volume", `SELECT queen.get_analytics_v1($1)`, f)
 }
 
 // QueueLag returns the age of messages at delivery over time (get_queue_lag_v1).
 func (s *Store) QueueLag(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read queue lag", `SELECT queen.get_queue_lag_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read queue lag", `SELECT queen.get_queue_lag_v1($1)`, f)
 }
 
 // QueueOps returns the operation counts of queues over time (get_queue_ops_v1).
 func (s *Store) QueueOps(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read queue operations", `SELECT queen.get_queue_ops_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read queue operations", `SELECT queen.get_queue_ops_v1($1)`, f)
 }
 
 // QueueParkedReplicas returns the waiting pops per replica over time
 // (get_queue_parked_replicas_v1).
 func (s *Store) QueueParkedReplicas(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read parked pops", `SELECT queen.get_queue_parked_replicas_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read parked pops", `SELECT queen.get_queue_parked_replicas_v1($1)`, f)
 }
 
 // RetentionTimeseries returns the messages deleted by retention over time
 // (get_retention_timeseries_v1).
 func (s *Store) RetentionTimeseries(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read retention series", `SELECT queen.get_retention_timeseries_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read retention series", `SELECT queen.get_retention_timeseries_v1($1)`, f)
 }
 
 // Workload returns the workload per label and for the whole tenant (get_workload_v1).
 func (s *Store) Workload(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read workload", `SELECT queen.get_workload_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read workload", `SELECT queen.get_workload_v1($1)`, f)
 }
 
 // WorkerMetrics returns the request counts of the processes over time (get_worker_metrics_v1).
 func (s *Store) WorkerMetrics(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read worker metrics", `SELECT queen.get_worker_metrics_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read worker metrics", `SELECT queen.get_worker_metrics_v1($1)`, f)
 }
 
 // SystemMetrics returns the resource usage of the processes over time (get_system_metrics_v1).
 func (s *Store) SystemMetrics(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read system metrics", `SELECT queen.get_system_metrics_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read system metrics", `SELECT queen.get_system_metrics_v1($1)`, f)
 }
 
 // Status returns the status summary of the installation (get_status_v1).
 func (s *Store) Status(ctx context.Context, f TimeseriesFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read status", `SELECT queen.get_status_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read status", `SELECT queen.get_status_v1($1)`, f)
 }
 
 // PartitionLiveness returns how many partitions of the largest queues were written recently
 // (get_partition_liveness_v1).
 func (s *Store) PartitionLiveness(ctx context.Context, f LivenessFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read partition liveness", `SELECT queen.get_partition_liveness_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read partition liveness", `SELECT queen.get_partition_liveness_v1($1)`, f)
 }
 
 // DLQSignatures summarises the dead letters of a queue by error (get_dlq_signatures_v1).
 func (s *Store) DLQSignatures(ctx context.Context, f SignatureFilter) (RawJSON, error) {
-	return s.filtered(ctx, "read dead letters", `SELECT queen.get_dlq_signatures_v1($1)`, f)
+	return s.of(f.Tenant).filtered(ctx, "read dead letters", `SELECT queen.get_dlq_signatures_v1($1)`, f)
 }
 
 // PostgresStats returns PostgreSQL's own statistics (get_postgres_stats_v1).

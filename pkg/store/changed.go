@@ -30,7 +30,7 @@ func (s *Store) PartitionsChanged(ctx context.Context, tenant uuid.UUID, entries
 		return nil, fmt.Errorf("%s: write the entries: %w", name, err)
 	}
 	var out []byte
-	err = s.db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
+	err = s.of(tenant).db.Do(ctx, name, func(ctx context.Context, conn *pgx.Conn) error {
 		var safe time.Time
 		var degraded bool
 		err := conn.QueryRow(ctx, `SELECT r_at, r_degraded FROM queen.log_safe_time_v1($1)`, floor.Milliseconds()).Scan(&safe, &degraded)

@@ -42,7 +42,7 @@ func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list dead letters: %w", err)
 	}
-	doc, err := s.rawJSON(ctx, "list dead letters", `SELECT queen.get_dlq_messages_v1($1)`, body)
+	doc, err := s.of(f.Tenant).rawJSON(ctx, "list dead letters", `SELECT queen.get_dlq_messages_v1($1)`, body)
 	return doc, browseError(err)
 }
 
@@ -58,13 +58,13 @@ type Letter struct {
 // DLQLetter reads a dead letter by id (log_dlq_find_v1). It returns false if the tenant has no such
 // dead letter.
 func (s *Store) DLQLetter(ctx context.Context, tenant, id uuid.UUID) (Letter, bool, error) {
-	return s.findDeadLetter(ctx, id, nil, nil, tenant)
+	return s.of(tenant).findDeadLetter(ctx, id, nil, nil, tenant)
 }
 
 // DLQNewest reads the newest dead letter with a partition and transaction id (log_dlq_find_v1). It
 // returns a timer's dead letter only if there is no other.
 func (s *Store) DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn string) (Letter, bool, error) {
-	return s.findDeadLetter(ctx, nil, partition, txn, tenant)
+	return s.of(tenant).findDeadLetter(ctx, nil, partition, txn, tenant)
 }
 
 func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, error) {
@@ -106,7 +106,7 @@ type Replayed struct {
 // DLQReplay moves a dead letter to the end of a partition, in one transaction
 // (log_dlq_replay_v1).
 func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
-	text, err := s.rawJSON(ctx, "replay dead letter", `SELECT queen.log_dlq_replay_v1($1, $2, $3, $4, $5, $6)`,
+	text, err := s.of(r.Tenant).rawJSON(ctx, "replay dead letter", `SELECT queen.log_dlq_replay_v1($1, $2, $3, $4, $5, $6)`,
 		r.ID, r.Queue, r.Partition, r.Hash, r.Blob, r.Tenant)
 	if err != nil {
 		return Replayed{}, err
@@ -121,7 +121,7 @@ func (s *Store) DLQReplay(ctx context.Context, r Replay) (Replayed, error) {
 // DLQDelete deletes the dead letters of all groups for a partition and transaction id, and returns
 // their number (log_dlq_delete_v1).
 func (s *Store) DLQDelete(ctx context.Context, tenant, partition uuid.UUID, txn string) (n int64, err error) {
-	err = s.scanOne(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
+	err = s.of(tenant).scanOne(ctx, "delete dead letters", `SELECT queen.log_dlq_delete_v1($1, $2, $3)`, []any{partition, txn, tenant}, &n)
 	return n, err
 }
 
@@ -132,6 +132,6 @@ func (s *Store) DLQPurge(ctx context.Context, f DLQFilter, rows int) (n int64, e
 	if err != nil {
 		return 0, fmt.Errorf("purge dead letters: %w", err)
 	}
-	err = s.scanOne(ctx, "purge dead letters", `SELECT queen.log_dlq_purge_step_v1($1, $2)`, []any{body, rows}, &n)
+	err = s.of(f.Tenant).scanOne(ctx, "purge dead letters", `SELECT queen.log_dlq_purge_step_v1($1, $2)`, []any{body, rows}, &n)
 	return n, err
 }

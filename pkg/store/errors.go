@@ -69,10 +69,10 @@ func Ambiguous(err error) bool {
 	return true
 }
 
-// isRejected reports whether a transaction was rolled back because its request was invalid.
+// isRejected reports whether a call did nothing because its request was invalid.
 func isRejected(err error) bool {
 	var rejected *TxRefused
-	return errors.As(err, &rejected)
+	return errors.As(err, &rejected) || errors.Is(err, ErrNoTenant)
 }
 
 func class(pg *pgconn.PgError) string {

@@ -40,14 +40,14 @@ func (to SeekTo) args() (end bool, at *time.Time) {
 // Each step commits separately, so a later failure does not undo it.
 func (s *Store) SeekStep(ctx context.Context, tenant uuid.UUID, queue, group string, to SeekTo, step GroupStep) (GroupStep, error) {
 	end, at := to.args()
-	return s.groupStep(ctx, "seek", `SELECT r_after, r_done, r_answer FROM queen.log_seek_step_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+	return s.of(tenant).groupStep(ctx, "seek", `SELECT r_after, r_done, r_answer FROM queen.log_seek_step_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		group, queue, end, at, tenant, step.after, GroupStepLanes, step.done)
 }
 
 // SeekPartition moves the cursor of a group in one partition (log_seek_partition_v1).
 func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, partition, group string, to SeekTo) (RawJSON, error) {
 	end, at := to.args()
-	return s.rawJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6)`,
+	return s.of(tenant).rawJSON(ctx, "seek partition", `SELECT queen.log_seek_partition_v1($1, $2, $3, $4, $5, $6)`,
 		group, queue, partition, end, at, tenant)
 }
 
@@ -55,7 +55,7 @@ func (s *Store) SeekPartition(ctx context.Context, tenant uuid.UUID, queue, part
 // (log_group_queues_v1).
 func (s *Store) GroupQueues(ctx context.Context, tenant uuid.UUID, group string) ([]string, error) {
 	var queues []string
-	err := s.scanOne(ctx, "list queues of group",
+	err := s.of(tenant).scanOne(ctx, "list queues of group",
 		`SELECT COALESCE(array_agg(r_queue), '{}') FROM queen.log_group_queues_v1($1, $2)`, []any{group, tenant}, &queues)
 	return queues, err
 }
@@ -74,7 +74,7 @@ func (s *Store) DeleteGroupStep(ctx context.Context, tenant uuid.UUID, queue, gr
 }
 
 func (s *Store) deleteGroupStep(ctx context.Context, tenant uuid.UUID, queue *string, group string, metadata bool, step GroupStep) (GroupStep, error) {
-	return s.groupStep(ctx, "delete group", `SELECT r_after, r_done, r_answer FROM queen.log_delete_group_step_v1($1, $2, $3, $4, $5, $6, $7)`,
+	return s.of(tenant).groupStep(ctx, "delete group", `SELECT r_after, r_done, r_answer FROM queen.log_delete_group_step_v1($1, $2, $3, $4, $5, $6, $7)`,
 		group, queue, metadata, tenant, step.after, GroupStepLanes, step.done)
 }
 
@@ -95,5 +95,5 @@ func (s *Store) groupStep(ctx context.Context, name, call string, args ...any) (
 // Subscribe sets where a group starts in partitions that it has not read yet
 // (update_consumer_group_subscription_v1).
 func (s *Store) Subscribe(ctx context.Context, tenant uuid.UUID, group string, at time.Time) (RawJSON, error) {
-	return s.rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)
+	return s.of(tenant).rawJSON(ctx, "set subscription", `SELECT queen.update_consumer_group_subscription_v1($1, $2, $3)`, group, at, tenant)
 }

@@ -48,7 +48,7 @@ func (s *Store) AckAndPop(ctx context.Context, rows []AckRow, wait bool, next Ne
 	if err != nil {
 		return nil, NextServed{}, err
 	}
-	if err := s.db.Do(ctx, "ack and pop", c.run); err != nil {
+	if err := ofEach(s, next.Pops, func(m *MultiPop) uuid.UUID { return m.Tenant }).db.Do(ctx, "ack and pop", c.run); err != nil {
 		return nil, NextServed{}, err
 	}
 	return c.results()

@@ -13,7 +13,7 @@ import (
 // start with uuid.Nil.
 func (s *Store) HotlistReseed(ctx context.Context, tenant uuid.UUID, queue, group string, after uuid.UUID, limit int) ([]PartitionRef, error) {
 	var refs []PartitionRef
-	err := s.db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
+	err := s.of(tenant).db.Do(ctx, "reseed hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_id, r_name FROM queen.log_hotlist_reseed_v1($1, $2, $3, $4, $5)`,
 			queue, group, after, limit, tenant)
 		if err != nil {
@@ -40,7 +40,7 @@ type HotlistRow struct {
 // HotlistRecent lists, for each ring, up to limit recently written partitions that may have
 // messages for the group (log_hotlist_recent_v1). within is rounded up to whole seconds.
 func (s *Store) HotlistRecent(ctx context.Context, rings []HotlistRing, within time.Duration, limit int) (found []HotlistRow, err error) {
-	err = s.db.Do(ctx, "list recent partitions", func(ctx context.Context, conn *pgx.Conn) error {
+	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "list recent partitions", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_ring, r_id, r_name FROM queen.log_hotlist_recent_v1($1, $2, $3, $4, $5)`,
 			recentArgs(rings, within, limit)...)
 		if err != nil {
@@ -85,7 +85,7 @@ func (s *Store) HotlistWatch(ctx context.Context, rings []HotlistRing, recheck [
 			ringOf, names = append(ringOf, int32(ring)), append(names, name)
 		}
 	}
-	err = s.db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
+	err = ofEach(s, rings, func(r *HotlistRing) uuid.UUID { return r.Tenant }).db.Do(ctx, "watch hot list", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_age, r_moved_at, r_delay, r_window, r_ids, r_names
 			FROM queen.log_hotlist_watch_v1($1, $2, $3, $4, $5, $6, $7)`, append(recentArgs(rings, within, limit), ringOf, names)...)
 		if err != nil {

@@ -55,14 +55,14 @@ func (e *KVPrecondition) Unwrap() error { return e.cause }
 // result is an array with one element per operation. Invalid operations return *KVRefused, and a
 // required write that was not applied returns *KVPrecondition.
 func (s *Store) KVApply(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
-	out, err := s.rawJSON(ctx, "key/value operations", `SELECT queen.kv_apply_v1($1, $2)`, []byte(ops), tenant)
+	out, err := s.of(tenant).rawJSON(ctx, "key/value operations", `SELECT queen.kv_apply_v1($1, $2)`, []byte(ops), tenant)
 	return out, kvError(err)
 }
 
 // KVTogether is like KVApply for a batch of operations from several callers (kv_together_v1). It
 // waits only briefly for a locked key. After any error the operations must be retried one by one.
 func (s *Store) KVTogether(ctx context.Context, tenant uuid.UUID, ops json.RawMessage) (RawJSON, error) {
-	out, err := s.rawJSON(ctx, "key/value operations", `SELECT queen.kv_together_v1($1, $2)`, []byte(ops), tenant)
+	out, err := s.of(tenant).rawJSON(ctx, "key/value operations", `SELECT queen.kv_together_v1($1, $2)`, []byte(ops), tenant)
 	return out, kvError(err)
 }
 
@@ -80,14 +80,14 @@ func (s *Store) KVList(ctx context.Context, tenant uuid.UUID, p KVPage) (RawJSON
 	if p.Limit != 0 {
 		limit = &p.Limit
 	}
-	out, err := s.rawJSON(ctx, "list keys", `SELECT queen.kv_list_v1($1, $2, $3, $4, $5, $6, $7)`,
+	out, err := s.of(tenant).rawJSON(ctx, "list keys", `SELECT queen.kv_list_v1($1, $2, $3, $4, $5, $6, $7)`,
 		tenant, p.Namespace, p.Prefix, p.After, limit, p.KeysOnly, p.IncludeExpired)
 	return out, kvError(err)
 }
 
 // KVNamespaces lists a tenant's namespaces with their row counts (kv_namespaces_v1).
 func (s *Store) KVNamespaces(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	out, err := s.rawJSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, tenant)
+	out, err := s.of(tenant).rawJSON(ctx, "list namespaces", `SELECT queen.kv_namespaces_v1($1)`, tenant)
 	return out, kvError(err)
 }
 

@@ -43,7 +43,7 @@ func (s *Store) ListMessages(ctx context.Context, f MessageFilter) (RawJSON, err
 	if err != nil {
 		return nil, fmt.Errorf("list messages: %w", err)
 	}
-	doc, err := s.rawJSON(ctx, "list messages", `SELECT queen.list_messages_v1($1)`, body)
+	doc, err := s.of(f.Tenant).rawJSON(ctx, "list messages", `SELECT queen.list_messages_v1($1)`, body)
 	return doc, browseError(err)
 }
 
@@ -60,7 +60,7 @@ type Place struct {
 func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, hash [16]byte) (Place, bool, error) {
 	var p Place
 	var off *int64
-	err := s.scanOne(ctx, "find message", `SELECT r_off, r_floor FROM queen.log_message_find_v1($1, $2, $3)`,
+	err := s.of(tenant).scanOne(ctx, "find message", `SELECT r_off, r_floor FROM queen.log_message_find_v1($1, $2, $3)`,
 		[]any{partition, hash[:], tenant}, &off, &p.Floor)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Place{}, false, nil
@@ -74,7 +74,7 @@ func (s *Store) FindMessage(ctx context.Context, tenant, partition uuid.UUID, ha
 // MessageState returns everything about a message except its content (log_message_state_v1). The
 // result is empty if the tenant has no such partition.
 func (s *Store) MessageState(ctx context.Context, tenant, partition uuid.UUID, offset int64) (RawJSON, error) {
-	doc, err := s.rawJSON(ctx, "read message state", `SELECT queen.log_message_state_v1($1, $2, $3)`, partition, offset, tenant)
+	doc, err := s.of(tenant).rawJSON(ctx, "read message state", `SELECT queen.log_message_state_v1($1, $2, $3)`, partition, offset, tenant)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}

@@ -30,7 +30,7 @@ func (s *Store) pop(ctx context.Context, name string, p Pop, call string, args .
 	var text []byte
 	var began time.Time
 	resp := popResult{name: name}
-	if err := s.popRow(ctx, name, p.MaxBytes, call, args, &text, &resp.blobs, &began); err != nil {
+	if err := s.of(p.Tenant).popRow(ctx, name, p.MaxBytes, call, args, &text, &resp.blobs, &began); err != nil {
 		return resp, err
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {

@@ -20,7 +20,7 @@ func (s *Store) PopList(ctx context.Context, queue string, partitions []string, 
 	}
 	var text, states []byte
 	resp := popResult{name: "pop list"}
-	if err := s.scanOne(ctx, "pop list", call, args, &text, &resp.blobs, &states); err != nil {
+	if err := s.of(p.Tenant).scanOne(ctx, "pop list", call, args, &text, &resp.blobs, &states); err != nil {
 		return PopListResult{}, err
 	}
 	if err := json.Unmarshal(text, &resp.meta); err != nil {

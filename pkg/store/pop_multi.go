@@ -74,7 +74,7 @@ func (s *Store) PopMulti(ctx context.Context, m MultiPop) ([]PopServed, error) {
 		return nil, err
 	}
 	var a multiResult
-	if err := s.scanOne(ctx, "pop multi", popMulti, args, a.dest()...); err != nil {
+	if err := s.of(m.Tenant).scanOne(ctx, "pop multi", popMulti, args, a.dest()...); err != nil {
 		return nil, err
 	}
 	return a.served(m.Claims)

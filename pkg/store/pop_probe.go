@@ -10,14 +10,14 @@ import (
 // HasPending reports whether a pop of the queue may find messages (log_has_pending_v1). It can
 // return a false positive.
 func (s *Store) HasPending(ctx context.Context, tenant uuid.UUID, queue, group string) (pending bool, err error) {
-	err = s.scanOne(ctx, "probe queue", `SELECT queen.log_has_pending_v1($1, $2, $3)`, []any{queue, group, tenant}, &pending)
+	err = s.of(tenant).scanOne(ctx, "probe queue", `SELECT queen.log_has_pending_v1($1, $2, $3)`, []any{queue, group, tenant}, &pending)
 	return pending, err
 }
 
 // PopEstimate counts, up to limit, the messages that one wildcard pop could take now from the
 // given number of partitions (0: all) (log_pop_estimate_v1).
 func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group string, partitions, limit int) (n int, err error) {
-	err = s.scanOne(ctx, "estimate pop", `SELECT queen.log_pop_estimate_v1($1, $2, $3, $4, $5)`,
+	err = s.of(tenant).scanOne(ctx, "estimate pop", `SELECT queen.log_pop_estimate_v1($1, $2, $3, $4, $5)`,
 		[]any{queue, group, partitions, limit, tenant}, &n)
 	return n, err
 }
@@ -25,7 +25,7 @@ func (s *Store) PopEstimate(ctx context.Context, tenant uuid.UUID, queue, group 
 // PartitionHasPending is HasPending for one partition
 // (log_partition_has_pending_v1).
 func (s *Store) PartitionHasPending(ctx context.Context, tenant uuid.UUID, queue, partition, group string) (pending bool, err error) {
-	err = s.scanOne(ctx, "probe partition", `SELECT queen.log_partition_has_pending_v1($1, $2, $3, $4)`,
+	err = s.of(tenant).scanOne(ctx, "probe partition", `SELECT queen.log_partition_has_pending_v1($1, $2, $3, $4)`,
 		[]any{queue, partition, group, tenant}, &pending)
 	return pending, err
 }
@@ -39,7 +39,7 @@ func (s *Store) LanesPending(ctx context.Context, keys []LaneGroup) ([]int, erro
 		tenants[i], queues[i], groups[i], partitions[i] = l.Tenant, l.Queue, l.Group, l.Partition
 	}
 	var found []int
-	err := s.db.Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
+	err := s.of(tenants...).db.Do(ctx, "probe partitions", func(ctx context.Context, conn *pgx.Conn) error {
 		rows, err := conn.Query(ctx, `SELECT r_ord - 1 FROM queen.log_lanes_pending_v1($1, $2, $3, $4)`, tenants, queues, partitions, groups)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func (s *Store) LanesPending(ctx context.Context, keys []LaneGroup) ([]int, erro
 // DiscoverHasPending is HasPending for the queues that carry the labels
 // (log_discover_has_pending_v1).
 func (s *Store) DiscoverHasPending(ctx context.Context, tenant uuid.UUID, namespace, task, group string) (pending bool, err error) {
-	err = s.scanOne(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,
+	err = s.of(tenant).scanOne(ctx, "probe discovery", `SELECT queen.log_discover_has_pending_v1($1, $2, $3, $4)`,
 		[]any{namespace, task, group, tenant}, &pending)
 	return pending, err
 }

@@ -59,7 +59,7 @@ func (s *Store) pushBundle(ctx context.Context, segs []PushSegment, wait LockWai
 	if c.suspects() > 0 {
 		suspectSegs, suspectBases = column{&c, suspectSegColumn}, column{&c, suspectBaseColumn}
 	}
-	return s.rawJSON(ctx, "push", `SELECT queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+	return ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant }).rawJSON(ctx, "push", `SELECT queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
 		column{&c, queueColumn}, column{&c, partitionColumn}, column{&c, countColumn}, column{&c, hashColumn},
 		column{&c, verifiedColumn}, column{&c, blobColumn}, column{&c, tenantColumn}, column{&c, pidColumn},
 		column{&c, windowColumn}, suspectSegs, suspectBases, wait.millis())

@@ -32,38 +32,38 @@ func (s *Store) Configure(ctx context.Context, tenant uuid.UUID, queue string, o
 	if len(options) == 0 {
 		options = json.RawMessage("{}")
 	}
-	return s.rawJSON(ctx, "configure",
+	return s.of(tenant).rawJSON(ctx, "configure",
 		`SELECT queen.configure_queue_v1($1, $2::JSONB || jsonb_build_object('_merge', $3::BOOLEAN), $4)`,
 		queue, string(options), merge, tenant)
 }
 
 // DeleteQueue deletes a queue and all its data (delete_queue_v1).
 func (s *Store) DeleteQueue(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
-	return s.rawJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2)`, queue, tenant)
+	return s.of(tenant).rawJSON(ctx, "delete queue", `SELECT queen.delete_queue_v1($1, $2)`, queue, tenant)
 }
 
 // ListQueues lists a tenant's queues (list_queues_v1). If cached is true, all counts come from the
 // last statistics refresh.
 func (s *Store) ListQueues(ctx context.Context, tenant uuid.UUID, cached bool) (RawJSON, error) {
-	return s.rawJSON(ctx, "list queues", `SELECT queen.list_queues_v1($1, $2)`, tenant, cached)
+	return s.of(tenant).rawJSON(ctx, "list queues", `SELECT queen.list_queues_v1($1, $2)`, tenant, cached)
 }
 
 // GetQueue returns one queue with its options and partitions (get_queue_v2). For an unknown queue
 // the result is an object with the key "error".
 func (s *Store) GetQueue(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
-	return s.rawJSON(ctx, "read queue", `SELECT queen.get_queue_v2($1, $2)`, queue, tenant)
+	return s.of(tenant).rawJSON(ctx, "read queue", `SELECT queen.get_queue_v2($1, $2)`, queue, tenant)
 }
 
 // QueueDetail returns one queue with its consumer activity (get_queue_detail_v2). For an unknown
 // queue the result is an object with the key "error".
 func (s *Store) QueueDetail(ctx context.Context, tenant uuid.UUID, queue string) (RawJSON, error) {
-	return s.rawJSON(ctx, "read queue detail", `SELECT queen.get_queue_detail_v2($1, $2)`, queue, tenant)
+	return s.of(tenant).rawJSON(ctx, "read queue detail", `SELECT queen.get_queue_detail_v2($1, $2)`, queue, tenant)
 }
 
 // QueueDepth returns a queue's backlog for a group, or for the slowest group if group is empty
 // (log_queue_depth_v1). It returns nil for an unknown queue.
 func (s *Store) QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group string) (RawJSON, error) {
-	return s.rawJSON(ctx, "read queue depth", `SELECT queen.log_queue_depth_v1($1, NULLIF($2, ''), $3)`, queue, group, tenant)
+	return s.of(tenant).rawJSON(ctx, "read queue depth", `SELECT queen.log_queue_depth_v1($1, NULLIF($2, ''), $3)`, queue, group, tenant)
 }
 
 // QueueSettings reads the options that the broker acts on (queue_settings_v2). It returns false
@@ -71,7 +71,7 @@ func (s *Store) QueueDepth(ctx context.Context, tenant uuid.UUID, queue, group s
 func (s *Store) QueueSettings(ctx context.Context, tenant uuid.UUID, queue string) (QueueSettings, bool, error) {
 	var options []byte
 	q := QueueSettings{LeaseTime: defaultLeaseTime} // a NULL column leaves its field unchanged
-	err := s.scanOne(ctx, "read queue settings", `SELECT r_id, r_options FROM queen.queue_settings_v2($1, $2)`,
+	err := s.of(tenant).scanOne(ctx, "read queue settings", `SELECT r_id, r_options FROM queen.queue_settings_v2($1, $2)`,
 		[]any{queue, tenant}, &q.ID, &options)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return QueueSettings{}, false, nil

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-
-	"github.com/queenmq/queen/pkg/pgdb"
 )
 
 // maintenanceLock is the session advisory lock that elects the retention leader.
@@ -35,7 +33,7 @@ var errNotHeld = errors.New("the maintenance lock is not held by this session")
 // MaintenanceSession is a dedicated connection on which the retention leader holds its lock and
 // runs all its statements. It is not safe for concurrent use.
 type MaintenanceSession struct {
-	db   *pgdb.DB
+	db   database
 	conn *pgx.Conn
 }
 

@@ -66,7 +66,7 @@ func (s *Store) Lane(ctx context.Context, tenant uuid.UUID, queue, partition str
 	var l LaneState
 	var pid *uuid.UUID
 	var last, start *int64
-	err := s.scanOne(ctx, "read lane", `SELECT r_window, r_pid, r_last, r_start FROM queen.log_lane_v1($1, $2, $3, $4, $5, $6)`,
+	err := s.of(tenant).scanOne(ctx, "read lane", `SELECT r_window, r_pid, r_last, r_start FROM queen.log_lane_v1($1, $2, $3, $4, $5, $6)`,
 		[]any{tenant, queue, partition, slack, known, window}, &l.Window, &pid, &last, &start)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return LaneState{}, false, nil

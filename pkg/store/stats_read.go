@@ -27,26 +27,26 @@ func (s *Store) StatusQueues(ctx context.Context, f StatusFilter) (RawJSON, erro
 	if err != nil {
 		return nil, fmt.Errorf("list queue status: write the filters: %w", err)
 	}
-	return s.rawJSON(ctx, "list queue status", `SELECT queen.get_status_queues_v1($1)`, string(body))
+	return s.of(f.Tenant).rawJSON(ctx, "list queue status", `SELECT queen.get_status_queues_v1($1)`, string(body))
 }
 
 // Namespaces lists the namespaces of a tenant (get_namespaces_v1).
 func (s *Store) Namespaces(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.rawJSON(ctx, "list namespaces", `SELECT queen.get_namespaces_v1($1)`, tenant)
+	return s.of(tenant).rawJSON(ctx, "list namespaces", `SELECT queen.get_namespaces_v1($1)`, tenant)
 }
 
 // Tasks lists the tasks of a tenant (get_tasks_v1).
 func (s *Store) Tasks(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.rawJSON(ctx, "list tasks", `SELECT queen.get_tasks_v1($1)`, tenant)
+	return s.of(tenant).rawJSON(ctx, "list tasks", `SELECT queen.get_tasks_v1($1)`, tenant)
 }
 
 // StatsOverview sums a tenant's refreshed statistics (get_stats_overview_v1).
 func (s *Store) StatsOverview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.rawJSON(ctx, "read the statistics", `SELECT queen.get_stats_overview_v1($1)`, tenant)
+	return s.of(tenant).rawJSON(ctx, "read the statistics", `SELECT queen.get_stats_overview_v1($1)`, tenant)
 }
 
-// Overview returns a tenant's overview, which for the default tenant covers the whole installation
-// (get_overview_v1).
+// Overview returns a tenant's overview (get_overview_v2). For the default tenant it covers the whole
+// installation, unless tenancy is on and another tenant has a queue.
 func (s *Store) Overview(ctx context.Context, tenant uuid.UUID) (RawJSON, error) {
-	return s.rawJSON(ctx, "read the overview", `SELECT queen.get_overview_v1($1)`, tenant)
+	return s.of(tenant).rawJSON(ctx, "read the overview", `SELECT queen.get_overview_v2($1, $2)`, tenant, s.tenancy)
 }

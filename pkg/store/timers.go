@@ -42,7 +42,7 @@ type TimersApplied struct {
 // (log_timers_apply_v1). ops is a JSON array, and producerSub is the authenticated caller or "".
 // Invalid operations return *TimersRefused.
 func (s *Store) TimersApply(ctx context.Context, tenant uuid.UUID, producerSub string, ops json.RawMessage) (TimersApplied, error) {
-	text, err := s.rawJSON(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []byte(ops), tenant, producerSub)
+	text, err := s.of(tenant).rawJSON(ctx, "timer operations", `SELECT queen.log_timers_apply_v1($1, $2, $3)`, []byte(ops), tenant, producerSub)
 	if err != nil {
 		return TimersApplied{}, timersError(err)
 	}
@@ -85,7 +85,7 @@ func timersError(err error) error {
 // TimerPeek returns one timer with its payload (log_timers_peek_v1). If there is none, "found" is
 // false.
 func (s *Store) TimerPeek(ctx context.Context, tenant uuid.UUID, queue, key string) (RawJSON, error) {
-	return s.rawJSON(ctx, "peek timer", `SELECT queen.log_timers_peek_v1($1, $2, $3)`, tenant, queue, key)
+	return s.of(tenant).rawJSON(ctx, "peek timer", `SELECT queen.log_timers_peek_v1($1, $2, $3)`, tenant, queue, key)
 }
 
 // TimersList returns one page of a queue's timers in key order, without payloads
@@ -95,13 +95,13 @@ func (s *Store) TimersList(ctx context.Context, tenant uuid.UUID, queue, after s
 	if limit != 0 {
 		rows = &limit
 	}
-	out, err := s.rawJSON(ctx, "list timers", `SELECT queen.log_timers_list_v1($1, $2, $3, $4)`, tenant, queue, after, rows)
+	out, err := s.of(tenant).rawJSON(ctx, "list timers", `SELECT queen.log_timers_list_v1($1, $2, $3, $4)`, tenant, queue, after, rows)
 	return out, timersError(err)
 }
 
 // TimersCount counts the timers of a queue whose keys begin with prefix
 // (log_timers_count_v1).
 func (s *Store) TimersCount(ctx context.Context, tenant uuid.UUID, queue, prefix string) (n int64, err error) {
-	err = s.scanOne(ctx, "count timers", `SELECT queen.log_timers_count_v1($1, $2, $3)`, []any{tenant, queue, prefix}, &n)
+	err = s.of(tenant).scanOne(ctx, "count timers", `SELECT queen.log_timers_count_v1($1, $2, $3)`, []any{tenant, queue, prefix}, &n)
 	return n, timersError(err)
 }

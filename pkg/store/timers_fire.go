@@ -148,7 +148,7 @@ func (s *Store) TimersFire(ctx context.Context, segs []FireSegment) ([]FireVerdi
 		BaseOffset  int64     `json:"baseOffset"`
 		CreatedAt   time.Time `json:"createdAt"`
 	}
-	err := s.document(ctx, "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
+	err := s.of(c.tenants...).document(ctx, "fire timers", &result, `SELECT queen.log_timers_fire_v1($1, $2, $3, $4, $5, $6, $7, $8, $9)`,
 		c.tenants, c.queues, c.partitions, c.counts, c.hashes, c.blobs, c.keys, c.segments, c.tokens)
 	if err != nil {
 		return nil, err
@@ -224,7 +224,7 @@ func (s *Store) TimersFail(ctx context.Context, timers []HeldTimer, f TimerFailu
 		tenants[i], queues[i], keys[i], tokens[i] = t.Tenant, t.Queue, t.Key, t.Token
 	}
 	var out TimersFailed
-	err := s.document(ctx, "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
+	err := s.of(tenants...).document(ctx, "give timers back", &out, `SELECT queen.log_timers_fail_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
 		tenants, queues, keys, tokens, f.Backoff.Milliseconds(), storable(f.Error), !f.Transient, f.MaxAttempts)
 	return out, err
 }
@@ -269,7 +269,7 @@ func (s *Store) timersDeadLetter(ctx context.Context, timers []TimerLetter, payl
 		tenants[i], queues[i], keys[i], texts[i] = l.Tenant, l.Queue, l.Key, storable(l.Error)
 	}
 	var result struct{ Archived, Skipped int }
-	err = s.document(ctx, "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6)`,
+	err = s.of(tenants...).document(ctx, "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6)`,
 		tenants, queues, keys, payloads, texts, minAttempts)
 	return result.Archived, result.Skipped, err
 }

@@ -36,27 +36,27 @@ func (s *Store) RecordTrace(ctx context.Context, t Trace) (RawJSON, error) {
 func (s *Store) recordTrace(ctx context.Context, t Trace, data []byte) (RawJSON, error) {
 	body, err := json.Marshal(map[string]any{
 		"_tenant": t.Tenant, "partitionId": t.PartitionID, "transactionId": t.TransactionID, "consumerGroup": t.ConsumerGroup,
-		"eventType": t.EventType, "data": json.RawMessage(data), "workerId": t.WorkerID, "traceNames": t.Names,
+		"eventType": t.EventType, "data": json.RawMessage(data), "workerId": t.WorkerID, "traceNames": t.Names, "_tenancy": s.tenancy,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("record trace: write it: %w", err)
 	}
-	return s.rawJSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
+	return s.of(t.Tenant).rawJSON(ctx, "record trace", `SELECT queen.record_trace_v1($1)`, string(body))
 }
 
 // MessageTraces lists the traces of a message, oldest first (get_message_traces_v1).
 func (s *Store) MessageTraces(ctx context.Context, tenant, partition uuid.UUID, txn string, p PageArgs) (RawJSON, error) {
-	return s.traces(ctx, `SELECT queen.get_message_traces_v1($1, $2, $3, $4, $5)`, partition, txn, p.Limit, p.after(), tenant)
+	return s.of(tenant).traces(ctx, `SELECT queen.get_message_traces_v1($1, $2, $3, $4, $5)`, partition, txn, p.Limit, p.after(), tenant)
 }
 
 // TracesByName lists the traces with a given name, oldest first (get_traces_by_name_v1).
 func (s *Store) TracesByName(ctx context.Context, tenant uuid.UUID, name string, p PageArgs) (RawJSON, error) {
-	return s.traces(ctx, `SELECT queen.get_traces_by_name_v1($1, $2, $3, $4, $5)`, name, p.Limit, p.Offset, p.after(), tenant)
+	return s.of(tenant).traces(ctx, `SELECT queen.get_traces_by_name_v1($1, $2, $3, $4, $5)`, name, p.Limit, p.Offset, p.after(), tenant)
 }
 
 // TraceNames lists trace names, most recently seen first (get_available_trace_names_v1).
 func (s *Store) TraceNames(ctx context.Context, tenant uuid.UUID, p PageArgs) (RawJSON, error) {
-	return s.traces(ctx, `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
+	return s.of(tenant).traces(ctx, `SELECT queen.get_available_trace_names_v1($1, $2, $3, $4)`, p.Limit, p.Offset, p.after(), tenant)
 }
 
 func (s *Store) traces(ctx context.Context, call string, args ...any) (RawJSON, error) {

@@ -8,12 +8,16 @@
 --
 -- Locks: a step locks exactly one partition row FOR NO KEY UPDATE, so it cannot deadlock with
 -- transactions that lock several. Segments, sidecar rows and history rows come after it.
--- Re-applying is safe: CREATE OR REPLACE, and an index that is created only if it is missing.
+-- Adding its column takes ACCESS EXCLUSIVE on retention_history briefly and changes only the catalogue.
+-- Re-applying is safe: CREATE OR REPLACE, and an index and a column that are added only if missing.
 --
 -- The PL/pgSQL functions force index scans in key order. A plan made on a small table would scan or
 -- sort, and would keep doing so on a partition with a million segments. log_retention_reach_v1 and
 -- log_retention_decide_v1 inherit these settings from their callers, because setting them again
 -- would noticeably slow down small steps.
+
+-- The owner of a history row after its partition has been deleted. NULL means the default tenant.
+ALTER TABLE queen.retention_history ADD COLUMN IF NOT EXISTS tenant_id UUID;
 
 -- Used by the retention analytics and by the purge of old history.
 CREATE INDEX IF NOT EXISTS idx_retention_history_executed_at ON queen.retention_history (executed_at DESC);
@@ -236,8 +240,9 @@ DECLARE
     v_bytes   BIGINT := 0;
     v_deleted BIGINT := 0;
     v_next    RECORD;
+    v_queue   UUID;
 BEGIN
-    SELECT p.log_start, p.oldest_live_at INTO v_from, v_oldest
+    SELECT p.log_start, p.oldest_live_at, p.queue_id INTO v_from, v_oldest, v_queue
     FROM queen.log_partitions AS p
     WHERE p.id = p_pid
     FOR NO KEY UPDATE;
@@ -271,8 +276,8 @@ BEGIN
         WHERE s.partition_id = p_pid AND s.base_offset >= v_from AND s.base_offset <= v_top;
         GET DIAGNOSTICS v_deleted = ROW_COUNT;
         v_start := greatest(v_from, v_end + 1);
-        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type)
-        VALUES (p_pid, v_frames, COALESCE(p_history_type, v_rule.r_rule));
+        INSERT INTO queen.retention_history (partition_id, messages_deleted, retention_type, tenant_id)
+        VALUES (p_pid, v_frames, COALESCE(p_history_type, v_rule.r_rule), (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = v_queue));
     END IF;
 
     SELECT s.end_offset, s.created_at INTO v_next

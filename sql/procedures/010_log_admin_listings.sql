@@ -5,7 +5,8 @@
 -- deletes. "next" is present only if more rows follow.
 --
 -- Locks: only those of a SELECT. record_trace_v1 inserts new rows and locks no existing ones.
--- Re-applying is safe: CREATE OR REPLACE only.
+-- Adding its column takes ACCESS EXCLUSIVE on message_traces briefly and changes only the catalogue.
+-- Re-applying is safe: CREATE OR REPLACE, and a column that is added only if it is missing.
 
 -- The byte limit of a page whose rows can be large. The first row is returned even if it exceeds
 -- the limit.
@@ -244,28 +245,37 @@ BEGIN
 END
 $$;
 
+-- The owner of a trace after its partition has been deleted. NULL means the default tenant.
+ALTER TABLE queen.message_traces ADD COLUMN IF NOT EXISTS tenant_id UUID;
+
 -- Records a consumer's trace event for a message, which need not exist. The keys are transactionId,
 -- partitionId, consumerGroup (default __QUEUE_MODE__), eventType (info), data ({}), workerId,
--- traceNames (strings; duplicates are ignored) and _tenant. A partition of another tenant is
--- rejected.
+-- traceNames (strings; duplicates are ignored), _tenant and _tenancy.
+--
+-- A partition of another tenant is rejected. If _tenancy is true and several tenants may exist, so is
+-- a missing partition, because a different result would reveal which ids are in use.
 CREATE OR REPLACE FUNCTION queen.record_trace_v1(p_data JSONB)
 RETURNS JSONB
 LANGUAGE plpgsql
 AS $$
 DECLARE
     v_partition UUID := (p_data ->> 'partitionId')::UUID;
+    v_tenant    UUID := (p_data ->> '_tenant')::UUID;
+    v_owner     UUID;
     v_id        UUID;
 BEGIN
-    IF p_data ->> '_tenant' IS NOT NULL AND EXISTS (
-        SELECT FROM queen.log_partitions AS p
-        JOIN queen.queues AS q ON q.id = p.queue_id
-        WHERE p.id = v_partition AND q.tenant_id <> (p_data ->> '_tenant')::UUID
-    ) THEN
+    SELECT q.tenant_id INTO v_owner
+    FROM queen.log_partitions AS p
+    JOIN queen.queues AS q ON q.id = p.queue_id
+    WHERE p.id = v_partition;
+    IF v_owner <> v_tenant OR v_owner IS NULL AND p_data -> '_tenancy' = 'true'
+        AND (v_tenant <> '00000000-0000-0000-0000-000000000001' OR queen.has_other_tenants_v1())
+    THEN
         RETURN jsonb_build_object('success', FALSE, 'error', 'Message not found');
     END IF;
-    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id)
+    INSERT INTO queen.message_traces (partition_id, transaction_id, consumer_group, event_type, data, worker_id, tenant_id)
     VALUES (v_partition, p_data ->> 'transactionId', COALESCE(p_data ->> 'consumerGroup', '__QUEUE_MODE__'),
-        COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId')
+        COALESCE(p_data ->> 'eventType', 'info'), COALESCE(p_data -> 'data', '{}'), p_data ->> 'workerId', COALESCE(v_owner, v_tenant))
     RETURNING id INTO v_id;
     INSERT INTO queen.message_trace_names (trace_id, trace_name)
     SELECT v_id, n.name

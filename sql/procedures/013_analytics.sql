@@ -323,18 +323,20 @@ BEGIN
         JOIN queen.consumer_groups_metadata AS g ON g.queue_id = m.id
         GROUP BY m.kind, m.key
     ), states AS (
-        SELECT m.kind, m.key, count(*) AS queues, min(m.namespace) AS namespace, min(m.task) AS task,
+        SELECT kind, key, count(m.id) AS queues, min(m.namespace) AS namespace, min(m.task) AS task,
                jsonb_build_object(
-                   'pending', sum(m.pending), 'processing', sum(m.processing), 'deadLetter', sum(m.dead_letter),
-                   'retainedBytes', sum(m.bytes), 'partitions', sum(m.partitions),
+                   'pending', COALESCE(sum(m.pending), 0), 'processing', COALESCE(sum(m.processing), 0),
+                   'deadLetter', COALESCE(sum(m.dead_letter), 0), 'retainedBytes', COALESCE(sum(m.bytes), 0),
+                   'partitions', COALESCE(sum(m.partitions), 0),
                    'groups', COALESCE(max(g.groups), 0),
                    'queuesWithoutGroup', count(*) FILTER (WHERE NOT m.has_group),
                    'pendingWithoutGroup', COALESCE(sum(m.pending) FILTER (WHERE NOT m.has_group), 0),
                    'queuesTouched', count(t.id), 'queuesActive', count(*) FILTER (WHERE t.active)) AS now
         FROM members AS m
+        FULL JOIN (VALUES ('tenant', '')) AS always (kind, key) USING (kind, key) -- a tenant may have no queue
         LEFT JOIN touched AS t ON t.id = m.id
-        LEFT JOIN groups AS g ON g.kind = m.kind AND g.key = m.key
-        GROUP BY m.kind, m.key
+        LEFT JOIN groups AS g USING (kind, key)
+        GROUP BY kind, key
     ), documents AS (
         SELECT s.kind, s.key, COALESCE(w.push_messages, 0) AS pushed, jsonb_build_object('queues', s.queues)
                || CASE WHEN s.kind = 'row' AND v_by = 'queue' THEN jsonb_build_object('namespace', s.namespace, 'task', s.task) ELSE '{}' END

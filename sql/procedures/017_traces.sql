@@ -1,9 +1,8 @@
 -- Reading message traces. record_trace_v1, which writes them, and the paging helpers are in
 -- 010_log_admin_listings.sql.
 --
--- Traces are never purged and outlive their partitions. They remain readable by partition and
--- transaction id. The listings by name show only traces whose partition still exists, because the
--- partition determines the tenant.
+-- Traces are never purged and outlive their partitions. Their tenant can still read them by
+-- partition and transaction id. The listings by name show only traces whose partition exists.
 --
 -- Locks: only those of a SELECT.
 -- Re-applying is safe: CREATE OR REPLACE only.
@@ -81,10 +80,11 @@ BEGIN
         SELECT t.created_at, t.id FROM queen.message_traces AS t
         WHERE t.partition_id = p_partition_id AND t.transaction_id = p_transaction_id
           AND (t.created_at, t.id) > (v_at, v_id)
-          AND NOT EXISTS (
-              SELECT FROM queen.log_partitions AS p
+          AND p_tenant = COALESCE((
+              SELECT q.tenant_id FROM queen.log_partitions AS p
               JOIN queen.queues AS q ON q.id = p.queue_id
-              WHERE p.id = p_partition_id AND q.tenant_id <> p_tenant)
+              WHERE p.id = p_partition_id
+          ), t.tenant_id, '00000000-0000-0000-0000-000000000001')
         ORDER BY t.created_at, t.id
         LIMIT p_limit + 1
     ) AS x;

@@ -275,13 +275,12 @@ $$;
 
 -- Returns a tenant's overview, with message rates over the last five minutes.
 --
--- The default tenant sees the whole installation. Its total, completed and failed counts are
--- lifetime counters of pushes, successful acks and rejected acks, and are never below the stored
--- counts. Other tenants see the refreshed statistics of their own queues. The function is PL/pgSQL
--- because the counter tables are created by a later file.
-CREATE OR REPLACE FUNCTION queen.get_overview_v1(
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
-)
+-- A tenant sees the refreshed statistics of its own queues. The default tenant sees the whole
+-- installation instead, unless p_tenancy is true and another tenant has a queue. Its total, completed
+-- and failed counts are then lifetime counters of pushes, successful acks and rejected acks, and are
+-- never below the stored counts. The function is PL/pgSQL because the counter tables are created by a
+-- later file.
+CREATE OR REPLACE FUNCTION queen.get_overview_v2(p_tenant UUID, p_tenancy BOOLEAN)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
 AS $$
@@ -291,7 +290,7 @@ DECLARE
     v_rates RECORD;
     v_now   RECORD;
 BEGIN
-    IF p_tenant <> '00000000-0000-0000-0000-000000000001' THEN
+    IF p_tenant <> '00000000-0000-0000-0000-000000000001' OR p_tenancy AND queen.has_other_tenants_v1() THEN
         SELECT COALESCE(sum(m.push_messages), 0) AS pushed, COALESCE(sum(m.ack_success), 0) AS acked INTO v_rates
         FROM queen.queues AS q
         JOIN queen.queue_lag_metrics AS m ON m.queue_id = q.id
@@ -320,6 +319,16 @@ BEGIN
     FROM queen.queues AS q;
     RETURN v_all || queen.overview_throughput_v1(v_rates.pushed, v_rates.acked);
 END
+$$;
+
+-- Returns the overview with tenancy off, for a broker of generation 5.
+CREATE OR REPLACE FUNCTION queen.get_overview_v1(
+    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS JSONB
+LANGUAGE sql STABLE
+AS $$
+    SELECT queen.get_overview_v2(p_tenant, FALSE)
 $$;
 
 -- Converts five-minute counts to messages per second.

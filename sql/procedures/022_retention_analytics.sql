@@ -20,8 +20,7 @@ $$;
 -- (namespace, task or queue) adds "rows" with the totals per label, largest first.
 --
 -- Partition events (types of the form __%__) have no messages and are ignored. History of a
--- partition that has since been deleted has no queue or tenant. It is attributed to the default
--- tenant, which is correct in a single-tenant installation, and is excluded by a queue filter.
+-- partition that has since been deleted has no queue, so a queue filter excludes it.
 CREATE OR REPLACE FUNCTION queen.get_retention_timeseries_v1(p_filters JSONB DEFAULT '{}')
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -48,7 +47,7 @@ BEGIN
         LEFT JOIN queen.queues AS q ON q.id = p.queue_id
         WHERE h.executed_at >= v_window.r_from AND h.executed_at <= v_window.r_to
           AND h.retention_type NOT LIKE '\_\_%\_\_'
-          AND COALESCE(q.tenant_id, '00000000-0000-0000-0000-000000000001') = v_tenant
+          AND COALESCE(q.tenant_id, h.tenant_id, '00000000-0000-0000-0000-000000000001') = v_tenant
           AND (v_queue IS NULL OR q.name = v_queue)
         GROUP BY 1, 2
     ), buckets AS (

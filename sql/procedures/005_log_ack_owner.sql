@@ -1,0 +1,31 @@
+-- Which tenant owns what. The ack and lease procedures address a partition by id and take no tenant,
+-- so their caller checks ownership first. The result cannot become wrong, because a partition never
+-- changes its tenant and ids are never reused.
+--
+-- Locks: only those of a SELECT.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Returns those of p_pids that exist and belong to the tenant, in no particular order.
+CREATE OR REPLACE FUNCTION queen.log_owned_partitions_v1(p_tenant UUID, p_pids UUID[])
+RETURNS UUID[]
+LANGUAGE plpgsql STABLE
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+BEGIN
+    RETURN ARRAY(
+        SELECT p.id FROM queen.log_partitions AS p
+        WHERE p.id = ANY (p_pids) AND (SELECT q.tenant_id FROM queen.queues AS q WHERE q.id = p.queue_id) = p_tenant);
+END
+$$;
+
+-- Reports whether any queue belongs to a tenant other than the default one. The two ranges can use
+-- the index on (tenant_id, name), which <> cannot.
+CREATE OR REPLACE FUNCTION queen.has_other_tenants_v1()
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id > '00000000-0000-0000-0000-000000000001')
+        OR EXISTS (SELECT FROM queen.queues AS q WHERE q.tenant_id < '00000000-0000-0000-0000-000000000001')
+$$;
