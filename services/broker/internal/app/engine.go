@@ -90,7 +90,8 @@ type engine struct {
 // newEngine builds the engine in steps. Each step uses only what the earlier ones have built.
 func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Telemetry, log *slog.Logger) (*engine, error) {
 	e := &engine{
-		cfg: cfg, db: db, tel: tel, log: log, store: store.New(db.DB), keysStore: store.New(keysDB.DB),
+		cfg: cfg, db: db, tel: tel, log: log,
+		store: store.NewStrict(db.DB, cfg.Security.Tenancy()), keysStore: store.NewStrict(keysDB.DB, cfg.Security.Tenancy()),
 		ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
 	}
 	for _, step := range []func() error{
@@ -271,7 +272,7 @@ func (e *engine) buildWriters() (err error) {
 		}
 	}
 	late, filer := ack.NewLateResolver(e.store, e.reader), deadletter.NewFiler(e.store, e.reader, e.log)
-	e.acks, err = ack.New(ack.Config{}, ack.Deps{
+	e.acks, err = ack.New(ack.Config{Tenancy: cfg.Security.Tenancy()}, ack.Deps{
 		Store: e.store, Batches: wholeBatches, Registry: e.registry, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Counters: e.counters, Partitions: e.partitions, Meter: e.meter("ack"), Logger: e.log,
 	})

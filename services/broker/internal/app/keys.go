@@ -60,7 +60,7 @@ func quotaConfig(cfg *config.Config) quota.Config {
 	c := cfg.KV
 	return quota.Config{
 		MaxTenants: c.MaxTenants, Refresh: c.QuotaRefresh, ReleasePercent: c.ReleasePercent, HotPercent: c.HotPercent,
-		Horizon: cfg.Timers.Horizon(), RequireGrant: c.RequireGrant,
+		Horizon: cfg.Timers.Horizon(), RequireGrant: c.RequireGrant, ExemptDefault: c.ExemptDefault,
 		ReadRate: c.ReadRate, ReadBurst: c.ReadBurst, WriteRate: c.WriteRate, WriteBurst: c.WriteBurst, CellRate: c.CellRate,
 	}
 }

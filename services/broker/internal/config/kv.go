@@ -2,7 +2,9 @@ package config
 
 import (
 	"errors"
+	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	env "github.com/queenmq/queen/pkg/config"
@@ -24,7 +26,10 @@ type KV struct {
 	// DB_POOL_SIZE; 0 is a tenth of that, from 4 to 32.
 	PoolSize int `envconfig:"QUEEN_KV_POOL_SIZE" default:"0"`
 	// RequireGrant rejects tenants without a quota row. It defaults to on under tenancy.
-	RequireGrant bool `envconfig:"QUEEN_KV_REQUIRE_GRANT" alias:"QUEEN_TENANCY_HEADER" default:"false"`
+	RequireGrant bool `envconfig:"QUEEN_KV_REQUIRE_GRANT" default:"false"`
+	// ExemptDefault is set if RequireGrant is on only because of tenancy. The default tenant then
+	// needs no quota row, so that switching tenancy on does not lock out existing clients.
+	ExemptDefault bool
 
 	// The rates are operations per second and tenant, and the bursts are how many may arrive at
 	// once. A rate of 0 means no limit.
@@ -101,6 +106,13 @@ func (k KV) Validate() error {
 		})
 	}
 	return errors.Join(problems...)
+}
+
+// Resolve requires grants under tenancy, unless QUEEN_KV_REQUIRE_GRANT is set.
+func (c *Config) Resolve() {
+	if c.Security.Tenancy() && strings.TrimSpace(os.Getenv("QUEEN_KV_REQUIRE_GRANT")) == "" {
+		c.KV.RequireGrant, c.KV.ExemptDefault = true, true
+	}
 }
 
 // KVPoolSize is the number of connections for keys and timers.

@@ -108,7 +108,7 @@ func TestGrantsAreRequiredWithTenancyOrExplicitly(t *testing.T) {
 	cleanEnv(t, "QUEEN_KV_REQUIRE_GRANT", "true")
 	got, err := config.Load()
 	require.NoError(t, err)
-	require.True(t, got.KV.RequireGrant)
+	require.Equal(t, []bool{true, false}, []bool{got.KV.RequireGrant, got.KV.ExemptDefault})
 
 	cleanEnv(t, "QUEEN_KV_REQUIRE_GRANT", "", "QUEEN_TENANCY_HEADER", "true")
 	_, err = config.Load()
@@ -117,7 +117,14 @@ func TestGrantsAreRequiredWithTenancyOrExplicitly(t *testing.T) {
 	cleanEnv(t, "QUEEN_KV_TRUSTED_PROXY", "true", "QUEEN_TENANCY_HEADER", "true")
 	got, err = config.Load()
 	require.NoError(t, err)
-	require.True(t, got.KV.RequireGrant)
+	require.Equal(t, []bool{true, true}, []bool{got.KV.RequireGrant, got.KV.ExemptDefault})
+
+	for value, want := range map[string][]bool{"": {true, true}, "true": {true, false}, "false": {false, false}} {
+		cleanEnv(t, "QUEEN_KV_REQUIRE_GRANT", value, "JWT_ENABLED", "true", "JWT_SECRET", "0123456789abcdef0123456789abcdef", "JWT_TENANT_CLAIM", "tenant")
+		got, err = config.Load()
+		require.NoError(t, err)
+		require.Equal(t, want, []bool{got.KV.RequireGrant, got.KV.ExemptDefault}, value)
+	}
 }
 
 func TestReadBytesThatDoNothingAreWarnedAbout(t *testing.T) {

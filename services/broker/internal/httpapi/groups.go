@@ -195,7 +195,7 @@ func (a *API) repair(c echo.Context, queue, group string, doc store.RawJSON) sto
 	if err == nil {
 		return doc
 	}
-	a.deps.Log.WarnContext(ctx, "hot list not repaired after a seek", slog.String(logging.KeyQueue, queue),
+	a.deps.Log.WarnContext(ctx, "hot list not repaired after a seek", slog.String(logging.KeyTenant, a.tenant(c).String()), slog.String(logging.KeyQueue, queue),
 		slog.String(logging.KeyGroup, group), logging.Err(err))
 	return extended(doc, struct {
 		Repaired bool   `json:"hotlistRepaired"`

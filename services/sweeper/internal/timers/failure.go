@@ -176,7 +176,8 @@ func (s *Sweeper) logFailure(ctx context.Context, what string, timers []*claimed
 	if speak {
 		attrs := []slog.Attr{slog.String(logging.KeyReason, what), slog.Int(logging.KeyCount, len(timers)), slog.Int(logging.KeyNotLogged, left)}
 		if len(timers) > 0 && timers[0] != nil { // a fire has few partitions, so the first is representative
-			attrs = append(attrs, slog.String(logging.KeyQueue, timers[0].Queue), slog.String(logging.KeyPartition, timers[0].Partition))
+			attrs = append(attrs, slog.String(logging.KeyTenant, timers[0].Tenant.String()),
+				slog.String(logging.KeyQueue, timers[0].Queue), slog.String(logging.KeyPartition, timers[0].Partition))
 		}
 		s.log.LogAttrs(ctx, slog.LevelWarn, "work on timers failed", append(attrs, logging.Err(err))...)
 	}

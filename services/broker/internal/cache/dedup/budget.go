@@ -212,7 +212,8 @@ func (c *Cache) suppress(ctx context.Context, e *entry) {
 	c.metrics.suppressed.Add(ctx, 1)
 	if c.warnings.due(now) {
 		c.log.WarnContext(ctx, "dedup cache too small: some partitions are read from the database on every push",
-			slog.String(logging.KeyQueue, e.partition.Queue), slog.String(logging.KeyPartition, e.partition.Partition), slog.Int64(logging.KeyLimitBytes, c.limit), slog.Int64(logging.KeyUsedBytes, c.used.Load()))
+			slog.String(logging.KeyTenant, e.partition.Tenant.String()), slog.String(logging.KeyQueue, e.partition.Queue), slog.String(logging.KeyPartition, e.partition.Partition),
+			slog.Int64(logging.KeyLimitBytes, c.limit), slog.Int64(logging.KeyUsedBytes, c.used.Load()))
 	}
 }
 

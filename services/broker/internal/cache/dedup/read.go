@@ -47,7 +47,9 @@ func (c *Cache) failed(ctx context.Context, err error, attrs ...slog.Attr) {
 }
 
 func logAttrs(partition Partition) []slog.Attr {
-	return []slog.Attr{slog.String(logging.KeyQueue, partition.Queue), slog.String(logging.KeyPartition, partition.Partition)}
+	return []slog.Attr{
+		slog.String(logging.KeyTenant, partition.Tenant.String()), slog.String(logging.KeyQueue, partition.Queue), slog.String(logging.KeyPartition, partition.Partition),
+	}
 }
 
 // advance performs the next read for a partition, unless another caller has already done so.

@@ -64,6 +64,10 @@ type fakeStore struct {
 	deadLetters  []store.DeadLetter
 	filed        store.DLQOutcome
 
+	owners   map[uuid.UUID]uuid.UUID // the tenant of each partition
+	asked    [][]uuid.UUID           // calls of OwnedPartitions
+	ownerErr error
+
 	committed int64 // offset of every cursor
 	leases    map[string][]store.CursorKey
 	searched  [][]string
@@ -168,6 +172,11 @@ func setup(t *testing.T) *bundle {
 
 func build(t testing.TB) *bundle {
 	t.Helper()
+	return buildWith(t, ack.Config{})
+}
+
+func buildWith(t testing.TB, cfg ack.Config) *bundle {
+	t.Helper()
 	b := &bundle{store: &fakeStore{
 		outcomes: map[uuid.UUID]store.AckOutcome{pid1: {OK: true}, pid2: {OK: true}},
 		errs:     make(map[uuid.UUID][]error),
@@ -187,7 +196,7 @@ func build(t testing.TB) *bundle {
 	require.NoError(t, err)
 	b.registry = leases.New(leases.Config{})
 	logger := slog.New(slog.DiscardHandler)
-	b.svc, err = ack.New(ack.Config{}, ack.Deps{
+	b.svc, err = ack.New(cfg, ack.Deps{
 		Store: b.store, Batches: &ackfusion.Direct{Store: b.store, Admission: b.gate}, Registry: b.registry,
 		DeadLetters: deadletter.NewFiler(b.store, reader, logger), Admission: b.gate, Announcer: b,
 		Counters: collector.NewCounters(64), Meter: noop.Meter{}, Logger: logger,

@@ -5,8 +5,8 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 )
 
-// count adds the results of a request to the counters of their queues. Items with an invalid
-// partition id are counted without a queue.
+// count adds the results of a request to the counters of their queues. Items that are in no
+// group, because their partition id is invalid or not the tenant's, are counted without a queue.
 func (s *Service) count(results []wire.AckResult, groups []*group) {
 	var t collector.Tally
 	withoutQueue := len(results)

@@ -1,7 +1,8 @@
 // Package ack handles acknowledgements and lease renewals.
 //
-// The items of a request are grouped by partition, lease and consumer group. Each group takes one
-// of three paths, which differ only in speed:
+// The items of a request are grouped by partition, lease and consumer group. Under tenancy, groups
+// whose partition is not the caller's are rejected first. Each other group takes one of three paths,
+// which differ only in speed:
 //
 //	full batch  The ack registry shows that this broker delivered exactly these messages.
 //	            The cursor moves to the end of the batch in a shared transaction (ackfusion).

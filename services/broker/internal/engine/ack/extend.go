@@ -15,12 +15,15 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/limits/admission"
 )
 
-// Extend renews every live lease with the given id. The registry knows the cursors of leases that
-// this broker has granted or renewed. Any other lease is searched for in the database once.
-func (s *Service) Extend(ctx context.Context, _ uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error) {
+// Extend renews every live lease of the tenant with the given id. The registry knows the cursors of
+// leases that this broker has granted or renewed. Any other lease is searched for in the database once.
+func (s *Service) Extend(ctx context.Context, tenant uuid.UUID, leaseID string, seconds int) (wire.ExtendResult, error) {
 	res := wire.ExtendResult{LeaseID: leaseID}
 	deadline := time.Now().Add(s.deadline)
 	at, err := s.cursors(ctx, leaseID)
+	if err == nil {
+		at, err = s.ownCursors(ctx, tenant, at)
+	}
 	if err != nil || len(at) == 0 {
 		return res, err
 	}

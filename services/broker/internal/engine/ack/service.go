@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -45,6 +46,8 @@ type Store interface {
 	AckItems(ctx context.Context, a store.AckItems) (store.AckReport, error)
 	Cursor(ctx context.Context, partition uuid.UUID, group string) (committed int64, found bool, err error)
 	FindLeases(ctx context.Context, workers []string) (map[string][]store.CursorKey, error)
+	HasOtherTenants(ctx context.Context) (bool, error)
+	OwnedPartitions(ctx context.Context, tenant uuid.UUID, partitions []uuid.UUID) ([]uuid.UUID, error)
 	RenewLanes(ctx context.Context, worker string, seconds int, at []store.CursorKey) (renewed int, expiresAt string, err error)
 }
 
@@ -62,6 +65,10 @@ type Announcer interface {
 type Config struct {
 	// Deadline is how long a request retries (default 10 s).
 	Deadline time.Duration
+	// Tenancy makes the service check that the partitions of a request belong to its tenant.
+	Tenancy bool
+	// Owners is the number of partitions whose tenant is cached (default 131,072).
+	Owners int
 }
 
 // Deps are the dependencies of a Service.
@@ -88,6 +95,10 @@ type Service struct {
 	// partial holds the leases for which an ack was not a full batch. Their later acks cannot be
 	// full batches either, so they skip that path.
 	partial *lru.Cache[string, struct{}]
+	// checksOwners is set if requests may name other tenants' partitions. owners maps partitions to
+	// the tenants that the database has confirmed.
+	checksOwners atomic.Bool
+	owners       *lru.Cache[uuid.UUID, uuid.UUID]
 	// failures limits the log rate during an outage. The metrics count every failure.
 	failures rate.Sometimes
 }
@@ -102,10 +113,15 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create lease cache: %w", err)
 	}
+	owners, err := lru.New[uuid.UUID, uuid.UUID](cmp.Or(cfg.Owners, OwnersDefault))
+	if err != nil {
+		return nil, fmt.Errorf("create ownership cache: %w", err)
+	}
 	s := &Service{
-		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial,
+		Deps: deps, deadline: cmp.Or(cfg.Deadline, DeadlineDefault), metrics: m, partial: partial, owners: owners,
 		failures: rate.Sometimes{Interval: time.Second},
 	}
+	s.checksOwners.Store(cfg.Tenancy)
 	s.finder = fusion.NewBatcher(fusion.Policy[string, []store.CursorKey]{Flush: s.findLeases})
 	return s, nil
 }
@@ -121,15 +137,25 @@ func (s *Service) Ack(ctx context.Context, tenant uuid.UUID, req wire.AckRequest
 	for i := range req.Items {
 		results[i].Index, results[i].TransactionID = i, req.Items[i].TransactionID
 	}
-	groups := join(split(req.Items, results), req.Items)
-	if len(groups) > 0 {
+	groups, err := s.ownGroups(ctx, tenant, results, join(split(req.Items, results), req.Items))
+	switch {
+	case err != nil && (errors.Is(err, ErrOverloaded) || ctx.Err() != nil):
+		return nil, err
+	case err != nil:
+		s.logFailure(ctx, "check ownership", groups[0], err)
+		for _, g := range groups {
+			g.abort(results, err)
+		}
+		groups, err = nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+	case len(groups) > 0:
 		if err := s.run(ctx, tenant, req.Items, results, groups); err != nil {
 			return nil, err
 		}
+		err = unavailable(results, groups)
 	}
 	s.metrics.acknowledged(req.Items, results)
 	s.count(results, groups)
-	return results, unavailable(results, groups)
+	return results, err
 }
 
 // unavailable returns ErrUnavailable if the database failed a group and no item succeeded.

@@ -146,7 +146,7 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 		r.tail = wire.AppendPopTail(r.tail[:0], h, &tail)
 		if err := p.unpack(ctx, r, c, s); err != nil {
 			// The partition cannot get past this segment, so the log names its position.
-			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyQueue, p.req.Queue),
+			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue),
 				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, tail.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
 			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) {

@@ -385,7 +385,7 @@ func (s *Service) reseed(ctx context.Context, k groupKey) {
 	limited, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
 	if err := s.HotList.Reseed(limited, k.tenant, k.queue, k.group); err != nil && ctx.Err() == nil {
-		s.Logger.WarnContext(ctx, "hot list not seeded", slog.String(logging.KeyQueue, k.queue),
+		s.Logger.WarnContext(ctx, "hot list not seeded", slog.String(logging.KeyTenant, k.tenant.String()), slog.String(logging.KeyQueue, k.queue),
 			slog.String(logging.KeyGroup, k.group), logging.Err(err))
 	}
 }

@@ -13,6 +13,9 @@ import (
 func (t *request) takeFullBatches() {
 	for i, may := range t.mayBeFull() {
 		a := &t.tx.Acks[i]
+		if p, ok := t.Partitions.Get(a.PartitionID); ok && p.Tenant != t.tx.Tenant {
+			continue // the database rejects the ack, and the owner keeps its batch
+		}
 		if may {
 			if batch, ok := t.Registry.Take(a.PartitionID, a.Group, a.Worker, a.Hashes, a.Offsets); ok {
 				a.Whole, a.End = true, batch.End

@@ -235,7 +235,7 @@ func (t *request) failed(ctx context.Context, err error) (wire.TxResponse, error
 // operator would otherwise not see it. Only the first partition is logged.
 func (t *request) logFailure(ctx context.Context, err error) {
 	t.failures.Do(func() {
-		attrs := []slog.Attr{slog.Int(logging.KeyCount, len(t.req.Ops))}
+		attrs := []slog.Attr{slog.String(logging.KeyTenant, t.tx.Tenant.String()), slog.Int(logging.KeyCount, len(t.req.Ops))}
 		if i := slices.IndexFunc(t.req.Ops, func(op wire.TxOp) bool { return op.Kind == wire.TxPush }); i >= 0 {
 			push := &t.req.Ops[i].Push
 			attrs = append(attrs, slog.String(logging.KeyQueue, push.Queue), slog.String(logging.KeyPartition, push.Partition))

@@ -134,7 +134,8 @@ func (w *writer) originals(pb *batch, v *store.PushVerdict) (ids []uuid.UUID, un
 		}
 		if err != nil {
 			unread = true
-			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable", slog.String(logging.KeyQueue, pb.partition.Queue),
+			w.Logger.ErrorContext(w.ctx, "original of a duplicate not readable",
+				slog.String(logging.KeyTenant, pb.partition.Tenant.String()), slog.String(logging.KeyQueue, pb.partition.Queue),
 				slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int64(logging.KeyOffset, first), logging.Err(err))
 		}
 		order = order[n:]

@@ -312,7 +312,7 @@ func (w *writer) reject(pb *batch, err error) {
 		err = pb.unsure // ErrOverloaded would promise that nothing was stored
 	}
 	w.failures.Do(func() {
-		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyQueue, pb.partition.Queue),
+		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyTenant, pb.partition.Tenant.String()), slog.String(logging.KeyQueue, pb.partition.Queue),
 			slog.String(logging.KeyPartition, pb.partition.Partition), slog.Int(logging.KeyCount, len(pb.messages)), logging.Err(err))
 	})
 	dbcall.FailSpan(w.ctx, err)

@@ -41,6 +41,8 @@ type Config struct {
 
 	// RequireGrant rejects tenants without a quota row.
 	RequireGrant bool
+	// ExemptDefault exempts the default tenant from RequireGrant.
+	ExemptDefault bool
 	// Token bucket rates per second and sizes, for each tenant. A rate of 0 means no limit.
 	ReadRate, ReadBurst, WriteRate, WriteBurst int
 	// CellRate limits the operations per second of all tenants together, with a burst of one

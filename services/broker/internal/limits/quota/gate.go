@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
+	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
 )
 
@@ -136,8 +137,9 @@ func (k *Keeper) admit(id uuid.UUID, q request) (*Charge, *wire.Refusal) {
 // granted checks whether a tenant may use keys and timers at all.
 func (k *Keeper) granted(id uuid.UUID, q *request) *wire.Refusal {
 	r := k.quotas.Load()
+	needsGrant := k.cfg.RequireGrant && (!k.cfg.ExemptDefault || id != store.DefaultTenant())
 	if r == nil {
-		if !k.cfg.RequireGrant {
+		if !needsGrant {
 			return nil
 		}
 		return &wire.Refusal{
@@ -149,7 +151,7 @@ func (k *Keeper) granted(id uuid.UUID, q *request) *wire.Refusal {
 	switch {
 	case !quota.Enabled:
 		return &wire.Refusal{Code: wire.CodeFeatureGated, Detail: q.noun + " are disabled for this tenant"}
-	case k.cfg.RequireGrant && !quota.Granted:
+	case needsGrant && !quota.Granted:
 		return &wire.Refusal{Code: wire.CodeFeatureGated, Detail: q.noun + " are not granted to this tenant"}
 	}
 	return nil

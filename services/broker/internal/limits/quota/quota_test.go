@@ -261,6 +261,22 @@ func TestGrantIsNeededOnlyWhereItIsRequired(t *testing.T) {
 	})
 }
 
+func TestDefaultTenantCanBeExemptFromGrants(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		read := quota.KVDemand{Reads: 1}
+		k, _ := run(t, quota.Config{RequireGrant: true, ExemptDefault: true})
+		_, err := k.KV(store.DefaultTenant(), read)
+		require.NoError(t, err)
+		_, err = k.KV(uuid.New(), read)
+		rejected(t, err, "feature_gated")
+
+		k, _ = run(t, quota.Config{RequireGrant: true})
+		_, err = k.KV(store.DefaultTenant(), read)
+		rejected(t, err, "feature_gated")
+	})
+}
+
 func TestUnreadableGrantIsARetryableRejection(t *testing.T) {
 	t.Parallel()
 	k, err := quota.New(quota.Config{RequireGrant: true}, quota.Deps{Store: &fakeStore{err: errDown}, Meter: noop.Meter{}, Logger: logtest.New(t)})
