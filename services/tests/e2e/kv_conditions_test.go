@@ -27,9 +27,9 @@ func newConditionalKey(t *testing.T, state string) conditionalKey {
 	ns := namespace()
 	k := conditionalKey{Broker: harness.Shared(t), path: kvPath + "/" + ns + "/k", tag: "1"}
 	if state != "absent" {
-		k.tag = harness.Value[string](t, k.DB, `INSERT INTO queen.kv (namespace, key, value, version, expires_at)
-			VALUES ($1, 'k', '"old"', nextval('queen.kv_version_seq'), CASE WHEN $2 THEN now() - interval '1 second' END)
-			RETURNING version::text`, ns, state == "expired")
+		k.tag = harness.Value[string](t, k.DB, `INSERT INTO queen.kv (tenant_id, namespace, key, value, version, expires_at)
+			VALUES ($3, $1, 'k', '"old"', nextval('queen.kv_version_seq'), CASE WHEN $2 THEN now() - interval '1 second' END)
+			RETURNING version::text`, ns, state == "expired", harness.Tenant())
 	}
 	return k
 }

@@ -164,6 +164,7 @@ func TestPeakMemoryOfASmallPodStaysWithinTheFormula(t *testing.T) {
 			t.Error(err)
 			return
 		}
+		identify(b, req)
 		res, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Error(err)

@@ -295,8 +295,8 @@ func TestBodyOverTheLimitReturns413(t *testing.T) {
 	require.Equal(t, http.StatusRequestEntityTooLarge, a.Status, a)
 	require.NotEmpty(t, a.ErrorText(t))
 
-	require.Equal(t, http.StatusRequestEntityTooLarge, chunkedPost(t, b.URL+"/api/v1/push", body(100001)), "no declared length")
-	require.Equal(t, http.StatusCreated, chunkedPost(t, b.URL+"/api/v1/push", body(100000)))
+	require.Equal(t, http.StatusRequestEntityTooLarge, chunkedPost(t, b, "/api/v1/push", body(100001)), "no declared length")
+	require.Equal(t, http.StatusCreated, chunkedPost(t, b, "/api/v1/push", body(100000)))
 }
 
 func TestFirstPushProvisionsTheQueue(t *testing.T) {

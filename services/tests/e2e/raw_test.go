@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -18,15 +19,36 @@ import (
 )
 
 // chunkedPost sends a body without declaring its length.
-func chunkedPost(t *testing.T, url string, body []byte) int {
+func chunkedPost(t *testing.T, b *harness.Broker, path string, body []byte) int {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, io.MultiReader(bytes.NewReader(body)))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, b.URL+path, io.MultiReader(bytes.NewReader(body)))
 	require.NoError(t, err)
+	identify(b, req)
 	res, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)
 	defer func() { _ = res.Body.Close() }()
 	return res.StatusCode
 }
+
+// identify adds the header that the broker's client would send, if any.
+func identify(b *harness.Broker, req *http.Request) {
+	if name, value := b.Identity(req.URL.Path); name != "" {
+		req.Header.Set(name, value)
+	}
+}
+
+// identified is identify for the text of one or more requests.
+func identified(b *harness.Broker, requests string) string {
+	return requestLine.ReplaceAllStringFunc(requests, func(line string) string {
+		if name, value := b.Identity(strings.Fields(line)[0]); name != "" {
+			return line + name + ": " + value + "\r\n"
+		}
+		return line
+	})
+}
+
+// requestLine matches the path and the version of a request.
+var requestLine = regexp.MustCompile(` /\S* HTTP/1\.[01]\r\n`)
 
 // hashes returns the concatenated 16-byte hashes of ids.
 func hashes(ids ...string) []byte {
@@ -41,7 +63,8 @@ func hashes(ids ...string) []byte {
 // rawConn is a keep-alive connection on which the test reads and writes raw HTTP.
 type rawConn struct {
 	net.Conn
-	in *bufio.Reader
+	in     *bufio.Reader
+	broker *harness.Broker
 }
 
 func dial(t *testing.T, b *harness.Broker) *rawConn {
@@ -50,13 +73,13 @@ func dial(t *testing.T, b *harness.Broker) *rawConn {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
-	return &rawConn{Conn: conn, in: bufio.NewReader(conn)}
+	return &rawConn{Conn: conn, in: bufio.NewReader(conn), broker: b}
 }
 
 // send writes one request.
 func (c *rawConn) send(t *testing.T, request string) {
 	t.Helper()
-	_, err := io.WriteString(c, strings.ReplaceAll(request, "\n", "\r\n"))
+	_, err := io.WriteString(c, identified(c.broker, strings.ReplaceAll(request, "\n", "\r\n")))
 	require.NoError(t, err)
 }
 

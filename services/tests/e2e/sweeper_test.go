@@ -24,7 +24,7 @@ const (
 func scheduleInDatabase(t *testing.T, db *harness.Database, q, key string) {
 	t.Helper()
 	db.Exec(t, `SELECT queen.log_timers_apply_v1(jsonb_build_array(jsonb_build_object('op', 'schedule', 'queue', $1::TEXT, 'timerKey', $2::TEXT,
-		'partition', 'p', 'delayMs', 0, 'txn', $2::TEXT, 'payload', encode('{"n":1}', 'base64'))), '00000000-0000-0000-0000-000000000001', NULL)`, q, key)
+		'partition', 'p', 'delayMs', 0, 'txn', $2::TEXT, 'payload', encode('{"n":1}', 'base64'))), $3, NULL)`, q, key, harness.Tenant())
 }
 
 // expireInDatabase writes one key that has expired.

@@ -264,7 +264,7 @@ func (s *suite) newBrokers(ctx context.Context, db *Database, setup Setup) (*Bro
 		all.Each[0].joining = all.joining
 		return all.Each[0], nil
 	}
-	all.Client = s.brokerClient(urls...)
+	all.Client = s.brokerClient(urls...).with(all.Each[0].identity)
 	return all, nil
 }
 
@@ -311,12 +311,13 @@ func (s *suite) newBroker(ctx context.Context, db *Database, ops bool, env []str
 		}
 		address = freeport.Address(opsPort)
 	}
+	env, client := authenticate(env, s.brokerClient(url))
 	env = slices.Concat(cleanEnvironment(), db.brokerEnv(), []string{
 		"PORT=" + strconv.Itoa(port), "QUEEN_BIND_ADDR=127.0.0.1", "QUEEN_OPS_ADDR=" + address,
 		// All tests share one tenant and run at once, so lift the rate limits.
 		"QUEEN_KV_READ_RATE=1000000", "QUEEN_KV_READ_BURST=1000000", "QUEEN_KV_WRITE_RATE=1000000", "QUEEN_KV_WRITE_BURST=1000000", "QUEEN_KV_CELL_RATE=0",
 	}, env)
-	b := &Broker{DB: db, ops: "http://" + address, Client: s.brokerClient(url), service: newService("broker", path, url+"/health", env)}
+	b := &Broker{DB: db, ops: "http://" + address, Client: client, service: newService("broker", path, url+"/health", env)}
 	b.Each = []*Broker{b}
 	return b, b.boot(ctx)
 }

@@ -28,6 +28,9 @@ func Check(t testing.TB, interruptAt string, args ...string) Ended {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, slices.Concat([]string{"check"}, args)...)
 	cmd.Env = cleanEnvironment()
+	if Tenant() != DefaultTenant {
+		cmd.Env = append(cmd.Env, "QUEEN_TOKEN="+adminToken(Tenant()))
+	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = checkGrace
 	out := &trigger{match: interruptAt, fire: cancel}

@@ -32,6 +32,8 @@ type Client struct {
 	http *http.Client
 	// verify checks every response. It is nil if there is no description to check against.
 	verify func(*http.Request, Response)
+	// identity returns the header that identifies the caller on a path. It may be nil.
+	identity func(path string) (name, value string)
 
 	slowest atomic.Pointer[Timing]
 }
@@ -47,7 +49,9 @@ func NewClient(urls ...string) *Client {
 
 // ForLoad returns a client that shares the connections but has its own round-robin position. It
 // skips the OpenAPI check, which costs more than serving the request.
-func (c *Client) ForLoad() *Client { return &Client{URL: c.URL, urls: c.urls, http: c.http} }
+func (c *Client) ForLoad() *Client {
+	return &Client{URL: c.URL, urls: c.urls, http: c.http, identity: c.identity}
+}
 
 // turn returns the address for the next request.
 func (c *Client) turn() string {
@@ -92,6 +96,9 @@ func (c *Client) Call(ctx context.Context, method, path string, body []byte, hea
 	req, err := http.NewRequestWithContext(ctx, method, c.turn()+path, reader)
 	if err != nil {
 		return Response{}, err
+	}
+	if name, value := c.Identity(path); name != "" {
+		req.Header.Set(name, value)
 	}
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
