@@ -37,7 +37,7 @@ tenancy:
 
 broker:
   config:
-    # A tenant needs a row in queen.kv_quota before it can use keys and timers.
+    # Tenants other than the default one need a row in queen.kv_quota to use keys and timers.
     QUEEN_KV_REQUIRE_GRANT: true
     # These rates are per tenant and broker. A row in queen.kv_quota overrides them.
     QUEEN_KV_READ_RATE: 100
@@ -71,7 +71,7 @@ networkPolicy:
 
 tests:
   # helm test needs an admin token from the identity provider, for the default tenant
-  # (00000000-0000-0000-0000-000000000001), which also needs its row in queen.kv_quota:
+  # (00000000-0000-0000-0000-000000000001):
   #   kubectl create secret generic queen-test-token --from-literal=token="$TOKEN"
   tokenSecret:
     name: queen-test-token

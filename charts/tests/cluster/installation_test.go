@@ -24,7 +24,7 @@ func TestClusterRequirements(t *testing.T) {
 	requireCluster(t)
 }
 
-// TestChart tries three short-lived installations, and then follows one from install to uninstall.
+// TestChart tries four short-lived installations, and then follows one from install to uninstall.
 // Steps depend on earlier ones, so the test stops at the first failure.
 func TestChart(t *testing.T) {
 	t.Parallel()
@@ -37,6 +37,7 @@ func TestChart(t *testing.T) {
 	}{
 		{"images", c.loadImages},
 		{"trial database", func(t *testing.T) { testTrial(t, c) }},
+		{"tokens, TLS and encryption", func(t *testing.T) { testSecurity(t, c) }},
 		{"dependency of another chart", func(t *testing.T) { testDependency(t, c) }},
 		{"PostgreSQL", c.startPostgres},
 		{"database proxy as a sidecar", func(t *testing.T) { testProxy(t, c) }},
