@@ -529,8 +529,7 @@ auth:
     # -- Timeout of a fetch
     timeoutMilliseconds: 5000
     caSecret:
-      # -- Secret with a private certificate authority of that URL, in PEM. Brokers then trust
-      # only these authorities, also for PostgreSQL and traces
+      # -- Secret with a private certificate authority of that URL, in PEM
       name: ""
       # -- Key in that secret
       key: ca.crt

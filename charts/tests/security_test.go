@@ -46,7 +46,6 @@ func TestCertificatesThatVariablesNameAreMounted(t *testing.T) {
 			if i < 0 {
 				continue
 			}
-			mounted = append(mounted, mount.MountPath)
 			for _, item := range pod.Spec.Volumes[i].Secret.Items {
 				mounted = append(mounted, path.Join(mount.MountPath, item.Path))
 			}

@@ -56,9 +56,8 @@ No shared secret is generated beside public keys, because whoever can read it ca
 - name: JWT_JWKS_TIMEOUT_MS
   value: {{ int .jwks.timeoutMilliseconds | quote }}
 {{- if (.jwks.caSecret).name }}
-{{- /* Go trusts the certificates in this folder instead of the binary's public ones. */}}
-- name: SSL_CERT_DIR
-  value: /etc/queen/jwks-ca
+- name: JWT_JWKS_CA_CERT
+  value: /etc/queen/jwks-ca/ca.crt
 {{- end }}
 {{- end }}
 {{- range $name, $value := dict "JWT_PUBLIC_KEY" .publicKey "JWT_ISSUER" .issuer "JWT_AUDIENCE" .audience "JWT_TENANT_CLAIM" $tenant

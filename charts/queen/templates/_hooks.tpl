@@ -50,7 +50,8 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 - name: QUEEN_TOKEN
   {{- include "queen.env.secret" (dict "secret" .Values.tests.tokenSecret.name "key" (.Values.tests.tokenSecret.key | default "token")) | nindent 2 }}
 {{- else if $jwt.JWT_SECRET }}
-{{- range $jwt }}
+{{- /* The test fetches no public keys, and has no file for their authority. */}}
+{{- range omit $jwt "JWT_JWKS_CA_CERT" }}
 {{ toYaml (list .) }}
 {{- end }}
 {{- end }}

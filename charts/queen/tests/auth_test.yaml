@@ -41,8 +41,12 @@ tests:
       - template: tests/check.yaml
         notExists: {path: *test}
   - it: uses an existing shared secret beside JWKS
-    set: {auth.jwks.url: "https://id.example.com/jwks", auth.existingSecret: mine}
+    set: {auth.jwks.url: "https://id.example.com/jwks", auth.jwks.caSecret.name: ca, auth.existingSecret: mine}
     asserts:
+      - template: broker/workload.yaml
+        contains: {path: *broker, content: {name: JWT_JWKS_CA_CERT, value: /etc/queen/jwks-ca/ca.crt}}
+      - template: tests/check.yaml
+        notContains: {path: *test, content: {name: JWT_JWKS_CA_CERT}, any: true}
       - *auto
       - *noPublicKey
       - template: tests/check.yaml
