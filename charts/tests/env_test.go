@@ -16,12 +16,8 @@ import (
 	"github.com/queenmq/queen/charts/tests/internal/manifest"
 )
 
-// undocumented lists the variables that docs/configuration.md does not list for a service: the
-// spool is not implemented, and Go's standard library reads the other.
-var undocumented = []string{"FILE_BUFFER_DIR", "SSL_CERT_DIR"}
-
-// security matches the variables for tokens, tenants, TLS and keys, which that page does not have yet.
-var security = regexp.MustCompile(`^(JWT_|QUEEN_(TLS_|ENCRYPTION_|TENANCY_|KV_TRUSTED_|TOKEN|CA_CERT|CLIENT_|SERVER_NAME))`)
+// unimplemented lists the variables of features that are not implemented yet.
+var unimplemented = []string{"FILE_BUFFER_DIR", "QUEEN_ENCRYPTION_KEY", "QUEEN_ENCRYPTION_OLD_KEYS"}
 
 // The test relies on docs/configuration.md for the variables that each service reads. Each service
 // has its own test that the page is complete.
@@ -29,14 +25,14 @@ func TestServicesReadEveryVariableThatTheChartSets(t *testing.T) {
 	t.Parallel()
 	documented := map[string]variables{}
 	for component, section := range map[string]string{
-		"broker": "broker", "maintainer": "maintainer", "sweeper": "sweeper", "schema": "broker", "check": "broker",
+		"broker": "broker", "maintainer": "maintainer", "sweeper": "sweeper", "schema": "broker", "check": "check",
 	} {
 		documented[component] = documentedVariables(t, section)
 	}
 	eachPod(t, func(t *testing.T, _ rendered, pod manifest.Pod) {
 		env := pod.Spec.Containers[0].Env
 		for i, variable := range env {
-			if slices.Contains(undocumented, variable.Name) || security.MatchString(variable.Name) {
+			if slices.Contains(unimplemented, variable.Name) {
 				continue
 			}
 			if slices.ContainsFunc(env[i+1:], func(other corev1.EnvVar) bool {
@@ -99,7 +95,8 @@ func documentedVariables(t *testing.T, service string) variables {
 	text, err := os.ReadFile("../../docs/configuration.md")
 	require.NoError(t, err)
 	headings := map[string][]string{
-		"broker":     {"All services", "Mesh", "Broker", "Broker tuning"},
+		"broker":     {"All services", "Authentication and tenancy", "Mesh", "Broker", "Broker tuning"},
+		"check":      {"Authentication and tenancy", "The check command"},
 		"maintainer": {"All services", "Maintainer"},
 		"sweeper":    {"All services", "Mesh", "Sweeper", "Sweeper tuning"},
 	}[service]

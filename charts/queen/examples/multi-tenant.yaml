@@ -33,12 +33,11 @@ auth:
 tenancy:
   # The claim holds a UUID. If a proxy authenticates callers and sets x-queen-tenant instead, use
   # header and trustedProxy, and allow only that proxy in networkPolicy.clients.
+  # Tenants other than the default one need a row in queen.kv_quota to use keys and timers.
   claim: tenant_id
 
 broker:
   config:
-    # Tenants other than the default one need a row in queen.kv_quota to use keys and timers.
-    QUEEN_KV_REQUIRE_GRANT: true
     # These rates are per tenant and broker. A row in queen.kv_quota overrides them.
     QUEEN_KV_READ_RATE: 100
     QUEEN_KV_WRITE_RATE: 50
