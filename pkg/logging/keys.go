@@ -24,6 +24,7 @@ const (
 	KeyCycleMs         = "cycle_ms"
 	KeyDeadLettered    = "dead_lettered"
 	KeyDecision        = "decision"
+	KeyDecryptsWith    = "decrypts_with"
 	KeyDedupBytes      = "dedup_bytes"
 	KeyDelay           = "delay"
 	KeyDidYouMean      = "did_you_mean"
@@ -33,6 +34,7 @@ const (
 	// KeyElapsedMs is for lines that are parsed by programs.
 	KeyElapsedMs      = "elapsed_ms"
 	KeyEnabled        = "enabled"
+	KeyEncryptsWith   = "encrypts_with"
 	KeyError          = "error"
 	KeyExhausted      = "exhausted"
 	KeyFailed         = "failed"

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
 	"github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/socket"
 )
 
@@ -72,6 +73,9 @@ type Config struct {
 	// known to be rolled back, and the session stays usable. The client-side timeout becomes a
 	// fallback.
 	ServerEnds bool `ignored:"true"`
+	// Keys are the encryption keys of the process. Every session declares their ids to SQL
+	// (invariant encryption-in-sql).
+	Keys *envelope.Keyring `ignored:"true"`
 	// EmptiedSearchPath makes a missing schema qualifier fail; for tests.
 	EmptiedSearchPath bool `ignored:"true"`
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/queenmq/queen/pkg/envelope"
 )
 
 // serverMargin is added to the server's statement_timeout when the client enforces the timeout. The
@@ -68,11 +70,17 @@ func (c Config) sessionSettings(serverEncoding string) string {
 	b.WriteString("SET idle_in_transaction_session_timeout = '10s';")
 	_, server := c.limits()
 	fmt.Fprintf(&b, "SET statement_timeout = %d;", server.Milliseconds())
+	if ids := c.Keys.IDs(); len(ids) > 0 { // ids are hexadecimal, so they need no quoting
+		fmt.Fprintf(&b, "SET queen.key_ids = '%s'; SET queen.current_key_id = '%s';", strings.Join(ids, ","), c.Keys.Current().ID())
+	}
 	if c.EmptiedSearchPath {
 		b.WriteString("SET search_path = '';")
 	}
 	return b.String()
 }
+
+// Keys returns the encryption keys that the sessions declare. It may be nil.
+func (db *DB) Keys() *envelope.Keyring { return db.cfg.Keys }
 
 // prepareSession checks that a pooler does not share the session, and applies the settings in one
 // round trip.

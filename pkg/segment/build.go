@@ -1,12 +1,18 @@
 package segment
 
-import "github.com/google/uuid"
+import (
+	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/envelope"
+)
 
 // Destination names the partition that a segment is written to.
 type Destination struct {
 	Tenant    uuid.UUID
 	Queue     string
 	Partition string
+	// Key encrypts every payload of the segment. If it is nil, they are stored in the clear.
+	Key *envelope.Key
 }
 
 // Packed is a segment that is ready to be stored.
@@ -25,7 +31,7 @@ type Packed struct {
 // Build neither modifies nor retains messages, and allocates only Hashes and Blob.
 // It returns the errors of Pack.
 func (p *Packer) Build(to Destination, messages []Frame) (Packed, error) {
-	blob, hashes, err := p.Pack(messages)
+	blob, hashes, err := p.pack(messages, to.Key)
 	if err != nil {
 		return Packed{}, err
 	}

@@ -134,10 +134,10 @@ const (
 	frameTail  = 4
 )
 
-// store returns a zstd frame that holds raw uncompressed.
-func store(raw []byte) []byte {
+// store returns prefix and a zstd frame that holds raw uncompressed.
+func store(prefix string, raw []byte) []byte {
 	blocks := max(1, (len(raw)+blockBytes-1)/blockBytes)
-	dst := make([]byte, 0, frameHead+3*blocks+len(raw)+frameTail)
+	dst := append(make([]byte, 0, len(prefix)+frameHead+3*blocks+len(raw)+frameTail), prefix...)
 	sum := uint32(xxhash.Sum64(raw)) //nolint:gosec // the format keeps the low half
 	dst = binary.LittleEndian.AppendUint32(dst, zstdMagic)
 	switch n := len(raw); {

@@ -8,13 +8,16 @@ import (
 	"unsafe"
 
 	"github.com/google/uuid"
+
+	"github.com/queenmq/queen/pkg/envelope"
 )
 
 const (
 	flagTrace     = 1
 	flagProducer  = 2
 	flagEncrypted = 4
-	knownFlags    = flagTrace | flagProducer | flagEncrypted
+	flagSealed    = 8
+	knownFlags    = flagTrace | flagProducer | flagEncrypted | flagSealed
 
 	lenSize = 4
 	idSize  = 16
@@ -39,7 +42,8 @@ type Frame struct {
 	MessageID     uuid.UUID
 	TraceID       uuid.UUID // meaningful with HasTrace
 	HasTrace      bool
-	Encrypted     bool
+	Encrypted     bool // by Queen or, according to a timer's own flag, by the client
+	Sealed        bool // Payload is an envelope that Build wrote; see Open
 	TransactionID string
 	ProducerSub   string // "" when absent
 	Payload       []byte // JSON as the client sent it, or an encryption envelope
@@ -57,9 +61,20 @@ func (f *Frame) Size() int {
 	return n
 }
 
-// appendTo appends the encoded frame to dst. Its length fits the u32 because Pack has checked the
-// total size of all frames.
-func (f *Frame) appendTo(dst []byte) ([]byte, error) {
+// sizeWith is Size for a frame that is encrypted with key, which may be nil.
+func (f *Frame) sizeWith(key *envelope.Key) int {
+	if key == nil {
+		return f.Size()
+	}
+	return f.Size() - len(f.Payload) + envelope.Size(len(f.Payload))
+}
+
+// appendTo appends the encoded frame to dst, and encrypts its payload unless key is nil. Its length
+// fits the u32 because pack has checked the total size of all frames.
+func (f *Frame) appendTo(dst []byte, key *envelope.Key) ([]byte, error) {
+	if f.Sealed {
+		return dst, errors.New("a sealed frame must be opened before it is packed again")
+	}
 	if len(f.TransactionID) > MaxIDBytes {
 		return dst, fmt.Errorf("transaction id: %w", ErrFieldTooLong)
 	}
@@ -76,7 +91,10 @@ func (f *Frame) appendTo(dst []byte) ([]byte, error) {
 	if f.Encrypted {
 		flags |= flagEncrypted
 	}
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(f.Size()-lenSize))
+	if key != nil {
+		flags |= flagEncrypted | flagSealed
+	}
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(f.sizeWith(key)-lenSize))
 	dst = append(dst, flags)
 	dst = append(dst, f.MessageID[:]...)
 	if f.HasTrace {
@@ -87,6 +105,9 @@ func (f *Frame) appendTo(dst []byte) ([]byte, error) {
 	if f.ProducerSub != "" {
 		dst = binary.LittleEndian.AppendUint16(dst, uint16(len(f.ProducerSub)))
 		dst = append(dst, f.ProducerSub...)
+	}
+	if key != nil {
+		return key.Seal(dst, f.Payload), nil
 	}
 	return append(dst, f.Payload...), nil
 }
@@ -131,7 +152,7 @@ func parseBody(body []byte) (Frame, error) {
 		}
 		f.ProducerSub = alias(sub)
 	}
-	f.Encrypted = flags&flagEncrypted != 0
+	f.Encrypted, f.Sealed = flags&flagEncrypted != 0, flags&flagSealed != 0
 	f.Payload = rest
 	return f, nil
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/queenmq/queen/pkg/envelope"
 )
 
 // These are the bounds and the default of the zstd level, QUEEN_V2_ZSTD_LEVEL.
@@ -112,13 +114,16 @@ func repeats(out, raw []byte) bool { return len(out) <= len(raw)/2 }
 // and the hashes (HashSize bytes per frame, in frame order). Both are allocated at their exact
 // size, because they stay in memory until the database has stored them, and nothing is allocated
 // per frame. Pack returns ErrTooLarge for a segment that a default Reader would reject.
-func (p *Packer) Pack(frames []Frame) (blob, hashes []byte, err error) {
+func (p *Packer) Pack(frames []Frame) (blob, hashes []byte, err error) { return p.pack(frames, nil) }
+
+// pack is Pack with a key, which may be nil.
+func (p *Packer) pack(frames []Frame, key *envelope.Key) (blob, hashes []byte, err error) {
 	if len(frames) == 0 {
 		return nil, nil, errors.New("a segment needs at least one frame")
 	}
 	total := 0
 	for i := range frames {
-		total += frames[i].Size()
+		total += frames[i].sizeWith(key)
 	}
 	if total > MaxDecodedBytes {
 		return nil, nil, fmt.Errorf("%w: %d bytes, %d allowed", ErrTooLarge, total, MaxDecodedBytes)
@@ -134,13 +139,16 @@ func (p *Packer) Pack(frames []Frame) (blob, hashes []byte, err error) {
 	b.raw = b.raw[:0]
 	hashes = make([]byte, 0, HashSize*len(frames))
 	for i := range frames {
-		if b.raw, err = frames[i].appendTo(b.raw); err != nil {
+		if b.raw, err = frames[i].appendTo(b.raw, key); err != nil {
 			return nil, nil, fmt.Errorf("frame %d: %w", i, err)
 		}
 		hashes = AppendHash(hashes, frames[i].TransactionID)
 	}
+	if key != nil { // ciphertext is not worth compressing at any level
+		return store(keyPrefix+key.ID(), b.raw), hashes, nil
+	}
 	if !p.always && !b.worthCompressing(b.raw, len(b.raw) > plainBytes) {
-		return store(b.raw), hashes, nil
+		return store("", b.raw), hashes, nil
 	}
 	b.blob = p.compress(b.blob[:0], b.raw)
 	return bytes.Clone(b.blob), hashes, nil

@@ -19,12 +19,22 @@ type DLQOutcome struct {
 	ID    uuid.UUID // of the dead-letter row
 }
 
-// DLQHead stores a dead letter, moves the cursor past it and releases the lease (log_dlq_head_v1).
+// DLQHead stores a dead letter, moves the cursor past it and releases the lease (log_dlq_head_v2).
 // It accepts any payload (invariant dead-letters-accept-any-payload): one that jsonb rejects is
 // stored as {"$raw": base64}, and so is one that already has that form. DecodeSnapshot reverses
-// the encoding.
+// the encoding. A payload in the clear is encrypted if the queue asks for that.
 func (s *Store) DLQHead(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 	d.Error = storable(d.Error)
+	out, err := s.dlqSnapshot(ctx, d)
+	if key := s.keyring().Current(); key != nil && MustEncrypt(err) {
+		d.KeyID = key.ID()
+		return s.dlqHead(ctx, d, key.Seal(nil, d.Payload))
+	}
+	return out, err
+}
+
+// dlqSnapshot stores the payload in a form that jsonb accepts.
+func (s *Store) dlqSnapshot(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 	if isRawForm(d.Payload) || !fitsJSONB(d.Payload) {
 		return s.dlqHead(ctx, d, rawForm(d.Payload))
 	}
@@ -36,8 +46,8 @@ func (s *Store) DLQHead(ctx context.Context, d DeadLetter) (DLQOutcome, error) {
 }
 
 func (s *Store) dlqHead(ctx context.Context, d DeadLetter, payload []byte) (DLQOutcome, error) {
-	text, err := s.rawJSON(ctx, "dead-letter", `SELECT queen.log_dlq_head_v1($1, $2, $3, $4, $5, $6, $7, $8)`,
-		d.PartitionID, d.Group, d.Worker, d.Offset, d.MessageID, d.TransactionID, string(payload), d.Error)
+	text, err := s.rawJSON(ctx, "dead-letter", `SELECT queen.log_dlq_head_v2($1, $2, $3, $4, $5, $6, $7, $8, NULLIF($9, ''))`,
+		d.PartitionID, d.Group, d.Worker, d.Offset, d.MessageID, d.TransactionID, string(payload), d.Error, d.KeyID)
 	if err != nil {
 		return DLQOutcome{}, err
 	}

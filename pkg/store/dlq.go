@@ -34,7 +34,7 @@ func (f DLQFilter) filters() filters {
 
 // DLQMessages lists dead letters, newest first (get_dlq_messages_v1). The default limit is 100. A
 // payload that jsonb could not hold is returned in its stored form, {"$raw": base64}, because the
-// original bytes could make the whole page unparsable.
+// original bytes could make the whole page unparsable. Encrypted payloads are decrypted.
 func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 	filters := f.filters()
 	filters.page(f.Limit, f.Offset, f.After)
@@ -43,7 +43,10 @@ func (s *Store) DLQMessages(ctx context.Context, f DLQFilter) (RawJSON, error) {
 		return nil, fmt.Errorf("list dead letters: %w", err)
 	}
 	doc, err := s.of(f.Tenant).rawJSON(ctx, "list dead letters", `SELECT queen.get_dlq_messages_v1($1)`, body)
-	return doc, browseError(err)
+	if err != nil {
+		return nil, browseError(err)
+	}
+	return s.openDeadLetters(doc)
 }
 
 // Letter is one dead letter.
@@ -52,16 +55,16 @@ type Letter struct {
 	Queue, Partition string
 	Group            string
 	TransactionID    string
-	Payload          []byte // equal in value to the pushed JSON; jsonb does not keep formatting
+	Payload          []byte // decrypted, and equal in value to the pushed JSON; jsonb does not keep formatting
 }
 
-// DLQLetter reads a dead letter by id (log_dlq_find_v1). It returns false if the tenant has no such
+// DLQLetter reads a dead letter by id (log_dlq_find_v2). It returns false if the tenant has no such
 // dead letter.
 func (s *Store) DLQLetter(ctx context.Context, tenant, id uuid.UUID) (Letter, bool, error) {
 	return s.of(tenant).findDeadLetter(ctx, id, nil, nil, tenant)
 }
 
-// DLQNewest reads the newest dead letter with a partition and transaction id (log_dlq_find_v1). It
+// DLQNewest reads the newest dead letter with a partition and transaction id (log_dlq_find_v2). It
 // returns a timer's dead letter only if there is no other.
 func (s *Store) DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn string) (Letter, bool, error) {
 	return s.of(tenant).findDeadLetter(ctx, nil, partition, txn, tenant)
@@ -69,13 +72,18 @@ func (s *Store) DLQNewest(ctx context.Context, tenant, partition uuid.UUID, txn 
 
 func (s *Store) findDeadLetter(ctx context.Context, args ...any) (Letter, bool, error) {
 	var l Letter
+	var sealed bool
 	err := s.scanOne(ctx, "read dead letter",
-		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload FROM queen.log_dlq_find_v1($1, $2, $3, $4)`, args,
-		&l.ID, &l.Queue, &l.Partition, &l.Group, &l.TransactionID, &l.Payload)
+		`SELECT r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_key_id IS NOT NULL FROM queen.log_dlq_find_v2($1, $2, $3, $4)`, args,
+		&l.ID, &l.Queue, &l.Partition, &l.Group, &l.TransactionID, &l.Payload, &sealed)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Letter{}, false, nil
 	}
-	l.Payload = DecodeSnapshot(l.Payload)
+	if !sealed {
+		l.Payload = DecodeSnapshot(l.Payload)
+	} else if l.Payload, err = s.keyring().Open(nil, l.Payload); err != nil {
+		err = fmt.Errorf("read dead letter: %w: %w", errUnreadable, err)
+	}
 	return l, err == nil, err
 }
 

@@ -36,10 +36,11 @@ func Classify(err error) Class {
 	}
 	switch pg.Code {
 	case "40001", // serialization_failure; also raised when a partition is deleted mid-call
-		"40003", // statement_completion_unknown
-		"40P01", // deadlock_detected
-		"55P03", // lock_not_available
-		"25006": // read_only_sql_transaction: a demoted primary
+		"40003",         // statement_completion_unknown
+		"40P01",         // deadlock_detected
+		"55P03",         // lock_not_available
+		codeMustEncrypt, // the writer encrypts before it tries again
+		"25006":         // read_only_sql_transaction: a demoted primary
 		return Transient
 	}
 	switch class(pg) {

@@ -64,6 +64,8 @@ type ClaimedTimer struct {
 	Attempts    int    // failures so far
 	Late        time.Duration
 	Token       uuid.UUID
+	KeyID       string // set if Payload is an envelope that a broker wrote under this key
+	Encrypts    bool   // the queue has encryptionEnabled, and this process has a key to encrypt with
 }
 
 // ClaimPart bounds how far a claim is shortened to preserve order: to no less than 1/ClaimPart of
@@ -79,7 +81,7 @@ type TimerClaim struct {
 }
 
 // TimersClaim leases the earliest due timers of the shards and returns them in due order
-// (log_timers_claim_v1). It skips locked rows.
+// (log_timers_claim_v2). It skips locked rows.
 //
 // When all 64 shards are given, successive claims are also in order. If a shard has more due rows
 // than its share, max(Rows/64, 8), the claim is shortened so that it takes nothing later than the
@@ -87,8 +89,8 @@ type TimerClaim struct {
 // PerTenant is below the share.
 func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []ClaimedTimer, err error) {
 	const call = `SELECT r_tenant, r_queue, r_timer_key, r_partition, r_txn, r_message_id, r_payload, r_payload_zstd, r_encrypted,
-		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token
-		FROM queen.log_timers_claim_v1($1, NULL, $2, $3, $4)`
+		COALESCE(r_producer_sub, ''), r_attempts, r_late_ms, r_token, COALESCE(r_key_id, ''), r_encrypts
+		FROM queen.log_timers_claim_v2($1, NULL, $2, $3, $4)`
 	var perTenant *int
 	if c.PerTenant > 0 {
 		perTenant = &c.PerTenant
@@ -107,7 +109,7 @@ func (s *Store) TimersClaim(ctx context.Context, c TimerClaim) (claimed []Claime
 func scanClaim(row pgx.CollectableRow) (t ClaimedTimer, err error) {
 	var late int64
 	err = row.Scan(&t.Tenant, &t.Queue, &t.Key, &t.Partition, &t.Txn, &t.MessageID, &t.Payload, &t.PayloadZstd, &t.Encrypted,
-		&t.ProducerSub, &t.Attempts, &late, &t.Token)
+		&t.ProducerSub, &t.Attempts, &late, &t.Token, &t.KeyID, &t.Encrypts)
 	t.Late = millis(late)
 	return t, err
 }
@@ -234,6 +236,7 @@ type TimerLetter struct {
 	TimerKey
 	Payload []byte // the decoded payload; stored as {"$raw": base64} if jsonb rejects it
 	Error   string
+	KeyID   string // set if Payload is an envelope under this key
 }
 
 // TimersDeadLetter dead-letters unclaimed timers that have failed at least minAttempts times
@@ -264,13 +267,13 @@ func (s *Store) TimersDeadLetter(ctx context.Context, timers []TimerLetter, minA
 
 func (s *Store) timersDeadLetter(ctx context.Context, timers []TimerLetter, payloads []string, minAttempts int) (archived, skipped int, err error) {
 	tenants, queues, keys := make([]uuid.UUID, len(timers)), make([]string, len(timers)), make([]string, len(timers))
-	texts := make([]string, len(timers))
+	texts, keyIDs := make([]string, len(timers)), make([]string, len(timers))
 	for i, l := range timers {
-		tenants[i], queues[i], keys[i], texts[i] = l.Tenant, l.Queue, l.Key, storable(l.Error)
+		tenants[i], queues[i], keys[i], texts[i], keyIDs[i] = l.Tenant, l.Queue, l.Key, storable(l.Error), l.KeyID
 	}
 	var result struct{ Archived, Skipped int }
-	err = s.of(tenants...).document(ctx, "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6)`,
-		tenants, queues, keys, payloads, texts, minAttempts)
+	err = s.of(tenants...).document(ctx, "dead-letter timers", &result, `SELECT queen.log_timers_dlq_v1($1, $2, $3, $4::TEXT[]::JSONB[], $5, $6, NULL, $7)`,
+		tenants, queues, keys, payloads, texts, minAttempts, keyIDs)
 	return result.Archived, result.Skipped, err
 }
 

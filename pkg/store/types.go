@@ -241,6 +241,7 @@ type DeadLetter struct {
 	TransactionID string
 	Payload       []byte // the JSON as pushed; stored as {"$raw": base64} if jsonb rejects it
 	Error         string
+	KeyID         string // set if Payload is an envelope under this key
 }
 
 // TxPush is one packed segment inside a transaction.

@@ -49,7 +49,7 @@ var queueOptions = []QueueOption{
 	{"deadLetterQueue", OptionBoolean, 0, "Keeps a message as a dead letter after its last retry."},
 	{"dlqAfterMaxRetries", OptionBoolean, 0, "Has the same effect as deadLetterQueue; either one is enough."},
 	{"retentionEnabled", OptionBoolean, 0, "Enables retentionSeconds and completedRetentionSeconds."},
-	{"encryptionEnabled", OptionBoolean, 0, "Stored, but payloads are not encrypted."},
+	{"encryptionEnabled", OptionBoolean, 0, "Payloads are encrypted before they are stored, if the broker has a key."},
 	{KindNamespace, OptionLabel, 0, "Label for pops by namespace."},
 	{KindTask, OptionLabel, 0, "Label for pops by task."},
 }
@@ -70,7 +70,10 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 		warnings = append(warnings, OptionWarning{name, "is ignored at the top level because the request has an options object; move it there"})
 	}
 	var sent map[string]any
-	var stored struct{ Options map[string]any }
+	var stored struct {
+		Options          map[string]any
+		EncryptionActive bool
+	}
 	if json.Unmarshal(r.Options, &sent) != nil || json.Unmarshal(result, &stored) != nil { // neither comes from the client
 		return warnings
 	}
@@ -88,7 +91,7 @@ func (r ConfigureRequest) Ineffective(result []byte) (warnings []OptionWarning) 
 	unused("retryDelay", 1000, "a failed message is delivered again at once")
 	unused("maxSize", 0, "the size of a queue is not limited")
 	unused("ttl", 3600, "messages expire by maxWaitTimeSeconds, or by retentionSeconds with retentionEnabled")
-	warnIf("encryptionEnabled", on("encryptionEnabled"), "this broker does not encrypt, so payloads are stored in the clear")
+	warnIf("encryptionEnabled", on("encryptionEnabled") && !stored.EncryptionActive, "this broker has no QUEEN_ENCRYPTION_KEY, so payloads are stored in the clear")
 
 	retention, byAge, byCompletion := on("retentionEnabled"), number("retentionSeconds") > 0, number("completedRetentionSeconds") > 0
 	warnIf("retentionSeconds", byAge && !retention, "retentionEnabled is false")

@@ -101,6 +101,9 @@ func AppendPopEnd(dst []byte, h PopHeader) []byte { return AppendPopEndDamaged(d
 // CodeSegmentCorrupt names the error of a stored segment that cannot be read.
 const CodeSegmentCorrupt = "segment_corrupt"
 
+// CodeKeyMissing names the error of stored data whose encryption key the broker does not have.
+const CodeKeyMissing = "encryption_key_missing"
+
 // PopDamage is a partition that a pop claimed and could not deliver.
 type PopDamage struct {
 	Partition   string

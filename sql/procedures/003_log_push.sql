@@ -7,7 +7,7 @@
 --      the provisioning inserts, each ordered by its unique key.
 --   2. All partition rows FOR NO KEY UPDATE, in one statement, by ascending id. FOR UPDATE would
 --      block the key-share lock that creating a cursor takes.
--- Segments and sidecar rows are inserted last.
+-- Segments, sidecar rows and rows of log_segment_keys are written last.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE. A
 -- running call finishes with the body that it started with.
 --
@@ -215,6 +215,9 @@ $$;
 -- newest sidecar row, so it cannot decrease when the clock steps back. last_write_at lags by at
 -- most a second, so the sidecar is not read for a partition that has been idle for longer.
 --
+-- A blob may begin with a key id (see log_blob_key_id_v1). If it does not and its queue has
+-- encryptionEnabled, a session with a key gets QE001 (invariant encryption-in-sql).
+--
 -- The age watermarks are set only when the partition has no segments or no sidecar rows. Otherwise
 -- they are left alone, because changing an indexed column prevents a HOT update.
 -- log_watermark_walk_step_v1 repairs a NULL watermark on a partition that has rows.
@@ -260,6 +263,10 @@ DECLARE
     v_now       TIMESTAMPTZ;
     v_partition RECORD;
     v_secs      INT;
+    v_encrypts  BOOLEAN;
+    v_key_id    TEXT;
+    v_sealed    BOOLEAN;
+    v_key_ords  INT[]; -- the positions whose queue has encryptionEnabled
     v_start     BIGINT;
     v_skip_ords BIGINT[];
     -- Results stay text until the end, because nesting a jsonb value decodes and rebuilds it.
@@ -288,12 +295,16 @@ BEGIN
             RETURN jsonb_build_array(jsonb_build_object('status', 'busy', 'partitionId', p_pids[1]));
         END IF;
         v_now := clock_timestamp();
-        SELECT COALESCE(p_windows[1], q.dedup_window_seconds) INTO v_secs
+        SELECT COALESCE(p_windows[1], q.dedup_window_seconds), q.encryption_enabled INTO v_secs, v_encrypts
         FROM queen.queues AS q
         WHERE q.id = v_partition.queue_id
           AND (p_partitions IS NULL OR (v_partition.name = p_partitions[1] AND q.name = p_queues[1] AND q.tenant_id = p_tenants[1]));
         IF NOT FOUND THEN
             RAISE EXCEPTION 'QPUSH partition % vanished mid-push', p_pids[1] USING ERRCODE = 'serialization_failure';
+        END IF;
+        v_key_id := queen.log_blob_key_id_v1(p_blobs[1]);
+        IF v_encrypts AND v_key_id IS NULL THEN
+            PERFORM queen.reject_plaintext_v1();
         END IF;
         v_start := v_partition.txns_start - 1;
         IF p_mark_pids[1] = p_pids[1] AND p_verified[1] <= v_partition.last_offset AND v_secs <= p_mark_windows[1] THEN
@@ -321,10 +332,15 @@ BEGIN
             oldest_txn_at = CASE WHEN p.txns_start > v_partition.last_offset THEN v_now ELSE p.oldest_txn_at END,
             last_write_at = CASE WHEN v_now > p.last_write_at + INTERVAL '1 second' THEN v_now ELSE p.last_write_at END
         WHERE p.ctid = v_partition.held;
-        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
-        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, p_blobs[1]);
+        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, key_id, blob)
+        VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, v_key_id,
+            CASE WHEN v_key_id IS NULL THEN p_blobs[1] ELSE substring(p_blobs[1] FROM 25) END);
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
         VALUES (p_pids[1], v_partition.last_offset + 1, v_partition.last_offset + p_msg_counts[1], v_now, p_hashes[1]);
+        IF v_key_id IS NOT NULL THEN
+            INSERT INTO queen.log_segment_keys (key_id, partition_id, base_offset) VALUES (v_key_id, p_pids[1], v_partition.last_offset + 1)
+            ON CONFLICT (key_id, partition_id) DO UPDATE SET base_offset = EXCLUDED.base_offset;
+        END IF;
         RETURN jsonb_build_array(jsonb_build_object('status', 'queued', 'partitionId', p_pids[1],
             'baseOffset', v_partition.last_offset + 1, 'createdAt', queen.iso_us_v1(v_now)));
     END IF;
@@ -334,32 +350,40 @@ BEGIN
     -- forms lock in id order.
     IF p_wait_ms = 0 THEN
         SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
-               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds))
-        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window
+               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds)), array_agg(u.ord) FILTER (WHERE q.encryption_enabled)
+        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window, v_key_ords
         FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
             FROM queen.log_partitions AS x WHERE x.id BETWEEN u.pid AND u.pid ORDER BY x.id DESC LIMIT 1
             FOR NO KEY UPDATE SKIP LOCKED) AS p
         CROSS JOIN LATERAL (
-            SELECT x.dedup_window_seconds FROM queen.queues AS x
+            SELECT x.dedup_window_seconds, x.encryption_enabled FROM queen.queues AS x
             WHERE x.id = p.queue_id AND (p_partitions IS NULL OR (p.name = u.partition AND x.name = u.queue AND x.tenant_id = p_tenants[u.ord]))
             OFFSET 0) AS q;
     ELSE
         SELECT count(*), array_agg(u.ord), array_agg(p.ctid), array_agg(p.last_offset), array_agg(p.txns_start), array_agg(p.last_write_at),
-               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds))
-        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window
+               array_agg(COALESCE(p_windows[u.ord], q.dedup_window_seconds)), array_agg(u.ord) FILTER (WHERE q.encryption_enabled)
+        INTO v_found, v_ords, v_rows, v_last, v_floor, v_written, v_window, v_key_ords
         FROM (SELECT generate_series(1, v_n), unnest(p_pids), unnest(p_queues), unnest(p_partitions) ORDER BY 2) AS u (ord, pid, queue, partition)
         CROSS JOIN LATERAL (
             SELECT x.ctid, x.queue_id, x.name, x.last_offset, x.txns_start, x.last_write_at
             FROM queen.log_partitions AS x WHERE x.id BETWEEN u.pid AND u.pid ORDER BY x.id DESC LIMIT 1
             FOR NO KEY UPDATE) AS p
         CROSS JOIN LATERAL (
-            SELECT x.dedup_window_seconds FROM queen.queues AS x
+            SELECT x.dedup_window_seconds, x.encryption_enabled FROM queen.queues AS x
             WHERE x.id = p.queue_id AND (p_partitions IS NULL OR (p.name = u.partition AND x.name = u.queue AND x.tenant_id = p_tenants[u.ord]))
             OFFSET 0) AS q;
     END IF;
     v_now := clock_timestamp();
+
+    IF v_key_ords IS NOT NULL THEN
+        FOREACH v_ord IN ARRAY v_key_ords LOOP
+            IF queen.log_blob_key_id_v1(p_blobs[v_ord]) IS NULL THEN
+                PERFORM queen.reject_plaintext_v1();
+            END IF;
+        END LOOP;
+    END IF;
 
     IF v_found < v_n THEN
         SELECT COALESCE(array_agg(u.ord), '{}'), count(p.id) INTO v_skip_ords, v_existing
@@ -427,23 +451,34 @@ BEGIN
             WHERE (h.ord = ANY (v_skip_ords)) IS NOT TRUE
             OFFSET 0) AS u
         WHERE p.ctid = u.held
-        RETURNING u.ord, p.id AS pid, p.last_offset - p_msg_counts[u.ord] + 1 AS base, p.last_offset AS tip, u.stamp
+        RETURNING u.ord, p.id AS pid, p.last_offset - p_msg_counts[u.ord] + 1 AS base, p.last_offset AS tip, u.stamp,
+                  queen.log_blob_key_id_v1(p_blobs[u.ord]) AS key_id
     ), stored AS (
-        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, blob)
-        SELECT l.pid, l.base, l.tip, l.stamp, p_blobs[l.ord] FROM part AS l
+        INSERT INTO queen.log_segments (partition_id, base_offset, end_offset, created_at, key_id, blob)
+        SELECT l.pid, l.base, l.tip, l.stamp, l.key_id,
+               CASE WHEN l.key_id IS NULL THEN p_blobs[l.ord] ELSE substring(p_blobs[l.ord] FROM 25) END
+        FROM part AS l
     ), hashed AS (
         INSERT INTO queen.log_txns (partition_id, base_offset, end_offset, created_at, hashes)
         SELECT l.pid, l.base, l.tip, l.stamp, p_hashes[l.ord] FROM part AS l
     )
-    SELECT ('[' || string_agg(v.result, ',' ORDER BY v.ord) || ']')::JSONB
-    INTO v_out
+    SELECT ('[' || string_agg(v.result, ',' ORDER BY v.ord) || ']')::JSONB, bool_or(v.sealed)
+    INTO v_out, v_sealed
     FROM (
-        SELECT l.ord::BIGINT, concat('{"status":"queued","partitionId":"', l.pid,
+        SELECT l.ord::BIGINT, l.key_id IS NOT NULL AS sealed, concat('{"status":"queued","partitionId":"', l.pid,
                    '","baseOffset":', l.base, ',"createdAt":"', queen.iso_us_v1(l.stamp), '"}') AS result
         FROM part AS l
         UNION ALL
-        SELECT unnest(v_skip_ords), unnest(v_skipped)
+        SELECT unnest(v_skip_ords), FALSE, unnest(v_skipped)
     ) AS v;
+    -- This is a statement of its own, so that bundles in the clear do not pay for it.
+    IF v_sealed THEN
+        INSERT INTO queen.log_segment_keys (key_id, partition_id, base_offset)
+        SELECT queen.log_blob_key_id_v1(p_blobs[h.ord]), p_pids[h.ord], h.last_offset + 1
+        FROM unnest(v_ords, v_last) AS h (ord, last_offset)
+        WHERE (h.ord = ANY (v_skip_ords)) IS NOT TRUE AND queen.log_blob_key_id_v1(p_blobs[h.ord]) IS NOT NULL
+        ON CONFLICT (key_id, partition_id) DO UPDATE SET base_offset = EXCLUDED.base_offset;
+    END IF;
     RETURN v_out;
 END
 $$;

@@ -70,6 +70,9 @@ $$;
 -- candidate. If candidates were skipped, a final row follows whose r_pid is NULL and whose r_ord is
 -- the position of the last candidate that was examined.
 --
+-- A batch ends before a segment whose encryption key the session lacks. If the claim takes nothing
+-- else, it raises QE002 (invariant encryption-in-sql).
+--
 -- One query locks the cursors and reads the segments. It is fetched row by row, so nothing beyond
 -- the budgets is locked or read. The settings keep its rows in index order under any statistics: a
 -- bitmap scan would fetch and sort the whole backlog.
@@ -111,11 +114,13 @@ DECLARE
     v_from      INTEGER := 1; -- the candidate at which the next scan starts
     v_contacted INTEGER := CASE WHEN p_first_contact THEN 0 ELSE v_count END; -- no first contact up to this candidate
     v_new       UUID[];
+    v_missing   TEXT; -- a key that the session lacks
     -- The current row of the scan.
     v_cursor    TID;
     v_attempt   INTEGER;
     v_seconds   INTEGER;
     v_hidden    BOOLEAN;
+    v_key_id    TEXT;
     v_size      BIGINT;
     v_cost      BIGINT;
     -- The batches, one for each partition that is served.
@@ -137,7 +142,8 @@ BEGIN
                    CASE WHEN c.attempt_offset = GREATEST(c.wanted, s.base_offset) AND p_auto_ack IS NOT TRUE THEN c.attempt_count + 1 ELSE 1 END,
                    CASE WHEN p_lease_seconds[u.request] > 0 THEN p_lease_seconds[u.request]
                         WHEN (p.queue).lease_time > 0 THEN (p.queue).lease_time ELSE 60 END,
-                   (p.queue).delayed_processing > 0 AND s.created_at > v_now - make_interval(secs => (p.queue).delayed_processing)
+                   (p.queue).delayed_processing > 0 AND s.created_at > v_now - make_interval(secs => (p.queue).delayed_processing),
+                   s.key_id
             FROM (SELECT i AS ord, LEAST(i, v_requests) AS request FROM generate_series(v_from, v_count) AS i) AS u
             CROSS JOIN LATERAL queen.log_candidate_v1(p_pids[u.ord], p_queue_id, p_names[u.ord]) AS p
             LEFT JOIN LATERAL (
@@ -147,7 +153,7 @@ BEGIN
                   AND queen.log_claimable_at_v1(p.queue, p.id, p.last_offset, x, p_skip_window[u.request], v_now) <= v_now
                 FOR UPDATE SKIP LOCKED) AS c ON TRUE
             LEFT JOIN LATERAL (
-                SELECT g.base_offset, g.end_offset, g.created_at, g.blob
+                SELECT g.base_offset, g.end_offset, g.created_at, g.blob, g.key_id
                 FROM queen.log_segments AS g
                 WHERE g.partition_id = p.id AND g.end_offset >= c.wanted
                   AND g.base_offset >= COALESCE((
@@ -164,7 +170,7 @@ BEGIN
 
         LOOP
             FETCH v_scan INTO r_ord, r_pid, r_name, r_last_offset, v_cursor, r_base, r_start_idx, r_msg_count, r_created_at, r_blob,
-                              v_size, v_attempt, v_seconds, v_hidden;
+                              v_size, v_attempt, v_seconds, v_hidden, v_key_id;
             EXIT WHEN NOT FOUND OR v_n = v_max AND r_ord > b_ord[v_n];
 
             IF r_base IS NULL THEN
@@ -189,6 +195,12 @@ BEGIN
             IF v_requests > 1 AND r_ord IS DISTINCT FROM b_ord[v_n] THEN
                 v_left := GREATEST(p_budgets[r_ord], 1);
                 v_bytes := p_max_bytes[r_ord];
+            END IF;
+            IF v_key_id IS NOT NULL THEN
+                IF NOT v_hidden AND NOT queen.has_key_v1(v_key_id) THEN
+                    v_hidden := TRUE;
+                    v_missing := v_key_id;
+                END IF;
             END IF;
             -- SQL cannot decode a segment, so all its messages count as equally large.
             r_take := CASE WHEN v_hidden THEN 0 ELSE LEAST(r_msg_count - r_start_idx, v_left) END;
@@ -243,6 +255,8 @@ BEGIN
         END IF;
         GET DIAGNOSTICS v_written = ROW_COUNT;
         ASSERT v_written = v_n, 'QPOP a locked cursor has moved';
+    ELSIF v_missing IS NOT NULL THEN
+        PERFORM queen.require_key_v1(v_missing);
     END IF;
 
     r_ord := CASE WHEN v_requests = 1 AND (v_left <= 0 OR v_bytes <= 0 OR v_n = v_max) THEN b_ord[v_n] ELSE v_count END;

@@ -119,7 +119,7 @@ BEGIN
     -- full.
     FOR v_dead IN
         SELECT d.id, d.transaction_id, d.partition_id, q.name AS queue, p.name AS partition_name, d.consumer_group, d.error,
-               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d.payload, d.failed_at
+               COALESCE(d.retry_count, q.retry_limit, 3) AS retries, d.payload, d.key_id, d.failed_at
         FROM unnest(v_ids[:v_fits::INT]) WITH ORDINALITY AS u (id, ord)
         JOIN queen.log_dlq AS d ON d.id = u.id
         JOIN queen.log_partitions AS p ON p.id = d.partition_id
@@ -135,10 +135,16 @@ BEGIN
             'consumerGroup', v_dead.consumer_group,
             'errorMessage', v_dead.error,
             'retryCount', v_dead.retries,
-            'data', v_dead.payload,
+            'data', CASE WHEN v_dead.key_id IS NULL THEN v_dead.payload END,
             'producerSub', NULL,
             'createdAt', queen.iso_ms_v1(v_dead.failed_at),
             'failedAt', queen.iso_ms_v1(v_dead.failed_at));
+        -- The broker replaces an envelope with its payload (invariant encryption-in-sql).
+        IF v_dead.key_id IS NOT NULL THEN
+            v_row := v_row || '{"isEncrypted": true}' || CASE WHEN queen.has_key_v1(v_dead.key_id)
+                THEN jsonb_build_object('envelope', v_dead.payload)
+                ELSE jsonb_build_object('error', format('this broker does not have the encryption key %s', v_dead.key_id)) END;
+        END IF;
         v_size := v_size + pg_column_size(v_row);
         EXIT WHEN v_size > v_bytes AND v_rows IS NOT NULL;
         v_rows := v_rows || v_row;

@@ -232,7 +232,7 @@ END
 $$;
 
 -- Returns the status view of one queue: six of its options, and the consumer activity on its
--- partitions. encryptionActive is always false, because payload encryption is not implemented.
+-- partitions. encryptionActive tells whether the calling broker encrypts payloads for the queue.
 CREATE OR REPLACE FUNCTION queen.get_queue_detail_v2(
     p_queue_name TEXT,
     p_tenant     UUID DEFAULT '00000000-0000-0000-0000-000000000001'
@@ -259,7 +259,7 @@ BEGIN
             'task', COALESCE(v_queue.task, ''),
             'priority', COALESCE(v_queue.priority, 0),
             'createdAt', queen.iso_ms_v1(v_queue.created_at),
-            'encryptionActive', FALSE,
+            'encryptionActive', v_queue.encryption_enabled IS TRUE AND queen.current_key_id_v1() IS NOT NULL,
             'config', jsonb_build_object(
                 'leaseTime', v_queue.lease_time,
                 'retryLimit', v_queue.retry_limit,

@@ -111,6 +111,7 @@ DECLARE
     v_values  JSONB;
     v_queue   queen.queues;
     v_created BOOLEAN := FALSE;
+    v_active  BOOLEAN;
     v_bad     RECORD;
 BEGIN
     IF p_queue IS NULL OR char_length(p_queue) > 255 THEN
@@ -160,6 +161,9 @@ BEGIN
                     WHERE id = $2 RETURNING *', v_columns)
     INTO v_queue USING v_values, v_queue.id;
 
+    v_active := v_queue.encryption_enabled IS TRUE AND queen.current_key_id_v1() IS NOT NULL;
+    UPDATE queen.queues AS q SET encryption_active = v_active WHERE q.id = v_queue.id AND q.encryption_active <> v_active;
+
     RETURN jsonb_build_object(
         'configured', TRUE,
         'queueId', v_queue.id,
@@ -168,7 +172,8 @@ BEGIN
         'namespace', v_queue.namespace,
         'task', v_queue.task,
         'storage', 'segments',
-        'options', queen.queue_options_v1(v_queue) - 'namespace' - 'task');
+        'options', queen.queue_options_v1(v_queue) - 'namespace' - 'task')
+        || CASE WHEN v_active THEN '{"encryptionActive": true}'::JSONB ELSE '{}' END;
 END
 $$;
 

@@ -7,21 +7,22 @@
 -- Re-applying is safe: CREATE OR REPLACE only.
 
 -- Finds one of a tenant's dead letters by id, or the newest one with a partition and transaction
--- id. Timer dead letters sort last, because they cannot be replayed.
-CREATE OR REPLACE FUNCTION queen.log_dlq_find_v1(
+-- id. Timer dead letters sort last, because they cannot be replayed. If r_key_id is not NULL, the
+-- payload is an envelope under that key, and a session that lacks the key gets QE002.
+CREATE OR REPLACE FUNCTION queen.log_dlq_find_v2(
     p_id     UUID,
     p_pid    UUID,
     p_txn    TEXT,
-    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+    p_tenant UUID
 )
-RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT)
+RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT, r_key_id TEXT)
 LANGUAGE plpgsql STABLE
 SET plan_cache_mode = force_custom_plan
 SET jit = off
 AS $$
 BEGIN
-    RETURN QUERY
-    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null')
+    SELECT d.id, q.name::TEXT, p.name, d.consumer_group, COALESCE(d.transaction_id, ''), COALESCE(d.payload::TEXT, 'null'), d.key_id
+    INTO r_id, r_queue, r_partition, r_group, r_txn, r_payload, r_key_id
     FROM queen.log_dlq AS d
     JOIN queen.log_partitions AS p ON p.id = d.partition_id
     JOIN queen.queues AS q ON q.id = p.queue_id
@@ -30,7 +31,24 @@ BEGIN
       AND (p_id IS NOT NULL OR d.partition_id = p_pid AND d.transaction_id = p_txn)
     ORDER BY d.consumer_group = '__timer__', d.failed_at DESC, d.id DESC
     LIMIT 1;
+    IF FOUND THEN
+        PERFORM queen.require_key_v1(r_key_id);
+        RETURN NEXT;
+    END IF;
 END
+$$;
+
+-- Is log_dlq_find_v2 for brokers of generation 5, which have no keys.
+CREATE OR REPLACE FUNCTION queen.log_dlq_find_v1(
+    p_id     UUID,
+    p_pid    UUID,
+    p_txn    TEXT,
+    p_tenant UUID DEFAULT '00000000-0000-0000-0000-000000000001'
+)
+RETURNS TABLE (r_id UUID, r_queue TEXT, r_partition TEXT, r_group TEXT, r_txn TEXT, r_payload TEXT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT d.r_id, d.r_queue, d.r_partition, d.r_group, d.r_txn, d.r_payload FROM queen.log_dlq_find_v2(p_id, p_pid, p_txn, p_tenant) AS d
 $$;
 
 -- Appends a dead letter to a partition as a one-message segment and deletes it, creating the
@@ -55,6 +73,7 @@ DECLARE
     v_pid       UUID := queen.log_partition_id_v1(p_tenant, p_queue, p_partition);
     v_partition RECORD;
     v_duplicate BIGINT;
+    v_key_id    TEXT;
     v_result    JSONB;
 BEGIN
     IF NOT EXISTS (
@@ -90,9 +109,12 @@ BEGIN
     IF NOT FOUND THEN
         RAISE EXCEPTION 'QDLQ partition % of queue % vanished', p_partition, p_queue USING ERRCODE = 'serialization_failure';
     END IF;
-    PERFORM FROM queen.log_dlq AS d WHERE d.id = p_id FOR UPDATE;
+    SELECT d.key_id INTO v_key_id FROM queen.log_dlq AS d WHERE d.id = p_id FOR UPDATE;
     IF NOT FOUND THEN
         RETURN jsonb_build_object('result', 'gone');
+    END IF;
+    IF v_key_id IS NOT NULL AND queen.current_key_id_v1() IS NULL AND queen.queue_encrypts_v1(p_tenant, p_queue) THEN
+        RAISE EXCEPTION 'the dead letter and its destination are encrypted, but this broker has no QUEEN_ENCRYPTION_KEY' USING ERRCODE = 'QE002';
     END IF;
     v_result := queen.log_push_lanes_v1(ARRAY[v_pid], ARRAY[1], ARRAY[p_hash], ARRAY[v_partition.last_offset], ARRAY[p_blob],
         NULL, ARRAY[v_pid], ARRAY[v_partition.secs]) -> 0;

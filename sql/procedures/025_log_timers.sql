@@ -46,6 +46,11 @@ CREATE TABLE IF NOT EXISTS queen.log_timers (
 -- many timers due at the same instant, every claim would revisit the dead ones.
 CREATE INDEX IF NOT EXISTS idx_log_timers_visible ON queen.log_timers (shard, visible_at) WITH (deduplicate_items = off);
 
+-- If it is not NULL, a broker has encrypted the payload with this key (invariant encryption-in-sql).
+-- The column encrypted does not show that, because clients may set it too.
+ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS key_id TEXT COLLATE "C";
+CREATE INDEX IF NOT EXISTS idx_log_timers_key ON queen.log_timers (key_id) WHERE key_id IS NOT NULL;
+
 -- Returns the first validation error of an operation, or NULL. The name limits are those of the
 -- log, because the timer will become a message: a queue name over 255 characters could never be
 -- created.
@@ -108,6 +113,8 @@ $$;
 -- Schedules or reschedules one timer, leaving a claimed row alone. It inserts and then updates,
 -- because an upsert would lock a row that a sweeper is about to fire. The sweeper would then skip
 -- it, and the timer would wait until its lease expired.
+--
+-- The broker adds "_sealed": true to an operation whose payload it has encrypted.
 CREATE OR REPLACE FUNCTION queen.log_timer_schedule_v1(p_tenant UUID, p_op JSONB, p_producer_sub TEXT, p_now TIMESTAMPTZ)
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -118,15 +125,19 @@ DECLARE
     v_at        TIMESTAMPTZ := p_now + round((p_op -> 'delayMs')::NUMERIC, 3)::FLOAT8 * INTERVAL '1 millisecond';
     v_payload   BYTEA := decode(p_op ->> 'payload', 'base64');
     v_zstd      BOOLEAN := COALESCE(p_op -> 'payloadZstd' = 'true', FALSE);
-    v_encrypted BOOLEAN := COALESCE(p_op -> 'encrypted' = 'true', FALSE);
+    v_key_id    TEXT := CASE WHEN p_op -> '_sealed' = 'true' THEN queen.current_key_id_v1() END;
+    v_encrypted BOOLEAN := v_key_id IS NOT NULL OR COALESCE(p_op -> 'encrypted' = 'true', FALSE);
     v_partition TEXT := COALESCE(p_op ->> 'partition', 'Default');
     v_status    TEXT;
 BEGIN
+    IF v_key_id IS NULL AND queen.current_key_id_v1() IS NOT NULL AND queen.queue_encrypts_v1(p_tenant, p_op ->> 'queue') THEN
+        PERFORM queen.reject_plaintext_v1();
+    END IF;
     LOOP
         INSERT INTO queen.log_timers AS t (tenant_id, queue, timer_key, "partition", deliver_at, txn, message_id, payload,
-            payload_zstd, encrypted, producer_sub, created_at, updated_at)
+            payload_zstd, encrypted, key_id, producer_sub, created_at, updated_at)
         VALUES (p_tenant, p_op ->> 'queue', p_op ->> 'timerKey', v_partition, v_at, p_op ->> 'txn', v_id, v_payload,
-            v_zstd, v_encrypted, NULLIF(p_producer_sub, ''), p_now, p_now)
+            v_zstd, v_encrypted, v_key_id, NULLIF(p_producer_sub, ''), p_now, p_now)
         ON CONFLICT (tenant_id, queue, timer_key) DO NOTHING;
         IF FOUND THEN
             v_status := 'scheduled';
@@ -134,7 +145,7 @@ BEGIN
         END IF;
         UPDATE queen.log_timers AS t
         SET "partition" = v_partition, deliver_at = v_at, txn = p_op ->> 'txn', message_id = v_id, payload = v_payload,
-            payload_zstd = v_zstd, encrypted = v_encrypted, producer_sub = NULLIF(p_producer_sub, ''),
+            payload_zstd = v_zstd, encrypted = v_encrypted, key_id = v_key_id, producer_sub = NULLIF(p_producer_sub, ''),
             attempts = 0, last_error = NULL, claimed_until = NULL, claim_token = NULL, updated_at = p_now
         WHERE t.tenant_id = p_tenant AND t.queue = p_op ->> 'queue' AND t.timer_key = p_op ->> 'timerKey'
           AND NOT queen.log_timer_claimed_v1(t.claim_token, t.claimed_until, p_now);

@@ -11,9 +11,39 @@
 -- cannot deadlock on them.
 -- Re-applying is safe: CREATE OR REPLACE, and each DROP shares a transaction with its CREATE.
 
+-- Reports whether this session has no key to encrypt with although a queue has encryptionEnabled.
+-- If not, it may fire every timer that is in the clear, without a call of log_timer_fireable_v1.
+CREATE OR REPLACE FUNCTION queen.log_timers_keyless_v1()
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    RETURN queen.current_key_id_v1() IS NULL AND EXISTS (SELECT FROM queen.queues AS q WHERE q.encryption_enabled);
+END
+$$;
+
+-- Reports whether this session has the keys to fire a timer (invariant encryption-in-sql). It needs
+-- the key of an encrypted timer. For a queue with encryptionEnabled it also needs a key to encrypt
+-- with, unless nothing shows that the installation has one.
+CREATE OR REPLACE FUNCTION queen.log_timer_fireable_v1(p_tenant UUID, p_queue TEXT, p_key_id TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF NOT queen.has_key_v1(p_key_id) THEN
+        RETURN FALSE;
+    ELSIF queen.current_key_id_v1() IS NOT NULL OR NOT queen.queue_encrypts_v1(p_tenant, p_queue) THEN
+        RETURN TRUE;
+    END IF;
+    RETURN NOT (SELECT q.encryption_active FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue COLLATE "default")
+        AND NOT EXISTS (SELECT FROM queen.encryption_keys_v1());
+END
+$$;
+
 -- Reports when the next timer in the given shards is due and how many are due now. It costs one
 -- index probe per shard, plus a scan of at most p_cap due rows. lateMs is the age of the earliest
--- due visible_at, so it does not include time spent in backoff.
+-- due visible_at, so it does not include time spent in backoff. Like the claim, it passes over due
+-- timers that this session cannot fire.
 CREATE OR REPLACE FUNCTION queen.log_timers_due_v1(p_shards SMALLINT[], p_now TIMESTAMPTZ DEFAULT NULL, p_cap INT DEFAULT 2000)
 RETURNS JSONB
 LANGUAGE plpgsql STABLE
@@ -26,11 +56,15 @@ DECLARE
     v_cap   INT := greatest(COALESCE(p_cap, 2000), 1);
     v_first TIMESTAMPTZ;
     v_due   INT := 0;
+    v_keyless BOOLEAN := queen.log_timers_keyless_v1();
 BEGIN
     SELECT min(f.visible_at) INTO v_first
     FROM unnest(p_shards) AS s (shard)
     CROSS JOIN LATERAL (
-        SELECT t.visible_at FROM queen.log_timers AS t WHERE t.shard = s.shard ORDER BY t.visible_at LIMIT 1
+        SELECT t.visible_at FROM queen.log_timers AS t
+        WHERE t.shard = s.shard
+          AND (t.visible_at > v_now OR t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
+        ORDER BY t.visible_at LIMIT 1
     ) AS f;
     IF v_first <= v_now THEN
         SELECT count(*) INTO v_due
@@ -38,7 +72,10 @@ BEGIN
             SELECT
             FROM unnest(p_shards) AS s (shard)
             CROSS JOIN LATERAL (
-                SELECT FROM queen.log_timers AS t WHERE t.shard = s.shard AND t.visible_at <= v_now ORDER BY t.visible_at LIMIT v_cap
+                SELECT FROM queen.log_timers AS t
+                WHERE t.shard = s.shard AND t.visible_at <= v_now
+                  AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
+                ORDER BY t.visible_at LIMIT v_cap
             ) AS d
             LIMIT v_cap
         ) AS c;
@@ -74,9 +111,10 @@ $$;
 --
 -- The commit is asynchronous. If a crash loses a claim, firing with its tokens is reported as
 -- stale.
-BEGIN;
-DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
-CREATE OR REPLACE FUNCTION queen.log_timers_claim_v1(
+--
+-- Timers that this session cannot fire are left as they are. r_key_id is the key of an encrypted
+-- payload, and r_encrypts tells the caller that the queue requires it to encrypt the message.
+CREATE OR REPLACE FUNCTION queen.log_timers_claim_v2(
     p_shards     SMALLINT[],
     p_now        TIMESTAMPTZ DEFAULT NULL,
     p_lease_ms   INT DEFAULT 30000,
@@ -96,7 +134,9 @@ RETURNS TABLE (
     r_producer_sub TEXT,
     r_attempts     INT,
     r_late_ms      BIGINT,
-    r_token        TEXT
+    r_token        TEXT,
+    r_key_id       TEXT,
+    r_encrypts     BOOLEAN
 )
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan
@@ -122,6 +162,8 @@ DECLARE
     v_keep       INT;
     v_round      INT := 0;
     v_end        TIMESTAMPTZ := v_now;
+    v_keyless    BOOLEAN := queen.log_timers_keyless_v1();
+    v_has_key    BOOLEAN := queen.current_key_id_v1() IS NOT NULL;
 BEGIN
     IF v_shards = 0 THEN
         RETURN;
@@ -140,6 +182,7 @@ BEGIN
                     SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key
                     FROM queen.log_timers AS t
                     WHERE t.shard = s.shard AND t.visible_at <= v_now
+                      AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
                     ORDER BY t.visible_at
                     OFFSET v_round * v_per_shard
                     LIMIT v_per_shard
@@ -160,6 +203,7 @@ BEGIN
                             SELECT t.ctid, t.visible_at, t.tenant_id, t.queue, t.timer_key
                             FROM queen.log_timers AS t
                             WHERE t.shard = s.shard AND t.visible_at <= v_now
+                              AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
                             ORDER BY t.visible_at
                             LIMIT 1000
                         ) AS w
@@ -178,6 +222,7 @@ BEGIN
             FROM unnest(v_places) AS p (place)
             JOIN queen.log_timers AS t ON t.ctid = p.place
             WHERE t.visible_at <= v_now
+              AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
             LIMIT v_max
             FOR UPDATE OF t SKIP LOCKED
         ) AS c;
@@ -192,6 +237,7 @@ BEGIN
             SELECT t.visible_at
             FROM queen.log_timers AS t
             WHERE t.shard = f.shard AND t.visible_at <= v_now
+              AND (t.key_id IS NULL AND NOT v_keyless OR queen.log_timer_fireable_v1(t.tenant_id, t.queue, t.key_id))
             ORDER BY t.visible_at
             OFFSET (v_round + 1) * v_per_shard
             LIMIT 1
@@ -218,10 +264,32 @@ BEGIN
         RETURNING c.due, t.*
     )
     SELECT k.tenant_id::TEXT, k.queue, k.timer_key, k."partition", k.txn, k.message_id::TEXT, k.payload, k.payload_zstd, k.encrypted,
-           k.producer_sub, k.attempts, greatest(floor(extract(EPOCH FROM v_now - k.deliver_at) * 1000), 0)::BIGINT, k.claim_token::TEXT
+           k.producer_sub, k.attempts, greatest(floor(extract(EPOCH FROM v_now - k.deliver_at) * 1000), 0)::BIGINT, k.claim_token::TEXT,
+           k.key_id, v_has_key AND queen.queue_encrypts_v1(k.tenant_id, k.queue)
     FROM taken AS k
     ORDER BY k.due, k.tenant_id, k.queue, k.timer_key;
 END
+$$;
+
+-- Is log_timers_claim_v2 for sweepers of generation 5, which have no keys.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_timers_claim_v1(SMALLINT[], TIMESTAMPTZ, INT, INT, INT);
+CREATE OR REPLACE FUNCTION queen.log_timers_claim_v1(
+    p_shards     SMALLINT[],
+    p_now        TIMESTAMPTZ DEFAULT NULL,
+    p_lease_ms   INT DEFAULT 30000,
+    p_max_rows   INT DEFAULT 200,
+    p_per_tenant INT DEFAULT NULL
+)
+RETURNS TABLE (
+    r_tenant TEXT, r_queue TEXT, r_timer_key TEXT, r_partition TEXT, r_txn TEXT, r_message_id TEXT, r_payload BYTEA,
+    r_payload_zstd BOOLEAN, r_encrypted BOOLEAN, r_producer_sub TEXT, r_attempts INT, r_late_ms BIGINT, r_token TEXT
+)
+LANGUAGE sql
+AS $$
+    SELECT c.r_tenant, c.r_queue, c.r_timer_key, c.r_partition, c.r_txn, c.r_message_id, c.r_payload,
+           c.r_payload_zstd, c.r_encrypted, c.r_producer_sub, c.r_attempts, c.r_late_ms, c.r_token
+    FROM queen.log_timers_claim_v2(p_shards, p_now, p_lease_ms, p_max_rows, p_per_tenant) AS c
 $$;
 COMMIT;
 
@@ -459,7 +527,9 @@ $$;
 -- Moves timers that have used up their attempts to the dead letters of their partition, with group
 -- __timer__ and offset -1. The partition is created if needed, and locked so that cleanup cannot
 -- delete it before the dead letter is visible. Timers that were rescheduled or are claimed are
--- skipped.
+-- skipped. An entry of p_key_ids that is not empty marks the payload as an envelope under that key.
+BEGIN;
+DROP FUNCTION IF EXISTS queen.log_timers_dlq_v1(UUID[], TEXT[], TEXT[], JSONB[], TEXT[], INT, TIMESTAMPTZ);
 CREATE OR REPLACE FUNCTION queen.log_timers_dlq_v1(
     p_tenants      UUID[],
     p_queues       TEXT[],
@@ -467,7 +537,8 @@ CREATE OR REPLACE FUNCTION queen.log_timers_dlq_v1(
     p_payloads     JSONB[],
     p_errors       TEXT[],
     p_min_attempts INT DEFAULT 5,
-    p_now          TIMESTAMPTZ DEFAULT NULL
+    p_now          TIMESTAMPTZ DEFAULT NULL,
+    p_key_ids      TEXT[] DEFAULT NULL
 )
 RETURNS JSONB
 LANGUAGE plpgsql
@@ -505,6 +576,9 @@ BEGIN
         FOR UPDATE OF t
     ) AS h;
     IF v_rows IS NOT NULL THEN
+        PERFORM queen.reject_plaintext_v1()
+        FROM unnest(v_ords) AS o
+        WHERE COALESCE(p_key_ids[o], '') = '' AND queen.queue_encrypts_v1(p_tenants[o], p_queues[o]);
         v_pids := queen.log_timers_lanes_v1(v_tenants, v_queues, v_parts);
         PERFORM FROM queen.log_partitions AS p WHERE p.id = ANY (v_pids) ORDER BY p.id FOR KEY SHARE;
         GET DIAGNOSTICS v_locked = ROW_COUNT;
@@ -512,8 +586,9 @@ BEGIN
             RAISE EXCEPTION 'QTIMERDLQ a partition vanished' USING ERRCODE = 'serialization_failure';
         END IF;
         INSERT INTO queen.log_dlq
-            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at)
-        SELECT h.pid, '__timer__', -1, t.message_id, t.txn, p_payloads[h.ord], p_errors[h.ord], t.attempts, COALESCE(p_now, now())
+            (partition_id, consumer_group, "offset", message_id, transaction_id, payload, error, retry_count, failed_at, key_id)
+        SELECT h.pid, '__timer__', -1, t.message_id, t.txn, p_payloads[h.ord], p_errors[h.ord], t.attempts, COALESCE(p_now, now()),
+               NULLIF(p_key_ids[h.ord], '')
         FROM unnest(v_rows, v_ords, v_pids) AS h (place, ord, pid)
         JOIN queen.log_timers AS t ON t.ctid = h.place;
         DELETE FROM queen.log_timers AS t WHERE t.ctid = ANY (v_rows);
@@ -521,3 +596,4 @@ BEGIN
     RETURN jsonb_build_object('archived', COALESCE(cardinality(v_rows), 0), 'skipped', v_n - COALESCE(cardinality(v_rows), 0));
 END
 $$;
+COMMIT;

@@ -25,6 +25,7 @@ AS $$
         ('queen.consumer_groups_metadata', 'INSERT UPDATE DELETE'),
         ('queen.consumer_watermarks', 'INSERT UPDATE DELETE'),
         ('queen.log_partitions', 'INSERT UPDATE DELETE'),
+        ('queen.log_segment_keys', 'INSERT UPDATE DELETE'),
         ('queen.log_consumers', 'INSERT UPDATE DELETE'),
         ('queen.log_dlq', 'INSERT UPDATE DELETE'),
         ('queen.log_timers', 'INSERT UPDATE DELETE'),

@@ -82,6 +82,23 @@ BEGIN
 END
 $$;
 
+-- A role that may write segments also needs log_segment_keys (generation 6). This grant keeps the
+-- runtime roles of an upgraded database working if the upgrade does not name them.
+DO $$
+DECLARE
+    v_role TEXT;
+BEGIN
+    FOR v_role IN
+        SELECT r.rolname
+        FROM pg_catalog.pg_class AS c CROSS JOIN aclexplode(c.relacl) AS x JOIN pg_catalog.pg_roles AS r ON r.oid = x.grantee
+        WHERE c.oid = 'queen.log_segments'::regclass AND x.privilege_type = 'INSERT'
+          AND NOT has_table_privilege(r.oid, 'queen.log_segment_keys', 'INSERT')
+    LOOP
+        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON queen.log_segment_keys TO %I', v_role);
+    END LOOP;
+END
+$$;
+
 -- A sequence that was dropped and created again would repeat versions, and a stale
 -- conditional write could then succeed. A sample of the keys shows that without a full scan.
 DO $$

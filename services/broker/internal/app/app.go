@@ -73,6 +73,9 @@ func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error
 }
 
 func (a *App) assemble(ctx context.Context) (err error) {
+	if a.cfg.Postgres.Keys, err = a.cfg.Encryption.Keyring(); err != nil {
+		return err
+	}
 	if a.db, err = boot.Open(ctx, a.cfg.Postgres, a.cfg.Server.BootDBWait, a.tel, a.log); err != nil {
 		return err
 	}
@@ -101,14 +104,14 @@ func (a *App) assemble(ctx context.Context) (err error) {
 // ready reports whether the broker accepts requests. Losing the database does not make it unready,
 // because that would remove all replicas at once, even for requests that need no database. The
 // health route reports that case. A schema that is too new does make it unready, because its
-// responses could be wrong.
+// responses could be wrong. So does a missing encryption key, which another broker may have.
 func (a *App) ready() error {
 	switch a.state.Load() {
 	case serving:
 		if schemaErr := a.schemaErr.Load(); schemaErr != nil {
 			return *schemaErr
 		}
-		return nil
+		return a.engine.keyWatch.Err()
 	case stopping:
 		return errStopping
 	}
@@ -153,6 +156,7 @@ func (a *App) Run(ctx context.Context) error {
 	g.Add(lifecycle.Component{Name: "schema watch", Run: lifecycle.Loop{
 		Name: "schema watch", Interval: schemaWatch, Log: a.log, RunOnce: a.watchSchema,
 	}.Run})
+	g.Add(a.engine.keyWatch.Component())
 	g.Add(lifecycle.Component{Name: "modes", Start: a.engine.modes.Start, Run: a.engine.modes.Run})
 	g.Add(lifecycle.Component{Name: "quotas", Start: a.engine.quotas.Start, Run: a.engine.quotas.Run})
 	g.Add(lifecycle.Component{Name: "tenants", Start: a.engine.acks.Start})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/boot"
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/telemetry"
@@ -56,6 +57,7 @@ type engine struct {
 
 	packer   *segment.Packer
 	reader   *segment.Reader
+	keyWatch *encryption.Watch
 	ids      *mint.Source
 	counters *collector.Counters
 	batches  *dbcall.Recorder
@@ -117,6 +119,9 @@ func (e *engine) buildBasics() (err error) {
 	if e.packer, err = segment.NewPacker(e.cfg.Engine.ZstdLevel); err != nil {
 		return err
 	}
+	if e.keyWatch, err = encryption.NewWatch(e.db.Keys(), e.store, e.meter("encryption"), e.log); err != nil {
+		return err
+	}
 	e.reader, err = segment.NewReader(0)
 	return err
 }
@@ -169,7 +174,7 @@ func (e *engine) buildMesh() (err error) {
 
 func (e *engine) buildCaches() (err error) {
 	cfg := e.cfg
-	e.settings = settings.New(settings.Config{MaxAge: cfg.Engine.SettingsAge()}, e.store)
+	e.settings = settings.New(settings.Config{MaxAge: cfg.Engine.SettingsAge(), Key: e.db.Keys().Current()}, e.store)
 	e.registry = leases.New(leases.Config{Bytes: int64(cfg.Acks.RegistryMB) << 20, LeasesOnly: !cfg.Acks.Registry})
 	if e.partitions, err = partitions.NewMemo(partitions.SizeDefault); err != nil {
 		return err
@@ -208,7 +213,7 @@ func (e *engine) buildPops() (err error) {
 		InitialInterval: flow.InitialInterval, BackoffThreshold: flow.Threshold, BackoffMultiplier: flow.Multiplier, MaxInterval: flow.MaxInterval,
 		PendingGate: flow.PendingGate, MaxParked: flow.MaxParked, SegmentCache: cmp.Or(int64(flow.SegmentCacheMB)<<20, -1),
 	}, pop.Deps{
-		Store: e.store, Reader: e.reader, Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
+		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Admission: e.gate, Hub: e.hub, Fusion: fuser, Batches: e.batches,
 		Partitions: e.partitions, Settings: e.settings, HotList: e.hot, Registry: e.registry,
 		Replies: pop.NewBufferPool(budget.New(cfg.ResponseBytes())), Decoding: budget.New(cfg.SegmentBytes()),
 		IDs: e.ids, Counters: e.counters, Suspended: e.modes.PopMaintenance, Meter: e.meter("pop"), Logger: e.log,
@@ -229,7 +234,7 @@ func (e *engine) buildAnnouncer() (err error) {
 	if e.hot != nil {
 		hot = e.hot
 	}
-	caches := []announce.QueueCache{e.settings}
+	caches := []announce.QueueCache{e.settings, e.keyWatch}
 	if e.dedup != nil {
 		caches = append(caches, e.dedup)
 	}
@@ -286,16 +291,18 @@ func (e *engine) buildWriters() (err error) {
 		return err
 	}
 	edge := timers.NewEdge(timers.Config{MaxPayloadBytes: cfg.Timers.MaxPayloadBytes, MaxOps: cfg.Timers.MaxOps}, e.quotas, mint.NewSource())
-	e.timers, err = timers.New(timers.Deps{Store: e.keysStore, Edge: edge, Quota: e.quotas, Announcer: e.announcer, Meter: e.meter("timers")})
+	e.timers, err = timers.New(timers.Deps{
+		Store: e.keysStore, Edge: edge, Settings: e.settings, Quota: e.quotas, Announcer: e.announcer, Meter: e.meter("timers"),
+	})
 	if err != nil {
 		return err
 	}
 	e.replayer = deadletter.NewReplayer(cfg.Engine.PushDeadline, deadletter.ReplayDeps{
-		Store: e.store, Packer: e.packer, IDs: e.ids, Announcer: e.announcer, Counters: e.counters,
+		Store: e.store, Packer: e.packer, Settings: e.settings, IDs: e.ids, Announcer: e.announcer, Counters: e.counters,
 	})
 	// Keys and timers in a transaction count against the same quotas, but use the main pool.
 	e.transactions, err = transact.New(transact.Config{KV: kvLimits(cfg)}, transact.Deps{
-		Store: e.store, Packer: e.packer, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
+		Store: e.store, Packer: e.packer, Settings: e.settings, DeadLetters: filer, Late: late, Admission: e.gate, Announcer: e.announcer,
 		Registry: e.registry, Dedup: e.dedup, Partitions: e.partitions, Quota: e.quotas, Timers: edge, CountKVOps: e.keys.CountTransactionOps,
 		IDs: e.ids, Counters: e.counters, Meter: e.meter("transact"), Logger: e.log,
 	})
@@ -305,7 +312,9 @@ func (e *engine) buildWriters() (err error) {
 // buildReports builds what operators read: messages, stored metrics and scraped metrics.
 func (e *engine) buildReports() (err error) {
 	cfg := e.cfg
-	e.browser = browse.New(browse.Config{PreviewBytes: cfg.Browse.PreviewBytes}, browse.Deps{Store: e.store, Reader: e.reader, Logger: e.log})
+	e.browser = browse.New(browse.Config{PreviewBytes: cfg.Browse.PreviewBytes}, browse.Deps{
+		Store: e.store, Reader: e.reader, Keys: e.db.Keys(), Logger: e.log,
+	})
 	e.collector, err = collector.New(cfg.Metrics, collector.Deps{
 		Store: e.store, Pool: e.db.Stat, Counters: e.counters, Meter: e.meter("collector"), Log: e.log,
 		Replica: store.Replica{Service: "broker", Host: cfg.Server.ServerID, Port: cfg.Server.Port, PID: os.Getpid()},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/collector"
 	env "github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
@@ -44,7 +45,7 @@ type Config struct {
 	Mesh       hints.Config
 	Security   auth.Config
 	TLS        TLS
-	Encryption Encryption
+	Encryption encryption.Config
 	Logging    logging.Config
 	Rates      Rates
 	Telemetry  telemetry.Settings
@@ -277,9 +278,6 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 
 func (c *Config) warn(ctx context.Context, log *slog.Logger) {
 	c.Mesh.WarnOpen(ctx, log)
-	if c.Encryption.Key != "" {
-		log.WarnContext(ctx, "this version does not encrypt payloads", slog.String(logging.KeyVariable, "QUEEN_ENCRYPTION_KEY"))
-	}
 	if c.KV.MaxReadBytes < kvReadBytes {
 		log.WarnContext(ctx, "the bytes that a call may read are fixed in the database, at 4194304", slog.String(logging.KeyVariable, "QUEEN_KV_MAX_READ_BYTES"))
 	}

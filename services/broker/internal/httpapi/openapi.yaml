@@ -2742,7 +2742,7 @@ components:
       required: [error]
       properties:
         error: {type: string, minLength: 1}
-        code: {type: string, description: A machine-readable code., examples: [segment_corrupt]}
+        code: {type: string, description: A machine-readable code., examples: [segment_corrupt, encryption_key_missing]}
         detail: {type: string, description: A human-readable cause.}
     Forbidden:
       type: object
@@ -3078,7 +3078,7 @@ components:
         deadLetterQueue: {type: [boolean, "null"], default: true, description: "Keeps a message as a dead letter after its last retry."}
         dlqAfterMaxRetries: {type: [boolean, "null"], default: true, description: "Has the same effect as deadLetterQueue; either one is enough."}
         retentionEnabled: {type: [boolean, "null"], default: false, description: "Enables retentionSeconds and completedRetentionSeconds."}
-        encryptionEnabled: {type: [boolean, "null"], default: false, description: "Stored, but payloads are not encrypted."}
+        encryptionEnabled: {type: [boolean, "null"], default: false, description: "Payloads are encrypted before they are stored, if the broker has a key."}
         namespace: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by namespace."}
         task: {type: [string, "null"], maxLength: 255, default: "", description: "Label for pops by task."}
     QueueOptions:
@@ -3116,6 +3116,7 @@ components:
       required: [configured, queueId, partitionId, queue, namespace, task, storage, options]
       properties:
         configured: {const: true}
+        encryptionActive: {const: true, description: Present if the queue has `encryptionEnabled` and this broker has a key.}
         queueId: {type: string, format: uuid}
         partitionId: {type: "null"}
         queue: {type: string}
@@ -3549,7 +3550,7 @@ components:
             task: {type: string}
             priority: {type: integer}
             createdAt: {type: string, format: date-time}
-            encryptionActive: {type: boolean, description: Payloads are being encrypted.}
+            encryptionActive: {type: boolean, description: The queue has `encryptionEnabled` and this broker has a key.}
             config:
               type: object
               required: [leaseTime, retryLimit, retryDelay, ttl, maxQueueSize, deadLetterQueue]
@@ -4153,7 +4154,7 @@ components:
         traceId: {type: [string, "null"], format: uuid}
         producerSub: {type: [string, "null"]}
         payloadAvailable: {type: boolean}
-        error: {const: segment_corrupt, description: The segment of the message is damaged.}
+        error: {enum: [segment_corrupt, encryption_key_missing], description: The segment of the message is damaged or this broker lacks its key.}
         isEncrypted: {type: boolean}
         segment:
           type: object
@@ -4274,6 +4275,8 @@ components:
         partition: {type: string}
         consumerGroup: {type: string}
         errorMessage: {type: [string, "null"]}
+        isEncrypted: {const: true, description: Present if the payload is stored encrypted.}
+        error: {type: string, description: Why an encrypted payload could not be decrypted. `data` is then null.}
         retryCount: {type: integer}
         data: {$ref: '#/components/schemas/AnyJSON'}
         producerSub: {type: "null"}
@@ -4407,7 +4410,7 @@ components:
         txn: {type: [string, "null"], description: Transaction id of the message.}
         payload: {type: string, contentEncoding: base64, description: The message as JSON.}
         payloadZstd: {type: boolean, default: false, description: The payload is compressed with zstd.}
-        encrypted: {type: boolean, default: false}
+        encrypted: {type: boolean, default: false, description: The client has encrypted the payload itself. A queue that encrypts rejects this with `timers_encrypted_conflict`.}
     TimerStatus:
       type: string
       enum: [scheduled, rescheduled, cancelled, absent, too_late]

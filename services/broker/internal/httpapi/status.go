@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -52,6 +53,7 @@ func classify(err error) failure {
 	if errors.As(err, &rejection) {
 		code = rejection.Code
 	}
+	noKey, lacksKey := store.MissingKey(err)
 	switchedOff := code == quota.CodeKVDisabled || code == quota.CodeTimersDisabled
 	switch {
 	case errors.As(err, &denied) && denied.Kind == auth.Unauthenticated:
@@ -118,8 +120,12 @@ func classify(err error) failure {
 		return failure{status: http.StatusInternalServerError}
 	case errors.Is(err, pgdb.ErrPool), errors.Is(err, pop.ErrPool):
 		return failure{status: http.StatusServiceUnavailable, text: errtext.Pool, detail: errtext.Detail(err)}
+	case lacksKey:
+		return failure{status: http.StatusServiceUnavailable, text: noKey, code: wire.CodeKeyMissing}
 	case errors.As(err, &damaged):
 		return failure{status: http.StatusInternalServerError, text: pop.ErrFailed.Error(), code: wire.CodeSegmentCorrupt, detail: damaged.Error()}
+	case errors.Is(err, envelope.ErrUnknownKey):
+		return failure{status: http.StatusServiceUnavailable, text: err.Error(), code: wire.CodeKeyMissing}
 	case errors.Is(err, browse.ErrDecode):
 		return failure{status: http.StatusInternalServerError, text: browse.ErrDecode.Error(), code: wire.CodeSegmentCorrupt}
 	case errors.Is(err, pop.ErrFailed):

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/lifecycle"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
@@ -23,15 +24,20 @@ const component = "sweeper"
 // App is one sweeper.
 type App struct {
 	*worker.Worker
-	cfg     *config.Config
-	log     *slog.Logger
-	sweeper *timers.Sweeper
-	mesh    *mesh.Mesh
-	fired   *atomic.Int64 // timers whose messages are stored
+	cfg      *config.Config
+	log      *slog.Logger
+	sweeper  *timers.Sweeper
+	mesh     *mesh.Mesh
+	keyWatch *encryption.Watch
+	fired    *atomic.Int64 // timers whose messages are stored
 }
 
 // New assembles a sweeper. It does not connect to the database or listen yet.
 func New(ctx context.Context, cfg *config.Config, log *slog.Logger) (*App, error) {
+	var err error
+	if cfg.Postgres.Keys, err = cfg.Encryption.Keyring(); err != nil {
+		return nil, err
+	}
 	w, err := worker.New(ctx, worker.Config{
 		Service: component, Process: cfg.Process, Ops: cfg.Ops, Postgres: cfg.Postgres, Metrics: cfg.Metrics, Rates: cfg.Rates,
 	}, log)
@@ -50,6 +56,10 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	if err != nil {
 		return nil, fmt.Errorf("build the packer: %w", err)
 	}
+	keyWatch, err := encryption.NewWatch(cfg.Postgres.Keys, w.Store(), w.Meter("encryption"), log)
+	if err != nil {
+		return nil, err
+	}
 	hints := timers.NewHints()
 	peers, err := mesh.New(cfg.Mesh, mesh.Deps{
 		ServerID: cfg.Process.ServerID, Installation: w.Store().Installation, Sweeper: hints,
@@ -60,7 +70,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 	}
 	fired := new(atomic.Int64)
 	sweeper, err := timers.New(cfg.Sweeper.Cycle, timers.Deps{
-		Store: w.Store(), Packer: packer, Hints: hints,
+		Store: w.Store(), Packer: packer, Keys: cfg.Postgres.Keys, Hints: hints,
 		Announce: func(tenant uuid.UUID, queue, partition string, count int) {
 			fired.Add(int64(count))
 			peers.Pushed(tenant, queue, partition, count)
@@ -71,7 +81,7 @@ func assemble(w *worker.Worker, cfg *config.Config, log *slog.Logger) (*App, err
 		return nil, fmt.Errorf("build the sweeper: %w", err)
 	}
 	w.Tell(sweeper.Rates)
-	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mesh: peers, fired: fired}, nil
+	return &App{Worker: w, cfg: cfg, log: log, sweeper: sweeper, mesh: peers, keyWatch: keyWatch, fired: fired}, nil
 }
 
 // Run runs the sweeper until ctx ends. A disabled sweeper stays up but does no work.
@@ -82,5 +92,5 @@ func (a *App) Run(ctx context.Context) error {
 		return a.Worker.Run(ctx)
 	}
 	// The mesh stops after the loop, so that the last fires are still announced.
-	return a.Worker.Run(ctx, a.mesh.Component(), lifecycle.Component{Name: component, Run: a.sweeper.Run})
+	return a.Worker.Run(ctx, a.keyWatch.Component(), a.mesh.Component(), lifecycle.Component{Name: component, Run: a.sweeper.Run})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/queenmq/queen/pkg/collector"
 	env "github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/encryption"
 	"github.com/queenmq/queen/pkg/hints"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/opsserver"
@@ -27,13 +28,14 @@ type Config struct {
 	Ops opsserver.Config `defaults:"QUEEN_OPS_ADDR=:6642"`
 	// Probes and claims, key maintenance, the switches and the metrics use one connection each. The
 	// rest of the pool is for fires.
-	Postgres  pgdb.Config `defaults:"DB_POOL_SIZE=8"`
-	Sweeper   Sweeper
-	Mesh      hints.Config
-	Metrics   collector.Config
-	Logging   logging.Config
-	Rates     rates.Config
-	Telemetry telemetry.Settings
+	Postgres   pgdb.Config `defaults:"DB_POOL_SIZE=8"`
+	Sweeper    Sweeper
+	Encryption encryption.Config
+	Mesh       hints.Config
+	Metrics    collector.Config
+	Logging    logging.Config
+	Rates      rates.Config
+	Telemetry  telemetry.Settings
 
 	floors env.Floors
 }
@@ -93,6 +95,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "operations", &c.Ops)
 	env.Show(ctx, log, "postgres", &c.Postgres, c.Postgres.TrustAttrs()...)
 	env.Show(ctx, log, "sweeper", &c.Sweeper)
+	env.Show(ctx, log, "encryption", &c.Encryption)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "logging", &c.Logging)

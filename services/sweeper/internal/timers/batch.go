@@ -1,6 +1,7 @@
 package timers
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 )
@@ -85,6 +87,7 @@ type packFailure struct {
 type batchBuilder struct {
 	packer  *segment.Packer
 	reader  *segment.Reader
+	keys    *envelope.Keyring
 	limit   int64 // maximum frame bytes per batch
 	timeout time.Duration
 	seed    maphash.Seed
@@ -125,7 +128,7 @@ func (l *batchBuilder) build(timers []*claimedTimer) (batches []fireBatch, unpac
 			batches, unpackable = l.seal(c, batches, unpackable)
 			c = newOpenBatch()
 		}
-		c.add(h, f)
+		c.add(h, f, l.key(h))
 	}
 	batches, unpackable = l.seal(c, batches, unpackable)
 	return batches, unpackable, left
@@ -138,17 +141,31 @@ func (l *batchBuilder) frame(h *claimedTimer) (segment.Frame, error) {
 		return segment.Frame{}, err
 	}
 	return segment.Frame{
-		MessageID: h.MessageID, TransactionID: h.Txn, ProducerSub: h.ProducerSub, Encrypted: h.Encrypted, Payload: store.AsJSON(payload),
+		MessageID: h.MessageID, TransactionID: h.Txn, ProducerSub: h.ProducerSub, Payload: store.AsJSON(payload),
+		Encrypted: h.Encrypted && h.KeyID == "", // the client's own flag
 	}, nil
 }
 
-// payload returns the timer's payload, decompressed if necessary.
-func (l *batchBuilder) payload(h *claimedTimer) ([]byte, error) {
-	if !h.PayloadZstd {
-		return h.Payload, nil
+// key returns the key that a timer's message or dead letter is encrypted with, or nil. A timer
+// that was stored encrypted stays so, even if its queue was deleted or changed since.
+func (l *batchBuilder) key(h *claimedTimer) *envelope.Key {
+	if h.Encrypts || h.KeyID != "" {
+		return l.keys.Current()
 	}
-	payload, err := l.reader.Expand(h.Payload)
-	if err != nil {
+	return nil
+}
+
+// payload returns the timer's payload, decrypted and decompressed if necessary.
+func (l *batchBuilder) payload(h *claimedTimer) (payload []byte, err error) {
+	if payload = h.Payload; h.KeyID != "" {
+		if payload, err = l.keys.Open(nil, payload); err != nil {
+			return nil, fmt.Errorf("decrypt the payload: %w", err)
+		}
+	}
+	if !h.PayloadZstd {
+		return payload, nil
+	}
+	if payload, err = l.reader.Expand(payload); err != nil {
 		return nil, fmt.Errorf("decompress the payload: %w", err)
 	}
 	return payload, nil
@@ -170,7 +187,7 @@ type partitionTimers struct {
 
 func newOpenBatch() *openBatch { return &openBatch{at: map[segment.Destination]*partitionTimers{}} }
 
-func (c *openBatch) add(h *claimedTimer, f segment.Frame) {
+func (c *openBatch) add(h *claimedTimer, f segment.Frame, key *envelope.Key) {
 	where := partitionOf(h)
 	l, ok := c.at[where]
 	if !ok {
@@ -178,6 +195,7 @@ func (c *openBatch) add(h *claimedTimer, f segment.Frame) {
 		c.at[where] = l
 		c.partitions = append(c.partitions, l)
 	}
+	l.to.Key = cmp.Or(l.to.Key, key) // a segment is encrypted as a whole
 	l.timers, l.frames = append(l.timers, h), append(l.frames, f)
 	c.bytes += int64(f.Size())
 }

@@ -122,7 +122,7 @@ func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhauste
 		byKey[h.TimerKey] = h
 	}
 	for _, e := range exhausted {
-		deadLetter := store.TimerLetter{TimerKey: e.TimerKey, Payload: d.deadLetterPayload(byKey[e.TimerKey]), Error: cause.Error()}
+		deadLetter := d.deadLetterOf(byKey[e.TimerKey], cause)
 		archived, _, err := d.db.TimersDeadLetter(ctx, []store.TimerLetter{deadLetter}, d.cfg.MaxAttempts)
 		if err != nil {
 			d.logFailure(ctx, "timer could not be dead-lettered and will be tried again", []*claimedTimer{byKey[e.TimerKey]}, err)
@@ -143,14 +143,22 @@ func (d *drain) deadLetter(ctx context.Context, timers []*claimedTimer, exhauste
 	}
 }
 
-// deadLetterPayload returns the decompressed payload of a timer, or the stored bytes if they cannot
-// be decompressed.
-func (d *drain) deadLetterPayload(h *claimedTimer) []byte {
+// deadLetterOf returns a dead letter with the decompressed payload of a timer, or with the stored
+// bytes if they cannot be decompressed. It is encrypted if the message would have been.
+func (d *drain) deadLetterOf(h *claimedTimer, cause error) store.TimerLetter {
+	l := store.TimerLetter{TimerKey: h.TimerKey, Payload: h.Payload, KeyID: h.KeyID, Error: cause.Error()}
 	payload, err := d.builder.payload(h)
-	if err != nil {
-		return h.Payload
+	key := d.builder.key(h)
+	if h.KeyID != "" && (err != nil || key == nil) {
+		return l // the stored envelope
 	}
-	return payload
+	if err == nil {
+		l.Payload = payload
+	}
+	if key != nil {
+		l.Payload, l.KeyID = key.Seal(nil, l.Payload), key.ID()
+	}
+	return l
 }
 
 func (d *drain) claimFailed(ctx context.Context, err error) {

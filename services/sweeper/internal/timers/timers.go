@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -31,6 +32,7 @@ const (
 type Deps struct {
 	Store  *store.Store
 	Packer *segment.Packer
+	Keys   *envelope.Keyring // those that the sessions of Store declare; may be nil
 	Hints  *Hints
 	// Announce is called for each partition after its messages are committed. It must not block and
 	// must be safe for concurrent use.
@@ -84,9 +86,12 @@ func newSweeper(cfg Config, deps Deps, db database) (*Sweeper, error) {
 	}
 	s := &Sweeper{
 		cfg: cfg, db: newAdmission(db, cfg.Parallelism), announce: deps.Announce, log: deps.Log, metrics: m,
-		builder: &batchBuilder{packer: deps.Packer, reader: reader, limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed()},
-		tracer:  deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
-		hints:   deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
+		builder: &batchBuilder{
+			packer: deps.Packer, reader: reader, keys: deps.Keys,
+			limit: cfg.MaxFireBytes, timeout: min(PackTimeout, cfg.Lease/4), seed: maphash.MakeSeed(),
+		},
+		tracer: deps.Tracers.Tracer("github.com/queenmq/queen/services/sweeper/internal/timers"),
+		hints:  deps.Hints, first: rand.IntN(store.SweepShards), logLimits: map[string]*logging.Quiet{},
 	}
 	s.way = giveway.New(yieldConfig, s.db.OthersAtWork)
 	s.switches = &switches{

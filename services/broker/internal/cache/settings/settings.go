@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/store"
 )
 
@@ -34,6 +35,7 @@ type Store interface {
 type Config struct {
 	MaxAge time.Duration
 	Now    func() time.Time
+	Key    *envelope.Key // the key for queues with encryptionEnabled; nil if the broker has none
 }
 
 // Queue is the options of a queue at one time. They are zero if the queue did not exist.

@@ -3,12 +3,14 @@ package browse
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -25,11 +27,17 @@ type found struct {
 }
 
 // Message returns the newest message in a partition with the given transaction id, including its
-// whole payload. The error is ErrNotFound, ErrDecode or a database error.
+// whole payload. The error is ErrNotFound, ErrDecode, envelope.ErrUnknownKey or a database error.
 func (s *Service) Message(ctx context.Context, tenant, partition uuid.UUID, txn string) ([]byte, error) {
 	m, err := s.find(ctx, tenant, partition, txn)
 	if err != nil {
 		return nil, err
+	}
+	if err := m.frame.Open(s.Keys, new([]byte)); errors.Is(err, envelope.ErrUnknownKey) {
+		return nil, err
+	} else if err != nil {
+		s.unreadable(ctx, partition, m.offset, err)
+		return nil, ErrDecode
 	}
 	state, err := s.Store.MessageState(ctx, tenant, partition, m.offset)
 	if err != nil {

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -45,7 +47,7 @@ type message struct {
 	LeaseExpiresAt   *string         `json:"leaseExpiresAt"`
 	Data             json.RawMessage `json:"data"`
 	Payload          json.RawMessage `json:"payload"`
-	// Error is set if the message has no contents because its segment is damaged.
+	// Error is set if the message has no contents because its segment is damaged or its key is missing.
 	Error string `json:"error,omitempty"`
 	// PayloadBytes and PayloadPreview give the length and the start of a payload that is too long
 	// to show.
@@ -110,17 +112,26 @@ func (s *Service) fill(ctx context.Context, key store.SegmentKey, blob []byte, m
 		}
 		last = max(last, i)
 	}
+	var opened []byte
 	err := s.Reader.Unpack(blob, first, last-first+1, func(i int, f segment.Frame) error {
 		if m := members[i]; m != nil {
+			m.IsEncrypted = f.Encrypted
+			if err := f.Open(s.Keys, &opened); err != nil {
+				return err
+			}
 			s.copyFrame(m, &f)
 		}
 		return nil
 	})
 	if err != nil {
 		s.unreadable(ctx, key.PartitionID, key.Base, err)
+		code := wire.CodeSegmentCorrupt
+		if errors.Is(err, envelope.ErrUnknownKey) {
+			code = wire.CodeKeyMissing
+		}
 		for _, m := range members {
 			if !m.PayloadAvailable {
-				m.Error = wire.CodeSegmentCorrupt
+				m.Error = code
 			}
 		}
 	}
@@ -135,7 +146,7 @@ func (s *Service) copyFrame(m *message, f *segment.Frame) {
 		m.TraceID = &copied
 	}
 	m.ProducerSub = orNil(strings.Clone(f.ProducerSub))
-	m.IsEncrypted, m.PayloadAvailable = f.Encrypted, true
+	m.PayloadAvailable = true
 	if len(f.Payload) > s.cfg.PreviewBytes {
 		m.PayloadBytes = len(f.Payload)
 		m.PayloadPreview = strings.ToValidUTF8(string(f.Payload[:s.cfg.PreviewBytes]), "")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 )
@@ -60,6 +61,7 @@ const (
 type Deps struct {
 	Store  Store
 	Reader *segment.Reader
+	Keys   *envelope.Keyring // nil if the broker has no encryption keys
 	Logger *slog.Logger
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
@@ -81,6 +82,10 @@ func (f *Filer) read(ctx context.Context, deadline time.Time, p Poison) (store.D
 		return store.DeadLetter{}, Rejected, nil // retention has already deleted it
 	}
 	frame, err := f.reader.Frame(seg.Blob, int(p.Offset-seg.Base))
+	var keyID string
+	if err == nil && frame.Sealed { // the envelope is copied as it is, which needs no key
+		keyID, err = envelope.KeyID(frame.Payload)
+	}
 	if err != nil {
 		f.logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyPartitionID, p.PartitionID.String()),
 			slog.Int64(logging.KeyOffset, p.Offset), logging.Err(err))
@@ -88,7 +93,7 @@ func (f *Filer) read(ctx context.Context, deadline time.Time, p Poison) (store.D
 	}
 	return store.DeadLetter{
 		PartitionID: p.PartitionID, Group: p.Group, Worker: p.Worker, Offset: p.Offset,
-		MessageID: frame.MessageID, TransactionID: frame.TransactionID, Payload: frame.Payload,
+		MessageID: frame.MessageID, TransactionID: frame.TransactionID, Payload: frame.Payload, KeyID: keyID,
 		Error: storable(cmp.Or(p.Reason, DefaultReason)),
 	}, "", nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/queenmq/queen/pkg/collector"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/mint"
 )
@@ -35,6 +36,7 @@ type Announcer interface {
 type ReplayDeps struct {
 	Store     ReplayStore
 	Packer    *segment.Packer
+	Settings  *settings.Cache // nil disables encryption
 	IDs       *mint.Source
 	Announcer Announcer
 	Counters  *collector.Counters // nil disables counting
@@ -76,20 +78,21 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 		return Moved{}, err
 	}
 	txn := ReplayPrefix + m.Letter.ID.String()
-	packed, err := s.Packer.Build(segment.Destination{Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition}, []segment.Frame{{
-		MessageID: id, TransactionID: txn, ProducerSub: m.ProducerSub, Payload: m.Letter.Payload,
-	}})
-	if err != nil {
-		return Moved{}, err
-	}
+	frames := []segment.Frame{{MessageID: id, TransactionID: txn, ProducerSub: m.ProducerSub, Payload: m.Letter.Payload}}
 	var out store.Replayed
+	var packErr error
 	err = dbcall.Retry(ctx, time.Now().Add(s.deadline), func(ctx context.Context) (err error) {
+		to := segment.Destination{Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition, Key: s.Settings.Key(ctx, m.Tenant, m.Queue, true)}
+		var packed segment.Packed
+		if packed, packErr = s.Packer.Build(to, frames); packErr != nil {
+			return nil // a retry would not help
+		}
 		out, err = s.Store.DLQReplay(ctx, store.Replay{
 			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed.Hashes, Blob: packed.Blob,
 		})
 		return err
 	})
-	if err != nil {
+	if err = cmp.Or(err, packErr); err != nil {
 		return Moved{}, err
 	}
 	if out.Result != store.ReplayMoved {

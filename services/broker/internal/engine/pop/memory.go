@@ -172,7 +172,7 @@ func (p *poll) renderWithinBudget(ctx context.Context, claimed []store.Popped) e
 	}
 	m := &p.memory
 	seen := sizes{message: m.expected.message, segments: m.expected.segments}
-	if need, sent := segmentMemory(claimed); sent {
+	if need, sent := segmentMemory(claimed, len(p.Keys.IDs()) > 0); sent {
 		// Large segments are forgotten slowly: a queue may have small ones in between.
 		seen.segments = max(need, seen.segments-seen.segments/8)
 		if err := p.awaitDecoding(ctx, need); err != nil {
@@ -208,8 +208,9 @@ func (p *poll) awaitDecoding(ctx context.Context, need int64) error {
 }
 
 // segmentMemory returns the memory for the largest segment of a claim: two copies of its blob (one
-// in the driver) and its frames. sent is false if all segments were cached.
-func segmentMemory(claimed []store.Popped) (need int64, sent bool) {
+// in the driver) and its frames. A broker that decrypts also needs room for one payload. sent is
+// false if all segments were cached.
+func segmentMemory(claimed []store.Popped, decrypts bool) (need int64, sent bool) {
 	for i := range claimed {
 		for j := range claimed[i].Segments {
 			blob := claimed[i].Segments[j].Blob
@@ -217,7 +218,11 @@ func segmentMemory(claimed []store.Popped) (need int64, sent bool) {
 				continue
 			}
 			decoded, _, _ := segment.DecodedSize(blob) // 0 for a damaged one, which rendering reports
-			need = max(need, 2*int64(len(blob))+int64(min(cmp.Or(decoded, uint64(len(blob))), segment.MaxDecodedBytes)))
+			frames := int64(min(cmp.Or(decoded, uint64(len(blob))), segment.MaxDecodedBytes))
+			if decrypts {
+				frames += frames * 3 / 4 / int64(max(claimed[i].Segments[j].Count, 1))
+			}
+			need = max(need, 2*int64(len(blob))+frames)
 			sent = true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/logging"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
@@ -38,12 +39,17 @@ type rendering struct {
 	base    int64  // offset of the first message in the current segment
 	count   int    // messages written
 	hash    bool
+	keys    *envelope.Keyring
+	opened  []byte // the current payload, if it was encrypted
 }
 
 // write renders one frame. Its payload is checked although pushes check theirs: timers
 // of generation 5 and replayed dead letters can store bytes that are not JSON, and one
 // such payload would make the whole response unparsable after every lease.
 func (r *rendering) write(index int, f segment.Frame) error {
+	if err := f.Open(r.keys, &r.opened); err != nil {
+		return err
+	}
 	m := &r.message
 	m.ID, m.TransactionID, m.ProducerSub, m.Data = f.MessageID, f.TransactionID, f.ProducerSub, store.AsJSON(f.Payload)
 	m.Offset, m.HasOffset, m.TraceID, m.HasTrace = r.base+int64(index), true, f.TraceID, f.HasTrace
@@ -57,7 +63,10 @@ func (r *rendering) write(index int, f segment.Frame) error {
 
 // reset drops the references to the previous response.
 func (r *rendering) reset() {
-	*r = rendering{tail: r.tail[:0], hashes: r.hashes[:0]}
+	*r = rendering{tail: r.tail[:0], hashes: r.hashes[:0], opened: r.opened[:0]}
+	if cap(r.opened) > maxScratch {
+		r.opened = nil
+	}
 	if cap(r.hashes) > maxScratch {
 		r.hashes = nil
 	}
@@ -81,7 +90,7 @@ func (p *poll) render(ctx context.Context, claimed []store.Popped) error {
 		r.reset()
 		p.scratch.Put(r)
 	}()
-	r.hash = p.Registry != nil && !p.req.Query.AutoAck
+	r.hash, r.keys = p.Registry != nil && !p.req.Query.AutoAck, p.Keys
 	r.dst = p.Replies.Get(room)
 	var damaged []wire.PopDamage
 	var failure error
@@ -149,7 +158,8 @@ func (p *poll) renderPartition(ctx context.Context, r *rendering, h *wire.PopHea
 			p.Logger.ErrorContext(ctx, "segment not readable", slog.String(logging.KeyTenant, p.req.Tenant.String()), slog.String(logging.KeyQueue, p.req.Queue),
 				slog.String(logging.KeyPartition, c.Partition), slog.String(logging.KeyPartitionID, tail.PartitionID),
 				slog.Int64(logging.KeyOffset, s.Base+int64(s.Start)), logging.Err(err))
-			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) {
+			// The claim has checked the segment's key, so an envelope that names another one is damaged.
+			if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrTooLarge) || errors.Is(err, envelope.ErrUnknownKey) {
 				return &DamagedError{wire.PopDamage{Partition: c.Partition, PartitionID: tail.PartitionID, Offset: s.Base + int64(s.Start)}, err}
 			}
 			return fmt.Errorf("%w: %w", ErrFailed, err)

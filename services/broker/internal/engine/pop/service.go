@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/queenmq/queen/pkg/collector"
+	"github.com/queenmq/queen/pkg/envelope"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -85,6 +86,7 @@ type Store interface {
 type Deps struct {
 	Store      Store
 	Reader     *segment.Reader
+	Keys       *envelope.Keyring // nil if the broker has no encryption keys
 	Admission  *admission.Gate
 	Hub        *wake.Hub
 	Partitions *partitions.Memo

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -64,6 +65,7 @@ type Prepared struct {
 	Soonest time.Duration
 
 	kinds        []Kind
+	schedules    []schedule
 	payloadBytes int64
 }
 
@@ -86,6 +88,7 @@ func (e *Edge) Prepare(tenant uuid.UUID, ops json.RawMessage, inTransaction bool
 	if p.Schedules == 0 {
 		return p, nil
 	}
+	p.schedules = slices.Clone(s.schedules)
 	var err error
 	if p.Ops, err = s.stamp(e.ids); err != nil {
 		return Prepared{}, fmt.Errorf("schedule timers: %w", err)

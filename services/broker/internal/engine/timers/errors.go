@@ -24,16 +24,17 @@ const (
 
 // Reasons for rejecting a request. The procedure adds its own, which start with QTIMER.
 const (
-	ReasonBadBody          = "timers_bad_body"
-	ReasonBadOp            = "timers_bad_op"
-	ReasonTooManyOps       = "timers_too_many_ops"
-	ReasonServerOwned      = "timers_server_owned_field"
-	ReasonQueueRequired    = "timers_queue_required"
-	ReasonDelayRequired    = "timers_delay_required"
-	ReasonPayloadRequired  = "timers_payload_required"
-	ReasonPayloadNotBase64 = "timers_payload_not_base64"
-	ReasonPayloadTooLarge  = "timers_payload_too_large"
-	ReasonHorizon          = "timers_horizon"
+	ReasonBadBody           = "timers_bad_body"
+	ReasonBadOp             = "timers_bad_op"
+	ReasonTooManyOps        = "timers_too_many_ops"
+	ReasonServerOwned       = "timers_server_owned_field"
+	ReasonQueueRequired     = "timers_queue_required"
+	ReasonDelayRequired     = "timers_delay_required"
+	ReasonPayloadRequired   = "timers_payload_required"
+	ReasonPayloadNotBase64  = "timers_payload_not_base64"
+	ReasonPayloadTooLarge   = "timers_payload_too_large"
+	ReasonEncryptedConflict = "timers_encrypted_conflict"
+	ReasonHorizon           = "timers_horizon"
 )
 
 // badRequest returns the error for an invalid request.

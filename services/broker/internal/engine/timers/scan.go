@@ -84,6 +84,7 @@ type scan struct {
 
 	kinds        []Kind
 	starts       []int // offset in ops of the first member of each schedule
+	schedules    []schedule
 	soonest      time.Duration
 	payloadBytes int64
 
@@ -91,6 +92,8 @@ type scan struct {
 	scratch []byte // buffer for unescaped strings
 	// values holds the members of the current operation. Missing ones are nil.
 	values [fields][]byte
+	// payloadEnd is the offset in ops behind the current operation's payload.
+	payloadEnd int
 }
 
 func newScan() *scan { return &scan{dec: new(jsontext.Decoder)} }
@@ -101,6 +104,7 @@ func (s *scan) begin(e *Edge, ops []byte, inTransaction bool) {
 		s.array = "timers"
 	}
 	s.kinds, s.starts, s.soonest, s.payloadBytes = s.kinds[:0], s.starts[:0], 0, 0
+	s.schedules = s.schedules[:0]
 	s.buf = *bytes.NewBuffer(ops)
 	// The scan itself finds duplicates of the members that it reads, and jsonb rejects unpaired
 	// surrogate escapes.
@@ -180,6 +184,7 @@ func (s *scan) operation() error {
 			return err
 		}
 		s.starts = append(s.starts, start)
+		s.noteSchedule()
 	}
 	s.kinds = append(s.kinds, kind)
 	return nil
@@ -214,6 +219,9 @@ func (s *scan) members() error {
 		// The decoder's bytes are valid only until its next call, so slice the input instead.
 		end := int(s.dec.InputOffset())
 		s.values[field] = s.ops[end-len(value) : end : end]
+		if field == fieldPayload {
+			s.payloadEnd = end
+		}
 	}
 	if _, err := s.dec.ReadToken(); err != nil {
 		return s.unreadable("", err)

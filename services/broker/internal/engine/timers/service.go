@@ -13,6 +13,7 @@ import (
 	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
 
@@ -41,6 +42,7 @@ type Announcer interface {
 type Deps struct {
 	Store     Store
 	Edge      *Edge
+	Settings  *settings.Cache // nil disables encryption
 	Quota     Quota
 	Announcer Announcer
 	Meter     metric.Meter
@@ -78,7 +80,8 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 		return nil, s.reject(ctx, err)
 	}
 	out, err := s.apply(context.WithoutCancel(ctx), tenant, producerSub, &p)
-	if err != nil && !store.Ambiguous(err) {
+	var rejected *wire.Refusal
+	if err != nil && (!store.Ambiguous(err) || errors.As(err, &rejected) && rejected.Code == CodeBadRequest) {
 		charge.Refund()
 	}
 	if err != nil {
@@ -93,7 +96,10 @@ func (s *Service) Apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 // apply runs prepared operations and announces the earliest timer that they scheduled.
 func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub string, p *Prepared) (store.RawJSON, error) {
 	began := time.Now()
-	applied, err := s.Store.TimersApply(ctx, tenant, producerSub, p.Ops)
+	applied, err := s.submit(ctx, tenant, producerSub, p, false)
+	if store.MustEncrypt(err) {
+		applied, err = s.submit(ctx, tenant, producerSub, p, true)
+	}
 	s.metrics.took(ctx, callApply, began)
 	if err != nil {
 		return nil, err
@@ -108,6 +114,15 @@ func (s *Service) apply(ctx context.Context, tenant uuid.UUID, producerSub strin
 	}
 	s.metrics.applied(ctx, p.kinds, applied.Statuses, p.payloadBytes)
 	return applied.Results, nil
+}
+
+// submit encrypts the payloads that need it and calls the database.
+func (s *Service) submit(ctx context.Context, tenant uuid.UUID, producerSub string, p *Prepared, exact bool) (store.TimersApplied, error) {
+	ops, err := p.Sealed(ctx, s.Settings, tenant, exact)
+	if err != nil {
+		return store.TimersApplied{}, err
+	}
+	return s.Store.TimersApply(ctx, tenant, producerSub, ops)
 }
 
 // Cancel cancels one timer and returns the result. Switches and quotas do not apply. txn is used

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/pkg/wire"
@@ -23,11 +24,14 @@ type request struct {
 	req       wire.TxRequest
 	tx        store.Transaction
 	results   []wire.TxResult
-	acks      [][]int // for each entry of tx.Acks, the positions of its operations
+	segments  []*partition // for each entry of tx.Pushes, its frames
+	acks      [][]int      // for each entry of tx.Acks, the positions of its operations
 	taken     []leases.Taken
 	kvTimers  *kvTimerOps // nil if there are no key or timer operations
 	rejection string      // set if planning found that the transaction cannot be submitted
 	until     time.Time   // deadline for retries
+	// unpackable is set if the payloads could not be encrypted after the database had asked for that.
+	unpackable error
 	// submitted is set once the database may have seen the transaction.
 	submitted bool
 }
@@ -63,17 +67,14 @@ func (s *Service) plan(tenant uuid.UUID, sub string, req wire.TxRequest, r *kvTi
 		tx: store.Transaction{Tenant: tenant}, results: make([]wire.TxResult, len(req.Ops)), kvTimers: r,
 	}
 	r.join(&t.tx, sub)
-	if err := t.planPushes(sub, ids); err != nil {
-		return nil, err
-	}
+	t.planPushes(sub, ids)
 	t.planAcks()
 	return t, nil
 }
 
-// planPushes packs one segment per partition. A transaction id that repeats within a partition is
+// planPushes groups the pushes by partition. A transaction id that repeats within a partition is
 // stored once, and its duplicates get the first message's id.
-func (t *request) planPushes(sub string, ids []uuid.UUID) error {
-	var segments []*partition
+func (t *request) planPushes(sub string, ids []uuid.UUID) {
 	byName := make(map[partitionKey]*partition)
 	first := make(map[idKey]int)
 	for i := range t.req.Ops {
@@ -96,7 +97,7 @@ func (t *request) planPushes(sub string, ids []uuid.UUID) error {
 		if l == nil {
 			l = &partition{partitionKey: key}
 			byName[key] = l
-			segments = append(segments, l)
+			t.segments = append(t.segments, l)
 		}
 		l.given = l.given || op.Push.TransactionID != ""
 		l.frames = append(l.frames, segment.Frame{
@@ -104,8 +105,22 @@ func (t *request) planPushes(sub string, ids []uuid.UUID) error {
 			TraceID: op.TraceID, HasTrace: op.HasTrace,
 		})
 	}
-	for _, l := range segments {
-		packed, err := t.Packer.Build(segment.Destination{Tenant: t.tx.Tenant, Queue: l.queue, Partition: l.partition}, l.frames)
+}
+
+// pack builds the segments, and encrypts the messages and timers of the queues that ask for it.
+// exact is as for settings.Cache.Key.
+func (t *request) pack(ctx context.Context, exact bool) (err error) {
+	ctx = pgdb.Until(ctx, t.until)
+	if t.tx.Timers != nil {
+		if t.tx.Timers, err = t.kvTimers.timers.Sealed(ctx, t.Settings, t.tx.Tenant, exact); err != nil {
+			return err
+		}
+	}
+	t.tx.Pushes = nil
+	for _, l := range t.segments {
+		packed, err := t.Packer.Build(segment.Destination{
+			Tenant: t.tx.Tenant, Queue: l.queue, Partition: l.partition, Key: t.Settings.Key(ctx, t.tx.Tenant, l.queue, exact),
+		}, l.frames)
 		if err != nil {
 			return fmt.Errorf("pack segment: %w", err)
 		}

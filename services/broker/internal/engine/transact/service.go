@@ -21,6 +21,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
 	"github.com/queenmq/queen/services/broker/internal/cache/leases"
 	"github.com/queenmq/queen/services/broker/internal/cache/partitions"
+	"github.com/queenmq/queen/services/broker/internal/cache/settings"
 	"github.com/queenmq/queen/services/broker/internal/dbcall"
 	"github.com/queenmq/queen/services/broker/internal/engine/ack"
 	"github.com/queenmq/queen/services/broker/internal/engine/deadletter"
@@ -74,6 +75,7 @@ type Config struct {
 type Deps struct {
 	Store       Store
 	Packer      *segment.Packer
+	Settings    *settings.Cache   // nil disables encryption
 	Late        *ack.LateResolver // if nil, only the registry can resolve messages older than the sidecar
 	DeadLetters *deadletter.Filer
 	Admission   *admission.Gate
@@ -146,6 +148,9 @@ func (s *Service) execute(ctx context.Context, tenant uuid.UUID, producerSub str
 	if t.rejection != "" {
 		return t.rejected(wire.ReasonAckRejected, t.rejection), nil
 	}
+	if err := t.pack(ctx, false); err != nil {
+		return s.decline(err)
+	}
 	if err := t.setWatermarks(ctx); err != nil {
 		return wire.TxResponse{}, err
 	}
@@ -168,6 +173,10 @@ func (t *request) commit(ctx context.Context) (wire.TxResponse, error) {
 			return wire.TxResponse{}, fmt.Errorf("%w: %w", ErrFailed, err)
 		}
 		out, err = t.submit(ctx)
+	}
+	if t.unpackable != nil {
+		t.putBack()
+		return t.decline(t.unpackable)
 	}
 	if err != nil {
 		return t.failed(ctx, err)
@@ -244,8 +253,15 @@ func (t *request) logFailure(ctx context.Context, err error) {
 	})
 }
 
+// submit calls the database, and retries errors after which nothing was written.
 func (t *request) submit(ctx context.Context) (out store.TransactionResult, err error) {
+	var last error
 	err = dbcall.Retry(ctx, t.until, func(ctx context.Context) error {
+		if store.MustEncrypt(last) {
+			if t.unpackable = t.pack(ctx, true); t.unpackable != nil {
+				return nil // a retry would not help
+			}
+		}
 		if t.submitted {
 			if err := t.setWatermarks(ctx); err != nil {
 				return err
@@ -255,9 +271,8 @@ func (t *request) submit(ctx context.Context) (out store.TransactionResult, err 
 		if t.kvTimers != nil {
 			t.kvTimers.began = time.Now()
 		}
-		var err error
-		out, err = t.Store.Transaction(ctx, t.tx)
-		return err
+		out, last = t.Store.Transaction(ctx, t.tx)
+		return last
 	})
 	return out, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/queenmq/queen/pkg/pgdb"
 	"github.com/queenmq/queen/pkg/segment"
 	"github.com/queenmq/queen/pkg/store"
 	"github.com/queenmq/queen/services/broker/internal/cache/dedup"
@@ -30,6 +31,7 @@ type batch struct {
 	submitted bool
 	unsure    error // the error of a submission that may have committed
 	packed    bool
+	recheck   bool // SQL has rejected plaintext, so the cached option must not be used
 	marked    bool // the segment has a watermark that no submission has used
 	segment   store.PushSegment
 }
@@ -137,7 +139,11 @@ func (w *writer) pack(pb *batch) error {
 	for _, m := range pb.messages {
 		*frames = append(*frames, m.Frame)
 	}
-	packed, err := w.Packer.Build(segment.Destination(pb.partition.Key), *frames)
+	to := segment.Destination{Tenant: pb.partition.Tenant, Queue: pb.partition.Queue, Partition: pb.partition.Partition}
+	if w.Settings.HasKey() {
+		to.Key, pb.recheck = w.Settings.Key(pgdb.Until(w.ctx, pb.deadline()), to.Tenant, to.Queue, pb.recheck), false
+	}
+	packed, err := w.Packer.Build(to, *frames)
 	if err != nil {
 		return err
 	}

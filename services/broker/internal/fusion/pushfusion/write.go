@@ -127,6 +127,10 @@ func (w *writer) submit(batches []*batch, wait store.LockWait) (again, held []*b
 				pb.submitted = false // it ended before it wrote anything
 			}
 			return nil, batches
+		case store.MustEncrypt(err):
+			for _, pb := range batches {
+				pb.packed, pb.recheck = false, true
+			}
 		case dbcall.Definite(err):
 		case store.Ambiguous(err):
 			// The bundle may have committed. Only the dedup check can tell, and that needs a window

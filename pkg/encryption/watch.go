@@ -1,0 +1,159 @@
+package encryption
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/store"
+)
+
+const (
+	// watchInterval is the time between two checks.
+	watchInterval = 5 * time.Second
+	// leastInterval limits the checks that changed queues cause.
+	leastInterval = 250 * time.Millisecond
+)
+
+// Store is the part of the store that a Watch needs.
+type Store interface {
+	EncryptionState(ctx context.Context) (store.EncryptionState, error)
+}
+
+// Watch reports keys that the stored data needs and the process lacks, and queues that ask for
+// encryption while the process has no key for it. It is safe for concurrent use.
+type Watch struct {
+	keys    *envelope.Keyring
+	store   Store
+	log     *slog.Logger
+	last    atomic.Pointer[findings]
+	changed chan struct{}
+}
+
+// findings is the result of one check.
+type findings struct {
+	needed, missing []string // key ids
+	inactive        int64    // queues
+}
+
+// NewWatch returns a Watch and registers its metrics.
+func NewWatch(keys *envelope.Keyring, s Store, meter metric.Meter, log *slog.Logger) (*Watch, error) {
+	w := &Watch{keys: keys, store: s, log: log, changed: make(chan struct{}, 1)}
+	w.last.Store(&findings{})
+	for _, g := range []struct {
+		name, help string
+		observe    func(*findings, metric.Int64Observer)
+	}{
+		{"queen.encryption.key_needed", "1 if stored data needs the key, and 0 if this process has the key and no data needs it.", w.observeKeys},
+		{"queen.encryption.missing_keys", "Keys that stored data needs and this process lacks.",
+			func(f *findings, o metric.Int64Observer) { o.Observe(int64(len(f.missing))) }},
+		{"queen.encryption.inactive_queues", "Queues with encryptionEnabled for which this process has no key to encrypt with.",
+			func(f *findings, o metric.Int64Observer) { o.Observe(f.inactive) }},
+	} {
+		_, err := meter.Int64ObservableGauge(g.name, metric.WithDescription(g.help), metric.WithInt64Callback(
+			func(_ context.Context, o metric.Int64Observer) error {
+				g.observe(w.last.Load(), o)
+				return nil
+			}))
+		if err != nil {
+			return nil, fmt.Errorf("create the metrics of encryption: %w", err)
+		}
+	}
+	return w, nil
+}
+
+func (w *Watch) observeKeys(f *findings, o metric.Int64Observer) {
+	for _, id := range f.needed {
+		o.Observe(1, metric.WithAttributes(attribute.String("key_id", id)))
+	}
+	for _, id := range w.keys.IDs() {
+		if !slices.Contains(f.needed, id) {
+			o.Observe(0, metric.WithAttributes(attribute.String("key_id", id)))
+		}
+	}
+}
+
+// Err names the missing keys, or is nil if the last check found none.
+func (w *Watch) Err() error {
+	missing := w.last.Load().missing
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("stored data needs the encryption key %s, which is in neither %s nor %s",
+		strings.Join(missing, " and "), keyVariable, oldKeysVariable)
+}
+
+// QueueChanged brings the next check forward if the queue could have become an inactive one.
+func (w *Watch) QueueChanged(uuid.UUID, string, bool) {
+	if w.keys.Current() != nil {
+		return
+	}
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Component checks once at the start, and then regularly.
+func (w *Watch) Component() lifecycle.Component {
+	return lifecycle.Component{Name: "encryption keys", Start: w.start, Run: w.run}
+}
+
+func (w *Watch) start(ctx context.Context) error {
+	if ids := w.keys.IDs(); len(ids) > 0 {
+		w.log.InfoContext(ctx, "encryption service initialized (AES-256-GCM)",
+			slog.String(logging.KeyEncryptsWith, w.keys.Current().ID()), slog.String(logging.KeyDecryptsWith, strings.Join(ids, ",")))
+	}
+	w.check(ctx)
+	return nil
+}
+
+func (w *Watch) run(ctx context.Context) error {
+	for lifecycle.Sleep(ctx, leastInterval) {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.changed:
+		case <-time.After(watchInterval - leastInterval):
+		}
+		w.check(ctx)
+	}
+	return nil
+}
+
+// check reads the state and logs what has changed. After a failure the last findings stay. That is
+// safe, because SQL never hands out data whose key the session lacks.
+func (w *Watch) check(ctx context.Context) {
+	state, err := w.store.EncryptionState(ctx)
+	if err != nil {
+		w.log.DebugContext(ctx, "the needed encryption keys could not be read", logging.Err(err)) // other components report an outage
+		return
+	}
+	now := &findings{needed: state.NeededKeys, missing: slices.DeleteFunc(slices.Clone(state.NeededKeys), w.keys.Has)}
+	if w.keys.Current() == nil {
+		now.inactive = state.Queues
+	}
+	switch before := w.last.Swap(now); {
+	case len(now.missing) > 0 && !slices.Equal(now.missing, before.missing):
+		w.log.ErrorContext(ctx, "an encryption key is missing, so this process cannot read some of the data", logging.Err(w.Err()))
+	case len(now.missing) == 0 && len(before.missing) > 0:
+		w.log.InfoContext(ctx, "stored data does not need a missing encryption key any more")
+		fallthrough
+	default:
+		if now.inactive > before.inactive {
+			w.log.WarnContext(ctx, "queues have encryptionEnabled, but this process has no key and stores payloads in the clear",
+				slog.String(logging.KeyVariable, keyVariable), slog.Int64(logging.KeyQueues, now.inactive))
+		}
+	}
+}

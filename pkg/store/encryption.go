@@ -1,0 +1,101 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/queenmq/queen/pkg/envelope"
+	"github.com/queenmq/queen/pkg/pgdb"
+)
+
+// The SQLSTATEs of invariant encryption-in-sql.
+const (
+	codeMustEncrypt = "QE001"
+	codeMissingKey  = "QE002"
+)
+
+// keyring returns the keys that the store's sessions declare. It may be nil.
+func (s *Store) keyring() *envelope.Keyring {
+	if db, ok := s.db.(*pgdb.DB); ok {
+		return db.Keys()
+	}
+	return nil
+}
+
+// MustEncrypt reports whether a write was rolled back because it has a payload in the clear for a
+// queue that encrypts. The caller encrypts the payload and tries again.
+func MustEncrypt(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pg.Code == codeMustEncrypt
+}
+
+// MissingKey reports whether a call was rolled back because this process lacks an encryption key.
+// The text names the key and is meant for clients.
+func MissingKey(err error) (text string, ok bool) {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || pg.Code != codeMissingKey {
+		return "", false
+	}
+	return pg.Message, true
+}
+
+// EncryptionState describes the use of encryption in the whole installation.
+type EncryptionState struct {
+	NeededKeys []string // the ids of the keys that stored data is encrypted with, in order
+	Queues     int64    // the number of queues with encryptionEnabled
+}
+
+// EncryptionState reads the state with a few index probes per key (encryption_state_v1).
+func (s *Store) EncryptionState(ctx context.Context) (state EncryptionState, err error) {
+	err = s.scanOne(ctx, "read encryption state", `SELECT r_key_ids, r_queues FROM queen.encryption_state_v1()`, nil,
+		&state.NeededKeys, &state.Queues)
+	return state, err
+}
+
+// openDeadLetters decrypts the rows of a dead-letter listing that have the member "envelope". A row
+// that cannot be decrypted keeps its null data and gets the member "error".
+func (s *Store) openDeadLetters(doc RawJSON) (RawJSON, error) {
+	if !bytes.Contains(doc, []byte(`"envelope"`)) {
+		return doc, nil
+	}
+	var page map[string]json.RawMessage
+	var rows []map[string]json.RawMessage
+	if err := errors.Join(json.Unmarshal(doc, &page), json.Unmarshal(page["messages"], &rows)); err != nil {
+		return nil, fmt.Errorf("list dead letters: %w: %w", errUnreadable, err)
+	}
+	for _, row := range rows {
+		sealed, ok := row["envelope"]
+		if !ok {
+			continue
+		}
+		delete(row, "envelope")
+		if payload, err := s.keyring().Open(nil, sealed); err == nil {
+			row["data"] = AsJSON(payload)
+		} else {
+			row["error"], _ = json.Marshal(err.Error()) //nolint:errchkjson // a string cannot fail
+		}
+	}
+	delete(page, "messages")
+	// The payloads are appended as they are, because encoding/json rejects deeply nested ones.
+	out := []byte(`{"messages":[`)
+	for _, row := range rows {
+		out = append(closeObject(appendMembers(append(out, '{'), row)), ',')
+	}
+	out = append(bytes.TrimSuffix(out, []byte(",")), "],"...)
+	return closeObject(appendMembers(out, page)), nil
+}
+
+// appendMembers appends each member and a comma. The names need no escaping.
+func appendMembers(dst []byte, members map[string]json.RawMessage) []byte {
+	for name, value := range members {
+		dst = fmt.Appendf(dst, `"%s":%s,`, name, []byte(value))
+	}
+	return dst
+}
+
+func closeObject(dst []byte) []byte { return append(bytes.TrimSuffix(dst, []byte(",")), '}') }

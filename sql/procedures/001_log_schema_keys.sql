@@ -1,0 +1,122 @@
+-- Encryption at rest: which key a segment needs, and which keys a session has (invariant
+-- encryption-in-sql). The database never sees a key, only its id.
+--
+-- A service declares its keys in two session settings. queen.key_ids lists those that it can
+-- decrypt with, and queen.current_key_id names the one that it encrypts with. Services of generation
+-- 5 set neither, so they are treated like any other process without keys.
+--
+-- Locks: a row of log_segment_keys is written only under the lock of its partition. An upgrade takes
+-- the locks described in 001_log_schema.sql, and changes only the catalogue of log_segments.
+-- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
+
+-- The key that all payloads of the segment are encrypted with, or NULL if they are in the clear.
+ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS key_id TEXT COLLATE "C";
+
+-- The newest segment of each key and partition. Segments are deleted from the front, so a key is
+-- needed exactly while it has a row here. An index on log_segments would show the same, but building
+-- it would block pushes on a large table.
+CREATE TABLE IF NOT EXISTS queen.log_segment_keys (
+    key_id       TEXT COLLATE "C" NOT NULL,
+    partition_id UUID NOT NULL,
+    base_offset  BIGINT NOT NULL,
+    PRIMARY KEY (key_id, partition_id)
+) WITH (
+    fillfactor = 70,
+    autovacuum_vacuum_scale_factor = 0,
+    autovacuum_vacuum_threshold = 500,
+    autovacuum_vacuum_cost_delay = 0,
+    vacuum_truncate = off
+);
+
+-- Deletes the row of log_segment_keys that names a deleted segment. As a trigger, it also covers
+-- cascades and the maintainers of generation 5.
+CREATE OR REPLACE FUNCTION queen.log_forget_segment_key_v1()
+RETURNS TRIGGER
+LANGUAGE plpgsql
+SET enable_seqscan = off
+AS $$
+BEGIN
+    DELETE FROM queen.log_segment_keys AS k
+    WHERE k.key_id = OLD.key_id AND k.partition_id = OLD.partition_id AND k.base_offset = OLD.base_offset;
+    RETURN NULL;
+END
+$$;
+
+DO $$
+BEGIN
+    IF NOT EXISTS (
+        SELECT 1 FROM pg_catalog.pg_trigger
+        WHERE tgrelid = 'queen.log_segments'::regclass AND tgname = 'trg_segments_deleted_key'
+    ) THEN
+        CREATE TRIGGER trg_segments_deleted_key
+            AFTER DELETE ON queen.log_segments
+            FOR EACH ROW WHEN (OLD.key_id IS NOT NULL) EXECUTE FUNCTION queen.log_forget_segment_key_v1();
+    END IF;
+END
+$$;
+
+-- Whether a broker with a key was the last to configure encryptionEnabled. It tells a sweeper
+-- without a key that the installation has one.
+ALTER TABLE queen.queues ADD COLUMN IF NOT EXISTS encryption_active BOOLEAN NOT NULL DEFAULT FALSE;
+CREATE INDEX IF NOT EXISTS idx_queues_encrypting ON queen.queues (id) WHERE encryption_enabled;
+
+-- Returns the id of the key that this session encrypts with, or NULL.
+CREATE OR REPLACE FUNCTION queen.current_key_id_v1()
+RETURNS TEXT
+LANGUAGE sql STABLE
+AS $$
+    SELECT NULLIF(current_setting('queen.current_key_id', TRUE), '')
+$$;
+
+-- Reports whether this session can read data with the given key id. NULL stands for data in the clear.
+CREATE OR REPLACE FUNCTION queen.has_key_v1(p_key_id TEXT)
+RETURNS BOOLEAN
+LANGUAGE sql STABLE
+AS $$
+    SELECT p_key_id IS NULL OR (p_key_id = ANY (string_to_array(current_setting('queen.key_ids', TRUE), ','))) IS TRUE
+$$;
+
+-- Raises QE002 unless this session can read data with the given key id.
+CREATE OR REPLACE FUNCTION queen.require_key_v1(p_key_id TEXT)
+RETURNS VOID
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF NOT queen.has_key_v1(p_key_id) THEN
+        RAISE EXCEPTION 'the data needs the encryption key %, which this broker does not have', p_key_id USING ERRCODE = 'QE002';
+    END IF;
+END
+$$;
+
+-- Raises QE001 if this session has a key to encrypt with. Call it before storing a payload in the
+-- clear for a queue with encryptionEnabled. The writer then encrypts the payload and tries again.
+CREATE OR REPLACE FUNCTION queen.reject_plaintext_v1()
+RETURNS VOID
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    IF queen.current_key_id_v1() IS NOT NULL THEN
+        RAISE EXCEPTION 'the queue has encryptionEnabled, so the payload must be encrypted' USING ERRCODE = 'QE001';
+    END IF;
+END
+$$;
+
+-- Reports whether a queue has encryptionEnabled.
+CREATE OR REPLACE FUNCTION queen.queue_encrypts_v1(p_tenant UUID, p_queue TEXT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+    -- The caller's collation would keep the lookup from using the index.
+    RETURN (SELECT q.encryption_enabled FROM queen.queues AS q WHERE q.tenant_id = p_tenant AND q.name = p_queue COLLATE "default") IS TRUE;
+END
+$$;
+
+-- A writer puts the key id of an encrypted segment in front of its blob, as a zstd skippable frame
+-- of 24 bytes. This returns that id, or NULL for a segment in the clear.
+CREATE OR REPLACE FUNCTION queen.log_blob_key_id_v1(p_blob BYTEA)
+RETURNS TEXT
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+AS $$
+    SELECT CASE WHEN substring(p_blob FROM 1 FOR 8) = '\x5e2a4d1810000000'::BYTEA THEN encode(substring(p_blob FROM 9 FOR 16), 'escape') END
+$$;
