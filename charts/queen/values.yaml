@@ -344,8 +344,8 @@ broker:
     defaultSeconds: 30
     # -- Longest `timeout` that your clients use. Ingress and route timeouts must be longer
     maxSeconds: 60
-    # -- (int) Pops that may wait at once per broker, at about 8 KiB each, or 64 KiB with TLS;
-    # 1024 (128 with TLS) to 20000, by the memory limit
+    # -- (int) Pops that may wait at once per broker, at about 8 KiB each, or 96 KiB with TLS;
+    # 1024 (85 with TLS) to 20000, by the memory limit
     maxParked: null
   shutdown:
     # -- How long a stopping broker keeps serving while unready, so that endpoints and proxies

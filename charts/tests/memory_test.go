@@ -35,7 +35,7 @@ func renderSizes(t *testing.T, limit string, set ...string) brokerSizes {
 	most := resources.Limits.Memory().Value()
 	perPop := int64(8 << 10)
 	if pod.Env()["QUEEN_TLS_CERT"].Value != "" {
-		perPop = 64 << 10
+		perPop = 96 << 10
 	}
 	require.LessOrEqual(t, (s.dedup+s.acks+s.segments+192)*mebibyte+s.inflight*mebibyte*17/8+s.parked*perPop, most)
 	require.LessOrEqual(t, s.body, s.inflight, "the broker would not start")

@@ -1,6 +1,6 @@
 {{/* The memory of a waiting pop in KiB. A TLS connection keeps its buffers while it waits. */}}
 {{- define "queen.memory.parkedKiB" -}}
-{{- if include "queen.tls" .root }}64{{ else }}8{{ end -}}
+{{- if include "queen.tls" .root }}96{{ else }}8{{ end -}}
 {{- end -}}
 
 {{/*
