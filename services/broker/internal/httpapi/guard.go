@@ -93,7 +93,7 @@ func (a *API) caller(c echo.Context) *auth.Caller {
 	if !a.deps.Auth.Identifies() {
 		return a.deps.Auth.Anonymous()
 	}
-	return c.Get(callerKey).(*auth.Caller) //nolint:errcheck // failing the request is safer than assuming a tenant
+	return c.Get(callerKey).(*auth.Caller) // a panic fails the request, which is safer than assuming a tenant
 }
 
 // tenant returns the tenant of a request.

@@ -146,7 +146,8 @@ func (c *rawClient) try(r guardedRoute, cred credential) {
 	c.t.Helper()
 	res, body := c.call(r.method, r.path, cred.header)
 	what := fmt.Sprintf("%s %s with %s: %s", r.method, r.path, cred.name, body)
-	status, text := 0, ""
+	var status int
+	var text string
 	switch {
 	case cred.rejection != "" && (r.class != httpapi.Public || strings.HasPrefix(r.path, "/auth/me")):
 		status, text = http.StatusUnauthorized, cred.rejection

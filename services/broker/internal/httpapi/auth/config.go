@@ -127,7 +127,7 @@ func (c Config) Validate() error {
 }
 
 func (c Config) checkSecret() error {
-	allowed := ""
+	var allowed string
 	switch secret := c.Secret.Reveal(); {
 	case strings.Contains(secret, "-----BEGIN"):
 		// Anyone who has a public key could sign tokens if it were used as a secret.
