@@ -148,7 +148,7 @@ func TestBadTLSSettingsEndTheBoot(t *testing.T) {
 func TestMemoryOfWaitingPopsOverTLS(t *testing.T) {
 	t.Parallel()
 	longtest.Skip(t)
-	const pops, limit = 5000, 64 << 10
+	const pops, limit = 5000, 96 << 10
 	ca := certtest.NewCA(t)
 	own := ca.Issue(t, "127.0.0.1")
 	for name, c := range map[string]struct{ major, perClient int }{
@@ -178,7 +178,6 @@ func TestMemoryOfWaitingPopsOverTLS(t *testing.T) {
 			}
 			each := (b.PeakMemory(t) - idle) / pops
 			t.Logf("%d KiB of resident memory for each of %d pops", each>>10, pops)
-			t.Log(regexp.MustCompile(`(?m)^go_(memstats_(heap_inuse|stack_inuse|next_gc)|gc_|memory).*`).FindAllString(string(b.ops.Get(t, "/metrics").Body), -1))
 			require.LessOrEqual(t, each, int64(limit))
 		})
 	}

@@ -4,7 +4,9 @@ package config
 const (
 	mebibyte       = 1 << 20
 	parkedPopBytes = 8 << 10
-	baseBytes      = 192 * mebibyte
+	// parkedTLSPopBytes is larger, because a connection with TLS stays with net/http while it waits.
+	parkedTLSPopBytes = 96 << 10
+	baseBytes         = 192 * mebibyte
 	// leastPopBytes is room for four of the largest pop responses.
 	leastPopBytes = 64 * mebibyte
 )
@@ -13,7 +15,11 @@ const (
 func (c *Config) MemoryBytes() int64 {
 	caches := (int64(c.Dedup.CacheMB) + int64(c.Acks.RegistryMB) + int64(c.Flow.SegmentCacheMB)) * mebibyte
 	inflight := c.Server.MaxInflightBytes
-	return caches + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*parkedPopBytes + baseBytes
+	perPop := int64(parkedPopBytes)
+	if c.TLS.On() {
+		perPop = parkedTLSPopBytes
+	}
+	return caches + 2*inflight + inflight/8 + int64(c.Flow.MaxParked)*perPop + baseBytes
 }
 
 // SegmentBytes is the budget for large segments that pops read. It is part of the base.
