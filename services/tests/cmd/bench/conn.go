@@ -242,6 +242,9 @@ func number(text []byte) int {
 type client struct {
 	conns []*conn
 	next  *atomic.Int64 // round-robin counter; all workers share one when a balancer is simulated
+
+	header  string // a line, with its line ending, that is added to every request; may be empty
+	request []byte // the current request with that line
 }
 
 // newClient starts each worker at a different broker.
@@ -255,6 +258,11 @@ func newClient(addrs []string, worker int) *client {
 }
 
 func (c *client) do(ctx context.Context, request []byte) (response, error) {
+	if c.header != "" {
+		at := bytes.IndexByte(request, '\n') + 1
+		c.request = append(append(append(c.request[:0], request[:at]...), c.header...), request[at:]...)
+		request = c.request
+	}
 	return c.conns[int(c.next.Add(1)-1)%len(c.conns)].do(ctx, request)
 }
 

@@ -38,6 +38,8 @@ type flow struct {
 	popBatch      int
 	popPartitions int
 	singleAck     bool // use /ack instead of /ack/batch
+
+	token string // bearer token of every request; may be empty
 }
 
 // flowRun is one run of a flow.
@@ -102,6 +104,9 @@ func (r *flowRun) loop() loop {
 
 func (r *flowRun) client(worker int) *client {
 	c := newClient(r.addrs, worker)
+	if r.token != "" {
+		c.header = "Authorization: Bearer " + r.token + "\r\n"
+	}
 	if r.balanced {
 		c.next = &r.turn
 	}

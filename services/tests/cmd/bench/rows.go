@@ -50,6 +50,8 @@ func brokerRows(o options) []row {
 		{name: "w2", what: "100 messages per request, 64 partitions, 8 pushers, push only, against baselines A and B", run: runW2},
 		{name: "w2e", what: "w2 end to end, pops of up to 1000, ack/batch", run: runW2E},
 		{name: "w1", what: "one message per request, 64 pushers, 8 partitions, pops of up to 100, ack/batch", run: runW1},
+		{name: "auth", what: "w1 with an HS256 token on every request against w1 without authentication", run: runAuth},
+		{name: "encryption", what: "w2e on an encrypted queue against w2e without a key", run: runEncryption},
 		{name: "w1s", what: "push 1, pop 1, ack 1 on the partitions of w1", run: w1single(w1Partitions)},
 		{name: "w1s-64", what: "w1s on 64 partitions", run: w1single(64), extra: true},
 		{name: "r", what: "pushes of w1 against a plain INSERT of one row per transaction (baseline R)", run: runR},
