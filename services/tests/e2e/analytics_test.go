@@ -75,7 +75,11 @@ func checkOverview(t *testing.T, b *harness.Broker) {
 	requireMillisecond(t, d["timestamp"])
 	require.InDelta(t, 0, d["statsAge"], 60)
 	require.Equal(t, []any{3.0, 1.0, 2.0, 2.0}, []any{d["queues"], d["partitions"], d["namespaces"], d["tasks"]})
-	require.Equal(t, object{"total": 6.0, "pending": 3.0, "processing": 1.0, "completed": 3.0, "failed": 0.0, "deadLetter": 1.0}, d["messages"])
+	want := object{"total": 6.0, "pending": 3.0, "processing": 1.0, "completed": 3.0, "failed": 0.0, "deadLetter": 1.0}
+	if harness.Tenant() != harness.DefaultTenant { // only the installation has lifetime counters of acks
+		want["completed"], want["failed"] = 2.0, nil
+	}
+	require.Equal(t, want, d["messages"])
 	lag := d["lag"].(object)
 	require.Equal(t, object{"avg": 3.0, "median": 3.0, "min": 3.0, "max": 3.0}, lag["offset"], "of the one queue that is behind")
 	requireKeys(t, lag["time"].(object), "avg", "median", "min", "max")
@@ -115,12 +119,21 @@ func checkStatus(t *testing.T, b *harness.Broker, q string) {
 	for _, key := range []string{"avgEventLoopLagMs", "maxEventLoopLagMs"} {
 		require.Contains(t, worker, key)
 	}
-	require.InDelta(t, 6, sumOf(getObject(t, b, "/api/v1/status?queue="+q)["throughput"].([]any), "pushMessages"), 0)
-	require.InDelta(t, 6, sumOf(getObject(t, b, "/api/v1/status?namespace=orders&task=eu")["throughput"].([]any), "pushMessages"), 0)
+	require.InDelta(t, ofDefaultTenant(6), sumOf(getObject(t, b, "/api/v1/status?queue="+q)["throughput"].([]any), "pushMessages"), 0)
+	require.InDelta(t, ofDefaultTenant(6), sumOf(getObject(t, b, "/api/v1/status?namespace=orders&task=eu")["throughput"].([]any), "pushMessages"), 0)
 	filtered := getObject(t, b, "/api/v1/status?namespace=nobody")["throughput"].([]any)
 	require.InDelta(t, 0, sumOf(filtered, "pushMessages"), 0)
 	require.NotEmpty(t, filtered, "replica health is still reported")
 	require.Equal(t, 360.0, getObject(t, b, "/api/v1/status?from="+time.Now().Add(-8*24*time.Hour).UTC().Format(time.RFC3339))["bucketMinutes"])
+}
+
+// ofDefaultTenant returns n if the test's queues belong to the default tenant, and otherwise 0. The
+// queue filters on the routes of the whole installation match only that tenant's queues.
+func ofDefaultTenant(n int) int {
+	if harness.Tenant() != harness.DefaultTenant {
+		return 0
+	}
+	return n
 }
 
 // workerPoint returns the keys of one point of worker metrics.
@@ -190,10 +203,14 @@ func checkProcesses(t *testing.T, b *harness.Broker, q string) {
 	requireKeys(t, points[0].(object), workerPoint()...)
 	require.InDelta(t, 6, sumOf(points, "pushMessages"), 0)
 	require.Equal(t, []any{6.0, 5.0, 3.0, 1.0}, values(w["summary"], "pushMessages", "popMessages", "ackMessages", "dlqCount"))
-	require.Equal(t, []any{q, 6.0, 5.0, 3.0}, values(w["queues"].([]any)[0], "queueName", "pushMessages", "popMessages", "ackMessages"))
+	if harness.Tenant() == harness.DefaultTenant {
+		require.Equal(t, []any{q, 6.0, 5.0, 3.0}, values(w["queues"].([]any)[0], "queueName", "pushMessages", "popMessages", "ackMessages"))
+	} else {
+		require.Empty(t, w["queues"], "only the default tenant's are listed")
+	}
 	require.Equal(t, []any{"here", 6.0}, values(w["workers"].([]any)[0], "hostname", "pushMessages"))
 	require.Empty(t, getObject(t, b, "/api/v1/analytics/worker-metrics?hostname=elsewhere")["timeSeries"])
-	require.InDelta(t, 6, sumOf(getObject(t, b, "/api/v1/analytics/worker-metrics?queue="+q)["timeSeries"].([]any), "pushMessages"), 0)
+	require.InDelta(t, ofDefaultTenant(6), sumOf(getObject(t, b, "/api/v1/analytics/worker-metrics?queue="+q)["timeSeries"].([]any), "pushMessages"), 0)
 
 	s := getObject(t, b, "/api/v1/analytics/system-metrics?hostname=here")
 	requireKeys(t, s, "timeRange", "bucketMinutes", "pointCount", "replicaCount", "replicas")

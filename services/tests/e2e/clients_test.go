@@ -24,7 +24,11 @@ func asJS() []string {
 }
 
 func asGo() []string {
-	return []string{"Content-Type", "application/json", "Accept", "application/json", "Accept-Encoding", "gzip", "Authorization", "Bearer x.y.z"}
+	header := []string{"Content-Type", "application/json", "Accept", "application/json", "Accept-Encoding", "gzip"}
+	if harness.Tenant() != harness.DefaultTenant {
+		return header // the client adds a valid token
+	}
+	return append(header, "Authorization", "Bearer x.y.z")
 }
 
 func send(t *testing.T, b *harness.Broker, header []string, method, path, body string) harness.Response {

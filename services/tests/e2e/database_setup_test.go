@@ -191,7 +191,7 @@ func TestADatabaseThatIsNotUTF8(t *testing.T) {
 			tables, err := os.ReadFile("../../../sql/schema.sql")
 			require.NoError(t, err)
 			db.Exec(t, string(tables))
-			db.Exec(t, `INSERT INTO queen.queues (name) VALUES ('é日本')`)
+			db.Exec(t, `INSERT INTO queen.queues (tenant_id, name) VALUES ($1, 'é日本')`, harness.Tenant())
 			b := harness.StartOn(t, db)
 			require.Contains(t, b.Log(), "move to a UTF8 database")
 			ids := b.PushEach(t, "é日本", "", 1)

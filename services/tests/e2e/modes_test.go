@@ -300,7 +300,7 @@ func TestIdentity(t *testing.T) {
 	require.Equal(t, []any{"local", "active", "admin"}, []any{cluster["slug"], cluster["status"], cluster["role"]})
 	require.Equal(t, map[string]any{"id": cluster["id"], "slug": "local"}, me["acting_cluster"])
 	for _, flag := range []string{"is_operator", "operator_enabled", "operator_live", "standalone"} {
-		require.Equal(t, true, me[flag], flag)
+		require.Equal(t, flag == "standalone" || harness.Tenant() == harness.DefaultTenant, me[flag], flag)
 	}
 	require.Equal(t, me, b.Get(t, "/auth/me").Object(t), "it stays the same")
 

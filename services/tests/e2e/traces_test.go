@@ -125,9 +125,14 @@ func TestBadTracesAreRejected(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, a.Status, a)
 	require.Contains(t, a.ErrorText(t), "partitionId")
 
-	for body := range map[string]bool{
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":null}`:                                           true,
-		`{"transactionId":"t","partitionId":"` + zeroUUID + `","data":"\u0000","traceNames":["` + repeat(1024) + `"]}`: true,
+	pid := zeroUUID
+	if harness.Tenant() != harness.DefaultTenant { // under tenancy, the partition must be the caller's
+		b.PushEach(t, q, "p", 1)
+		pid = b.DB.PartitionID(t, q, "p")
+	}
+	for _, body := range []string{
+		`{"transactionId":"t","partitionId":"` + pid + `","data":null}`,
+		`{"transactionId":"t","partitionId":"` + pid + `","data":"\u0000","traceNames":["` + repeat(1024) + `"]}`,
 	} {
 		require.Equal(t, http.StatusCreated, b.Post(t, tracesPath, body).Status, "the message need not exist")
 	}

@@ -15,7 +15,7 @@ import (
 
 // This file keeps tenants from acknowledging each other's messages and renewing each other's leases.
 // The procedures for both take no tenant, so the partitions of a request are checked before anything
-// else sees them (invariant tenant-ownership).
+// else sees them.
 
 // OwnersDefault is the default of Config.Owners. That many entries take about 20 MB.
 const OwnersDefault = 131072
