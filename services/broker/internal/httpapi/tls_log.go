@@ -33,13 +33,13 @@ func (l *errorLog) Write(p []byte) (int, error) {
 	cause := slog.String(logging.KeyError, line)
 	switch {
 	case !causedByClient(line):
-		l.log.Warn("HTTP server error", cause) //nolint:sloglint // net/http passes no context
+		l.log.Warn("HTTP server error", cause)
 	case strings.HasSuffix(line, ": EOF"), strings.HasSuffix(line, "connection reset by peer"): // TCP probes do this
-		l.log.Debug("client closed its connection early", cause) //nolint:sloglint // the same
+		l.log.Debug("client closed its connection early", cause)
 	default:
 		l.notLogged.Add(1)
 		l.limit.Do(func() {
-			l.log.Warn("client connection failed", cause, slog.Int64(logging.KeyNotLogged, l.notLogged.Swap(0)-1)) //nolint:sloglint // the same
+			l.log.Warn("client connection failed", cause, slog.Int64(logging.KeyNotLogged, l.notLogged.Swap(0)-1))
 		})
 	}
 	return len(p), nil

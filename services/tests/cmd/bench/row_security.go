@@ -47,8 +47,23 @@ func runEncryption(ctx context.Context, b *bench, out *outcome) error {
 		if err != nil {
 			return err
 		}
-		return b.featureCost(ctx, out, encryptionCost, side{"in the clear", s[0], f}, side{"encrypted", s[1], f})
+		if err := b.featureCost(ctx, out, encryptionCost, side{"in the clear", s[0], f}, side{"encrypted", s[1], f}); err != nil {
+			return err
+		}
+		return s[1].checkEncrypted(ctx)
 	})
+}
+
+// checkEncrypted returns an error unless stored data needs a key.
+func (s *stack) checkEncrypted(ctx context.Context) error {
+	var encrypted bool
+	if err := s.db.QueryRow(ctx, "SELECT EXISTS (SELECT FROM queen.encryption_keys_v1())").Scan(&encrypted); err != nil {
+		return fmt.Errorf("list the keys in use: %w", err)
+	}
+	if !encrypted {
+		return errors.New("the broker stored no encrypted message")
+	}
+	return nil
 }
 
 // featureCost compares two closed loops, of which the second may lose the given share of the
