@@ -38,7 +38,7 @@ GO_TEST := go test -vet=off
 # Settings that disable an optimization. No response may depend on them.
 SWITCHES := QUEEN_HOTLIST=0 QUEEN_ACK_FUSION=0 QUEEN_ACK_REGISTRY=0 QUEEN_DEDUP_CACHE=0 QUEEN_POP_FUSION=0 QUEEN_HTTP_FAST_PATH=0 QUEEN_KV_FLIGHTS=-1
 
-# The part of the end-to-end suite that `make test-cluster` repeats with three brokers.
+# The part of the end-to-end suite that `make test-cluster` repeats with three brokers, tokens and tenants.
 CLUSTER_TESTS := Client|ConsumeLoop|Consumers|ManualAcks|LateAck|FiftyRequests|UnderConcurrentLoad|TransactionResults|TransactionAcksUpdates
 
 # The pattern skips the tags of Go modules, such as services/queen/v1.2.3.
@@ -153,7 +153,7 @@ test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, three brokers
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(CLUSTER_SUITES)
-	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
+	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 .PHONY: deploy-test
 deploy-test: test-binaries ## Test the dashboards, alerts, runbooks and compose file in deploy/
@@ -198,8 +198,9 @@ chart-docs: $(CHART_TOOLS) ## Write charts/queen/README.md from its template and
 	$(HELM_DOCS)
 
 .PHONY: test-engine
-test-engine: ## Run the end-to-end suite with three brokers, and with each optimization switched off
+test-engine: ## Run the end-to-end suite with three brokers, with tokens and tenants, and with each optimization switched off
 	QUEEN_TEST_BROKERS=3 go test -count=1 -timeout 20m ./services/tests/e2e
+	QUEEN_TEST_AUTH=1 go test -count=1 -timeout 20m ./services/tests/e2e
 	@for switch in $(SWITCHES); do echo "end-to-end suite with $$switch"; \
 		QUEEN_TEST_BROKER_ENV=$$switch go test -count=1 -timeout 20m ./services/tests/e2e || exit 1; done
 	QUEEN_TEST_BROKERS=3 QUEEN_TEST_BROKER_ENV="$(SWITCHES)" go test -count=1 -timeout 20m ./services/tests/e2e

@@ -30,7 +30,7 @@ func Values(spec any) []slog.Attr {
 
 func (f field) shown() any {
 	value := f.value.Interface()
-	if f.secret || soundsSecret(f.name) {
+	if f.secret || f.value.Kind() != reflect.Bool && soundsSecret(f.name) {
 		if f.value.Kind() == reflect.String {
 			return mask(f.value.String())
 		}

@@ -84,10 +84,12 @@ func TestAuthentication(t *testing.T) {
 	require.NoError(t, err, "the check signs its own token: %s", out)
 	require.Equal(t, 1, harness.Check(t, "", b.URL, "--token", worker[:len(worker)-4]).Code)
 
+	call(worker, "POST", "/api/v1/configure", `{"queue":"changed"}`, 200)
 	call(ops, "DELETE", "/api/v1/resources/queues/pushed", "", 200)
 	metrics := call("", "GET", "/metrics/prometheus", "", 200)
 	b.Terminate(t) // flushes the spans
 	require.Regexp(t, `audit.*subject\W+ops.*DELETE.*/api/v1/resources/queues/pushed`, b.Log())
+	require.Regexp(t, `audit.*subject\W+worker.*/api/v1/configure.*queue\W+changed`, b.Log())
 	require.NotEmpty(t, collector.Spans(t))
 	for what, text := range map[string]string{"log": b.Log(), "metrics": string(metrics.Body), "spans": fmt.Sprint(collector.Spans(t))} {
 		for _, part := range secrets {

@@ -16,8 +16,11 @@ import (
 // It keeps nothing per connection and never modifies a request. A handler runs only if its method
 // and path have a rule, so a route that was registered without a class cannot be reached.
 
-// callerKey stores the *auth.Caller in the echo context.
-const callerKey = "caller"
+// Keys of the echo context.
+const (
+	callerKey = "caller" // the *auth.Caller
+	queueKey  = "queue"  // for the audit log, if the queue is named in the body
+)
 
 type routeKey struct{ method, path string }
 
@@ -117,6 +120,9 @@ func (a *API) audit(c echo.Context, r *rule) {
 		slog.String(logging.KeyTenant, caller.Tenant.String()), slog.String(logging.KeyAddr, req.RemoteAddr),
 		slog.String(logging.KeyMethod, req.Method), slog.String(logging.KeyRoute, r.Path), slog.String(logging.KeyPath, req.URL.RawPath),
 		slog.Int(logging.KeyStatus, c.Response().Status),
+	}
+	if queue, ok := c.Get(queueKey).(string); ok {
+		attrs = append(attrs, slog.String(logging.KeyQueue, queue))
 	}
 	a.deps.Log.LogAttrs(req.Context(), slog.LevelInfo, "audit", append(attrs, requestAttrs(c)...)...)
 }

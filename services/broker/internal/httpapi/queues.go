@@ -16,6 +16,7 @@ func (a *API) configure(c echo.Context) error {
 			return err
 		}
 		a.warn(c, w)
+		c.Set(queueKey, req.Queue)
 		tenant := a.tenant(c)
 		doc, err := a.deps.Store.Configure(c.Request().Context(), tenant, req.Queue, req.Options, req.Merge)
 		if err != nil {
