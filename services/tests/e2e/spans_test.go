@@ -191,7 +191,7 @@ func TestTracesOfWorkers(t *testing.T) {
 	c.Await(t, "its call", called(fire, "log_timers_fire_v1"))
 	drain := c.Await(t, "its drain", func(s harness.Span) bool { return s.ID == fire.Parent })
 	require.Equal(t, "timers drain", drain.Name)
-	c.Await(t, "the claim", called(drain, "log_timers_claim_v1"))
+	c.Await(t, "the claim", called(drain, "log_timers_claim_v2"))
 	prune := c.Await(t, "a prune", func(s harness.Span) bool { return s.Name == "keys prune" })
 	c.Await(t, "its call", called(prune, "kv_expire_step_v1"))
 

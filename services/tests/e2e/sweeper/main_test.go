@@ -46,7 +46,7 @@ const (
 
 // These procedure names identify statements at the proxy.
 const (
-	claimCall = "log_timers_claim_v1"
+	claimCall = "log_timers_claim_v2"
 	fireCall  = "log_timers_fire_v1"
 	probeCall = "log_timers_due_v1"
 	applyCall = "log_timers_apply_v1"
