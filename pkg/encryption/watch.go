@@ -144,16 +144,16 @@ func (w *Watch) check(ctx context.Context) {
 	if w.keys.Current() == nil {
 		now.inactive = state.Queues
 	}
-	switch before := w.last.Swap(now); {
-	case len(now.missing) > 0 && !slices.Equal(now.missing, before.missing):
+	before := w.last.Swap(now)
+	if len(now.missing) > 0 && !slices.Equal(now.missing, before.missing) {
 		w.log.ErrorContext(ctx, "an encryption key is missing, so this process cannot read some of the data", logging.Err(w.Err()))
-	case len(now.missing) == 0 && len(before.missing) > 0:
-		w.log.InfoContext(ctx, "stored data does not need a missing encryption key any more")
-		fallthrough
-	default:
-		if now.inactive > before.inactive {
-			w.log.WarnContext(ctx, "queues have encryptionEnabled, but this process has no key and stores payloads in the clear",
-				slog.String(logging.KeyVariable, keyVariable), slog.Int64(logging.KeyQueues, now.inactive))
-		}
+	}
+	if len(now.missing) == 0 && len(before.missing) > 0 {
+		w.log.InfoContext(ctx, "this process has all encryption keys that the stored data needs")
+	}
+	if now.inactive > before.inactive {
+		w.log.WarnContext(ctx, "queues have encryptionEnabled, but this process has no key; "+
+			"such a broker stores payloads in the clear, and such a sweeper may leave timers waiting",
+			slog.String(logging.KeyVariable, keyVariable), slog.Int64(logging.KeyQueues, now.inactive))
 	}
 }

@@ -7,7 +7,7 @@
 //
 //	u32 body_len
 //	body:
-//	  u8      flags: 1 trace id present, 2 producer sub present, 4 encrypted, 8 sealed
+//	  u8      flags: 1 trace id present, 2 producer sub present, 4 encrypted, 64 sealed
 //	  u8[16]  message id
 //	  u8[16]  trace id            only with flag 1
 //	  u16     txn_len, then the transaction id
@@ -19,7 +19,7 @@
 // generation 5 have no checksum; readers of every generation accept both forms. Data that would
 // compress badly is stored in the zstd frame uncompressed.
 //
-// Build sets flags 4 and 8 on the frames that it encrypts, and only frames with flag 8 are ever
+// Build sets flags 4 and 64 on the frames that it encrypts, and only frames with flag 64 are ever
 // decrypted. Flag 4 alone comes from a timer whose client declared its own payload as encrypted.
-// Readers of generation 5 reject flag 8, so they cannot mistake an envelope for a payload.
+// Readers of generation 5 reject flag 64, so they cannot mistake an envelope for a payload.
 package segment

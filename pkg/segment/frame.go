@@ -16,7 +16,7 @@ const (
 	flagTrace     = 1
 	flagProducer  = 2
 	flagEncrypted = 4
-	flagSealed    = 8
+	flagSealed    = 64
 	knownFlags    = flagTrace | flagProducer | flagEncrypted | flagSealed
 
 	lenSize = 4

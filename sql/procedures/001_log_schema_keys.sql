@@ -10,13 +10,13 @@
 -- Re-applying is safe: existing objects are left alone, and the functions keep their signatures.
 
 -- The key that all payloads of the segment are encrypted with, or NULL if they are in the clear.
-ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS key_id TEXT COLLATE "C";
+ALTER TABLE queen.log_segments ADD COLUMN IF NOT EXISTS key_id TEXT;
 
 -- The newest segment of each key and partition. Segments are deleted from the front, so a key is
 -- needed exactly while it has a row here. An index on log_segments would show the same, but building
 -- it would block pushes on a large table.
 CREATE TABLE IF NOT EXISTS queen.log_segment_keys (
-    key_id       TEXT COLLATE "C" NOT NULL,
+    key_id       TEXT NOT NULL,
     partition_id UUID NOT NULL,
     base_offset  BIGINT NOT NULL,
     PRIMARY KEY (key_id, partition_id)

@@ -6,7 +6,7 @@
 
 -- If it is not NULL, the payload is an envelope under this key. Otherwise the payload is the user's,
 -- whatever its form.
-ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS key_id TEXT COLLATE "C";
+ALTER TABLE queen.log_dlq ADD COLUMN IF NOT EXISTS key_id TEXT;
 CREATE INDEX IF NOT EXISTS idx_log_dlq_key ON queen.log_dlq (key_id) WHERE key_id IS NOT NULL;
 
 -- Is log_dlq_head_v1 for a payload that may be an envelope under the key p_key_id.

@@ -48,7 +48,7 @@ CREATE INDEX IF NOT EXISTS idx_log_timers_visible ON queen.log_timers (shard, vi
 
 -- If it is not NULL, a broker has encrypted the payload with this key (invariant encryption-in-sql).
 -- The column encrypted does not show that, because clients may set it too.
-ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS key_id TEXT COLLATE "C";
+ALTER TABLE queen.log_timers ADD COLUMN IF NOT EXISTS key_id TEXT;
 CREATE INDEX IF NOT EXISTS idx_log_timers_key ON queen.log_timers (key_id) WHERE key_id IS NOT NULL;
 
 -- Returns the first validation error of an operation, or NULL. The name limits are those of the

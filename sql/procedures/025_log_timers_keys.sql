@@ -15,7 +15,7 @@ SET enable_bitmapscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_id TEXT COLLATE "C" := '';
+    v_id TEXT := '';
 BEGIN
     LOOP
         SELECT n.id, (k.message = n.id) IS TRUE, (k.dead_letter = n.id) IS TRUE, (k.timer = n.id) IS TRUE

@@ -159,6 +159,27 @@ groups:
             1. Check that the broker's pods are running and ready. GET /ready on the operations listener shows what is
                missing.
             2. If PostgreSQL is down, see QueenDatabaseDown. Brokers recover automatically when it is back.
+      - alert: QueenEncryptionKeyMissing
+        expr: max(queen_encryption_missing_keys) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A broker or sweeper lacks an encryption key that stored data needs.
+          runbook: |
+            Such a broker is unready, and such a sweeper leaves the timers concerned waiting. No data is lost.
+            1. The log of the process names the key id. SELECT * FROM queen.encryption_keys_v1() lists all needed keys.
+            2. Add the key to QUEEN_ENCRYPTION_OLD_KEYS on every broker and sweeper, and restart them.
+            3. If the key is lost, delete its data as docs/encryption.md describes.
+      - alert: QueenEncryptionInactive
+        expr: max(queen_encryption_inactive_queues) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Queues have encryptionEnabled, but a broker or sweeper has no key to encrypt with.
+          runbook: |
+            Such a broker stores payloads in the clear, and such a sweeper may leave timers waiting.
+            1. Set QUEEN_ENCRYPTION_KEY on every broker and sweeper, as docs/encryption.md describes.
+            2. If the queues need no encryption, configure them without encryptionEnabled.
       - alert: QueenRequestsFail
         expr: sum(rate(http_server_request_duration_seconds_count{status_class="5xx"}[5m])) / sum(rate(http_server_request_duration_seconds_count[5m])) > 0.01
         for: 5m

@@ -31,7 +31,7 @@ func TestABrokerWithoutTheKey(t *testing.T) {
 	}
 
 	t.Log("with no key at all, payloads are stored in the clear")
-	require.Contains(t, fmt.Sprint(keyless.Configure(t, "q", encrypting)["warnings"]), "QUEEN_ENCRYPTION_KEY")
+	require.Contains(t, fmt.Sprint(keyless.Configure(t, "q", `{"encryptionEnabled":true,"namespace":"q"}`)["warnings"]), "QUEEN_ENCRYPTION_KEY")
 	require.Equal(t, false, keyless.Get(t, "/api/v1/status/queues/q").Object(t)["queue"].(map[string]any)["encryptionActive"])
 	require.Equal(t, http.StatusOK, postTimers(t, keyless, timerOf("q", "k", 0, "1", "")).Status)
 	require.Zero(t, harness.Sweep(t, db, nil, "run-once").Code)

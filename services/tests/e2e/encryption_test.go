@@ -213,8 +213,7 @@ func TestEncryption(t *testing.T) {
 	t.Log("an ack of a message whose sidecar is gone")
 	b.PushQueued(t, secretItem(stale("old"), "old"))
 	popped := b.PopPartition(t, "old", "Default", "")
-	db.Exec(t, `DELETE FROM queen.log_txns WHERE partition_id = $1`, popped.PartitionID)
-	db.Exec(t, `UPDATE queen.log_partitions SET txns_start = last_offset + 1 WHERE id = $1`, popped.PartitionID)
+	purge(t, b, popped.PartitionID, 1)
 	other.AckOK(t, "", popped.Acks("completed")...)
 
 	require.Empty(t, placesOfSecret(t, db))

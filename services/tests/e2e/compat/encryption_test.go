@@ -17,7 +17,7 @@ func TestTheReleaseNeverHandsOutCiphertext(t *testing.T) {
 	released.StartSweeper(t, db, "QUEEN_SWEEPER_IDLE_MAX_SLEEP_MS=1000")
 	upgraded := current.StartBroker(t, db, key)
 
-	post(t, upgraded, "/api/v1/configure", `{"queue":"q","options":{"encryptionEnabled":true,"leaseTime":3600}}`)
+	post(t, upgraded, "/api/v1/configure", `{"queue":"q","options":{"encryptionEnabled":true,"leaseTime":3600,"namespace":"q"}}`)
 	upgraded.PushQueued(t, items("q", "p", "m", `"first"`, `"second"`)...)
 	apply(t, upgraded, "/api/v1/timers", timer("q", "sealed", 0, `"timer"`))
 	partition := db.PartitionID(t, "q", "p")
