@@ -14,8 +14,6 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
 )
 
 // Cert is a certificate with its key.
@@ -71,24 +69,31 @@ func (ca *Cert) Trust(own *Cert) *tls.Config {
 func create(t testing.TB, ca *Cert, template *x509.Certificate) *Cert {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
+	must(t, err)
 	template.Subject, template.NotBefore = pkix.Name{CommonName: rand.Text()}, time.Now().Add(-24*time.Hour)
 	parent, signer := template, any(key)
 	if ca != nil {
 		parent, signer = ca.Leaf, ca.PrivateKey
 	}
 	certDER, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-	require.NoError(t, err)
+	must(t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	require.NoError(t, err)
+	must(t, err)
 	dir := t.TempDir()
 	c := &Cert{
 		CertPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}), CertFile: filepath.Join(dir, "tls.crt"),
 		KeyPEM: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), KeyFile: filepath.Join(dir, "tls.key"),
 	}
 	c.Certificate, err = tls.X509KeyPair(c.CertPEM, c.KeyPEM)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(c.CertFile, c.CertPEM, 0o600))
-	require.NoError(t, os.WriteFile(c.KeyFile, c.KeyPEM, 0o600))
+	must(t, err)
+	must(t, os.WriteFile(c.CertFile, c.CertPEM, 0o600))
+	must(t, os.WriteFile(c.KeyFile, c.KeyPEM, 0o600))
 	return c
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatalf("create a certificate: %v", err)
+	}
 }
