@@ -85,7 +85,7 @@ func (s *Replayer) Move(ctx context.Context, m Move) (Moved, error) {
 		to := segment.Destination{Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition, Key: s.Settings.Key(ctx, m.Tenant, m.Queue, true)}
 		var packed segment.Packed
 		if packed, packErr = s.Packer.Build(to, frames); packErr != nil {
-			return nil // a retry would not help
+			return nil //nolint:nilerr // ends the retries; the caller reports the error
 		}
 		out, err = s.Store.DLQReplay(ctx, store.Replay{
 			Tenant: m.Tenant, ID: m.Letter.ID, Queue: m.Queue, Partition: m.Partition, Hash: packed.Hashes, Blob: packed.Blob,

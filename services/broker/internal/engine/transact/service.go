@@ -259,7 +259,7 @@ func (t *request) submit(ctx context.Context) (out store.TransactionResult, err 
 	err = dbcall.Retry(ctx, t.until, func(ctx context.Context) error {
 		if store.MustEncrypt(last) {
 			if t.unpackable = t.pack(ctx, true); t.unpackable != nil {
-				return nil // a retry would not help
+				return nil //nolint:nilerr // ends the retries; the caller reports the error
 			}
 		}
 		if t.submitted {
