@@ -93,7 +93,7 @@ func TestAuthentication(t *testing.T) {
 	require.NotEmpty(t, collector.Spans(t))
 	for what, text := range map[string]string{"log": b.Log(), "metrics": string(metrics.Body), "spans": fmt.Sprint(collector.Spans(t))} {
 		for _, part := range secrets {
-			require.False(t, strings.Contains(text, part), "the %s contain a token or the secret", what)
+			require.NotContains(t, text, part, "the %s contain a token or the secret", what)
 		}
 	}
 }

@@ -108,6 +108,9 @@ func (a *App) assemble(ctx context.Context) (err error) {
 func (a *App) ready() error {
 	switch a.state.Load() {
 	case serving:
+		if err := a.auth.Ready(); err != nil {
+			return err
+		}
 		if schemaErr := a.schemaErr.Load(); schemaErr != nil {
 			return *schemaErr
 		}

@@ -94,8 +94,11 @@ func (a *Authenticator) Skips(path string) bool {
 }
 
 // Start warns about risky settings and fetches the JWKS. An unreachable endpoint is not an error,
-// because the first token causes another fetch.
+// because Run and the first token both fetch again.
 func (a *Authenticator) Start(ctx context.Context) error {
+	if !a.cfg.Enabled && (a.cfg.Secret != "" || a.cfg.PublicKey != "" || a.cfg.JWKSURL != "") {
+		a.log.WarnContext(ctx, "a key for tokens is set, but authentication is off", slog.String(logging.KeyVariable, "JWT_ENABLED"))
+	}
 	url := slog.String(logging.KeyVariable, "JWT_JWKS_URL")
 	if a.jwks == nil {
 		if a.cfg.Enabled && a.cfg.JWKSURL != "" {
@@ -113,20 +116,33 @@ func (a *Authenticator) Start(ctx context.Context) error {
 	return nil
 }
 
-// Run refreshes the JWKS until ctx ends.
+// Run refreshes the JWKS until ctx ends. It retries soon while there are no keys.
 func (a *Authenticator) Run(ctx context.Context) error {
-	var ticks <-chan time.Time
-	if a.jwks != nil {
-		ticks = time.Tick(time.Duration(a.cfg.JWKSRefreshSeconds) * time.Second)
+	if a.jwks == nil {
+		<-ctx.Done()
+		return nil
 	}
 	for {
+		wait := time.Duration(a.cfg.JWKSRefreshSeconds) * time.Second
+		if len(a.jwks.current.Load().keys) == 0 {
+			wait = min(wait, refetchInterval)
+		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticks:
+		case <-time.After(wait):
 			a.jwks.refresh(ctx)
 		}
 	}
+}
+
+// Ready returns an error while the broker has no key from the JWKS. A rolling restart during an
+// outage of the provider then keeps the brokers that know the keys.
+func (a *Authenticator) Ready() error {
+	if a.jwks != nil && len(a.jwks.current.Load().keys) == 0 {
+		return errors.New("no key has been fetched from JWT_JWKS_URL")
+	}
+	return nil
 }
 
 // Authenticate returns the caller that the Authorization header identifies. Its errors are *Error.

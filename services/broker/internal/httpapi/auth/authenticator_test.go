@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	env "github.com/queenmq/queen/pkg/config"
+	"github.com/queenmq/queen/pkg/logtest"
 )
 
 func TestEachSettingAcceptsOnlyItsAlgorithms(t *testing.T) {
@@ -106,6 +107,15 @@ func TestUnsafeOrUselessSettingsAreRejected(t *testing.T) {
 		change(&cfg)
 		require.ErrorContains(t, cfg.Validate(), want)
 	}
+}
+
+func TestKeyWithoutTheSwitchIsWarnedAbout(t *testing.T) {
+	t.Parallel()
+	log, lines := logtest.NewRecorder()
+	require.NoError(t, must(New(Config{}, log)).Start(t.Context()))
+	require.Empty(t, lines.String())
+	require.NoError(t, must(New(Config{Secret: testSecret}, log)).Start(t.Context()))
+	require.Contains(t, lines.String(), "JWT_ENABLED")
 }
 
 func TestClaims(t *testing.T) {

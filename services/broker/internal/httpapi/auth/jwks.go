@@ -100,7 +100,7 @@ func (j *jwks) update(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		j.log.WarnContext(ctx, "cannot fetch the JWKS; the known keys stay in use", endpoint, slog.Int(logging.KeyCount, len(known.keys)), logging.Err(err))
+		j.log.WarnContext(ctx, "cannot fetch the JWKS; any known keys stay in use", endpoint, slog.Int(logging.KeyCount, len(known.keys)), logging.Err(err))
 	case set.digest == known.digest:
 	case len(set.keys) == 0:
 		j.current.Store(set)

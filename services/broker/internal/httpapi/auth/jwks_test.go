@@ -106,6 +106,7 @@ func TestJWKSRotation(t *testing.T) {
 
 		p.serve(http.StatusOK, keysOf(jwk("next", next)))
 		time.Sleep(time.Hour)
+		synctest.Wait()
 		_, err := present(t, a, oldToken)
 		require.EqualError(t, err, "Unknown key ID", "removing a key ends its cached tokens")
 		must(present(t, a, nextToken))
@@ -117,8 +118,10 @@ func TestFailedFetchKeepsTheKnownKeys(t *testing.T) {
 	key := newEd25519()
 	padded := func(doc string, size int) string { return doc + strings.Repeat(" ", size-len(doc)) }
 	withProvider(t, 0, "", func(t *testing.T, a *Authenticator, p *provider) {
+		synctest.Wait()
 		p.serve(http.StatusOK, padded(keysOf(jwk("k", key)), MaxJWKSBytes))
 		must(present(t, a, signWith(jose.EdDSA, key, "k", `{}`))) // the first token repeats the fetch that failed at startup
+		time.Sleep(time.Minute)                                   // past the early retry
 
 		for _, bad := range []struct {
 			status int
@@ -133,6 +136,24 @@ func TestFailedFetchKeepsTheKnownKeys(t *testing.T) {
 			_, err := present(t, a, signWith(jose.EdDSA, key, "k", `{}`))
 			require.NoError(t, err, "after %d %.20s", bad.status, bad.body)
 		}
+	})
+}
+
+func TestUnreadyUntilTheJWKSIsFetched(t *testing.T) {
+	t.Parallel()
+	withProvider(t, 0, "", func(t *testing.T, a *Authenticator, p *provider) {
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.ErrorContains(t, a.Ready(), "JWT_JWKS_URL")
+
+		p.serve(http.StatusOK, keysOf(jwk("k", newEd25519())))
+		time.Sleep(refetchInterval)
+		synctest.Wait()
+		require.NoError(t, a.Ready())
+
+		p.serve(0, "")
+		time.Sleep(24 * time.Hour)
+		require.NoError(t, a.Ready())
 	})
 }
 
