@@ -17,7 +17,7 @@ import (
 )
 
 // unimplemented lists the variables of features that are not implemented yet.
-var unimplemented = []string{"FILE_BUFFER_DIR", "QUEEN_ENCRYPTION_KEY", "QUEEN_ENCRYPTION_OLD_KEYS"}
+var unimplemented = []string{"FILE_BUFFER_DIR"}
 
 // The test relies on docs/configuration.md for the variables that each service reads. Each service
 // has its own test that the page is complete.
@@ -95,10 +95,10 @@ func documentedVariables(t *testing.T, service string) variables {
 	text, err := os.ReadFile("../../docs/configuration.md")
 	require.NoError(t, err)
 	headings := map[string][]string{
-		"broker":     {"All services", "Authentication and tenancy", "Mesh", "Broker", "Broker tuning"},
+		"broker":     {"All services", "Authentication and tenancy", "Encryption", "Mesh", "Broker", "Broker tuning"},
 		"check":      {"Authentication and tenancy", "The check command"},
 		"maintainer": {"All services", "Maintainer"},
-		"sweeper":    {"All services", "Mesh", "Sweeper", "Sweeper tuning"},
+		"sweeper":    {"All services", "Encryption", "Mesh", "Sweeper", "Sweeper tuning"},
 	}[service]
 	quoted := regexp.MustCompile("`([A-Z][A-Z0-9_]+)(\\*?)`")
 	var read variables
