@@ -62,7 +62,7 @@ UNPINNED_MODULES := $(filter-out services/queen,$(MODULES))
 
 CHART       := charts/queen
 CHART_TOOLS := $(addprefix $(BIN)/,helm helm-unittest helm-docs)
-HELM_DOCS   := $(BIN)/helm-docs --chart-search-root charts --sort-values-order file --log-level warn
+HELM_DOCS   := $(BIN)/helm-docs --chart-search-root $(CHART) --sort-values-order file --log-level warn
 
 .PHONY: help
 help: ## List the targets
