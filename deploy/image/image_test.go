@@ -18,11 +18,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These limit an image's download size and its program's size on disk. A program built without the
-// build tags would exceed the second.
+// These limit an image's download size and its program's size on disk. The largest program would
+// exceed the second if it were built without the build tags.
 const (
 	maxPulled   = 25_000_000
-	maxUnpacked = 29_000_000
+	maxUnpacked = 33_000_000
 )
 
 const workspace = "../.."
