@@ -12,7 +12,10 @@ BIN      := $(CURDIR)/.bin
 SERVICES := broker maintainer sweeper queen
 
 # Packages that are tested in process. go test may cache their results.
-UNIT_PACKAGES = $(shell go list $(filter-out ./services/tests/... ./charts/tests/...,$(PACKAGES)))
+UNIT_PACKAGES = $(filter-out $(TOOL_PACKAGES),$(shell go list $(filter-out ./services/tests/... ./charts/tests/...,$(PACKAGES))))
+
+# The code that starts PostgreSQL for tests and trials, the harness, and the load generators.
+TOOL_PACKAGES = $(shell go list ./pkg/pglocal ./pkg/pgtest ./services/tests/cmd/... ./services/tests/internal/...)
 
 # The packages among them in which many goroutines share memory. RACE=1 tests these with the race
 # detector; `make test-race` does so for all packages.
@@ -21,12 +24,10 @@ CONCURRENT_PACKAGES = $(shell go list $(addprefix ./pkg/,collector hints lifecyc
 RACE_PACKAGES = $(if $(filter 1,$(RACE)),$(CONCURRENT_PACKAGES))
 
 # Packages whose tests run the service binaries. The test cache does not track those binaries, so
-# these always run with -count=1. The cluster, deploy, compat and install suites have their own
-# targets. The largest suite comes first, so that the others run beside it.
-LARGEST_SUITE  = $(shell go list ./services/tests/e2e)
-CLUSTER_SUITES = $(shell go list $(addprefix ./services/tests/e2e/,retention sweeper rolling))
-DEPLOY_SUITES  = $(shell go list ./services/tests/deploy/...)
-SUITES         = $(LARGEST_SUITE) $(filter-out %/compat %/install $(CLUSTER_SUITES) $(DEPLOY_SUITES) $(LARGEST_SUITE),$(shell go list ./services/tests/...))
+# these always run with -count=1. The compat and install suites have their own targets.
+SUITES         = ./services/tests/e2e
+CLUSTER_SUITES = $(addprefix ./services/tests/e2e/,retention sweeper rolling)
+DEPLOY_SUITES  = ./services/tests/deploy/... ./services/tests/e2e/manual
 
 # The suites use one build of the services instead of linking their own.
 TEST_BIN      := $(BIN)/test
@@ -148,7 +149,7 @@ chart-e2e: $(BIN)/image $(BIN)/helm ## Install the chart into the cluster of KUB
 test: test-binaries ## Run the quick tests (RACE=1 uses the race detector on the concurrent packages)
 	@echo "unit and SQL tests"; $(GO_TEST) -p 4 $(filter-out $(RACE_PACKAGES),$(UNIT_PACKAGES))
 	$(if $(RACE_PACKAGES),@echo "with the race detector"; GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -p 3 $(RACE_PACKAGES))
-	@echo "end-to-end suites"; $(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(SUITES)
+	@echo "end-to-end suite"; $(WITH_BINARIES) $(GO_TEST) -count=1 $(SUITES)
 
 .PHONY: test-cluster
 test-cluster: test-binaries ## Test several processes together: maintainers, sweepers, rolling restarts, three brokers
@@ -156,13 +157,17 @@ test-cluster: test-binaries ## Test several processes together: maintainers, swe
 	@$(WITH_BINARIES) QUEEN_TEST_BROKERS=3 QUEEN_TEST_AUTH=1 $(GO_TEST) -count=1 ./services/tests/e2e -run '$(CLUSTER_TESTS)'
 
 .PHONY: deploy-test
-deploy-test: test-binaries ## Test the dashboards, alerts, runbooks and compose file in deploy/
+deploy-test: test-binaries ## Test the manual, and the dashboards, alerts, runbooks and compose file in deploy/
 	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 2 $(DEPLOY_SUITES)
+
+.PHONY: tools-test
+tools-test: test-binaries ## Test the local PostgreSQL, the test harness and the load generators
+	@$(WITH_BINARIES) $(GO_TEST) -count=1 -p 3 $(TOOL_PACKAGES)
 
 # One package runs at a time, because some long tests measure time or memory.
 .PHONY: test-long
 test-long: test-binaries ## Run the tests at full size, including the long and timing-bound ones
-	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(DEPLOY_SUITES)
+	@QUEEN_TEST_LONG=1 $(WITH_BINARIES) $(GO_TEST) -count=1 -p 1 -timeout 60m $(UNIT_PACKAGES) $(TOOL_PACKAGES) $(SUITES) $(CLUSTER_SUITES) $(DEPLOY_SUITES)
 	@QUEEN_TEST_LONG=1 $(MAKE) --no-print-directory image-test dist-test chart-test
 
 .PHONY: test-binaries
