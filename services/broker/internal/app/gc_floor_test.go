@@ -58,7 +58,7 @@ func TestASmallHeapIsCollectedSeldom(t *testing.T) { //nolint:paralleltest // th
 	// A heap above the floor is collected at the normal percentage.
 	held := make([]byte, 256*mib)
 	require.Eventually(t, func() bool {
-		runtime.GC() // a collection that was already running when the sentinel was allocated does not free it
+		runtime.GC()                                            // a collection that was already running when the sentinel was allocated does not free it
 		percent := []metrics.Sample{{Name: "/gc/gogc:percent"}} // reading it with SetGCPercent could undo a change
 		metrics.Read(percent)
 		return percent[0].Value.Uint64() == 100
