@@ -60,8 +60,8 @@ func TestTraces(t *testing.T) {
 		return trace
 	}
 
+	// This runs before the parallel subtests, whose pushes could share its flush.
 	t.Run("one push is one trace with its flush linked", func(t *testing.T) {
-		t.Parallel()
 		q := queueName(t)
 		b.PushQueued(t, harness.Item{Queue: q, Payload: 1}) // not sampled
 		trace := push(t, 1, q)
