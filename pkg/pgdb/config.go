@@ -166,7 +166,7 @@ func (c Config) connConfig() (*pgx.ConnConfig, error) {
 	// When the context ends, send a cancel request on a separate connection. The socket deadline is
 	// the fallback if the server does not respond.
 	cc.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
-		return &pgconn.CancelRequestContextWatcherHandler{Conn: conn, DeadlineDelay: cancelGrace}
+		return newInterrupter(conn)
 	}
 	return cc, nil
 }

@@ -360,7 +360,7 @@ func (b *Broker) stop() error {
 
 // cleanEnvironment returns the caller's environment without any variable that configures a service.
 func cleanEnvironment() []string {
-	prefixes := []string{"PG", "QUEEN_", "POP_", "DB_", "DEFAULT_", "JWT_", "LOG_", "OTEL_", "PORT=", "FILE_BUFFER_DIR=",
+	prefixes := []string{"PG", "QUEEN_", "POP_", "DB_", "DEFAULT_", "JWT_", "LOG_", "OTEL_", "PORT=", "FILE_BUFFER_",
 		"RETENTION_", "PARTITION_", "METRICS_", "STATS_", "RETAINED_"}
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(kv, p) })

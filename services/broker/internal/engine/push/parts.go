@@ -52,11 +52,13 @@ func (r *request) collect(parts []pushfusion.Part) {
 			switch out.Outcome {
 			case pushfusion.Queued:
 				res.Status, r.stored = wire.StatusQueued, true
+			case pushfusion.Buffered:
+				res.Status, r.stored = wire.StatusBuffered, true
 			case pushfusion.Duplicate:
 				res.Status, res.MessageID, r.stored = wire.StatusDuplicate, out.Original, true
 			default:
 				res.Status, res.Error, res.Detail = wire.StatusFailed, errtext.Of(out.Err), errtext.Detail(out.Err)
-				r.outage = r.outage || errtext.Unavailable(out.Err)
+				r.outage = r.outage || errtext.Unavailable(out.Err) || errors.Is(out.Err, ErrUnavailable)
 				r.broken = r.broken || !errors.Is(out.Err, pushfusion.ErrOverloaded)
 			}
 		}

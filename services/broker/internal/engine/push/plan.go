@@ -163,7 +163,7 @@ func (r *request) settleFollowers() {
 		}
 		res, from := &r.results[i], &r.results[first]
 		res.MessageID, res.Status, res.Error, res.Detail = from.MessageID, from.Status, from.Error, from.Detail
-		if from.Status == wire.StatusQueued {
+		if from.Status == wire.StatusQueued || from.Status == wire.StatusBuffered {
 			res.Status = wire.StatusDuplicate
 		}
 	}

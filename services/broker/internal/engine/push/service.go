@@ -40,13 +40,19 @@ type Config struct {
 	Deadline time.Duration
 }
 
+// Writer gives every message of a request an outcome. It is a pushfusion.Fuser, or the disk spool
+// around one.
+type Writer interface {
+	Push(ctx context.Context, parts []pushfusion.Part)
+}
+
 // Deps are the dependencies of a Service.
 type Deps struct {
-	Fuser     *pushfusion.Fuser
+	Fuser     Writer
 	Admission *admission.Gate
 	IDs       *mint.Source
 	Counters  *collector.Counters // nil disables counting
-	// Held reports whether push maintenance is on. It may be nil.
+	// Held reports whether push maintenance is on. It is nil if the Writer handles that itself.
 	Held  func() bool
 	Meter metric.Meter
 }

@@ -179,6 +179,8 @@ const (
 	Queued
 	Duplicate
 	Failed
+	// Buffered is set by the disk spool, never by a Fuser.
+	Buffered
 )
 
 // Message is one message and, once Push has returned, its result.
@@ -189,6 +191,8 @@ type Message struct {
 	// read.
 	Original uuid.UUID
 	Err      error // set if the outcome is Failed
+	// Unsure means that a submission of the message may have committed, although it failed.
+	Unsure bool
 
 	owner   *request
 	follows *Message // has the same transaction id and came first
@@ -196,7 +200,7 @@ type Message struct {
 
 // request tracks the parts of one request.
 type request struct {
-	ctx    context.Context // the request's context, without cancellation
+	ctx    context.Context // has the values of the request's context, and ends only if the push is abandoned
 	span   trace.Span      // the request's span; nil if it is not recorded
 	left   atomic.Int32    // parts without an outcome
 	stored atomic.Int32    // parts that have not failed
@@ -214,6 +218,30 @@ func (b *request) finish(s *shard) {
 // Push stores the parts of one request and returns when every message has an outcome. The parts
 // must have distinct partitions. Cancelling ctx has no effect.
 func (f *Fuser) Push(ctx context.Context, parts []Part) {
+	f.push(context.WithoutCancel(ctx), parts)
+}
+
+// PushUntil is Push, but stops waiting and retrying and interrupts its statements when abandon
+// ends. Requests share transactions, so all concurrent calls must pass the same abandon.
+func (f *Fuser) PushUntil(ctx, abandon context.Context, parts []Part) {
+	f.push(withValues{abandon, ctx}, parts)
+}
+
+// withValues is a context that also has the values of another one.
+type withValues struct {
+	context.Context
+	values context.Context
+}
+
+// Value implements context.Context.
+func (c withValues) Value(key any) any {
+	if v := c.Context.Value(key); v != nil {
+		return v
+	}
+	return c.values.Value(key)
+}
+
+func (f *Fuser) push(ctx context.Context, parts []Part) {
 	if len(parts) <= partsAtOnce {
 		f.pushTogether(ctx, parts)
 		return
@@ -239,7 +267,7 @@ func (f *Fuser) pushTogether(ctx context.Context, parts []Part) (stored bool) {
 	if len(parts) == 0 {
 		return false
 	}
-	b := &request{ctx: context.WithoutCancel(ctx), span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
+	b := &request{ctx: ctx, span: dbcall.RecordedSpan(ctx), done: make(chan struct{})}
 	b.left.Store(int32(len(parts)))
 	for rest := parts; len(rest) > 0; {
 		rest = f.enqueue(b, rest)
@@ -275,6 +303,7 @@ func (f *Fuser) await(b *request, parts []Part) {
 		case <-b.done:
 			return
 		case <-f.Admission.Timeout():
+		case <-b.ctx.Done():
 		}
 		now := b.stored.Load()
 		if now == stored {

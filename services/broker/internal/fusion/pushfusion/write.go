@@ -218,6 +218,13 @@ func (w *writer) call(batches []*batch, wait store.LockWait) ([]store.PushVerdic
 	if err == nil {
 		w.Admission.Commit()
 	}
+	if store.Ambiguous(err) {
+		for _, pb := range batches {
+			for _, m := range pb.messages {
+				m.Unsure = true
+			}
+		}
+	}
 	w.metrics.call(w.ctx, segments, err)
 	return results, err
 }
@@ -314,6 +321,10 @@ func (m *Message) retryable() bool {
 func (w *writer) reject(pb *batch, err error) {
 	if pb.unsure != nil && errors.Is(err, ErrOverloaded) {
 		err = pb.unsure // ErrOverloaded would promise that nothing was stored
+	}
+	if w.ctx.Err() != nil { // the caller has abandoned the push and reports the reason
+		pb.fail(err)
+		return
 	}
 	w.failures.Do(func() {
 		w.Logger.ErrorContext(w.ctx, "push failed", slog.String(logging.KeyTenant, pb.partition.Tenant.String()), slog.String(logging.KeyQueue, pb.partition.Queue),
