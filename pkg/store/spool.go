@@ -1,0 +1,113 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+)
+
+// SpoolRange is a range of bytes of a spool file.
+type SpoolRange struct {
+	File     uuid.UUID
+	From, To int64
+	Last     bool // the file ends at To
+}
+
+// bundleArguments returns the arguments of log_push_multi_v1. If known is false, partitions are
+// resolved by name and the watermarks are ignored.
+func bundleArguments(segs []PushSegment, wait LockWait, known bool) []any {
+	c := &pushColumns{segs: segs, known: known}
+	var suspectSegs, suspectBases any
+	if c.suspects() > 0 {
+		suspectSegs, suspectBases = column{c, suspectSegColumn}, column{c, suspectBaseColumn}
+	}
+	return []any{
+		column{c, queueColumn}, column{c, partitionColumn}, column{c, countColumn}, column{c, hashColumn},
+		column{c, verifiedColumn}, column{c, blobColumn}, column{c, tenantColumn}, column{c, pidColumn},
+		column{c, windowColumn}, suspectSegs, suspectBases, wait.millis(),
+	}
+}
+
+// scanBundle runs a call that takes the arguments of log_push_multi_v1 and then more. It repeats the
+// call without partition ids if one of them is stale.
+func (s *Store) scanBundle(ctx context.Context, name, call string, segs []PushSegment, wait LockWait, more []any, dest ...any) error {
+	s = ofEach(s, segs, func(g *PushSegment) uuid.UUID { return g.Tenant })
+	err := s.scanOne(ctx, name, call, append(bundleArguments(segs, wait, true), more...), dest...)
+	if vanished(err) && anyKnown(segs) {
+		err = s.scanOne(ctx, name, call, append(bundleArguments(segs, wait, false), more...), dest...)
+	}
+	return err
+}
+
+// PushFenced is PushBundle for a push that must not commit after RevokeFence has returned for its
+// fence (spool_check_fence_v1).
+func (s *Store) PushFenced(ctx context.Context, fence int64, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
+	var text []byte
+	err := s.scanBundle(ctx, "push",
+		`SELECT CASE WHEN queen.spool_check_fence_v1($13) THEN queen.log_push_multi_v1($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) END`,
+		segs, wait, []any{fence}, &text)
+	if err != nil {
+		return nil, err
+	}
+	results, err := parseResults(text, len(segs))
+	if err != nil {
+		return nil, fmt.Errorf("push: %w: %w", errUnreadable, err)
+	}
+	return results, nil
+}
+
+// RevokeFence waits for the running pushes with a fence and rejects later ones
+// (spool_revoke_fence_v1).
+func (s *Store) RevokeFence(ctx context.Context, fence int64) error {
+	return s.scanOne(ctx, "revoke a fence", `SELECT queen.spool_revoke_fence_v1($1)`, []any{fence}, new(bool))
+}
+
+// SpoolPosition returns how many bytes of a spool file are drained (spool_position_v1).
+func (s *Store) SpoolPosition(ctx context.Context, file uuid.UUID) (position int64, err error) {
+	err = s.scanOne(ctx, "read the spool position", `SELECT queen.spool_position_v1($1)`, []any{file}, &position)
+	return position, err
+}
+
+// ErrSpoolMoved means that the drained position of a spool file is not where the caller expected.
+var ErrSpoolMoved = errors.New("the drained position has moved")
+
+// DrainSpool stores the segments of a range of a spool file together with the new position
+// (spool_drain_v1). If any result is not PushQueued, no segment was stored and the position has not
+// changed. wait must not be SkipLocked.
+func (s *Store) DrainSpool(ctx context.Context, r SpoolRange, segs []PushSegment, wait LockWait) ([]PushVerdict, error) {
+	var text []byte
+	err := s.scanBundle(ctx, "drain the spool",
+		`SELECT queen.spool_drain_v1($13, $14, $15, $16, $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)`,
+		segs, wait, []any{r.File, r.From, r.To, r.Last}, &text)
+	if err != nil {
+		return nil, err
+	}
+	if text == nil {
+		return nil, ErrSpoolMoved
+	}
+	results, err := parseResults(text, len(segs))
+	if err != nil {
+		return nil, fmt.Errorf("drain the spool: %w: %w", errUnreadable, err)
+	}
+	return results, nil
+}
+
+// PurgeSpool deletes the expired rows of spool files and fences (spool_purge_v1).
+func (s *Store) PurgeSpool(ctx context.Context) error {
+	return s.scanOne(ctx, "purge spool rows", `SELECT queen.spool_purge_v1()`, nil, new(bool))
+}
+
+// RecentStart returns a partition's id and its first offset that is younger than age
+// (spool_recent_start_v1). The id is uuid.Nil if the partition does not exist.
+func (s *Store) RecentStart(ctx context.Context, tenant uuid.UUID, queue, partition string, age time.Duration) (id uuid.UUID, start int64, err error) {
+	err = s.of(tenant).scanOne(ctx, "find recent messages", `SELECT r_pid, r_start FROM queen.spool_recent_start_v1($1, $2, $3, $4)`,
+		[]any{tenant, queue, partition, age.Seconds()}, &id, &start)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return uuid.Nil, 0, nil
+	}
+	return id, start, err
+}

@@ -1,0 +1,156 @@
+package spool
+
+import (
+	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"github.com/queenmq/queen/pkg/lifecycle"
+	"github.com/queenmq/queen/pkg/logging"
+	"github.com/queenmq/queen/pkg/pgdb"
+	"github.com/queenmq/queen/pkg/store"
+	"github.com/queenmq/queen/services/broker/internal/engine/errtext"
+)
+
+const (
+	// slowCall is how long a push or a round may take before a test write checks the database.
+	slowCall = 400 * time.Millisecond
+	// testTimeout is how long a test write may take before the database counts as away.
+	testTimeout = 2 * time.Second
+	// watchInterval is the time between two checks for slow calls, and the least time between two
+	// test writes.
+	watchInterval = 100 * time.Millisecond
+	// shortPeriod is the length below which a period doubles the pause between test writes, up to
+	// maxTestPause. A full database may commit a test write and still reject every push.
+	shortPeriod  = time.Second
+	maxTestPause = 3 * time.Second
+)
+
+var errNoCommit = errors.New("a test write did not commit within " + testTimeout.String())
+
+// period is a time during which pushes go to the database.
+type period struct {
+	ctx   context.Context // ends when an outage begins
+	end   context.CancelCauseFunc
+	fence int64
+	began time.Time
+}
+
+func newPeriod() *period {
+	p := &period{fence: newFence(), began: time.Now()}
+	p.ctx, p.end = context.WithCancelCause(context.Background())
+	return p
+}
+
+// newFence avoids the small numbers that other advisory locks use.
+func newFence() int64 { return math.MaxUint32 + rand.Int64N(math.MaxInt64-math.MaxUint32) }
+
+// Away reports whether the spool has found that the database cannot store messages.
+func (s *Spool) Away() bool { return s != nil && s.period.Load().ctx.Err() != nil }
+
+// beginOutage ends a period, and with it all its pushes.
+func (s *Spool) beginOutage(ctx context.Context, p *period, cause error) {
+	s.mu.Lock()
+	first := p.ctx.Err() == nil
+	p.end(pgdb.ErrAbandoned)
+	s.signal()
+	s.mu.Unlock()
+	if first {
+		s.Counters.DatabaseFailed()
+		s.Logger.WarnContext(ctx, "spool: entering buffered mode (degraded durability)", logging.Err(cause))
+	}
+}
+
+// endOutage begins the period after p. It does nothing while the fuser still has pushes of p,
+// because those must not share a transaction with later ones.
+func (s *Spool) endOutage(ctx context.Context, p *period) {
+	s.mu.Lock()
+	ended := s.direct == 0 && p.ctx.Err() != nil && s.period.CompareAndSwap(p, newPeriod())
+	s.mu.Unlock()
+	if ended {
+		s.Logger.InfoContext(ctx, "spool: DB recovered", s.content()...)
+	}
+}
+
+// provesOutage reports whether an error shows that the database is away. One lost connection or a
+// busy pool does not.
+func provesOutage(err error) bool {
+	return errtext.Outage(err) && !store.Ambiguous(err) && !store.NotSent(err) && !errors.Is(err, pgdb.ErrExhausted) ||
+		errors.Is(err, pgdb.ErrPool) && !errors.Is(err, pgdb.ErrExhausted)
+}
+
+// watch makes test writes during an outage, and while a call is slow.
+func (s *Spool) watch(ctx context.Context) {
+	var last *period // the newest one that has ended
+	short := 0       // consecutive short periods
+	for pause := watchInterval; lifecycle.Sleep(ctx, pause); {
+		switch p := s.period.Load(); {
+		case p.ctx.Err() == nil:
+			if pause = watchInterval; s.slow() {
+				s.test(ctx)
+			}
+		case p != last:
+			if last, short = p, short+1; time.Since(p.began) > shortPeriod {
+				short = 0
+			}
+			pause = lifecycle.Backoff(short, watchInterval, maxTestPause)
+		default:
+			if s.test(ctx) {
+				pause = watchInterval
+			}
+		}
+	}
+}
+
+// slow reports whether a push or a round has been running for longer than slowCall.
+func (s *Spool) slow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if first := s.arrivals.Front(); first != nil && time.Since(arrivalOf(first).at) > slowCall {
+		return true
+	}
+	return !s.roundFrom.IsZero() && time.Since(s.roundFrom) > slowCall
+}
+
+// test makes a test write, begins or ends an outage by its result, and reports whether it committed.
+func (s *Spool) test(ctx context.Context) bool {
+	p := s.period.Load()
+	away := p.ctx.Err() != nil
+	limited, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	abandon := func() { cancel(pgdb.ErrAbandoned) }
+	defer context.AfterFunc(ctx, abandon)()
+	defer time.AfterFunc(testTimeout, abandon).Stop()
+	err := s.Store.RevokeFence(limited, s.testFence)
+	switch {
+	case ctx.Err() != nil:
+	case err == nil && away:
+		s.endOutage(ctx, p)
+	case err != nil && limited.Err() != nil:
+		s.beginOutage(ctx, p, errNoCommit)
+	case provesOutage(err):
+		s.beginOutage(ctx, p, err)
+	}
+	return err == nil
+}
+
+// FencedStore is the store for the fuser that a Spool wraps.
+type FencedStore struct {
+	*store.Store
+	spool *Spool
+}
+
+// FencedStore returns the store that the wrapped fuser must use.
+func (s *Spool) FencedStore() FencedStore { return FencedStore{s.Store, s} }
+
+// PushBundle writes under the fence of the current period, and begins an outage if it finds one.
+func (f FencedStore) PushBundle(ctx context.Context, segments []store.PushSegment, wait store.LockWait) ([]store.PushVerdict, error) {
+	p := f.spool.period.Load()
+	results, err := f.PushFenced(ctx, p.fence, segments, wait)
+	if err != nil && provesOutage(err) {
+		f.spool.beginOutage(ctx, p, err)
+	}
+	return results, err
+}
