@@ -30,6 +30,8 @@ AS $$
         ('queen.log_dlq', 'INSERT UPDATE DELETE'),
         ('queen.log_timers', 'INSERT UPDATE DELETE'),
         ('queen.kv', 'INSERT UPDATE DELETE'),
+        ('queen.spool_files', 'INSERT UPDATE DELETE'),
+        ('queen.spool_fences', 'INSERT UPDATE DELETE'),
         ('queen.stats', 'INSERT UPDATE DELETE'),
         ('queen.partition_events', 'INSERT UPDATE DELETE'),
         ('queen.queue_lag_metrics', 'INSERT UPDATE DELETE'),

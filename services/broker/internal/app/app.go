@@ -153,6 +153,9 @@ func (a *App) Run(ctx context.Context) error {
 	// The pool already exists, so it must be closed even if the database is unreachable.
 	g.Add(lifecycle.Component{Name: "connection pool", Stop: a.db.Disconnect})
 	g.Add(lifecycle.Component{Name: "connection pool for keys", Stop: a.keysDB.Disconnect})
+	if s := a.engine.spool; s != nil {
+		g.Add(lifecycle.Component{Name: "spool", Start: s.Open, Stop: s.Close})
+	}
 	g.Add(lifecycle.Component{Name: "database", Start: a.db.Connect})
 	g.Add(lifecycle.Component{Name: "database for keys", Start: func(ctx context.Context) error { return a.db.Reserve(ctx, a.keysDB) }})
 	g.Add(lifecycle.Component{Name: "schema", Start: a.prepareSchema})
@@ -174,6 +177,9 @@ func (a *App) Run(ctx context.Context) error {
 	}
 	g.Add(lifecycle.Component{Name: "parked pops", Run: a.engine.pops.Run})
 	g.Add(lifecycle.Component{Name: "lookout", Run: a.engine.timerPoller.Run})
+	if s := a.engine.spool; s != nil {
+		g.Add(lifecycle.Component{Name: "spool drain", Run: s.Run, Stop: s.Flush})
+	}
 	g.Add(lifecycle.Component{Name: "authentication", Start: a.auth.Start, Run: a.auth.Run})
 	g.Add(lifecycle.Component{Name: "client listener", Start: a.server.Start, Run: a.server.Run, Stop: a.drain})
 	err := g.Run(ctx)

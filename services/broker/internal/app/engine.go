@@ -32,6 +32,7 @@ import (
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
 	"github.com/queenmq/queen/services/broker/internal/engine/push"
 	"github.com/queenmq/queen/services/broker/internal/engine/scrape"
+	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/engine/timers"
 	"github.com/queenmq/queen/services/broker/internal/engine/transact"
 	"github.com/queenmq/queen/services/broker/internal/fusion/ackfusion"
@@ -77,6 +78,7 @@ type engine struct {
 	timerPoller *timerpoll.Poller
 	announcer   *announce.Announcer
 
+	spool        *spool.Spool // nil without a folder
 	pushes       *push.Service
 	pops         *pop.Service
 	acks         *ack.Service
@@ -97,7 +99,7 @@ func newEngine(cfg *config.Config, db, keysDB *boot.Database, tel *telemetry.Tel
 		ids: mint.NewSource(), counters: collector.NewCounters(collector.QueuesDefault), hub: wake.NewHub(),
 	}
 	for _, step := range []func() error{
-		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildPushes, e.buildWriters, e.buildReports,
+		e.buildBasics, e.buildLimits, e.buildMesh, e.buildCaches, e.buildPops, e.buildAnnouncer, e.buildSpool, e.buildPushes, e.buildWriters, e.buildReports,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -249,18 +251,24 @@ func (e *engine) buildAnnouncer() (err error) {
 
 func (e *engine) buildPushes() error {
 	c := e.cfg.Fusion
+	var to pushfusion.Store = e.store
+	if e.spool != nil {
+		to = e.spool.FencedStore()
+	}
 	fuser, err := pushfusion.New(pushfusion.Config{
 		Shards: c.Shards, MaxInflight: c.MaxInflight, BundleMax: c.BundleMax, MaxGather: c.MaxGather,
 	}, pushfusion.Deps{
-		Store: e.store, Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
+		Store: to, Settings: e.settings, Packer: e.packer, Reader: e.reader, Admission: e.gate, Announcer: e.announcer,
 		Marks: e.dedup, Batches: e.batches, Meter: e.meter("fusion"), Logger: e.log,
 	})
 	if err != nil {
 		return err
 	}
-	e.pushes, err = push.New(push.Config{Deadline: e.cfg.Engine.PushDeadline}, push.Deps{
-		Fuser: fuser, Admission: e.gate, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push"),
-	})
+	deps := push.Deps{Fuser: fuser, Admission: e.gate, IDs: e.ids, Counters: e.counters, Held: e.modes.PushMaintenance, Meter: e.meter("push")}
+	if e.spool != nil {
+		deps.Fuser, deps.Held = e.spool.Wrap(fuser), nil
+	}
+	e.pushes, err = push.New(push.Config{Deadline: e.cfg.Engine.PushDeadline}, deps)
 	return err
 }
 
@@ -323,7 +331,7 @@ func (e *engine) buildReports() (err error) {
 		return err
 	}
 	e.scrape, err = scrape.New(scrape.Config{MaxQueues: cfg.Metrics.MaxQueues}, scrape.Deps{
-		Store: e.store, Waiting: e.counters.Waiting, Meter: e.meter("scrape"), Log: e.log,
+		Store: e.store, Waiting: e.counters.Waiting, Away: e.spool.Away, Meter: e.meter("scrape"), Log: e.log,
 	})
 	return err
 }

@@ -21,7 +21,7 @@ func (a *App) listeners() error {
 		Auth: a.auth,
 		Push: e.pushes, Pop: e.pops, Ack: e.acks, Transaction: e.transactions, Keys: e.keys, Timers: e.timers,
 		Store: e.store, Groups: e.store, Analytics: e.store, DeadLetters: e.store, Traces: e.store, Database: a.db,
-		Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
+		Spool: e.spool, Modes: e.modes, Switches: e.quotas, Browser: e.browser, Mover: e.replayer, Admit: e.admitMaintenance, Replies: e.pops.Replies,
 		GroupListener: e.announcer, QueueChanged: e.announcer.QueueChanged, FlagsChanged: e.announcer.FlagsChanged,
 		Notify: e.announcer.Wake, MeshStats: e.mesh.Stats,
 		Log: a.log, Meter: e.meter("httpapi"), Prometheus: a.tel.Handler(a.log), Propagator: a.tel.Propagator,

@@ -39,6 +39,7 @@ type Config struct {
 	Flow       Flow
 	KV         KV
 	Timers     Timers
+	Spool      Spool
 	Sink       Sink
 	Browse     Browse
 	Metrics    collector.Config
@@ -263,6 +264,7 @@ func (c *Config) Show(ctx context.Context, log *slog.Logger) {
 	env.Show(ctx, log, "flow", &c.Flow)
 	env.Show(ctx, log, "kv", &c.KV, slog.Int(logging.KeyConnections, c.KVPoolSize()))
 	env.Show(ctx, log, "timers", &c.Timers)
+	env.Show(ctx, log, "file_buffer", &c.Spool)
 	env.Show(ctx, log, "browse", &c.Browse)
 	env.Show(ctx, log, "metrics", &c.Metrics)
 	env.Show(ctx, log, "mesh", &c.Mesh, slog.Bool(logging.KeyOn, c.Mesh.On()))
@@ -280,9 +282,6 @@ func (c *Config) warn(ctx context.Context, log *slog.Logger) {
 	c.Mesh.WarnOpen(ctx, log)
 	if c.KV.MaxReadBytes < kvReadBytes {
 		log.WarnContext(ctx, "the bytes that a call may read are fixed in the database, at 4194304", slog.String(logging.KeyVariable, "QUEEN_KV_MAX_READ_BYTES"))
-	}
-	if os.Getenv("FILE_BUFFER_DIR") != "" {
-		log.WarnContext(ctx, "this version has no disk spool", slog.String(logging.KeyVariable, "FILE_BUFFER_DIR"))
 	}
 	c.Postgres.WarnTrust(ctx, log)
 }

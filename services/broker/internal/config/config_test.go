@@ -244,7 +244,6 @@ func TestShowMasksSecretsAndWarnsAboutMistakes(t *testing.T) {
 		`level=WARN msg="environment variable is not read" variable=QUEEN_SEG_POP_MAX`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_VEGAS_ALPHA`,
 		`level=WARN msg="environment variable is not read" variable=QUEEN_VEGAS_BETA`,
-		`msg="this version has no disk spool" variable=FILE_BUFFER_DIR`,
 		`msg="any certificate of PostgreSQL is accepted"`,
 	} {
 		require.Contains(t, lines.String(), want)

@@ -1,6 +1,7 @@
 // Package engine groups the handling of each kind of request, independent of HTTP.
 //
 //	push, pop, ack   store, lease and acknowledge messages
+//	spool            keeps pushes on disk while the database is away
 //	transact         runs pushes, acks, keys and timers in one transaction
 //	kv, timers       key/value state and timers
 //	deadletter       stores dead letters and replays them

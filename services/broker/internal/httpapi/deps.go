@@ -17,6 +17,7 @@ import (
 	"github.com/queenmq/queen/pkg/wire"
 	"github.com/queenmq/queen/services/broker/internal/engine/kv"
 	"github.com/queenmq/queen/services/broker/internal/engine/pop"
+	"github.com/queenmq/queen/services/broker/internal/engine/spool"
 	"github.com/queenmq/queen/services/broker/internal/httpapi/auth"
 	"github.com/queenmq/queen/services/broker/internal/limits/quota"
 )
@@ -89,6 +90,7 @@ type Deps struct {
 	Keys          Keys
 	Switches      Switches
 	Modes         Modes
+	Spool         *spool.Spool // nil without one
 	Timers        Timers
 	Store         Store
 	Browser       Browser

@@ -51,8 +51,7 @@ const (
 	popIsOff    = "Pop maintenance mode is OFF. Normal operation."
 )
 
-// failedFiles describes spool files that wait to be drained. This broker has no spool, so all
-// values are zero.
+// failedFiles describes the spool files that wait to be drained, despite its name.
 type failedFiles struct {
 	Count         int     `json:"count"`
 	TotalBytes    int64   `json:"totalBytes"`
@@ -62,8 +61,8 @@ type failedFiles struct {
 }
 
 type bufferStats struct {
-	PendingCount int         `json:"pendingCount"`
-	FailedCount  int         `json:"failedCount"`
+	PendingCount int64       `json:"pendingCount"`
+	FailedCount  int64       `json:"failedCount"`
 	DBHealthy    bool        `json:"dbHealthy"`
 	FailedFiles  failedFiles `json:"failedFiles"`
 }
@@ -71,7 +70,7 @@ type bufferStats struct {
 type maintenanceBody struct {
 	Push     bool        `json:"maintenanceMode"`
 	Pop      bool        `json:"popMaintenanceMode"`
-	Buffered int         `json:"bufferedMessages"`
+	Buffered int64       `json:"bufferedMessages"`
 	Healthy  bool        `json:"bufferHealthy"`
 	Stats    bufferStats `json:"bufferStats"`
 }
@@ -81,9 +80,13 @@ type maintenanceBody struct {
 func (a *API) getMaintenance(c echo.Context) error {
 	ctx, cancel := modeContext(c)
 	defer cancel()
-	healthy := a.deps.Modes.Read(ctx) == nil
+	healthy := a.deps.Modes.Read(ctx) == nil && !a.deps.Spool.Away()
+	s := a.deps.Spool.Stats()
 	return respondValue(c, http.StatusOK, maintenanceBody{
-		Push: a.deps.Modes.PushMaintenance(), Pop: a.deps.Modes.PopMaintenance(), Healthy: healthy, Stats: bufferStats{DBHealthy: healthy},
+		Push: a.deps.Modes.PushMaintenance(), Pop: a.deps.Modes.PopMaintenance(), Buffered: s.Pending, Healthy: healthy,
+		Stats: bufferStats{PendingCount: s.Pending, FailedCount: s.Unwritten, DBHealthy: healthy, FailedFiles: failedFiles{
+			Count: s.Files, FailoverCount: s.Files, TotalBytes: s.Bytes, TotalMB: float64(s.Bytes) / (1 << 20),
+		}},
 	})
 }
 
@@ -92,10 +95,10 @@ func (a *API) setMaintenance(c echo.Context) error {
 	return a.setMode(c, a.deps.Modes.SetPush, func(on, mirrored bool) any {
 		return struct {
 			Push     bool   `json:"maintenanceMode"`
-			Buffered int    `json:"bufferedMessages"`
+			Buffered int64  `json:"bufferedMessages"`
 			Healthy  bool   `json:"bufferHealthy"`
 			Message  string `json:"message"`
-		}{Push: on, Healthy: mirrored, Message: either(on, pushHeld, pushResumed)}
+		}{Push: on, Buffered: a.deps.Spool.Stats().Pending, Healthy: mirrored, Message: either(on, pushHeld, pushResumed)}
 	})
 }
 
@@ -161,14 +164,16 @@ func (a *API) sharedState(c echo.Context) error {
 	return respondValue(c, http.StatusOK, wire.SharedState{Reason: wire.ReasonSingleNode, Maintenance: a.maintenance()})
 }
 
-// buffers handles GET /api/v1/status/buffers. This broker has no spool, so the counts are zero.
+// buffers handles GET /api/v1/status/buffers.
 func (a *API) buffers(c echo.Context) error {
 	ctx, cancel := context.WithTimeout(c.Request().Context(), healthTimeout)
 	defer cancel()
+	healthy := !a.deps.Spool.Away() && a.deps.Database.Ping(ctx) == nil
+	s := a.deps.Spool.Stats()
 	return respondValue(c, http.StatusOK, struct {
-		Pending   int  `json:"pending"`
-		Failed    int  `json:"failed"`
-		DBHealthy bool `json:"dbHealthy"`
-		Worker    int  `json:"worker"`
-	}{DBHealthy: a.deps.Database.Ping(ctx) == nil})
+		Pending   int64 `json:"pending"`
+		Failed    int64 `json:"failed"`
+		DBHealthy bool  `json:"dbHealthy"`
+		Worker    int   `json:"worker"`
+	}{Pending: s.Pending, Failed: s.Unwritten, DBHealthy: healthy})
 }

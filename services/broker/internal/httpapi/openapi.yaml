@@ -85,7 +85,7 @@ paths:
         "415": {$ref: '#/components/responses/UnsupportedEncoding'}
         "429": {$ref: '#/components/responses/Overloaded'}
         "500":
-          description: The broker or its database failed; or push maintenance is on, and every item is `failed`.
+          description: The broker or its database failed; or push maintenance is on without a spool, and every item is `failed`.
           content:
             application/json:
               schema:
@@ -93,7 +93,7 @@ paths:
                   - {$ref: '#/components/schemas/Error'}
                   - {type: array, items: {$ref: '#/components/schemas/PushResult'}}
         "503":
-          description: The database is unavailable, and every item is `failed`. Send the request again, with the same transaction ids.
+          description: The database is unavailable or in maintenance, no spool can take the messages, and every item is `failed`. Send the request again, with the same transaction ids.
           headers:
             Retry-After: {$ref: '#/components/headers/RetryAfter'}
           content:
@@ -2070,8 +2070,9 @@ paths:
       operationId: setMaintenance
       summary: Pause or resume pushes
       description: |
-        While this is on, no push reaches the database. There is no spool, so every item is
-        `failed`, with status 500. Other brokers follow within a second.
+        While this is on, no push reaches the database. With a spool, items are `buffered` and
+        stored afterwards. Without one, every item is `failed`, with status 500. Other brokers
+        follow within a second.
       tags: [system]
       x-queen-access: admin
       requestBody:
@@ -2160,7 +2161,9 @@ paths:
     get:
       operationId: getBuffers
       summary: Show the disk spool
-      description: This broker has no spool, so the numbers are 0.
+      description: |
+        Describes the spool of this broker. `pending` is the number of messages in it, and `failed`
+        the number that could not be written to it since the broker started.
       tags: [operations]
       x-queen-access: read-only
       responses:

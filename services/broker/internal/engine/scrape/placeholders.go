@@ -8,13 +8,11 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// registerPlaceholders registers the metrics of features that this version lacks: the disk spool
-// and in-memory queues. Dashboards and alerts that use them see zeros.
+// registerPlaceholders registers the metrics of features that this version lacks: in-memory
+// queues. Dashboards and alerts that use them see zeros.
 func registerPlaceholders(meter metric.Meter) error {
 	var errs []error
 	for _, g := range []struct{ name, unit, help string }{
-		{"queen.file_buffer_pending", "", "Messages in the disk spool: none, this version has no spool."},
-		{"queen.file_buffer_failed", "", "Messages that the disk spool gave up: none, this version has no spool."},
 		{"queen.ephemeral.bytes", "By", "Bytes of queues in memory: none, this version has no such queues."},
 		{"queen.ephemeral.queues", "", "Queues in memory: none, this version has no such queues."},
 	} {

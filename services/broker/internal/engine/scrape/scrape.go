@@ -46,8 +46,10 @@ type Deps struct {
 	Store Store
 	// Waiting returns the number of pops waiting on this broker, per queue and in total.
 	Waiting func() (byQueue map[string]int64, all int64)
-	Meter   metric.Meter
-	Log     *slog.Logger
+	// Away reports whether the spool has found that the database cannot store messages. It may be nil.
+	Away  func() bool
+	Meter metric.Meter
+	Log   *slog.Logger
 }
 
 // Scrape supplies the metrics when they are collected. It is safe for concurrent use. Its Run
@@ -121,7 +123,7 @@ func (s *Scrape) observe(ctx context.Context, in *instruments, o metric.Observer
 	if known != nil {
 		in.observe(known, o)
 	}
-	in.observeLocal(s.parked(shown), known != nil, o)
+	in.observeLocal(s.parked(shown), known != nil && (s.Away == nil || !s.Away()), o)
 }
 
 // current returns the values from the database, or nil if it is unavailable, and the last known set

@@ -1,0 +1,23 @@
+package app
+
+import (
+	"github.com/queenmq/queen/services/broker/internal/engine/spool"
+)
+
+// buildSpool builds the disk spool if one is configured. Its gauges exist in any case.
+func (e *engine) buildSpool() (err error) {
+	meter := e.meter("spool")
+	if c := e.cfg.Spool; c.On() {
+		e.spool, err = spool.New(spool.Config{
+			Dir: c.Dir, MaxBytes: c.MaxBytes, Interval: c.Flush, Partitions: c.MaxBatch, FileMessages: c.EventsPerFile,
+		}, spool.Deps{
+			Store: e.store, Settings: e.settings, Keys: e.db.Keys(), Packer: e.packer, Reader: e.reader, Dedup: e.dedup,
+			Announcer: e.announcer, Counters: e.counters, Large: e.pops.Decoding, Admit: e.admitMaintenance,
+			Held: e.modes.PushMaintenance, Meter: meter, Logger: e.log,
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return spool.Observe(meter, e.spool)
+}

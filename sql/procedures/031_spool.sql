@@ -1,0 +1,115 @@
+-- The disk spool of the brokers: how far each spool file is drained, and the fences that keep an
+-- abandoned push from committing after the spool has taken over its messages.
+--
+-- Locks: spool_drain_v1 locks the row of its file and then takes the locks of log_push_multi_v1.
+-- spool_check_fence_v1 takes a shared advisory lock before those of a push, and
+-- spool_revoke_fence_v1 takes the same lock exclusively while it holds no other.
+-- Re-applying is safe: CREATE OR REPLACE only.
+
+-- Raises an error if a fence was revoked. Otherwise it cannot be revoked until the transaction ends.
+CREATE OR REPLACE FUNCTION queen.spool_check_fence_v1(p_fence BIGINT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+SET enable_seqscan = off
+AS $$
+BEGIN
+    PERFORM pg_advisory_xact_lock_shared(p_fence);
+    IF EXISTS (SELECT 1 FROM queen.spool_fences AS f WHERE f.id = p_fence) THEN
+        RAISE EXCEPTION 'QSPOOL the broker has abandoned this push' USING ERRCODE = 'serialization_failure';
+    END IF;
+    RETURN TRUE;
+END
+$$;
+
+-- Waits for the pushes that have passed a fence, and rejects all later ones. It always writes, so a
+-- broker also calls it, with a fence that no push uses, to test whether the database can commit.
+CREATE OR REPLACE FUNCTION queen.spool_revoke_fence_v1(p_fence BIGINT)
+RETURNS BOOLEAN
+LANGUAGE plpgsql
+AS $$
+BEGIN
+    PERFORM pg_advisory_xact_lock(p_fence);
+    INSERT INTO queen.spool_fences (id, revoked_at) VALUES (p_fence, now())
+    ON CONFLICT (id) DO UPDATE SET revoked_at = EXCLUDED.revoked_at;
+    RETURN TRUE;
+END
+$$;
+
+-- Returns how far a file is drained. It waits for a drain of that file that is still running.
+CREATE OR REPLACE FUNCTION queen.spool_position_v1(p_file UUID)
+RETURNS BIGINT
+LANGUAGE sql
+AS $$
+    INSERT INTO queen.spool_files AS f (id) VALUES (p_file)
+    ON CONFLICT (id) DO UPDATE SET drained_bytes = f.drained_bytes
+    RETURNING f.drained_bytes
+$$;
+
+-- Stores the segments that hold the bytes p_from to p_to of a file, and records the new position.
+-- It does all of that or nothing, and returns the results of log_push_multi_v1. If one of them names
+-- duplicates, nothing was stored. It returns NULL if the position was not p_from. p_last says that
+-- the file ends at p_to. The other parameters are those of log_push_multi_v1.
+CREATE OR REPLACE FUNCTION queen.spool_drain_v1(
+    p_file          UUID,
+    p_from          BIGINT,
+    p_to            BIGINT,
+    p_last          BOOLEAN,
+    p_queues        TEXT[],
+    p_partitions    TEXT[],
+    p_msg_counts    INT[],
+    p_hashes        BYTEA[],
+    p_verified      BIGINT[],
+    p_blobs         BYTEA[],
+    p_tenants       UUID[],
+    p_pids          UUID[],
+    p_windows       INT[],
+    p_suspect_segs  INT[],
+    p_suspect_bases BIGINT[],
+    p_wait_ms       INT
+)
+RETURNS JSONB
+LANGUAGE plpgsql
+AS $$
+DECLARE
+    v_results JSONB;
+BEGIN
+    IF queen.spool_position_v1(p_file) <> p_from THEN
+        RETURN NULL;
+    END IF;
+    BEGIN
+        v_results := queen.log_push_multi_v1(p_queues, p_partitions, p_msg_counts, p_hashes, p_verified, p_blobs,
+            p_tenants, p_pids, p_windows, p_suspect_segs, p_suspect_bases, p_wait_ms);
+        IF v_results @? '$[*] ? (@.status != "queued")' THEN
+            RAISE EXCEPTION 'undo the other segments' USING ERRCODE = 'QS001';
+        END IF;
+    EXCEPTION WHEN SQLSTATE 'QS001' THEN
+        RETURN v_results;
+    END;
+    UPDATE queen.spool_files AS f SET drained_bytes = p_to, finished_at = CASE WHEN p_last THEN now() END WHERE f.id = p_file;
+    RETURN v_results;
+END
+$$;
+
+-- Deletes the rows of finished files and of fences that are older than 30 days.
+CREATE OR REPLACE FUNCTION queen.spool_purge_v1()
+RETURNS BOOLEAN
+LANGUAGE sql
+AS $$
+    DELETE FROM queen.spool_files AS f WHERE f.id IN (
+        SELECT o.id FROM queen.spool_files AS o WHERE o.finished_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED);
+    DELETE FROM queen.spool_fences AS f WHERE f.id IN (
+        SELECT o.id FROM queen.spool_fences AS o WHERE o.revoked_at < now() - INTERVAL '30 days' FOR UPDATE SKIP LOCKED);
+    SELECT TRUE
+$$;
+
+-- Returns a partition's id and the first offset that was written in the last p_seconds, or no row
+-- if the partition does not exist.
+CREATE OR REPLACE FUNCTION queen.spool_recent_start_v1(p_tenant UUID, p_queue TEXT, p_partition TEXT, p_seconds FLOAT8)
+RETURNS TABLE (r_pid UUID, r_start BIGINT)
+LANGUAGE sql STABLE
+AS $$
+    SELECT p.id, queen.log_sidecar_start_v1(p.id, p.txns_start, p.last_offset, now() - make_interval(secs => p_seconds))
+    FROM queen.queues AS q
+    JOIN queen.log_partitions AS p ON p.queue_id = q.id AND p.name = p_partition
+    WHERE q.tenant_id = p_tenant AND q.name = p_queue
+$$;
